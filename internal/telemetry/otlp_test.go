@@ -184,6 +184,27 @@ func TestThereAreExemplarsIfTheirFilterIsChosen(t *testing.T) {
 	}
 }
 
+// The id of a message is whatever bytes its sender chose.
+func TestASpanThatIsNotUTF8DoesNotLoseItsBatch(t *testing.T) {
+	receiver := newCollector()
+	server := httptest.NewServer(receiver)
+	defer server.Close()
+	p, err := Start(t.Context(), Options{Getenv: environment(t, map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": server.URL})})
+	if err != nil {
+		t.Fatalf("start: %v", err)
+	}
+	for _, id := range []string{"82f3", "\xff"} {
+		_, span := p.Traces.Tracer("test").Start(t.Context(), "process tasks", trace.WithAttributes(attribute.String("messaging.message.id", id)))
+		span.End()
+	}
+	if err := p.Shutdown(t.Context()); err != nil {
+		t.Fatalf("shut down: %v", err)
+	}
+	if spans := received(t, receiver.traces).GetResourceSpans()[0].GetScopeSpans()[0].GetSpans(); len(spans) != 2 {
+		t.Errorf("%d spans have arrived, want both", len(spans))
+	}
+}
+
 func TestASpanArrivesOverGRPC(t *testing.T) {
 	receiver := newCollector()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

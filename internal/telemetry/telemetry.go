@@ -153,7 +153,7 @@ func wanted(getenv func(string) string, signal string) (string, error) {
 			continue
 		}
 		if err := checkEndpoint(endpoint); err != nil {
-			return "", fmt.Errorf("read %s=%q: %w", name, endpoint, err)
+			return "", fmt.Errorf("read %s=%q: %w", name, redacted(endpoint), err)
 		}
 		exporter = "otlp"
 	}
@@ -164,16 +164,19 @@ func wanted(getenv func(string) string, signal string) (string, error) {
 // default: a bare "collector:4317" parses as a URL with the scheme "collector".
 func checkEndpoint(endpoint string) error {
 	u, err := url.Parse(endpoint)
-	if err != nil {
-		return fmt.Errorf("parse the endpoint: %w", err)
-	}
-	switch {
-	case u.Scheme == "unix":
+	if err == nil && (u.Scheme == "unix" || (u.Scheme == "http" || u.Scheme == "https") && u.Host != "") {
 		return nil
-	case u.Scheme != "http" && u.Scheme != "https", u.Host == "":
-		return errors.New("an endpoint is a URL such as http://collector:4318")
 	}
-	return nil
+	return errors.New("an endpoint is a URL such as http://collector:4318") // err would repeat it
+}
+
+// redacted is an endpoint as a log may show it. Where a password or a token stands in
+// what is no URL, nobody can say.
+func redacted(endpoint string) string {
+	if strings.ContainsAny(endpoint, "@?") {
+		return "(redacted)"
+	}
+	return endpoint
 }
 
 func describe(ctx context.Context, o Options) (*resource.Resource, error) {

@@ -188,6 +188,24 @@ func TestTheConsoleExporterPrintsASpan(t *testing.T) {
 	}
 }
 
+func TestASecretInAMistakenVariableIsNotPrinted(t *testing.T) {
+	server := httptest.NewServer(newCollector())
+	defer server.Close()
+	for _, mistake := range []string{
+		"OTEL_EXPORTER_OTLP_HEADERS=Authorization: Bearer s3cret",
+		"OTEL_EXPORTER_OTLP_ENDPOINT=user:s3cret@collector:4318",
+		"OTEL_EXPORTER_OTLP_ENDPOINT=http://collector:port/?token=s3cret",
+	} {
+		environment(t, map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": server.URL, beAProgram: "yes"})
+		program := exec.CommandContext(t.Context(), os.Args[0])
+		program.Env = append(os.Environ(), mistake)
+		printed, err := program.CombinedOutput()
+		if len(printed) == 0 || strings.Contains(string(printed), "s3cret") {
+			t.Errorf("%s: printed %q (%v), want a complaint without the secret", mistake, printed, err)
+		}
+	}
+}
+
 func TestNothingIsRegisteredGlobally(t *testing.T) {
 	traces, metrics, logs, propagator := otel.GetTracerProvider(), otel.GetMeterProvider(), otel.GetLoggerProvider(), otel.GetTextMapPropagator()
 	server := httptest.NewServer(newCollector())
