@@ -34,6 +34,15 @@ type Settlement struct {
 	InVain      int           // CopyLater: what the copy's deliveries are told under that name, so that waits can grow
 	Reason      string        // DeadLetter: for machines
 	Description string        // DeadLetter: for people
+	Private     bool          // DeadLetter: the description may repeat the payload
+}
+
+// Public is the description as logs and traces may have it.
+func (s Settlement) Public() string {
+	if s.Private {
+		return "see the dead letter"
+	}
+	return s.Description
 }
 
 // Action is what the broker is asked to do.

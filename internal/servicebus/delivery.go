@@ -129,7 +129,7 @@ func (d *delivery) settled(ctx context.Context, log *slog.Logger, a message.Acti
 	case message.CopyLater:
 		attributes = append(attributes, slog.Duration("delay", s.Delay))
 	case message.DeadLetter:
-		attributes = append(attributes, slog.String("reason", s.Reason), slog.String("description", s.Description))
+		attributes = append(attributes, slog.String("reason", s.Reason), slog.String("description", s.Public()))
 	}
 	if err != nil {
 		log.LogAttrs(ctx, level, "not settled", append(attributes, slog.Any("err", err))...)

@@ -117,6 +117,6 @@ func fail(span trace.Span, err error) {
 func refused(span trace.Span, s message.Settlement) {
 	if s.Action == message.DeadLetter && span.IsRecording() {
 		span.SetAttributes(keyReason.String(s.Reason))
-		span.SetStatus(otelcodes.Error, s.Reason+": "+s.Description)
+		span.SetStatus(otelcodes.Error, s.Reason+": "+s.Public())
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -227,6 +228,26 @@ func TestWhatIsSettledInVainIsAFailedSpan(t *testing.T) { // S3
 		said := attribute.NewSet(process.Attributes()...)
 		if class, _ := said.Value("error.type"); class.AsString() != "undecided" {
 			t.Errorf("error.type is %q, want undecided", class.AsString())
+		}
+	})
+}
+
+func TestAPrivateDescriptionIsInNoSpanAndNoLine(t *testing.T) { // S10
+	inBubble(t, func(t *testing.T, w *world) {
+		spans := w.traced()
+		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement {
+			return message.Settlement{Action: message.DeadLetter, Reason: "DownstreamRejected", Description: "no customer Ada", Private: true}
+		})
+		defer stop()
+		w.send("tasks", "82f3")
+		w.settled("82f3")
+		stop()
+		if said := spans()["process tasks"][0].Status().Description; said != "DownstreamRejected: see the dead letter" {
+			t.Errorf("the span says %q", said)
+		}
+		w.logged("msg=settled", "reason=DownstreamRejected")
+		if strings.Contains(w.log.String(), "Ada") {
+			t.Errorf("logged %s", w.log.String())
 		}
 	})
 }

@@ -84,7 +84,9 @@ func settlementFor(v claim.Verdict, err error, left time.Duration, inVain int) m
 	case claim.Busy:
 		return by(message.Later(v.Wait), left)
 	case claim.Over:
-		return message.Reject(v.Claim.Failure.Reason, v.Claim.Failure.Description)
+		s := message.Reject(v.Claim.Failure.Reason, v.Claim.Failure.Description)
+		s.Private = true // a claim keeps the downstream's detail
+		return s
 	case claim.Refused:
 		return message.Reject(v.Reason, refusals[v.Reason])
 	}

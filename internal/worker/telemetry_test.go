@@ -68,8 +68,8 @@ func TestADetailIsInNoLogAndNoTrace(t *testing.T) {
 		}
 		for count := range 2 { // the second finds the claim over
 			ctx, span := tracer.Start(t.Context(), "process tasks")
-			if s := b.deliver(ctx, count+1); s.Action != message.DeadLetter || s.Description != "POST: 422: Not valid: no customer Ada" {
-				t.Errorf("delivery %d: %s %q", count+1, s.Action, s.Description)
+			if s := b.deliver(ctx, count+1); s.Action != message.DeadLetter || s.Description != "POST: 422: Not valid: no customer Ada" || !s.Private {
+				t.Errorf("delivery %d: %+v", count+1, s)
 			}
 			span.End()
 			told := fmt.Sprint(spans.Ended()[count].Attributes(), spans.Ended()[count].Status(), spans.Ended()[count].Events())

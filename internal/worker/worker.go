@@ -89,10 +89,10 @@ func (w *Worker) tell(ctx context.Context, j *job, o outcome, v claim.Verdict, s
 	if !w.Log.Enabled(ctx, level) {
 		return
 	}
-	attrs := []slog.Attr{
+	attrs := append(make([]slog.Attr, 0, 12), // room for all, on the stack
 		slog.String("task", j.task.ExecutionID), slog.Int("run", j.task.Run), slog.Int("delivery", j.delivery.Count),
 		slog.Int64("fence", v.Claim.Fence), slog.String("verdict", v.Kind.String()), slog.String("settlement", s.Action.String()),
-	}
+	)
 	switch s.Action {
 	case message.CopyLater:
 		attrs = append(attrs, slog.String("owner", v.Claim.Owner), slog.Duration("delay", s.Delay))
@@ -100,6 +100,9 @@ func (w *Worker) tell(ctx context.Context, j *job, o outcome, v claim.Verdict, s
 		attrs = append(attrs, slog.String("reason", s.Reason), slog.String("type", j.task.Type))
 	}
 	attrs = append(attrs, slog.Duration("took", time.Since(j.delivery.Received)))
+	if o.Effect != 0 { // it has worked: a repetition that was suppressed is "done" too
+		attrs = append(attrs, slog.String("effect", o.Effect.String()))
+	}
 	if failed {
 		attrs = append(attrs, slog.String("call", o.Description))
 	}

@@ -61,9 +61,9 @@ func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
 		err     error
 		want    string
 	}{
-		"applied":     {outcome{Outcome: message.Outcome{Effect: message.EffectApplied}}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s`},
+		"applied":     {outcome{Outcome: message.Outcome{Effect: message.EffectApplied}}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s effect=applied`},
 		"no call":     {outcome{}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s`},
-		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s call="POST: connection refused"`},
+		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s effect="not applied" call="POST: connection refused"`},
 		"no store":    {outcome{}, errors.New("no store"), `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s err="no store"`},
 	} {
 		t.Run(name, func(t *testing.T) {
