@@ -16,8 +16,8 @@ func (p Providers) Logger(log *slog.Logger) *slog.Logger {
 	if _, off := p.Logs.(nolog.LoggerProvider); off || p.Logs == nil {
 		return slog.New(local)
 	}
-	level := enabledAs{local, otelslog.NewHandler("oneeffect", otelslog.WithLoggerProvider(p.Logs))}
-	return slog.New(slog.NewMultiHandler(local, level))
+	sent := exported{local, otelslog.NewHandler("oneeffect", otelslog.WithLoggerProvider(p.Logs))}
+	return slog.New(slog.NewMultiHandler(local, sent))
 }
 
 // correlated writes the trace that a line belongs to.
@@ -36,18 +36,48 @@ func (h correlated) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 func (h correlated) WithGroup(name string) slog.Handler { return correlated{h.Handler.WithGroup(name)} }
 
-// enabledAs is a handler that takes what another one takes: one level for both.
-type enabledAs struct {
+// exported is a handler that takes what another one takes, one level for both, and tells
+// errors as text.
+type exported struct {
 	as slog.Handler
 	slog.Handler
 }
 
-func (h enabledAs) Enabled(ctx context.Context, level slog.Level) bool {
+func (h exported) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.as.Enabled(ctx, level)
 }
-func (h enabledAs) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return enabledAs{h.as, h.Handler.WithAttrs(attrs)}
+
+// Handle keeps a line with an error a line. The bridge would make an exception of it, which
+// Application Insights puts into another table, without its message: who asks for the lines
+// about a task would miss just those that say what went wrong.
+func (h exported) Handle(ctx context.Context, r slog.Record) error {
+	plain := true
+	for a := range r.Attrs {
+		plain = plain && errorIn(a) == nil
+	}
+	if plain {
+		return h.Handler.Handle(ctx, r)
+	}
+	worded := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	for a := range r.Attrs {
+		if err := errorIn(a); err != nil {
+			a.Value = slog.StringValue(err.Error())
+		}
+		worded.AddAttrs(a)
+	}
+	return h.Handler.Handle(ctx, worded)
 }
-func (h enabledAs) WithGroup(name string) slog.Handler {
-	return enabledAs{h.as, h.Handler.WithGroup(name)}
+
+func errorIn(a slog.Attr) (err error) {
+	if a.Value.Kind() == slog.KindAny { // of other kinds, Any allocates
+		err, _ = a.Value.Any().(error)
+	}
+	return err
+}
+
+func (h exported) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return exported{h.as, h.Handler.WithAttrs(attrs)}
+}
+func (h exported) WithGroup(name string) slog.Handler {
+	return exported{h.as, h.Handler.WithGroup(name)}
 }

@@ -3,7 +3,9 @@ package telemetry
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"log/slog"
+	"maps"
 	"net/http/httptest"
 	"testing"
 
@@ -43,6 +45,27 @@ func TestALineNamesItsTraceHereAndWhereLogsGo(t *testing.T) {
 	id := at.TraceID()
 	if len(records) != 1 || records[0].GetBody().GetStringValue() != "handled" || !bytes.Equal(records[0].GetTraceId(), id[:]) {
 		t.Errorf("sent %v", records)
+	}
+}
+
+func TestALineWithAnErrorIsNoException(t *testing.T) {
+	receiver := newCollector()
+	server := httptest.NewServer(receiver)
+	defer server.Close()
+	p, err := Start(t.Context(), Options{Getenv: environment(t, map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": server.URL})})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Logger(slog.New(slog.NewTextHandler(t.Output(), nil))).Warn("handled", "task", "82f3", "err", errors.New("no store"))
+	if err := p.Shutdown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]string{}
+	for _, kv := range received(t, receiver.logs).GetResourceLogs()[0].GetScopeLogs()[0].GetLogRecords()[0].GetAttributes() {
+		got[kv.GetKey()] = kv.GetValue().GetStringValue()
+	}
+	if want := map[string]string{"task": "82f3", "err": "no store"}; !maps.Equal(got, want) {
+		t.Errorf("sent %v, want %v", got, want)
 	}
 }
 
