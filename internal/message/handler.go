@@ -157,8 +157,8 @@ type Outcome struct {
 
 // Words are all that is said about it, for the claim, the event and the dead letter.
 func (o Outcome) Words() string {
-	if o.Detail == "" {
-		return o.Description
+	if o.Description == "" || o.Detail == "" {
+		return o.Description + o.Detail
 	}
 	return Line(o.Description + ": " + o.Detail)
 }

@@ -24,6 +24,7 @@ type outcome struct {
 // that is no success. A step may have a result wherever it stands: the version
 // that made it may have declared others after it.
 func (w *Worker) call(ctx context.Context, lease *claim.Lease, j *job) (o outcome) {
+	j.granted = lease.Claim().Fence
 	steps := j.declared.Calls()
 	for i, step := range steps {
 		if made, kept := lease.Claim().Steps[step.Name]; kept {

@@ -150,6 +150,28 @@ func TestWhatBefallsALeaseIsCounted(t *testing.T) {
 	})
 }
 
+// Who reads the lines of a task sees under which grant each effect was told, also of a worker
+// that was overtaken and ends by its successor's verdict.
+func TestALineHasTheFenceOfItsOwnGrant(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		other := b.another("worker-2")
+		var log strings.Builder
+		b.Log = slog.New(slog.NewTextHandler(&log, nil))
+		applied := message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
+		b.answer = func(context.Context, message.Call) message.Outcome {
+			b.hub.Jump(10 * time.Minute)
+			b.answer = func(context.Context, message.Call) message.Outcome { return applied }
+			b.Worker = other
+			b.deliver(t.Context(), 2)
+			return applied
+		}
+		b.deliver(t.Context(), 1)
+		if line := log.String(); b.stands().Fence != 2 || !strings.Contains(line, "fence=1 verdict=done") || !strings.Contains(line, "effect=applied") {
+			t.Errorf("the claim has fence %d, and the first worker logged %s", b.stands().Fence, line)
+		}
+	})
+}
+
 // wantCounted wants these series and no others.
 func wantCounted(t *testing.T, reader sdkmetric.Reader, want map[string]int64) {
 	t.Helper()

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,7 +92,7 @@ func (w *Worker) tell(ctx context.Context, j *job, o outcome, v claim.Verdict, s
 	}
 	attrs := append(make([]slog.Attr, 0, 12), // room for all, on the stack
 		slog.String("task", j.task.ExecutionID), slog.Int("run", j.task.Run), slog.Int("delivery", j.delivery.Count),
-		slog.Int64("fence", v.Claim.Fence), slog.String("verdict", v.Kind.String()), slog.String("settlement", s.Action.String()),
+		slog.Int64("fence", cmp.Or(j.granted, v.Claim.Fence)), slog.String("verdict", v.Kind.String()), slog.String("settlement", s.Action.String()),
 	)
 	switch s.Action {
 	case message.CopyLater:
@@ -119,6 +120,7 @@ type job struct {
 	handler     message.Handler
 	declared    message.Declaration
 	fingerprint string
+	granted     int64 // the fence under which it has worked; 0: it has not
 	fenced      int64 // the fence under which a write was refused, since another had the claim; 0: none
 }
 
