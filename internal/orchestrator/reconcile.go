@@ -269,6 +269,7 @@ func (r *reconciler) look(ctx context.Context, stands execution.Stored, deadLett
 	if stands.At.IsZero() {
 		return 0, fmt.Errorf("load %s: %w: the answer has no Date header, without which nothing can be too old: let the gateway's pass", e.ExecutionID, message.ErrRefused)
 	}
+	ctx = withTraceparent(ctx, e.TraceParent) // how it ends belongs to its story
 	known := look(e)
 	known.DeadLetter, known.Now = deadLetter, stands.At
 	found, c, err := r.Claims.Examine(ctx, known)
@@ -351,6 +352,6 @@ func (r *reconciler) redispatch(ctx context.Context, stands execution.Stored) er
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
 	count(ctx, r.Counters.redispatched)
-	r.Log.LogAttrs(ctx, slog.LevelInfo, "sent again", slog.String("task", e.ExecutionID), slog.Int("run", e.Run), slog.Int("times", next.Count))
+	r.Log.LogAttrs(bounded, slog.LevelInfo, "sent again", slog.String("task", e.ExecutionID), slog.Int("run", e.Run), slog.Int("times", next.Count))
 	return nil
 }

@@ -1,0 +1,42 @@
+package orchestrator_test
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+)
+
+// tracesOfLines is a log that keeps in which trace each message was written last.
+type tracesOfLines struct {
+	slog.Handler
+	of map[string]string
+}
+
+func (l tracesOfLines) Handle(ctx context.Context, r slog.Record) error {
+	l.of[r.Message] = trace.SpanContextFromContext(ctx).TraceID().String()
+	return l.Handler.Handle(ctx, r)
+}
+
+// No event carries the trace on where the broker has dead-lettered a task, or lost it.
+func TestTheReconcilerGoesOnInTheTraceOfTheRequest(t *testing.T) { // E4, E5
+	const id = "0af7651916cd43dd8448eb211c80319c"
+	inBubble(t, func(t *testing.T, b *bench) {
+		lines := tracesOfLines{slog.NewTextHandler(t.Output(), nil), map[string]string{}}
+		b.Log = slog.New(lines)
+		b.ctx = propagation.TraceContext{}.Extract(t.Context(), propagation.MapCarrier{"traceparent": "00-" + id + "-b7ad6b7169203331-01"})
+		b.runs(t, "82f3", 1)
+		b.runs(t, "lost", 1)
+		b.bury(t, "82f3", 1, "MaxDeliveryCountExceeded")
+		time.Sleep(2 * b.ReconcileAge)
+		b.reconcileFor(t, oneRound)
+		for _, line := range []string{"reconciled", "sent again"} {
+			if lines.of[line] != id {
+				t.Errorf("%q is in the trace %q, want that of the request", line, lines.of[line])
+			}
+		}
+	})
+}
