@@ -200,6 +200,7 @@ func processFlips() []flip {
 			flip{apps, at, prefix + "LOCK', value: '5m'", prefix + "LOCK', value: '4m'"}, flip{apps, at, prefix + "GRACE', value: '90s'", prefix + "GRACE', value: '80s'"},
 			flip{apps, at, prefix + "GRACE', value: '90s'", prefix + "GRACE', value: '150s'"}, flip{apps, at, prefix + "LOCK", prefix + "LOCKS"},
 			flip{apps, at, prefix + "SERVICEBUS_NAMESPACE", "X"}, flip{apps, at, prefix + "COSMOS_ENDPOINT", "X"}, flip{apps, at, "AZURE_CLIENT_ID", "AZURE_CLIENT"},
+			flip{apps, at, "'delta'", "'cumulative'"}, flip{azure + name + ".yaml", "TEMPORALITY", "delta", "cumulative"},
 			flip{apps, at, "ManagedIdentityCredential", "AzureCLICredential"}, flip{apps, at, "900MiB", "2000MiB"}, flip{apps, at, "http/protobuf", "grpc"}, flip{apps, at, "'0.1'", "'0.2'"},
 			flip{apps, "resource " + name + " '", "terminationGracePeriodSeconds: 120", "terminationGracePeriodSeconds: 60"}, flip{apps, "resource " + name + " '", "cooldownPeriod: 600", "cooldownPeriod: 300"},
 			flip{apps, "resource " + name + " '", "messageCount: '", "messageCount: '1"}, flip{apps, "resource " + name + " '", "memory: '1Gi'", "memory: '2Gi'"},

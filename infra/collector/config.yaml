@@ -1,6 +1,8 @@
 # The OpenTelemetry Collector between the three processes and Application Insights.
 # Processes send OTLP, by gRPC or HTTP; what they are told is
-# OTEL_EXPORTER_OTLP_ENDPOINT, and nothing of Azure.
+# OTEL_EXPORTER_OTLP_ENDPOINT, and nothing of Azure. They must send metrics as deltas
+# (OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta): the exporter converts
+# nothing, and Application Insights adds rows up.
 #
 # Checked against version 0.161.0 of the contrib distribution by `make otel-check`,
 # with the very exporter: a misspelt key of azure_monitor is taken in silence.

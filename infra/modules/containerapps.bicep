@@ -54,6 +54,7 @@ var workerEnvironment = [
   { name: 'GOMEMLIMIT', value: '900MiB' }
   { name: 'OTEL_EXPORTER_OTLP_ENDPOINT', value: 'http://${collectorName}' }
   { name: 'OTEL_EXPORTER_OTLP_PROTOCOL', value: 'http/protobuf' }
+  { name: 'OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE', value: 'delta' }
   { name: 'OTEL_TRACES_SAMPLER', value: 'parentbased_traceidratio' }
   { name: 'OTEL_TRACES_SAMPLER_ARG', value: '0.1' }
 ]
@@ -74,6 +75,7 @@ var orchestratorEnvironment = [
   { name: 'GOMEMLIMIT', value: '900MiB' }
   { name: 'OTEL_EXPORTER_OTLP_ENDPOINT', value: 'http://${collectorName}' }
   { name: 'OTEL_EXPORTER_OTLP_PROTOCOL', value: 'http/protobuf' }
+  { name: 'OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE', value: 'delta' }
   { name: 'OTEL_TRACES_SAMPLER', value: 'parentbased_traceidratio' }
   { name: 'OTEL_TRACES_SAMPLER_ARG', value: '0.1' }
 ]
@@ -90,6 +92,7 @@ var projectorEnvironment = [
   { name: 'GOMEMLIMIT', value: '900MiB' }
   { name: 'OTEL_EXPORTER_OTLP_ENDPOINT', value: 'http://${collectorName}' }
   { name: 'OTEL_EXPORTER_OTLP_PROTOCOL', value: 'http/protobuf' }
+  { name: 'OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE', value: 'delta' }
   { name: 'OTEL_TRACES_SAMPLER', value: 'parentbased_traceidratio' }
   { name: 'OTEL_TRACES_SAMPLER_ARG', value: '0.1' }
 ]

@@ -24,6 +24,8 @@ func uncommented(text string) string {
 	return kept.String()
 }
 
+const temporality = "OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE"
+
 // variables: each is a flag's, or known, or one that handlers.yaml asks for.
 func (w *world) variables(p *process) {
 	file := p.target.file
@@ -57,6 +59,9 @@ func (w *world) variables(p *process) {
 		if p.environment[variable] == "" {
 			w.problem(file, "%s is not told %s", p.name, variable)
 		}
+	}
+	if p.target.real && p.environment[temporality] != "delta" {
+		w.problem(file, "%s is not told %s=delta: alerts would add its totals up", p.name, temporality)
 	}
 	if p.target.real && (p.environment["COSMOS_KEY"] != "" || p.environment["SERVICEBUS_CONNECTION_STRING"] != "") {
 		w.problem(file, "%s is given a key, where identities are for", p.name)
