@@ -38,7 +38,10 @@ func Launch(ctx context.Context, env []string, program string, args ...string) (
 	s := &Server{program: filepath.Base(program), end: end, ended: make(chan struct{})}
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), env...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.Cancel = func() error {
+		_ = cmd.Process.Signal(syscall.SIGCONT) // it may be paused; if it is gone, the next line says so
+		return cmd.Process.Signal(syscall.SIGTERM)
+	}
 	cmd.WaitDelay = patience
 	cmd.Stderr = &s.stderr
 	stdout, err := cmd.StdoutPipe()

@@ -7,6 +7,9 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strings"
+	"sync"
+	"time"
 
 	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/telemetry"
@@ -21,33 +24,53 @@ func startCollector(ctx context.Context) (*measure.Server, error) {
 	return measure.LaunchSelf(ctx, collectCommand)
 }
 
-// collect takes whatever is sent to it, until the context ends.
+// collect takes whatever is posted to it, until the context ends. A GET finds the paths that something was posted to.
 func collect(ctx context.Context, stdout io.Writer) error {
+	var posted sync.Map
 	return measure.Serve(ctx, "control", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // what cannot be read ends the connection by itself
+		if n, err := io.Copy(io.Discard, r.Body); n > 0 && err == nil {
+			posted.Store(r.URL.Path, true)
+		}
 		w.Header().Set("Content-Type", "application/x-protobuf")
+		if _, found := posted.Load(r.URL.Path); !found {
+			http.NotFound(w, r)
+		}
 	}), stdout)
 }
 
-// sampled are providers that send one trace in ten and all metrics to the collector. The exporters read the process's own environment
-// when they are made, so that is where they are told, and only for so long: a program that is started later has telemetry off.
-func sampled(ctx context.Context, collector *measure.Server) (telemetry.Providers, error) {
-	variables := map[string]string{
-		"OTEL_EXPORTER_OTLP_ENDPOINT": "http://" + collector.Control,
-		"OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
-		"OTEL_LOGS_EXPORTER":          "none",
-		"OTEL_METRIC_EXPORT_INTERVAL": "1000",
-		"OTEL_TRACES_SAMPLER":         "parentbased_traceidratio",
-		"OTEL_TRACES_SAMPLER_ARG":     "0.1",
+// collected fails unless every signal has arrived: telemetry that does not work is fast.
+func collected(ctx context.Context, collector *measure.Server) error {
+	for _, signal := range []string{"traces", "metrics", "logs"} {
+		if _, err := collector.Ask(ctx, http.MethodGet, "/v1/"+signal, ""); err != nil {
+			return fmt.Errorf("no %s have arrived at the collector: %w", signal, err)
+		}
 	}
-	for name, value := range variables {
+	return nil
+}
+
+// exporting are the variables of infra/, by which one trace in ten and all metrics go to the collector. logs is the
+// exporter of the log; metrics is how often those are sent, since no turn lasts the minute that is usual.
+func exporting(collector *measure.Server, logs string, metrics time.Duration) []string {
+	return []string{
+		"OTEL_EXPORTER_OTLP_ENDPOINT=http://" + collector.Control,
+		"OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf",
+		"OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta",
+		"OTEL_LOGS_EXPORTER=" + logs,
+		fmt.Sprint("OTEL_METRIC_EXPORT_INTERVAL=", metrics.Milliseconds()),
+		"OTEL_TRACES_SAMPLER=parentbased_traceidratio",
+		"OTEL_TRACES_SAMPLER_ARG=0.1",
+	}
+}
+
+// sampled are providers of traces and metrics for this process. The exporters read its own environment when they are
+// made, so that is where they are told, and only for so long: a program that is started later has telemetry off.
+func sampled(ctx context.Context, collector *measure.Server) (_ telemetry.Providers, err error) {
+	for _, variable := range exporting(collector, "none", time.Second) {
+		name, value, _ := strings.Cut(variable, "=")
 		if err := os.Setenv(name, value); err != nil {
 			return telemetry.Providers{}, fmt.Errorf("switch traces on: %w", err)
 		}
+		defer func() { err = errors.Join(err, os.Unsetenv(name)) }()
 	}
-	providers, err := telemetry.Start(ctx, telemetry.Options{Service: "bench", Getenv: process.Environment(os.Environ()).Get})
-	for name := range variables {
-		err = errors.Join(err, os.Unsetenv(name))
-	}
-	return providers, err
+	return telemetry.Start(ctx, telemetry.Options{Service: "bench", Getenv: process.Environment(os.Environ()).Get})
 }

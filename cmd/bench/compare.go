@@ -74,7 +74,8 @@ func (b *bench) measureWorker(ctx context.Context) error {
 	return b.leaving(ctx, "goroutines left by all of them", b.compareWorker)
 }
 
-// measureTelemetry compares the worker with one that is watched: by its log, and by traces and metrics.
+// measureTelemetry compares the worker with one that is watched: by its log, and by traces and metrics. It is for what
+// they allocate; for their time its turns are too coarse, see measureOverhead.
 func (b *bench) measureTelemetry(ctx context.Context) error {
 	return b.leaving(ctx, "goroutines left by those that are watched", b.compareWatched)
 }
@@ -119,7 +120,7 @@ func (b *bench) compareWatched(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	err = b.compare(ctx, b.tasks,
+	return b.compare(ctx, b.tasks,
 		&variant{name: "worker, silent", site: s, make: func() (loop, error) { return newProduct(s, slots, silent, quiet()) }},
 		&variant{name: "worker, log", than: "worker, silent", site: s, make: func() (loop, error) { return newProduct(s, slots, silent, loud()) }},
 		&variant{name: "worker, telemetry", than: "worker, silent", site: s, traced: true, make: func() (loop, error) {
@@ -130,12 +131,6 @@ func (b *bench) compareWatched(ctx context.Context) (err error) {
 			return newProduct(s, slots, traces, quiet())
 		}},
 	)
-	if err != nil {
-		return err
-	}
-	b.share("worker, log", "worker, silent", measure.Goal{})
-	b.share("worker, telemetry", "worker, silent", measure.AtLeast(0.95))
-	return nil
 }
 
 // compare measures variants in turns, each turn begun by another.

@@ -2,7 +2,8 @@
 // program and the emulators as processes of their own, and all share this machine's processors. Linux only, for what /proc tells.
 //
 //	worker       the same tasks by the worker, by a loop that a careful hand would write, and by one that guards nothing
-//	telemetry    the worker, the worker with its log, and with traces and metrics
+//	telemetry    what the worker allocates with its log, and with traces and metrics
+//	overhead     what telemetry costs the worker's program, on and off
 //	alone        a task that comes alone, and how long it takes
 //	cost         operations and request units of one task, by the kind of its handler
 //	concurrency  the worker with 1 to 256 slots
@@ -84,6 +85,7 @@ func (b *bench) parts() []measure.Part {
 	return []measure.Part{
 		{Name: "worker", Measure: b.measureWorker},
 		{Name: "telemetry", Measure: b.measureTelemetry},
+		{Name: "overhead", Measure: b.measureOverhead},
 		{Name: "alone", Measure: b.measureAlone},
 		{Name: "cost", Measure: b.measureCost},
 		{Name: "concurrency", Measure: b.measureConcurrency},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -60,7 +61,8 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	}
 	for _, name := range []string{
 		"bare: throughput", "ideal: client", "worker: throughput", "worker: allocations", "worker: allocated", "worker, log: client",
-		"worker, telemetry: server", "worker, telemetry, share of worker, silent", "worker, share of ideal", "worker, share of ideal, one write",
+		"worker, telemetry: server", "worker, share of ideal", "worker, share of ideal, one write",
+		"telemetry off, share of uninstrumented", "telemetry on, share of telemetry off", "telemetry on: worker", "calls of 50ms, telemetry on: throughput",
 		"worker, a task alone: half are settled within", "worker, share of bare by processor time",
 		"a keyless task: worker's request units", "a task of 3 steps: calls", "a keyed task of 200 KB: orchestrator's request units",
 		"worker, payload of 1 KB: throughput", "worker, payload of 200 KB: allocated", "worker, 1000 queued: emulator's memory", "worker, 1000 queued: throughput",
@@ -131,6 +133,35 @@ func TestMoreTasksThanTheLedgerHoldsAreRefusedBeforeAnythingRuns(t *testing.T) {
 	}
 	if err := b.compare(t.Context(), 7500, variants(one, two)...); !errors.Is(err, made) {
 		t.Errorf("%v, want each site to hold its own", err)
+	}
+}
+
+func TestInstrumentationIsTakenOutOrMissed(t *testing.T) {
+	const source = "func (c *Client) inject(p int) int {\n\treturn p + 1\n}\nfunc injected() {\n}\n"
+	got, err := emptied([]byte(source), map[string]string{"inject": "p"})
+	if want := strings.Replace(source, "int {", "int { if true { return p }", 1); err != nil || string(got) != want {
+		t.Errorf("%s, %v; want %s", got, err, want)
+	}
+	if _, err := emptied([]byte(source), map[string]string{"renamed": ""}); err == nil || !strings.Contains(err.Error(), "0 functions are called renamed") {
+		t.Errorf("%v, want the function missed", err)
+	}
+}
+
+func TestASignalThatHasNotArrivedIsMissed(t *testing.T) {
+	collector, err := startCollector(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, signal := range []string{"traces", "metrics", "logs"} {
+		if err := collected(t.Context(), collector); err == nil || !strings.HasPrefix(err.Error(), "no "+signal) {
+			t.Errorf("%v, want %s missed", err, signal)
+		}
+		if _, err := collector.Ask(t.Context(), http.MethodPost, "/v1/"+signal, "some"); err != nil {
+			t.Error(err)
+		}
+	}
+	if err := errors.Join(collected(t.Context(), collector), collector.Stop()); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -16,12 +16,17 @@ const manyTasks = 500
 
 // hire starts the worker's program at a site.
 func (b *bench) hire(ctx context.Context, s *site, flags ...string) (*measure.Server, error) {
+	return b.launch(ctx, s, b.worker, nil, flags...)
+}
+
+// launch starts a program of the worker at a site, with some variables more.
+func (b *bench) launch(ctx context.Context, s *site, program string, env []string, flags ...string) (*measure.Server, error) {
 	file := filepath.Join(b.work, "handlers.yaml")
 	if err := os.WriteFile(file, []byte(handlers), 0o600); err != nil {
 		return nil, fmt.Errorf("declare the handlers: %w", err)
 	}
 	flags = append([]string{"-id=bench", "-cosmos-endpoint=" + s.cosmosURL(), "-handlers=" + file}, flags...)
-	return measure.Launch(ctx, s.environment(), b.worker, flags...)
+	return measure.Launch(ctx, append(s.environment(), env...), program, flags...)
 }
 
 // measureMemory looks at the worker's program while the downstream holds all its calls.

@@ -22,6 +22,7 @@ type crew struct {
 	name    string
 	site    *site
 	workers []*measure.Server
+	traced  bool // its tasks come with a trace context
 }
 
 // measureReplicas has one queue emptied by one, two, four and eight of the worker's programs, in turns. Those whose turn
@@ -59,8 +60,7 @@ func (b *bench) assemble(ctx context.Context, n int) (*crew, error) {
 	if c.site, err = b.newSite(ctx, fmt.Sprint("replicas-", n)); err != nil {
 		return nil, err
 	}
-	rule := fmt.Sprintf(`{"name":"latency","match":{"service":"downstream"},"do":"delay","delay":%q}`, latency)
-	_, err = c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule)
+	err = c.delayCalls(ctx)
 	for ; n > 0 && err == nil; n-- {
 		var w *measure.Server
 		if w, err = b.hire(ctx, c.site, "-log-level=warn"); err == nil {
@@ -73,6 +73,13 @@ func (b *bench) assemble(ctx context.Context, n int) (*crew, error) {
 	return c, nil
 }
 
+// delayCalls gives the downstream its latency.
+func (c *crew) delayCalls(ctx context.Context) error {
+	rule := fmt.Sprintf(`{"name":"latency","match":{"service":"downstream"},"do":"delay","delay":%q}`, latency)
+	_, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule)
+	return err
+}
+
 func (c *crew) close(ctx context.Context) error {
 	var errs []error
 	for _, w := range c.workers {
@@ -81,23 +88,36 @@ func (c *crew) close(ctx context.Context) error {
 	return errors.Join(append(errs, c.site.close(ctx))...)
 }
 
-// empty puts tasks into the queue and says how long it takes from then until the last is settled. The rule that tells
-// so changes nothing.
+// empty puts tasks into the queue and says how long it takes from then until the last is settled.
 func (c *crew) empty(ctx context.Context, tasks int, name string) (time.Duration, error) {
-	rule := fmt.Sprintf(`{"name":%q,"match":{"service":"servicebus","operation":"complete","entity":"tasks"},"when":"after","do":"delay","delay":"1ms","nth":%d}`, name, tasks)
-	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {
+	settled, err := c.expect(ctx, tasks, name)
+	if err != nil {
 		return 0, err
 	}
 	began := time.Now()
-	if err := c.site.fill(ctx, tasks, payload, false); err != nil {
+	if err := c.site.fill(ctx, tasks, payload, c.traced); err != nil {
 		return 0, err
 	}
-	if _, err := c.site.server.Ask(ctx, http.MethodGet, "/control/rules/"+name+"?for=reached&wait=60s", ""); err != nil {
-		return 0, fmt.Errorf("%s: %w", c.name, err)
+	if err := settled(ctx); err != nil {
+		return 0, err
 	}
 	took := time.Since(began)
-	_, err := c.site.server.Ask(ctx, http.MethodDelete, "/control/rules/"+name, "")
+	_, err = c.site.server.Ask(ctx, http.MethodDelete, "/control/rules/"+name, "")
 	return took, err
+}
+
+// expect returns what waits until so many tasks more are settled. The rule that tells so changes nothing.
+func (c *crew) expect(ctx context.Context, tasks int, name string) (settled func(context.Context) error, err error) {
+	rule := fmt.Sprintf(`{"name":%q,"match":{"service":"servicebus","operation":"complete","entity":"tasks"},"when":"after","do":"delay","delay":"1ms","nth":%d}`, name, tasks)
+	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) error { // for long, since a crew may be paused for most of the time
+		if _, err := c.site.server.Ask(ctx, http.MethodGet, "/control/rules/"+name+"?for=reached&wait=10m", ""); err != nil {
+			return fmt.Errorf("%s: %w", c.name, err)
+		}
+		return nil
+	}, nil
 }
 
 // spent is the processor time of the workers, and of the emulator.

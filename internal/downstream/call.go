@@ -115,7 +115,7 @@ func (h *caller) request(ctx context.Context, key string, body []byte, authoriza
 	r := h.same.WithContext(ctx) // a copy
 	r.Header = h.same.Header.Clone()
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	h.propagator.Inject(ctx, propagation.HeaderCarrier(r.Header))
+	h.inject(ctx, r.Header)
 	if authorization != "" {
 		r.Header.Set("Authorization", authorization)
 	}

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
 	nometric "go.opentelemetry.io/otel/metric/noop"
+	"go.opentelemetry.io/otel/propagation"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/semconv/v1.43.0/httpconv"
 	"go.opentelemetry.io/otel/trace"
@@ -61,6 +62,11 @@ func (h *watched) start(ctx context.Context, method, task string) (context.Conte
 		span.SetAttributes(keyTask.String(task))
 	}
 	return ctx, span
+}
+
+// inject sends the trace context on.
+func (h *caller) inject(ctx context.Context, header http.Header) {
+	h.propagator.Inject(ctx, propagation.HeaderCarrier(header))
 }
 
 // What a call says beside the names of the conventions.
