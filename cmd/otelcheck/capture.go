@@ -48,9 +48,11 @@ func (p programs) capture(ctx context.Context, stdout, stderr io.Writer) ([]enve
 	demo := exec.CommandContext(ctx, p.local, "demo", "-stock")
 	demo.Env = append(os.Environ(), "KEEP=",
 		"OTEL_EXPORTER_OTLP_ENDPOINT=http://"+otlp, "OTEL_EXPORTER_OTLP_PROTOCOL=grpc",
+		"OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta",
 		"OTEL_TRACES_SAMPLER=parentbased_always_on", "OTEL_RESOURCE_ATTRIBUTES=service.namespace=oneeffect",
-		// Short, so that a process that is killed has told most of what it did.
-		"OTEL_BSP_SCHEDULE_DELAY=20", "OTEL_BLRP_SCHEDULE_DELAY=20", "OTEL_METRIC_EXPORT_INTERVAL=500")
+		// Short, so that a process that is killed has told most of what it did, and
+		// that metrics are sent several times.
+		"OTEL_BSP_SCHEDULE_DELAY=20", "OTEL_BLRP_SCHEDULE_DELAY=20", "OTEL_METRIC_EXPORT_INTERVAL=50")
 	demo.Stdout, demo.Stderr = stdout, stderr
 	demo.Cancel = func() error { return demo.Process.Signal(syscall.SIGTERM) } // so that it ends its own processes
 	demo.WaitDelay = 30 * time.Second

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -107,8 +108,11 @@ func examine(all []envelope) findings {
 	}
 	f.spans(inside, root)
 	f.operations = operationsOf(all, root.operation())
+	f.want(f.operations == 1, "one operation for all that was done for %s: there are %d", task, f.operations)
 	f.links(all, inside, root)
 	f.rest(all, root)
+	f.sums(all)
+	f.discreet(all)
 	return f
 }
 
@@ -212,6 +216,42 @@ func (f *findings) rest(all []envelope, root envelope) {
 	for _, role := range []string{orchestrator, worker, projector} {
 		for _, name := range metrics[role] {
 			f.want(measured[role+" "+name], "metric %s of %s", name, role)
+		}
+	}
+}
+
+// happened is what the demo does once, by the counter and the dimension that say so.
+var happened = []struct{ counter, dimension, value string }{
+	{"oneeffect.worker.claims", "oneeffect.outcome", "takeover"},
+	{"oneeffect.servicebus.dead_letters", "oneeffect.reason", "OutcomeUnknown"},
+	{"oneeffect.orchestrator.events", "oneeffect.decision", "no-op"},
+}
+
+// sums adds rows up as alerts and the workbook do. The exporter hands on what it is given:
+// a counter that is sent as its total is counted again at every export.
+func (f *findings) sums(all []envelope) {
+	for _, h := range happened {
+		sum := 0.0
+		for _, e := range all {
+			for _, m := range e.Data.BaseData.Metrics {
+				if m.Name == h.counter && e.Data.BaseData.Properties[h.dimension] == h.value {
+					sum += m.Value
+				}
+			}
+		}
+		f.want(sum == 1, "a sum of 1 for %s of %s: its rows add up to %v", h.value, h.counter, sum)
+	}
+}
+
+// private is in the demo, and must be in no signal: a payload, what the downstream says of
+// one, and the keys of the emulators.
+var private = []string{"Lovelace", "the payload asks for this failure", "SAS_KEY_VALUE", "C2y6yDjf5"}
+
+func (f *findings) discreet(all []envelope) {
+	for _, e := range all {
+		said, err := json.Marshal(e.Data)
+		for _, text := range private {
+			f.want(err == nil && !strings.Contains(string(said), text), "silence about %q in %s %s of %s", text, e.Data.BaseType, e.Data.BaseData.Name, e.instance())
 		}
 	}
 }

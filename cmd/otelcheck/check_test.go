@@ -95,12 +95,28 @@ func TestAnythingWrongWithASpanIsNoticed(t *testing.T) {
 	}
 }
 
+func TestACountThatIsSentAgainIsNoticed(t *testing.T) {
+	all := sample(t)
+	i := slices.IndexFunc(all, func(e envelope) bool { return e.Data.BaseData.Properties["oneeffect.outcome"] == "takeover" })
+	if found := examine(append(all, all[i])); len(found.problems) != 1 || !strings.Contains(found.problems[0], "add up to 2") {
+		t.Errorf("%q", found.problems)
+	}
+}
+
+func TestAPayloadInASignalIsNoticed(t *testing.T) {
+	all := sample(t)
+	all[0].Data.BaseData.Properties["err"] = "no customer Ada Lovelace"
+	if found := examine(all); len(found.problems) != 1 || !strings.Contains(found.problems[0], "silence about") {
+		t.Errorf("%q", found.problems)
+	}
+}
+
 func TestAnOperationMoreIsCounted(t *testing.T) {
 	all := sample(t)
 	i := slices.IndexFunc(all, func(e envelope) bool { return e.Data.BaseData.Properties["oneeffect.claim"] == "takeover" })
 	all[i].Tags["ai.operation.id"] = "00000000000000000000000000000001"
 	delete(all[i].Data.BaseData.Properties, "_MS.links")
-	if found := examine(all); found.operations != 2 || len(found.problems) == 0 {
+	if found := examine(all); found.operations != 2 || !strings.Contains(strings.Join(found.problems, "\n"), "there are 2") {
 		t.Errorf("%s", found.summary())
 	}
 }

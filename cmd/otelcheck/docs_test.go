@@ -47,8 +47,8 @@ var columns = map[string]func(envelope) string{
 }
 
 // language is what the queries use of Kusto's own words.
-var language = strings.Fields(`let toscalar where top by asc desc project order summarize union and or in bin
-	tostring toint todouble isnotempty ago count countif sum avg max percentile dcount arg_max take_any false customDimensions`)
+var language = strings.Fields(`let where top by asc desc project order summarize union and or in bin
+	tostring toint todouble isempty isnotempty ago count countif sum avg max percentile dcount make_set_if coalesce startofday now false customDimensions`)
 
 var (
 	fence     = regexp.MustCompile("(?s)```kusto\n(.*?)```")
