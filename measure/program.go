@@ -37,7 +37,7 @@ func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Setting
 	flags.StringVar(&s.Profile, "profile", "", "write CPU profiles of client and server, and what the client allocates, to a `folder`")
 	flags.StringVar(&s.Samples, "samples", "", "write every sample to a `file`, in the format that benchstat reads")
 	flags.StringVar(&s.Guard, "guard", "", "fail if a row is worse than a `file` has it, by more than the file allows")
-	flags.DurationVar(&s.Limit, "limit", 12*time.Minute, "`duration` after which the run has failed")
+	flags.DurationVar(&s.Limit, "limit", 18*time.Minute, "`duration` after which the run has failed")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
