@@ -91,6 +91,11 @@ fmt: ## format every Go file
 lint: bin/golangci-lint-$(GOLANGCI_LINT_VERSION) ## golangci-lint, at the pinned version
 	bin/golangci-lint-$(GOLANGCI_LINT_VERSION) run ./...
 
+# For .ci/check: compiles what lint, infra-check and browser need, and runs none of it.
+tools: bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
+	go -C infra/check vet ./...
+	go -C e2e vet ./...
+
 # The version is in the name: another version is another file, and the one that
 # is there already is not fetched again.
 bin/golangci-lint-$(GOLANGCI_LINT_VERSION):
@@ -100,4 +105,4 @@ bin/golangci-lint-$(GOLANGCI_LINT_VERSION):
 help:
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
-.PHONY: run demo test check conformance crash sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser build fmt lint help
+.PHONY: run demo test check conformance crash sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser build fmt lint tools help
