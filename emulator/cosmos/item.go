@@ -2,8 +2,8 @@ package cosmos
 
 import (
 	"net/http"
-	"runtime"
 	"strings"
+	"time"
 )
 
 const (
@@ -267,9 +267,9 @@ func (s *Server) overlay(k *container, key partitionKey, kind string) *overlay {
 // the lie of a store that looks first and writes later.
 func (s *Server) letOthersIn() {
 	s.store.mu.Unlock()
-	for range 64 { // so that all who wait at the same time have looked before one writes
-		runtime.Gosched()
-	}
+	// In virtual time this passes only when all who came at the same time have looked.
+	// To yield the processor, however often, promises nothing of the kind.
+	time.Sleep(time.Millisecond)
 	s.store.mu.Lock()
 }
 
