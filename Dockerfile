@@ -15,7 +15,7 @@ COPY . .
 ARG VERSION=devel
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH \
-    go build -trimpath -ldflags "-s -w -X oneeffect/cmd/internal/process.version=$VERSION" -o /out/ \
+    go build -trimpath -ldflags "-s -w -X oneeffect/internal/process.version=$VERSION" -o /out/ \
     ./cmd/worker ./cmd/orchestrator ./cmd/projector ./cmd/taskctl ./emulator
 
 # No shell, no package manager, and nobody's rights.

@@ -38,26 +38,26 @@ crash: build ## the crash matrix: real processes killed, paused and left without
 	@.ci/crash
 
 sim: ## random histories of the whole story in virtual time, and every promise held against them (SEEDS=1000)
-	@go test -c -o bin/sim.test ./internal/sim && cd internal/sim && ../../bin/sim.test -simulate -seeds=$(or $(SEEDS),1000)
+	@go test -c -o bin/sim.test ./test/sim && cd test/sim && ../../bin/sim.test -simulate -seeds=$(or $(SEEDS),1000)
 evidence: build ## the receipt probes and the webhook transfer, with real kills, as evidence records and a page in evidence/
 	@bin/local evidence
 bench: build ## side-by-side benchmarks, as a table of ratios
 	@go run ./emulator/bench -emulator bin/emulator
 	@bin/bench
 bench-guard: build ## the ratios of the worker to a loop by hand, and what a task costs, against what is recorded of them
-	@bin/bench -run worker,telemetry,cost -repeat 9 -tasks 400 -guard cmd/bench/recorded.json
+	@bin/bench -run worker,telemetry,cost -repeat 9 -tasks 400 -guard test/bench/recorded.json
 soak: build ## constant load with workers killed, links dropped and requests throttled, then exact counts (MINUTES=1)
 	@bin/local soak -for=$(or $(MINUTES),1)m
 
 variants: ## every promise broken on purpose, and the test that notices
-	@cd internal/variants && go test -variants -parallel=2 -timeout=15m
-	@go test -count=1 ./internal/model -run=TestEveryBrokenRuleIsCaught -args -deep
+	@cd test/mutation && go test -variants -parallel=2 -timeout=15m
+	@go test -count=1 ./test/model -run=TestEveryBrokenRuleIsCaught -args -deep
 
 sim-variants: ## workers, orchestrators and projectors broken on purpose, and the random history that shows it (REWRITE=1: into docs/guarantees.md; ONLY=C9: of that promise)
-	@cd internal/variants && go test -count=1 -run='TestEverySimulatedVariantIsCaught$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=60m
+	@cd test/mutation && go test -count=1 -run='TestEverySimulatedVariantIsCaught$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=60m
 
 model: ## the claim protocol explored: every state within the bounds (FAULTS=2 DELIVERIES=3)
-	@go test -count=1 -timeout=60m ./internal/model -args -deep -faults=$(or $(FAULTS),2) -deliveries=$(or $(DELIVERIES),3)
+	@go test -count=1 -timeout=60m ./test/model -args -deep -faults=$(or $(FAULTS),2) -deliveries=$(or $(DELIVERIES),3)
 
 fuzz: ## every fuzz target, one after the other (FUZZTIME=30s)
 	@.ci/fuzz
@@ -79,11 +79,12 @@ infra-check: ## Bicep, manifests, Dockerfile, compose and workflow files, alone 
 	@cd infra/check && go mod tidy -diff && go vet ./... && go test ./... && go run .
 
 browser: build ## the page in a real browser: the demo's picture, live, operated, attacked, with 100000 executions (chromium)
-	@cd e2e && unformatted=$$(gofmt -l .) && [ -z "$$unformatted" ] || { echo "not formatted: $$unformatted" >&2; exit 1; }
-	@cd e2e && go mod tidy -diff && go vet ./... && go test -count=1 -timeout=5m -json . | go run ./told
+	@cd test/e2e && unformatted=$$(gofmt -l .) && [ -z "$$unformatted" ] || { echo "not formatted: $$unformatted" >&2; exit 1; }
+	@cd test/e2e && go mod tidy -diff && go vet ./... && go test -count=1 -timeout=5m -json . | go run ./told
 
 build: ## every program, into bin/
-	@go build -o bin/ ./cmd/... ./emulator
+	@go build -o bin/ ./cmd/... ./emulator ./test/bench
+	@go build -o bin/otelcheck ./test/otel
 
 fmt: ## format every Go file
 	gofmt -w $$(go list -f '{{.Dir}}' ./...)
@@ -94,7 +95,7 @@ lint: bin/golangci-lint-$(GOLANGCI_LINT_VERSION) ## golangci-lint, at the pinned
 # For .ci/check: compiles what lint, infra-check and browser need, and runs none of it.
 tools: bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 	go -C infra/check vet ./...
-	go -C e2e vet ./...
+	go -C test/e2e vet ./...
 
 # The version is in the name: another version is another file, and the one that
 # is there already is not fetched again.

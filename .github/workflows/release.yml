@@ -56,7 +56,7 @@ jobs:
             folder="dist/oneeffect-$VERSION-linux-$arch"
             mkdir -p "$folder"
             CGO_ENABLED=0 GOOS=linux GOARCH=$arch go build -trimpath \
-              -ldflags "-s -w -X oneeffect/cmd/internal/process.version=$VERSION" \
+              -ldflags "-s -w -X oneeffect/internal/process.version=$VERSION" \
               -o "$folder/" ./cmd/worker ./cmd/orchestrator ./cmd/projector ./cmd/taskctl ./emulator
             cp LICENSE README.md handlers.yaml "$folder/"
             tar -C dist -czf "$folder.tar.gz" "$(basename "$folder")"

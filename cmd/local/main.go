@@ -16,15 +16,15 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
+
+	"oneeffect/test/harness"
 )
 
 func main() {
-	err := run(untilStopped(), os.Args[1:], os.Stdout, os.Stderr)
+	err := harness.Run(untilStopped(), os.Args[1:], os.Stdout, os.Stderr)
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "local:", err)
 		os.Exit(1)
@@ -44,32 +44,4 @@ func untilStopped() context.Context {
 		stop()
 	}()
 	return ctx
-}
-
-const usage = "give a command: up (everything, until Ctrl-C), demo (the fourteen arrows), evidence (the receipt probes), crash (the crash matrix), soak (load, kills and faults) or drill (scaling out and in under load); -h after it lists its flags"
-
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	if len(args) == 0 {
-		return errors.New(usage)
-	}
-	program, err := os.Executable()
-	if err != nil {
-		return fmt.Errorf("find the other programs: %w", err)
-	}
-	bin := filepath.Dir(program)
-	switch args[0] {
-	case "up":
-		return up(ctx, bin, args[1:], stdout, stderr)
-	case "demo":
-		return demo(ctx, bin, args[1:], stdout, stderr)
-	case "evidence":
-		return evidence(ctx, bin, args[1:], stdout, stderr)
-	case "crash":
-		return crash(ctx, bin, args[1:], stdout, stderr)
-	case "soak":
-		return soak(ctx, bin, args[1:], stdout, stderr)
-	case "drill":
-		return drill(ctx, bin, args[1:], stdout, stderr)
-	}
-	return fmt.Errorf("%q is no command: %s", args[0], usage)
 }

@@ -14,14 +14,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/cmd/internal/access"
-	"oneeffect/cmd/internal/process"
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/access"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/process"
 )
 
 // pipes is a listener whose connections are pipes: they live in a bubble, so that a

@@ -14,14 +14,14 @@ import (
 	"syscall"
 	"time"
 
-	"oneeffect/cmd/internal/access"
-	"oneeffect/cmd/internal/process"
+	"oneeffect/internal/access"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/page"
+	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/telemetry"
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/process"
 )
 
 // environment is that of an orchestrator whose broker and store are not there.

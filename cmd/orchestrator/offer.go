@@ -8,7 +8,7 @@ import (
 	"net"
 	"net/http"
 
-	"oneeffect/cmd/internal/access"
+	"oneeffect/internal/access"
 	"oneeffect/internal/telemetry"
 
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"

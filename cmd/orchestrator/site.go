@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/cmd/internal/access"
+	"oneeffect/internal/access"
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/page"
 )

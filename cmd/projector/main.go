@@ -17,9 +17,9 @@ import (
 	"syscall"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
+	"oneeffect/internal/process"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 	"oneeffect/internal/servicebus"

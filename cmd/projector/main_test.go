@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/process"
 )
 
 // environment is that of a projector whose broker and store are not there.

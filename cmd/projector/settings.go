@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/process"
 )
 
 // settings of a projector. How they must fit together stands in internal/horizon.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/process"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/go-json-experiment/json"

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/emulator/identity"
+	"oneeffect/internal/process"
 
 	"github.com/go-json-experiment/json"
 )

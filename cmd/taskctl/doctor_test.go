@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
 	"oneeffect/emulator/door"
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/process"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"

@@ -14,7 +14,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"oneeffect/cmd/internal/process"
+	"oneeffect/internal/process"
 )
 
 func main() {

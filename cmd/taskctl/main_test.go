@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/cosmos"
 	"oneeffect/internal/message"
+	"oneeffect/internal/process"
 )
 
 // outcome is what a run of the program left behind.

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	cosmosemulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/process"
 	"oneeffect/measure"
 
 	"github.com/spf13/cobra"

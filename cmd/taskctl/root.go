@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/telemetry"
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/cmd/internal/process"
+	"oneeffect/internal/process"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-json-experiment/json"

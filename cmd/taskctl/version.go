@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"oneeffect/cmd/internal/process"
+	"oneeffect/internal/process"
 
 	"github.com/spf13/cobra"
 )

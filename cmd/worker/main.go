@@ -14,11 +14,11 @@ import (
 	"slices"
 	"syscall"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/downstream"
 	"oneeffect/internal/message"
+	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/telemetry"
 	"oneeffect/internal/worker"

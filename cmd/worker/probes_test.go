@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/cmd/internal/process"
+	"oneeffect/internal/process"
 )
 
 func TestAWorkerWithoutBrokerAndStoreLivesAndIsNotReadyAndEndsWell(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/process"
 )
 
 // settings of a worker. How they must fit together stands in internal/horizon.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/cmd/internal/process"
 	"oneeffect/internal/downstream"
 	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
+	"oneeffect/internal/process"
 )
 
 // emulator is the environment of a worker beside the emulators.

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// What the stories in internal/sim cannot reach one by one.
+// What the stories in test/sim cannot reach one by one.
 
 func TestEveryVerdictHasASettlement(t *testing.T) { // D1 W3
 	failure := claim.Claim{Failure: &claim.Failure{Reason: claim.OutcomeUnknown, Description: "cut off"}}

@@ -1,9 +1,0 @@
-//go:build unix && !linux
-
-package main
-
-import "syscall"
-
-// endsWithUs does nothing: here, a child whose parent is killed lives on, and has to be
-// killed by hand.
-func endsWithUs(*syscall.SysProcAttr) {}
