@@ -50,7 +50,7 @@ soak: build ## constant load with workers killed, links dropped and requests thr
 	@bin/local soak -for=$(or $(MINUTES),1)m
 
 variants: ## every promise broken on purpose, and the test that notices
-	@cd test/mutation && go test -variants -parallel=2 -timeout=15m
+	@cd test/mutation && go test -variants -since=$(SINCE) -parallel=2 -timeout=40m
 	@go test -count=1 ./test/model -run=TestEveryBrokenRuleIsCaught -args -deep
 
 sim-variants: ## workers, orchestrators and projectors broken on purpose, and the random history that shows it (REWRITE=1: into docs/guarantees.md; ONLY=C9: of that promise)

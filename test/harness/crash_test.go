@@ -15,6 +15,8 @@ import (
 
 	"oneeffect/internal/claim"
 	proof "oneeffect/internal/evidence"
+
+	"oneeffect/test/patch"
 )
 
 // some are cells of every kind. The others are `make crash`'s.
@@ -141,11 +143,15 @@ func buildBroken(t *testing.T, program string, broken map[string][2]string) (bin
 			t.Fatal(err)
 		}
 		text, err := os.ReadFile(path)
-		if err != nil || strings.Count(string(text), words[0]) != 1 {
-			t.Fatalf("%s does not have %q once (%v): the test is not of this code any more", file, words[0], err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mutated, err := patch.Apply(string(text), words[0], words[1])
+		if err != nil {
+			t.Fatalf("%s: %v", file, err)
 		}
 		replaced[path] = filepath.Join(bin, filepath.Base(path))
-		if err := os.WriteFile(replaced[path], []byte(strings.Replace(string(text), words[0], words[1], 1)), 0o600); err != nil {
+		if err := os.WriteFile(replaced[path], []byte(mutated), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

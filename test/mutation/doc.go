@@ -1,10 +1,10 @@
-// Package mutation breaks this repository on purpose. Every promise of the guards,
-// of the story, of the evidence and of the store under the emulators has at least one
-// broken variant: a few words of its code changed. The test that carries the promise's
-// number has to fail on it, or the promise is held by nobody.
+// Package mutation checks that the tests detect broken invariants. Every numbered
+// invariant of the protocol packages has at least one mutant: a small change to the
+// code that must make the test carrying the invariant's ID fail.
 //
-//	promise ─▶ broken variant ─▶ the test that fails
+// Mutants are build overlays, so the source tree is not modified. They are applied
+// by package patch and survive reformatting and renamed variables.
 //
-// The tree is not touched: a variant is an overlay of the build. All of it is run
-// by `make variants`, since each variant is a build of its own.
+//	make variants              runs every mutant
+//	make variants SINCE=main   runs those of changed packages and a rotating sample
 package mutation

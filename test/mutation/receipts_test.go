@@ -84,12 +84,12 @@ var ofReceipts = []variant{
 	{
 		"P3", "the beginning of a sku is waited for no longer after an outage", "projector/projector.go",
 		`|| look > d.Count`, `|| look > 1`,
-		"sim.TestAReservationWaitsForABeginningThatAnOutageHeldUp",
+		"../test/sim.TestAReservationWaitsForABeginningThatAnOutageHeldUp",
 	},
 	{
 		"R3", "broker order is taken for the version rule", "receipt/receipt.go",
 		`if e.Version <= stands.Version {`, `if e.Version == stands.Version {`,
-		"sim.TestSessionsMakeStaleEventsRareAndTheVersionRuleNoLessNeeded",
+		"../test/sim.TestSessionsMakeStaleEventsRareAndTheVersionRuleNoLessNeeded",
 	},
 	{
 		"S11", "the next message of a session is received although the one before it is not settled", "servicebus/session.go",

@@ -145,7 +145,7 @@ func (v variant) played(ctx context.Context, folder string) (caught, error) {
 		return caught{}, err
 	}
 	binary := filepath.Join(folder, "sim.test")
-	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay="+overlay, "-o", binary, "./sim")
+	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay="+overlay, "-o", binary, "../test/sim")
 	build.Dir = root
 	if text, err := build.CombinedOutput(); err != nil {
 		return caught{}, fmt.Errorf("build: %w\n%s", err, text)
@@ -153,7 +153,7 @@ func (v variant) played(ctx context.Context, folder string) (caught, error) {
 	defer os.Remove(binary)
 	command := exec.CommandContext(ctx, binary, "-test.v", "-test.run=^TestHistories$", "-test.timeout=20m", "-seeds="+strconv.Itoa(within), "-until", "-shorten=0",
 		"-keep="+folder, "-tally="+filepath.Join(folder, "tally"))
-	command.Dir = filepath.Join(root, "sim")
+	command.Dir = "../sim"
 	command.Env = append(os.Environ(), "GOMAXPROCS=1")
 	text, err := command.CombinedOutput()
 	seed, promise, shown := shownBy(string(text))
@@ -273,7 +273,7 @@ func writeTable(t *testing.T, known map[string]caught) {
 	}
 }
 
-var tableRow = regexp.MustCompile("(?m)^\\| [A-Z][0-9A-Z ]* \\| (.*) \\| ([A-Z0-9]*) ?\\| `?([0-9]+|[a-z]+\\.Test[A-Za-z]+)`? \\|$")
+var tableRow = regexp.MustCompile("(?m)^\\| [A-Z][0-9A-Z ]* \\| (.*) \\| ([A-Z0-9]*) ?\\| `?([0-9]+|[a-z./]+\\.Test\\w+)`? \\|$")
 
 // documented is what the documentation says of each variant: which history shows it, or
 // that a test of its own does.

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"oneeffect/test/patch"
 )
 
 var all = flag.Bool("variants", false, "build and run every broken variant")
@@ -47,11 +49,12 @@ func (v variant) write(folder string) (overlay string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if n := strings.Count(string(text), v.good); n != 1 {
-		return "", fmt.Errorf("%s has %q %d times, want once: the table is not of this code any more", v.file, v.good, n)
+	mutated, err := patch.Apply(string(text), v.good, v.broken)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", v.file, err)
 	}
 	broken := filepath.Join(folder, filepath.Base(path))
-	if err := os.WriteFile(broken, []byte(strings.Replace(string(text), v.good, v.broken, 1)), 0o600); err != nil {
+	if err := os.WriteFile(broken, []byte(mutated), 0o600); err != nil {
 		return "", err
 	}
 	replaced, err := json.Marshal(map[string]map[string]string{"Replace": {path: broken}})
@@ -105,8 +108,9 @@ func TestEveryBrokenVariantIsCaught(t *testing.T) {
 		t.Skip("each variant is a build of its own: make variants runs them")
 	}
 	var caught atomic.Int64
-	t.Cleanup(func() { fmt.Printf("variants: %d broken, %d caught\n", len(table), caught.Load()) })
-	for _, v := range table {
+	mutants := selected(t)
+	t.Cleanup(func() { fmt.Printf("variants: %d broken, %d caught\n", len(mutants), caught.Load()) })
+	for _, v := range mutants {
 		t.Run(v.promises+" "+v.says, func(t *testing.T) {
 			t.Parallel()
 			overlay, err := v.write(t.TempDir())
@@ -129,7 +133,7 @@ func TestTheTestsOfTheTablePassOnWhatIsNotBroken(t *testing.T) {
 		t.Skip("make variants runs them, and make test runs all tests")
 	}
 	tests := map[string][]string{}
-	for _, v := range table {
+	for _, v := range selected(t) {
 		tests[v.pkg()] = append(tests[v.pkg()], v.name())
 	}
 	for pkg, names := range tests {

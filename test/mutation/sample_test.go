@@ -1,0 +1,75 @@
+package mutation
+
+import (
+	"flag"
+	"os/exec"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+var since = flag.String("since", "", "with -variants: run only the mutants of packages changed since this git revision, and a rotating sample of the rest")
+
+// rotation is the number of consecutive commits whose samples cover every mutant.
+const rotation = 10
+
+// selected returns the mutants to run.
+func selected(t *testing.T) []variant {
+	t.Helper()
+	if *since == "" {
+		return table
+	}
+	changed, err := exec.CommandContext(t.Context(), "git", "diff", "--name-only", *since, "--").Output()
+	if err != nil {
+		t.Logf("running every mutant: git diff %s: %v", *since, err)
+		return table
+	}
+	count, err := exec.CommandContext(t.Context(), "git", "rev-list", "--count", "HEAD").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	commits, err := strconv.Atoi(strings.TrimSpace(string(count)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sample(table, strings.Fields(string(changed)), commits)
+}
+
+func sample(all []variant, changedFiles []string, commits int) (chosen []variant) {
+	for i, v := range all {
+		changed := slices.ContainsFunc(changedFiles, func(file string) bool {
+			dir := path.Dir(file)
+			return dir == path.Join("internal", path.Dir(v.file)) || dir == path.Join("internal", v.pkg())
+		})
+		if changed || (i+commits)%rotation == 0 {
+			chosen = append(chosen, v)
+		}
+	}
+	return chosen
+}
+
+func TestSample_RotatesThroughEveryMutant(t *testing.T) {
+	var seen []variant
+	for commits := range rotation {
+		seen = append(seen, sample(table, nil, 500+commits)...)
+	}
+	for _, v := range table {
+		if !slices.Contains(seen, v) {
+			t.Errorf("%q is in no sample", v.says)
+		}
+	}
+	if len(seen) != len(table) {
+		t.Errorf("one rotation ran %d mutants, want %d", len(seen), len(table))
+	}
+}
+
+func TestSample_IncludesChangedPackages(t *testing.T) {
+	chosen := sample(table, []string{"emulator/disk/log_test.go"}, 1)
+	for _, v := range ofDisk {
+		if !slices.Contains(chosen, v) {
+			t.Errorf("%q is missing", v.says)
+		}
+	}
+}
