@@ -10,14 +10,14 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 )
 
 var (
-	link = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
-	line = regexp.MustCompile(`^L(\d+)$`)
+	link   = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
+	line   = regexp.MustCompile(`^L\d+`)
+	symbol = regexp.MustCompile("^`[\\w.]+`$")
 )
 
 func TestEveryLinkLeadsSomewhere(t *testing.T) {
@@ -26,9 +26,7 @@ func TestEveryLinkLeadsSomewhere(t *testing.T) {
 	for _, p := range all {
 		anchorsOf[p.name] = anchors(p)
 	}
-	places := 0
 	for _, p := range all {
-		text := p.text
 		for _, found := range link.FindAllStringSubmatch(p.prose(), -1) {
 			said, target := found[1], found[2]
 			if strings.Contains(target, "://") || strings.HasPrefix(target, "mailto:") {
@@ -43,29 +41,17 @@ func TestEveryLinkLeadsSomewhere(t *testing.T) {
 				t.Errorf("%s: [%s](%s) leads to nothing", p.name, said, target)
 				continue
 			}
-			switch number := line.FindStringSubmatch(anchor); {
-			case number != nil:
-				places++
-				is, err := place(name, strings.Trim(said, "`"))
-				if err != nil {
+			switch {
+			case line.MatchString(anchor):
+				t.Errorf("%s: [%s](%s) names a line: link to the file and name the symbol", p.name, said, target)
+			case strings.HasSuffix(name, ".go") && symbol.MatchString(said) && !strings.HasSuffix(said, ".go`"):
+				if err := declares(name, strings.Trim(said, "`")); err != nil {
 					t.Errorf("%s: [%s](%s): %v", p.name, said, target, err)
-				} else if here := strconv.Itoa(is); here != number[1] && *rewrite {
-					text = strings.ReplaceAll(text, found[0], fmt.Sprintf("[%s](%s#L%d)", said, file, is))
-				} else if here != number[1] {
-					t.Errorf("%s: [%s](%s) is at line %d now: go test ./docs -rewrite", p.name, said, target, is)
 				}
 			case anchor != "" && strings.HasSuffix(name, ".md") && !slices.Contains(anchorsOf[name], anchor):
 				t.Errorf("%s: [%s](%s): there is no such heading", p.name, said, target)
 			}
 		}
-		if text != p.text {
-			if err := os.WriteFile(filepath.Join(root, p.name), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if places < 14 {
-		t.Errorf("%d links name a line of the code, and the walkthrough alone has an arrow for each of fourteen", places)
 	}
 }
 
@@ -78,28 +64,16 @@ func anchors(p page) (all []string) {
 	return all
 }
 
-// place finds what a link says at a file's line: a declaration (Name, or Type.Name),
-// or else a piece of code that stands in one line only.
-func place(file, says string) (int, error) {
+// declares checks that a Go file declares Name or Type.Name.
+func declares(file, name string) error {
 	text, err := os.ReadFile(filepath.Join(root, file))
 	if err != nil {
-		return 0, err
+		return err
 	}
-	if strings.HasSuffix(file, ".go") {
-		if at, err := declaration(text, says); at > 0 || err != nil {
-			return at, err
-		}
+	if at, err := declaration(text, name); at > 0 || err != nil {
+		return err
 	}
-	var at []int
-	for i, l := range strings.Split(string(text), "\n") {
-		if strings.Contains(l, says) {
-			at = append(at, i+1)
-		}
-	}
-	if len(at) != 1 {
-		return 0, fmt.Errorf("%q is in %d lines of %s, want one", says, len(at), file)
-	}
-	return at[0], nil
+	return fmt.Errorf("%s does not declare %s", file, name)
 }
 
 // declaration is the line at which a name is declared in a file; 0 if it is not.
@@ -153,18 +127,14 @@ func named(d *ast.FuncDecl) string {
 	return d.Name.Name
 }
 
-func TestAPlaceThatMovedIsFound(t *testing.T) {
+func TestDeclaration_FindsSymbols(t *testing.T) {
 	code := []byte("package x\n\nfunc (w *T[K]) Do() {\n\tcall()\n}\n\ntype T[K any] struct{}\n\nvar a, b = 1, 2\n")
 	for name, want := range map[string]int{"T.Do": 3, "T": 7, "b": 9, "Do": 0, "call": 0} {
 		if got, err := declaration(code, name); err != nil || got != want {
 			t.Errorf("%s is at %d (%v), want %d", name, got, err, want)
 		}
 	}
-	want, err := place("docs/links_test.go", "func "+"declaration(")
-	if at, err2 := place("docs/links_test.go", "declaration"); err != nil || err2 != nil || at != want {
-		t.Errorf("a declaration is at %d (%v), and its code at %d (%v)", at, err2, want, err)
-	}
-	if _, err := place("docs/links_test.go", "no such "+"words"); err == nil {
-		t.Error("words that are nowhere are found")
+	if err := declares("docs/links_test.go", "undeclared"); err == nil {
+		t.Error("a missing symbol is accepted")
 	}
 }
