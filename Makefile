@@ -28,6 +28,12 @@ test: ## every test, under the race detector
 	@# What clients see does not depend on whether it is kept on disk.
 	go test -timeout=5m -skip='^TestEveryRulesBrokenVariantIsCaught$$' ./emulator/servicebus ./emulator/cosmos -kept
 
+test-short: ## the quick tests, without the race detector
+	go test -short -vet=off -timeout=5m ./...
+
+compat: build ## test against the first release: stored data, rolling upgrade, flags, API and examples
+	@go test -c -o bin/compat.test ./test/compat && cd test/compat && ../../bin/compat.test -compat -test.parallel=4 -test.timeout=15m
+
 check: ## all that CI runs: format, vet, lint, tidy, test, variants, a short simulation, demo, conformance, infra, browser, and the tree left clean
 	@.ci/check
 
@@ -106,4 +112,4 @@ bin/golangci-lint-$(GOLANGCI_LINT_VERSION):
 help:
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
-.PHONY: run demo test check conformance crash sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser build fmt lint tools help
+.PHONY: run demo test test-short compat check conformance crash sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser build fmt lint tools help

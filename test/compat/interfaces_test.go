@@ -1,0 +1,151 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"go/importer"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// wantKept checks that everything list finds in the release still exists.
+func wantKept(t *testing.T, what string, list func(version) []string) {
+	t.Helper()
+	before, now := list(release), list(current)
+	if len(before) == 0 {
+		t.Errorf("%s: found none in the release", what)
+	}
+	for _, name := range before {
+		if !slices.Contains(now, name) {
+			t.Errorf("%s: %s was removed or changed", what, name)
+		}
+	}
+}
+
+func matches(pattern, text string) (all []string) {
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		all = append(all, m[1])
+	}
+	return all
+}
+
+func TestFlags_AreKept(t *testing.T) {
+	begin(t)
+	commands := []string{"worker", "orchestrator", "projector", "emulator", "taskctl", "local up", "local demo", "local crash", "local soak", "local drill", "local evidence"}
+	for i := 0; i < len(commands); i++ {
+		words := strings.Fields(commands[i] + " -h")
+		help := func(v version) string { return v.run(t, v.bin(words[0]), words[1:]...) }
+		names := func(v version) []string { return matches(`(?m)^ +((?:-\w, )?--?[a-z][\w-]*)`, help(v)) }
+		wantKept(t, commands[i], names)
+		subcommands := func(v version) []string {
+			_, list, _ := strings.Cut(help(v), "Commands:\n")
+			return matches(`(?m)^  ([a-z-]+) +[A-Z]`, list)
+		}
+		for j, name := range subcommands(release) {
+			if j == 0 {
+				wantKept(t, commands[i], subcommands)
+			}
+			commands = append(commands, commands[i]+" "+name)
+		}
+	}
+}
+
+func TestMakeTargets_AreKept(t *testing.T) {
+	begin(t)
+	wantKept(t, "make targets", func(v version) []string { return matches(`(?m)^([a-z0-9-]+):`, v.read(t, "Makefile")) })
+}
+
+func TestRoutes_AreKept(t *testing.T) {
+	begin(t)
+	wantKept(t, "OpenAPI", func(v version) (all []string) {
+		var api struct {
+			Paths      map[string]map[string]json.RawMessage
+			Components struct {
+				Schemas map[string]struct{ Properties map[string]json.RawMessage }
+			}
+		}
+		must(t, json.Unmarshal([]byte(v.read(t, "internal/orchestrator/openapi.json")), &api))
+		for path, methods := range api.Paths {
+			for method := range methods {
+				all = append(all, method+" "+path)
+			}
+		}
+		for name, schema := range api.Components.Schemas {
+			for field := range schema.Properties {
+				all = append(all, name+"."+field)
+			}
+		}
+		return all
+	})
+}
+
+func TestGoAPI_IsKept(t *testing.T) {
+	begin(t)
+	wantKept(t, "Go API", func(v version) (all []string) {
+		list := v.run(t, "go", "list", "-buildvcs=false", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}}={{.Export}}{{end}}`, "./emulator/...", "./measure", "./internal/message")
+		for _, line := range matches(`(?m)^(oneeffect/.*=.+)$`, list) {
+			path, file, _ := strings.Cut(line, "=")
+			pkg, err := importer.ForCompiler(token.NewFileSet(), "gc", func(string) (io.ReadCloser, error) { return os.Open(file) }).Import(path)
+			must(t, err)
+			for _, name := range pkg.Scope().Names() {
+				if token.IsExported(name) && (pkg.Name() != "message" || handlerAPI.MatchString(name)) {
+					all = append(all, describe(pkg.Scope().Lookup(name))...)
+				}
+			}
+		}
+		return all
+	})
+}
+
+// handlerAPI is the part of internal/message that own.go handlers use.
+var handlerAPI = regexp.MustCompile(`^(Handler|Declaration|Step.*|Call|Effect.*|Outcome|Line|MaxRef|MaxDescription)$`)
+
+// describe lists an object and its exported fields and methods, with their types.
+func describe(object types.Object) []string {
+	name := object.Pkg().Path() + "." + object.Name()
+	all := []string{name + " " + shape(object.Type())}
+	if _, ok := object.(*types.TypeName); !ok {
+		return all
+	}
+	add := func(member types.Object) {
+		if member.Exported() {
+			all = append(all, name+"."+member.Name()+" "+shape(member.Type()))
+		}
+	}
+	for method := range types.NewMethodSet(types.NewPointer(object.Type())).Methods() {
+		add(method.Obj())
+	}
+	switch t := object.Type().Underlying().(type) {
+	case *types.Struct:
+		for field := range t.Fields() {
+			add(field)
+		}
+	case *types.Interface: // a new method would break implementations
+		all = append(all, fmt.Sprintf("%s with %d methods", name, t.NumMethods()))
+		for method := range t.Methods() {
+			add(method)
+		}
+	}
+	return all
+}
+
+// shape formats a type without parameter names.
+func shape(t types.Type) string {
+	f, ok := t.(*types.Signature)
+	if !ok {
+		return t.String()
+	}
+	list := func(tuple *types.Tuple) (all []string) {
+		for v := range tuple.Variables() {
+			all = append(all, shape(v.Type()))
+		}
+		return all
+	}
+	return fmt.Sprintf("func%v%v variadic=%t", list(f.Params()), list(f.Results()), f.Variadic())
+}

@@ -1,0 +1,268 @@
+package compat
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/cosmos"
+	"oneeffect/measure"
+)
+
+const webhookSecret = "a-secret-for-this-test"
+
+const handlers = `
+- type: pay
+  request: { url: "${API}/pay", timeout: 10s }
+  idempotency: { honoured: true }
+  result: /id
+  retry: { backoff: 1s..2s }
+- type: print
+  request: { url: "${API}/print", timeout: 10s }
+  idempotency: { honoured: false }
+  result: /id
+- type: order
+  retry: { backoff: 1s..2s }
+  steps:
+    - { name: reserve, request: { url: "${API}/reserve", timeout: 10s }, idempotency: { honoured: true }, result: /id }
+    - { name: pay, request: { url: "${API}/pay", timeout: 10s }, idempotency: { honoured: true }, result: /id }
+`
+
+// system runs processes of either version against one data directory and one
+// downstream.
+type system struct {
+	t          *testing.T
+	data       string
+	downstream string
+	emulator   *measure.Server
+	running    []*measure.Server
+
+	mu      sync.Mutex
+	faults  map[string]int      // status to return, by "path/name"
+	calls   map[string][]string // key and body of each call, by "path/name"
+	effects map[string]int      // by "path/name"
+	applied map[string]bool     // by key
+}
+
+func newSystem(t *testing.T) *system {
+	s := &system{t: t, data: t.TempDir(), calls: map[string][]string{}, effects: map[string]int{}, applied: map[string]bool{}}
+	server := httptest.NewServer(s)
+	t.Cleanup(server.Close)
+	t.Cleanup(s.stopAll)
+	s.downstream = server.URL
+	return s
+}
+
+// ServeHTTP is the downstream. It deduplicates by key.
+func (s *system) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var payload struct{ Name string }
+	body, err := io.ReadAll(r.Body)
+	if err != nil || json.Unmarshal(body, &payload) != nil || payload.Name == "" {
+		s.t.Errorf("the downstream received %q: %v", body, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	name, key := r.URL.Path[1:]+"/"+payload.Name, r.Header.Get("Idempotency-Key")
+	s.calls[name] = append(s.calls[name], key+" "+string(body))
+	if status := s.faults[name]; status != 0 {
+		w.WriteHeader(status)
+		return
+	}
+	if key == "" || !s.applied[key] {
+		s.effects[name]++
+	}
+	s.applied[key] = true
+	w.Header().Set("Content-Type", "application/json")
+	fmt.Fprintf(w, `{"id":%q}`, name)
+}
+
+func (s *system) fail(faults map[string]int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.faults = faults
+}
+
+func (s *system) called(name string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.calls[name])
+}
+
+// wantOneEffect also checks that both versions sent the same key and body.
+func (s *system) wantOneEffect(names ...string) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range names {
+		if s.effects[name] != 1 || len(slices.Compact(slices.Clone(s.calls[name]))) != 1 {
+			s.t.Errorf("%s: %d effects from calls %q, want 1 from identical calls", name, s.effects[name], s.calls[name])
+		}
+	}
+}
+
+func (s *system) launch(env []string, binary string, args ...string) *measure.Server {
+	s.t.Helper()
+	p, err := measure.Launch(context.WithoutCancel(s.t.Context()), env, binary, args...)
+	must(s.t, err)
+	s.running = append(s.running, p)
+	return p
+}
+
+func (s *system) stop(p *measure.Server) {
+	s.running = slices.DeleteFunc(s.running, func(other *measure.Server) bool { return other == p })
+	if err := p.Stop(); err != nil {
+		s.t.Error(err)
+	}
+}
+
+func (s *system) stopAll() {
+	for len(s.running) > 0 {
+		s.stop(s.running[len(s.running)-1])
+	}
+}
+
+func (s *system) startEmulator(v version) {
+	s.emulator = s.launch(nil, v.bin("emulator"), "-data="+s.data, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0")
+}
+
+func (s *system) environment(binary string) []string {
+	return []string{
+		"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://" + s.emulator.AMQP + ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true",
+		"COSMOS_KEY=" + cosmos.EmulatorKey,
+		"ONEEFFECT_" + strings.ToUpper(binary) + "_COSMOS_ENDPOINT=http://" + s.emulator.Cosmos,
+		"WEBHOOK_SECRET_LOCAL=" + webhookSecret, "API=" + s.downstream,
+	}
+}
+
+func (s *system) start(v version, service string) *measure.Server {
+	s.t.Helper()
+	args := map[string][]string{
+		"worker":       {"-handlers=" + tempFile(s.t, "handlers.yaml", handlers)},
+		"orchestrator": {"-listen=127.0.0.1:0", "-follow-period=100ms", "-send-timeout=2s", "-relay-age=3s", "-relay-period=1s"},
+		"projector":    {"-listen=127.0.0.1:0"},
+	}[service]
+	return s.launch(s.environment(service), v.bin(service), append(args, fmt.Sprintf("-id=%s-%d", service, len(s.running)))...)
+}
+
+func (s *system) taskctl(v version, args ...string) {
+	s.t.Helper()
+	cmd := exec.CommandContext(s.t.Context(), v.bin("taskctl"), args...)
+	cmd.Env = append(os.Environ(), s.environment("taskctl")...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		s.t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+}
+
+// request sends "METHOD /path". header lists names and values.
+func (s *system) request(address, route, body string, header ...string) (int, string) {
+	s.t.Helper()
+	method, path, _ := strings.Cut(route, " ")
+	r, err := http.NewRequestWithContext(s.t.Context(), method, "http://"+address+path, strings.NewReader(body))
+	must(s.t, err)
+	r.Header.Set("Content-Type", "application/json")
+	for pair := range slices.Chunk(header, 2) {
+		r.Header.Set(pair[0], pair[1])
+	}
+	response, err := http.DefaultClient.Do(r)
+	must(s.t, err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	must(s.t, err)
+	return response.StatusCode, string(text)
+}
+
+func (s *system) want(status int, address, route, body string, header ...string) string {
+	s.t.Helper()
+	got, text := s.request(address, route, body, header...)
+	if got != status {
+		s.t.Fatalf("%s %.200s: %d %s, want %d", route, body, got, text, status)
+	}
+	return text
+}
+
+func submission(id, taskType string) string {
+	return fmt.Sprintf(`{"executionId":%q,"type":%q,"payload":{"name":%[1]q,"amount":10.5,"note":"é <b>"}}`, id, taskType)
+}
+
+func fanOut(id string) string {
+	return fmt.Sprintf(`{"executionId":"%s","tasks":[{"type":"pay","payload":{"name":"%[1]s-a"}},{"type":"pay","payload":{"name":"%[1]s-b"}}]}`, id)
+}
+
+func (s *system) submit(api string, bodies ...string) {
+	s.t.Helper()
+	for _, body := range bodies {
+		s.want(201, api, "POST /v1/executions", body)
+	}
+}
+
+func (s *system) eventually(check func() (ok bool, state string)) {
+	s.t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for now := range time.Tick(25 * time.Millisecond) {
+		ok, state := check()
+		if ok {
+			return
+		}
+		if now.After(deadline) {
+			s.t.Fatalf("timed out: %.2000s", state)
+		}
+	}
+}
+
+func (s *system) await(api, status string, ids ...string) {
+	s.t.Helper()
+	for _, id := range ids {
+		s.eventually(func() (bool, string) {
+			var e struct{ Status string }
+			text := s.want(200, api, "GET /v1/executions/"+id, "")
+			must(s.t, json.Unmarshal([]byte(text), &e))
+			return e.Status == status, "want " + status + ": " + text
+		})
+	}
+}
+
+func (s *system) awaitCalls(names ...string) {
+	s.t.Helper()
+	for _, name := range names {
+		s.eventually(func() (bool, string) { return s.called(name) > 0, "no call for " + name })
+	}
+}
+
+func (s *system) awaitListed(api, route, id string) {
+	s.t.Helper()
+	s.eventually(func() (bool, string) {
+		_, text := s.request(api, route, "")
+		return strings.Contains(text, strconv.Quote(id)), id + " is not in " + text
+	})
+}
+
+// expireLocks frees the messages that a stopped process left locked.
+func (s *system) expireLocks() {
+	_, err := s.emulator.Ask(s.t.Context(), "POST", "/control/clock", `{"jump":"6m"}`)
+	must(s.t, err)
+}
+
+func (s *system) webhook(projector, id string, version int, result string) {
+	s.t.Helper()
+	body := fmt.Sprintf(`{"requestId":%q,"resource":"invoice","version":%d,"state":{"total":10.50}}`, id, version)
+	now := strconv.FormatInt(time.Now().Unix(), 10)
+	mac := hmac.New(sha256.New, []byte(webhookSecret))
+	fmt.Fprintf(mac, "%s.%s", now, body)
+	text := s.want(200, projector, "POST /webhooks/local", body, "Webhook-Timestamp", now, "Webhook-Signature", fmt.Sprintf("v1=%x", mac.Sum(nil)))
+	if !strings.Contains(text, `"result":"`+result+`"`) {
+		s.t.Errorf("webhook %s: %s, want %s", id, text, result)
+	}
+}
