@@ -36,41 +36,48 @@ const (
 	DownstreamRejected   = message.DownstreamRejected
 )
 
-// What is known of the effect of work that ended without a result.
-const (
-	EffectNone    = "none"
-	EffectUnknown = "unknown"
-	EffectPartial = "partial" // some steps were made and have their results in the claim; the failed one was not
-)
-
 // Claim is the record of one key. Times in it and all transport ids are for
 // people; what decides is Status, Run, Fence, W, CallStarted, Released and the
 // store's own clock (FirstCallAt and NotBefore are broker time).
 type Claim struct {
-	ID           string         `json:"id"`
-	Status       Status         `json:"status"`
-	Run          int            `json:"run"`
-	Fence        int64          `json:"fence"`
-	Owner        string         `json:"owner"` // pod / process nonce / grant nonce: new at every Take
-	W            string         `json:"w"`     // nonce of the last write
-	LeaseSeconds int            `json:"leaseSeconds"`
-	TaskType     string         `json:"taskType"`
-	Keyed        bool           `json:"keyed"`
-	KeylessStep  string         `json:"keylessStep,omitzero"` // of several steps: the one that honours no key
-	Fingerprint  string         `json:"fingerprint"`
-	CallStarted  bool           `json:"callStarted"`
-	FirstCallAt  time.Time      `json:"firstCallAt,omitzero"`
-	Starts       int            `json:"starts"`
-	Answered     int            `json:"answered"` // calls of this run that ended unknown and were not free
-	NotBefore    time.Time      `json:"notBefore,omitzero"`
-	Released     bool           `json:"released"`
-	Steps        Steps          `json:"steps,omitzero"` // the steps that are made, each with its result
-	Result       *Result        `json:"result,omitzero"`
-	Failure      *Failure       `json:"failure,omitzero"`
-	Attempts     []Attempt      `json:"attempts"`
-	TTL          int            `json:"ttl"` // seconds from the last write
-	Version      int            `json:"v"`
-	Unknown      jsontext.Value `json:",embed"` // members of later versions and of the store, kept
+	ID           string    `json:"id"`
+	Status       Status    `json:"status"`
+	Run          int       `json:"run"`
+	Fence        int64     `json:"fence"`
+	Owner        string    `json:"owner"` // pod / process nonce / grant nonce: new at every Take
+	W            string    `json:"w"`     // nonce of the last write
+	LeaseSeconds int       `json:"leaseSeconds"`
+	TaskType     string    `json:"taskType"`
+	Keyed        bool      `json:"keyed"`
+	KeylessStep  string    `json:"keylessStep,omitzero"` // of several steps: the one that honours no key
+	Fingerprint  string    `json:"fingerprint"`
+	CallStarted  bool      `json:"callStarted"`
+	FirstCallAt  time.Time `json:"firstCallAt,omitzero"`
+	Starts       int       `json:"starts"`
+	Answered     int       `json:"answered"` // calls of this run that ended unknown and were not free
+	NotBefore    time.Time `json:"notBefore,omitzero"`
+	Released     bool      `json:"released"`
+	Steps        Steps     `json:"steps,omitzero"` // the steps that are made, each with its result
+	Result       *Result   `json:"result,omitzero"`
+	Failure      *Failure  `json:"failure,omitzero"`
+	Attempts     []Attempt `json:"attempts"`
+	TTL          int       `json:"ttl"` // seconds from the last write
+	Version      int       `json:"v"`
+
+	// Version 1 processes preserve these fields but do not update them.
+	Plan            Plan      `json:"plan,omitzero"`            // the steps as the newest holder declared them
+	CleanFence      int64     `json:"cleanFence,omitzero"`      // no attempt up to this fence has an unrecorded effect
+	CancelRequested bool      `json:"cancelRequested,omitzero"` // no further call is authorised
+	Accepted        *Accepted `json:"accepted,omitzero"`        // the pending step is being polled
+	Lookups         int       `json:"lookups,omitzero"`         // failed lookups of the pending step
+	KeyRun          int       `json:"keyRun,omitzero"`          // the run that chose a new idempotency key
+	KeySeconds      int       `json:"keySeconds,omitzero"`      // how long after FirstCallAt a call may be repeated
+	CallSeconds     int       `json:"callSeconds,omitzero"`     // the longest call timeout of any holder
+	Origin          *Origin   `json:"origin,omitzero"`          // standalone mode
+	Waiting         *Waiting  `json:"waiting,omitzero"`         // read it through WaitingFor
+	Warning         string    `json:"warning,omitzero"`         // the newest warning about a result
+
+	Unknown jsontext.Value `json:",embed"` // members of later versions and of the store, kept
 }
 
 // Steps are results by the steps' names.
@@ -147,6 +154,9 @@ type Failure struct {
 	Reason      string `json:"reason"`
 	Description string `json:"description"`
 	Outcome     string `json:"outcome"` // EffectNone, EffectUnknown or EffectPartial
+
+	// StoredRejection reports that the downstream repeats the rejection under this key.
+	StoredRejection bool `json:"storedRejection,omitzero"`
 }
 
 // Attempt is one grant, for people and pictures: it never decides.
@@ -158,6 +168,68 @@ type Attempt struct {
 	Trace string    `json:"trace,omitzero"`        // W3C traceparent of the delivery that was granted, if it is kept
 	Busy  int       `json:"busySeconds,omitzero"`  // so long that delivery waited where it was, since it found the claim busy
 	Lease int       `json:"leaseSeconds,omitzero"` // if that of the grant after it was another
+
+	Calls []CallRecord `json:"calls,omitzero"`
+}
+
+// CallRecord describes one request to the downstream, for display.
+type CallRecord struct {
+	Step    string `json:"step,omitzero"`
+	Kind    string `json:"kind,omitzero"`   // KindPoll, KindLookup, or empty for the call itself
+	Status  int    `json:"status,omitzero"` // HTTP status, if there was a response
+	Millis  int64  `json:"ms"`
+	Effect  string `json:"effect"` // a message.Effect, as text
+	Error   string `json:"error,omitzero"`
+	Excerpt string `json:"excerpt,omitzero"` // of the error body: never log or trace it
+}
+
+// The kinds of read-only request.
+const (
+	KindPoll   = "poll"
+	KindLookup = "lookup"
+)
+
+// Origin is what the ID of a standalone task was derived from.
+type Origin struct {
+	Consumer  string `json:"consumer"`
+	Type      string `json:"type,omitzero"`
+	Key       string `json:"key"`
+	MessageID string `json:"messageId,omitzero"`
+}
+
+// Accepted is a long-running operation that the downstream has started.
+type Accepted struct {
+	Step      string    `json:"step,omitzero"`
+	Operation string    `json:"operation"` // may be a signed URL: do not display it
+	At        time.Time `json:"at"`        // broker time
+}
+
+// Waiting explains why no worker is running a task.
+type Waiting struct {
+	Reason      string `json:"reason"`
+	Description string `json:"description,omitzero"`
+	Fence       int64  `json:"fence"` // the explanation is obsolete under any other fence
+}
+
+// The reasons for waiting.
+const (
+	WaitRetrying       = "retrying"
+	WaitPolling        = "polling"
+	WaitLookup         = "lookup"
+	WaitNoHandler      = "no-handler"
+	WaitHandlerChanged = "handler-changed"
+)
+
+// WaitingFor returns why the task waits, or nil if it is running or finished. The
+// next attempt is due at NotBefore, if that is set.
+func (c *Claim) WaitingFor() *Waiting {
+	switch {
+	case c.Status != InProgress || !c.Released:
+		return nil
+	case c.Waiting != nil && c.Waiting.Fence == c.Fence:
+		return c.Waiting
+	}
+	return &Waiting{Reason: WaitRetrying, Fence: c.Fence}
 }
 
 // The ends of attempts; one that has none is under way. Of a failed one the reason
@@ -196,20 +268,6 @@ func (c *Claim) ended(how string) {
 	}
 }
 
-// effect is what is known of the effect of a claim that nobody holds, by the record
-// alone. Of a failed one it is what was known then: a run that nobody took adds
-// nothing to it. Of an open one it is none only if every call would have been
-// announced, and none was; of several steps, those with a key are made without a word.
-func (c Claim) effect() string {
-	switch {
-	case c.Status == Failed:
-		return c.Failure.Outcome
-	case !c.Keyed && !c.CallStarted && len(c.Steps) == 0 && c.KeylessStep == "":
-		return EffectNone
-	}
-	return EffectUnknown
-}
-
 // check refuses a record that this version does not write, by a later version's
 // hand or a person's: to decide from it would be to guess, and the guess might be
 // a second call.
@@ -246,4 +304,10 @@ func Nonce() string {
 	var b [8]byte
 	rand.Read(b[:]) // never fails (crypto/rand)
 	return hex.EncodeToString(b[:])
+}
+
+// Matches reports whether the claim was created for this task type and payload.
+func (c *Claim) Matches(taskType string, payload jsontext.Value) bool {
+	fingerprint, err := Fingerprint(taskType, payload)
+	return err == nil && fingerprint == c.Fingerprint
 }

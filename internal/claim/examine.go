@@ -85,15 +85,15 @@ func Examine(stands *Claim, age time.Duration, l Look, owner string, t Terms) (n
 func ending(stands *Claim, l Look) (*Failure, bool) {
 	effect := EffectNone
 	if stands != nil {
-		effect = stands.effect()
+		effect = stands.Effect()
 	}
 	switch {
 	case stands != nil && stands.Status == InProgress && !stands.Keyed && stands.CallStarted:
-		return &Failure{OutcomeUnknown, "a call without a key was started and its outcome is not known", EffectUnknown}, true
+		return &Failure{Reason: OutcomeUnknown, Description: "a call without a key was started and its outcome is not known", Outcome: EffectUnknown}, true
 	case l.DeadLetter != "":
-		return &Failure{l.DeadLetter, "the task was dead-lettered and nobody works on it", effect}, true
+		return &Failure{Reason: l.DeadLetter, Description: "the task was dead-lettered and nobody works on it", Outcome: effect}, true
 	case l.Now.After(l.NotAfter):
-		return &Failure{TooOld, "past notAfter", effect}, true
+		return &Failure{Reason: TooOld, Description: "past notAfter", Outcome: effect}, true
 	}
 	return nil, false
 }
@@ -252,4 +252,17 @@ func (d *Desk) put(ctx context.Context, record Record, stands *Stored, next Clai
 	}
 	_, err := record.Replace(ctx, next, stands.ETag)
 	return err
+}
+
+// Cancel stops a task and returns its claim. A worker that holds the claim keeps its
+// lease and may record the result of one call. Repeating Cancel is harmless.
+func (d *Desk) Cancel(ctx context.Context, l Look) (Claim, error) {
+	current, err := d.overrule(ctx, l.ID, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
+		next, write := Withdraw(current, age, l, owner, d.Terms)
+		return next, write, nil
+	})
+	if err != nil {
+		return Claim{}, fmt.Errorf("cancel claim %s: %w", l.ID, err)
+	}
+	return current, nil
 }

@@ -20,6 +20,7 @@ type Ask struct {
 	Now         func() time.Time
 	ReadFirst   bool // a redelivery: a create would find a record anyway
 
+	Origin *Origin
 	Waited time.Duration // since it was found busy first, for people
 	Trace  string        // W3C traceparent of who asks, for people; empty: nobody keeps it
 }
@@ -92,7 +93,7 @@ func Take(stands *Claim, age time.Duration, ask Ask, owner string, t Terms) (nex
 	case old.Status == Failed && !settled(old, ask) && (!old.Keyed || !ask.Keyed):
 		// Without a key on both sides, a call whose outcome is not known is made again
 		// only if somebody vouches that there was none.
-		next = fail(old, owner, Failure{OutcomeUnknown, "an earlier run may have had an effect, and nobody asserts that it had none", EffectUnknown}, t)
+		next = fail(old, owner, Failure{Reason: OutcomeUnknown, Description: "an earlier run may have had an effect, and nobody asserts that it had none", Outcome: EffectUnknown}, t)
 		next.Run = ask.Run
 		return next, Verdict{Kind: Over, Claim: next}, true
 	case old.Status == Failed:
@@ -120,17 +121,17 @@ func hopeless(old Claim, ask Ask, now time.Time, t Terms) *Failure {
 	keyed := ask.Keyed && old.Keyed
 	switch {
 	case !keyed && (old.CallStarted || old.Keyed):
-		return &Failure{OutcomeUnknown, "a call without a key was started and its outcome is not known; a second one could be a second effect", EffectUnknown}
+		return &Failure{Reason: OutcomeUnknown, Description: "a call without a key was started and its outcome is not known; a second one could be a second effect", Outcome: EffectUnknown}
 	case !ask.Keyed && old.KeylessStep != ask.KeylessStep:
 		// Another version of the handler may have called with a key, and without saying
 		// so here, what this one would call without.
-		return &Failure{OutcomeUnknown, fmt.Sprintf("the claim began with keyless step %q, the handler now declares %q; a call could be a second effect", old.KeylessStep, ask.KeylessStep), EffectUnknown}
+		return &Failure{Reason: OutcomeUnknown, Description: fmt.Sprintf("the claim began with keyless step %q, the handler now declares %q; a call could be a second effect", old.KeylessStep, ask.KeylessStep), Outcome: EffectUnknown}
 	case keyed && WindowPassed(old.FirstCallAt, now, ask.KeyWindow, ask.KeyMargin):
-		return &Failure{KeyWindowPassed, "the downstream may have forgotten the key", EffectUnknown}
+		return &Failure{Reason: KeyWindowPassed, Description: "the downstream may have forgotten the key", Outcome: EffectUnknown}
 	case now.After(ask.NotAfter):
-		return &Failure{TooOld, "past notAfter", old.effect()}
+		return &Failure{Reason: TooOld, Description: "past notAfter", Outcome: old.Effect()}
 	case old.Starts >= t.MaxAttempts:
-		return &Failure{AttemptsExhausted, "started as often as is allowed without a result", old.effect()}
+		return &Failure{Reason: AttemptsExhausted, Description: "started as often as is allowed without a result", Outcome: old.Effect()}
 	}
 	return nil
 }
@@ -144,7 +145,7 @@ func first(ask Ask, owner string, now time.Time, t Terms) Claim {
 	c := Claim{
 		ID: ask.ID, Status: InProgress, Run: ask.Run, Fence: 1, Owner: owner,
 		LeaseSeconds: t.leaseSeconds(), TaskType: ask.TaskType, Keyed: ask.Keyed, KeylessStep: ask.KeylessStep, Fingerprint: ask.Fingerprint,
-		FirstCallAt: now, Starts: 1, TTL: t.ttl(), Version: 1,
+		Origin: ask.Origin, FirstCallAt: now, Starts: 1, TTL: t.ttl(), Version: 1,
 	}
 	c.granted(ask, now)
 	return c

@@ -6,6 +6,7 @@ package message
 const (
 	OutcomeUnknown       = "OutcomeUnknown"       // a call without a key may have been made
 	DownstreamRejected   = "DownstreamRejected"   // the downstream said no, finally
+	InvalidPayload       = "InvalidPayload"       // the handler could not build a request from the payload
 	AttemptsExhausted    = "AttemptsExhausted"    // too many starts, or too many unknown answers
 	DeadlinePassed       = "DeadlinePassed"       // free waiting for a downstream is over
 	KeyWindowPassed      = "KeyWindowPassed"      // the downstream may have forgotten the key

@@ -20,6 +20,7 @@ type Task struct {
 	Deadline      time.Time      `json:"deadline"`      // ends free waiting for a downstream
 	NotAfter      time.Time      `json:"notAfter"`      // from here on nobody runs it any more
 	Asserted      bool           `json:"asserted,omitzero"`
+	NewKey        bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, if no call can have been applied
 	Orchestration string         `json:"orchestrationId,omitzero"` // the execution that this one is a part of; its events bring it back
 	Unknown       jsontext.Value `json:",embed"`
 }
@@ -70,7 +71,8 @@ type Completed struct {
 	Run           int            `json:"run"`
 	Fence         int64          `json:"fence"` // of the grant that completed the claim
 	ResultRef     string         `json:"resultRef"`
-	ResultDigest  string         `json:"resultDigest"` // sha256:… over the stored canonical result
+	ResultDigest  string         `json:"resultDigest"`     // sha256:… over the stored canonical result
+	Warning       string         `json:"warning,omitzero"` // a defect of the result, such as a missing declared field
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
 	Fenced        int64          `json:"fenced,omitzero"` // for people: who says this had written under this fence, and was refused

@@ -26,7 +26,7 @@ const (
 // what a picture shows of who says it again.
 func (w *Worker) publish(ctx context.Context, j *job, v claim.Verdict) error {
 	event, tell := eventFor(j, v)
-	if !tell {
+	if !tell || w.Publish == nil {
 		return nil
 	}
 	m, err := event.Message(j.delivery.BrokerNow())

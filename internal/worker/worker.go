@@ -16,8 +16,13 @@ import (
 // Worker does tasks. Its fields are its wiring, filled in by cmd/worker.
 type Worker struct {
 	Claims   *claim.Desk
-	Handlers map[string]message.Handler // by task type
-	Publish  func(ctx context.Context, m message.Message) error
+	Handlers map[string]message.Handler                         // by task type
+	Publish  func(ctx context.Context, m message.Message) error // nil: no events are published
+
+	// Admission may defer a task before its claim is acquired; nil admits every task.
+	Admission message.Admission
+	// Upgraded reports whether the database has format version 2; nil means it has.
+	Upgraded func(ctx context.Context) bool
 
 	BusyWait       time.Duration // how long a delivery waits here for somebody's lease to end
 	PublishTimeout time.Duration // budget of all tries to publish one event
@@ -48,7 +53,29 @@ func (w *Worker) Wait(ctx context.Context) error {
 
 // Handle is one delivery of the sequence diagram; the numbers are its arrows.
 func (w *Worker) Handle(ctx context.Context, d message.Delivery) message.Settlement { // 1, 6
-	job, refusal := w.open(d)
+	task, err := message.ParseTask(d.Body)
+	var fingerprint string
+	if err == nil {
+		fingerprint, err = claim.Fingerprint(task.Type, task.Payload)
+	}
+	if err != nil {
+		s := message.Reject(message.InvalidMessage, message.Line(err.Error()))
+		w.notTaken(ctx, d, s)
+		return s
+	}
+	return w.Process(ctx, d, Input{Task: task, Fingerprint: fingerprint})
+}
+
+// Input is a decoded message.
+type Input struct {
+	Task        message.Task
+	Fingerprint string        // identifies the payload
+	Origin      *claim.Origin // stored in a new claim; may be nil
+}
+
+// Process is Handle for a message that the caller has decoded.
+func (w *Worker) Process(ctx context.Context, d message.Delivery, in Input) message.Settlement {
+	job, refusal := w.open(d, in)
 	if refusal != nil {
 		w.notTaken(ctx, d, *refusal)
 		return *refusal
@@ -120,22 +147,15 @@ type job struct {
 	handler     message.Handler
 	declared    message.Declaration
 	fingerprint string
+	origin      *claim.Origin
 	granted     int64 // the fence under which it has worked; 0: it has not
 	fenced      int64 // the fence under which a write was refused, since another had the claim; 0: none
 }
 
 // open reads the message. A refusal is for messages that have no claim: those
 // that never will parse, and those whose type this version does not know (W3).
-func (w *Worker) open(d message.Delivery) (*job, *message.Settlement) {
-	task, err := message.ParseTask(d.Body)
-	var fingerprint string
-	if err == nil {
-		fingerprint, err = claim.Fingerprint(task.Type, task.Payload)
-	}
-	if err != nil {
-		s := message.Reject(message.InvalidMessage, message.Line(err.Error()))
-		return nil, &s
-	}
+func (w *Worker) open(d message.Delivery, in Input) (*job, *message.Settlement) {
+	task, fingerprint := in.Task, in.Fingerprint
 	handler, known := w.Handlers[task.Type]
 	if !known {
 		// A rolling deploy: a newer worker may know it. Past notAfter nobody will.
@@ -147,7 +167,7 @@ func (w *Worker) open(d message.Delivery) (*job, *message.Settlement) {
 		}
 		return nil, &s
 	}
-	return &job{delivery: d, task: task, handler: handler, declared: handler.Declaration(), fingerprint: fingerprint}, nil
+	return &job{delivery: d, task: task, handler: handler, declared: handler.Declaration(), fingerprint: fingerprint, origin: in.Origin}, nil
 }
 
 // take asks for the claim, and waits here while that is worth it: with lock and
@@ -158,8 +178,8 @@ func (w *Worker) take(ctx context.Context, j *job, readFirst bool) (*claim.Lease
 		ID: j.task.ExecutionID, TaskType: j.task.Type, Fingerprint: j.fingerprint, Run: j.task.Run,
 		Keyed: j.declared.Keyed, KeylessStep: j.declared.KeylessStep(), KeyWindow: j.declared.KeyWindow, KeyMargin: w.KeyMargin,
 		NotAfter: j.task.NotAfter, Asserted: j.task.Asserted,
-		Trace: traceOf(ctx),
-		Now:   j.delivery.BrokerNow, ReadFirst: readFirst,
+		Trace: traceOf(ctx), Origin: j.origin,
+		Now: j.delivery.BrokerNow, ReadFirst: readFirst,
 	}
 	for waited := time.Duration(0); ; {
 		lease, verdict, err := w.Claims.Take(ctx, ask)

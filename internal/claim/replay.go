@@ -1,0 +1,65 @@
+package claim
+
+import (
+	"cmp"
+	"time"
+)
+
+// Eligibility is what an operator must supply for a replay to make progress.
+type Eligibility int
+
+// The eligibilities. The zero value means that the claim has not failed.
+const (
+	ReplayNotFailed      Eligibility = iota
+	ReplaySafe                       // a plain replay runs and cannot cause a second effect
+	ReplayNeedsNewKey                // a plain replay would only fetch the stored rejection
+	ReplayNeedsAssertion             // an operator must assert that nothing was applied
+)
+
+// defaultKeyLife is assumed for a claim that does not record its key window: the
+// default window less the default margin and call timeout.
+const defaultKeyLife = 24*time.Hour - 15*time.Minute - 20*time.Second
+
+// Replay returns the claim's replay eligibility at the given time, assuming that the
+// handler's plan has not changed. The caller checks the task's notAfter.
+func (c *Claim) Replay(now time.Time) Eligibility {
+	switch {
+	case c.Status != Failed:
+		return ReplayNotFailed
+	case c.Failure.Reason == OutcomeUnknown, c.Failure.Reason == KeyWindowPassed:
+		return ReplayNeedsAssertion
+	case c.inDoubt() && (!c.repeatable() || c.Failure.StoredRejection || !now.Before(c.KeyExpiresAt())):
+		return ReplayNeedsAssertion
+	case c.Failure.StoredRejection:
+		return ReplayNeedsNewKey
+	}
+	return ReplaySafe
+}
+
+// repeatable reports whether the pending step is known to be idempotent.
+func (c *Claim) repeatable() bool {
+	return c.Keyed || c.Plan != nil && !c.CallStarted && !c.announces()
+}
+
+// KeyExpiresAt is when a call with an unknown outcome can no longer be repeated.
+func (c *Claim) KeyExpiresAt() time.Time {
+	return c.FirstCallAt.Add(cmp.Or(time.Duration(c.KeySeconds)*time.Second, defaultKeyLife))
+}
+
+// NewKeyAllowed reports whether a replay may use a new idempotency key: the claim
+// has failed, and no call of the pending step can have been applied.
+func (c *Claim) NewKeyAllowed() bool {
+	return c.Status == Failed && c.Accepted == nil && !c.inDoubt()
+}
+
+// shortCall is the longest call timeout that the default replay delay allows for.
+const shortCall = 55 * time.Second
+
+// ReplayDelay is how long after the failure the last call may still take effect, so
+// that an asserted replay must wait. base is the configured delay for short calls.
+func (c *Claim) ReplayDelay(base time.Duration) time.Duration {
+	if timeout := time.Duration(c.CallSeconds) * time.Second; timeout > shortCall {
+		return base + timeout
+	}
+	return base
+}

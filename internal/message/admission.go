@@ -1,0 +1,27 @@
+package message
+
+import (
+	"context"
+	"time"
+)
+
+// Admission decides whether a worker may start a task now. It is asked before the
+// claim is acquired, so a deferral costs no attempt and no key window.
+type Admission interface {
+	// Admit returns a permit, or nil and the settlement that defers the delivery. It is
+	// not asked about a task that has no handler or is past its notAfter.
+	Admit(ctx context.Context, t Task, d Delivery) (Permit, Settlement)
+}
+
+// Permit accompanies one admitted delivery, which may make any number of calls,
+// including none. It is used by one goroutine. Polls and lookups are not reported.
+type Permit interface {
+	// Before is asked before each call, and may block briefly to pace it. A positive
+	// wait skips the call and releases the claim for that long, at no cost in attempts.
+	Before(ctx context.Context, step Step) (wait time.Duration)
+	// Observe receives the outcome of each call. If it returns true for a failed
+	// idempotent call, the call is retried at no cost in attempts.
+	Observe(step Step, o Outcome) (free bool)
+	// Done is called exactly once, when the delivery makes no more calls.
+	Done()
+}
