@@ -56,7 +56,7 @@ func TestEveryMistakeIsSaidWithWhatToDoNext(t *testing.T) {
 		{args: []string{"version", "--nonsense"}, code: exitUsage, want: "unknown flag: --nonsense"},
 		{args: []string{"version", "--output=xml"}, code: exitUsage, want: "give table or json"},
 		{args: []string{"version", "--orchestrator-url=localhost:8080"}, code: exitUsage, want: "give http://host:port"},
-		{args: []string{"version"}, env: process.Environment{"ONEEFFECT_TASKCTL_NONSENSE=1"}, code: exitUsage, want: "ONEEFFECT_TASKCTL_NONSENSE is no setting"},
+		{args: []string{"version"}, env: process.Environment{"ONEEFFECT_TASKCTL_NONSENSE=1"}, code: exitUsage, want: "ONEEFFECT_TASKCTL_NONSENSE is not a known setting"},
 		{args: []string{"setup"}, env: process.Environment{"ONEEFFECT_TASKCTL_SERVICEBUS_NAMESPACE=n.servicebus.windows.net"}, code: exitUsage, want: "no Cosmos DB"},
 		{args: []string{"setup", "--cosmos-endpoint=https://a.example", "--id=much-too-long-to-be-an-id-"}, code: exitUsage, want: "-id"},
 		{args: []string{"setup", "--store-timeout=300ms", "--cosmos-endpoint=http://" + gone}, code: exitUnreachable, want: "no answer from http://" + gone},

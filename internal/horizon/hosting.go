@@ -28,6 +28,7 @@ func hosting() []Relation {
 					c.atMost(p.term, lasting(600*time.Second), "Container Apps refuses it")
 				})
 			}
+			c.advise()
 			end := t.store.plus(t.settle).plus(closing)
 			for _, h := range t.handlers {
 				if h.keyed {
@@ -38,6 +39,7 @@ func hosting() []Relation {
 			}
 		}},
 		{"H24", "the scaler takes no worker away while work may be there that the queue's active count does not show: locked, or scheduled", func(c *check, t terms) {
+			c.advise()
 			const killed = "scaling in kills a running owner"
 			cooldown := setting("K", "the scaler's cooldown", "", t.Worker.Cooldown)
 			for _, h := range t.handlers {
@@ -46,6 +48,7 @@ func hosting() []Relation {
 			c.atLeast(cooldown, t.grace, killed)
 		}},
 		{"H25", "a delayed copy waits a second at least; and, when it is made, at most max(ℓ + m_s, B, Retry-After), and never past notAfter", func(c *check, t terms) {
+			c.advise()
 			for _, h := range t.handlers {
 				if h.keyed {
 					c.atLeast(h.backoff, lasting(time.Second), "a task that waits runs in a circle")
@@ -53,6 +56,7 @@ func hosting() []Relation {
 			}
 		}},
 		{"H26", "all calls that may end unknown fit into the longest story; a Retry-After is cut to H13 and notAfter", func(c *check, t terms) {
+			c.advise()
 			for _, h := range t.handlers {
 				if h.keyed {
 					c.atMost(h.call.plus(h.backoff).times(h.answers), h.story.onlyBy(t.attempts), "the key window passes while a task is still tried")

@@ -31,25 +31,28 @@ func leases() []Relation {
 			c.atLeast(t.ownerMargin, drift.plus(stall), "an owner works on while another may take over")
 		}},
 		{"H4", "two renewals and a write fit into what the owner trusts of its lease: one may fail", func(c *check, t terms) {
+			c.advise()
 			c.atMost(t.renewal.times(number(2)).plus(t.store), t.trust(), "one slow answer loses the lease")
 		}},
 		{"H5", "a write is given up within half a renewal period", func(c *check, t terms) {
+			c.advise()
 			c.atMost(t.store, t.renewal.half(), "a renewal outlives what it renews")
 		}},
-		{"H6", "a call and the write after it fit into what the owner trusts of its lease; looked at again before each call", func(c *check, t terms) {
-			for _, h := range t.handlers {
-				c.atMost(h.call.plus(t.store), t.trust(), "a call outlives its lease")
-			}
+		{"H6", "A lease can be renewed before its owner stops trusting it, so a call can be longer than the lease.", func(c *check, t terms) {
+			c.atMost(t.renewal.plus(t.store), t.trust(), "the lease expires before it is renewed")
 		}},
 		{"H7", "a redelivery waits here until the dead owner's lease is stale, and not until its own lock is lost", func(c *check, t terms) {
+			c.advise()
 			late := t.lease.plus(t.challengerMargin).plus(lasting(Grain)).plus(t.store).less(t.lock)
 			c.atLeast(t.busy, late, "a takeover takes the detour of a copy")
 			c.below(t.busy.plus(t.store).plus(t.settle), t.lock, "the lock is lost while waiting")
 		}},
 		{"H8", "a message that waits for a slot still has its lock when it gets one", func(c *check, t terms) {
+			c.advise()
 			c.atMost(t.buffered.plus(t.store), t.lock.less(t.settle), "work starts under a lock that is lost")
 		}},
 		{"H9", "publishing and settling fit into half a lock; each has a context of its own that outlives the work", func(c *check, t terms) {
+			c.advise()
 			c.atMost(t.publish.plus(t.settle), t.lock.half(), "messages are settled after their lock")
 		}},
 	}

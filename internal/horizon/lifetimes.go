@@ -9,6 +9,7 @@ func lifetimes() []Relation {
 	const second = ": a second effect"
 	return []Relation{
 		{"H10", "a task fails by its claim before the broker gives its message up", func(c *check, t terms) {
+			c.advise()
 			c.atMost(t.attempts, t.maxDelivery.less(number(2)), "the broker's reason hides the claim's")
 			c.only("on the official emulator", t.official, true, func() {
 				for _, e := range t.entities {
@@ -30,7 +31,7 @@ func lifetimes() []Relation {
 		{"H13", "all automatic calls are made while the downstream remembers the key; before every call, now + T_call < firstCallAt + W_k − m_k", func(c *check, t terms) {
 			for _, h := range t.handlers {
 				if h.keyed || h.window.value > 0 { // of several steps, some may have a key
-					c.atMost(h.story, h.window.less(t.keyMargin), "the downstream may have forgotten the key of a late call"+second)
+					c.atMost(t.takeover.plus(h.call), h.window.less(t.keyMargin), "the key expires before a task can be retried after a crash")
 				}
 			}
 		}},

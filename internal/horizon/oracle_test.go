@@ -50,9 +50,7 @@ var oracle = map[string]func(Settings) bool{
 	},
 	"H5": func(s Settings) bool { return s.Worker.StoreTimeout.Value <= s.Worker.Renewal.Value/2 },
 	"H6": func(s Settings) bool {
-		return everyHandler(s, func(h Handler) bool {
-			return h.Call.Value+s.Worker.StoreTimeout.Value <= s.Worker.Lease.Value-s.Worker.OwnerMargin.Value
-		})
+		return s.Worker.Renewal.Value+s.Worker.StoreTimeout.Value <= s.Worker.Lease.Value-s.Worker.OwnerMargin.Value
 	},
 	"H7": func(s Settings) bool {
 		w := s.Worker
@@ -78,7 +76,7 @@ var oracle = map[string]func(Settings) bool{
 	},
 	"H13": func(s Settings) bool {
 		return everyHandler(s, func(h Handler) bool {
-			return !h.Keyed && h.KeyWindow.Value == 0 || storyOf(s, h) <= h.KeyWindow.Value-s.Worker.KeyMargin.Value
+			return !h.Keyed && h.KeyWindow.Value == 0 || takeoverOf(s)+h.Call.Value <= h.KeyWindow.Value-s.Worker.KeyMargin.Value
 		})
 	},
 	"H14": func(s Settings) bool { return s.Orchestrator.ReplayAge.Value <= s.TaskLife.Value },

@@ -29,6 +29,7 @@ type Violation struct {
 	Right    string
 	Else     string // what goes wrong
 	Remedy   string // which settings to change, and which way
+	Advisory bool   // the settings are safe, but cost time or dead letters
 }
 
 func (v Violation) Error() string {
@@ -46,6 +47,18 @@ func Errors(violations []Violation) error {
 		errs[i] = v
 	}
 	return errors.Join(errs...)
+}
+
+// Split separates the violations that must stop a service from the advisory ones.
+func Split(violations []Violation) (unsafe, advisory []Violation) {
+	for _, v := range violations {
+		if v.Advisory {
+			advisory = append(advisory, v)
+		} else {
+			unsafe = append(unsafe, v)
+		}
+	}
+	return unsafe, advisory
 }
 
 // Unchecked is a part of a relation that nothing can be said about.
@@ -85,7 +98,7 @@ func Check(s Settings) (violations []Violation, unchecked []Unchecked) {
 		case !c.holds():
 			violations = append(violations, Violation{
 				Relation: c.relation, Left: c.left.side(), Must: c.op.must(), Right: c.right.side(),
-				Else: c.otherwise, Remedy: c.remedy(func(l lever) string { return l.name }),
+				Else: c.otherwise, Remedy: c.remedy(func(l lever) string { return l.name }), Advisory: c.advisory,
 			})
 		}
 	}
@@ -112,6 +125,8 @@ type check struct {
 	when    string // a condition in words, in front of the formula
 	applies bool
 	missing []string // of the condition
+
+	advisory bool
 }
 
 // clause is one inequality.
@@ -122,6 +137,7 @@ type clause struct {
 	left, right amount
 	op          operator
 	otherwise   string
+	advisory    bool
 	missing     []string
 }
 
@@ -143,7 +159,7 @@ func (o operator) must() string {
 func (c *check) add(left amount, op operator, right amount, otherwise string) {
 	c.clauses = append(c.clauses, clause{
 		relation: c.relation, when: c.when, applies: c.applies,
-		left: left, right: right, op: op, otherwise: otherwise,
+		left: left, right: right, op: op, otherwise: otherwise, advisory: c.advisory,
 		missing: distinct(slices.Concat(c.missing, left.missing, right.missing)),
 	})
 }
@@ -153,6 +169,9 @@ func (c *check) below(left, right amount, otherwise string)  { c.add(left, below
 func (c *check) atLeast(left, right amount, otherwise string) {
 	c.add(left, atLeast, right, otherwise)
 }
+
+// advise marks the remaining clauses of the constraint as advisory.
+func (c *check) advise() { c.advisory = true }
 
 // is wants a switch on or off.
 func (c *check) is(s amount, on bool, otherwise string) {

@@ -18,17 +18,17 @@ const (
 // is elsewhere, the other is not guessed: half a command in Azure and half of it on
 // this machine is nobody's wish.
 func (s *Settings) OrEmulators() {
-	broker := s.connectionString != "" || s.Namespace != ""
+	broker := s.ConnectionString != "" || s.Namespace != ""
 	_, storeHere := OnLoopback(s.Endpoint)
-	brokerHere := strings.Contains(s.connectionString, "UseDevelopmentEmulator=true")
+	brokerHere := strings.Contains(s.ConnectionString, "UseDevelopmentEmulator=true")
 	if !broker && (s.Endpoint == "" || storeHere) {
-		s.connectionString = emulatorBroker
+		s.ConnectionString = emulatorBroker
 	}
 	if s.Endpoint == "" && (!broker || brokerHere) {
 		s.Endpoint = emulatorStore
 	}
-	if scheme, here := OnLoopback(s.Endpoint); here && scheme == "http" && s.cosmosKey == "" {
-		s.cosmosKey = emulatorKey
+	if scheme, here := OnLoopback(s.Endpoint); here && scheme == "http" && s.CosmosKey == "" {
+		s.CosmosKey = emulatorKey
 	}
 }
 

@@ -49,7 +49,7 @@ func (s *Settings) Profile(ctx context.Context, log *slog.Logger) error {
 	}
 	at, err := netip.ParseAddrPort(listener.Addr().String())
 	if err != nil || !at.Addr().IsLoopback() {
-		return errors.Join(fmt.Errorf("-pprof %s is no loopback address: a profile shows memory; give 127.0.0.1:6060 and reach it through a tunnel", s.profile), listener.Close())
+		return errors.Join(fmt.Errorf("-pprof %s is not a loopback address: profiles expose memory contents, so use 127.0.0.1:6060 and connect through a tunnel", s.profile), listener.Close())
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)

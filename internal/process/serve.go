@@ -22,7 +22,7 @@ func Serve(ctx context.Context, listener net.Listener, handler http.Handler, gra
 		defer cancel()
 		err := server.Shutdown(bounded)
 		if err != nil {
-			err = errors.Join(fmt.Errorf("requests were cut off when the grace was over: %w", err), server.Close())
+			err = errors.Join(fmt.Errorf("requests were still running at the end of the grace period: %w", err), server.Close())
 		}
 		stopped <- err
 	})

@@ -1,0 +1,162 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/telemetry"
+)
+
+// Connections are a service's clients.
+type Connections struct {
+	ServiceBus *servicebus.Client
+	Cosmos     *cosmos.Database
+
+	broker servicebus.Options
+}
+
+// Open creates the clients without any I/O: they connect, and retry, on first use.
+// throttled, if not nil, is called whenever Cosmos DB responds with 429.
+func (s *Settings) Open(d Deps, throttled func()) (c Connections, err error) {
+	d = d.WithDefaults()
+	if c.broker, err = s.brokerOptions(d); err != nil {
+		return Connections{}, err
+	}
+	if c.ServiceBus, err = dial(c.broker, d); err != nil {
+		return Connections{}, err
+	}
+	if c.Cosmos, err = s.store(d, throttled); err != nil {
+		return Connections{}, err
+	}
+	return c, nil
+}
+
+// Connect is Open with only telemetry and a logger injected.
+func (s *Settings) Connect(t telemetry.Providers, log *slog.Logger, throttled func()) (Connections, error) {
+	return s.Open(Deps{Log: log, Telemetry: t}, throttled)
+}
+
+// Broker creates only the Service Bus client.
+func (s *Settings) Broker(t telemetry.Providers, log *slog.Logger) (*servicebus.Client, error) {
+	o, err := s.BrokerOptions()
+	if err != nil {
+		return nil, err
+	}
+	return dial(o, Deps{Log: log, Telemetry: t}.WithDefaults())
+}
+
+func dial(o servicebus.Options, d Deps) (*servicebus.Client, error) {
+	t := d.Telemetry
+	o.Log, o.Tracer, o.Meter, o.Propagator = d.Log, t.Traces.Tracer("oneeffect/servicebus"), t.Metrics.Meter("oneeffect/servicebus"), t.Propagator
+	client, err := servicebus.Dial(o)
+	if err != nil {
+		return nil, fmt.Errorf("service bus: %w", err)
+	}
+	return client, nil
+}
+
+// BrokerOptions returns the address and credentials for Service Bus.
+func (s *Settings) BrokerOptions() (servicebus.Options, error) { return s.brokerOptions(Deps{}) }
+
+func (s *Settings) brokerOptions(d Deps) (servicebus.Options, error) {
+	o := servicebus.Options{ApplicationID: s.ID, ConnectionString: s.ConnectionString, NewConn: d.Dial, Management: d.ManagementTransport}
+	if s.ConnectionString == "" {
+		identity, err := d.Identity()
+		if err != nil {
+			return servicebus.Options{}, fmt.Errorf("%w; for an emulator, set SERVICEBUS_CONNECTION_STRING instead", err)
+		}
+		o.Namespace, o.Credential = s.Namespace, identity
+	}
+	return o, nil
+}
+
+// Store creates only the Cosmos DB client.
+func (s *Settings) Store(throttled func()) (*cosmos.Database, error) {
+	return s.store(Deps{}.WithDefaults(), throttled)
+}
+
+func (s *Settings) store(d Deps, throttled func()) (*cosmos.Database, error) {
+	o, err := s.storeOptions(d)
+	if err != nil {
+		return nil, err
+	}
+	o.Throttled, o.Log, o.Tracing, o.Meter = throttled, d.Log, d.Telemetry.Azure(), d.Telemetry.Metrics.Meter("oneeffect/cosmos")
+	database, err := cosmos.Open(o)
+	if err != nil {
+		return nil, fmt.Errorf("cosmos db: %w", err)
+	}
+	return database, nil
+}
+
+// StoreOptions returns the address and credentials for Cosmos DB.
+func (s *Settings) StoreOptions() (cosmos.Options, error) { return s.storeOptions(Deps{}) }
+
+func (s *Settings) storeOptions(d Deps) (cosmos.Options, error) {
+	o := cosmos.Options{
+		ApplicationID: s.ID, Endpoint: s.Endpoint, Database: s.Database, Timeout: s.StoreLimit, Key: s.CosmosKey,
+		Transport: d.CosmosTransport,
+	}
+	if s.CosmosKey == "" {
+		identity, err := d.Identity()
+		if err != nil {
+			return cosmos.Options{}, fmt.Errorf("%w; for an emulator, set COSMOS_KEY instead", err)
+		}
+		o.Credential = identity
+	}
+	return o, nil
+}
+
+// Reach returns the flags and secret variables that connect a child process to the same
+// deployment.
+func (s *Settings) Reach() (flags, variables []string) {
+	flags = append([]string{"-cosmos-endpoint=" + s.Endpoint, "-cosmos-database=" + s.Database}, s.args()...)
+	if s.Namespace != "" {
+		flags = append(flags, "-servicebus-namespace="+s.Namespace)
+	}
+	return flags, []string{"SERVICEBUS_CONNECTION_STRING=" + s.ConnectionString, "COSMOS_KEY=" + s.CosmosKey}
+}
+
+// BrokerHost returns the Service Bus address without any secret.
+func (s *Settings) BrokerHost() string {
+	for part := range strings.SplitSeq(s.ConnectionString, ";") {
+		if name, value, _ := strings.Cut(part, "="); strings.EqualFold(name, "Endpoint") {
+			return value
+		}
+	}
+	return s.Namespace
+}
+
+// describeTimeout limits how long an unreachable management endpoint delays startup.
+const describeTimeout = 3 * time.Second
+
+// Describe reads the properties of a receiver's queue or subscription. It fails if the
+// process may receive from the entity but not read its description.
+func (c Connections) Describe(ctx context.Context, r servicebus.Receiver) (servicebus.Entity, error) {
+	if c.broker.NewConn != nil && c.broker.Management == nil {
+		return servicebus.Entity{}, errors.New("a custom dialer is set without a management transport")
+	}
+	manager, err := servicebus.Manage(c.broker)
+	if err != nil {
+		return servicebus.Entity{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	if r.Queue != "" {
+		return manager.Queue(ctx, r.Queue)
+	}
+	return manager.Subscription(ctx, r.Topic, r.Subscription)
+}
+
+// Close closes the clients within limit, even if ctx is already cancelled.
+func (c Connections) Close(ctx context.Context, limit time.Duration) error {
+	defer c.Cosmos.Close()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	return c.ServiceBus.Close(ctx)
+}

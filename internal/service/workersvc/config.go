@@ -1,0 +1,83 @@
+package workersvc
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+)
+
+// Config configures a worker. Start from Defaults.
+type Config struct {
+	process.Settings
+	horizon.Timing // zero durations are derived; a zero Lock is discovered
+
+	HandlersFile string            // path of handlers.yaml; empty: none
+	HandlersYAML []byte            // used instead of reading HandlersFile
+	Handlers     []message.Handler // Go handlers that always run
+	Optional     []message.Handler // Go handlers that run if the YAML lists them with "go: true"
+
+	Probes      string // address for /livez and /readyz; empty: no port is opened
+	Slots       int
+	MaxAttempts int
+	MaxDelivery int // of the queue; zero: discovered
+
+	Clock claim.Clock // nil: the system clock
+}
+
+// Defaults returns the default configuration, with no handlers and no probe address.
+func Defaults() Config {
+	c := Config{Settings: process.Defaults("worker"), Slots: 8, MaxAttempts: 8}
+	c.StoreLimit = 0 // derived
+	return c
+}
+
+// Register defines the worker's flags, with the current values as their defaults.
+func (c *Config) Register(flags *flag.FlagSet) {
+	c.Settings.Register(flags)
+	flags.Lookup("store-timeout").Usage += " (default: half of -renewal, at most 10s)"
+	flags.StringVar(&c.HandlersFile, "handlers", c.HandlersFile, "YAML file that declares the handlers")
+	flags.StringVar(&c.Probes, "probes", c.Probes, "listen address for /livez and /readyz, printed at startup")
+	flags.IntVar(&c.Slots, "slots", c.Slots, "maximum number of tasks that run concurrently")
+	flags.IntVar(&c.MaxAttempts, "max-attempts", c.MaxAttempts, "number of times a task may be interrupted by a crash or an expired lease before it fails")
+	flags.IntVar(&c.MaxDelivery, "max-delivery", c.MaxDelivery, "max delivery count of the queue, used only to check -max-attempts (default: discovered with the lock duration)")
+	flags.DurationVar(&c.Lock, "lock", c.Lock, "lock duration of the queue or subscription (default: discovered)")
+	flags.DurationVar(&c.Lease, "lease", c.Lease, "duration of the lease on a claim, in whole seconds (default: the lock duration, at least 15s)")
+	flags.DurationVar(&c.Renewal, "renewal", c.Renewal, "interval between lease renewals (default: a third of -lease)")
+	flags.DurationVar(&c.OwnerMargin, "owner-margin", c.OwnerMargin, "time before an unrenewed lease expires at which the worker cancels its call (default: a sixth of -lease, at most 10s)")
+	flags.DurationVar(&c.ChallengerMargin, "challenger-margin", c.ChallengerMargin, "time to wait after another worker's lease expires before taking over its task (default 5s)")
+	flags.DurationVar(&c.BusyWait, "busy-wait", c.BusyWait, "maximum time to hold a message while another worker's lease expires; longer waits use a scheduled retry (default: 60% of the lock duration, at most 20s)")
+	flags.DurationVar(&c.PublishTimeout, "publish-timeout", c.PublishTimeout, "timeout for publishing one completion event, including retries (default: a third of the lock duration, at most 30s)")
+	flags.DurationVar(&c.SettleTimeout, "settle-timeout", c.SettleTimeout, "timeout for settling one message (default: a sixth of the lock duration, at most 10s)")
+	flags.DurationVar(&c.KeyMargin, "key-margin", c.KeyMargin, "time before an idempotency key expires at which retries stop (default: 15m, or less if a key window is short)")
+	flags.DurationVar(&c.Keep, "keep", c.Keep, "retention of a claim after its last write (default 720h0m0s)")
+	flags.DurationVar(&c.Grace, "grace", c.Grace, "maximum time from SIGTERM to exit (default: 90s, or up to 115s if a handler needs it)")
+}
+
+// Parse reads the worker command's configuration from its arguments and environment.
+func Parse(args []string, env process.Environment, stderr io.Writer) (Config, error) {
+	c := Defaults()
+	c.HandlersFile, c.Probes = "handlers.yaml", "127.0.0.1:0"
+	flags := flag.NewFlagSet("worker", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	c.Register(flags)
+	err := c.Parse(flags, args, env, c.check)
+	return c, err
+}
+
+// check validates the worker's own settings, apart from durations.
+func (c *Config) check() error {
+	var errs []error
+	if c.Slots < 1 {
+		errs = append(errs, fmt.Errorf("-slots %d: must be at least 1", c.Slots))
+	}
+	if c.MaxAttempts < 1 {
+		errs = append(errs, fmt.Errorf("-max-attempts %d: must be at least 1", c.MaxAttempts))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,249 @@
+package workersvc
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+)
+
+func testEnv(more ...string) process.Environment {
+	return append(process.Environment{
+		"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://bus.example;SharedAccessKeyName=n;SharedAccessKey=k;UseDevelopmentEmulator=true",
+		"COSMOS_KEY=a2V5", "ONEEFFECT_WORKER_COSMOS_ENDPOINT=https://cosmos.example",
+		"CRM_URL=https://crm.example", "PRINT_URL=https://print.example",
+	}, more...)
+}
+
+// declared is a handler that is never called.
+type declared message.Declaration
+
+func (d declared) Declaration() message.Declaration                 { return message.Declaration(d) }
+func (declared) Call(context.Context, message.Call) message.Outcome { return message.Outcome{} }
+
+var ordinary = declared{Type: "t", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second, Attempts: 8, BackoffMin: time.Second, BackoffMax: 5 * time.Minute}
+
+// configure runs the startup validation without I/O and returns the service and its log.
+func configure(t *testing.T, change func(*Config), args ...string) (*Service, string, error) {
+	t.Helper()
+	cfg, err := Parse(append([]string{"-id=w", "-lock=5m", "-max-delivery=10", "-handlers="}, args...), testEnv(), io.Discard)
+	if err != nil {
+		return nil, "", err
+	}
+	change(&cfg)
+	var log strings.Builder
+	s, err := New(cfg, process.Deps{Log: slog.New(slog.NewTextHandler(&log, nil)), Getenv: testEnv().Get})
+	if err != nil {
+		return nil, "", err
+	}
+	defer func() {
+		if err := s.close(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}()
+	err = s.setLock(t.Context(), cfg.Lock)
+	return s, log.String(), err
+}
+
+func withHandler(d declared) func(*Config) {
+	return func(c *Config) { c.Handlers = []message.Handler{d} }
+}
+
+func withYAML(text string) func(*Config) {
+	return func(c *Config) { c.HandlersYAML = []byte(text) }
+}
+
+func wantError(t *testing.T, err error, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if err == nil || !strings.Contains(err.Error(), part) {
+			t.Errorf("error = %v, want it to contain %q", err, part)
+		}
+	}
+}
+
+func TestConfig_RejectsUnsafeTimingAndSuggestsValidValues(t *testing.T) {
+	for arg, want := range map[string]string{
+		"-lease=301500ms":       "whole seconds",
+		"-challenger-margin=4s": "H2: -challenger-margin 4s must be at least 1s + Cosmos DB clock skew 4s",
+		"-grace=25s":            "must be less than -grace 25s",
+		"-lock=301s":            "H1: -lock 5m1s",
+		"-owner-margin=1ms":     "H3: -owner-margin 1ms",
+		"-renewal=281s":         "H6: -renewal 4m41s",
+		"-keep=528h":            "H11: -keep 528h",
+		"-key-margin=24h":       "H13: ",
+		"-owner-margin=-1m":     "-owner-margin -1m0s: must be positive",
+		"-renewal=-1s":          "-renewal -1s: must be positive",
+		"-store-timeout=-1s":    "-store-timeout -1s: must be positive",
+		"-settle-timeout=-1s":   "-settle-timeout -1s: must be positive",
+		"-publish-timeout=-1s":  "-publish-timeout -1s: must be positive",
+		"-key-margin=-1m":       "-key-margin -1m0s: must be positive",
+	} {
+		_, _, err := configure(t, withHandler(ordinary), arg)
+		wantError(t, err, want, "or use: ")
+		_, suggestion, _ := strings.Cut(fmt.Sprint(err), "or use: ")
+		if _, log, err := configure(t, withHandler(ordinary), strings.Fields(arg+" "+suggestion)...); err != nil || strings.Contains(log, "WARN") {
+			t.Errorf("%s: the suggestion %q gives %v\n%s", arg, suggestion, err, log)
+		}
+	}
+}
+
+func TestConfig_WarnsAboutWastefulTiming(t *testing.T) {
+	for arg, want := range map[string]string{
+		"-renewal=141s":         "H4: 2 × -renewal 2m21s",
+		"-store-timeout=60s":    "H5: -store-timeout 1m",
+		"-busy-wait=1s":         "H7: -busy-wait 1s",
+		"-busy-wait=285s":       "must be less than -lock 5m",
+		"-publish-timeout=141s": "half of -lock 5m",
+		"-max-attempts=9":       "H10: -max-attempts 9",
+		"-grace=40s":            "H23: t request.timeout 20s",
+		"-max-attempts=1":       "H26: t retry.attempts 8",
+	} {
+		if _, log, err := configure(t, withHandler(ordinary), arg); err != nil || !strings.Contains(log, want) {
+			t.Errorf("%s: error %v, log:\n%swant a warning with %q", arg, err, log, want)
+		}
+	}
+}
+
+func TestConfig_DerivesTimingForEveryLock(t *testing.T) {
+	file, err := os.ReadFile("../../../handlers.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	withSteps := string(file) + `
+- type: two.steps
+  steps:
+    - { name: customer, request: { url: "${CRM_URL}/customers" }, idempotency: { honoured: true, window: 1h } }
+    - { name: letter, request: { url: "${PRINT_URL}/letters" }, idempotency: { honoured: false } }
+`
+	for lock := 5 * time.Second; lock <= horizon.MaxLock; lock += time.Second + (lock / 20).Truncate(time.Second) {
+		s, log, err := configure(t, withYAML(withSteps), "-lock="+lock.String())
+		if err != nil {
+			t.Fatalf("lock %v: %v", lock, err)
+		}
+		if lock >= horizon.ShortLock && (s.timing.Lease != lock || strings.Contains(log, "WARN")) {
+			t.Errorf("lock %v: lease %v, log:\n%s", lock, s.timing.Lease, log)
+		}
+	}
+}
+
+func TestConfig_KeyWindowNeedsOneTakeoverAndOneCall(t *testing.T) {
+	d := ordinary
+	d.KeyWindow = 305*time.Second + d.Timeout
+	_, _, err := configure(t, withHandler(d))
+	wantError(t, err, "H13: ", "t idempotency.window", "set the queue's lock duration to 1m")
+	d.KeyWindow += time.Second
+	if _, _, err := configure(t, withHandler(d)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestConfig_DefaultsMatchTheDeployment(t *testing.T) {
+	s, log, err := configure(t, withYAML(`
+- { type: keyed, request: { url: "http://a.example/t" }, idempotency: { honoured: true } }
+- { type: keyless, request: { url: "http://a.example/t" }, idempotency: { honoured: false } }
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, difference := range horizon.Differences(s.cfg.constraints(s.timing, declarations(s.worker.Handlers)), horizon.Defaults()) {
+		t.Error(difference)
+	}
+	if !regexp.MustCompile(`not checked here.*H12.*H28`).MatchString(log) || strings.Contains(log, "H4 ") {
+		t.Errorf("the log does not list exactly the unchecked constraints:\n%s", log)
+	}
+}
+
+func TestConfig_LoopbackCosmosHasNoClockSkew(t *testing.T) {
+	for endpoint, valid := range map[string]bool{"http://127.0.0.1:8081": true, "https://localhost:8081/": true, "http://[::1]:8081": true, "http://cosmos:8081": false} {
+		if _, _, err := configure(t, withHandler(ordinary), "-challenger-margin=4s", "-cosmos-endpoint="+endpoint); (err == nil) != valid {
+			t.Errorf("%s: %v", endpoint, err)
+		}
+	}
+}
+
+func TestParse_FlagOverridesVariable(t *testing.T) {
+	env := testEnv("ONEEFFECT_WORKER_SLOTS=3", "ONEEFFECT_WORKER_MAX_ATTEMPTS=5", "ONEEFFECT_ORCHESTRATOR_LISTEN=x")
+	c, err := Parse([]string{"-max-attempts=6"}, env, io.Discard)
+	if err != nil || c.Slots != 3 || c.MaxAttempts != 6 {
+		t.Errorf("slots %d, max attempts %d, error %v; want 3 and 6", c.Slots, c.MaxAttempts, err)
+	}
+}
+
+func TestParse_ReportsAllErrors(t *testing.T) {
+	env := process.Environment{"ONEEFFECT_WORKER_LEASE=long", "ONEEFFECT_WORKER_SLOT=3", "ONEEFFECT_SLOTS=3"}
+	_, err := Parse([]string{"-id=a-name-of-25-characters-x", "-slots=0", "extra"}, env, io.Discard)
+	wantError(t, err, "-id", "SERVICEBUS_CONNECTION_STRING", "-cosmos-endpoint", "-slots", `"extra" is not a flag`,
+		`ONEEFFECT_WORKER_LEASE="long"`, "ONEEFFECT_WORKER_SLOT is not a known setting", "ONEEFFECT_SLOTS is not", "for example ONEEFFECT_WORKER_LOG_LEVEL")
+	var usage strings.Builder
+	if _, err := Parse([]string{"-nonsense"}, testEnv(), &usage); err == nil || !strings.Contains(usage.String(), "-lease") {
+		t.Errorf("unknown flag: %v, usage %q", err, usage.String())
+	}
+}
+
+func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) { // HORIZON H27
+	for steps, fits := range map[int]bool{8: true, 200: false} {
+		d := ordinary
+		for n := range steps {
+			d.Steps = append(d.Steps, message.Step{Name: fmt.Sprint(n), Timeout: time.Millisecond, Keyed: true, KeyWindow: d.KeyWindow})
+		}
+		if _, _, err := configure(t, withHandler(d)); strings.Contains(fmt.Sprint(err), "H27: ") == fits {
+			t.Errorf("%d steps: %v", steps, err)
+		}
+	}
+}
+
+func TestHandlers_DeclarationMustMatchItsSteps(t *testing.T) { // W1
+	keyed := message.Step{Name: "mail", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: time.Second}
+	keyless := message.Step{Name: "letter", Timeout: time.Second}
+	for _, d := range []declared{
+		{Keyed: true, Steps: []message.Step{keyed, keyless}, KeyWindow: 24 * time.Hour, Timeout: time.Second},
+		{Keyed: true, Steps: []message.Step{keyed}, KeyWindow: 48 * time.Hour, Timeout: time.Second},
+		{Steps: []message.Step{keyless, {Name: "label"}}, Timeout: time.Second},
+	} {
+		d.Type, d.Attempts, d.BackoffMin, d.BackoffMax = "t", 8, time.Second, time.Minute
+		_, _, err := configure(t, withHandler(d))
+		wantError(t, err, "declaration of t")
+	}
+}
+
+func TestHandlers_EntraAuthNeedsAnIdentity(t *testing.T) {
+	yaml := withYAML(`[{ type: t, request: { url: "https://crm.example/t" }, idempotency: { honoured: true }, auth: "entra:api://crm/.default" }]`)
+	t.Setenv("AZURE_TOKEN_CREDENTIALS", "AzureCLICredential")
+	if _, _, err := configure(t, yaml); err != nil {
+		t.Error(err)
+	}
+	t.Setenv("AZURE_TOKEN_CREDENTIALS", "")
+	_, _, err := configure(t, yaml)
+	wantError(t, err, "AZURE_TOKEN_CREDENTIALS", "t signs in")
+}
+
+func TestHandlers_OptionalOnesRunOnlyIfListed(t *testing.T) {
+	other := ordinary
+	other.Type = "other"
+	optional := func(handlers ...message.Handler) func(*Config) {
+		return func(c *Config) { c.HandlersYAML, c.Optional = []byte("[{ type: t, go: true }]"), handlers }
+	}
+	s, _, err := configure(t, optional(other, ordinary))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := slices.Collect(maps.Keys(s.worker.Handlers)); !slices.Equal(got, []string{"t"}) {
+		t.Errorf("handlers = %v, want only t", got)
+	}
+	for _, change := range []func(*Config){optional(), optional(other), optional(ordinary, ordinary)} {
+		_, _, err := configure(t, change)
+		wantError(t, err, "own.go")
+	}
+}

@@ -1,0 +1,187 @@
+// Package workersvc assembles a worker from its configuration. The worker command, the
+// Go library, the test kit, the simulation and the benchmarks all use New.
+package workersvc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/downstream"
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/worker"
+)
+
+// Service is a worker with its connections. It runs once.
+type Service struct {
+	cfg       Config
+	deps      process.Deps
+	timing    horizon.Timing // provisional until the lock duration is known
+	conns     process.Connections
+	transport *http.Transport // nil if the caller supplied one
+	worker    *worker.Worker
+	receiver  servicebus.Receiver
+}
+
+// New validates the configuration, loads the handlers and creates the clients. It does
+// not use the network.
+func New(cfg Config, deps process.Deps) (*Service, error) {
+	s := &Service{cfg: cfg, deps: deps.WithDefaults()}
+	if deps.HTTPTransport == nil {
+		s.transport = downstream.NewTransport()
+		s.deps.HTTPTransport = s.transport
+	}
+	handlers, err := cfg.loadHandlers(s.deps)
+	timing, timingErr := cfg.startupTiming(declarations(handlers))
+	if err := errors.Join(cfg.Validate(), cfg.check(), err, timingErr); err != nil {
+		return nil, err
+	}
+	s.timing = timing
+	cfg.StoreLimit = timing.StoreTimeout
+	throttle := servicebus.NewThrottle()
+	if s.conns, err = cfg.Open(s.deps, throttle.Pull); err != nil {
+		return nil, err
+	}
+	s.receiver = servicebus.Receiver{
+		Client: s.conns.ServiceBus, Queue: cfg.QueueName(), Slots: cfg.Slots,
+		Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
+	}
+	if s.worker, err = s.newWorker(handlers); err != nil {
+		return nil, errors.Join(err, s.close(context.Background()))
+	}
+	return s, nil
+}
+
+// newWorker wires everything except the durations, which setLock adds.
+func (s *Service) newWorker(handlers map[string]message.Handler) (*worker.Worker, error) {
+	events, err := s.conns.ServiceBus.Sender(s.cfg.EventsTopicName())
+	if err != nil {
+		return nil, err
+	}
+	counters, err := worker.NewCounters(s.deps.Telemetry.Metrics.Meter("oneeffect/worker"))
+	if err != nil {
+		return nil, err
+	}
+	return &worker.Worker{
+		Claims: &claim.Desk{
+			Store:   s.conns.Cosmos.Claims(),
+			Process: s.cfg.ID + "/" + claim.Nonce(),
+			Clock:   s.cfg.Clock,
+			Fenced: func(ctx context.Context, id string) {
+				counters.Fenced(ctx)
+				s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "fenced", slog.String("task", id))
+			},
+			Renewed: counters.Renewed,
+		},
+		Handlers: handlers,
+		Publish:  events.Send,
+		Log:      s.deps.Log,
+		Counters: counters,
+	}, nil
+}
+
+// setLock derives the worker's durations from the lock duration. It is called once, before
+// the first message is handled.
+func (s *Service) setLock(ctx context.Context, lock time.Duration) error {
+	handlers := declarations(s.worker.Handlers)
+	t, warnings, err := s.cfg.timing(lock, handlers)
+	if err != nil {
+		return err
+	}
+	s.deps.Log.LogAttrs(ctx, slog.LevelInfo, "timing", slog.String("settings", t.Flags()))
+	for _, warning := range warnings {
+		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "configuration warning", slog.String("constraint", warning.Error()))
+	}
+	_, unchecked := horizon.Check(s.cfg.constraints(t, handlers))
+	horizon.Log(ctx, s.deps.Log, unchecked)
+
+	w := s.worker
+	s.timing = t
+	w.Claims.Timeout, w.Claims.Renewal = t.StoreTimeout, t.Renewal
+	w.Claims.Terms = claim.Terms{
+		Lease: t.Lease, OwnerMargin: t.OwnerMargin, ChallengerMargin: t.ChallengerMargin,
+		MaxAttempts: s.cfg.MaxAttempts, Keep: t.Keep,
+	}
+	w.BusyWait, w.PublishTimeout, w.SettleTimeout, w.KeyMargin = t.BusyWait, t.PublishTimeout, t.SettleTimeout, t.KeyMargin
+	return nil
+}
+
+// Run handles messages until ctx is cancelled, then drains and closes the connections.
+func (s *Service) Run(ctx context.Context) error { return s.Serve(ctx, nil) }
+
+// Serve is Run with a callback for the end of the startup checks. started receives the
+// address of the health probes, or nil if Config.Probes is empty.
+func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err error) {
+	defer func() { err = errors.Join(err, s.close(ctx)) }()
+	if err := s.start(ctx); err != nil {
+		return err
+	}
+	group, running := errgroup.WithContext(ctx)
+	var address net.Addr
+	if s.cfg.Probes != "" {
+		listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", s.cfg.Probes)
+		if err != nil {
+			return errors.Join(fmt.Errorf("listen: %w (choose another address with -probes)", err), group.Wait())
+		}
+		address = listener.Addr()
+		mux := http.NewServeMux()
+		process.Probes(running, mux, s.deps.Log, s.Ready)
+		group.Go(func() error { return process.Serve(running, listener, mux, s.receiver.Grace) })
+	}
+	if started != nil {
+		started(address)
+	}
+	group.Go(func() error { return s.cfg.Profile(running, s.deps.Log) })
+	group.Go(func() error { return process.Receive(running, s.receiver, s.worker.Handle) })
+	err = group.Wait()
+	rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timing.SettleTimeout)
+	defer cancel()
+	return errors.Join(err, s.worker.Wait(rest))
+}
+
+// start checks Cosmos DB and finds the lock duration. An unreachable service is not an
+// error, because a worker may start before its dependencies.
+func (s *Service) start(ctx context.Context) error {
+	if err := s.conns.Cosmos.Claims().CheckClock(ctx); errors.Is(err, cosmos.ErrNoClock) {
+		return err
+	} else if err != nil {
+		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
+	}
+	lock := s.cfg.Lock
+	if lock == 0 {
+		entity, err := s.conns.Describe(ctx, s.receiver)
+		if err != nil {
+			s.deps.Log.LogAttrs(ctx, slog.LevelInfo, "lock duration not readable", slog.Any("err", err))
+		}
+		lock, s.cfg.MaxDelivery = entity.Lock, cmp.Or(s.cfg.MaxDelivery, entity.MaxDelivery)
+	}
+	if err := s.setLock(ctx, lock); err != nil {
+		return err
+	}
+	s.receiver.LockDuration, s.receiver.SettleTimeout, s.receiver.Grace = s.timing.Lock, s.timing.SettleTimeout, s.timing.Drain()
+	return nil
+}
+
+// Ready returns nil if the worker is receiving and can reach its claims container.
+func (s *Service) Ready(ctx context.Context) error {
+	return errors.Join(s.receiver.Attachment.Check(ctx), s.conns.Cosmos.Claims().CheckClock(ctx))
+}
+
+func (s *Service) close(ctx context.Context) error {
+	if s.transport != nil {
+		s.transport.CloseIdleConnections()
+	}
+	return s.conns.Close(ctx, s.timing.SettleTimeout)
+}

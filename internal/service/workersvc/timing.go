@@ -1,0 +1,105 @@
+package workersvc
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/message"
+)
+
+// timing derives and validates the durations for a lock duration. It returns warnings for
+// settings that are safe but wasteful, and an error for unsafe ones.
+func (c *Config) timing(lock time.Duration, handlers []horizon.Handler) (horizon.Timing, []horizon.Violation, error) {
+	t := c.Timing
+	t.Lock, t.StoreTimeout = lock, cmp.Or(t.StoreTimeout, c.StoreLimit)
+	t = t.Derive(handlers)
+	warnings, err := c.checkTiming(t, handlers)
+	if err != nil {
+		err = errors.Join(err, c.suggest(t.Lock, handlers))
+	}
+	return t, warnings, err
+}
+
+// startupTiming validates the durations before any I/O. While the lock duration is not
+// known, it rejects only a configuration that fits neither a long nor a short lock.
+func (c *Config) startupTiming(handlers []horizon.Handler) (horizon.Timing, error) {
+	t, _, err := c.timing(c.Lock, handlers)
+	if err != nil && c.Lock == 0 {
+		if short, _, err := c.timing(horizon.ShortLock, handlers); err == nil {
+			return short, nil
+		}
+	}
+	return t, err
+}
+
+func (c *Config) checkTiming(t horizon.Timing, handlers []horizon.Handler) ([]horizon.Violation, error) {
+	var errs []error
+	w := t.Worker()
+	for _, d := range []horizon.Duration{w.OwnerMargin, w.Renewal, w.StoreTimeout, w.BusyWait, w.PublishTimeout, w.SettleTimeout, w.KeyMargin} {
+		if d.Value <= 0 {
+			errs = append(errs, fmt.Errorf("%s %v: must be positive", d.Name, d.Value))
+		}
+	}
+	if t.Lease < time.Second || t.Lease%time.Second != 0 {
+		errs = append(errs, fmt.Errorf("-lease %v: must be whole seconds, the resolution of Cosmos DB timestamps", t.Lease))
+	}
+	violations, _ := horizon.Check(c.constraints(t, handlers))
+	unsafe, warnings := horizon.Split(violations)
+	return warnings, errors.Join(append(errs, horizon.Errors(unsafe))...)
+}
+
+// suggest returns an error that lists one complete set of valid values, or nil if no
+// change of durations helps.
+func (c *Config) suggest(lock time.Duration, handlers []horizon.Handler) error {
+	for _, candidate := range []time.Duration{lock, horizon.MaxLock, time.Minute, horizon.ShortLock} {
+		t := horizon.Timing{Lock: candidate}.Derive(handlers)
+		if _, err := c.checkTiming(t, handlers); err != nil {
+			continue
+		}
+		if candidate != lock {
+			return fmt.Errorf("set the queue's lock duration to %v and remove the timing flags, or use: %s", candidate, t.Flags())
+		}
+		return fmt.Errorf("remove the timing flags, or use: %s", t.Flags())
+	}
+	return nil
+}
+
+// constraints returns the settings that a worker can validate.
+func (c *Config) constraints(t horizon.Timing, handlers []horizon.Handler) horizon.Settings {
+	s := horizon.Settings{
+		Tasks:    horizon.Entity{Lock: horizon.Is("-lock", t.Lock)},
+		Worker:   t.Worker(),
+		Handlers: handlers,
+		Store:    horizon.Store{Skew: horizon.Constant("Cosmos DB clock skew", c.StoreSkew())},
+		TaskLife: horizon.Constant("the task lifetime", execution.NotAfterAfter),
+	}
+	s.Worker.MaxAttempts = horizon.Is("-max-attempts", c.MaxAttempts)
+	if c.MaxDelivery != 0 {
+		s.Tasks.MaxDelivery = horizon.Is("-max-delivery", c.MaxDelivery)
+	}
+	return s
+}
+
+// declarations returns the handlers' durations and counts, sorted by task type.
+func declarations(handlers map[string]message.Handler) (all []horizon.Handler) {
+	for _, taskType := range slices.Sorted(maps.Keys(handlers)) {
+		d := handlers[taskType].Declaration()
+		all = append(all, horizon.Handler{
+			Type: d.Type, Keyed: d.Keyed,
+			Call:       horizon.Is(d.Type+" request.timeout", d.Timeout),
+			Calls:      horizon.Constant(d.Type+" steps", len(d.Calls())),
+			KeyWindow:  horizon.Is(d.Type+" idempotency.window", d.KeyWindow),
+			Attempts:   horizon.Is(d.Type+" retry.attempts", d.Attempts),
+			BackoffMax: horizon.Is(d.Type+" retry.backoff", d.BackoffMax),
+			Result:     horizon.Constant("the stored result size", claim.MaxValue),
+		})
+	}
+	return all
+}

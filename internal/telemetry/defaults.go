@@ -1,0 +1,25 @@
+package telemetry
+
+import (
+	nolog "go.opentelemetry.io/otel/log/noop"
+	nometric "go.opentelemetry.io/otel/metric/noop"
+	"go.opentelemetry.io/otel/propagation"
+	notrace "go.opentelemetry.io/otel/trace/noop"
+)
+
+// WithDefaults returns p with a no-op provider for every signal that has none.
+func (p Providers) WithDefaults() Providers {
+	if p.Traces == nil {
+		p.Traces = sparing{TracerProvider: notrace.NewTracerProvider(), off: true}
+	}
+	if p.Metrics == nil {
+		p.Metrics = nometric.NewMeterProvider()
+	}
+	if p.Logs == nil {
+		p.Logs = nolog.NewLoggerProvider()
+	}
+	if p.Propagator == nil {
+		p.Propagator = propagation.TraceContext{}
+	}
+	return p
+}
