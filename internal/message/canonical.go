@@ -9,7 +9,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Canonical returns the RFC 8785 form of a JSON text, refusing what has none.
+// Canonical returns the RFC 8785 form of a JSON text, or an error if it has none.
+// Unlike RFC 8785 it keeps every digit of an integer beyond 2^53. Long decimals are
+// rounded; Digits tells them apart. Use the form for digests, never as a payload.
 func Canonical(text []byte) ([]byte, error) {
 	if err := checkNumbers(text); err != nil {
 		return nil, err
@@ -17,11 +19,21 @@ func Canonical(text []byte) ([]byte, error) {
 	if form, ok := plainForm(text); ok {
 		return form, nil
 	}
-	canonical := jsontext.Value(bytes.Clone(text))
-	if err := canonical.Canonicalize(); err != nil {
+	return canonicalWith(text, canonicalNumber)
+}
+
+// canonicalWith applies RFC 8785 to everything but numbers, which format rewrites.
+func canonicalWith(text []byte, format func(literal string) string) ([]byte, error) {
+	sorted := jsontext.Value(bytes.Clone(text))
+	if err := sorted.Canonicalize(jsontext.CanonicalizeRawInts(false), jsontext.CanonicalizeRawFloats(false)); err != nil {
 		return nil, cmp.Or(walk(text), fmt.Errorf("canonical form: %w", err))
 	}
-	return canonical, nil
+	form, copied := make([]byte, 0, len(sorted)), 0
+	for from, to := range numbers(sorted) {
+		form = append(append(form, sorted[copied:from]...), format(string(sorted[from:to]))...)
+		copied = to
+	}
+	return append(form, sorted[copied:]...), nil
 }
 
 // plainForm is the canonical form of a text that is plain all through.

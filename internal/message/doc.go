@@ -12,8 +12,8 @@
 //	    never retried: ErrPoison.
 //	M2  Members that this version does not know are kept.
 //	M3  A JSON text that two readers could understand differently is refused:
-//	    duplicate names, invalid UTF-8, trailing bytes, integers beyond 2^53,
-//	    numbers that no float64 holds.
+//	    duplicate names, invalid UTF-8, trailing bytes, numbers outside the range
+//	    of a float64. Every other number keeps all its digits.
 //	M4  No MessageID of one kind can equal one of another kind or of another
 //	    execution: "/" is not in the alphabet of an ExecutionID.
 package message

@@ -58,7 +58,7 @@ func seal[T any](id, source, eventType, executionID string, at time.Time, data T
 // open reads the envelope and hands back its type and data, or ErrPoison.
 func open(body []byte) (eventType string, data jsontext.Value, err error) {
 	var e envelope[jsontext.Value]
-	if err := Decode(body, &e); err != nil {
+	if err := Decode(UTF8(body), &e); err != nil {
 		return "", nil, fmt.Errorf("%w: not a CloudEvents event: %w", ErrPoison, err)
 	}
 	if err := e.check(); err != nil {
@@ -76,7 +76,7 @@ func (e *envelope[T]) check() error {
 		return fmt.Errorf("specversion is %q, this reader knows 1.0", e.SpecVersion)
 	case e.ID == "", e.Source == "", e.Type == "":
 		return errors.New("id, source and type are required of a CloudEvents event")
-	case e.DataContentType != "" && e.DataContentType != "application/json":
+	case e.DataContentType != "" && !IsJSON(e.DataContentType):
 		return fmt.Errorf("datacontenttype is %q, this reader knows application/json", e.DataContentType)
 	}
 	return nil
@@ -86,7 +86,7 @@ func (e *envelope[T]) check() error {
 // body it says nothing: open does.
 func openAs[T any](body []byte, eventType string) (data T, ok bool) {
 	var e envelope[*T] // nil where data is missing or null
-	if Decode(body, &e) != nil || e.check() != nil || e.Type != eventType || e.Data == nil {
+	if Decode(UTF8(body), &e) != nil || e.check() != nil || e.Type != eventType || e.Data == nil {
 		return data, false
 	}
 	return *e.Data, true

@@ -57,7 +57,7 @@ func TestAnEventThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
 		{"a failure without a fence", failed(members{"fence": ""}), "run 1 and fence 0: " + counts},
 		{"a failure without a reason", failed(members{"reason": ""}), "reason is missing"},
 		{"a failure whose reason is no string", failed(members{"reason": "[]"}), `unmarshal JSON array into Go string within "/reason"`},
-		{"a fence beyond 2^53", failed(members{"fence": "9007199254740993"}), `at "/data/fence": an integer beyond 2^53: send it as a string`},
+		{"a fence out of range", failed(members{"fence": "1e400"}), `at "/data/fence": a number out of range`},
 	})
 }
 

@@ -6,21 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strconv"
-	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
-)
-
-// maxExact is the integer up to which every integer is a float64. RFC 8785 writes
-// numbers as float64, so beyond it two payloads would share one canonical form
-// (RFC 7493 §2.2 warns of the same). Up to maxPlain RFC 8785 writes whole numbers
-// without an exponent: 1e20 becomes 100000000000000000000.
-const (
-	maxExact = 1 << 53
-	maxPlain = 1e21
 )
 
 // CheckCanonical says why a JSON text has no canonical form, without making it.
@@ -45,7 +34,7 @@ func Decode(text []byte, v any, options ...json.Options) error {
 	return nil
 }
 
-// checkNumbers refuses numbers that would lose digits in a float64. It walks the
+// checkNumbers rejects numbers outside the range of a float64. It walks the
 // tokens only if there may be any: whoever reads the text next finds whatever else
 // is wrong with it, and then the walk says what.
 func checkNumbers(text []byte) error {
@@ -116,22 +105,11 @@ func closing(text []byte, quote int) int {
 	return len(text)
 }
 
-// checkNumber looks at the digits where there is no fraction and no exponent:
-// 2^53 + 1 as a float64 is 2^53. With one of them, a number is refused if its
-// canonical form would be, so that what was accepted once is accepted again. What is
-// said of it is logged: where it stands, and not the number, which may be anybody's.
+// checkNumber rejects a number outside the range of a float64. The error is logged, so
+// it does not quote the number.
 func checkNumber(literal string) error {
-	value, err := strconv.ParseFloat(literal, 64)
-	if err != nil {
+	if _, err := strconv.ParseFloat(literal, 64); err != nil {
 		return errors.New("a number out of range")
-	}
-	beyond := math.Abs(value) > maxExact && math.Abs(value) < maxPlain
-	if !strings.ContainsAny(literal, ".eE") {
-		whole, err := strconv.ParseInt(literal, 10, 64)
-		beyond = err != nil || whole > maxExact || whole < -maxExact
-	}
-	if beyond {
-		return errors.New("an integer beyond 2^53: send it as a string")
 	}
 	return nil
 }

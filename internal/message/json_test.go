@@ -53,9 +53,7 @@ func TestCanonicalFormIsByteForByteTheOneOfRFC8785(t *testing.T) { // §3.2.4
 	}
 }
 
-// Appendix B of RFC 8785: the bits of a float64 and what stands for them. Whole
-// numbers between 2^53 and 1e21 are ours to refuse, so they stand in
-// TestNumbersThatTwoReadersCouldReadDifferentlyAreRefused.
+// Appendix B of RFC 8785: the bits of a float64 and what stands for them.
 func TestCanonicalNumbersAreTheOnesOfRFC8785(t *testing.T) {
 	for _, test := range []struct {
 		bits uint64
@@ -93,7 +91,6 @@ func TestCanonicalNumbersAreTheOnesOfRFC8785(t *testing.T) {
 }
 
 func TestNumbersThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // M3
-	const beyond = "an integer beyond 2^53: send it as a string"
 	const outOfRange = "a number out of range"
 	for _, test := range []struct{ literal, refusal string }{
 		{"999999999999999", ""}, // fifteen digits: exact whatever they are
@@ -101,16 +98,16 @@ func TestNumbersThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // 
 		{"9007199254740991", ""},
 		{"9007199254740992", ""}, // 2^53 itself
 		{"-9007199254740992", ""},
-		{"9007199254740993", beyond}, // as a float64 it would be 2^53
-		{"-9007199254740993", beyond},
-		{"9007199254740994", beyond},
-		{"9223372036854775807", beyond},
-		{"-9223372036854775809", beyond},
-		{"12345678901234567890123456789012345678901234567890", beyond},
+		{"9007199254740993", ""}, // as a float64 it would be 2^53
+		{"-9007199254740993", ""},
+		{"9007199254740994", ""},
+		{"9223372036854775807", ""},
+		{"-9223372036854775809", ""},
+		{"12345678901234567890123456789012345678901234567890", ""},
 		{"9007199254740992.0", ""},
-		{"9007199254740994.0", beyond}, // its canonical form would be an integer beyond 2^53
-		{"1e16", beyond},
-		{"-1E+20", beyond},
+		{"9007199254740994.0", ""}, // its canonical form would be an integer beyond 2^53
+		{"1e16", ""},
+		{"-1E+20", ""},
 		{"9.99999999999999999e20", ""}, // as a float64 it is 1e21
 		{"1e21", ""},                   // canonical form 1e+21
 		{"-6.02214076e23", ""},

@@ -127,7 +127,7 @@ func envelopeRefusals(eventType string, data members) []refusal {
 		{"a duplicate name in data", good.with(members{"data": strings.Replace(data.object(), "{", `{"run":1,`, 1)}).object(), `duplicate object member name "run"`},
 		{"an unknown duplicate name in data", good.with(members{"data": data.with(members{"x": `{"y":1,"y":1}`}).object()}).object(), `duplicate object member name "y"`},
 		{"bad UTF-8", good.with(members{"data": data.with(members{"x": "\"\xff\""}).object()}).object(), `invalid UTF-8 within "/data/x"`},
-		{"an integer beyond 2^53", good.with(members{"data": data.with(members{"x": "[9007199254740993]"}).object()}).object(), `at "/data/x/0": an integer beyond 2^53: send it as a string`},
+		{"a nested number out of range", good.with(members{"data": data.with(members{"x": "[1e400]"}).object()}).object(), `at "/data/x/0": a number out of range`},
 		{"1e400", good.with(members{"data": data.with(members{"x": "1e400"}).object()}).object(), `at "/data/x": a number out of range`},
 		{"1e400 beside data", good.with(members{"x": "1e400"}).object(), `at "/x": a number out of range`},
 		{"no execution id", good.with(members{"data": data.with(members{"taskExecutionId": ""}).object()}).object(), "taskExecutionId is missing: give 1 to 96 of A-Z a-z 0-9 ._:-"},

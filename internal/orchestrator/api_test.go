@@ -208,7 +208,7 @@ func TestWhatCannotBeExecutedIsRefusedWithItsCause(t *testing.T) {
 			{`{"type":"t","payload":` + strings.Repeat("[", 101) + strings.Repeat("]", 101) + `}`, 422, "nested more than 100 levels"},
 			{`{"type":"t","payload":` + strings.Repeat(`{"a":`, 100) + `[]` + strings.Repeat("}", 100) + `}`, 422, "nested more than 100 levels"},
 			{`{"type":"t","payload":["}]\\\"]",` + strings.Repeat("[", 100) + strings.Repeat("]", 100) + `]}`, 422, "nested more than 100 levels"},
-			{`{"type":"t","payload":{"n":9007199254740993}}`, 400, "beyond 2^53"},
+			{`{"type":"t","payload":{"n":1e400}}`, 400, "out of range"},
 			{`{"type":"t","type":"u"}`, 400, "duplicate"},
 			{`{"type":"t"} {}`, 400, "after top-level value"},
 			{`{"type":"t","paylaod":{}}`, 400, "paylaod"},

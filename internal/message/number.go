@@ -1,0 +1,139 @@
+package message
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"iter"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+const (
+	maxExact = 1 << 53 // every integer up to here is a float64
+	maxPlain = 1e21    // from here on, RFC 8785 writes an exponent
+)
+
+// AllDigits is the result of Digits for a text whose canonical form rounds no number.
+const AllDigits = "all"
+
+// Digits distinguishes JSON texts that share a canonical form because it rounds their
+// long decimals. Store it next to a fingerprint and compare it with SameDigits. It is
+// not part of the fingerprint, so that every release computes the same fingerprint.
+// The result is empty for some invalid texts; Canonical reports why.
+func Digits(text []byte) string {
+	rounded := false
+	for from, to := range numbers(text) {
+		literal := string(text[from:to])
+		if len(literal) <= plainDigits && !strings.ContainsAny(literal, "eE") {
+			continue
+		}
+		if !jsontext.Value(literal).IsValid() || checkNumber(literal) != nil {
+			return ""
+		}
+		rounded = rounded || exactNumber(literal) != exactNumber(canonicalNumber(literal))
+	}
+	if !rounded {
+		return AllDigits
+	}
+	form, err := canonicalWith(text, exactNumber)
+	if err != nil {
+		return ""
+	}
+	sum := sha256.Sum256(form)
+	return hex.EncodeToString(sum[:16])
+}
+
+// SameDigits reports whether two texts with equal fingerprints have equal numbers.
+// A record stored without digits matches by its fingerprint alone.
+func SameDigits(a, b string) bool { return a == b || a == "" || b == "" }
+
+// HasLargeInteger reports whether a JSON text contains an integer beyond 2^53.
+// Processes that know only database format 1 dead-letter such a payload.
+func HasLargeInteger(text []byte) bool {
+	if plainNumbers(text) {
+		return false
+	}
+	for from, to := range numbers(text) {
+		if largeInteger(string(text[from:to])) {
+			return true
+		}
+	}
+	return false
+}
+
+// largeInteger reports whether a number is beyond 2^53 and is written as an integer,
+// either by its sender or by RFC 8785.
+func largeInteger(literal string) bool {
+	if !strings.ContainsAny(literal, ".eE") {
+		whole, err := strconv.ParseInt(literal, 10, 64)
+		return err != nil || whole > maxExact || whole < -maxExact
+	}
+	value, _ := strconv.ParseFloat(literal, 64) // infinite if out of range
+	return math.Abs(value) > maxExact && math.Abs(value) < maxPlain
+}
+
+// canonicalNumber is the RFC 8785 form of a valid number, except that a large integer
+// is never rounded.
+func canonicalNumber(literal string) string {
+	rounded := jsontext.Value(literal)
+	_ = rounded.Canonicalize() // cannot fail on a valid number
+	if !largeInteger(literal) || exactNumber(string(rounded)) == exactNumber(literal) {
+		return string(rounded)
+	}
+	sign, digits, exponent := splitNumber(literal)
+	point := int(exponent.Int64()) // 16 to 309, since the number is in range
+	if point < len(digits) {
+		return sign + digits[:point] + "." + digits[point:]
+	}
+	return sign + digits + strings.Repeat("0", point-len(digits))
+}
+
+// exactNumber returns one spelling for all valid numbers of the same value.
+func exactNumber(literal string) string {
+	sign, digits, exponent := splitNumber(literal)
+	if digits == "" {
+		return "0"
+	}
+	return sign + "0." + digits + "e" + exponent.String()
+}
+
+// splitNumber expresses a valid number as sign 0.digits × 10^exponent. digits has no
+// leading or trailing zeros.
+func splitNumber(literal string) (sign, digits string, exponent *big.Int) {
+	if rest, negative := strings.CutPrefix(literal, "-"); negative {
+		sign, literal = "-", rest
+	}
+	var written int64
+	if i := strings.IndexAny(literal, "eE"); i >= 0 {
+		written, _ = strconv.ParseInt(literal[i+1:], 10, 64) // saturates
+		literal = literal[:i]
+	}
+	whole, fraction, _ := strings.Cut(literal, ".")
+	digits = strings.TrimLeft(whole+fraction, "0")
+	exponent = big.NewInt(int64(len(digits) - len(fraction)))
+	return sign, strings.TrimRight(digits, "0"), exponent.Add(exponent, big.NewInt(written))
+}
+
+// numbers yields the start and end offset of each number in a JSON text.
+func numbers(text []byte) iter.Seq2[int, int] {
+	return func(yield func(int, int) bool) {
+		for i := 0; i < len(text); i++ {
+			switch c := text[i]; {
+			case c == '"':
+				i = closing(text, i)
+			case c == '-' || '0' <= c && c <= '9':
+				from := i
+				for i+1 < len(text) && strings.IndexByte("0123456789.eE+-", text[i+1]) >= 0 {
+					i++
+				}
+				if !yield(from, i+1) {
+					return
+				}
+			}
+		}
+	}
+}
