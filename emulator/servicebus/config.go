@@ -9,6 +9,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/tidwall/jsonc"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"oneeffect/emulator/servicebus/broker"
 )
@@ -51,9 +53,11 @@ type Config struct {
 }
 
 // ReadConfig reads the official emulator's Config.json. Comments and trailing commas are allowed, as in the file
-// that ships with it. Every mistake is reported at once, each with its path. Locks and times to live shorter than the
+// that ships with it, and a byte order mark selects UTF-8 or UTF-16.
+// Every mistake is reported at once, each with its path. Locks and times to live shorter than the
 // official emulator's limits are accepted, because tests want them, and so is more of everything; Beyond says where.
 func ReadConfig(r io.Reader) (Config, error) {
+	r = transform.NewReader(r, unicode.BOMOverride(transform.Nop))
 	text, err := io.ReadAll(io.LimitReader(r, maxConfig+1))
 	if err != nil {
 		return Config{}, fmt.Errorf("read configuration: %w", err)
@@ -122,7 +126,7 @@ func (w *walk) namespace(n node, c *Config) {
 				c.Namespace.Topics = append(c.Namespace.Topics, t)
 			}
 		},
-	}, "Name", "Queues", "Topics")
+	}, "Name")
 	queues, topics := len(c.Namespace.Queues), len(c.Namespace.Topics)
 	if max(queues, topics) <= officialEntities && queues+topics > officialEntities {
 		w.exceeds(n, "has %d queues and topics; the official emulator takes at most %d together", queues+topics, officialEntities)

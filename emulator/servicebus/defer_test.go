@@ -39,7 +39,7 @@ func TestADeferredMessageIsReceivedByItsNumberOnly(t *testing.T) { // B13
 			t.Errorf("peeked %+v", peeked)
 		}
 		m := w.receiveDeferred(r, number)
-		if m.MessageID != "a" || m.State != azservicebus.MessageStateDeferred || m.DeliveryCount != 1 || *m.SequenceNumber != number {
+		if m.MessageID != "a" || m.State != azservicebus.MessageStateDeferred || m.DeliveryCount != 2 || *m.SequenceNumber != number {
 			t.Errorf("received %+v", m)
 		}
 		if want := w.hub.Now().Add(lock); !m.LockedUntil.Equal(want) {
@@ -62,14 +62,14 @@ func TestWhatIsDoneWithADeferredMessage(t *testing.T) { // B3, B13
 	}{
 		{"deferred again", func(w *world, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) {
 			w.must(r.DeferMessage(w.ctx, m, &azservicebus.DeferMessageOptions{PropertiesToModify: map[string]any{"hello": "world"}}))
-		}, true, 1},
+		}, true, 3},
 		{"abandoned", func(w *world, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) {
 			w.must(r.AbandonMessage(w.ctx, m, &azservicebus.AbandonMessageOptions{PropertiesToModify: map[string]any{"hello": "world"}}))
-		}, true, 2},
-		{"its lock ran out", func(w *world, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) { time.Sleep(lock) }, true, 2},
+		}, true, 3},
+		{"its lock ran out", func(w *world, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) { time.Sleep(lock) }, true, 3},
 		{"dead-lettered", func(w *world, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) {
 			w.must(r.DeadLetterMessage(w.ctx, m, nil))
-		}, false, 1},
+		}, false, 2},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
@@ -99,7 +99,7 @@ func TestADeferredMessageDiesOfItsDeliveriesLikeAnother(t *testing.T) { // B5, B
 		c := w.client("worker-1")
 		r := w.receiver(c, "tasks")
 		number := w.deferred(r, "a")
-		for range 3 {
+		for range 2 { // deferring spent the first of three deliveries
 			w.must(r.AbandonMessage(w.ctx, w.receiveDeferred(r, number), nil))
 		}
 		if m := w.receive(w.deadLetters(c, "tasks")); *m.DeadLetterReason != "MaxDeliveryCountExceeded" || m.State != azservicebus.MessageStateActive {

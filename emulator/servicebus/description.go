@@ -67,7 +67,7 @@ func fill[T any](p **T, value T) {
 	}
 }
 
-// duration checks a duration, filling in a default. It is answered as it was given.
+// duration checks a duration, filling in a default. It is stored in canonical form: PT180S becomes PT3M.
 func (x *examination) duration(name string, p **string, byDefault string, least, most time.Duration) time.Duration {
 	fill(p, byDefault)
 	d, err := parseDuration(**p)
@@ -78,6 +78,8 @@ func (x *examination) duration(name string, p **string, byDefault string, least,
 		x.mistake("%s must be at most %s, is %s", name, formatDuration(most), **p)
 	case d < least && (x.kept[name] == nil || *x.kept[name] != **p):
 		x.mistake("%s must be at least %s, is %s", name, formatDuration(least), **p)
+	default:
+		*p = new(formatDuration(d))
 	}
 	return d
 }

@@ -29,7 +29,8 @@ func parseDuration(s string) (time.Duration, error) {
 	case seconds >= math.MaxInt64/float64(time.Second):
 		return math.MaxInt64, nil
 	}
-	return time.Duration(seconds * float64(time.Second)), nil
+	whole, fraction := math.Modf(seconds)
+	return time.Duration(whole)*time.Second + time.Duration(math.Round(fraction*ticksPerSecond))*100, nil
 }
 
 // formatDuration writes a duration as the service does, in days, hours, minutes and seconds.

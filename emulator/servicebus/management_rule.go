@@ -80,10 +80,17 @@ func (n *management) removeRule(q *broker.Queue, body amqp.Map) (plan, error) {
 		return plan{}, err
 	}
 	return plan{op: control.Op{Operation: "remove-rule", Key: name}, run: func() reply {
-		if err := n.connection.server.namespace.DeleteRule(topic, subscription, name); err != nil {
-			return refused(err)
+		server := n.connection.server
+		err := server.namespace.DeleteRule(topic, subscription, name)
+		if err == nil {
+			return done()
 		}
-		return done()
+		r := refused(err)
+		if r.condition == amqp.ErrCondNotFound {
+			// Clients recognise a missing entity by this wording.
+			r.description = server.notFound(q.Path() + "/Rules/" + name).Description
+		}
+		return r
 	}}, nil
 }
 

@@ -30,7 +30,7 @@ func TestRulesAreChangedOverAMQP(t *testing.T) { // B10
 			{"add-rule", map[string]any{"rule-name": "empty", "rule-description": map[string]any{}}, 400, "it has no filter"},
 			{"add-rule", map[string]any{"rule-name": "none"}, 400, "rule-description"},
 			{"remove-rule", map[string]any{"rule-name": "$Default"}, 200, "OK"},
-			{"remove-rule", map[string]any{"rule-name": "$Default"}, 404, "not found"},
+			{"remove-rule", map[string]any{"rule-name": "$Default"}, 404, "/Rules/$Default' could not be found"},
 			{"enumerate-rules", map[string]any{"top": int32(10), "skip": int32(0)}, 200, "OK"},
 			{"enumerate-rules", map[string]any{"top": int32(10), "skip": int32(2)}, 204, "No rules."},
 		} {

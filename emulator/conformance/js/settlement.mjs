@@ -71,7 +71,7 @@ check("a deferred message is received by its number only", async (world) => {
   assert.deepEqual(bodies(deferred), ["a", "b"]);
   assert.deepEqual(deferred.map((m) => m.state), ["deferred", "deferred"]);
   assert.equal(deferred[0].applicationProperties.why, "later");
-  assert.equal(deferred[0].deliveryCount, 0, "deferring counts no delivery");
+  assert.equal(deferred[0].deliveryCount, 1, "deferring counts a delivery");
   await receiver.completeMessage(deferred[0]);
   await receiver.deadLetterMessage(deferred[1]);
   await refused(receiver.receiveDeferredMessages(a.sequenceNumber), "MessageNotFound");

@@ -30,7 +30,7 @@ func (q *Queue) deadLetter(e *entry, reason, description string) {
 	q.move(e, reason, "", int(e.failures))
 }
 
-// move takes a message to the dead letter queue. It keeps its delivery count and enqueued time, and gets a new
+// move takes a message to the dead letter queue. It keeps its delivery count, enqueued time and
 // sequence number. The space it takes stays taken. delivery is the last one there was, for the event.
 func (q *Queue) move(e *entry, reason, client string, delivery int) {
 	event := q.event("dead-lettered", client, e)
@@ -38,6 +38,7 @@ func (q *Queue) move(e *entry, reason, client string, delivery int) {
 	q.hub.Record(event)
 	moved := &entry{
 		message:  e.message,
+		seq:      e.seq,
 		enqueued: e.enqueued,
 		ttl:      e.ttl,
 		failures: e.failures,
@@ -54,9 +55,11 @@ func (q *Queue) move(e *entry, reason, client string, delivery int) {
 	dead := q.deadLetters
 	dead.beginInner()
 	defer dead.endInner()
-	dead.sequence++
-	moved.seq = dead.sequence
-	dead.shelf.add(moved)
+	for !dead.shelf.insert(moved) {
+		// An older data directory numbers dead letters separately, so the number can be in use.
+		q.sequence++
+		moved.seq = q.sequence
+	}
 	if q.hub.Off("servicebus.dead-letter-unexpired") {
 		dead.setDeadline(moved, moved.expires())
 	}

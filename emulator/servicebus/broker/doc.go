@@ -17,7 +17,7 @@
 //	B1   A message is held by at most one lock, and a lock ends only by settlement or by its time; the end of a
 //	     consumer or of a connection does not end it.
 //	B2   A settlement or renewal with a token whose lock is over changes nothing and is refused.
-//	B3   Abandoning and lock expiry count a delivery; releasing, completing and dead-lettering do not; the first
+//	B3   Abandoning, deferring and lock expiry count a delivery; releasing, completing and dead-lettering do not; the first
 //	     delivery has count 0 behind it; nothing counts inside a dead letter queue.
 //	B4   A message that comes back stands at its old place, by sequence number.
 //	B5   A consumer sees a message at most MaxDelivery times; then it is in the dead letter queue, with its count.

@@ -248,8 +248,8 @@ func (q *Queue) settle(t Token, s Settlement, now time.Time) error {
 	case s.Disposition == DeadLetter:
 		q.move(e, s.Reason, s.Client, int(e.failures)+1)
 	case s.Disposition == Defer && !q.hub.Off("servicebus.deferral"):
-		q.shelve(e)
-		q.note(Altered, e)
+		e.deferred = true
+		q.fail(e, now) // as on Azure, deferring the last allowed delivery dead-letters the message
 	case q.counts(s.Disposition):
 		q.fail(e, now)
 	default:

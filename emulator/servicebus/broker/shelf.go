@@ -21,6 +21,20 @@ const compactAt = 256
 
 func (s *shelf) add(e *entry) { s.entries = append(s.entries, e) }
 
+// insert adds an entry at the position of its sequence number. It reports false if that number is in use.
+func (s *shelf) insert(e *entry) bool {
+	i, used := slices.BinarySearchFunc(s.entries, e.seq, bySequence)
+	if used {
+		return false
+	}
+	s.entries = slices.Insert(s.entries, i, e)
+	if i < s.cursor {
+		s.cursor++
+		s.returned.add(e)
+	}
+	return true
+}
+
 // giveBack puts a taken entry back at its old place.
 func (s *shelf) giveBack(e *entry) { s.returned.add(e) }
 

@@ -151,7 +151,7 @@ func TestSessionsAreFreeAndKeepTheirState(t *testing.T) { // B16
 		}
 		again, err := q.ReceiveDeferred("worker-2", broker.PeekLock, second.SequenceNumber)
 		r.must(err)
-		if again[0].Failures != 0 {
+		if again[0].Failures != 1 { // the deferral
 			t.Errorf("the end of the process counted: %d failures", again[0].Failures)
 		}
 	})
