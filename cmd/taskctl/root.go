@@ -80,6 +80,7 @@ AZURE_TOKEN_CREDENTIALS names.
 		a.setup(),
 		a.submit(),
 		a.timeline(),
+		a.upgrade(),
 		a.version(),
 		a.watch(),
 	)

@@ -28,7 +28,8 @@ func (s *ClaimStore) Record(id string) claim.Record {
 var ErrNoClock = errors.New("the store shows no clock")
 
 // CheckClock reads a claim that nobody has and looks whether the answer tells the
-// store's time. Any other error says that there was no answer to look at.
+// store's time. Any other error says that there was no answer to look at. As a
+// worker's first request, it also loads the format version.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	const nobody = "startup.check"
 	o := operation{name: "look at the store's clock"}
@@ -42,7 +43,8 @@ func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	case !o.dated:
 		return fmt.Errorf("%w: an answer of the account has no Date header: a gateway or proxy on the way removes it, let it pass", ErrNoClock)
 	}
-	return nil
+	_, err = s.d.Format(ctx)
+	return err
 }
 
 type claimRecord struct {

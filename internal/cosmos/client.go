@@ -75,11 +75,18 @@ type Options struct {
 	Database      string // DefaultDatabase if empty
 	Timeout       time.Duration
 
+	Containers ContainerNames
+	ClaimsOnly bool // a worker-only deployment: Setup and Observe ignore the other containers
+
+	// Concurrency is the number of handlers or requests that use the database at once.
+	// It sizes the connection pool of the default transport.
+	Concurrency int
+
 	// Throttled, if set, is called whenever the service has asked for less (429),
 	// also where a retry of the SDK hides that. It must not wait.
 	Throttled func()
 
-	Transport policy.Transporter // the SDK's own if nil
+	Transport policy.Transporter // nil: a connection pool that Close closes
 	Tracing   tracing.Provider
 	Meter     metric.Meter // nil: nothing is measured
 	Log       *slog.Logger
@@ -91,6 +98,7 @@ type Database struct {
 	options  Options
 	key      azcosmos.KeyCredential
 	sessions sessions // of executions
+	format   formatCache
 	meters   *meters
 	traces   bool // the provider makes spans
 
@@ -107,13 +115,19 @@ type Database struct {
 // Open checks the options, every mistake at once. It does no I/O.
 func Open(o Options) (*Database, error) {
 	o.Database = cmp.Or(o.Database, DefaultDatabase)
+	o.Containers = o.Containers.WithDefaults()
+	if o.Transport == nil {
+		o.Transport = newPool(max(o.Concurrency, 0))
+	}
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	d := &Database{options: o, traces: o.Tracing.NewTracer("oneeffect/cosmos", "").Enabled()}
 	errs := o.check()
 	if o.Key != "" {
 		key, err := azcosmos.NewKeyCredential(o.Key)
-		if err != nil {
+		if isConnectionString(o.Key) {
+			errs = append(errs, errors.New("the key is a connection string: set COSMOS_KEY to its AccountKey value only"))
+		} else if err != nil {
 			errs = append(errs, errors.New("the key is not base64: copy it from the account's keys"))
 		}
 		d.key = key
@@ -129,14 +143,26 @@ func Open(o Options) (*Database, error) {
 	return d, nil
 }
 
-func (o Options) check() (errs []error) {
-	at, err := url.Parse(o.Endpoint)
-	switch {
-	case err != nil:
-		errs = append(errs, fmt.Errorf("the endpoint is no URL: %w", err))
-	case at.Scheme != "https" && at.Scheme != "http" || at.Host == "" || strings.Trim(at.Path, "/") != "":
-		errs = append(errs, fmt.Errorf("the endpoint is %q: give https://host:port/ and nothing after it", o.Endpoint))
+func isConnectionString(s string) bool {
+	s = strings.ToLower(s)
+	return strings.Contains(s, "accountkey=") || strings.Contains(s, "accountendpoint=")
+}
+
+// CheckEndpoint validates an account URL. An endpoint that passes is safe to print.
+// The error never quotes the value, which may contain a key.
+func CheckEndpoint(endpoint string) error {
+	if isConnectionString(endpoint) {
+		return errors.New("the endpoint is a connection string: give its AccountEndpoint value as the endpoint, and set COSMOS_KEY to its AccountKey value")
 	}
+	at, err := url.Parse(endpoint)
+	if err != nil || at.Scheme != "https" && at.Scheme != "http" || at.Host == "" || strings.Trim(at.Path, "/") != "" || strings.ContainsAny(endpoint, "@?#;=") {
+		return errors.New("the endpoint is not an account URL: give https://host:port/ and nothing after it")
+	}
+	return nil
+}
+
+func (o Options) check() (errs []error) {
+	errs = append(o.Containers.check(), CheckEndpoint(o.Endpoint), checkName("database", o.Database))
 	if (o.Key == "") == (o.Credential == nil) {
 		errs = append(errs, errors.New("give either a key or a credential"))
 	}
@@ -164,4 +190,7 @@ func (d *Database) Close() {
 	d.mu.Unlock()
 	d.end()
 	d.discoveries.Wait()
+	if p, ok := d.options.Transport.(pool); ok {
+		p.CloseIdleConnections()
+	}
 }

@@ -220,6 +220,7 @@ func TestOverARealConnectionALostAnswerIsUnknownToo(t *testing.T) { // C9, K1, K
 	if err := db.Setup(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	creates.Store(0) // Setup has recorded the format version
 	if _, err := hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims"}, When: "after", Do: "drop", Times: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ import (
 // the account, and of none for five minutes if it tried in vain (K7).
 type connection struct {
 	client     *azcosmos.Client
-	items      map[string]*azcosmos.ContainerClient // of every container
+	items      map[string]*azcosmos.ContainerClient // by configured name
 	traced     bool                                 // its operations can become spans
 	discovered atomic.Bool
 }
@@ -96,8 +96,8 @@ func (d *Database) dial(traced bool) (*connection, error) {
 		return nil, err
 	}
 	c.items = make(map[string]*azcosmos.ContainerClient)
-	for _, one := range Table() {
-		if c.items[one.ID], err = c.client.NewContainer(d.options.Database, one.ID); err != nil {
+	for _, name := range d.Containers() {
+		if c.items[name], err = c.client.NewContainer(d.options.Database, name); err != nil {
 			return nil, err
 		}
 	}

@@ -13,13 +13,6 @@ import (
 	"oneeffect/internal/message"
 )
 
-const (
-	containerClaims     = "claims"
-	containerExecutions = "executions"
-	containerInventory  = "inventory"
-	containerWebhooks   = "webhooks"
-)
-
 // perItem switches expiry on without a default: every item says how long it lives.
 const perItem int32 = -1
 
@@ -36,7 +29,7 @@ type Container struct {
 func Table() []Container {
 	return []Container{
 		{ID: containerClaims, Key: "/id", TTL: perItem},
-		{ID: containerExecutions, Key: "/executionId", TTL: int32(90 * 24 * time.Hour / time.Second), Indexed: []string{"/kind/?", "/status/?"}},
+		{ID: containerExecutions, Key: "/executionId", TTL: int32(90 * 24 * time.Hour / time.Second), Indexed: []string{"/kind/?", "/status/?", "/type/?", "/createdAt/?"}},
 		{ID: containerInventory, Key: "/sku", TTL: perItem},
 		{ID: containerWebhooks, Key: "/resource", TTL: perItem},
 	}
@@ -51,11 +44,26 @@ func Containers() []string {
 	return names
 }
 
+// table is the part of Table that this deployment uses, under the default names.
+func (d *Database) table() []Container {
+	return slices.DeleteFunc(Table(), func(c Container) bool { return d.options.ClaimsOnly && c.ID != containerClaims })
+}
+
+// Containers returns the configured names of the containers that Setup covers.
+func (d *Database) Containers() []string {
+	var names []string
+	for _, c := range d.table() {
+		names = append(names, d.options.Containers.resolve(c.ID))
+	}
+	return names
+}
+
 // ErrDiffers: the database is not as the table says.
-var ErrDiffers = errors.New("the database is not as it must be")
+var ErrDiffers = errors.New("the database configuration differs from the required one")
 
 // Setup creates what is missing, if a key gives the right to, and then compares.
 // ErrDiffers comes with every difference; nothing that exists is changed.
+// A database without a format version gets one.
 func (d *Database) Setup(ctx context.Context) error {
 	if d.options.Key != "" {
 		if err := d.create(ctx); err != nil {
@@ -69,7 +77,8 @@ func (d *Database) Setup(ctx context.Context) error {
 	if len(o.Differences) > 0 {
 		return fmt.Errorf("%w:\n%w", ErrDiffers, errors.Join(o.Differences...))
 	}
-	return nil
+	_, err = d.Format(ctx)
+	return err
 }
 
 func (d *Database) create(ctx context.Context) error {
@@ -81,7 +90,8 @@ func (d *Database) create(ctx context.Context) error {
 	if err != nil && !errors.Is(err, message.ErrExists) {
 		return err
 	}
-	for _, want := range Table() {
+	for _, want := range d.table() {
+		want.ID = d.options.Containers.resolve(want.ID)
 		err := d.do(ctx, &operation{name: "create container " + want.ID, write: true, create: true},
 			func(ctx context.Context, c *connection) error {
 				database, err := c.client.NewDatabase(d.options.Database)
@@ -117,35 +127,44 @@ func (c Container) properties() azcosmos.ContainerProperties {
 	return p
 }
 
-// differences reads a container and says where it is not as wanted, and its default
-// time to live.
-func (d *Database) differences(ctx context.Context, want Container) ([]error, *int32, error) {
+// readContainer returns a container's properties, or nil if it does not exist.
+func (d *Database) readContainer(ctx context.Context, name string) (*azcosmos.ContainerProperties, error) {
 	var found *azcosmos.ContainerProperties
-	err := d.onItems(ctx, &operation{name: "read container " + want.ID}, want.ID,
+	err := d.onContainer(ctx, &operation{name: "read container " + name}, name,
 		func(ctx context.Context, items *azcosmos.ContainerClient) error {
 			answer, err := items.Read(ctx, nil)
 			found = answer.ContainerProperties
 			return err
 		})
 	switch {
-	case errors.Is(err, message.ErrNotFound) || errors.Is(err, errNoContainer):
-		return []error{fmt.Errorf("container %s: is missing", want.ID)}, nil, nil
-	case err != nil:
-		return nil, nil, err
-	case found == nil:
-		return nil, nil, fmt.Errorf("read container %s: %w: the answer says nothing of it", want.ID, message.ErrRefused)
+	case errors.Is(err, message.ErrNotFound) || errors.Is(err, ErrNoContainer):
+		return nil, nil
+	case err == nil && found == nil:
+		return nil, fmt.Errorf("read container %s: %w: the response has no properties", name, message.ErrRefused)
 	}
-	var differences []error
-	compare := func(what, is, must string) {
+	return found, err
+}
+
+// compare lists how a stored container, nil if it is missing, differs from c. Indexed
+// paths affect only cost, so another set of them is a warning.
+func (c Container) compare(found *azcosmos.ContainerProperties) (differences, warnings []error) {
+	if found == nil {
+		return []error{fmt.Errorf("container %s: is missing", c.ID)}, nil
+	}
+	require := func(what, is, must string) {
 		if is != must {
-			differences = append(differences, fmt.Errorf("container %s: %s is %s, it must be %s", want.ID, what, is, must))
+			differences = append(differences, fmt.Errorf("container %s: %s is %s, it must be %s", c.ID, what, is, must))
 		}
 	}
-	wanted := want.properties()
-	compare("partition key", list(found.PartitionKeyDefinition.Paths), list([]string{want.Key}))
-	compare("default TTL", ttlText(found.DefaultTimeToLive), ttlText(&want.TTL))
-	compare("indexing", indexingText(found.IndexingPolicy), indexingText(wanted.IndexingPolicy))
-	return differences, found.DefaultTimeToLive, nil
+	require("partition key", list(found.PartitionKeyDefinition.Paths), list([]string{c.Key}))
+	require("default TTL", ttlText(found.DefaultTimeToLive), ttlText(&c.TTL))
+	if p := found.IndexingPolicy; p != nil && p.IndexingMode != "" {
+		require("indexing mode", strings.ToLower(string(p.IndexingMode)), "consistent")
+	}
+	if is, best := indexingText(found.IndexingPolicy), indexingText(c.properties().IndexingPolicy); is != best {
+		warnings = append(warnings, fmt.Errorf("container %s: the index policy %s; requests cost fewer RU if it %s", c.ID, is, best))
+	}
+	return differences, warnings
 }
 
 func list(paths []string) string {
@@ -169,7 +188,7 @@ func ttlText(seconds *int32) string {
 // adds the exclusion of _etag to every policy.
 func indexingText(p *azcosmos.IndexingPolicy) string {
 	if p == nil {
-		return "not told"
+		return "is not reported"
 	}
 	var included, excluded []string
 	for _, path := range p.IncludedPaths {
@@ -180,5 +199,5 @@ func indexingText(p *azcosmos.IndexingPolicy) string {
 			excluded = append(excluded, path.Path)
 		}
 	}
-	return fmt.Sprintf("%s, of %s without %s", strings.ToLower(string(p.IndexingMode)), list(included), list(excluded))
+	return fmt.Sprintf("includes %s and excludes %s", list(included), list(excluded))
 }

@@ -32,7 +32,7 @@ func (o *operation) translate(err error) error {
 	case o.lost:
 		meaning = message.ErrUnknown
 	case o.create && errors.Is(meaning, message.ErrNotFound):
-		meaning = errNoContainer
+		meaning = ErrNoContainer
 	case !o.reached && !errors.Is(meaning, message.ErrTransient) && !errors.Is(meaning, message.ErrRefused):
 		meaning = message.ErrRefused // of the account itself, not of a record
 	}
@@ -67,7 +67,7 @@ func meaningOf(status int, substatus string) error {
 		case sessionUnavailable:
 			return message.ErrTransient
 		case ownerNotFound:
-			return errNoContainer
+			return ErrNoContainer
 		}
 		return message.ErrNotFound
 	case http.StatusUnauthorized:
@@ -94,7 +94,7 @@ const statusRetryWith = 449
 
 // Refusals whose remedy is known.
 var (
-	errNoContainer = fmt.Errorf("%w: the container or its database does not exist: create it", message.ErrRefused)
+	ErrNoContainer = fmt.Errorf("%w: the container or its database does not exist: create it", message.ErrRefused)
 	errNotSignedIn = fmt.Errorf("%w: correct the account's key, or give this process an identity that the account knows", message.ErrRefused)
 	errNoRole      = fmt.Errorf("%w: grant this identity the account's role Cosmos DB Built-in Data Contributor", message.ErrRefused)
 )

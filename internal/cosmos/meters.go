@@ -148,7 +148,7 @@ func annotate(ctx context.Context, o *operation, response *http.Response) {
 	if !span.IsRecording() {
 		return
 	}
-	if o.container == containerClaims {
+	if o.claim {
 		span.SetAttributes(keyTask.String(o.id))
 	}
 	if response == nil {

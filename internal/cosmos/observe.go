@@ -13,7 +13,8 @@ import (
 // Observed is what an account and its database are set up to.
 type Observed struct {
 	Differences []error                  // from the table of containers
-	Expires     map[string]time.Duration // default time to live by container; negative: as each item says; none: never
+	Warnings    []error                  // index policies that work but cost more
+	Expires     map[string]time.Duration // default time to live by default container name; negative: as each item says; none: never
 	Session     bool                     // consistency is Session or stronger
 	Consistency string
 	ManyWriters bool // writes in several regions
@@ -22,15 +23,18 @@ type Observed struct {
 // Observe reads what stands, and changes nothing.
 func (d *Database) Observe(ctx context.Context) (Observed, error) {
 	o := Observed{Expires: map[string]time.Duration{}}
-	for _, want := range Table() {
-		found, ttl, err := d.differences(ctx, want)
+	for _, want := range d.table() {
+		defaultName := want.ID
+		want.ID = d.options.Containers.resolve(defaultName)
+		found, err := d.readContainer(ctx, want.ID)
 		if err != nil {
 			return Observed{}, err
 		}
-		if ttl != nil {
-			o.Expires[want.ID] = time.Duration(*ttl) * time.Second
+		if found != nil && found.DefaultTimeToLive != nil {
+			o.Expires[defaultName] = time.Duration(*found.DefaultTimeToLive) * time.Second
 		}
-		o.Differences = append(o.Differences, found...)
+		differences, warnings := want.compare(found)
+		o.Differences, o.Warnings = append(o.Differences, differences...), append(o.Warnings, warnings...)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -33,6 +33,7 @@ type operation struct {
 	dated   bool   // the last answer has a Date
 
 	measured        bool
+	claim           bool    // id is a task's
 	container, verb string  // as telemetry has them
 	status          int     // of the last answer; 0: there was none
 	charge          float64 // request units of all answers
@@ -143,10 +144,27 @@ func (d *Database) do(ctx context.Context, o *operation, send func(context.Conte
 	return o.translate(err)
 }
 
-// onItems is do for an operation on the items of a container.
+// onItems is onContainer for one of the product's containers, given by its default name.
 func (d *Database) onItems(ctx context.Context, o *operation, container string, send func(context.Context, *azcosmos.ContainerClient) error) error {
-	o.container = container
-	return d.do(ctx, o, func(ctx context.Context, c *connection) error { return send(ctx, c.items[container]) })
+	return d.onContainer(ctx, o, d.options.Containers.resolve(container), send)
+}
+
+// onContainer is do for an operation on any container of the database.
+func (d *Database) onContainer(ctx context.Context, o *operation, name string, send func(context.Context, *azcosmos.ContainerClient) error) error {
+	o.container, o.claim = name, name == d.options.Containers.Claims
+	err := d.do(ctx, o, func(ctx context.Context, c *connection) (err error) {
+		items := c.items[name]
+		if items == nil {
+			if items, err = c.client.NewContainer(d.options.Database, name); err != nil {
+				return fmt.Errorf("%w: %w", message.ErrRefused, err)
+			}
+		}
+		return send(ctx, items)
+	})
+	if errors.Is(err, ErrNoContainer) || errors.Is(err, errNoRole) {
+		return fmt.Errorf("%w (database %q, container %q)", err, d.options.Database, name)
+	}
+	return err
 }
 
 // versioned makes a success without an ETag an error: the write stands, but nobody

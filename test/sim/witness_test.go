@@ -121,6 +121,9 @@ func newWitness() *witness {
 
 // committed is the store's Options.Committed.
 func (w *witness) committed(container string, versions []cosmosemulator.Version) {
+	if len(versions) == 1 && versions[0].ID == "~format" {
+		return // the database format version, not a claim
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := commit{n: len(w.commits) + len(w.calls), seq: w.hub.Last(), at: time.Now()}

@@ -1,0 +1,204 @@
+package cosmos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/message"
+)
+
+// Database format versions. The version only ever rises.
+const (
+	Format1 = 1 // processes of the first release may share the database
+	Format2 = 2 // every process understands the features added since
+)
+
+// FormatRefresh is how long a process trusts a cached version 1.
+const FormatRefresh = 5 * time.Second
+
+// formatID names the format marker. It is stored with the claims, the one container
+// that both workers and orchestrators may write. No claim ID contains "~".
+const formatID = "~format"
+
+type formatMarker struct {
+	ID      string `json:"id"`
+	Version int    `json:"formatVersion"`
+	TTL     int32  `json:"ttl"` // -1: never expires, whatever the container's default
+}
+
+type formatCache struct {
+	mu      sync.Mutex
+	version int // 0 before the first successful read
+	checked time.Time
+}
+
+// get returns the cached version. Once one is known, only one caller per
+// FormatRefresh is told to refresh it.
+func (c *formatCache) get() (version int, refresh bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.version >= Format2 || c.version == Format1 && time.Since(c.checked) < FormatRefresh {
+		return c.version, false
+	}
+	c.checked = time.Now()
+	return c.version, true
+}
+
+func (c *formatCache) raise(version int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.version = max(c.version, version)
+	return c.version
+}
+
+// Format returns the database format version. Version 2 is cached for good and
+// version 1 for FormatRefresh. It fails only until it has succeeded once.
+//
+// A database without a version gets one: 2 if it is empty, otherwise 1. A service
+// therefore calls Format before its first write.
+func (d *Database) Format(ctx context.Context) (int, error) {
+	cached, refresh := d.format.get()
+	if !refresh {
+		return cached, nil
+	}
+	version, err := d.loadFormat(ctx)
+	if err != nil && cached != 0 {
+		return cached, nil
+	}
+	return version, err
+}
+
+// RequireFormat2 returns message.ErrUpgradeRequired, prefixed with the feature, if the
+// database is at version 1. It reads the version again before it rejects.
+func (d *Database) RequireFormat2(ctx context.Context, feature string) error {
+	if cached, _ := d.format.get(); cached >= Format2 {
+		return nil
+	}
+	version, err := d.loadFormat(ctx)
+	if err == nil && version < Format2 {
+		return fmt.Errorf("cannot use %s: %w", feature, message.ErrUpgradeRequired)
+	}
+	return err
+}
+
+// StoredFormat reads the recorded version and writes nothing. It returns 0 if no
+// version has been recorded yet.
+func (d *Database) StoredFormat(ctx context.Context) (int, error) {
+	return d.readFormat(ctx, "")
+}
+
+// Upgrade raises the database to version 2 and reports whether that changed it.
+func (d *Database) Upgrade(ctx context.Context) (changed bool, err error) {
+	if version, err := d.StoredFormat(ctx); err != nil || version >= Format2 {
+		return false, err
+	}
+	if _, err := d.writeFormat(ctx, Format2, (*azcosmos.ContainerClient).UpsertItem); err != nil {
+		return false, err
+	}
+	d.format.raise(Format2)
+	return true, nil
+}
+
+func (d *Database) loadFormat(ctx context.Context) (int, error) {
+	ctx, cancel := message.Within(ctx, d.options.Timeout)
+	defer cancel()
+	version, err := d.StoredFormat(ctx)
+	if err == nil && version == 0 {
+		version, err = d.initFormat(ctx)
+	}
+	if errors.Is(err, message.ErrUnknown) { // the caller's own operation has not started
+		err = fmt.Errorf("%w: %s", message.ErrTransient, err.Error())
+	}
+	if err != nil {
+		return 0, err
+	}
+	return d.format.raise(version), nil
+}
+
+// initFormat records the first version. The create decides between processes that
+// start together. An identity that lacks the roles for this, such as a worker's next
+// to an executions container, assumes version 1 until another has recorded one.
+func (d *Database) initFormat(ctx context.Context) (int, error) {
+	version, err := d.detectFormat(ctx)
+	var session string
+	if err == nil {
+		session, err = d.writeFormat(ctx, version, (*azcosmos.ContainerClient).CreateItem)
+	}
+	switch {
+	case errors.Is(err, errNoRole):
+		return Format1, nil
+	case errors.Is(err, message.ErrExists):
+		version, err = d.readFormat(ctx, session)
+	}
+	return max(version, Format1), err
+}
+
+func (d *Database) detectFormat(ctx context.Context) (int, error) {
+	if used, err := d.hasItems(ctx, containerClaims); err != nil || used {
+		return Format1, err
+	}
+	// Metadata first: a worker may read that, but not the items.
+	if found, err := d.readContainer(ctx, d.options.Containers.Executions); err != nil || found == nil {
+		return Format2, err
+	}
+	if used, err := d.hasItems(ctx, containerExecutions); err != nil || used {
+		return Format1, err
+	}
+	return Format2, nil
+}
+
+func (d *Database) hasItems(ctx context.Context, container string) (found bool, err error) {
+	o := &operation{name: "check for existing data in container", id: d.options.Containers.resolve(container)}
+	err = d.onItems(ctx, o, container, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		pages := items.NewQueryItemsPager("SELECT c.id FROM c", azcosmos.NewPartitionKey(), &azcosmos.QueryOptions{PageSizeHint: 1})
+		for !found && pages.More() {
+			page, err := pages.NextPage(ctx)
+			if err != nil {
+				return err
+			}
+			found = len(page.Items) > 0
+		}
+		return nil
+	})
+	return found, err
+}
+
+func (d *Database) readFormat(ctx context.Context, session string) (int, error) {
+	var marker formatMarker
+	err := d.onItems(ctx, &operation{name: "read the database format version"}, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(formatID), formatID, &azcosmos.ItemOptions{SessionToken: sessionOption(session)})
+		if err != nil {
+			return err
+		}
+		if json.Unmarshal(response.Value, &marker) != nil || marker.Version < Format1 {
+			return fmt.Errorf("%w: item %s has no valid formatVersion: set it to 1 or 2", message.ErrRefused, formatID)
+		}
+		return nil
+	})
+	if errors.Is(err, message.ErrNotFound) {
+		return 0, nil
+	}
+	return marker.Version, err
+}
+
+// itemWrite is the SDK's CreateItem or UpsertItem.
+type itemWrite func(*azcosmos.ContainerClient, context.Context, azcosmos.PartitionKey, []byte, *azcosmos.ItemOptions) (azcosmos.ItemResponse, error)
+
+func (d *Database) writeFormat(ctx context.Context, version int, write itemWrite) (session string, err error) {
+	document, err := encode(formatMarker{ID: formatID, Version: version, TTL: -1})
+	if err != nil {
+		return "", err
+	}
+	o := &operation{name: "record the database format version", write: true, create: true}
+	err = d.onItems(ctx, o, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		_, err := write(items, ctx, azcosmos.NewPartitionKeyString(formatID), document, nil)
+		return err
+	})
+	return o.session, err
+}
