@@ -6,6 +6,7 @@ import "time"
 // is a hint and no more: a worker or the broker wrote the reason, and the body may
 // be anything.
 type Dead struct {
+	Metadata
 	Sequence      int64 // the broker's number of it, in the dead-letter queue
 	MessageID     string
 	CorrelationID string

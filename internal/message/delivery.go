@@ -1,14 +1,32 @@
 package message
 
 import (
+	"context"
 	"math/rand/v2"
 	"time"
 )
 
-// Delivery is one delivery of a message. Only Body says what is asked for; the
-// rest is the transport's and decides nothing, but for the two things a broker
-// alone can know: how often it has tried, and what time it is there.
+// Application properties that oneeffect adds to retries and dead letters.
+const (
+	PropertyOriginalID         = "oneeffect-original-id"
+	PropertyOriginalEnqueuedAt = "oneeffect-original-enqueued-at" // RFC 3339
+	PropertyClaim              = "oneeffect-claim"
+)
+
+// Metadata is what a message carries in addition to its body. A scheduled retry has
+// the metadata of its original.
+type Metadata struct {
+	Subject            string
+	ContentType        string
+	SessionID          string
+	Properties         map[string]any // application properties; read-only
+	OriginalID         string         // the producer's MessageId
+	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
+}
+
+// Delivery is one delivery of a message.
 type Delivery struct {
+	Metadata
 	MessageID     string
 	CorrelationID string
 	Body          []byte
@@ -18,6 +36,24 @@ type Delivery struct {
 	Taken         time.Time     // broker time when the lock was taken: LockedUntil less the lock's duration
 	Received      time.Time     // this process's clock at that moment, or a little later
 	LockAtMost    time.Duration // what the lock lasts at most, by two stamps of the broker's; zero if it gave none
+	Lock          time.Duration // the entity's lock duration, as the receiver has observed it
+	Retries       int           // how often this delivery has been retried in place
+	Waiter        Waiter        // set by the receiver; may be nil
+}
+
+// Waiter is the receiver's side of [Delivery.Wait].
+type Waiter interface {
+	Wait(ctx context.Context, delay time.Duration) bool
+}
+
+// Wait pauses the handler while the message stays locked and its concurrency slot is
+// free for other messages. It returns false early if ctx is cancelled, the receiver stops
+// or the lock is lost. Only the handler's own goroutine may call it.
+func (d Delivery) Wait(ctx context.Context, delay time.Duration) bool {
+	if d.Waiter == nil {
+		return Pause(ctx, delay) == nil
+	}
+	return d.Waiter.Wait(ctx, delay)
 }
 
 // BrokerNow is what the broker's clock shows now, by our own clock's rate alone:
@@ -32,6 +68,8 @@ type Settlement struct {
 	Action      Action
 	Delay       time.Duration // CopyLater: how long from now
 	InVain      int           // CopyLater: what the copy's deliveries are told under that name, so that waits can grow
+	InPlace     bool          // CopyLater: keep the message locked and call the handler again
+	Claim       string        // DeadLetter: if set, stored on the message with its original id and enqueue time
 	Reason      string        // DeadLetter: for machines
 	Description string        // DeadLetter: for people
 	Private     bool          // DeadLetter: the description may repeat the payload
@@ -85,6 +123,14 @@ func Retry() Settlement { return Settlement{Action: Abandon} }
 // Later has a copy delivered after a delay, which spends no delivery count.
 func Later(delay time.Duration) Settlement {
 	return Settlement{Action: CopyLater, Delay: max(delay, time.Second)}
+}
+
+// InPlace calls the handler again after a delay. Meanwhile the lock is renewed and the
+// concurrency slot is free. It spends no delivery count.
+func InPlace(delay time.Duration) Settlement {
+	s := Later(delay)
+	s.InPlace = true
+	return s
 }
 
 // A subscription cannot schedule copies, so a delay there holds the message and then

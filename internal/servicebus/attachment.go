@@ -3,26 +3,42 @@ package servicebus
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
+
+	"oneeffect/internal/message"
 )
 
-// Attachment tells whether a receiver receives, for whoever asks from outside. Its
-// zero is that of one which has not begun.
-type Attachment struct{ stands atomic.Bool }
+// Attachment reports whether a receiver is attached, for readiness probes. The zero
+// value is that of a receiver that has not started.
+type Attachment struct{ state atomic.Pointer[error] }
 
-// errNotAttached: the receiver's link does not stand; its log says why.
-var errNotAttached = errors.New("not receiving: the broker does not answer, or refuses (the log says which)")
+var errNotAttached = errors.New("not receiving from Service Bus: the receiver is starting or has stopped")
 
-// Check is nil while the receiver's link stands.
+// Check returns nil while the receiver is attached, and otherwise names the entity and
+// the cause. The error wraps [message.ErrNotFound] if the entity does not exist.
 func (a *Attachment) Check(context.Context) error {
-	if !a.stands.Load() {
-		return errNotAttached
+	if err := a.state.Load(); err != nil {
+		return *err
 	}
-	return nil
+	return errNotAttached
 }
 
-func (p *pump) attached(is bool) {
+func (p *pump) setAttachment(err error) {
+	p.attached.Store(err == nil)
 	if p.Attachment != nil {
-		p.Attachment.stands.Store(is)
+		p.Attachment.state.Store(&err)
 	}
+}
+
+// detached describes a receive failure without the SDK's text, since probes are not
+// authenticated.
+func (p *pump) detached(err error, remedy string) error {
+	switch {
+	case errors.Is(err, message.ErrNotFound):
+		return fmt.Errorf("not receiving: Service Bus entity %s %w: %s", p.entity, message.ErrNotFound, remedy)
+	case remedy == noRemedy:
+		return fmt.Errorf("not receiving from %s: Service Bus is unreachable or busy", p.entity)
+	}
+	return fmt.Errorf("not receiving from Service Bus entity %s: %s", p.entity, remedy)
 }

@@ -4,8 +4,8 @@
 //	message.Message ──Sender──▶ queue or topic
 //	queue or subscription ──Receiver──▶ handler ──message.Settlement──▶ broker
 //
-//	S1  No message is held that no slot is free to work on. What arrives between
-//	    two receives goes back uncounted.
+//	S1  A message is requested only for a free slot. One that arrives between two
+//	    receives goes back uncounted. A message that waits frees its slot.
 //	S2  A lock is renewed from its receipt on, by the monotonic clock. Losing it
 //	    does not disturb the handler: the redelivery will be told what happened.
 //	S3  The renewer has ended before a message is settled. Settling outlives the
@@ -14,9 +14,11 @@
 //	S4  A delayed copy is in the queue before its original is completed, so a
 //	    crash between the two leaves two messages and never none. It spends no
 //	    delivery count. Of a message whose lock is over no copy is made. It says how many
-//	    deliveries in a row came to nothing, so that waits can grow.
+//	    deliveries in a row came to nothing, so that waits can grow. If it cannot be
+//	    sent, the message is retried in place. It is never sent to a topic.
 //	S5  Run returns when its context has ended and nothing that it started still
 //	    runs. Handlers are asked to stop, with ErrStopping, only when the grace is over.
+//	    A message in transit at that moment is returned, not left locked.
 //	S6  Whatever the broker refuses, Run goes on: it backs off, says the remedy,
 //	    and tries again.
 //	S7  The trace context travels as traceparent, tracestate and Diagnostic-Id.
@@ -30,7 +32,7 @@
 //	S10 A delivery is a span, child of the one that sent its message and linked to it;
 //	    sends, settlements and delayed copies are spans of their own. With telemetry
 //	    off, nothing is made for it.
-//	S11 A subscription that requires sessions is received by as many sessions at once
+//	S11 An entity that requires sessions is received by as many sessions at once
 //	    as there are slots, each message by message: none is received before the one
 //	    before it is settled. A session is given back when it is empty, when it has had
 //	    its turn, and when it is not known what stands of a message of it, which then
@@ -92,6 +94,7 @@ type Options struct {
 // again when it is lost. Its senders and receivers share it.
 type Client struct {
 	sdk         *azservicebus.Client
+	connect     func() (*azservicebus.Client, error) // prepares another connection
 	identity    *credential
 	sendTimeout time.Duration
 	log         *slog.Logger
@@ -101,8 +104,9 @@ type Client struct {
 	instruments instruments
 	peer        []attribute.KeyValue // the namespace, as spans name it
 
-	mu      sync.Mutex // guards senders; never held over I/O
-	senders map[string]*Sender
+	mu        sync.Mutex // guards the maps; never held over I/O
+	senders   map[string]*Sender
+	receivers map[*pump]struct{} // running receivers
 }
 
 // Dial prepares a client. It does no I/O: an address that does not answer shows
@@ -121,6 +125,8 @@ func Dial(o Options) (*Client, error) {
 	}
 	c := &Client{
 		sdk:         sdk,
+		connect:     o.connect,
+		receivers:   make(map[*pump]struct{}),
 		identity:    identity,
 		sendTimeout: cmp.Or(o.SendTimeout, DefaultSendTimeout),
 		log:         o.Log,

@@ -143,8 +143,9 @@ func (q *DeadLetterQueue) on(ctx context.Context, use func(*azservicebus.Receive
 }
 
 func deadLetter(m *azservicebus.ReceivedMessage) message.Dead {
-	body, _ := bodyOf(m) // what has none, or another kind of it, nobody can read
+	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
 	return message.Dead{
+		Metadata: metadataOf(m),
 		Sequence: value(m.SequenceNumber), MessageID: m.MessageID, CorrelationID: value(m.CorrelationID), Body: body,
 		Reason: value(m.DeadLetterReason), Description: value(m.DeadLetterErrorDescription),
 		EnqueuedAt: value(m.EnqueuedTime), DeliveryCount: int(m.DeliveryCount),

@@ -15,6 +15,7 @@ import (
 // delivery is one message in our hands.
 type delivery struct {
 	message.Delivery
+	pump   *pump
 	sdk    *azservicebus.ReceivedMessage
 	link   *link   // nil where it came by a session
 	deaths int64   // of the link, when the message came by it
@@ -27,24 +28,27 @@ type delivery struct {
 // take makes a delivery of what the SDK received at a moment of our own clock.
 // The lock was taken a little earlier, so that broker time computed from it is
 // late by the time on the wire and never early.
-func (p *pump) take(m *azservicebus.ReceivedMessage, received time.Time) *delivery {
+func (p *pump) take(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *delivery {
 	p.link.held.Add(1)
-	d := newDelivery(m, received)
+	d := p.newDelivery(m, received)
 	d.link, d.deaths = p.link, p.link.deaths.Load()
-	d.lock.extend(received.Add(p.LockDuration))
 	if m.LockedUntil != nil {
-		d.Taken = m.LockedUntil.Add(-p.LockDuration)
 		if m.EnqueuedTime != nil {
 			d.LockAtMost = m.LockedUntil.Sub(*m.EnqueuedTime)
 		}
+		d.Lock = p.observeLock(ctx, d.LockAtMost, m.LockedUntil.Sub(received))
+		d.Taken = m.LockedUntil.Add(-d.Lock)
 	}
+	d.lock.extend(received.Add(d.Lock))
 	return d
 }
 
 // newDelivery is what a message itself tells.
-func newDelivery(m *azservicebus.ReceivedMessage, received time.Time) *delivery {
-	d := &delivery{sdk: m, Delivery: message.Delivery{
-		MessageID:     m.MessageID,
+func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, received time.Time) *delivery {
+	d := &delivery{pump: p, sdk: m, Delivery: message.Delivery{
+		Metadata:      metadataOf(m),
+		Lock:          p.LockDuration,
+		MessageID:     idOf(m),
 		CorrelationID: value(m.CorrelationID),
 		Count:         max(int(m.DeliveryCount), 1),
 		Sequence:      value(m.SequenceNumber),
@@ -54,7 +58,11 @@ func newDelivery(m *azservicebus.ReceivedMessage, received time.Time) *delivery 
 	if n, ok := m.ApplicationProperties[inVain].(int64); ok {
 		d.InVain = int(max(n, 0))
 	}
-	d.Body, d.poison = bodyOf(m)
+	if p.AnyBody {
+		d.Body, d.poison = anyBodyOf(m)
+	} else {
+		d.Body, d.poison = bodyOf(m)
+	}
 	return d
 }
 
@@ -76,26 +84,26 @@ func bodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 
 // deliver works on one message and settles it, and says whether the broker has that.
 // A message that arrived while stopping goes back unread.
-func (p *pump) deliver(work context.Context, stopping <-chan struct{}, d *delivery) (settled bool) {
+func (p *pump) deliver(work context.Context, d *delivery) (settled bool) {
 	ctx, span := p.startProcess(work, d)
 	defer span.End()
 	p.keep(ctx, d)
 	defer d.lock.release()
 
-	s, read := message.Retry(), false
-	select {
-	case <-stopping:
+	var err error
+	s, action, read := message.Retry(), message.Abandon, false
+	switch {
+	case p.isStopping():
+	case d.poison != nil:
+		s, action = message.Reject(message.InvalidMessage, d.poison.Error()), message.DeadLetter
 	default:
-		if d.poison != nil {
-			s = message.Reject(message.InvalidMessage, d.poison.Error())
-		} else {
-			began := time.Now()
-			s, read = p.handle(ctx, d.Delivery), true
-			p.hasProcessed(ctx, began)
-		}
+		read = true
+		s, action, err = p.process(ctx, d)
 	}
 	refused(span, s)
-	action, err := p.settle(ctx, stopping, d, s)
+	if err == nil {
+		action, err = p.settle(ctx, d, action, s)
+	}
 	fail(span, err)
 	if err == nil {
 		p.calm(ctx)

@@ -117,6 +117,12 @@ func busy(err error) bool {
 	return ok && answer.RPCCode() == http.StatusServiceUnavailable
 }
 
+// full reports whether a send was rejected because the entity has reached its size.
+func full(err error) bool {
+	answer, ok := errors.AsType[*amqp.Error](err)
+	return ok && answer.Condition == amqp.ErrCondResourceLimitExceeded
+}
+
 const noRemedy = "none needed: receiving goes on when the broker answers again"
 
 // remedy is what an operator can do about a receiver that receives nothing.

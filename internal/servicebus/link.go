@@ -20,6 +20,17 @@ type link struct {
 	since  time.Time      // pump.receive has had proof that it is attached, and none that it died; zero: no proof
 	deaths atomic.Int64   // how often pump.receive saw it die
 	held   sync.WaitGroup // messages that came by it and are not settled
+
+	credit    int                  // messages requested and not received; belongs to pump.receive
+	creditAt  time.Time            // when the last receive call returned
+	users     atomic.Int32         // renewals and settlements in progress
+	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
+}
+
+// ping attaches the link if necessary, by peeking beyond the last message.
+func (l *link) ping(ctx context.Context) error {
+	_, err := l.sdk.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(int64(math.MaxInt64))})
+	return err
 }
 
 func (p *pump) open() (*link, error) {
@@ -68,18 +79,18 @@ var errNoAnswer = errors.New("no answer in time")
 
 // stand has the link made, if it does not stand, and returns when it is known to:
 // waiting for messages would not tell a link that cannot be made from an empty
-// queue. The SDK makes links only in the course of an operation; this one asks
-// for messages beyond the last, of which there are none.
+// queue. The SDK makes links only in the course of an operation.
 func (p *pump) stand(ctx context.Context) error {
 	if !p.link.since.IsZero() {
 		return nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, standTimeout)
 	defer cancel()
-	_, err := p.link.sdk.PeekMessages(bounded, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(int64(math.MaxInt64))})
+	err := p.link.ping(bounded)
 	switch {
 	case err == nil:
 		p.link.since = time.Now()
+		p.refreshStandby(ctx)
 		p.receiving(ctx)
 		return nil
 	case ctx.Err() != nil:
@@ -99,7 +110,7 @@ func (p *pump) died() {
 	if stood := p.link.since; !stood.IsZero() && time.Since(stood) > longestPause {
 		p.trouble.failures = 0
 	}
-	p.link.since = time.Time{}
+	p.link.since, p.link.credit = time.Time{}, 0
 	p.link.deaths.Add(1)
 }
 
@@ -116,10 +127,11 @@ type trouble struct {
 // died says nothing of the reason: that is what making it again will meet, or
 // nothing.
 func (p *pump) notReceiving(ctx context.Context, err error) time.Duration {
-	p.attached(false)
+	p.estimate.reset()
 	t := &p.trouble
 	t.failures++
 	wait, level, remedy := backoff(t.failures), slog.LevelDebug, p.Client.remedy(err)
+	p.setAttachment(p.detached(err, remedy))
 	if t.since.IsZero() {
 		t.since = time.Now()
 	}
@@ -136,7 +148,7 @@ func (p *pump) notReceiving(ctx context.Context, err error) time.Duration {
 // receiving says that receiving goes on, or has begun. A link that was replaced
 // only for being idle is not worth a line.
 func (p *pump) receiving(ctx context.Context) {
-	p.attached(true)
+	p.setAttachment(nil)
 	t, way := &p.trouble, "message by message"
 	if p.bySession {
 		way = "session by session"

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
 	"oneeffect/internal/message"
 )
 
@@ -44,7 +46,7 @@ func (p *pump) keep(ctx context.Context, d *delivery) {
 	if d.session != nil {
 		return
 	}
-	d.lock.first = time.AfterFunc(time.Until(d.Received.Add(p.LockRenewal)), func() {
+	d.lock.first = time.AfterFunc(time.Until(d.Received.Add(p.renewal(d.Lock))), func() {
 		if ctx := d.lock.begin(ctx); ctx != nil {
 			defer close(d.lock.stopped)
 			p.renew(ctx, d)
@@ -82,11 +84,16 @@ func (l *lockEnd) release() {
 // renew renews again and again. A lost lock ends the renewing and nothing else.
 func (p *pump) renew(ctx context.Context, d *delivery) {
 	names := d.names()
-	p.renewing(ctx, d.Received, func(ctx context.Context) error {
+	p.renewing(ctx, d.Received, d.Lock, func(ctx context.Context) error {
 		asked := time.Now()
-		err := translate("renew lock", d.link.sdk.RenewMessageLock(ctx, d.sdk, nil))
+		l, m := d.link.acquire(), d.sdk
+		defer l.release()
+		if l != d.link {
+			m = &azservicebus.ReceivedMessage{LockToken: m.LockToken}
+		}
+		err := translate("renew lock", l.sdk.RenewMessageLock(ctx, m, nil))
 		if err == nil {
-			d.lock.extend(asked.Add(p.LockDuration))
+			d.lock.extend(asked.Add(d.Lock))
 		}
 		return err
 	}, func(err error) {
@@ -98,16 +105,16 @@ func (p *pump) renew(ctx context.Context, d *delivery) {
 
 // renewing renews a lock that was taken at a time, or a little sooner, now and
 // until ctx ends or it is lost.
-func (p *pump) renewing(ctx context.Context, taken time.Time, once func(context.Context) error, lost func(error), names ...slog.Attr) {
-	ends := taken.Add(p.LockDuration)
+func (p *pump) renewing(ctx context.Context, taken time.Time, lock time.Duration, once func(context.Context) error, lost func(error), names ...slog.Attr) {
+	ends, interval := taken.Add(lock), p.renewal(lock)
 	failures, wait := 0, time.Duration(0)
 	for message.Pause(ctx, wait) == nil {
 		asked := time.Now()
-		err := p.renewOnce(ctx, once)
+		err := renewOnce(ctx, interval, once)
 		switch {
 		case err == nil:
-			failures, ends = 0, asked.Add(p.LockDuration)
-			wait = time.Until(asked.Add(p.LockRenewal))
+			failures, ends = 0, asked.Add(lock)
+			wait = time.Until(asked.Add(interval))
 			continue
 		case ctx.Err() != nil:
 			return
@@ -115,7 +122,7 @@ func (p *pump) renewing(ctx context.Context, taken time.Time, once func(context.
 			p.slowDown(ctx, err)
 		}
 		failures++
-		wait = min(backoff(failures), p.LockRenewal)
+		wait = min(backoff(failures), interval)
 		if errors.Is(err, errLockLost) || !time.Now().Add(wait).Before(ends) {
 			lost(err)
 			return
@@ -126,8 +133,8 @@ func (p *pump) renewing(ctx context.Context, taken time.Time, once func(context.
 
 // renewOnce waits for an answer half a renewal long, so that one that never comes
 // leaves time for another try.
-func (p *pump) renewOnce(ctx context.Context, once func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, p.LockRenewal/2)
+func renewOnce(ctx context.Context, interval time.Duration, once func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, interval/2)
 	defer cancel()
 	return once(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,13 +37,25 @@ type Receiver struct {
 	Queue               string // a queue, or
 	Topic, Subscription string // a topic's subscription
 
-	// Sessions says that what is sent to the topic carries sessions, so that the
-	// subscription may require them. Which kind it is, is found out.
+	// Sessions allows the entity to require sessions. The receiver detects whether it does.
 	Sessions bool
 
+	// RetryQueue receives scheduled retries; the default is Queue. A message of a
+	// session, or one whose retry cannot be sent, is retried in place instead.
+	RetryQueue string
+	// RetryInPlace makes a subscription without a RetryQueue retry in place. Otherwise
+	// its messages wait and are then abandoned, which spends a delivery.
+	RetryInPlace bool
+	// AnyBody passes empty bodies, and AMQP string and binary values, to the handler.
+	AnyBody bool
+
+	// Gate, if set, is called before each receive. It blocks while the handler can run
+	// nothing, and returns when ctx is cancelled.
+	Gate func(ctx context.Context)
+
 	Slots         int           // deliveries worked on at once, and with them sessions
-	LockDuration  time.Duration // the entity's; broker time is computed from it
-	LockRenewal   time.Duration // zero means a third of LockDuration
+	LockDuration  time.Duration // the entity's, or an upper limit: a shorter lock is detected
+	LockRenewal   time.Duration // zero means a third of the lock duration
 	SettleTimeout time.Duration // bound of one settlement; zero means DefaultSettleTimeout
 	Grace         time.Duration // from the end of Run's context until handlers are cancelled; may be zero
 
@@ -68,14 +81,16 @@ func (r *Receiver) Run(ctx context.Context, handle Handle) error {
 		return fmt.Errorf("receive from %s: %w", r.entity(), err)
 	}
 	p := &pump{
-		Receiver: *r,
-		entity:   r.entity(),
-		station:  r.Client.newStation(r.entity()),
-		handle:   handle,
-		slots:    newSlots(r.Slots),
-		handed:   make(chan *delivery, r.Slots),
+		Receiver:  *r,
+		entity:    r.entity(),
+		station:   r.Client.newStation(r.entity()),
+		handle:    handle,
+		slots:     newSlots(r.Slots),
+		handed:    make(chan *delivery),
+		running:   make(chan struct{}, r.Slots),
+		stopping:  make(chan struct{}),
+		acceptors: make(chan struct{}, min(r.Slots-1, maxAcceptors)),
 	}
-	p.LockRenewal = cmp.Or(r.LockRenewal, r.LockDuration/3)
 	p.SettleTimeout = cmp.Or(r.SettleTimeout, DefaultSettleTimeout)
 	p.Silence = cmp.Or(r.Silence, DefaultSilence)
 	if p.Log == nil {
@@ -109,8 +124,8 @@ func (r *Receiver) check() error {
 	if r.LockRenewal < 0 || r.LockRenewal > r.LockDuration/2 {
 		errs = append(errs, fmt.Errorf("lock renewal (%v) must be at most half the lock duration (%v), so that one may fail", r.LockRenewal, r.LockDuration))
 	}
-	if r.Sessions && r.Queue != "" {
-		errs = append(errs, errors.New("sessions are received from subscriptions only"))
+	if r.RetryQueue != "" && strings.EqualFold(r.RetryQueue, r.Topic) {
+		errs = append(errs, errors.New("the retry queue is the topic, whose other subscribers would receive the retries: name a queue"))
 	}
 	if r.SettleTimeout < 0 || r.Grace < 0 || r.Silence < 0 {
 		errs = append(errs, errors.New("settle timeout, grace and silence must not be negative"))
@@ -120,7 +135,7 @@ func (r *Receiver) check() error {
 
 // pump is one Run.
 //
-//	receive ──▶ deliver (one goroutine for each slot) ──▶ settle
+//	receive ──▶ deliver (one goroutine each) ──▶ settle
 //	   │          └─ keep: renews the lock until deliver stops it
 //	   └─ by session: workOn (one goroutine each) ──▶ deliver one by one ──▶ settle
 //	                    └─ renewSession, until workOn stops it
@@ -133,13 +148,24 @@ type pump struct {
 	station  *station
 	handle   Handle
 	slots    *slots
-	handed   chan *delivery // from receive to the slots; there is room for all of them
+	handed   chan *delivery // from receive to an idle goroutine
+	idle     atomic.Int32   // goroutines that wait on handed
+	running  chan struct{}  // semaphore of running handlers
 	link     *link
 	trouble  trouble
+	estimate lockEstimate
+	attached atomic.Bool
 
-	bySession      bool         // how it is received; belongs to receive
-	other          bool         // one way was refused, and the other is tried
-	sessionTrouble atomic.Int32 // sessions in a row that something was wrong with
+	sendFailed atomic.Pointer[time.Time] // when a retry last could not be scheduled; nil after a success
+
+	standby  *link                           // has no credit; settles during shutdown
+	late     []*azservicebus.ReceivedMessage // received after Run's context was cancelled
+	stopping chan struct{}                   // closed when no more messages can arrive
+
+	acceptors      chan struct{} // semaphore of additional session acceptors
+	bySession      bool          // how it is received; belongs to receive
+	other          bool          // one way was refused, and the other is tried
+	sessionTrouble atomic.Int32  // sessions in a row that something was wrong with
 
 	deliveries sync.WaitGroup
 	retired    sync.WaitGroup // links that are replaced and end with their last message
@@ -150,12 +176,16 @@ func (p *pump) run(ctx context.Context) error {
 	if p.link, err = p.open(); err != nil {
 		return err
 	}
+	if p.standby, err = p.open(); err != nil {
+		return err
+	}
+	defer p.Client.watchBusy(p)()
 	unwatch, err := p.watchSlots()
 	if err != nil {
 		return fmt.Errorf("receive from %s: %w", p.entity, err)
 	}
 	defer unwatch()
-	defer p.attached(false)
+	defer p.setAttachment(errNotAttached)
 	// Handlers keep what ctx carries but not its end.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
@@ -165,14 +195,13 @@ func (p *pump) run(ctx context.Context) error {
 	if p.Throttle != nil {
 		aside.Go(func() { p.obey(work, p.Throttle, drained) })
 	}
-	for range p.Slots {
-		p.deliveries.Go(func() { p.deliverAll(work, ctx.Done()) })
-	}
 	p.receive(ctx, work)
+	p.stopReceiving(work)
 	close(p.handed)
 	p.deliveries.Wait()
 	close(drained)
 	aside.Wait()
+	p.retired.Go(func() { p.standby.close(work, p.SettleTimeout) })
 	p.link.close(work, p.SettleTimeout)
 	p.retired.Wait()
 	return nil
@@ -199,7 +228,11 @@ func (p *pump) endGrace(ctx context.Context, stop context.CancelCauseFunc, drain
 // until ctx ends.
 func (p *pump) receive(ctx, work context.Context) {
 	for {
-		free := p.slots.take(ctx)
+		most := p.Slots
+		if p.bySession {
+			most = 1
+		}
+		free := p.reserve(ctx, most)
 		if free == 0 {
 			return
 		}
@@ -220,6 +253,25 @@ func (p *pump) receive(ctx, work context.Context) {
 	}
 }
 
+// reserve waits for free slots and an open gate. It returns how many slots it has
+// occupied: 0 when ctx is cancelled. The gate does not hold back a receiver that is not
+// attached, so that it becomes ready.
+func (p *pump) reserve(ctx context.Context, most int) int {
+	free := p.slots.take(ctx)
+	if free > most {
+		p.slots.give(free - most)
+		free = most
+	}
+	if free > 0 && p.Gate != nil && p.attached.Load() {
+		p.Gate(ctx)
+	}
+	if ctx.Err() != nil {
+		p.slots.give(free)
+		return 0
+	}
+	return free
+}
+
 // begin waits for what is next and starts to work on it. Nothing started is an
 // error, or that there is no session.
 func (p *pump) begin(ctx, work context.Context, free int) (started int, err error) {
@@ -227,11 +279,11 @@ func (p *pump) begin(ctx, work context.Context, free int) (started int, err erro
 		return p.nextSession(ctx, work)
 	}
 	messages, err := p.next(ctx, free)
-	received := time.Now()
-	p.hasReceived(ctx, len(messages))
-	for _, m := range messages {
-		p.handed <- p.take(m, received)
+	if ctx.Err() != nil {
+		p.late = messages
+		return 0, context.Cause(ctx)
 	}
+	p.dispatch(work, messages)
 	return len(messages), err
 }
 
@@ -246,12 +298,15 @@ func (p *pump) next(ctx context.Context, most int) ([]*azservicebus.ReceivedMess
 	if err := p.stand(ctx); err != nil {
 		return nil, err
 	}
-	// A message that arrives at the very moment when its link is replaced is lost to
-	// its lock. Chance keeps the moment off everything that happens by the clock.
+	if time.Since(p.standby.since) > standbyRefresh {
+		p.refreshStandby(ctx)
+	}
+	// Jitter keeps receivers from replacing their links at the same time.
 	silence := p.Silence - rand.N(p.Silence/4+1)
 	quiet, cancel := context.WithTimeoutCause(ctx, silence, errSilent)
 	defer cancel()
 	messages, err := p.link.sdk.ReceiveMessages(quiet, most, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger})
+	p.link.credit, p.link.creditAt = max(p.link.credit, most)-len(messages), time.Now()
 	switch {
 	case len(messages) > 0:
 		return messages, nil
@@ -271,10 +326,14 @@ func (p *pump) next(ctx context.Context, most int) ([]*azservicebus.ReceivedMess
 func (p *pump) recover(ctx, work context.Context, err error) bool {
 	if errors.Is(err, errSilent) {
 		p.Log.LogAttrs(ctx, slog.LevelDebug, "silent link replaced", slog.Duration("silence", p.Silence))
+		late := p.sweep(work, p.link)
+		p.slots.occupy(len(late))
+		p.dispatch(work, late)
 		if err = p.replace(work); err == nil {
 			return true
 		}
 	}
+	p.resetStandby(work)
 	if errors.Is(err, errNoAnswer) && !p.bySession { // what was begun may hang for ever
 		if failed := p.replace(work); failed != nil {
 			err = failed
@@ -287,13 +346,31 @@ func (p *pump) recover(ctx, work context.Context, err error) bool {
 	return message.Pause(ctx, p.notReceiving(ctx, err)) == nil
 }
 
-// deliverAll is what one slot does: it works on one message after the other. Its
-// goroutine lives on between them, since a new one would have to grow a stack that
-// is as deep as the SDKs for every message.
-func (p *pump) deliverAll(work context.Context, stopping <-chan struct{}) {
-	for d := range p.handed {
-		p.deliver(work, stopping, d)
+// dispatch starts a delivery for each message. Each has a slot already.
+func (p *pump) dispatch(work context.Context, messages []*azservicebus.ReceivedMessage) {
+	received := time.Now()
+	p.hasReceived(work, len(messages))
+	for _, m := range messages {
+		d := p.take(work, m, received)
+		select {
+		case p.handed <- d:
+		default:
+			p.deliveries.Go(func() { p.deliverAll(work, d) })
+		}
+	}
+}
+
+// deliverAll processes d and then further deliveries. Up to Slots goroutines stay idle
+// between messages, because a new one must grow a stack as deep as the SDKs need.
+func (p *pump) deliverAll(work context.Context, d *delivery) {
+	for d != nil {
+		p.deliver(work, d)
 		d.link.held.Done()
 		p.slots.give(1)
+		d = nil
+		if int(p.idle.Add(1)) <= p.Slots {
+			d = <-p.handed
+		}
+		p.idle.Add(-1)
 	}
 }

@@ -128,27 +128,6 @@ func TestALaterCopySpendsNoDeliveryCount(t *testing.T) { // S4
 	})
 }
 
-func TestACopyThatCannotBeSentLeavesTheOriginalToItsLock(t *testing.T) { // S4
-	inBubble(t, func(t *testing.T, w *world) {
-		w.send("tasks", "82f3") // the sender's link stands, the rule comes after
-		var deliveries atomic.Int64
-		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "send"}, Times: 100})
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
-			if deliveries.Add(1) == 1 {
-				return message.Later(time.Minute)
-			}
-			return message.Done()
-		})
-		defer stop()
-		if e := w.settled("82f3"); e.Delivery != 2 || e.Disposition != "completed" {
-			t.Errorf("settled: %+v", e)
-		}
-		w.await("lock-expired", "82f3", 0)
-		stop()
-		w.logged(`msg="not settled"`, "delivery=1", "disposition=leave", "copy for later", "level=WARN")
-	})
-}
-
 func TestOnASubscriptionTheMessageItselfWaits(t *testing.T) {
 	for name, c := range map[string]struct{ delay, wait time.Duration }{
 		"for the delay":          {time.Minute, time.Minute},
@@ -308,7 +287,7 @@ func TestAMistakeInTheConfigurationIsSaidBeforeAnythingRuns(t *testing.T) {
 			"negative grace":     func(r *Receiver) { r.Grace = -1 },
 			"negative silence":   func(r *Receiver) { r.Silence = -1 },
 			"no time to settle":  func(r *Receiver) { r.SettleTimeout = -1 },
-			"a queue's sessions": func(r *Receiver) { r.Sessions = true },
+			"retries to a topic": func(r *Receiver) { *r = w.subscriber(); r.RetryQueue = r.Topic },
 		} {
 			r := w.receiver()
 			change(&r)

@@ -66,15 +66,16 @@ func (s *Sender) traced(ctx context.Context, m *azservicebus.Message, correlatio
 		span.SetAttributes(keyCopy.Bool(true))
 	}
 	m.ApplicationProperties = s.client.inject(ctx, m.ApplicationProperties)
-	err := s.transmit(ctx, m)
+	err := s.transmit(ctx, m, isCopy)
 	fail(span, err)
 	s.client.hasSent(ctx, s.station, err)
 	s.client.took(ctx, s.station, opSend, began, err)
 	return err
 }
 
-// transmit sends until it is sent, refused, or out of time.
-func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message) error {
+// transmit sends until it is sent, refused, or out of time. A retry does not wait
+// for room in a full queue, which only drains if its slot is freed.
+func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isCopy bool) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()
 	var before error // what the attempt before met
@@ -83,7 +84,7 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message) error {
 		if err == nil {
 			return nil
 		}
-		no := errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound)
+		no := errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) || isCopy && full(err)
 		if no && before == nil {
 			return err
 		}
@@ -102,6 +103,9 @@ func (s *Sender) attempt(ctx context.Context, m *azservicebus.Message) error {
 	op := "send to " + s.entity
 	sdk := s.current()
 	err := sdk.SendMessage(ctx, m, nil)
+	if busy(err) {
+		s.client.reportBusy(ctx, err)
+	}
 	if deadLink(err) {
 		s.replace(ctx, sdk)
 	}

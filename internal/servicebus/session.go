@@ -18,23 +18,27 @@ const (
 	sessionWait = 20 * time.Second
 	// sessionAnswer is how much longer its answer may take.
 	sessionAnswer = 10 * time.Second
-	// sessionIdle is how long an empty session is kept: a round trip or two, since a
-	// slot waits with it.
+	// sessionIdle is how long an empty session is kept, in addition to two round trips.
+	// It is short, because the session occupies a slot.
 	sessionIdle = 200 * time.Millisecond
+	// sessionFirst is how long the first message of an accepted session may take.
+	sessionFirst = 3 * time.Second
 	// sessionTurn is how long one session is kept that is never empty: others may
 	// wait, and the broker hands it on to the end of their line.
 	sessionTurn = 30 * time.Second
 )
 
-// session is a session of the subscription whose lock we have. Its messages come
+// session is a session of the entity whose lock we have. Its messages come
 // one by one, since whatever is received before the one before it is settled
 // would overtake that if it came to nothing.
 type session struct {
 	sdk      *azservicebus.SessionReceiver
 	id       string
-	accepted time.Time // by our own clock
-	taken    time.Time // broker time when its lock was taken
-	locked   time.Time // broker time until when it was, at first
+	accepted time.Time     // by our own clock
+	taken    time.Time     // broker time when its lock was taken
+	locked   time.Time     // broker time until when it was, at first
+	lock     time.Duration // the lock duration
+	wait     time.Duration // how long to wait for the next message
 	lost     context.Context
 	lose     context.CancelFunc
 	received int // messages
@@ -49,7 +53,7 @@ var errGone = errors.New("a message of the session was not settled")
 // nextSession waits for the lock of a session that has messages, and starts to work
 // on it. That there is none is no trouble: the broker has answered.
 func (p *pump) nextSession(ctx, work context.Context) (started int, err error) {
-	s, err := p.accept(ctx)
+	s, err := p.accept(ctx, p.Client.sdk)
 	switch {
 	case errors.Is(err, errNoSession):
 		p.receiving(ctx)
@@ -58,10 +62,7 @@ func (p *pump) nextSession(ctx, work context.Context) (started int, err error) {
 		return 0, err
 	}
 	p.receiving(ctx)
-	p.deliveries.Go(func() {
-		defer p.slots.give(1)
-		p.workOn(ctx, work, s)
-	})
+	p.deliveries.Go(func() { p.workOn(ctx, work, s) })
 	return 1, nil
 }
 
@@ -80,17 +81,22 @@ func (p patient) Deadline() (time.Time, bool) { return p.asked, true }
 const acceptAttempts = 3
 
 // accept asks for a session.
-func (p *pump) accept(ctx context.Context) (*session, error) {
+func (p *pump) accept(ctx context.Context, client *azservicebus.Client) (*session, error) {
 	bounded, cancel := context.WithTimeout(ctx, sessionWait+sessionAnswer)
 	defer cancel()
 	asked := patient{bounded, time.Now().Add(sessionWait)}
-	sdk, err := p.Client.sdk.AcceptNextSessionForSubscription(asked, p.Topic, p.Subscription, nil)
+	next := func() (*azservicebus.SessionReceiver, error) {
+		if p.Queue != "" {
+			return client.AcceptNextSessionForQueue(asked, p.Queue, nil)
+		}
+		return client.AcceptNextSessionForSubscription(asked, p.Topic, p.Subscription, nil)
+	}
+	sdk, err := next()
 	for attempt := 1; attempt < acceptAttempts && codeOf(err) == azservicebus.CodeConnectionLost; attempt++ {
-		sdk, err = p.Client.sdk.AcceptNextSessionForSubscription(asked, p.Topic, p.Subscription, nil)
+		sdk, err = next()
 	}
 	if err == nil {
-		s := &session{sdk: sdk, id: sdk.SessionID(), accepted: time.Now(), locked: sdk.LockedUntil()}
-		s.taken = s.locked.Add(-p.LockDuration)
+		s := &session{sdk: sdk, id: sdk.SessionID(), accepted: time.Now(), locked: sdk.LockedUntil(), wait: sessionFirst}
 		s.lost, s.lose = context.WithCancel(context.WithoutCancel(ctx))
 		return s, nil
 	}
@@ -107,12 +113,8 @@ func (p *pump) accept(ctx context.Context) (*session, error) {
 
 // workOn works on the messages of a session, in their order, and gives it back.
 func (p *pump) workOn(ctx, work context.Context, s *session) {
-	var renewer sync.WaitGroup
-	renewing, stop := context.WithCancel(context.WithoutCancel(ctx))
-	renewer.Go(func() { p.renewSession(renewing, s) })
+	defer p.slots.give(1)
 	err := p.serve(ctx, work, s)
-	stop()
-	renewer.Wait()
 	s.lose()
 	s.close(work, p.SettleTimeout)
 	p.Log.LogAttrs(work, slog.LevelDebug, "session given back", slog.String("session", s.id),
@@ -132,14 +134,26 @@ func (p *pump) workOn(ctx, work context.Context, s *session) {
 // lost, or is more than is to be worked on at once. An error says that something
 // is wrong with it.
 func (p *pump) serve(ctx, work context.Context, s *session) error {
-	for ctx.Err() == nil && s.lost.Err() == nil && time.Since(s.accepted) < sessionTurn && p.slots.within() {
+	var renewer sync.WaitGroup
+	defer renewer.Wait()
+	renewing, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	for ctx.Err() == nil && s.lost.Err() == nil && time.Since(s.accepted) < sessionTurn && (s.received == 0 || p.slots.within()) {
 		m, err := p.nextOf(ctx, s)
 		if m == nil {
 			return err
 		}
 		s.received++
 		p.hasReceived(ctx, 1)
-		if !p.deliver(work, ctx.Done(), p.takeOf(m, s)) {
+		d := p.takeOf(ctx, m, s)
+		if s.received == 1 {
+			s.wait = sessionIdle + 2*time.Since(s.accepted)
+			renewer.Go(func() { p.renewSession(renewing, s) })
+			if d.LockAtMost-d.Lock > sessionBacklog {
+				p.addAcceptors(ctx, work)
+			}
+		}
+		if !p.deliver(work, d) {
 			return errGone
 		}
 		p.sessionTrouble.Store(0)
@@ -150,7 +164,7 @@ func (p *pump) serve(ctx, work context.Context, s *session) error {
 // nextOf waits for the next message of a session; nil without an error says that
 // there is none.
 func (p *pump) nextOf(ctx context.Context, s *session) (*azservicebus.ReceivedMessage, error) {
-	quiet, cancel := context.WithTimeout(ctx, sessionIdle)
+	quiet, cancel := context.WithTimeout(ctx, s.wait)
 	defer cancel()
 	messages, err := s.sdk.ReceiveMessages(quiet, 1, nil)
 	switch {
@@ -166,13 +180,17 @@ func (p *pump) nextOf(ctx context.Context, s *session) (*azservicebus.ReceivedMe
 
 // takeOf is take of a message that is locked by its session's lock. Only the first
 // tells what that lasts at most: it was there when the lock was taken.
-func (p *pump) takeOf(m *azservicebus.ReceivedMessage, s *session) *delivery {
-	d := newDelivery(m, time.Now())
-	d.session = s
-	d.Taken = s.taken.Add(d.Received.Sub(s.accepted))
-	if s.received == 1 && m.EnqueuedTime != nil {
-		d.LockAtMost = s.locked.Sub(*m.EnqueuedTime)
+func (p *pump) takeOf(ctx context.Context, m *azservicebus.ReceivedMessage, s *session) *delivery {
+	d := p.newDelivery(m, time.Now())
+	if s.received == 1 {
+		if m.EnqueuedTime != nil {
+			d.LockAtMost = s.locked.Sub(*m.EnqueuedTime)
+		}
+		s.lock = p.observeLock(ctx, d.LockAtMost, s.locked.Sub(s.accepted))
+		s.taken = s.locked.Add(-s.lock)
 	}
+	d.session, d.Lock = s, s.lock
+	d.Taken = s.taken.Add(d.Received.Sub(s.accepted))
 	return d
 }
 
@@ -185,10 +203,10 @@ func (p *pump) renewSession(ctx context.Context, s *session) {
 		p.Client.instruments.locksLost.Add(ctx, 1, p.station.entity...)
 		p.Log.LogAttrs(ctx, slog.LevelWarn, "session lost, the handler goes on", slog.String("session", s.id), slog.Any("err", err))
 	}
-	if message.Pause(ctx, time.Until(s.accepted.Add(p.LockRenewal))) != nil {
+	if message.Pause(ctx, time.Until(s.accepted.Add(p.renewal(s.lock)))) != nil {
 		return
 	}
-	p.renewing(ctx, s.accepted, func(ctx context.Context) error {
+	p.renewing(ctx, s.accepted, s.lock, func(ctx context.Context) error {
 		return translate("renew the lock of a session", s.sdk.RenewSessionLock(ctx, nil))
 	}, lost, slog.String("session", s.id))
 }
@@ -211,6 +229,9 @@ func (p *pump) otherWay(err error) (untried bool) {
 	}
 	p.bySession = !p.bySession
 	p.other = !p.other // if both ways are refused, that is not what is wrong
+	if p.other && p.bySession && p.trouble.since.IsZero() {
+		p.setAttachment(nil) // the entity exists, and the first accept may wait for sessionWait
+	}
 	return p.other
 }
 
@@ -227,13 +248,13 @@ func (p *pump) tellInSession(ctx context.Context, d *delivery, action message.Ac
 	if d.session.lost.Err() != nil {
 		return errLockLost
 	}
-	return p.tellWithin(ctx, min(longestFirst, p.SettleTimeout), d.session.sdk, d.sdk, action, s)
+	return d.tellWithin(ctx, min(longestFirst, p.SettleTimeout), d.session.sdk, d.sdk, action, s)
 }
 
 // leave keeps a session as long as its lock would last by itself, so that what is
 // left to the lock does not come again at once.
-func (p *pump) leave(stopping <-chan struct{}, d *delivery) {
+func (p *pump) leave(ctx context.Context, d *delivery) {
 	if d.session != nil {
-		p.hold(stopping, d, p.LockDuration)
+		p.park(ctx, d, d.Lock)
 	}
 }

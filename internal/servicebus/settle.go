@@ -2,10 +2,8 @@ package servicebus
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -22,112 +20,26 @@ var errUndecided = errors.New("the handler did not decide: the message is left t
 // been settled by whoever got it.
 var errLockOver = errors.New("the lock is over: no copy is made of a message that comes again by itself")
 
-// settle does what the handler decided and says what was done in the end. The
-// lock is renewed until the broker is told, and not a moment longer: a renewal
-// that overtakes a settlement would find the lock lost and say so.
-func (p *pump) settle(ctx context.Context, stopping <-chan struct{}, d *delivery, s message.Settlement) (message.Action, error) {
-	action := s.Action
-	switch s.Action {
-	case message.Complete, message.Abandon, message.DeadLetter:
+// settle carries out an action and returns what was done. The lock is renewed until
+// then and no longer: a renewal that overtook the settlement would report a lost lock.
+func (p *pump) settle(ctx context.Context, d *delivery, action message.Action, s message.Settlement) (message.Action, error) {
+	d.lock.release()
+	var err error
+	switch action {
+	case message.Complete, message.CopyLater:
+		err = p.tell(ctx, d, message.Complete, s)
+	case message.Abandon, message.DeadLetter:
+		err = p.tell(ctx, d, action, s)
 	case message.Leave:
-		d.lock.release()
-		p.leave(stopping, d)
-		return message.Leave, nil
-	case message.CopyLater:
-		if p.Queue == "" {
-			// A copy sent to the topic would reach every subscription, so the message itself waits.
-			p.hold(stopping, d, s.Delay)
-			action = message.Abandon
-			break
-		}
-		if d.lock.over() { // after a pause, or an outage: a copy would be one message more
-			d.lock.release()
-			return message.Leave, errLockOver
-		}
-		if err := p.copyLater(ctx, d, s); err != nil {
-			d.lock.release()
-			return message.Leave, err
-		}
-		action = message.Complete
+		p.leave(ctx, d)
 	default:
-		d.lock.release()
-		p.leave(stopping, d)
+		p.leave(ctx, d)
 		return message.Leave, errUndecided
 	}
-	d.lock.release()
-	err := p.tell(ctx, d, action, s)
 	if busy(err) {
 		p.slowDown(ctx, err)
 	}
-	if s.Action == message.CopyLater && action == message.Complete {
-		action = message.CopyLater
-	}
 	return action, err
-}
-
-// hold keeps the message and its slot for the delay, but not past two locks, nor
-// past the end of receiving, nor when its session is lost.
-func (p *pump) hold(stopping <-chan struct{}, d *delivery, delay time.Duration) {
-	var lost <-chan struct{}
-	if d.session != nil {
-		lost = d.session.lost.Done()
-	}
-	timer := time.NewTimer(min(delay, 2*p.LockDuration))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-stopping:
-	case <-lost:
-	}
-}
-
-// inVain is the property of a copy that says how many deliveries in a row came to
-// nothing. A wait is made of it, and nothing else; whoever sends may say what he likes.
-const inVain = "oneeffect-in-vain"
-
-// copyLater puts a copy into the queue, visible after the delay by the broker's
-// clock. It is the same message in everything but its id, a second one of that being
-// dropped as a duplicate, and the count of what was in vain. While it is sent the
-// original is still ours.
-func (p *pump) copyLater(ctx context.Context, d *delivery, s message.Settlement) error {
-	sender, err := p.Client.Sender(p.Queue)
-	if err != nil {
-		return err
-	}
-	id := d.copyID()
-	at := d.BrokerNow().Add(s.Delay)
-	properties := maps.Clone(d.sdk.ApplicationProperties)
-	delete(properties, inVain)
-	if s.InVain > 0 {
-		if properties == nil {
-			properties = make(map[string]any, 1)
-		}
-		properties[inVain] = int64(s.InVain)
-	}
-	err = sender.traced(context.WithoutCancel(ctx), &azservicebus.Message{
-		MessageID:             &id,
-		CorrelationID:         d.sdk.CorrelationID,
-		Subject:               d.sdk.Subject,
-		ContentType:           d.sdk.ContentType,
-		Body:                  d.Body,
-		ApplicationProperties: properties,
-		ScheduledEnqueueTime:  &at,
-	}, d.CorrelationID, true)
-	if err != nil {
-		return fmt.Errorf("copy for later, the original is left to its lock: %w", err)
-	}
-	return nil
-}
-
-// copyID is the id of a copy. Whose copy it is the body alone knows: the
-// transport's ids may be missing, or another's. What is no task of ours has no
-// name that a copy could bear.
-func (d *delivery) copyID() string {
-	task, err := message.ParseTask(d.Body)
-	if err != nil {
-		return "copy/" + rand.Text()
-	}
-	return message.CopyMessageID(task.ExecutionID, rand.Text())
 }
 
 // longestFirst is less than the SDK waits before it tries to settle again.
@@ -156,15 +68,17 @@ func (p *pump) tellEitherWay(ctx context.Context, ends time.Time, d *delivery, a
 		return p.tellInSession(ctx, d, action, s)
 	}
 	var first error
-	if d.link.deaths.Load() == d.deaths {
-		first = p.tellWithin(ctx, min(longestFirst, p.SettleTimeout/2), d.link.sdk, d.sdk, action, s)
+	l := d.link.acquire()
+	defer l.release()
+	if l == d.link && l.deaths.Load() == d.deaths {
+		first = d.tellWithin(ctx, min(longestFirst, p.SettleTimeout/2), l.sdk, d.sdk, action, s)
 		if !errors.Is(first, message.ErrUnknown) {
 			return first
 		}
 	}
 	ctx, cancel := context.WithDeadline(ctx, ends)
 	defer cancel()
-	err := p.tellByToken(ctx, d, action, s)
+	err := p.tellByToken(ctx, l, d, action, s)
 	if err != nil && first != nil {
 		err = fmt.Errorf("%w; before that: %v", err, first)
 	}
@@ -173,15 +87,15 @@ func (p *pump) tellEitherWay(ctx context.Context, ends time.Time, d *delivery, a
 
 // tellByToken settles by the lock token alone. Renewing the lock first makes the
 // SDK repair a dead link at once, which settling would do only after seconds.
-func (p *pump) tellByToken(ctx context.Context, d *delivery, action message.Action, s message.Settlement) error {
+func (p *pump) tellByToken(ctx context.Context, l *link, d *delivery, action message.Action, s message.Settlement) error {
 	token := &azservicebus.ReceivedMessage{LockToken: d.sdk.LockToken}
-	if err := d.link.sdk.RenewMessageLock(ctx, token, nil); err != nil {
+	if err := l.sdk.RenewMessageLock(ctx, token, nil); err != nil {
 		return translate("renew lock before "+action.String(), err)
 	}
-	return p.tellWithin(ctx, p.SettleTimeout, d.link.sdk, token, action, s)
+	return d.tellWithin(ctx, p.SettleTimeout, l.sdk, token, action, s)
 }
 
-func (p *pump) tellWithin(ctx context.Context, bound time.Duration, by settler, m *azservicebus.ReceivedMessage, action message.Action, s message.Settlement) error {
+func (d *delivery) tellWithin(ctx context.Context, bound time.Duration, by settler, m *azservicebus.ReceivedMessage, action message.Action, s message.Settlement) error {
 	ctx, cancel := message.Within(ctx, bound)
 	defer cancel()
 	var err error
@@ -192,7 +106,12 @@ func (p *pump) tellWithin(ctx context.Context, bound time.Duration, by settler, 
 		err = by.AbandonMessage(ctx, m, nil)
 	case message.DeadLetter:
 		reason, description := cut(s.Reason), cut(s.Description)
-		err = by.DeadLetterMessage(ctx, m, &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description})
+		options := &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description}
+		if s.Claim != "" {
+			options.PropertiesToModify = map[string]any{message.PropertyClaim: s.Claim}
+			setOrigin(options.PropertiesToModify, d.Metadata)
+		}
+		err = by.DeadLetterMessage(ctx, m, options)
 	}
 	return translate(action.String(), err)
 }

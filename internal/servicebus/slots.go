@@ -15,6 +15,8 @@ type slots struct {
 	mu     sync.Mutex
 	bound  int // 1 … most
 	used   int
+	parked int       // messages that wait without a slot
+	bytes  int       // of their bodies
 	peace  int       // deliveries settled since the last complaint, or since the bound grew
 	halved time.Time // when the bound was halved last
 
@@ -43,7 +45,10 @@ func (s *slots) take(ctx context.Context) int {
 func (s *slots) takeFree() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n := max(s.bound-s.used, 0)
+	if s.bytes >= maxParkedBytes {
+		return 0
+	}
+	n := max(min(s.bound, maxParked+s.most-s.parked)-s.used, 0)
 	s.used += n
 	return n
 }
@@ -64,6 +69,34 @@ func (s *slots) give(n int) {
 	case s.freed <- struct{}{}:
 	default: // the token is there already
 	}
+}
+
+// A receiver holds at most this many waiting messages, or bytes, in addition to its slots.
+const (
+	maxParked      = 1000
+	maxParkedBytes = 32 << 20
+)
+
+// park frees the slot of a message that waits.
+func (s *slots) park(size int) {
+	s.mu.Lock()
+	s.parked, s.bytes = s.parked+1, s.bytes+size
+	s.mu.Unlock()
+	s.give(1)
+}
+
+// unpark reverses park, even if no slot is free.
+func (s *slots) unpark(size int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.parked, s.bytes, s.used = s.parked-1, s.bytes-size, s.used+1
+}
+
+// occupy takes n slots, even if they are not free.
+func (s *slots) occupy(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.used += n
 }
 
 // now is how many slots are in use, and how many may be.

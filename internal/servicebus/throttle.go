@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 )
 
 // Throttle is how others slow a receiver down: whoever hears that it is too much,
@@ -33,6 +35,28 @@ func (p *pump) obey(ctx context.Context, t *Throttle, drained <-chan struct{}) {
 		case <-drained:
 			return
 		}
+	}
+}
+
+// watchBusy slows p down whenever a send of this client meets server-busy: sends and
+// receives share the namespace's capacity.
+func (c *Client) watchBusy(p *pump) (stop func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.receivers[p] = struct{}{}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.receivers, p)
+	}
+}
+
+func (c *Client) reportBusy(ctx context.Context, err error) {
+	c.mu.Lock()
+	receivers := slices.Collect(maps.Keys(c.receivers))
+	c.mu.Unlock()
+	for _, p := range receivers {
+		p.slowDown(ctx, err)
 	}
 }
 

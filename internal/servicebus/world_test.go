@@ -33,6 +33,7 @@ type world struct {
 	server *emulator.Server
 	client *Client
 	log    *syncBuffer
+	wrap   func(net.Conn) net.Conn // applied to new connections, if set
 
 	mu    sync.Mutex
 	away  bool       // nobody answers at the server's address
@@ -77,6 +78,10 @@ func (w *world) serve() {
 			Queues: []broker.QueueConfig{{
 				Name: "tasks", LockDuration: lock, MaxDelivery: 10, TimeToLive: 24 * time.Hour, DeadLetterExpired: true,
 				DetectDuplicates: true, DuplicateWindow: 5 * time.Minute,
+			}, {
+				Name: "orders", LockDuration: time.Minute, MaxDelivery: 10,
+			}, {
+				Name: "ordered", LockDuration: time.Minute, MaxDelivery: 10, RequiresSession: true,
 			}},
 			Topics: []broker.TopicConfig{{
 				Name:          "task-events",
@@ -122,6 +127,9 @@ func (w *world) connect(ctx context.Context) (net.Conn, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.wrap != nil {
+		c = w.wrap(c)
+	}
 	w.conns = append(w.conns, c)
 	return c, nil
 }

@@ -101,11 +101,11 @@ var ownOfHistories = []variant{
 		good: `case !keyed && (old.CallStarted || old.Keyed):`, broken: `case !keyed && old.Keyed:`,
 	},
 	{
-		promises: "S4", says: "a copy bears its original's id", file: "servicebus/settle.go",
+		promises: "S4", says: "a copy bears its original's id", file: "servicebus/retry.go",
 		good: `	id := d.copyID()`, broken: `	id := d.MessageID`,
 	},
 	{
-		promises: "S4", says: "the original is settled without a copy", file: "servicebus/settle.go",
+		promises: "S4", says: "the original is settled without a copy", file: "servicebus/retry.go",
 		good: `		if err := p.copyLater(ctx, d, s); err != nil {`, broken: `		if err := error(nil); err != nil {`,
 	},
 	{

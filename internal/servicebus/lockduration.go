@@ -1,0 +1,75 @@
+package servicebus
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+// The lock durations that Service Bus allows.
+const (
+	minLock = 5 * time.Second
+	maxLock = 5 * time.Minute
+)
+
+// lockEstimate infers an entity's lock duration from its messages, because reading the
+// setting requires management rights.
+//
+// LockedUntil minus EnqueuedTime is an upper bound that uses only the broker's clock. It
+// is exact for a new message and useless for a backlog. LockedUntil minus the local
+// time works for a backlog, but includes clock skew, so it counts only if it is a valid
+// lock duration and clearly below the configured one. Neither can raise the duration
+// above the configured one.
+type lockEstimate struct {
+	mu       sync.Mutex
+	bound    time.Duration // the smallest upper bound; zero if there is none
+	local    time.Duration // the largest local estimate, since delays only reduce it
+	reported time.Duration
+}
+
+// reset discards the observations. Changing an entity detaches its links.
+func (e *lockEstimate) reset() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.bound, e.local = 0, 0
+}
+
+// observe returns the lock duration, and whether it differs from the previous result.
+func (e *lockEstimate) observe(configured, bound, local time.Duration) (lock time.Duration, changed bool) {
+	bound, local = bound.Round(time.Second), local.Round(time.Second)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if bound > 0 && (e.bound == 0 || bound < e.bound) {
+		e.bound = bound
+	}
+	if local >= minLock-time.Second && local <= maxLock+maxLock/10 {
+		e.local = max(e.local, local, minLock)
+	}
+	lock = configured
+	if e.bound > 0 && e.bound < configured-time.Second {
+		lock = e.bound
+	}
+	if e.local > 0 && e.local < configured-max(configured/10, time.Second) {
+		lock = min(lock, e.local)
+	}
+	changed, e.reported = lock != e.reported, lock
+	return lock, changed
+}
+
+// observeLock returns the entity's lock duration, given one more observation.
+func (p *pump) observeLock(ctx context.Context, bound, local time.Duration) time.Duration {
+	lock, changed := p.estimate.observe(p.LockDuration, bound, local)
+	if changed && lock != p.LockDuration {
+		p.Log.LogAttrs(ctx, slog.LevelInfo, "lock duration detected", slog.Duration("lock", lock))
+	}
+	return lock
+}
+
+// renewal returns the interval at which a lock of the given duration is renewed.
+func (p *pump) renewal(lock time.Duration) time.Duration {
+	if p.LockRenewal > 0 && p.LockRenewal <= lock/2 {
+		return p.LockRenewal
+	}
+	return lock / 3
+}

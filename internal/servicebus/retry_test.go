@@ -1,0 +1,210 @@
+package servicebus
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
+)
+
+func complete(context.Context, message.Delivery) message.Settlement { return message.Done() }
+
+// produce sends a message as another producer would.
+func (w *world) produce(entity string, m *azservicebus.Message) {
+	w.t.Helper()
+	s, err := w.client.Sender(entity)
+	if err == nil {
+		err = s.current().SendMessage(w.t.Context(), m, nil)
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func TestRetry_GoesToRetryQueueWithOriginalMetadata(t *testing.T) { // S4
+	inBubble(t, func(t *testing.T, w *world) {
+		sent := time.Now()
+		check := func(m message.Metadata) {
+			if m.OriginalID != "o-1" || !m.OriginalEnqueuedAt.Equal(sent) || m.Subject != "placed" || m.ContentType != "text/x" || m.SessionID != "s" || m.Properties["n"] != int32(7) {
+				t.Errorf("metadata is %+v", m)
+			}
+		}
+		handle := func(_ context.Context, d message.Delivery) message.Settlement {
+			check(d.Metadata)
+			if d.InVain == 2 {
+				return message.Settlement{Action: message.DeadLetter, Reason: "Failed", Claim: "c-1"}
+			}
+			return message.Settlement{Action: message.CopyLater, Delay: time.Minute, InVain: d.InVain + 1}
+		}
+		source, retries := w.subscriber(), w.receiver()
+		source.RetryQueue, source.AnyBody, retries.AnyBody = "tasks", true, true
+		defer w.run(source, handle)()
+		defer w.run(retries, handle)()
+		w.produce("task-events", &azservicebus.Message{
+			MessageID: new("o-1"), Subject: new("placed"), ContentType: new("text/x"), SessionID: new("s"),
+			ApplicationProperties: map[string]any{"n": int32(7)},
+		})
+		w.await("dead-lettered", "", 0)
+		dead, err := w.client.DeadLetters("tasks").Browse(t.Context(), 0, 10)
+		if err != nil || len(dead) != 1 || dead[0].Properties[message.PropertyClaim] != "c-1" {
+			t.Fatalf("dead letters: %+v, %v", dead, err)
+		}
+		check(dead[0].Metadata)
+		if n := w.count("delivered", func(e control.Event) bool { return e.Entity != "tasks" }); n != 1 {
+			t.Errorf("%d deliveries from the topic, want 1", n)
+		}
+	})
+}
+
+func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
+	for name, c := range map[string]struct{ condition, remedy string }{
+		"no retry queue": {},
+		"no send rights": {"amqp:unauthorized-access", "Data Sender"},
+		"queue full":     {"amqp:resource-limit-exceeded", "the queue is full"},
+		"server busy":    {"com.microsoft:server-busy", "none needed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				r := w.receiver()
+				if c.condition == "" {
+					r = w.subscriber()
+					r.RetryInPlace = true
+				}
+				w.send(r.Queue+r.Topic, "waits", "healthy")
+				if c.condition != "" {
+					w.arm(control.Rule{Do: "answer", Condition: c.condition, Match: control.Match{Operation: "send"}})
+				}
+				began := time.Now()
+				defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+					if d.InVain != d.Retries || time.Since(d.BrokerNow()).Abs() > time.Second {
+						t.Errorf("delivery is %+v", d)
+					}
+					if d.MessageID == "healthy" || d.Retries == 12 {
+						return message.Done()
+					}
+					return message.Settlement{Action: message.CopyLater, Delay: 6 * time.Minute, InVain: d.InVain + 1}
+				})()
+				if w.settled("healthy"); time.Since(began) > DefaultSendTimeout+time.Second {
+					t.Errorf("the healthy message waited %v", time.Since(began))
+				}
+				if e := w.settled("waits"); e.Delivery != 1 || e.Disposition != "completed" || time.Since(began) < 72*time.Minute {
+					t.Errorf("settled after %v: %+v", time.Since(began), e)
+				}
+				if c.remedy != "" {
+					w.loggedTimes(1, "level=WARN", "retrying in place", c.remedy)
+				}
+			})
+		})
+	}
+}
+
+func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) { // S11
+	inBubble(t, func(t *testing.T, w *world) {
+		for _, id := range []string{"a1", "a2", "b1"} {
+			w.produce("ordered", &azservicebus.Message{MessageID: &id, SessionID: new(id[:1]), Body: []byte("x")})
+		}
+		var j journal
+		r := w.receiver()
+		r.Queue, r.Sessions = "ordered", true
+		defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+			defer j.begin(d.MessageID)()
+			if d.MessageID == "a1" && d.Retries < 2 {
+				return message.Later(3 * time.Minute)
+			}
+			return message.Done()
+		})()
+		w.settled("a2")
+		j.want(t, "", "a1", "b1", "a1", "a1", "a2")
+		if e := w.settled("a1"); e.Delivery != 1 {
+			t.Errorf("settled: %+v", e)
+		}
+	})
+}
+
+func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) { // S1
+	inBubble(t, func(t *testing.T, w *world) {
+		r := w.receiver()
+		r.Slots = 4
+		ids := numbered("m", maxParked+20)
+		w.send("tasks", ids...)
+		var started atomic.Int32
+		var j journal
+		defer w.run(r, func(ctx context.Context, d message.Delivery) message.Settlement {
+			started.Add(1)
+			d.Wait(ctx, time.Minute)
+			defer j.begin(d.MessageID)()
+			time.Sleep(10 * time.Millisecond)
+			return message.Done()
+		})()
+		time.Sleep(30 * time.Second)
+		if n := int(started.Load()); n != maxParked+r.Slots {
+			t.Errorf("%d messages held, want %d", n, maxParked+r.Slots)
+		}
+		w.settled(ids[len(ids)-1])
+		if n := j.peak(); n != r.Slots {
+			t.Errorf("%d handlers ran at once, want %d", n, r.Slots)
+		}
+	})
+}
+
+func TestLock_FollowsShorterDuration(t *testing.T) { // S2
+	for name, c := range map[string]struct{ age, skew time.Duration }{
+		"new message":             {},
+		"backlog":                 {age: time.Hour},
+		"new message, clock skew": {skew: time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				if c.skew > 0 {
+					w.hub.Jump(c.skew)
+				}
+				w.send("orders", "m")
+				time.Sleep(c.age)
+				r := w.receiver()
+				r.Queue = "orders"
+				defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+					if off := w.hub.Now().Sub(d.BrokerNow()); d.Lock != time.Minute || off.Abs() > time.Second {
+						t.Errorf("lock is %v, broker time is off by %v", d.Lock, off)
+					}
+					time.Sleep(4 * time.Minute)
+					return message.Done()
+				})()
+				if e := w.settled("m"); e.Delivery != 1 {
+					t.Errorf("settled: %+v", e)
+				}
+				w.loggedTimes(1, "lock duration detected", "lock=1m0s")
+			})
+		})
+	}
+}
+
+func TestAttachment_NamesMissingEntity(t *testing.T) { // S8
+	inBubble(t, func(t *testing.T, w *world) {
+		r := w.receiver()
+		r.Queue, r.Attachment = "odrers", &Attachment{}
+		defer w.run(r, complete)()
+		time.Sleep(time.Second)
+		err := r.Attachment.Check(t.Context())
+		wantErr(t, err, message.ErrNotFound)
+		if err == nil || !strings.Contains(err.Error(), "odrers") {
+			t.Errorf("the entity is not named: %v", err)
+		}
+	})
+}
+
+func TestSend_ServerBusyThrottlesReceivers(t *testing.T) { // S9
+	inBubble(t, func(t *testing.T, w *world) {
+		r := w.receiver()
+		r.Slots = 8
+		defer w.run(r, complete)()
+		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "send"}, Times: 5})
+		w.send("task-events", "event")
+		w.logged("msg=throttled", "slots=4")
+	})
+}
