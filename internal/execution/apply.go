@@ -18,7 +18,7 @@ func (e Execution) With(c Change) Execution {
 		e.Failure = c.Failure
 	}
 	if r := c.Reopened; r != nil {
-		e.Run, e.Deadline, e.Asserted = r.Run, r.Deadline, r.Asserted
+		e.Run, e.Deadline, e.Asserted, e.NewKey = r.Run, r.Deadline, r.Asserted, r.NewKey
 		e.EndedAt, e.Failure = time.Time{}, nil
 	}
 	if j := c.Joined; j != nil {

@@ -53,6 +53,10 @@ type Execution struct {
 	Failure       *Failure       `json:"failure,omitzero"`
 	History       []Note         `json:"history"`
 	Unknown       jsontext.Value `json:",embed"`
+
+	Digits string    `json:"digits,omitzero"` // message.Digits of the request
+	RunAt  time.Time `json:"runAt,omitzero"`  // the earliest start
+	NewKey bool      `json:"newKey,omitzero"` // this run uses a new idempotency key
 }
 
 // New is an execution as a request begins it.
@@ -76,6 +80,8 @@ type Result struct {
 	Ref    string `json:"ref"`
 	Digest string `json:"digest"`
 	Fence  int64  `json:"fence"`
+
+	Warning string `json:"warning,omitzero"`
 }
 
 // Failure says why there is none.
@@ -93,7 +99,7 @@ func (e Execution) Task(run int, ticket ETag) message.Task {
 	return message.Task{
 		ExecutionID: e.ExecutionID, Run: run, Type: e.Type, Payload: e.Payload,
 		ExecutionETag: string(ticket), Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
-		Orchestration: e.Orchestration,
+		Orchestration: e.Orchestration, NewKey: e.NewKey,
 	}
 }
 
@@ -119,6 +125,9 @@ type Entry struct {
 	MessageID   string `json:"messageId"`
 	Run         int    `json:"run"`
 	Part        string `json:"part,omitzero"` // of an orchestration: the execution that is to be begun
+
+	// Notice is set on an entry that stands for a final state instead of a task.
+	Notice *Notice `json:"notice,omitzero"`
 }
 
 // OutboxEntry is the entry for one run of an execution.

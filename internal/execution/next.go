@@ -29,6 +29,7 @@ type Reopened struct {
 	Run      int
 	Deadline time.Time
 	Asserted bool
+	NewKey   bool
 }
 
 // Decision is what an event does to an execution.
@@ -63,7 +64,7 @@ func Next(stands Execution, ev message.Event, now time.Time) (change Change, d D
 func completed(stands Execution, c message.Completed, now time.Time) (Change, Decision) {
 	change := Change{
 		From: stands.Status, FromRun: stands.Run, Status: Completed, EndedAt: now,
-		Result: &Result{Ref: c.ResultRef, Digest: c.ResultDigest, Fence: c.Fence},
+		Result: &Result{Ref: c.ResultRef, Digest: c.ResultDigest, Fence: c.Fence, Warning: c.Warning},
 		Note:   Note{At: now, What: "completed", From: stands.Status, To: Completed, Run: c.Run, Fence: c.Fence},
 	}
 	switch stands.Status {
@@ -123,4 +124,6 @@ func record(stands Execution, n Note) (Change, Decision) {
 func Expected(run int) Execution { return Execution{Status: Running, Run: run} }
 
 // SameRequest reports whether a repeated request asks for what stands.
-func (e Execution) SameRequest(other Execution) bool { return e.Request == other.Request }
+func (e Execution) SameRequest(other Execution) bool {
+	return e.Request == other.Request && message.SameDigits(e.Digits, other.Digits)
+}

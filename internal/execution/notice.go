@@ -1,0 +1,30 @@
+package execution
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Notice records a final state in the outbox, in the transaction that reaches it. It is
+// deleted once the state is published and, after a cancel, every claim is marked. It
+// copies the state because a replay may change the execution before then.
+type Notice struct {
+	Status  Status    `json:"status"`
+	EndedAt time.Time `json:"endedAt"`
+	Result  *Result   `json:"result,omitzero"`
+	Failure *Failure  `json:"failure,omitzero"`
+}
+
+// Finishes reports whether the change moves an execution into a final state.
+func (c Change) Finishes() bool { return c.Status != Running && c.Status != c.From }
+
+// NoticeEntry returns the outbox entry for a final state. A run reaches each state at
+// most once, so the IDs are unique.
+func NoticeEntry(id string, run int, n Notice) Entry {
+	state := strings.ToLower(string(n.Status))
+	return Entry{
+		ID: fmt.Sprintf("~notice:%s:%d", state, run), ExecutionID: id, Kind: KindOutbox,
+		MessageID: fmt.Sprintf("%s/is-%s/%d", id, state, run), Run: run, Notice: &n,
+	}
+}
