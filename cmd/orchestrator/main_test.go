@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/horizon"
 	"oneeffect/internal/process"
+	"oneeffect/internal/service/orchestratorsvc"
 )
 
 // environment is that of an orchestrator whose broker and store are not there.
@@ -17,7 +18,7 @@ var environment = process.Environment{
 }
 
 func TestSettingsThatContradictEachOtherAreRefused(t *testing.T) {
-	if _, err := parse([]string{"-id=o"}, environment, io.Discard); err != nil {
+	if _, err := orchestratorsvc.Parse([]string{"-id=o"}, environment, io.Discard); err != nil {
 		t.Errorf("the defaults: %v", err)
 	}
 	for flag, want := range map[string]string{
@@ -32,7 +33,7 @@ func TestSettingsThatContradictEachOtherAreRefused(t *testing.T) {
 		"-grace=25s":                     "H23: -store-timeout 10s + -settle-timeout 10s + 5s = 25s must be less than -grace 25s",
 		"-relay-period=0s":               "-relay-period",
 		"-max-message=0":                 "-max-message",
-		"-lock=0s":                       "-lock",
+		"-lock=-1s":                      "-lock",
 		"-lock=301s":                     "H1: -lock 5m1s must be at most 5m",
 		"-send-timeout=-1s":              "-send-timeout",
 		"-settle-timeout=0s":             "-settle-timeout",
@@ -44,7 +45,7 @@ func TestSettingsThatContradictEachOtherAreRefused(t *testing.T) {
 		"-keep=20m":                      "H20",
 		"-id=a-name-that-is-too-long-x":  "-id",
 	} {
-		_, err := parse([]string{"-id=o", flag}, environment, io.Discard)
+		_, err := orchestratorsvc.Parse([]string{"-id=o", flag}, environment, io.Discard)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want an error about %s", flag, err, want)
 		}
@@ -53,11 +54,11 @@ func TestSettingsThatContradictEachOtherAreRefused(t *testing.T) {
 
 // What the flags default to is what is proposed to deployments.
 func TestTheFlagsDefaultToWhatIsProposed(t *testing.T) {
-	s, err := parse([]string{"-id=o", "-cosmos-endpoint=https://account.documents.azure.com"}, environment, io.Discard)
+	s, err := orchestratorsvc.Parse([]string{"-id=o", "-cosmos-endpoint=https://account.documents.azure.com"}, environment, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range horizon.Differences(s.horizon(), horizon.Defaults()) {
+	for _, difference := range horizon.Differences(s.Horizon(), horizon.Defaults()) {
 		t.Error(difference)
 	}
 }

@@ -1,11 +1,10 @@
-package main
+package orchestratorsvc
 
 import (
 	"errors"
 	"fmt"
 	"html/template"
 	"io/fs"
-	"log/slog"
 	"net/http"
 	"os"
 	"path"
@@ -13,36 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/access"
 	"oneeffect/internal/orchestrator"
-	"oneeffect/internal/page"
 )
-
-// site is the API with the page before it.
-func (s settings) site(o *orchestrator.Orchestrator, signOut string, log *slog.Logger) (*page.Page, error) {
-	options := page.Options{API: o.API(), MaxSubscribers: s.subscribers, SignOut: signOut, Log: log}
-	if s.evidence != "" {
-		shelf, err := openShelf(s.evidence)
-		if err != nil {
-			return nil, err
-		}
-		options.Evidence = shelf
-	}
-	p, err := page.New(options)
-	if err != nil {
-		return nil, err
-	}
-	o.Changed = p.Live.Publish
-	return p, nil
-}
-
-// signOut is where a browser's sign-in ends, if there are any.
-func (s settings) signOut() string {
-	if s.access.Client == "" {
-		return ""
-	}
-	return access.SignOut
-}
 
 // shelf serves the runs in a folder of evidence, those of the crash matrix among
 // them: the page of each, and what it is made of. Nothing else that may be there is
@@ -61,7 +32,7 @@ var evidenceFiles = []string{"index.html", "records.jsonl", "manifest.json", "re
 func openShelf(dir string) (*shelf, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil, fmt.Errorf("-evidence: %w (make evidence writes such a folder)", err)
+		return nil, fmt.Errorf("-evidence: %w (make evidence writes such a directory)", err)
 	}
 	return &shelf{root.FS(), http.FileServerFS(root.FS())}, nil
 }
@@ -92,11 +63,11 @@ func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *shelf) page(w http.ResponseWriter, run string) {
 	text, err := fs.ReadFile(s.runs, path.Join(run, "index.html"))
 	if errors.Is(err, fs.ErrNotExist) {
-		orchestrator.WriteProblem(w, orchestrator.NoSuchResource, "no such run: those that there are stand at /evidence/")
+		orchestrator.WriteProblem(w, orchestrator.NoSuchResource, "no such run: the runs are listed at /evidence/")
 		return
 	}
 	if err != nil {
-		orchestrator.WriteProblem(w, orchestrator.Unavailable, "the folder of evidence cannot be read")
+		orchestrator.WriteProblem(w, orchestrator.Unavailable, "the evidence directory cannot be read")
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -115,7 +86,7 @@ type evidenceRun struct {
 func (s *shelf) list(w http.ResponseWriter) {
 	entries, err := fs.ReadDir(s.runs, ".")
 	if err != nil {
-		orchestrator.WriteProblem(w, orchestrator.Unavailable, "the folder of evidence cannot be read")
+		orchestrator.WriteProblem(w, orchestrator.Unavailable, "the evidence directory cannot be read")
 		return
 	}
 	var runs []evidenceRun

@@ -1,4 +1,4 @@
-package main
+package orchestratorsvc
 
 import (
 	"net/http"

@@ -1,0 +1,178 @@
+package orchestratorsvc
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"time"
+
+	"oneeffect/internal/access"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/message"
+	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/process"
+)
+
+// Config configures an orchestrator. Start from Defaults; Register describes the fields.
+type Config struct {
+	process.Settings
+	Access access.Settings
+
+	Listen         string
+	Evidence       string
+	Slots          int
+	MaxMessage     int
+	MaxSubscribers int
+
+	Lock, SettleTimeout, SendTimeout, Grace time.Duration
+	Lease, ChallengerMargin, Keep           time.Duration
+	RelayAge, RelayPeriod                   time.Duration
+	ReconcileAge, ReconcilePeriod           time.Duration
+	FollowPeriod, FollowWindow              time.Duration
+	ReplaySettle                            time.Duration
+
+	// These fields have no flags: tests use them.
+	Clock    claim.Clock // nil: the system clock
+	NoEvents bool        // do not receive completion events
+	NoList   bool        // do not follow the change feed, which lists need
+}
+
+// maxLock is the longest lock duration that Service Bus allows.
+const maxLock = 5 * time.Minute
+
+// Defaults returns the default configuration. It lacks only the connection settings.
+func Defaults() Config {
+	return Config{
+		Settings: process.Defaults("orchestrator"), Access: access.Settings{RolesClaim: "roles"},
+		Listen: "127.0.0.1:8080", Slots: 8, MaxMessage: 240 << 10, MaxSubscribers: 200,
+		SettleTimeout: 10 * time.Second, SendTimeout: 20 * time.Second, Grace: 90 * time.Second,
+		Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, Keep: 30 * 24 * time.Hour,
+		RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second,
+		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute,
+		FollowPeriod: time.Second, FollowWindow: 24 * time.Hour, ReplaySettle: 21 * time.Minute,
+	}
+}
+
+// setting is a flag whose value must be positive.
+type setting[T any] struct {
+	value       *T
+	name, usage string
+}
+
+func (c *Config) limits() []setting[int] {
+	return []setting[int]{
+		{&c.Slots, "slots", "number of completion events to handle concurrently"},
+		{&c.MaxMessage, "max-message", "maximum size of a task message in bytes; Service Bus Standard accepts 256 KiB including headers"},
+		{&c.MaxSubscribers, "max-subscribers", "maximum number of browsers that receive live dashboard updates"},
+	}
+}
+
+func (c *Config) durations() []setting[time.Duration] {
+	return []setting[time.Duration]{
+		{&c.SettleTimeout, "settle-timeout", "timeout for settling one message"},
+		{&c.SendTimeout, "send-timeout", "timeout for sending one message, including retries"},
+		{&c.Grace, "grace", "maximum time from SIGTERM to exit"},
+		{&c.Lease, "lease", "lease duration recorded in claims that the orchestrator creates, in whole seconds"},
+		{&c.ChallengerMargin, "challenger-margin", "time to wait after a worker's lease expires before changing its claim; use the workers' value"},
+		{&c.Keep, "keep", "claim retention after the last write; use the workers' value"},
+		{&c.RelayAge, "relay-age", "age at which the relay sends a message that is still in the outbox"},
+		{&c.RelayPeriod, "relay-period", "interval between checks of the outbox"},
+		{&c.ReconcileAge, "reconcile-age", "age at which the reconciler checks a running execution, and resends its task if no worker has it"},
+		{&c.ReconcilePeriod, "reconcile-period", "interval between reconciler rounds"},
+		{&c.FollowPeriod, "follow-period", "interval between reads of the change feed, which updates the execution list"},
+		{&c.FollowWindow, "follow-window", "how much history to load into the sorted execution list at startup"},
+		{&c.ReplaySettle, "replay-settle", "minimum time between a failure with unknown outcome and its replay; a call timeout over 55s is added"},
+	}
+}
+
+// Register defines the flags, with the current values as their defaults.
+func (c *Config) Register(flags *flag.FlagSet) {
+	c.Settings.Register(flags)
+	c.Access.Register(flags)
+	flags.StringVar(&c.Listen, "listen", c.Listen, "address of the API and dashboard; any but a loopback address requires -oidc-issuer and -oidc-audience")
+	flags.StringVar(&c.Evidence, "evidence", c.Evidence, "directory of evidence runs to serve under /evidence/")
+	flags.DurationVar(&c.Lock, "lock", c.Lock, "lock duration of the events subscription (default: detected)")
+	for _, s := range c.limits() {
+		flags.IntVar(s.value, s.name, *s.value, s.usage)
+	}
+	for _, s := range c.durations() {
+		flags.DurationVar(s.value, s.name, *s.value, s.usage)
+	}
+}
+
+// Parse reads and validates a command's flags and environment variables.
+func Parse(args []string, env process.Environment, stderr io.Writer) (Config, error) {
+	c := Defaults()
+	flags := flag.NewFlagSet("orchestrator", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	c.Register(flags)
+	err := c.Parse(flags, args, env, c.check)
+	c.Access.Secret = env.Get(access.SecretVariable)
+	return c, err
+}
+
+func (c *Config) check() error {
+	errs := []error{
+		c.Access.Check(c.Listen), positive(c.limits()), positive(c.durations()),
+		positive([]setting[time.Duration]{{value: &c.StoreLimit, name: "store-timeout"}, {value: new(c.lock()), name: "lock"}}),
+	}
+	if c.Lease%time.Second != 0 {
+		errs = append(errs, fmt.Errorf("-lease %v: use whole seconds, the resolution of the Cosmos DB clock", c.Lease))
+	}
+	violations, _ := horizon.Check(c.Horizon())
+	return errors.Join(append(errs, horizon.Errors(violations))...)
+}
+
+func positive[T int | time.Duration](settings []setting[T]) error {
+	var errs []error
+	for _, s := range settings {
+		if *s.value <= 0 {
+			errs = append(errs, fmt.Errorf("-%s %v: the value must be positive", s.name, *s.value))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, maxLock) }
+
+// Horizon returns the values that the configuration constraints apply to.
+func (c *Config) Horizon() horizon.Settings {
+	suffix := len(message.CopyMessageID("", rand.Text())) // the longest; a run or a fence has at most 19 digits
+	return horizon.Settings{
+		Events: horizon.Entity{Lock: horizon.Is("-lock", c.lock())},
+		Orchestrator: horizon.Orchestrator{
+			Process: horizon.Process{
+				StoreTimeout:  horizon.Is("-store-timeout", c.StoreLimit),
+				SettleTimeout: horizon.Is("-settle-timeout", c.SettleTimeout),
+				LockRenewal:   horizon.Constant("the renewal of locks", c.lock()/3),
+				Grace:         horizon.Is("-grace", c.Grace),
+			},
+			SendTimeout: horizon.Is("-send-timeout", c.SendTimeout),
+			RelayAge:    horizon.Is("-relay-age", c.RelayAge),
+			RelayPeriod: horizon.Is("-relay-period", c.RelayPeriod),
+			MaxMessage:  horizon.Is("-max-message", c.MaxMessage),
+
+			Reconciler:      horizon.Constant("the reconciler", true),
+			ReconcileAge:    horizon.Is("-reconcile-age", c.ReconcileAge),
+			ReconcilePeriod: horizon.Is("-reconcile-period", c.ReconcilePeriod),
+			ReconcileBudget: horizon.Constant("a round of the reconciler", orchestrator.ReconcileBudget),
+			FirstRedispatch: horizon.Is("-reconcile-age", c.ReconcileAge),
+
+			UnknownReplayAge: horizon.Is("-replay-settle", c.ReplaySettle),
+		},
+		Worker: horizon.Worker{
+			Lease:            horizon.Is("-lease", c.Lease),
+			ChallengerMargin: horizon.Is("-challenger-margin", c.ChallengerMargin),
+			Keep:             horizon.Is("-keep", c.Keep),
+		},
+		Store:           horizon.Store{Skew: horizon.Constant("the skew of the store's clocks", c.StoreSkew())},
+		TaskLife:        horizon.Constant("the life of a task", execution.NotAfterAfter),
+		ExecutionID:     horizon.Constant("an execution's id", message.MaxExecutionID),
+		MessageIDSuffix: horizon.Constant("what a copy's MessageID has behind it", suffix),
+	}
+}

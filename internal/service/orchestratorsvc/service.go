@@ -1,0 +1,161 @@
+// Package orchestratorsvc assembles the orchestrator: the HTTP API, the dashboard, the
+// event receiver and the background loops.
+package orchestratorsvc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+
+	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
+	"golang.org/x/sync/errgroup"
+
+	"oneeffect/internal/access"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/page"
+	"oneeffect/internal/process"
+	"oneeffect/internal/servicebus"
+)
+
+// Service is an assembled orchestrator.
+type Service struct {
+	// Orchestrator may be adjusted until Run is called.
+	Orchestrator *orchestrator.Orchestrator
+
+	cfg       Config
+	deps      process.Deps
+	conns     process.Connections
+	receiver  servicebus.Receiver
+	dashboard *page.Page
+
+	listener net.Listener // nil until Listen
+	guard    *access.Guard
+}
+
+// New validates cfg and assembles a service. It opens no connection and no port.
+func New(cfg Config, deps process.Deps) (*Service, error) {
+	if err := errors.Join(cfg.Validate(), cfg.check()); err != nil {
+		return nil, err
+	}
+	deps = deps.WithDefaults()
+	throttle := servicebus.NewThrottle()
+	conns, err := cfg.Open(deps, throttle.Pull)
+	if err != nil {
+		return nil, err
+	}
+	s := &Service{cfg: cfg, deps: deps, conns: conns, receiver: servicebus.Receiver{
+		Client: conns.ServiceBus, Topic: cfg.EventsTopicName(), Subscription: cfg.EventsSubscriptionName(),
+		Slots: cfg.Slots, LockDuration: cfg.lock(), SettleTimeout: cfg.SettleTimeout,
+		Grace: cfg.Grace - cfg.SettleTimeout - horizon.Closing, Throttle: throttle, Log: deps.Log,
+		Attachment: &servicebus.Attachment{},
+	}}
+	if s.Orchestrator, err = s.newOrchestrator(); err == nil {
+		s.dashboard, err = s.newDashboard()
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close(context.Background()))
+	}
+	s.Orchestrator.Changed = s.dashboard.Live.Publish
+	return s, nil
+}
+
+func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
+	cfg, bus, db := s.cfg, s.conns.ServiceBus, s.conns.Cosmos
+	tasks, err := bus.Sender(cfg.QueueName())
+	if err != nil {
+		return nil, err
+	}
+	counters, err := orchestrator.NewCounters(s.deps.Telemetry.Metrics.Meter("oneeffect/orchestrator"))
+	if err != nil {
+		return nil, err
+	}
+	o := &orchestrator.Orchestrator{
+		Store: db.Executions(), Views: db.Executions(), Send: tasks.Send, DeadLetters: bus.DeadLetters(cfg.QueueName()),
+		Claims: &claim.Desk{
+			Store: db.Claims(), Process: cfg.ID + "/" + claim.Nonce(), Timeout: cfg.StoreLimit, Clock: cfg.Clock,
+			Terms: claim.Terms{Lease: cfg.Lease, ChallengerMargin: cfg.ChallengerMargin, Keep: cfg.Keep},
+		},
+		SendTimeout: cfg.SendTimeout, RelayAge: cfg.RelayAge, RelayPeriod: cfg.RelayPeriod, MaxMessage: cfg.MaxMessage,
+		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod,
+		ReplaySettle: cfg.ReplaySettle, FollowPeriod: cfg.FollowPeriod, FollowWindow: cfg.FollowWindow,
+		Log: s.deps.Log, Counters: counters,
+	}
+	if !cfg.NoEvents {
+		o.Attached = s.receiver.Attachment.Check
+	}
+	return o, nil
+}
+
+func (s *Service) newDashboard() (*page.Page, error) {
+	options := page.Options{API: s.Orchestrator.API(), MaxSubscribers: s.cfg.MaxSubscribers, Log: s.deps.Log}
+	if s.cfg.Access.Client != "" {
+		options.SignOut = access.SignOut
+	}
+	if s.cfg.Evidence != "" {
+		shelf, err := openShelf(s.cfg.Evidence)
+		if err != nil {
+			return nil, err
+		}
+		options.Evidence = shelf
+	}
+	return page.New(options)
+}
+
+// Handler returns the API and dashboard for calls within the process. It does not
+// authenticate: use Listen to serve a network.
+func (s *Service) Handler() http.Handler { return s.dashboard.Handler() }
+
+// Listen opens Config.Listen and returns its address. Run then serves it, with
+// authentication.
+func (s *Service) Listen(ctx context.Context) (net.Addr, error) {
+	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", s.cfg.Listen)
+	if err != nil {
+		return nil, fmt.Errorf("listen: %w (choose another address with -listen)", err)
+	}
+	t := s.deps.Telemetry
+	s.guard, err = access.New(access.Options{
+		Settings: s.cfg.Access, Address: listener.Addr(), Log: s.deps.Log,
+		Transport: otelhttp.NewTransport(http.DefaultTransport, otelhttp.WithTracerProvider(t.Traces), otelhttp.WithMeterProvider(t.Metrics)),
+	})
+	if err != nil {
+		return nil, errors.Join(err, listener.Close())
+	}
+	s.listener = listener
+	return listener.Addr(), nil
+}
+
+// Run works until ctx is cancelled, then drains and closes the service.
+func (s *Service) Run(ctx context.Context) error {
+	o, log := s.Orchestrator, s.deps.Log
+	_, unchecked := horizon.Check(s.cfg.Horizon())
+	horizon.Log(ctx, log, unchecked)
+	group, ctx := errgroup.WithContext(ctx)
+	for _, loop := range []func(context.Context) error{o.Relay, o.Reconcile, o.Clear, s.dashboard.Live.Run} {
+		group.Go(func() error { return loop(ctx) })
+	}
+	group.Go(func() error { return s.cfg.Profile(ctx, log) })
+	if !s.cfg.NoList {
+		group.Go(func() error { return o.Follow(ctx) })
+	}
+	if !s.cfg.NoEvents {
+		group.Go(func() error { return process.Receive(ctx, s.receiver, o.Handle) })
+	}
+	if s.listener != nil {
+		handler := process.Watched(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(page.Ends))
+		group.Go(func() error { return process.Serve(ctx, s.listener, handler, s.receiver.Grace) })
+		group.Go(func() error { return s.guard.Run(ctx) })
+	}
+	return errors.Join(group.Wait(), s.Close(ctx))
+}
+
+// Close releases the port and connections of a service that will not be run.
+func (s *Service) Close(ctx context.Context) error {
+	if s.listener != nil {
+		_ = s.listener.Close() // already closed after Run
+	}
+	return s.conns.Close(ctx, s.cfg.SettleTimeout)
+}
