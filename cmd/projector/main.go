@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"oneeffect/internal/horizon"
-	"oneeffect/internal/message"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/process"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
@@ -63,11 +63,8 @@ func run(ctx context.Context, args []string, env process.Environment, stdout, st
 	if err != nil {
 		return err
 	}
-	inventory := out.Cosmos.Inventory()
-	p := &projector.Projector{
-		Inventory: &receipt.Book{Store: inventory, Timeout: s.StoreLimit, Keep: s.keep},
-		Counters:  counters, Log: log,
-	}
+	stock := out.Cosmos.Receipts(inventory.Layout)
+	p := inventory.NewProjector(&receipt.Book{Store: stock, Timeout: s.StoreLimit, Keep: s.keep}, counters, log)
 	webhooks := &projector.Webhooks{
 		Book:    &receipt.Book{Store: out.Cosmos.Webhooks(), Timeout: s.StoreLimit, Keep: s.keep},
 		Secrets: s.secrets, MaxBody: s.webhookBody, Budget: webhookBudget, Slots: make(chan struct{}, s.webhookSlots),
@@ -79,15 +76,14 @@ func run(ctx context.Context, args []string, env process.Environment, stdout, st
 	}
 	attachment := &servicebus.Attachment{}
 	receiver := servicebus.Receiver{
-		Client: out.ServiceBus, Topic: message.Reservations, Subscription: message.Inventory, Sessions: true, Slots: s.slots,
+		Client: out.ServiceBus, Topic: inventory.Topic, Subscription: inventory.Subscription, Sessions: true, Slots: s.slots,
 		LockDuration: s.lock, SettleTimeout: s.settle, Grace: s.grace - s.settle - horizon.Closing, Throttle: throttle, Log: log, Attachment: attachment,
 	}
 	fmt.Fprintf(stdout, "http %s\nready\n", listener.Addr())
 	parts, ctx := errgroup.WithContext(ctx)
-	p.Stopping = ctx.Done()
 	mux := http.NewServeMux()
 	mux.Handle("/webhooks/", process.Watched(traces, "projector", webhooks.Handler()))
-	process.Probes(ctx, mux, log, attachment.Check, inventory.Check)
+	process.Probes(ctx, mux, log, attachment.Check, stock.Check)
 	parts.Go(func() error { return s.Profile(ctx, log) })
 	parts.Go(func() error { return process.Serve(ctx, listener, mux, s.grace-s.settle-horizon.Closing) })
 	parts.Go(func() error { return process.Receive(ctx, receiver, p.Handle) })

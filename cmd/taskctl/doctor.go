@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 
@@ -80,7 +81,7 @@ var entities = []struct {
 }{
 	{"", message.Tasks, true, false, func(s *horizon.Settings) *horizon.Entity { return &s.Tasks }},
 	{message.TaskEvents, message.Orchestrator, false, false, func(s *horizon.Settings) *horizon.Entity { return &s.Events }},
-	{message.Reservations, message.Inventory, false, true, func(s *horizon.Settings) *horizon.Entity { return &s.Reservations }},
+	{inventory.Topic, inventory.Subscription, false, true, func(s *horizon.Settings) *horizon.Entity { return &s.Reservations }},
 }
 
 // examine reads the real entities and containers.

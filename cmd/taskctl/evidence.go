@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/evidence/probe"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/telemetry"
 
@@ -223,7 +224,7 @@ func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func()
 	}
 	return &probe.Probes{
 		Bus: bus, Topic: at.topic, Subscription: at.subscription, Lock: at.lock,
-		Inventory: db.Inventory(), Webhooks: db.Webhooks(), Unguarded: unguarded,
+		Inventory: db.Receipts(inventory.Layout), Webhooks: db.Webhooks(), Unguarded: unguarded,
 		Timeout: a.StoreLimit, Counters: counters, Log: a.log(), Attempt: a.attempt(at),
 	}, end, nil
 }

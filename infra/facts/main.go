@@ -21,6 +21,7 @@ import (
 	"oneeffect/internal/evidence/probe"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 )
@@ -40,7 +41,7 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 	}
 	var answer any = relied{
 		Queue:         message.Tasks,
-		Subscriptions: map[string]string{message.TaskEvents: message.Orchestrator, message.Reservations: message.Inventory},
+		Subscriptions: map[string]string{message.TaskEvents: message.Orchestrator, inventory.Topic: inventory.Subscription},
 		Containers:    cosmos.Table(),
 		Probes:        probes{Topic: probe.Topic, Subscription: probe.Subscription, Database: probe.Database, Lock: probe.Lock.String()},
 	}

@@ -18,6 +18,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 )
@@ -253,12 +254,14 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 	},
 	"a first item": func(t *testing.T, w *world) func() error {
 		return func() error {
-			_, err := w.db.Inventory().Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{Version: 10})
+			_, err := w.db.Receipts(inventory.Layout).Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{Version: 10})
 			return err
 		}
 	},
 	"a receipt alone": func(t *testing.T, w *world) func() error {
-		return func() error { return w.db.Inventory().Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)) }
+		return func() error {
+			return w.db.Receipts(inventory.Layout).Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale))
+		}
 	},
 }
 

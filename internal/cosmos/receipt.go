@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json/jsontext"
-
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
 // itemID is the id of an entity's item. No receipt's id is like it.
@@ -20,85 +19,73 @@ const itemID = "item"
 // ReceiptStore keeps an item and its receipts in one partition for each entity.
 type ReceiptStore struct {
 	d        *Database
-	kind     receiptKind
+	layout   layout
 	sessions sessions // of entities
 }
 
 var _ receipt.Store = (*ReceiptStore)(nil)
 
-// receiptKind is what the two containers differ by: the name of the partition key,
-// and what an item consists of.
-type receiptKind struct {
-	container string
-	item      func(entity string, i receipt.Item) any
-	receipt   func(entity, id string, r receipt.Receipt) any
-	decode    func(text []byte) (receipt.Item, error)
+// Receipts returns the store of one projection. Reuse it: it caches session tokens.
+func (d *Database) Receipts(l receipt.Layout) *ReceiptStore {
+	if !l.Custom {
+		l.Container = d.options.Containers.resolve(l.Container)
+	}
+	return &ReceiptStore{d: d, layout: layout(l)}
 }
 
-// The documents of the inventory.
-type (
-	inventoryItem struct {
-		ID      string         `json:"id"`
-		SKU     string         `json:"sku"`
-		Stock   int64          `json:"stock"`
-		Version int64          `json:"version"`
-		Unknown jsontext.Value `json:",embed"`
-	}
-	inventoryReceipt struct {
-		ID  string `json:"id"`
-		SKU string `json:"sku"`
-		receipt.Receipt
-	}
-)
-
-var inventory = receiptKind{
-	container: containerInventory,
-	item: func(entity string, i receipt.Item) any {
-		return inventoryItem{ID: itemID, SKU: entity, Stock: i.Stock, Version: i.Version, Unknown: i.Unknown}
-	},
-	receipt: func(entity, id string, r receipt.Receipt) any { return inventoryReceipt{id, entity, r} },
-	decode: func(text []byte) (receipt.Item, error) {
-		var i inventoryItem
-		err := decode(text, &i, &i.Unknown)
-		return receipt.Item{Stock: i.Stock, Version: i.Version, Unknown: i.Unknown}, err
-	},
+// Webhooks returns the store of webhook resources and their receipts.
+func (d *Database) Webhooks() *ReceiptStore {
+	return d.Receipts(receipt.Layout{Container: containerWebhooks, KeyField: "resource", StateField: "state"})
 }
 
-// The documents of webhooks.
-type (
-	webhookItem struct {
-		ID       string         `json:"id"`
-		Resource string         `json:"resource"`
-		State    jsontext.Value `json:"state"`
-		Version  int64          `json:"version"`
-		Unknown  jsontext.Value `json:",embed"`
+// Create creates the container unless it exists. It requires an account key.
+func (s *ReceiptStore) Create(ctx context.Context) error {
+	want := Container{ID: s.layout.Container, Key: "/" + s.layout.KeyField, TTL: perItem, Indexed: []string{"/" + s.layout.StateField + "/*"}}
+	err := s.d.do(ctx, &operation{name: "create container " + want.ID, write: true, create: true}, func(ctx context.Context, c *connection) error {
+		database, err := c.client.NewDatabase(s.d.options.Database)
+		if err == nil {
+			_, err = database.CreateContainer(ctx, want.properties(), nil)
+		}
+		return err
+	})
+	if errors.Is(err, message.ErrExists) {
+		return nil
 	}
-	webhookReceipt struct {
-		ID       string `json:"id"`
-		Resource string `json:"resource"`
-		receipt.Receipt
-	}
-)
-
-var webhooks = receiptKind{
-	container: containerWebhooks,
-	item: func(entity string, i receipt.Item) any {
-		return webhookItem{ID: itemID, Resource: entity, State: i.State, Version: i.Version, Unknown: i.Unknown}
-	},
-	receipt: func(entity, id string, r receipt.Receipt) any { return webhookReceipt{id, entity, r} },
-	decode: func(text []byte) (receipt.Item, error) {
-		var i webhookItem
-		err := decode(text, &i, &i.Unknown)
-		return receipt.Item{State: i.State, Version: i.Version, Unknown: i.Unknown}, err
-	},
+	return err
 }
 
-// Inventory is the store of stock and its receipts. Ask for it once: it remembers
-// sessions.
-func (d *Database) Inventory() *ReceiptStore { return &ReceiptStore{d: d, kind: inventory} }
+// CheckContainer reports a missing container, or one with another partition key.
+func (s *ReceiptStore) CheckContainer(ctx context.Context) error {
+	name, want := s.layout.Container, "/"+s.layout.KeyField
+	found, err := s.d.readContainer(ctx, name)
+	switch {
+	case err != nil:
+		return err
+	case found == nil:
+		return fmt.Errorf("%w (database %q, container %q, partition key %s)", errNoContainer, s.d.options.Database, name, want)
+	case list(found.PartitionKeyDefinition.Paths) != want:
+		return fmt.Errorf("%w: container %q has partition key %s, but the projection specifies %s", ErrDiffers, name, list(found.PartitionKeyDefinition.Paths), want)
+	}
+	return nil
+}
 
-// Webhooks is the store of what webhooks told, and its receipts.
-func (d *Database) Webhooks() *ReceiptStore { return &ReceiptStore{d: d, kind: webhooks} }
+// Sync reads the item in a transactional batch. A batch runs on the primary replica,
+// so its session token covers every committed write, even if the item is missing.
+func (s *ReceiptStore) Sync(ctx context.Context, entity string) error {
+	err := s.do(ctx, &operation{name: "read current item of " + entity}, entity, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(entity))
+		batch.ReadItem(itemID, nil)
+		answer, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
+		if err == nil && !answer.Success {
+			return refusedBy(answer.OperationResults)
+		}
+		return err
+	})
+	if errors.Is(err, message.ErrNotFound) {
+		return nil
+	}
+	return err
+}
 
 // Check reads an item that nobody has: the store answers, and this process may read.
 func (s *ReceiptStore) Check(ctx context.Context) error {
@@ -115,7 +102,7 @@ func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored,
 	o := &operation{name: "read item of " + entity}
 	err := s.read(ctx, o, entity, itemID, func(answer azcosmos.ItemResponse) (err error) {
 		stored.ETag = receipt.ETag(answer.ETag)
-		stored.Item, err = s.kind.decode(answer.Value)
+		stored.Item, err = s.layout.decodeItem(answer.Value)
 		return versioned(answer.ETag, err)
 	})
 	if err != nil {
@@ -129,15 +116,8 @@ func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored,
 func (s *ReceiptStore) Receipt(ctx context.Context, entity, key string) (receipt.Receipt, error) {
 	var r receipt.Receipt
 	o := &operation{name: fmt.Sprintf("read receipt of %q", key)}
-	err := s.read(ctx, o, entity, receipt.ID(key), func(answer azcosmos.ItemResponse) error {
-		var document struct {
-			ID       string `json:"id"`
-			SKU      string `json:"sku"`
-			Resource string `json:"resource"`
-			receipt.Receipt
-		}
-		err := decode(answer.Value, &document, &document.Unknown)
-		r = document.Receipt
+	err := s.read(ctx, o, entity, receipt.ID(key), func(answer azcosmos.ItemResponse) (err error) {
+		r, err = s.layout.decodeReceipt(answer.Value)
 		return err
 	})
 	if err != nil {
@@ -159,7 +139,7 @@ func (s *ReceiptStore) read(ctx context.Context, o *operation, entity, id string
 // Begin writes a receipt and the first version of its item in one transactional batch.
 func (s *ReceiptStore) Begin(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
 	return s.write(ctx, entity, r, func(batch *azcosmos.TransactionalBatch) error {
-		item, err := encode(s.kind.item(entity, first))
+		item, err := s.layout.encodeItem(entity, first)
 		batch.CreateItem(item, nil)
 		return err
 	})
@@ -172,7 +152,7 @@ func (s *ReceiptStore) Apply(ctx context.Context, entity string, r receipt.Recei
 		if err != nil {
 			return err
 		}
-		item, err := encode(s.kind.item(entity, next))
+		item, err := s.layout.encodeItem(entity, next)
 		batch.ReplaceItem(itemID, item, &azcosmos.TransactionalBatchItemOptions{IfMatchETag: condition})
 		return err
 	})
@@ -188,7 +168,7 @@ func (s *ReceiptStore) Reject(ctx context.Context, entity string, r receipt.Rece
 // whole, and then what goes with it. It returns the ETag of what was written last.
 func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Receipt, with func(*azcosmos.TransactionalBatch) error) (receipt.ETag, error) {
 	o := &operation{name: fmt.Sprintf("write receipt of %q", r.Key), write: true, create: true}
-	document, err := encode(s.kind.receipt(entity, receipt.ID(r.Key), r))
+	document, err := s.layout.encodeReceipt(entity, r)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", o.name, err)
 	}
@@ -230,10 +210,10 @@ func pairRefusedBy(results []azcosmos.TransactionalBatchResult) refusal {
 	return refusedBy(results)
 }
 
-// do is onItems with the session of one entity.
+// do is onContainer with the session of one entity.
 func (s *ReceiptStore) do(ctx context.Context, o *operation, entity string, send func(context.Context, *azcosmos.ContainerClient) error) error {
 	o.session = s.sessions.of(entity)
-	err := s.d.onItems(ctx, o, s.kind.container, send)
+	err := s.d.onContainer(ctx, o, s.layout.Container, send)
 	s.sessions.remember(entity, o.session)
 	return err
 }

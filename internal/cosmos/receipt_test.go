@@ -8,13 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json/jsontext"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 const soldKey = "inventory:sku-42:reservation:R-1001"
@@ -39,8 +40,8 @@ func begin(t *testing.T, s *cosmos.ReceiptStore, entity string, i receipt.Item) 
 func TestAReceiptAndItsItemAreOneBatchAndReadAsTheyWereWritten(t *testing.T) { // R2
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		for entity, store := range map[string]*cosmos.ReceiptStore{"sku-42": w.db.Inventory(), "billing:invoice/7": w.db.Webhooks()} {
-			first, next := receipt.Item{Stock: 100, Version: 9}, receipt.Item{Stock: 97, Version: 10, Unknown: jsontext.Value(`{"warehouse":"north"}`)}
+		for entity, store := range map[string]*cosmos.ReceiptStore{"sku-42": w.db.Receipts(inventory.Layout), "billing:invoice/7": w.db.Webhooks()} {
+			first, next := receipt.Item{State: inventory.State(100), Version: 9}, receipt.Item{State: inventory.State(97), Version: 10, Unknown: jsontext.Value(`{"warehouse":"north"}`)}
 			if strings.Contains(entity, ":") {
 				first, next = receipt.Item{State: jsontext.Value(`{"paid":false}`), Version: 9}, receipt.Item{State: jsontext.Value(`{"paid":true}`), Version: 10}
 			}
@@ -78,8 +79,8 @@ func TestDocumentsOfReceiptsAreAsTheyAreDocumented(t *testing.T) {
 				t.Errorf("%s of %s is %s, %v\nwant %s", id, entity, answer.Value, err, want)
 			}
 		}
-		inventory, webhooks := w.db.Inventory(), w.db.Webhooks()
-		begin(t, inventory, "sku-42", receipt.Item{Version: 1})
+		stock, webhooks := w.db.Receipts(inventory.Layout), w.db.Webhooks()
+		begin(t, stock, "sku-42", receipt.Item{State: inventory.State(0), Version: 1})
 		read("inventory", "sku-42", "item", `{"id":"item","sku":"sku-42","stock":0,"version":1,`)
 		begin(t, webhooks, "billing:7", receipt.Item{State: jsontext.Value(`{"paid":true}`), Version: 3})
 		read("webhooks", "billing:7", "item", `{"id":"item","resource":"billing:7","state":{"paid":true},"version":3,`)
@@ -87,7 +88,7 @@ func TestDocumentsOfReceiptsAreAsTheyAreDocumented(t *testing.T) {
 		for _, in := range []struct {
 			container, key string
 			store          *cosmos.ReceiptStore
-		}{{"inventory", "sku", inventory}, {"webhooks", "resource", webhooks}} {
+		}{{"inventory", "sku", stock}, {"webhooks", "resource", webhooks}} {
 			if err := in.store.Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)); err != nil {
 				t.Fatal(err)
 			}
@@ -99,9 +100,9 @@ func TestDocumentsOfReceiptsAreAsTheyAreDocumented(t *testing.T) {
 func TestARefusedPairLeavesNothing(t *testing.T) { // R1 R2 R5
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		store := w.db.Inventory()
-		etag := begin(t, store, "sku-42", receipt.Item{Stock: 100, Version: 9})
-		next := receipt.Item{Stock: 97, Version: 10}
+		store := w.db.Receipts(inventory.Layout)
+		etag := begin(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
+		next := receipt.Item{State: inventory.State(97), Version: 10}
 
 		_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next, `"another"`)
 		wantError(t, err, message.ErrConflict)
@@ -121,7 +122,7 @@ func TestARefusedPairLeavesNothing(t *testing.T) { // R1 R2 R5
 		wantError(t, err, message.ErrExists) // before it is said that the item has changed
 		wantError(t, store.Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)), message.ErrExists)
 
-		if stored, err := store.Item(t.Context(), "sku-42"); err != nil || stored.ETag != etag || stored.Item.Stock != 100 {
+		if stored, err := store.Item(t.Context(), "sku-42"); err != nil || stored.ETag != etag || inventory.Stock(stored.Item) != 100 {
 			t.Errorf("the item is %+v, %v", stored, err)
 		}
 	})
@@ -132,17 +133,17 @@ func TestALostPairIsUnknownAndIsSentOnce(t *testing.T) { // R6, K1, K2
 		t.Run(when, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				store := w.db.Inventory()
-				etag := begin(t, store, "sku-42", receipt.Item{Stock: 100, Version: 9})
+				store := w.db.Receipts(inventory.Layout)
+				etag := begin(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
 				w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: when, Do: "drop"})
 				w.wire.forget()
-				_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{Stock: 97, Version: 10}, etag)
+				_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10}, etag)
 				wantError(t, err, message.ErrUnknown)
 				w.wire.wantOperations(t, 1)
 				_, err = store.Receipt(t.Context(), "sku-42", soldKey)
 				stored, itemErr := store.Item(t.Context(), "sku-42")
-				if applied := err == nil; itemErr != nil || applied != (when == "after") || applied != (stored.Item.Stock == 97) {
-					t.Errorf("the receipt: %v; the stock: %d, %v", err, stored.Item.Stock, itemErr)
+				if applied := err == nil; itemErr != nil || applied != (when == "after") || applied != (inventory.Stock(stored.Item) == 97) {
+					t.Errorf("the receipt: %v; the stock: %d, %v", err, inventory.Stock(stored.Item), itemErr)
 				}
 			})
 		})
@@ -158,7 +159,7 @@ func TestWhatAPairIsRefusedForIsSaid(t *testing.T) { // K1
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, Do: "answer", Status: status, RetryAfter: control.Duration(time.Second)})
-				wantError(t, w.db.Inventory().Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)), want)
+				wantError(t, w.db.Receipts(inventory.Layout).Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)), want)
 			})
 		})
 	}
@@ -167,15 +168,15 @@ func TestWhatAPairIsRefusedForIsSaid(t *testing.T) { // K1
 func TestAReceiptExpiresAndItsItemDoesNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		store := w.db.Inventory()
-		begin(t, store, "sku-42", receipt.Item{Stock: 100, Version: 9})
+		store := w.db.Receipts(inventory.Layout)
+		begin(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
 		if err := store.Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)); err != nil {
 			t.Fatal(err)
 		}
 		w.hub.Jump(60*24*time.Hour + time.Second)
 		_, err := store.Receipt(t.Context(), "sku-42", soldKey)
 		wantError(t, err, message.ErrNotFound)
-		if stored, err := store.Item(t.Context(), "sku-42"); err != nil || stored.Item.Stock != 100 {
+		if stored, err := store.Item(t.Context(), "sku-42"); err != nil || inventory.Stock(stored.Item) != 100 {
 			t.Errorf("the item is %+v, %v", stored, err)
 		}
 	})
@@ -184,7 +185,7 @@ func TestAReceiptExpiresAndItsItemDoesNot(t *testing.T) {
 func TestAnItemIsNotReplacedWithoutAVersion(t *testing.T) { // R2
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		_, err := w.db.Inventory().Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{}, "")
+		_, err := w.db.Receipts(inventory.Layout).Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{}, "")
 		wantError(t, err, message.ErrRefused)
 		w.wire.wantOperations(t, 0)
 	})
@@ -194,13 +195,13 @@ func TestAnItemIsNotReplacedWithoutAVersion(t *testing.T) { // R2
 func TestOddNamesArePartitionsOfTheirOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		store := w.db.Inventory()
+		store := w.db.Receipts(inventory.Layout)
 		names := []string{"item", "a/b", "a%2Fb", "a b", "a+b", `a"b`, `a\b`, "größe", "品番", "Größe", "..", "#?&", "'"}
 		for i, name := range names {
-			begin(t, store, name, receipt.Item{Stock: int64(i), Version: 1})
+			begin(t, store, name, receipt.Item{State: inventory.State(int64(i)), Version: 1})
 		}
 		for i, name := range names {
-			if stored, err := store.Item(t.Context(), name); err != nil || stored.Item.Stock != int64(i) {
+			if stored, err := store.Item(t.Context(), name); err != nil || inventory.Stock(stored.Item) != int64(i) {
 				t.Errorf("%q: %+v, %v, want stock %d", name, stored.Item, err, i)
 			}
 		}
@@ -210,10 +211,10 @@ func TestOddNamesArePartitionsOfTheirOwn(t *testing.T) {
 func TestTheStoreIsCheckedByReadingNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		if err := w.db.Inventory().Check(t.Context()); err != nil {
+		if err := w.db.Receipts(inventory.Layout).Check(t.Context()); err != nil {
 			t.Errorf("a store that is as it must be: %v", err)
 		}
 		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: http.StatusForbidden})
-		wantError(t, w.db.Inventory().Check(t.Context()), message.ErrRefused)
+		wantError(t, w.db.Receipts(inventory.Layout).Check(t.Context()), message.ErrRefused)
 	})
 }

@@ -10,6 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/inventory"
+	"oneeffect/internal/message"
+	"oneeffect/internal/receipt"
+	"oneeffect/internal/telemetry"
+
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -17,13 +25,6 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
-
-	"oneeffect/emulator/control"
-	"oneeffect/internal/claim"
-	"oneeffect/internal/cosmos"
-	"oneeffect/internal/message"
-	"oneeffect/internal/receipt"
-	"oneeffect/internal/telemetry"
 )
 
 // Every operation is one span, with the names that the conventions have now and
@@ -144,7 +145,7 @@ func TestThrottledAttemptsAndRefusedBatchesAreCounted(t *testing.T) { // K8
 			w.arm(control.Rule{
 				Match: control.Match{Service: "cosmos", Entity: "inventory", Operation: "batch"}, Do: "answer", Status: status, Times: times, RetryAfter: control.Duration(time.Second),
 			})
-			_, err := db.Inventory().Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{Stock: 97, Version: 10})
+			_, err := db.Receipts(inventory.Layout).Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10})
 			return err
 		}
 		wantError(t, pair(http.StatusRequestEntityTooLarge, 1), message.ErrRefused)
@@ -190,7 +191,7 @@ func TestABatchThatWasRolledBackCountsAsWhatItWasRolledBackFor(t *testing.T) { /
 			if _, err := db.Executions().Create(t.Context(), e, entry); err == nil {
 				t.Error("an execution was created by a batch that was rolled back")
 			}
-			if _, err := db.Inventory().Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{Stock: 97, Version: 10}); err == nil {
+			if _, err := db.Receipts(inventory.Layout).Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10}); err == nil {
 				t.Error("a pair was written by a batch that was rolled back")
 			}
 			if told != test.told {

@@ -1,9 +1,16 @@
 package message
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
+	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
@@ -19,15 +26,92 @@ type Change struct {
 // ParseChange reads the body of a webhook, or says with ErrPoison what is wrong.
 func ParseChange(body []byte) (Change, error) {
 	var c Change
+	body = UTF8(body)
 	if err := Decode(body, &c); err != nil {
-		return Change{}, fmt.Errorf("%w: %w", ErrPoison, err)
+		return Change{}, fmt.Errorf("%w: %w", ErrPoison, cmp.Or(explainChange(body), err))
 	}
-	errs := []error{checkRequestID(c.RequestID), checkEntity("resource", c.Resource), checkVersion(c.Version)}
+	errs := []error{checkRequestID(c.RequestID), CheckEntity("resource", c.Resource), CheckVersion(c.Version)}
 	if c.State.Kind() != '{' {
 		errs = append(errs, errors.New("state is missing, or not an object"))
 	}
+	if TooDeep(c.State) {
+		errs = append(errs, fmt.Errorf("state is nested too deeply: the limit is %d levels", MaxDepth))
+	}
 	if err := errors.Join(errs...); err != nil {
-		return Change{}, fmt.Errorf("%w: %w", ErrPoison, err)
+		return Change{}, fmt.Errorf("%w: %w", ErrPoison, cmp.Or(explainChange(body), err))
 	}
 	return c, nil
+}
+
+// explainChange names the usual causes of an invalid webhook body: field names in
+// another case, and a version that is not a number in range.
+func explainChange(body []byte) error {
+	var fields map[string]jsontext.Value
+	_ = json.Unmarshal(body, &fields) // the caller reports invalid JSON
+	var errs []error
+	for _, given := range slices.Sorted(maps.Keys(fields)) {
+		for _, name := range []string{"requestId", "resource", "version", "state"} {
+			if fields[name] == nil && strings.EqualFold(given, name) {
+				errs = append(errs, fmt.Errorf("field names are case-sensitive: write %q, not %q", name, given))
+			}
+		}
+	}
+	if v := fields["version"]; v != nil && json.Unmarshal(v, new(int64)) != nil {
+		errs = append(errs, fmt.Errorf("version must be a whole JSON number from 1 to %d", int64(MaxVersion)))
+	}
+	return errors.Join(errs...)
+}
+
+// Limits of an event about an entity.
+const (
+	MaxName    = 128       // bytes of an entity name or request id
+	MaxVersion = 1<<53 - 1 // Cosmos DB stores numbers as float64
+)
+
+// CheckVersion says what is wrong with the version of an entity.
+func CheckVersion(version int64) error {
+	if version < 1 || version > MaxVersion {
+		return fmt.Errorf("version is %d, or missing: versions count from 1 to %d", version, MaxVersion)
+	}
+	return nil
+}
+
+// CheckEntity says what is wrong with the name of something that events are
+// about. It may be written in any script and contain blanks and slashes, but no
+// colon, which ends it in the keys of its events.
+func CheckEntity(what, name string) error {
+	if name == "" {
+		return fmt.Errorf("%s is missing", what)
+	}
+	if strings.Contains(name, ":") {
+		return fmt.Errorf("%s contains a colon, which ends it in the key of an event", what)
+	}
+	return CheckText(what, name, MaxName)
+}
+
+// maxPlane is the last character that a partition key may have: the store's
+// client writes those beyond it as no JSON parser reads them.
+const maxPlane = 0xFFFF
+
+// CheckText bounds a name that is kept and shown. It counts bytes, since the
+// store does.
+func CheckText(what, text string, longest int) error {
+	if len(text) > longest {
+		return fmt.Errorf("%s has %d bytes, %d are allowed", what, len(text), longest)
+	}
+	for _, r := range text {
+		if !unicode.IsPrint(r) || r == utf8.RuneError || r > maxPlane {
+			return fmt.Errorf("%s contains %+q: printable characters up to U+FFFF are allowed", what, r)
+		}
+	}
+	return nil
+}
+
+// checkRequestID says what is wrong with the name that a sender of webhooks
+// gives to one request and to all its repetitions.
+func checkRequestID(id string) error {
+	if id == "" {
+		return errors.New("requestId is missing")
+	}
+	return CheckText("requestId", id, MaxName)
 }

@@ -3,6 +3,7 @@ package message
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -36,18 +37,46 @@ type envelope[T any] struct {
 	Source          string         `json:"source"`
 	Type            string         `json:"type"`
 	Subject         string         `json:"subject,omitzero"`
-	Time            time.Time      `json:"time,omitzero"`
+	Time            eventTime      `json:"time,omitzero"`
 	DataContentType string         `json:"datacontenttype,omitzero"`
 	Data            T              `json:"data"`
+	DataBase64      []byte         `json:"data_base64,omitzero"`
 	Unknown         jsontext.Value `json:",embed"` // extension attributes, kept (M2)
 }
+
+// eventTime also accepts a time without an offset, as .NET writes a DateTime of
+// unspecified kind.
+type eventTime struct{ time.Time }
+
+func (t *eventTime) UnmarshalJSON(text []byte) (err error) {
+	if t.Time, err = time.Parse(`"2006-01-02T15:04:05"`, string(text)); err == nil {
+		return nil
+	}
+	return json.Unmarshal(text, &t.Time)
+}
+
+// IsJSON reports whether a content type is */json or */*+json, with any parameters.
+func IsJSON(contentType string) bool {
+	mediaType, _, _ := strings.Cut(contentType, ";")
+	mediaType = strings.ToLower(strings.TrimSpace(mediaType))
+	return strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
+}
+
+// SealEvent wraps data in a structured CloudEvent.
+func SealEvent[T any](id, source, eventType, subject string, at time.Time, data T) (Message, error) {
+	return seal(id, source, eventType, subject, at, data)
+}
+
+// OpenEvent returns the type and the data object of a structured CloudEvent.
+// Its errors wrap ErrPoison.
+func OpenEvent(body []byte) (eventType string, data jsontext.Value, err error) { return open(body) }
 
 // seal puts data into an envelope. The subject is the execution: the one thing
 // that every event of ours is about.
 func seal[T any](id, source, eventType, executionID string, at time.Time, data T) (Message, error) {
 	body, err := json.Marshal(&envelope[T]{ // its address, or the library copies it
 		SpecVersion: "1.0", ID: id, Source: source, Type: eventType, Subject: executionID,
-		Time: at.UTC(), DataContentType: "application/json", Data: data,
+		Time: eventTime{at.UTC()}, DataContentType: "application/json", Data: data,
 	})
 	if err != nil {
 		return Message{}, fmt.Errorf("encode %s: %w", eventType, err)
@@ -63,6 +92,12 @@ func open(body []byte) (eventType string, data jsontext.Value, err error) {
 	}
 	if err := e.check(); err != nil {
 		return "", nil, fmt.Errorf("%w: %w", ErrPoison, err)
+	}
+	if len(e.DataBase64) > 0 && (e.Data == nil || e.Data.Kind() == 'n') { // .NET writes BinaryData this way
+		e.Data = UTF8(e.DataBase64)
+		if err := CheckCanonical(e.Data); err != nil {
+			return "", nil, fmt.Errorf("%w: data_base64: %w", ErrPoison, err)
+		}
 	}
 	if e.Data.Kind() != '{' {
 		return "", nil, fmt.Errorf("%w: data is not an object", ErrPoison)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 )
 
@@ -56,16 +57,16 @@ func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
 		}{
 			{"no JSON", []byte("hello"), 1, message.InvalidMessage, "not a CloudEvents event"},
 			{"another type", []byte(`{"specversion":"1.0","id":"1","source":"s","type":"ReservationCancelled","data":{}}`), 1, message.InvalidMessage, "ReservationCancelled"},
-			{"a negative quantity", reservation(t, "R-2", 11, func(r *message.Reservation) { r.Quantity = -3 }), 1, message.InvalidMessage, "quantity is -3"},
-			{"a huge quantity", reservation(t, "R-2", 11, func(r *message.Reservation) { r.Quantity = 1 << 50 }), 1, message.InvalidMessage, "quantity is"},
+			{"a negative quantity", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.Quantity = -3 }), 1, message.InvalidMessage, "quantity is -3"},
+			{"a huge quantity", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.Quantity = 1 << 50 }), 1, message.InvalidMessage, "quantity is"},
 			{"a version that overflows", reservation(t, "R-2", 1<<53), 1, message.InvalidMessage, "version is"},
 			{"a version beyond every integer", []byte(strings.Replace(string(reservation(t, "R-2", 11)), `"version":11`, `"version":1e400`, 1)), 1, message.InvalidMessage, "version"},
 			{"no quantity", []byte(strings.Replace(string(reservation(t, "R-2", 11)), `"quantity":3`, `"amount":3`, 1)), 1, message.InvalidMessage, "quantity is 0"},
 			{"no fields at all", []byte(`{"specversion":"1.0","id":"1","source":"s","type":"ReservationAccepted","data":{}}`), 1, message.InvalidMessage, "sku is missing"},
-			{"a key named item", reservation(t, "R-2", 11, func(r *message.Reservation) { r.EventKey = "item" }), 1, message.InvalidMessage, `eventKey is "item"`},
-			{"a sku with a line break", reservation(t, "R-2", 11, func(r *message.Reservation) { r.SKU, r.EventKey = "a\n", "inventory:a\n:1" }), 1, message.InvalidMessage, "sku contains"},
-			{"other content under a known key", reservation(t, "R-1001", 10, func(r *message.Reservation) { r.Quantity = 4 }), 1, "ReceiptConflict", "nothing was changed"},
-			{"a sku that nobody began, again", reservation(t, "R-2", 11, func(r *message.Reservation) { r.SKU, r.EventKey = "sku-43", "inventory:sku-43:1" }), 2, "UnknownItem", `nothing is known of sku "sku-43"`},
+			{"a key named item", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.EventKey = "item" }), 1, message.InvalidMessage, `eventKey is "item"`},
+			{"a sku with a line break", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.SKU, r.EventKey = "a\n", "inventory:a\n:1" }), 1, message.InvalidMessage, "sku contains"},
+			{"other content under a known key", reservation(t, "R-1001", 10, func(r *inventory.Reservation) { r.Quantity = 4 }), 1, "ReceiptConflict", "nothing was changed"},
+			{"a sku that nobody began, again", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.SKU, r.EventKey = "sku-43", "inventory:sku-43:1" }), 2, "UnknownItem", `nothing is known of sku "sku-43"`},
 		} {
 			s := w.deliver(test.body, test.nth, message.DeadLetter)
 			if s.Reason != test.reason || !strings.Contains(s.Description, test.words) {
@@ -77,7 +78,7 @@ func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
 		}
 		w.wantStock(97, 10)
 		// What is odd and legal is taken.
-		w.deliver(reservation(t, "R/10 02", 11, func(r *message.Reservation) {
+		w.deliver(reservation(t, "R/10 02", 11, func(r *inventory.Reservation) {
 			r.SKU, r.EventKey = "a/b #?", "inventory:a/b #?:item/../1"
 			r.Version = 1
 		}), 1, message.Complete)
@@ -113,7 +114,7 @@ func TestWhatIsNotKnownYetIsTriedAgainLater(t *testing.T) { // P3
 }
 
 // How long a sku's beginning is waited for grows with how often its message has
-// come, and ends; and it ends at once when the process is to stop.
+// come, and ends.
 func TestTheBeginningOfASKUIsWaitedForWithinBounds(t *testing.T) { // P2 P3
 	inWorld(t, func(t *testing.T, w *world) {
 		for nth, least := range map[int]time.Duration{1: 9 * time.Second, 4: 130 * time.Second, 10: 45 * time.Minute} {
@@ -128,14 +129,6 @@ func TestTheBeginningOfASKUIsWaitedForWithinBounds(t *testing.T) { // P2 P3
 			if n := w.asked(); n > 3*(nth+1) { // receipt and item at each look, and the account now and then
 				t.Errorf("delivery %d asked the store %d times", nth, n)
 			}
-		}
-		stopping := make(chan struct{})
-		w.projector.Stopping = stopping
-		time.AfterFunc(3*time.Second, func() { close(stopping) })
-		began := time.Now()
-		w.deliver(reservation(t, "R-1001", 10), 10, message.CopyLater)
-		if took := time.Since(began); took != 3*time.Second {
-			t.Errorf("waited for %v, although the process stops after 3s", took)
 		}
 	})
 }
@@ -156,7 +149,7 @@ func TestATransportIDDecidesNothing(t *testing.T) { // P4
 			t.Errorf("another event by A: %s", s.Action)
 		}
 		w.wantStock(94, 11)
-		r, err := w.db.Inventory().Receipt(t.Context(), "sku-42", "inventory:sku-42:reservation:R-1001")
+		r, err := w.db.Receipts(inventory.Layout).Receipt(t.Context(), "sku-42", "inventory:sku-42:reservation:R-1001")
 		if err != nil || r.Delivery != "A" {
 			t.Errorf("the receipt was written by %q, %v", r.Delivery, err)
 		}
@@ -169,14 +162,14 @@ func TestAStockThatWouldLeaveItsRangeIsDeadLettered(t *testing.T) { // P2
 		version := int64(1)
 		for range 1000 { // as many as fit
 			version++
-			body := reservation(t, "R", version, func(r *message.Reservation) {
-				r.EventKey, r.Quantity = r.EventKey+time.Duration(version).String(), message.MaxQuantity
+			body := reservation(t, "R", version, func(r *inventory.Reservation) {
+				r.EventKey, r.Quantity = r.EventKey+time.Duration(version).String(), inventory.MaxQuantity
 			})
 			w.deliver(body, 1, message.Complete)
 		}
 		if s := w.deliver(reservation(t, "R-1", version+1), 1, message.DeadLetter); s.Reason != "StockOutOfRange" {
 			t.Errorf("%s: %s", s.Reason, s.Description)
 		}
-		w.wantStock(-message.MaxStock, version)
+		w.wantStock(-inventory.MaxStock, version)
 	})
 }

@@ -11,86 +11,59 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// Projector applies messages about stock. Its fields are its wiring, filled in by
-// cmd/projector.
+// Projector applies the messages of one projection.
 type Projector struct {
-	Inventory *receipt.Book
-	Stopping  <-chan struct{} // closed when no more is received: nothing is waited for any more
-	Counters  *Counters
-	Log       *slog.Logger
+	Name     string // the oneeffect.source attribute of its metrics
+	Book     *receipt.Book
+	Decode   func(message.Delivery) (receipt.Event, error) // used by Handle
+	Counters *Counters
+	Log      *slog.Logger
 }
 
-// Reasons of dead-lettered events, besides message.InvalidMessage.
+// Dead-letter reasons, in addition to message.InvalidMessage and a Rejection's own.
 const (
 	ReceiptConflict = "ReceiptConflict" // the key is known with other content
-	UnknownItem     = "UnknownItem"     // the sku was never begun
-	StockOutOfRange = "StockOutOfRange"
+	UnknownItem     = "UnknownItem"     // the event requires an item that was never created
 )
 
-// Handle is one delivery of a message about stock. It is settled when Handle has
-// returned, last (P1).
+// Handle decodes and applies one delivery. The caller settles it afterwards (P1).
 func (p *Projector) Handle(ctx context.Context, d message.Delivery) message.Settlement {
-	event, err := open(d.Body)
+	event, err := p.Decode(d)
 	if err != nil {
 		p.Log.LogAttrs(ctx, slog.LevelWarn, "not taken", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
 		return message.Reject(message.InvalidMessage, err.Error())
 	}
-	decision, err := p.record(ctx, event, d)
-	tell(ctx, p.Log, p.Counters, "inventory", event, decision, err, slog.Int("delivery", d.Count), slog.String("message", d.MessageID), slog.Duration("took", time.Since(d.Received)))
-	return settlementFor(event, decision, err, d.Count)
+	return p.Apply(ctx, d, event)
 }
 
-// errNotWaited: the sku is not known, and its beginning was not waited for.
-var errNotWaited = errors.New("stopping: its beginning is not waited for")
-
-// record records an event. The beginning of a sku that nobody knows may be behind
-// it; and where an outage had both held, its hold may end later. So it is looked for
-// again after every hold that a message had which came as often as this one. That
-// spends no delivery, so that an outage leaves as much of it as there was.
-func (p *Projector) record(ctx context.Context, e receipt.Event, d message.Delivery) (receipt.Decision, error) {
-	for look := 1; ; look++ {
-		decision, err := p.Inventory.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: traceOf(ctx), Again: d.Count > 1})
-		if !errors.Is(err, receipt.ErrNoItem) || look > d.Count {
-			return decision, err
-		}
-		if !p.wait(ctx, message.Hold(look).Delay) {
-			return receipt.Decision{}, fmt.Errorf("record %q: %w", e.Key, errNotWaited)
-		}
+// Apply records an event that was decoded from d.
+func (p *Projector) Apply(ctx context.Context, d message.Delivery, e receipt.Event) message.Settlement {
+	decision, err := p.Book.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: traceOf(ctx), Again: d.Count > 1})
+	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
+		// The event that creates the item may be behind this one. An outage may have
+		// delayed it as often as this one, so wait as long as those delays took.
+		wait := message.Hold(d.Retries + 1).Delay
+		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
+		return message.InPlace(wait)
 	}
+	tell(ctx, p.Log, p.Counters, p.Name, e, decision, err, slog.Int("delivery", d.Count), slog.String("message", d.MessageID), slog.Duration("took", time.Since(d.Received)))
+	return settlementFor(e, decision, err, d)
 }
 
-// wait says whether it has waited to the end.
-func (p *Projector) wait(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-p.Stopping:
-	case <-ctx.Done():
+// settlementFor maps the result of recording an event to its message's settlement.
+func settlementFor(e receipt.Event, d receipt.Decision, err error, delivery message.Delivery) message.Settlement {
+	if rejection, ok := errors.AsType[*receipt.Rejection](err); ok {
+		s := message.Reject(rejection.Reason, message.Line(rejection.Err.Error()))
+		s.Private = true
+		return s
 	}
-	return false
-}
-
-// open reads a message about stock.
-func open(body []byte) (receipt.Event, error) {
-	m, err := message.ParseStockEvent(body)
-	if err != nil {
-		return receipt.Event{}, err
-	}
-	return receipt.FromStock(m)
-}
-
-// settlementFor is the one table from what became of an event to what becomes of
-// its message.
-func settlementFor(e receipt.Event, d receipt.Decision, err error, count int) message.Settlement {
 	switch {
 	case errors.Is(err, receipt.ErrNoItem):
-		return message.Reject(UnknownItem, fmt.Sprintf("nothing is known of sku %q, and version %d does not begin it: send its %s first", e.Entity, e.Version, message.TypeStockCount))
-	case errors.Is(err, receipt.ErrRange):
-		return message.Reject(StockOutOfRange, err.Error())
+		return message.Reject(UnknownItem, err.Error())
 	case err != nil:
-		return message.Hold(count)
+		s := message.Hold(delivery.Count + delivery.InVain)
+		s.InVain = delivery.InVain + 1
+		return s
 	case d.Class == receipt.Conflict:
 		return message.Reject(ReceiptConflict, fmt.Sprintf("the event %q is known with other content (version %d, %s); nothing was changed", e.Key, d.Receipt.Version, d.Receipt.Digest))
 	}

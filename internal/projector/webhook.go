@@ -3,6 +3,7 @@ package projector
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -14,8 +15,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Webhooks hears what others tell over HTTP. Its fields are its wiring, filled in
-// by cmd/projector.
+// Webhooks hears what others tell over HTTP.
 type Webhooks struct {
 	Book     *receipt.Book
 	Secrets  map[string][][]byte // of each source; several while one is being replaced
@@ -50,13 +50,13 @@ func (h *Webhooks) hear(w http.ResponseWriter, r *http.Request) {
 	case h.Slots <- struct{}{}:
 		defer func() { <-h.Slots }()
 	default:
-		later(w, "busy: as many webhooks are being heard as can be")
+		later(w, "too many concurrent webhooks: retry later")
 		return
 	}
 	source := r.PathValue("source")
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, h.MaxBody))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		problem(w, http.StatusRequestEntityTooLarge, "the body is larger than is heard here")
+		problem(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body exceeds the limit of %d bytes", h.MaxBody))
 		return
 	}
 	if err != nil {
@@ -91,7 +91,7 @@ func (h *Webhooks) record(w http.ResponseWriter, r *http.Request, change message
 	tell(ctx, h.Log, h.Counters, "webhook", event, d, err, slog.String("attempt", delivery))
 	switch {
 	case err != nil:
-		later(w, "it is not known whether this was applied: send it again, under the same requestId")
+		later(w, "could not confirm the write to Cosmos DB: send it again with the same requestId")
 	case d.Class == receipt.Conflict:
 		problem(w, http.StatusConflict, "this requestId was used for other content; nothing was changed")
 	default:

@@ -12,6 +12,7 @@ import (
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
@@ -66,7 +67,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 		book := func(s receipt.Store) *receipt.Book {
 			return &receipt.Book{Store: s, Timeout: timeout, Keep: 60 * 24 * time.Hour}
 		}
-		w.projector = &projector.Projector{Inventory: book(w.db.Inventory()), Counters: counters, Log: log}
+		w.projector = inventory.NewProjector(book(w.db.Receipts(inventory.Layout)), counters, log)
 		w.webhooks = &projector.Webhooks{
 			Book: book(w.db.Webhooks()), Secrets: map[string][][]byte{"billing": {secret}, "shop": {[]byte("an old secret of shop"), []byte("a new secret of shop")}},
 			MaxBody: 4 << 10, Budget: 30 * time.Second, Slots: make(chan struct{}, 2), Counters: counters, Log: log,
@@ -78,9 +79,9 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 var secret = []byte("0123456789abcdef0123456789abcdef")
 
 // reservation is a message that takes 3 of sku-42.
-func reservation(t *testing.T, id string, version int64, change ...func(*message.Reservation)) []byte {
+func reservation(t *testing.T, id string, version int64, change ...func(*inventory.Reservation)) []byte {
 	t.Helper()
-	r := message.Reservation{EventKey: "inventory:sku-42:reservation:" + id, SKU: "sku-42", ReservationID: id, Version: version, Quantity: 3}
+	r := inventory.Reservation{EventKey: "inventory:sku-42:reservation:" + id, SKU: "sku-42", ReservationID: id, Version: version, Quantity: 3}
 	for _, f := range change {
 		f(&r)
 	}
@@ -93,7 +94,7 @@ func reservation(t *testing.T, id string, version int64, change ...func(*message
 
 func count(t *testing.T, version, stock int64) []byte {
 	t.Helper()
-	c := message.StockCount{EventKey: fmt.Sprint("inventory:sku-42:count:", version), SKU: "sku-42", Version: version, Stock: stock}
+	c := inventory.StockCount{EventKey: fmt.Sprint("inventory:sku-42:count:", version), SKU: "sku-42", Version: version, Stock: stock}
 	m, err := c.Message("any", time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +105,13 @@ func count(t *testing.T, version, stock int64) []byte {
 // deliver hands a body to the projector and holds what becomes of the message.
 func (w *world) deliver(body []byte, nth int, want message.Action) message.Settlement {
 	w.t.Helper()
-	s := w.projector.Handle(w.t.Context(), message.Delivery{MessageID: fmt.Sprint("delivery-", nth), Body: body, Count: nth})
+	d := message.Delivery{MessageID: fmt.Sprint("delivery-", nth), Body: body, Count: nth}
+	s := w.projector.Handle(w.t.Context(), d)
+	for s == message.InPlace(s.Delay) { // as the receiver does
+		time.Sleep(s.Delay)
+		d.Retries++
+		s = w.projector.Handle(w.t.Context(), d)
+	}
 	if s.Action != want {
 		w.t.Errorf("delivery %d: %s (%s: %s), want %s", nth, s.Action, s.Reason, s.Description, want)
 	}
@@ -114,9 +121,9 @@ func (w *world) deliver(body []byte, nth int, want message.Action) message.Settl
 // wantStock holds sku-42.
 func (w *world) wantStock(stock, version int64) {
 	w.t.Helper()
-	s, err := w.db.Inventory().Item(w.t.Context(), "sku-42")
-	if err != nil || s.Item.Stock != stock || s.Item.Version != version {
-		w.t.Errorf("stock %d at version %d, %v, want %d at %d", s.Item.Stock, s.Item.Version, err, stock, version)
+	s, err := w.db.Receipts(inventory.Layout).Item(w.t.Context(), "sku-42")
+	if err != nil || inventory.Stock(s.Item) != stock || s.Item.Version != version {
+		w.t.Errorf("stock %d at version %d, %v, want %d at %d", inventory.Stock(s.Item), s.Item.Version, err, stock, version)
 	}
 }
 

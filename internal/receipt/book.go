@@ -14,7 +14,7 @@ import (
 type Book struct {
 	Store   Store
 	Timeout time.Duration // bound of one operation of the store, its retries included (T_w)
-	Keep    time.Duration // how long a receipt is kept
+	Keep    time.Duration // retention of a versioned event's receipt
 
 	turns turns
 }
@@ -37,7 +37,7 @@ type Decision struct {
 const maxRounds = 12
 
 // Record applies an event, once. An error says that no decision was reached;
-// ErrNoItem and ErrRange, that none ever will be unless the item changes. What was
+// ErrNoItem and a Rejection, that none ever will be unless the item changes. What was
 // sent may still be applied, and the next delivery will find it.
 func (b *Book) Record(ctx context.Context, e Event, d Delivery) (Decision, error) {
 	turn, err := b.turns.take(ctx, e.Entity, e.Version)
@@ -59,6 +59,7 @@ type recording struct {
 	look   bool    // for the receipt, before anything else
 	exists bool    // the store said that there is one: not finding it is a replica's lag
 	stands *Stored // the item, if it is known
+	synced bool    // confirm is deciding from current data
 	races  int
 }
 
@@ -75,7 +76,7 @@ func (r *recording) run(ctx context.Context) (Decision, error) {
 			d.Races = r.races
 			return d, nil
 		}
-		if errors.Is(last, message.ErrRefused) || errors.Is(last, ErrNoItem) || errors.Is(last, ErrRange) {
+		if errors.Is(last, message.ErrRefused) || errors.Is(last, ErrNoItem) || rejected(last) {
 			return Decision{}, fmt.Errorf("record %q: %w", r.event.Key, last)
 		}
 	}
@@ -129,10 +130,16 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	next, receipt, err := Decide(stands, r.event)
 	if err != nil {
 		r.stands = nil
+		if rejected(err) && !r.synced {
+			return r.confirm(ctx)
+		}
 		return Decision{}, err
 	}
 	receipt.W, receipt.Delivery, receipt.Trace = r.w, r.delivery.ID, r.delivery.Trace
 	receipt.TTL = int(r.book.Keep / time.Second)
+	if r.event.Version == Unversioned {
+		receipt.TTL = -1 // only the receipt prevents a second application
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.book.Timeout)
 	defer cancel()
 	entity, class, etag := r.event.Entity, Applied, r.stands.ETag
@@ -149,6 +156,23 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 		return Decision{Class: class, Receipt: receipt}, nil
 	}
 	return Decision{}, r.refused(err)
+}
+
+// confirm decides a rejected event again from current data. A rejection makes no
+// write that would reveal an outdated item, or that the state already includes this
+// event. The receipt is read after the item, so that it is at least as new.
+func (r *recording) confirm(ctx context.Context) (Decision, error) {
+	bounded, cancel := context.WithTimeout(ctx, r.book.Timeout)
+	defer cancel()
+	if err := r.book.Store.Sync(bounded, r.event.Entity); err != nil {
+		return Decision{}, err
+	}
+	if err := r.item(ctx); err != nil {
+		return Decision{}, err
+	}
+	r.look, r.synced = true, true
+	defer func() { r.synced = false }()
+	return r.round(ctx)
 }
 
 // refused notes what a write that brought no success says of the store.

@@ -11,11 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-
 	"oneeffect/emulator/control"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
 const key = "inventory:sku-42:reservation:R-1001"
@@ -97,9 +98,9 @@ func TestAnotherContentUnderAKnownKeyChangesNothing(t *testing.T) { // R5
 		for says, other := range map[string]receipt.Event{
 			"a greater version":  reservation(t, 11),
 			"a lower version":    reservation(t, 9),
-			"another quantity":   reservation(t, 10, func(r *message.Reservation) { r.Quantity = 50 }),
-			"more at once":       reservation(t, 12, func(r *message.Reservation) { r.Quantity = 50 }),
-			"another type of it": event(t, message.StockEvent{Count: &message.StockCount{EventKey: key, SKU: "sku-42", Version: 12, Stock: 1}}),
+			"another quantity":   reservation(t, 10, func(r *inventory.Reservation) { r.Quantity = 50 }),
+			"more at once":       reservation(t, 12, func(r *inventory.Reservation) { r.Quantity = 50 }),
+			"another type of it": event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: key, SKU: "sku-42", Version: 12, Stock: 1}}),
 		} {
 			for _, again := range []bool{false, true} {
 				d, err := b.Record(t.Context(), other, receipt.Delivery{Again: again})
@@ -454,7 +455,7 @@ func TestEventsOfOneSKUTakeTurns(t *testing.T) { // R9
 			})
 			synctest.Wait() // each waits before the next comes
 		}
-		w.record(b, event(t, message.StockEvent{Count: &message.StockCount{EventKey: "inventory:other:1", SKU: "other", Version: 1}}), "other", receipt.Applied) // another sku does not wait
+		w.record(b, event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:other:1", SKU: "other", Version: 1}}), "other", receipt.Applied) // another sku does not wait
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(errors.New("no time"))
 		if _, err := b.Record(ctx, reservation(t, 50, named("R-50")), receipt.Delivery{}); err == nil || !strings.Contains(err.Error(), "no time") {

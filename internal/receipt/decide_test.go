@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 
@@ -13,18 +14,18 @@ import (
 )
 
 // reservation is an event about sku-42 that takes 3 from its stock.
-func reservation(t *testing.T, version int64, change ...func(*message.Reservation)) receipt.Event {
+func reservation(t *testing.T, version int64, change ...func(*inventory.Reservation)) receipt.Event {
 	t.Helper()
-	r := message.Reservation{EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: version, Quantity: 3}
+	r := inventory.Reservation{EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: version, Quantity: 3}
 	for _, f := range change {
 		f(&r)
 	}
-	return event(t, message.StockEvent{Reservation: &r})
+	return event(t, inventory.StockEvent{Reservation: &r})
 }
 
 // named gives an event another key.
-func named(id string) func(*message.Reservation) {
-	return func(r *message.Reservation) {
+func named(id string) func(*inventory.Reservation) {
+	return func(r *inventory.Reservation) {
 		r.EventKey, r.ReservationID = "inventory:"+r.SKU+":reservation:"+id, id
 	}
 }
@@ -32,14 +33,14 @@ func named(id string) func(*message.Reservation) {
 // count is an event that sets the stock of sku-42.
 func count(t *testing.T, version, stock int64) receipt.Event {
 	t.Helper()
-	return event(t, message.StockEvent{Count: &message.StockCount{
+	return event(t, inventory.StockEvent{Count: &inventory.StockCount{
 		EventKey: fmt.Sprintf("inventory:sku-42:count:%d", version), SKU: "sku-42", Version: version, Stock: stock,
 	}})
 }
 
-func event(t *testing.T, m message.StockEvent) receipt.Event {
+func event(t *testing.T, m inventory.StockEvent) receipt.Event {
 	t.Helper()
-	e, err := receipt.FromStock(m)
+	e, err := inventory.FromStock(m)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +48,7 @@ func event(t *testing.T, m message.StockEvent) receipt.Event {
 }
 
 func TestAnEventChangesAnItemOnlyIfItsVersionIsGreater(t *testing.T) { // R2 R3 R8
-	begun := &receipt.Item{Stock: 100, Version: 9}
+	begun := &receipt.Item{State: inventory.State(100), Version: 9}
 	for _, test := range []struct {
 		says    string
 		stands  *receipt.Item
@@ -70,15 +71,15 @@ func TestAnEventChangesAnItemOnlyIfItsVersionIsGreater(t *testing.T) { // R2 R3 
 	} {
 		t.Run(test.says, func(t *testing.T) {
 			next, r, err := receipt.Decide(test.stands, test.event)
-			if err != nil || r.Outcome != test.outcome || next.Stock != test.stock || next.Version != test.version || r.Gap != test.gap {
-				t.Errorf("%s, stock %d at version %d, gap %d, %v; want %s, %d at %d, gap %d", r.Outcome, next.Stock, next.Version, r.Gap, err, test.outcome, test.stock, test.version, test.gap)
+			if err != nil || r.Outcome != test.outcome || inventory.Stock(next) != test.stock || next.Version != test.version || r.Gap != test.gap {
+				t.Errorf("%s, stock %d at version %d, gap %d, %v; want %s, %d at %d, gap %d", r.Outcome, inventory.Stock(next), next.Version, r.Gap, err, test.outcome, test.stock, test.version, test.gap)
 			}
 			if r.Key != test.event.Key || r.Digest != test.event.Digest || r.Version != test.event.Version {
 				t.Errorf("the receipt is of another event: %+v", r)
 			}
 		})
 	}
-	if begun.Stock != 100 || begun.Version != 9 {
+	if inventory.Stock(*begun) != 100 || begun.Version != 9 {
 		t.Errorf("a decision changed what it was made from: %+v", *begun)
 	}
 }
@@ -92,13 +93,13 @@ func TestAReservationBeginsAnItemOnlyWithTheFirstVersion(t *testing.T) { // R8
 }
 
 func TestAStockDoesNotLeaveItsRange(t *testing.T) {
-	low := &receipt.Item{Stock: -message.MaxStock + 2, Version: 9}
-	if _, _, err := receipt.Decide(low, reservation(t, 10)); !errors.Is(err, receipt.ErrRange) {
-		t.Errorf("3 from %d: %v, want ErrRange", low.Stock, err)
+	low := &receipt.Item{State: inventory.State(-inventory.MaxStock + 2), Version: 9}
+	if _, _, err := receipt.Decide(low, reservation(t, 10)); !errors.Is(err, inventory.ErrRange) {
+		t.Errorf("3 from %d: %v, want ErrRange", inventory.Stock(*low), err)
 	}
-	low.Stock++
-	if next, _, err := receipt.Decide(low, reservation(t, 10)); err != nil || next.Stock != -message.MaxStock {
-		t.Errorf("3 from %d: %d, %v", low.Stock, next.Stock, err)
+	low.State = inventory.State(inventory.Stock(*low) + 1)
+	if next, _, err := receipt.Decide(low, reservation(t, 10)); err != nil || inventory.Stock(next) != -inventory.MaxStock {
+		t.Errorf("3 from %d: %d, %v", inventory.Stock(*low), inventory.Stock(next), err)
 	}
 	// Stale is said first: what changes nothing cannot leave the range either.
 	if _, r, err := receipt.Decide(low, reservation(t, 9)); err != nil || r.Outcome != receipt.OutcomeStale {
@@ -108,7 +109,7 @@ func TestAStockDoesNotLeaveItsRange(t *testing.T) {
 
 func TestAReceiptThatStandsSaysWhoseItIs(t *testing.T) { // R4 R5 R6
 	e := reservation(t, 10)
-	_, mine, err := receipt.Decide(&receipt.Item{Stock: 100, Version: 9}, e)
+	_, mine, err := receipt.Decide(&receipt.Item{State: inventory.State(100), Version: 9}, e)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,9 +127,9 @@ func TestAReceiptThatStandsSaysWhoseItIs(t *testing.T) { // R4 R5 R6
 		{"my own, stale", stale, e, "mine", receipt.Stale},
 		{"another delivery's", mine, e, "another", receipt.Duplicate},
 		{"another delivery's that was stale", stale, e, "another", receipt.Duplicate},
-		{"another quantity", mine, reservation(t, 10, func(r *message.Reservation) { r.Quantity = 4 }), "another", receipt.Conflict},
+		{"another quantity", mine, reservation(t, 10, func(r *inventory.Reservation) { r.Quantity = 4 }), "another", receipt.Conflict},
 		{"another version", mine, reservation(t, 11), "another", receipt.Conflict},
-		{"another member", mine, reservation(t, 10, func(r *message.Reservation) { r.Unknown = jsontext.Value(`{"warehouse":"north"}`) }), "another", receipt.Conflict},
+		{"another member", mine, reservation(t, 10, func(r *inventory.Reservation) { r.Unknown = jsontext.Value(`{"warehouse":"north"}`) }), "another", receipt.Conflict},
 	} {
 		if got := receipt.Recognise(test.stands, test.event, test.w); got != test.want {
 			t.Errorf("%s: %s, want %s", test.says, got, test.want)
@@ -140,7 +141,7 @@ func TestAReceiptThatStandsSaysWhoseItIs(t *testing.T) { // R4 R5 R6
 func TestTheSameContentHasTheSameDigest(t *testing.T) { // R4 R5
 	read := func(data string) receipt.Event {
 		t.Helper()
-		m, err := message.ParseStockEvent([]byte(`{"specversion":"1.0","id":"x","source":"s","type":"ReservationAccepted","data":` + data + `}`))
+		m, err := inventory.ParseStockEvent([]byte(`{"specversion":"1.0","id":"x","source":"s","type":"ReservationAccepted","data":` + data + `}`))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,21 +25,21 @@
 //	    in it proves who wrote it. While nothing can be read, nothing is said.
 //	R7  A lagging replica delays and does not mislead: what it hides is found by the
 //	    write that it provokes, and "stale" stays true because versions only rise.
-//	R8  A reservation begins an item only with version 1; a count or a state begins
-//	    one with any. What is skipped between two versions is in the receipt, as a gap.
+//	R8  An event's effect decides whether it may create an item. The receipt records
+//	    skipped versions as a gap.
 //	R9  One recording makes a bounded number of rounds. In one process, the events of
 //	    one entity take turns, the lowest version first, so that only processes race
 //	    for it.
+//	R10 An event without a version is never stale, and its receipt never expires.
+//	R11 An effect's rejection is final only if it was decided from the current item and
+//	    the event has no receipt. It writes nothing.
 //
 // What this does not give:
 //
-//   - Order. A quantity is a difference, and a difference that comes late is
-//     rejected: the stock is wrong by it from there on, and stays so. Its receipt says
-//     "stale" and by how much (delta), and the gap that it left stands in the receipt
-//     of the event that came before it. The stock is put right by a count at a greater
-//     version (message.StockCount), which takes the same way as every event.
-//   - Memory for ever. Receipts expire. An event that comes back later than that is
-//     stale by its version, and changes nothing, but is shown as STALE_EVENT_REJECTED.
+//   - Order. A versioned event that arrives late is not applied. If it is a difference,
+//     the state stays wrong by it until an event replaces the state.
+//   - Unlimited history. The receipts of versioned events expire. A later duplicate
+//     changes nothing, but is reported as STALE_EVENT_REJECTED.
 //   - More than this one effect. What other systems do with what they read here is
 //     theirs to make idempotent.
 package receipt

@@ -1,67 +1,62 @@
 package receipt
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
 	"fmt"
 
 	"oneeffect/internal/message"
 
+	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Effect is what an event does to an item: one of Delta, Level and State.
-type Effect interface {
-	apply(item *Item) error
-	// begins says whether an event of this version may be the first of its entity.
-	begins(version int64) bool
+// Effect returns an entity's next state. state is nil if the entity has no item.
+// It may run several times for one event and must not modify its argument.
+type Effect func(state jsontext.Value) (jsontext.Value, error)
+
+// Replace returns the effect that sets the state regardless of the previous one.
+func Replace(state jsontext.Value) Effect {
+	return func(jsontext.Value) (jsontext.Value, error) { return state, nil }
 }
 
-// Delta adds to the stock. What came before it counts, so only the very first
-// event may find nothing.
-type Delta int64
+// ErrNoItem is wrapped by an Effect that requires an existing item.
+var ErrNoItem = errors.New("the item does not exist")
 
-func (d Delta) apply(item *Item) error {
-	sum := item.Stock + int64(d) // both are far from the ends of int64
-	if sum < -message.MaxStock || sum > message.MaxStock {
-		return fmt.Errorf("%w: %d and %d", ErrRange, item.Stock, d)
+// Rejection is the error of an Effect that cannot be applied to the current state.
+// Nothing is written.
+type Rejection struct {
+	Reason string // the dead-letter reason
+	Err    error  // may quote the event or the state
+}
+
+// Error omits Err, so that it is safe to log.
+func (r *Rejection) Error() string { return "event rejected: " + r.Reason }
+
+func (r *Rejection) Unwrap() error { return r.Err }
+
+func rejected(err error) bool {
+	var r *Rejection
+	return errors.As(err, &r)
+}
+
+// WithContent returns e with the digest of content's canonical JSON form.
+func WithContent[T any](e Event, content T) (Event, error) {
+	text, err := json.Marshal(content)
+	if err != nil {
+		return Event{}, fmt.Errorf("%w: digest: %w", message.ErrPoison, err)
 	}
-	item.Stock = sum
-	return nil
-}
-
-func (Delta) begins(version int64) bool { return version == 1 }
-
-// Level is the stock, whatever it was before.
-type Level int64
-
-func (l Level) apply(item *Item) error {
-	item.Stock = int64(l)
-	return nil
-}
-
-func (Level) begins(int64) bool { return true }
-
-// State is the state of a resource, whatever it was before.
-type State jsontext.Value
-
-func (s State) apply(item *Item) error {
-	item.State = jsontext.Value(s)
-	return nil
-}
-
-func (State) begins(int64) bool { return true }
-
-// FromStock is the event of a message about stock.
-func FromStock(m message.StockEvent) (Event, error) {
-	e := Event{Key: m.Key(), Entity: m.SKU()}
-	var err error
-	if r := m.Reservation; r != nil {
-		e.Version, e.Effect = r.Version, Delta(-r.Quantity)
-		e.Digest, err = digest(r)
-	} else {
-		e.Version, e.Effect = m.Count.Version, Level(m.Count.Stock)
-		e.Digest, err = digest(m.Count)
+	canonical, err := message.Canonical(text)
+	if err != nil {
+		return Event{}, fmt.Errorf("%w: digest: %w", message.ErrPoison, err)
 	}
-	return e, err
+	sum := sha256.Sum256(canonical)
+	e.Digest = "sha256:" + hex.EncodeToString(sum[:])
+	if digits := message.Digits(text); digits != message.AllDigits {
+		e.Digits = digits
+	}
+	return e, nil
 }
 
 // FromWebhook is the event of a change that a source told. Neither a source nor a
@@ -69,9 +64,8 @@ func FromStock(m message.StockEvent) (Event, error) {
 // sources an entity.
 func FromWebhook(source string, c message.Change) (Event, error) {
 	entity := source + ":" + c.Resource
-	sum, err := digest(c)
-	return Event{
+	return WithContent(Event{
 		Key: "webhook:" + entity + ":" + c.RequestID, Entity: entity,
-		Version: c.Version, Digest: sum, Effect: State(c.State),
-	}, err
+		Version: c.Version, Effect: Replace(c.State),
+	}, c)
 }

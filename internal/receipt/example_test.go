@@ -9,7 +9,7 @@ import (
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/message"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/receipt"
 )
 
@@ -17,15 +17,15 @@ import (
 // is stale, and leaves its trace.
 func ExampleDecide() {
 	take := func(id string, version, quantity int64) receipt.Event {
-		e, _ := receipt.FromStock(message.StockEvent{Reservation: &message.Reservation{
+		e, _ := inventory.FromStock(inventory.StockEvent{Reservation: &inventory.Reservation{
 			EventKey: "inventory:sku-42:reservation:" + id, SKU: "sku-42", ReservationID: id, Version: version, Quantity: quantity,
 		}})
 		return e
 	}
-	item := receipt.Item{Stock: 100, Version: 9}
+	item := receipt.Item{State: inventory.State(100), Version: 9}
 	for _, e := range []receipt.Event{take("R-1001", 10, 3), take("R-1003", 12, 1), take("R-1002", 11, 5)} {
 		next, r, _ := receipt.Decide(&item, e)
-		fmt.Println(r.Outcome, "version", r.Version, "found", r.Found, "gap", r.Gap, "delta", r.Delta, "stock", next.Stock)
+		fmt.Println(r.Outcome, "version", r.Version, "found", r.Found, "gap", r.Gap, "delta", r.Delta, "stock", inventory.Stock(next))
 		item = next
 	}
 	// Output:
@@ -50,9 +50,9 @@ func ExampleBook() {
 	if err := db.Setup(ctx); err != nil {
 		log.Fatal(err)
 	}
-	book := &receipt.Book{Store: db.Inventory(), Timeout: 10 * time.Second, Keep: 60 * 24 * time.Hour}
+	book := &receipt.Book{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Keep: 60 * 24 * time.Hour}
 
-	reserved, err := receipt.FromStock(message.StockEvent{Reservation: &message.Reservation{
+	reserved, err := inventory.FromStock(inventory.StockEvent{Reservation: &inventory.Reservation{
 		EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: 1, Quantity: 3,
 	}})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 )
@@ -23,7 +24,7 @@ type telling struct {
 func (d telling) String() string { return fmt.Sprintf("%s@%d-%d", d.id, d.version, d.quantity) }
 
 func (d telling) event(t *testing.T, sku string) receipt.Event {
-	return event(t, message.StockEvent{Reservation: &message.Reservation{
+	return event(t, inventory.StockEvent{Reservation: &inventory.Reservation{
 		EventKey: "inventory:" + sku + ":reservation:" + d.id, SKU: sku, ReservationID: d.id, Version: d.version, Quantity: d.quantity,
 	}})
 }
@@ -115,7 +116,9 @@ func TestEveryOrderOfEventsRepetitionsAndVersionsEndsAsTheModelSays(t *testing.T
 
 // The same with the store itself, for what a store in memory may be wrong about.
 func TestEveryOrderEndsTheSameInTheStore(t *testing.T) { // R1 R2 R3 R4 R5
-	inWorld(t, func(t *testing.T, w *world) { playAll(t, small, 180, w.open("projector").Inventory(), w.look) })
+	inWorld(t, func(t *testing.T, w *world) {
+		playAll(t, small, 180, w.open("projector").Receipts(inventory.Layout), w.look)
+	})
 }
 
 type looking func(sku string) (item *document, receipts map[string]document)
@@ -145,7 +148,7 @@ func playAll(t *testing.T, sets [][]telling, all int, store receipt.Store, look 
 func play(t *testing.T, store receipt.Store, look looking, sku string, order []telling) (classes []string) {
 	t.Helper()
 	m := &model{stock: 100, version: 8, seen: map[string]telling{}, effects: map[string]int64{}}
-	begin := event(t, message.StockEvent{Count: &message.StockCount{EventKey: "inventory:" + sku + ":count:8", SKU: sku, Version: 8, Stock: 100}})
+	begin := event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:" + sku + ":count:8", SKU: sku, Version: 8, Stock: 100}})
 	book := func() *receipt.Book { return &receipt.Book{Store: store, Timeout: timeout, Keep: keep} }
 	if d, err := book().Record(t.Context(), begin, receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
 		t.Fatalf("the beginning: %s, %v", d.Class, err)
@@ -203,6 +206,8 @@ func (m *memory) Receipt(_ context.Context, _, key string) (receipt.Receipt, err
 	return r, nil
 }
 
+func (*memory) Sync(context.Context, string) error { return nil }
+
 func (m *memory) Begin(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
 	if _, ok := m.items[entity]; ok {
 		return "", message.ErrConflict
@@ -243,7 +248,7 @@ func (m *memory) look(sku string) (*document, map[string]document) {
 	}
 	clear(m.receipts)
 	i := m.items[sku].Item
-	return &document{Stock: &i.Stock, Version: i.Version}, found
+	return &document{Stock: new(inventory.Stock(i)), Version: i.Version}, found
 }
 
 // orders yields every order of a set; of those that differ only in which of two

@@ -5,12 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"errors"
 	"fmt"
 
 	"oneeffect/internal/message"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
@@ -38,15 +36,19 @@ const (
 type Event struct {
 	Key     string // names it, however often and by whatever way it comes
 	Entity  string // what it is about
-	Version int64  // of the entity
+	Version int64  // of the entity, or Unversioned
 	Digest  string // sha256:… over its canonical content
+	Digits  string // message.Digits of the content, if Digest rounds a number
+	Delta   int64  // optional: the amount it adds, recorded so that a stale event can be corrected
 	Effect  Effect
 }
 
+// Unversioned is the version of an event without a version rule. It is never stale.
+const Unversioned = 0
+
 // Item is what an entity is known to be.
 type Item struct {
-	Stock   int64          // of an item of the inventory
-	State   jsontext.Value // of a resource that webhooks tell of
+	State   jsontext.Value
 	Version int64
 	Unknown jsontext.Value // members of later versions, kept
 }
@@ -56,11 +58,12 @@ type Item struct {
 type Receipt struct {
 	Key      string         `json:"key"`
 	Digest   string         `json:"digest"`
+	Digits   string         `json:"digits,omitzero"`
 	Outcome  Outcome        `json:"outcome"`
 	Version  int64          `json:"version"`
 	Found    int64          `json:"found"`          // the item's version before it, 0: there was none
 	Gap      int64          `json:"gap,omitzero"`   // versions that were skipped between the two
-	Delta    int64          `json:"delta,omitzero"` // what it adds to a stock, or would have
+	Delta    int64          `json:"delta,omitzero"` // Event.Delta
 	W        string         `json:"w"`              // nonce of the recording that wrote it
 	Delivery string         `json:"delivery,omitzero"`
 	Trace    string         `json:"trace,omitzero"` // W3C traceparent of that delivery, if it is kept
@@ -76,36 +79,28 @@ func ID(key string) string {
 	return "r:" + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// Errors of events that never take effect, and nothing is written for.
-var (
-	ErrNoItem = errors.New("no such item, and this event does not begin one")
-	ErrRange  = errors.New("the stock would be out of range")
-)
-
 // Decide says what an event does to what stands (nil: nothing). A receipt that is
 // stale goes alone; one that is applied goes with the item. What is told here of an
 // event holds once its receipt is written, and not before (R1).
 func Decide(stands *Item, e Event) (next Item, r Receipt, err error) {
 	r = Receipt{Key: e.Key, Digest: e.Digest, Outcome: OutcomeStale, Version: e.Version, Schema: 1}
-	if d, ok := e.Effect.(Delta); ok {
-		r.Delta = int64(d)
-	}
+	r.Delta, r.Digits = e.Delta, e.Digits
 	if stands == nil {
-		if !e.Effect.begins(e.Version) {
-			return Item{}, Receipt{}, ErrNoItem
-		}
 		stands = &Item{}
 	}
 	r.Found = stands.Version
-	if e.Version <= stands.Version {
+	if e.Version != Unversioned && e.Version <= stands.Version {
 		return *stands, r, nil
 	}
 	next = *stands
-	if err := e.Effect.apply(&next); err != nil {
+	if next.State, err = e.Effect(stands.State); err != nil {
 		return Item{}, Receipt{}, err
 	}
-	next.Version = e.Version
 	r.Outcome = OutcomeApplied
+	if e.Version == Unversioned {
+		return next, r, nil
+	}
+	next.Version = e.Version
 	if stands.Version > 0 {
 		r.Gap = e.Version - stands.Version - 1
 	}
@@ -117,6 +112,8 @@ func Decide(stands *Item, e Event) (next Item, r Receipt, err error) {
 func Recognise(stands Receipt, e Event, w string) Class {
 	switch {
 	case stands.Digest != e.Digest || stands.Key != e.Key:
+		return Conflict
+	case stands.Digits != "" && stands.Digits != e.Digits:
 		return Conflict
 	case stands.W != w:
 		return Duplicate
@@ -132,20 +129,6 @@ func (r Receipt) check() error {
 		return nil
 	}
 	return fmt.Errorf("%w: the receipt of %q says %q, a later version may have written it", message.ErrRefused, r.Key, r.Outcome)
-}
-
-// digest is over the canonical form of the content.
-func digest(content any) (string, error) {
-	text, err := json.Marshal(content)
-	if err != nil {
-		return "", fmt.Errorf("%w: digest: %w", message.ErrPoison, err)
-	}
-	canonical, err := message.Canonical(text)
-	if err != nil {
-		return "", fmt.Errorf("%w: digest: %w", message.ErrPoison, err)
-	}
-	sum := sha256.Sum256(canonical)
-	return "sha256:" + hex.EncodeToString(sum[:]), nil
 }
 
 // nonce is 64 random bits: enough to tell apart those who write one receipt.

@@ -11,6 +11,16 @@ type Stored struct {
 	ETag ETag
 }
 
+// Layout describes where a projection stores its items and receipts.
+type Layout struct {
+	Container  string
+	KeyField   string // top-level field that is the partition key
+	StateField string
+	// Custom marks a user's container. Its name is used as given, and its items
+	// override the container's default TTL.
+	Custom bool
+}
+
 // Store is what the guard asks of a database: an item and its receipts, in one
 // partition for each entity. Every call is one operation whose error is one of
 // message.Err…; a call without an answer is message.ErrUnknown.
@@ -21,6 +31,9 @@ type Store interface {
 	Item(ctx context.Context, entity string) (Stored, error)
 	// Receipt reads the receipt of a key, or message.ErrNotFound.
 	Receipt(ctx context.Context, entity, key string) (Receipt, error)
+
+	// Sync makes later reads of an entity see every write committed so far.
+	Sync(ctx context.Context, entity string) error
 
 	// The writes. Each is message.ErrExists, and writes nothing, if the receipt
 	// stands already.

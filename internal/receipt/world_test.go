@@ -9,14 +9,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
-	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json"
-
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/receipt"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/go-json-experiment/json"
 )
 
 const (
@@ -94,7 +95,7 @@ func (w *world) sdk() *azcosmos.ContainerClient {
 // book is that of a process of its own.
 func (w *world) book(name string) *receipt.Book {
 	w.t.Helper()
-	return &receipt.Book{Store: w.open(name).Inventory(), Timeout: timeout, Keep: keep}
+	return &receipt.Book{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Keep: keep}
 }
 
 // document is what may lie in the partition of a sku: an item or a receipt.

@@ -9,9 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/projector"
@@ -19,6 +18,7 @@ import (
 	"oneeffect/internal/servicebus"
 	"oneeffect/measure"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	nometric "go.opentelemetry.io/otel/metric/noop"
 )
 
@@ -116,7 +116,7 @@ func (b *bench) pour(ctx context.Context, s *stream, n int, measured bool) error
 // fill sends events: one of every sku and then the next of every sku, or, since the messages of one batch are of one
 // session, all of a sku and then all of the next.
 func (s *stream) fill(ctx context.Context, n int) error {
-	sender, err := s.site.bus.NewSender(message.Reservations, nil)
+	sender, err := s.site.bus.NewSender(inventory.Topic, nil)
 	if err != nil {
 		return fmt.Errorf("make a sender: %w", err)
 	}
@@ -157,7 +157,7 @@ func (s *stream) event(number int) (*azservicebus.Message, error) {
 	s.versions[number]++
 	sku, version := fmt.Sprint("sku-", number), s.versions[number]
 	id := fmt.Sprintf("R-%d", version)
-	m, err := message.Reservation{
+	m, err := inventory.Reservation{
 		EventKey: "inventory:" + sku + ":reservation:" + id, SKU: sku, ReservationID: id, Version: version, Quantity: 1,
 	}.Message(sku+"/"+id, time.Now())
 	if err != nil {
@@ -196,15 +196,12 @@ func newProjection(ctx context.Context, s *site) (*projection, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.projector = &projector.Projector{
-		Inventory: &receipt.Book{
-			Store:   counting{p.out.Cosmos.Inventory(), p.applied},
-			Timeout: d.Projector.StoreTimeout.Value, Keep: d.Projector.KeepReceipts.Value,
-		},
-		Counters: counters, Log: quiet(),
-	}
+	p.projector = inventory.NewProjector(&receipt.Book{
+		Store:   counting{p.out.Cosmos.Receipts(inventory.Layout), p.applied},
+		Timeout: d.Projector.StoreTimeout.Value, Keep: d.Projector.KeepReceipts.Value,
+	}, counters, quiet())
 	p.receiver = servicebus.Receiver{
-		Client: p.out.ServiceBus, Topic: message.Reservations, Subscription: message.Inventory, Sessions: true, Slots: slots,
+		Client: p.out.ServiceBus, Topic: inventory.Topic, Subscription: inventory.Subscription, Sessions: true, Slots: slots,
 		LockDuration: d.Reservations.Lock.Value, SettleTimeout: d.Projector.SettleTimeout.Value, Grace: d.Projector.Grace.Value,
 		Throttle: throttle, Log: quiet(),
 	}

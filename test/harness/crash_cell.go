@@ -301,7 +301,7 @@ func (s *stage) deliverAgain(ctx context.Context) error {
 // over says that the work has come to an end, be it the right one, and nothing is left.
 func (s *stage) over(seen []event) bool {
 	if s.cell.point.program == "projector" {
-		return over(seen, settledOf(inventory, reservationMessage), 1)
+		return over(seen, settledOf(stockEvents, reservationMessage), 1)
 	}
 	return over(seen, endsExecution(s.id), s.cell.want.Runs) // each run has its own
 }

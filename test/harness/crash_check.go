@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 )
 
@@ -78,24 +79,24 @@ func reservationKey(sku string) string { return "inventory:" + sku + ":2" }
 
 // sendReservation opens the books of the sku, and only then catches the projector.
 func (s *stage) sendReservation(ctx context.Context) error {
-	topic, err := s.bus.Sender(message.Reservations)
+	topic, err := s.bus.Sender(inventory.Topic)
 	if err != nil {
 		return err
 	}
-	count, err := message.StockCount{EventKey: "inventory:" + s.id + ":1", SKU: s.id, Version: 1, Stock: stockBefore}.Message(countMessage, time.Now())
+	count, err := inventory.StockCount{EventKey: "inventory:" + s.id + ":1", SKU: s.id, Version: 1, Stock: stockBefore}.Message(countMessage, time.Now())
 	if err != nil {
 		return err
 	}
 	if err := topic.Send(ctx, count); err != nil {
 		return err
 	}
-	if _, err := s.events.await(ctx, settledOf(inventory, countMessage)); err != nil {
+	if _, err := s.events.await(ctx, settledOf(stockEvents, countMessage)); err != nil {
 		return err
 	}
 	if err := s.arm(ctx); err != nil {
 		return err
 	}
-	reservation, err := message.Reservation{
+	reservation, err := inventory.Reservation{
 		EventKey: reservationKey(s.id), SKU: s.id, ReservationID: "r-2", Version: 2, Quantity: reserved,
 	}.Message(reservationMessage, time.Now())
 	if err != nil {
@@ -106,15 +107,15 @@ func (s *stage) sendReservation(ctx context.Context) error {
 
 // stocked is what the reservation has come to, from the stock alone.
 func (s *stage) stocked(ctx context.Context) (outcome, error) {
-	item, err := s.store.Inventory().Item(ctx, s.id)
+	item, err := s.store.Receipts(inventory.Layout).Item(ctx, s.id)
 	if err != nil {
 		return outcome{}, err
 	}
-	taken := stockBefore - item.Item.Stock
+	taken := stockBefore - inventory.Stock(item.Item)
 	if taken%reserved != 0 {
-		return outcome{}, fmt.Errorf("the stock is %d: that is no number of reservations of %d", item.Item.Stock, reserved)
+		return outcome{}, fmt.Errorf("the stock is %d: that is no number of reservations of %d", inventory.Stock(item.Item), reserved)
 	}
-	return outcome{Effects: int(taken / reserved), DeadLetters: buried(s.events.seen, inventory)}, nil
+	return outcome{Effects: int(taken / reserved), DeadLetters: buried(s.events.seen, stockEvents)}, nil
 }
 
 // same compares what was counted with what the cell wants.

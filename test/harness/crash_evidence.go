@@ -125,7 +125,7 @@ func (s *stage) refused(container string) int {
 func (s *stage) attempts() []proof.Attempt {
 	entity := message.Tasks
 	if s.cell.point.program == "projector" {
-		entity = inventory
+		entity = stockEvents
 	}
 	var attempts []proof.Attempt
 	open := map[int64]int{} // by the broker's number of the message

@@ -100,7 +100,7 @@ func (s *stage) takenOver(ctx context.Context) error {
 	left := func([]event) bool { return false }
 	switch p := s.cell.point; {
 	case p.program == "projector":
-		last = settledOf(inventory, reservationMessage)
+		last = settledOf(stockEvents, reservationMessage)
 	case p.program == "worker":
 		// The lease may last longer than the lock. Then the successor puts the task off, once,
 		// and has only begun.

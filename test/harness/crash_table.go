@@ -6,6 +6,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 )
 
@@ -154,10 +155,10 @@ var (
 	transitions = match{Service: "cosmos", Operation: "patch", Entity: "executions"}
 	observed    = match{Service: "servicebus", Operation: "complete", Entity: subscription}
 	projects    = match{Service: "cosmos", Operation: "batch", Entity: "inventory"}
-	projected   = match{Service: "servicebus", Operation: "complete", Entity: inventory}
+	projected   = match{Service: "servicebus", Operation: "complete", Entity: stockEvents}
 )
 
-const inventory = message.Reservations + "/subscriptions/" + message.Inventory
+const stockEvents = inventory.Topic + "/subscriptions/" + inventory.Subscription
 
 // rowOfNothingWritten has a completion that is on its way when its sender ends.
 const rowOfNothingWritten = "completion sent, not applied, then crash"

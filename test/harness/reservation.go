@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 
 	"go.opentelemetry.io/otel/propagation"
@@ -29,12 +30,12 @@ func (d *demonstration) reserve(ctx context.Context, bound time.Duration) error 
 		return err
 	}
 	traced := propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": stands.Execution.TraceParent})
-	topic, err := d.bus.Sender(message.Reservations)
+	topic, err := d.bus.Sender(inventory.Topic)
 	if err != nil {
 		return err
 	}
-	count, errCount := message.StockCount{EventKey: "inventory:" + demoSKU + ":count-1", SKU: demoSKU, Version: 1, Stock: 10}.Message("count-1", time.Now())
-	reserved := message.Reservation{EventKey: "inventory:" + demoSKU + ":" + task, SKU: demoSKU, ReservationID: task, Version: 2, Quantity: 1}
+	count, errCount := inventory.StockCount{EventKey: "inventory:" + demoSKU + ":count-1", SKU: demoSKU, Version: 1, Stock: 10}.Message("count-1", time.Now())
+	reserved := inventory.Reservation{EventKey: "inventory:" + demoSKU + ":" + task, SKU: demoSKU, ReservationID: task, Version: 2, Quantity: 1}
 	once, errOnce := reserved.Message("reservation-1", time.Now())
 	twice, errTwice := reserved.Message("reservation-1-again", time.Now())
 	for _, err := range []error{errCount, errOnce, errTwice} {
@@ -47,7 +48,7 @@ func (d *demonstration) reserve(ctx context.Context, bound time.Duration) error 
 			return err
 		}
 		settled, err := d.events.await(ctx, func(e event) bool {
-			return e.Kind == "settled" && e.Entity == message.Reservations+"/subscriptions/"+message.Inventory && e.Key == m.ID
+			return e.Kind == "settled" && e.Entity == inventory.Topic+"/subscriptions/"+inventory.Subscription && e.Key == m.ID
 		})
 		if err != nil {
 			return fmt.Errorf("stock: %s is not settled: %w", m.ID, err)

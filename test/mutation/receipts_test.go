@@ -21,7 +21,7 @@ var ofReceipts = []variant{
 	},
 	{
 		"R3", "an equal version passes", "receipt/receipt.go",
-		`if e.Version <= stands.Version {`, `if e.Version < stands.Version {`,
+		`e.Version <= stands.Version {`, `e.Version < stands.Version {`,
 		"receipt.TestAnEventChangesAnItemOnlyIfItsVersionIsGreater",
 	},
 	{
@@ -45,8 +45,8 @@ var ofReceipts = []variant{
 		"receipt.TestALaggingReplicaMisleadsNobody",
 	},
 	{
-		"R8", "any reservation begins an item", "receipt/event.go",
-		`bool { return version == 1 }`, `bool { return version > 0 }`,
+		"R8", "any reservation begins an item", "inventory/inventory.go",
+		`r.Version != 1`, `r.Version < 1`,
 		"receipt.TestAReservationBeginsAnItemOnlyWithTheFirstVersion",
 	},
 	{
@@ -66,7 +66,7 @@ var ofReceipts = []variant{
 	},
 	{
 		"P1 P3", "a message is completed although nothing is known", "projector/projector.go",
-		`return message.Hold(count)`, `return message.Done()`,
+		`message.Hold(delivery.Count + delivery.InVain)`, `message.Done()`,
 		"projector.TestAMessageWhoseReceiptIsNotProvedIsNotCompleted",
 	},
 	{
@@ -78,17 +78,17 @@ var ofReceipts = []variant{
 	},
 	{
 		"P3", "nobody waits for the beginning of a sku", "projector/projector.go",
-		`|| look > d.Count`, `|| look > 0`,
+		`d.Retries < d.Count`, `d.Retries < 0`,
 		"projector.TestWhatIsNotKnownYetIsTriedAgainLater",
 	},
 	{
 		"P3", "the beginning of a sku is waited for no longer after an outage", "projector/projector.go",
-		`|| look > d.Count`, `|| look > 1`,
+		`d.Retries < d.Count`, `d.Retries < 1`,
 		"../test/sim.TestAReservationWaitsForABeginningThatAnOutageHeldUp",
 	},
 	{
 		"R3", "broker order is taken for the version rule", "receipt/receipt.go",
-		`if e.Version <= stands.Version {`, `if e.Version == stands.Version {`,
+		`e.Version <= stands.Version {`, `e.Version == stands.Version {`,
 		"../test/sim.TestSessionsMakeStaleEventsRareAndTheVersionRuleNoLessNeeded",
 	},
 	{
@@ -110,8 +110,8 @@ var ofReceipts = []variant{
 	},
 	{
 		"P4", "the message's id is in the key", "projector/projector.go",
-		`		decision, err := p.Inventory.Record(`, `		e.Key += d.MessageID
-		decision, err := p.Inventory.Record(`,
+		`		decision, err := p.Book.Record(`, `		e.Key += d.MessageID
+		decision, err := p.Book.Record(`,
 		"projector.TestATransportIDDecidesNothing",
 	},
 	{

@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/inprocess"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 
@@ -396,9 +397,9 @@ func (pl *player) tellStock(e stockPlan) {
 	var m message.Message
 	var err error
 	if e.Count {
-		m, err = message.StockCount{EventKey: e.Key, SKU: e.SKU, Version: e.Version, Stock: e.Quantity}.Message(e.Transport, time.Now())
+		m, err = inventory.StockCount{EventKey: e.Key, SKU: e.SKU, Version: e.Version, Stock: e.Quantity}.Message(e.Transport, time.Now())
 	} else {
-		m, err = message.Reservation{EventKey: e.Key, SKU: e.SKU, ReservationID: e.Key, Version: e.Version, Quantity: e.Quantity}.Message(e.Transport, time.Now())
+		m, err = inventory.Reservation{EventKey: e.Key, SKU: e.SKU, ReservationID: e.Key, Version: e.Version, Quantity: e.Quantity}.Message(e.Transport, time.Now())
 	}
-	pl.deliver(message.Reservations, m, err)
+	pl.deliver(inventory.Topic, m, err)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 )
 
@@ -198,7 +199,7 @@ func (c *choice) fault() step {
 			s.Jump, s.For = 4*s.Jump, 2*s.For // what has ended meanwhile is looked at once more
 		}
 	case changes, disables:
-		s.Entity = []string{message.Tasks, message.TaskEvents, message.Reservations}[c.IntN(3)]
+		s.Entity = []string{message.Tasks, message.TaskEvents, inventory.Topic}[c.IntN(3)]
 	case purges, givesUp, buries:
 		s.For = c.time(30*second, 2*time.Minute)
 	case cancelsTaken, givesUpHeld:

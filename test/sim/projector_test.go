@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
@@ -17,7 +18,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 )
 
-const reservations = message.Reservations + "/subscriptions/" + message.Inventory
+const reservations = inventory.Topic + "/subscriptions/" + inventory.Subscription
 
 // projection is what a projector is made of, as cmd/projector wires it.
 func (w *world) projection(id string, store receipt.Store) *projector.Projector {
@@ -25,33 +26,30 @@ func (w *world) projection(id string, store receipt.Store) *projector.Projector 
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return &projector.Projector{
-		Inventory: &receipt.Book{Store: store, Timeout: storeTimeout, Keep: 60 * 24 * time.Hour},
-		Counters:  counters, Log: w.log(id),
-	}
+	return inventory.NewProjector(&receipt.Book{Store: store, Timeout: storeTimeout, Keep: 60 * 24 * time.Hour}, counters, w.log(id))
 }
 
 // projector starts a projector.
 func (w *world) projector(id string) (stop func()) {
 	db, bus := w.connect(id)
-	p := w.projection(id, db.Inventory())
+	p := w.projection(id, db.Receipts(inventory.Layout))
 	receiver := servicebus.Receiver{
-		Client: bus, Topic: message.Reservations, Subscription: message.Inventory, Sessions: true, Slots: 4, LockDuration: w.pace.lock,
+		Client: bus, Topic: inventory.Topic, Subscription: inventory.Subscription, Sessions: true, Slots: 4, LockDuration: w.pace.lock,
 		SettleTimeout: settleTimeout, Grace: w.pace.grace, Log: w.log(id),
 	}
 	return w.run(db, bus, func(ctx context.Context) error { return receiver.Run(ctx, p.Handle) })
 }
 
-func reserve(version, quantity int64) message.Reservation {
+func reserve(version, quantity int64) inventory.Reservation {
 	id := fmt.Sprint("R-", 991+version)
-	return message.Reservation{EventKey: "inventory:sku-42:reservation:" + id, SKU: "sku-42", ReservationID: id, Version: version, Quantity: quantity}
+	return inventory.Reservation{EventKey: "inventory:sku-42:reservation:" + id, SKU: "sku-42", ReservationID: id, Version: version, Quantity: quantity}
 }
 
 // tell sends an event about stock under a transport's id.
 func (w *world) tell(transport string, e stockEvent) {
 	w.t.Helper()
 	m, err := e.Message(transport, time.Now())
-	w.send(message.Reservations, m, err)
+	w.send(inventory.Topic, m, err)
 }
 
 // settledAs waits until a message was settled, and says how.
@@ -64,13 +62,13 @@ func (w *world) settledAs(key, disposition string) control.Event {
 
 func (w *world) wantStock(stock, version int64) {
 	w.t.Helper()
-	s, err := w.view.Inventory().Item(w.t.Context(), "sku-42")
-	if err != nil || s.Item.Stock != stock || s.Item.Version != version {
-		w.t.Errorf("sku-42 has %d at version %d, %v, want %d at %d", s.Item.Stock, s.Item.Version, err, stock, version)
+	s, err := w.view.Receipts(inventory.Layout).Item(w.t.Context(), "sku-42")
+	if err != nil || inventory.Stock(s.Item) != stock || s.Item.Version != version {
+		w.t.Errorf("sku-42 has %d at version %d, %v, want %d at %d", inventory.Stock(s.Item), s.Item.Version, err, stock, version)
 	}
 }
 
-var opening = message.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}
+var opening = inventory.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}
 
 // The lesson's own numbers.
 func TestAReservationIsAppliedOnceAndOnlyForwards(t *testing.T) { // R1 R3 R4 P1 P4
@@ -190,12 +188,12 @@ func TestAnEventThatIsTriedAgainIsOvertaken(t *testing.T) { // R3 R8
 		w.settledAs("ten", "completed")
 		w.wantStock(95, 11) // too high by 3, and the receipts say so:
 		for version, want := range map[int64]receipt.Receipt{10: {Outcome: receipt.OutcomeStale, Delta: -3}, 11: {Outcome: receipt.OutcomeApplied, Delta: -5, Gap: 1}} {
-			r, err := w.view.Inventory().Receipt(t.Context(), "sku-42", reserve(version, 0).EventKey)
+			r, err := w.view.Receipts(inventory.Layout).Receipt(t.Context(), "sku-42", reserve(version, 0).EventKey)
 			if err != nil || r.Outcome != want.Outcome || r.Delta != want.Delta || r.Gap != want.Gap {
 				t.Errorf("the receipt of version %d is %+v, %v", version, r, err)
 			}
 		}
-		w.tell("recount", message.StockCount{EventKey: "inventory:sku-42:count:2", SKU: "sku-42", Version: 12, Stock: 92})
+		w.tell("recount", inventory.StockCount{EventKey: "inventory:sku-42:count:2", SKU: "sku-42", Version: 12, Stock: 92})
 		w.settledAs("recount", "completed")
 		w.wantStock(92, 12)
 	})
@@ -204,7 +202,7 @@ func TestAnEventThatIsTriedAgainIsOvertaken(t *testing.T) { // R3 R8
 func (w *world) wantOutcomes(want map[int64]receipt.Outcome) {
 	w.t.Helper()
 	for version, outcome := range want {
-		r, err := w.view.Inventory().Receipt(w.t.Context(), "sku-42", reserve(version, 0).EventKey)
+		r, err := w.view.Receipts(inventory.Layout).Receipt(w.t.Context(), "sku-42", reserve(version, 0).EventKey)
 		if err != nil || r.Outcome != outcome {
 			w.t.Errorf("version %d is %s, %v, want %s", version, r.Outcome, err, outcome)
 		}

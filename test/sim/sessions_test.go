@@ -6,7 +6,7 @@ import (
 
 	"oneeffect/emulator/control"
 	brokeremulator "oneeffect/emulator/servicebus"
-	"oneeffect/internal/message"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/receipt"
 )
 
@@ -16,7 +16,7 @@ func storyBySession(t *testing.T, tell func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, func(c *brokeremulator.Config) {
 			for _, topic := range c.Namespace.Topics {
-				if topic.Name == message.Reservations {
+				if topic.Name == inventory.Topic {
 					topic.Subscriptions[0].RequiresSession = true
 				}
 			}

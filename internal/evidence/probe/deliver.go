@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"oneeffect/internal/evidence"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
-	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 	"oneeffect/internal/servicebus"
 )
@@ -24,12 +24,12 @@ const keep = 24 * time.Hour
 const settleTimeout = 10 * time.Second
 
 // event is the message of a case.
-func event(c evidence.Case) message.Reservation {
+func event(c evidence.Case) inventory.Reservation {
 	id := evidence.Reservation
 	if c.EventKey == evidence.LateKey {
 		id = evidence.LateID
 	}
-	return message.Reservation{EventKey: c.EventKey, SKU: c.Entity, ReservationID: id, Version: c.Version, Quantity: -c.Delta}
+	return inventory.Reservation{EventKey: c.EventKey, SKU: c.Entity, ReservationID: id, Version: c.Version, Quantity: -c.Delta}
 }
 
 // send sends the event of a case under a transport id.
@@ -39,7 +39,7 @@ func (p *Probes) send(ctx context.Context, f *findings, id string) error {
 	if err != nil {
 		return err
 	}
-	e, err := receipt.FromStock(message.StockEvent{Reservation: &r})
+	e, err := inventory.FromStock(inventory.StockEvent{Reservation: &r})
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (p *Probes) send(ctx context.Context, f *findings, id string) error {
 		return err
 	}
 	f.sent(evidence.Sent{EventKey: e.Key, Entity: e.Entity, Version: e.Version, Digest: e.Digest, Delta: f.c.Delta},
-		fmt.Sprintf("%s sent to the topic %s as message %s: %s, version %d, stock %+d", message.TypeReservation, p.Topic, id, e.Key, e.Version, f.c.Delta))
+		fmt.Sprintf("%s sent to the topic %s as message %s: %s, version %d, stock %+d", inventory.TypeReservation, p.Topic, id, e.Key, e.Version, f.c.Delta))
 	return nil
 }
 
@@ -76,7 +76,7 @@ func (p *Probes) project(ctx context.Context, f *findings, id string) error {
 
 // projector is the projector as cmd/projector wires it.
 func (p *Probes) projector(log *slog.Logger) servicebus.Handle {
-	return (&projector.Projector{Inventory: p.book(p.Inventory), Counters: p.Counters, Log: log}).Handle
+	return inventory.NewProjector(p.book(p.Inventory), p.Counters, log).Handle
 }
 
 func (p *Probes) book(s receipt.Store) *receipt.Book {

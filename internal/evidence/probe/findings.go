@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/evidence"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 
@@ -96,8 +97,8 @@ func (p *Probes) read(ctx context.Context, f *findings, store receipt.Store) (ev
 	if err != nil && !errors.Is(err, message.ErrNotFound) {
 		return s, err
 	}
-	s.Version, s.Stock = stored.Item.Version, stored.Item.Stock
-	if len(stored.Item.State) > 0 {
+	s.Version, s.Stock = stored.Item.Version, inventory.Stock(stored.Item)
+	if stored.Item.State.Kind() == '{' {
 		content, err := message.Canonical(stored.Item.State)
 		if err != nil {
 			return s, err

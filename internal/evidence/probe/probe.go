@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"oneeffect/internal/evidence"
-	"oneeffect/internal/message"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 	"oneeffect/internal/servicebus"
@@ -147,10 +147,10 @@ func withoutRisk(c evidence.Case, plausible *evidence.Record) ([]evidence.Record
 
 // open begins with nothing but a counted sku.
 func (p *Probes) open(ctx context.Context) error {
-	if err := p.Unguarded.clear(ctx, inventory, evidence.SKU, evidence.CountKey, evidence.EventKey, evidence.LateKey); err != nil {
+	if err := p.Unguarded.clear(ctx, stockContainer, evidence.SKU, evidence.CountKey, evidence.EventKey, evidence.LateKey); err != nil {
 		return fmt.Errorf("remove what an earlier run has left: %w", err)
 	}
-	count := message.StockCount{EventKey: evidence.CountKey, SKU: evidence.SKU, Version: evidence.OpenedAt, Stock: evidence.Opening}
+	count := inventory.StockCount{EventKey: evidence.CountKey, SKU: evidence.SKU, Version: evidence.OpenedAt, Stock: evidence.Opening}
 	m, err := count.Message("opening", time.Now())
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/internal/evidence"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 )
@@ -126,7 +127,7 @@ func TestWhatAnotherProcessHasWrittenIsWaitedForAndNotForEver(t *testing.T) {
 		if err := p.open(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		old := receipt.Stored{Item: receipt.Item{Stock: 103, Version: 8}}
+		old := receipt.Stored{Item: receipt.Item{State: inventory.State(103), Version: 8}}
 		for _, row := range []struct {
 			before evidence.State
 			looks  int
@@ -174,8 +175,8 @@ func TestTheBrokenVariantRepeatsItsEffectOnlyAfterADeathBetweenTheTwo(t *testing
 			t.Helper()
 			s, err := p.Inventory.Item(t.Context(), evidence.SKU)
 			_, none := p.Inventory.Receipt(t.Context(), evidence.SKU, evidence.EventKey)
-			if err != nil || s.Item.Stock != want || errors.Is(none, message.ErrNotFound) == receipts {
-				t.Errorf("stock %d, %v, receipt: %v, want %d and %v", s.Item.Stock, err, none, want, receipts)
+			if err != nil || inventory.Stock(s.Item) != want || errors.Is(none, message.ErrNotFound) == receipts {
+				t.Errorf("stock %d, %v, receipt: %v, want %d and %v", inventory.Stock(s.Item), err, none, want, receipts)
 			}
 		}
 		died := func() (died bool) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 	"oneeffect/internal/servicebus"
@@ -20,9 +21,9 @@ import (
 
 // The containers, and the id of an item in each.
 const (
-	inventory = "inventory"
-	webhooks  = "webhooks"
-	itemID    = "item"
+	stockContainer = "inventory"
+	webhooks       = "webhooks"
+	itemID         = "item"
 )
 
 // Unguarded writes what internal/cosmos has no method for: an item without its
@@ -113,7 +114,7 @@ func (u *Unguarded) clear(ctx context.Context, container, entity string, keys ..
 // there is a moment between the two. between is called in that moment.
 func (u *Unguarded) handle(between func(d message.Delivery)) servicebus.Handle {
 	return func(ctx context.Context, d message.Delivery) message.Settlement {
-		m, err := message.ParseStockEvent(d.Body)
+		m, err := inventory.ParseStockEvent(d.Body)
 		if err != nil || m.Reservation == nil {
 			return message.Reject(message.InvalidMessage, "the broken variant knows reservations only")
 		}
@@ -124,10 +125,10 @@ func (u *Unguarded) handle(between func(d message.Delivery)) servicebus.Handle {
 	}
 }
 
-func (u *Unguarded) apply(ctx context.Context, r message.Reservation, d message.Delivery, between func(d message.Delivery)) error {
+func (u *Unguarded) apply(ctx context.Context, r inventory.Reservation, d message.Delivery, between func(d message.Delivery)) error {
 	partition := azcosmos.NewPartitionKeyString(r.SKU)
 	known := false
-	err := u.do(ctx, "look for the receipt", inventory, func(ctx context.Context, c *azcosmos.ContainerClient) error {
+	err := u.do(ctx, "look for the receipt", stockContainer, func(ctx context.Context, c *azcosmos.ContainerClient) error {
 		_, err := c.ReadItem(ctx, partition, receipt.ID(r.EventKey), nil)
 		known = err == nil
 		return err
@@ -138,7 +139,7 @@ func (u *Unguarded) apply(ctx context.Context, r message.Reservation, d message.
 	if !errors.Is(err, message.ErrNotFound) {
 		return err
 	}
-	err = u.do(ctx, "apply the effect alone", inventory, func(ctx context.Context, c *azcosmos.ContainerClient) error {
+	err = u.do(ctx, "apply the effect alone", stockContainer, func(ctx context.Context, c *azcosmos.ContainerClient) error {
 		answer, err := c.ReadItem(ctx, partition, itemID, nil)
 		if err != nil {
 			return err
@@ -163,8 +164,8 @@ func (u *Unguarded) apply(ctx context.Context, r message.Reservation, d message.
 }
 
 // write writes the receipt, too late.
-func (u *Unguarded) write(ctx context.Context, r message.Reservation, d message.Delivery) error {
-	e, err := receipt.FromStock(message.StockEvent{Reservation: &r})
+func (u *Unguarded) write(ctx context.Context, r inventory.Reservation, d message.Delivery) error {
+	e, err := inventory.FromStock(inventory.StockEvent{Reservation: &r})
 	if err != nil {
 		return err
 	}
@@ -179,7 +180,7 @@ func (u *Unguarded) write(ctx context.Context, r message.Reservation, d message.
 	if err != nil {
 		return err
 	}
-	return u.do(ctx, "write the receipt alone", inventory, func(ctx context.Context, c *azcosmos.ContainerClient) error {
+	return u.do(ctx, "write the receipt alone", stockContainer, func(ctx context.Context, c *azcosmos.ContainerClient) error {
 		_, err := c.CreateItem(ctx, azcosmos.NewPartitionKeyString(r.SKU), text, nil)
 		return err
 	})

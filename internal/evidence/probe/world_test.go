@@ -16,6 +16,7 @@ import (
 	cosmosemulator "oneeffect/emulator/cosmos"
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/servicebus"
 
@@ -67,7 +68,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 			t.Fatal(err)
 		}
 		w.probes = &Probes{
-			Bus: bus, Topic: Topic, Subscription: Subscription, Lock: Lock, Inventory: db.Inventory(), Webhooks: db.Webhooks(),
+			Bus: bus, Topic: Topic, Subscription: Subscription, Lock: Lock, Inventory: db.Receipts(inventory.Layout), Webhooks: db.Webhooks(),
 			Unguarded: unguarded, Timeout: 10 * time.Second, Counters: counters, Log: slog.New(slog.DiscardHandler), token: rand.Text(),
 		}
 		test(t, w)

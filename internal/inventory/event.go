@@ -1,20 +1,21 @@
-package message
+package inventory
 
 import (
 	"errors"
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"oneeffect/internal/message"
+
+	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// What stock events travel by. A subscription has its consumer's name.
+// Default entity names. The topic has no duplicate detection.
 const (
-	Reservations = "reservations" // topic without duplicate detection: Reservation, StockCount
-	Inventory    = "inventory"    // subscription of Reservations
+	Topic        = "reservations"
+	Subscription = "inventory"
 )
 
 // The types of stock events.
@@ -23,12 +24,10 @@ const (
 	TypeStockCount  = "StockCounted"
 )
 
-// Limits of a stock event. The version is that of JSON's own integers, less one:
-// there is always a number after it.
+// Limits of a stock event.
 const (
-	MaxSKU      = 128
+	MaxSKU      = message.MaxName
 	MaxEventKey = 256
-	MaxVersion  = 1<<53 - 1
 	MaxQuantity = 1_000_000_000
 	MaxStock    = 1_000_000_000_000
 )
@@ -59,19 +58,19 @@ type StockCount struct {
 
 // Message is the reservation as it travels. The id is the transport's, and may
 // be another one every time.
-func (r Reservation) Message(id string, at time.Time) (Message, error) {
+func (r Reservation) Message(id string, at time.Time) (message.Message, error) {
 	return sealStock(id, TypeReservation, r.SKU, at, r)
 }
 
 // Message is the count as it travels.
-func (c StockCount) Message(id string, at time.Time) (Message, error) {
+func (c StockCount) Message(id string, at time.Time) (message.Message, error) {
 	return sealStock(id, TypeStockCount, c.SKU, at, c)
 }
 
 // sealStock gives an event its sku as its session: a broker that keeps order keeps
 // it within a sku.
-func sealStock[T any](id, eventType, sku string, at time.Time, event T) (Message, error) {
-	m, err := seal(id, "/oneeffect/reservations", eventType, sku, at, event)
+func sealStock[T any](id, eventType, sku string, at time.Time, event T) (message.Message, error) {
+	m, err := message.SealEvent(id, "/oneeffect/reservations", eventType, sku, at, event)
 	m.Session = sku
 	return m, err
 }
@@ -100,18 +99,18 @@ func (e StockEvent) SKU() string {
 
 // ParseStockEvent reads a stock event, or says with ErrPoison why nobody ever will.
 func ParseStockEvent(body []byte) (StockEvent, error) {
-	eventType, data, err := open(body)
+	eventType, data, err := message.OpenEvent(body)
 	if err != nil {
 		return StockEvent{}, err
 	}
 	switch eventType {
 	case TypeReservation:
 		var r Reservation
-		if err := openData(eventType, data, &r); err != nil {
+		if err := decodeData(eventType, data, &r); err != nil {
 			return StockEvent{}, err
 		}
 		if err := r.check(); err != nil {
-			return StockEvent{}, fmt.Errorf("%w: %w", ErrPoison, err)
+			return StockEvent{}, fmt.Errorf("%w: %w", message.ErrPoison, err)
 		}
 		return StockEvent{Reservation: &r}, nil
 	case TypeStockCount:
@@ -120,15 +119,31 @@ func ParseStockEvent(body []byte) (StockEvent, error) {
 			Stock *int64 `json:"stock"`
 		}
 		var c StockCount
-		if err := errors.Join(openData(eventType, data, &c), openData(eventType, data, &given)); err != nil {
+		if err := errors.Join(decodeData(eventType, data, &c), decodeData(eventType, data, &given)); err != nil {
 			return StockEvent{}, err
 		}
 		if err := c.check(given.Stock != nil); err != nil {
-			return StockEvent{}, fmt.Errorf("%w: %w", ErrPoison, err)
+			return StockEvent{}, fmt.Errorf("%w: %w", message.ErrPoison, err)
 		}
 		return StockEvent{Count: &c}, nil
 	}
-	return StockEvent{}, fmt.Errorf("%w: type is %q, the topic carries %s and %s", ErrPoison, eventType, TypeReservation, TypeStockCount)
+	return StockEvent{}, fmt.Errorf("%w: type is %q, the topic carries %s and %s", message.ErrPoison, eventType, TypeReservation, TypeStockCount)
+}
+
+// decodeData also accepts PascalCase field names, which .NET writes by default.
+// Data that has "sku" is matched exactly, so that its extra fields stay extra.
+func decodeData[T any](eventType string, data jsontext.Value, v *T) error {
+	var exact struct {
+		SKU jsontext.Value `json:"sku"`
+	}
+	err := json.Unmarshal(data, &exact)
+	if err == nil {
+		err = json.Unmarshal(data, v, json.MatchCaseInsensitiveNames(exact.SKU == nil))
+	}
+	if err != nil {
+		return fmt.Errorf("%w: data of %s: %w", message.ErrPoison, eventType, err)
+	}
+	return nil
 }
 
 func (r Reservation) check() error {
@@ -136,7 +151,7 @@ func (r Reservation) check() error {
 	if r.ReservationID == "" {
 		errs = append(errs, errors.New("reservationId is missing"))
 	} else {
-		errs = append(errs, checkText("reservationId", r.ReservationID, MaxSKU))
+		errs = append(errs, message.CheckText("reservationId", r.ReservationID, MaxSKU))
 	}
 	if r.Quantity < 1 || r.Quantity > MaxQuantity {
 		errs = append(errs, fmt.Errorf("quantity is %d: a reservation takes 1 to %d", r.Quantity, MaxQuantity))
@@ -157,60 +172,12 @@ func (c StockCount) check(counted bool) error {
 
 // checkStock holds what all stock events have in common.
 func checkStock(key, sku string, version int64) error {
-	errs := []error{checkEntity("sku", sku)}
+	errs := []error{message.CheckEntity("sku", sku)}
 	if begins := keyBegins + sku + ":"; !strings.HasPrefix(key, begins) || len(key) == len(begins) {
 		errs = append(errs, fmt.Errorf("eventKey is %q: the key of an event about this sku is %s and a name of the event's own", key, begins))
 	} else {
-		errs = append(errs, checkText("eventKey", key, MaxEventKey))
+		errs = append(errs, message.CheckText("eventKey", key, MaxEventKey))
 	}
-	errs = append(errs, checkVersion(version))
+	errs = append(errs, message.CheckVersion(version))
 	return errors.Join(errs...)
-}
-
-// checkVersion says what is wrong with the version of an entity.
-func checkVersion(version int64) error {
-	if version < 1 || version > MaxVersion {
-		return fmt.Errorf("version is %d, or missing: versions count from 1 to %d", version, MaxVersion)
-	}
-	return nil
-}
-
-// checkEntity says what is wrong with the name of something that events are
-// about. It may be written in any script and contain blanks and slashes, but no
-// colon, which ends it in the keys of its events.
-func checkEntity(what, name string) error {
-	if name == "" {
-		return fmt.Errorf("%s is missing", what)
-	}
-	if strings.Contains(name, ":") {
-		return fmt.Errorf("%s contains a colon, which ends it in the key of an event", what)
-	}
-	return checkText(what, name, MaxSKU)
-}
-
-// maxPlane is the last character that a partition key may have: the store's
-// client writes those beyond it as no JSON parser reads them.
-const maxPlane = 0xFFFF
-
-// checkText bounds a name that is kept and shown. It counts bytes, since the
-// store does.
-func checkText(what, text string, longest int) error {
-	if len(text) > longest {
-		return fmt.Errorf("%s has %d bytes, %d are allowed", what, len(text), longest)
-	}
-	for _, r := range text {
-		if !unicode.IsPrint(r) || r == utf8.RuneError || r > maxPlane {
-			return fmt.Errorf("%s contains %+q: printable characters up to U+FFFF are allowed", what, r)
-		}
-	}
-	return nil
-}
-
-// checkRequestID says what is wrong with the name that a sender of webhooks
-// gives to one request and to all its repetitions.
-func checkRequestID(id string) error {
-	if id == "" {
-		return errors.New("requestId is missing")
-	}
-	return checkText("requestId", id, MaxSKU)
 }

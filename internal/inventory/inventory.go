@@ -1,0 +1,84 @@
+// Package inventory is the sample projection: it applies reservations and stock
+// counts to one item per SKU, on the engine that oneeffect.Project uses.
+//
+// A reservation is a difference, so it creates an item only at version 1. A count
+// creates one at any version.
+//
+// A reservation that arrives after a later version of its SKU is stale. The stock
+// then stays too high by its quantity, unless a later count has replaced it. The
+// stale receipt records the delta, and the event that overtook it records a gap.
+// Sessions (SessionId = SKU) make this rare, but a late send or a replay still causes
+// it. To correct the stock, send a StockCounted event with a higher version.
+package inventory
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/projector"
+	"oneeffect/internal/receipt"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Layout describes the inventory's documents.
+var Layout = receipt.Layout{Container: "inventory", KeyField: "sku", StateField: "stock"}
+
+// StockOutOfRange is the dead-letter reason for ErrRange.
+const StockOutOfRange = "StockOutOfRange"
+
+// ErrRange reports that a reservation would take the stock beyond ±MaxStock.
+var ErrRange = errors.New("the stock would be out of range")
+
+// NewProjector returns the projector of stock events.
+func NewProjector(book *receipt.Book, counters *projector.Counters, log *slog.Logger) *projector.Projector {
+	return &projector.Projector{Name: "inventory", Book: book, Decode: decode, Counters: counters, Log: log}
+}
+
+func decode(d message.Delivery) (receipt.Event, error) {
+	m, err := ParseStockEvent(d.Body)
+	if err != nil {
+		return receipt.Event{}, err
+	}
+	return FromStock(m)
+}
+
+// FromStock converts a stock event for the receipt guard.
+func FromStock(m StockEvent) (receipt.Event, error) {
+	e := receipt.Event{Key: m.Key(), Entity: m.SKU()}
+	if r := m.Reservation; r != nil {
+		e.Version, e.Delta, e.Effect = r.Version, -r.Quantity, r.apply
+		return receipt.WithContent(e, r)
+	}
+	e.Version, e.Effect = m.Count.Version, receipt.Replace(State(m.Count.Stock))
+	return receipt.WithContent(e, m.Count)
+}
+
+func (r Reservation) apply(state jsontext.Value) (jsontext.Value, error) {
+	var stock int64
+	if state != nil {
+		if err := json.Unmarshal(state, &stock); err != nil {
+			return nil, fmt.Errorf("%w: read the stock of sku %q: %w", message.ErrRefused, r.SKU, err)
+		}
+	} else if r.Version != 1 {
+		return nil, fmt.Errorf("%w: nothing is known of sku %q at version %d: send its %s first", receipt.ErrNoItem, r.SKU, r.Version, TypeStockCount)
+	}
+	next := stock - r.Quantity
+	if next < -MaxStock || next > MaxStock {
+		return nil, &receipt.Rejection{Reason: StockOutOfRange, Err: fmt.Errorf("%w: %d less %d", ErrRange, stock, r.Quantity)}
+	}
+	return State(next), nil
+}
+
+// State returns the stored form of a stock level.
+func State(stock int64) jsontext.Value { return strconv.AppendInt(nil, stock, 10) }
+
+// Stock returns the stock of an item, or 0 if its state is not a stock level.
+func Stock(item receipt.Item) int64 {
+	stock, _ := strconv.ParseInt(string(item.State), 10, 64)
+	return stock
+}
