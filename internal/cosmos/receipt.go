@@ -62,7 +62,7 @@ func (s *ReceiptStore) CheckContainer(ctx context.Context) error {
 	case err != nil:
 		return err
 	case found == nil:
-		return fmt.Errorf("%w (database %q, container %q, partition key %s)", errNoContainer, s.d.options.Database, name, want)
+		return fmt.Errorf("%w (database %q, container %q, partition key %s)", ErrNoContainer, s.d.options.Database, name, want)
 	case list(found.PartitionKeyDefinition.Paths) != want:
 		return fmt.Errorf("%w: container %q has partition key %s, but the projection specifies %s", ErrDiffers, name, list(found.PartitionKeyDefinition.Paths), want)
 	}

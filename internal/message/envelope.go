@@ -3,7 +3,6 @@ package message
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -53,13 +52,6 @@ func (t *eventTime) UnmarshalJSON(text []byte) (err error) {
 		return nil
 	}
 	return json.Unmarshal(text, &t.Time)
-}
-
-// IsJSON reports whether a content type is */json or */*+json, with any parameters.
-func IsJSON(contentType string) bool {
-	mediaType, _, _ := strings.Cut(contentType, ";")
-	mediaType = strings.ToLower(strings.TrimSpace(mediaType))
-	return strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
 }
 
 // SealEvent wraps data in a structured CloudEvent.

@@ -122,7 +122,7 @@ func envelopeRefusals(eventType string, data members) []refusal {
 		{"no data", good.with(members{"data": ""}).object(), "data is not an object"},
 		{"data of null", good.with(members{"data": "null"}).object(), "data is not an object"},
 		{"data that is a string", good.with(members{"data": `"{}"`}).object(), "data is not an object"},
-		{"data in base64", good.with(members{"data": "", "data_base64": `"e30="`}).object(), "data is not an object"},
+		{"an array in base64", good.with(members{"data": "", "data_base64": `"W10="`}).object(), "data is not an object"},
 		{"a duplicate name in the envelope", strings.Replace(good.object(), "{", `{"id":"82f3",`, 1), `duplicate object member name "id"`},
 		{"a duplicate name in data", good.with(members{"data": strings.Replace(data.object(), "{", `{"run":1,`, 1)}).object(), `duplicate object member name "run"`},
 		{"an unknown duplicate name in data", good.with(members{"data": data.with(members{"x": `{"y":1,"y":1}`}).object()}).object(), `duplicate object member name "y"`},

@@ -333,3 +333,42 @@ func TestASignatureIsTheOneThatOpenSSLMakes(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+func TestWebhook_ExplainsInvalidBody(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const versions = "from 1 to 9007199254740991"
+		w.asked()
+		for _, test := range []struct{ from, to, want string }{
+			{"requestId", "RequestId", `case-sensitive: write "requestId", not "RequestId"`},
+			{":3", ":638712864000000000", versions},
+			{":3", `:"638712864000000000"`, versions},
+			{":3", ":99999999999999999999", versions},
+			{"true", strings.Repeat("[", 130) + strings.Repeat("]", 130), "nested too deeply"},
+		} {
+			got := w.post(attemptOf(strings.Replace(paid, test.from, test.to, 1), "A"))
+			if got.Status != http.StatusBadRequest || !strings.Contains(got.Detail, test.want) {
+				t.Errorf("%.30s: got %+v, want 400 with %q", test.to, got, test.want)
+			}
+		}
+		if n := w.asked(); n != 0 {
+			t.Errorf("invalid webhooks caused %d Cosmos DB requests", n)
+		}
+	})
+}
+
+func TestWebhook_AcceptsBOMAndKeepsDigits(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const numbers = "[12345678901234567891,1.000000000000000001]"
+		body := strings.Replace(paid, "true", numbers, 1)
+		if got := w.post(attemptOf("\ufeff"+body, "A")); got.Result != "applied" {
+			t.Errorf("with a BOM: %+v", got)
+		}
+		w.wantInvoice(`{"paid":`+numbers+`}`, 3)
+		if got := w.post(attemptOf(body, "B")); got.Result != "duplicate" {
+			t.Errorf("without the BOM: %+v", got)
+		}
+		if got := w.post(attemptOf(strings.Replace(body, "001]", "002]", 1), "C")); got.Status != http.StatusConflict {
+			t.Errorf("with another last digit: %+v", got)
+		}
+	})
+}

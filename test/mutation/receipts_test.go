@@ -65,6 +65,21 @@ var ofReceipts = []variant{
 		"receipt.TestEventsOfOneSKUTakeTurns",
 	},
 	{
+		"R10", "the receipt of an unversioned event expires", "receipt/book.go",
+		`r.event.Version == Unversioned`, `r.event.Version < Unversioned`,
+		"receipt.TestRecord_UnversionedReceiptNeverExpires",
+	},
+	{
+		"R11", "a rejection is decided from a lagging replica", "receipt/book.go",
+		`r.book.Store.Sync(bounded, r.event.Entity)`, `bounded.Err()`,
+		"receipt.TestRecord_RejectsOnlyFromCurrentData",
+	},
+	{
+		"R11", "a duplicate is rejected by the state that it produced", "receipt/book.go",
+		`r.look, r.synced = true, true`, `r.synced = true`,
+		"receipt.TestRecord_RejectsOnlyFromCurrentData",
+	},
+	{
 		"P1 P3", "a message is completed although nothing is known", "projector/projector.go",
 		`message.Hold(delivery.Count + delivery.InVain)`, `message.Done()`,
 		"projector.TestAMessageWhoseReceiptIsNotProvedIsNotCompleted",

@@ -1,13 +1,16 @@
-package message_test
+package inventory_test
 
 import (
+	"encoding/base64"
 	"errors"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -24,23 +27,23 @@ func TestAStockEventIsReadAsItWasWritten(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		body string
-		want message.StockEvent
+		want inventory.StockEvent
 	}{
 		{
-			"a reservation", envelopeOf(message.TypeReservation, reservationData).object(),
-			message.StockEvent{Reservation: &message.Reservation{EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: 10, Quantity: 3}},
+			"a reservation", envelopeOf(inventory.TypeReservation, reservationData).object(),
+			inventory.StockEvent{Reservation: &inventory.Reservation{EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: 10, Quantity: 3}},
 		},
 		{
-			"a count", envelopeOf(message.TypeStockCount, countData).object(),
-			message.StockEvent{Count: &message.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}},
+			"a count", envelopeOf(inventory.TypeStockCount, countData).object(),
+			inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}},
 		},
 		{
-			"a count of nothing", envelopeOf(message.TypeStockCount, countData.with(members{"stock": "0"})).object(),
-			message.StockEvent{Count: &message.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9}},
+			"a count of nothing", envelopeOf(inventory.TypeStockCount, countData.with(members{"stock": "0"})).object(),
+			inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9}},
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			got, err := message.ParseStockEvent([]byte(test.body))
+			got, err := inventory.ParseStockEvent([]byte(test.body))
 			if err != nil || !reflect.DeepEqual(got, test.want) {
 				t.Errorf("got  %+v, %v\nwant %+v", got, err, test.want)
 			}
@@ -50,13 +53,13 @@ func TestAStockEventIsReadAsItWasWritten(t *testing.T) {
 
 // A sku is a name in the world outside: what can be kept is taken as it is.
 func TestASKUMayBeWrittenInManyWays(t *testing.T) {
-	for _, sku := range []string{"a/b", "item", "..", "a b", "#?&+%2F", `"`, `\`, "größe-42", "品番", "r-", strings.Repeat("x", message.MaxSKU)} {
-		r := message.Reservation{EventKey: "inventory:" + sku + ":reservation:R/1001", SKU: sku, ReservationID: "R/1001", Version: 1, Quantity: 1}
+	for _, sku := range []string{"a/b", "item", "..", "a b", "#?&+%2F", `"`, `\`, "größe-42", "品番", "r-", strings.Repeat("x", inventory.MaxSKU)} {
+		r := inventory.Reservation{EventKey: "inventory:" + sku + ":reservation:R/1001", SKU: sku, ReservationID: "R/1001", Version: 1, Quantity: 1}
 		m, err := r.Message("any", time.Unix(0, 0))
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := message.ParseStockEvent(m.Body)
+		got, err := inventory.ParseStockEvent(m.Body)
 		if err != nil || got.SKU() != r.SKU || got.Key() != r.EventKey {
 			t.Errorf("%q: read %+v, %v", sku, got, err)
 		}
@@ -65,21 +68,21 @@ func TestASKUMayBeWrittenInManyWays(t *testing.T) {
 
 func TestAStockEventThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
 	reservation := func(m members) string {
-		return envelopeOf(message.TypeReservation, reservationData.with(m)).object()
+		return envelopeOf(inventory.TypeReservation, reservationData.with(m)).object()
 	}
-	count := func(m members) string { return envelopeOf(message.TypeStockCount, countData.with(m)).object() }
-	for eventType, data := range map[string]members{message.TypeReservation: reservationData, message.TypeStockCount: countData} {
-		t.Run(eventType, func(t *testing.T) { refuses(t, message.ParseStockEvent, anyEnvelope(eventType, data)) })
-	}
+	count := func(m members) string { return envelopeOf(inventory.TypeStockCount, countData.with(m)).object() }
 	const key = `the key of an event about this sku is inventory:sku-42: and a name of the event's own`
-	refuses(t, message.ParseStockEvent, []refusal{
+	refuses(t, inventory.ParseStockEvent, []refusal{
 		{"another event type", envelopeOf("ReservationCancelled", reservationData).object(), `type is "ReservationCancelled", the topic carries ReservationAccepted and StockCounted`},
+		{"no JSON", "hello", "not a CloudEvents event"},
+		{"no data", envelopeOf(inventory.TypeStockCount, nil).with(members{"data": ""}).object(), "data is not an object"},
+		{"base64 that is not JSON", envelopeOf(inventory.TypeStockCount, nil).with(members{"data": "", "data_base64": `"e3s="`}).object(), "data_base64: "},
 		{"no key", reservation(members{"eventKey": ""}), key},
 		{"a key that is item", reservation(members{"eventKey": `"item"`}), key},
 		{"a key of another sku", reservation(members{"eventKey": `"inventory:sku-4:reservation:R-1001"`}), key},
 		{"a key of a longer sku", reservation(members{"eventKey": `"inventory:sku-421:R-1001"`}), key},
 		{"a key that names only its sku", reservation(members{"eventKey": `"inventory:sku-42:"`}), key},
-		{"a key of megabytes", reservation(members{"eventKey": `"inventory:sku-42:` + strings.Repeat("x", message.MaxEventKey) + `"`}), "eventKey has 273 bytes, 256 are allowed"},
+		{"a key of megabytes", reservation(members{"eventKey": `"inventory:sku-42:` + strings.Repeat("x", inventory.MaxEventKey) + `"`}), "eventKey has 273 bytes, 256 are allowed"},
 		{"a key with a line break", reservation(members{"eventKey": `"inventory:sku-42:\n"`}), `eventKey contains '\n'`},
 		{"no sku", reservation(members{"sku": ""}), "sku is missing"},
 		{"a sku with a colon", reservation(members{"sku": `"a:b"`, "eventKey": `"inventory:a:b:R"`}), "sku contains a colon"},
@@ -105,18 +108,11 @@ func TestAStockEventThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1,
 	})
 }
 
-// anyEnvelope is what an envelope is refused for, whatever is in it.
-func anyEnvelope(eventType string, data members) []refusal {
-	return slices.DeleteFunc(envelopeRefusals(eventType, data), func(r refusal) bool {
-		return strings.Contains(r.want, "taskExecutionId") || strings.Contains(r.want, `run"`)
-	})
-}
-
 func TestAStockEventTravelsWithWhatLaterVersionsAdd(t *testing.T) { // M2
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	for _, e := range []message.StockEvent{
-		{Reservation: &message.Reservation{EventKey: "inventory:a:1", SKU: "a", ReservationID: "1", Version: 1, Quantity: 1, Unknown: jsontext.Value(`{"warehouse":"north"}`)}},
-		{Count: &message.StockCount{EventKey: "inventory:a:2", SKU: "a", Version: 2, Stock: 7, Unknown: jsontext.Value(`{"warehouse":"north"}`)}},
+	for _, e := range []inventory.StockEvent{
+		{Reservation: &inventory.Reservation{EventKey: "inventory:a:1", SKU: "a", ReservationID: "1", Version: 1, Quantity: 1, Unknown: jsontext.Value(`{"warehouse":"north"}`)}},
+		{Count: &inventory.StockCount{EventKey: "inventory:a:2", SKU: "a", Version: 2, Stock: 7, Unknown: jsontext.Value(`{"warehouse":"north"}`)}},
 	} {
 		var m message.Message
 		var err error
@@ -128,49 +124,23 @@ func TestAStockEventTravelsWithWhatLaterVersionsAdd(t *testing.T) { // M2
 		if err != nil || m.ID != "transport-7" || m.CorrelationID != "a" {
 			t.Fatalf("%+v, %v", m, err)
 		}
-		if got, err := message.ParseStockEvent(m.Body); err != nil || !reflect.DeepEqual(got, e) {
+		if got, err := inventory.ParseStockEvent(m.Body); err != nil || !reflect.DeepEqual(got, e) {
 			t.Errorf("%s came back as %+v, %v", m.Body, got, err)
 		}
 	}
 }
 
-func TestAWebhookBodyIsReadOrRefusedWithItsCause(t *testing.T) { // M1, M2, M3
-	whole := members{"requestId": `"req-4401"`, "resource": `"invoice-7"`, "version": `3`, "state": `{"paid":true}`}
-	got, err := message.ParseChange([]byte(whole.with(members{"later": "1"}).object()))
-	want := message.Change{RequestID: "req-4401", Resource: "invoice-7", Version: 3, State: jsontext.Value(`{"paid":true}`), Unknown: jsontext.Value(`{"later":1}`)}
-	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got  %+v, %v\nwant %+v", got, err, want)
-	}
-	refuses(t, message.ParseChange, []refusal{
-		{"nothing", "", "EOF"},
-		{"no object", "[]", "JSON array"},
-		{"two values", whole.object() + "{}", "after top-level value"},
-		{"no request", whole.with(members{"requestId": ""}).object(), "requestId is missing"},
-		{"a request that is too long", whole.with(members{"requestId": `"` + strings.Repeat("x", 129) + `"`}).object(), "requestId has 129 bytes"},
-		{"a request with a line break", whole.with(members{"requestId": `"a\r\n"`}).object(), `requestId contains '\r'`},
-		{"no resource", whole.with(members{"resource": ""}).object(), "resource is missing"},
-		{"a resource with a colon", whole.with(members{"resource": `"a:b"`}).object(), "resource contains a colon"},
-		{"no version", whole.with(members{"version": ""}).object(), "version is 0"},
-		{"no state", whole.with(members{"state": ""}).object(), "state is missing"},
-		{"a state that is no object", whole.with(members{"state": "[]"}).object(), "state is missing, or not an object"},
-		{"duplicate names", `{"version":1,"version":2}`, "duplicate object member name"},
-	})
-}
-
 // FuzzParseStockEvent: a body is refused as poison, or read into exactly one event
 // that comes back the same after it has travelled (M1, M2).
 func FuzzParseStockEvent(f *testing.F) {
-	for eventType, data := range map[string]members{message.TypeReservation: reservationData, message.TypeStockCount: countData} {
+	for eventType, data := range map[string]members{inventory.TypeReservation: reservationData, inventory.TypeStockCount: countData} {
 		f.Add([]byte(envelopeOf(eventType, data).object()))
 		f.Add([]byte(envelopeOf(eventType, data.with(members{"x": `{"y":[1.50]}`})).object()))
-		for _, r := range anyEnvelope(eventType, data) {
-			f.Add([]byte(r.body))
-		}
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		e, err := message.ParseStockEvent(body)
+		e, err := inventory.ParseStockEvent(body)
 		if err != nil {
-			if !errors.Is(err, message.ErrPoison) || e != (message.StockEvent{}) {
+			if !errors.Is(err, message.ErrPoison) || e != (inventory.StockEvent{}) {
 				t.Fatalf("refused with %v, and there is %+v", err, e)
 			}
 			return
@@ -186,9 +156,67 @@ func FuzzParseStockEvent(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%+v cannot be sent: %v", e, err)
 		}
-		again, err := message.ParseStockEvent(m.Body)
+		again, err := inventory.ParseStockEvent(m.Body)
 		if err != nil || again.Key() != e.Key() || again.SKU() != e.SKU() {
 			t.Fatalf("%s came back as %+v, %v, was %+v", m.Body, again, err, e)
 		}
 	})
+}
+
+func TestParseStockEvent_DotNetAndDapr(t *testing.T) {
+	plain := envelopeOf(inventory.TypeStockCount, countData)
+	want := inventory.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}
+	for name, fields := range map[string]members{
+		"round-trip time":     {"time": `"2026-01-02T03:04:05.1234567+00:00"`},
+		"time without offset": {"time": `"2026-01-02T03:04:05.1234567"`},
+		"null attributes":     {"time": "null", "subject": "null", "datacontenttype": "null", "data_base64": "null"},
+		"Dapr":                {"datacontenttype": `"application/json; charset=utf-8"`, "pubsubname": `"bus"`, "tracestate": `""`},
+		"JSON suffix":         {"datacontenttype": `"application/vnd.shop+json"`},
+		"BinaryData":          {"data": "", "data_base64": `"` + base64.StdEncoding.EncodeToString([]byte(countData.object())) + `"`},
+		"PascalCase":          {"data": `{"EventKey":"inventory:sku-42:count:1","Sku":"sku-42","Version":9,"Stock":100}`},
+	} {
+		for _, mark := range []string{"", "\ufeff"} {
+			got, err := inventory.ParseStockEvent([]byte(mark + plain.with(fields).object()))
+			if err != nil || !reflect.DeepEqual(got.Count, &want) {
+				t.Errorf("%s after %q: got %+v, %v", name, mark, got.Count, err)
+			}
+		}
+	}
+}
+
+// members are the fields of a JSON object. An empty value is left out.
+type members map[string]string
+
+// object writes members in a fixed order, without those left out.
+func (m members) object() string {
+	var texts []string
+	for _, name := range slices.Sorted(maps.Keys(m)) {
+		if m[name] != "" {
+			texts = append(texts, `"`+name+`":`+m[name])
+		}
+	}
+	return "{" + strings.Join(texts, ",") + "}"
+}
+
+// with is a copy in which some members differ.
+func (m members) with(others members) members {
+	all := maps.Clone(m)
+	maps.Copy(all, others)
+	return all
+}
+
+func envelopeOf(eventType string, data members) members {
+	return members{"specversion": `"1.0"`, "id": `"1"`, "source": `"/shop"`, "type": `"` + eventType + `"`, "data": data.object()}
+}
+
+type refusal struct{ name, body, want string }
+
+func refuses(t *testing.T, parse func([]byte) (inventory.StockEvent, error), tests []refusal) {
+	t.Helper()
+	for _, test := range tests {
+		got, err := parse([]byte(test.body))
+		if !errors.Is(err, message.ErrPoison) || !strings.Contains(err.Error(), test.want) || got != (inventory.StockEvent{}) {
+			t.Errorf("%s: got %+v, %v; want an error about %s", test.name, got, err, test.want)
+		}
+	}
 }

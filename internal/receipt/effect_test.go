@@ -1,0 +1,52 @@
+package receipt_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/inventory"
+	"oneeffect/internal/receipt"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// add returns an unversioned event that rejects a negative total.
+func add(key string, amount int64) receipt.Event {
+	return receipt.Event{Key: key, Entity: "sku-42", Effect: func(state jsontext.Value) (jsontext.Value, error) {
+		total := inventory.Stock(receipt.Item{State: state}) + amount
+		if total < 0 {
+			return nil, &receipt.Rejection{Reason: "Negative", Err: errors.New("below zero")}
+		}
+		return inventory.State(total), nil
+	}}
+}
+
+func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) { // R10
+	inWorld(t, func(t *testing.T, w *world) {
+		b := w.book("projector-1")
+		w.record(b, add("a", 5), "A", receipt.Applied)
+		w.record(b, add("b", 2), "B", receipt.Applied)
+		w.hub.Jump(10 * keep)
+		w.record(b, add("a", 5), "C", receipt.Duplicate)
+		w.wantStock(7, 0, 2)
+	})
+}
+
+func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) { // R11
+	inWorld(t, func(t *testing.T, w *world) {
+		if err := w.hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+		w.record(w.book("projector-1"), add("deposit", 5), "A", receipt.Applied)
+		w.record(w.book("projector-2"), add("withdrawal", -4), "B", receipt.Applied)   // its replica lacks the deposit
+		w.record(w.book("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // the state no longer allows it
+		_, err := w.book("projector-4").Record(t.Context(), add("overdraft", -4), receipt.Delivery{})
+		if r, ok := errors.AsType[*receipt.Rejection](err); !ok || r.Reason != "Negative" {
+			t.Errorf("got %v, want a rejection", err)
+		}
+		w.hub.EndLag("inventory")
+		w.wantStock(1, 0, 2)
+	})
+}

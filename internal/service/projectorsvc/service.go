@@ -1,0 +1,118 @@
+// Package projectorsvc assembles the projector service: the inventory projection and
+// the webhook endpoint.
+package projectorsvc
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/inventory"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/projector"
+	"oneeffect/internal/receipt"
+	"oneeffect/internal/servicebus"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// webhookBudget is shorter than the HTTP server's write timeout.
+const webhookBudget = 30 * time.Second
+
+// Service is a projector with its connections. It runs once.
+type Service struct {
+	cfg       Config
+	deps      process.Deps
+	conns     process.Connections
+	stores    []*cosmos.ReceiptStore
+	projector *projector.Projector
+	receiver  servicebus.Receiver
+	mux       *http.ServeMux
+	unready   context.CancelFunc // fails /readyz from the start of a shutdown
+}
+
+// New validates the configuration and creates the clients. It does not use the network.
+func New(cfg Config, deps process.Deps) (*Service, error) {
+	deps = deps.WithDefaults()
+	counters, err := projector.NewCounters(deps.Telemetry.Metrics.Meter("oneeffect/projector"))
+	if err := errors.Join(err, cfg.Validate(), cfg.check()); err != nil {
+		return nil, err
+	}
+	s := &Service{cfg: cfg, deps: deps, mux: http.NewServeMux()}
+	throttle := servicebus.NewThrottle()
+	if s.conns, err = cfg.Open(deps, throttle.Pull); err != nil {
+		return nil, err
+	}
+	book := func(store *cosmos.ReceiptStore) *receipt.Book {
+		return &receipt.Book{Store: store, Timeout: cfg.StoreLimit, Keep: cfg.KeepReceipts}
+	}
+	stock, resources := s.conns.Cosmos.Receipts(inventory.Layout), s.conns.Cosmos.Webhooks()
+	s.stores = append(s.stores, stock)
+	if len(cfg.Secrets) > 0 {
+		s.stores = append(s.stores, resources)
+	}
+	s.projector = inventory.NewProjector(book(stock), counters, deps.Log)
+	s.receiver = servicebus.Receiver{
+		Client: s.conns.ServiceBus, Topic: cfg.Topic, Subscription: cfg.Subscription, Sessions: true, Slots: cfg.Slots,
+		LockDuration: cfg.Lock, SettleTimeout: cfg.SettleTimeout, Grace: cfg.Grace - cfg.SettleTimeout - horizon.Closing,
+		Throttle: throttle, Log: deps.Log, Attachment: &servicebus.Attachment{},
+	}
+	webhooks := &projector.Webhooks{
+		Book: book(resources), Secrets: cfg.Secrets, MaxBody: cfg.WebhookBody, Budget: webhookBudget,
+		Slots: make(chan struct{}, cfg.WebhookSlots), Counters: counters, Log: deps.Log,
+	}
+	s.mux.Handle("/webhooks/", process.Watched(deps.Telemetry, "projector", webhooks.Handler()))
+	running, cancel := context.WithCancel(context.Background())
+	s.unready = cancel
+	process.Probes(running, s.mux, deps.Log, s.Ready)
+	return s, nil
+}
+
+// Handler serves the webhooks and the health probes.
+func (s *Service) Handler() http.Handler { return s.mux }
+
+// Ready reports an unreachable or missing container, and a missing subscription. It
+// ignores a Service Bus outage, during which webhooks still work.
+func (s *Service) Ready(ctx context.Context) error {
+	var errs []error
+	for _, store := range s.stores {
+		errs = append(errs, store.Check(ctx))
+	}
+	if err := s.receiver.Attachment.Check(ctx); errors.Is(err, message.ErrNotFound) {
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// Run applies messages until ctx is cancelled, then drains and closes the connections.
+func (s *Service) Run(ctx context.Context) error { return s.Serve(ctx, nil) }
+
+// Serve is Run that also serves Handler on listener, unless it is nil.
+func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
+	log := s.deps.Log
+	_, unchecked := horizon.Check(s.cfg.horizon())
+	horizon.Log(ctx, log, unchecked)
+	log.LogAttrs(ctx, slog.LevelInfo, "sources of webhooks", slog.Any("sources", slices.Sorted(maps.Keys(s.cfg.Secrets))))
+
+	group, ctx := errgroup.WithContext(ctx)
+	context.AfterFunc(ctx, s.unready)
+	if listener != nil {
+		group.Go(func() error { return process.Serve(ctx, listener, s.mux, s.receiver.Grace) })
+	}
+	group.Go(func() error { return s.cfg.Profile(ctx, log) })
+	group.Go(func() error {
+		if err := s.Ready(ctx); err != nil {
+			log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
+		}
+		return s.receiver.Run(ctx, s.projector.Handle)
+	})
+	return errors.Join(group.Wait(), s.conns.Close(ctx, s.cfg.SettleTimeout))
+}
