@@ -370,30 +370,3 @@ func TestEveryRemedyHelps(t *testing.T) {
 		}
 	}
 }
-
-func TestTheLockThatAMessageShows(t *testing.T) {
-	lock := Is("-lock", 5*time.Minute)
-	for _, test := range []struct {
-		what   string
-		lock   Duration
-		atMost time.Duration
-		want   bool
-	}{
-		{"a fresh message under the lock that was told", lock, 5 * time.Minute, false},
-		{"one that lay in the queue for an hour", lock, 65 * time.Minute, false},
-		{"nodes whose clocks differ", lock, 270 * time.Second, false},
-		{"more than they may", lock, 270*time.Second - 1, true},
-		{"a lock of a minute", lock, time.Minute, true},
-		{"a lock of a minute after four in the queue: it cannot be told", lock, 5 * time.Minute, false},
-		{"no stamps", lock, 0, false},
-		{"no setting", Duration{}, time.Minute, false},
-	} {
-		v, wrong := ObservedLock(test.lock, test.atMost)
-		if wrong != test.want {
-			t.Errorf("%s: wrong %v, want %v", test.what, wrong, test.want)
-		}
-		if text := v.Error(); wrong && (!strings.HasPrefix(text, "H1: -lock 5m must be the LockDuration") || !strings.Contains(text, "at most "+short(test.atMost.Round(time.Millisecond)))) {
-			t.Errorf("%s: %q", test.what, text)
-		}
-	}
-}

@@ -2,7 +2,6 @@ package process
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -17,18 +16,17 @@ import (
 type Connections struct {
 	ServiceBus *servicebus.Client
 	Cosmos     *cosmos.Database
-
-	broker servicebus.Options
 }
 
 // Open creates the clients without any I/O: they connect, and retry, on first use.
 // throttled, if not nil, is called whenever Cosmos DB responds with 429.
 func (s *Settings) Open(d Deps, throttled func()) (c Connections, err error) {
 	d = d.WithDefaults()
-	if c.broker, err = s.brokerOptions(d); err != nil {
+	broker, err := s.brokerOptions(d)
+	if err != nil {
 		return Connections{}, err
 	}
-	if c.ServiceBus, err = dial(c.broker, d); err != nil {
+	if c.ServiceBus, err = dial(broker, d); err != nil {
 		return Connections{}, err
 	}
 	if c.Cosmos, err = s.store(d, throttled); err != nil {
@@ -100,7 +98,7 @@ func (s *Settings) StoreOptions() (cosmos.Options, error) { return s.storeOption
 func (s *Settings) storeOptions(d Deps) (cosmos.Options, error) {
 	o := cosmos.Options{
 		ApplicationID: s.ID, Endpoint: s.Endpoint, Database: s.Database, Timeout: s.StoreLimit, Key: s.CosmosKey,
-		Transport: d.CosmosTransport,
+		Containers: s.Containers, Concurrency: s.Concurrency, Transport: d.CosmosTransport,
 	}
 	if s.CosmosKey == "" {
 		identity, err := d.Identity()
@@ -130,27 +128,6 @@ func (s *Settings) BrokerHost() string {
 		}
 	}
 	return s.Namespace
-}
-
-// describeTimeout limits how long an unreachable management endpoint delays startup.
-const describeTimeout = 3 * time.Second
-
-// Describe reads the properties of a receiver's queue or subscription. It fails if the
-// process may receive from the entity but not read its description.
-func (c Connections) Describe(ctx context.Context, r servicebus.Receiver) (servicebus.Entity, error) {
-	if c.broker.NewConn != nil && c.broker.Management == nil {
-		return servicebus.Entity{}, errors.New("a custom dialer is set without a management transport")
-	}
-	manager, err := servicebus.Manage(c.broker)
-	if err != nil {
-		return servicebus.Entity{}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	if r.Queue != "" {
-		return manager.Queue(ctx, r.Queue)
-	}
-	return manager.Subscription(ctx, r.Topic, r.Subscription)
 }
 
 // Close closes the clients within limit, even if ctx is already cancelled.

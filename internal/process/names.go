@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
 )
 
@@ -14,6 +15,7 @@ type Names struct {
 	Queue              string
 	EventsTopic        string
 	EventsSubscription string
+	Containers         cosmos.ContainerNames
 }
 
 // QueueName returns the name of the task queue.
@@ -37,6 +39,10 @@ func (n *Names) flags() []nameFlag {
 		{&n.Queue, "queue", `name of the task queue (default "tasks")`},
 		{&n.EventsTopic, "events-topic", `name of the topic for completion events; a standalone worker publishes none unless this is set (default "task-events")`},
 		{&n.EventsSubscription, "events-subscription", `name of the orchestrator's subscription to completion events (default "orchestrator")`},
+		{&n.Containers.Claims, "claims-container", `name of the Cosmos DB container for claims (default "claims")`},
+		{&n.Containers.Executions, "executions-container", `name of the Cosmos DB container for executions (default "executions")`},
+		{&n.Containers.Inventory, "inventory-container", `name of the Cosmos DB container for the inventory projection (default "inventory")`},
+		{&n.Containers.Webhooks, "webhooks-container", `name of the Cosmos DB container for webhook state (default "webhooks")`},
 	}
 }
 

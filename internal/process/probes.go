@@ -10,6 +10,8 @@ import (
 	"net/http/pprof"
 	"net/netip"
 	"time"
+
+	"oneeffect/internal/message"
 )
 
 // probeLimit bounds the look that a probe takes.
@@ -30,7 +32,7 @@ func Probes(running context.Context, mux *http.ServeMux, log *slog.Logger, looks
 		}
 		if err := errors.Join(errs...); err != nil {
 			log.LogAttrs(ctx, slog.LevelWarn, "not ready", slog.Any("err", err))
-			http.Error(w, "not ready", http.StatusServiceUnavailable)
+			http.Error(w, "not ready: "+message.Line(err.Error()), http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ready")

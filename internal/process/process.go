@@ -38,6 +38,8 @@ type Settings struct {
 
 	Names
 
+	Concurrency int // expected concurrent Cosmos DB requests, which sizes the connection pool
+
 	format  logFormat
 	profile string
 }
@@ -114,6 +116,9 @@ func (s *Settings) checkBroker() error {
 func (s *Settings) checkStore() error {
 	if s.Endpoint == "" {
 		return errors.New("no Cosmos DB account is configured: set -cosmos-endpoint")
+	}
+	if err := cosmos.CheckEndpoint(s.Endpoint); err != nil {
+		return fmt.Errorf("-cosmos-endpoint: %w", err)
 	}
 	return nil
 }

@@ -25,14 +25,14 @@ type Config struct {
 	Probes      string // address for /livez and /readyz; empty: no port is opened
 	Slots       int
 	MaxAttempts int
-	MaxDelivery int // of the queue; zero: discovered
+	MaxDelivery int // of the queue; zero: unknown
 
 	Clock claim.Clock // nil: the system clock
 }
 
 // Defaults returns the default configuration, with no handlers and no probe address.
 func Defaults() Config {
-	c := Config{Settings: process.Defaults("worker"), Slots: 8, MaxAttempts: 8}
+	c := Config{Settings: process.Defaults("worker"), Slots: 8, MaxAttempts: 8, MaxDelivery: 10}
 	c.StoreLimit = 0 // derived
 	return c
 }
@@ -45,8 +45,8 @@ func (c *Config) Register(flags *flag.FlagSet) {
 	flags.StringVar(&c.Probes, "probes", c.Probes, "listen address for /livez and /readyz, printed at startup")
 	flags.IntVar(&c.Slots, "slots", c.Slots, "maximum number of tasks that run concurrently")
 	flags.IntVar(&c.MaxAttempts, "max-attempts", c.MaxAttempts, "number of times a task may be interrupted by a crash or an expired lease before it fails")
-	flags.IntVar(&c.MaxDelivery, "max-delivery", c.MaxDelivery, "max delivery count of the queue, used only to check -max-attempts (default: discovered with the lock duration)")
-	flags.DurationVar(&c.Lock, "lock", c.Lock, "lock duration of the queue or subscription (default: discovered)")
+	flags.IntVar(&c.MaxDelivery, "max-delivery", c.MaxDelivery, "max delivery count of the queue, used only to check -max-attempts")
+	flags.DurationVar(&c.Lock, "lock", c.Lock, "lock duration of the queue or subscription (default: observed on the first message)")
 	flags.DurationVar(&c.Lease, "lease", c.Lease, "duration of the lease on a claim, in whole seconds (default: the lock duration, at least 15s)")
 	flags.DurationVar(&c.Renewal, "renewal", c.Renewal, "interval between lease renewals (default: a third of -lease)")
 	flags.DurationVar(&c.OwnerMargin, "owner-margin", c.OwnerMargin, "time before an unrenewed lease expires at which the worker cancels its call (default: a sixth of -lease, at most 10s)")

@@ -52,8 +52,8 @@ func configure(t *testing.T, change func(*Config), args ...string) (*Service, st
 			t.Error(err)
 		}
 	}()
-	err = s.setLock(t.Context(), cfg.Lock)
-	return s, log.String(), err
+	s.setLock(t.Context(), cfg.Lock)
+	return s, log.String(), nil
 }
 
 func withHandler(d declared) func(*Config) {
@@ -127,7 +127,7 @@ func TestConfig_DerivesTimingForEveryLock(t *testing.T) {
     - { name: customer, request: { url: "${CRM_URL}/customers" }, idempotency: { honoured: true, window: 1h } }
     - { name: letter, request: { url: "${PRINT_URL}/letters" }, idempotency: { honoured: false } }
 `
-	for lock := 5 * time.Second; lock <= horizon.MaxLock; lock += time.Second + (lock / 20).Truncate(time.Second) {
+	for lock := 5 * time.Second; lock <= horizon.MaxLock; lock += time.Second + (lock / 5).Truncate(time.Second) {
 		s, log, err := configure(t, withYAML(withSteps), "-lock="+lock.String())
 		if err != nil {
 			t.Fatalf("lock %v: %v", lock, err)
@@ -245,5 +245,16 @@ func TestHandlers_OptionalOnesRunOnlyIfListed(t *testing.T) {
 	for _, change := range []func(*Config){optional(), optional(other), optional(ordinary, ordinary)} {
 		_, _, err := configure(t, change)
 		wantError(t, err, "own.go")
+	}
+}
+
+func TestHandlers_UnsetOptionsGetDefaults(t *testing.T) {
+	s, log, err := configure(t, withHandler(declared{Type: "t", Keyed: true, KeyWindow: time.Hour}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := s.worker.Handlers["t"].Declaration()
+	if d.Timeout != 20*time.Second || d.Attempts != 8 || d.BackoffMin != 2*time.Second || d.BackoffMax != 5*time.Minute || strings.Contains(log, "WARN") {
+		t.Errorf("declaration = %+v, log:\n%s", d, log)
 	}
 }

@@ -3,13 +3,13 @@
 package workersvc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -29,6 +29,7 @@ type Service struct {
 	cfg       Config
 	deps      process.Deps
 	timing    horizon.Timing // provisional until the lock duration is known
+	lockKnown sync.Once
 	conns     process.Connections
 	transport *http.Transport // nil if the caller supplied one
 	worker    *worker.Worker
@@ -43,19 +44,21 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		s.transport = downstream.NewTransport()
 		s.deps.HTTPTransport = s.transport
 	}
+	cfg.Handlers, cfg.Optional = withDefaults(cfg.Handlers), withDefaults(cfg.Optional)
 	handlers, err := cfg.loadHandlers(s.deps)
 	timing, timingErr := cfg.startupTiming(declarations(handlers))
 	if err := errors.Join(cfg.Validate(), cfg.check(), err, timingErr); err != nil {
 		return nil, err
 	}
 	s.timing = timing
-	cfg.StoreLimit = timing.StoreTimeout
+	cfg.StoreLimit, cfg.Concurrency = timing.StoreTimeout, cfg.Slots
 	throttle := servicebus.NewThrottle()
 	if s.conns, err = cfg.Open(s.deps, throttle.Pull); err != nil {
 		return nil, err
 	}
 	s.receiver = servicebus.Receiver{
 		Client: s.conns.ServiceBus, Queue: cfg.QueueName(), Slots: cfg.Slots,
+		LockDuration: cfg.Lock, SettleTimeout: timing.SettleTimeout, Grace: timing.Drain(),
 		Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	if s.worker, err = s.newWorker(handlers); err != nil {
@@ -87,6 +90,10 @@ func (s *Service) newWorker(handlers map[string]message.Handler) (*worker.Worker
 		},
 		Handlers: handlers,
 		Publish:  events.Send,
+		Upgraded: func(ctx context.Context) bool {
+			version, err := s.conns.Cosmos.Format(ctx)
+			return err == nil && version >= cosmos.Format2
+		},
 		Log:      s.deps.Log,
 		Counters: counters,
 	}, nil
@@ -94,11 +101,14 @@ func (s *Service) newWorker(handlers map[string]message.Handler) (*worker.Worker
 
 // setLock derives the worker's durations from the lock duration. It is called once, before
 // the first message is handled.
-func (s *Service) setLock(ctx context.Context, lock time.Duration) error {
+func (s *Service) setLock(ctx context.Context, lock time.Duration) {
 	handlers := declarations(s.worker.Handlers)
 	t, warnings, err := s.cfg.timing(lock, handlers)
 	if err != nil {
-		return err
+		// The durations that New validated are safe with any lock. Exiting here would
+		// spend a delivery on every restart.
+		t = s.timing
+		s.deps.Log.LogAttrs(ctx, slog.LevelError, "the configuration does not fit the queue's lock duration", slog.Any("err", err))
 	}
 	s.deps.Log.LogAttrs(ctx, slog.LevelInfo, "timing", slog.String("settings", t.Flags()))
 	for _, warning := range warnings {
@@ -115,7 +125,12 @@ func (s *Service) setLock(ctx context.Context, lock time.Duration) error {
 		MaxAttempts: s.cfg.MaxAttempts, Keep: t.Keep,
 	}
 	w.BusyWait, w.PublishTimeout, w.SettleTimeout, w.KeyMargin = t.BusyWait, t.PublishTimeout, t.SettleTimeout, t.KeyMargin
-	return nil
+}
+
+// handle is the receiver's callback. The first delivery reveals the lock duration.
+func (s *Service) handle(ctx context.Context, d message.Delivery) message.Settlement {
+	s.lockKnown.Do(func() { s.setLock(ctx, d.Lock) })
+	return s.worker.Handle(ctx, d)
 }
 
 // Run handles messages until ctx is cancelled, then drains and closes the connections.
@@ -144,33 +159,29 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 		started(address)
 	}
 	group.Go(func() error { return s.cfg.Profile(running, s.deps.Log) })
-	group.Go(func() error { return process.Receive(running, s.receiver, s.worker.Handle) })
+	group.Go(func() error { return process.Receive(running, s.receiver, s.handle) })
 	err = group.Wait()
 	rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timing.SettleTimeout)
 	defer cancel()
 	return errors.Join(err, s.worker.Wait(rest))
 }
 
-// start checks Cosmos DB and finds the lock duration. An unreachable service is not an
-// error, because a worker may start before its dependencies.
+// start checks Cosmos DB. An unreachable account is not an error, because a worker may
+// start before its dependencies.
 func (s *Service) start(ctx context.Context) error {
-	if err := s.conns.Cosmos.Claims().CheckClock(ctx); errors.Is(err, cosmos.ErrNoClock) {
+	if s.cfg.Lock != 0 {
+		s.lockKnown.Do(func() { s.setLock(ctx, s.cfg.Lock) })
+	}
+	err := s.conns.Cosmos.Claims().CheckClock(ctx)
+	if errors.Is(err, cosmos.ErrNoClock) {
 		return err
-	} else if err != nil {
+	}
+	if err == nil { // an empty database must get its format version before the first claim
+		_, err = s.conns.Cosmos.Format(ctx)
+	}
+	if err != nil {
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
 	}
-	lock := s.cfg.Lock
-	if lock == 0 {
-		entity, err := s.conns.Describe(ctx, s.receiver)
-		if err != nil {
-			s.deps.Log.LogAttrs(ctx, slog.LevelInfo, "lock duration not readable", slog.Any("err", err))
-		}
-		lock, s.cfg.MaxDelivery = entity.Lock, cmp.Or(s.cfg.MaxDelivery, entity.MaxDelivery)
-	}
-	if err := s.setLock(ctx, lock); err != nil {
-		return err
-	}
-	s.receiver.LockDuration, s.receiver.SettleTimeout, s.receiver.Grace = s.timing.Lock, s.timing.SettleTimeout, s.timing.Drain()
 	return nil
 }
 
