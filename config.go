@@ -1,0 +1,163 @@
+package oneeffect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
+
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/telemetry"
+)
+
+// Config configures a [Worker]. It needs a Service Bus namespace and a Cosmos DB account.
+// Every other field has a default, which its zero value selects.
+//
+// Errors refer to a field by the worker flag shown in its comment. The flags without a
+// field, which override derived durations, are read by [ConfigFromEnv] and [ConfigFromArgs].
+type Config struct {
+	ServiceBusNamespace        string // -servicebus-namespace: host name, accessed with Credential
+	ServiceBusConnectionString string // takes precedence over ServiceBusNamespace
+	CosmosEndpoint             string // -cosmos-endpoint
+	CosmosKey                  string // empty: use Credential
+
+	Queue           string // -queue; default "tasks"
+	EventsTopic     string // -events-topic; default "task-events"
+	Database        string // -cosmos-database; default "oneeffect"
+	ClaimsContainer string // -claims-container; default "claims"
+
+	ID            string        // -id: name of this process; default: the host name
+	Concurrency   int           // -slots: tasks that run at once; default 8
+	LockDuration  time.Duration // -lock; default: observed on the first message
+	ShutdownGrace time.Duration // -grace: time that Run may take after cancellation; default 90s
+	ProbeAddress  string        // -probes: serve /livez and /readyz here; default: no port
+
+	HandlersFile string // -handlers: YAML handlers to run in addition to the Go ones
+	HandlersYAML []byte // the contents of such a file, for use with go:embed
+	// Getenv resolves ${NAME} in YAML handlers. The default is os.Getenv.
+	Getenv func(string) string
+
+	// Credential defaults to the one that AZURE_TOKEN_CREDENTIALS selects.
+	Credential azcore.TokenCredential
+	// Logger defaults to slog.Default.
+	Logger *slog.Logger
+	// TracerProvider and MeterProvider default to no telemetry. If both are nil in a Config
+	// that was read from the environment, the OTEL_ variables apply.
+	TracerProvider trace.TracerProvider
+	MeterProvider  metric.MeterProvider
+
+	// HTTPTransport carries the calls of YAML handlers and of [Worker.HTTPClient]. It must
+	// not retry requests.
+	HTTPTransport http.RoundTripper
+	// ServiceBusDialer opens AMQP connections, for example over WebSockets.
+	ServiceBusDialer func(context.Context) (net.Conn, error)
+	// CosmosTransport carries Cosmos DB requests. An *http.Client implements it.
+	CosmosTransport policy.Transporter
+
+	parsed *workersvc.Config // from flags and variables; nil otherwise
+}
+
+// bindings pairs each plain field with its counterpart in the service's configuration.
+func (c *Config) bindings(s *workersvc.Config) []binding {
+	return []binding{
+		bind(&c.ServiceBusNamespace, &s.Namespace),
+		bind(&c.ServiceBusConnectionString, &s.ConnectionString),
+		bind(&c.CosmosEndpoint, &s.Endpoint),
+		bind(&c.CosmosKey, &s.CosmosKey),
+		bind(&c.Queue, &s.Queue),
+		bind(&c.EventsTopic, &s.EventsTopic),
+		bind(&c.Database, &s.Database),
+		bind(&c.ClaimsContainer, &s.Containers.Claims),
+		bind(&c.ID, &s.ID),
+		bind(&c.Concurrency, &s.Slots),
+		bind(&c.LockDuration, &s.Lock),
+		bind(&c.ShutdownGrace, &s.Grace),
+		bind(&c.ProbeAddress, &s.Probes),
+		bind(&c.HandlersFile, &s.HandlersFile),
+	}
+}
+
+type binding struct {
+	load  func() // copies the service's value to the public field
+	store func() // copies the public field to the service
+	fill  func() // load, if the public field is zero
+}
+
+func bind[T comparable](public, service *T) binding {
+	return binding{
+		load:  func() { *public = *service },
+		store: func() { *service = *public },
+		fill:  func() { *public = cmp.Or(*public, *service) },
+	}
+}
+
+// ConfigFromEnv reads the variables of the worker command: SERVICEBUS_CONNECTION_STRING,
+// COSMOS_KEY, and ONEEFFECT_WORKER_FLAG for each flag, such as
+// ONEEFFECT_WORKER_COSMOS_ENDPOINT. Missing values are reported by [Worker.Run], so the
+// caller can still set them.
+func ConfigFromEnv() (Config, error) { return ConfigFromArgs(nil) }
+
+// ConfigFromArgs is [ConfigFromEnv] followed by the worker command's flags, usually
+// os.Args[1:]. For -h it prints the usage and returns [flag.ErrHelp].
+func ConfigFromArgs(args []string) (Config, error) {
+	s := workersvc.Defaults()
+	flags := flag.NewFlagSet("worker", flag.ContinueOnError)
+	s.Register(flags)
+	if err := errors.Join(s.FromEnvironment(flags, os.Environ()), flags.Parse(args)); err != nil {
+		return Config{}, err
+	}
+	if flags.NArg() > 0 {
+		return Config{}, fmt.Errorf("%q is not a flag: -h lists them", flags.Arg(0))
+	}
+	c := Config{Logger: s.Logger(os.Stderr), parsed: &s}
+	for _, b := range c.bindings(&s) {
+		b.load()
+	}
+	return c, nil
+}
+
+// service returns the configuration of the worker service, without Go handlers.
+func (c Config) service() workersvc.Config {
+	s := workersvc.Defaults()
+	for _, b := range c.bindings(&s) {
+		b.fill()
+	}
+	if c.parsed != nil {
+		s = *c.parsed
+	}
+	for _, b := range c.bindings(&s) {
+		b.store()
+	}
+	s.HandlersYAML = c.HandlersYAML
+	return s
+}
+
+// deps returns the service's dependencies. The caller must call Telemetry.Shutdown, which
+// leaves the caller's own providers running.
+func (c Config) deps(ctx context.Context, id string) (d process.Deps, err error) {
+	d = process.Deps{
+		Telemetry:  telemetry.Providers{Traces: c.TracerProvider, Metrics: c.MeterProvider},
+		Credential: c.Credential, Getenv: c.Getenv,
+		Dial: c.ServiceBusDialer, CosmosTransport: c.CosmosTransport, HTTPTransport: c.HTTPTransport,
+	}
+	if d.Getenv == nil {
+		d.Getenv = os.Getenv
+	}
+	if c.parsed != nil && c.TracerProvider == nil && c.MeterProvider == nil {
+		d.Telemetry, err = telemetry.Start(ctx, telemetry.Options{Service: "worker", Instance: id, Version: process.Version(), Getenv: os.Getenv})
+	}
+	d.Log = d.Telemetry.Logger(cmp.Or(c.Logger, slog.Default()))
+	return d, err
+}

@@ -1,0 +1,94 @@
+package oneeffect
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+// Task is the input of a handler.
+type Task[P any] struct {
+	// ID is the execution ID, or in standalone mode the ID derived from the message's key.
+	ID   string
+	Type string
+	// Payload is decoded with encoding/json. A number in an interface value is a
+	// json.Number, so no digit is lost.
+	Payload P
+	// IdempotencyKey is the same on every attempt and differs between steps. It is empty
+	// for an [AtMostOnce] call.
+	IdempotencyKey string
+	// FirstCallAt does not change once a call may have been applied. Use it instead of
+	// time.Now in a request.
+	FirstCallAt time.Time
+	// MessageKey is the key found in the message, in standalone mode.
+	MessageKey string
+	// HTTPClient is [Worker.HTTPClient].
+	HTTPClient *http.Client
+
+	results map[string]message.StepResult
+}
+
+// Handle registers the handler of a task type. [Worker.Run] reports invalid arguments.
+//
+// fn must cause at most one effect, and return when ctx is cancelled. Use [HandleSteps]
+// for several effects. A payload that does not decode into P fails the task without a call.
+// The text of a returned error is logged, so it should not contain secrets.
+//
+// The result is stored as JSON. If it is a string, or has a method ResultRef() string, that
+// value also becomes the reference in the completion event.
+func Handle[P, R any](w *Worker, taskType string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) {
+	h := w.newHandler(taskType, opts)
+	h.steps = append(h.steps, newStep(w, "", idempotency, fn, h.options))
+}
+
+// Steps is a task type that makes several calls in order.
+type Steps[P any] struct {
+	worker  *Worker
+	handler *handler
+}
+
+// HandleSteps registers a task type whose calls are then added with [AddStep]. Each result
+// is stored before the next step starts, and a completed step never runs again. The last
+// step's result is the task's result.
+//
+// [WithTimeout], [WithVersion] and [WithHealthCheck] set defaults for the steps.
+func HandleSteps[P any](w *Worker, taskType string, opts ...Option) *Steps[P] {
+	h := w.newHandler(taskType, opts)
+	h.stepwise = true
+	h.options.require(h.options.lookup == nil, "WithLookup applies to one step: pass it to AddStep")
+	return &Steps[P]{worker: w, handler: h}
+}
+
+// AddStep appends a step. At most one step of a task may be [AtMostOnce]. The name is part
+// of the step's idempotency key, so do not change it while tasks are in progress.
+func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) Step[P, R] {
+	s.worker.checkNotStarted()
+	h := s.handler
+	o := options{timeout: h.options.timeout, plan: h.options.plan, health: h.options.health}.with(opts)
+	o.require(o.task == taskOptions{}, "attempts, backoff and limits apply to the whole task: pass them to HandleSteps")
+	h.steps = append(h.steps, newStep(s.worker, name, idempotency, fn, o))
+	return Step[P, R]{name: name}
+}
+
+// Step gives later steps typed access to a step's result.
+type Step[P, R any] struct{ name string }
+
+// Result returns the step's stored result. Call it before the later step calls its
+// downstream: the error is [Permanent].
+func (s Step[P, R]) Result(t Task[P]) (result R, err error) {
+	stored, done := t.results[s.name]
+	switch {
+	case !done:
+		return result, Permanent(fmt.Errorf("step %s has no result yet: only later steps can read it", s.name))
+	case len(stored.Value) == 0:
+		return result, Permanent(fmt.Errorf("the result of step %s was not stored: it must encode to at most %d bytes of JSON", s.name, claim.MaxStepValue))
+	}
+	if err := decode(stored.Value, &result); err != nil {
+		return result, Permanent(fmt.Errorf("decode the result of step %s: %w", s.name, err))
+	}
+	return result, nil
+}

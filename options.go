@@ -1,0 +1,128 @@
+package oneeffect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// Idempotency declares how a downstream treats a repeated call. Create one with
+// [Idempotent] or [AtMostOnce].
+type Idempotency struct {
+	window     time.Duration
+	atMostOnce bool
+}
+
+// Idempotent declares that the downstream applies calls with the same
+// [Task.IdempotencyKey] only once, and retains a key for at least window. The handler must
+// send that key, and the same request, on every attempt.
+func Idempotent(window time.Duration) Idempotency { return Idempotency{window: window} }
+
+// AtMostOnce declares that a repeated call could have a second effect. The worker calls
+// the handler once and dead-letters the task on any failure, including a crash. The handler
+// and its SDK must not retry either.
+func AtMostOnce() Idempotency { return Idempotency{atMostOnce: true} }
+
+// Option configures a handler or a step.
+type Option func(*options)
+
+type options struct {
+	task    taskOptions
+	timeout time.Duration
+	plan    string
+	health  func(context.Context) error
+	lookup  any // a lookupFunc, whose type arguments only the step knows
+	err     error
+}
+
+// taskOptions apply to a whole task and not to one step.
+type taskOptions struct {
+	attempts               int
+	backoffMin, backoffMax time.Duration
+	limits                 message.Limits
+}
+
+func (o options) with(opts []Option) options {
+	for _, opt := range opts {
+		opt(&o)
+	}
+	return o
+}
+
+func (o *options) require(valid bool, format string, args ...any) {
+	if !valid {
+		o.err = errors.Join(o.err, fmt.Errorf(format, args...))
+	}
+}
+
+// WithTimeout limits one call. The default is 20 seconds. The timeout may exceed the
+// queue's lock duration, because the worker renews the lock.
+func WithTimeout(d time.Duration) Option {
+	return func(o *options) {
+		o.timeout = d
+		o.require(d > 0, "WithTimeout(%v): the timeout must be positive", d)
+	}
+}
+
+// WithAttempts sets how many idempotent calls may have an unknown outcome before the task
+// fails. The default is 8.
+func WithAttempts(n int) Option {
+	return func(o *options) {
+		o.task.attempts = n
+		o.require(n > 0, "WithAttempts(%d): there must be at least 1 attempt", n)
+	}
+}
+
+// WithBackoff sets the wait between attempts, which doubles from first up to limit. The
+// defaults are 2 seconds and 5 minutes. The worker waits at least one second.
+func WithBackoff(first, limit time.Duration) Option {
+	return func(o *options) {
+		o.task.backoffMin, o.task.backoffMax = first, limit
+		o.require(first > 0 && first <= limit, "WithBackoff(%v, %v): the first wait must be positive and at most the limit", first, limit)
+	}
+}
+
+// WithConcurrency limits how many tasks of this type one worker runs at once.
+func WithConcurrency(n int) Option {
+	return func(o *options) {
+		o.task.limits.Concurrency = n
+		o.require(n > 0, "WithConcurrency(%d): the limit must be at least 1", n)
+	}
+}
+
+// WithRate limits one worker to n calls per period for this task type.
+func WithRate(n int, period time.Duration) Option {
+	return func(o *options) {
+		o.task.limits.Rate = float64(n) / period.Seconds()
+		o.require(n > 0 && period > 0, "WithRate(%d, %v): both values must be positive", n, period)
+	}
+}
+
+// WithVersion labels how a handler builds its request. Change it when a deployment changes
+// the endpoint, the body or the way the key is sent. A task that may already have called
+// the downstream is then retried only by a worker with its original version.
+func WithVersion(version string) Option {
+	return func(o *options) { o.plan = message.PlanDigest(version) }
+}
+
+// WithHealthCheck sets a read-only check of the downstream. During an outage, the worker
+// waits for it to return nil instead of risking an [AtMostOnce] task as a probe.
+func WithHealthCheck(check func(context.Context) error) Option {
+	return func(o *options) { o.health = check }
+}
+
+type lookupFunc[P, R any] func(context.Context, Task[P]) (R, bool, error)
+
+// WithLookup sets a read-only function that asks the downstream whether the effect exists.
+// The worker calls it when the outcome is unknown and a retry is not safe. If it finds the
+// effect, its result completes the call. Otherwise the task is dead-lettered, because the
+// original request may still arrive.
+func WithLookup[P, R any](lookup func(context.Context, Task[P]) (result R, found bool, err error)) Option {
+	return func(o *options) {
+		o.lookup = lookupFunc[P, R](lookup)
+		o.require(lookup != nil, "WithLookup: the function is nil")
+	}
+}

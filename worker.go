@@ -1,0 +1,79 @@
+package oneeffect
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync/atomic"
+
+	"oneeffect/internal/service/workersvc"
+)
+
+// Worker receives tasks and runs their handlers. Register the handlers from one goroutine,
+// then call [Worker.Run] once.
+type Worker struct {
+	cfg      Config
+	client   *http.Client
+	handlers []*handler
+	started  atomic.Bool
+	running  atomic.Pointer[workersvc.Service]
+}
+
+// NewWorker returns a worker with no Go handlers. It does no I/O.
+func NewWorker(cfg Config) *Worker {
+	return &Worker{cfg: cfg, client: newHTTPClient(cfg.HTTPTransport)}
+}
+
+// Run handles tasks until ctx is cancelled. It then lets running tasks finish within
+// [Config.ShutdownGrace] and returns nil.
+//
+// Run returns an error for an invalid configuration or handler. It keeps retrying while
+// Service Bus or Cosmos DB is unreachable; [Worker.Ready] and the log give the cause.
+func (w *Worker) Run(ctx context.Context) (err error) {
+	if w.started.Swap(true) {
+		return errors.New("oneeffect: Run was already called: create a new Worker")
+	}
+	defer w.client.CloseIdleConnections()
+	cfg := w.cfg.service()
+	for _, h := range w.handlers {
+		err = errors.Join(err, h.declare())
+		cfg.Handlers = append(cfg.Handlers, h)
+	}
+	if err != nil {
+		return err
+	}
+	deps, err := w.cfg.deps(ctx, cfg.ID)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, deps.Telemetry.Shutdown(ctx)) }()
+	service, err := workersvc.New(cfg, deps)
+	if err != nil {
+		return err
+	}
+	w.running.Store(service)
+	defer w.running.Store(nil)
+	return service.Run(ctx)
+}
+
+// Ready returns nil if the worker is receiving messages and can reach Cosmos DB. Use it in
+// the readiness check of a program that has its own HTTP server.
+func (w *Worker) Ready(ctx context.Context) error {
+	service := w.running.Load()
+	if service == nil {
+		return errors.New("the worker is not running")
+	}
+	return service.Ready(ctx)
+}
+
+// HTTPClient returns a client for downstream calls, for example to pass to a vendor's SDK.
+// It propagates the trace context and does not follow redirects. With an [AtMostOnce]
+// handler's context it uses a new connection, so that net/http never resends the request.
+// Under oneeffecttest it reaches the test's downstream.
+func (w *Worker) HTTPClient() *http.Client { return w.client }
+
+func (w *Worker) checkNotStarted() {
+	if w.started.Load() {
+		panic("oneeffect: a handler was registered after Run")
+	}
+}
