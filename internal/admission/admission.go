@@ -1,0 +1,130 @@
+// Package admission decides whether a worker may start a task now. It protects tasks
+// from a failing downstream, and the downstream from the tasks.
+//
+// A task is held back while its type is paused by an operator, throttled by a
+// Retry-After, stopped by an open circuit breaker, or at its limits. That happens before
+// the claim is acquired, so it costs no attempt and no key window. All state except
+// the pauses belongs to one process. See docs/outages.md.
+package admission
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"oneeffect/internal/message"
+)
+
+// Options configure a Controller.
+type Options struct {
+	Handlers map[string]message.Handler // by task type
+	Slots    int                        // the worker's concurrency
+
+	Store  Store         // nil: no pauses are read and nothing is reported
+	Poll   time.Duration // how often Store is read; zero means DefaultPoll
+	Worker string        // names this process in reports
+
+	Log   *slog.Logger // optional
+	Meter metric.Meter // optional
+}
+
+// Controller implements [message.Admission] for one worker process.
+type Controller struct {
+	options     Options
+	instruments instruments
+	types       []*taskType // sorted by name
+	byName      map[string]*taskType
+
+	mu      sync.Mutex    // guards the fields below, and every taskType and breaker
+	loaded  bool          // the pauses are known
+	changed chan struct{} // closed at the next change; nil while no Gate waits
+}
+
+// New returns a controller. With a Store, it admits nothing until Start has read the pauses.
+func New(o Options) (*Controller, error) {
+	o.Poll = cmp.Or(o.Poll, DefaultPoll)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	if o.Meter == nil {
+		o.Meter = noop.Meter{}
+	}
+	c := &Controller{options: o, byName: make(map[string]*taskType), loaded: o.Store == nil}
+	for _, name := range slices.Sorted(maps.Keys(o.Handlers)) {
+		t := newTaskType(c, name, o.Handlers[name])
+		c.types, c.byName[name] = append(c.types, t), t
+	}
+	var err error
+	c.instruments, err = newInstruments(o.Meter)
+	return c, err
+}
+
+// Admit returns a permit, or the settlement that defers the task. The task's type must
+// be one of Options.Handlers.
+func (c *Controller) Admit(ctx context.Context, task message.Task, d message.Delivery) (message.Permit, message.Settlement) {
+	t := c.byName[task.Type]
+	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID}
+	h := p.enter(ctx, d)
+	if h.reason == "" {
+		h = p.probe(ctx)
+	}
+	if h.reason == "" {
+		return p, message.Settlement{}
+	}
+	p.Done()
+	now := d.BrokerNow()
+	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && !task.Deadline.IsZero() && now.After(task.Deadline) {
+		return p, message.Settlement{} // Before skips the call, so the task fails with its deadline
+	}
+	s := message.Later(min(t.deferral(h, d.InVain), task.NotAfter.Sub(now)))
+	s.InVain, s.Reason, s.Description = d.InVain+1, h.reason, descriptions[h.reason]
+	c.instruments.deferred(ctx, t.name, h.reason)
+	return nil, s
+}
+
+// Gate blocks while no task type can run, so that a backlog stays in the queue. It
+// returns when ctx is cancelled.
+func (c *Controller) Gate(ctx context.Context) {
+	for ctx.Err() == nil {
+		wait, changed := c.idleFor()
+		if wait <= 0 {
+			return
+		}
+		select {
+		case <-time.After(wait):
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// idleFor returns how long no type can run, unless changed is closed first.
+func (c *Controller) idleFor() (wait time.Duration, changed <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	for _, t := range c.types {
+		h := t.hold(now, "")
+		if h.reason == "" && len(t.queue) < min(t.concurrency(now), c.options.Slots) {
+			return 0, nil
+		}
+		wait = min(cmp.Or(wait, maxDeferral), cmp.Or(h.left, maxDeferral))
+	}
+	if c.changed == nil {
+		c.changed = make(chan struct{})
+	}
+	return wait, c.changed
+}
+
+// notify wakes Gate. The caller holds c.mu.
+func (c *Controller) notify() {
+	if c.changed != nil {
+		close(c.changed)
+		c.changed = nil
+	}
+}

@@ -1,0 +1,110 @@
+package admission
+
+import (
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+const (
+	// Consecutive failures that open a breaker. Each failure of a non-idempotent call
+	// dead-letters a task.
+	threshold              = 5
+	nonIdempotentThreshold = 3
+
+	// The time between trials grows with the outage, within these limits.
+	minTrial, maxTrial = time.Second, time.Minute
+	// The same for trials that risk a non-idempotent task.
+	minRisk, maxRisk = 5 * time.Second, 5 * time.Minute
+
+	maxSuspects = 1024
+)
+
+// breaker is the circuit breaker of one step. Unlike a general-purpose breaker, it
+// knows which tasks have failed, so that a poison task cannot block the others.
+type breaker struct {
+	step      message.Step
+	threshold int
+
+	failures int                  // consecutive
+	suspects map[string]bool      // the tasks among those failures
+	cause    message.FailureClass // of the last failure
+
+	openedAt   time.Time // zero while closed
+	epoch      int       // counts openings and closings
+	due        time.Time // of the next trial
+	suspectDue time.Time // of the next trial by a suspect
+	trial      *permit   // the task that is testing the downstream, if any
+}
+
+func newBreaker(step message.Step, slots int) *breaker {
+	n := threshold
+	if !step.Keyed {
+		n = nonIdempotentThreshold
+	}
+	// A type that hangs in every slot must open its breaker within one timeout.
+	return &breaker{step: step, threshold: min(n, max(slots, 2)), suspects: make(map[string]bool)}
+}
+
+func (b *breaker) open() bool { return !b.openedAt.IsZero() }
+
+// dueFor returns when the task may be the trial of an open breaker.
+func (b *breaker) dueFor(task string) time.Time {
+	if b.suspects[task] {
+		return b.suspectDue
+	}
+	return b.due
+}
+
+// succeed records that the downstream works, and closes the breaker.
+func (b *breaker) succeed() {
+	if b.open() {
+		b.epoch++
+	}
+	b.failures, b.openedAt, b.trial = 0, time.Time{}, nil
+	clear(b.suspects)
+}
+
+// fail records a failure while the breaker is closed. A single task opens it only with
+// rejected credentials: any other failure may be caused by its payload.
+func (b *breaker) fail(now time.Time, task string, class message.FailureClass) {
+	b.failures++
+	b.suspects[task], b.cause = true, class
+	if b.failures >= b.threshold && (len(b.suspects) > 1 || class == message.FailureUnauthorized) {
+		b.openedAt = now
+		b.epoch++
+		b.postpone(now.Add(b.trialInterval(now)))
+	}
+}
+
+// failTrial schedules the next trial. A suspect's failure says little about the
+// downstream, so it does not delay a trial by another task.
+func (b *breaker) failTrial(now time.Time, task string) {
+	b.trial, b.suspectDue = nil, now.Add(b.trialInterval(now))
+	if b.suspects[task] {
+		return
+	}
+	b.due = b.suspectDue
+	if len(b.suspects) < maxSuspects {
+		b.suspects[task] = true
+	}
+}
+
+func (b *breaker) postpone(due time.Time) { b.due, b.suspectDue = due, due }
+
+func (b *breaker) trialInterval(now time.Time) time.Duration {
+	if b.step.Keyed {
+		return b.probeInterval(now)
+	}
+	return min(max(now.Sub(b.openedAt), minRisk), maxRisk)
+}
+
+func (b *breaker) probeInterval(now time.Time) time.Duration {
+	return min(max(now.Sub(b.openedAt)/4, minTrial), maxTrial)
+}
+
+// excuses reports whether a failure of the given class costs no attempt. A single task
+// that keeps meeting a gateway error waits too, since no other call has succeeded.
+func (b *breaker) excuses(class message.FailureClass) bool {
+	return b.open() || class == message.FailureUnauthorized || class == message.FailureUnavailable && b.failures >= threshold
+}

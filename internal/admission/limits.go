@@ -1,0 +1,130 @@
+package admission
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+const (
+	// Tasks at a limit queue in the process, without a slot, so that the limit is fully
+	// used. Those beyond maxQueue plus the slots, or after maxQueueWait, are deferred.
+	maxQueue     = 100
+	maxQueueWait = 30 * time.Second
+
+	// After a Retry-After or an outage, concurrency starts at 1 and doubles every rampStep.
+	rampStep  = time.Second
+	rampSteps = 12
+
+	// maxPace is the longest that a call waits for the rate limit with its claim held.
+	maxPace = 2 * time.Second
+	// paceSlack lets a pacer make up for late timers, which matters at high rates.
+	paceSlack = 2 * time.Millisecond
+)
+
+// limiter is the state of a type's concurrency limit, rate limit and ramp.
+type limiter struct {
+	limit   int
+	running int
+	rampAt  time.Time
+	starts  pacer // spaces tasks, so that they rarely wait for calls
+	calls   pacer
+	queue   []*permit
+	timer   *time.Timer // serves the queue when only time has to pass
+}
+
+func newLimiter(d message.Declaration) limiter {
+	l := limiter{limit: math.MaxInt}
+	if d.Limits.Concurrency > 0 {
+		l.limit = d.Limits.Concurrency
+	}
+	if d.Limits.Rate > 0 {
+		l.calls.interval = time.Duration(min(float64(time.Second)/d.Limits.Rate, float64(24*time.Hour)))
+		l.starts.interval = l.calls.interval * time.Duration(len(d.Calls()))
+	}
+	return l
+}
+
+// concurrency returns how many tasks may run now.
+func (l *limiter) concurrency(now time.Time) int {
+	if steps := max(now.Sub(l.rampAt), 0) / rampStep; steps < rampSteps {
+		return min(l.limit, 1<<steps)
+	}
+	return l.limit
+}
+
+// start counts p as running, if the limits allow it.
+func (l *limiter) start(now time.Time, p *permit) bool {
+	if l.running >= l.concurrency(now) || l.starts.wait(now) > 0 {
+		return false
+	}
+	l.starts.take(now)
+	l.running++
+	p.counted = true
+	return true
+}
+
+// pacer spaces events evenly.
+type pacer struct {
+	interval time.Duration
+	next     time.Time
+}
+
+func (p *pacer) wait(now time.Time) time.Duration { return max(p.next.Sub(now), 0) }
+
+func (p *pacer) take(now time.Time) {
+	if now.Sub(p.next) > paceSlack {
+		p.next = now
+	}
+	p.next = p.next.Add(p.interval)
+}
+
+// acquire waits until the limits allow p to run, and reports whether they do. The caller
+// holds c.mu, which is released while waiting.
+func (t *taskType) acquire(ctx context.Context, p *permit, d message.Delivery) bool {
+	if len(t.queue) == 0 && t.start(time.Now(), p) {
+		return true
+	}
+	if len(t.queue) >= maxQueue+t.c.options.Slots {
+		return false
+	}
+	ctx, p.wake = context.WithCancel(ctx)
+	defer p.wake()
+	t.queue = append(t.queue, p)
+	t.serveQueue()
+	t.c.mu.Unlock()
+	d.Wait(ctx, maxQueueWait)
+	t.c.mu.Lock()
+	if i := slices.Index(t.queue, p); i >= 0 {
+		t.queue = slices.Delete(t.queue, i, i+1)
+	}
+	return p.counted
+}
+
+// serveQueue starts queued tasks, in order, as far as the limits allow. The caller holds c.mu.
+func (t *taskType) serveQueue() {
+	now := time.Now()
+	for len(t.queue) > 0 && t.start(now, t.queue[0]) {
+		t.queue[0].wake()
+		t.queue = slices.Delete(t.queue, 0, 1)
+	}
+	t.c.notify()
+	if t.timer != nil {
+		t.timer.Stop()
+		t.timer = nil
+	}
+	wait := t.starts.wait(now)
+	if wait == 0 && t.concurrency(now) < t.limit {
+		wait = rampStep - now.Sub(t.rampAt)%rampStep
+	}
+	if len(t.queue) > 0 && wait > 0 {
+		t.timer = time.AfterFunc(wait, func() {
+			t.c.mu.Lock()
+			defer t.c.mu.Unlock()
+			t.serveQueue()
+		})
+	}
+}

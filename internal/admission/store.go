@@ -1,0 +1,140 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// DefaultPoll lets a pause take effect within 10 seconds even if one read fails.
+const DefaultPoll = 4 * time.Second
+
+const (
+	reportRefresh = time.Minute
+	// reportLife outlasts a restart of the worker and the deferrals that it leaves behind.
+	reportLife = maxDeferral + reportRefresh
+	// quiet is the time without a task after which none can still be deferred.
+	quiet = maxThrottle + maxDeferral
+)
+
+// Store shares the state of task types between processes.
+type Store interface {
+	Pauses(ctx context.Context) ([]message.TypePause, error)
+	// Report replaces the reports of one worker.
+	Report(ctx context.Context, worker string, reports []message.TypeReport) error
+}
+
+// Start reads the pauses. Until stop is called, it then polls them, reports held-back
+// types and exports the gauges. If the Store fails, the last known pauses apply.
+func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
+	gauges, err := c.options.Meter.RegisterCallback(c.observe, c.instruments.open, c.instruments.paused)
+	if err != nil {
+		return nil, fmt.Errorf("register admission metrics: %w", err)
+	}
+	ctx, cancel := context.WithCancel(untraced(ctx))
+	var polling sync.WaitGroup
+	if c.options.Store != nil {
+		read := c.logFailure("read paused types", c.readPauses)
+		read(ctx)
+		for _, do := range []func(context.Context){read, c.logFailure("report circuit breakers", c.reporter())} {
+			polling.Go(func() {
+				for message.Pause(ctx, jitter(c.options.Poll)) == nil {
+					do(ctx)
+				}
+			})
+		}
+	}
+	return func() {
+		cancel()
+		polling.Wait()
+		_ = gauges.Unregister() // fails only if the provider has shut down
+	}, nil
+}
+
+// logFailure wraps do so that the first of consecutive failures is logged.
+func (c *Controller) logFailure(operation string, do func(context.Context) error) func(context.Context) {
+	failing := false
+	return func(ctx context.Context) {
+		err := do(ctx)
+		if err != nil && !failing && ctx.Err() == nil {
+			c.options.Log.LogAttrs(ctx, slog.LevelWarn, "type state unavailable", slog.String("operation", operation), slog.Any("err", err))
+		}
+		failing = err != nil
+	}
+}
+
+func (c *Controller) readPauses(ctx context.Context) error {
+	pauses, err := c.options.Store.Pauses(ctx)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.types {
+		switch paused := (message.TypeStates{Pauses: pauses}).Paused(t.name); {
+		case paused && t.pausedAt.IsZero():
+			t.pausedAt = time.Now()
+			c.options.Log.LogAttrs(ctx, slog.LevelInfo, "task type paused", slog.String("type", t.name))
+		case !paused && !t.pausedAt.IsZero():
+			t.pausedAt, t.heldAt = time.Time{}, time.Now()
+			c.options.Log.LogAttrs(ctx, slog.LevelInfo, "task type resumed", slog.String("type", t.name))
+		}
+	}
+	c.loaded = true
+	c.notify()
+	return nil
+}
+
+// reporter returns a function that stores the reports if they have changed or need a
+// refresh. A healthy worker writes nothing.
+func (c *Controller) reporter() func(context.Context) error {
+	var stored []message.TypeReport
+	var storedAt time.Time
+	return func(ctx context.Context) error {
+		now := time.Now()
+		reports := c.reports(now)
+		if slices.Equal(reports, stored) && (len(reports) == 0 || now.Sub(storedAt) < reportRefresh) {
+			return nil
+		}
+		stamped := slices.Clone(reports)
+		for i := range stamped {
+			stamped[i].Worker, stamped[i].ExpiresAt = c.options.Worker, now.Add(reportLife+c.options.Poll).UTC()
+		}
+		if err := c.options.Store.Report(ctx, c.options.Worker, stamped); err != nil {
+			return err
+		}
+		stored, storedAt = reports, now
+		return nil
+	}
+}
+
+func (c *Controller) reports(now time.Time) (reports []message.TypeReport) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.types {
+		before := len(reports)
+		for _, b := range t.breakers {
+			if t.reportsOpen(now, b) {
+				reports = append(reports, message.TypeReport{Type: t.name, Step: b.step.Name, State: message.TypeOpen, Cause: b.cause, Since: b.openedAt.UTC()})
+			}
+		}
+		if now.Before(t.throttledUntil) {
+			reports = append(reports, message.TypeReport{Type: t.name, State: message.TypeThrottled, Cause: message.FailureThrottled, Since: t.throttledAt.UTC()})
+		}
+		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0) {
+			reports = append(reports, message.TypeReport{Type: t.name, State: message.TypeDeferring})
+		}
+	}
+	return reports
+}
+
+// reportsOpen reports whether b is open and holds tasks back. Without tasks a breaker
+// has no trial that could close it, and its alert would never clear.
+func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
+	return b.open() && (t.running > 0 || now.Sub(t.seenAt) < quiet)
+}

@@ -1,0 +1,123 @@
+package admission
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// The reasons for which a task is deferred.
+const (
+	ReasonPaused    = "TypePaused"
+	ReasonThrottled = "Throttled"
+	ReasonOpen      = "BreakerOpen"
+	ReasonLimited   = "LimitReached"
+	ReasonStarting  = "PausesUnknown"
+)
+
+var descriptions = map[string]string{
+	ReasonPaused:    "an operator has paused this task type",
+	ReasonThrottled: "the downstream's Retry-After has not elapsed",
+	ReasonOpen:      "the circuit breaker of this task type is open",
+	ReasonLimited:   "this task type is at its concurrency or rate limit",
+	ReasonStarting:  "the paused task types could not be read from Cosmos DB yet",
+}
+
+const (
+	// A deferral triples from minDeferral to maxDeferral: about 18 in an hour.
+	minDeferral = 2 * time.Second
+	maxDeferral = 5 * time.Minute
+	// pausedSpacing limits how many paused tasks return each second.
+	pausedSpacing = 10 * time.Millisecond
+	// maxThrottle limits how long one Retry-After stops a whole type.
+	maxThrottle = 10 * time.Minute
+)
+
+// taskType is the admission state of one task type.
+type taskType struct {
+	c        *Controller
+	name     string
+	prober   message.Prober // may be nil
+	breakers []*breaker     // one for each step
+	limiter
+
+	pausedAt   time.Time // zero unless paused
+	nextReturn time.Time // when the last paused task is due again
+
+	throttledAt, throttledUntil time.Time
+	throttledBy                 string // the task that received the Retry-After
+
+	seenAt time.Time // when a task last arrived
+	heldAt time.Time // when tasks were last held back
+}
+
+func newTaskType(c *Controller, name string, h message.Handler) *taskType {
+	d := h.Declaration()
+	t := &taskType{c: c, name: name, limiter: newLimiter(d)}
+	t.prober, _ = h.(message.Prober)
+	for _, step := range d.Calls() {
+		t.breakers = append(t.breakers, newBreaker(step, c.options.Slots))
+	}
+	return t
+}
+
+// hold is why a task cannot start. The zero value means that it can.
+type hold struct {
+	reason string
+	since  time.Time     // when the cause began, if known
+	left   time.Duration // how long it lasts at least, if known
+}
+
+// suspended returns the hold that applies to every call of the type.
+func (t *taskType) suspended(now time.Time) hold {
+	switch {
+	case !t.c.loaded:
+		return hold{reason: ReasonStarting}
+	case !t.pausedAt.IsZero():
+		return hold{reason: ReasonPaused, since: t.pausedAt}
+	case now.Before(t.throttledUntil):
+		return hold{reason: ReasonThrottled, left: t.throttledUntil.Sub(now)}
+	}
+	return hold{}
+}
+
+// hold returns what keeps a task from starting, limits aside.
+func (t *taskType) hold(now time.Time, task string) hold {
+	if h := t.suspended(now); h.reason != "" {
+		return h
+	}
+	for _, b := range t.breakers {
+		if !b.open() {
+			continue
+		}
+		if left := max(b.dueFor(task).Sub(now), 0); left > 0 || b.trial != nil {
+			return hold{reason: ReasonOpen, since: b.openedAt, left: left}
+		}
+	}
+	return hold{}
+}
+
+// deferral returns how long to defer a task that has been deferred count times.
+func (t *taskType) deferral(h hold, count int) time.Duration {
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	now := time.Now()
+	t.heldAt = now
+	if h.reason == ReasonPaused {
+		// An operator expects a quick resume, so only a long pause or many tasks wait long.
+		t.nextReturn = now.Add(min(max(t.nextReturn.Sub(now), 0)+pausedSpacing, maxDeferral))
+		return jitter(min(max(2*minDeferral, now.Sub(h.since)/10, t.nextReturn.Sub(now)), maxDeferral))
+	}
+	delay := minDeferral
+	for ; count > 0 && delay < maxDeferral; count-- {
+		delay *= 3
+	}
+	if !h.since.IsZero() {
+		delay = max(delay, now.Sub(h.since)/2)
+	}
+	return max(jitter(min(delay, maxDeferral)), h.left+rand.N(h.left/5+1))
+}
+
+// jitter shortens d by up to a fifth.
+func jitter(d time.Duration) time.Duration { return d - rand.N(d/5+1) }

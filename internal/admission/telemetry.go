@@ -1,0 +1,68 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
+)
+
+const (
+	keyType   = attribute.Key("oneeffect.task_type")
+	keyStep   = attribute.Key("oneeffect.step")
+	keyCause  = attribute.Key("oneeffect.breaker.cause")
+	keyReason = attribute.Key("oneeffect.reason")
+)
+
+// instruments are listed in docs/tracing.md.
+type instruments struct {
+	open, paused metric.Int64ObservableGauge
+	deferrals    metric.Int64Counter
+}
+
+func newInstruments(meter metric.Meter) (instruments, error) {
+	var i instruments
+	var errs [3]error
+	i.open, errs[0] = meter.Int64ObservableGauge("oneeffect.breaker.open", metric.WithUnit("{breaker}"),
+		metric.WithDescription("1 while the circuit breaker of a task type or step is open."))
+	i.paused, errs[1] = meter.Int64ObservableGauge("oneeffect.worker.paused", metric.WithUnit("{type}"),
+		metric.WithDescription("1 while a task type is paused by an operator or by a Retry-After."))
+	i.deferrals, errs[2] = meter.Int64Counter("oneeffect.worker.deferrals", metric.WithUnit("{delivery}"),
+		metric.WithDescription("Tasks deferred before their claim was acquired."))
+	return i, errors.Join(errs[:]...)
+}
+
+func (i instruments) deferred(ctx context.Context, taskType, reason string) {
+	if i.deferrals.Enabled(ctx) {
+		i.deferrals.Add(ctx, 1, metric.WithAttributes(keyType.String(taskType), keyReason.String(reason)))
+	}
+}
+
+func (c *Controller) observe(_ context.Context, o metric.Observer) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	for _, t := range c.types {
+		o.ObserveInt64(c.instruments.paused, gauge(t.suspended(now).reason != ""), metric.WithAttributes(keyType.String(t.name)))
+		for _, b := range t.breakers {
+			o.ObserveInt64(c.instruments.open, gauge(t.reportsOpen(now, b)),
+				metric.WithAttributes(keyType.String(t.name), keyStep.String(b.step.Name), keyCause.String(string(b.cause))))
+		}
+	}
+	return nil
+}
+
+func gauge(on bool) int64 {
+	if on {
+		return 1
+	}
+	return 0
+}
+
+// untraced gives ctx an unsampled parent span, so that polling exports no traces.
+func untraced(ctx context.Context) context.Context {
+	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+}

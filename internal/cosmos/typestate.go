@@ -1,0 +1,161 @@
+package cosmos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/message"
+)
+
+// maxListEntries keeps a list document below the item size limit.
+const maxListEntries = 500
+
+// TypeStore keeps the state of task types in two documents of the claims container, so
+// that reading all of it takes no query.
+type TypeStore struct {
+	pauses  listItem[message.TypePause]
+	reports listItem[message.TypeReport]
+}
+
+// Types returns a new TypeStore. Keep it: it reads its own writes.
+func (d *Database) Types() *TypeStore {
+	return &TypeStore{
+		pauses:  listItem[message.TypePause]{d: d, id: "~paused"},
+		reports: listItem[message.TypeReport]{d: d, id: "~breakers"},
+	}
+}
+
+// Pauses returns the last pause or resume of each type, in one point read.
+func (s *TypeStore) Pauses(ctx context.Context) ([]message.TypePause, error) {
+	pauses, _, err := s.pauses.read(ctx)
+	return pauses, err
+}
+
+// States returns the pauses and the workers' unexpired reports, in two point reads.
+func (s *TypeStore) States(ctx context.Context) (message.TypeStates, error) {
+	pauses, err := s.Pauses(ctx)
+	if err != nil {
+		return message.TypeStates{}, err
+	}
+	reports, _, err := s.reports.read(ctx)
+	return message.TypeStates{Pauses: pauses, Reports: slices.DeleteFunc(reports, reportExpired)}, err
+}
+
+// SetPause pauses or resumes a type. It is safe to repeat. A pause requires format
+// version 2, because older workers would ignore it.
+func (s *TypeStore) SetPause(ctx context.Context, p message.TypePause) error {
+	if p.Paused {
+		if err := s.pauses.d.RequireFormat2(ctx, "pause"); err != nil {
+			return err
+		}
+	}
+	p.By, p.Reason = message.Line(p.By), message.Line(p.Reason)
+	return s.pauses.update(ctx, func(pauses []message.TypePause) []message.TypePause {
+		full := len(pauses) >= maxListEntries
+		pauses = append(slices.DeleteFunc(pauses, func(old message.TypePause) bool { return old.Type == p.Type || full && !old.Paused }), p)
+		slices.SortFunc(pauses, func(a, b message.TypePause) int { return strings.Compare(a.Type, b.Type) })
+		return pauses
+	})
+}
+
+// Report replaces the reports of one worker. If the document is full, the oldest
+// reports of other workers are dropped.
+func (s *TypeStore) Report(ctx context.Context, worker string, reports []message.TypeReport) error {
+	return s.reports.update(ctx, func(all []message.TypeReport) []message.TypeReport {
+		all = append(slices.DeleteFunc(all, func(r message.TypeReport) bool { return r.Worker == worker || reportExpired(r) }), reports...)
+		return all[max(len(all)-maxListEntries, 0):]
+	})
+}
+
+func reportExpired(r message.TypeReport) bool { return time.Now().After(r.ExpiresAt) }
+
+// listItem is a document that holds a list and is updated optimistically.
+type listItem[T any] struct {
+	d       *Database
+	id      string
+	session atomic.Pointer[string]
+}
+
+type listDocument[T any] struct {
+	ID      string `json:"id"`
+	Entries []T    `json:"entries"`
+	TTL     int32  `json:"ttl"` // -1: never expires
+}
+
+// read returns an empty ETag if the document does not exist.
+func (l *listItem[T]) read(ctx context.Context) (entries []T, etag azcore.ETag, err error) {
+	err = l.do(ctx, &operation{name: "read " + l.id}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(l.id), l.id, &azcosmos.ItemOptions{SessionToken: l.session.Load()})
+		if err != nil {
+			return err
+		}
+		var document listDocument[T]
+		if err := json.Unmarshal(response.Value, &document); err != nil {
+			return fmt.Errorf("%w: the item is invalid, correct or delete it: %w", message.ErrRefused, err)
+		}
+		entries, etag = document.Entries, response.ETag
+		return nil
+	})
+	if errors.Is(err, message.ErrNotFound) {
+		return nil, "", nil
+	}
+	if err != nil {
+		l.session.Store(nil) // a restored database would reject the token for ever
+	}
+	return entries, etag, err
+}
+
+// update applies change, again after each conflict, within the operation timeout.
+func (l *listItem[T]) update(ctx context.Context, change func([]T) []T) error {
+	ctx, cancel := message.Within(ctx, l.d.options.Timeout)
+	defer cancel()
+	for {
+		entries, etag, err := l.read(ctx)
+		if err == nil {
+			err = l.write(ctx, change(entries), etag)
+		}
+		if !errors.Is(err, message.ErrConflict) && !errors.Is(err, message.ErrExists) {
+			return err
+		}
+		if message.Pause(ctx, rand.N(200*time.Millisecond)) != nil {
+			return fmt.Errorf("write %s: %w: too many concurrent updates", l.id, message.ErrTransient)
+		}
+	}
+}
+
+func (l *listItem[T]) write(ctx context.Context, entries []T, etag azcore.ETag) error {
+	if len(entries) > maxListEntries {
+		return fmt.Errorf("write %s: %w: the limit is %d task types", l.id, message.ErrRefused, maxListEntries)
+	}
+	document, err := encode(listDocument[T]{ID: l.id, Entries: entries, TTL: -1})
+	if err != nil {
+		return err
+	}
+	key := azcosmos.NewPartitionKeyString(l.id)
+	return l.do(ctx, &operation{name: "write " + l.id, write: true, create: etag == ""}, func(ctx context.Context, items *azcosmos.ContainerClient) (err error) {
+		if etag == "" {
+			_, err = items.CreateItem(ctx, key, document, nil)
+		} else {
+			_, err = items.ReplaceItem(ctx, key, l.id, document, &azcosmos.ItemOptions{IfMatchEtag: &etag})
+		}
+		return err
+	})
+}
+
+func (l *listItem[T]) do(ctx context.Context, o *operation, send func(context.Context, *azcosmos.ContainerClient) error) error {
+	err := l.d.onItems(ctx, o, containerClaims, send)
+	if o.session != "" {
+		l.session.Store(&o.session)
+	}
+	return err
+}

@@ -1,0 +1,53 @@
+package cosmos_test
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+func TestTypeStore_KeepsConcurrentUpdatesAndExpiresReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var writers sync.WaitGroup
+		for i := range 8 {
+			writers.Go(func() {
+				store, name := w.db.Types(), fmt.Sprint("t", i)
+				report := message.TypeReport{Worker: name, Type: name, State: message.TypeOpen, ExpiresAt: time.Now().Add(time.Minute)}
+				if err := errors.Join(
+					store.SetPause(t.Context(), message.TypePause{Type: name, Paused: true}),
+					store.Report(t.Context(), name, []message.TypeReport{report}),
+				); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		writers.Wait()
+		store := w.db.Types()
+		if err := errors.Join(store.SetPause(t.Context(), message.TypePause{Type: "t0", By: "operator"}), store.Report(t.Context(), "t0", nil)); err != nil {
+			t.Fatal(err)
+		}
+		s, err := store.States(t.Context())
+		if err != nil || len(s.Pauses) != 8 || len(s.Reports) != 7 || s.Defers("t0") || s.Pauses[0].By != "operator" {
+			t.Fatalf("states are %+v, %v", s, err)
+		}
+		time.Sleep(2 * time.Minute)
+		if s, err = store.States(t.Context()); err != nil || len(s.Reports) != 0 || !s.Paused("t1") {
+			t.Errorf("later states are %+v, %v", s, err)
+		}
+	})
+}
+
+func TestTypeStore_PauseRequiresFormat2(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		err := newUnmarkedWorld(t, "claims").db.Types().SetPause(t.Context(), message.TypePause{Type: "a", Paused: true})
+		if !errors.Is(err, message.ErrUpgradeRequired) {
+			t.Errorf("error is %v", err)
+		}
+	})
+}

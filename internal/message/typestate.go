@@ -1,0 +1,51 @@
+package message
+
+import (
+	"slices"
+	"time"
+)
+
+// TypePause is an operator's last decision to pause or resume a task type.
+type TypePause struct {
+	Type   string    `json:"type"`
+	Paused bool      `json:"paused"`
+	By     string    `json:"by"`
+	Reason string    `json:"reason"`
+	At     time.Time `json:"at"`
+}
+
+// The states of a TypeReport.
+const (
+	TypeOpen      = "open"      // a circuit breaker is open
+	TypeThrottled = "throttled" // the downstream's Retry-After has not elapsed
+	TypeDeferring = "deferring" // tasks were held back recently and may still be waiting
+)
+
+// TypeReport is one worker's report that it holds back tasks of a type. Workers do not
+// report healthy types.
+type TypeReport struct {
+	Worker    string       `json:"worker"`
+	Type      string       `json:"type"`
+	Step      string       `json:"step,omitzero"`
+	State     string       `json:"state"`
+	Cause     FailureClass `json:"cause,omitzero"`
+	Since     time.Time    `json:"since,omitzero"`
+	ExpiresAt time.Time    `json:"expiresAt"` // the report is ignored afterwards: its worker has gone
+}
+
+// TypeStates is the state of all task types that are, or were, held back.
+type TypeStates struct {
+	Pauses  []TypePause
+	Reports []TypeReport
+}
+
+// Paused reports whether an operator has paused the type.
+func (s TypeStates) Paused(taskType string) bool {
+	return slices.ContainsFunc(s.Pauses, func(p TypePause) bool { return p.Type == taskType && p.Paused })
+}
+
+// Defers reports whether tasks of the type may be waiting without a claim. Such a task
+// is not lost and must not be sent again.
+func (s TypeStates) Defers(taskType string) bool {
+	return s.Paused(taskType) || slices.ContainsFunc(s.Reports, func(r TypeReport) bool { return r.Type == taskType })
+}
