@@ -41,9 +41,10 @@ type Controller struct {
 	instruments instruments
 	types       []*taskType // sorted by name
 	byName      map[string]*taskType
+	loaded      chan struct{} // closed after the first read of the pauses
 
 	mu      sync.Mutex    // guards the fields below, and every taskType and breaker
-	loaded  bool          // the pauses are known
+	known   bool          // the pauses are known
 	changed chan struct{} // closed at the next change; nil while no Gate waits
 }
 
@@ -54,7 +55,7 @@ func New(o Options) (*Controller, error) {
 	if o.Meter == nil {
 		o.Meter = noop.Meter{}
 	}
-	c := &Controller{options: o, byName: make(map[string]*taskType), loaded: o.Store == nil}
+	c := &Controller{options: o, byName: make(map[string]*taskType), loaded: make(chan struct{}), known: o.Store == nil}
 	for _, name := range slices.Sorted(maps.Keys(o.Handlers)) {
 		t := newTaskType(c, name, o.Handlers[name])
 		c.types, c.byName[name] = append(c.types, t), t

@@ -15,6 +15,9 @@ import (
 const DefaultPoll = 4 * time.Second
 
 const (
+	// startWait is how long Start waits for the first read.
+	startWait = 2 * time.Second
+
 	reportRefresh = time.Minute
 	// reportLife outlasts a restart of the worker and the deferrals that it leaves behind.
 	reportLife = maxDeferral + reportRefresh
@@ -39,14 +42,13 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(untraced(ctx))
 	var polling sync.WaitGroup
 	if c.options.Store != nil {
-		read := c.logFailure("read paused types", c.readPauses)
-		read(ctx)
-		for _, do := range []func(context.Context){read, c.logFailure("report circuit breakers", c.reporter())} {
-			polling.Go(func() {
-				for message.Pause(ctx, jitter(c.options.Poll)) == nil {
-					do(ctx)
-				}
-			})
+		polling.Go(func() { c.poll(ctx, "read paused types", c.readPauses) })
+		polling.Go(func() { c.poll(ctx, "report circuit breakers", c.reporter()) })
+		first, cancel := context.WithTimeout(ctx, startWait)
+		defer cancel()
+		select {
+		case <-c.loaded:
+		case <-first.Done():
 		}
 	}
 	return func() {
@@ -56,15 +58,19 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	}, nil
 }
 
-// logFailure wraps do so that the first of consecutive failures is logged.
-func (c *Controller) logFailure(operation string, do func(context.Context) error) func(context.Context) {
-	failing := false
-	return func(ctx context.Context) {
-		err := do(ctx)
+// poll calls do until ctx is cancelled, and logs the first of consecutive failures.
+func (c *Controller) poll(ctx context.Context, operation string, do func(context.Context) error) {
+	for failing := false; ; {
+		err, wait := do(ctx), c.options.Poll
 		if err != nil && !failing && ctx.Err() == nil {
 			c.options.Log.LogAttrs(ctx, slog.LevelWarn, "type state unavailable", slog.String("operation", operation), slog.Any("err", err))
 		}
-		failing = err != nil
+		if failing = err != nil; failing {
+			wait = min(wait, DefaultPoll)
+		}
+		if message.Pause(ctx, jitter(wait)) != nil {
+			return
+		}
 	}
 }
 
@@ -85,7 +91,10 @@ func (c *Controller) readPauses(ctx context.Context) error {
 			c.options.Log.LogAttrs(ctx, slog.LevelInfo, "task type resumed", slog.String("type", t.name))
 		}
 	}
-	c.loaded = true
+	if !c.known {
+		c.known = true
+		close(c.loaded)
+	}
 	c.notify()
 	return nil
 }

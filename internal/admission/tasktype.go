@@ -72,7 +72,7 @@ type hold struct {
 // suspended returns the hold that applies to every call of the type.
 func (t *taskType) suspended(now time.Time) hold {
 	switch {
-	case !t.c.loaded:
+	case !t.c.known:
 		return hold{reason: ReasonStarting}
 	case !t.pausedAt.IsZero():
 		return hold{reason: ReasonPaused, since: t.pausedAt}

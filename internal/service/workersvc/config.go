@@ -5,7 +5,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"time"
 
+	"oneeffect/internal/admission"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
@@ -27,12 +29,14 @@ type Config struct {
 	MaxAttempts int
 	MaxDelivery int // of the queue; zero: unknown
 
+	PausePoll time.Duration // zero: pauses are ignored and breakers are not reported
+
 	Clock claim.Clock // nil: the system clock
 }
 
 // Defaults returns the default configuration, with no handlers and no probe address.
 func Defaults() Config {
-	c := Config{Settings: process.Defaults("worker"), Slots: 8, MaxAttempts: 8, MaxDelivery: 10}
+	c := Config{Settings: process.Defaults("worker"), Slots: 8, MaxAttempts: 8, MaxDelivery: 10, PausePoll: admission.DefaultPoll}
 	c.StoreLimit = 0 // derived
 	return c
 }
@@ -46,6 +50,7 @@ func (c *Config) Register(flags *flag.FlagSet) {
 	flags.IntVar(&c.Slots, "slots", c.Slots, "maximum number of tasks that run concurrently")
 	flags.IntVar(&c.MaxAttempts, "max-attempts", c.MaxAttempts, "number of times a task may be interrupted by a crash or an expired lease before it fails")
 	flags.IntVar(&c.MaxDelivery, "max-delivery", c.MaxDelivery, "max delivery count of the queue, used only to check -max-attempts")
+	flags.DurationVar(&c.PausePoll, "pause-poll", c.PausePoll, "interval between reads of the paused task types; 0 ignores pauses and stops reporting circuit breakers to the orchestrator")
 	flags.DurationVar(&c.Lock, "lock", c.Lock, "lock duration of the queue or subscription (default: observed on the first message)")
 	flags.DurationVar(&c.Lease, "lease", c.Lease, "duration of the lease on a claim, in whole seconds (default: the lock duration, at least 15s)")
 	flags.DurationVar(&c.Renewal, "renewal", c.Renewal, "interval between lease renewals (default: a third of -lease)")
@@ -75,6 +80,9 @@ func (c *Config) check() error {
 	var errs []error
 	if c.Slots < 1 {
 		errs = append(errs, fmt.Errorf("-slots %d: must be at least 1", c.Slots))
+	}
+	if c.PausePoll < 0 {
+		errs = append(errs, fmt.Errorf("-pause-poll %v: must not be negative", c.PausePoll))
 	}
 	if c.MaxAttempts < 1 {
 		errs = append(errs, fmt.Errorf("-max-attempts %d: must be at least 1", c.MaxAttempts))

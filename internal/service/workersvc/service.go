@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"oneeffect/internal/admission"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/downstream"
@@ -33,6 +34,7 @@ type Service struct {
 	conns     process.Connections
 	transport *http.Transport // nil if the caller supplied one
 	worker    *worker.Worker
+	admission *admission.Controller
 	receiver  servicebus.Receiver
 }
 
@@ -56,15 +58,29 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	if s.conns, err = cfg.Open(s.deps, throttle.Pull); err != nil {
 		return nil, err
 	}
+	if s.admission, err = s.newAdmission(handlers); err != nil {
+		return nil, errors.Join(err, s.close(context.Background()))
+	}
 	s.receiver = servicebus.Receiver{
 		Client: s.conns.ServiceBus, Queue: cfg.QueueName(), Slots: cfg.Slots,
 		LockDuration: cfg.Lock, SettleTimeout: timing.SettleTimeout, Grace: timing.Drain(),
-		Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
+		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	if s.worker, err = s.newWorker(handlers); err != nil {
 		return nil, errors.Join(err, s.close(context.Background()))
 	}
 	return s, nil
+}
+
+func (s *Service) newAdmission(handlers map[string]message.Handler) (*admission.Controller, error) {
+	options := admission.Options{
+		Handlers: handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID,
+		Log: s.deps.Log, Meter: s.deps.Telemetry.Metrics.Meter("oneeffect/worker"),
+	}
+	if s.cfg.PausePoll > 0 {
+		options.Store = s.conns.Cosmos.Types()
+	}
+	return admission.New(options)
 }
 
 // newWorker wires everything except the durations, which setLock adds.
@@ -88,8 +104,9 @@ func (s *Service) newWorker(handlers map[string]message.Handler) (*worker.Worker
 			},
 			Renewed: counters.Renewed,
 		},
-		Handlers: handlers,
-		Publish:  events.Send,
+		Handlers:  handlers,
+		Publish:   events.Send,
+		Admission: s.admission,
 		Upgraded: func(ctx context.Context) bool {
 			version, err := s.conns.Cosmos.Format(ctx)
 			return err == nil && version >= cosmos.Format2
@@ -143,6 +160,11 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 	if err := s.start(ctx); err != nil {
 		return err
 	}
+	stopAdmission, err := s.admission.Start(ctx)
+	if err != nil {
+		return err
+	}
+	defer stopAdmission()
 	group, running := errgroup.WithContext(ctx)
 	var address net.Addr
 	if s.cfg.Probes != "" {
