@@ -184,7 +184,7 @@ func (e *emulators) listeners(s settings, log *slog.Logger) []*listener {
 	all = append(all,
 		web("cosmos", s.cosmos, e.store),
 		web("downstream", s.downstream, e.world),
-		web("control", s.control, e.hub.Handler()),
+		web("control", s.control, e.controlHandler()),
 	)
 	if s.compute != "" {
 		all = append(all, web("cosmos-compute", s.compute, e.store.ComputeGateway()))

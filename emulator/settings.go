@@ -63,6 +63,7 @@ func parse(args []string, stdout io.Writer) (settings, error) {
 	flags.StringVar(&s.cosmos, "cosmos", "127.0.0.1:8081", "address of Cosmos DB, `host:port`")
 	flags.StringVar(&s.compute, "cosmos-compute", "", "address of the same account behind the gateway that takes every item id, `host:port` (default: none)")
 	flags.StringVar(&s.account.Endpoint, "cosmos-endpoint", "", "`URL` that the account sends its clients to (default: where they have found it)")
+	flags.IntVar(&s.account.Partitions, "cosmos-partitions", 1, "`number` of physical partitions of each new Cosmos DB container")
 	flags.StringVar(&s.account.Consistency, "cosmos-consistency", "Session", "default consistency `level` of the account")
 	flags.StringVar(&s.downstream, "downstream", "127.0.0.1:8082", "address of the CRM and the print shop, `host:port`")
 	flags.StringVar(&s.control, "control", "127.0.0.1:8084", "address of rules, events and clock, `host:port`")
@@ -103,6 +104,9 @@ func parse(args []string, stdout io.Writer) (settings, error) {
 	}
 	if key, err := base64.StdEncoding.DecodeString(s.account.Key); err != nil || len(key) == 0 {
 		mistakes = append(mistakes, errors.New("-cosmos-key: must be base64, like the key of an account"))
+	}
+	if n := s.account.Partitions; n < 1 || n > cosmos.MaxPartitions {
+		mistakes = append(mistakes, fmt.Errorf("-cosmos-partitions %d: want 1 to %d", n, cosmos.MaxPartitions))
 	}
 	if levels := cosmos.ConsistencyLevels(); !slices.Contains(levels, s.account.Consistency) {
 		mistakes = append(mistakes, fmt.Errorf("-cosmos-consistency %s: want one of %s", s.account.Consistency, strings.Join(levels, ", ")))

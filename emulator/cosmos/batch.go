@@ -141,7 +141,7 @@ func (s *Server) serveBatch(c *call) reply {
 	if failed < 0 || s.hub.Off("cosmos.batch-atomic") {
 		o.commit()
 	}
-	rep := reply{status: http.StatusOK, session: container.sessionToken(), told: batchEvent(operations, outcomes, failed < 0)}
+	rep := reply{status: http.StatusOK, session: container.sessionTokenOf(container.rangeOf(key)), told: batchEvent(operations, outcomes, failed < 0)}
 	if failed >= 0 {
 		rep.status = http.StatusMultiStatus
 	}

@@ -16,8 +16,9 @@ func (s *Server) serveBulk(c *call) reply {
 	if f != nil {
 		return s.record(c, reply{failure: f})
 	}
-	if ranged := c.header("X-Ms-Documentdb-Partitionkeyrangeid"); ranged != "" && ranged != onlyRange {
-		return s.record(c, reply{failure: goneRange(ranged), session: k.sessionToken()})
+	physical, f := k.requestedRange(c, nil)
+	if f != nil {
+		return s.record(c, reply{failure: f, session: k.sessionToken()})
 	}
 	rep := reply{status: http.StatusOK}
 	goesOn := isTrue(c.header("X-Ms-Cosmos-Batch-Continue-On-Error"))
@@ -27,7 +28,7 @@ func (s *Server) serveBulk(c *call) reply {
 		if rep.status != http.StatusOK && !goesOn {
 			outcomes[i] = outcome{status: http.StatusFailedDependency}
 		} else {
-			outcomes[i] = s.applyAlone(k, op)
+			outcomes[i] = s.applyAlone(k, physical, op)
 		}
 		if outcomes[i].failure != nil {
 			rep.status = http.StatusMultiStatus
@@ -36,17 +37,20 @@ func (s *Server) serveBulk(c *call) reply {
 		results[i] = outcomes[i].result(op, c.minimal())
 	}
 	rep.charge = cents(rep.charge)
-	rep.session = k.sessionToken()
+	rep.session = k.sessionTokenOf(physical)
 	rep.told = batchEvent(operations, outcomes, true)
 	rep.body = appendValue(nil, results)
 	return s.record(c, rep)
 }
 
 // applyAlone applies one operation to the logical partition that it names.
-func (s *Server) applyAlone(k *container, op operation) outcome {
+func (s *Server) applyAlone(k *container, physical *keyRange, op operation) outcome {
 	key, f := k.settings.key.parse(op.partition)
 	if f == nil && key == nil {
 		f = badRequest("PartitionKey value must be supplied for this operation.")
+	}
+	if f == nil && physical != nil && !physical.contains(positionOf(key)) {
+		f = badRequest("The partition key does not belong to partition key range %d.", physical.ID)
 	}
 	if f != nil {
 		return outcome{status: f.status, failure: f, charge: leastCharge}

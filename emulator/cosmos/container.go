@@ -60,6 +60,10 @@ func (c *call) readDefinition() (*object, settings, *failure) {
 	if f != nil {
 		return nil, settings{}, f
 	}
+	computed, _ := body.get("computedProperties")
+	if list, _ := computed.([]any); len(list) > 0 {
+		return nil, settings{}, notImplemented("computed properties (computedProperties)")
+	}
 	for _, d := range defaults {
 		if v, ok := body.get(d.name); !ok || v == nil {
 			body.set(d.name, d.value)
@@ -82,7 +86,7 @@ var defaults = []member{
 func mustParse(text string) value {
 	v, err := parseValue([]byte(text))
 	if err != nil {
-		panic(err) // a constant of this file
+		panic(err) // a constant, or text that this package wrote
 	}
 	return v
 }
@@ -107,6 +111,9 @@ func (s *Server) createContainer(c *call, d *database) reply {
 	k := s.store.newContainer(id, s.store.nextSerial(), d)
 	etag := s.store.nextETag(now)
 	s.store.putContainer(k, set, k.resource(body, etag, now), etag)
+	if n := min(s.options.Partitions, MaxPartitions); n > 1 && set.key.version == 2 {
+		k.setRanges(wholeRange.divide(n, 0, nil))
+	}
 	if throughput != nil {
 		s.store.addOffer(throughput, k.rid, k.self(), now)
 	}
@@ -159,47 +166,6 @@ func (s *Server) containerList(c *call) (string, []*object, *failure) {
 	}
 	return d.rid, list, nil
 }
-
-// serveRanges serves the physical partitions, of which there is one. A client
-// asks again with the etag of the last page until there is nothing new.
-func (s *Server) serveRanges(c *call) reply {
-	s.store.mu.Lock()
-	defer s.store.mu.Unlock()
-	if c.request.Method != http.MethodGet {
-		return s.record(c, reply{failure: notAllowed(c)})
-	}
-	k, f := s.store.find(c.target)
-	if f != nil {
-		return s.record(c, reply{failure: f})
-	}
-	if none := c.header("If-None-Match"); none == k.rangesETag() || none == "*" {
-		return s.record(c, reply{status: http.StatusNotModified, etag: none, session: k.sessionToken()})
-	}
-	rid := ridOf(databaseBytes(k.database.serial), containerBytes(k.serial), []byte{2, 0, 0, 0, 0, 0, 0, 0x50})
-	one := &object{}
-	one.set("_rid", rid)
-	one.set("id", onlyRange)
-	one.set("_etag", `"00000000-0000-0000-0000-000000000000"`)
-	one.set("minInclusive", "")
-	one.set("maxExclusive", "FF")
-	one.set("ridPrefix", integerOf(0))
-	one.set("_self", k.self()+"pkranges/"+rid+"/")
-	one.set("throughputFraction", integerOf(1))
-	one.set("status", "online")
-	one.set("parents", []any{})
-	one.set("ownedArchivalPKRangeIds", []any{})
-	one.set("_ts", integerOf(s.hub.Now().Unix()))
-	one.set("lsn", integerOf(int64(k.lsn)))
-	return s.record(c, reply{
-		status: http.StatusOK, etag: k.rangesETag(), session: k.sessionToken(),
-		body: feedBody(k.rid, "PartitionKeyRanges", []value{one}),
-	})
-}
-
-// onlyRange is the id of the one physical partition that a container has here.
-const onlyRange = "0"
-
-func (k *container) rangesETag() string { return `"` + k.rid + `-ranges-1"` }
 
 // feedBody wraps a list as the service does.
 func feedBody(rid, name string, list []value) []byte {

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
 )
@@ -17,7 +18,8 @@ type continuation struct {
 	more    bool   // false: the query has ended
 	ordinal uint64 // of the last item examined, or delivered under an order
 	keys    []value
-	taken   int // results so far
+	taken   int       // results so far
+	within  *keyRange // the positions being read, which a split does not change; nil: all
 }
 
 // token writes the continuation for a header, "" at the end.
@@ -29,6 +31,9 @@ func (c continuation) token() string {
 	o.set("b", c.bound)
 	o.set("o", integerOf(int64(c.ordinal)))
 	o.set("n", integerOf(int64(c.taken)))
+	if c.within != nil {
+		o.set("p", fmt.Sprintf("%x %x", c.within.Min, c.within.Max))
+	}
 	var keys []any
 	for _, k := range c.keys {
 		keys = append(keys, []any{k}) // an undefined one becomes an empty list
@@ -69,6 +74,12 @@ func parseContinuation(token, rid string, spec querySpec, key string) (continuat
 		return at, invalid
 	}
 	at.ordinal, at.taken = uint64(n), int(m)
+	if positions := o.text("p"); positions != "" {
+		at.within = &keyRange{}
+		if _, err := fmt.Sscanf(positions, "%x %x", &at.within.Min, &at.within.Max); err != nil {
+			return at, invalid
+		}
+	}
 	keys, _ := o.get("k")
 	list, _ := keys.([]any)
 	for _, k := range list {

@@ -22,7 +22,8 @@ type document struct {
 	indexed   int    // paths of it that the container indexes
 	text      []byte // as it is sent
 
-	tree atomic.Pointer[weak.Pointer[object]]
+	cachedPosition atomic.Uint64
+	tree           atomic.Pointer[weak.Pointer[object]]
 }
 
 // body is the document's tree, which is kept for whoever asks next.

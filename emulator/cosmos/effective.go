@@ -11,8 +11,8 @@ import (
 )
 
 // Effective partition keys: where the service puts a logical partition among its
-// physical ones. They are hashes in hexadecimal, from "" to "FF". This emulator
-// has one physical partition, but clients are told ranges in these terms and ask
+// physical ones. They are hashes in hexadecimal, from "" to "FF". Clients
+// are told ranges in these terms and ask
 // for ranges in them.
 
 const (

@@ -33,11 +33,15 @@ func (s *Server) serveFeed(c *call) reply {
 		return s.record(c, reply{failure: f})
 	}
 	key, f := k.settings.key.parse(c.header("X-Ms-Documentdb-Partitionkey"))
-	if ranged := c.header("X-Ms-Documentdb-Partitionkeyrangeid"); f == nil && ranged != "" && ranged != onlyRange {
-		f = goneRange(ranged)
+	var physical *keyRange
+	if f == nil {
+		physical, f = k.requestedRange(c, key)
+	}
+	if f == nil && physical == nil && len(k.ranges) > 1 {
+		f = badRequest("The change feed of a container with several partitions requires a partition key or a partition key range id.")
 	}
 	if f == nil {
-		k, f = s.readable(k, c)
+		k, f = s.readable(k, c, physical)
 	}
 	var between *effectiveRange
 	if f == nil {
@@ -49,12 +53,12 @@ func (s *Server) serveFeed(c *call) reply {
 	if c.header("If-None-Match") == "*" {
 		after = k.lsn // from now on
 	}
-	changed := between.only(k.settings.key, k.changes(key, s.clock("cosmos.ttl-feed"), after, since))
+	changed := between.only(k.settings.key, physical.only(k.changes(key, s.clock("cosmos.ttl-feed"), after, since)))
 	if s.hub.Off("cosmos.feed-order") {
 		changed = slices.Values(slices.SortedFunc(changed, byAge))
 	}
 	list, units, last := feedPage(changed, size)
-	rep := reply{status: http.StatusOK, session: k.sessionToken(), etag: feedETag(last)}
+	rep := reply{status: http.StatusOK, session: k.sessionTokenOf(physical), etag: feedETag(last)}
 	if len(list) == 0 {
 		rep.status = http.StatusNotModified
 		rep.etag = feedETag(max(after, k.lsn))

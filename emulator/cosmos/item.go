@@ -86,7 +86,7 @@ func (o *overlay) precondition(op operation, old *document) *failure {
 		matches = false // where by rights it creates the item
 	case (op.kind == "replace" || op.kind == "delete") && o.store.off("cosmos.absent"):
 	case op.kind != "upsert" && !exists:
-		return refuse(http.StatusNotFound, "Entity with the specified id does not exist in the system.")
+		return refuse(http.StatusNotFound, "Entity with the specified id does not exist in the system. ResourceType: Document")
 	}
 	if !matches {
 		return refuse(http.StatusPreconditionFailed, "One of the specified pre-condition is not met.")
@@ -162,7 +162,7 @@ func validItem(body *object) *failure {
 	case len(text) > maxItemID:
 		return badRequest("The item id is %d bytes long, want at most %d.", len(text), maxItemID)
 	}
-	if v, ok := body.get("ttl"); ok && v != nil && !validTTL(v) {
+	if v, ok := body.get("ttl"); ok && !validTTL(v) {
 		return badRequest("The input ttl '%s' is invalid. Ensure to provide a nonzero positive integer less than or equal to '2147483647', or -1.", textOf(v))
 	}
 	return nil
@@ -221,11 +221,12 @@ func (s *Server) serveItem(c *call) reply {
 		return s.record(c, reply{failure: f})
 	}
 	key, f := container.keyOf(c, op.body)
+	physical := container.rangeOf(key)
 	if f == nil && op.kind == "read" {
-		container, f = s.readable(container, c)
+		container, f = s.readable(container, c, physical)
 	}
 	if f != nil {
-		return s.record(c, reply{failure: f, session: container.sessionToken()})
+		return s.record(c, reply{failure: f, session: container.sessionTokenOf(physical)})
 	}
 	o := s.overlay(container, key, op.kind)
 	out := o.apply(op)
@@ -240,7 +241,7 @@ func (s *Server) serveItem(c *call) reply {
 	}
 	rep := reply{
 		status: out.status, failure: out.failure, charge: out.charge,
-		session: container.sessionToken(),
+		session: container.sessionTokenOf(physical),
 		told:    told{out.before, out.after, op.bodyStatus()},
 	}
 	if out.failure == nil {

@@ -3,6 +3,7 @@ package cosmos
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 
 	"oneeffect/emulator/disk"
@@ -45,6 +46,11 @@ func (l *loading) record(bucket string, key, value []byte) error {
 			return err
 		}
 		l.store.stamps = max(l.store.stamps, stamps)
+		return nil
+	case bytes.Equal(key, rangesKey):
+		if json.Unmarshal(value, &k.ranges) != nil || len(k.ranges) == 0 || k.ranges[len(k.ranges)-1].Max != hashSpace {
+			return errRecord
+		}
 		return nil
 	case len(key) == 8:
 		return k.restore(binary.BigEndian.Uint64(key), value)

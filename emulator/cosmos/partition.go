@@ -135,7 +135,7 @@ func parseGoQuoted(text string) (value, error) {
 }
 
 // parsePath reads a path of a partition key, a unique key or an index: names
-// behind slashes, in double quotes where they hold a slash themselves.
+// behind slashes, in single or double quotes where they hold a slash themselves.
 func parsePath(text string) ([]string, bool) {
 	var path []string
 	for text != "" {
@@ -154,6 +154,10 @@ func parsePath(text string) ([]string, bool) {
 			}
 			path = append(path, name)
 			text = text[len(quoted):]
+			continue
+		}
+		if name, rest, closed := strings.Cut(text[1:], "'"); text[0] == '\'' && closed && name != "" {
+			path, text = append(path, name), rest
 			continue
 		}
 		name, _, _ := strings.Cut(text, "/")

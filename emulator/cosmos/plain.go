@@ -197,7 +197,7 @@ func (p *plain) number() (value, bool) {
 	}
 	text := p.text[start:p.at]
 	f, err := strconv.ParseFloat(text, 64)
-	return number{text, f}, err == nil
+	return storedNumber(text, f), err == nil
 }
 
 // sign takes one of some characters if it is there.

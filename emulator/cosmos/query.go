@@ -135,12 +135,20 @@ func (s *Server) serveQuery(c *call) reply {
 	if f != nil {
 		return s.record(c, reply{failure: f, session: k.session})
 	}
+	if k.across != nil && c.header("X-Ms-Continuation") == "" {
+		at.within = &k.across[0]
+	}
+	ranged = ranged.in(at.within)
 	if s.hub.Off("cosmos.continuation") {
 		at.ordinal = ranged.ordinalOf(at.taken) // the place that so many results would have led to
 	}
 	page, f := spec.selection.page(ranged, size, at, s.hub.Now())
 	if f != nil {
 		return s.record(c, reply{failure: f, session: k.session})
+	}
+	// A page never spans partitions, so an empty one can have a continuation.
+	if !page.next.more && k.across != nil && at.within != nil && at.within.Max < hashSpace {
+		page.next = continuation{bound: at.bound, more: true, within: rangeAt(k.across, at.within.Max)}
 	}
 	rep := reply{
 		status: http.StatusOK, body: feedText(k.rid, "Documents", page.results), session: k.session,
@@ -166,6 +174,7 @@ type seen struct {
 	rid     string
 	session string
 	key     keyDefinition
+	across  []keyRange // the partitions that the gateway reads in turn, if there are several
 }
 
 // queried decides whether the gateway serves a query, and takes a snapshot of
@@ -177,11 +186,7 @@ func (s *Server) queried(c *call, spec querySpec) (seen, items, *failure) {
 	if f != nil {
 		return seen{}, nil, f
 	}
-	k, f = s.readable(k, c)
-	what := seen{k.rid, k.sessionToken(), k.settings.key}
-	if f != nil {
-		return what, nil, f
-	}
+	what := seen{rid: k.rid, session: k.sessionToken(), key: k.settings.key}
 	key, f := k.settings.key.parse(c.header("X-Ms-Documentdb-Partitionkey"))
 	if f != nil {
 		return what, nil, f
@@ -189,13 +194,20 @@ func (s *Server) queried(c *call, spec querySpec) (seen, items, *failure) {
 	if key == nil {
 		key = spec.selection.confinement(k.settings.key)
 	}
-	ranged := c.header("X-Ms-Documentdb-Partitionkeyrangeid")
-	if ranged != "" && ranged != onlyRange && ranged != k.rid+","+onlyRange {
-		return what, nil, goneRange(ranged)
+	physical, f := k.requestedRange(c, key)
+	if f == nil {
+		k, f = s.readable(k, c, physical)
+	}
+	if f != nil {
+		return what, nil, f
+	}
+	what.session = k.sessionTokenOf(physical)
+	if physical == nil && len(k.ranges) > 1 && len(spec.selection.from) > 0 && !s.hub.Off("cosmos.gateway") {
+		what.across = k.ranges
 	}
 	enabled := isTrue(c.header("X-Ms-Documentdb-Query-Enablecrosspartition")) || c.request.Method == http.MethodGet
 	if !s.hub.Off("cosmos.gateway") {
-		f = spec.selection.gateway(key != nil || ranged != "", enabled)
+		f = spec.selection.gateway(key != nil || spec.ranged, enabled)
 	}
 	if f == nil {
 		f = spec.selection.indexed(k.settings)
@@ -208,7 +220,7 @@ func (s *Server) queried(c *call, spec querySpec) (seen, items, *failure) {
 		return what, nil, f
 	}
 	all := k.scope(key, s.clock("cosmos.ttl-query"), spec.selection.bounds())
-	return what, all.within(between, k.settings.key), nil
+	return what, all.in(physical).within(between, k.settings.key), nil
 }
 
 func goneRange(id string) *failure {

@@ -2,6 +2,7 @@ package cosmos
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 )
 
@@ -19,6 +20,7 @@ import (
 //	  ordinal        an item: its lsn, its place in that commit, its time, its time to live plus one, its indexed
 //	                 paths, the lengths of what comes now: its partition, its id, its etag; and its text
 //	  'n'            the container's lsn, its last ordinal, and the last stamp at that time
+//	  'p'            its physical partitions as JSON, unless there is only one
 const (
 	// schema is the version of what is described above. Another version is refused, never converted: the data is that of
 	// a machine for development.
@@ -31,7 +33,7 @@ const (
 	kindOffer     = 'd'
 )
 
-var countersKey = []byte{'n'}
+var countersKey, rangesKey = []byte{'n'}, []byte{'p'}
 
 func resourceKey(kind byte, serial uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{kind}, serial)
@@ -82,6 +84,14 @@ func (s *store) erase(key []byte) {
 func (c *container) writeCounters(stamps uint64) {
 	if c.kept != nil {
 		c.kept.Put(c.bucket, countersKey, appendNumbers(nil, c.lsn, c.ordinals, stamps))
+	}
+}
+
+func (c *container) setRanges(ranges []keyRange) {
+	c.ranges = ranges
+	if c.kept != nil {
+		text, _ := json.Marshal(ranges) // integers cannot fail
+		c.kept.Put(c.bucket, rangesKey, text)
 	}
 }
 

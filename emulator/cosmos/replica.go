@@ -103,11 +103,11 @@ func (r *replica) catchUp(now time.Time) {
 // behind it. A read whose client has seen more than the replica, or that asks for
 // strong consistency, is never served from the past; one whose client has seen more
 // than there is, is refused.
-func (s *Server) readable(k *container, c *call) (*container, *failure) {
+func (s *Server) readable(k *container, c *call, r *keyRange) (*container, *failure) {
 	var seen uint64
 	if token := c.header("X-Ms-Session-Token"); token != "" {
 		var ok bool
-		if seen, ok = parseSessionToken(token); !ok {
+		if seen, ok = parseSessionToken(token, r); !ok {
 			return k, badRequest("The session token %q is not of the form <range>:-1#<lsn>.", token)
 		}
 	}
@@ -122,15 +122,16 @@ func (s *Server) readable(k *container, c *call) (*container, *failure) {
 	if seen > view.lsn && !s.hub.Off("cosmos.session-read") {
 		return k, nil
 	}
-	view.settings, view.body, view.etag = k.settings, k.body, k.etag
+	view.settings, view.body, view.etag, view.ranges = k.settings, k.body, k.etag, k.ranges
 	return view, nil
 }
 
-// parseSessionToken gives the greatest lsn of a list of tokens, one per range.
-func parseSessionToken(token string) (uint64, bool) {
+// parseSessionToken gives the greatest lsn of a list of tokens, one per range, that
+// applies to r.
+func parseSessionToken(token string, r *keyRange) (uint64, bool) {
 	var greatest uint64
 	for one := range strings.SplitSeq(token, ",") {
-		_, vector, ok := strings.Cut(one, ":")
+		id, vector, ok := strings.Cut(one, ":")
 		if !ok {
 			return 0, false
 		}
@@ -142,7 +143,9 @@ func parseSessionToken(token string) (uint64, bool) {
 		if !ok {
 			return 0, false
 		}
-		greatest = max(greatest, lsn)
+		if r.honours(id) {
+			greatest = max(greatest, lsn)
+		}
 	}
 	return greatest, true
 }

@@ -17,6 +17,7 @@ type target struct {
 	container string
 	item      string
 	offer     string
+	byRID     bool // the path had resource IDs instead of names
 	single    bool // one resource, not the feed of its kind
 }
 

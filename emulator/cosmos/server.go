@@ -62,6 +62,10 @@ type Options struct {
 	// trusts no client. It is called under the store's lock, so it must not call the
 	// account.
 	Committed func(container string, versions []Version)
+
+	// Partitions is the number of physical partitions of a new container: one if zero, at
+	// most MaxPartitions. A container with a version 1 partition key always has one.
+	Partitions int
 }
 
 // Version is an item as a commit leaves it.
@@ -184,6 +188,7 @@ const mostDrained = 64 << 20
 // read takes in the request and says who asks for what.
 func (s *Server) read(c *call) *failure {
 	target, refusal := locate(c.request)
+	target = s.store.resolveSelfLink(target)
 	c.target = target
 	c.op.Operation = target.operation(c.request)
 	c.op.Entity = strings.ToLower(target.container)
@@ -211,7 +216,7 @@ func (s *Server) read(c *call) *failure {
 	if refusal == nil {
 		refusal = s.supported(c)
 	}
-	if refusal == nil && target.item != "" && !s.options.ComputeGateway {
+	if refusal == nil && target.item != "" && !target.byRID && !s.options.ComputeGateway {
 		refusal = routable(target.item)
 	}
 	c.body = body

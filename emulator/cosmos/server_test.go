@@ -178,7 +178,7 @@ func query(t *testing.T, c *azcosmos.ContainerClient, sql string, key azcosmos.P
 func TestAnItemIsCreatedReadReplacedAndDeleted(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("claims", "/id")
-	created := must2(c.CreateItem(t.Context(), pk("82f3"), []byte(`{"id":"82f3","n":12345678901234567890,"z":1,"a":1.50}`), nil))(t)
+	created := must2(c.CreateItem(t.Context(), pk("82f3"), []byte(`{"id":"82f3","n":1234567890123456789,"z":1,"a":1.50}`), nil))(t)
 	if created.RawResponse.StatusCode != http.StatusCreated || len(created.Value) != 0 || created.ETag == "" || created.SessionToken == nil {
 		t.Fatalf("create: %+v", created)
 	}
@@ -186,8 +186,8 @@ func TestAnItemIsCreatedReadReplacedAndDeleted(t *testing.T) {
 	if read.ETag != created.ETag {
 		t.Errorf("read etag %s, want %s", read.ETag, created.ETag)
 	}
-	if !strings.HasPrefix(string(read.Value), `{"id":"82f3","n":12345678901234567890,"z":1,"a":1.50,"_rid":`) {
-		t.Errorf("the document did not come back as it was sent: %s", read.Value)
+	if !strings.HasPrefix(string(read.Value), `{"id":"82f3","n":1234567890123456789,"z":1,"a":1.5,"_rid":`) {
+		t.Errorf("want the fields in order, with only the doubles rewritten: %s", read.Value)
 	}
 	if body := decode(t, read.Value); body["_etag"] != string(read.ETag) || body["_attachments"] != "attachments/" {
 		t.Errorf("system properties: %v", body)

@@ -188,6 +188,8 @@ func readIndexPaths(policy *object, name string) ([]indexPath, *failure) {
 		text := o.text("path")
 		var p indexPath
 		switch {
+		case text == "/": // the older spelling of /*
+			text = ""
 		case strings.HasSuffix(text, "/*"):
 			text = strings.TrimSuffix(text, "/*")
 		case strings.HasSuffix(text, "/?"):

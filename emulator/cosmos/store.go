@@ -57,6 +57,8 @@ type container struct {
 	kept     keeper   // the store's
 	bucket   string   // there
 
+	ranges []keyRange // in order of position and ID; replaced, never changed
+
 	lsn      uint64 // of the newest commit
 	ordinals uint64 // items made so far
 	held
@@ -70,7 +72,7 @@ func newStore(kept keeper, off func(rule string) bool) *store {
 func (s *store) newContainer(id string, serial uint32, d *database) *container {
 	return &container{
 		id: id, entity: strings.ToLower(id), rid: ridOf(databaseBytes(d.serial), containerBytes(serial)), serial: serial, database: d,
-		kept: s.kept, bucket: fmt.Sprintf("items %08x", serial), held: nothingHeld(),
+		kept: s.kept, bucket: fmt.Sprintf("items %08x", serial), held: nothingHeld(), ranges: []keyRange{wholeRange},
 	}
 }
 
@@ -184,4 +186,4 @@ func (s *store) find(t target) (*container, *failure) {
 }
 
 // sessionToken says how far a client has seen this container.
-func (c *container) sessionToken() string { return "0:-1#" + strconv.FormatUint(c.lsn, 10) }
+func (c *container) sessionToken() string { return c.sessionTokenOf(nil) }

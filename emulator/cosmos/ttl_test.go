@@ -30,7 +30,6 @@ func TestAnItemExpiresByTheHubsClock(t *testing.T) {
 		"no ttl under a default":            {30, ``, 30 * time.Second},
 		"its own ttl over a default":        {30, `,"ttl":60`, time.Minute},
 		"never over a default":              {30, `,"ttl":-1`, 0},
-		"null is no ttl of its own":         {30, `,"ttl":null`, 30 * time.Second},
 		"a ttl that is written with a .0":   {-1, `,"ttl":60.0`, time.Minute},
 		"the longest there is, by the year": {-1, `,"ttl":2147483647`, 0},
 	} {

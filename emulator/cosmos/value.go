@@ -26,8 +26,7 @@ type value = any
 // with nothing, not even with itself.
 type undefined struct{}
 
-// number keeps the text it was written with, so that a number that is only
-// stored comes back exactly as it was sent; comparisons use the double.
+// number is a double and the text it is returned as. Comparisons use the double.
 type number struct {
 	text string
 	f    float64
@@ -53,10 +52,19 @@ func numberOf(f float64) value {
 	switch {
 	case f == 0:
 		return number{"0", 0} // of either sign
-	case f == math.Trunc(f) && math.Abs(f) < 1e21:
+	case 1e-6 <= math.Abs(f) && math.Abs(f) < 1e21:
 		return number{strconv.FormatFloat(f, 'f', -1, 64), f}
 	}
 	return number{strconv.FormatFloat(f, 'g', -1, 64), f}
+}
+
+// storedNumber is a number as the service returns it. A 64-bit integer keeps its digits.
+// Every other number becomes the shortest text of its double: 10.50 is 10.5.
+func storedNumber(text string, f float64) value {
+	if _, err := strconv.ParseInt(text, 10, 64); err == nil && f != 0 {
+		return number{text, f}
+	}
+	return numberOf(f)
 }
 
 func integerOf(n int64) number { return number{strconv.FormatInt(n, 10), float64(n)} }
@@ -222,7 +230,7 @@ func readNumber(text string) (value, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the number %s does not fit a double", text)
 	}
-	return number{text, f}, nil
+	return storedNumber(text, f), nil
 }
 
 // appendValue writes the value as JSON without blanks. What is undefined has no

@@ -1,0 +1,55 @@
+package cosmos
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
+	"strings"
+)
+
+func ridBytes(rid string) []byte {
+	b, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(rid, "-", "/"))
+	if err != nil {
+		return nil
+	}
+	return b
+}
+
+// resolveSelfLink translates a path of resource IDs, such as a _self link, to names.
+// Such a request is signed with its last ID in lower case. An ID that matches nothing
+// is left in place, and the request gets the usual 404.
+func (s *store) resolveSelfLink(t target) target {
+	if !strings.HasSuffix(t.database, "==") || len(ridBytes(t.database)) != 4 {
+		return t
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.databases[t.database] != nil {
+		return t // a name that looks like an ID
+	}
+	named := t
+	named.link, named.byRID = strings.ToLower(cmp.Or(t.item, t.container, t.database)), true
+	for _, d := range s.databases {
+		if d.rid != t.database {
+			continue
+		}
+		named.database = d.id
+		for _, k := range d.containers {
+			if k.rid == t.container {
+				named.container, named.item = k.id, k.itemID(t.item)
+			}
+		}
+	}
+	return named
+}
+
+func (k *container) itemID(rid string) string {
+	if b := ridBytes(rid); len(b) == 16 {
+		if i, j, found := k.inOrder.find(&document{ordinal: binary.BigEndian.Uint64(b[8:])}); found {
+			if d := k.inOrder.chunks[i].held[j]; k.itemRID(d.ordinal) == rid {
+				return d.id
+			}
+		}
+	}
+	return rid
+}

@@ -1,0 +1,25 @@
+package main
+
+import (
+	"net/http"
+	"strconv"
+)
+
+// controlHandler serves the hub's routes and the split of a Cosmos DB container.
+func (e *emulators) controlHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", e.hub.Handler())
+	mux.HandleFunc("POST /control/split/{database}/{container}", func(w http.ResponseWriter, r *http.Request) {
+		n, err := strconv.Atoi(r.URL.Query().Get("into"))
+		if err != nil {
+			http.Error(w, "give the number of children per partition, such as ?into=2", http.StatusBadRequest)
+			return
+		}
+		if err := e.store.Split(r.PathValue("database"), r.PathValue("container"), n); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		w.WriteHeader(http.StatusNoContent)
+	})
+	return http.NewCrossOriginProtection().Handler(mux)
+}
