@@ -6,27 +6,28 @@ import (
 	"oneeffect/internal/message"
 )
 
-// What the holder of a grant writes, as changes of the record that it wrote or
-// read last. Each is written on the condition that this record still stands.
+// The holder's writes are changes to the claim that it last wrote or read. After a
+// conflict, the change is applied again to the claim that was read back.
 
-// Starting says that a keyless call is about to be made.
-func Starting(c *Claim) { c.CallStarted = true }
+// Starting records that a non-idempotent call is about to be made, unless the task
+// was cancelled.
+func Starting(c *Claim) { c.CallStarted = !c.CancelRequested }
 
-// NotStarting takes that back: the call was never made.
+// NotStarting records that the call was not made after all.
 func NotStarting(c *Claim) { c.CallStarted = false }
 
-// Keeping stores the result of a step. A keyless one is no longer unknown then.
+// Keeping stores the result of a step, which accounts for every earlier call.
 func Keeping(step string, r message.StepResult) func(*Claim) {
 	return func(c *Claim) {
 		c.Steps = c.Steps.with(step, r)
-		c.CallStarted = false
+		c.CallStarted, c.Accepted, c.Lookups, c.CleanFence = false, nil, 0, c.Fence-1
 	}
 }
 
 // Completing stores the result.
 func Completing(r Result) func(*Claim) {
 	return func(c *Claim) {
-		c.Status, c.Result = Completed, &r
+		c.Status, c.Result, c.Accepted = Completed, &r, nil
 		c.ended(EndCompleted)
 	}
 }
@@ -35,20 +36,57 @@ func Completing(r Result) func(*Claim) {
 func Failing(f Failure) func(*Claim) {
 	return func(c *Claim) {
 		c.Status, c.Failure = Failed, &f
+		if f.Outcome != EffectUnknown {
+			c.Accepted = nil // the operation itself failed
+		}
+		c.stopIfCancelled()
 		c.ended(EndFailed + f.Reason)
 	}
 }
 
-// Releasing gives the work back before the lease ends.
-func Releasing(notBefore time.Time, counted bool) func(*Claim) {
+// Release describes an attempt that leaves the task unfinished.
+type Release struct {
+	NotBefore      time.Time // broker time of the next attempt; zero for at once
+	Counted        bool      // the attempt counts towards the handler's limit
+	NothingApplied bool      // this attempt did not apply the pending step
+	Accepted       *Accepted // the downstream accepted the call: poll next
+	Lookup         bool      // the outcome is unknown and the lookup failed: look up next
+	Description    string
+}
+
+// Releasing gives up the claim before the lease expires.
+func Releasing(r Release) func(*Claim) {
 	return func(c *Claim) {
-		c.Released, c.NotBefore = true, notBefore
-		c.CallStarted = false // also where the answer to a CallStarting was lost: it was never followed by a call
+		waiting := Waiting{Reason: WaitRetrying, Description: r.Description, Fence: c.Fence}
+		switch {
+		case r.Accepted != nil:
+			c.Accepted, c.CallStarted = r.Accepted, false
+		case r.Lookup:
+			c.Lookups++
+			waiting.Reason = WaitLookup
+		case !c.earlierDoubt():
+			c.CallStarted = false // set by an unconfirmed write, which no call followed
+			if r.NothingApplied {
+				c.CleanFence = c.Fence
+			}
+		}
+		if c.Accepted != nil {
+			waiting.Reason = WaitPolling
+		}
+		c.Released, c.NotBefore, c.Waiting = true, r.NotBefore, &waiting
 		c.Starts--
-		if counted {
+		if r.Counted {
 			c.Answered++
 		}
+		c.stopIfCancelled()
 		c.ended(EndReleased)
+	}
+}
+
+func (c *Claim) stopIfCancelled() {
+	if c.CancelRequested {
+		c.Status, c.Released, c.NotBefore, c.Waiting = Cancelled, false, time.Time{}, nil
+		c.ended(EndCancelled)
 	}
 }
 
@@ -58,19 +96,19 @@ type Proof int
 // The proofs. Its zero is none of them.
 const (
 	_       Proof = iota
-	Applied       // it stands
-	NotYet        // it does not, and may still land: it is to be sent again, on the condition of what was read
-	Fenced        // it never will: the lease is somebody else's, or ended
+	Applied       // the write is stored
+	NotYet        // it is not, but may still arrive: send it again under the ETag just read
+	Fenced        // it never will be: the claim has another holder, or is finished
 )
 
 // ReadBack decides what became of a write under the lease of owner and fence.
 // Only the nonces of that very write prove it: the owner may have written this
 // record earlier.
-func ReadBack(stands *Claim, owner string, fence int64, mine func(w string) bool) Proof {
+func ReadBack(current *Claim, owner string, fence int64, mine func(w string) bool) Proof {
 	switch {
-	case stands != nil && mine(stands.W):
+	case current != nil && mine(current.W):
 		return Applied
-	case stands != nil && stands.Status == InProgress && stands.Owner == owner && stands.Fence == fence:
+	case current != nil && current.Status == InProgress && current.Owner == owner && current.Fence == fence:
 		return NotYet
 	}
 	return Fenced
@@ -78,7 +116,7 @@ func ReadBack(stands *Claim, owner string, fence int64, mine func(w string) bool
 
 // TakenBy reports whether a record is the grant that a Take asked for. Its owner is
 // new for that Take, so the record can be nobody else's, whatever became of the
-// answer (C9).
-func TakenBy(stands Claim, owner string) bool {
-	return stands.Owner == owner && stands.Status == InProgress
+// response (C9).
+func TakenBy(current Claim, owner string) bool {
+	return current.Owner == owner && current.Status == InProgress && !current.Released
 }

@@ -36,9 +36,7 @@ const (
 	DownstreamRejected   = message.DownstreamRejected
 )
 
-// Claim is the record of one key. Times in it and all transport ids are for
-// people; what decides is Status, Run, Fence, W, CallStarted, Released and the
-// store's own clock (FirstCallAt and NotBefore are broker time).
+// Claim is the stored state of one task. FirstCallAt and NotBefore are broker time.
 type Claim struct {
 	ID           string    `json:"id"`
 	Status       Status    `json:"status"`
@@ -65,17 +63,19 @@ type Claim struct {
 	Version      int       `json:"v"`
 
 	// Version 1 processes preserve these fields but do not update them.
-	Plan            Plan      `json:"plan,omitzero"`            // the steps as the newest holder declared them
-	CleanFence      int64     `json:"cleanFence,omitzero"`      // no attempt up to this fence has an unrecorded effect
-	CancelRequested bool      `json:"cancelRequested,omitzero"` // no further call is authorised
-	Accepted        *Accepted `json:"accepted,omitzero"`        // the pending step is being polled
-	Lookups         int       `json:"lookups,omitzero"`         // failed lookups of the pending step
-	KeyRun          int       `json:"keyRun,omitzero"`          // the run that chose a new idempotency key
-	KeySeconds      int       `json:"keySeconds,omitzero"`      // how long after FirstCallAt a call may be repeated
-	CallSeconds     int       `json:"callSeconds,omitzero"`     // the longest call timeout of any holder
-	Origin          *Origin   `json:"origin,omitzero"`          // standalone mode
-	Waiting         *Waiting  `json:"waiting,omitzero"`         // read it through WaitingFor
-	Warning         string    `json:"warning,omitzero"`         // the newest warning about a result
+	Digits          string            `json:"digits,omitzero"`          // message.Digits of the payload: what Fingerprint rounds away
+	Exact           map[string]string `json:"exact,omitzero"`           // in storage only: see ForStorage
+	Plan            Plan              `json:"plan,omitzero"`            // the steps as the newest holder declared them
+	CleanFence      int64             `json:"cleanFence,omitzero"`      // no attempt up to this fence has an unrecorded effect
+	CancelRequested bool              `json:"cancelRequested,omitzero"` // no further call is authorised
+	Accepted        *Accepted         `json:"accepted,omitzero"`        // the pending step is being polled
+	Lookups         int               `json:"lookups,omitzero"`         // failed lookups of the pending step
+	KeyRun          int               `json:"keyRun,omitzero"`          // the run that chose a new idempotency key
+	KeySeconds      int               `json:"keySeconds,omitzero"`      // how long after FirstCallAt a call may be repeated
+	CallSeconds     int               `json:"callSeconds,omitzero"`     // the longest call timeout of any holder
+	Origin          *Origin           `json:"origin,omitzero"`          // standalone mode
+	Waiting         *Waiting          `json:"waiting,omitzero"`         // read it through WaitingFor
+	Warning         string            `json:"warning,omitzero"`         // the newest warning about a result
 
 	Unknown jsontext.Value `json:",embed"` // members of later versions and of the store, kept
 }
@@ -91,64 +91,6 @@ func (s Steps) with(name string, r message.StepResult) Steps {
 	return next
 }
 
-// Result is what the work brought, stored before anyone is told.
-type Result struct {
-	Ref     string         `json:"ref"`
-	Digest  string         `json:"digest"` // sha256:… over the canonical form of {ref, value, omitted}
-	Value   jsontext.Value `json:"value,omitzero"`
-	Omitted string         `json:"omitted,omitzero"` // instead of a value that is too large: its digest, sha256:…
-}
-
-// MaxValue is the largest value that is kept in a claim; of a larger one the
-// digest is.
-const MaxValue = 64 << 10
-
-// MaxStepValue is the largest value of one step that is kept for the steps after it.
-const MaxStepValue = 16 << 10
-
-// NewResult canonicalises and digests what a downstream gave. omitted is the
-// digest of what the caller itself found too large to hand over.
-func NewResult(ref string, value jsontext.Value, omitted string) (Result, error) {
-	r := Result{Ref: ref, Value: value, Omitted: omitted}
-	var whole []byte
-	if value != nil {
-		var err error
-		if whole, err = message.Canonical(value); err != nil {
-			return Result{}, fmt.Errorf("digest the result: %w", err)
-		}
-	}
-	if len(value) > MaxValue {
-		r.Value, r.Omitted, whole = nil, digest(whole), nil
-	}
-	stored, err := r.canonical(whole)
-	if err != nil {
-		return Result{}, fmt.Errorf("digest the result: %w", err)
-	}
-	r.Digest = digest(stored)
-	return r, nil
-}
-
-// canonical is the canonical form of {ref, value, omitted}, given that of the value:
-// members rise, and those that are missing are left out.
-func (r *Result) canonical(value []byte) (text []byte, err error) {
-	text = append(make([]byte, 0, len(`{"ref":"","value":}`)+len(r.Ref)+len(value)), '{')
-	if r.Omitted != "" {
-		text = append(text, `"omitted":`...)
-		if text, err = jsontext.AppendQuote(text, r.Omitted); err != nil {
-			return nil, err
-		}
-		text = append(text, ',')
-	}
-	text = append(text, `"ref":`...)
-	if text, err = jsontext.AppendQuote(text, r.Ref); err != nil {
-		return nil, err
-	}
-	if value != nil {
-		text = append(append(text, `,"value":`...), value...)
-	}
-	return append(text, '}'), nil
-}
-
 // Failure says why the work ended without a result.
 type Failure struct {
 	Reason      string `json:"reason"`
@@ -159,7 +101,7 @@ type Failure struct {
 	StoredRejection bool `json:"storedRejection,omitzero"`
 }
 
-// Attempt is one grant, for people and pictures: it never decides.
+// Attempt is one acquisition of the claim, for display: no decision reads it.
 type Attempt struct {
 	Fence int64     `json:"fence"`
 	Owner string    `json:"owner"`
@@ -246,12 +188,6 @@ const (
 // maxAttemptsKept bounds the record: the first grant and the newest 31.
 const maxAttemptsKept = 32
 
-// granted notes a grant of what was asked for.
-func (c *Claim) granted(ask Ask, at time.Time) {
-	busy := int((ask.Waited + time.Second - 1) / time.Second)
-	c.began(Attempt{Fence: c.Fence, Owner: c.Owner, At: at, Trace: ask.Trace, Busy: busy})
-}
-
 func (c *Claim) began(a Attempt) {
 	c.Attempts = append(c.Attempts[:len(c.Attempts):len(c.Attempts)], a)
 	if len(c.Attempts) > maxAttemptsKept {
@@ -268,18 +204,22 @@ func (c *Claim) ended(how string) {
 	}
 }
 
-// check refuses a record that this version does not write, by a later version's
-// hand or a person's: to decide from it would be to guess, and the guess might be
-// a second call.
+// check rejects a claim that this version cannot have written. Guessing its meaning
+// could cause a second call.
 func (c *Claim) check() error {
 	switch {
 	case c.Status == InProgress, c.Status == Cancelled, c.Status == Completed && c.Result != nil, c.Status == Failed && c.Failure != nil:
 		return nil
 	}
-	return fmt.Errorf("%w: claim %s is %q without what belongs to that, or written by a later version", message.ErrRefused, c.ID, c.Status)
+	return fmt.Errorf("%w: claim %s has status %q but lacks its fields: it was edited, or written by a later version", message.ErrRefused, c.ID, c.Status)
 }
 
 func (c *Claim) lease() time.Duration { return time.Duration(c.LeaseSeconds) * time.Second }
+
+// leased reports whether a worker may still hold the claim, age after its last write.
+func (c *Claim) leased(age time.Duration, t Terms) bool {
+	return c.Status == InProgress && !c.Released && age <= c.lease()+t.ChallengerMargin
+}
 
 // Fingerprint identifies what is asked for: task type and canonical payload
 // (RFC 8785). It is fixed before any handler runs.
@@ -309,5 +249,5 @@ func Nonce() string {
 // Matches reports whether the claim was created for this task type and payload.
 func (c *Claim) Matches(taskType string, payload jsontext.Value) bool {
 	fingerprint, err := Fingerprint(taskType, payload)
-	return err == nil && fingerprint == c.Fingerprint
+	return err == nil && fingerprint == c.Fingerprint && message.SameDigits(c.Digits, message.Digits(payload))
 }

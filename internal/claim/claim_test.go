@@ -71,7 +71,7 @@ func TestFingerprintIsOverTaskTypeAndCanonicalPayload(t *testing.T) { // C7
 func TestDifferentRequestsHaveDifferentFingerprints(t *testing.T) { // C7
 	seen := map[string]string{}
 	for _, taskType := range []string{"a", "ab", "A"} {
-		for _, payload := range []string{`null`, `{}`, `[]`, `""`, `0`, `false`, `{"a":1}`, `{"a":"1"}`, `{"A":1}`, `{"a":null}`, `[1,2]`, `[2,1]`, `9007199254740992`, `9007199254740991`, `"9007199254740993"`} {
+		for _, payload := range []string{`null`, `{}`, `[]`, `""`, `0`, `false`, `{"a":1}`, `{"a":"1"}`, `{"A":1}`, `{"a":null}`, `[1,2]`, `[2,1]`, `9007199254740992`, `9007199254740993`, `9007199254740991`, `"9007199254740993"`} {
 			f, err := claim.Fingerprint(taskType, jsontext.Value(payload))
 			if err != nil {
 				t.Fatal(err)
@@ -85,7 +85,7 @@ func TestDifferentRequestsHaveDifferentFingerprints(t *testing.T) { // C7
 }
 
 func TestAPayloadWithoutACanonicalFormIsPoison(t *testing.T) { // C7
-	for _, payload := range []string{``, `{"a":1,"a":1}`, `9007199254740993`, `1e400`, `{} {}`, "\"\xff\""} {
+	for _, payload := range []string{``, `{"a":1,"a":1}`, `1e400`, `{} {}`, "\"\xff\""} {
 		if f, err := claim.Fingerprint("a", jsontext.Value(payload)); !errors.Is(err, message.ErrPoison) || f != "" || !strings.Contains(err.Error(), "payload: ") {
 			t.Errorf("%q: %q, %v, want poison", payload, f, err)
 		}
@@ -144,7 +144,7 @@ func TestAValueThatIsTooLargeIsKeptAsItsDigest(t *testing.T) { // C2
 }
 
 func TestAResultWithoutACanonicalFormIsRefused(t *testing.T) {
-	for _, test := range []struct{ ref, value string }{{"\xff", ""}, {"", `{`}, {"", `{"a":1,"a":2}`}, {"", `9007199254740993`}} {
+	for _, test := range []struct{ ref, value string }{{"\xff", ""}, {"", `{`}, {"", `{"a":1,"a":2}`}, {"", `1e400`}} {
 		var value jsontext.Value
 		if test.value != "" {
 			value = jsontext.Value(test.value)

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Desk hands out claims for one process.
+// Desk manages claims for one process.
 type Desk struct {
 	Store   Store
 	Process string        // pod / process nonce: the first two parts of every owner
@@ -19,26 +19,25 @@ type Desk struct {
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
 	Clock   Clock         // nil: this machine's
 	Terms
-	// Fenced is told, if set, of every write of ours that found a newer grant (C4).
+	// Fenced is called, if set, for every write of ours that found a newer grant (C4).
 	Fenced func(ctx context.Context, id string)
-	// Renewed is told, if set, of every renewal that a lease has made by itself, or not.
+	// Renewed is called, if set, for every renewal that a lease has made by itself, or not.
 	Renewed func(ctx context.Context, err error)
 
 	mu      sync.Mutex
-	running map[string]bool // ids that this process works on
+	running map[string]chan struct{} // ids in use in this process; closed when one becomes free
 }
 
-// maxRounds bounds one Take: lost races and lost answers together.
+// maxRounds bounds one Take: lost races and lost responses together.
 const maxRounds = 8
 
 // Take asks for the work. Only a Granted verdict comes with a Lease, which the
 // caller closes. An error says that no verdict was reached, and nothing is held:
 // what may still be applied later is a lease that ends by itself.
 func (d *Desk) Take(ctx context.Context, ask Ask) (*Lease, Verdict, error) {
-	if !d.enter(ask.ID) {
-		// Another delivery of the same task in this very process. Its lease is the
-		// process's own, so nothing is read, nothing is risked.
-		return nil, Verdict{Kind: Busy, Wait: d.Lease + d.ChallengerMargin}, nil
+	if other := d.enter(ask.ID); other != nil {
+		verdict, err := d.duplicate(ctx, ask, other)
+		return nil, verdict, err
 	}
 	t := taking{
 		desk: d, ask: ask, owner: d.Process + "/" + Nonce(), record: d.Store.Record(ask.ID),
@@ -52,22 +51,48 @@ func (d *Desk) Take(ctx context.Context, ask Ask) (*Lease, Verdict, error) {
 	return newLease(ctx, t), verdict, nil
 }
 
-func (d *Desk) enter(id string) bool {
+// duplicate decides on a task that another delivery in this process is handling. It
+// never acquires the claim, but reports a finished one, so that duplicates of a
+// completed task settle together.
+func (d *Desk) duplicate(ctx context.Context, ask Ask, other <-chan struct{}) (Verdict, error) {
+	busy := Verdict{Kind: Busy, Wait: d.Lease + d.ChallengerMargin}
+	select {
+	case <-other:
+		busy.Wait = grain
+	case <-time.After(ask.Patience):
+	case <-ctx.Done():
+		return busy, nil
+	}
+	s, err := d.peek(ctx, d.Store.Record(ask.ID))
+	if err != nil {
+		return Verdict{}, fmt.Errorf("read claim %s: %w", ask.ID, err)
+	}
+	if s != nil {
+		if _, verdict, write := Take(&s.Claim, s.Age, ask, "", d.Terms); !write {
+			return verdict, nil
+		}
+	}
+	return busy, nil
+}
+
+// enter reserves an id and returns nil, or returns the channel of its current user.
+func (d *Desk) enter(id string) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.running[id] {
-		return false
+	if other, used := d.running[id]; used {
+		return other
 	}
 	if d.running == nil {
-		d.running = map[string]bool{}
+		d.running = map[string]chan struct{}{}
 	}
-	d.running[id] = true
-	return true
+	d.running[id] = make(chan struct{})
+	return nil
 }
 
 func (d *Desk) leave(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	close(d.running[id])
 	delete(d.running, id)
 }
 
@@ -78,12 +103,12 @@ type taking struct {
 	owner  string // new for this Take: a claim under it can only be ours (C9)
 	record Record
 
-	read   bool    // look before the next write
-	stands *Stored // what was read last; nil: nothing
-	sent   Reading // before the first write under owner: trust counts from here (C5)
-	tried  ETag    // the version that a write of ours found changed
-	held   Claim   // the granted record …
-	etag   ETag    // … and its version
+	read    bool    // look before the next write
+	current *Stored // what was read last; nil: nothing
+	sent    Reading // before the first write under owner: trust counts from here (C5)
+	tried   ETag    // the version that a write of ours found changed
+	held    Claim   // the granted record …
+	etag    ETag    // … and its version
 }
 
 func (t *taking) run(ctx context.Context) (Verdict, error) {
@@ -102,18 +127,18 @@ func (t *taking) run(ctx context.Context) (Verdict, error) {
 				continue
 			}
 		}
-		if s := t.stands; s != nil && TakenBy(s.Claim, t.owner) {
+		if s := t.current; s != nil && TakenBy(s.Claim, t.owner) {
 			t.held, t.etag = s.Claim, s.ETag
-			return Verdict{Kind: Granted, Claim: s.Claim}, nil // our own write, whose answer was lost
+			return Verdict{Kind: Granted, Claim: s.Claim}, nil // our own write, whose response was lost
 		}
 		next, verdict, write := t.decide()
 		if !write {
 			return verdict, nil
 		}
-		if t.stands != nil && t.stands.ETag == t.tried {
+		if t.current != nil && t.current.ETag == t.tried {
 			// The version that was just refused as changed: a lagging replica. What it
-			// hides is somebody's write, so the claim is busy; asking on would only spin.
-			return Verdict{Kind: Busy, Wait: grain, Claim: t.stands.Claim}, nil
+			// hides is another worker's write, so the claim is busy; asking on would only spin.
+			return Verdict{Kind: Busy, Wait: grain, Claim: t.current.Claim}, nil
 		}
 		if last = t.write(ctx, next); last == nil {
 			return verdict, nil
@@ -127,10 +152,10 @@ func (t *taking) run(ctx context.Context) (Verdict, error) {
 }
 
 func (t *taking) decide() (Claim, Verdict, bool) {
-	if t.stands == nil {
+	if t.current == nil {
 		return Take(nil, 0, t.ask, t.owner, t.desk.Terms)
 	}
-	return Take(&t.stands.Claim, t.stands.Age, t.ask, t.owner, t.desk.Terms)
+	return Take(&t.current.Claim, t.current.Age, t.ask, t.owner, t.desk.Terms)
 }
 
 // look reads the record. After a create that found one, "not found" is a replica
@@ -141,10 +166,10 @@ func (t *taking) look(ctx context.Context, mustExist bool) error {
 	s, err := t.record.Read(ctx)
 	switch {
 	case err == nil:
-		t.stands = &s
+		t.current = &s
 		return s.Claim.check()
 	case errors.Is(err, message.ErrNotFound) && !mustExist:
-		t.stands = nil
+		t.current = nil
 		return nil
 	case errors.Is(err, message.ErrNotFound):
 		return fmt.Errorf("%w: %w", message.ErrExists, err)
@@ -161,12 +186,12 @@ func (t *taking) write(ctx context.Context, next Claim) error {
 	}
 	var etag ETag
 	var err error
-	if t.stands == nil {
+	if t.current == nil {
 		etag, err = t.record.Create(ctx, next)
 	} else {
-		etag, err = t.record.Replace(ctx, next, t.stands.ETag)
+		etag, err = t.record.Replace(ctx, next, t.current.ETag)
 		if errors.Is(err, message.ErrConflict) {
-			t.tried = t.stands.ETag
+			t.tried = t.current.ETag
 		}
 	}
 	if err != nil {

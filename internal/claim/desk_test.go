@@ -220,16 +220,17 @@ func TestTwoDeliveriesInOneProcessShareNothing(t *testing.T) { // C1
 		d := w.desk("worker-1")
 		lease := w.grant(d, task())
 		w.forget()
-		if v := w.answer(d, task(again)); v.Kind != claim.Busy || v.Wait != 305*time.Second {
+		if v := w.answer(d, task(again)); v.Kind != claim.Busy || v.Wait != 306*time.Second {
 			t.Errorf("%s for %v, want busy for a lease and its margin", v.Kind, v.Wait)
 		}
-		w.wantRequests("worker-1")
+		w.wantRequests("worker-1", "read 200")
+		w.forget()
 		// Even when its own lease is stale, it is not the process's to take over.
 		w.hub.Jump(time.Hour)
 		if v := w.answer(d, task(again)); v.Kind != claim.Busy {
 			t.Errorf("an hour later by the store's clock: %s, want busy", v.Kind)
 		}
-		w.wantRequests("worker-1")
+		w.wantRequests("worker-1", "read 200")
 		if other := w.grant(d, task(func(a *claim.Ask) { a.ID = "91aa" })); other.Claim().Fence != 1 {
 			t.Errorf("another task: %+v", other.Claim())
 		}

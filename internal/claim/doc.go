@@ -1,37 +1,42 @@
-// Package claim decides who may do a piece of work: a lease, so that a dead
-// owner's work passes on; a fence, so that a slow owner's write does not count.
+// Package claim decides which worker may run a task. A lease lets another worker
+// take over from a dead one, and a fencing token rejects a stalled worker's writes.
 //
 //	          ┌── release ──┐
 //	          ▼             │
 //	free ──take──▶ IN_PROGRESS ──complete──▶ COMPLETED
-//	                 │  ▲   │
+//	                 │  ▲   ├──cancel──▶ CANCELLED
 //	         expires └──┘   └──fail──▶ FAILED ──take by a later run──▶ IN_PROGRESS
-//	     take by anyone, fence + 1
+//	     take by any worker, fence + 1
 //
-// One record per key in a store that replaces only what has not changed. The
-// decisions are pure (Take); Desk and Lease carry them out.
+// Each task has one claim, and every write is conditional on its ETag. Take, Examine,
+// Cancel and Resolve are pure decisions; Desk and Lease carry them out.
 //
-//	C1   A key has at most one owner whose lease stands. This holds of the record;
-//	     work that outlives its lease is stopped by C5 and, last, by the
-//	     downstream's key.
-//	C2   A completed claim is never granted again, and its result never changes.
-//	C3   While the claim exists, every grant has a larger fence than the one before it.
-//	C4   Only the holder of the newest grant can complete, fail, renew or release.
-//	     A zombie's write fails: message.ErrConflict below, ErrFenced above.
-//	C5   An owner stops trusting its lease before anyone else may take it: trust is
-//	     the lease less a margin, counted from before the request was sent, by the
-//	     larger of monotonic and wall time. The loss is a context that ends with
-//	     cause ErrLost.
-//	C6   No worker's clock is compared with another's or with a server's. A claim is
-//	     stale when the store's Date less the record's own timestamp, both of one
-//	     answer, exceeds lease and margin.
-//	C7   The same key with another fingerprint is refused on every path that sees an
-//	     existing record.
-//	C8   Starts are counted, not failures: a task that kills its worker ends after
+//	C1   A claim has at most one holder with a valid lease. Work that outlives its
+//	     lease is stopped by C5 and, as a last resort, by the idempotency key.
+//	C2   A completed claim is never acquired again, and its result never changes.
+//	C3   While the claim exists, every attempt has a larger fence than the one before it.
+//	C4   Only the newest holder can complete, fail, renew or release. An earlier
+//	     holder's write fails with ErrFenced.
+//	C5   A holder stops trusting its lease before another worker may take over. It
+//	     trusts the lease less a margin, counted from before the request was sent, by
+//	     the larger of monotonic and wall time. Its context is then cancelled with ErrLost.
+//	C6   No worker's clock is compared with another's or with a server's. A lease has
+//	     expired when the Date of a response less the _ts of its document exceeds
+//	     lease and margin.
+//	C7   The same key with another payload is rejected on every path that reads an
+//	     existing claim.
+//	C8   Starts are counted, not failures: a task that kills its worker fails after
 //	     MaxAttempts starts.
-//	C9   After an ambiguous answer, and after any conflict on one's own write, the
-//	     record is read back, and only the nonce in it proves what was applied.
-//	     While nothing can be read, nothing is done.
-//	C10  Every verdict that grants, fails or re-opens is a conditional write. Verdicts
-//	     without a write are monotone, so a stale read cannot make them wrong.
+//	C9   After an ambiguous response or a conflict, the holder reads the claim back, and
+//	     only the nonce proves that its write was applied. It does nothing until then.
+//	C10  Every decision that acquires, fails or reopens a claim is a conditional write.
+//	     Decisions without a write are monotone, so a stale read cannot make them wrong.
+//	C11  A claim is acquired only by a worker that declares, unchanged, every step that
+//	     was or may have been applied.
+//	C12  After a cancel, no call is authorised. The holder is not fenced, and may record
+//	     the result of the one call that was authorised before.
+//	C13  The effect is none or partial only if no call of the pending step was or can
+//	     still be applied.
+//	C14  A replay that is reported as safe acquires the claim and may call. The
+//	     idempotency key changes only on request, when the effect is none or partial.
 package claim

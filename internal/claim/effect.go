@@ -47,3 +47,18 @@ func (c *Claim) announces() bool {
 	step, ok := c.Plan.pending(c.Steps)
 	return ok && step.Name == c.KeylessStep
 }
+
+// earlierDoubt is inDoubt for the attempts before the current holder's.
+func (c *Claim) earlierDoubt() bool { return c.CleanFence < c.Fence-1 }
+
+// EffectIfNotApplied is the task's effect, given that the holder knows that its own
+// call of the pending step, or the accepted operation, was not applied.
+func (c *Claim) EffectIfNotApplied() string {
+	switch {
+	case c.earlierDoubt():
+		return EffectUnknown
+	case len(c.Steps) > 0:
+		return EffectPartial
+	}
+	return EffectNone
+}

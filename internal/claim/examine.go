@@ -30,8 +30,8 @@ const (
 	_            Found = iota
 	FoundDone          // COMPLETED: the execution is to be completed from it
 	FoundOver          // FAILED of this run: the execution is to be failed from it
-	FoundAlive         // somebody works on it, or will when its time has come: leave it
-	FoundNobody        // nobody does: the task is to be sent again
+	FoundAlive         // a worker holds the claim, or its retry is not yet due
+	FoundNobody        // no worker is running the task: send it again
 	FoundNothing       // it was cancelled: there is nothing to do
 )
 
@@ -39,88 +39,59 @@ func (f Found) String() string {
 	return [...]string{"undecided", "done", "over", "alive", "nobody", "nothing"}[f]
 }
 
-// Examine decides from what stands (nil: nothing) and its age what becomes of an
-// execution (E4, E5 of package execution). next is to be written, under the
-// condition that what stands has not changed, exactly when write is true; the
-// finding holds only once it is. A claim that is written here belongs to no worker
-// any more: the fence is larger than every grant's.
-func Examine(stands *Claim, age time.Duration, l Look, owner string, t Terms) (next Claim, f Found, write bool) {
-	if stands != nil {
-		switch old := *stands; {
-		case old.Status == Completed:
-			return old, FoundDone, false
-		case old.Status == Cancelled:
-			return old, FoundNothing, false
-		case old.Status == Failed && old.Run >= l.Run:
-			return old, FoundOver, false
-		case old.Status == InProgress && !old.Released && age <= old.lease()+t.ChallengerMargin,
-			old.Status == InProgress && old.Released && l.Now.Before(old.NotBefore):
-			return old, FoundAlive, false
-		}
+// Examine decides what becomes of an execution (execution/E4, E5). current is its
+// stored claim, or nil, and age the time since the last write. If write is true, the
+// finding is valid only once next has conditionally replaced current. That write
+// fences every worker.
+func Examine(current *Claim, age time.Duration, l Look, owner string, t Terms) (next Claim, f Found, write bool) {
+	old := l.unclaimed("", t)
+	if current != nil {
+		old = *current
 	}
-	failure, ends := ending(stands, l)
-	if !ends {
-		if stands == nil {
-			return Claim{}, FoundNobody, false
-		}
-		return *stands, FoundNobody, false
+	switch {
+	case old.Status == Completed:
+		return old, FoundDone, false
+	case old.Status == Cancelled:
+		return old, FoundNothing, false
+	case old.Status == Failed && old.Run >= l.Run:
+		return old, FoundOver, false
+	case old.leased(age, t), old.Status == InProgress && old.Released && l.Now.Before(old.NotBefore):
+		return old, FoundAlive, false
+	case old.CancelRequested:
+		return cancelled(old, owner, t), FoundNothing, true
 	}
-	if stands == nil {
-		next = Claim{
-			ID: l.ID, Fence: 1, TaskType: l.TaskType, Fingerprint: l.Fingerprint, LeaseSeconds: t.leaseSeconds(),
-			FirstCallAt: l.Now, Version: 1,
-		}
-		next.began(Attempt{Fence: next.Fence, Owner: next.Owner, At: l.Now})
-	} else {
-		next = *stands
-		next.Fence++
+	failure, fails := abandoned(&old, l)
+	switch {
+	case !fails && current == nil:
+		return Claim{}, FoundNobody, false
+	case !fails:
+		return old, FoundNobody, false
 	}
-	next.ended(EndFailed + failure.Reason)
-	next.Status, next.Run, next.Failure, next.Owner = Failed, l.Run, failure, owner
-	next.Released, next.NotBefore, next.TTL = false, time.Time{}, t.ttl()
+	next = seize(old, owner, EndFailed+failure.Reason, t)
+	next.Status, next.Run, next.Failure = Failed, l.Run, &failure
 	return next, FoundOver, true
 }
 
-// ending says why a claim that nobody holds ends here, if it does.
-func ending(stands *Claim, l Look) (*Failure, bool) {
-	effect := EffectNone
-	if stands != nil {
-		effect = stands.Effect()
+// unclaimed stands in for the claim of a task that no worker has received.
+func (l Look) unclaimed(owner string, t Terms) Claim {
+	return Claim{
+		ID: l.ID, Status: InProgress, Released: true, Run: l.Run, TaskType: l.TaskType, Fingerprint: l.Fingerprint,
+		LeaseSeconds: t.leaseSeconds(), FirstCallAt: l.Now, Attempts: []Attempt{{Fence: 1, Owner: owner, At: l.Now}}, Version: 1,
 	}
-	switch {
-	case stands != nil && stands.Status == InProgress && !stands.Keyed && stands.CallStarted:
-		return &Failure{Reason: OutcomeUnknown, Description: "a call without a key was started and its outcome is not known", Outcome: EffectUnknown}, true
-	case l.DeadLetter != "":
-		return &Failure{Reason: l.DeadLetter, Description: "the task was dead-lettered and nobody works on it", Outcome: effect}, true
-	case l.Now.After(l.NotAfter):
-		return &Failure{Reason: TooOld, Description: "past notAfter", Outcome: effect}, true
-	}
-	return nil, false
 }
 
-// Withdraw decides whether a cancelled execution's claim can be cancelled too (E8):
-// one that nobody holds, and under which no call can have been made. Of a keyed one
-// that is never sure.
-func Withdraw(stands *Claim, age time.Duration, l Look, owner string, t Terms) (next Claim, write bool) {
-	if stands == nil {
-		next = Claim{
-			ID: l.ID, Status: Cancelled, Run: l.Run, Fence: 1, Owner: owner, TaskType: l.TaskType, Fingerprint: l.Fingerprint,
-			LeaseSeconds: t.leaseSeconds(), FirstCallAt: l.Now, TTL: t.ttl(), Version: 1,
-		}
-		next.began(Attempt{Fence: next.Fence, Owner: next.Owner, At: l.Now})
-		next.ended(EndCancelled)
-		return next, true
+// abandoned returns why a claim that no worker holds must fail, if it must.
+func abandoned(c *Claim, l Look) (Failure, bool) {
+	tooOld := l.Now.After(l.NotAfter)
+	switch {
+	case c.Status == InProgress && c.CallStarted && (!c.canLookUp() || l.DeadLetter != "" || tooOld):
+		return unknown(callStarted), true
+	case l.DeadLetter != "":
+		return Failure{Reason: l.DeadLetter, Description: "the task was dead-lettered and no worker is running it", Outcome: c.Effect()}, true
+	case tooOld:
+		return Failure{Reason: TooOld, Description: "past notAfter", Outcome: c.Effect()}, true
 	}
-	old := *stands
-	free := old.Released || age > old.lease()+t.ChallengerMargin
-	if old.Status != InProgress || !free || old.Keyed || old.CallStarted || old.KeylessStep != "" {
-		return old, false
-	}
-	next = old
-	next.ended(EndCancelled)
-	next.Status, next.Fence, next.Owner, next.TTL = Cancelled, old.Fence+1, owner, t.ttl()
-	next.Released, next.NotBefore = false, time.Time{}
-	return next, true
+	return Failure{}, false
 }
 
 // ErrNotFailed: what is to be resolved is not a failure of that run.
@@ -128,16 +99,16 @@ var ErrNotFailed = fmt.Errorf("%w: only a failed claim can be resolved", message
 
 // Resolve decides whether a failed claim can be closed as applied (E7): an operator
 // has looked, and the effect is there.
-func Resolve(stands Claim, run int, r Result, owner string, t Terms) (next Claim, write bool, err error) {
+func Resolve(current Claim, run int, r Result, owner string, t Terms) (next Claim, write bool, err error) {
 	switch {
-	case stands.Status == Completed:
-		return stands, false, nil // it is, already
-	case stands.Status != Failed || stands.Run != run:
-		return stands, false, fmt.Errorf("resolve claim %s: %w: it is %s of run %d, want FAILED of run %d", stands.ID, ErrNotFailed, stands.Status, stands.Run, run)
+	case current.Status == Completed:
+		return current, false, nil // it is, already
+	case current.Status != Failed || current.Run != run:
+		return current, false, fmt.Errorf("resolve claim %s: %w: it is %s of run %d, want FAILED of run %d", current.ID, ErrNotFailed, current.Status, current.Run, run)
 	}
-	next = stands
-	next.Status, next.Result, next.Failure = Completed, &r, nil
-	next.Fence, next.Owner, next.TTL = stands.Fence+1, owner, t.ttl()
+	next = current
+	next.Status, next.Result, next.Failure, next.Accepted = Completed, &r, nil, nil
+	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, t.ttl()
 	next.Attempts = append(next.Attempts[:len(next.Attempts):len(next.Attempts)], Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next, true, nil
 }
@@ -157,42 +128,36 @@ func (d *Desk) Read(ctx context.Context, id string) (*Claim, error) {
 // Examine looks at a claim and carries out what is decided.
 func (d *Desk) Examine(ctx context.Context, l Look) (Found, Claim, error) {
 	var found Found
-	stands, err := d.overrule(ctx, l.ID, func(stands *Claim, age time.Duration, owner string) (next Claim, write bool, err error) {
-		next, found, write = Examine(stands, age, l, owner, d.Terms)
+	current, err := d.overrule(ctx, l.ID, func(current *Claim, age time.Duration, owner string) (next Claim, write bool, err error) {
+		next, found, write = Examine(current, age, l, owner, d.Terms)
 		return next, write, nil
 	})
 	if err != nil {
 		return 0, Claim{}, fmt.Errorf("examine claim %s: %w", l.ID, err)
 	}
-	return found, stands, nil
+	return found, current, nil
 }
 
-// Withdraw cancels a claim if that is safe, and says whether it stands cancelled.
+// Withdraw is Cancel, and reports whether the claim is CANCELLED.
 func (d *Desk) Withdraw(ctx context.Context, l Look) (bool, error) {
-	stands, err := d.overrule(ctx, l.ID, func(stands *Claim, age time.Duration, owner string) (Claim, bool, error) {
-		next, write := Withdraw(stands, age, l, owner, d.Terms)
-		return next, write, nil
-	})
-	if err != nil {
-		return false, fmt.Errorf("cancel claim %s: %w", l.ID, err)
-	}
-	return stands.Status == Cancelled, nil
+	c, err := d.Cancel(ctx, l)
+	return c.Status == Cancelled, err
 }
 
 // Resolve closes a failed claim of a run as applied.
 func (d *Desk) Resolve(ctx context.Context, id string, run int, r Result) (Claim, error) {
-	return d.overrule(ctx, id, func(stands *Claim, _ time.Duration, owner string) (Claim, bool, error) {
-		if stands == nil {
+	return d.overrule(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
+		if current == nil {
 			return Claim{}, false, fmt.Errorf("resolve claim %s: %w: there is none", id, ErrNotFailed)
 		}
-		return Resolve(*stands, run, r, owner, d.Terms)
+		return Resolve(*current, run, r, owner, d.Terms)
 	})
 }
 
 // overrule reads, decides and writes on the condition, until one decision holds.
-// No nonce is needed: whatever a lost answer hides, the next look decides it anew,
+// No nonce is needed: whatever a lost response hides, the next look decides it anew,
 // and every decision here leaves what the next look leaves alone.
-func (d *Desk) overrule(ctx context.Context, id string, decide func(stands *Claim, age time.Duration, owner string) (Claim, bool, error)) (Claim, error) {
+func (d *Desk) overrule(ctx context.Context, id string, decide func(current *Claim, age time.Duration, owner string) (Claim, bool, error)) (Claim, error) {
 	record, owner := d.Store.Record(id), d.Process+"/"+Nonce()
 	var last error
 	for round := range maxRounds {
@@ -201,8 +166,8 @@ func (d *Desk) overrule(ctx context.Context, id string, decide func(stands *Clai
 				return Claim{}, errors.Join(last, err)
 			}
 		}
-		stands, err := d.peek(ctx, record)
-		if err == nil && stands == nil && errors.Is(last, message.ErrExists) {
+		current, err := d.peek(ctx, record)
+		if err == nil && current == nil && errors.Is(last, message.ErrExists) {
 			err = message.ErrTransient // a create has just found one: it is a replica that lags
 		}
 		if errors.Is(err, message.ErrRefused) {
@@ -213,15 +178,17 @@ func (d *Desk) overrule(ctx context.Context, id string, decide func(stands *Clai
 		}
 		var old *Claim
 		var age time.Duration
-		if stands != nil {
-			old, age = &stands.Claim, stands.Age
+		if current != nil {
+			old, age = &current.Claim, current.Age
 		}
 		next, write, err := decide(old, age, owner)
 		if err != nil || !write {
 			return next, err
 		}
-		next.W = Nonce()
-		last = d.put(ctx, record, stands, next)
+		if next.Owner == owner { // a cancel request must preserve the holder's nonce (C9)
+			next.W = Nonce()
+		}
+		last = d.put(ctx, record, current, next)
 		if last == nil || errors.Is(last, message.ErrRefused) {
 			return next, last
 		}
@@ -243,26 +210,13 @@ func (d *Desk) peek(ctx context.Context, record Record) (*Stored, error) {
 	return &s, s.Claim.check()
 }
 
-func (d *Desk) put(ctx context.Context, record Record, stands *Stored, next Claim) error {
+func (d *Desk) put(ctx context.Context, record Record, current *Stored, next Claim) error {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
-	if stands == nil {
+	if current == nil {
 		_, err := record.Create(ctx, next)
 		return err
 	}
-	_, err := record.Replace(ctx, next, stands.ETag)
+	_, err := record.Replace(ctx, next, current.ETag)
 	return err
-}
-
-// Cancel stops a task and returns its claim. A worker that holds the claim keeps its
-// lease and may record the result of one call. Repeating Cancel is harmless.
-func (d *Desk) Cancel(ctx context.Context, l Look) (Claim, error) {
-	current, err := d.overrule(ctx, l.ID, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
-		next, write := Withdraw(current, age, l, owner, d.Terms)
-		return next, write, nil
-	})
-	if err != nil {
-		return Claim{}, fmt.Errorf("cancel claim %s: %w", l.ID, err)
-	}
-	return current, nil
 }

@@ -107,28 +107,37 @@ func TestStepsThatAreKeptAreNotNothing(t *testing.T) { // E4
 	}
 }
 
-func TestOnlyWhatNobodyCanHaveCalledIsCancelled(t *testing.T) { // E8
-	base := situation{stands: claim.InProgress, sameAsk: true, age: pastMargin, starts: 2, notBefore: present, window: future}
-	for says, test := range map[string]struct {
-		change func(*situation)
-		fence  int64 // of what is written; 0: nothing is
+func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) { // C12 C13 E8
+	const live, expired = 305 * time.Second, 306 * time.Second
+	clean := func(c *claim.Claim) { c.CleanFence = c.Fence }
+	for name, test := range map[string]struct {
+		current *claim.Claim
+		age     time.Duration
+		status  claim.Status
+		fence   int64
+		effect  string
+		write   bool
 	}{
-		"nothing stands":         {func(s *situation) { s.stands = "" }, 1},
-		"keyless and stale":      {func(*situation) {}, 5},
-		"keyless and released":   {func(s *situation) { s.age, s.released = atMarginEnd, true }, 5},
-		"its lease stands":       {func(s *situation) { s.age = atMarginEnd }, 0},
-		"a call may be made":     {func(s *situation) { s.callStarted = true }, 0},
-		"keyed":                  {func(s *situation) { s.recordedKey = true }, 0},
-		"keyed steps beside one": {func(s *situation) { s.step = sameStep }, 0},
-		"completed":              {func(s *situation) { s.stands = claim.Completed }, 0},
-		"failed":                 {func(s *situation) { s.stands = claim.Failed }, 0},
-		"cancelled already":      {func(s *situation) { s.stands = claim.Cancelled }, 0},
+		"no claim":                  {nil, 0, claim.Cancelled, 1, claim.EffectNone, true},
+		"expired before a call":     {held(keyless), expired, claim.Cancelled, 2, claim.EffectNone, true},
+		"expired in a call":         {held(keyless, callStarted), expired, claim.Cancelled, 2, claim.EffectUnknown, true},
+		"expired, idempotent":       {held(), expired, claim.Cancelled, 2, claim.EffectUnknown, true},
+		"released, nothing applied": {held(released, clean), 0, claim.Cancelled, 2, claim.EffectNone, true},
+		"released by an old worker": {held(released), 0, claim.Cancelled, 2, claim.EffectUnknown, true},
+		"leased":                    {held(), live, claim.InProgress, 1, claim.EffectUnknown, true},
+		"replayed":                  {held(failed), 0, claim.Cancelled, 2, claim.EffectNone, true},
+		"failed in this run":        {held(failed, func(c *claim.Claim) { c.Run = 2 }), 0, claim.Failed, 1, claim.EffectNone, false},
+		"completed":                 {held(completed), 0, claim.Completed, 1, claim.EffectApplied, false},
 	} {
-		s := base
-		test.change(&s)
-		next, write := claim.Withdraw(s.claim(), s.age.duration(), look(), ours, terms)
-		if write != (test.fence > 0) || write && (next.Status != claim.Cancelled || next.Fence != test.fence || next.Owner != ours || next.Fingerprint != "sha256:asked") {
-			t.Errorf("%s: write %t, %s, fence %d, owner %s, fingerprint %s", says, write, next.Status, next.Fence, next.Owner, next.Fingerprint)
+		next, write := claim.Cancel(test.current, test.age, look(), ours, terms)
+		if write != test.write || next.Status != test.status || next.Fence != test.fence || next.Effect() != test.effect {
+			t.Errorf("%s: write %t, %s, fence %d, effect %s", name, write, next.Status, next.Fence, next.Effect())
+		}
+		if _, again := claim.Cancel(&next, 0, look(), ours, terms); again {
+			t.Errorf("%s: a repeated cancel writes again", name)
+		}
+		if _, v, _ := claim.Take(&next, expired, asking(ofRun(2)), ours, terms); v.Kind == claim.Granted || v.Kind == claim.Refused {
+			t.Errorf("%s: the next delivery is %s", name, v.Kind)
 		}
 	}
 }

@@ -129,7 +129,7 @@ func (r *register) work(ctx context.Context, lease *claim.Lease, name string, ra
 		r.ends(name)
 	}
 	if end < 3 {
-		if err := lease.Release(ctx, time.Time{}, false); err != nil && !errors.Is(err, claim.ErrLost) && !errors.Is(err, context.DeadlineExceeded) {
+		if err := lease.Release(ctx, claim.Release{}); err != nil && !errors.Is(err, claim.ErrLost) && !errors.Is(err, context.DeadlineExceeded) {
 			r.t.Errorf("%s releases: %v", name, err)
 		}
 		return

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,7 +42,10 @@ type Lease struct {
 	alarm   *time.Timer // looks whether the lease can still be trusted
 	renewal *time.Timer // set in turn only
 
-	calling bool // a keyless call was licensed by CallStarting and not withdrawn
+	calling  bool         // CallStarting authorised a non-idempotent call, and it was not withdrawn
+	calls    []CallRecord // of this attempt; saved with every write
+	warning  string
+	onCancel func()
 }
 
 // newLease keeps what ctx carries, so that renewals belong to its trace, but not its end.
@@ -138,8 +142,8 @@ func (l *Lease) Ensure(ctx context.Context, need time.Duration) error {
 	return nil
 }
 
-// CallStarting records that a keyless call is about to be made. Only after nil
-// may it be made: the write was applied, and by this owner.
+// CallStarting records that a non-idempotent call is about to be made. The call is
+// authorised if it returns nil and the claim has no cancel request.
 func (l *Lease) CallStarting(ctx context.Context) error {
 	if err := l.trusted(ctx, Starting); err != nil {
 		return fmt.Errorf("record that the call starts: %w", err)
@@ -148,7 +152,7 @@ func (l *Lease) CallStarting(ctx context.Context) error {
 	return nil
 }
 
-// CallWithdrawn takes CallStarting back: the call was never made. If the answer is
+// CallWithdrawn takes CallStarting back: the call was never made. If the response is
 // lost, Release writes the same.
 func (l *Lease) CallWithdrawn(ctx context.Context) error {
 	l.license(false)
@@ -165,7 +169,7 @@ func (l *Lease) license(calling bool) {
 }
 
 // StepDone keeps the result of a step, so that it is not made again, whoever goes
-// on. Until this is proved, a keyless step counts as a call that may have been
+// on. Until this is proved, a non-idempotent step counts as a call that may have been
 // made.
 func (l *Lease) StepDone(ctx context.Context, step string, r message.StepResult) error {
 	if err := l.write(ctx, Keeping(step, r)); err != nil {
@@ -173,6 +177,26 @@ func (l *Lease) StepDone(ctx context.Context, step string, r message.StepResult)
 	}
 	l.license(false)
 	return nil
+}
+
+// Record notes a request, and a warning if there is one, for the next write to save.
+func (l *Lease) Record(call CallRecord, warning string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calls, l.warning = append(l.calls, call), cmp.Or(warning, l.warning)
+}
+
+// annotated returns the claim with what Record has noted.
+func (l *Lease) annotated() Claim {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.claim
+	if n := len(c.Attempts); n > 0 && len(l.calls) > 0 {
+		c.Attempts = slices.Clone(c.Attempts)
+		c.Attempts[n-1].Calls = slices.Clip(l.calls)
+	}
+	c.Warning = cmp.Or(l.warning, c.Warning)
+	return c
 }
 
 // Complete stores the result. It may be asked even when the lease is no longer
@@ -189,30 +213,29 @@ func (l *Lease) Fail(ctx context.Context, f Failure) (Verdict, error) {
 	if err := l.write(ctx, Failing(f)); err != nil {
 		return Verdict{}, fmt.Errorf("fail: %w", err)
 	}
+	if c := l.Claim(); c.Status == Cancelled {
+		return Verdict{Kind: Withdrawn, Claim: c}, nil
+	}
 	return Verdict{Kind: Over, Claim: l.Claim()}, nil
 }
 
-// Release gives the work back before the lease ends, after the handler has
-// returned. notBefore is broker time, zero for at once. The start is given back,
-// since its owner survived it (C8); counted says that a call ended unknown and
-// was not free. A claim whose keyless call may have been made is not released.
-// What decides that is what this owner was told, and not the record: there
-// CallStarted may stand by a write that was never proved to the caller, and that a
-// renewal has found since.
-func (l *Lease) Release(ctx context.Context, notBefore time.Time, counted bool) error {
+// Release gives up the claim after the handler has returned, and refunds the start
+// (C8). After an authorised non-idempotent call, it does so only for a poll or a lookup.
+// The stored CallStarted does not decide that: an unconfirmed write may have set it.
+func (l *Lease) Release(ctx context.Context, r Release) error {
 	l.mu.Lock()
 	calling := l.calling
 	l.mu.Unlock()
-	if calling {
-		return fmt.Errorf("release: %w: a keyless call may have been made", message.ErrRefused)
+	if calling && r.Accepted == nil && !r.Lookup {
+		return fmt.Errorf("release: %w: a non-idempotent call may have been made", message.ErrRefused)
 	}
-	if err := l.write(ctx, Releasing(notBefore, counted)); err != nil {
+	if err := l.write(ctx, Releasing(r)); err != nil {
 		return fmt.Errorf("release: %w", err)
 	}
 	return nil
 }
 
-// trusted makes a write that is worth making only while the lease stands. Trust
+// trusted makes a write that is worth making only while the lease is valid. Trust
 // that has ended is never regained: its end was told to whoever does the work.
 func (l *Lease) trusted(ctx context.Context, change func(*Claim)) error {
 	if l.ctx.Err() != nil {
@@ -267,7 +290,7 @@ func (l *Lease) renew() {
 	defer l.pass()
 	left := l.Left()
 	if left <= 0 {
-		return // somebody may hold the claim
+		return // another worker may hold the claim
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, left)
 	defer cancel()
@@ -323,7 +346,7 @@ func (l *Lease) apply(ctx context.Context, change func(*Claim)) error {
 				continue // nothing could be read, so nothing is done
 			}
 		}
-		next := l.claim
+		next := l.annotated()
 		change(&next)
 		next.W = Nonce()
 		sent := l.desk.read()
@@ -356,11 +379,11 @@ func (l *Lease) readBack(ctx context.Context, mine sendings) (settled bool, err 
 	if err != nil && !errors.Is(err, message.ErrNotFound) {
 		return false, err
 	}
-	var stands *Claim
+	var current *Claim
 	if err == nil {
-		stands = &s.Claim
+		current = &s.Claim
 	}
-	switch ReadBack(stands, l.owner, l.fence, func(w string) bool { _, ok := mine.under(w); return ok }) {
+	switch ReadBack(current, l.owner, l.fence, func(w string) bool { _, ok := mine.under(w); return ok }) {
 	case Applied:
 		sent, _ := mine.under(s.Claim.W)
 		l.adopt(s.Claim, s.ETag, sent)
@@ -376,12 +399,13 @@ func (l *Lease) readBack(ctx context.Context, mine sendings) (settled bool, err 
 	return true, ErrFenced
 }
 
-// adopt takes over what stands now. sent proves a write of ours and extends
+// adopt takes over the stored claim. sent proves a write of ours and extends
 // trust; its zero extends nothing.
 func (l *Lease) adopt(c Claim, etag ETag, sent Reading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.claim, l.etag = c, etag
+	l.notifyCancel()
 	if sent.Monotonic.After(l.asked.Monotonic) {
 		l.asked = sent
 	}

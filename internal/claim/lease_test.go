@@ -73,7 +73,7 @@ var writes = []struct {
 	{
 		"release", map[string]any{"/released": true},
 		func(_ *testing.T, ctx context.Context, l *claim.Lease) error {
-			return l.Release(ctx, time.Time{}, true)
+			return l.Release(ctx, claim.Release{Counted: true})
 		},
 		func(c claim.Claim) bool {
 			return c.Status == claim.InProgress && c.Released && c.Starts == int(c.Fence)-1 && c.Answered == 1 && c.Attempts[len(c.Attempts)-1].End == "released"
@@ -228,14 +228,14 @@ func TestAClaimWhoseKeylessCallMayHaveBeenMadeIsNotReleased(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := w.stands()
-		if err := lease.Release(t.Context(), time.Time{}, false); !errors.Is(err, message.ErrRefused) {
+		if err := lease.Release(t.Context(), claim.Release{}); !errors.Is(err, message.ErrRefused) {
 			t.Errorf("release: %v, want it refused", err)
 		}
 		w.wantVersion(before)
 		if err := lease.CallWithdrawn(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := lease.Release(t.Context(), time.Time{}, false); err != nil {
+		if err := lease.Release(t.Context(), claim.Release{}); err != nil {
 			t.Errorf("release after the call was taken back: %v", err)
 		}
 	})
@@ -281,7 +281,7 @@ func TestAReleaseTakesBackACallThatWasNeverMade(t *testing.T) { // C9
 			inWorld(t, func(t *testing.T, w *world) {
 				lease := w.grant(w.desk("worker-1"), task(withoutKey))
 				before(t, w, lease)
-				if err := lease.Release(t.Context(), time.Time{}, false); err != nil {
+				if err := lease.Release(t.Context(), claim.Release{}); err != nil {
 					t.Fatal(err)
 				}
 				lease.Close()
@@ -298,7 +298,7 @@ func TestAReleasedClaimPassesOnAtItsTime(t *testing.T) { // C3, C8
 	inWorld(t, func(t *testing.T, w *world) {
 		first := w.grant(w.desk("worker-1"), task())
 		notBefore := time.Now().Add(2 * time.Minute)
-		if err := first.Release(t.Context(), notBefore, true); err != nil {
+		if err := first.Release(t.Context(), claim.Release{NotBefore: notBefore, Counted: true}); err != nil {
 			t.Fatal(err)
 		}
 		first.Close()
@@ -320,7 +320,7 @@ func TestStartsThatWereSurvivedAreGivenBack(t *testing.T) { // C8
 		d := w.desk("worker-1")
 		for round := range 3 * terms.MaxAttempts {
 			lease := w.grant(d, task(again))
-			if err := lease.Release(t.Context(), time.Time{}, false); err != nil {
+			if err := lease.Release(t.Context(), claim.Release{}); err != nil {
 				t.Fatal(err)
 			}
 			lease.Close()

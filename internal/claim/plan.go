@@ -1,5 +1,14 @@
 package claim
 
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
 // Plan lists the steps of a handler in order. A handler without steps has one step
 // with an empty name. A claim created by a version 1 worker has no plan.
 type Plan []PlannedStep
@@ -20,4 +29,83 @@ func (p Plan) pending(done Steps) (PlannedStep, bool) {
 		}
 	}
 	return PlannedStep{}, false
+}
+
+// PlanOf returns the plan of a handler's steps.
+func PlanOf(steps []message.Step) Plan {
+	plan := make(Plan, len(steps))
+	for i, s := range steps {
+		plan[i] = PlannedStep{Name: s.Name, Digest: s.Plan, Lookup: s.Lookup}
+	}
+	return plan
+}
+
+func (p Plan) step(name string) (PlannedStep, bool) {
+	for _, step := range p {
+		if step.Name == name {
+			return step, true
+		}
+	}
+	return PlannedStep{}, false
+}
+
+// adopt returns the claim under the asking worker's handler.
+func (c *Claim) adopt(ask *Ask) Claim {
+	next := *c
+	if !c.inDoubt() {
+		next.CleanFence = c.Fence // the new plan might not prove it
+	}
+	next.Plan, next.Keyed, next.KeylessStep = ask.Plan, ask.Keyed, ask.KeylessStep
+	next.KeySeconds = int(max(ask.KeyWindow-ask.KeyMargin, 0) / time.Second)
+	next.CallSeconds = max(c.CallSeconds, seconds(ask.Timeout))
+	return next
+}
+
+// obstacle returns why the asking worker must not continue the task, or nil (C11).
+func (c *Claim) obstacle(ask *Ask) *Waiting {
+	if ask.NoHandler {
+		return &Waiting{Reason: WaitNoHandler, Description: fmt.Sprintf("the worker that received the task has no handler for type %q: deploy one", ask.TaskType)}
+	}
+	step, changed := c.changedStep(ask)
+	if !changed {
+		return nil
+	}
+	what := "the call"
+	if step != "" {
+		what = fmt.Sprintf("step %q", step)
+	}
+	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler changed after " + what +
+		" may have been applied, so a call could repeat the effect: run a worker with the previous handler"}
+}
+
+// changedStep finds a step that was or may have been applied, and that the asking
+// worker would not recognise.
+func (c *Claim) changedStep(ask *Ask) (name string, changed bool) {
+	if len(c.Steps) > 0 {
+		for _, done := range slices.Sorted(maps.Keys(c.Steps)) {
+			was, planned := c.Plan.step(done)
+			if is, declared := ask.Plan.step(done); !declared || planned && is.Digest != was.Digest {
+				return done, true
+			}
+		}
+	}
+	was, planned := c.Plan.pending(c.Steps)
+	if !planned || !c.inDoubt() && c.Accepted == nil {
+		return "", false
+	}
+	is, declared := ask.Plan.pending(c.Steps)
+	next := c.adopt(ask)
+	return was.Name, !declared || is.Name != was.Name || is.Digest != was.Digest || next.announces() != c.announces()
+}
+
+// keyDropped reports, for a claim without a plan, that a call may have been made with
+// a key and that the asking worker might repeat it without one.
+func (c *Claim) keyDropped(ask *Ask) bool {
+	return c.Plan == nil && c.inDoubt() && !ask.NoHandler && !ask.Keyed && (c.Keyed || c.KeylessStep != ask.KeylessStep)
+}
+
+// canLookUp reports whether the pending step declares a lookup.
+func (c *Claim) canLookUp() bool {
+	step, _ := c.Plan.pending(c.Steps)
+	return step.Lookup
 }

@@ -31,7 +31,7 @@ func TestNothingIsDecidedFromARecordThatThisVersionDoesNotWrite(t *testing.T) { 
 				d := w.desk("orchestrator")
 				_, read := d.Read(t.Context(), c.ID)
 				_, _, examined := d.Examine(t.Context(), look(deadLetter))
-				_, withdrawn := d.Withdraw(t.Context(), look())
+				_, withdrawn := d.Cancel(t.Context(), look())
 				_, resolved := d.Resolve(t.Context(), c.ID, c.Run, done(t))
 				for asked, err := range map[string]error{"read": read, "examined": examined, "withdrawn": withdrawn, "resolved": resolved} {
 					if !errors.Is(err, message.ErrRefused) {

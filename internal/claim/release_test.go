@@ -27,7 +27,7 @@ func TestAClaimIsReleasedThoughARenewalFoundACallThatWasNeverProved(t *testing.T
 		if !lease.Claim().CallStarted {
 			t.Fatal("the renewal has not found the write: this test shows nothing")
 		}
-		if err := lease.Release(t.Context(), time.Time{}, false); err != nil {
+		if err := lease.Release(t.Context(), claim.Release{}); err != nil {
 			t.Fatalf("released: %v", err)
 		}
 		if c := w.stands().Claim; c.CallStarted || !c.Released || c.Status != claim.InProgress {

@@ -2,7 +2,10 @@ package claim
 
 import (
 	"cmp"
+	"strconv"
 	"time"
+
+	"oneeffect/internal/message"
 )
 
 // Eligibility is what an operator must supply for a replay to make progress.
@@ -62,4 +65,29 @@ func (c *Claim) ReplayDelay(base time.Duration) time.Duration {
 		return base + timeout
 	}
 	return base
+}
+
+// reopen turns a failed claim into an unfinished one that no worker holds.
+func reopen(old Claim, ask *Ask) Claim {
+	next := old
+	next.Status, next.Failure, next.Waiting = InProgress, nil, nil
+	next.Starts, next.Answered, next.Lookups, next.CallStarted = 0, 0, 0, false
+	next.CleanFence = old.Fence
+	switch {
+	case ask.NewKey && old.NewKeyAllowed():
+		next.KeyRun, next.FirstCallAt = ask.Run, time.Time{}
+	case ask.Asserted:
+		next.Accepted, next.FirstCallAt = nil, time.Time{}
+	case old.inDoubt():
+		next.CleanFence = 0
+	}
+	return next
+}
+
+// Key returns the idempotency key of a step.
+func (c *Claim) Key(step string) string {
+	if c.KeyRun == 0 {
+		return message.Key(c.ID, step)
+	}
+	return message.Key(c.ID, step) + "/key/" + strconv.Itoa(c.KeyRun)
 }

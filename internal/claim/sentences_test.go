@@ -106,7 +106,7 @@ func TestTake(t *testing.T) {
 		{"… also when an operator's assertion comes early", held(keyless, callStarted), ended, asking(withAssertion), over(claim.OutcomeUnknown, "unknown"), 2, true},
 		{"… also past notAfter", held(keyless, callStarted), ended, asking(tooLate), over(claim.OutcomeUnknown, "unknown"), 2, true},
 		{"a claim recorded keyed is nothing for a keyless handler", held(), ended, asking(withoutKey), over(claim.OutcomeUnknown, "unknown"), 2, true},
-		{"a claim recorded keyless stays so for a keyed handler", held(keyless), ended, asking(), "granted", 2, true},
+		{"a claim recorded keyless passes to a keyed handler if no call has started", held(keyless), ended, asking(), "granted", 2, true},
 		{"the key window ends a keyed claim", held(firstCall(asked.Add(keyMargin - keyWindow))), ended, asking(), over(claim.KeyWindowPassed, "unknown"), 2, true},
 		{"the key window stands a moment before", held(firstCall(asked.Add(keyMargin - keyWindow + 1))), ended, asking(), "granted", 2, true},
 		{"the key window is nothing to a keyless claim", held(keyless, firstCall(asked.Add(-100*time.Hour))), ended, asking(withoutKey), "granted", 2, true},

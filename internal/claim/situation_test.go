@@ -134,8 +134,17 @@ func (s situation) ask() claim.Ask {
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: s.run,
 		Keyed: s.declaredKey, KeyWindow: keyWindow, KeyMargin: keyMargin,
 		NotAfter: s.notAfter.time(), Asserted: s.asserted, Now: func() time.Time { return asked },
-		KeylessStep: s.declaredStep(),
+		KeylessStep: s.declaredStep(), Plan: s.plan(),
 	}
+}
+
+// plan is what the handler declares. The stored claim has none, as if a version 1
+// worker had written it.
+func (s situation) plan() claim.Plan {
+	if s.step == noSteps {
+		return claim.Plan{{}}
+	}
+	return claim.Plan{{Name: "customer"}, {Name: "letter"}, {Name: "mail"}}
 }
 
 func (s situation) declaredStep() string {

@@ -8,18 +8,18 @@ import (
 // ETag names one version of a record; only a store makes one.
 type ETag string
 
-// Stored is a record as one answer of the store showed it.
+// Stored is a record as one response of the store showed it.
 type Stored struct {
 	Claim Claim
 	ETag  ETag
-	Age   time.Duration // Date less _ts of that answer (C6)
+	Age   time.Duration // Date less _ts of that response (C6)
 }
 
 // Store is what the guard asks of a database. Every call is one operation whose
-// error is one of message.Err…; a call without an answer is message.ErrUnknown.
+// error is one of message.Err…; a call without a response is message.ErrUnknown.
 type Store interface {
 	// Record opens the conversation about one key. It remembers the session token
-	// of the last answer, errors included, so that each read sees at least what the
+	// of the last response, errors included, so that each read sees at least what the
 	// conversation has seen before.
 	Record(id string) Record
 }

@@ -1,86 +1,95 @@
 package claim
 
 import (
-	"fmt"
 	"time"
+
+	"oneeffect/internal/message"
 )
 
-// Ask is what one delivery asks for. Its times are broker time.
+// Ask is one delivery's request for a claim. Its times are broker time.
 type Ask struct {
 	ID          string
 	TaskType    string
 	Fingerprint string
+	Digits      string // message.Digits of the payload
+	Origin      *Origin
 	Run         int
-	Keyed       bool          // the handler declares that its downstream honours a key
-	KeylessStep string        // of several steps: the one whose downstream honours none
-	KeyWindow   time.Duration // for so long, counted from the first call …
-	KeyMargin   time.Duration // … less this
+	Deadline    time.Time // ends the wait for a worker with the claim's plan
 	NotAfter    time.Time
 	Asserted    bool // an operator asserts that nothing was applied
-	Now         func() time.Time
-	ReadFirst   bool // a redelivery: a create would find a record anyway
+	NewKey      bool // an operator requests a new idempotency key
 
-	Origin *Origin
-	Waited time.Duration // since it was found busy first, for people
-	Trace  string        // W3C traceparent of who asks, for people; empty: nobody keeps it
+	// What the worker's handler declares.
+	NoHandler   bool // there is none: the claim is never granted, but records the reason
+	Plan        Plan
+	Keyed       bool          // every step is idempotent
+	KeylessStep string        // of several steps, the one that is not
+	KeyWindow   time.Duration // how long the downstream retains a key
+	KeyMargin   time.Duration // no call starts this close to the end of the window
+	Timeout     time.Duration // of the longest call
+
+	Now       func() time.Time
+	ReadFirst bool          // a redelivery: a create would conflict anyway
+	Patience  time.Duration // how long to wait for another delivery of the task in this process
+
+	Waited time.Duration // since the claim was first found busy, for display
+	Trace  string        // W3C traceparent of the delivery, if it is sampled
 }
 
 // Terms are the same for every claim of a process.
 type Terms struct {
 	Lease            time.Duration // whole seconds
-	OwnerMargin      time.Duration // an owner stops so long before its lease ends
-	ChallengerMargin time.Duration // a challenger waits so long after it
-	MaxAttempts      int           // starts
-	Keep             time.Duration // how long after its last write a claim is kept
+	OwnerMargin      time.Duration // the holder stops this long before its lease expires
+	ChallengerMargin time.Duration // another worker waits this long after it
+	MaxAttempts      int           // limit of Claim.Starts
+	Keep             time.Duration // retention of a claim after its last write
 }
 
-// Verdict is the answer to an Ask.
+// Verdict is the result of an Ask.
 type Verdict struct {
 	Kind   Kind
-	Wait   time.Duration // Busy: when it is worth asking again, from now
-	Reason string        // Refused
-	Claim  Claim         // the record as the verdict leaves it
+	Wait   time.Duration // Busy: when to ask again
+	Reason string        // Refused: why. Busy: WaitNoHandler or WaitHandlerChanged, if this worker cannot run the task
+	Claim  Claim         // the claim after the decision
 }
 
 // Kind of a verdict.
 type Kind int
 
-// The kinds. Its zero is none of them.
+// The kinds. The zero value is none of them.
 const (
 	_         Kind = iota
-	Granted        // the work is ours
-	Done           // COMPLETED: tell the stored result again
-	Withdrawn      // CANCELLED: nobody wants it any more
-	Busy           // somebody's lease stands, or the time has not come
-	Over           // FAILED: tell that again
-	Refused        // says nothing about the execution
+	Granted        // the caller holds the claim
+	Done           // COMPLETED: publish the stored result again
+	Withdrawn      // CANCELLED
+	Busy           // the claim is leased, not yet due, or waiting for another handler
+	Over           // FAILED: publish the stored failure again
+	Refused        // the message is rejected; the execution is unaffected
 )
 
 func (k Kind) String() string {
 	return [...]string{"undecided", "granted", "done", "withdrawn", "busy", "over", "refused"}[k]
 }
 
-// grain is the resolution of the store's clock: Date and _ts are whole seconds,
-// so an age is wrong by less than one. The challenger's margin contains it on the
-// one side, the wait of a Busy verdict on the other.
+// grain is the resolution of Cosmos DB's clock: Date and _ts are whole seconds, so
+// an age is wrong by less than one. The challenger's margin covers that in one
+// direction, and the wait of a Busy verdict in the other.
 const grain = time.Second
 
-// Take decides from what stands (nil: nothing) and its age by the store's own
-// clock. next is to be written, under the condition that what stands has not
-// changed, exactly when write is true; the verdict holds only once it is.
-func Take(stands *Claim, age time.Duration, ask Ask, owner string, t Terms) (next Claim, v Verdict, write bool) {
-	now := ask.Now()
-	tooOld := now.After(ask.NotAfter)
-	if stands == nil {
-		if tooOld {
+// Take decides whether the caller may acquire the claim. current is the stored claim,
+// or nil if none exists. age is the time since its last write, measured by Cosmos DB.
+// If write is true, the verdict is valid only once next has conditionally replaced current.
+func Take(current *Claim, age time.Duration, ask Ask, owner string, t Terms) (next Claim, v Verdict, write bool) {
+	a := acquisition{ask: ask, owner: owner, now: ask.Now(), terms: t}
+	if current == nil {
+		if a.tooOld() {
 			return Claim{}, Verdict{Kind: Refused, Reason: TooOld}, false
 		}
-		next = first(ask, owner, now, t)
-		return next, Verdict{Kind: Granted, Claim: next}, true
+		return a.create()
 	}
-	old := *stands
+	old := *current
 	switch {
-	case old.Fingerprint != ask.Fingerprint:
+	case old.Fingerprint != ask.Fingerprint, !message.SameDigits(old.Digits, ask.Digits):
 		return old, Verdict{Kind: Refused, Reason: IdempotencyKeyReused, Claim: old}, false
 	case old.Status == Completed:
 		return old, Verdict{Kind: Done, Claim: old}, false
@@ -88,119 +97,150 @@ func Take(stands *Claim, age time.Duration, ask Ask, owner string, t Terms) (nex
 		return old, Verdict{Kind: Withdrawn, Claim: old}, false
 	case old.Status == Failed && ask.Run <= old.Run:
 		return old, Verdict{Kind: Over, Claim: old}, false
-	case old.Status == Failed && tooOld:
-		return old, Verdict{Kind: Refused, Reason: TooOld, Claim: old}, false
-	case old.Status == Failed && !settled(old, ask) && (!old.Keyed || !ask.Keyed):
-		// Without a key on both sides, a call whose outcome is not known is made again
-		// only if somebody vouches that there was none.
-		next = fail(old, owner, Failure{Reason: OutcomeUnknown, Description: "an earlier run may have had an effect, and nobody asserts that it had none", Outcome: EffectUnknown}, t)
-		next.Run = ask.Run
-		return next, Verdict{Kind: Over, Claim: next}, true
+	case old.leased(age, t):
+		// A negative age means that the clock of Cosmos DB was set back. It does not
+		// make the lease longer.
+		return old, Verdict{Kind: Busy, Wait: old.lease() + t.ChallengerMargin - max(age, 0) + grain, Claim: old}, false
+	case old.CancelRequested:
+		next = cancelled(old, owner, t)
+		return next, Verdict{Kind: Withdrawn, Claim: next}, true
 	case old.Status == Failed:
-		next = reopen(old, ask, owner, now, t)
-		return next, Verdict{Kind: Granted, Claim: next}, true
+		return a.replay(old)
+	case old.Released && a.now.Before(old.NotBefore):
+		return old, Verdict{Kind: Busy, Wait: old.NotBefore.Sub(a.now), Claim: old}, false
 	}
-	if stale := old.lease() + t.ChallengerMargin; !old.Released && age <= stale {
-		// The store's clock may have been set back. That the record is from its future
-		// says nothing of how long the lease still stands.
-		return old, Verdict{Kind: Busy, Wait: stale - max(age, 0) + grain, Claim: old}, false
+	return a.resume(old)
+}
+
+// acquisition holds the inputs of one Take. Its decisions return what Take returns.
+type acquisition struct {
+	ask   Ask
+	owner string
+	now   time.Time
+	terms Terms
+}
+
+func (a *acquisition) tooOld() bool { return a.now.After(a.ask.NotAfter) }
+
+func (a *acquisition) create() (Claim, Verdict, bool) {
+	c := Claim{
+		ID: a.ask.ID, Status: InProgress, Run: a.ask.Run, TaskType: a.ask.TaskType,
+		Fingerprint: a.ask.Fingerprint, Digits: a.ask.Digits, Origin: a.ask.Origin, TTL: a.terms.ttl(), Version: 1,
 	}
-	if old.Released && now.Before(old.NotBefore) {
-		return old, Verdict{Kind: Busy, Wait: old.NotBefore.Sub(now), Claim: old}, false
+	if why := c.obstacle(&a.ask); why != nil {
+		c.Released, c.Waiting = true, why // fence 0: no worker has held it
+		return c, Verdict{Kind: Busy, Reason: why.Reason, Claim: c}, true
 	}
-	if f := hopeless(old, ask, now, t); f != nil {
-		next = fail(old, owner, *f, t)
-		return next, Verdict{Kind: Over, Claim: next}, true
+	return a.grant(c.adopt(&a.ask))
+}
+
+// replay decides on a later run of a failed claim.
+func (a *acquisition) replay(old Claim) (Claim, Verdict, bool) {
+	if a.tooOld() {
+		return old, Verdict{Kind: Refused, Reason: TooOld, Claim: old}, false
 	}
-	next = takeOver(old, ask, owner, now, t)
+	old.Run = a.ask.Run
+	if !a.ask.Asserted && old.inDoubt() && (!old.repeatable() || old.keyDropped(&a.ask)) {
+		return a.fail(old, unknown("an earlier run may have had an effect, and the replay does not assert that it had none"))
+	}
+	return a.resume(reopen(old, &a.ask))
+}
+
+// resume decides on an unfinished claim that is due and that no worker holds.
+func (a *acquisition) resume(old Claim) (Claim, Verdict, bool) {
+	if why := old.obstacle(&a.ask); why != nil {
+		return a.park(old, why)
+	}
+	next := old.adopt(&a.ask)
+	exhausted := old.Starts >= a.terms.MaxAttempts
+	lookup := next.canLookUp() && !a.tooOld() && !exhausted
+	switch {
+	case old.CallStarted && (!lookup || !next.announces()):
+		return a.fail(old, unknown(callStarted))
+	case old.keyDropped(&a.ask):
+		return a.fail(old, unknown("a call may have been made with an idempotency key that the handler no longer declares"))
+	case next.inDoubt() && !lookup && WindowPassed(old.FirstCallAt, a.now, a.ask.KeyWindow, a.ask.KeyMargin):
+		return a.fail(old, Failure{Reason: KeyWindowPassed, Description: "an earlier call may have been applied, and its idempotency key may have expired", Outcome: EffectUnknown})
+	case a.tooOld():
+		return a.fail(old, Failure{Reason: TooOld, Description: "past notAfter", Outcome: old.Effect()})
+	case exhausted:
+		return a.fail(old, Failure{Reason: AttemptsExhausted, Description: "too many attempts lost their lease without a result (-max-attempts)", Outcome: old.Effect()})
+	}
+	return a.grant(next)
+}
+
+const callStarted = "a non-idempotent call was started and its outcome is unknown; a second call could repeat the effect"
+
+func unknown(description string) Failure {
+	return Failure{Reason: OutcomeUnknown, Description: description, Outcome: EffectUnknown}
+}
+
+// park leaves the claim to a worker with another handler, and records why.
+func (a *acquisition) park(old Claim, why *Waiting) (Claim, Verdict, bool) {
+	overdue := a.tooOld() || a.ask.Run >= old.Run && a.now.After(a.ask.Deadline)
+	switch recorded := old.WaitingFor(); {
+	case old.CallStarted && !old.canLookUp():
+		return a.fail(old, unknown(callStarted))
+	case overdue && why.Reason == WaitHandlerChanged:
+		return a.fail(old, unknown(why.Description))
+	case recorded != nil && recorded.Reason == why.Reason:
+		return old, Verdict{Kind: Busy, Reason: why.Reason, Claim: old}, false
+	}
+	next := seize(old, a.owner, EndExpired, a.terms)
+	why.Fence = next.Fence
+	next.Released, next.Waiting = true, why
+	return next, Verdict{Kind: Busy, Reason: why.Reason, Claim: next}, true
+}
+
+// grant starts a new attempt.
+func (a *acquisition) grant(old Claim) (Claim, Verdict, bool) {
+	next := seize(old, a.owner, EndExpired, a.terms)
+	next.CleanFence = min(next.CleanFence, old.Fence) // the new attempt has recorded nothing yet
+	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.terms.leaseSeconds() {
+		next.Attempts[n-1].Lease = old.LeaseSeconds
+	}
+	if !old.inDoubt() && old.Accepted == nil && a.windowHalfSpent(old.FirstCallAt) {
+		next.FirstCallAt = a.now
+	}
+	next.Run = max(old.Run, a.ask.Run)
+	next.Starts++
+	next.LeaseSeconds = a.terms.leaseSeconds()
+	next.began(Attempt{Fence: next.Fence, Owner: next.Owner, At: a.now, Trace: a.ask.Trace, Busy: seconds(a.ask.Waited)})
 	return next, Verdict{Kind: Granted, Claim: next}, true
 }
 
-// hopeless says why a claim that nobody holds must not be granted again.
-func hopeless(old Claim, ask Ask, now time.Time, t Terms) *Failure {
-	keyed := ask.Keyed && old.Keyed
-	switch {
-	case !keyed && (old.CallStarted || old.Keyed):
-		return &Failure{Reason: OutcomeUnknown, Description: "a call without a key was started and its outcome is not known; a second one could be a second effect", Outcome: EffectUnknown}
-	case !ask.Keyed && old.KeylessStep != ask.KeylessStep:
-		// Another version of the handler may have called with a key, and without saying
-		// so here, what this one would call without.
-		return &Failure{Reason: OutcomeUnknown, Description: fmt.Sprintf("the claim began with keyless step %q, the handler now declares %q; a call could be a second effect", old.KeylessStep, ask.KeylessStep), Outcome: EffectUnknown}
-	case keyed && WindowPassed(old.FirstCallAt, now, ask.KeyWindow, ask.KeyMargin):
-		return &Failure{Reason: KeyWindowPassed, Description: "the downstream may have forgotten the key", Outcome: EffectUnknown}
-	case now.After(ask.NotAfter):
-		return &Failure{Reason: TooOld, Description: "past notAfter", Outcome: old.Effect()}
-	case old.Starts >= t.MaxAttempts:
-		return &Failure{Reason: AttemptsExhausted, Description: "started as often as is allowed without a result", Outcome: old.Effect()}
-	}
-	return nil
+// windowHalfSpent reports whether a key window that protects no effect should restart.
+// It does not restart on every attempt, because requests may contain FirstCallAt.
+func (a *acquisition) windowHalfSpent(start time.Time) bool {
+	return start.IsZero() || a.ask.KeyWindow > 0 && a.now.Sub(start) >= (a.ask.KeyWindow-a.ask.KeyMargin)/2
 }
 
-// WindowPassed reports whether a key first used then may be forgotten now.
+func (a *acquisition) fail(old Claim, f Failure) (Claim, Verdict, bool) {
+	next := seize(old, a.owner, EndFailed+f.Reason, a.terms)
+	next.Status, next.Failure = Failed, &f
+	return next, Verdict{Kind: Over, Claim: next}, true
+}
+
+// seize fences every earlier holder, and preserves what is known about their calls.
+// end describes the newest attempt, if that has not recorded its own end.
+func seize(old Claim, owner, end string, t Terms) Claim {
+	next := old
+	next.ended(end)
+	next.Owner, next.Fence = owner, old.Fence+1
+	if !old.inDoubt() {
+		next.CleanFence = next.Fence
+	}
+	next.Released, next.NotBefore, next.Waiting, next.TTL = false, time.Time{}, nil, t.ttl()
+	return next
+}
+
+// WindowPassed reports whether a key first used at firstCall may have expired by now.
 func WindowPassed(firstCall, now time.Time, window, margin time.Duration) bool {
 	return !now.Before(firstCall.Add(window - margin))
 }
 
-func first(ask Ask, owner string, now time.Time, t Terms) Claim {
-	c := Claim{
-		ID: ask.ID, Status: InProgress, Run: ask.Run, Fence: 1, Owner: owner,
-		LeaseSeconds: t.leaseSeconds(), TaskType: ask.TaskType, Keyed: ask.Keyed, KeylessStep: ask.KeylessStep, Fingerprint: ask.Fingerprint,
-		Origin: ask.Origin, FirstCallAt: now, Starts: 1, TTL: t.ttl(), Version: 1,
-	}
-	c.granted(ask, now)
-	return c
-}
-
-// takeOver passes the work on. What earlier grants did downstream stays on
-// record: callStarted cannot stand here for a keyless claim (hopeless), and
-// firstCallAt is the downstream's, not the grant's.
-func takeOver(old Claim, ask Ask, owner string, now time.Time, t Terms) Claim {
-	next := old
-	next.ended(EndExpired) // or EndReleased, or EndFailed, where that is noted already
-	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != t.leaseSeconds() {
-		next.Attempts[n-1].Lease = old.LeaseSeconds
-	}
-	next.Owner, next.Fence = owner, old.Fence+1
-	next.Run = max(old.Run, ask.Run)
-	next.Keyed = old.Keyed && ask.Keyed
-	next.Starts++
-	next.Released, next.NotBefore = false, time.Time{}
-	next.LeaseSeconds, next.TTL = t.leaseSeconds(), t.ttl()
-	next.granted(ask, now)
-	return next
-}
-
-// settled says that no call of a failed claim can have an effect that is not on
-// record: it is known, or an operator asserts it.
-func settled(old Claim, ask Ask) bool {
-	return ask.Asserted || old.Failure.Outcome == EffectNone || old.Failure.Outcome == EffectPartial
-}
-
-// reopen grants a failed claim to an operator's next run. Where nothing is unknown,
-// what the handler declares now is what counts.
-func reopen(old Claim, ask Ask, owner string, now time.Time, t Terms) Claim {
-	next := takeOver(old, ask, owner, now, t)
-	next.Status, next.Failure = InProgress, nil
-	next.Run = ask.Run
-	next.Starts, next.Answered, next.CallStarted = 1, 0, false
-	if settled(old, ask) {
-		next.Keyed, next.KeylessStep = ask.Keyed, ask.KeylessStep
-	}
-	if ask.Asserted {
-		next.FirstCallAt = now // nothing was applied, so no key is in use downstream
-	}
-	return next
-}
-
-func fail(old Claim, owner string, f Failure, t Terms) Claim {
-	next := old
-	next.ended(EndFailed + f.Reason)
-	next.Status, next.Failure = Failed, &f
-	next.Owner, next.Fence = owner, old.Fence+1
-	next.Released, next.NotBefore = false, time.Time{}
-	next.TTL = t.ttl()
-	return next
-}
-
 func (t Terms) leaseSeconds() int { return int(t.Lease / time.Second) }
 func (t Terms) ttl() int          { return int(t.Keep / time.Second) }
+
+// seconds rounds up.
+func seconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }

@@ -18,6 +18,19 @@ func (s situation) windowPassed() bool {
 	return s.window == past || s.window == present
 }
 
+// doubtful: the stored claim does not rule out an unrecorded effect.
+func (s situation) doubtful() bool {
+	if s.stands == claim.Failed {
+		return s.unknown
+	}
+	return s.recordedKey || s.callStarted || s.step != noSteps
+}
+
+// clean: the claim, an assertion or the handler's plan rules it out.
+func (s situation) clean() bool {
+	return !s.doubtful() || s.stands == claim.Failed && s.asserted || !s.declaredKey && s.step == sameStepLater
+}
+
 // row is one line of the table of verdicts: the first that fits decides.
 type row struct {
 	says string
@@ -69,6 +82,11 @@ var verdicts = []row{
 		answer{claim.Over, claim.OutcomeUnknown, "fail again"},
 	},
 	{
+		"FAILED, message.run > claim.run, effect unknown, window passed: failed KeyWindowPassed of this run",
+		func(s situation) bool { return s.stands == claim.Failed && !s.clean() && s.windowPassed() },
+		answer{claim.Over, claim.KeyWindowPassed, "fail again"},
+	},
+	{
 		"FAILED, message.run > claim.run: re-opened", func(s situation) bool { return s.stands == claim.Failed },
 		answer{claim.Granted, "", "re-open"},
 	},
@@ -81,7 +99,7 @@ var verdicts = []row{
 		answer{claim.Busy, "", ""},
 	},
 	{
-		"keyless and callStarted, or recorded keyed: failed OutcomeUnknown", func(s situation) bool { return !s.keyed() && (s.callStarted || s.recordedKey) },
+		"callStarted, or recorded keyed and declared keyless: failed OutcomeUnknown", func(s situation) bool { return s.callStarted || s.recordedKey && !s.declaredKey },
 		answer{claim.Over, claim.OutcomeUnknown, "fail"},
 	},
 	{
@@ -89,7 +107,7 @@ var verdicts = []row{
 		answer{claim.Over, claim.OutcomeUnknown, "fail"},
 	},
 	{
-		"keyed, window passed: failed KeyWindowPassed", func(s situation) bool { return s.keyed() && s.windowPassed() },
+		"a call may have been applied, window passed: failed KeyWindowPassed", func(s situation) bool { return !s.clean() && s.windowPassed() },
 		answer{claim.Over, claim.KeyWindowPassed, "fail"},
 	},
 	{
@@ -112,7 +130,7 @@ func (s situation) written(a answer) claim.Claim {
 		return claim.Claim{
 			ID: "82f3", Status: claim.InProgress, Run: s.run, Fence: 1, Owner: ours, LeaseSeconds: 300, TaskType: "customer.create",
 			Keyed: s.declaredKey, KeylessStep: s.declaredStep(), Fingerprint: "sha256:asked", FirstCallAt: asked, Starts: 1,
-			Attempts: []claim.Attempt{{Fence: 1, Owner: ours, At: asked}}, TTL: 2592000, Version: 1,
+			Attempts: []claim.Attempt{{Fence: 1, Owner: ours, At: asked}}, TTL: 2592000, Version: 1, Plan: s.plan(), KeySeconds: 85500,
 		}
 	}
 	c := *s.claim()
@@ -124,10 +142,16 @@ func (s situation) written(a answer) claim.Claim {
 	end := &c.Attempts[1].End
 	if a.writes == "fail again" {
 		c.Run = s.run
+		if a.reason == claim.KeyWindowPassed {
+			c.Starts, c.Answered, c.CallStarted = 0, 0, false
+		}
 		return c
 	}
 	if a.writes == "fail" {
 		c.Status = claim.Failed
+		if !s.doubtful() {
+			c.CleanFence = 5
+		}
 		if *end == "" {
 			*end = "failed: " + a.reason
 		}
@@ -136,19 +160,16 @@ func (s situation) written(a answer) claim.Claim {
 	if *end == "" {
 		*end = "lease expired"
 	}
-	c.Keyed = s.keyed()
+	c.Keyed, c.KeylessStep, c.Plan, c.KeySeconds = s.declaredKey, s.declaredStep(), s.plan(), 85500
+	if s.clean() {
+		c.CleanFence, c.FirstCallAt = 4, asked // more than half of the window has passed
+	}
 	c.Run = max(2, s.run)
 	c.Starts++
 	c.Attempts = append(c.Attempts, claim.Attempt{Fence: 5, Owner: ours, At: asked})
 	if a.writes == "re-open" {
 		c.Status, c.Failure = claim.InProgress, nil
 		c.Starts, c.Answered, c.CallStarted = 1, 0, false
-		if s.asserted || !s.unknown {
-			c.Keyed, c.KeylessStep = s.declaredKey, s.declaredStep()
-		}
-		if s.asserted {
-			c.FirstCallAt = asked
-		}
 	}
 	return c
 }

@@ -57,7 +57,7 @@ func TestAZombieIsFencedByWhateverStands(t *testing.T) { // C4, C9
 			}
 		},
 		"a release": func(t *testing.T, _ *world, owner *claim.Lease) {
-			if err := owner.Release(t.Context(), time.Time{}, false); err != nil {
+			if err := owner.Release(t.Context(), claim.Release{}); err != nil {
 				t.Fatal(err)
 			}
 		},

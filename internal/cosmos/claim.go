@@ -72,6 +72,7 @@ func storedClaim(answer azcosmos.ItemResponse) (claim.Stored, error) {
 	if err := decode(answer.Value, &stored.Claim, &stored.Claim.Unknown); err != nil {
 		return claim.Stored{}, err
 	}
+	stored.Claim.Restore()
 	var err error
 	if stored.Age, err = age(answer.RawResponse.Header, answer.Value); err != nil {
 		return claim.Stored{}, err
@@ -97,7 +98,7 @@ func (r *claimRecord) Replace(ctx context.Context, c claim.Claim, unchanged clai
 
 // write sends one version of the claim and returns its ETag.
 func (r *claimRecord) write(ctx context.Context, o operation, c claim.Claim, send func(context.Context, *azcosmos.ContainerClient, []byte) (azcosmos.ItemResponse, error)) (claim.ETag, error) {
-	document, err := encode(c)
+	document, err := encode(c.ForStorage())
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w", o.name, r.id, err)
 	}

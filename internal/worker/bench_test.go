@@ -28,6 +28,8 @@ type bench struct {
 
 	declared  message.Declaration
 	answer    func(ctx context.Context, c message.Call) message.Outcome
+	queries   []message.Call    // polls and lookups
+	replies   []message.Outcome // to them; the last one repeats
 	calls     []message.Call
 	published []message.Message
 }
@@ -150,7 +152,7 @@ func (b *bench) takenBy(ctx context.Context, d *claim.Desk) (*claim.Lease, error
 		return nil, err
 	}
 	lease, v, err := d.Take(ctx, claim.Ask{
-		ID: "82f3", TaskType: "t", Fingerprint: fingerprint, Run: 1, Keyed: true, KeyWindow: 24 * time.Hour,
+		ID: "82f3", TaskType: "t", Fingerprint: fingerprint, Run: 1, Plan: claim.Plan{{}}, Keyed: true, KeyWindow: 24 * time.Hour,
 		NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
 	})
 	if err == nil && lease == nil {

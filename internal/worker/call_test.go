@@ -112,41 +112,6 @@ func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
 	}
 }
 
-// A rolling deploy that adds a key: the claim began without one, and may yet pass
-// to a worker that knows of none, whose call would be a second effect. So a call
-// under it is made once, as if there were no key.
-func TestAClaimThatBeganKeylessKeepsItsRules(t *testing.T) { // W1 W2
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.keyless()
-		ctx, stop := context.WithCancelCause(t.Context())
-		b.afterWrite(func(claim.Claim) { stop(errors.New("stopping")) }) // given back before any call
-		s := b.deliver(ctx, 1)
-		if s.Action != message.CopyLater {
-			t.Fatalf("%s, want it put off", s.Action)
-		}
-		time.Sleep(s.Delay)
-
-		b.declared.Keyed, b.declared.KeyWindow, b.declared.Attempts = true, 24*time.Hour, 8
-		b.answer = func(_ context.Context, c message.Call) message.Outcome {
-			if c.Key != "82f3" {
-				t.Errorf("called with key %q, the handler declares one", c.Key)
-			}
-			if !b.stands().CallStarted {
-				t.Error("called, and the claim does not say so")
-			}
-			return message.Outcome{Effect: message.EffectUnknown, Retry: true, Description: "reset"}
-		}
-		if s := b.deliver(t.Context(), 2); s.Action != message.DeadLetter || s.Reason != claim.OutcomeUnknown {
-			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.OutcomeUnknown)
-		}
-
-		b.keyless() // the old worker again
-		if s := b.deliver(t.Context(), 3); s.Action != message.DeadLetter || len(b.calls) != 1 {
-			t.Errorf("%s after %d calls, want it dead-lettered after 1", s.Action, len(b.calls))
-		}
-	})
-}
-
 // A call may have been made in the first run. An operator's replay makes a second
 // only with the assertion that there was none; by mistake without it, none.
 func TestAReplayCallsAgainWithoutAKeyOnlyIfSomebodyVouches(t *testing.T) { // W1

@@ -129,7 +129,7 @@ func TestWhoeverIsFencedAndGrantedTheClaimAgainGivesItBack(t *testing.T) { // C4
 			b.hub.Jump(10 * time.Minute) // to the store this owner is silent
 			var theirs *claim.Lease
 			if theirs, err = b.takenBy(t.Context(), other); err == nil {
-				err = theirs.Release(t.Context(), time.Time{}, false)
+				err = theirs.Release(t.Context(), claim.Release{})
 				theirs.Close()
 			}
 			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}

@@ -207,7 +207,7 @@ func TestAMessageThatNobodyCanReadIsDescribedInALine(t *testing.T) {
 		long := strings.Repeat("secret ", 10_000)
 		for name, body := range map[string]string{
 			"a name twice":   `{"` + long + `":1,"` + long + `":2}`,
-			"a deep mistake": `{"` + long + `":[9007199254740993]}`,
+			"a deep mistake": `{"` + long + `":[1e400]}`,
 			"a long number":  `[` + strings.Repeat("9", 100_000) + `]`,
 		} {
 			s := b.Handle(t.Context(), message.Delivery{Body: []byte(body), Count: 1, Taken: time.Now(), Received: time.Now()})

@@ -20,10 +20,8 @@ const (
 	longestDelay     = 4 * time.Minute  // before jitter
 )
 
-// publish tells the orchestrator how the execution's claim ended; a verdict that
-// ends nothing is not told. Publishing again is harmless: the event has the same
-// id and the same content every time, since all of it is read from the claim, but for
-// what a picture shows of who says it again.
+// publish sends the event of a completed or failed claim. Repeating it is harmless:
+// the id and the result come from the claim.
 func (w *Worker) publish(ctx context.Context, j *job, v claim.Verdict) error {
 	event, tell := eventFor(j, v)
 	if !tell || w.Publish == nil {
@@ -53,7 +51,7 @@ func eventFor(j *job, v claim.Verdict) (message.Event, bool) {
 	case claim.Done:
 		return message.Event{Completed: &message.Completed{
 			ExecutionID: c.ID, Run: c.Run, Fence: c.Fence,
-			ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest, ExecutionETag: t.ExecutionETag, Orchestration: t.Orchestration, Fenced: j.fenced,
+			ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest, Warning: c.Warning, ExecutionETag: t.ExecutionETag, Orchestration: t.Orchestration, Fenced: j.fenced,
 		}}, true
 	case claim.Over:
 		return message.Event{Failed: &message.Failed{
@@ -82,6 +80,9 @@ func settlementFor(v claim.Verdict, err error, left time.Duration, inVain int) m
 	case claim.Done, claim.Withdrawn:
 		return message.Done()
 	case claim.Busy:
+		if v.Reason != "" { // the task waits for another worker
+			return again(retryDelay, left, inVain)
+		}
 		return by(message.Later(v.Wait), left)
 	case claim.Over:
 		s := message.Reject(v.Claim.Failure.Reason, v.Claim.Failure.Description)
@@ -93,15 +94,14 @@ func settlementFor(v claim.Verdict, err error, left time.Duration, inVain int) m
 	return message.Settlement{} // a verdict without a row is a bug: the message's lock expires, and the log says why
 }
 
-// again has a copy come of a delivery that came to nothing, later every time.
+// again schedules a retry after a delivery that made no progress, with backoff.
 func again(first, left time.Duration, inVain int) message.Settlement {
 	s := message.Later(jitter(min(first<<min(inVain, 16), longestDelay)))
 	s.InVain = inVain + 1
 	return by(s, left)
 }
 
-// by has a copy come at notAfter at the latest, where everything ends but a lease that
-// still stands (H25).
+// by schedules a retry no later than notAfter, which is left from now.
 func by(s message.Settlement, left time.Duration) message.Settlement {
 	if left >= 0 {
 		s.Delay = max(min(s.Delay, left), time.Second)
@@ -110,8 +110,8 @@ func by(s message.Settlement, left time.Duration) message.Settlement {
 }
 
 var refusals = map[string]string{
-	claim.TooOld:               "past notAfter: nobody runs it any more; start a new execution",
-	claim.IdempotencyKeyReused: "this execution id stands for another task type or payload; choose a new id",
+	claim.TooOld:               "past notAfter: no worker will run the task; start a new execution",
+	claim.IdempotencyKeyReused: "this execution id is already used for another task type or payload; choose a new id",
 }
 
 // jitter spreads what would otherwise come back at the same moment: between

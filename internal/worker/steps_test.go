@@ -32,10 +32,7 @@ func (b *bench) steps(names ...string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	d.Attempts, d.BackoffMin, d.BackoffMax = 1, 2*time.Second, 5*time.Minute
-	if d.Keyed {
-		d.Attempts = 8
-	}
+	d.Attempts, d.BackoffMin, d.BackoffMax = 8, 2*time.Second, 5*time.Minute
 	b.declared = d
 	b.answer = func(_ context.Context, c message.Call) message.Outcome {
 		return message.Outcome{Effect: message.EffectApplied, Ref: "/" + c.Step}
@@ -187,18 +184,17 @@ func TestTheClaimSaysThatACallStartsAroundTheKeylessStepAlone(t *testing.T) { //
 	})
 }
 
-func TestTheFirstFailureOfATaskWithAKeylessStepIsFinal(t *testing.T) { // W1 D1
+func TestSteps_FinalFailureReportsTheEffect(t *testing.T) { // W1 D1
 	for _, test := range []struct {
 		fails   string
 		outcome message.Outcome
 		reason  string
 		effect  string
 	}{
-		{"customer", message.Outcome{Effect: message.EffectUnknown, Retry: true}, claim.OutcomeUnknown, claim.EffectUnknown},
-		{"customer", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, claim.DownstreamRejected, claim.EffectNone},
-		{"letter", message.Outcome{Effect: message.EffectUnknown}, claim.OutcomeUnknown, claim.EffectUnknown},
-		{"letter", message.Outcome{Effect: message.EffectNotApplied}, claim.DownstreamRejected, claim.EffectPartial},
-		{"mail", message.Outcome{Effect: message.EffectNotApplied, Retry: true}, claim.DownstreamRejected, claim.EffectPartial},
+		{"customer", message.Outcome{Effect: message.EffectNotApplied}, claim.DownstreamRejected, claim.EffectNone},
+		{"letter", message.Outcome{Effect: message.EffectUnknown, Retry: true}, claim.OutcomeUnknown, claim.EffectUnknown},
+		{"letter", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, claim.DownstreamRejected, claim.EffectPartial},
+		{"mail", message.Outcome{Effect: message.EffectNotApplied}, claim.DownstreamRejected, claim.EffectPartial},
 	} {
 		t.Run(fmt.Sprintf("%s %s", test.fails, test.outcome.Effect), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *bench) {
@@ -261,49 +257,6 @@ func TestAResultOfAKeylessStepThatCannotBeKeptEndsTheTask(t *testing.T) { // W1 
 	})
 }
 
-// A rolling deploy that changes which step honours no key.
-func TestAClaimOfAnotherKeylessStepIsNotGoneOnWith(t *testing.T) { // W1
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.steps("customer", "-letter")
-		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
-			b.hub.Isolate("worker-1")
-			<-ctx.Done()
-			return message.Outcome{Effect: message.EffectUnknown}
-		}
-		b.deliver(t.Context(), 1)
-		b.Worker = b.another("worker-2")
-		b.steps("-customer", "letter")
-		time.Sleep(10 * time.Minute)
-		if s := b.deliver(t.Context(), 2); s.Action != message.DeadLetter || s.Reason != claim.OutcomeUnknown {
-			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.OutcomeUnknown)
-		}
-		b.wantMade("customer 82f3/customer")
-	})
-}
-
-// The other way round: what began with a keyless step is finished under its rules
-// by a handler that has none any more.
-func TestAClaimThatBeganWithAKeylessStepKeepsItsRules(t *testing.T) { // W1
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.steps("customer", "-letter")
-		ctx, stop := context.WithCancel(t.Context())
-		b.afterWrite(func(claim.Claim) { stop() }) // given back before any call
-		s := b.deliver(ctx, 1)
-		b.steps("customer", "letter")
-		b.answer = func(_ context.Context, c message.Call) message.Outcome {
-			if !b.stands().CallStarted {
-				t.Errorf("%s is called, and the claim does not say so", c.Step)
-			}
-			return message.Outcome{Effect: message.EffectApplied, Ref: "/" + c.Step}
-		}
-		time.Sleep(s.Delay)
-		if s := b.deliver(t.Context(), 2); s.Action != message.Complete {
-			t.Errorf("%s %s", s.Action, s.Reason)
-		}
-		b.wantMade("customer 82f3/customer", "letter 82f3/letter")
-	})
-}
-
 // A rolling deploy that drops the steps after one that is made, or puts it last.
 func TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow(t *testing.T) { // W1
 	for _, now := range [][]string{{"-letter"}, {"mail", "-letter"}} {
@@ -313,9 +266,7 @@ func TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow(t *testing.T) { // W1
 				succeed := b.answer
 				b.answer = func(ctx context.Context, c message.Call) message.Outcome {
 					if c.Step == "mail" {
-						b.hub.Isolate("worker-1")
-						<-ctx.Done()
-						return message.Outcome{Effect: message.EffectUnknown}
+						return throttled
 					}
 					return succeed(ctx, c)
 				}
@@ -334,40 +285,6 @@ func TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow(t *testing.T) { // W1
 				}
 				if letters != 1 {
 					t.Errorf("%d letters printed: %q", letters, b.made())
-				}
-			})
-		})
-	}
-}
-
-// The keyed step beside a keyless one was called, and its result not kept. Long
-// after, a version of the handler that declares keys for all takes over: the
-// downstream may have forgotten the key, so the step is not called again, announced
-// or not.
-func TestAKeyThatMayBeForgottenIsNotUsedUnderARuleThatAnnounces(t *testing.T) { // W2
-	for says, late := range map[string]time.Duration{"before it is announced": 0, "while it is announced": -2 * time.Second} {
-		t.Run(says, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.steps("customer", "-letter")
-				b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
-					b.hub.Isolate("worker-1")
-					<-ctx.Done()
-					return message.Outcome{Effect: message.EffectApplied}
-				}
-				begun := time.Now()
-				b.deliver(t.Context(), 1)
-				b.Worker = b.another("worker-2")
-				b.steps("customer", "letter")
-				b.arm(control.Rule{Match: starting, Do: "delay", Delay: control.Duration(5 * time.Second)})
-				customer := b.declared.Steps[0]
-				last := begun.Add(customer.KeyWindow - b.KeyMargin - customer.Timeout) // at which a call may begin
-				time.Sleep(time.Until(last.Add(late)))
-				if s := b.deliver(t.Context(), 2); s.Action != message.DeadLetter || s.Reason != claim.OutcomeUnknown {
-					t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.OutcomeUnknown)
-				}
-				b.wantMade("customer 82f3/customer")
-				if b.stands().CallStarted {
-					t.Error("the claim says that a call started, and none did")
 				}
 			})
 		})

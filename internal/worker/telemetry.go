@@ -120,10 +120,10 @@ func (c Counters) panicked(ctx context.Context, taskType string) {
 	c.count(ctx, c.panics, series{key: keyType, value: taskType})
 }
 
-// claimed says in the delivery's span and counts what came of asking for the claim.
+// observeClaim records in the delivery's span and counts what came of asking for the claim.
 // A suppressed duplicate links to the work that it repeats, and a takeover to the
 // work that it takes over.
-func (w *Worker) claimed(ctx context.Context, v claim.Verdict, err error) {
+func (w *Worker) observeClaim(ctx context.Context, v claim.Verdict, err error) {
 	outcome := "error"
 	if err == nil {
 		outcome = v.Kind.String()
@@ -156,8 +156,8 @@ func earlier(v claim.Verdict) (claim.Attempt, bool) {
 	return v.Claim.Attempts[last], true
 }
 
-// told says in the delivery's span, and counts, how it ended.
-func (w *Worker) told(ctx context.Context, v claim.Verdict, s message.Settlement, err error) {
+// observeDelivery records in the delivery's span, and counts, how it ended.
+func (w *Worker) observeDelivery(ctx context.Context, v claim.Verdict, s message.Settlement, err error) {
 	verdict := v.Kind.String()
 	if err != nil {
 		verdict = "error"
@@ -179,8 +179,8 @@ func (w *Worker) told(ctx context.Context, v claim.Verdict, s message.Settlement
 	}
 }
 
-// refused says the same of a delivery that got no further than its message.
-func (w *Worker) refused(ctx context.Context, s message.Settlement) {
+// observeNotTaken records the same of a delivery that got no further than its message.
+func (w *Worker) observeNotTaken(ctx context.Context, s message.Settlement) {
 	w.Counters.count(ctx, w.Counters.deliveries, series{keyVerdict, "not taken", keySettlement, s.Action.String()})
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(keyVerdict.String("not taken"), keySettlement.String(s.Action.String()), keyReason.String(s.Reason))
@@ -188,7 +188,7 @@ func (w *Worker) refused(ctx context.Context, s message.Settlement) {
 }
 
 // began says in the delivery's span what it is about.
-func (j job) began(ctx context.Context) {
+func (j *job) began(ctx context.Context) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(keyTask.String(j.task.ExecutionID), keyRun.Int(j.task.Run), keyType.String(j.task.Type))
 	}

@@ -75,7 +75,7 @@ func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
 				return a
 			}}))}
 			j := &job{delivery: message.Delivery{Count: 2}, task: message.Task{ExecutionID: "82f3", Run: 1}}
-			w.tell(t.Context(), j, test.outcome, claim.Verdict{Kind: claim.Busy, Claim: claim.Claim{Fence: 7, Owner: "worker-1"}}, message.Later(time.Minute), test.err)
+			w.logDelivery(t.Context(), j, test.outcome, claim.Verdict{Kind: claim.Busy, Claim: claim.Claim{Fence: 7, Owner: "worker-1"}}, message.Later(time.Minute), test.err)
 			if got := strings.TrimSpace(out.String()); got != test.want {
 				t.Errorf("logged %s\nwant   %s", got, test.want)
 			}
@@ -115,28 +115,5 @@ func TestTheBackoffDoublesUpToItsMaximumAndObeysTheDownstream(t *testing.T) {
 	}
 	if got := backoff(&job{}, 0, 0); got != time.Second {
 		t.Errorf("nothing declared: %v, want the least a copy can wait", got)
-	}
-}
-
-func TestNoEffectIsClaimedOnlyWhereNoEarlierCallCanHaveHadOne(t *testing.T) {
-	notApplied := outcome{Outcome: message.Outcome{Effect: message.EffectNotApplied}}
-	fresh := claim.Claim{Keyed: true, Fence: 1, Starts: 1}
-	again, answered, keyless := fresh, fresh, claim.Claim{Fence: 3, Starts: 1}
-	again.Fence, answered.Answered = 2, 1
-	for _, test := range []struct {
-		what   string
-		stands claim.Claim
-		o      outcome
-		want   string
-	}{
-		{"the first call was refused", fresh, notApplied, claim.EffectNone},
-		{"a later call was refused", again, notApplied, claim.EffectUnknown},
-		{"an earlier answer was lost", answered, notApplied, claim.EffectUnknown},
-		{"keyless: no call was ever cut off, else there were none now", keyless, notApplied, claim.EffectNone},
-		{"the answer was lost", fresh, outcome{Outcome: message.Outcome{Effect: message.EffectUnknown}}, claim.EffectUnknown},
-	} {
-		if got := effectOf(test.stands, test.o); got != test.want {
-			t.Errorf("%s: %s, want %s", test.what, got, test.want)
-		}
 	}
 }

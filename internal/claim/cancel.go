@@ -1,0 +1,64 @@
+package claim
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// Cancel decides how to stop the task of a cancelled execution (C12). Its arguments
+// and results are as for Examine.
+func Cancel(current *Claim, age time.Duration, l Look, owner string, t Terms) (next Claim, write bool) {
+	if current == nil {
+		return cancelled(l.unclaimed(owner, t), owner, t), true
+	}
+	old := *current
+	switch {
+	case old.Status == Completed, old.Status == Cancelled, old.Status == Failed && old.Run >= l.Run:
+		return old, false
+	case old.leased(age, t):
+		// Owner, fence and nonce are unchanged, so the holder can record its result.
+		// Its next write conflicts, and it finds the request when it reads back.
+		old.CancelRequested = true
+		return old, !current.CancelRequested
+	}
+	return cancelled(old, owner, t), true
+}
+
+// cancelled finishes a claim that no worker holds. An earlier run's Failure stays,
+// as the record of its effect.
+func cancelled(old Claim, owner string, t Terms) Claim {
+	next := seize(old, owner, EndCancelled, t)
+	next.Status = Cancelled
+	return next
+}
+
+// Cancel stops a task and returns its claim. A worker that holds the claim keeps its
+// lease and may record the result of one call. Repeating Cancel is harmless.
+func (d *Desk) Cancel(ctx context.Context, l Look) (Claim, error) {
+	current, err := d.overrule(ctx, l.ID, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
+		next, write := Cancel(current, age, l, owner, d.Terms)
+		return next, write, nil
+	})
+	if err != nil {
+		return Claim{}, fmt.Errorf("cancel claim %s: %w", l.ID, err)
+	}
+	return current, nil
+}
+
+// OnCancel registers f, in place of any earlier function, to run when the holder finds
+// a cancel request: at its next renewal at the latest. f must not block or use the lease.
+func (l *Lease) OnCancel(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.onCancel = f
+	l.notifyCancel()
+}
+
+// notifyCancel requires l.mu.
+func (l *Lease) notifyCancel() {
+	if l.claim.CancelRequested && l.onCancel != nil {
+		l.onCancel()
+		l.onCancel = nil
+	}
+}

@@ -1,0 +1,149 @@
+package worker
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+// deploy declares steps as "name" or "name:plan". An empty list is one idempotent
+// call, and "-" one that is not.
+func (b *bench) deploy(list string) {
+	var names, plans []string
+	for step := range strings.FieldsSeq(list) {
+		name, plan, _ := strings.Cut(step, ":")
+		names, plans = append(names, name), append(plans, plan)
+	}
+	if list == "" || list == "-" {
+		b.steps(list + "only")
+		b.declared.Steps = nil
+		return
+	}
+	b.steps(names...)
+	for i, plan := range plans {
+		b.declared.Steps[i].Plan = plan
+	}
+}
+
+func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) { // C11 W1
+	for name, test := range map[string]struct {
+		before, after string
+		script        outcomes
+	}{
+		"finished step renamed":   {"charge mail", "payment mail", outcomes{succeeded, throttled}},
+		"finished step changed":   {"a:charge b:mail", "a:mail b:charge", outcomes{succeeded, throttled}},
+		"one call becomes steps":  {"", "charge mail", outcomes{timedOut}},
+		"steps become one call":   {"charge mail", "", outcomes{timedOut}},
+		"request changed":         {"charge:v1", "charge:v2", outcomes{timedOut}},
+		"key dropped":             {"", "-", outcomes{timedOut}},
+		"another step has no key": {"a -b", "-a b", outcomes{timedOut}},
+		"doubtful step removed":   {"a b", "a", outcomes{succeeded, timedOut}},
+		"step put first":          {"b", "a b", outcomes{timedOut}},
+	} {
+		for _, rollback := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				inBubble(t, func(t *testing.T, b *bench) {
+					b.deploy(test.before)
+					b.script(test.script...)
+					time.Sleep(b.deliver(t.Context(), 1).Delay)
+					b.deploy(test.after)
+					// A lost response must not make the waiting claim look acquired.
+					b.arm(control.Rule{Match: control.Match{Operation: "replace"}, When: "after", Do: "drop", Times: 1})
+					b.deliver(t.Context(), 1)
+					b.wantWaiting(claim.WaitHandlerChanged)
+					if rollback {
+						b.deploy(test.before)
+						b.wantEnd(taskOfRun(1), "", claim.EffectApplied, len(b.declared.Calls())+1)
+						return
+					}
+					from := b.hub.Last()
+					b.wantEnd(taskOfRun(1), claim.OutcomeUnknown, claim.EffectUnknown, len(test.script))
+					if n := b.writes(from); n != 1 {
+						t.Errorf("%d writes while waiting, want only the failure", n)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) { // C11
+	for name, test := range map[string]struct {
+		before, after string
+		first         message.Outcome
+	}{
+		"step appended":                {"a", "a b", timedOut},
+		"non-idempotent step appended": {"a", "a -b", timedOut},
+		"later step changed":           {"a -b:v1", "a c:v2", timedOut},
+		"nothing was applied":          {"", "-a b", throttled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *bench) {
+				b.deploy(test.before)
+				b.script(test.first)
+				b.deliver(t.Context(), 1)
+				b.deploy(test.after)
+				b.declared.Steps[0].Timeout /= 2
+				b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 3)
+			})
+		})
+	}
+}
+
+func TestDeploy_ClaimWithoutAPlan(t *testing.T) { // C11 W1
+	for after, adopted := range map[string]bool{"a:v2 b:v2 -c": true, "renamed b -c": false, "a -b c": false} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.deploy("a b -c")
+			b.script(succeeded, timedOut)
+			b.deliver(t.Context(), 1)
+			b.edit(func(c *claim.Claim) { c.Plan = nil })
+			b.deploy(after)
+			if adopted {
+				b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 4)
+			} else {
+				b.wantEnd(taskOfRun(1), claim.OutcomeUnknown, claim.EffectUnknown, 2)
+			}
+		})
+	}
+}
+
+func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) { // W2
+	for _, after := range []string{"a -b", "a b"} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.deploy("a -b")
+			b.script(crashed)
+			b.deliver(t.Context(), 1)
+			time.Sleep(24 * time.Hour)
+			b.deploy(after)
+			b.wantEnd(taskOfRun(1), claim.KeyWindowPassed, claim.EffectUnknown, 1)
+		})
+	}
+}
+
+func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
+	inBubble(t, func(t *testing.T, b *bench) {
+		handlers, from := b.Handlers, b.hub.Last()
+		b.Handlers, b.Upgraded = nil, func(context.Context) bool { return false }
+		if b.deliver(t.Context(), 1); b.writes(from) != 0 {
+			t.Error("a claim was written that version 1 workers would misread")
+		}
+		b.Upgraded = nil
+		b.deliver(t.Context(), 1)
+		if s := b.deliver(t.Context(), 1); s.Action != message.CopyLater || b.writes(from) != 1 {
+			t.Errorf("%s after %d writes, want a retry after one", s.Action, b.writes(from))
+		}
+		b.wantWaiting(claim.WaitNoHandler)
+		time.Sleep(48 * time.Hour)
+		b.Handlers = handlers
+		if c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1); c.Fence != 1 || !c.Keyed {
+			t.Errorf("fence %d, keyed %t: want an ordinary first attempt", c.Fence, c.Keyed)
+		}
+		b.Handlers = nil
+		b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1)
+	})
+}

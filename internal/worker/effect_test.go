@@ -1,0 +1,196 @@
+package worker
+
+import (
+	"context"
+	"log/slog"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+func TestEffect_AccountsForEveryAttempt(t *testing.T) { // C13 W1
+	conflict := message.Outcome{Effect: message.EffectNotApplied, Status: 409, Conflict: true}
+	noToken := message.Outcome{Effect: message.EffectNotApplied, NoCall: true, Retry: true, Free: true}
+	for name, test := range map[string]struct {
+		steps          string
+		script         outcomes
+		reason, effect string
+	}{
+		"never applied":            {"", outcomes{throttled, throttled, rejected}, claim.DownstreamRejected, claim.EffectNone},
+		"one timeout":              {"", outcomes{timedOut, throttled, rejected}, claim.DownstreamRejected, claim.EffectUnknown},
+		"one expired attempt":      {"", outcomes{throttled, crashed, rejected}, claim.DownstreamRejected, claim.EffectUnknown},
+		"a result ends the doubt":  {"a b", outcomes{timedOut, succeeded, rejected}, claim.DownstreamRejected, claim.EffectPartial},
+		"idempotent steps retry":   {"a -b c", outcomes{timedOut, succeeded, succeeded, timedOut, succeeded}, "", claim.EffectApplied},
+		"conflict without doubt":   {"", outcomes{throttled, conflict}, claim.DownstreamRejected, claim.EffectNone},
+		"conflict after a timeout": {"", outcomes{timedOut, conflict, succeeded}, "", claim.EffectApplied},
+		"conflicts spend attempts": {"", outcomes{timedOut, conflict, conflict, conflict}, claim.AttemptsExhausted, claim.EffectUnknown},
+		"no token is no call":      {"-", outcomes{noToken, succeeded}, "", claim.EffectApplied},
+		"no request can be built":  {"-", outcomes{{Effect: message.EffectNotApplied, NoCall: true}}, message.InvalidPayload, claim.EffectNone},
+		"accepted without a poll":  {"-", outcomes{accepted}, claim.OutcomeUnknown, claim.EffectUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, b *bench) {
+				b.deploy(test.steps)
+				b.declared.Attempts = 4
+				b.script(test.script...)
+				b.wantEnd(taskOfRun(1), test.reason, test.effect, len(test.script))
+				for _, c := range b.calls {
+					if !c.FirstCallAt.Equal(b.calls[0].FirstCallAt) {
+						t.Errorf("FirstCallAt moved from %v to %v", b.calls[0].FirstCallAt, c.FirstCallAt)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) { // C13
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.script(throttled, rejected)
+		b.deliver(t.Context(), 1)
+		b.edit(func(c *claim.Claim) { c.Fence++ })
+		b.wantEnd(taskOfRun(1), claim.DownstreamRejected, claim.EffectUnknown, 2)
+	})
+}
+
+func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) { // C13
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.declared.KeyWindow = 30 * time.Minute
+		b.script(throttled)
+		if s, c := b.drain(taskOfRun(1)), b.stands(); s.Reason != claim.DeadlinePassed || c.Effect() != claim.EffectNone {
+			t.Errorf("%s, effect %s", s.Reason, c.Effect())
+		}
+	})
+}
+
+func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) { // C14
+	for _, test := range []struct {
+		steps string
+		first message.Outcome
+		after time.Duration
+		safe  bool
+	}{
+		{"", rejected, 48 * time.Hour, true},
+		{"-", rejected, 48 * time.Hour, true},
+		{"", timedOut, time.Hour, true},
+		{"a -b", timedOut, time.Hour, true},
+		{"", timedOut, 48 * time.Hour, false},
+		{"-", timedOut, time.Hour, false},
+	} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.deploy(test.steps)
+			b.declared.Attempts = 1
+			b.script(test.first, succeeded)
+			b.drain(taskOfRun(1))
+			time.Sleep(test.after)
+			c := b.stands()
+			safe := c.Replay(time.Now()) == claim.ReplaySafe
+			if s := b.drain(taskOfRun(2)); safe != test.safe || (s.Action == message.Complete) != safe || (len(b.calls) > 1) != safe {
+				t.Errorf("%+v: safe %t, then %s %s after %d calls", test, safe, s.Action, s.Reason, len(b.calls))
+			}
+		})
+	}
+}
+
+func TestReplay_NewKeyOnlyIfNothingCanHaveApplied(t *testing.T) { // C14
+	stored := message.Outcome{Effect: message.EffectNotApplied, StoredRejection: true}
+	for _, test := range []struct {
+		first message.Outcome
+		needs claim.Eligibility
+		key   string
+	}{{throttled, claim.ReplayNeedsNewKey, " 82f3/key/2"}, {timedOut, claim.ReplayNeedsAssertion, " 82f3"}} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.script(test.first, stored, timedOut, succeeded)
+			b.drain(taskOfRun(1))
+			if c := b.stands(); c.Replay(time.Now()) != test.needs {
+				t.Errorf("eligibility %d, want %d", c.Replay(time.Now()), test.needs)
+			}
+			replay := taskOfRun(2)
+			replay.NewKey = true
+			b.deliverTask(t.Context(), replay, 1)
+			b.drain(taskOfRun(1)) // a leftover message continues under the replay's key
+			b.wantMade(" 82f3", " 82f3", test.key, test.key)
+		})
+	}
+}
+
+func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		var log strings.Builder
+		b.Log = slog.New(slog.NewTextHandler(&log, nil))
+		b.steps("a")
+		script := outcomes{
+			{Effect: message.EffectUnknown, Retry: true, Status: 500, Description: "500", Excerpt: strings.Repeat("secret", 1000)},
+			{Effect: message.EffectApplied, Status: 200, Warning: "no /id"},
+		}
+		want := []claim.CallRecord{{Step: "a", Status: 500, Millis: 1000, Effect: "unknown", Error: "500", Excerpt: script[0].Excerpt[:509] + "…"}}
+		b.answer = func(context.Context, message.Call) message.Outcome {
+			time.Sleep(time.Second)
+			return b.next(&script)
+		}
+		from := b.hub.Last()
+		c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 2)
+		if !reflect.DeepEqual(c.Attempts[0].Calls, want) || c.Attempts[1].Calls[0].Status != 200 || b.writes(from) != 4 {
+			t.Errorf("%d writes, attempts %+v", b.writes(from), c.Attempts)
+		}
+		for _, text := range []string{log.String(), c.Warning, string(b.published[0].Body)} {
+			if strings.Contains(text, "secret") || !strings.Contains(text, "no /id") {
+				t.Errorf("want the warning and no excerpt in %s", text)
+			}
+		}
+	})
+}
+
+func TestResults_AreStoredExactly(t *testing.T) { // C2
+	for _, value := range []string{`{"z":10.50,"a":"\"1.0"}`, `[9007199254740993]`, `1E2`, `-0`, `0.1234567890123456789`, strings.Repeat("[", 200) + strings.Repeat("]", 200)} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.steps("a", "b")
+			result := message.Outcome{Effect: message.EffectApplied, Value: jsontext.Value(value)}
+			b.script(result, timedOut, result)
+			c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 3)
+			if retried := b.calls[2].Results["a"].Value; string(retried) != value || string(c.Result.Value) != value {
+				t.Errorf("%s became step value %s and result %s", value, retried, c.Result.Value)
+			}
+		})
+	}
+}
+
+func TestPayloads_DifferByTheirLastDigit(t *testing.T) { // C7
+	inBubble(t, func(t *testing.T, b *bench) {
+		one, other := taskOfRun(1), taskOfRun(1)
+		one.Payload, other.Payload = jsontext.Value(`0.12345678901234567891`), jsontext.Value(`0.12345678901234567892`)
+		b.drain(one)
+		b.wantEnd(other, claim.IdempotencyKeyReused, claim.EffectApplied, 1)
+		b.edit(func(c *claim.Claim) { c.Digits = "" }) // as a version 1 worker wrote it
+		b.wantEnd(one, "", claim.EffectApplied, 1)
+	})
+}
+
+func TestDuplicates_SettleTogether(t *testing.T) { // C1 C2
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.Publish = nil
+		b.deliver(t.Context(), 1)
+		b.arm(control.Rule{Do: "delay", Delay: control.Duration(50 * time.Millisecond)})
+		start := time.Now()
+		var wg sync.WaitGroup
+		for range 32 {
+			wg.Go(func() {
+				if s := b.deliver(t.Context(), 1); s.Action != message.Complete {
+					t.Errorf("%s after %v", s.Action, s.Delay)
+				}
+			})
+		}
+		wg.Wait()
+		if took := time.Since(start); took > time.Second || len(b.calls) != 1 {
+			t.Errorf("%d calls in %v", len(b.calls), took)
+		}
+	})
+}

@@ -1,0 +1,62 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+func withShortLease(w *Worker) *Worker {
+	w.Claims.Lease, w.Claims.OwnerMargin, w.Claims.Renewal, w.Claims.Timeout = 15*time.Second, 3*time.Second, 4*time.Second, 2*time.Second
+	return w
+}
+
+func TestLongCall_RunsUnderARenewedLease(t *testing.T) { // W1 W2
+	for _, steps := range []string{"", "-"} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.deploy(steps)
+			withShortLease(b.Worker)
+			b.declared.Timeout = 13 * time.Minute
+			b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+				if message.Pause(ctx, 12*time.Minute) != nil {
+					return timedOut
+				}
+				return succeeded
+			}
+			c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1)
+			if delay := c.ReplayDelay(21 * time.Minute); delay != 34*time.Minute {
+				t.Errorf("replay delay %v, want it extended by the call timeout", delay)
+			}
+		})
+	}
+}
+
+func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) { // C5 W2
+	inBubble(t, func(t *testing.T, b *bench) {
+		withShortLease(b.Worker)
+		other := withShortLease(b.another("worker-2"))
+		b.declared.Timeout = time.Hour
+		cut, done := make(chan error), make(chan message.Settlement)
+		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+			<-ctx.Done()
+			cut <- context.Cause(ctx)
+			return timedOut
+		}
+		go func() { done <- b.deliver(t.Context(), 1) }()
+		time.Sleep(time.Minute + time.Millisecond) // just after a renewal
+		b.hub.Isolate("worker-1")
+		killed := time.Now()
+		if err := <-cut; !errors.Is(err, claim.ErrLost) || time.Since(killed) >= 15*time.Second {
+			t.Errorf("the call was cancelled after %v with %v", time.Since(killed), err)
+		}
+		b.script(succeeded)
+		if s := other.Handle(t.Context(), b.delivery(taskOfRun(1), 2)); s.Action != message.Complete || time.Since(killed) > 22*time.Second {
+			t.Errorf("%s after %v", s.Action, time.Since(killed))
+		}
+		<-done
+	})
+}

@@ -1,0 +1,58 @@
+package worker
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+// fakeGate is an Admission that makes timeouts free.
+type fakeGate struct {
+	closed  bool
+	wait    time.Duration
+	permits int
+}
+
+func (g *fakeGate) Admit(context.Context, message.Task, message.Delivery) (message.Permit, message.Settlement) {
+	if g.closed {
+		return nil, message.Later(time.Minute)
+	}
+	g.permits++
+	return g, message.Settlement{}
+}
+
+func (g *fakeGate) Before(context.Context, message.Step) time.Duration { return g.wait }
+func (g *fakeGate) Done()                                              { g.permits-- }
+func (g *fakeGate) Observe(_ message.Step, o message.Outcome) bool {
+	return o.Class == message.FailureTimeout
+}
+
+func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) { // W1 W3
+	inBubble(t, func(t *testing.T, b *bench) {
+		gate, from := &fakeGate{closed: true, wait: 10 * time.Minute}, b.hub.Last()
+		b.steps("a", "-b")
+		b.Admission, b.declared.Attempts = gate, 1
+		if s := b.deliver(t.Context(), 1); s.Delay != time.Minute || b.writes(from) > 0 {
+			t.Errorf("deferred for %v after %d writes", s.Delay, b.writes(from))
+		}
+		gate.closed = false
+		if s := b.deliver(t.Context(), 1); s.Delay != gate.wait || len(b.calls) > 0 {
+			t.Errorf("released for %v after %d calls", s.Delay, len(b.calls))
+		}
+		gate.wait = 0
+		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+			if len(b.calls) == 3 {
+				return succeeded
+			}
+			<-ctx.Done()
+			return timedOut
+		}
+		b.wantEnd(taskOfRun(1), claim.OutcomeUnknown, claim.EffectUnknown, 4)
+		if gate.permits != 0 {
+			t.Errorf("%d permits were not returned", gate.permits)
+		}
+	})
+}
