@@ -19,7 +19,9 @@ func TestABodyThatDoesNotParseIsDeadLetteredAtOnce(t *testing.T) { // M1
 			t.Errorf("reason %q", dead.Reason)
 		}
 		w.wantCount(1, "a delivery", onBroker("delivered", message.Tasks, "junk"))
-		w.wantCount(0, "a claim", by("worker-1", func(e control.Event) bool { return e.Entity == "claims" }))
+		w.wantCount(0, "a claim", by("worker-1", func(e control.Event) bool {
+			return e.Entity == "claims" && e.Key != "startup.check" && e.Key != "~format"
+		}))
 	})
 }
 

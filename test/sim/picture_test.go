@@ -37,11 +37,11 @@ func (w *world) looked(handler http.Handler, path, accept string) string {
 // the end the task comes once more.
 func diverted(w *world) *tracetest.SpanRecorder {
 	recorder := tracetest.NewSpanRecorder()
-	w.tracer = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("sim")
+	w.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 	w.orchestrator()
 	w.worker("worker-1")
 	w.arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
-	ctx, request := w.tracer.Start(w.t.Context(), "POST /v1/executions")
+	ctx, request := w.traces.Tracer("sim").Start(w.t.Context(), "POST /v1/executions")
 	w.submitIn(ctx, customer)
 	request.End()
 	w.until("worker 1 records its result", reached("completion"))

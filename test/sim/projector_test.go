@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"testing"
@@ -9,35 +8,21 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/horizon"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
-	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
-	"oneeffect/internal/servicebus"
-
-	"go.opentelemetry.io/otel/metric/noop"
+	"oneeffect/internal/service/projectorsvc"
 )
 
 const reservations = inventory.Topic + "/subscriptions/" + inventory.Subscription
 
-// projection is what a projector is made of, as cmd/projector wires it.
-func (w *world) projection(id string, store receipt.Store) *projector.Projector {
-	counters, err := projector.NewCounters(noop.Meter{})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return inventory.NewProjector(&receipt.Book{Store: store, Timeout: storeTimeout, Keep: 60 * 24 * time.Hour}, counters, w.log(id))
-}
-
 // projector starts a projector.
 func (w *world) projector(id string) (stop func()) {
-	db, bus := w.connect(id)
-	p := w.projection(id, db.Receipts(inventory.Layout))
-	receiver := servicebus.Receiver{
-		Client: bus, Topic: inventory.Topic, Subscription: inventory.Subscription, Sessions: true, Slots: 4, LockDuration: w.pace.lock,
-		SettleTimeout: settleTimeout, Grace: w.pace.grace, Log: w.log(id),
-	}
-	return w.run(db, bus, func(ctx context.Context) error { return receiver.Run(ctx, p.Handle) })
+	cfg := projectorsvc.Defaults()
+	deps := w.connect(&cfg.Settings, id)
+	cfg.Slots, cfg.Lock, cfg.Grace = 4, w.pace.lock, w.pace.grace+settleTimeout+horizon.Closing
+	return w.run(projectorsvc.New(cfg, deps))
 }
 
 func reserve(version, quantity int64) inventory.Reservation {

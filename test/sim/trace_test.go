@@ -14,8 +14,8 @@ import (
 func TestOneTraceGoesThroughTheWholeStory(t *testing.T) {
 	story(t, func(t *testing.T, w *world) {
 		recorder := tracetest.NewSpanRecorder()
-		w.tracer = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("sim")
-		ctx, request := w.tracer.Start(t.Context(), "POST /v1/executions")
+		w.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
+		ctx, request := w.traces.Tracer("sim").Start(t.Context(), "POST /v1/executions")
 		w.orchestrator()
 		w.worker("worker-1")
 		w.arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})

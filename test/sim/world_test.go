@@ -2,14 +2,10 @@ package sim
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,11 +15,14 @@ import (
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/downstream"
+	"oneeffect/internal/embedded"
+	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/servicebus"
-	"oneeffect/internal/worker"
 
 	"go.opentelemetry.io/otel/trace"
 )
@@ -56,7 +55,6 @@ var diagram = pace{
 const (
 	storeTimeout     = 10 * time.Second
 	settleTimeout    = 10 * time.Second
-	ownerMargin      = 10 * time.Second
 	challengerMargin = 5 * time.Second
 	maxAttempts      = 8
 )
@@ -98,6 +96,7 @@ const handlers = `
 // world is everything outside the processes, and a view of it that is the test's own.
 type world struct {
 	t       *testing.T
+	azure   *embedded.Emulators
 	hub     *control.Hub
 	broker  *brokeremulator.Server
 	store   *cosmosemulator.Server
@@ -108,11 +107,10 @@ type world struct {
 	mu     sync.Mutex
 	stops  []func() // what ends the processes
 	ended  bool
-	tracer trace.Tracer // of all processes started from now on; nil: none
+	traces trace.TracerProvider // of all processes started from now on; nil: none
 	api    *orchestrator.Orchestrator
 
 	pace    pace
-	host    string                            // of the store: clients of one process share what they know of it, worlds share nothing
 	calls   http.RoundTripper                 // to the downstream
 	loggers func(process string) *slog.Logger // nil: the test's output
 	problem func(error)                       // a process that ends with an error; nil: the test fails
@@ -124,9 +122,7 @@ func newWorld(t *testing.T, change ...func(*brokeremulator.Config)) *world {
 	return newWorldAt(t, control.New(), diagram, cosmosemulator.Options{}, change...)
 }
 
-var worlds atomic.Int64
-
-const connection = "Endpoint=sb://bus.example;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true"
+var connection = embedded.ConnectionString("bus.example")
 
 func newWorldAt(t *testing.T, hub *control.Hub, p pace, account cosmosemulator.Options, change ...func(*brokeremulator.Config)) *world {
 	file, err := os.Open("../../emulator/config.json")
@@ -149,17 +145,18 @@ func newWorldAt(t *testing.T, hub *control.Hub, p pace, account cosmosemulator.O
 			config.Namespace.Topics[i].Subscriptions[j].LockDuration = p.lock
 		}
 	}
-	w := &world{t: t, hub: hub, pace: p, host: fmt.Sprintf("cosmos-%d.example", worlds.Add(1))}
-	if w.broker, err = brokeremulator.New(w.hub, config); err != nil {
+	azure, err := embedded.Start(hub, config, account)
+	if err != nil {
 		t.Fatal(err)
 	}
-	w.store = cosmosemulator.New(w.hub, account)
+	w := &world{t: t, azure: azure, hub: hub, broker: azure.ServiceBus, store: azure.Cosmos, pace: p}
 	w.outside = downstreamemulator.New(w.hub)
 	w.calls = w.outside.Transport()
-	w.view, w.bus = w.connect("test")
-	if err := w.view.Setup(t.Context()); err != nil {
+	conns, err := azure.Setup(t.Context(), process.Defaults("test"), "test")
+	if err != nil {
 		t.Fatal(err)
 	}
+	w.view, w.bus = conns.Cosmos, conns.ServiceBus
 	return w
 }
 
@@ -173,32 +170,18 @@ func (w *world) end() {
 		stop()
 	}
 	w.closeConnections(w.view, w.bus)
-	w.hub.Close()
-	for _, close := range []func() error{w.broker.Close, w.store.Close, w.outside.Close} {
+	for _, close := range []func() error{w.azure.Close, w.outside.Close} {
 		if err := close(); err != nil {
 			w.t.Error(err)
 		}
 	}
 }
 
-func (w *world) connect(id string) (*cosmos.Database, *servicebus.Client) {
-	db, err := cosmos.Open(cosmos.Options{
-		Endpoint: "http://" + w.host + ":8081", Key: cosmosemulator.EmulatorKey, ApplicationID: id,
-		Transport: w.store.Transport(), Timeout: storeTimeout,
-	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	bus, err := servicebus.Dial(servicebus.Options{
-		ConnectionString: connection,
-		ApplicationID:    id,
-		Tracer:           w.tracer,
-		NewConn:          func(ctx context.Context) (net.Conn, error) { return w.broker.Dial(ctx) },
-	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return db, bus
+// connect points a service's settings at this world and returns its dependencies.
+func (w *world) connect(s *process.Settings, id string) process.Deps {
+	deps := w.azure.Connect(s, id)
+	deps.Log, deps.HTTPTransport, deps.Telemetry.Traces = w.log(id), w.calls, w.traces
+	return deps
 }
 
 func (w *world) closeConnections(db *cosmos.Database, bus *servicebus.Client) {
@@ -212,20 +195,18 @@ func (w *world) closeConnections(db *cosmos.Database, bus *servicebus.Client) {
 
 // run runs a process until stop, which is its SIGTERM and returns when it has
 // ended, or until the world ends.
-func (w *world) run(db *cosmos.Database, bus *servicebus.Client, parts ...func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, len(parts))
-	for _, part := range parts {
-		go func() { ended <- part(ctx) }()
+func (w *world) run(service interface{ Run(context.Context) error }, err error) (stop func()) {
+	if err != nil {
+		w.t.Fatal(err)
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- service.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		for range parts {
-			if err := <-ended; err != nil {
-				w.fault(err)
-			}
+		if err := <-ended; err != nil {
+			w.fault(err)
 		}
-		w.closeConnections(db, bus)
 	})
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -244,46 +225,20 @@ func (w *world) fault(err error) {
 // worker starts a worker with the settings that cmd/worker has by default.
 func (w *world) worker(id string) { w.workerWith(id, handlers, 4, w.pace.grace) }
 
-// workerWith starts one with other handlers, slots or grace.
-func (w *world) workerWith(id, file string, slots int, grace time.Duration) (stop func()) {
-	w.t.Helper()
-	db, bus := w.connect(id)
-	events, err := bus.Sender(message.TaskEvents)
-	if err != nil {
-		w.t.Fatal(err)
+// workerWith starts a worker with other handlers, concurrency or time to drain.
+func (w *world) workerWith(id, file string, slots int, drain time.Duration, change ...func(*workersvc.Config)) (stop func()) {
+	cfg := workersvc.Defaults()
+	deps := w.connect(&cfg.Settings, id)
+	cfg.HandlersYAML, cfg.Slots, cfg.MaxAttempts, cfg.Clock = []byte(file), slots, maxAttempts, w.clockOf(id)
+	cfg.PausePoll = 0 // polling through virtual days is slow; a test of pauses turns it on
+	cfg.Timing = horizon.Timing{
+		Lock: w.pace.lock, Lease: w.pace.lease, PublishTimeout: w.pace.publish, KeyMargin: 15 * time.Minute,
+		Grace: drain + storeTimeout + settleTimeout + horizon.Closing,
 	}
-	wk := &worker.Worker{
-		Claims: &claim.Desk{
-			Store: db.Claims(), Process: id + "/" + claim.Nonce(), Timeout: storeTimeout, Clock: w.clockOf(id),
-			Terms: claim.Terms{Lease: w.pace.lease, OwnerMargin: ownerMargin, ChallengerMargin: challengerMargin, MaxAttempts: maxAttempts, Keep: 30 * 24 * time.Hour},
-		},
-		Handlers: w.handlers(id, file),
-		Publish:  events.Send,
-		BusyWait: 20 * time.Second, PublishTimeout: w.pace.publish, SettleTimeout: settleTimeout, KeyMargin: 15 * time.Minute,
-		Log: w.log(id),
+	for _, f := range change {
+		f(&cfg)
 	}
-	receiver := servicebus.Receiver{
-		Client: bus, Queue: message.Tasks, Slots: slots, LockDuration: w.pace.lock,
-		SettleTimeout: settleTimeout, Grace: grace, Log: w.log(id),
-	}
-	return w.run(db, bus, func(ctx context.Context) error { return receiver.Run(ctx, wk.Handle) })
-}
-
-func (w *world) handlers(id, file string) map[string]message.Handler {
-	w.t.Helper()
-	declared, err := downstream.ReadHandlers(strings.NewReader(file), func(string) string { return "" })
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	byType := map[string]message.Handler{}
-	for _, d := range declared {
-		h, err := d.Handler(downstream.Options{Transport: w.calls, UserAgent: id, Tracer: w.tracer})
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		byType[h.Declaration().Type] = h
-	}
-	return byType
+	return w.run(workersvc.New(cfg, deps))
 }
 
 // orchestrator starts the orchestrator; its API is called directly.
@@ -291,31 +246,18 @@ func (w *world) orchestrator() { w.orchestratorAs("orchestrator", true) }
 
 // orchestratorAs starts another one, which listens to events or not.
 func (w *world) orchestratorAs(id string, listens bool) (stop func()) {
-	db, bus := w.connect(id)
-	tasks, err := bus.Sender(message.Tasks)
-	if err != nil {
-		w.t.Fatal(err)
+	cfg := orchestratorsvc.Defaults()
+	deps := w.connect(&cfg.Settings, id)
+	cfg.Slots, cfg.NoEvents, cfg.NoList, cfg.Clock = 4, !listens, true, w.clockOf(id)
+	cfg.Lock, cfg.Lease, cfg.Grace = w.pace.lock, w.pace.lease, w.pace.grace+settleTimeout+horizon.Closing
+	cfg.RelayAge, cfg.RelayPeriod = w.pace.relayAge, w.pace.relayPeriod
+	cfg.ReconcileAge, cfg.ReconcilePeriod = w.pace.reconcileAge, w.pace.reconcilePeriod
+	service, err := orchestratorsvc.New(cfg, deps)
+	if err == nil {
+		w.api = service.Orchestrator
+		w.api.ReplaySettle = w.pace.replaySettle // may be zero, which the flag may not
 	}
-	o := &orchestrator.Orchestrator{
-		Store: db.Executions(), Views: db.Executions(), Send: tasks.Send, SendTimeout: 20 * time.Second,
-		RelayAge: w.pace.relayAge, RelayPeriod: w.pace.relayPeriod, MaxMessage: 240 << 10,
-		Claims: &claim.Desk{
-			Store: db.Claims(), Process: id + "/" + claim.Nonce(), Timeout: storeTimeout, Clock: w.clockOf(id),
-			Terms: claim.Terms{Lease: w.pace.lease, ChallengerMargin: challengerMargin, Keep: 30 * 24 * time.Hour},
-		},
-		DeadLetters: bus.DeadLetters(message.Tasks), ReconcileAge: w.pace.reconcileAge, ReconcilePeriod: w.pace.reconcilePeriod,
-		ReplaySettle: w.pace.replaySettle, Log: w.log(id),
-	}
-	w.api = o
-	parts := []func(context.Context) error{o.Relay, o.Reconcile, o.Clear}
-	receiver := servicebus.Receiver{
-		Client: bus, Topic: message.TaskEvents, Subscription: message.Orchestrator, Slots: 4, LockDuration: w.pace.lock,
-		SettleTimeout: settleTimeout, Grace: w.pace.grace, Log: w.log(id),
-	}
-	if listens {
-		parts = append(parts, func(ctx context.Context) error { return receiver.Run(ctx, o.Handle) })
-	}
-	return w.run(db, bus, parts...)
+	return w.run(service, err)
 }
 
 func (w *world) clockOf(id string) claim.Clock {
