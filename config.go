@@ -34,9 +34,21 @@ type Config struct {
 	CosmosKey                  string // empty: use Credential
 
 	Queue           string // -queue; default "tasks"
-	EventsTopic     string // -events-topic; default "task-events"
+	EventsTopic     string // -events-topic; default "task-events", or none in standalone mode
 	Database        string // -cosmos-database; default "oneeffect"
 	ClaimsContainer string // -claims-container; default "claims"
+
+	// Standalone mode consumes an existing Queue, or Topic and Subscription.
+	Format       string // -format: one of the Format constants; default FormatTask
+	Topic        string // -topic
+	Subscription string // -subscription
+	RetryQueue   string // -retry-queue: takes a subscription's retries and replays
+	Type         string // -type: the handler for every message; default: by message type
+	Consumer     string // -consumer: scope of the keys; default: the source's path
+	Key          string // -key: jq expression; default: the format's message id
+	// KeyFunc replaces Key. It must be deterministic. An error or an empty key
+	// dead-letters the message.
+	KeyFunc func(Message) (string, error)
 
 	ID            string        // -id: name of this process; default: the host name
 	Concurrency   int           // -slots: tasks that run at once; default 8
@@ -80,6 +92,13 @@ func (c *Config) bindings(s *workersvc.Config) []binding {
 		bind(&c.EventsTopic, &s.EventsTopic),
 		bind(&c.Database, &s.Database),
 		bind(&c.ClaimsContainer, &s.Containers.Claims),
+		bind(&c.Format, &s.Format),
+		bind(&c.Topic, &s.Topic),
+		bind(&c.Subscription, &s.Subscription),
+		bind(&c.RetryQueue, &s.RetryQueue),
+		bind(&c.Type, &s.Type),
+		bind(&c.Consumer, &s.Consumer),
+		bind(&c.Key, &s.Key),
 		bind(&c.ID, &s.ID),
 		bind(&c.Concurrency, &s.Slots),
 		bind(&c.LockDuration, &s.Lock),
@@ -140,7 +159,7 @@ func (c Config) service() workersvc.Config {
 	for _, b := range c.bindings(&s) {
 		b.store()
 	}
-	s.HandlersYAML = c.HandlersYAML
+	s.HandlersYAML, s.KeyFunc = c.HandlersYAML, c.keyFunc()
 	return s
 }
 

@@ -7,16 +7,18 @@ import (
 	"sync/atomic"
 
 	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/standalone"
 )
 
 // Worker receives tasks and runs their handlers. Register the handlers from one goroutine,
 // then call [Worker.Run] once.
 type Worker struct {
-	cfg      Config
-	client   *http.Client
-	handlers []*handler
-	started  atomic.Bool
-	running  atomic.Pointer[workersvc.Service]
+	cfg         Config
+	client      *http.Client
+	handlers    []*handler
+	projections []standalone.Projection
+	started     atomic.Bool
+	running     atomic.Pointer[workersvc.Service]
 }
 
 // NewWorker returns a worker with no Go handlers. It does no I/O.
@@ -35,6 +37,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	}
 	defer w.client.CloseIdleConnections()
 	cfg := w.cfg.service()
+	cfg.Projections = w.projections
 	for _, h := range w.handlers {
 		err = errors.Join(err, h.declare())
 		cfg.Handlers = append(cfg.Handlers, h)

@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
-
 	"oneeffect/internal/message"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
 const (
@@ -28,7 +29,7 @@ type DeadLetterQueue struct {
 	queue  string
 }
 
-// DeadLetters is the dead-letter queue of a queue.
+// DeadLetters is the dead-letter queue of a queue or of "topic/subscriptions/name".
 func (c *Client) DeadLetters(queue string) *DeadLetterQueue {
 	return &DeadLetterQueue{client: c, queue: queue}
 }
@@ -125,10 +126,18 @@ func (q *DeadLetterQueue) giveBack(ctx context.Context, others []*azservicebus.R
 	})
 }
 
+func (q *DeadLetterQueue) open() (*azservicebus.Receiver, error) {
+	options := &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter}
+	if topic, subscription, ok := strings.Cut(q.queue, "/subscriptions/"); ok {
+		return q.client.sdk.NewReceiverForSubscription(topic, subscription, options)
+	}
+	return q.client.sdk.NewReceiverForQueue(q.queue, options)
+}
+
 // on makes a receiver for one use and ends it.
 func (q *DeadLetterQueue) on(ctx context.Context, use func(*azservicebus.Receiver) error) error {
 	op := "look at the dead letters of " + q.queue
-	sdk, err := q.client.sdk.NewReceiverForQueue(q.queue, &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter})
+	sdk, err := q.open()
 	if err != nil {
 		return translate(op, err)
 	}

@@ -18,6 +18,7 @@ import (
 type Config struct {
 	process.Settings
 	horizon.Timing // zero durations are derived; a zero Lock is discovered
+	Standalone
 
 	HandlersFile string            // path of handlers.yaml; empty: none
 	HandlersYAML []byte            // used instead of reading HandlersFile
@@ -44,6 +45,7 @@ func Defaults() Config {
 // Register defines the worker's flags, with the current values as their defaults.
 func (c *Config) Register(flags *flag.FlagSet) {
 	c.Settings.Register(flags)
+	c.register(flags)
 	flags.Lookup("store-timeout").Usage += " (default: half of -renewal, at most 10s)"
 	flags.StringVar(&c.HandlersFile, "handlers", c.HandlersFile, "YAML file that declares the handlers")
 	flags.StringVar(&c.Probes, "probes", c.Probes, "listen address for /livez and /readyz, printed at startup")

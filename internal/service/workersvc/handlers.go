@@ -30,7 +30,7 @@ func (c *Config) loadHandlers(deps process.Deps) (map[string]message.Handler, er
 		handlers[d.Type] = h
 		errs = append(errs, d.Check())
 	}
-	if len(handlers) == 0 {
+	if len(handlers)+len(c.Projections) == 0 {
 		errs = append(errs, errors.New("the worker has no handlers: register one in Go, or set -handlers to a YAML file"))
 	}
 	return handlers, errors.Join(errs...)

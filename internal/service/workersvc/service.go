@@ -27,6 +27,7 @@ import (
 
 // Service is a worker with its connections. It runs once.
 type Service struct {
+	standaloneParts
 	cfg       Config
 	deps      process.Deps
 	timing    horizon.Timing // provisional until the lock duration is known
@@ -41,6 +42,9 @@ type Service struct {
 // New validates the configuration, loads the handlers and creates the clients. It does
 // not use the network.
 func New(cfg Config, deps process.Deps) (*Service, error) {
+	if len(cfg.Handlers) == 0 && cfg.HandlersFile == "" && cfg.HandlersYAML == nil {
+		cfg.PausePoll = 0 // projections are not paused, and need no claims container
+	}
 	s := &Service{cfg: cfg, deps: deps.WithDefaults()}
 	if deps.HTTPTransport == nil {
 		s.transport = downstream.NewTransport()
@@ -48,6 +52,9 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	}
 	cfg.Handlers, cfg.Optional = withDefaults(cfg.Handlers), withDefaults(cfg.Optional)
 	handlers, err := cfg.loadHandlers(s.deps)
+	if err == nil {
+		s.consumer, err = cfg.newConsumer(handlers)
+	}
 	timing, timingErr := cfg.startupTiming(declarations(handlers))
 	if err := errors.Join(cfg.Validate(), cfg.check(), err, timingErr); err != nil {
 		return nil, err
@@ -67,6 +74,9 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	if s.worker, err = s.newWorker(handlers); err != nil {
+		return nil, errors.Join(err, s.close(context.Background()))
+	}
+	if err := s.wireStandalone(); err != nil {
 		return nil, errors.Join(err, s.close(context.Background()))
 	}
 	return s, nil
@@ -147,6 +157,9 @@ func (s *Service) setLock(ctx context.Context, lock time.Duration) {
 // handle is the receiver's callback. The first delivery reveals the lock duration.
 func (s *Service) handle(ctx context.Context, d message.Delivery) message.Settlement {
 	s.lockKnown.Do(func() { s.setLock(ctx, d.Lock) })
+	if s.consumer != nil {
+		return s.consumer.Handle(ctx, d)
+	}
 	return s.worker.Handle(ctx, d)
 }
 
@@ -181,7 +194,7 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 		started(address)
 	}
 	group.Go(func() error { return s.cfg.Profile(running, s.deps.Log) })
-	group.Go(func() error { return process.Receive(running, s.receiver, s.handle) })
+	group.Go(func() error { return s.receive(running) })
 	err = group.Wait()
 	rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timing.SettleTimeout)
 	defer cancel()
@@ -194,12 +207,9 @@ func (s *Service) start(ctx context.Context) error {
 	if s.cfg.Lock != 0 {
 		s.lockKnown.Do(func() { s.setLock(ctx, s.cfg.Lock) })
 	}
-	err := s.conns.Cosmos.Claims().CheckClock(ctx)
+	err := s.checkClaims(ctx) // also gives an empty database its format version
 	if errors.Is(err, cosmos.ErrNoClock) {
 		return err
-	}
-	if err == nil { // an empty database must get its format version before the first claim
-		_, err = s.conns.Cosmos.Format(ctx)
 	}
 	if err != nil {
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
@@ -207,9 +217,9 @@ func (s *Service) start(ctx context.Context) error {
 	return nil
 }
 
-// Ready returns nil if the worker is receiving and can reach its claims container.
+// Ready returns nil if the worker is receiving and can reach its containers.
 func (s *Service) Ready(ctx context.Context) error {
-	return errors.Join(s.receiver.Attachment.Check(ctx), s.conns.Cosmos.Claims().CheckClock(ctx))
+	return errors.Join(s.receiver.Attachment.Check(ctx), s.checkClaims(ctx), s.checkStandalone(ctx))
 }
 
 func (s *Service) close(ctx context.Context) error {

@@ -1,0 +1,178 @@
+package workersvc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/projector"
+	"oneeffect/internal/receipt"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/standalone"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// Standalone configures a worker on another system's queue or subscription.
+type Standalone struct {
+	standalone.Options
+	Topic, Subscription string
+	RetryQueue          string
+}
+
+func (c *Standalone) register(flags *flag.FlagSet) {
+	flags.StringVar(&c.Format, "format", c.Format, `message format: task for the orchestrator's messages, or json, raw, cloudevents, eventgrid, masstransit or nservicebus for standalone mode (default "task")`)
+	flags.StringVar(&c.Key, "key", c.Key, "standalone mode: jq expression for the deduplication key, over body, payload, properties, messageId, subject, correlationId and sessionId (default: the format's message id; required for json and raw)")
+	flags.StringVar(&c.Type, "type", c.Type, "standalone mode: handler that runs every message (default: chosen by the message's type)")
+	flags.StringVar(&c.Consumer, "consumer", c.Consumer, "standalone mode: name within which keys are deduplicated; changing it lets processed messages run again (default: the path of the queue or subscription)")
+	flags.StringVar(&c.Topic, "topic", c.Topic, "standalone mode: topic to receive from instead of a queue; requires -subscription")
+	flags.StringVar(&c.Subscription, "subscription", c.Subscription, "standalone mode: subscription to receive from; requires -topic")
+	flags.StringVar(&c.RetryQueue, "retry-queue", c.RetryQueue, "standalone mode: this consumer's own queue for scheduled retries and replays (default: the source queue; a subscription retries in place)")
+}
+
+func (c *Config) source() standalone.Source {
+	return standalone.Source{Queue: c.Queue, Topic: c.Topic, Subscription: c.Subscription, RetryQueue: c.RetryQueue}
+}
+
+// newConsumer returns nil for a worker that receives the orchestrator's tasks.
+func (c *Config) newConsumer(handlers map[string]message.Handler) (*standalone.Consumer, error) {
+	o := c.Options
+	if o.Format == "" && len(handlers) == 0 && len(o.Projections) > 0 {
+		o.Format = standalone.FormatJSON
+	}
+	if !o.Enabled() {
+		if cmp.Or(o.Key, o.Type, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || len(o.Projections) > 0 {
+			return nil, errors.New("-key, -type, -consumer, -topic, -subscription, -retry-queue and projections require standalone mode: set -format, for example to json")
+		}
+		return nil, nil
+	}
+	o.Consumer = cmp.Or(o.Consumer, c.source().Consumer())
+	consumer, err := standalone.NewConsumer(o, slices.Collect(maps.Keys(handlers)))
+	return consumer, errors.Join(c.source().Validate(), err)
+}
+
+// standaloneParts are the parts of a Service that are zero outside standalone mode.
+type standaloneParts struct {
+	consumer *standalone.Consumer
+	retries  servicebus.Attachment           // of the retry queue's receiver
+	stores   map[string]*cosmos.ReceiptStore // by container
+}
+
+// keepReceipts is the retention of a versioned projection's receipts. After it, the
+// version rule alone rejects a duplicate.
+const keepReceipts = 60 * 24 * time.Hour
+
+// wireStandalone adapts the finished receiver and worker.
+func (s *Service) wireStandalone() error {
+	if s.consumer == nil {
+		return nil
+	}
+	r := &s.receiver
+	r.Queue, r.Topic, r.Subscription, r.RetryQueue = s.cfg.Queue, s.cfg.Topic, s.cfg.Subscription, s.cfg.RetryQueue
+	r.Sessions, r.AnyBody, r.RetryInPlace = true, true, true
+	if s.cfg.EventsTopic == "" {
+		s.worker.Publish = nil
+	}
+	s.consumer.Worker = s.worker
+	if len(s.cfg.Projections) == 0 {
+		return nil
+	}
+	r.Gate = nil // projections run even while no handler can
+	counters, err := projector.NewCounters(s.deps.Telemetry.Metrics.Meter("oneeffect/projector"))
+	s.stores, s.consumer.Projectors = map[string]*cosmos.ReceiptStore{}, map[string]*projector.Projector{}
+	for _, p := range s.cfg.Projections {
+		store := s.conns.Cosmos.Receipts(p.Layout())
+		book := &receipt.Book{Store: store, Timeout: s.timing.StoreTimeout, Keep: keepReceipts}
+		s.stores[p.Container] = store
+		s.consumer.Projectors[p.Container] = &projector.Projector{Name: p.Container, Book: book, Counters: counters, Log: s.deps.Log}
+	}
+	return err
+}
+
+// ProjectionStore returns the store of a configured projection's container.
+func (s *Service) ProjectionStore(container string) receipt.Store { return s.stores[container] }
+
+// receive runs the receiver, and a second one for the retry queue.
+func (s *Service) receive(ctx context.Context) error {
+	if err := s.awaitContainers(ctx); err != nil {
+		return err
+	}
+	if s.cfg.RetryQueue == "" {
+		return process.Receive(ctx, s.receiver, s.handle)
+	}
+	retries := s.receiver
+	retries.Queue, retries.Topic, retries.Subscription, retries.RetryQueue = s.cfg.RetryQueue, "", "", ""
+	retries.Attachment, retries.Throttle = &s.retries, nil
+	slots := make(chan struct{}, s.cfg.Slots)
+	handle := func(ctx context.Context, d message.Delivery) message.Settlement {
+		slots <- struct{}{}
+		defer func() { <-slots }()
+		d.Waiter = sharedSlot{d.Waiter, slots}
+		return s.handle(ctx, d)
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return process.Receive(ctx, s.receiver, handle) })
+	group.Go(func() error { return process.Receive(ctx, retries, handle) })
+	return group.Wait()
+}
+
+// sharedSlot frees a waiting handler's share of the limit that both receivers observe.
+type sharedSlot struct {
+	waiter message.Waiter
+	slots  chan struct{}
+}
+
+func (s sharedSlot) Wait(ctx context.Context, delay time.Duration) bool {
+	<-s.slots
+	defer func() { s.slots <- struct{}{} }()
+	return s.waiter.Wait(ctx, delay)
+}
+
+// awaitContainers waits until the projections' containers exist or ctx is cancelled.
+// A container with another partition key is an error.
+func (s *Service) awaitContainers(ctx context.Context) error {
+	for ctx.Err() == nil {
+		var errs []error
+		for _, p := range s.cfg.Projections {
+			err := s.stores[p.Container].CheckContainer(ctx)
+			if p.CreateContainer && errors.Is(err, cosmos.ErrNoContainer) {
+				err = s.stores[p.Container].Create(ctx)
+			}
+			errs = append(errs, err)
+		}
+		err := errors.Join(errs...)
+		if err == nil || errors.Is(err, cosmos.ErrDiffers) {
+			return err
+		}
+		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
+		_ = message.Pause(ctx, 10*time.Second) // the loop checks ctx
+	}
+	return nil
+}
+
+// checkStandalone reports a retry queue or projection container that cannot be used.
+func (s *Service) checkStandalone(ctx context.Context) (err error) {
+	if s.cfg.RetryQueue != "" {
+		err = s.retries.Check(ctx)
+	}
+	for _, store := range s.stores {
+		err = errors.Join(err, store.Check(ctx))
+	}
+	return err
+}
+
+// checkClaims checks the claims container. A worker with only projections needs none.
+func (s *Service) checkClaims(ctx context.Context) error {
+	if len(s.worker.Handlers) == 0 {
+		return nil
+	}
+	return s.conns.Cosmos.Claims().CheckClock(ctx)
+}

@@ -1,0 +1,172 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+	"oneeffect/internal/projector"
+
+	"github.com/go-json-experiment/json"
+)
+
+// Verdict is a dead letter's replay eligibility.
+type Verdict string
+
+// The verdicts, spelled as in the orchestrator's API.
+const (
+	Safe            Verdict = "safe"
+	Inert           Verdict = "inert"
+	AlreadyDone     Verdict = "already done"
+	PayloadConflict Verdict = "payload conflict"
+	StoredRejection Verdict = "stored rejection"
+	OutcomeUnknown  Verdict = "outcome unknown"
+	HorizonExpired  Verdict = "horizon expired"
+)
+
+// Verdicts lists every verdict.
+var Verdicts = []Verdict{Safe, Inert, AlreadyDone, PayloadConflict, StoredRejection, OutcomeUnknown, HorizonExpired}
+
+// DeadLetter is a dead-lettered message with its claim, as read at one moment.
+type DeadLetter struct {
+	message.Dead
+	ClaimID string       // empty if the worker did not record one on the message
+	Claim   *claim.Claim // nil if none is stored
+	Verdict Verdict
+	Why     string
+
+	claimAge time.Duration // since the claim's last write, measured by Cosmos DB
+	since    time.Time     // the earlier of that write and the first enqueue
+}
+
+// Inspect reads a dead letter's claim and determines whether it can be replayed.
+func Inspect(ctx context.Context, claims claim.Store, dead message.Dead, now time.Time) (DeadLetter, error) {
+	l := DeadLetter{Dead: dead, since: dead.OriginalEnqueuedAt}
+	if id := property(dead.Properties, message.PropertyClaim); message.CheckExecutionID(id) == nil {
+		l.ClaimID = id
+		stored, err := claims.Record(id).Read(ctx)
+		if err != nil && !errors.Is(err, message.ErrNotFound) {
+			return l, err
+		}
+		if err == nil {
+			l.Claim, l.claimAge = &stored.Claim, stored.Age
+			if written := now.Add(-stored.Age); written.Before(l.since) {
+				l.since = written // a late duplicate is younger than its claim
+			}
+		}
+	}
+	l.Verdict, l.Why = l.judge(now)
+	return l, nil
+}
+
+func (l DeadLetter) judge(now time.Time) (Verdict, string) {
+	switch {
+	case l.Reason == message.IdempotencyKeyReused, l.Reason == projector.ReceiptConflict:
+		return PayloadConflict, "its key was first used with a different payload"
+	case l.Reason == ProjectionFailed, l.Reason == StateTooLarge:
+		return Safe, "the projection wrote nothing"
+	case l.Claim != nil && l.Claim.Status == claim.Completed:
+		return AlreadyDone, "its claim is COMPLETED"
+	case l.Claim == nil && l.ClaimID != "":
+		return HorizonExpired, "no claim is stored for it, so it may already have run"
+	case now.After(l.since.Add(MaxAge)), l.Reason == message.TooOld:
+		return HorizonExpired, "it is too old to rely on its claim"
+	case l.Reason == message.InvalidMessage, l.Reason == NoHandler:
+		return Inert, "a replay fails again unless the worker's configuration has changed"
+	case !l.failed():
+		return Safe, "the worker checks its claim before any call"
+	}
+	switch l.Claim.Replay(now) {
+	case claim.ReplaySafe:
+		return Safe, "it failed with " + l.Claim.Failure.Reason
+	case claim.ReplayNeedsNewKey:
+		return StoredRejection, "the downstream has stored its rejection under the key"
+	}
+	return OutcomeUnknown, "the downstream call may have succeeded (" + l.Claim.Failure.Reason + ")"
+}
+
+func (l DeadLetter) failed() bool {
+	return l.Claim != nil && l.Claim.Status == claim.Failed && l.Claim.Failure != nil
+}
+
+// ReplayOptions are an operator's input to a replay.
+type ReplayOptions struct {
+	Reason   string
+	Asserted bool          // the operator confirms that nothing was applied
+	NewKey   bool          // call with a new idempotency key
+	Settle   time.Duration // how long after a failure its last call may still take effect
+}
+
+// Replay returns the message to send for a replay. The message reopens only the run
+// that Inspect saw, so sending it more than once starts one run.
+func (l DeadLetter) Replay(o ReplayOptions) (message.Dead, error) {
+	if err := l.checkReplay(o); err != nil {
+		return message.Dead{}, err
+	}
+	m := l.Dead
+	m.Properties = map[string]any{}
+	maps.Copy(m.Properties, l.Properties)
+	m.Properties[propertyReason] = message.Line(o.Reason)
+	if l.failed() {
+		m.Properties[propertyRun] = strconv.Itoa(l.Claim.Run + 1)
+		m.Properties[propertyAsserted] = strconv.FormatBool(o.Asserted)
+		m.Properties[propertyNewKey] = strconv.FormatBool(o.NewKey)
+	}
+	m.OriginalEnqueuedAt = l.since
+	if o.Asserted {
+		m.OriginalEnqueuedAt = time.Time{} // its age restarts
+	}
+	return m, nil
+}
+
+func (l DeadLetter) checkReplay(o ReplayOptions) error {
+	switch {
+	case l.Verdict == AlreadyDone, l.Verdict == PayloadConflict:
+		return fmt.Errorf("%s: discard it", l.Why)
+	case l.Reason == message.InvalidMessage && len(l.Body) == 0:
+		return errors.New("its body is empty or an AMQP map or list, which a replay cannot copy: have the producer send it again")
+	case (l.Verdict == OutcomeUnknown || l.Verdict == HorizonExpired) && !o.Asserted:
+		return fmt.Errorf("%s: check the downstream, and if nothing was applied, replay with --assert-not-applied", l.Why)
+	case l.Verdict == StoredRejection && !o.NewKey:
+		return fmt.Errorf("%s: replay with --new-key", l.Why)
+	case o.NewKey && (!l.failed() || !l.Claim.NewKeyAllowed()):
+		return errors.New("--new-key requires a claim that proves that no call was applied")
+	case o.Asserted && l.failed() && l.claimAge < l.Claim.ReplayDelay(o.Settle):
+		return fmt.Errorf("its last call may still take effect: check the downstream again in %v", l.Claim.ReplayDelay(o.Settle)-l.claimAge)
+	}
+	return nil
+}
+
+// CheckResolve reports why the dead letter cannot be resolved.
+func (l DeadLetter) CheckResolve() error {
+	switch {
+	case l.Verdict == PayloadConflict:
+		return fmt.Errorf("%s: discard it", l.Why)
+	case l.Verdict != AlreadyDone && !l.failed():
+		return errors.New("it has no FAILED claim to resolve: replay or discard it")
+	}
+	return nil
+}
+
+// Resolve completes the claim without a call. An operator has confirmed the effect.
+func (l DeadLetter) Resolve(ctx context.Context, claims claim.Store, timeout time.Duration, operator, ref, reason string) error {
+	if err := l.CheckResolve(); err != nil {
+		return err
+	}
+	note, err := json.Marshal(map[string]string{"resolved": message.Line(reason)})
+	if err != nil {
+		return err
+	}
+	result, err := claim.NewResult(ref, note, "")
+	if err != nil {
+		return err
+	}
+	desk := &claim.Desk{Store: claims, Process: operator, Timeout: timeout, Terms: claim.Terms{Keep: time.Duration(l.Claim.TTL) * time.Second}}
+	_, err = desk.Resolve(ctx, l.ClaimID, l.Claim.Run, result)
+	return err
+}

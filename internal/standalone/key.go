@@ -1,0 +1,145 @@
+package standalone
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+
+	"github.com/go-json-experiment/json"
+)
+
+// Message is the input of a key expression or function. It is the same on every
+// retry and replay.
+type Message struct {
+	Body          []byte
+	Payload       []byte // JSON
+	Properties    map[string]any
+	MessageID     string
+	Subject       string
+	CorrelationID string
+	SessionID     string
+}
+
+func newMessage(d message.Delivery, payload []byte) Message {
+	properties := maps.Clone(d.Properties)
+	maps.DeleteFunc(properties, func(name string, _ any) bool {
+		return strings.HasPrefix(name, "oneeffect-") || slices.Contains(volatileProperties, name)
+	})
+	return Message{
+		Body: d.Body, Payload: payload, Properties: properties,
+		MessageID: d.OriginalID, Subject: d.Subject, CorrelationID: d.CorrelationID, SessionID: d.SessionID,
+	}
+}
+
+// volatileProperties change when a message is retried or replayed.
+var volatileProperties = []string{"traceparent", "tracestate", "Diagnostic-Id", "DeadLetterReason", "DeadLetterErrorDescription"}
+
+// key returns a message's key from the function, the expression or the format, in
+// that order of precedence. text is the body as UTF-8.
+func (c *Consumer) key(ctx context.Context, d message.Delivery, text []byte, e envelope) (key string, err error) {
+	source := c.format.keySource
+	switch {
+	case c.options.KeyFunc != nil:
+		source = "the result of KeyFunc"
+		key, err = guard(func() (string, error) { return c.options.KeyFunc(newMessage(d, e.payload)) })
+	case c.expression != nil:
+		source = "-key " + c.options.Key
+		key, err = evalKey(ctx, c.expression, newMessage(d, e.payload), text)
+	default:
+		key = e.key
+	}
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("the message has no key: %s: %w", source, err)
+	case strings.TrimSpace(key) == "":
+		return "", fmt.Errorf("the message has no key: %s is missing, null or empty", source)
+	}
+	return key, nil
+}
+
+func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (string, error) {
+	payload, err := jq.Decode(m.Payload)
+	if err != nil {
+		return "", err
+	}
+	body := payload
+	if !bytes.Equal(text, m.Payload) {
+		if body, err = jq.Decode(text); err != nil {
+			body = string(text)
+		}
+	}
+	for name, value := range m.Properties {
+		m.Properties[name] = propertyValue(value)
+	}
+	input := map[string]jq.Value{"body": body, "payload": payload, "properties": m.Properties}
+	for name, value := range map[string]string{"messageId": m.MessageID, "subject": m.Subject, "correlationId": m.CorrelationID, "sessionId": m.SessionID} {
+		if value != "" { // so that // selects an alternative
+			input[name] = value
+		}
+	}
+	// A shutdown must not look like a missing key. The evaluation has its own limits.
+	value, err := expression.Eval(context.WithoutCancel(ctx), input)
+	if err != nil || value == nil {
+		return "", err
+	}
+	key, _ := jq.Text(value)
+	switch kind := jq.TypeOf(value); {
+	case kind == "number" && key != "" && message.Digits([]byte(key)) == message.AllDigits:
+		canonical, err := message.Canonical([]byte(key)) // 42.0 and 42 are one key
+		return string(canonical), err
+	case kind != "string" && kind != "number":
+		return "", fmt.Errorf("the value has type %s, want a string or a number", kind)
+	}
+	return key, nil
+}
+
+// propertyValue converts an AMQP application property to a JSON value.
+func propertyValue(v any) jq.Value {
+	switch v := v.(type) {
+	case nil, string, bool:
+		return v
+	case time.Time:
+		return v.UTC().Format(time.RFC3339Nano)
+	case fmt.Stringer: // a UUID
+		return v.String()
+	}
+	text, err := json.Marshal(v)
+	if err != nil {
+		return nil
+	}
+	value, _ := jq.Decode(text) // valid, since it was just encoded
+	return value
+}
+
+// property returns an application property as text, or "" if it is missing.
+func property(properties map[string]any, name string) string {
+	text, _ := jq.Text(propertyValue(properties[name]))
+	return text
+}
+
+// ClaimID derives the claim id, which is also the downstream's idempotency key. It is
+// a version 8 UUID, which fits common limits on key length. Stored claims depend on
+// this function: never change its result.
+func ClaimID(consumer, messageType, key string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%d:%s%s", len(consumer), consumer, len(messageType), messageType, key))
+	sum[6], sum[8] = sum[6]&0x0f|0x80, sum[8]&0x3f|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
+}
+
+// guard calls a user's function and turns a panic into an error.
+func guard[T any](f func() (T, error)) (result T, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	return f()
+}

@@ -1,0 +1,105 @@
+package standalone
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/receipt"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Dead-letter reasons of a projection.
+const (
+	ProjectionFailed = "ProjectionFailed" // its function returned an error or panicked
+	StateTooLarge    = "StateTooLarge"
+)
+
+// MaxState limits a projection's state, in bytes of JSON.
+const MaxState = 512 << 10
+
+// maxEventKey limits the key that a receipt stores, in bytes.
+const maxEventKey = 2048
+
+// Projection is a user's projection, with its Go types erased.
+type Projection struct {
+	Type             string // empty: every message that has no other route
+	Container        string
+	PartitionKeyPath string
+	CreateContainer  bool
+	OwnKey           bool // Event sets the key, so the message needs none
+	// Event decodes a payload. It sets Entity, Version and Effect.
+	Event func(payload jsontext.Value) (receipt.Event, error)
+}
+
+// Layout describes the projection's documents.
+func (p Projection) Layout() receipt.Layout {
+	return receipt.Layout{Container: p.Container, KeyField: strings.TrimPrefix(p.PartitionKeyPath, "/"), StateField: "state", Custom: true}
+}
+
+var (
+	keyPath        = regexp.MustCompile(`^/[A-Za-z]\w*$`)
+	reservedFields = strings.Fields("id state exactState version ttl key digest digits outcome found gap delta w delivery trace v")
+)
+
+func (p Projection) validate() error {
+	switch {
+	case p.Container == "":
+		return errors.New("projection: Container is required")
+	case !keyPath.MatchString(p.PartitionKeyPath):
+		return fmt.Errorf("projection %s: PartitionKeyPath %q must name one top-level field, such as /accountId", p.Container, p.PartitionKeyPath)
+	case slices.Contains(reservedFields, p.Layout().KeyField):
+		return fmt.Errorf("projection %s: PartitionKeyPath %s is a field of the stored state or receipts: use a container with another partition key", p.Container, p.PartitionKeyPath)
+	case p.Event == nil:
+		return fmt.Errorf("projection %s: PartitionKey and the apply function are required", p.Container)
+	}
+	return nil
+}
+
+// event builds the event of a payload. key is ignored if the projection has its own.
+func (p Projection) event(payload jsontext.Value, messageType, key string) (receipt.Event, error) {
+	e, err := guard(func() (receipt.Event, error) { return p.Event(payload) })
+	if err != nil {
+		return e, err
+	}
+	if p.OwnKey {
+		key = e.Key
+	}
+	e.Key, e.Effect = scopedKey(messageType, key), checked(e.Effect)
+	switch {
+	case e.Key == "":
+		return e, errors.New("the message has no key: the result of EventKey is empty")
+	case len(e.Key) > maxEventKey || !utf8.ValidString(e.Key):
+		return e, fmt.Errorf("the event's type and key must be UTF-8 and at most %d bytes", maxEventKey)
+	case e.Entity == "":
+		return e, errors.New("the event's partition key is empty")
+	}
+	if err := message.CheckText("the partition key", e.Entity, message.MaxName); err != nil {
+		return e, err
+	}
+	return receipt.WithContent(e, payload)
+}
+
+// checked turns every failure of a user's effect into a rejection.
+func checked(effect receipt.Effect) receipt.Effect {
+	return func(state jsontext.Value) (jsontext.Value, error) {
+		next, err := guard(func() (jsontext.Value, error) { return effect(state) })
+		if err == nil {
+			err = message.CheckCanonical(next)
+		}
+		switch {
+		case err != nil:
+			return nil, &receipt.Rejection{Reason: ProjectionFailed, Err: err}
+		case len(next) > MaxState:
+			return nil, &receipt.Rejection{Reason: StateTooLarge, Err: fmt.Errorf("the new state has %d bytes; the limit is %d", len(next), MaxState)}
+		case message.TooDeep(next):
+			return nil, &receipt.Rejection{Reason: StateTooLarge, Err: fmt.Errorf("the new state is nested more than %d levels", message.MaxDepth)}
+		}
+		return next, nil
+	}
+}

@@ -1,0 +1,126 @@
+package oneeffect
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/receipt"
+	"oneeffect/internal/standalone"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Projection describes how events of type E update entities in a Cosmos DB container.
+// Container, PartitionKeyPath and PartitionKey are required.
+type Projection[E any] struct {
+	// Type is the message type, matched like a handler's. If it is empty, the projection
+	// receives every message that has no other handler or projection.
+	Type string
+
+	// Container stores one state per partition, with its receipts. Projections that name
+	// the same container update the same states.
+	Container string
+	// PartitionKeyPath is the container's partition key, such as "/accountId".
+	PartitionKeyPath string
+	// CreateContainer creates a missing container at startup. It needs Config.CosmosKey.
+	CreateContainer bool
+
+	// PartitionKey returns the id of the entity that an event changes.
+	PartitionKey func(E) string
+	// EventKey identifies an event among those of its entity and message type. The
+	// default is the message's key; see Config.Key.
+	EventKey func(E) string
+	// Version returns the entity's version after the event, from 1 to 2^53-1. An event
+	// whose version is not above the stored one is skipped. If Version is nil, every event
+	// is applied, in any order, and receipts never expire.
+	Version func(E) int64
+}
+
+// Project applies each event to its entity once: the new state and a receipt for the
+// event commit in one transactional batch.
+//
+// apply receives the zero S for a new entity. It may run more than once for an event,
+// so it must have no side effects. If it returns an error, panics or returns more than
+// 512 KiB of JSON, nothing is written and the message is dead-lettered.
+//
+// A worker that has only projections defaults to [FormatJSON].
+func Project[S, E any](w *Worker, p Projection[E], apply func(state S, event E) (S, error)) *States[S] {
+	w.checkNotStarted()
+	projection := standalone.Projection{
+		Type: p.Type, Container: p.Container, PartitionKeyPath: p.PartitionKeyPath, CreateContainer: p.CreateContainer, OwnKey: p.EventKey != nil,
+	}
+	if p.PartitionKey != nil && apply != nil { // otherwise Run reports the error
+		projection.Event = func(payload jsontext.Value) (receipt.Event, error) { return p.event(payload, effectOf(apply, payload)) }
+	}
+	w.projections = append(w.projections, projection)
+	return &States[S]{worker: w, container: p.Container}
+}
+
+func (p Projection[E]) event(payload []byte, effect receipt.Effect) (receipt.Event, error) {
+	var event E
+	if err := decode(payload, &event); err != nil {
+		return receipt.Event{}, fmt.Errorf("the payload is not a valid %v: %w", reflect.TypeFor[E](), err)
+	}
+	e := receipt.Event{Entity: p.PartitionKey(event), Effect: effect}
+	if p.EventKey != nil {
+		e.Key = p.EventKey(event)
+	}
+	if p.Version == nil {
+		return e, nil
+	}
+	e.Version = p.Version(event)
+	return e, message.CheckVersion(e.Version)
+}
+
+// effectOf decodes both arguments for every call, so that apply may modify them.
+func effectOf[S, E any](apply func(S, E) (S, error), payload []byte) receipt.Effect {
+	return func(stored jsontext.Value) (jsontext.Value, error) {
+		var event E
+		state, err := decodeState[S](stored)
+		if err := cmp.Or(err, decode(payload, &event)); err != nil {
+			return nil, err
+		}
+		if state, err = apply(state, event); err != nil {
+			return nil, err
+		}
+		return json.Marshal(&state)
+	}
+}
+
+func decodeState[S any](stored []byte) (state S, err error) {
+	if stored == nil {
+		return state, nil
+	}
+	if err := decode(stored, &state); err != nil {
+		return state, fmt.Errorf("the stored state is not a valid %v: %w", reflect.TypeFor[S](), err)
+	}
+	return state, nil
+}
+
+// States reads the states of a projection while its worker runs.
+type States[S any] struct {
+	worker    *Worker
+	container string
+}
+
+// Get returns an entity's state, and false if no event has created it. It may lag behind
+// the writes of other processes.
+func (s *States[S]) Get(ctx context.Context, partitionKey string) (state S, found bool, err error) {
+	service := s.worker.running.Load()
+	if service == nil {
+		return state, false, errors.New("the worker is not running")
+	}
+	stored, err := service.ProjectionStore(s.container).Item(ctx, partitionKey)
+	if errors.Is(err, message.ErrNotFound) {
+		return state, false, nil
+	}
+	if err == nil {
+		state, err = decodeState[S](stored.Item.State)
+	}
+	return state, err == nil, err
+}

@@ -1,0 +1,36 @@
+package oneeffect
+
+import (
+	"oneeffect/internal/standalone"
+)
+
+// Values of [Config.Format]. Every format except FormatTask selects standalone mode, in
+// which the worker reads another system's messages and needs no orchestrator.
+const (
+	FormatTask        = "task"        // submitted through the orchestrator
+	FormatJSON        = "json"        // the body is the payload; needs Key or KeyFunc
+	FormatRaw         = "raw"         // any bytes, for a Task[[]byte]; needs Key or KeyFunc
+	FormatCloudEvents = "cloudevents" // structured or binary
+	FormatEventGrid   = "eventgrid"
+	FormatMassTransit = "masstransit"
+	FormatNServiceBus = "nservicebus"
+)
+
+// Message is the input of [Config.KeyFunc]. It is the same on every retry and replay.
+// Do not modify it.
+type Message struct {
+	Body          []byte
+	Payload       []byte         // the JSON that the format extracted from the message
+	Properties    map[string]any // application properties, without trace context
+	MessageID     string         // as the producer sent it
+	Subject       string
+	CorrelationID string
+	SessionID     string
+}
+
+func (c Config) keyFunc() func(standalone.Message) (string, error) {
+	if c.KeyFunc == nil {
+		return nil
+	}
+	return func(m standalone.Message) (string, error) { return c.KeyFunc(Message(m)) }
+}
