@@ -235,9 +235,14 @@ func (p *programs) play(t *testing.T, e example) {
 
 // Commands whose examples are played elsewhere, since they take their time.
 var playedElsewhere = map[string]string{
-	"taskctl preflight":        "../local/evidence_test.go", // within the evidence
-	"taskctl evidence run":     "../local/evidence_test.go",
-	"taskctl evidence attempt": "../local/evidence_test.go", // which evidence run starts
+	"taskctl standalone list":    "standalone_test.go",
+	"taskctl standalone replay":  "standalone_test.go",
+	"taskctl standalone resolve": "standalone_test.go",
+	"taskctl standalone discard": "standalone_test.go",
+	"taskctl standalone claim":   "standalone_test.go",
+	"taskctl preflight":          "../local/evidence_test.go", // within the evidence
+	"taskctl evidence run":       "../local/evidence_test.go",
+	"taskctl evidence attempt":   "../local/evidence_test.go", // which evidence run starts
 }
 
 // The programs themselves: the page, and then a terminal.

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
+
+	"github.com/spf13/cobra"
+)
+
+// standaloneCommand holds the flags of "taskctl standalone".
+type standaloneCommand struct {
+	app    *app
+	source standalone.Source
+
+	from             int64
+	limit            int
+	verdict, failure string
+	all, dryRun      bool
+	reason           string
+}
+
+func (a *app) standalone() *cobra.Command {
+	s := &standaloneCommand{app: a}
+	c := group("standalone", "Manage the dead letters and claims of a standalone worker", s.list(), s.replay(), s.resolve(), s.discard(), s.claim())
+	c.Long = `Manage the dead letters and claims of a worker on an existing queue or subscription.
+These commands connect to Service Bus and Cosmos DB directly. Pass the worker's own
+--queue, or --topic and --subscription, and its --retry-queue if it has one.
+
+An ID is a value from the ID column of "list", or a claim id.`
+	c.PersistentFlags().StringVar(&s.source.Topic, "topic", "", "topic of the worker's subscription")
+	c.PersistentFlags().StringVar(&s.source.Subscription, "subscription", "", "subscription that the worker receives from")
+	c.PersistentFlags().StringVar(&s.source.RetryQueue, "retry-queue", "", "the worker's retry queue, which receives replays of a subscription's messages")
+	return c
+}
+
+func (s *standaloneCommand) checkSource() error {
+	s.source.Queue = s.app.Queue
+	if err := s.source.Validate(); err != nil {
+		return usage(err, "pass the worker's --queue, or its --topic and --subscription")
+	}
+	return nil
+}
+
+func (s *standaloneCommand) filterFlags(c *cobra.Command) *cobra.Command {
+	c.Flags().Int64Var(&s.from, "from", 0, "first sequence number to read")
+	c.Flags().IntVar(&s.limit, "limit", 1000, "maximum number of dead letters to read from each queue")
+	c.Flags().StringVar(&s.verdict, "verdict", "", "select only dead letters with this verdict")
+	c.Flags().StringVar(&s.failure, "failure", "", "select only dead letters with this dead-letter reason")
+	return c
+}
+
+func (s *standaloneCommand) actionFlags(c *cobra.Command) *cobra.Command {
+	c.Flags().StringVar(&s.reason, "reason", "", "why you are taking this action")
+	c.Flags().BoolVar(&s.dryRun, "dry-run", false, "print what would happen and change nothing")
+	required(c, "reason")
+	return s.filterFlags(c)
+}
+
+func (s *standaloneCommand) list() *cobra.Command {
+	return s.filterFlags(&cobra.Command{
+		Use: "list", Short: "List dead letters and whether each is safe to replay", Args: cobra.NoArgs,
+		Example: "  taskctl standalone list --queue orders",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return s.withLetters(c.Context(), nil, func(_ standaloneClients, letters []standaloneLetter) error { return s.print(letters, "VERDICT") })
+		},
+	})
+}
+
+func (s *standaloneCommand) replay() *cobra.Command {
+	var o standalone.ReplayOptions
+	c := s.actionFlags(&cobra.Command{
+		Use: "replay [ID...]", Short: "Send dead letters to the worker again",
+		Example: "  taskctl standalone replay --queue orders --all --reason 'the carrier is back'",
+		RunE: func(c *cobra.Command, ids []string) error {
+			if err := s.checkSource(); err != nil {
+				return err
+			}
+			target := cmp.Or(s.source.Queue, s.source.RetryQueue)
+			switch {
+			case target == "":
+				return usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), "create a queue, start the worker with -retry-queue, and pass the same --retry-queue here")
+			case s.all && o.Asserted:
+				return usage(errors.New("--assert-not-applied cannot be combined with --all"), "check each message in the downstream and pass its ID")
+			case s.all:
+				s.verdict = cmp.Or(s.verdict, string(standalone.Safe))
+			}
+			o.Reason = s.reason
+			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l standalone.DeadLetter) (func() error, error) {
+				m, err := l.Replay(o)
+				return func() error {
+					sender, err := clients.bus.Sender(target)
+					if err == nil {
+						err = sender.Resubmit(c.Context(), m)
+					}
+					return met(s.app.BrokerHost(), err)
+				}, err
+			})
+		},
+	})
+	c.Flags().BoolVar(&s.all, "all", false, `replay every dead letter that matches the filters; --verdict defaults to "safe"`)
+	c.Flags().BoolVar(&o.Asserted, "assert-not-applied", false, "confirm that you checked the downstream and the call was not applied")
+	c.Flags().BoolVar(&o.NewKey, "new-key", false, "use a new idempotency key, because the downstream has stored a rejection")
+	c.Flags().DurationVar(&o.Settle, "replay-settle", 21*time.Minute, "time after a failure during which its last call may still take effect, and an assertion is rejected")
+	return c
+}
+
+func (s *standaloneCommand) resolve() *cobra.Command {
+	var ref string
+	c := s.actionFlags(&cobra.Command{
+		Use: "resolve ID", Short: "Mark a failed message as applied, without calling the downstream", Args: cobra.ExactArgs(1),
+		Example: "  taskctl standalone resolve --queue orders 17 --result-ref shipment/42 --reason 'found at the carrier'",
+		RunE: func(c *cobra.Command, ids []string) error {
+			if ref == "" || len(ref) > message.MaxRef {
+				return usage(fmt.Errorf("--result-ref must have 1 to %d bytes", message.MaxRef), "pass the id or URL of the effect")
+			}
+			return s.act(c.Context(), ids, "resolved", func(clients standaloneClients, l standalone.DeadLetter) (func() error, error) {
+				return func() error {
+					return met(s.app.Endpoint, l.Resolve(c.Context(), clients.claims, s.app.StoreLimit, s.app.ID, ref, s.reason))
+				}, l.CheckResolve()
+			})
+		},
+	})
+	c.Flags().StringVar(&ref, "result-ref", "", "id or URL of the effect in the downstream")
+	required(c, "result-ref")
+	return c
+}
+
+func (s *standaloneCommand) discard() *cobra.Command {
+	c := s.actionFlags(&cobra.Command{
+		Use: "discard [ID...]", Short: "Delete dead letters; their claims stay unchanged",
+		Example: "  taskctl standalone discard --queue orders --all --verdict 'already done' --reason duplicates",
+		RunE: func(c *cobra.Command, ids []string) error {
+			return s.act(c.Context(), ids, "discarded", func(standaloneClients, standalone.DeadLetter) (func() error, error) { return nil, nil })
+		},
+	})
+	c.Flags().BoolVar(&s.all, "all", false, "discard every dead letter that matches the filters")
+	return c
+}
+
+func (s *standaloneCommand) claim() *cobra.Command {
+	var consumer, messageType string
+	c := &cobra.Command{
+		Use: "claim KEY", Short: "Show the claim of a message key", Args: cobra.ExactArgs(1),
+		Example: "  taskctl standalone claim --queue orders --message-type OrderPlaced 1042",
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := s.checkSource(); err != nil && consumer == "" {
+				return err
+			}
+			db, err := s.app.store()
+			if err != nil {
+				return err
+			}
+			defer db.Close()
+			consumer = cmp.Or(consumer, s.source.Consumer())
+			stored, err := db.Claims().Record(standalone.ClaimID(consumer, messageType, args[0])).Read(c.Context())
+			if errors.Is(err, message.ErrNotFound) {
+				return failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "check --consumer and --message-type; otherwise the message has not run, or its claim has expired")
+			}
+			if err != nil {
+				return met(s.app.Endpoint, err)
+			}
+			return s.app.showClaim(stored)
+		},
+	}
+	c.Flags().StringVar(&consumer, "consumer", "", "the worker's -consumer, if it sets one")
+	c.Flags().StringVar(&messageType, "message-type", "", "first type that the message itself lists, such as its Subject; not the handler's name")
+	return c
+}

@@ -1,0 +1,182 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/standalone"
+	"oneeffect/internal/telemetry"
+)
+
+type standaloneClients struct {
+	bus    *servicebus.Client
+	claims claim.Store
+}
+
+// standaloneLetter is a dead letter and what a command did with it.
+type standaloneLetter struct {
+	standalone.DeadLetter
+	entity, id, result string
+}
+
+// withLetters connects and reads the selected dead letters. Every claim is read before
+// use starts, so duplicates of one message replay the same run.
+func (s *standaloneCommand) withLetters(ctx context.Context, ids []string, use func(standaloneClients, []standaloneLetter) error) error {
+	if err := s.checkSource(); err != nil {
+		return err
+	}
+	if s.limit < 1 || s.limit > 10_000 {
+		return usage(fmt.Errorf("--limit %d: use 1 to 10000", s.limit), "read a longer queue in parts with --from")
+	}
+	if s.verdict != "" && !slices.Contains(standalone.Verdicts, standalone.Verdict(s.verdict)) {
+		return usage(fmt.Errorf("--verdict %q: use one of %q", s.verdict, standalone.Verdicts), "docs/existing-queues.md explains the verdicts")
+	}
+	db, err := s.app.store()
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	bus, err := s.app.bus(telemetry.Providers{})
+	if err != nil {
+		return err
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), servicebus.DefaultSettleTimeout)
+		defer cancel()
+		_ = bus.Close(ctx) // every operation has already been acknowledged
+	}()
+	clients := standaloneClients{bus, db.Claims()}
+	letters, err := s.read(ctx, clients, s.source.Entity(), "", ids)
+	if err == nil && s.source.RetryQueue != "" {
+		var retries []standaloneLetter
+		retries, err = s.read(ctx, clients, s.source.RetryQueue, "retry:", ids)
+		letters = append(letters, retries...)
+	}
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if !slices.ContainsFunc(letters, func(l standaloneLetter) bool { return l.id == id || l.ClaimID == id }) {
+			return failed(fmt.Errorf("dead letter %q was not found, so nothing was changed", id), "taskctl standalone list shows the IDs; pass the same --from and --retry-queue")
+		}
+	}
+	return use(clients, letters)
+}
+
+// read returns the selected dead letters of one entity. prefix distinguishes their IDs.
+func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients, entity, prefix string, ids []string) (letters []standaloneLetter, err error) {
+	page, err := clients.bus.DeadLetters(entity).Browse(ctx, s.from, s.limit+1)
+	if err != nil {
+		return nil, met(s.app.BrokerHost(), err)
+	}
+	if len(page) > s.limit {
+		fmt.Fprintf(s.app.stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
+		page = page[:s.limit]
+	}
+	for _, dead := range page {
+		id := prefix + strconv.FormatInt(dead.Sequence, 10)
+		claimID, recorded := dead.Properties[message.PropertyClaim].(string)
+		named := slices.Contains(ids, id) || recorded && slices.Contains(ids, claimID)
+		if len(ids) > 0 && !named || s.failure != "" && s.failure != dead.Reason {
+			continue
+		}
+		l, err := standalone.Inspect(ctx, clients.claims, dead, time.Now())
+		if err != nil {
+			return nil, met(s.app.Endpoint, err)
+		}
+		if s.verdict == "" || s.verdict == string(l.Verdict) {
+			letters = append(letters, standaloneLetter{DeadLetter: l, entity: entity, id: id})
+		}
+	}
+	return letters, nil
+}
+
+// standaloneAction returns what to do before a dead letter is removed, if anything, or
+// why it must stay.
+type standaloneAction func(standaloneClients, standalone.DeadLetter) (func() error, error)
+
+// act applies an action to the selected dead letters and only then removes them, so an
+// interruption can leave a dead letter behind but cannot lose one.
+func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, prepare standaloneAction) error {
+	if s.all == (len(ids) > 0) {
+		return usage(errors.New("pass either IDs or --all"), "taskctl standalone list shows the IDs")
+	}
+	if strings.TrimSpace(s.reason) == "" {
+		return usage(errors.New("--reason is empty"), "state why you are taking this action")
+	}
+	return s.withLetters(ctx, ids, func(clients standaloneClients, letters []standaloneLetter) error {
+		var stopped, rejected error
+		remove := map[string][]int64{}
+		for i := range letters {
+			l := &letters[i]
+			apply, err := prepare(clients, l.DeadLetter)
+			if err != nil {
+				l.result, l.Why = "rejected", err.Error()
+				rejected = failed(errors.New("some dead letters were not "+done), "the output gives the cause for each")
+				continue
+			}
+			if s.dryRun {
+				l.result = "would be " + done
+				continue
+			}
+			if apply != nil {
+				if stopped = apply(); stopped != nil {
+					letters = letters[:i]
+					break
+				}
+			}
+			l.result, l.Why = done, s.reason
+			remove[l.entity] = append(remove[l.entity], l.Sequence)
+		}
+		for entity, sequences := range remove {
+			if err := clients.bus.DeadLetters(entity).Remove(ctx, sequences); err != nil {
+				return errors.Join(stopped, failed(fmt.Errorf("remove the %s dead letters: %w", done, err), `run the command again, then discard what is "already done"`))
+			}
+		}
+		return cmp.Or(s.print(letters, "RESULT"), stopped, rejected)
+	})
+}
+
+func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader string) error {
+	type view struct {
+		ID          string             `json:"id"`
+		Entity      string             `json:"entity"`
+		MessageID   string             `json:"messageId"`
+		EnqueuedAt  time.Time          `json:"enqueuedAt"`
+		Claim       string             `json:"claim,omitzero"`
+		Type        string             `json:"type,omitzero"`
+		Key         string             `json:"key,omitzero"`
+		Reason      string             `json:"reason"`
+		Description string             `json:"description"`
+		Verdict     standalone.Verdict `json:"verdict"`
+		Result      string             `json:"result,omitzero"`
+		Why         string             `json:"why"`
+	}
+	var views []view
+	var rows [][]string
+	for _, l := range letters {
+		v := view{
+			ID: l.id, Entity: l.entity, MessageID: l.OriginalID, EnqueuedAt: l.OriginalEnqueuedAt, Claim: l.ClaimID,
+			Reason: l.Reason, Description: l.Description, Verdict: l.Verdict, Result: l.result, Why: l.Why,
+		}
+		if l.Claim != nil && l.Claim.Origin != nil {
+			v.Type, v.Key = l.Claim.TaskType, l.Claim.Origin.Key
+		}
+		detail := v.Why
+		if v.Result == "" {
+			detail = cmp.Or(v.Description, v.Why)
+		}
+		views = append(views, v)
+		rows = append(rows, []string{v.ID, plain(cmp.Or(v.Key, "-")), plain(cmp.Or(v.Type, "-")), plain(v.Reason), cmp.Or(v.Result, string(v.Verdict)), plain(detail)})
+	}
+	return s.app.print(map[string][]view{"deadLetters": views}, []string{"ID", "KEY", "TYPE", "REASON", outcomeHeader, "DETAIL"}, rows)
+}

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	cosmosemulator "oneeffect/emulator/cosmos"
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/servicebus"
+)
+
+// failsOnce is a non-idempotent handler. The first call for a payload fails: as not
+// applied if the payload contains "rejected", and otherwise with an unknown outcome.
+type failsOnce struct {
+	seen    sync.Map
+	effects atomic.Int32
+}
+
+func (*failsOnce) Declaration() message.Declaration { return message.Declaration{Type: "ship"} }
+
+func (h *failsOnce) Call(_ context.Context, c message.Call) message.Outcome {
+	if _, again := h.seen.LoadOrStore(string(c.Payload), true); again {
+		h.effects.Add(1)
+		return message.Outcome{Effect: message.EffectApplied}
+	}
+	if bytes.Contains(c.Payload, []byte("rejected")) {
+		return message.Outcome{Effect: message.EffectNotApplied, Description: "no such address"}
+	}
+	return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+}
+
+func TestStandalone_DeadLetterCommands(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits in real time for the end of a dead-letter queue")
+	}
+	t.Parallel()
+	s := startSystem(t, func(c *broker.Config) {
+		c.Queues = append(c.Queues, broker.QueueConfig{Name: "retry"})
+		c.Topics = append(c.Topics, broker.TopicConfig{Name: "shop", Subscriptions: []broker.SubscriptionConfig{{Name: "shipping"}}})
+	}, "")
+	s.setUp(t)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	source := []string{"--topic=shop", "--subscription=shipping", "--retry-queue=retry"}
+	cfg, err := workersvc.Parse(append(source, "-format=json", "-key=.body.id", "-handlers=", "-slots=1", "-cosmos-endpoint", s.env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT")),
+		append(s.env, "COSMOS_KEY="+cosmosemulator.EmulatorKey), io.Discard)
+	check(err)
+	handler := &failsOnce{}
+	cfg.Handlers = []message.Handler{handler}
+	service, err := workersvc.New(cfg, process.Deps{})
+	check(err)
+	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	ended := make(chan error, 1)
+	go func() { ended <- service.Run(ctx) }()
+	defer func() { stop(); check(<-ended) }()
+	await := func(n int, entity string) {
+		t.Helper()
+		_, err := s.hub.WaitEvent(ctx, 0, func(e control.Event) bool {
+			if e.Kind == "settled" && e.Entity == entity && e.Disposition != "released" {
+				n--
+			}
+			return n == 0
+		})
+		check(err)
+	}
+
+	bus, err := servicebus.Dial(servicebus.Options{ConnectionString: cfg.ConnectionString})
+	check(err)
+	defer func() { check(bus.Close(ctx)) }()
+	topic, err := bus.Sender("shop")
+	check(err)
+	for i, body := range []string{`{"id":"rejected"}`, `{"id":"lost"}`, `{"id":"landed"}`, `{"id":"landed"}`, `{"id":"lost","other":1}`, `garbage`} {
+		check(topic.Send(ctx, message.Message{ID: strconv.Itoa(i), Subject: "ship", Body: []byte(body)}))
+		await(i+1, "shop/subscriptions/shipping")
+	}
+	for _, step := range []struct {
+		command string
+		code    int
+		want    string
+	}{
+		{"list", exitOK, "1 rejected ship DownstreamRejected safe no such address 2 lost ship OutcomeUnknown outcome unknown"},
+		{"list --limit=2", exitOK, "continue with --from 3"},
+		{"replay --all --reason=r --retry-queue=", exitUsage, "cannot be sent to the topic"},
+		{"replay --all --reason=r --assert-not-applied", exitUsage, "cannot be combined"},
+		{"discard --reason=r", exitUsage, "either IDs or --all"},
+		{"discard 1 99 --reason=r", exitFailed, "nothing was changed"},
+		{"discard --all --dry-run --reason=r", exitOK, "would be discarded"},
+		{"replay --all --reason=r", exitOK, "1 rejected ship DownstreamRejected replayed"},
+		{"replay 2 --reason=r", exitFailed, "may have succeeded"},
+		{"replay 2 --reason=r --assert-not-applied", exitFailed, "may still take effect"},
+		{"replay 2 --reason=r --assert-not-applied --new-key", exitFailed, "proves that no call"},
+		{"resolve 5 --reason=r --result-ref=x", exitFailed, "different payload"},
+		{"replay 2 --reason=r --assert-not-applied --replay-settle=0s", exitOK, "replayed"},
+		{"resolve 3 --reason=r --result-ref=shipment/42", exitOK, "resolved"},
+		{"claim landed --message-type=ship", exitOK, "shipment/42"},
+		{"claim landed", exitFailed, "no claim exists"},
+		{"replay 4 --reason=r --assert-not-applied", exitFailed, "COMPLETED"},
+		{"resolve 6 --reason=r --result-ref=x", exitFailed, "no FAILED claim"},
+		{"discard --all --reason=r", exitOK, "6 - - InvalidMessage discarded"},
+		{"list -o json", exitOK, `"deadLetters": []`},
+	} {
+		got := taskctl(t, s.env, slices.Concat([]string{"standalone"}, source, strings.Fields(step.command))...)
+		if got.code != step.code || !strings.Contains(strings.Join(strings.Fields(got.out+got.errOut), " "), step.want) {
+			t.Fatalf("%s: got %+v, want exit %d and %q", step.command, got, step.code, step.want)
+		}
+	}
+	await(2, "retry")
+	if n := handler.effects.Load(); n != 2 {
+		t.Errorf("%d replays took effect, want 2", n)
+	}
+}
