@@ -1,0 +1,154 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/standalone"
+)
+
+// Random histories of standalone workers: every source and format, duplicates, the
+// faults of the other histories, and kills. No key has two effects, and a key without
+// one has a dead letter. An operator who follows the verdicts then ends with one each.
+func TestStandaloneHistories(t *testing.T) {
+	sources := []standalone.Source{ordersQueue, sessionQueue, shipping, billing}
+	formats := slices.Sorted(maps.Keys(foreignFormats))
+	for n := range uint64(cmp.Or(*seeds, 5)) {
+		number := *first + n
+		t.Run(strconv.FormatUint(number, 10), func(t *testing.T) {
+			h := &standaloneHistory{
+				history: &history{witness: newWitness()},
+				random:  &choice{Rand: rand.New(rand.NewPCG(number, 0))},
+				source:  sources[number%4], format: formats[number%5],
+			}
+			h.play(t)
+			for _, problem := range h.problems {
+				t.Error(problem)
+			}
+		})
+	}
+}
+
+type standaloneHistory struct {
+	*history
+	w        *world
+	random   *choice
+	source   standalone.Source
+	format   string
+	workers  [2]string
+	stops    [2]func()
+	started  int
+	stopping sync.WaitGroup
+	keys     map[string]string // by MessageId
+}
+
+func (h *standaloneHistory) play(t *testing.T) {
+	defer h.forgive()
+	synctest.Test(t, func(t *testing.T) {
+		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
+		h.w, h.keys = newStandaloneWorld(t), map[string]string{}
+		h.hub, h.w.calls = h.w.hub, h.witness
+		h.w.problem = func(err error) { t.Log(err) } // a killed worker cannot close its connection
+		defer func() {
+			h.w.end()
+			h.stopping.Wait()
+			if err := h.close(); err != nil {
+				t.Error(err)
+			}
+		}()
+		h.restart(0)
+		h.restart(1)
+		for round := range 12 {
+			h.round(round)
+		}
+		h.w.drain(h.source)
+		time.Sleep(brisk.replaySettle)
+		h.check(t)
+	})
+}
+
+// restart kills a worker, if it runs, and starts its successor.
+func (h *standaloneHistory) restart(i int) {
+	if h.stops[i] != nil {
+		h.hub.Isolate(h.workers[i])
+		h.stopping.Go(h.stops[i])
+	}
+	h.started++
+	h.workers[i] = fmt.Sprint("worker-", h.started)
+	_, h.stops[i] = h.w.standaloneWorker(h.workers[i], h.source, "-slots=2", "-format", h.format, "-key", foreignFormats[h.format])
+}
+
+// round sends new keys and duplicates while each worker has faults and a crash point.
+func (h *standaloneHistory) round(round int) {
+	c, from := h.random, h.hub.Last()
+	for _, id := range h.workers {
+		crash := c.arrow(id, c.IntN(4) == 0)
+		crash.Name = fmt.Sprint("crash-", id, "-", round)
+		for _, rule := range []*control.Rule{crash, c.rule(faultKinds[c.IntN(len(faultKinds))]), c.rule(faultKinds[c.IntN(len(faultKinds))])} {
+			rule.Match.Client, rule.Match.Entity = id, ""
+			if rule != crash || c.IntN(3) == 0 {
+				h.w.arm(*rule)
+			}
+		}
+	}
+	for _, n := range []int{2 * round, 2*round + 1, c.IntN(2*round + 2)} {
+		key := fmt.Sprint("order-", n)
+		m := foreign(h.format, []string{"customer.create", "letter.print"}[n%2], key)
+		m.SessionID, h.keys[*m.MessageID] = new(strconv.Itoa(n%3)), key
+		h.w.produce(h.source, m)
+	}
+	time.Sleep(2 * time.Second)
+	for i, id := range h.workers {
+		if slices.ContainsFunc(h.hub.Events(from), reached(fmt.Sprint("crash-", id, "-", round))) {
+			h.restart(i)
+		}
+	}
+	time.Sleep(c.time(time.Second, 80*time.Second))
+	for _, r := range h.hub.Rules() {
+		h.w.disarm(r.Rule.Name)
+	}
+}
+
+func (h *standaloneHistory) applied(key string) (n int) {
+	for _, effects := range h.witness.effects(key) {
+		n += effects
+	}
+	return n
+}
+
+func (h *standaloneHistory) check(t *testing.T) {
+	letters := h.w.inspectDead(h.source.Entity())
+	if h.source.RetryQueue != "" {
+		letters = append(letters, h.w.inspectDead(h.source.RetryQueue)...)
+	}
+	excused := map[string]bool{} // dead-lettered, and no replay is promised to complete it
+	for _, l := range letters {
+		key := h.keys[l.OriginalID]
+		switch {
+		case h.source == billing: // it has no queue for replays
+			excused[key] = true
+		case l.Verdict == standalone.AlreadyDone:
+		case l.Verdict == standalone.OutcomeUnknown && h.applied(key) > 0:
+		default:
+			excused[key] = excused[key] || l.Claim == nil // Service Bus dead-lettered it, whatever its claim records
+			h.w.resubmit(h.source, l, standalone.ReplayOptions{Asserted: l.Verdict == standalone.OutcomeUnknown, NewKey: l.Verdict == standalone.StoredRejection})
+		}
+	}
+	h.w.drain(h.source)
+	for _, key := range h.keys {
+		if n := h.applied(key); n > 1 || n == 0 && !excused[key] {
+			t.Errorf("%s from %s as %s has %d effects", key, h.source.Entity(), h.format, n)
+		}
+	}
+	t.Logf("%d kills, %d dead letters", h.started-2, len(letters))
+}

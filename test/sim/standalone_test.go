@@ -1,0 +1,240 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+)
+
+func plainOrder(key string) *azservicebus.Message {
+	return foreign(standalone.FormatJSON, "customer.create", key)
+}
+
+// failCalls makes the downstream respond with a status to the next calls.
+func (w *world) failCalls(status, times int) {
+	w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: status, Times: times})
+}
+
+// throttleCall makes the next call wait for longer than ten message locks.
+func (w *world) throttleCall() {
+	w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(12 * time.Minute), Times: 1})
+}
+
+func sentByWorker(e control.Event) bool {
+	return strings.HasPrefix(e.Client, "worker") && (e.Kind == "enqueued" || e.Kind == "scheduled")
+}
+
+// wantDead checks the verdicts of an entity's dead letters.
+func (w *world) wantDead(entity string, want ...standalone.Verdict) []standalone.DeadLetter {
+	w.t.Helper()
+	letters := w.inspectDead(entity)
+	if !slices.EqualFunc(letters, want, func(l standalone.DeadLetter, v standalone.Verdict) bool { return l.Verdict == v }) {
+		w.t.Fatalf("dead letters of %s: got %+v, want %q", entity, letters, want)
+	}
+	return letters
+}
+
+func TestStandalone_CostsTwoWritesNoReadNoSend(t *testing.T) {
+	for format, key := range foreignFormats {
+		standaloneStory(t, func(t *testing.T, w *world) {
+			w.standaloneWorker("worker-1", ordersQueue, "-format", format, "-key", key)
+			w.produce(ordersQueue, foreign(format, "customer.create", "warm-up"))
+			w.drain(ordersQueue)
+			from, spent := w.hub.Last(), map[string]int{}
+			w.produce(ordersQueue, foreign(format, "customer.create", "7"))
+			w.drain(ordersQueue)
+			for _, e := range w.hub.Events(from) {
+				if e.Service == "cosmos" && e.Kind == "request" && e.Key != "~paused" { // polled by time, not per message
+					spent[e.Operation]++
+				}
+			}
+			if want := map[string]int{"create": 1, "replace": 1}; !maps.Equal(spent, want) {
+				t.Errorf("%s: %v, want %v", format, spent, want)
+			}
+			w.produce(ordersQueue, foreign(format, "customer.create", "7")) // a resend with a new timestamp
+			w.drain(ordersQueue)
+			w.wantCount(0, format+": a send", sentByWorker)
+			w.wantLedger("/customers", 2, 2)
+			w.wantDead("orders")
+		})
+	}
+}
+
+func TestStandalone_PublishesToAGivenEventsTopic(t *testing.T) {
+	standaloneStory(t, func(_ *testing.T, w *world) {
+		w.standaloneWorker("worker-1", ordersQueue, "-events-topic", message.TaskEvents)
+		w.produce(ordersQueue, plainOrder("7"))
+		w.until("the event", onBroker("enqueued", subscription, standalone.ClaimID("orders", "customer.create", "7")+"/completed"))
+	})
+}
+
+func TestStandalone_ConsumersAndTypesDoNotSuppressEachOther(t *testing.T) {
+	standaloneStory(t, func(t *testing.T, w *world) {
+		w.standaloneWorker("worker-1", shipping, "-type=customer.create")
+		w.standaloneWorker("worker-2", billing, "-type=customer.create")
+		const key = "a/b #ü😀"
+		w.produce(billing, foreign(standalone.FormatJSON, "Placed", key), foreign(standalone.FormatJSON, "Paid", key))
+		w.drain(shipping)
+		w.drain(billing)
+		w.wantLedger("/customers", 4, 4)
+		if c := w.claim(standalone.ClaimID(billing.Consumer(), "Paid", key)); c.Origin.Key != key {
+			t.Errorf("the claim stores %+v", c.Origin)
+		}
+		// Another entity and another handler, under the first consumer's name.
+		w.standaloneWorker("worker-3", ordersQueue, "-type=letter.print", "-consumer", billing.Consumer())
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "Paid", key))
+		w.drain(ordersQueue)
+		w.wantLedger("/letters", 0, 0)
+		w.wantDead("orders")
+	})
+}
+
+func TestStandalone_UnreadableMessageStaysIntact(t *testing.T) {
+	standaloneStory(t, func(t *testing.T, w *world) {
+		w.standaloneWorker("worker-1", ordersQueue, "-slots=1")
+		var sent []*azservicebus.Message
+		for _, body := range []string{"\x00\xff", "", `{"for":null}`} {
+			m := plainOrder("")
+			m.Body, m.ApplicationProperties = []byte(body), map[string]any{"tenant": int64(3)}
+			sent = append(sent, m)
+		}
+		w.produce(ordersQueue, sent...)
+		w.drain(ordersQueue)
+		for i, l := range w.wantDead("orders", standalone.Inert, standalone.Inert, standalone.Inert) {
+			cause := []string{"not JSON", "not JSON", "no key"}[i]
+			if !bytes.Equal(l.Body, sent[i].Body) || l.MessageID != *sent[i].MessageID || l.Properties["tenant"] != int64(3) || !strings.Contains(l.Description, cause) {
+				t.Errorf("dead letter %d: %+v", i, l)
+			}
+		}
+		w.wantLedger("/customers", 0, 0)
+	})
+}
+
+func TestStandalone_RetryCarriesTheOriginal(t *testing.T) {
+	for _, s := range []standalone.Source{ordersQueue, shipping} {
+		standaloneStory(t, func(t *testing.T, w *world) {
+			w.standaloneWorker("worker-1", s, "-key=.messageId + .properties.tenant + .correlationId + .sessionId")
+			w.failCalls(http.StatusInternalServerError, 8)
+			m, sent := plainOrder("7"), time.Now()
+			m.MessageID, m.CorrelationID, m.ApplicationProperties = new("m1"), new("c1"), map[string]any{"tenant": "t1"}
+			w.produce(s, m)
+			w.drain(s)
+			l := w.wantDead(cmp.Or(s.RetryQueue, s.Queue), standalone.Safe)[0]
+			if l.MessageID == "m1" || l.OriginalID != "m1" || l.OriginalEnqueuedAt.Sub(sent).Abs() > time.Second || !bytes.Equal(l.Body, m.Body) {
+				t.Errorf("the last retry: %+v", l)
+			}
+			w.resubmit(s, l, standalone.ReplayOptions{})
+			w.resubmit(s, l, standalone.ReplayOptions{})
+			w.drain(s)
+			entries := w.outside.Ledger().Entries
+			if len(entries) != 1 || entries[0].Key != standalone.ClaimID(s.Consumer(), "customer.create", "m1t1c1s1") || entries[0].Effects != 1 {
+				t.Errorf("ledger: %+v", entries)
+			}
+			w.wantCount(0, "a send to the topic", func(e control.Event) bool { return sentByWorker(e) && strings.HasPrefix(e.Entity, "shop") })
+		})
+	}
+}
+
+func TestStandalone_RetriesInPlace(t *testing.T) {
+	for name, s := range map[string]standalone.Source{"no retry queue": billing, "no send rights": ordersQueue} {
+		standaloneStory(t, func(_ *testing.T, w *world) {
+			w.standaloneWorker("worker-1", s)
+			if s == ordersQueue {
+				w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Client: "worker-1"}, Do: "answer", Condition: "amqp:unauthorized-access"})
+			}
+			w.throttleCall()
+			w.produce(s, plainOrder("7"))
+			w.drain(s)
+			w.wantLedger("/customers", 2, 1)
+			w.wantCount(0, name+": a send", sentByWorker)
+			w.wantCount(1, name+": a delivery", func(e control.Event) bool { return e.Kind == "delivered" })
+		})
+	}
+}
+
+func TestStandalone_SessionOrderSurvivesRetries(t *testing.T) {
+	for _, s := range []standalone.Source{sessionQueue, sessionsOfTopic} {
+		standaloneStory(t, func(t *testing.T, w *world) {
+			w.standaloneWorker("worker-1", s)
+			w.standaloneWorker("worker-2", s)
+			w.throttleCall()
+			w.produce(s, plainOrder("1"), plainOrder("2"), plainOrder("1"), plainOrder("3"))
+			w.drain(s)
+			var got, want []string
+			for _, e := range w.hub.Events(0) {
+				if e.Service == "downstream" && e.Kind == "call" {
+					got = append(got, e.Key)
+				}
+			}
+			for _, key := range []string{"1", "1", "2", "3"} {
+				want = append(want, standalone.ClaimID(s.Consumer(), "customer.create", key))
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s: calls %q, want %q", s.Entity(), got, want)
+			}
+			w.wantCount(0, "a send", sentByWorker)
+		})
+	}
+}
+
+func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
+	standaloneStory(t, func(t *testing.T, w *world) {
+		_, stop := w.standaloneWorker("worker-1", ordersQueue)
+		w.failCalls(http.StatusInternalServerError, 1)
+		m := foreign(standalone.FormatJSON, "letter.print", "7")
+		w.produce(ordersQueue, m)
+		w.drain(ordersQueue)
+		m.ApplicationProperties = w.wantDead("orders", standalone.OutcomeUnknown)[0].Properties
+		stop()
+		w.produce(ordersQueue, plainOrder("backlog"))
+		w.closeConnections(w.view, w.bus) // a month of keep-alives would be slow
+		time.Sleep(31 * 24 * time.Hour)
+		w.view, w.bus = w.connect("test")
+
+		w.standaloneWorker("worker-2", ordersQueue)
+		w.produce(ordersQueue, m) // resubmitted with another tool
+		w.drain(ordersQueue)
+		letters := w.wantDead("orders", standalone.HorizonExpired, standalone.HorizonExpired, standalone.HorizonExpired)
+		w.wantLedger("/letters", 1, 0)
+		w.wantLedger("/customers", 0, 0)
+		for _, l := range letters {
+			if _, err := l.Replay(standalone.ReplayOptions{}); err == nil {
+				t.Errorf("%s can be replayed without an assertion", l.MessageID)
+			}
+			w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: true})
+		}
+		w.drain(ordersQueue)
+		w.wantLedger("/letters", 2, 1)
+		w.wantLedger("/customers", 1, 1)
+	})
+}
+
+func TestStandalone_NamesWhatIsMissing(t *testing.T) {
+	for flag, s := range map[string]standalone.Source{"-queue": ordersQueue, "-topic": billing, "-subscription": billing, "-retry-queue": shipping, "-claims-container": ordersQueue} {
+		standaloneStory(t, func(t *testing.T, w *world) {
+			var log bytes.Buffer
+			w.loggers = func(string) *slog.Logger {
+				return slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			}
+			service, stop := w.standaloneWorker("worker-1", s, flag, "misspelt")
+			time.Sleep(5 * time.Second)
+			err := service.Ready(t.Context())
+			stop()
+			if err == nil || !strings.Contains(err.Error(), "misspelt") || !strings.Contains(log.String(), "misspelt") {
+				t.Errorf("%s: readiness reports %v, and the log:\n%s", flag, err, &log)
+			}
+		})
+	}
+}

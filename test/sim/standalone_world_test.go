@@ -1,0 +1,191 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/emulator/control"
+	cosmosemulator "oneeffect/emulator/cosmos"
+	brokeremulator "oneeffect/emulator/servicebus"
+	engine "oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/standalone"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+)
+
+// The sources of standalone workers.
+var (
+	ordersQueue     = standalone.Source{Queue: "orders"}
+	sessionQueue    = standalone.Source{Queue: "ordered"}
+	shipping        = standalone.Source{Topic: "shop", Subscription: "shipping", RetryQueue: "shipping-retry"}
+	billing         = standalone.Source{Topic: "shop", Subscription: "billing"}
+	sessionsOfTopic = standalone.Source{Topic: "ledger", Subscription: "ordered", RetryQueue: "shipping-retry"}
+)
+
+// newStandaloneWorld adds those entities, with one-minute locks.
+func newStandaloneWorld(t *testing.T) *world {
+	return newWorldAt(t, control.New(), brisk, cosmosemulator.Options{}, func(c *brokeremulator.Config) {
+		c.Namespace.Queues = append(c.Namespace.Queues, []engine.QueueConfig{
+			{Name: "orders", DetectDuplicates: true}, {Name: "ordered", RequiresSession: true}, {Name: "shipping-retry"},
+		}...)
+		c.Namespace.Topics = append(c.Namespace.Topics, []engine.TopicConfig{
+			{Name: "shop", Subscriptions: []engine.SubscriptionConfig{{Name: "shipping"}, {Name: "billing"}}},
+			{Name: "ledger", Subscriptions: []engine.SubscriptionConfig{{Name: "ordered", RequiresSession: true}}},
+		}...)
+	})
+}
+
+func standaloneStory(t *testing.T, test func(t *testing.T, w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newStandaloneWorld(t)
+		defer w.end()
+		test(t, w)
+	})
+}
+
+// startService runs a service until stop is called or the world ends.
+func (w *world) startService(run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := run(ctx); err != nil {
+			w.fault(err)
+		}
+	})
+	stop = func() { cancel(); running.Wait() }
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stops = append(w.stops, stop)
+	return stop
+}
+
+// commandLine returns what a service's command needs to reach this world.
+func (w *world) commandLine(id string) ([]string, process.Environment, process.Deps) {
+	return []string{"-id", id, "-cosmos-endpoint", "http://" + w.host + ":8081"},
+		process.Environment{"SERVICEBUS_CONNECTION_STRING=" + connection, "COSMOS_KEY=" + cosmosemulator.EmulatorKey},
+		process.Deps{Log: w.log(id), Dial: w.broker.Dial, CosmosTransport: w.store.Transport(), HTTPTransport: w.calls}
+}
+
+// standaloneWorker starts a worker for JSON messages whose key is the field "for".
+func (w *world) standaloneWorker(id string, s standalone.Source, flags ...string) (_ *workersvc.Service, stop func()) {
+	w.t.Helper()
+	args, env, deps := w.commandLine(id)
+	args = append(args, "-probes=", "-pause-poll=1m", "-format=json", "-key=.body.for", "-queue", s.Queue, "-topic", s.Topic, "-subscription", s.Subscription, "-retry-queue", s.RetryQueue)
+	cfg, err := workersvc.Parse(append(args, flags...), env, io.Discard)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	cfg.HandlersYAML = []byte(handlers)
+	service, err := workersvc.New(cfg, deps)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return service, w.startService(service.Run)
+}
+
+// produce sends messages with the SDK, as another system does.
+func (w *world) produce(s standalone.Source, messages ...*azservicebus.Message) {
+	w.t.Helper()
+	client, err := azservicebus.NewClientFromConnectionString(connection, &azservicebus.ClientOptions{
+		ApplicationID: "producer",
+		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+			return w.broker.Dial(ctx)
+		},
+	})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	sender, err := client.NewSender(s.Queue+s.Topic, nil)
+	for i := 0; err == nil && i < len(messages); i++ {
+		err = sender.SendMessage(w.t.Context(), messages[i], nil)
+	}
+	if err := errors.Join(err, client.Close(w.t.Context())); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// foreign returns a message with a new MessageId.
+func foreign(format, messageType, key string) *azservicebus.Message {
+	m := &azservicebus.Message{MessageID: new(claim.Nonce()), Subject: &messageType, SessionID: new("s1"), ContentType: new("application/json")}
+	template := map[string]string{
+		standalone.FormatCloudEvents: `{"specversion":"1.0","source":"/shop","id":"KEY","type":"TYPE","time":"NOW","data":{"for":"KEY"}}`,
+		standalone.FormatEventGrid:   `{"topic":"/shop","id":"KEY","eventType":"TYPE","eventTime":"NOW","data":{"for":"KEY"}}`,
+		standalone.FormatMassTransit: `{"messageId":"KEY","messageType":["urn:message:TYPE"],"sentTime":"NOW","message":{"for":"KEY"}}`,
+	}[format]
+	m.Body = []byte(strings.NewReplacer("KEY", key, "TYPE", messageType, "NOW", time.Now().Format(time.RFC3339)).Replace(cmp.Or(template, `{"for":"KEY"}`)))
+	if format == standalone.FormatNServiceBus {
+		m.ApplicationProperties = map[string]any{"NServiceBus.MessageId": key, "NServiceBus.EnclosedMessageTypes": messageType + ", Shop"}
+	}
+	return m
+}
+
+// foreignFormats maps each format to the -key that foreign's messages need.
+var foreignFormats = map[string]string{
+	standalone.FormatJSON: ".body.for", standalone.FormatCloudEvents: "", standalone.FormatEventGrid: "", standalone.FormatMassTransit: "", standalone.FormatNServiceBus: "",
+}
+
+// drain waits until every message of a source is completed or dead-lettered.
+func (w *world) drain(s standalone.Source) {
+	w.t.Helper()
+	left, seen := 0, uint64(0)
+	for deadline := time.Now().Add(3 * time.Hour); time.Now().Before(deadline); {
+		time.Sleep(time.Second)
+		synctest.Wait()
+		for _, e := range w.hub.Events(seen) {
+			switch seen = e.Seq; {
+			case e.Service != "servicebus" || e.Entity != s.Entity() && e.Entity != s.RetryQueue:
+			case e.Kind == "enqueued", e.Kind == "scheduled":
+				left++
+			case e.Kind == "settled" && e.Disposition == "completed", e.Kind == "dead-lettered", e.Kind == "duplicate-dropped" && e.Client == "":
+				left--
+			}
+		}
+		if left == 0 {
+			return
+		}
+	}
+	w.t.Fatalf("%d messages of %s are not settled", left, s.Entity())
+}
+
+// inspectDead returns an entity's dead letters with their verdicts.
+func (w *world) inspectDead(entity string) (letters []standalone.DeadLetter) {
+	w.t.Helper()
+	dead, err := w.bus.DeadLetters(entity).Browse(w.t.Context(), 0, 1000)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	for _, d := range dead {
+		l, err := standalone.Inspect(w.t.Context(), w.view.Claims(), d, w.hub.Now())
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		letters = append(letters, l)
+	}
+	return letters
+}
+
+func (w *world) resubmit(s standalone.Source, l standalone.DeadLetter, o standalone.ReplayOptions) {
+	w.t.Helper()
+	m, err := l.Replay(o)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	sender, err := w.bus.Sender(cmp.Or(s.Queue, s.RetryQueue))
+	if err == nil {
+		err = sender.Resubmit(w.t.Context(), m)
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
