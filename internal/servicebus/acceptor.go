@@ -14,8 +14,8 @@ import (
 // connection. While sessions are queued, a receiver therefore opens more connections.
 const (
 	maxAcceptors = 15 // in addition to the client's own connection
-	// sessionBacklog is the age of a session's first message that indicates a backlog.
-	sessionBacklog = 100 * time.Millisecond
+	// backlogAge is the age of a received message that indicates a backlog.
+	backlogAge = 100 * time.Millisecond
 )
 
 // addAcceptors starts more acceptors, up to one per slot.

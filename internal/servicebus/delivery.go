@@ -66,6 +66,9 @@ func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, received time.Time) 
 	return d
 }
 
+// queued reports whether the message waited in the entity, which suggests that more do.
+func (d *delivery) queued() bool { return d.LockAtMost-d.Lock > backlogAge }
+
 // bodyOf is the bytes that a message carries. AMQP lets them come in several
 // sections, cut anywhere; of values and sequences there are no bytes.
 func bodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {

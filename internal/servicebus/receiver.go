@@ -154,6 +154,7 @@ type pump struct {
 	link     *link
 	trouble  trouble
 	estimate lockEstimate
+	topUps   int // receive calls that may still be cut short
 	attached atomic.Bool
 
 	sendFailed atomic.Pointer[time.Time] // when a retry last could not be scheduled; nil after a success
@@ -272,8 +273,7 @@ func (p *pump) reserve(ctx context.Context, most int) int {
 	return free
 }
 
-// begin waits for what is next and starts to work on it. Nothing started is an
-// error, or that there is no session.
+// begin waits for what is next and starts to work on it.
 func (p *pump) begin(ctx, work context.Context, free int) (started int, err error) {
 	if p.bySession {
 		return p.nextSession(ctx, work)
@@ -293,7 +293,14 @@ var errDeadLink = errors.New("the link died")
 // errSilent: nothing came for so long that the link may be deaf.
 var errSilent = errors.New("nothing received for long, the link may be deaf")
 
-// next waits for messages. No messages is always an error.
+// A receive call cannot add credit for slots that become free while it waits. During a
+// backlog, the next few calls are therefore cut short and repeated with more credit.
+const (
+	topUps     = 2
+	topUpAfter = 3 * time.Millisecond
+)
+
+// next waits for messages. It returns neither messages nor an error if it was cut short.
 func (p *pump) next(ctx context.Context, most int) ([]*azservicebus.ReceivedMessage, error) {
 	if err := p.stand(ctx); err != nil {
 		return nil, err
@@ -303,12 +310,17 @@ func (p *pump) next(ctx context.Context, most int) ([]*azservicebus.ReceivedMess
 	}
 	// Jitter keeps receivers from replacing their links at the same time.
 	silence := p.Silence - rand.N(p.Silence/4+1)
+	topUp := p.topUps > 0 && most < p.Slots
+	if topUp {
+		silence = topUpAfter
+		p.topUps--
+	}
 	quiet, cancel := context.WithTimeoutCause(ctx, silence, errSilent)
 	defer cancel()
 	messages, err := p.link.sdk.ReceiveMessages(quiet, most, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger})
 	p.link.credit, p.link.creditAt = max(p.link.credit, most)-len(messages), time.Now()
 	switch {
-	case len(messages) > 0:
+	case len(messages) > 0, topUp && errors.Is(err, context.DeadlineExceeded):
 		return messages, nil
 	case quiet.Err() != nil:
 		return nil, context.Cause(quiet)
@@ -352,6 +364,9 @@ func (p *pump) dispatch(work context.Context, messages []*azservicebus.ReceivedM
 	p.hasReceived(work, len(messages))
 	for _, m := range messages {
 		d := p.take(work, m, received)
+		if d.queued() {
+			p.topUps = topUps
+		}
 		select {
 		case p.handed <- d:
 		default:

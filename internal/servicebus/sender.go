@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -18,8 +19,12 @@ type Sender struct {
 	entity  string
 	station *station
 
-	mu  sync.Mutex // guards sdk; never held over I/O
-	sdk *azservicebus.Sender
+	sending atomic.Int32 // sends in progress
+
+	mu          sync.Mutex // guards the fields below; never held over I/O
+	sdk         *azservicebus.Sender
+	open        *batch // accepts more messages; may be nil
+	batchFailed time.Time
 }
 
 // contentType is where the SDK reads the content type of all that is sent.
@@ -79,6 +84,14 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isCopy b
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()
 	var before error // what the attempt before met
+	s.sending.Add(1)
+	defer s.sending.Add(-1)
+	switch err := s.sendBatched(ctx, m); {
+	case err == nil:
+		return nil
+	case errors.Is(err, message.ErrUnknown), errors.Is(err, message.ErrTransient):
+		before = err
+	} // a batch may be rejected for another message, so each is then sent alone
 	for attempt := 1; ; attempt++ {
 		err := s.attempt(ctx, m)
 		if err == nil {
@@ -99,10 +112,10 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isCopy b
 // was ended with a condition which it takes for final, and would use it for ever:
 // a queue that is disabled and enabled again, a connection that is closed for a
 // breach of the protocol. Such a sender is replaced.
-func (s *Sender) attempt(ctx context.Context, m *azservicebus.Message) error {
+func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message) error {
 	op := "send to " + s.entity
 	sdk := s.current()
-	err := sdk.SendMessage(ctx, m, nil)
+	err := transfer(ctx, sdk, messages)
 	if busy(err) {
 		s.client.reportBusy(ctx, err)
 	}

@@ -149,7 +149,7 @@ func (p *pump) serve(ctx, work context.Context, s *session) error {
 		if s.received == 1 {
 			s.wait = sessionIdle + 2*time.Since(s.accepted)
 			renewer.Go(func() { p.renewSession(renewing, s) })
-			if d.LockAtMost-d.Lock > sessionBacklog {
+			if d.queued() {
 				p.addAcceptors(ctx, work)
 			}
 		}

@@ -256,7 +256,7 @@ func TestAMessageThatIsHeldHoldsItsSession(t *testing.T) { // S11
 }
 
 // A message that waits in a session which another process has by now is not waited for:
-// it is worked on there, and the slot is needed here.
+// it is worked on there.
 func TestAMessageThatIsHeldIsLetGoWithItsSession(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock", Client: "worker-1"}, Do: "lose-lock", Nth: 1})
@@ -281,8 +281,9 @@ func TestAMessageThatIsHeldIsLetGoWithItsSession(t *testing.T) { // S11
 		time.Sleep(lock)
 		w.sendTo("b", "b1")
 		began := time.Now()
-		if e := w.settled("b1"); e.Client != "worker-1" || time.Since(began) > soon {
+		if e := w.settled("b1"); time.Since(began) > soon {
 			t.Errorf("settled after %v: %+v", time.Since(began), e)
 		}
+		w.logged("not settled", "message=a1", "the lock is lost", "took=1m40")
 	})
 }

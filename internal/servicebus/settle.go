@@ -27,7 +27,7 @@ func (p *pump) settle(ctx context.Context, d *delivery, action message.Action, s
 	var err error
 	switch action {
 	case message.Complete, message.CopyLater:
-		err = p.tell(ctx, d, message.Complete, s)
+		err = p.complete(ctx, d, s)
 	case message.Abandon, message.DeadLetter:
 		err = p.tell(ctx, d, action, s)
 	case message.Leave:
@@ -40,6 +40,23 @@ func (p *pump) settle(ctx context.Context, d *delivery, action message.Action, s
 		p.slowDown(ctx, err)
 	}
 	return action, err
+}
+
+// overlapAfter gives a settlement time to be written before the next message is requested.
+const overlapAfter = 500 * time.Microsecond
+
+// complete completes a message. Its slot is free while the broker's response is awaited,
+// so that the round trip of the next receive overlaps with this one.
+func (p *pump) complete(ctx context.Context, d *delivery, s message.Settlement) error {
+	if d.session == nil {
+		free := time.AfterFunc(overlapAfter, func() { p.slots.park(len(d.Body)) })
+		defer func() {
+			if !free.Stop() {
+				p.slots.unpark(len(d.Body))
+			}
+		}()
+	}
+	return p.tell(ctx, d, message.Complete, s)
 }
 
 // longestFirst is less than the SDK waits before it tries to settle again.

@@ -1,0 +1,109 @@
+package servicebus
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+)
+
+// Concurrent sends share one transfer. A sender with few sends in progress does not
+// batch, so that a lone message never waits.
+const (
+	batchAbove = 4 // sends in progress
+	batchWait  = 500 * time.Microsecond
+
+	// These keep a batch within the 256 KB of the Standard tier.
+	maxBatch      = 64
+	maxBatchBytes = 128 << 10
+
+	// batchPause follows a failed batch. A partitioned entity with duplicate detection
+	// rejects every batch whose MessageIds differ.
+	batchPause = 5 * time.Minute
+)
+
+// errNotBatched means that the caller must send its message itself.
+var errNotBatched = errors.New("not batched")
+
+// batch collects messages while the goroutine that opened it waits.
+type batch struct {
+	messages []*azservicebus.Message
+	bytes    int
+	done     chan struct{} // closed when err is set
+	err      error
+}
+
+// sendBatched makes one attempt to send m together with other messages.
+func (s *Sender) sendBatched(ctx context.Context, m *azservicebus.Message) error {
+	b, first := s.join(m)
+	if b == nil {
+		return errNotBatched
+	}
+	if first {
+		b.err = s.flush(ctx, b)
+		close(b.done)
+		return b.err
+	}
+	select {
+	case <-b.done:
+		return b.err
+	case <-ctx.Done():
+		return translate("send to "+s.entity, ctx.Err())
+	}
+}
+
+// join adds m to the open batch, or opens one. It returns nil if m cannot be batched.
+func (s *Sender) join(m *azservicebus.Message) (b *batch, first bool) {
+	if s.sending.Load() <= batchAbove || m.SessionID != nil || m.ScheduledEnqueueTime != nil || len(m.Body) > maxBatchBytes/4 {
+		return nil, false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.batchFailed) < batchPause {
+		return nil, false
+	}
+	if first = s.open == nil || len(s.open.messages) == maxBatch || s.open.bytes+len(m.Body) > maxBatchBytes; first {
+		s.open = &batch{done: make(chan struct{})}
+	}
+	s.open.messages = append(s.open.messages, m)
+	s.open.bytes += len(m.Body)
+	return s.open, first
+}
+
+// flush waits for more messages and sends the batch.
+func (s *Sender) flush(ctx context.Context, b *batch) error {
+	time.Sleep(batchWait)
+	s.mu.Lock()
+	if s.open == b {
+		s.open = nil
+	}
+	s.mu.Unlock()
+	if len(b.messages) == 1 {
+		return errNotBatched
+	}
+	err := s.attempt(ctx, b.messages...)
+	if err != nil && ctx.Err() == nil {
+		s.mu.Lock()
+		s.batchFailed = time.Now()
+		s.mu.Unlock()
+	}
+	return err
+}
+
+// transfer sends messages in one transfer.
+func transfer(ctx context.Context, sdk *azservicebus.Sender, messages []*azservicebus.Message) error {
+	if len(messages) == 1 {
+		return sdk.SendMessage(ctx, messages[0], nil)
+	}
+	b, err := sdk.NewMessageBatch(ctx, nil)
+	if err != nil {
+		return err
+	}
+	for _, m := range messages {
+		if err := b.AddMessage(m, nil); err != nil {
+			return err
+		}
+	}
+	return sdk.SendMessageBatch(ctx, b, nil)
+}
