@@ -25,12 +25,28 @@ func (v variant) explored(t *testing.T, bound int) found {
 		if d.says == v.in {
 			r := product
 			v.broke(&r)
-			return newModel(r, d.first, d.second).within(bound, 2).explore(*nStates)
+			m := newModel(r, d.first, d.second)
+			m.wanted = v.comes
+			return m.within(bound, 2).explore(*nStates)
 		}
 	}
 	t.Fatalf("there is no deploy %q", v.in)
 	return found{}
 }
+
+// misread makes Take decide on an altered claim.
+func misread(alter func(*claim.Claim, claim.Ask)) func(*rules) {
+	return func(r *rules) {
+		r.take = func(current *claim.Claim, age time.Duration, ask claim.Ask, owner string, t claim.Terms) (claim.Claim, claim.Verdict, bool) {
+			if current != nil {
+				alter(current, ask)
+			}
+			return claim.Take(current, age, ask, owner, t)
+		}
+	}
+}
+
+var ignorePlan = misread(func(c *claim.Claim, ask claim.Ask) { c.Plan = ask.Plan })
 
 var variants = []variant{
 	{"a read-back goes by owner and fence alone", func(r *rules) {
@@ -41,8 +57,8 @@ var variants = []variant{
 			return claim.Fenced
 		}
 	}, "keyless", 2, secondEffect},
-	{"one owner for all grants of a process", func(r *rules) { r.ownerPerTake = false }, "keyless", 2, secondEffect},
-	{"a failure of one's own is taken for a grant", func(r *rules) {
+	{"one owner for all grants of a process", func(r *rules) { r.ownerPerTake = false }, "keyed", 3, effectDenied},
+	{"any write of one's own is taken for a grant", func(r *rules) {
 		r.takenBy = func(stands claim.Claim, owner string) bool { return stands.Owner == owner }
 	}, "keyed and keyless", 2, secondEffect},
 	{"copies have ids by their fence", func(r *rules) { r.randomCopies = false }, "keyed", 1, taskLost},
@@ -73,7 +89,6 @@ var variants = []variant{
 		}
 	}, "keyed and keyless", 3, secondEffect},
 	{"the recorded keyless step is not compared", func(r *rules) {
-		r.sameStep = false
 		r.take = func(stands *claim.Claim, age time.Duration, ask claim.Ask, owner string, t claim.Terms) (claim.Claim, claim.Verdict, bool) {
 			if stands != nil {
 				ask.KeylessStep = stands.KeylessStep
@@ -122,10 +137,33 @@ var variants = []variant{
 			return execution.Next(stands, ev, at)
 		}
 	}, "keyed", 3, noEnd},
-	// Version one makes keyed step a and dies before its result is kept. The key window
-	// passes. Version two declares a key for every step, so it announces each call; and
-	// before an announced call nobody looks at the window.
-	{"the window is not looked at before an announced call", func(r *rules) { r.windowOfAll = false }, "steps, one keyless and none", 2, secondEffect},
+	{"the key window restarts on every attempt", misread(func(c *claim.Claim, _ claim.Ask) { c.FirstCallAt = now }), "steps, one keyless and none", 2, secondEffect},
+	{"a renamed step goes unnoticed", ignorePlan, "a step is renamed", 1, secondEffect},
+	{"new steps go unnoticed", ignorePlan, "one call becomes steps", 1, secondEffect},
+	{"a changed request goes unnoticed", ignorePlan, "the key moves", 1, secondEffect},
+	{"the holder ignores a cancel", func(r *rules) { r.obeysCancel = false }, "steps, the second keyless", 1, calledAfterCancel},
+	{"a takeover drops a cancel", misread(func(c *claim.Claim, _ claim.Ask) { c.CancelRequested = false }), "keyed", 2, calledAfterCancel},
+	{"the last call decides the effect", func(r *rules) { r.effect = func(*claim.Claim) string { return claim.EffectNone } }, "keyed", 2, effectDenied},
+	{"every replay is offered as safe", func(r *rules) {
+		r.eligible = func(*claim.Claim, time.Time) claim.Eligibility { return claim.ReplaySafe }
+	}, "keyed", 2, futileReplay},
+	{"the key window never restarts", func(r *rules) {
+		r.take = func(current *claim.Claim, age time.Duration, ask claim.Ask, owner string, t claim.Terms) (claim.Claim, claim.Verdict, bool) {
+			next, v, write := claim.Take(current, age, ask, owner, t)
+			if current != nil {
+				next.FirstCallAt = current.FirstCallAt
+			}
+			return next, v, write
+		}
+	}, "keyed", 2, futileReplay},
+	{"a new key is always granted", misread(func(c *claim.Claim, ask claim.Ask) {
+		if ask.NewKey {
+			c.KeyRun = ask.Run
+		}
+	}), "keyed", 3, secondEffect},
+	{"the accepted operation is dropped", misread(func(c *claim.Claim, _ claim.Ask) { c.Accepted = nil }), "poll, keyless", 0, secondEffect},
+	{"a failed poll means not applied", func(r *rules) { r.pollTimeout = rejectedOutcome + 2 }, "poll, keyed", 1, effectDenied},
+	{"a lookup that finds nothing allows a call", func(r *rules) { r.notFound = opWithdraw }, "lookup, keyless, on one worker", 1, secondEffect},
 	// A keyed task ends for a reason that Replay asks no assertion for. Nothing is
 	// applied, which somebody asserts, and a call is still on its way; the version that
 	// takes the next run calls without a key.

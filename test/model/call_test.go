@@ -1,116 +1,195 @@
 package model
 
-import "oneeffect/internal/message"
+import (
+	"slices"
 
-// next is the first step that has no result yet; none if all have.
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+// next returns the first step without a result, and its index in stepNames.
 func (m *model) next(s *state, w int) (step message.Step, i uint8, ok bool) {
 	made := m.records.list[s.slot[w].view].made
-	for i, step := range m.declared[w].Calls() {
-		if step.Name == "" || made&(1<<i) == 0 {
+	for _, step := range m.declared[w].Calls() {
+		if step.Name == "" {
+			return step, 0, true
+		}
+		if i := slices.Index(stepNames[:], step.Name); made&(1<<i) == 0 {
 			return step, uint8(i), true
 		}
 	}
 	return message.Step{}, 0, false
 }
 
-// keyed and keyedStep are job.keyed and job.keyedStep of package worker.
-func (m *model) keyed(s *state, w int) bool {
-	return m.declared[w].Keyed && m.records.list[s.slot[w].view].keyed
-}
+// keys is a set of idempotency keys, as the downstream distinguishes them.
+type keys uint16
 
-func (m *model) keyedStep(s *state, w int, step message.Step) bool {
-	if m.keyed(s, w) {
-		return true
+// keyOf returns the key of a step's request; the empty set if it has none.
+func keyOf(step message.Step, view record) keys {
+	if !step.Keyed {
+		return 0
 	}
-	d := m.declared[w]
-	return step.Keyed && !d.Keyed && (!m.rules.sameStep || m.records.list[s.slot[w].view].keyless == d.KeylessStep())
+	n := slices.Index(stepNames[:], step.Name) + 1
+	if step.Plan != "" {
+		n += 4
+	}
+	if view.keyRun != 0 {
+		n += 8
+	}
+	return 1 << n
 }
 
-// call is the one request of a step: it may leave long after the lease was looked
-// at, be lost, be answered, or not be.
+// call is the one request of a step. It may leave long after the lease was checked,
+// and the request or the response may be lost.
 func (m *model) call(s state, w int) {
 	step, i, _ := m.next(&s, w)
-	keyed := step.Keyed // whatever the claim says: a request of such a step has its key
-	t := s
-	t.reach(i, keyed)
-	answered := t
-	m.applied(&answered, w, i)
+	effect, key := effectOf(i), keyOf(step, m.records.list[s.slot[w].view])
+	if s.stopped && !s.slot[w].authorised && m.checks(calledAfterCancel) {
+		s.broken = calledAfterCancel
+	}
+	s.slot[w].authorised = false
+	reached := s
+	reached.reach(effect, key)
+	answered := reached
+	m.answered(&answered, w)
 	m.emit(answered, "calls, and is answered:", w)
-	if keyed && s.keyKnown[i] { // the downstream has it: it cannot refuse it any more
-		m.fault(s, "calls, and the answer is lost:", w, func(f *state) { m.ended(f, w, true) })
+	m.fault(reached, "calls, it is applied, and the response is lost:", w, func(f *state) { m.unknown(f, w, opCounted) })
+	if step.Timeout > lease {
+		reached.slot[w].long = true
+		m.write(&reached, w, opRenew)
+		m.emit(reached, "calls, and must renew before the response:", w)
+	}
+	// A gateway can reject a call whatever the downstream knows about its key.
+	m.fault(s, "calls, and is rejected:", w, func(f *state) { m.rejected(f, w) })
+	if step.Keyed {
+		m.fault(s, "calls, and is throttled:", w, func(f *state) { m.notApplied(f, w) })
+	}
+	if s.keyKnown[effect]&key != 0 {
 		return
 	}
-	m.fault(s, "calls, it is applied, and the answer is lost:", w, func(f *state) {
-		f.reach(i, keyed)
-		m.ended(f, w, true)
-	})
-	m.fault(s, "calls, and the request is lost:", w, func(f *state) { m.ended(f, w, true) })
+	m.fault(s, "calls, and the request is lost:", w, func(f *state) { m.unknown(f, w, opCounted) })
 	m.fault(s, "calls, and the request arrives late:", w, func(f *state) {
-		if keyed {
-			f.wireKey[i] = true
-		} else {
-			f.wireBare[i]++
+		if f.wireKey[effect] |= key; key == 0 {
+			f.wireBare[effect]++
 		}
-		m.ended(f, w, true)
+		m.unknown(f, w, opCounted)
 	})
-	m.fault(s, "calls, and is rejected:", w, func(f *state) { m.rejected(f, w) })
-	if m.keyed(&s, w) {
-		m.fault(s, "calls, and is refused for now:", w, func(f *state) { m.write(f, w, opRelease) })
+	if step.Polls {
+		m.fault(s, "calls, and starts an operation that will fail:", w, func(f *state) {
+			f.keyKnown[effect] |= key
+			m.write(f, w, opAccept)
+		})
 	}
 }
 
-// reach is a request at the downstream.
-func (s *state) reach(step uint8, keyed bool) {
-	if keyed && s.keyKnown[step] {
+// reach is a request arriving at the downstream.
+func (s *state) reach(effect uint8, key keys) {
+	if s.keyKnown[effect]&key != 0 {
 		return
 	}
-	s.effects[step]++
-	s.keyKnown[step] = s.keyKnown[step] || keyed
-	if s.effects[step] > 1 {
+	s.effects[effect]++
+	s.keyKnown[effect] |= key
+	if s.effects[effect] > 1 {
 		s.broken = secondEffect
 	}
 }
 
-func (m *model) applied(t *state, w int, step uint8) {
-	t.slot[w].step = step
-	if int(step) == len(m.declared[w].Calls())-1 {
+// longCall continues a call after a renewal, which may have failed or found a cancel.
+func (m *model) longCall(s state, w int) {
+	step, _, _ := m.next(&s, w)
+	s.slot[w].long = false
+	t := s
+	m.answered(&t, w)
+	m.emit(t, "gets the response to its long call:", w)
+	if !s.slot[w].trust || step.Keyed && m.records.list[s.slot[w].view].cancel {
+		m.unknown(&s, w, opCounted)
+		m.emit(s, "cuts off its long call:", w)
+	}
+}
+
+func (m *model) answered(t *state, w int) {
+	if step, _, _ := m.next(t, w); step.Polls {
+		m.write(t, w, opAccept)
+		return
+	}
+	m.applied(t, w)
+}
+
+func (m *model) applied(t *state, w int) {
+	step, _, _ := m.next(t, w)
+	if all := m.declared[w].Calls(); step == all[len(all)-1] {
 		m.write(t, w, opComplete)
 		return
 	}
 	m.write(t, w, opKeep)
 }
 
-// ended is Worker.write for an unknown outcome: counted if a call was made, else
-// because the window has passed.
-func (m *model) ended(t *state, w int, counted bool) {
-	slot, view := &t.slot[w], m.records.list[t.slot[w].view]
-	switch {
-	case !m.keyed(t, w):
-		slot.outcome = unknownOutcome
-	case view.passed:
-		slot.outcome = windowOutcome
-	case counted && view.answered+1 >= maxAnswered:
-		slot.outcome = exhaustedOutcome
-	case counted:
-		m.write(t, w, opCounted)
-		return
+// poll reads the state of the accepted operation.
+func (m *model) poll(s state, w int) {
+	t := s
+	if s.effects[effectOf(s.slot[w].step)] > 0 {
+		m.applied(&t, w)
+	} else {
+		m.rejected(&t, w)
 	}
-	m.write(t, w, opFail)
+	m.emit(t, "polls, and the operation has finished:", w)
+	m.fault(s, "polls without a result:", w, func(f *state) { m.write(f, w, opDoubtful) })
+	m.fault(s, "polls without a result until the deadline:", w, func(f *state) { m.fail(f, w, m.rules.pollTimeout) })
 }
 
-// rejected is Worker.write for a call that had no effect and is not to be made
-// again; what is known of all calls is effectOf.
-func (m *model) rejected(t *state, w int) {
-	slot, view := &t.slot[w], m.records.list[t.slot[w].view]
-	first := view.answered == 0 && view.starts <= 1 && view.fence == 1
-	alone := !view.keyed && view.keyless == ""
-	slot.outcome = rejectedOutcome
-	switch {
-	case !first && !alone:
-	case view.made != 0:
-		slot.outcome++
+// lookUp asks for the effect before the failure in the slot is written.
+func (m *model) lookUp(s state, w int) {
+	t, view := s, m.records.list[s.slot[w].view]
+	if s.effects[effectOf(s.slot[w].step)] > 0 {
+		m.applied(&t, w)
+	} else {
+		m.write(&t, w, m.rules.notFound)
+	}
+	m.emit(t, "looks up the effect:", w)
+	m.fault(s, "looks up the effect and gives up:", w, func(f *state) { m.write(f, w, opFail) })
+	if view.started || s.slot[w].outcome == windowOutcome {
+		m.fault(s, "looks up the effect and will try again:", w, func(f *state) { m.write(f, w, opLookup) })
+	}
+}
+
+// unknown, notApplied and rejected are job.failureReason of package worker. release
+// is the write if the task is retried.
+func (m *model) unknown(t *state, w int, release op) {
+	step, _, _ := m.next(t, w)
+	switch view := m.records.list[t.slot[w].view]; {
+	case view.accepted:
+		m.write(t, w, opDoubtful)
+	case !step.Keyed:
+		m.fail(t, w, unknownOutcome)
+	case view.passed:
+		m.fail(t, w, windowOutcome)
+	case release == opCounted && view.answered+1 >= maxAnswered:
+		m.fail(t, w, exhaustedOutcome)
 	default:
-		slot.outcome += 2
+		m.write(t, w, release)
+	}
+}
+
+func (m *model) notApplied(t *state, w int) {
+	step, _, _ := m.next(t, w)
+	if view := m.records.list[t.slot[w].view]; step.Keyed && view.passed && m.rules.effect(view.claim()) == claim.EffectUnknown {
+		m.fail(t, w, windowOutcome)
+		return
+	}
+	m.write(t, w, opRelease)
+}
+
+func (m *model) rejected(t *state, w int) {
+	effect := m.rules.effect(m.records.list[t.slot[w].view].claim())
+	m.fail(t, w, outcome(slices.Index(failures, claim.Failure{Reason: claim.DownstreamRejected, Outcome: effect})))
+}
+
+func (m *model) fail(t *state, w int, o outcome) {
+	t.slot[w].outcome = o
+	step, _, _ := m.next(t, w)
+	if view := m.records.list[t.slot[w].view]; step.Lookup && !view.accepted && !view.cancel && failures[o].Outcome == claim.EffectUnknown {
+		t.slot[w].ctl, t.slot[w].op = lookingUp, noOp
+		return
 	}
 	m.write(t, w, opFail)
 }

@@ -4,9 +4,9 @@
 //
 //	records   a claim without what decides nothing, and a number for each
 //	state     all that the next step can depend on, in about a hundred bytes
-//	worker    take, announce, call, write, read back, publish, copy, settle
+//	worker    take, announce, call, poll, look up, write, read back, publish, copy, settle
 //	outside   leases, locks and windows that end, writes and requests that come late
-//	rules     claim.Take, Examine, Withdraw, Resolve, ReadBack, TakenBy and what a
+//	rules     claim.Take, Examine, Cancel, Resolve, ReadBack, TakenBy and what a
 //	          lease writes; execution.Next, Replay, Cancel, Resolve: the product's own
 //	          functions, asked once for each distinct question
 //
@@ -14,7 +14,9 @@
 // two results; every grant has a larger fence; a completed claim does not change;
 // no execution is FAILED while its claim is COMPLETED, but between the two writes
 // of an operator's resolve; a task that is not at its end is in a message or in
-// the outbox. And from every state in which both workers are at rest, an end is
+// the outbox; no call is authorised after a cancel; no effect exists that the claim
+// rules out; a replay that is offered as safe runs.
+// And from every state in which both workers are at rest, an end is
 // reached without any further fault, by either version of the handler alone.
 //
 // A step may be: a crash anywhere; trust that ends while its owner goes on (a
@@ -24,7 +26,9 @@
 // a lock that ends; a copy, a settlement, a publication that is lost or half done;
 // a task sent twice; an event that comes twice; a dead letter that is seen or
 // removed; the reconciler's look, also an old one, also with a crash or a late
-// write after it; cancel, replay, resolve; the ends of lease, notBefore, key window
+// write after it; cancel, replay (also under a new key), resolve; a renewal during a
+// call; an accepted operation that fails; a poll or lookup that fails;
+// the ends of lease, notBefore, key window
 // and notAfter.
 //
 // # What is bounded, and why

@@ -32,6 +32,7 @@ type model struct {
 	maxRedispatch uint8
 	oneDelivery   uint8 // what a delivery counts: nothing on the way to an end
 	faultless     bool
+	wanted        fault // of a broken rule; see checks
 
 	records *records
 	decisions
@@ -72,11 +73,15 @@ const (
 	failedOverCompleted
 	taskLost
 	noEnd
+	calledAfterCancel
+	effectDenied
+	futileReplay
 )
 
 var faults = [...]string{
 	"", "a second effect", "a second result", "a completed claim changed", "a grant without a larger fence",
 	"an execution is FAILED while its claim is COMPLETED", "the task is in no message and no outbox", "no end is reached any more",
+	"a call is authorised after a cancel", "an effect exists that the claim rules out", "a safe replay does not run",
 }
 
 func newModel(r rules, first, second message.Declaration) *model {
@@ -84,8 +89,8 @@ func newModel(r rules, first, second message.Declaration) *model {
 		rules: r, declared: [2]message.Declaration{first, second}, oneDelivery: 1,
 		records: newRecords(),
 		decisions: decisions{
-			changesOf: map[changeOf]execution.Change{},
-			takes:     map[takeAsk]takeAnswer{}, looks: map[lookAsk]lookAnswer{}, withdraws: map[lookAsk]lookAnswer{}, changes: map[changeAsk]id{},
+			changesOf: map[changeOf]execution.Change{}, futile: map[id]bool{},
+			takes: map[takeAsk]takeAnswer{}, looks: map[lookAsk]lookAnswer{}, withdraws: map[lookAsk]lookAnswer{}, changes: map[changeAsk]id{},
 		},
 	}
 }
@@ -122,6 +127,12 @@ func (m *model) check(s *state) fault {
 	if s.exec == failed && r.status == claim.Completed && !s.resolved {
 		return failedOverCompleted
 	}
+	if m.checks(effectDenied) && (r.effect == claim.EffectNone && s.effects != [2]uint8{} || r.effect == claim.EffectPartial && !m.nothingUnknown(s)) {
+		return effectDenied
+	}
+	if m.checks(futileReplay) && r.status == claim.Failed && m.replayIsFutile(s.cur) {
+		return futileReplay
+	}
 	ended := r.status == claim.Completed || r.status == claim.Failed && r.run >= s.run
 	if s.exec != running || ended || s.purged || s.tooOld || s.outbox == s.run {
 		return noFault
@@ -132,6 +143,30 @@ func (m *model) check(s *state) fault {
 		}
 	}
 	return taskLost
+}
+
+// checks reports whether a violation ends the exploration. With a broken rule, a
+// milder violation must not hide the one that the rule exists to prevent.
+func (m *model) checks(f fault) bool { return m.wanted == noFault || m.wanted == f }
+
+// replayIsFutile reports whether a replay is offered as safe, although a worker with
+// the claim's plan would neither call nor poll.
+func (m *model) replayIsFutile(of id) bool {
+	futile, known := m.futile[of]
+	if known {
+		return futile
+	}
+	r := m.records.list[of]
+	for w, d := range m.declared {
+		if m.rules.eligible(r.claim(), now) != claim.ReplaySafe || r.plan != 0 && (r.plan != planIndex(claim.PlanOf(d.Calls())) || r.keyed != d.Keyed || r.keyless != d.KeylessStep()) {
+			continue
+		}
+		a := m.take(takeAsk{stands: of, run: r.run + 1, worker: uint8(w)})
+		next := m.records.list[a.next]
+		futile = futile || a.kind != claim.Granted || next.started || next.passed && !next.accepted
+	}
+	m.futile[of] = futile
+	return futile
 }
 
 // steps emits everything that can happen next.

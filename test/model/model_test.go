@@ -30,9 +30,17 @@ var deploys = []deploy{
 	{"steps, another one keyless", steps(true, false), steps(false, true)},
 	{"steps, one keyless and none", steps(true, false), steps(true, true)},
 	{"steps, the keyless one taken away", steps(true, false), steps(true)},
+	{"a step is renamed", steps(true, true), with(steps(true, true), renamed)},
+	{"one call becomes steps", single(true), steps(true, true)},
+	{"the key moves", steps(true), with(steps(true), rekeyed)},
+	{"poll, keyed", with(steps(true), polled), with(steps(true), polled)},
+	{"poll, keyless", with(steps(false, true), polled), with(steps(false, true), polled)},
+	{"lookup, keyed", with(steps(true), lookedUp), with(steps(true), lookedUp)},
+	{"lookup, keyless, on one worker", with(steps(false, true), lookedUp), steps(false, true)},
+	{"long calls", with(steps(true), long), with(steps(false), long)},
 }
 
-// C1 to C4 and C8 to C10, E1 to E8 and D1, whatever happens in whatever order,
+// C1 to C4 and C8 to C14, W4, W5, E1 to E8 and D1, whatever happens in whatever order,
 // within the bounds.
 func TestNoWayThroughTheProtocolBreaksAPromise(t *testing.T) {
 	for _, d := range deploys {

@@ -126,6 +126,10 @@ func (m *model) operator(s state) {
 			if a := m.withdraw(lookAsk{stands: t.cur, stale: t.stale, tooOld: t.tooOld, run: t.run}); a.write {
 				m.apply(t, a.next)
 			}
+			t.stopped = true
+			for w := range t.slot {
+				t.slot[w].authorised = t.slot[w].ctl != idle
+			}
 		})
 		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.Failed && s.effects[0]+s.effects[1] > 0 {
 			m.resolve(s, *r.claim(), s.run-1) // asked for before the replay
@@ -133,6 +137,11 @@ func (m *model) operator(s state) {
 	case failed:
 		if s.run < maxRuns {
 			m.replay(s, false, "an operator replays")
+			if m.declared[0].Keyed { // allowed or not: the claim decides
+				t := s
+				t.newKey = true
+				m.replay(t, false, "an operator replays under a new key")
+			}
 			if m.nothingUnknown(&s) {
 				m.replay(s, true, "an operator replays, asserting that nothing was applied")
 			}
@@ -164,7 +173,7 @@ func (m *model) replay(s state, asserted bool, what string) {
 func (m *model) nothingUnknown(s *state) bool {
 	r := m.records.list[s.cur]
 	for step, n := range s.effects {
-		if n > 0 && r.made&(1<<step) == 0 {
+		if n > 0 && (r.made|r.made>>2)&(1<<step) == 0 {
 			return false
 		}
 	}

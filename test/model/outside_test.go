@@ -113,9 +113,12 @@ func (m *model) time(s state) {
 	}
 	if !s.windowEnd && cur.status != "" && !s.underWay() {
 		m.fault(s, "the key window passes", noWorker, func(t *state) {
-			t.windowEnd, t.keyKnown = true, [2]bool{}
+			t.windowEnd, t.keyKnown = true, [2]keys{}
 			m.all(t, func(r record) record { r.passed = r.status != ""; return r })
 		})
+	}
+	if cur.parked && !s.overdue {
+		m.fault(s, "the deadline passes", noWorker, func(t *state) { t.overdue = true })
 	}
 	if !s.tooOld {
 		m.fault(s, "notAfter passes", noWorker, func(t *state) { t.tooOld = true })
@@ -131,7 +134,7 @@ func (m *model) trusted(s *state, owner name) bool {
 // shorter than the margins of the key window and of an operator's look.
 func (s *state) underWay() bool {
 	return s.slot[0].ctl == calling || s.slot[1].ctl == calling ||
-		s.wireKey[0] || s.wireKey[1] || s.wireBare[0] > 0 || s.wireBare[1] > 0
+		s.wireKey != [2]keys{} || s.wireBare[0] > 0 || s.wireBare[1] > 0
 }
 
 func (m *model) unlock(t *state, i int) {
@@ -176,18 +179,18 @@ func (m *model) land(s state) {
 		}
 	}
 	for step := range s.wireKey {
-		if s.wireKey[step] {
-			t := s
-			t.wireKey[step] = false
+		for rest := s.wireKey[step]; rest != 0; rest &= rest - 1 {
+			t, key := s, rest&-rest
+			t.wireKey[step] &^= key
 			m.emit(t, "a late request is lost", noWorker)
-			t.reach(uint8(step), true)
+			t.reach(uint8(step), key)
 			m.emit(t, "a late request arrives", noWorker)
 		}
 		if s.wireBare[step] > 0 {
 			t := s
 			t.wireBare[step]--
 			m.emit(t, "a late request is lost", noWorker)
-			t.reach(uint8(step), false)
+			t.reach(uint8(step), 0)
 			m.emit(t, "a late request arrives", noWorker)
 		}
 	}

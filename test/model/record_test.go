@@ -30,6 +30,13 @@ type record struct {
 	made     uint8 // bit i: step i has its result
 	reason   string
 	outcome  string
+	plan     int   // index in plans
+	doubt    uint8 // how far CleanFence is behind the fence: 0, 1, or more
+	keyRun   uint8
+	cancel   bool // CancelRequested
+	accepted bool
+	parked   bool   // it waits for another handler
+	effect   string // what Claim.Effect reports
 }
 
 // name is who could still recognise a nonce: nobody, a worker's present grant or
@@ -79,7 +86,8 @@ func (r record) String() string {
 	for _, flag := range []struct {
 		on   bool
 		says string
-	}{{r.keyed, "keyed"}, {r.started, "callStarted"}, {r.passed, "window passed"}, {r.released, "released"}, {r.waiting, "notBefore to come"}} {
+	}{{r.keyed, "keyed"}, {r.started, "callStarted"}, {r.passed, "window passed"}, {r.released, "released"}, {r.waiting, "notBefore to come"},
+		{r.cancel, "cancel requested"}, {r.accepted, "accepted"}, {r.parked, "handler changed"}, {r.keyRun != 0, "new key"}} {
 		if flag.on {
 			b.WriteString(", " + flag.says)
 		}
@@ -117,11 +125,18 @@ func (r record) claim() *claim.Claim {
 			claim.Keeping(step, message.StepResult{})(c)
 		}
 	}
-	c.CallStarted = r.started
+	c.CallStarted, c.CleanFence = r.started, int64(r.fence-r.doubt)
+	c.Plan, c.KeyRun, c.CancelRequested = plans[r.plan], int(r.keyRun), r.cancel
+	if r.accepted {
+		c.Accepted = &claim.Accepted{}
+	}
+	if r.parked {
+		c.Waiting = &claim.Waiting{Reason: claim.WaitHandlerChanged, Fence: c.Fence}
+	}
 	if r.status == claim.Completed {
 		c.Result = &claim.Result{Digest: digestOf(r.fence)}
 	}
-	if r.status == claim.Failed {
+	if r.reason != "" {
 		c.Failure = &claim.Failure{Reason: r.reason, Outcome: r.outcome}
 	}
 	return c
@@ -134,6 +149,8 @@ func abstract(c claim.Claim) record {
 		status: c.Status, run: uint8(c.Run), fence: uint8(c.Fence), owner: named(c.Owner), w: named(c.W),
 		keyed: c.Keyed, keyless: c.KeylessStep, started: c.CallStarted, passed: claim.WindowPassed(c.FirstCallAt, now, window, 0),
 		waiting: c.NotBefore.After(now), released: c.Released, starts: uint8(c.Starts), answered: uint8(c.Answered),
+		plan: planIndex(c.Plan), doubt: uint8(min(c.Fence-c.CleanFence, 2)), keyRun: uint8(c.KeyRun), cancel: c.CancelRequested, accepted: c.Accepted != nil,
+		parked: c.Waiting != nil && c.Waiting.Reason == claim.WaitHandlerChanged, effect: c.Effect(),
 	}
 	for i, step := range stepNames {
 		if _, made := c.Steps[step]; made {
@@ -144,6 +161,17 @@ func abstract(c claim.Claim) record {
 		r.reason, r.outcome = c.Failure.Reason, c.Failure.Outcome
 	}
 	return r
+}
+
+// plans numbers the plans that occur, so that a record is comparable.
+var plans = []claim.Plan{nil}
+
+func planIndex(p claim.Plan) int {
+	if i := slices.IndexFunc(plans, func(known claim.Plan) bool { return slices.Equal(known, p) }); i >= 0 {
+		return i
+	}
+	plans = append(plans, p)
+	return len(plans) - 1
 }
 
 func digestOf(fence uint8) string { return "digest-" + strconv.Itoa(int(fence)) }

@@ -15,6 +15,8 @@ type rules struct {
 	examine  func(stands *claim.Claim, age time.Duration, l claim.Look, owner string, t claim.Terms) (claim.Claim, claim.Found, bool)
 	withdraw func(stands *claim.Claim, age time.Duration, l claim.Look, owner string, t claim.Terms) (claim.Claim, bool)
 	resolve  func(stands claim.Claim, run int, r claim.Result, owner string, t claim.Terms) (claim.Claim, bool, error)
+	effect   func(*claim.Claim) string
+	eligible func(*claim.Claim, time.Time) claim.Eligibility
 	takenBy  func(stands claim.Claim, owner string) bool
 	readBack func(stands *claim.Claim, owner string, fence int64, mine func(string) bool) claim.Proof
 	next     func(stands execution.Execution, ev message.Event, now time.Time) (execution.Change, execution.Decision)
@@ -23,31 +25,35 @@ type rules struct {
 	settle   func(stands execution.Execution, c message.Completed, o execution.Operator, now time.Time) (execution.Change, execution.Decision, error)
 
 	// What the worker and the adapters do around them.
-	announce     bool // callStarted is written and proved before a keyless call
-	sameStep     bool // a step keeps its key beside a keyless one only if the claim began with the same
-	ownerPerTake bool // every Take has an owner of its own
-	randomCopies bool // copies have ids of their own
-	deadReads    bool // a dead letter is a hint to read the claim
-	windowOfAll  bool // the window is looked at before an announced call too, if one may have been made unannounced
-	vouchWaits   bool // whoever vouches waits until no call can be under way any more, whatever the reason
+	announce     bool    // callStarted is written and proved before a keyless call
+	ownerPerTake bool    // every Take has an owner of its own
+	randomCopies bool    // copies have ids of their own
+	deadReads    bool    // a dead letter is a hint to read the claim
+	obeysCancel  bool    // the holder makes no call once it has read a cancel request
+	notFound     op      // what follows a lookup that finds nothing
+	pollTimeout  outcome // the failure when polling reaches the deadline
+	vouchWaits   bool    // whoever vouches waits until no call can be under way any more, whatever the reason
 }
 
 var product = rules{
-	take: claim.Take, examine: claim.Examine, withdraw: claim.Withdraw, resolve: claim.Resolve,
+	take: claim.Take, examine: claim.Examine, withdraw: claim.Cancel, resolve: claim.Resolve,
 	takenBy: claim.TakenBy, readBack: claim.ReadBack,
 	next: execution.Next, cancel: execution.Cancel, replay: execution.Replay, settle: execution.Resolve,
-	announce: true, sameStep: true, ownerPerTake: true, randomCopies: true, deadReads: true, windowOfAll: true, vouchWaits: true,
+	announce: true, ownerPerTake: true, randomCopies: true, deadReads: true, vouchWaits: true,
+	obeysCancel: true, notFound: opFail, pollTimeout: exhaustedOutcome,
+	effect: (*claim.Claim).EffectIfNotApplied, eligible: (*claim.Claim).Replay,
 }
 
 // A decision is asked for once for each distinct question: there are thousands of
 // questions and millions of states.
 type (
 	takeAsk struct {
-		stands        id
-		stale, tooOld bool
-		run           uint8
-		asserted      bool
-		worker        uint8
+		stands          id
+		stale, tooOld   bool
+		run             uint8
+		asserted        bool
+		worker          uint8
+		overdue, newKey bool
 	}
 	takeAnswer struct {
 		next  id
@@ -81,6 +87,7 @@ type decisions struct {
 	looks     map[lookAsk]lookAnswer
 	withdraws map[lookAsk]lookAnswer
 	changes   map[changeAsk]id
+	futile    map[id]bool
 }
 
 func age(stale bool) time.Duration {
@@ -105,6 +112,7 @@ func (m *model) take(a takeAsk) takeAnswer {
 	d := m.declared[a.worker]
 	ask := claim.Ask{
 		ID: taskID, Fingerprint: fingerprint, Run: int(a.run), Keyed: d.Keyed, KeylessStep: d.KeylessStep(),
+		Plan: claim.PlanOf(d.Calls()), Deadline: notAfter(a.overdue), NewKey: a.newKey,
 		KeyWindow: window, NotAfter: notAfter(a.tooOld), Asserted: a.asserted, Now: func() time.Time { return now },
 	}
 	next, v, write := m.rules.take(m.records.list[a.stands].claim(), age(a.stale), ask, names[1+a.worker], terms)
@@ -146,7 +154,9 @@ func (m *model) withdraw(a lookAsk) lookAnswer {
 	next, write := m.rules.withdraw(m.records.list[a.stands].claim(), age(a.stale), m.look(a), names[overruled], terms)
 	answer := lookAnswer{write: write}
 	if write {
-		next.W = names[overruled]
+		if next.Owner == names[overruled] {
+			next.W = names[overruled]
+		}
 		answer.next = m.records.id(abstract(next))
 	}
 	m.withdraws[a] = answer
@@ -171,9 +181,15 @@ func (m *model) changed(a changeAsk) id {
 	case opFail:
 		claim.Failing(failures[a.fail])(&c)
 	case opRelease:
-		claim.Releasing(later, false)(&c)
+		claim.Releasing(claim.Release{NotBefore: later, NothingApplied: true})(&c)
 	case opCounted:
-		claim.Releasing(later, true)(&c)
+		claim.Releasing(claim.Release{NotBefore: later, Counted: true})(&c)
+	case opDoubtful:
+		claim.Releasing(claim.Release{NotBefore: later})(&c)
+	case opAccept:
+		claim.Releasing(claim.Release{NotBefore: later, Accepted: &claim.Accepted{}})(&c)
+	case opLookup:
+		claim.Releasing(claim.Release{NotBefore: later, Lookup: true})(&c)
 	}
 	c.W = names[1+a.worker]
 	next := m.records.id(abstract(c))
@@ -198,7 +214,23 @@ const (
 	rejectedOutcome // and two more, by what is known of the effect
 )
 
-var stepNames = [...]string{"a", "b"}
+// stepNames are two steps, and the first one under another name.
+var stepNames = [...]string{"a", "b", "renamed"}
+
+// effectOf is which of the downstream's two effects a step has.
+func effectOf(step uint8) uint8 { return step % 2 }
+
+// with changes the first step of a declaration.
+func with(d message.Declaration, change func(*message.Step)) message.Declaration {
+	change(&d.Steps[0])
+	return d
+}
+
+func renamed(s *message.Step)  { s.Name = "renamed" }
+func rekeyed(s *message.Step)  { s.Plan = "another header" }
+func polled(s *message.Step)   { s.Polls = true }
+func lookedUp(s *message.Step) { s.Lookup = true }
+func long(s *message.Step)     { s.Timeout = 3 * lease }
 
 // single and steps are the declarations of the handler, as its authors may change them.
 func single(keyed bool) message.Declaration {

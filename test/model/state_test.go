@@ -22,16 +22,19 @@ type state struct {
 
 	// The downstream, for each step.
 	effects   [2]uint8
-	keyKnown  [2]bool
-	wireKey   [2]bool  // a request with a key is on its way
+	keyKnown  [2]keys
+	wireKey   [2]keys  // requests with a key that are on their way
 	wireBare  [2]uint8 // requests without
 	windowEnd bool     // a window has passed, once
+	overdue   bool     // the deadline has passed
 	tooOld    bool     // notAfter has passed
 
 	// The orchestrator.
 	exec       status
 	run        uint8
 	asserted   bool
+	newKey     bool  // the replay asks for one
+	stopped    bool  // a cancel has returned
 	uncertain  bool  // the failure asks for an assertion
 	digest     uint8 // of the result: the fence that completed it
 	outbox     uint8 // the run whose entry stands
@@ -71,6 +74,8 @@ type slot struct {
 	fence      uint8
 	fresh      bool // its version is the one that stands
 	trust      bool // the lease is trusted
+	long       bool // its call is still running
+	authorised bool // it was at work when a cancel returned, and has neither written nor called since
 	again      bool // took the claim again after losing it
 	run        uint8
 	asserted   bool
@@ -90,9 +95,10 @@ const (
 	telling           // the verdict is to be published
 	settling          // op is what the broker is asked
 	preparing         // a copy is to be sent, then the original completed
+	lookingUp         // the task fails unless a lookup finds the effect
 )
 
-var controls = [...]string{"idle", "taking", "held", "writing", "in doubt", "licensed", "calling", "telling", "settling", "copying"}
+var controls = [...]string{"idle", "taking", "held", "writing", "in doubt", "licensed", "calling", "telling", "settling", "copying", "looking up"}
 
 type op uint8
 
@@ -104,14 +110,17 @@ const (
 	opComplete
 	opFail
 	opRelease
-	opCounted // a release after a call that ended unknown
+	opCounted  // a release after a call that ended unknown
+	opDoubtful // the same, at no cost in attempts
+	opAccept
+	opLookup
 	opRenew
 	settleDone
 	settleDead  // a hint for the orchestrator
 	settleInert // a dead letter that says nothing about the execution: as good as gone
 )
 
-var ops = [...]string{"", "callStarted", "no call after all", "step's result", "COMPLETED", "FAILED", "release", "counted release", "renewal", "complete", "dead-letter", "dead-letter (says nothing)"}
+var ops = [...]string{"", "callStarted", "no call after all", "step's result", "COMPLETED", "FAILED", "release", "counted release", "free release in doubt", "accepted operation", "release for a lookup", "renewal", "complete", "dead-letter", "dead-letter (says nothing)"}
 
 // outcome is a reason and an effect in one number.
 type outcome uint8

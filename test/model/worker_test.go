@@ -32,6 +32,8 @@ func (m *model) worker(s state, w int) {
 		m.licensed(s, w)
 	case calling:
 		m.call(s, w)
+	case lookingUp:
+		m.lookUp(s, w)
 	case telling:
 		m.tell(s, w)
 	case preparing:
@@ -87,7 +89,7 @@ func (m *model) forget(t *state, w int, write bool) {
 
 func (m *model) asks(s *state, w int, of id, stale bool) takeAnswer {
 	slot := s.slot[w]
-	return m.take(takeAsk{of, stale, s.tooOld, slot.run, slot.asserted, uint8(w)})
+	return m.take(takeAsk{of, stale, s.tooOld, slot.run, slot.asserted, uint8(w), s.overdue || m.faultless, s.newKey && slot.run > 1})
 }
 
 // taking is one round of a Take: a look, a decision, a conditional write. Between
@@ -106,6 +108,7 @@ func (m *model) taking(s state, w int) {
 		m.emit(t, "takes, without a write:", w)
 	} else {
 		m.apply(&t, answer.next)
+		t.slot[w].authorised = false
 		if answer.kind == claim.Granted {
 			m.grant(&t, w, answer.next, true)
 		} else {
@@ -180,13 +183,6 @@ func (m *model) write(t *state, w int, o op) {
 	m.forget(t, w, true)
 }
 
-// windowOver is the rule that windowOfAll adds.
-func (m *model) windowOver(s *state, w int) bool {
-	step, _, _ := m.next(s, w)
-	view := m.records.list[s.slot[w].view]
-	return m.rules.windowOfAll && step.Keyed && view.passed && view.keyless != ""
-}
-
 // held makes the next call, or announces it, or does not.
 func (m *model) held(s state, w int) {
 	step, i, ok := m.next(&s, w)
@@ -197,28 +193,37 @@ func (m *model) held(s state, w int) {
 		return
 	}
 	t.slot[w].step = i
-	if !s.slot[w].trust {
-		m.write(&t, w, opRelease)
-		m.emit(t, "does not call, its lease is lost:", w)
+	view := m.records.list[s.slot[w].view]
+	switch {
+	case s.slot[w].long:
+		m.longCall(t, w)
+		return
+	case view.accepted:
+		m.poll(t, w)
+		return
+	case view.started:
+		m.fail(&t, w, unknownOutcome)
+		m.emit(t, "does not call, an earlier attempt may have:", w)
+		return
+	case !m.mayCall(&s, w):
+		m.notApplied(&t, w)
+		m.emit(t, "does not call, its lease is lost or the task cancelled:", w)
 		return
 	}
-	m.fault(t, "does not call, it is to stop:", w, func(t *state) { m.write(t, w, opRelease) })
+	m.fault(t, "does not call, it is to stop:", w, func(t *state) { m.notApplied(t, w) })
 	if s.slot[w].op != opRenew { // one renewal between two steps is as good as two
 		m.fault(t, "renews:", w, func(t *state) { m.write(t, w, opRenew) })
 	}
 	t.slot[w].op = noOp
 	switch {
-	case m.windowOver(&s, w):
-		m.ended(&t, w, false)
-		m.emit(t, "does not call, the window has passed:", w)
-	case !m.keyedStep(&s, w, step) && m.rules.announce:
+	case !step.Keyed && m.rules.announce:
 		m.write(&t, w, opStart)
 		m.emit(t, "is about to announce the call:", w)
-	case !m.keyedStep(&s, w, step):
+	case !step.Keyed:
 		t.slot[w].ctl = calling
 		m.emit(t, "is about to call, unannounced:", w)
-	case m.records.list[s.slot[w].view].passed:
-		m.ended(&t, w, false)
+	case view.passed:
+		m.notApplied(&t, w)
 		m.emit(t, "does not call, the window has passed:", w)
 	default:
 		t.slot[w].ctl = calling
@@ -233,6 +238,7 @@ func (m *model) writing(s state, w int) {
 		m.readBack(s, w, s.cur, s.stale)
 		return
 	}
+	s.slot[w].authorised = false
 	next := m.changed(changeAsk{s.cur, slot.op, slot.step, slot.outcome, uint8(w)})
 	t := s
 	m.apply(&t, next)
@@ -279,6 +285,10 @@ func (m *model) written(t *state, w int) {
 	if slot.fresh {
 		slot.view = t.cur
 	}
+	if m.records.list[slot.view].status == claim.Cancelled {
+		m.verdict(t, w, takeAnswer{kind: claim.Withdrawn}, 0)
+		return
+	}
 	switch slot.op {
 	case opStart:
 		slot.ctl = licensed
@@ -292,7 +302,7 @@ func (m *model) written(t *state, w int) {
 		m.verdict(t, w, takeAnswer{kind: claim.Done}, slot.view)
 	case opFail:
 		m.verdict(t, w, takeAnswer{kind: claim.Over}, slot.view)
-	case opRelease, opCounted:
+	case opRelease, opCounted, opDoubtful, opAccept, opLookup:
 		m.verdict(t, w, takeAnswer{kind: claim.Busy}, 0)
 	}
 }
@@ -300,6 +310,7 @@ func (m *model) written(t *state, w int) {
 // lost: a newer grant. What stands in the claim by now decides.
 func (m *model) lost(t *state, w int) {
 	slot := &t.slot[w]
+	slot.long = false
 	if slot.again { // conclude takes again once; after that it is an error
 		slot.ctl, slot.op, slot.view, slot.trust = preparing, noOp, 0, false
 		return
@@ -319,12 +330,7 @@ func (m *model) gaveUp(t *state, w int) {
 	case opRenew:
 		slot.ctl = held
 	case opKeep:
-		if m.keyed(t, w) {
-			m.write(t, w, opRelease)
-			return
-		}
-		slot.outcome = unknownOutcome
-		m.write(t, w, opFail)
+		m.unknown(t, w, opDoubtful)
 	default:
 		slot.ctl, slot.op, slot.view, slot.trust = preparing, noOp, 0, false
 	}
@@ -332,7 +338,7 @@ func (m *model) gaveUp(t *state, w int) {
 
 // licensed looks at the lease once more.
 func (m *model) licensed(s state, w int) {
-	if s.slot[w].trust && !m.windowOver(&s, w) {
+	if m.mayCall(&s, w) {
 		t := s
 		t.slot[w].ctl, t.slot[w].op = calling, noOp
 		m.emit(t, "is about to call:", w)
@@ -340,9 +346,13 @@ func (m *model) licensed(s state, w int) {
 		return
 	}
 	m.withdrawn(&s, w)
-	m.emit(s, "withdraws the call, its lease is lost or the window has passed:", w)
+	m.emit(s, "withdraws the call, its lease is lost or the task cancelled:", w)
 }
 
 func (m *model) withdrawn(t *state, w int) {
 	m.write(t, w, opWithdraw)
+}
+
+func (m *model) mayCall(s *state, w int) bool {
+	return s.slot[w].trust && (!m.rules.obeysCancel || !m.records.list[s.slot[w].view].cancel)
 }
