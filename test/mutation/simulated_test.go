@@ -57,6 +57,12 @@ var byHistories = []string{
 	"the fence is in the key",
 	"a call goes on after its lease",
 	"waiting spends a delivery",
+	"a changed handler continues the task",
+	"a cancel leaves a waiting claim alone",
+	"a timeout counts as not applied",
+	"the key window never restarts",
+	"an accepted call is repeated",
+	"a claim acquired for a lookup is called",
 	"a second completion is a second transition",
 	"a failure wins over a completion",
 	"an execution fails although its claim may still be granted",
@@ -93,12 +99,12 @@ var ownOfHistories = []variant{
 	},
 	{
 		promises: "C6", says: "a lease is stale by the challenger's own clock", file: "claim/desk.go",
-		good:   `return Take(&t.stands.Claim, t.stands.Age, t.ask,`,
-		broken: `return Take(&t.stands.Claim, t.desk.read().Wall.Sub(t.stands.Claim.Attempts[len(t.stands.Claim.Attempts)-1].At), t.ask,`,
+		good:   `return Take(&t.current.Claim, t.current.Age, t.ask,`,
+		broken: `return Take(&t.current.Claim, t.desk.read().Wall.Sub(t.current.Claim.Attempts[len(t.current.Claim.Attempts)-1].At), t.ask,`,
 	},
 	{
 		promises: "W1", says: "a takeover forgets that a call was started", file: "claim/take.go",
-		good: `case !keyed && (old.CallStarted || old.Keyed):`, broken: `case !keyed && old.Keyed:`,
+		good: `next := old.adopt(&a.ask)`, broken: `old.CallStarted = false; next := old.adopt(&a.ask)`,
 	},
 	{
 		promises: "S4", says: "a copy bears its original's id", file: "servicebus/retry.go",
@@ -109,16 +115,16 @@ var ownOfHistories = []variant{
 		good: `		if err := p.copyLater(ctx, d, s); err != nil {`, broken: `		if err := error(nil); err != nil {`,
 	},
 	{
-		promises: "E8", says: "a claim that is held is cancelled", file: "claim/examine.go",
-		good: `	free := old.Released || age > old.lease()+t.ChallengerMargin`, broken: `	free := true`,
+		promises: "E8", says: "a claim that is held is cancelled", file: "claim/cancel.go",
+		good: `old.leased(age, t)`, broken: `false`,
 	},
 	{
 		promises: "E4", says: "a claim that is held is failed for a dead letter", file: "claim/examine.go",
-		good: `		case old.Status == InProgress && !old.Released && age <= old.lease()+t.ChallengerMargin,`, broken: `		case old.Status == InProgress && !old.Released && age <= 0,`,
+		good: `old.leased(age, t)`, broken: `false`,
 	},
 	{
 		promises: "W2", says: "a keyed call has a new key every time", file: "worker/call.go",
-		good: `c.Key = message.Key(j.task.ExecutionID, step.Name)`, broken: `c.Key = message.Key(j.task.ExecutionID, claim.Nonce())`,
+		good: `c.Key = current.Key(step.Name)`, broken: `c.Key = message.Key(j.task.ExecutionID, claim.Nonce())`,
 	},
 }
 

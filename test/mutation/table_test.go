@@ -3,21 +3,18 @@ package mutation
 import "slices"
 
 // table is every broken variant: what is changed, and who notices.
-var table = slices.Concat(ofWork, ofExecutions, ofReceipts, ofEvidence, ofDisk)
+var table = slices.Concat(ofWork, ofOutcomes, ofExecutions, ofReceipts, ofEvidence, ofDisk)
 
 // ofWork are the variants of what workers promise.
 var ofWork = []variant{
 	{
 		"C1", "a lease that stands is taken over", "claim/take.go",
-		`!old.Released && age <= stale`, `!old.Released && age < 0`,
+		`case old.leased(age, t):`, `case old.leased(age, t) && age < 0:`,
 		"claim.TestAClaimThatSomebodyHoldsIsBusy",
 	},
 	{
 		"C1", "two deliveries in one process share the claim", "claim/desk.go",
-		`	if d.running[id] {
-		return false
-	}
-`, ``,
+		`if other := d.enter(ask.ID); other != nil {`, `if other := d.enter(ask.ID); other != nil && false {`,
 		"claim.TestTwoDeliveriesInOneProcessShareNothing",
 	},
 	{
@@ -32,14 +29,12 @@ var ofWork = []variant{
 	},
 	{
 		"C3", "a takeover keeps the fence", "claim/take.go",
-		`next.Owner, next.Fence = owner, old.Fence+1
-	next.Run = max`, `next.Owner, next.Fence = owner, old.Fence
-	next.Run = max`,
+		`next.Starts++`, `next.Starts, next.Fence = next.Starts+1, max(old.Fence, 1)`,
 		"claim.TestAClaimPassesOnWhenItsOwnerIsSilent",
 	},
 	{
 		"C4", "a zombie adopts the grant that it finds", "claim/change.go",
-		`stands.Status == InProgress && stands.Owner == owner && stands.Fence == fence`, `stands.Status == InProgress`,
+		`current.Status == InProgress && current.Owner == owner && current.Fence == fence`, `current.Status == InProgress`,
 		"claim.TestAZombieChangesNothing",
 	},
 	{
@@ -81,13 +76,13 @@ var ofWork = []variant{
 		"claim.TestTrustSurvivesNoJumpOfTheWallClockAndGainsByNone",
 	},
 	{
-		"C6", "a challenger waits for no margin", "claim/take.go",
-		`stale := old.lease() + t.ChallengerMargin`, `stale := old.lease() - t.OwnerMargin`,
+		"C6", "a challenger waits for no margin", "claim/claim.go",
+		`c.lease()+t.ChallengerMargin`, `c.lease()-t.OwnerMargin`,
 		"claim.TestNoClockIsComparedWithAnother",
 	},
 	{
 		"C7", "another payload passes", "claim/take.go",
-		`case old.Fingerprint != ask.Fingerprint:`, `case old.TaskType != ask.TaskType:`,
+		`old.Fingerprint != ask.Fingerprint`, `old.TaskType != ask.TaskType`,
 		"claim.TestAnotherPayloadIsRefusedAndNothingIsWritten",
 	},
 	{
@@ -141,16 +136,12 @@ var ofWork = []variant{
 	},
 	{
 		"C10", "a failure is told before it is written", "claim/take.go",
-		`		next = fail(old, owner, *f, t)
-		return next, Verdict{Kind: Over, Claim: next}, true`, `		next = fail(old, owner, *f, t)
-		return next, Verdict{Kind: Over, Claim: next}, false`,
+		`Verdict{Kind: Over, Claim: next}, true`, `Verdict{Kind: Over, Claim: next}, false`,
 		"claim.TestAKeylessCallThatMayHaveBeenMadeIsFailedOnce",
 	},
 	{
-		"D1", "a failure is told and dead-lettered, and no claim knows", "worker/worker.go",
-		`		return lease.Fail(ctx, claim.Failure{Reason: claim.OutcomeUnknown, Description: o.Words(), Outcome: claim.EffectUnknown})`,
-		`		stands.Failure = &claim.Failure{Reason: claim.OutcomeUnknown, Description: o.Words(), Outcome: claim.EffectUnknown}
-		return claim.Verdict{Kind: claim.Over, Claim: stands}, nil`,
+		"D1", "a failure is told and dead-lettered, and no claim knows", "worker/conclude.go",
+		`return lease.Fail(ctx, f)`, `current.Failure = &f; return claim.Verdict{Kind: claim.Over, Claim: current}, nil`,
 		"worker.TestTheFirstFailureOfAKeylessHandlerIsFinal",
 	},
 	{
@@ -166,87 +157,71 @@ var ofWork = []variant{
 		"worker.TestOnlyVerdictsThatEndSomethingAreTold",
 	},
 	{
-		"W1", "a keyless call is made without a word in the claim", "worker/call.go",
-		`	if err := lease.CallStarting(ctx); err != nil {
-		return notCalled("it is not proved that the claim says so", err)
-	}
-`, ``,
+		"W1", "a keyless call is made without a word in the claim", "worker/steps.go",
+		`lease.CallStarting(ctx)`, `error(nil)`,
 		"worker.TestAKeylessCallIsMadeOnlyAfterTheClaimSaysSo",
 	},
 	{
-		"W1", "a keyless call is made although that word was not proved", "worker/call.go",
-		`		return notCalled("it is not proved that the claim says so", err)
-`, `		w.Log.Info(err.Error())
-`,
+		"W1", "a keyless call is made although that word was not proved", "worker/steps.go",
+		`lease.CallStarting(ctx); err != nil`, `lease.CallStarting(ctx); false`,
 		"worker.TestACallThatCannotBeAnnouncedIsNotMade",
 	},
 	{
-		"W1", "a keyless call is made again after a failure", "worker/call.go",
-		`	o.Retry, o.Free = false, false // whatever the handler thinks of it: the first failure is final
-`, ``,
+		"W1", "a keyless call is made again after a failure", "worker/steps.go",
+		`o.Retry, o.Free = false, false`, ``,
 		"worker.TestTheFirstFailureOfAKeylessHandlerIsFinal",
 	},
 	{
-		"W1", "a call that was not made stays announced", "worker/call.go",
-		`		w.withdraw(ctx, lease)
-		return notCalled`, `		return notCalled`,
+		"W1", "a call that was not made stays announced", "worker/steps.go",
+		`if why != "" {`, `if false {`,
 		"worker.TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater",
 	},
 	{
-		"W1", "a claim that began keyless is gone on with as if it had a key", "worker/call.go",
-		`return j.declared.Keyed && stands.Keyed }`, `return j.declared.Keyed }`,
-		"worker.TestAClaimThatBeganKeylessKeepsItsRules",
-	},
-	{
 		"C8 W3", "a prompt call goes on although the process stops", "worker/call.go",
-		`		defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
-`, ``,
+		`defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()`, ``,
 		"worker.TestAStopGivesTheClaimBack",
 	},
 	{
-		"W1", "the result of a keyless step is not kept", "worker/call.go",
+		"W1", "the result of a keyless step is not kept", "worker/steps.go",
 		`	return lease.StepDone(ctx, step.Name, r)`, `	_ = r
 	return nil`,
 		"worker.TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept",
 	},
 	{
-		"W1 E4", "a run that nobody took makes an earlier one's effect known", "claim/claim.go",
-		`	case c.Status == Failed:
-		return c.Failure.Outcome
-`, `	case c.Status == Failed:
-		return EffectNone
+		"W1 E4", "a run that nobody took makes an earlier one's effect known", "claim/effect.go",
+		`return c.Failure.Outcome
+`, `return EffectNone
 `,
 		"claim.TestADeadRunDoesNotForgetWhatAnEarlierOneMayHaveDone",
 	},
 	{
 		"W1", "another version's keyless step is gone on with", "claim/take.go",
-		`case !ask.Keyed && old.KeylessStep != ask.KeylessStep:`, `case old.Status == Cancelled:`,
-		"worker.TestAClaimOfAnotherKeylessStepIsNotGoneOnWith",
+		`case old.keyDropped(&a.ask):`, `case false:`,
+		"worker.TestDeploy_ClaimWithoutAPlan",
 	},
 	{
 		"W1", "a replay calls again without a key although nobody vouches", "claim/take.go",
-		`case old.Status == Failed && !settled(old, ask) && (!old.Keyed || !ask.Keyed):`, `case old.Status == Failed && ask.Run > 100:`,
+		`!a.ask.Asserted && old.inDoubt()`, `false`,
 		"worker.TestAReplayCallsAgainWithoutAKeyOnlyIfSomebodyVouches",
 	},
 	{
-		"W2", "a keyed call is made after the downstream may have forgotten", "worker/call.go",
-		`claim.WindowPassed(stands.FirstCallAt, j.delivery.BrokerNow().Add(step.Timeout), step.KeyWindow, w.KeyMargin)`,
-		`claim.WindowPassed(stands.FirstCallAt, stands.FirstCallAt, step.KeyWindow, w.KeyMargin)`,
+		"W2", "a keyed call is made after the downstream may have forgotten", "worker/steps.go",
+		`j.keyExpired(lease.Claim().FirstCallAt)`, `false`,
 		"worker.TestACallThatOutlastsTheKeyWindowIsNotMade",
 	},
 	{
 		"W2", "the fence is in the key", "worker/call.go",
-		`c.Key = message.Key(j.task.ExecutionID, step.Name)`, `c.Key = message.Key(fmt.Sprintf("%s-%d", j.task.ExecutionID, stands.Fence), step.Name)`,
+		`current.Key(step.Name)`, `message.Key(fmt.Sprint(current.ID, "-", current.Fence), step.Name)`,
 		"worker.TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept",
 	},
 	{
-		"W2", "a step that is kept is made again", "worker/call.go",
+		"W2", "a step that is kept is made again", "worker/steps.go",
 		`made, kept := lease.Claim().Steps[step.Name]; kept {`, `made, kept := lease.Claim().Steps[""]; kept {`,
 		"worker.TestAStepThatIsKeptIsNotMadeAgain",
 	},
 	{
-		"W1", "the last step is made again although another version has kept it", "worker/call.go",
-		`made, kept := lease.Claim().Steps[step.Name]; kept {`, `made, kept := lease.Claim().Steps[step.Name]; kept && i < len(steps)-1 {`,
+		"W1", "the last step is made again although another version has kept it", "worker/steps.go",
+		`made, kept := lease.Claim().Steps[step.Name]; kept {`, `made, kept := lease.Claim().Steps[step.Name]; kept && i < len(j.steps)-1 {`,
 		"worker.TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow",
 	},
 	{
@@ -265,22 +240,18 @@ var ofWork = []variant{
 		"worker.TestWhatComesToNothingComesBackLaterEveryTime",
 	},
 	{
-		"W3", "a downstream may ask for more time than there is", "worker/worker.go",
-		`	longest = min(longest, max(j.task.NotAfter.Sub(now), time.Second))
-`, ``,
+		"W3", "a downstream may ask for more time than there is", "worker/conclude.go",
+		`wait = min(wait, j.task.NotAfter.Sub(now))`, ``,
 		"worker.TestNoCopyComesAfterNotAfter",
 	},
 	{
-		"W3", "a run is ended by the deadline of an earlier one", "worker/worker.go",
-		`	if j.task.Run < stands.Run {
-		return j.task.NotAfter
-	}
-	return j.task.Deadline`, `	return j.task.Deadline`,
+		"W3", "a run is ended by the deadline of an earlier one", "worker/job.go",
+		`j.task.Run < c.Run`, `false`,
 		"worker.TestARunIsNotEndedByTheDeadlineOfAnEarlierOne",
 	},
 	{
-		"W3", "unknown answers are not counted", "worker/worker.go",
-		`case !o.Free && stands.Answered+1 >= j.declared.Attempts:`, `case !o.Free && stands.Answered+1 > 1<<20:`,
+		"W3", "unknown answers are not counted", "worker/conclude.go",
+		`c.Answered+1 >= j.declared.Attempts`, `false`,
 		"worker.TestNothingIsTriedForEver",
 	},
 }

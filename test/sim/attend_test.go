@@ -2,11 +2,10 @@ package sim
 
 import (
 	"net/http"
-	"slices"
-	"strings"
+	"strconv"
 	"time"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/claim"
 )
 
 // attend is an operator who looks at what has failed, tells the truth and waits as
@@ -17,12 +16,19 @@ func (pl *player) attend(how int) {
 			continue
 		}
 		v, _ := pl.h.execution(id)
-		uncertain := v.doc.Failure != nil && slices.Contains([]string{message.OutcomeUnknown, message.KeyWindowPassed}, v.doc.Failure.Reason)
+		c := pl.h.claim(id)
+		if c == nil {
+			continue // reported as E4
+		}
+		eligibility := c.doc.replay(pl.hub.Now())
+		uncertain := eligibility == claim.ReplayNeedsAssertion
 		nothing, all := pl.applied(id)
 		path := "/v1/executions/" + id
 		switch {
 		case !uncertain && !nothing && all && how == 1:
 			pl.note("resolve", id, "", pl.ask(http.MethodPost, path+"/resolve", `{"reason":"it is there","resultRef":"/seen/`+id+`"}`, ""))
+		case eligibility == claim.ReplaySafe:
+			pl.note(safeReplay, id, strconv.Itoa(v.doc.Run+1), pl.ask(http.MethodPost, path+"/replay", `{"reason":"try again"}`, ""))
 		case !uncertain:
 			pl.note("replay", id, "", pl.ask(http.MethodPost, path+"/replay", `{"reason":"try again"}`, ""))
 		case nothing:
@@ -36,22 +42,8 @@ func (pl *player) attend(how int) {
 // applied is what an operator sees downstream: whether every effect has its result in
 // the claim, and whether everything is done.
 func (pl *player) applied(id string) (nothing, all bool) {
-	kept := map[string]bool{}
-	if v := pl.h.claim(id); v != nil {
-		for step := range v.doc.Steps {
-			kept[step] = true
-		}
-	}
 	effects := pl.h.witness.effects(id)
-	nothing = true
-	for where, n := range effects {
-		path, key, _ := strings.Cut(where, " ")
-		_, step, _ := strings.Cut(key, "/")
-		if path == "/letters" && len(stepsOf[pl.h.plan.Tasks[id]]) > 0 {
-			step = "letter"
-		}
-		nothing = nothing && (n == 0 || kept[step])
-	}
+	nothing = !unrecorded(pl.h.claim(id).doc, effects)
 	count := 0
 	for _, n := range effects {
 		count += min(n, 1)
@@ -67,5 +59,6 @@ var stepsOf = map[string][]string{
 // callsOf are the paths that each type of task calls, in their order.
 var callsOf = map[string][]string{
 	"customer.create": {"/customers"}, "customer.brief": {"/customers"}, "letter.print": {"/letters"}, "customer.greet": {"/letters", "/customers"},
+	polledLetter: {"/letters"}, lookedUpLetter: {"/letters"}, longLetter: {"/letters"},
 	"customer.move": {"/customers", "/customers"}, "customer.welcome": {"/customers", "/letters"},
 }

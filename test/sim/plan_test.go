@@ -29,7 +29,7 @@ var brisk = pace{
 
 // simHandlers are what its workers can do. The key of customer.brief is soon taken to
 // be forgotten.
-const simHandlers = `
+const simHandlers = printer + `
 - type: customer.create
   request: { method: POST, url: "http://crm.example/customers", timeout: 10s }
   idempotency: { honoured: true, header: Idempotency-Key, form: bare, window: 24h, inProgress: 409, replayedHeader: Idempotent-Replayed }
@@ -40,9 +40,6 @@ const simHandlers = `
   idempotency: { honoured: true, header: Idempotency-Key, form: bare, window: 17m, inProgress: 409, replayedHeader: Idempotent-Replayed }
   result: /id
   retry: { attempts: 5, backoff: 1s..15s }
-- type: letter.print
-  request: { method: POST, url: "http://print.example/letters", timeout: 10s }
-  idempotency: { honoured: false }
 - type: customer.move
   retry: { attempts: 5, backoff: 1s..15s }
   steps:
@@ -230,6 +227,9 @@ func (c *choice) requests() {
 
 func (c *choice) task(id string) string {
 	kind := taskTypes[c.IntN(len(taskTypes))]
+	if kind == "letter.print" {
+		kind = letterTypes[(int(c.plan.Seed)+len(c.plan.Tasks))%len(letterTypes)]
+	}
 	c.plan.Tasks[id] = kind
 	fail := ""
 	if c.IntN(10) == 0 {

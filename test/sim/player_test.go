@@ -105,7 +105,7 @@ func (pl *player) begin(r *running) {
 	}
 	switch r.slot[0] {
 	case 'w':
-		r.stop = pl.workerWith(r.id, simHandlers, pl.h.plan.Slots, pl.pace.grace)
+		r.stop = pl.workerWith(r.id, pl.h.plan.handlersOf(r.slot), pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id))
 	case 'o':
 		r.stop = pl.orchestratorAs(r.id, true)
 		r.api = pl.api.API()

@@ -8,17 +8,21 @@ import (
 
 // claimSeen is what was seen of one claim so far.
 type claimSeen struct {
-	doc       *document
-	at        time.Time // of the newest version
-	firstAt   time.Time // since when firstCallAt is what it is
-	alive     time.Time // since when somebody has it, or will when its time has come
-	completed bool
-	failed    map[string]bool  // reasons
-	fences    map[int64]string // of FAILED versions: the reason
-	calls     map[int]int      // keyless calls of each run
-	digest    string
-	grant     *grantSeen
-	givenUp   []string // who has given up a write since the newest version
+	doc        *document
+	at         time.Time // of the newest version
+	firstAt    time.Time // since when firstCallAt is what it is
+	alive      time.Time // since when somebody has it, or will when its time has come
+	completed  bool
+	failed     map[string]bool  // reasons
+	fences     map[int64]string // of FAILED versions: the reason
+	calls      map[int]int      // keyless calls of each run
+	digest     string
+	grant      *grantSeen
+	stopped    bool     // a cancel has returned
+	authorised bool     // the holder has neither written nor called since the cancel request
+	mustRun    int      // the run of a safe replay
+	calledIn   []int    // runs
+	givenUp    []string // who has given up a write since the newest version
 }
 
 func (i *inspection) claimOf(id string) *claimSeen {
@@ -39,6 +43,9 @@ func (i *inspection) claimed(v version) {
 	s := i.claimOf(v.id)
 	old, next := s.doc, v.doc
 	by := i.wrote[next.ETag].Client
+	i.reportedEffect(v.id, old, v.effects)
+	i.reportedEffect(v.id, next, v.effects)
+	s.authorised = false
 	switch {
 	case old == nil:
 		if next.Fence != 1 {
@@ -49,6 +56,8 @@ func (i *inspection) claimed(v version) {
 		}
 	case old.Status == "COMPLETED" || old.Status == "CANCELLED":
 		i.broken("C2", "claim %s was %s and is written again: %s", v.id, old.short(), next.short())
+	case next.CancelRequested && !old.CancelRequested:
+		i.cancelRequested(v.id, old, next, by)
 	case next.Owner == old.Owner:
 		i.ownWrite(v.id, old, next, by)
 	default:
@@ -114,6 +123,9 @@ func (i *inspection) granted(id string, old, next *document, by string) {
 	if skew := i.h.plan.Clocks[slotOf(by)].Skew; old != nil && skew.Abs() > leaseTime {
 		i.hold("C6")
 	}
+	if s.stopped || next.CancelRequested {
+		i.broken("C12", "claim %s is acquired after its cancel", id)
+	}
 	starts := 1
 	if old != nil && old.Status == "IN_PROGRESS" {
 		starts = old.Starts + 1
@@ -148,7 +160,10 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 	if next.Fence != old.Fence+1 {
 		i.broken("C3", "claim %s passes from fence %d to %d", id, old.Fence, next.Fence)
 	}
-	if next.Status == "IN_PROGRESS" {
+	if next.Released {
+		i.hold("C11") // left to a worker with another plan; ONE checks the effects
+	}
+	if next.Status == "IN_PROGRESS" && !next.Released {
 		i.granted(id, old, next, by)
 	} else if pod(next.Owner) != by {
 		i.broken("C4", "%s writes claim %s as %s", by, id, next.Owner)
@@ -159,7 +174,7 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 		if next.Stamp-old.Stamp <= old.Lease {
 			i.broken("C1", "claim %s passes to %s while the lease of %s stands: %d s of %d", id, next.Owner, old.Owner, next.Stamp-old.Stamp, old.Lease)
 		}
-		if next.Status == "IN_PROGRESS" && !old.Keyed && old.CallStarted {
+		if next.Status == "IN_PROGRESS" && old.CallStarted && (!next.CallStarted || i.h.plan.Tasks[id] != lookedUpLetter) {
 			i.broken("W1", "claim %s is granted again although a keyless call may have been made", id)
 		}
 	case old.Status == "IN_PROGRESS":
@@ -172,7 +187,7 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 			i.broken("C2", "claim %s is re-opened by run %d, failed in run %d", id, next.Run, old.Run)
 		}
 		e := i.runs[id]
-		if !old.Keyed && old.Failure.Outcome == "unknown" && (e == nil || !e.doc.Asserted) {
+		if old.CallStarted && old.Failure.Outcome == "unknown" && (e == nil || !e.doc.Asserted) {
 			i.broken("E7", "claim %s of unknown outcome is re-opened without an assertion", id)
 		}
 	case old.Status == "FAILED" && next.Status == "FAILED" && next.Run <= old.Run:
@@ -188,6 +203,7 @@ func (i *inspection) calls(c *call) {
 		return
 	}
 	d := s.doc
+	s.calledIn = append(s.calledIn, d.Run)
 	i.hold("C5")
 	i.used(c.task, c.client)
 	excused := i.jumped(2*leaseTime, true) // a lease that the store's clock has shortened: C6
@@ -201,6 +217,7 @@ func (i *inspection) calls(c *call) {
 	}
 	if !excused {
 		i.goesOn(c, d)
+		i.calledAfterCancel(c, s)
 	}
 	if strings.Contains(c.body, "forged") {
 		i.broken("C7", "%s calls for %s with another payload", c.client, c.task)

@@ -210,6 +210,8 @@ func (i *inspection) effects(task string, effects map[string]int) {
 		}
 		return
 	}
+	i.reportedEffect(task, s.doc, effects)
+	i.replayRan(task, s)
 	switch d := s.doc; {
 	case d.Status == "COMPLETED" && !strings.HasPrefix(d.Result.Ref, "/seen/"):
 		if want := len(callsOf[i.h.plan.Tasks[task]]); total != want {

@@ -102,7 +102,7 @@ func (i *inspection) goesOn(c *call, d *document) {
 			promise = "W1"
 		}
 		i.hold(promise)
-		if _, kept := d.Steps[earlier]; !kept {
+		if !d.hasResult(earlier) {
 			i.broken(promise, "%s makes step %s of %s, and the claim has no result of step %s", c.client, step, c.task, earlier)
 		}
 	}
@@ -113,6 +113,12 @@ func (i *inspection) outside(e *control.Event) {
 	switch e.Kind {
 	case "peace":
 		i.peace = i.now.at
+	case cancels:
+		i.cancelReturned(e)
+	case safeReplay:
+		i.replayedSafely(e)
+	case ledgerRead:
+		i.hold(e.Reason)
 	case "cut off":
 		i.disturbed(e.Key, "")
 	case "forged":

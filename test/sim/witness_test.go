@@ -14,6 +14,8 @@ import (
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
 	downstreamemulator "oneeffect/emulator/downstream"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
 )
 
 // document is an item of any container as the witness reads it. It is written down
@@ -49,6 +51,12 @@ type document struct {
 		Outcome string `json:"outcome"`
 	} `json:"failure"`
 
+	CancelRequested bool `json:"cancelRequested"`
+
+	// What the product reports about this version of a claim: checked, not believed.
+	effect string
+	replay func(time.Time) claim.Eligibility
+
 	// Of executions.
 	ExecutionID   string `json:"executionId"`
 	MessageID     string `json:"messageId"`
@@ -82,6 +90,7 @@ type version struct {
 	container, id string
 	doc           *document // nil: deleted
 	text          []byte
+	effects       map[string]int // of a claim: its task's ledger at that moment
 }
 
 // commit is what one request has changed, all at once.
@@ -121,8 +130,8 @@ func newWitness() *witness {
 
 // committed is the store's Options.Committed.
 func (w *witness) committed(container string, versions []cosmosemulator.Version) {
-	if len(versions) == 1 && versions[0].ID == "~format" {
-		return // the database format version, not a claim
+	if len(versions) == 1 && strings.HasPrefix(versions[0].ID, "~") {
+		return // the format version, pauses or breakers: not a claim
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -134,6 +143,13 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 			if err := json.Unmarshal(v.Text, seen.doc); err != nil {
 				w.wrong = append(w.wrong, fmt.Sprintf("%s of %s cannot be read: %v", v.ID, container, err))
 			}
+		}
+		if container == "claims" && seen.doc != nil {
+			var stored claim.Claim
+			if err := message.Decode(v.Text, &stored); err != nil {
+				w.wrong = append(w.wrong, err.Error())
+			}
+			seen.doc.effect, seen.doc.replay, seen.effects = stored.Effect(), stored.Replay, effectsAt(w.shops[v.ID])
 		}
 		c.versions = append(c.versions, seen)
 		if container == "executions" && seen.doc != nil && seen.doc.Kind == "execution" {
@@ -219,7 +235,7 @@ func (w *witness) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	client, _, _ := strings.Cut(r.UserAgent(), "/")
-	shop, ended := w.shop(payload.For, &call{client: client, task: payload.For, path: r.URL.Path, key: r.Header.Get("Idempotency-Key"), body: string(body)})
+	shop, ended := w.shop(payload.For, &call{client: client, task: payload.For, path: r.URL.Path, key: originalKey(r.Header.Get("Idempotency-Key")), body: string(body)})
 	if shop == nil {
 		return nil, io.ErrClosedPipe
 	}
@@ -258,10 +274,14 @@ func (w *witness) effects(task string) map[string]int {
 	w.mu.Lock()
 	s := w.shops[task]
 	w.mu.Unlock()
+	return effectsAt(s)
+}
+
+func effectsAt(s *downstreamemulator.Server) map[string]int {
 	effects := map[string]int{}
 	if s != nil {
 		for _, e := range s.Ledger().Entries {
-			effects[e.Path+" "+e.Key] += e.Effects
+			effects[e.Path+" "+originalKey(e.Key)] += e.Effects
 		}
 	}
 	return effects

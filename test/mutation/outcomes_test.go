@@ -1,0 +1,75 @@
+package mutation
+
+// ofOutcomes are the mutants of deploys, cancel, effects, replay, poll and lookup.
+var ofOutcomes = []variant{
+	{
+		"C11", "a changed handler continues the task", "claim/plan.go",
+		`if !changed {`, `if !changed || true {`,
+		"worker.TestDeploy_IncompatibleHandlerMakesNoCall",
+	},
+	{
+		"C11 W1", "a step may lose its key", "claim/plan.go",
+		`next.announces() != c.announces()`, `next.ID != c.ID`,
+		"worker.TestDeploy_IncompatibleHandlerMakesNoCall",
+	},
+	{
+		"C12", "a cancel leaves a waiting claim alone", "claim/cancel.go",
+		`return cancelled(old, owner, t), true`, `return old, false`,
+		"worker.TestCancel_WaitingTaskMakesNoCall",
+	},
+	{
+		"C12", "the holder calls after a cancel", "worker/steps.go",
+		`case lease.Claim().CancelRequested:`, `case false:`,
+		"worker.TestCancel_RunningCallRecordsItsResultAndIsTheLast",
+	},
+	{
+		"C12", "a cancel cuts off a non-idempotent call", "worker/call.go",
+		`step.Keyed || kind != ""`, `true`,
+		"worker.TestCancel_InterruptsOnlyAnIdempotentCall",
+	},
+	{
+		"C13", "a timeout counts as not applied", "claim/change.go",
+		`if r.NothingApplied {`, `if true {`,
+		"worker.TestEffect_AccountsForEveryAttempt",
+	},
+	{
+		"C13", "a conflict after a timeout is a rejection", "worker/steps.go",
+		`case o.Conflict &&`, `case false &&`,
+		"worker.TestEffect_AccountsForEveryAttempt",
+	},
+	{
+		"C14", "the key window never restarts", "claim/take.go",
+		`a.ask.KeyWindow > 0`, `false`,
+		"worker.TestReplay_RunsExactlyWhenReportedSafe",
+	},
+	{
+		"C14", "a replay is safe after its key expired", "claim/replay.go",
+		`!now.Before(c.KeyExpiresAt())`, `false`,
+		"worker.TestReplay_RunsExactlyWhenReportedSafe",
+	},
+	{
+		"C14", "a new key is used although a call may have applied", "claim/replay.go",
+		`ask.NewKey && old.NewKeyAllowed()`, `ask.NewKey`,
+		"worker.TestReplay_NewKeyOnlyIfNothingCanHaveApplied",
+	},
+	{
+		"W4", "an accepted call is repeated", "worker/steps.go",
+		`case current.Accepted != nil:`, `case false:`,
+		"worker.TestPoll_NeverRepeatsTheCall",
+	},
+	{
+		"W4", "a throttled poll counts as not applied", "worker/query.go",
+		`(o.Retry || o.NoCall)`, `o.NoCall`,
+		"worker.TestPoll_NeverRepeatsTheCall",
+	},
+	{
+		"W5", "a claim acquired for a lookup is called", "worker/steps.go",
+		`case current.CallStarted:`, `case false:`,
+		"worker.TestLookup_NeverRepeatsTheCall",
+	},
+	{
+		"C2", "results are read as Cosmos DB rewrote them", "cosmos/claim.go",
+		`stored.Claim.Restore()`, ``,
+		"worker.TestResults_AreStoredExactly",
+	},
+}
