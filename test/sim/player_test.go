@@ -21,6 +21,7 @@ import (
 type running struct {
 	slot       string
 	id         string
+	handlers   string // of a worker
 	generation int
 	down       bool // killed or told to end, and nobody has come after it
 	paused     bool
@@ -105,7 +106,7 @@ func (pl *player) begin(r *running) {
 	}
 	switch r.slot[0] {
 	case 'w':
-		r.stop = pl.workerWith(r.id, pl.h.plan.handlersOf(r.slot), pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id))
+		r.stop = pl.workerWith(r.id, r.handlers, pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id))
 	case 'o':
 		r.stop = pl.orchestratorAs(r.id, true)
 		r.api = pl.api.API()
@@ -117,7 +118,7 @@ func (pl *player) begin(r *running) {
 func (pl *player) play() {
 	pl.ctx, pl.over = context.WithCancel(context.Background())
 	for _, slot := range pl.h.plan.processes() {
-		pl.slots[slot] = &running{slot: slot}
+		pl.slots[slot] = &running{slot: slot, handlers: pl.h.plan.handlersOf(slot)}
 		pl.begin(pl.slots[slot])
 	}
 	for _, s := range pl.h.plan.Steps {
@@ -190,6 +191,9 @@ func (pl *player) quiesce() {
 	pl.aside.Go(func() {
 		time.Sleep(pl.pace.replaySettle + time.Minute)
 		pl.attend(0)
+		if pl.h.plan.mixed() {
+			pl.rollOut()
+		}
 	})
 	pl.aside.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"strings"
+	"time"
 )
 
 // redeployed is the next version of the handlers: a step is renamed, and one call has
@@ -22,13 +23,33 @@ var redeployed = strings.NewReplacer(
 // first, so that the witness counts them together.
 var originalKey = strings.NewReplacer("/billing", "/invoice", "/only", "").Replace
 
-// handlersOf returns a worker's handlers. In a third of the histories, the first worker
-// runs the next version beside the others.
+// mixed reports whether the first worker runs the next version beside the others.
+func (p *plan) mixed() bool { return p.Seed%3 == 1 }
+
 func (p *plan) handlersOf(slot string) string {
-	if p.Seed%3 == 1 && slot == "worker-1" {
+	if p.mixed() && slot == "worker-1" {
 		return redeployed
 	}
 	return simHandlers
+}
+
+// rollOut puts all workers on each version in turn while executions are running. The
+// broker may otherwise deliver a waiting task to the wrong version until its deadline.
+func (pl *player) rollOut() {
+	time.Sleep(2 * leaseTime)
+	for round := 0; round < 6 && pl.h.running() > 0; round++ {
+		for _, slot := range pl.h.plan.processes()[:pl.h.plan.Workers] {
+			pl.mu.Lock()
+			r := pl.slots[slot]
+			stop := r.stop
+			pl.h.gone[r.id] = true
+			r.handlers = []string{redeployed, simHandlers}[round%2]
+			pl.begin(r)
+			pl.mu.Unlock()
+			stop()
+		}
+		time.Sleep(6 * time.Minute) // longer than any retry delay
+	}
 }
 
 // hasResult reports whether a claim has the result of a step, under either name.
