@@ -271,13 +271,13 @@ func TestThrottlingIsRetriedAndThenTransient(t *testing.T) { // K1
 		w := newWorld(t)
 		throttled := control.Rule{
 			Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "answer", Status: 429,
-			RetryAfter: control.Duration(50 * time.Millisecond), Times: 3,
+			RetryAfter: control.Duration(50 * time.Millisecond), Times: 12,
 		}
 		rule := w.arm(throttled)
 		record := w.db.Claims().Record("82f3")
 		etag, err := record.Create(t.Context(), sample("82f3"))
 		if err != nil {
-			t.Fatalf("three refusals in a row were not got over: %v", err)
+			t.Fatalf("12 short waits exhausted the retries: %v", err)
 		}
 		if err := w.hub.Disarm(rule); err != nil {
 			t.Fatal(err)
@@ -286,9 +286,12 @@ func TestThrottlingIsRetriedAndThenTransient(t *testing.T) { // K1
 		w.wire.forget()
 		throttled.Times = 0
 		w.arm(throttled)
+		start := time.Now()
 		_, err = record.Replace(t.Context(), sample("82f3"), etag)
 		wantError(t, err, message.ErrTransient)
-		w.wire.wantOperations(t, 4)
+		if sent, _ := w.wire.requests(); time.Since(start) != cosmos.DefaultTimeout || len(sent) > 30 {
+			t.Errorf("gave up after %v and %d requests, want the whole timeout with backoff", time.Since(start), len(sent))
+		}
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/runtime"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/tracing"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"go.opentelemetry.io/otel/trace"
@@ -172,6 +173,26 @@ func (p attempts) Do(req *policy.Request) (*http.Response, error) {
 	if !ok {
 		return req.Next()
 	}
+	op.feed.setHeaders(req.Raw())
+	for ctx := req.Raw().Context(); ; {
+		response, err := p.send(req, op)
+		delay, retry := throttleDelay(ctx, response, op.throttled)
+		if err != nil || !retry {
+			return response, err
+		}
+		runtime.Drain(response)
+		if message.Pause(ctx, delay) != nil {
+			return nil, ctx.Err()
+		}
+		req = req.Clone(ctx) // the transport may still hold the previous one
+		if err := req.RewindBody(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// send makes one attempt.
+func (p attempts) send(req *policy.Request, op *operation) (*http.Response, error) {
 	if err := req.Raw().Context().Err(); err != nil {
 		return nil, err // not sent, and so known not to be applied
 	}

@@ -13,6 +13,9 @@ import (
 	"oneeffect/internal/message"
 )
 
+// executionRetention is how long an execution is retained after its last write.
+const executionRetention = 90 * 24 * time.Hour
+
 // perItem switches expiry on without a default: every item says how long it lives.
 const perItem int32 = -1
 
@@ -29,7 +32,7 @@ type Container struct {
 func Table() []Container {
 	return []Container{
 		{ID: containerClaims, Key: "/id", TTL: perItem},
-		{ID: containerExecutions, Key: "/executionId", TTL: int32(90 * 24 * time.Hour / time.Second), Indexed: []string{"/kind/?", "/status/?", "/type/?", "/createdAt/?"}},
+		{ID: containerExecutions, Key: "/executionId", TTL: int32(executionRetention / time.Second), Indexed: []string{"/kind/?", "/status/?", "/type/?", "/createdAt/?"}},
 		{ID: containerInventory, Key: "/sku", TTL: perItem},
 		{ID: containerWebhooks, Key: "/resource", TTL: perItem},
 	}

@@ -24,6 +24,14 @@ func encode[T any](record T) ([]byte, error) {
 	return text, nil
 }
 
+// unmarshal reads a document and ignores unknown fields.
+func unmarshal[T any](text []byte, record *T) error {
+	if err := json.Unmarshal(text, record); err != nil {
+		return fmt.Errorf("decode: %w: %w", message.ErrRefused, err)
+	}
+	return nil
+}
+
 // decode reads a document into a record whose unknown members are kept, but for
 // the store's own (K6).
 func decode(text []byte, record any, unknown *jsontext.Value) error {

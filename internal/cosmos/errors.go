@@ -28,6 +28,9 @@ func (o *operation) translate(err error) error {
 	} else if answer, ok := errors.AsType[*azcore.ResponseError](err); ok {
 		meaning, cause = meaningOf(answer.StatusCode, substatus(answer)), errors.New(brief(answer))
 	}
+	if o.status == http.StatusTooManyRequests {
+		cause = fmt.Errorf("throttled %d times (429): raise the throughput or lower the concurrency: %w", o.throttled, cause)
+	}
 	switch {
 	case o.lost:
 		meaning = message.ErrUnknown

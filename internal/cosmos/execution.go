@@ -23,7 +23,7 @@ var _ execution.Store = (*ExecutionStore)(nil)
 // Create writes execution and outbox entries in one transactional batch, or none.
 func (s *ExecutionStore) Create(ctx context.Context, e execution.Execution, entries ...execution.Entry) (execution.ETag, error) {
 	name := "create execution " + e.ID
-	document, err := encode(e)
+	document, companions, err := s.documents(ctx, e)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
@@ -39,6 +39,9 @@ func (s *ExecutionStore) Create(ctx context.Context, e execution.Execution, entr
 		batch.CreateItem(document, nil)
 		for _, entry := range outbox {
 			batch.CreateItem(entry, nil)
+		}
+		for _, companion := range companions {
+			batch.UpsertItem(companion, nil) // one may have outlived an earlier execution with this ID
 		}
 		made, err := atOnce(ctx, items, batch)
 		etag = made
@@ -78,24 +81,6 @@ func refusedBy(results []azcosmos.TransactionalBatchResult) refusal {
 	return refusal{http.StatusFailedDependency}
 }
 
-// Load reads an execution, no older than this process has seen it.
-func (s *ExecutionStore) Load(ctx context.Context, id string) (execution.Stored, error) {
-	var stored execution.Stored
-	o := &operation{name: "load execution " + id}
-	err := s.do(ctx, o, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(id), id, &azcosmos.ItemOptions{SessionToken: sessionOption(o.session)})
-		if err != nil {
-			return err
-		}
-		stored, err = shown(answer)
-		return err
-	})
-	if err != nil {
-		return execution.Stored{}, err
-	}
-	return stored, nil
-}
-
 // Change applies a transition in one conditional patch: what it does not name stays
 // as it is, whoever wrote it.
 func (s *ExecutionStore) Change(ctx context.Context, id string, change execution.Change, unchanged execution.ETag) (execution.ETag, error) {
@@ -104,7 +89,7 @@ func (s *ExecutionStore) Change(ctx context.Context, id string, change execution
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
-	condition, err := ifMatch(string(unchanged))
+	condition, err := ifUnchanged(unchanged)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
@@ -131,7 +116,7 @@ func (s *ExecutionStore) Reopen(ctx context.Context, id string, change execution
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
-	condition, err := ifMatch(string(unchanged))
+	condition, err := ifUnchanged(unchanged)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
@@ -210,6 +195,7 @@ func patchFor(change execution.Change) (azcosmos.PatchOperations, error) {
 		p.set("/run", r.Run)
 		p.set("/deadline", r.Deadline)
 		p.set("/asserted", r.Asserted)
+		p.set("/newKey", r.NewKey)
 		p.AppendRemove("/endedAt")
 		p.AppendRemove("/failure")
 	}
@@ -220,45 +206,16 @@ func patchFor(change execution.Change) (azcosmos.PatchOperations, error) {
 	return p.PatchOperations, p.failed
 }
 
-// Join writes the end of a part without having looked: that the part runs is the
-// condition, and whatever else changes meanwhile is no obstacle. The answer brings
-// the whole document, which says whether it was the last one.
-func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined, n execution.Note) (execution.Stored, error) {
-	name := "join " + j.Part.ExecutionID + " into " + id
-	if err := message.CheckExecutionID(j.Part.ExecutionID); err != nil { // it stands in the condition, between quotes
-		return execution.Stored{}, fmt.Errorf("%s: %w: %w", name, message.ErrRefused, err)
-	}
-	var p patching
-	part := "c.tasks[" + strconv.Itoa(j.Index) + "]"
-	p.SetCondition("FROM c WHERE " + part + ".executionId = '" + j.Part.ExecutionID + "' AND " + part + ".status = '" + string(execution.Running) + "'")
-	p.join(j)
-	p.note(n)
-	if p.failed != nil {
-		return execution.Stored{}, fmt.Errorf("%s: %w", name, p.failed)
-	}
-	var stored execution.Stored
-	err := s.do(ctx, &operation{name: name, write: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := items.PatchItem(ctx, azcosmos.NewPartitionKeyString(id), id, p.PatchOperations, &azcosmos.ItemOptions{EnableContentResponseOnWrite: true})
-		if err := versioned(answer.ETag, err); err != nil {
-			return err
-		}
-		if len(answer.Value) == 0 {
-			return errors.New("the answer does not show what it made") // to be read back like a lost one
-		}
-		stored, err = shown(answer)
+// Reserve rewrites an outbox entry, which makes it too young for the relays of all replicas.
+func (s *ExecutionStore) Reserve(ctx context.Context, entry execution.Entry) error {
+	var p azcosmos.PatchOperations
+	p.SetCondition("FROM c WHERE NOT IS_DEFINED(c.reservations) OR c.reservations = " + strconv.Itoa(entry.Reservations))
+	p.AppendIncrement("/reservations", 1)
+	o := &operation{name: "reserve outbox entry " + entry.ID, write: true}
+	return s.do(ctx, o, entry.ExecutionID, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		_, err := items.PatchItem(ctx, azcosmos.NewPartitionKeyString(entry.ExecutionID), entry.ID, p, nil)
 		return err
 	})
-	if err != nil {
-		return execution.Stored{}, err
-	}
-	return stored, nil
-}
-
-// shown is an execution as an answer shows it.
-func shown(answer azcosmos.ItemResponse) (execution.Stored, error) {
-	s := execution.Stored{ETag: execution.ETag(answer.ETag)}
-	s.At, _ = http.ParseTime(answer.RawResponse.Header.Get("Date"))
-	return s, decode(answer.Value, &s.Execution, &s.Execution.Unknown)
 }
 
 // Sent removes an outbox entry. One that is gone was removed by somebody who sent
@@ -277,8 +234,9 @@ func (s *ExecutionStore) Sent(ctx context.Context, entry execution.Entry) error 
 
 // do is onItems with the session of one execution.
 func (s *ExecutionStore) do(ctx context.Context, o *operation, id string, send func(context.Context, *azcosmos.ContainerClient) error) error {
-	o.session = s.d.sessions.of(id)
+	sent := s.d.sessions.of(id)
+	o.session = sent
 	err := s.d.onItems(ctx, o, containerExecutions, send)
-	s.d.sessions.remember(id, o.session)
+	s.d.sessions.advance(id, sent, o.session)
 	return err
 }

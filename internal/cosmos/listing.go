@@ -46,7 +46,7 @@ func (s *ExecutionStore) Unchanged(ctx context.Context, in execution.Status, lea
 	return ids, next, err
 }
 
-// listed is the next page that has something on it. The ages are looked at again: a
+// listed fills a page from as many partitions as it takes. The ages are looked at again: a
 // partition's clock may be ahead of the gateway's, which every other age is told by.
 func listed[Row any](ctx context.Context, d *Database, name, query string, after execution.Cursor, least time.Duration, parameters []azcosmos.QueryParameter) (rows []Row, next execution.Cursor, err error) {
 	next = after
@@ -54,7 +54,7 @@ func listed[Row any](ctx context.Context, d *Database, name, query string, after
 		o := &operation{name: name}
 		err = d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 			page, err := items.NewQueryItemsPager(query, azcosmos.NewPartitionKey(), &azcosmos.QueryOptions{
-				PageSizeHint: listedPage, ContinuationToken: sessionOption(string(next)), QueryParameters: parameters,
+				PageSizeHint: int32(listedPage - len(rows)), ContinuationToken: sessionOption(string(next)), QueryParameters: parameters,
 			}).NextPage(ctx)
 			if err != nil {
 				return err
@@ -79,7 +79,7 @@ func listed[Row any](ctx context.Context, d *Database, name, query string, after
 			}
 			return nil
 		})
-		if err != nil || next == "" || len(rows) > 0 {
+		if err != nil || next == "" || len(rows) >= listedPage {
 			break
 		}
 	}

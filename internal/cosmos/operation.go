@@ -25,7 +25,8 @@ type operation struct {
 	name   string // verb and object, for errors
 	id     string // of the object, where the name does not say it
 	write  bool
-	create bool // a write that finds nothing, so that a 404 is about its container
+	create bool       // a write that finds nothing, so that a 404 is about its container
+	feed   *feedStart // set on a read of the change feed
 
 	session string // token of the last answer, refusals included (K5)
 	reached bool   // an attempt was made
@@ -51,10 +52,8 @@ func (o *operation) attempted(response *http.Response, err error) error {
 	o.status = 0
 	if err == nil {
 		o.status = response.StatusCode
-		if o.measured {
-			units, _ := strconv.ParseFloat(response.Header.Get(headerCharge), 64) // none: nothing was charged
-			o.charge += units
-		}
+		units, _ := strconv.ParseFloat(response.Header.Get(headerCharge), 64) // none: nothing was charged
+		o.charge += units
 		if o.status == http.StatusTooManyRequests {
 			o.throttled++
 		}
@@ -134,6 +133,9 @@ func (d *Database) do(ctx context.Context, o *operation, send func(context.Conte
 	err = send(context.WithValue(ctx, operationKey{}, o), c)
 	if rolledBack, ok := errors.AsType[refusal](err); ok && o.rolledBack(rolledBack) && d.options.Throttled != nil {
 		d.options.Throttled()
+	}
+	if cost := message.CostOf(ctx); cost != nil {
+		cost.Add(o.charge)
 	}
 	if measured {
 		d.meters.measure(ctx, o, began)

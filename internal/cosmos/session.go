@@ -1,6 +1,10 @@
 package cosmos
 
-import "sync"
+import (
+	"strconv"
+	"strings"
+	"sync"
+)
 
 // sessionsKept bounds the memory of sessions. What falls out is read at the
 // account's mercy, as everything is in the process next door.
@@ -21,12 +25,24 @@ func (s *sessions) of(id string) string {
 	return s.tokens[id]
 }
 
-func (s *sessions) remember(id, token string) {
-	if token == "" {
-		return
-	}
+func (s *sessions) remember(id, token string) { s.advance(id, s.of(id), token) }
+
+// sessionLSN reads a token of the form range:version#lsn, and is 0 for any other.
+func sessionLSN(token string) uint64 {
+	_, rest, _ := strings.Cut(token, "#")
+	rest, _, _ = strings.Cut(rest, "#")
+	lsn, _ := strconv.ParseUint(rest, 10, 64)
+	return lsn
+}
+
+// advance stores the token of a response, unless a concurrent request has stored a newer
+// one since sent was read.
+func (s *sessions) advance(id, sent, token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if current := s.tokens[id]; token == "" || current != sent && sessionLSN(current) > sessionLSN(token) {
+		return
+	}
 	if s.tokens == nil {
 		s.tokens = make(map[string]string)
 	}

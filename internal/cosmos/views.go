@@ -49,29 +49,6 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 	return list, nil
 }
 
-// Changed reads a page of the change feed, of all partitions. The feed shows every
-// document once, at its newest version, and nothing of those that have expired.
-func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error) {
-	o := &operation{name: "read the change feed of executions"}
-	err = s.d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		options := &azcosmos.ChangeFeedOptions{MaxItemCount: int32(limit), StartFrom: &since, Continuation: sessionOption(after)}
-		if after == "" {
-			options.FeedRange = &azcosmos.FeedRange{MinInclusive: "", MaxExclusive: "FF"} // of all partitions, however they are split
-		}
-		answer, err := items.ReadChangeFeed(ctx, options)
-		if err != nil {
-			return err
-		}
-		next, end = answer.ContinuationToken, len(answer.Items) == 0
-		page, err = summaries(answer.Items)
-		return err
-	})
-	if err != nil {
-		return nil, "", false, err
-	}
-	return page, next, end, nil
-}
-
 // Older lists executions that were created before a whole second. The times of the
 // documents have a varying number of digits, so they are compared as texts up to
 // their second: what begins with it is later.
@@ -125,12 +102,16 @@ func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution
 // or one for each part that was not begun (execution.MaxParts). The service may end a
 // page anywhere, and go on.
 func (s *ExecutionStore) Outbox(ctx context.Context, id string) ([]execution.Entry, error) {
-	var entries []execution.Entry
-	o := &operation{name: "read the outbox of " + id}
-	err := s.do(ctx, o, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		pages := items.NewQueryItemsPager("SELECT * FROM c WHERE c.kind = @kind", azcosmos.NewPartitionKeyString(id), &azcosmos.QueryOptions{
-			PageSizeHint: listedPage, SessionToken: sessionOption(o.session),
-			QueryParameters: []azcosmos.QueryParameter{{Name: "@kind", Value: execution.KindOutbox}},
+	return readKind[execution.Entry](ctx, s.newRead(id), "read the outbox of", execution.KindOutbox)
+}
+
+// readKind reads all documents of one kind in an execution's partition.
+func readKind[T any](ctx context.Context, r *executionRead, name, kind string) ([]T, error) {
+	var all []T
+	err := r.do(ctx, operation{name: name}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		pages := items.NewQueryItemsPager("SELECT * FROM c WHERE c.kind = @kind", r.key(), &azcosmos.QueryOptions{
+			PageSizeHint: listedPage, SessionToken: sessionOption(r.session),
+			QueryParameters: []azcosmos.QueryParameter{{Name: "@kind", Value: kind}},
 		})
 		for n := 0; pages.More() && n < emptyPages; n++ {
 			page, err := pages.NextPage(ctx)
@@ -138,11 +119,11 @@ func (s *ExecutionStore) Outbox(ctx context.Context, id string) ([]execution.Ent
 				return err
 			}
 			for _, document := range page.Items {
-				var entry execution.Entry
-				if err := json.Unmarshal(document, &entry); err != nil {
-					return fmt.Errorf("decode: %w: %w", message.ErrRefused, err)
+				var one T
+				if err := unmarshal(document, &one); err != nil {
+					return err
 				}
-				entries = append(entries, entry)
+				all = append(all, one)
 			}
 		}
 		return nil
@@ -150,5 +131,5 @@ func (s *ExecutionStore) Outbox(ctx context.Context, id string) ([]execution.Ent
 	if err != nil {
 		return nil, err
 	}
-	return entries, nil
+	return all, nil
 }

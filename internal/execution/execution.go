@@ -126,6 +126,8 @@ type Entry struct {
 	Run         int    `json:"run"`
 	Part        string `json:"part,omitzero"` // of an orchestration: the execution that is to be begun
 
+	Reservations int `json:"reservations,omitzero"` // how often a relay has reserved the entry
+
 	// Notice is set on an entry that stands for a final state instead of a task.
 	Notice *Notice `json:"notice,omitzero"`
 }

@@ -19,6 +19,10 @@ import (
 // each part, and a batch takes a hundred operations.
 const MaxParts = 90
 
+// GroupSize is the number of children whose results share a document. With MaxParts, the
+// parent, its payloads, its outbox entries and eight further groups fill one batch.
+const GroupSize = 10
+
 // maxOrchestrationID leaves room for what a part's id adds.
 const maxOrchestrationID = message.MaxExecutionID - len(":89")
 

@@ -26,15 +26,24 @@ type Store interface {
 	// of them, and returns the execution's ETag: message.ErrExists if there is one.
 	Create(ctx context.Context, e Execution, entries ...Entry) (ETag, error)
 	Load(ctx context.Context, id string) (Stored, error)
+	// LoadState is Load for callers that need no payload: large ones are null.
+	LoadState(ctx context.Context, id string) (Stored, error)
+	// LoadLatest is Load, but confirms message.ErrNotFound at the primary replica. It
+	// therefore finds what another process has just created.
+	LoadLatest(ctx context.Context, id string) (Stored, error)
 	// Change applies a transition in one conditional patch, or message.ErrConflict.
 	Change(ctx context.Context, id string, change Change, unchanged ETag) (ETag, error)
 	// Join writes the end of a part into its orchestration in one conditional patch, and
 	// shows what stands then: message.ErrConflict unless the part stands there, at its
-	// place, and as running.
+	// place, and as running. Large payloads are null. With more than GroupSize children, the
+	// result may be the zero value while one of them is running.
 	Join(ctx context.Context, id string, j Joined, n Note) (Stored, error)
 	// Reopen applies a replay and writes the outbox entry of its run in one
 	// transactional batch, or neither: message.ErrConflict if what stands has changed.
 	Reopen(ctx context.Context, id string, change Change, entry Entry, unchanged ETag) (ETag, error)
+	// Reserve resets the age of an outbox entry, so that other relays skip it:
+	// message.ErrConflict if one of them reserved it since it was listed.
+	Reserve(ctx context.Context, entry Entry) error
 	// Sent removes an outbox entry; removing one that is gone is no error.
 	Sent(ctx context.Context, entry Entry) error
 	// Unsent lists outbox entries older than age by the store's clock: some hundred at

@@ -2,9 +2,7 @@ package orchestrator
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"oneeffect/internal/execution"
@@ -42,73 +40,10 @@ func (o *Orchestrator) followUp(ctx context.Context) (context.Context, context.C
 	return context.WithTimeout(context.WithoutCancel(ctx), o.SendTimeout)
 }
 
-// maxRelayed bounds one round of the relay.
-const maxRelayed = 100
-
-// Relay sends what a crash left in the outbox, until ctx ends. A round that has had
-// its fill is gone on with by the next: entries that cannot be sent keep none of
-// the others waiting.
-func (o *Orchestrator) Relay(ctx context.Context) error {
-	tick := time.NewTicker(o.RelayPeriod)
-	defer tick.Stop()
-	var from execution.Cursor
-	for {
-		var err error
-		if from, err = o.relay(ctx, from); err != nil && ctx.Err() == nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "relay", slog.Any("err", err))
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// relay is one round, from a cursor on; the next one goes on where it says.
-func (o *Orchestrator) relay(ctx context.Context, from execution.Cursor) (execution.Cursor, error) {
-	var errs []error
-	var oldest time.Duration
-	defer func() { o.Counters.waiting(ctx, oldest) }()
-	for relayed := 0; relayed < maxRelayed; {
-		entries, next, err := o.Store.Unsent(ctx, o.RelayAge, from)
-		if err != nil { // of the cursor too, if it has grown too old
-			return "", errors.Join(append(errs, fmt.Errorf("read the outbox: %w", err))...)
-		}
-		for _, entry := range entries {
-			if ctx.Err() != nil {
-				return from, errors.Join(errs...)
-			}
-			waited, err := o.resend(ctx, entry)
-			oldest, errs = max(oldest, waited), append(errs, err)
-		}
-		relayed += len(entries)
-		if from = next; from == "" {
-			break
-		}
-	}
-	return from, errors.Join(errs...)
-}
-
-// resend looks first: the ticket is the ETag that stands, and a run that has ended,
-// or that a later one has replaced, needs no task. An execution that stands at an
-// earlier run than its entry is an old version of it, at a replica that lags: the
-// entry stays, since it may be all that is left of the dispatch (E6). It says how long
-// the entry has waited.
-func (o *Orchestrator) resend(ctx context.Context, entry execution.Entry) (waited time.Duration, err error) {
-	stands, err := o.Store.Load(ctx, entry.ExecutionID)
-	if err != nil {
-		return 0, fmt.Errorf("load %s: %w", entry.ExecutionID, err)
-	}
-	for _, n := range stands.Execution.History {
-		if n.Run == entry.Run { // the note that began the run is the first
-			waited = stands.At.Sub(n.At)
-			break
-		}
-	}
-	return max(waited, 0), o.resendFor(ctx, entry, stands)
-}
-
+// resendFor sends an entry under the execution's current ETag. A run that has finished
+// or was replaced needs no task. An execution at an earlier run than its entry was read
+// from a replica that lags: the entry stays, since it may be all that is left of the
+// dispatch (E6).
 func (o *Orchestrator) resendFor(ctx context.Context, entry execution.Entry, stands execution.Stored) error {
 	e := stands.Execution
 	switch {

@@ -22,6 +22,7 @@ type index struct {
 	entries []*execution.Summary // oldest first
 	floor   time.Time            // a whole second
 	asOf    time.Time            // when the feed was read to its end last; zero: never
+	idle    idleFeed
 }
 
 func byAge(a, b *execution.Summary) int {
@@ -31,25 +32,20 @@ func byAge(a, b *execution.Summary) int {
 // nextSecond is the first whole second after t.
 func nextSecond(t time.Time) time.Time { return t.UTC().Truncate(time.Second).Add(time.Second) }
 
-// begin empties the index: from now on it holds what was created at a time or later.
-func (x *index) begin(floor time.Time) {
+// replace takes over the entries of an index that has just been loaded.
+func (x *index) replace(loaded *index, at time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.entries, x.floor, x.asOf = nil, nextSecond(floor), time.Time{}
+	x.entries, x.floor, x.asOf = loaded.entries, loaded.floor, at
 }
 
-// apply takes in a page of the feed; news is whether the index was as new as the
-// store before, so that the page is what has changed since.
-func (x *index) apply(page []execution.Summary) (news bool) {
+// apply adds a page of the feed.
+func (x *index) apply(page []execution.Summary) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if news = !x.asOf.IsZero(); len(page) == 0 {
-		return news
+	for _, s := range page {
+		x.put(&s) // a copy, so that one entry does not retain the page
 	}
-	for i := range page {
-		x.put(&page[i])
-	}
-	return news
 }
 
 func (x *index) put(s *execution.Summary) {
@@ -76,13 +72,11 @@ func (x *index) raise(floor time.Time) {
 	x.entries, x.floor = slices.Delete(x.entries, 0, kept), floor
 }
 
-// caughtUp notes that the feed was read to its end; first is whether that is so for the
-// first time since the index began.
-func (x *index) caughtUp(at time.Time) (first bool) {
+// caughtUp records that every partition was read up to the present.
+func (x *index) caughtUp(at time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	first, x.asOf = x.asOf.IsZero(), at
-	return first
+	x.asOf = at
 }
 
 // position is a place in the order of the index: before this one, newest first.

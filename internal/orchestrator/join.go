@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"oneeffect/internal/execution"
@@ -17,11 +18,11 @@ import (
 func (o *Orchestrator) fanOut(ctx context.Context, e execution.Execution, entries []execution.Entry) {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
-	for _, entry := range entries {
+	concurrently(entries, func(entry execution.Entry) {
 		if err := o.begin(ctx, e, entry); err != nil {
 			o.Log.LogAttrs(ctx, slog.LevelWarn, "part is left to the relay", slog.String("task", entry.Part), slog.Any("err", err))
 		}
-	}
+	})
 }
 
 // begin makes the execution of one part, sends its task, and then forgets the outbox
@@ -108,6 +109,9 @@ func (o *Orchestrator) joinUnseen(ctx context.Context, id string, part execution
 
 // conclude ends an orchestration whose last part has ended.
 func (o *Orchestrator) conclude(ctx context.Context, stands execution.Stored) error {
+	if stands.ETag == "" {
+		return nil // Store.Join saw a child that is still running
+	}
 	return o.whole(ctx, stands, stands.Execution.ExecutionID, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		change, d := execution.Conclude(e, now)
 		return change, d, nil
@@ -135,7 +139,7 @@ func (o *Orchestrator) whole(ctx context.Context, stands execution.Stored, id st
 		}
 		if stands.ETag == "" {
 			var err error
-			stands, err = o.Store.Load(ctx, id)
+			stands, err = o.Store.LoadState(ctx, id)
 			if errors.Is(err, message.ErrNotFound) && !gone {
 				err = fmt.Errorf("%w: not there, or not at this replica yet", message.ErrTransient)
 			}
@@ -152,7 +156,16 @@ func (o *Orchestrator) whole(ctx context.Context, stands execution.Stored, id st
 		if d == execution.NoOp {
 			return nil
 		}
-		_, err = o.Store.Change(ctx, id, change, stands.ETag)
+		if j, parts := change.Joined, stands.Execution.Tasks; j != nil && len(parts) > execution.GroupSize && parts[j.Index].Status == execution.Running {
+			// The parent's ETag does not cover the groups: only Join finds out which child was last.
+			note := change.Note
+			note.From, note.To = "", ""
+			if stands, err = o.Store.Join(ctx, id, *j, note); err == nil {
+				return o.conclude(ctx, stands)
+			}
+		} else {
+			_, err = o.Store.Change(ctx, id, change, stands.ETag)
+		}
 		if err == nil {
 			if d == execution.Transition {
 				o.Log.LogAttrs(ctx, slog.LevelInfo, "orchestration ended", slog.String("execution", id), slog.String("status", string(change.Status)))
@@ -172,28 +185,35 @@ func (o *Orchestrator) whole(ctx context.Context, stands execution.Stored, id st
 // ended is ended.
 func (o *Orchestrator) rejoin(ctx context.Context, stands execution.Stored) error {
 	e := stands.Execution
+	withPayloads := sync.OnceValues(func() (execution.Stored, error) { return o.Store.Load(ctx, e.ExecutionID) })
 	errs := []error{o.conclude(ctx, stands)}
 	for _, p := range e.Tasks {
 		if p.Status == execution.Completed || ctx.Err() != nil {
 			continue
 		}
-		stands, err := o.Store.Load(ctx, p.ExecutionID)
+		stands, err := o.Store.LoadState(ctx, p.ExecutionID)
 		switch {
 		case errors.Is(err, message.ErrNotFound):
-			errs = append(errs, o.begin(ctx, e, execution.PartEntry(e.ExecutionID, p.ExecutionID)))
+			parent, err := withPayloads()
+			if err == nil {
+				err = o.begin(ctx, parent.Execution, execution.PartEntry(e.ExecutionID, p.ExecutionID))
+			}
+			errs = append(errs, err)
 			continue
 		case err != nil:
 			errs = append(errs, err)
 			continue
 		}
-		errs = append(errs, o.joinPart(ctx, stands.Execution))
+		if child := stands.Execution; child.Status != p.Status || child.Run != p.Run {
+			errs = append(errs, o.joinPart(ctx, child))
+		}
 	}
 	return errors.Join(errs...)
 }
 
 // rejoinFailed looks after a FAILED orchestration whose parts may have recovered.
 func (o *Orchestrator) rejoinFailed(ctx context.Context, id string) error {
-	stands, err := o.Store.Load(ctx, id)
+	stands, err := o.Store.LoadState(ctx, id)
 	if errors.Is(err, message.ErrNotFound) {
 		return nil
 	}
@@ -205,7 +225,7 @@ func (o *Orchestrator) rejoinFailed(ctx context.Context, id string) error {
 
 // joinEnded joins an execution as it stands.
 func (o *Orchestrator) joinEnded(ctx context.Context, id string) error {
-	stands, err := o.Store.Load(ctx, id)
+	stands, err := o.Store.LoadState(ctx, id)
 	if err != nil {
 		return fmt.Errorf("load %s: %w", id, err)
 	}

@@ -27,7 +27,7 @@ const (
 	maxFilters  = 20
 	maxText     = 100
 	maxAfter    = 8 << 10
-	emptyPages  = 8 // of older executions: the store may find nothing on a page and go on
+	emptyPages  = 64 // of older executions: the store may find nothing on a page and go on
 )
 
 // The orders of a page.
@@ -65,6 +65,7 @@ func (o *Orchestrator) list(w http.ResponseWriter, r *http.Request) {
 	}
 	var page listed
 	if after.Below.IsZero() {
+		o.index.idle.refresh(r.Context())
 		page, err = o.newest(filter, text, after.Older, int(limit))
 	} else {
 		page, err = o.older(r.Context(), filter, after, int(limit))

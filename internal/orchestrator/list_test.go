@@ -183,7 +183,10 @@ type million struct {
 	read     chan struct{} // closed when its end has been read, and looked for again
 }
 
-func (m *million) Changed(_ context.Context, _ time.Time, _ string, limit int) ([]execution.Summary, string, bool, error) {
+func (m *million) Changed(_ context.Context, _ time.Time, after string, limit int) ([]execution.Summary, string, bool, error) {
+	if after == "" {
+		return nil, "live", true, nil // they arrive after startup
+	}
 	var page []execution.Summary
 	for ; len(page) < limit && m.at < 1_000_000; m.at++ {
 		page = append(page, execution.Summary{
@@ -196,7 +199,7 @@ func (m *million) Changed(_ context.Context, _ time.Time, _ string, limit int) (
 			close(m.read)
 		}
 	}
-	return page, "", len(page) == 0, nil
+	return page, after, len(page) == 0, nil
 }
 
 func (m *million) Older(context.Context, time.Time, execution.Filter, string, int) ([]execution.Summary, string, error) {
@@ -214,7 +217,7 @@ func TestTheIndexIsBoundedAndHoldsTheNewest(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- o.Follow(ctx) }()
 		synctest.Wait()
-		time.Sleep(time.Millisecond)
+		time.Sleep(o.FollowPeriod + time.Millisecond)
 		seen := 0
 		for next := "/v1/executions?limit=200"; next != ""; {
 			w := httptest.NewRecorder()

@@ -27,6 +27,10 @@ type Orchestrator struct {
 	DeadLetters     DeadLetters   // of the queue of tasks
 	ReconcileAge    time.Duration // an execution that runs for longer is looked at, and its task sent again (X)
 	ReconcilePeriod time.Duration
+	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
+
+	// TypeStates reports the task types that workers defer. It may be nil.
+	TypeStates func(context.Context) (message.TypeStates, error)
 
 	Attached func(context.Context) error // nil error: events are received; nil: nobody asks
 
@@ -36,6 +40,10 @@ type Orchestrator struct {
 	ReplaySettle time.Duration // no sooner after a failure of unknown outcome is another run begun
 	FollowPeriod time.Duration // how often the change feed is read when nothing changes
 	FollowWindow time.Duration // how far back the index of the newest executions begins
+
+	// Watched reports whether Changed has subscribers, in which case the change feed does
+	// not back off. It may be nil.
+	Watched func() bool
 
 	// Changed is told of executions that have changed, once the index is as new as the
 	// store; an empty page, when it has become so: any may have. It must not wait. nil:

@@ -1,15 +1,12 @@
 package orchestrator
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
-	mathrand "math/rand/v2"
 	"slices"
-	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 
@@ -18,95 +15,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ReconcileBudget bounds one round of the reconciler; each of its three parts has a
-// third of it.
-const ReconcileBudget = time.Minute
-
-const (
-	maxLooked = 500 // executions or dead letters of one part of one round
-	deadPage  = 100 // dead letters asked for at once
-
-	// Nothing promises that a later dead letter has a larger number, and where a queue
-	// is partitioned it has none: from time to time all of them are looked at.
-	rewind = 12 // rounds
-)
-
-// Reconcile heals what no event did, until ctx ends: it reads the claims of
-// executions that a dead letter is about (E4), that have been running for long (E5),
-// or that are FAILED (E4). Any number of processes may do so at once: whatever is
-// written is written on the condition that nothing has changed, and what is sent
-// twice is run once.
-func (o *Orchestrator) Reconcile(ctx context.Context) error {
-	r := reconciler{Orchestrator: o}
-	for {
-		r.round(ctx)
-		// Replicas that start together do not stay together.
-		if message.Pause(ctx, o.ReconcilePeriod-mathrand.N(o.ReconcilePeriod/8+1)) != nil {
-			return nil
-		}
-	}
-}
-
-// reconciler is one Reconcile and how far it has come.
-type reconciler struct {
-	*Orchestrator
-	rounds  int
-	letters int64            // the first dead letter that was not looked at
-	running execution.Cursor // in the listing of old executions
-	failed  execution.Cursor // in the listing of failed ones
-}
-
-func (r *reconciler) round(ctx context.Context) {
-	for _, part := range []struct {
-		what string
-		do   func(context.Context) error
-	}{
-		{"dead letters", r.lookAtDeadLetters},
-		{"old executions", r.lookAtOld},
-		{"failed executions", r.lookAtFailed},
-	} {
-		bounded, cancel := context.WithTimeout(ctx, ReconcileBudget/3)
-		if err := part.do(bounded); err != nil && ctx.Err() == nil {
-			r.Log.LogAttrs(ctx, slog.LevelWarn, "reconcile", slog.String("part", part.what), slog.Any("err", err))
-		}
-		cancel()
-	}
-}
-
-// lookAtDeadLetters goes on where the last round ended. One that comes to nothing,
-// because the store does not answer, is where the next round begins.
-func (r *reconciler) lookAtDeadLetters(ctx context.Context) error {
-	if r.rounds%rewind == 0 {
-		r.letters = 0
-	}
-	r.rounds++
-	for looked := 0; looked < maxLooked; {
-		page, err := r.DeadLetters.Browse(ctx, r.letters, deadPage)
-		if err != nil {
-			return err
-		}
-		for _, d := range page {
-			err := r.lookAtDeadLetter(ctx, d)
-			if errors.Is(err, message.ErrRefused) || errors.Is(err, errLaterRun) { // the next look will see no more
-				r.Log.LogAttrs(ctx, slog.LevelWarn, "reconcile", slog.String("message", d.MessageID), slog.Any("err", err))
-			} else if err != nil {
-				return fmt.Errorf("dead letter %s: %w", d.MessageID, err)
-			}
-			r.letters = d.Sequence + 1
-		}
-		if looked += len(page); len(page) < deadPage {
-			break
-		}
-	}
-	return nil
-}
-
 // innocent are the reasons that say nothing about an execution.
 var innocent = []string{message.IdempotencyKeyReused, message.InvalidMessage, message.TooOld}
 
 // errLaterRun: a replica does not know the run yet, or nobody does, as after a restore of
-// the store. Whichever it is, those behind it do not wait, and it is looked at again when
-// all are.
+// the store. Whichever it is, those behind it do not wait, and the next sweep checks it again.
 var errLaterRun = errors.New("it is of a run that has not begun")
 
 // lookAtDeadLetter takes a dead letter for a hint (E4). One that nobody can read is
@@ -124,7 +37,7 @@ func (r *reconciler) lookAtDeadLetter(ctx context.Context, d DeadLetter) error {
 		}
 		task.ExecutionID = d.CorrelationID
 	}
-	stands, err := r.Store.Load(ctx, task.ExecutionID)
+	stands, err := r.Store.LoadState(ctx, task.ExecutionID)
 	switch {
 	case errors.Is(err, message.ErrNotFound):
 		return nil
@@ -160,43 +73,9 @@ func reasonOf(d DeadLetter) string {
 	return d.Reason
 }
 
-// lookAtOld looks at executions that have been running for long (E5). The listing is
-// gone on with by the next round, whatever became of this one's executions.
-func (r *reconciler) lookAtOld(ctx context.Context) error {
-	const ever = 100 * 365 * 24 * time.Hour
-	var failed error
-	for looked := 0; looked < maxLooked && ctx.Err() == nil; {
-		ids, next, err := r.Store.Unchanged(ctx, execution.Running, r.ReconcileAge, ever, r.running)
-		r.running = next // the beginning, after an error: a cursor may have grown too old
-		if err != nil {
-			return err
-		}
-		failed = cmp.Or(failed, each(ctx, ids, r.lookAtOldOne))
-		if looked += len(ids); next == "" {
-			break
-		}
-	}
-	return failed
-}
-
-// each looks at every execution, and says how the first failed and how many did.
-func each(ctx context.Context, ids []string, look func(context.Context, string) error) error {
-	var first error
-	failed := 0
-	for _, id := range ids {
-		if err := look(ctx, id); err != nil {
-			first = cmp.Or(first, err)
-			failed++
-		}
-	}
-	if first != nil {
-		return fmt.Errorf("%d of %d executions are left to another round, the first since: %w", failed, len(ids), first)
-	}
-	return nil
-}
-
+// lookAtOldOne checks an execution that has been running for long (E5).
 func (r *reconciler) lookAtOldOne(ctx context.Context, id string) error {
-	stands, err := r.Store.Load(ctx, id)
+	stands, err := r.Store.LoadState(ctx, id)
 	switch {
 	case errors.Is(err, message.ErrNotFound):
 		return nil
@@ -204,6 +83,9 @@ func (r *reconciler) lookAtOldOne(ctx context.Context, id string) error {
 		return err
 	case stands.Execution.Status != execution.Running:
 		return nil
+	case !stands.Execution.RunAt.IsZero() && stands.At.Before(stands.Execution.RunAt.Add(r.ReconcileAge)):
+		_, err := r.cancelWithWhole(ctx, stands.Execution)
+		return err // its age counts from runAt
 	case len(stands.Execution.Tasks) > 0:
 		return r.rejoin(ctx, stands)
 	}
@@ -226,7 +108,7 @@ func (r *reconciler) cancelWithWhole(ctx context.Context, part execution.Executi
 	if part.Orchestration == "" {
 		return false, nil
 	}
-	whole, err := r.Store.Load(ctx, part.Orchestration)
+	whole, err := r.Store.LoadState(ctx, part.Orchestration)
 	if errors.Is(err, message.ErrNotFound) {
 		return false, nil // not at this replica, or older than the store keeps
 	}
@@ -234,19 +116,6 @@ func (r *reconciler) cancelWithWhole(ctx context.Context, part execution.Executi
 		return false, err
 	}
 	return true, r.cancelPart(ctx, whole.Execution, part.ExecutionID, whole.Execution.CancelledBy())
-}
-
-// lookAtFailed looks whether a FAILED execution's claim is COMPLETED (E4): an
-// operator's word that was cut off between the two, or an event that was lost. It
-// takes a hundred a round, in turn. A claim is forgotten some time after its last
-// write, and what was never written to later than that is not found either.
-func (r *reconciler) lookAtFailed(ctx context.Context) error {
-	ids, next, err := r.Store.Unchanged(ctx, execution.Failed, 0, 2*r.Claims.Keep, r.failed)
-	r.failed = next
-	if err != nil {
-		return err
-	}
-	return each(ctx, ids, r.recover)
 }
 
 // recover completes a failed execution if its claim is completed.
@@ -322,6 +191,12 @@ func failedBy(c claim.Claim) message.Event {
 // crash between the two costs the wait until the next time.
 func (r *reconciler) redispatch(ctx context.Context, stands execution.Stored) error {
 	e := stands.Execution
+	// A deferred task waits in the queue without a claim, and a resend would double it. The
+	// deadline limits how long a type that always defers can hide a task that was lost.
+	states, err := r.typeStates()
+	if err != nil || states.Paused(e.Type) || states.Defers(e.Type) && stands.At.Before(e.Deadline) {
+		return err
+	}
 	var before *execution.Redispatch
 	counted, err := r.Store.Redispatched(ctx, e.ExecutionID)
 	switch {
@@ -334,6 +209,11 @@ func (r *reconciler) redispatch(ctx context.Context, stands execution.Stored) er
 	if !due {
 		return nil
 	}
+	withPayload, err := r.Store.Load(ctx, e.ExecutionID)
+	if err != nil {
+		return err
+	}
+	e.Payload = withPayload.Execution.Payload
 	err = r.Store.Redispatch(ctx, next, counted.ETag)
 	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict) {
 		return nil // another process counts it, and sends

@@ -132,23 +132,26 @@ var ofExecutions = []variant{
 		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
 	},
 	{
-		"E4", "the failed ones behind the first hundred are never looked at", "orchestrator/reconcile.go",
+		"E4", "the failed ones behind the first hundred are never looked at", "orchestrator/sweep.go",
 		`	r.failed = next
 `, `	_ = next
 `,
 		"orchestrator.TestFailedExecutionsAreLookedAtInTurn",
 	},
 	{
-		"E4", "a dead letter is forgotten while the store is away", "orchestrator/reconcile.go",
-		`				return fmt.Errorf("dead letter %s: %w", d.MessageID, err)
-`, `				r.Log.Warn(err.Error())
-`,
+		"E4", "a dead letter is forgotten while the store is away", "orchestrator/sweep.go",
+		`if err == nil && len(r.checked) < maxRemembered {`, `if len(r.checked) < maxRemembered {`,
 		"orchestrator.TestADeadLetterIsNotForgottenWhileTheStoreIsAway",
 	},
 	{
-		"E4", "a dead letter that nothing fits keeps the others waiting", "orchestrator/reconcile.go",
+		"E4", "a dead letter that nothing fits keeps the others waiting", "orchestrator/sweep.go",
 		`errors.Is(err, message.ErrRefused) || errors.Is(err, errLaterRun) {`, `errors.Is(err, message.ErrRefused) {`,
-		"orchestrator.TestADeadLetterThatNothingFitsKeepsNoOtherWaiting",
+		"orchestrator.TestReconcile_ReachesDeepAndLateDeadLetters",
+	},
+	{
+		"E1", "a child's first result bypasses its group", "orchestrator/join.go",
+		`len(parts) > execution.GroupSize &&`, `len(parts) > execution.MaxParts &&`,
+		"orchestrator.TestFanOut_GroupsJoinOnceUnderFaults",
 	},
 	{
 		"E5", "what is alive is sent again too", "orchestrator/reconcile.go",
@@ -184,8 +187,8 @@ var ofExecutions = []variant{
 		"orchestrator.TestTheRelaySendsWhatTheQueueDidNotTake",
 	},
 	{
-		"E6", "the relay begins with the same hundred every time", "orchestrator/dispatch.go",
-		`if from, err = o.relay(ctx, from); err`, `if _, err = o.relay(ctx, from); err`,
+		"E6", "the relay begins with the same hundred every time", "orchestrator/relay.go",
+		`from = o.drainOutbox(ctx, from, &round)`, `_ = o.drainOutbox(ctx, from, &round)`,
 		"orchestrator.TestWhatCannotBeSentKeepsNothingElseWaiting",
 	},
 	{

@@ -26,6 +26,7 @@ type Config struct {
 	Listen         string
 	Evidence       string
 	Slots          int
+	ReconcileRU    int
 	MaxMessage     int
 	MaxSubscribers int
 
@@ -53,7 +54,7 @@ func Defaults() Config {
 		SettleTimeout: 10 * time.Second, SendTimeout: 20 * time.Second, Grace: 90 * time.Second,
 		Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, Keep: 30 * 24 * time.Hour,
 		RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second,
-		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute,
+		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute, ReconcileRU: orchestrator.DefaultReconcileRU,
 		FollowPeriod: time.Second, FollowWindow: 24 * time.Hour, ReplaySettle: 21 * time.Minute,
 	}
 }
@@ -67,6 +68,7 @@ type setting[T any] struct {
 func (c *Config) limits() []setting[int] {
 	return []setting[int]{
 		{&c.Slots, "slots", "number of completion events to handle concurrently"},
+		{&c.ReconcileRU, "reconcile-ru", "Cosmos DB request units per second that the reconciler of each replica may spend"},
 		{&c.MaxMessage, "max-message", "maximum size of a task message in bytes; Service Bus Standard accepts 256 KiB including headers"},
 		{&c.MaxSubscribers, "max-subscribers", "maximum number of browsers that receive live dashboard updates"},
 	}
@@ -84,8 +86,8 @@ func (c *Config) durations() []setting[time.Duration] {
 		{&c.RelayPeriod, "relay-period", "interval between checks of the outbox"},
 		{&c.ReconcileAge, "reconcile-age", "age at which the reconciler checks a running execution, and resends its task if no worker has it"},
 		{&c.ReconcilePeriod, "reconcile-period", "interval between reconciler rounds"},
-		{&c.FollowPeriod, "follow-period", "interval between reads of the change feed, which updates the execution list"},
-		{&c.FollowWindow, "follow-window", "how much history to load into the sorted execution list at startup"},
+		{&c.FollowPeriod, "follow-period", "interval between reads of the change feed, which updates the execution list; up to 32 times longer while idle"},
+		{&c.FollowWindow, "follow-window", "maximum history to load into the sorted execution list at startup; a busy database loads less"},
 		{&c.ReplaySettle, "replay-settle", "minimum time between a failure with unknown outcome and its replay; a call timeout over 55s is added"},
 	}
 }

@@ -60,6 +60,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		return nil, errors.Join(err, s.Close(context.Background()))
 	}
 	s.Orchestrator.Changed = s.dashboard.Live.Publish
+	s.Orchestrator.Watched = s.dashboard.Live.Watched
 	return s, nil
 }
 
@@ -80,7 +81,7 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 			Terms: claim.Terms{Lease: cfg.Lease, ChallengerMargin: cfg.ChallengerMargin, Keep: cfg.Keep},
 		},
 		SendTimeout: cfg.SendTimeout, RelayAge: cfg.RelayAge, RelayPeriod: cfg.RelayPeriod, MaxMessage: cfg.MaxMessage,
-		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod,
+		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod, ReconcileRU: cfg.ReconcileRU, TypeStates: db.Types().States,
 		ReplaySettle: cfg.ReplaySettle, FollowPeriod: cfg.FollowPeriod, FollowWindow: cfg.FollowWindow,
 		Log: s.deps.Log, Counters: counters,
 	}

@@ -1,0 +1,149 @@
+package cosmos
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"golang.org/x/sync/errgroup"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+const (
+	feedConcurrency = 8  // partitions read at once; a page can have 4 MB
+	minFeedPage     = 50 // items requested per partition
+
+	// A busy partition never returns an empty page. It has been read to the present once a
+	// page that is not full ends with an item this recent.
+	feedPresent = 2 * time.Second
+)
+
+// feedPosition is a position in the change feed of one physical partition. The SDK's own
+// continuation is not used: it reads partitions one by one, cannot report that all of them
+// were visited, and fails for good after a split into more than eight.
+type feedPosition struct {
+	Range azcosmos.FeedRange
+	ETag  string // empty before the first response
+	Done  bool   // read to the present in the current sweep
+}
+
+// feedStart is where a change feed request starts.
+type feedStart struct {
+	etag  string
+	since time.Time
+}
+
+// setHeaders writes the date with GMT, as HTTP requires; the SDK would write UTC.
+func (s *feedStart) setHeaders(r *http.Request) {
+	switch {
+	case s == nil || !strings.HasSuffix(r.URL.Path, "/docs"):
+	case s.etag != "":
+		r.Header.Set("If-None-Match", s.etag)
+	default:
+		r.Header.Set("If-Modified-Since", s.since.UTC().Format(http.TimeFormat))
+	}
+}
+
+// Changed reads one page from each partition that the current sweep has not finished. end
+// reports that the sweep is complete. It fails only if no partition made progress.
+func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error) {
+	var positions []feedPosition
+	if after == "" {
+		positions, err = s.followSplits(ctx, []feedPosition{{Range: azcosmos.FeedRange{MaxExclusive: "FF"}}})
+	} else {
+		err = unmarshal([]byte(after), &positions)
+	}
+	if err != nil {
+		return nil, "", false, err
+	}
+	page, progress, failed := s.readPartitions(ctx, positions, since, limit)
+	if failed != nil { // after a 410 the SDK has refreshed its ranges
+		before := len(positions)
+		if positions, err = s.followSplits(ctx, positions); err != nil {
+			return nil, "", false, err
+		}
+		if !progress && len(positions) == before {
+			return nil, "", false, failed
+		}
+	}
+	if end = !slices.ContainsFunc(positions, func(p feedPosition) bool { return !p.Done }); end {
+		for i := range positions {
+			positions[i].Done = false
+		}
+	}
+	text, err := encode(positions)
+	return page, string(text), end, err
+}
+
+// followSplits returns one position per current partition. Children continue from the
+// position of their parent.
+func (s *ExecutionStore) followSplits(ctx context.Context, old []feedPosition) (positions []feedPosition, err error) {
+	err = s.d.onItems(ctx, &operation{name: "read the partitions of executions"}, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		ranges, err := items.ReadFeedRanges(ctx, nil)
+		for _, r := range ranges {
+			i := slices.IndexFunc(old, func(p feedPosition) bool {
+				return p.Range.MinInclusive <= r.MinInclusive && cmp.Or(r.MaxExclusive, "FF") <= cmp.Or(p.Range.MaxExclusive, "FF")
+			})
+			if i < 0 {
+				return fmt.Errorf("%w: partitions were merged", message.ErrRefused)
+			}
+			positions = append(positions, feedPosition{Range: r, ETag: old[i].ETag, Done: old[i].Done})
+		}
+		return err
+	})
+	return positions, err
+}
+
+func (s *ExecutionStore) readPartitions(ctx context.Context, positions []feedPosition, since time.Time, limit int) (page []execution.Summary, progress bool, failed error) {
+	var pending []*feedPosition
+	for i := range positions {
+		if !positions[i].Done {
+			pending = append(pending, &positions[i])
+		}
+	}
+	pages, succeeded := make([][]execution.Summary, len(pending)), make([]bool, len(pending))
+	var group errgroup.Group
+	group.SetLimit(feedConcurrency)
+	for i, p := range pending {
+		group.Go(func() (err error) {
+			pages[i], err = s.readPartition(ctx, p, since, max(limit/len(pending), min(limit, minFeedPage)))
+			succeeded[i] = err == nil
+			return err
+		})
+	}
+	failed = group.Wait()
+	return slices.Concat(pages...), slices.Contains(succeeded, true), failed
+}
+
+// readPartition reads one page, and advances p if it succeeds.
+func (s *ExecutionStore) readPartition(ctx context.Context, p *feedPosition, since time.Time, limit int) (page []execution.Summary, err error) {
+	o := &operation{name: "read the change feed of executions", feed: &feedStart{p.ETag, since}}
+	err = s.d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		response, err := items.ReadChangeFeed(ctx, &azcosmos.ChangeFeedOptions{MaxItemCount: int32(limit), FeedRange: &p.Range})
+		if err != nil {
+			return err
+		}
+		if response.FeedRange == nil || *response.FeedRange != p.Range {
+			return errors.New("the partition was split or merged")
+		}
+		if page, err = summaries(response.Items); err != nil {
+			return err
+		}
+		n := len(response.Items)
+		p.ETag, p.Done = cmp.Or(string(response.ETag), p.ETag), n == 0
+		if 0 < n && n < limit {
+			behind, err := age(response.RawResponse.Header, response.Items[n-1])
+			p.Done = err == nil && behind <= feedPresent
+		}
+		return nil
+	})
+	return page, err
+}

@@ -1,0 +1,106 @@
+package cosmos
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// Load reads an execution, no older than this process has seen it.
+func (s *ExecutionStore) Load(ctx context.Context, id string) (execution.Stored, error) {
+	r := s.newRead(id)
+	return r.run(ctx, r.readMain, r.readPartGroups, r.readPayloads)
+}
+
+// LoadState is Load without the payloads that are stored separately.
+func (s *ExecutionStore) LoadState(ctx context.Context, id string) (execution.Stored, error) {
+	r := s.newRead(id)
+	return r.run(ctx, r.readMain, r.readPartGroups)
+}
+
+// LoadLatest is Load for an execution that another process may just have created.
+func (s *ExecutionStore) LoadLatest(ctx context.Context, id string) (execution.Stored, error) {
+	stored, err := s.Load(ctx, id)
+	if !errors.Is(err, message.ErrNotFound) {
+		return stored, err
+	}
+	r := s.newRead(id)
+	return r.run(ctx, r.askPrimary, r.readMain, r.readPartGroups, r.readPayloads)
+}
+
+// executionRead assembles an execution from its documents. Each request carries the
+// session token of the one before, so no document is older than the previous one.
+type executionRead struct {
+	store       *ExecutionStore
+	id, session string
+
+	doc  executionDocument
+	etag execution.ETag
+	at   time.Time
+}
+
+func (s *ExecutionStore) newRead(id string) *executionRead {
+	return &executionRead{store: s, id: id, session: s.d.sessions.of(id)}
+}
+
+func (r *executionRead) key() azcosmos.PartitionKey { return azcosmos.NewPartitionKeyString(r.id) }
+
+func (r *executionRead) do(ctx context.Context, o operation, send func(context.Context, *azcosmos.ContainerClient) error) error {
+	o.id, o.session = r.id, r.session
+	err := r.store.d.onItems(ctx, &o, containerExecutions, send)
+	r.store.d.sessions.advance(r.id, r.session, o.session)
+	r.session = o.session
+	return err
+}
+
+func (r *executionRead) run(ctx context.Context, steps ...func(context.Context) error) (execution.Stored, error) {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return execution.Stored{}, err
+		}
+	}
+	return execution.Stored{Execution: r.doc.Execution, ETag: r.etag, At: r.at}, nil
+}
+
+func (r *executionRead) readMain(ctx context.Context) error {
+	return r.do(ctx, operation{name: "load execution"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		response, err := items.ReadItem(ctx, r.key(), r.id, &azcosmos.ItemOptions{SessionToken: sessionOption(r.session)})
+		if err != nil {
+			return err
+		}
+		return r.decodeMain(response)
+	})
+}
+
+func (r *executionRead) decodeMain(response azcosmos.ItemResponse) error {
+	r.etag = execution.ETag(response.ETag)
+	r.at, _ = http.ParseTime(response.RawResponse.Header.Get("Date")) // zero without one
+	if err := decode(response.Value, &r.doc, &r.doc.Unknown); err != nil {
+		return err
+	}
+	r.doc.respell(r.doc.Numbers)
+	return nil
+}
+
+// askPrimary sends a patch whose ETag matches nothing. A read may be served by a replica
+// that lags, but a write is decided by the primary: its 404 is final, and its 412 carries
+// a session token with which a read finds the execution.
+func (r *executionRead) askPrimary(ctx context.Context) error {
+	var nothing azcosmos.PatchOperations
+	nothing.AppendIncrement("/run", 0)
+	err := r.do(ctx, operation{name: "load execution"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		_, err := items.PatchItem(ctx, r.key(), r.id, nothing, &azcosmos.ItemOptions{IfMatchEtag: new(azcore.ETag(`"00000000-0000-0000-0000-000000000000"`))})
+		return err
+	})
+	if errors.Is(err, message.ErrConflict) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,177 @@
+package cosmos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// A patch is charged for the whole document, so joining n children into one parent costs
+// n². Only the first execution.GroupSize children are therefore joined into the parent.
+// Each further group has a small document with one write-once slot per child. A later
+// result, after a replay, is written to the parent and takes precedence.
+//
+// The join that fills a group reads all groups with its own session token. The last such
+// join sees every result.
+
+const (
+	partGroupPrefix = "~parts:"
+	kindPartGroup   = "parts"
+)
+
+type partGroup struct {
+	companion
+	First   int           `json:"first"`   // index of the child in the first slot
+	Results []*partResult `json:"results"` // nil: still running
+}
+
+type partResult struct {
+	Status execution.Status `json:"status"`
+	Run    int              `json:"run"`
+	Ref    string           `json:"resultRef,omitzero"`
+	Digest string           `json:"resultDigest,omitzero"`
+	Reason string           `json:"reason,omitzero"`
+	Note   execution.Note   `json:"note,omitzero"`
+}
+
+func partGroupID(index int) string { return partGroupPrefix + strconv.Itoa(index/execution.GroupSize) }
+
+func (d *executionDocument) newPartGroups() ([][]byte, error) {
+	var groups [][]byte
+	for first := execution.GroupSize; first < len(d.Tasks); first += execution.GroupSize {
+		group, err := encode(partGroup{
+			companion: companionOf(d.Execution, partGroupID(first), kindPartGroup),
+			First:     first, Results: make([]*partResult, min(execution.GroupSize, len(d.Tasks)-first)),
+		})
+		if err != nil {
+			return nil, err
+		}
+		groups = append(groups, group)
+	}
+	d.PartGroups = len(groups)
+	return groups, nil
+}
+
+// Join records a child's first result in one conditional patch, without reading first.
+// It returns the parent, or the zero value if it already knows of a running sibling.
+func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined, n execution.Note) (execution.Stored, error) {
+	name := "join " + j.Part.ExecutionID + " into"
+	if err := message.CheckExecutionID(j.Part.ExecutionID); err != nil { // it is quoted in a condition
+		return execution.Stored{}, fmt.Errorf("%s %s: %w: %w", name, id, message.ErrRefused, err)
+	}
+	r := s.newRead(id)
+	if j.Index >= execution.GroupSize && j.Part.ExecutionID == id+":"+strconv.Itoa(j.Index) {
+		full, err := r.joinGroup(ctx, name, j, n)
+		if full {
+			return r.run(ctx, r.readMain, r.readPartGroups)
+		}
+		if !errors.Is(err, message.ErrNotFound) { // a parent of format version 1 has no groups
+			return execution.Stored{}, err
+		}
+	}
+	var p patching
+	part := "c.tasks[" + strconv.Itoa(j.Index) + "]"
+	p.SetCondition("FROM c WHERE " + part + ".executionId = '" + j.Part.ExecutionID + "' AND " + part + ".status = '" + string(execution.Running) + "'")
+	p.join(j)
+	p.note(n)
+	if err := r.patch(ctx, name, id, p, r.decodeMain); err != nil {
+		return execution.Stored{}, err
+	}
+	running := slices.IndexFunc(r.doc.Tasks, func(p execution.Part) bool { return p.Status == execution.Running })
+	if r.doc.PartGroups > 0 && 0 <= running && running < execution.GroupSize {
+		return execution.Stored{}, nil
+	}
+	return r.run(ctx, r.readPartGroups)
+}
+
+func (r *executionRead) joinGroup(ctx context.Context, name string, j execution.Joined, n execution.Note) (full bool, err error) {
+	var p patching
+	slot := strconv.Itoa(j.Index % execution.GroupSize)
+	p.SetCondition("FROM c WHERE IS_NULL(c.results[" + slot + "])")
+	p.set("/results/"+slot, partResult{Status: j.Part.Status, Run: j.Part.Run, Ref: j.Part.Ref, Digest: j.Part.Digest, Reason: j.Part.Reason, Note: n})
+	var group partGroup
+	err = r.patch(ctx, name, partGroupID(j.Index), p, func(response azcosmos.ItemResponse) error { return unmarshal(response.Value, &group) })
+	return err == nil && !slices.Contains(group.Results, nil), err
+}
+
+// patch changes one document of the partition and passes the result to read.
+func (r *executionRead) patch(ctx context.Context, name, item string, p patching, read func(azcosmos.ItemResponse) error) error {
+	if p.failed != nil {
+		return fmt.Errorf("%s %s: %w", name, r.id, p.failed)
+	}
+	return r.do(ctx, operation{name: name, write: true}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		response, err := items.PatchItem(ctx, r.key(), item, p.PatchOperations, &azcosmos.ItemOptions{EnableContentResponseOnWrite: true})
+		if err := versioned(response.ETag, err); err != nil {
+			return err
+		}
+		if len(response.Value) == 0 {
+			return errors.New("the response has no document") // to be read back like a lost one
+		}
+		return read(response)
+	})
+}
+
+// readPartGroups merges the groups into the parent.
+func (r *executionRead) readPartGroups(ctx context.Context) error {
+	if r.doc.PartGroups == 0 {
+		return nil
+	}
+	groups, err := readKind[partGroup](ctx, r, "load the child results of", kindPartGroup)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(groups, func(a, b partGroup) int { return a.First - b.First })
+	merged := 0
+	for _, group := range groups {
+		for slot, result := range group.Results {
+			if i := group.First + slot; result != nil && 0 <= i && i < len(r.doc.Tasks) {
+				r.doc.merge(i, *result)
+				merged++
+			}
+		}
+	}
+	if status := r.doc.Status; merged > 0 && (status == execution.Running || status == execution.Cancelled) {
+		r.etag = execution.ETag(strings.TrimSuffix(string(r.etag), `"`) + progressMark + strconv.Itoa(merged) + `"`)
+	}
+	if len(groups) < r.doc.PartGroups {
+		return r.missing(partGroupPrefix + "N")
+	}
+	return nil
+}
+
+func (d *executionDocument) merge(i int, result partResult) {
+	if p := &d.Tasks[i]; p.Status == execution.Running {
+		p.Status, p.Run, p.Ref, p.Digest, p.Reason = result.Status, result.Run, result.Ref, result.Digest, result.Reason
+	}
+	if result.Note == (execution.Note{}) {
+		return
+	}
+	at := slices.IndexFunc(d.History, func(n execution.Note) bool {
+		return n.To == execution.Completed || n.To == execution.Failed || n.To != execution.Running && n.At.After(result.Note.At)
+	})
+	if at < 0 {
+		at = len(d.History)
+	}
+	d.History = slices.Insert(d.History, at, result.Note)
+}
+
+// progressMark joins the parent's ETag and the number of results in its groups. API
+// clients thus get a new ETag for every result, although the parent did not change.
+const progressMark = "~"
+
+// ifUnchanged is the condition of a write to an execution's own document.
+func ifUnchanged(etag execution.ETag) (*azcore.ETag, error) {
+	if own, _, marked := strings.Cut(string(etag), progressMark); marked {
+		return ifMatch(own + `"`)
+	}
+	return ifMatch(string(etag))
+}

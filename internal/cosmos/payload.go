@@ -1,0 +1,153 @@
+package cosmos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// maxInlinePayload is the size in bytes above which payloads get their own document.
+// Every patch is charged for the whole document; below about 6 KB a second document
+// costs more than it saves.
+const maxInlinePayload = 8 << 10
+
+const (
+	payloadID   = "~payload" // no execution ID contains "~"
+	kindPayload = "payload"
+)
+
+// executionDocument is an execution as it is stored.
+type executionDocument struct {
+	execution.Execution
+	Numbers []string `json:"payloadNumbers,omitzero"` // the spellings of each inline payload
+
+	// These require format version 2.
+	SeparatePayload bool `json:"separatePayload,omitzero"`
+	PartGroups      int  `json:"partGroups,omitzero"` // the number of partGroup documents
+}
+
+// companion heads a document that is created with an execution, in its partition.
+type companion struct {
+	ID          string `json:"id"`
+	ExecutionID string `json:"executionId"`
+	Kind        string `json:"kind"`
+	TTL         int64  `json:"ttl"`
+}
+
+// companionOf retains the document as long as an execution that changes at its notAfter.
+func companionOf(e execution.Execution, id, kind string) companion {
+	life := executionRetention + max(e.NotAfter.Sub(e.CreatedAt), 0)
+	return companion{ID: id, ExecutionID: e.ExecutionID, Kind: kind, TTL: int64(life / time.Second)}
+}
+
+// payloadDocument has the payload of a task, or those of a fan-out. It never changes.
+type payloadDocument struct {
+	companion
+	Payloads []jsontext.Value `json:"payloads"`
+	Numbers  []string         `json:"payloadNumbers,omitzero"`
+}
+
+// payloads points at the execution's payload, or at those of its children.
+func (d *executionDocument) payloads() []*jsontext.Value {
+	if len(d.Tasks) == 0 {
+		return []*jsontext.Value{&d.Payload}
+	}
+	all := make([]*jsontext.Value, len(d.Tasks))
+	for i := range d.Tasks {
+		all[i] = &d.Tasks[i].Payload
+	}
+	return all
+}
+
+func (d *executionDocument) respell(numbers []string) {
+	for i, payload := range d.payloads() {
+		if i < len(numbers) {
+			*payload = respell(*payload, numbers[i])
+		}
+	}
+}
+
+// documents encodes a new execution and its companions.
+func (s *ExecutionStore) documents(ctx context.Context, e execution.Execution) (main []byte, companions [][]byte, err error) {
+	e.Tasks = slices.Clone(e.Tasks)
+	d, size := executionDocument{Execution: e}, 0
+	for _, payload := range d.payloads() {
+		d.Numbers, size = append(d.Numbers, spellings(*payload)), size+len(*payload)
+	}
+	if slices.Max(d.Numbers) == "" {
+		d.Numbers = nil
+	}
+	format := Format1 // a small execution is the same in both versions
+	if size > maxInlinePayload || len(e.Tasks) > execution.GroupSize {
+		if format, err = s.d.Format(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+	if format >= Format2 {
+		if companions, err = d.newPartGroups(); err != nil {
+			return nil, nil, err
+		}
+	}
+	if format >= Format2 && size > maxInlinePayload {
+		separate, err := encode(d.takePayloads())
+		if err != nil {
+			return nil, nil, err
+		}
+		companions = append(companions, separate)
+	}
+	main, err = encode(d)
+	return main, companions, err
+}
+
+func (d *executionDocument) takePayloads() payloadDocument {
+	p := payloadDocument{companion: companionOf(d.Execution, payloadID, kindPayload), Numbers: d.Numbers}
+	for _, payload := range d.payloads() {
+		p.Payloads, *payload = append(p.Payloads, *payload), nil
+	}
+	d.SeparatePayload, d.Numbers = true, nil
+	return p
+}
+
+// readPayloads fills in payloads that are stored separately.
+func (r *executionRead) readPayloads(ctx context.Context) error {
+	if !r.doc.SeparatePayload {
+		return nil
+	}
+	var p payloadDocument
+	err := r.do(ctx, operation{name: "load the payload of"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		response, err := items.ReadItem(ctx, r.key(), payloadID, &azcosmos.ItemOptions{SessionToken: sessionOption(r.session)})
+		if err != nil {
+			return err
+		}
+		return unmarshal(response.Value, &p)
+	})
+	if err != nil && !errors.Is(err, message.ErrNotFound) {
+		return err
+	}
+	into := r.doc.payloads()
+	if len(p.Payloads) != len(into) {
+		return r.missing(payloadID)
+	}
+	for i, payload := range p.Payloads {
+		*into[i] = payload
+	}
+	r.doc.respell(p.Numbers)
+	return nil
+}
+
+// missing is the error for an absent companion. There is none after notAfter, when the
+// companion may have expired and no task can run.
+func (r *executionRead) missing(id string) error {
+	if r.at.After(r.doc.NotAfter) {
+		return nil
+	}
+	return fmt.Errorf("load execution %s: %w: item %s is missing from its partition", r.id, message.ErrTransient, id)
+}

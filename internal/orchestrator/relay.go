@@ -1,0 +1,136 @@
+package orchestrator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+const (
+	dispatchConcurrency = 64 // sends of one relay page or one fan-out
+
+	// From this many entries on a page, each is reserved before it is sent, so that replicas
+	// share a backlog. For fewer, an occasional duplicate is cheaper than the extra write.
+	minBacklog = 4
+)
+
+// concurrently calls do for all items, dispatchConcurrency at a time.
+func concurrently[T any](items []T, do func(T)) {
+	var group errgroup.Group
+	group.SetLimit(dispatchConcurrency)
+	for _, item := range items {
+		group.Go(func() error { do(item); return nil })
+	}
+	_ = group.Wait() // do returns no error
+}
+
+// Relay sends what a crash or an outage left in the outbox, until ctx is cancelled.
+func (o *Orchestrator) Relay(ctx context.Context) error {
+	tick := time.NewTicker(o.RelayPeriod)
+	defer tick.Stop()
+	var from execution.Cursor
+	var failedAt time.Time
+	for {
+		var round relayRound
+		from = o.drainOutbox(ctx, from, &round)
+		if round.err != nil && ctx.Err() == nil {
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "relay", slog.Int("failed", round.failed), slog.Any("err", round.err))
+		}
+		if round.failed > 0 {
+			failedAt = time.Now()
+		}
+		// Reserved entries are hidden for RelayAge; that does not make the outbox empty.
+		if round.oldest > 0 || time.Since(failedAt) >= o.RelayAge {
+			o.Counters.waiting(ctx, round.oldest)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// relayRound collects the results of one round.
+type relayRound struct {
+	mu           sync.Mutex
+	sent, failed int
+	err          error         // the first one
+	oldest       time.Duration // the longest that an entry has waited
+}
+
+func (r *relayRound) add(waited time.Duration, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.oldest, r.err = max(r.oldest, waited), cmp.Or(r.err, err)
+	if err != nil {
+		r.failed++
+	} else {
+		r.sent++
+	}
+}
+
+// drainOutbox sends page after page. It stops at a page on which every send fails and
+// returns the cursor after it: an outage costs one page per round, and entries that can
+// never be sent block no others.
+func (o *Orchestrator) drainOutbox(ctx context.Context, from execution.Cursor, round *relayRound) execution.Cursor {
+	for resumed := from != ""; ctx.Err() == nil; {
+		entries, next, err := o.Store.Unsent(ctx, o.RelayAge, from)
+		if err != nil { // the cursor may have expired
+			round.err = cmp.Or(round.err, fmt.Errorf("read the outbox: %w", err))
+			return ""
+		}
+		sent, failed := round.sent, round.failed
+		o.relayPage(ctx, entries, round)
+		if round.sent == sent && round.failed > failed || next == "" && !resumed {
+			return next
+		}
+		from, resumed = next, resumed && next != "" // a resumed round wraps around once
+	}
+	return from
+}
+
+func (o *Orchestrator) relayPage(ctx context.Context, entries []execution.Entry, round *relayRound) {
+	load := map[string]func() (execution.Stored, error){} // the entries of a fan-out share one read
+	for _, entry := range entries {
+		load[entry.ExecutionID] = sync.OnceValues(func() (execution.Stored, error) { return o.Store.Load(ctx, entry.ExecutionID) })
+	}
+	rand.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] }) // replicas start on different entries
+	concurrently(entries, func(entry execution.Entry) {
+		if len(entries) >= minBacklog {
+			err := o.Store.Reserve(ctx, entry)
+			if errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrNotFound) {
+				return // another replica has it; any other failure risks only a duplicate
+			}
+		}
+		stored, err := load[entry.ExecutionID]()
+		if err != nil {
+			round.add(0, fmt.Errorf("load %s: %w", entry.ExecutionID, err))
+			return
+		}
+		round.add(outboxAge(entry, stored), o.resendFor(ctx, entry, stored))
+	})
+}
+
+// outboxAge is how long an entry has waited.
+func outboxAge(entry execution.Entry, stored execution.Stored) time.Duration {
+	if entry.Notice != nil {
+		return stored.At.Sub(entry.Notice.EndedAt)
+	}
+	for _, n := range stored.Execution.History {
+		if n.Run == entry.Run { // the first note of a run started it
+			return stored.At.Sub(n.At)
+		}
+	}
+	return 0
+}

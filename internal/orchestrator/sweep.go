@@ -1,0 +1,204 @@
+package orchestrator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// ReconcileBudget limits the time for reconciling one execution.
+const ReconcileBudget = time.Minute
+
+// DefaultReconcileRU is a tenth of the request units per second of a serverless partition.
+const DefaultReconcileRU = 500
+
+const (
+	deadPage      = 100       // dead letters requested at once
+	recheckEvery  = 12        // sweeps after which checked dead letters are checked again
+	maxRemembered = 1_000_000 // checked dead letters; further ones are checked in every sweep
+	maxOutages    = 3         // consecutive executions without a response that end a sweep
+)
+
+// Reconcile repairs what no event did, until ctx is cancelled. It reads the claims of
+// executions that have a dead letter (E4), have been running for long (E5), or are FAILED
+// (E4). Any number of processes may do so at once: every write is conditional, and a task
+// that is sent twice runs once.
+//
+// The three sweeps alternate page by page. Each continues until it is done, at no more
+// than ReconcileRU in total, and starts again a ReconcilePeriod later.
+func (o *Orchestrator) Reconcile(ctx context.Context) error {
+	r := &reconciler{Orchestrator: o, checked: map[int64]bool{}}
+	ctx = message.WithCost(ctx, &r.cost)
+	type sweep struct {
+		name string
+		page func(context.Context) (more bool, err error)
+		due  time.Time
+	}
+	sweeps := []*sweep{
+		{name: "dead letters", page: r.sweepDeadLetters},
+		{name: "old executions", page: r.sweepOld},
+		{name: "failed executions", page: r.sweepFailed},
+	}
+	for {
+		period := o.ReconcilePeriod - rand.N(o.ReconcilePeriod/8+1) // replicas drift apart
+		for _, s := range sweeps {
+			if time.Now().Before(s.due) {
+				continue
+			}
+			more, err := s.page(ctx)
+			if ctx.Err() != nil {
+				return nil
+			}
+			if err != nil {
+				r.Log.LogAttrs(ctx, slog.LevelWarn, "reconcile", slog.String("part", s.name), slog.Any("err", err))
+			}
+			if !more {
+				s.due = time.Now().Add(period)
+			}
+		}
+		first := slices.MinFunc(sweeps, func(a, b *sweep) int { return a.due.Compare(b.due) })
+		if message.Pause(ctx, max(time.Until(first.due), r.debt())) != nil {
+			return nil
+		}
+	}
+}
+
+// reconciler is the state of one Reconcile.
+type reconciler struct {
+	*Orchestrator
+	cost   message.Cost
+	paidAt time.Time // when the budget will have covered everything spent so far
+
+	letters      int64          // the next dead letter
+	letterSweeps int            // completed so far
+	checked      map[int64]bool // dead letters, by sequence number
+
+	running, failed execution.Cursor
+	typeStates      func() (message.TypeStates, error) // reads once per page
+}
+
+// debt returns how long to wait to stay within the budget. One second's worth may be
+// spent in a burst.
+func (r *reconciler) debt() time.Duration {
+	if earliest := time.Now().Add(-time.Second); r.paidAt.Before(earliest) {
+		r.paidAt = earliest
+	}
+	seconds := r.cost.Take() / float64(cmp.Or(r.ReconcileRU, DefaultReconcileRU))
+	r.paidAt = r.paidAt.Add(time.Duration(seconds * float64(time.Second)))
+	return time.Until(r.paidAt)
+}
+
+// paced checks one item as soon as the budget allows.
+func paced[T any](ctx context.Context, r *reconciler, check func(context.Context, T) error, item T) error {
+	if err := message.Pause(ctx, r.debt()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, ReconcileBudget)
+	defer cancel()
+	return check(ctx, item)
+}
+
+// sweepDeadLetters checks one page. Every sweep starts at the head of the queue: a dead
+// letter keeps its sequence number, so a late one appears among those already checked.
+func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error) {
+	page, err := r.DeadLetters.Browse(ctx, r.letters, deadPage)
+	if err != nil {
+		return false, err
+	}
+	var failures sweepFailures
+	for _, d := range page {
+		r.letters = d.Sequence + 1
+		if r.checked[d.Sequence] {
+			continue
+		}
+		err := paced(ctx, r, r.lookAtDeadLetter, d)
+		if !failures.add(d.MessageID, err) {
+			return false, failures.err()
+		}
+		if err == nil && len(r.checked) < maxRemembered {
+			r.checked[d.Sequence] = true
+		}
+	}
+	if more = len(page) == deadPage; !more {
+		r.letters = 0
+		if r.letterSweeps++; r.letterSweeps%recheckEvery == 0 {
+			r.checked = map[int64]bool{}
+		}
+	}
+	return more, failures.err()
+}
+
+// sweepOld checks one page of the executions that have been running for long (E5).
+func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
+	const ever = 100 * 365 * 24 * time.Hour
+	ids, next, err := r.Store.Unchanged(ctx, execution.Running, r.ReconcileAge, ever, r.running)
+	r.running = next // the start, after an error: a cursor can expire
+	if err != nil {
+		return false, err
+	}
+	r.typeStates = sync.OnceValues(func() (message.TypeStates, error) {
+		if r.TypeStates == nil {
+			return message.TypeStates{}, nil
+		}
+		return r.TypeStates(ctx)
+	})
+	available, err := r.checkEach(ctx, ids, r.lookAtOldOne)
+	return available && next != "", err
+}
+
+// sweepFailed looks for FAILED executions whose claim is COMPLETED (E4), after a lost
+// event or an interrupted resolve. Failed executions are no backlog, since checking does
+// not reduce them, so it takes one page per period. Those older than their claims are skipped.
+func (r *reconciler) sweepFailed(ctx context.Context) (more bool, err error) {
+	ids, next, err := r.Store.Unchanged(ctx, execution.Failed, 0, 2*r.Claims.Keep, r.failed)
+	r.failed = next
+	if err == nil {
+		_, err = r.checkEach(ctx, ids, r.recover)
+	}
+	return false, err
+}
+
+func (r *reconciler) checkEach(ctx context.Context, ids []string, check func(context.Context, string) error) (available bool, err error) {
+	var failures sweepFailures
+	for _, id := range ids {
+		if !failures.add(id, paced(ctx, r, check, id)) {
+			return false, failures.err()
+		}
+	}
+	return true, failures.err()
+}
+
+// sweepFailures summarises the errors of one page.
+type sweepFailures struct {
+	first          error
+	count, outages int
+}
+
+// add records a result and reports whether the sweep should continue. An error that
+// concerns only its own item never stops it.
+func (f *sweepFailures) add(id string, err error) bool {
+	if err != nil {
+		f.first = cmp.Or(f.first, fmt.Errorf("%s: %w", id, err))
+		f.count++
+	}
+	if f.outages++; err == nil || errors.Is(err, message.ErrRefused) || errors.Is(err, errLaterRun) {
+		f.outages = 0
+	}
+	return f.outages < maxOutages
+}
+
+func (f *sweepFailures) err() error {
+	if f.first == nil {
+		return nil
+	}
+	return fmt.Errorf("%d left for the next sweep; the first is %w", f.count, f.first)
+}
