@@ -88,6 +88,9 @@ func (s *stage) play(ctx context.Context) (outcome, error) {
 	if s.cell.point.program == "projector" {
 		return s.stocked(ctx)
 	}
+	if s.cell.point.standalone {
+		return s.standaloneOutcome(ctx)
+	}
 	return s.counted(ctx)
 }
 
@@ -107,6 +110,9 @@ func (s *stage) prepare(ctx context.Context) error {
 	programs := []string{"orchestrator", "worker"}
 	if s.cell.point.program == "projector" {
 		programs = []string{"projector"}
+	}
+	if s.cell.point.standalone {
+		programs = []string{"worker"}
 	}
 	for _, program := range programs {
 		c, err := s.launch(ctx, program, 1)
@@ -132,6 +138,9 @@ func (s *stage) launch(ctx context.Context, program string, number int) (*child,
 	args := slices.Concat([]string{"-id", name, slots}, s.endpoints(), crashSettings[program])
 	if program == "worker" {
 		args = append(args, "-handlers", s.handlers())
+	}
+	if s.cell.point.standalone {
+		args = append(args, "-queue", message.Tasks, "-format=json", "-key=.messageId")
 	}
 	c, err := s.start(ctx, name, program, args...)
 	if err == nil && program == "orchestrator" {
@@ -159,13 +168,19 @@ func (s *stage) begin(ctx context.Context) error {
 	if err := errors.Join(s.armFirst(ctx), s.arm(ctx)); err != nil {
 		return err
 	}
+	if p.standalone {
+		return s.sendPlain(ctx)
+	}
 	s.ask("", s.request())
 	return nil
 }
 
+func (s *stage) taskType() string {
+	return map[bool]string{true: "customer.create", false: "letter.print"}[s.cell.isKeyed]
+}
+
 func (s *stage) request() string {
-	kind := map[bool]string{true: "customer.create", false: "letter.print"}[s.cell.isKeyed]
-	return fmt.Sprintf(`{"executionId":%q,"type":%q,"payload":{"name":"Ada Lovelace"}}`, s.id, kind)
+	return fmt.Sprintf(`{"executionId":%q,"type":%q,"payload":{"name":"Ada Lovelace"}}`, s.id, s.taskType())
 }
 
 // ask asks the orchestrator, which may never answer.
@@ -302,6 +317,9 @@ func (s *stage) deliverAgain(ctx context.Context) error {
 func (s *stage) over(seen []event) bool {
 	if s.cell.point.program == "projector" {
 		return over(seen, settledOf(stockEvents, reservationMessage), 1)
+	}
+	if s.cell.point.standalone {
+		return over(seen, settledOf(message.Tasks, s.id), 1)
 	}
 	return over(seen, endsExecution(s.id), s.cell.want.Runs) // each run has its own
 }

@@ -70,6 +70,9 @@ func (s *stage) fields(saw outcome, failed error) proof.Fields {
 		SideEffect:      plural(saw.Effects, "effect") + " in the downstream's ledger",
 		ResidualRisk:    []string{"Processes were caught at operations that others can see, not at every instruction."},
 	}
+	if p.standalone {
+		f.BusinessEntity = "message " + s.id
+	}
 	if c := s.claim; c.ID != "" {
 		f.ReceiptState = fmt.Sprintf("claim %s, run %d, fence %d", c.Status, c.Run, c.Fence)
 	}

@@ -35,11 +35,12 @@ type point struct {
 	early   bool   // what a paused process asked for is answered while it sleeps
 	nth     int    // at the nth operation of that kind; zero: the first
 
-	call   string // "before" or "after": the downstream's call is held there meanwhile
-	first  int    // status of the downstream's first answer; nothing is done then
-	outage bool   // the worker's store does not answer
-	twice  bool   // the task is delivered a second time meanwhile
-	replay bool   // an operator begins another run of a failed execution
+	call       string // "before" or "after": the downstream's call is held there meanwhile
+	first      int    // status of the downstream's first answer; nothing is done then
+	outage     bool   // the worker's store does not answer
+	twice      bool   // the task is delivered a second time meanwhile
+	standalone bool   // the worker reads plain JSON, and no orchestrator runs
+	replay     bool   // an operator begins another run of a failed execution
 }
 
 // outcome is what there is to be counted in the end.
@@ -165,4 +166,4 @@ const rowOfNothingWritten = "completion sent, not applied, then crash"
 
 // matrix is the crash matrix. Its rows are those of docs/guarantees.md, and a test
 // compares the two.
-var matrix = slices.Concat(takingRows, callingRows, endingRows, specialRows, orchestratorRows, projectorRows)
+var matrix = slices.Concat(takingRows, callingRows, endingRows, specialRows, orchestratorRows, projectorRows, standaloneRows())

@@ -1,0 +1,59 @@
+// Command orders ships each order from an existing queue once:
+//
+//	CARRIER_URL=https://… orders -queue orders -format json -key .body.orderId -type OrderPlaced
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"oneeffect"
+)
+
+type order struct {
+	ID string `json:"orderId"`
+}
+
+func ship(ctx context.Context, t oneeffect.Task[order]) (string, error) {
+	body, err := json.Marshal(t.Payload)
+	if err != nil {
+		return "", oneeffect.Permanent(err)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, os.Getenv("CARRIER_URL")+"/shipments", bytes.NewReader(body))
+	if err != nil {
+		return "", oneeffect.Permanent(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Idempotency-Key", t.IdempotencyKey)
+	resp, err := t.HTTPClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode >= http.StatusMultipleChoices {
+		return "", fmt.Errorf("the carrier responded with %s", resp.Status)
+	}
+	return resp.Header.Get("Location"), nil
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	cfg, err := oneeffect.ConfigFromArgs(os.Args[1:])
+	if err != nil {
+		log.Fatal(err)
+	}
+	w := oneeffect.NewWorker(cfg)
+	oneeffect.Handle(w, "OrderPlaced", oneeffect.Idempotent(24*time.Hour), ship)
+	if err := w.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+}
