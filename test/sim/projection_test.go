@@ -246,6 +246,11 @@ func TestProjector_Readiness(t *testing.T) {
 			if probe.Code != want || want != http.StatusOK && !strings.Contains(probe.Body.String(), "misspelt") {
 				t.Errorf("%s: readiness is %d %s", flag, probe.Code, probe.Body)
 			}
+			probe = httptest.NewRecorder()
+			service.Handler().ServeHTTP(probe, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/healthz", nil))
+			if probe.Code != http.StatusServiceUnavailable || want == http.StatusOK && !strings.Contains(probe.Body.String(), "Service Bus") {
+				t.Errorf("%s: health is %d %s", flag, probe.Code, probe.Body)
+			}
 			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/webhooks/shop", strings.NewReader(body))
 			r.Header.Set(projector.HeaderTimestamp, fmt.Sprint(time.Now().Unix()))
 			r.Header.Set(projector.HeaderSignature, projector.Sign([]byte(secret), time.Now(), []byte(body)))

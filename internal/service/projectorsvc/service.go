@@ -3,8 +3,10 @@
 package projectorsvc
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -73,6 +75,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	running, cancel := context.WithCancel(context.Background())
 	s.unready = cancel
 	process.Probes(running, s.mux, deps.Log, s.Ready)
+	s.mux.HandleFunc("GET /healthz", s.health)
 	return s, nil
 }
 
@@ -90,6 +93,15 @@ func (s *Service) Ready(ctx context.Context) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// health is the readiness check plus the state of the Service Bus receiver.
+func (s *Service) health(w http.ResponseWriter, r *http.Request) {
+	if err := cmp.Or(s.Ready(r.Context()), s.receiver.Attachment.Check(r.Context())); err != nil {
+		http.Error(w, message.Line(err.Error()), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "healthy")
 }
 
 // Run applies messages until ctx is cancelled, then drains and closes the connections.
