@@ -8,6 +8,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/tidwall/jsonc"
+
+	"oneeffect/internal/message"
 )
 
 // longestDeclaration bounds a file of entities.
@@ -34,7 +36,7 @@ func Declared(from io.Reader) (map[string]Entity, error) {
 			}
 		}
 	}
-	if err := json.Unmarshal(jsonc.ToJSON(text), &file); err != nil {
+	if err := json.Unmarshal(jsonc.ToJSON(message.UTF8(text)), &file); err != nil {
 		return nil, fmt.Errorf("read entities: %w", err)
 	}
 	entities := map[string]Entity{}

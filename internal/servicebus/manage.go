@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -50,7 +51,7 @@ func Manage(o Options) (*Manager, error) {
 		m.sdk, err = admin.NewClient(o.Namespace, o.Credential, options)
 	} else {
 		if o.Management == nil && strings.Contains(o.ConnectionString, "UseDevelopmentEmulator=true") {
-			options.Transport = plain{}
+			options.Transport = emulatorTransport{new(net.Dialer).DialContext}
 		}
 		m.sdk, err = admin.NewClientFromConnectionString(o.ConnectionString, options)
 	}
@@ -58,15 +59,6 @@ func Manage(o Options) (*Manager, error) {
 		return nil, fmt.Errorf("prepare the management of Service Bus: %w", err)
 	}
 	return &m, nil
-}
-
-// plain speaks HTTP without TLS, as emulators do. The SDK knows https alone.
-type plain struct{}
-
-func (plain) Do(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.URL.Scheme = "http"
-	return http.DefaultClient.Do(r)
 }
 
 // Queue reads a queue.
