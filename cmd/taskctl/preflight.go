@@ -19,19 +19,15 @@ const preflightBound = 10 * time.Minute
 func (a *app) preflight() *cobra.Command {
 	var queue, dir string
 	c := &cobra.Command{
-		Use: "preflight", Short: "Ask broker and store whether they keep the rules that are relied on", Args: cobra.NoArgs,
-		Long: `Ask the broker and the store that are given whether they keep the rules that the
-product relies on: conditions, batches that leave nothing when they are refused,
-expiry, clocks, locks, delivery counts and so on. Each probe says what it sent, what
-it expected and what it saw. All of it takes about half a minute.
+		Use: "preflight", Short: "Test the Service Bus and Cosmos DB behaviour that oneeffect relies on", Args: cobra.NoArgs,
+		Long: `Test conditional writes, batches, expiry, clocks, queries, the change feed, locks,
+delivery counts and peeking. Each probe reports what it sent, expected and observed.
+A run takes less than a minute.
 
-The probes touch nothing of the system's: they make items of their own in the
-container inventory, which expire, and a queue of their own, which is deleted. For
-that queue they need the right to manage the namespace. Without it, make a queue for
-them and name it with --queue: LockDuration PT5S, MaxDeliveryCount 3,
-RequiresDuplicateDetection with a window of PT20S, and nothing in it.
-
-With --dir the verdicts are kept as evidence, in a folder of the run's own.`,
+The probes write temporary items to the container "preflight", or to the inventory
+container if that does not exist. They create and delete a queue, which requires Azure
+Service Bus Data Owner. Without that role, pass --queue with an empty queue that has
+LockDuration PT5S, MaxDeliveryCount 3 and a duplicate detection window of PT20S.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), preflightBound)
 			defer cancel()
@@ -46,8 +42,8 @@ With --dir the verdicts are kept as evidence, in a folder of the run's own.`,
 			return a.land(verdicts, kept)
 		},
 	}
-	c.Flags().StringVar(&queue, "queue", "", "an empty queue for the probes alone, where no right to manage the namespace is given")
-	c.Flags().StringVar(&dir, "dir", "", "folder in which the run gets one of its own")
+	c.Flags().StringVar(&queue, "queue", "", "existing empty queue for the probes (default: create a temporary one)")
+	c.Flags().StringVar(&dir, "dir", "", "directory in which to save the results as evidence")
 	return c
 }
 
@@ -65,7 +61,7 @@ func (a *app) fly(ctx context.Context, database, queue string) ([]preflight.Verd
 	if err != nil {
 		return nil, usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
 	}
-	verdicts, err := preflight.Run(ctx, preflight.Options{Store: store, Broker: broker, Queue: queue})
+	verdicts, err := preflight.Run(ctx, preflight.Options{Store: store, Broker: broker, Queue: queue, TaskQueue: a.QueueName()})
 	if err != nil {
 		return nil, usage(err, "correct the addresses and keys of the endpoints")
 	}

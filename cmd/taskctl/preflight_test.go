@@ -23,7 +23,7 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	}
 	dir := t.TempDir()
 	got := taskctl(t, s.env, "preflight", "--queue=tasks", "--dir="+dir)
-	if got.code != exitFailed || !strings.HasSuffix(got.out, "\npreflight: 15 probes, 0 hold\n") || !strings.Contains(got.out, "kept in "+dir) {
+	if got.code != exitFailed || !strings.HasSuffix(got.out, "\npreflight: 21 probes, 0 hold\n") || !strings.Contains(got.out, "kept in "+dir) {
 		t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
 	for _, text := range []string{"batch-rollback: a batch that is refused leaves nothing", "expected: ", "queue tasks is the product's own", "take no evidence there"} {
@@ -39,12 +39,12 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if report.Passes() || report.Count(evidence.KindPreflight) != (evidence.Tally{Of: 15}) {
+	if report.Passes() || report.Count(evidence.KindPreflight) != (evidence.Tally{Of: 21}) {
 		t.Errorf("the evidence passes: %+v", report.Count(evidence.KindPreflight))
 	}
 	const named = "preflight: record 1: invalid: what is relied on does not hold where this run was made: "
 	checked := taskctl(t, nil, "evidence", "verify", filepath.Join(dir, runs[0].Name()))
-	if checked.code != exitFailed || !strings.HasSuffix(checked.out, "chain intact, 0 of 15 preflight verdicts as expected, invalid\n") {
+	if checked.code != exitFailed || !strings.HasSuffix(checked.out, "chain intact, 0 of 21 preflight verdicts as expected, invalid\n") {
 		t.Errorf("verify: exit %d\n%s", checked.code, checked.out)
 	}
 	for _, text := range []string{named, "batch-rollback: a batch that is refused leaves nothing; expected: ", "and take no evidence on these endpoints"} {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -24,13 +25,10 @@ type broker struct {
 	nonce    string
 }
 
-// ours are the queues that a probe must never touch.
-var ours = []string{message.Tasks}
-
 func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err error) {
 	b := &broker{nonce: nonce, remove: func(context.Context) {}}
 	queue := o.Queue
-	if slices.Contains(ours, queue) {
+	if strings.EqualFold(queue, message.Tasks) || queue != "" && strings.EqualFold(queue, o.TaskQueue) {
 		return nil, fmt.Errorf("queue %s is the product's own: give one for the probes alone", queue)
 	}
 	if queue == "" {
@@ -184,6 +182,22 @@ var brokerProbes = []probe[*broker]{
 	{
 		"dead-letter-reason", "a dead letter says why",
 		"a message, dead-lettered with a reason and a description", "both in the dead-letter queue", deadLetterReason,
+	},
+	{
+		"peek", "a receiver checks its connection by peeking beyond the last message",
+		"a peek from the largest sequence number, in a queue with one message", "no message and no error", peekBeyondEnd,
+	},
+	{
+		"dead-letter-peek", "dead letters can be listed without locking them",
+		"a dead letter, peeked and then received", "the peek finds it, under the sequence number it is received with", peekDeadLetter,
+	},
+	{
+		"release-uncounted", "a message that arrives between receive calls is released without spending a delivery",
+		"a message, sent to a receiver with unused credit", "delivery 1 at the next receive call", releaseUncounted,
+	},
+	{
+		"batch-send", "concurrent sends can share one batch",
+		"two messages in one batch", "both arrive", batchSend,
 	},
 }
 

@@ -22,6 +22,9 @@ type Options struct {
 	// deliveries and duplicate detection. Without one, a queue is made and deleted,
 	// which needs the right to manage the namespace.
 	Queue string
+
+	// TaskQueue is the deployment's own queue, which is rejected as Queue.
+	TaskQueue string
 }
 
 // What the probes' queue must have.
@@ -54,7 +57,7 @@ const limit = time.Minute
 func Run(ctx context.Context, o Options) ([]Verdict, error) {
 	o.Store.Database = cmp.Or(o.Store.Database, cosmos.DefaultDatabase)
 	nonce := rand.Text()
-	s, err := openStore(o.Store, nonce)
+	s, err := openStore(ctx, o.Store, nonce)
 	if err != nil {
 		return nil, fmt.Errorf("preflight: %w", err)
 	}

@@ -209,7 +209,7 @@ func (w *world) left() (found []string) {
 		w.t.Fatal(err)
 	}
 	for _, nonce := range w.nonces() {
-		for _, probe := range []string{"batch-if-match", "batch-rollback", "racing-creates", "if-match", "conditional-patch", "ttl", "session", "clock"} {
+		for _, probe := range []string{"batch-if-match", "batch-rollback", "racing-creates", "if-match", "conditional-patch", "ttl", "session", "clock", "change-feed"} {
 			for _, id := range []string{"item", "receipt", "sibling", "other"} {
 				_, err := items.ReadItem(w.t.Context(), azcosmos.NewPartitionKeyString("preflight."+nonce+"."+probe), id, nil)
 				if refused, ok := errors.AsType[*azcore.ResponseError](err); ok && refused.StatusCode == http.StatusNotFound {
@@ -251,6 +251,7 @@ func TestEveryBrokenRuleFailsItsProbe(t *testing.T) { // F1
 		"servicebus.dead-letter-reason":  "delivery-count",
 		"servicebus.lock-expiry-counted": "lock-expiry-counted",
 		"servicebus.duplicate-detection": "duplicate-window",
+		"servicebus.release-uncounted":   "release-uncounted",
 		"servicebus.schedule":            "scheduled-copy",
 		"servicebus.count-from-zero":     "delivery-count",
 	} {
@@ -298,19 +299,26 @@ func TestAnEndpointThatCannotBeAskedFailsEveryProbeOfIt(t *testing.T) { // F1 F2
 	}{
 		"no right to manage": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "admin-create"}, Do: "answer", Status: http.StatusUnauthorized})
-		}, "without the right to manage the namespace, name a queue for the probes", 7},
-		"the product's own queue": {func(w *world) { w.options.Queue = "tasks" }, "is the product's own", 7},
+		}, "without the right to manage the namespace, name a queue for the probes", 11},
+		"the product's own queue": {func(w *world) { w.options.Queue = "tasks" }, "is the product's own", 11},
 		"a queue that somebody uses": {func(w *world) {
 			w.options.Queue = "probes"
 			w.send("probes", "somebody's")
-		}, "queue probes is not empty", 7},
-		"a queue that is not there": {func(w *world) { w.options.Queue = "nowhere" }, "could not be found", 7},
+		}, "queue probes is not empty", 11},
+		"a queue that is not there": {func(w *world) { w.options.Queue = "nowhere" }, "could not be found", 11},
 		"a broker that takes no dead letters": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "dead-letter"}, Do: "silence"})
-		}, "not known: ", 1},
+		}, "not known: ", 2},
 		"a store that refuses": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
-		}, "not known: ", 8},
+		}, "not known: ", 10},
+		"no queries": {func(w *world) {
+			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "query"}, Do: "answer", Status: http.StatusBadRequest})
+		}, "not known: ", 1},
+		"no change feed": {func(w *world) {
+			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "change-feed"}, Do: "answer", Status: http.StatusBadRequest})
+		}, "not known: ", 1},
+		"a renamed task queue": {func(w *world) { w.options.Queue, w.options.TaskQueue = "probes", "Probes" }, "is the product's own", 11},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -355,4 +363,34 @@ func (w *world) arm(r control.Rule) {
 	if _, err := w.hub.Arm(r); err != nil {
 		w.t.Fatal(err)
 	}
+}
+
+func TestRun_PrefersItsOwnContainer(t *testing.T) { // F2
+	inWorld(t, func(t *testing.T, w *world) {
+		options := w.options.Store
+		options.Containers.Inventory = "preflight"
+		db, err := cosmos.Open(options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		if err := db.Setup(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
+		if failed := fail(w.run()); len(failed) > 0 {
+			t.Errorf("%v fail without access to inventory", failed)
+		}
+	})
+}
+
+func TestRun_RejectedPeeksFail(t *testing.T) { // F1
+	inWorld(t, func(t *testing.T, w *world) {
+		time.AfterFunc(time.Second, func() { // after the check that the queue is empty
+			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: http.StatusUnauthorized})
+		})
+		if got, want := fail(w.run()), []string{"dead-letter-peek", "peek"}; !slices.Equal(got, want) {
+			t.Errorf("%v fail, want %v", got, want)
+		}
+	})
 }

@@ -22,19 +22,21 @@ import (
 // store is the account that is asked.
 type store struct {
 	client *azcosmos.Client
-	items  *azcosmos.ContainerClient // inventory: an item and its receipts share a partition
+	items  *azcosmos.ContainerClient // partitioned by /sku
 	nonce  string
 }
 
-// container is where the probes' items are: in it several of them share a partition.
-const container = "inventory"
+// ownContainer is created by the Azure templates, so that an operator can run the probes
+// without write access to product data. Without it, they use the inventory container.
+const ownContainer = "preflight"
 
 // keep is how long an item of a probe lives, in seconds, if nobody deletes it (F3).
 const keep = 300
 
-func openStore(o cosmos.Options, nonce string) (*store, error) {
+func openStore(ctx context.Context, o cosmos.Options, nonce string) (*store, error) {
 	options := &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: o.Transport, Telemetry: policy.TelemetryOptions{ApplicationID: o.ApplicationID},
+		PerCallPolicies: []policy.Policy{feedHeaders{}},
 	}}
 	s := &store{nonce: nonce}
 	var err error
@@ -47,7 +49,15 @@ func openStore(o cosmos.Options, nonce string) (*store, error) {
 		}
 	}
 	if err == nil {
-		s.items, err = s.client.NewContainer(o.Database, container)
+		s.items, err = s.client.NewContainer(o.Database, ownContainer)
+	}
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if _, err = s.items.Read(ctx, nil); err != nil { // the probes report an unreachable account
+		s.items, err = s.client.NewContainer(o.Database, cmp.Or(o.Containers.Inventory, "inventory"))
 	}
 	return s, err
 }
@@ -237,6 +247,15 @@ var storeProbes = []probe[*store]{
 	{
 		"clock", "Date and _ts are one clock, so that their difference is an age",
 		"an item, replaced after 3 s and read 2 s later", "Date with every answer; _ts rises by 3 s or a little more; Date less _ts is 2 s, give or take 5", clock,
+	},
+	{
+		"query", "the outbox relay and the reconciler find items by age, across partitions and pages",
+		"two items, then queries with parameters and GetCurrentTimestampStatic, one item per page",
+		"2 items in the partition, 2 across partitions, 0 older than an hour", query,
+	},
+	{
+		"change-feed", "execution lists follow the change feed of every partition",
+		"an item, read from the feed by start time; then a replacement, read by ETag", "values [1], then [2]", changeFeed,
 	},
 }
 

@@ -1,0 +1,116 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/message"
+)
+
+func query(ctx context.Context, s *store) (string, bool, error) {
+	// The filter is on id, which is always indexed, so a large container is not scanned.
+	ids := []string{"a" + s.nonce, "b" + s.nonce}
+	p, remove := s.partition("query", ids...)
+	defer remove(ctx)
+	for _, id := range ids {
+		if _, err := p.create(ctx, id, 1); err != nil {
+			return "", false, err
+		}
+	}
+	// A cross-partition query has no session token: give the replicas time.
+	if err := message.Pause(ctx, 2*time.Second); err != nil {
+		return "", false, err
+	}
+	olderThan := func(key azcosmos.PartitionKey, age time.Duration) (n int, err error) {
+		const text = "SELECT c.id, c._ts FROM c WHERE (c.id = @a OR c.id = @b) AND c._ts <= GetCurrentTimestampStatic() / 1000 - @age"
+		pages := p.items.NewQueryItemsPager(text, key, &azcosmos.QueryOptions{PageSizeHint: 1, QueryParameters: []azcosmos.QueryParameter{
+			{Name: "@a", Value: ids[0]}, {Name: "@b", Value: ids[1]}, {Name: "@age", Value: age.Seconds()},
+		}})
+		for pages.More() && n <= len(ids) {
+			page, err := pages.NextPage(ctx)
+			if err != nil {
+				return 0, err
+			}
+			n += len(page.Items)
+		}
+		return n, nil
+	}
+	within, err := olderThan(p.key, -clockSkew)
+	if err != nil {
+		return "", false, err
+	}
+	across, acrossErr := olderThan(azcosmos.NewPartitionKey(), -clockSkew)
+	old, oldErr := olderThan(azcosmos.NewPartitionKey(), time.Hour)
+	return fmt.Sprintf("%d items in the partition, %d across partitions, %d older than an hour", within, across, old),
+		within == 2 && across == 2 && old == 0, errors.Join(acrossErr, oldErr)
+}
+
+// feedHeaders is a context key and a policy. It sets the position of a change feed request
+// by header, as the orchestrator does.
+type feedHeaders struct{}
+
+func (feedHeaders) Do(r *policy.Request) (*http.Response, error) {
+	if position, ok := r.Raw().Context().Value(feedHeaders{}).(http.Header); ok && strings.HasSuffix(r.Raw().URL.Path, "/docs") {
+		maps.Copy(r.Raw().Header, position)
+	}
+	return r.Next()
+}
+
+func changeFeed(ctx context.Context, s *store) (string, bool, error) {
+	p, remove := s.partition("change-feed", "item")
+	defer remove(ctx)
+	if _, err := p.create(ctx, "item", 1); err != nil {
+		return "", false, err
+	}
+	created, _, readErr := p.read(ctx, "item", nil)
+	ranges, rangesErr := p.items.ReadFeedRanges(ctx, nil)
+	if err := errors.Join(readErr, rangesErr); err != nil {
+		return "", false, err
+	}
+	positions := map[azcosmos.FeedRange]http.Header{}
+	for _, r := range ranges {
+		positions[r] = http.Header{"If-Modified-Since": {time.Unix(created.Stamp-1, 0).UTC().Format(http.TimeFormat)}}
+	}
+	first, err := p.changes(ctx, positions)
+	if err == nil {
+		_, err = p.replace(ctx, "item", 2, "")
+	}
+	if err != nil {
+		return "", false, err
+	}
+	second, err := p.changes(ctx, positions)
+	return fmt.Sprintf("values %v, then %v", first, second), slices.Equal(first, []int{1}) && slices.Equal(second, []int{2}), err
+}
+
+// changes advances the positions until the feed has items of this probe, for up to ten seconds.
+func (p *partition) changes(ctx context.Context, positions map[azcosmos.FeedRange]http.Header) (values []int, err error) {
+	for deadline := time.Now().Add(10 * time.Second); err == nil && len(values) == 0 && time.Now().Before(deadline); {
+		for r, position := range positions {
+			page, err := p.items.ReadChangeFeed(context.WithValue(ctx, feedHeaders{}, position), &azcosmos.ChangeFeedOptions{MaxItemCount: 1000, FeedRange: &r})
+			if err != nil {
+				return nil, err
+			}
+			if page.ETag != "" {
+				positions[r] = http.Header{"If-None-Match": {string(page.ETag)}}
+			}
+			for _, text := range page.Items {
+				var changed item
+				if json.Unmarshal(text, &changed) == nil && changed.SKU == p.sku {
+					values = append(values, changed.Value)
+				}
+			}
+		}
+		err = message.Pause(ctx, 200*time.Millisecond)
+	}
+	return values, err
+}
