@@ -24,21 +24,19 @@ const doctorBound = 2 * time.Minute
 func (a *app) doctor() *cobra.Command {
 	var config string
 	c := &cobra.Command{
-		Use: "doctor", Short: "Hold entities and containers to the relations that must hold", Args: cobra.NoArgs,
-		Long: `Read how the entities of the broker and the containers of the store are set up, and
-hold them to the relations of docs/guarantees.md (H1 to H28), with the durations that
-the processes' flags default to. A relation that does not hold is said with its numbers
-and with what to change. Nothing is changed.
+		Use: "doctor", Short: "Validate the Service Bus and Cosmos DB configuration", Args: cobra.NoArgs,
+		Long: `Read the entities and containers of a deployment, and check them against the
+constraints in docs/configuration.md, assuming default service settings. Each violation
+is reported with its values and a fix. Nothing is changed.
 
-It needs the right to manage the Service Bus namespace, and to read in Cosmos DB.
-With --config it looks at a configuration of the official emulator instead, and at
-nothing else.`,
+Requires Azure Service Bus Data Owner and read access to Cosmos DB. With --config,
+doctor checks a Service Bus emulator configuration file instead.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), doctorBound)
 			defer cancel()
 			look := a.examine
 			if config != "" {
-				look = func(context.Context) (patient, error) { return examineFile(config) }
+				look = func(context.Context) (patient, error) { return a.examineFile(config) }
 			}
 			p, err := look(ctx)
 			if err != nil {
@@ -61,7 +59,7 @@ type patient struct {
 // finding is one line of the diagnosis.
 type finding struct {
 	Check  string `json:"check"`
-	State  string `json:"state"` // holds, broken, unknown
+	State  string `json:"state"` // holds, broken, warning, unknown
 	Says   string `json:"says"`
 	Remedy string `json:"remedy,omitzero"`
 }
@@ -72,16 +70,28 @@ const (
 	unknown = "unknown"
 )
 
-// entities are those that the system has, and what must be true of each besides the relations.
-var entities = []struct {
+// requiredEntity is a queue or subscription of a deployment.
+type requiredEntity struct {
 	topic, name string // no topic: a queue
 	duplicates  bool   // whether it detects duplicates
 	sessions    bool   // whether it may require sessions
-	in          func(*horizon.Settings) *horizon.Entity
-}{
-	{"", message.Tasks, true, false, func(s *horizon.Settings) *horizon.Entity { return &s.Tasks }},
-	{message.TaskEvents, message.Orchestrator, false, false, func(s *horizon.Settings) *horizon.Entity { return &s.Events }},
-	{inventory.Topic, inventory.Subscription, false, true, func(s *horizon.Settings) *horizon.Entity { return &s.Reservations }},
+	settings    *horizon.Entity
+}
+
+func (a *app) requiredEntities(s *horizon.Settings) []requiredEntity {
+	return []requiredEntity{
+		{"", a.QueueName(), true, false, &s.Tasks},
+		{a.EventsTopicName(), a.EventsSubscriptionName(), false, false, &s.Events},
+		{inventory.Topic, inventory.Subscription, false, true, &s.Reservations},
+	}
+}
+
+// deriveTiming adapts the default durations to the lock durations, as the services do.
+func deriveTiming(s horizon.Settings) horizon.Settings {
+	s.Worker = s.Worker.WithTiming(horizon.Timing{Lock: s.Tasks.Lock.Value}.Derive(s.Handlers))
+	s.Orchestrator.LockRenewal.Value = s.Events.Lock.Value / 3
+	s.Projector.LockRenewal.Value = s.Reservations.Lock.Value / 3
+	return s
 }
 
 // examine reads the real entities and containers.
@@ -98,7 +108,7 @@ func (a *app) examine(ctx context.Context) (patient, error) {
 		return patient{}, usage(err, "correct --servicebus-namespace or SERVICEBUS_CONNECTION_STRING")
 	}
 	p := patient{settings: horizon.Defaults()}
-	for _, want := range entities {
+	for _, want := range a.requiredEntities(&p.settings) {
 		var e servicebus.Entity
 		if want.topic == "" {
 			e, err = manager.Queue(ctx, want.name)
@@ -113,7 +123,7 @@ func (a *app) examine(ctx context.Context) (patient, error) {
 		if err != nil {
 			return patient{}, met(a.BrokerHost(), err)
 		}
-		p.entity(want.duplicates, want.sessions, want.in(&p.settings), e)
+		p.entity(want.duplicates, want.sessions, want.settings, e)
 	}
 	db, err := a.store()
 	if err != nil {
@@ -129,7 +139,7 @@ func (a *app) examine(ctx context.Context) (patient, error) {
 }
 
 // examineFile reads a configuration of the official emulator.
-func examineFile(path string) (patient, error) {
+func (a *app) examineFile(path string) (patient, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return patient{}, file(err)
@@ -142,10 +152,10 @@ func examineFile(path string) (patient, error) {
 	p := patient{settings: horizon.Defaults()}
 	p.settings.Official = horizon.Constant("the official emulator", true)
 	p.settings.Store = horizon.Store{}
-	for _, want := range entities {
+	for _, want := range a.requiredEntities(&p.settings) {
 		name := strings.TrimPrefix(want.topic+"/"+want.name, "/")
 		if e, ok := declared[name]; ok {
-			p.entity(want.duplicates, want.sessions, want.in(&p.settings), e)
+			p.entity(want.duplicates, want.sessions, want.settings, e)
 		} else {
 			p.missing(name)
 		}
@@ -162,7 +172,7 @@ func (p *patient) tell(name, what string, is, must bool, otherwise string) {
 	f := finding{Check: name, State: healthy, Says: fmt.Sprintf("%s is %s", what, onOff(is))}
 	if is != must {
 		f.State, f.Says = ill, f.Says+", else: "+otherwise
-		f.Remedy = "make it anew with " + what + " " + onOff(must)
+		f.Remedy = "recreate it with " + what + " " + onOff(must)
 	}
 	p.unrelated = append(p.unrelated, f)
 }
@@ -189,15 +199,15 @@ func (p *patient) entity(duplicates, sessions bool, into *horizon.Entity, e serv
 		into.DuplicateWindow = horizon.Is(e.Name+" DuplicateDetectionHistoryTimeWindow", e.DuplicateWindow)
 	}
 	if duplicates {
-		p.tell(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, true, "what the relay sends twice is worked on twice (cost only)")
+		p.tell(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, true, "a task that the relay resends is delivered twice (cost only)")
 	} else {
-		p.tell(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, false, "an event that is published again after a lost answer is dropped, and never seen")
+		p.tell(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, false, "a republished event is dropped as a duplicate")
 	}
 	if !sessions {
-		p.tell(e.Name, "RequiresSession", e.RequiresSession, false, "messages are sent without a session, and the broker refuses them")
+		p.tell(e.Name, "RequiresSession", e.RequiresSession, false, "messages are sent without a session, and Service Bus rejects them")
 	}
-	p.tell(e.Name, "ForwardTo", e.Forwards, false, "messages go on to another entity")
-	p.tell(e.Name, "Status ReceiveDisabled", e.DisabledForReceive, false, "nobody receives from it")
+	p.tell(e.Name, "ForwardTo", e.Forwards, false, "messages are forwarded to another entity")
+	p.tell(e.Name, "Status ReceiveDisabled", e.DisabledForReceive, false, "no service can receive from it")
 }
 
 // database puts what was read of the store into the settings.
@@ -216,8 +226,11 @@ func (p *patient) database(o cosmos.Observed) {
 		MultipleWrites: horizon.Is("enableMultipleWriteLocations", o.ManyWriters),
 		Session:        horizon.Is("defaultConsistencyLevel Session (it is "+o.Consistency+")", o.Session),
 	}
+	for _, w := range o.Warnings {
+		p.unrelated = append(p.unrelated, finding{Check: "containers", State: "warning", Says: w.Error()})
+	}
 	if len(o.Differences) == 0 {
-		p.unrelated = append(p.unrelated, finding{Check: "containers", State: healthy, Says: "are as the product's table says"})
+		p.unrelated = append(p.unrelated, finding{Check: "containers", State: healthy, Says: "have the required partition keys and TTLs"})
 		return
 	}
 	for _, difference := range o.Differences {
@@ -230,7 +243,7 @@ const forEver = 100 * 365 * 24 * time.Hour
 
 // diagnose holds the patient to every relation and prints what comes of it.
 func (a *app) diagnose(p patient) error {
-	violations, unchecked := horizon.Check(p.settings)
+	violations, unchecked := horizon.Check(deriveTiming(p.settings))
 	findings := p.unrelated
 	for _, r := range horizon.Relations() {
 		f := finding{Check: r.Name, State: healthy, Says: r.Words}
@@ -271,5 +284,5 @@ func (a *app) diagnose(p patient) error {
 	if len(bad) == 0 {
 		return nil
 	}
-	return failed(errors.Join(append([]error{errors.New(line)}, bad...)...), "change what is listed; docs/guarantees.md has the relations")
+	return failed(errors.Join(append([]error{errors.New(line)}, bad...)...), "change what is listed; docs/configuration.md lists the constraints")
 }

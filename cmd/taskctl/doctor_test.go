@@ -183,7 +183,7 @@ func TestTheDoctorFindsEachSettingThatIsWrong(t *testing.T) {
 		change func(*broker.Config)
 		want   []string
 	}{
-		"lock of tasks":       {queue(func(q *broker.QueueConfig) { q.LockDuration = time.Minute }), []string{"H1: ", "tasks LockDuration 1m", "raise tasks LockDuration"}},
+		"lock of tasks":       {queue(func(q *broker.QueueConfig) { q.LockDuration = 4 * time.Second }), []string{"H1: ", "tasks LockDuration 4s", "raise tasks LockDuration"}},
 		"deliveries of tasks": {queue(func(q *broker.QueueConfig) { q.MaxDelivery = 5 }), []string{"H10: ", "tasks MaxDeliveryCount 5", "raise tasks MaxDeliveryCount"}},
 		"life of tasks":       {queue(func(q *broker.QueueConfig) { q.TimeToLive = 30 * 24 * time.Hour }), []string{"H12: ", "tasks DefaultMessageTimeToLive 720h", "lower tasks DefaultMessageTimeToLive"}},
 		"expired tasks":       {queue(func(q *broker.QueueConfig) { q.DeadLetterExpired = false }), []string{"H12: ", "switch on tasks DeadLetteringOnMessageExpiration"}},
@@ -197,13 +197,13 @@ func TestTheDoctorFindsEachSettingThatIsWrong(t *testing.T) {
 		"tasks that nobody gets":  {queue(func(q *broker.QueueConfig) { q.Status = broker.ReceiveDisabled }), []string{"tasks: Status ReceiveDisabled is on"}},
 		"events that nobody gets": {subscription("task-events", func(s *broker.SubscriptionConfig) { s.Status = broker.Disabled }), []string{"task-events/orchestrator: Status ReceiveDisabled is on"}},
 		"no tasks":                {func(c *broker.Config) { c.Queues = nil }, []string{"tasks: is missing"}},
-		"lock of events":          {subscription("task-events", func(s *broker.SubscriptionConfig) { s.LockDuration = time.Minute }), []string{"H1: ", "task-events/orchestrator LockDuration 1m"}},
+		"lock of events":          {subscription("task-events", func(s *broker.SubscriptionConfig) { s.LockDuration = 4 * time.Second }), []string{"H1: ", "task-events/orchestrator LockDuration 4s"}},
 		"life of events":          {subscription("task-events", func(s *broker.SubscriptionConfig) { s.TimeToLive = 5 * time.Minute }), []string{"H20: ", "task-events/orchestrator DefaultMessageTimeToLive 5m"}},
 		"expired events":          {subscription("task-events", func(s *broker.SubscriptionConfig) { s.DeadLetterExpired = false }), []string{"H12: ", "task-events/orchestrator DeadLettering"}},
 		"duplicates of events":    {topic("task-events", func(c *broker.TopicConfig) { c.DetectDuplicates, c.DuplicateWindow = true, time.Minute }), []string{"task-events/orchestrator: RequiresDuplicateDetection is on"}},
 		"sessions of events":      {subscription("task-events", func(s *broker.SubscriptionConfig) { s.RequiresSession = true }), []string{"task-events/orchestrator: RequiresSession is on"}},
 		"no events":               {func(c *broker.Config) { c.Topics = c.Topics[1:] }, []string{"task-events/orchestrator: is missing"}},
-		"lock of reservations":    {subscription("reservations", func(s *broker.SubscriptionConfig) { s.LockDuration = time.Minute }), []string{"H1: ", "reservations/inventory LockDuration 1m"}},
+		"lock of reservations":    {subscription("reservations", func(s *broker.SubscriptionConfig) { s.LockDuration = 4 * time.Second }), []string{"H1: ", "reservations/inventory LockDuration 4s"}},
 		"life of reservations": {func(c *broker.Config) {
 			topic("reservations", func(c *broker.TopicConfig) { c.TimeToLive = 60 * 24 * time.Hour })(c)
 			subscription("reservations", func(s *broker.SubscriptionConfig) { s.TimeToLive = 60 * 24 * time.Hour })(c)
@@ -289,7 +289,9 @@ func TestTheDoctorLooksAtAConfigurationAlone(t *testing.T) {
 		code     int
 		want     string
 	}{
-		"a lock":         {`"LockDuration": "PT5M"`, `"LockDuration": "PT1M"`, exitFailed, "H1: "},
+		"a lock":         {`"LockDuration": "PT5M"`, `"LockDuration": "PT4S"`, exitFailed, "H1: "},
+		"a default lock": {`"LockDuration": "PT5M"`, `"LockDuration": "PT1M"`, exitOK, ""},
+		"a BOM":          {string(good), "\ufeff" + string(good), exitOK, ""},
 		"deliveries":     {`"MaxDeliveryCount": 10`, `"MaxDeliveryCount": 20`, exitFailed, "H10: "},
 		"a life":         {`"DefaultMessageTimeToLive": "PT1H"`, `"DefaultMessageTimeToLive": "P14D"`, exitFailed, "H18: "},
 		"a window":       {`"DuplicateDetectionHistoryTimeWindow": "PT5M"`, `"DuplicateDetectionHistoryTimeWindow": "PT10M"`, exitFailed, "H18: "},
@@ -305,5 +307,31 @@ func TestTheDoctorLooksAtAConfigurationAlone(t *testing.T) {
 		if got := taskctl(t, nil, "doctor", "--config="+path); got.code != test.code || !strings.Contains(got.errOut, test.want) {
 			t.Errorf("%s: exit %d, want %d and %q\n%s", name, got.code, test.code, test.want, got.errOut)
 		}
+	}
+}
+
+func TestDoctor_AcceptsRenamedQueueWithShortLock(t *testing.T) {
+	for _, lock := range []time.Duration{15 * time.Second, time.Minute} {
+		s := startSystem(t, func(c *broker.Config) { c.Queues[0].Name, c.Queues[0].LockDuration = "orders", lock }, "")
+		s.setUp(t)
+		if got := taskctl(t, s.env, "doctor", "--queue=orders"); got.code != exitOK {
+			t.Errorf("lock %v: %s", lock, got.errOut)
+		}
+	}
+}
+
+func TestSetup_ClaimsOnlyWithDefaultIndexPolicy(t *testing.T) {
+	s := startSystem(t, nil, "")
+	s.setUp(t)
+	s.containers(t, func(db *azcosmos.DatabaseClient) error {
+		_, err := db.CreateContainer(t.Context(), azcosmos.ContainerProperties{
+			ID: "mine", DefaultTimeToLive: new(int32(-1)),
+			PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Kind: azcosmos.PartitionKeyKindHash, Paths: []string{"/id"}, Version: 2},
+		}, nil)
+		return err
+	})
+	got := taskctl(t, s.env, "setup", "--claims-only", "--claims-container=mine")
+	if got.code != exitOK || strings.Contains(got.out, "executions") || !strings.Contains(got.errOut, "warning: container mine") {
+		t.Errorf("%+v", got)
 	}
 }

@@ -240,6 +240,7 @@ var playedElsewhere = map[string]string{
 	"taskctl standalone resolve": "standalone_test.go",
 	"taskctl standalone discard": "standalone_test.go",
 	"taskctl standalone claim":   "standalone_test.go",
+	"taskctl smoke":              "smoke_test.go",
 	"taskctl preflight":          "../local/evidence_test.go", // within the evidence
 	"taskctl evidence run":       "../local/evidence_test.go",
 	"taskctl evidence attempt":   "../local/evidence_test.go", // which evidence run starts

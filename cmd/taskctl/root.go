@@ -78,6 +78,7 @@ AZURE_TOKEN_CREDENTIALS names.
 		a.preflight(),
 		a.resolve(),
 		a.setup(),
+		a.smoke(),
 		a.standalone(),
 		a.submit(),
 		a.timeline(),

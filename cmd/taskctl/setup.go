@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 
 	"oneeffect/internal/cosmos"
 
@@ -9,15 +10,15 @@ import (
 )
 
 func (a *app) setup() *cobra.Command {
-	return &cobra.Command{
-		Use: "setup", Short: "Create the database and its containers, or compare them", Args: cobra.NoArgs,
-		Long: `Create the database and its containers, from the one table that the product has,
-and compare what stands with it. What exists is never changed.
+	var claimsOnly bool
+	c := &cobra.Command{
+		Use: "setup", Short: "Create or validate the Cosmos DB database and containers", Args: cobra.NoArgs,
+		Long: `Create the missing database and containers, and validate the existing ones without
+changing them. A different index policy is only a warning.
 
-With a key (the emulators) what is missing is created. With an identity it only
-compares: rights on the data plane cannot create.`,
+Creating requires COSMOS_KEY. With an Entra ID identity, setup only validates.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			db, err := a.store()
+			db, err := a.setupStore(claimsOnly)
 			if err != nil {
 				return err
 			}
@@ -29,11 +30,18 @@ compares: rights on the data plane cannot create.`,
 			if err != nil {
 				return met(a.Endpoint, err)
 			}
+			observed, err := db.Observe(c.Context())
+			if err != nil {
+				return met(a.Endpoint, err)
+			}
+			for _, warning := range observed.Warnings {
+				fmt.Fprintln(a.stderr, "warning:", warning)
+			}
 			v := struct {
 				Endpoint   string   `json:"endpoint"`
 				Database   string   `json:"database"`
 				Containers []string `json:"containers"`
-			}{a.Endpoint, a.Database, cosmos.Containers()}
+			}{a.Endpoint, a.Database, db.Containers()}
 			rows := make([][]string, len(v.Containers))
 			for i, name := range v.Containers {
 				rows[i] = []string{v.Database, name, "as it must be"}
@@ -41,4 +49,23 @@ compares: rights on the data plane cannot create.`,
 			return a.print(v, []string{"DATABASE", "CONTAINER", "STATE"}, rows)
 		},
 	}
+	c.Flags().BoolVar(&claimsOnly, "claims-only", false, "set up only the claims container, for a worker without an orchestrator")
+	return c
+}
+
+func (a *app) setupStore(claimsOnly bool) (*cosmos.Database, error) {
+	const fix = "correct --cosmos-endpoint, --cosmos-database or COSMOS_KEY"
+	if err := a.CheckStore(); err != nil {
+		return nil, usage(err, fix)
+	}
+	options, err := a.StoreOptions()
+	if err != nil {
+		return nil, usage(err, fix)
+	}
+	options.ClaimsOnly = claimsOnly
+	db, err := cosmos.Open(options)
+	if err != nil {
+		return nil, usage(err, fix)
+	}
+	return db, nil
 }
