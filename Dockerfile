@@ -42,7 +42,7 @@ COPY --from=build /out/orchestrator /app/orchestrator
 EXPOSE 8080
 ENTRYPOINT ["/app/orchestrator"]
 
-# The handlers are part of the image: a version of them is a version of it.
+# The default handlers. Deployments mount their own and set ONEEFFECT_WORKER_HANDLERS.
 FROM base AS worker
 COPY --from=build /out/worker /app/worker
 COPY handlers.yaml /app/handlers.yaml

@@ -2,17 +2,18 @@
 name: oneeffect
 metadata:
   template: oneeffect@0.1.0
+requiredVersions:
+  azd: ">= 1.23.4"
 infra:
   provider: bicep
   path: infra
   module: main
 
-# Target A, Container Apps: azd up. For target B, AKS: azd env set ONEEFFECT_TARGET aks,
-# azd provision, and then infra/k8s/README.md.
+# azd deploy applies infra/SERVICE.bicep for each service. See docs/deploying.md.
 services:
   worker:
     project: .
-    language: go
+    language: docker
     host: containerapp
     docker:
       path: ./Dockerfile
@@ -20,28 +21,27 @@ services:
       target: worker
   orchestrator:
     project: .
-    language: go
+    language: docker
     host: containerapp
     docker:
       path: ./Dockerfile
       context: .
       target: orchestrator
   projector:
+    condition: ${ONEEFFECT_PROJECTOR=true}
     project: .
-    language: go
+    language: docker
     host: containerapp
     docker:
       path: ./Dockerfile
       context: .
       target: projector
-
-hooks:
-  # The first provision ran before there were images: the second replaces the
-  # placeholder's settings by those of ours (probes, replicas).
-  postup:
-    posix:
-      shell: sh
-      run: azd provision --no-prompt
-    windows:
-      shell: pwsh
-      run: azd provision --no-prompt
+  demo:
+    condition: ${ONEEFFECT_DEMO=false}
+    project: .
+    language: docker
+    host: containerapp
+    docker:
+      path: ./Dockerfile
+      context: .
+      target: emulator

@@ -77,9 +77,7 @@ services:
     environment:
       <<: *emulators
       ONEEFFECT_WORKER_COSMOS_ENDPOINT: "http://127.0.0.1:8081"
-      ONEEFFECT_WORKER_LOCK: 5m
       ONEEFFECT_WORKER_MAX_DELIVERY: "10"
-      ONEEFFECT_WORKER_GRACE: 90s
       GOMEMLIMIT: 460MiB
       CRM_URL: "http://127.0.0.1:8082"
       PRINT_URL: "http://127.0.0.1:8082"

@@ -1,6 +1,5 @@
-// Everything that oneeffect runs on, in one resource group. Where the processes run
-// is the target: Container Apps (they are deployed here), or AKS (the cluster is
-// made here, and infra/k8s/overlays/azure is applied to it).
+// The resources that oneeffect runs on, in one resource group. The services are deployed
+// separately: by azd deploy on Container Apps, by scripts/deploy-aks.sh on AKS.
 targetScope = 'subscription'
 
 @description('Name of this deployment; part of every name.')
@@ -8,7 +7,7 @@ targetScope = 'subscription'
 @maxLength(32)
 param environmentName string
 
-@description('Region of everything. The store has one write region, and must not have two: a create would be no lock.')
+@description('Region of all resources. Cosmos DB must have only one write region.')
 param location string
 
 @description('Where the processes run.')
@@ -26,61 +25,37 @@ param cosmosCapacity string = 'serverless'
 @minValue(1000)
 param cosmosMaxThroughput int = 4000
 
-@description('Object id of whoever operates it: may read the store and see the queues. Empty for nobody.')
+@description('Object ID that gets the operator roles of roles.json. Empty assigns none.')
 param operatorPrincipalId string = ''
 
 @description('Whether the operator can run taskctl evidence run here: it has a topic and a database of its own.')
 param evidence bool = false
 
-@description('Issuer of the bearer tokens that the orchestrator takes, exactly as their claim iss has it.')
-param oidcIssuer string
+@description('Lock duration of the task queue. A shorter lock recovers sooner from a crash and is renewed more often.')
+@minValue(15)
+@maxValue(300)
+param lockSeconds int = 300
 
-@description('Audience that those tokens must be for.')
-param oidcAudience string
+@description('Create the topic task-notifications, which receives an event for every final state.')
+param notifications bool = false
 
-@description('Client id at the issuer by which browsers sign in to the page. Empty: they do not.')
-param oidcClient string = ''
+@description('Whether the projector is deployed.')
+param projector bool = true
 
-@description('Secret of that client, if it has one.')
-@secure()
-param oidcClientSecret string = ''
+@description('Whether the demo downstream for taskctl smoke is deployed.')
+param demo bool = false
 
-@description('Scopes that a browser\'s token is asked for, such as api://APP/.default. Needed with a client.')
-param oidcScope string = ''
-
-@description('Where browsers find the page. Empty: at the address that Container Apps gives the orchestrator.')
-param pageUrl string = ''
-
-@description('Base URL of the CRM that handlers.yaml calls.')
-param crmUrl string
-
-@description('Base URL of the print shop that handlers.yaml calls.')
-param printUrl string
-
-@description('Name of the source whose webhooks the projector hears. Empty for none.')
-param webhookSource string = ''
-
-@description('What that source signs with.')
-@secure()
-param webhookSecret string = ''
-
-@description('Who is told of alerts. Empty for nobody.')
+@description('Email address for alerts. Empty sends none.')
 param alertEmail string = ''
-
-@description('Image of the worker. Empty until it has been built: a placeholder runs then.')
-param workerImage string = ''
-
-@description('Image of the orchestrator. Empty until it has been built.')
-param orchestratorImage string = ''
-
-@description('Image of the projector. Empty until it has been built.')
-param projectorImage string = ''
 
 var abbreviations = loadJsonContent('abbreviations.json')
 var token = toLower(uniqueString(subscription().id, environmentName, location))
 var tags = { 'azd-env-name': environmentName }
+var maxThroughput = cosmosCapacity == 'serverless' ? 0 : cosmosMaxThroughput
+var containerIds = ['claims', 'executions', 'inventory', 'webhooks']
+var withEvidence = evidence && !empty(operatorPrincipalId)
 
-resource group 'Microsoft.Resources/resourceGroups@2025-04-01' = {
+resource group 'Microsoft.Resources/resourceGroups@2024-03-01' = {
   name: '${abbreviations.resourceGroup}${environmentName}'
   location: location
   tags: tags
@@ -130,6 +105,9 @@ module servicebus 'modules/servicebus.bicep' = {
     orchestratorPrincipalId: identities.outputs.orchestratorPrincipalId
     projectorPrincipalId: identities.outputs.projectorPrincipalId
     scalerPrincipalId: identities.outputs.scalerPrincipalId
+    operatorPrincipalId: operatorPrincipalId
+    lockSeconds: lockSeconds
+    notifications: notifications
     workspaceId: monitoring.outputs.workspaceId
   }
 }
@@ -142,26 +120,79 @@ module cosmos 'modules/cosmos.bicep' = {
     location: location
     tags: tags
     capacity: cosmosCapacity
-    maxThroughput: cosmosMaxThroughput
     publicNetworkAccess: privateNetwork ? 'Disabled' : 'Enabled'
-    workerPrincipalId: identities.outputs.workerPrincipalId
-    orchestratorPrincipalId: identities.outputs.orchestratorPrincipalId
-    projectorPrincipalId: identities.outputs.projectorPrincipalId
-    operatorPrincipalId: operatorPrincipalId
     workspaceId: monitoring.outputs.workspaceId
   }
 }
 
-module evidenceProbes 'modules/evidence.bicep' = if (evidence && !empty(operatorPrincipalId)) {
+module database 'modules/database.bicep' = {
+  name: 'database'
+  scope: group
+  params: {
+    accountName: cosmos.outputs.accountName
+    name: 'oneeffect'
+    containerIds: concat(containerIds, ['preflight'])
+    maxThroughput: maxThroughput
+  }
+}
+
+module evidenceDatabase 'modules/database.bicep' = if (withEvidence) {
+  name: 'evidence-database'
+  scope: group
+  params: {
+    accountName: cosmos.outputs.accountName
+    name: 'oneeffect-evidence'
+    containerIds: containerIds
+    maxThroughput: maxThroughput
+  }
+}
+
+module evidenceTopic 'modules/evidence.bicep' = if (withEvidence) {
   name: 'evidence'
   scope: group
   params: {
     namespaceName: servicebus.outputs.namespaceName
-    accountName: cosmos.outputs.accountName
-    capacity: cosmosCapacity
-    maxThroughput: cosmosMaxThroughput
     operatorPrincipalId: operatorPrincipalId
   }
+}
+
+module cosmosRoles 'modules/cosmos-roles.bicep' = {
+  name: 'cosmos-roles'
+  scope: group
+  params: {
+    accountName: cosmos.outputs.accountName
+    grants: [
+      { principal: identities.outputs.workerPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/claims', key: 'claims' }
+      { principal: identities.outputs.orchestratorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/claims', key: 'claims' }
+      { principal: identities.outputs.orchestratorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/executions', key: 'executions' }
+      { principal: identities.outputs.projectorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/inventory', key: 'inventory' }
+      { principal: identities.outputs.projectorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/webhooks', key: 'webhooks' }
+      { principal: operatorPrincipalId, role: 'read', scope: '/dbs/oneeffect', key: 'oneeffect' }
+      { principal: operatorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/preflight', key: 'preflight' }
+      // For taskctl upgrade, which records the format version there.
+      { principal: operatorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/claims', key: 'claims' }
+      { principal: evidence ? operatorPrincipalId : '', role: 'write', scope: '/dbs/oneeffect-evidence', key: 'evidence' }
+    ]
+  }
+  // After every other change to the account, because an assignment needs an exclusive lock.
+  dependsOn: [database, evidenceDatabase, endpoints]
+}
+
+module vault 'modules/vault.bicep' = {
+  name: 'vault'
+  scope: group
+  params: {
+    name: '${abbreviations.keyVault}${token}'
+    location: location
+    tags: tags
+    operatorPrincipalId: operatorPrincipalId
+  }
+}
+
+module vaultAccess 'modules/vault-access.bicep' = {
+  name: 'vault-access'
+  scope: group
+  params: { name: vault.outputs.name, principalId: identities.outputs.workerPrincipalId }
 }
 
 module endpoints 'modules/endpoints.bicep' = if (privateNetwork) {
@@ -196,36 +227,12 @@ module containerapps 'modules/containerapps.bicep' = if (target == 'containerapp
   scope: group
   params: {
     environmentName: '${abbreviations.containerAppsEnvironment}${token}'
-    appPrefix: abbreviations.containerApp
+    collectorName: 'ca-collector'
     location: location
     tags: tags
     subnetId: privateNetwork ? network!.outputs.appsSubnetId : ''
     workspaceId: monitoring.outputs.workspaceId
     insightsConnectionString: monitoring.outputs.connectionString
-    registryServer: registry.outputs.loginServer
-    workerIdentityId: identities.outputs.workerId
-    workerClientId: identities.outputs.workerClientId
-    orchestratorIdentityId: identities.outputs.orchestratorId
-    orchestratorClientId: identities.outputs.orchestratorClientId
-    projectorIdentityId: identities.outputs.projectorId
-    projectorClientId: identities.outputs.projectorClientId
-    scalerIdentityId: identities.outputs.scalerId
-    serviceBusName: servicebus.outputs.namespaceName
-    serviceBusHost: servicebus.outputs.host
-    cosmosEndpoint: cosmos.outputs.endpoint
-    oidcIssuer: oidcIssuer
-    oidcAudience: oidcAudience
-    oidcClient: oidcClient
-    oidcClientSecret: oidcClientSecret
-    oidcScope: oidcScope
-    pageUrl: pageUrl
-    crmUrl: crmUrl
-    printUrl: printUrl
-    webhookSource: webhookSource
-    webhookSecret: webhookSecret
-    workerImage: workerImage
-    orchestratorImage: orchestratorImage
-    projectorImage: projectorImage
   }
 }
 
@@ -238,6 +245,7 @@ module aks 'modules/aks.bicep' = if (target == 'aks') {
     tags: tags
     subnetId: privateNetwork ? network!.outputs.clusterSubnetId : ''
     workspaceId: monitoring.outputs.workspaceId
+    operatorPrincipalId: operatorPrincipalId
     registryName: registry.outputs.name
     workerIdentityName: identities.outputs.workerName
     orchestratorIdentityName: identities.outputs.orchestratorName
@@ -257,6 +265,8 @@ module alerts 'modules/alerts.bicep' = {
     workspaceId: monitoring.outputs.workspaceId
     namespaceId: servicebus.outputs.namespaceId
     accountId: cosmos.outputs.accountId
+    services: concat(['worker', 'orchestrator'], projector ? ['projector'] : [])
+    entities: ['tasks', 'task-events', 'reservations']
   }
 }
 
@@ -273,10 +283,18 @@ module workbook 'modules/workbook.bicep' = {
 output AZURE_RESOURCE_GROUP string = group.name
 output AZURE_CONTAINER_REGISTRY_ENDPOINT string = registry.outputs.loginServer
 output AZURE_AKS_CLUSTER_NAME string = target == 'aks' ? aks!.outputs.clusterName : ''
-output ONEEFFECT_API_URL string = target == 'containerapps' ? containerapps!.outputs.apiUrl : ''
-output ONEEFFECT_WEBHOOKS_URL string = target == 'containerapps' ? containerapps!.outputs.webhooksUrl : ''
+output AZURE_KEY_VAULT_NAME string = vault.outputs.name
+output ONEEFFECT_API_URL string = target == 'containerapps' ? 'https://ca-orchestrator.${containerapps!.outputs.domain}' : ''
+output ONEEFFECT_WEBHOOKS_URL string = target == 'containerapps' && projector ? 'https://ca-projector.${containerapps!.outputs.domain}/webhooks' : ''
+output ONEEFFECT_DEMO_URL string = !demo ? '' : target == 'aks' ? 'http://demo:8082' : 'https://ca-demo.${containerapps!.outputs.domain}'
 
-// What infra/k8s/overlays/azure is filled with: see its README.
+// Inputs of SERVICE.parameters.json and scripts/deploy-aks.sh.
+output AZURE_TENANT_ID string = subscription().tenantId
+output AZURE_KEY_VAULT_ENDPOINT string = vaultAccess.outputs.url
+output AZURE_CONTAINER_APPS_ENVIRONMENT_ID string = target == 'containerapps' ? containerapps!.outputs.environmentId : ''
+output APPLICATIONINSIGHTS_CONNECTION_STRING string = monitoring.outputs.connectionString
+output ONEEFFECT_COLLECTOR_URL string = target == 'containerapps' ? containerapps!.outputs.collectorUrl : ''
+output ONEEFFECT_NOTIFY_TOPIC string = servicebus.outputs.notifyTopic
 output ONEEFFECT_SERVICEBUS_NAME string = servicebus.outputs.namespaceName
 output ONEEFFECT_SERVICEBUS_HOST string = servicebus.outputs.host
 output ONEEFFECT_COSMOS_ENDPOINT string = cosmos.outputs.endpoint
@@ -284,3 +302,7 @@ output ONEEFFECT_WORKER_CLIENT_ID string = identities.outputs.workerClientId
 output ONEEFFECT_ORCHESTRATOR_CLIENT_ID string = identities.outputs.orchestratorClientId
 output ONEEFFECT_PROJECTOR_CLIENT_ID string = identities.outputs.projectorClientId
 output ONEEFFECT_SCALER_CLIENT_ID string = identities.outputs.scalerClientId
+output ONEEFFECT_WORKER_IDENTITY_ID string = identities.outputs.workerId
+output ONEEFFECT_ORCHESTRATOR_IDENTITY_ID string = identities.outputs.orchestratorId
+output ONEEFFECT_PROJECTOR_IDENTITY_ID string = identities.outputs.projectorId
+output ONEEFFECT_SCALER_IDENTITY_ID string = identities.outputs.scalerId

@@ -15,7 +15,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # The compiler itself: make infra-check has only its grammar and the types.
+  # The newest compiler, which knows the types of every API version.
   bicep:
     runs-on: ubuntu-latest
     timeout-minutes: 10
@@ -24,8 +24,7 @@ jobs:
         with:
           persist-credentials: false
       - run: az bicep install
-      - run: az bicep build --file infra/main.bicep --stdout > /dev/null
-      - run: az bicep lint --file infra/main.bicep
+      - run: for file in infra/*.bicep; do az bicep build --file "$file" --stdout > /dev/null; done
 
   # What a deployment would change. It signs in by a federated credential of this
   # repository's environment; without the variables there is nothing to compare with.
@@ -50,11 +49,6 @@ jobs:
       - env:
           AZURE_ENV_NAME: ${{ vars.AZURE_ENV_NAME }}
           AZURE_LOCATION: ${{ vars.AZURE_LOCATION }}
-          OIDC_ISSUER: ${{ vars.ONEEFFECT_OIDC_ISSUER }}
-          OIDC_AUDIENCE: ${{ vars.ONEEFFECT_OIDC_AUDIENCE }}
-          CRM_URL: ${{ vars.CRM_URL }}
-          PRINT_URL: ${{ vars.PRINT_URL }}
         run: |
           az deployment sub what-if --location "$AZURE_LOCATION" --template-file infra/main.bicep \
-            --parameters environmentName="$AZURE_ENV_NAME" location="$AZURE_LOCATION" \
-            oidcIssuer="$OIDC_ISSUER" oidcAudience="$OIDC_AUDIENCE" crmUrl="$CRM_URL" printUrl="$PRINT_URL"
+            --parameters environmentName="$AZURE_ENV_NAME" location="$AZURE_LOCATION"

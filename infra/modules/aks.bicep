@@ -5,6 +5,7 @@ param location string
 param tags object
 param subnetId string
 param workspaceId string
+param operatorPrincipalId string
 param registryName string
 param workerIdentityName string
 param orchestratorIdentityName string
@@ -39,6 +40,10 @@ resource cluster 'Microsoft.ContainerService/managedClusters@2026-05-01' = {
     }
     autoUpgradeProfile: { upgradeChannel: 'patch', nodeOSUpgradeChannel: 'NodeImage' }
     addonProfiles: {
+      azureKeyvaultSecretsProvider: {
+        enabled: true
+        config: { enableSecretRotation: 'true' }
+      }
       omsagent: {
         enabled: true
         config: { logAnalyticsWorkspaceResourceID: workspaceId, useAADAuth: 'true' }
@@ -62,23 +67,23 @@ resource cluster 'Microsoft.ContainerService/managedClusters@2026-05-01' = {
   }
 }
 
-resource worker 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' existing = {
+resource worker 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' existing = {
   name: workerIdentityName
 }
 
-resource orchestrator 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' existing = {
+resource orchestrator 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' existing = {
   name: orchestratorIdentityName
 }
 
-resource projector 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' existing = {
+resource projector 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' existing = {
   name: projectorIdentityName
 }
 
-resource scaler 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' existing = {
+resource scaler 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' existing = {
   name: scalerIdentityName
 }
 
-resource workerPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2024-11-30' = {
+resource workerPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2023-01-31' = {
   parent: worker
   name: 'pods'
   properties: {
@@ -88,7 +93,7 @@ resource workerPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedI
   }
 }
 
-resource orchestratorPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2024-11-30' = {
+resource orchestratorPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2023-01-31' = {
   parent: orchestrator
   name: 'pods'
   properties: {
@@ -98,7 +103,7 @@ resource orchestratorPods 'Microsoft.ManagedIdentity/userAssignedIdentities/fede
   }
 }
 
-resource projectorPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2024-11-30' = {
+resource projectorPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2023-01-31' = {
   parent: projector
   name: 'pods'
   properties: {
@@ -109,7 +114,7 @@ resource projectorPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federat
 }
 
 // The scaler's identity is taken by KEDA's own pods and by none of ours.
-resource scalerPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2024-11-30' = {
+resource scalerPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2023-01-31' = {
   parent: scaler
   name: 'keda'
   properties: {
@@ -119,7 +124,7 @@ resource scalerPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedI
   }
 }
 
-resource registry 'Microsoft.ContainerRegistry/registries@2025-11-01' existing = {
+resource registry 'Microsoft.ContainerRegistry/registries@2023-07-01' existing = {
   name: registryName
 }
 
@@ -133,6 +138,49 @@ resource nodesPull 'Microsoft.Authorization/roleAssignments@2022-04-01' = {
     principalType: 'ServicePrincipal'
     roleDefinitionId: pull
   }
+}
+
+// Local accounts are disabled, and Owner of the subscription includes no Kubernetes rights.
+var clusterAdmin = subscriptionResourceId('Microsoft.Authorization/roleDefinitions', 'b1ff04bb-8a4e-4dc4-8eb5-8693973ce19b')
+
+resource operatorAdministers 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (!empty(operatorPrincipalId)) {
+  scope: cluster
+  name: guid(cluster.id, operatorPrincipalId, clusterAdmin)
+  properties: { principalId: operatorPrincipalId, roleDefinitionId: clusterAdmin }
+}
+
+// With managed identity, Container Insights collects nothing without a rule.
+var streams = ['Microsoft-ContainerLogV2', 'Microsoft-KubeEvents', 'Microsoft-KubePodInventory', 'Microsoft-KubeNodeInventory', 'Microsoft-Perf']
+
+resource collection 'Microsoft.Insights/dataCollectionRules@2022-06-01' = {
+  name: 'MSCI-${location}-${name}'
+  location: location
+  tags: tags
+  kind: 'Linux'
+  properties: {
+    dataSources: {
+      extensions: [
+        {
+          name: 'ContainerInsightsExtension'
+          extensionName: 'ContainerInsights'
+          streams: streams
+          extensionSettings: {
+            dataCollectionSettings: { interval: '5m', namespaceFilteringMode: 'Off', enableContainerLogV2: true }
+          }
+        }
+      ]
+    }
+    destinations: {
+      logAnalytics: [{ name: 'workspace', workspaceResourceId: workspaceId }]
+    }
+    dataFlows: [{ streams: streams, destinations: ['workspace'] }]
+  }
+}
+
+resource association 'Microsoft.Insights/dataCollectionRuleAssociations@2022-06-01' = {
+  scope: cluster
+  name: 'ContainerInsightsExtension'
+  properties: { dataCollectionRuleId: collection.id }
 }
 
 output clusterName string = cluster.name

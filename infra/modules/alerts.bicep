@@ -1,5 +1,5 @@
-// What somebody is told of. docs/operations.md says of each what it means and what
-// to do. Names of metrics are held to the code by make infra-check.
+// Alert rules. docs/deploying.md lists them. make infra-check compares metric names with
+// the code.
 param location string
 param tags object
 param actionGroupName string
@@ -7,6 +7,12 @@ param alertEmail string
 param workspaceId string
 param namespaceId string
 param accountId string
+
+@description('The deployed services.')
+param services array
+
+@description('The queues and topics to watch for dead letters.')
+param entities array
 
 resource group 'Microsoft.Insights/actionGroups@2023-01-01' = if (!empty(alertEmail)) {
   name: actionGroupName
@@ -21,47 +27,50 @@ resource group 'Microsoft.Insights/actionGroups@2023-01-01' = if (!empty(alertEm
   }
 }
 
-var told = empty(alertEmail) ? [] : [group.id]
-var toldByMetric = empty(alertEmail) ? [] : [{ actionGroupId: group.id }]
+var actionGroups = empty(alertEmail) ? [] : [group.id]
+var metricActions = empty(alertEmail) ? [] : [{ actionGroupId: group.id }]
 
-resource deadLetters 'Microsoft.Insights/metricAlerts@2026-01-01' = {
+// This metric is the queue length, so a fixed threshold would keep firing for one old
+// message. It covers what Service Bus dead-letters itself, which no service counts.
+resource deadLetters 'Microsoft.Insights/metricAlerts@2018-03-01' = {
   name: 'dead letters'
   location: 'global'
   tags: tags
   properties: {
-    description: 'A message was given up. Its reason says by whom, and what to do.'
-    severity: 1
+    description: 'A dead-letter queue has grown beyond its usual length.'
+    severity: 2
     enabled: true
     scopes: [namespaceId]
     evaluationFrequency: 'PT5M'
     windowSize: 'PT5M'
     criteria: {
-      'odata.type': 'Microsoft.Azure.Monitor.SingleResourceMultipleMetricCriteria'
+      'odata.type': 'Microsoft.Azure.Monitor.MultipleResourceMultipleMetricCriteria'
       allOf: [
         {
-          criterionType: 'StaticThresholdCriterion'
+          criterionType: 'DynamicThresholdCriterion'
           name: 'dead letters'
           metricNamespace: 'Microsoft.ServiceBus/namespaces'
           metricName: 'DeadletteredMessages'
           timeAggregation: 'Average'
           operator: 'GreaterThan'
-          threshold: 0
+          alertSensitivity: 'High'
+          failingPeriods: { numberOfEvaluationPeriods: 1, minFailingPeriodsToAlert: 1 }
           dimensions: [
-            { name: 'EntityName', operator: 'Include', values: ['tasks', 'task-events', 'reservations'] }
+            { name: 'EntityName', operator: 'Include', values: entities }
           ]
         }
       ]
     }
-    actions: toldByMetric
+    actions: metricActions
   }
 }
 
-resource brokerThrottles 'Microsoft.Insights/metricAlerts@2026-01-01' = {
+resource brokerThrottles 'Microsoft.Insights/metricAlerts@2018-03-01' = {
   name: 'broker throttles'
   location: 'global'
   tags: tags
   properties: {
-    description: 'The namespace refuses requests: it has no capacity left.'
+    description: 'Service Bus is throttling requests.'
     severity: 2
     enabled: true
     scopes: [namespaceId]
@@ -81,16 +90,16 @@ resource brokerThrottles 'Microsoft.Insights/metricAlerts@2026-01-01' = {
         }
       ]
     }
-    actions: toldByMetric
+    actions: metricActions
   }
 }
 
-resource storeThrottles 'Microsoft.Insights/metricAlerts@2026-01-01' = {
+resource storeThrottles 'Microsoft.Insights/metricAlerts@2018-03-01' = {
   name: 'store throttles'
   location: 'global'
   tags: tags
   properties: {
-    description: 'The store answers 429: a container or a partition of it has no throughput left.'
+    description: 'Cosmos DB is returning 429: a container or partition has too little throughput.'
     severity: 2
     enabled: true
     scopes: [accountId]
@@ -113,140 +122,108 @@ resource storeThrottles 'Microsoft.Insights/metricAlerts@2026-01-01' = {
         }
       ]
     }
-    actions: toldByMetric
+    actions: metricActions
   }
 }
 
-resource outboxAge 'Microsoft.Insights/scheduledQueryRules@2026-03-01' = {
-  name: 'outbox age'
-  location: location
-  tags: tags
-  kind: 'LogAlert'
-  properties: {
-    displayName: 'outbox age'
-    description: 'A task has waited for its message for more than five minutes: the relay does not get rid of it.'
+// The cloud role is service.namespace and service.name.
+var cloudRoles = join(map(services, s => '"oneeffect.${s}"'), ', ')
+
+// A rule fires if its query returns a row. The exporter sends a gauge's value in Sum, and
+// 0 in Min and Max.
+var rules = [
+  {
+    name: 'new dead letters'
     severity: 1
-    enabled: true
-    scopes: [workspaceId]
-    evaluationFrequency: 'PT5M'
-    windowSize: 'PT15M'
-    // Tables are made by the first line that is written to them.
-    skipQueryValidation: true
-    criteria: {
-      allOf: [
-        {
-          query: '''
+    description: 'A service dead-lettered a message in the last 15 minutes.'
+    query: '''
 AppMetrics
-| where Name == 'oneeffect.orchestrator.outbox_age'
-| summarize Age = max(Max) by AppRoleInstance
-| where Age > 300
+| where Name == 'oneeffect.servicebus.dead_letters'
+| summarize Messages = sum(Sum) by Reason = tostring(Properties['oneeffect.reason'])
+| where Messages > 0
 '''
-          timeAggregation: 'Count'
-          operator: 'GreaterThan'
-          threshold: 0
-          failingPeriods: { numberOfEvaluationPeriods: 1, minFailingPeriodsToAlert: 1 }
-        }
-      ]
-    }
-    autoMitigate: true
-    actions: { actionGroups: told }
   }
-}
-
-resource fencedClaims 'Microsoft.Insights/scheduledQueryRules@2026-03-01' = {
-  name: 'fenced claims'
-  location: location
-  tags: tags
-  kind: 'LogAlert'
-  properties: {
-    displayName: 'fenced claims'
-    description: 'More than ten owners in a quarter of an hour were overtaken while they worked: leases end before the work does.'
-    severity: 2
-    enabled: true
-    scopes: [workspaceId]
-    evaluationFrequency: 'PT5M'
-    windowSize: 'PT15M'
-    // Tables are made by the first line that is written to them.
-    skipQueryValidation: true
-    criteria: {
-      allOf: [
-        {
-          query: '''
-AppMetrics
-| where Name == 'oneeffect.worker.claims' and tostring(Properties['oneeffect.outcome']) == 'fenced'
-| summarize Fenced = sum(Sum)
-| where Fenced > 10
-'''
-          timeAggregation: 'Count'
-          operator: 'GreaterThan'
-          threshold: 0
-          failingPeriods: { numberOfEvaluationPeriods: 1, minFailingPeriodsToAlert: 1 }
-        }
-      ]
-    }
-    autoMitigate: true
-    actions: { actionGroups: told }
-  }
-}
-
-resource unknownOutcomes 'Microsoft.Insights/scheduledQueryRules@2026-03-01' = {
-  name: 'unknown outcomes'
-  location: location
-  tags: tags
-  kind: 'LogAlert'
-  properties: {
-    displayName: 'unknown outcomes'
-    description: 'A task ended, and nobody knows whether its call took effect. A person must look at the downstream.'
+  {
+    name: 'unknown outcomes'
     severity: 1
-    enabled: true
-    scopes: [workspaceId]
-    evaluationFrequency: 'PT5M'
-    windowSize: 'PT5M'
-    // Tables are made by the first line that is written to them.
-    skipQueryValidation: true
-    criteria: {
-      allOf: [
-        {
-          query: '''
+    description: 'A task failed, and its call may have been applied. Check the downstream.'
+    query: '''
 AppMetrics
 | where Name == 'oneeffect.servicebus.dead_letters' and tostring(Properties['oneeffect.reason']) in ('OutcomeUnknown', 'KeyWindowPassed')
 | summarize Unknown = sum(Sum) by Reason = tostring(Properties['oneeffect.reason'])
 | where Unknown > 0
 '''
-          timeAggregation: 'Count'
-          operator: 'GreaterThan'
-          threshold: 0
-          failingPeriods: { numberOfEvaluationPeriods: 1, minFailingPeriodsToAlert: 1 }
-        }
-      ]
-    }
-    autoMitigate: true
-    actions: { actionGroups: told }
   }
-}
+  {
+    name: 'circuit breaker open'
+    severity: 1
+    description: 'A downstream has been failing for five minutes. Its tasks are waiting.'
+    query: '''
+AppMetrics
+| where Name == 'oneeffect.breaker.open' and Sum > 0
+| summarize Minutes = dcount(bin(TimeGenerated, 1m)) by TaskType = tostring(Properties['oneeffect.task_type'])
+| where Minutes >= 5
+'''
+  }
+  {
+    name: 'downstream unauthorized'
+    severity: 1
+    description: 'A downstream returns 401. Renew its credential.'
+    query: '''
+AppMetrics
+| where Name == 'oneeffect.breaker.open' and Sum > 0 and tostring(Properties['oneeffect.breaker.cause']) == 'unauthorized'
+| summarize by TaskType = tostring(Properties['oneeffect.task_type'])
+'''
+  }
+  {
+    name: 'outbox age'
+    severity: 1
+    description: 'A task has waited in the outbox for more than five minutes.'
+    query: '''
+AppMetrics
+| where Name == 'oneeffect.orchestrator.outbox_age'
+| summarize Age = max(Sum) by AppRoleInstance
+| where Age > 300
+'''
+  }
+  {
+    name: 'fenced claims'
+    severity: 2
+    description: 'More than ten writes in 15 minutes came from workers whose lease had been taken over.'
+    query: '''
+AppMetrics
+| where Name == 'oneeffect.worker.claims' and tostring(Properties['oneeffect.outcome']) == 'fenced'
+| summarize Fenced = sum(Sum)
+| where Fenced > 10
+'''
+  }
+  {
+    name: 'no heartbeat'
+    severity: 0
+    description: 'A service has sent no metrics for ten minutes.'
+    query: 'datatable (Role: string) [${cloudRoles}] | join kind=leftanti (AppMetrics | where TimeGenerated > ago(10m) | distinct Role = AppRoleName) on Role'
+  }
+]
 
-resource noHeartbeat 'Microsoft.Insights/scheduledQueryRules@2026-03-01' = {
-  name: 'no heartbeat'
+resource logAlerts 'Microsoft.Insights/scheduledQueryRules@2022-06-15' = [for rule in rules: {
+  name: rule.name
   location: location
   tags: tags
   kind: 'LogAlert'
   properties: {
-    displayName: 'no heartbeat'
-    description: 'No process of a kind has told of itself for ten minutes.'
-    severity: 0
+    displayName: rule.name
+    description: rule.description
+    severity: rule.severity
     enabled: true
     scopes: [workspaceId]
     evaluationFrequency: 'PT5M'
-    windowSize: 'PT10M'
-    // Tables are made by the first line that is written to them.
+    windowSize: 'PT15M'
+    // The tables do not exist before the first telemetry arrives.
     skipQueryValidation: true
     criteria: {
       allOf: [
         {
-          query: '''
-datatable (Role: string) ['worker', 'orchestrator', 'projector']
-| join kind=leftanti (AppMetrics | where TimeGenerated > ago(10m) | distinct Role = AppRoleName) on Role
-'''
+          query: rule.query
           timeAggregation: 'Count'
           operator: 'GreaterThan'
           threshold: 0
@@ -255,6 +232,6 @@ datatable (Role: string) ['worker', 'orchestrator', 'projector']
       ]
     }
     autoMitigate: true
-    actions: { actionGroups: told }
+    actions: { actionGroups: actionGroups }
   }
-}
+}]

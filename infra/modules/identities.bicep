@@ -4,25 +4,25 @@ param prefix string
 param location string
 param tags object
 
-resource worker 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' = {
+resource worker 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' = {
   name: '${prefix}-worker'
   location: location
   tags: tags
 }
 
-resource orchestrator 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' = {
+resource orchestrator 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' = {
   name: '${prefix}-orchestrator'
   location: location
   tags: tags
 }
 
-resource projector 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' = {
+resource projector 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' = {
   name: '${prefix}-projector'
   location: location
   tags: tags
 }
 
-resource scaler 'Microsoft.ManagedIdentity/userAssignedIdentities@2024-11-30' = {
+resource scaler 'Microsoft.ManagedIdentity/userAssignedIdentities@2023-01-31' = {
   name: '${prefix}-scaler'
   location: location
   tags: tags

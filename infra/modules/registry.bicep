@@ -6,14 +6,13 @@ param workerPrincipalId string
 param orchestratorPrincipalId string
 param projectorPrincipalId string
 
-resource registry 'Microsoft.ContainerRegistry/registries@2025-11-01' = {
+resource registry 'Microsoft.ContainerRegistry/registries@2023-07-01' = {
   name: name
   location: location
   tags: tags
   sku: { name: 'Standard' }
   properties: {
     adminUserEnabled: false
-    anonymousPullEnabled: false
   }
 }
 

@@ -1,5 +1,5 @@
-// The broker: one queue, two topics, and who may do what with each. The settings
-// are held to emulator/config.json and to the code by make infra-check.
+// The Service Bus namespace, its entities and their role assignments. make infra-check
+// compares them with emulator/config.json and infra/roles.json.
 param name string
 param location string
 param tags object
@@ -11,6 +11,9 @@ param workerPrincipalId string
 param orchestratorPrincipalId string
 param projectorPrincipalId string
 param scalerPrincipalId string
+param operatorPrincipalId string
+param lockSeconds int
+param notifications bool
 param workspaceId string
 
 resource namespace 'Microsoft.ServiceBus/namespaces@2026-01-01' = {
@@ -32,7 +35,7 @@ resource tasks 'Microsoft.ServiceBus/namespaces/queues@2026-01-01' = {
   parent: namespace
   name: 'tasks'
   properties: {
-    lockDuration: 'PT5M'
+    lockDuration: 'PT${lockSeconds}S'
     maxDeliveryCount: 10
     defaultMessageTimeToLive: 'P14D'
     deadLetteringOnMessageExpiration: true
@@ -157,6 +160,30 @@ resource scalerSeesReservations 'Microsoft.Authorization/roleAssignments@2022-04
   properties: { principalId: scalerPrincipalId, principalType: 'ServicePrincipal', roleDefinitionId: owner }
 }
 
+// taskctl doctor reads entity settings, and taskctl preflight creates a temporary queue.
+resource operatorManages 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (!empty(operatorPrincipalId)) {
+  scope: namespace
+  name: guid(namespace.id, operatorPrincipalId, owner)
+  properties: { principalId: operatorPrincipalId, roleDefinitionId: owner }
+}
+
+// Consumers create their own subscriptions.
+resource notificationTopic 'Microsoft.ServiceBus/namespaces/topics@2026-01-01' = if (notifications) {
+  parent: namespace
+  name: 'task-notifications'
+  properties: {
+    defaultMessageTimeToLive: 'P14D'
+    requiresDuplicateDetection: false
+    maxSizeInMegabytes: 5120
+  }
+}
+
+resource orchestratorNotifies 'Microsoft.Authorization/roleAssignments@2022-04-01' = if (notifications) {
+  scope: notificationTopic
+  name: guid(notificationTopic.id, orchestratorPrincipalId, sender)
+  properties: { principalId: orchestratorPrincipalId, principalType: 'ServicePrincipal', roleDefinitionId: sender }
+}
+
 resource diagnostics 'Microsoft.Insights/diagnosticSettings@2021-05-01-preview' = {
   scope: namespace
   name: 'workspace'
@@ -175,3 +202,4 @@ resource diagnostics 'Microsoft.Insights/diagnosticSettings@2021-05-01-preview' 
 output namespaceId string = namespace.id
 output namespaceName string = namespace.name
 output host string = replace(replace(namespace.properties.serviceBusEndpoint, 'https://', ''), ':443/', '')
+output notifyTopic string = notifications ? notificationTopic.name : ''

@@ -31,7 +31,7 @@ func (s *Settings) Register(flags *flag.FlagSet) {
 	flags.StringVar(&s.Audience, "oidc-audience", "", "audience that a token must be for: in Entra ID the application's client id")
 	flags.StringVar(&s.RolesClaim, "oidc-roles-claim", "roles", "claim of the token that lists the caller's roles: read, submit, operate")
 	flags.StringVar(&s.Client, "oidc-client", "", "this application's client id at the issuer, by which browsers sign in to the page; takes -oidc-scope and -page-url, and "+SecretVariable+" in the environment if it has a secret")
-	flags.StringVar(&s.Scope, "oidc-scope", "", "scopes that a browser's token is asked for, for example api://CLIENT/.default")
+	flags.StringVar(&s.Scope, "oidc-scope", "", "scopes that a browser's token is asked for, for example CLIENT/.default")
 	flags.StringVar(&s.PageURL, "page-url", "", "where browsers find the page, for example https://tasks.example.com; the issuer must know its path /signed-in as a redirect URI")
 }
 
@@ -77,7 +77,7 @@ func (s *Settings) checkClient() error {
 		return errors.New("-oidc-client takes -page-url: give the https URL that browsers find the page at, without a path; http on loopback alone")
 	}
 	if s.Scope == "" {
-		return errors.New("-oidc-client without -oidc-scope: a token for another API would come back; give the scope of this one, for example api://CLIENT/.default")
+		return errors.New("-oidc-client without -oidc-scope: a token for another API would come back; give the scope of this one, for example CLIENT/.default")
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ kind: Deployment
 metadata:
   name: projector
 spec:
-  replicas: 2
+  # No replicas: every apply would undo the autoscaler's count.
   selector:
     matchLabels:
       app.kubernetes.io/name: projector

@@ -10,7 +10,7 @@ kind: Deployment
 metadata:
   name: worker
 spec:
-  replicas: 2
+  # No replicas: every apply would undo the autoscaler's count.
   selector:
     matchLabels:
       app.kubernetes.io/name: worker
@@ -50,10 +50,6 @@ spec:
         - name: worker
           image: oneeffect/worker:devel
           env:
-            - name: ONEEFFECT_WORKER_LOCK
-              value: 5m
-            - name: ONEEFFECT_WORKER_GRACE
-              value: 90s
             - name: ONEEFFECT_WORKER_MAX_DELIVERY
               value: "10"
             - name: ONEEFFECT_WORKER_PROBES

@@ -21,6 +21,8 @@ spec:
               valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_OIDC_ISSUER}}
             - name: ONEEFFECT_ORCHESTRATOR_OIDC_AUDIENCE
               valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_OIDC_AUDIENCE}}
+            - name: ONEEFFECT_ORCHESTRATOR_NOTIFY_TOPIC
+              valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_NOTIFY_TOPIC, optional: true}}
             # By which browsers sign in to the page, if they do.
             - name: ONEEFFECT_ORCHESTRATOR_OIDC_CLIENT
               valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_OIDC_CLIENT, optional: true}}

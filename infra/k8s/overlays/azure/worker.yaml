@@ -18,9 +18,9 @@ spec:
             - name: ONEEFFECT_WORKER_COSMOS_ENDPOINT
               valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_COSMOS_ENDPOINT}}
             - name: CRM_URL
-              valueFrom: {configMapKeyRef: {name: settings, key: CRM_URL}}
+              valueFrom: {configMapKeyRef: {name: settings, key: CRM_URL, optional: true}}
             - name: PRINT_URL
-              valueFrom: {configMapKeyRef: {name: settings, key: PRINT_URL}}
+              valueFrom: {configMapKeyRef: {name: settings, key: PRINT_URL, optional: true}}
             - name: OTEL_EXPORTER_OTLP_ENDPOINT
               value: http://collector:4318
             - name: OTEL_EXPORTER_OTLP_PROTOCOL

@@ -1,0 +1,130 @@
+// One oneeffect service as a container app.
+@allowed(['worker', 'orchestrator', 'projector'])
+param service string
+param location string
+param image string
+
+@description('Provisioned resources, as listed in worker.parameters.json.')
+param platform object
+
+@description('Port of the health probes and, unless the service is the worker, of the public ingress.')
+param port int
+param minReplicas int
+param maxReplicas int
+
+@description('Metadata of the Service Bus scale rule: the entity, and messageCount per replica.')
+param scaleOn object
+
+@description('Environment variables. Empty values are omitted.')
+param variables object
+
+@description('Secret environment variables. Empty values are omitted.')
+@secure()
+param secretVariables object = {}
+
+@description('Key Vault references: variable name to secret name. Each is also the file /etc/secrets/VARIABLE.')
+param vaultReferences object = {}
+param vaultUrl string = ''
+
+@description('Contents of handlers.yaml, for the worker.')
+param handlers string = ''
+
+var prefix = 'ONEEFFECT_${toUpper(service)}_'
+var defaults = {
+  AZURE_TOKEN_CREDENTIALS: 'ManagedIdentityCredential'
+  AZURE_CLIENT_ID: platform.clientId
+  '${prefix}SERVICEBUS_NAMESPACE': platform.serviceBusHost
+  '${prefix}COSMOS_ENDPOINT': platform.cosmosEndpoint
+  GOMEMLIMIT: '900MiB'
+  OTEL_EXPORTER_OTLP_ENDPOINT: platform.collectorUrl
+  OTEL_EXPORTER_OTLP_PROTOCOL: 'http/protobuf'
+  OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE: 'delta'
+  OTEL_TRACES_SAMPLER: 'parentbased_traceidratio'
+  OTEL_TRACES_SAMPLER_ARG: '0.1'
+  ONEEFFECT_WORKER_HANDLERS: empty(handlers) ? '' : '/etc/oneeffect/handlers.yaml'
+  // A changed secret does not start a new revision. A changed variable does.
+  HANDLERS_HASH: empty(handlers) ? '' : uniqueString(handlers)
+}
+
+var plain = filter(items(union(defaults, variables)), v => !empty(string(v.value)))
+var inline = map(filter(items(secretVariables), v => !empty(v.value)), v => {
+  variable: v.key
+  secret: { name: toLower(replace(v.key, '_', '-')), value: v.value }
+})
+var fromVault = map(items(vaultReferences), v => {
+  variable: v.key
+  secret: { name: 'kv-${toLower(replace(v.key, '_', '-'))}', keyVaultUrl: '${vaultUrl}secrets/${v.value}', identity: platform.identityId }
+})
+var secrets = concat(inline, fromVault)
+
+// Directories under /etc. An empty volume is omitted, because it would mount every secret.
+var directories = [
+  { name: 'oneeffect', files: empty(handlers) ? [] : [{ secretRef: 'handlers', path: 'handlers.yaml' }] }
+  { name: 'secrets', files: map(fromVault, s => { secretRef: s.secret.name, path: s.variable }) }
+]
+var volumes = filter(directories, d => !empty(d.files))
+
+resource app 'Microsoft.App/containerApps@2026-01-01' = {
+  name: 'ca-${service}'
+  location: location
+  tags: union(platform.tags, { 'azd-service-name': service })
+  identity: {
+    type: 'UserAssigned'
+    userAssignedIdentities: {
+      '${platform.identityId}': {}
+      '${platform.scalerIdentityId}': {}
+    }
+  }
+  properties: {
+    environmentId: platform.environmentId
+    configuration: {
+      activeRevisionsMode: 'Single'
+      // Only the platform uses the scaler identity. The container cannot get its token.
+      identitySettings: [
+        { identity: platform.identityId, lifecycle: 'Main' }
+        { identity: platform.scalerIdentityId, lifecycle: 'None' }
+      ]
+      registries: [
+        { server: platform.registryServer, identity: platform.identityId }
+      ]
+      secrets: concat(map(secrets, s => s.secret), empty(handlers) ? [] : [{ name: 'handlers', value: handlers }])
+      ingress: service == 'worker' ? null : { external: true, targetPort: port, transport: 'http', allowInsecure: false }
+    }
+    template: {
+      // Longer than -grace, so that the service exits before SIGKILL.
+      terminationGracePeriodSeconds: 120
+      containers: [
+        {
+          name: service
+          image: image
+          env: concat(map(plain, v => { name: v.key, value: string(v.value) }), map(secrets, s => { name: s.variable, secretRef: s.secret.name }))
+          probes: [
+            { type: 'Startup', httpGet: { path: '/livez', port: port }, periodSeconds: 6, failureThreshold: 10 }
+            { type: 'Liveness', httpGet: { path: '/livez', port: port }, periodSeconds: 10, failureThreshold: 6 }
+            { type: 'Readiness', httpGet: { path: '/readyz', port: port }, periodSeconds: 10, timeoutSeconds: 3, failureThreshold: 3 }
+          ]
+          resources: { cpu: json('0.5'), memory: '1Gi' }
+          volumeMounts: map(volumes, v => { volumeName: v.name, mountPath: '/etc/${v.name}' })
+        }
+      ]
+      volumes: map(volumes, v => { name: v.name, storageType: 'Secret', secrets: v.files })
+      scale: {
+        minReplicas: minReplicas
+        maxReplicas: maxReplicas
+        pollingInterval: 30
+        // The scaler does not count locked or scheduled messages.
+        cooldownPeriod: 600
+        rules: [
+          {
+            name: 'backlog'
+            custom: {
+              type: 'azure-servicebus'
+              metadata: union(scaleOn, { namespace: split(platform.serviceBusHost, '.')[0] })
+              identity: platform.scalerIdentityId
+            }
+          }
+        ]
+      }
+    }
+  }
+}

@@ -1,0 +1,51 @@
+# Input: the azd environment. Output: the files of a kustomize overlay, by name.
+
+def when($condition; value): if $condition then value else empty end;
+
+. as $env
+| def setting($name): $env[$name] // "";
+  # Replaces ${NAME} and ${NAME=default}, as azd does in a parameters file.
+  def expand: tostring | gsub("\\$\\{(?<name>\\w+)((=|:=|:-)(?<default>[^}]*))?\\}";
+    if setting(.name) != "" then setting(.name) else .default // "" end);
+  def parameter($name): $worker[0].parameters[$name].value | map_values(expand) | with_entries(select(.value != ""));
+  def secret($name; $key; $value): when($value != ""; {name: $name, literals: ["\($key)=\"\($value)\""]});
+
+  setting("ONEEFFECT_DEMO_URL") as $demo
+| (setting("ONEEFFECT_PROJECTOR") | test("^(|1|true|yes)$"; "i")) as $projector
+| (parameter("vaultReferences") | to_entries) as $vault
+| ([when($demo != ""; {CRM_URL: $demo, PRINT_URL: $demo}), parameter("variables")] | add | to_entries) as $variables
+| {
+    "kustomization.yaml": {
+      namespace: "oneeffect",
+      resources: ["../azure", when($vault != []; "vault.json")],
+      components: [("handlers", when($vault != []; "key-vault"), when($demo != ""; "demo"), when($projector | not; "no-projector"))
+        | "../../components/\(.)"],
+      images: [("worker", "orchestrator", when($projector; "projector"), when($demo != ""; "emulator"))
+        | {name: "oneeffect/\(.)", newName: "\($env.AZURE_CONTAINER_REGISTRY_ENDPOINT)/\(.)", newTag: $tag}],
+      configMapGenerator: [{name: "handlers", files: ["handlers.yaml"]}],
+      secretGenerator: [
+        secret("insights"; "connection-string"; setting("APPLICATIONINSIGHTS_CONNECTION_STRING")),
+        secret("sign-in"; "OIDC_CLIENT_SECRET"; setting("ONEEFFECT_OIDC_CLIENT_SECRET")),
+        secret("webhooks"; "WEBHOOK_SECRET_" + (setting("ONEEFFECT_WEBHOOK_SOURCE") | ascii_upcase | gsub("-"; "_")); setting("ONEEFFECT_WEBHOOK_SECRET"))
+      ],
+      patches: [when($variables + $vault != []; {path: "worker.json", target: {kind: "Deployment", name: "worker"}})]
+    },
+    "worker.json": {
+      apiVersion: "apps/v1", kind: "Deployment", metadata: {name: "worker"},
+      spec: {template: {spec: {containers: [{name: "worker", env: [
+        ($variables[] | {name: .key, value, valueFrom: null}),
+        ($vault[] | {name: .key, value: null, valueFrom: {configMapKeyRef: null, secretKeyRef: {name: "vault", key}}})
+      ]}]}}}
+    },
+    "vault.json": {
+      apiVersion: "secrets-store.csi.x-k8s.io/v1", kind: "SecretProviderClass", metadata: {name: "vault"},
+      spec: {
+        provider: "azure",
+        parameters: {
+          clientID: $env.ONEEFFECT_WORKER_CLIENT_ID, tenantId: $env.AZURE_TENANT_ID, keyvaultName: $env.AZURE_KEY_VAULT_NAME,
+          objects: ({array: [$vault[] | {objectName: .value, objectType: "secret", objectAlias: .key} | tojson]} | tojson)
+        },
+        secretObjects: [{secretName: "vault", type: "Opaque", data: [$vault[] | {objectName: .key, key}]}]
+      }
+    }
+  }
