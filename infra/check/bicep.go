@@ -1,68 +1,59 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
+
+	"oneeffect/infra/check/arm"
 )
 
-// bicep has Bicep files checked by what BICEPCHECK names, or by the compiler where
-// one is installed. Without either they are not checked, and that is said.
-func (r *report) bicep(ctx context.Context, stdout io.Writer) error {
-	var files []string
-	for _, pattern := range []string{"infra/*.bicep", "infra/modules/*.bicep"} {
-		found, err := filepath.Glob(filepath.Join(r.root, pattern))
+// noTypes is the warning for an API version that is newer than the compiler.
+const noTypes = "BCP081"
+
+var diagnostic = regexp.MustCompile(`(?m)^(.+)\((\d+),\d+\) : (?:Error|Warning) (.*)$`)
+
+// bicep compiles every template. Warnings are problems too: a misspelt property is one.
+func (r *report) bicep(ctx context.Context, _ io.Writer) error {
+	entries, entriesErr := filepath.Glob(filepath.Join(r.root, "infra", "*.bicep"))
+	modules, modulesErr := filepath.Glob(filepath.Join(r.root, "infra", "modules", "*.bicep"))
+	if err := errors.Join(entriesErr, modulesErr); err != nil {
+		return err
+	}
+	templates := map[string]arm.Object{}
+	for _, entry := range entries {
+		template, diagnostics, err := compile(ctx, entry)
 		if err != nil {
 			return err
 		}
-		files = append(files, found...)
-	}
-	if len(files) == 0 {
-		return errors.New("there is no Bicep file")
-	}
-	checker := os.Getenv("BICEPCHECK")
-	compiler, err := exec.LookPath("bicep")
-	switch {
-	case checker != "":
-		return r.bicepBy(ctx, files, [][]string{append([]string{checker}, files...)})
-	case err == nil:
-		var commands [][]string
-		for _, file := range files {
-			commands = append(commands, []string{compiler, "lint", file})
+		for _, m := range diagnostic.FindAllStringSubmatch(diagnostics, -1) {
+			if !strings.HasPrefix(m[3], noTypes) {
+				r.problem(r.relative(m[1]), "line %s: %s", m[2], m[3])
+			}
 		}
-		return r.bicepBy(ctx, files, commands)
+		if template == nil {
+			r.problem(r.relative(entry), "does not compile")
+			continue
+		}
+		templates[strings.TrimSuffix(filepath.Base(entry), ".bicep")] = template
 	}
-	fmt.Fprintln(stdout, "bicep: NOT CHECKED (set BICEPCHECK to a checker that takes files, or install bicep)")
-	return nil
-}
-
-// located is a line that is about a place in a file, as both checkers write it.
-var located = regexp.MustCompile(`^(.+\.bicep)(?::\d+:\d+: |\(\d+,\d+\) : )`)
-
-func (r *report) bicepBy(ctx context.Context, files []string, commands [][]string) error {
+	if len(templates) == len(entries) {
+		r.templates = templates
+	}
+	files := slices.Concat(entries, modules)
 	for _, file := range files {
 		r.file(r.relative(file))
 	}
-	for _, command := range commands {
-		output, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
-		found := 0
-		for line := range bytes.Lines(output) {
-			if m := located.FindSubmatch(line); m != nil {
-				r.problem(r.relative(string(m[1])), "%s", bytes.TrimSpace(line[len(m[1]):]))
-				found++
-			}
-		}
-		if failed, ok := errors.AsType[*exec.ExitError](err); ok && found == 0 {
-			return fmt.Errorf("%s: %w\n%s", command[0], failed, output)
-		} else if err != nil && !ok {
-			return err
+	// An optional second checker, such as one with newer resource types.
+	if checker := os.Getenv("BICEPCHECK"); checker != "" {
+		if output, err := exec.CommandContext(ctx, checker, files...).CombinedOutput(); err != nil {
+			r.problem("infra", "BICEPCHECK: %v\n%s", err, output)
 		}
 	}
 	return nil

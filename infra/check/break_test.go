@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -60,7 +59,7 @@ func TestEachKindOfFileIsCaughtWhenItIsBroken(t *testing.T) {
 		want           string
 	}{
 		"a field that no manifest has":       {(*report).manifests, "infra/k8s/base/worker.yaml", "serviceAccountName:", "serviceAcountName:", "serviceAcountName"},
-		"a field of another type":            {(*report).manifests, "infra/k8s/base/worker.yaml", "replicas: 2", "replicas: two", "want integer"},
+		"a field of another type":            {(*report).manifests, "infra/k8s/base/worker.yaml", "periodSeconds: 2", "periodSeconds: two", "want integer"},
 		"a field that must be there":         {(*report).manifests, "infra/k8s/base/worker.yaml", "  selector:\n    matchLabels:\n      app.kubernetes.io/name: worker\n  strategy", "  strategy", "selector"},
 		"a provider that KEDA does not know": {(*report).manifests, "infra/k8s/overlays/azure/scaling.yaml", "azure-workload", "azure-workloads", "provider"},
 		"a field that KEDA does not know":    {(*report).manifests, "infra/k8s/overlays/azure/scaling.yaml", "minReplicaCount", "minReplicas", "minReplicas"},
@@ -101,48 +100,5 @@ func TestWorkflowsWithoutShellcheckAreSaidToBe(t *testing.T) {
 	var out strings.Builder
 	if err := r.workflows(t.Context(), &out); err != nil || !strings.Contains(out.String(), "shellcheck: NOT CHECKED") {
 		t.Errorf("without shellcheck: %v, %q", err, out.String())
-	}
-}
-
-// What checks Bicep is another program: what it says becomes problems of files, and
-// without one the files do not count.
-func TestBicepIsCheckedByWhateverIsThere(t *testing.T) {
-	r := copied(t)
-	fake := filepath.Join(t.TempDir(), "checker")
-	script := "#!/bin/sh\nfor f in \"$@\"; do grep -n disableLocalAut: \"$f\" | sed \"s|^\\([0-9]*\\).*|$f:\\1:1: unknown property|\"; done\n! grep -q disableLocalAut: \"$@\"\n"
-	if err := os.WriteFile(fake, []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	checkers := map[string]string{"a checker": fake}
-	if real := os.Getenv("BICEPCHECK"); real != "" {
-		checkers["BICEPCHECK"] = real
-	} else if _, err := exec.LookPath("bicep"); err != nil {
-		t.Log("neither BICEPCHECK nor bicep is here: only how their answer is read was tried")
-	}
-	for name, checker := range checkers {
-		t.Setenv("BICEPCHECK", checker)
-		r.problems, r.files = nil, map[string]bool{}
-		if err := r.bicep(t.Context(), io.Discard); err != nil || len(r.problems) > 0 || len(r.files) < 10 {
-			t.Errorf("%s: %v, %v, %d files", name, err, r.problems, len(r.files))
-		}
-	}
-	r.exchange(t, "infra/modules/cosmos.bicep", "disableLocalAuth:", "disableLocalAut:")
-	for name, checker := range checkers {
-		t.Setenv("BICEPCHECK", checker)
-		r.problems = nil
-		if err := r.bicep(t.Context(), io.Discard); err != nil || len(r.problems) != 1 || r.problems[0].File != "infra/modules/cosmos.bicep" {
-			t.Errorf("%s: %v, %v, want one about cosmos.bicep", name, err, r.problems)
-		}
-	}
-	t.Setenv("BICEPCHECK", "/nowhere/checker")
-	if err := r.bicep(t.Context(), io.Discard); err == nil {
-		t.Error("a checker that is not there went unnoticed")
-	}
-	t.Setenv("BICEPCHECK", "")
-	t.Setenv("PATH", t.TempDir())
-	var out strings.Builder
-	r.problems, r.files = nil, map[string]bool{}
-	if err := r.bicep(t.Context(), &out); err != nil || len(r.files) > 0 || !strings.Contains(out.String(), "bicep: NOT CHECKED") {
-		t.Errorf("without a checker: %v, %d files, %q", err, len(r.files), out.String())
 	}
 }

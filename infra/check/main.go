@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"oneeffect/infra/check/agree"
+	"oneeffect/infra/check/arm"
 )
 
 // bound is of the whole check, with whatever programs it runs: at first they have much
@@ -44,10 +45,11 @@ func main() {
 
 // report collects what was looked at and what was found.
 type report struct {
-	root     string
-	cache    string // where schemas are kept
-	files    map[string]bool
-	problems []agree.Problem
+	root      string
+	cache     string // where schemas are kept
+	files     map[string]bool
+	templates map[string]arm.Object // by entry point; nil unless all compiled
+	problems  []agree.Problem
 }
 
 // file says that a file, by its path from the root, is checked.
@@ -85,6 +87,9 @@ func run(ctx context.Context, root string, stdout io.Writer) (int, error) {
 
 // agreement holds the files together, and to the code.
 func (r *report) agreement(ctx context.Context, _ io.Writer) error {
+	if r.templates == nil {
+		return nil // the compile errors are reported
+	}
 	folder, remove, err := agree.Temporary()
 	if err != nil {
 		return err
@@ -104,10 +109,15 @@ func (r *report) agreement(ctx context.Context, _ io.Writer) error {
 			return err
 		}
 	}
-	problems, err := agree.Check(tree, code, rendered)
+	resources, err := agree.Deploy(tree, r.templates)
+	if err != nil {
+		return err
+	}
+	problems, err := agree.Check(tree, code, rendered, resources)
 	r.problems = append(r.problems, problems...)
 	for _, name := range []string{
 		"azure.yaml", "handlers.yaml", "emulator/config.json", "infra/main.parameters.json", "infra/abbreviations.json", "infra/workbook.json",
+		"infra/roles.json", "infra/containers.json",
 		"infra/k8s/overlays/azure/settings.env",
 	} {
 		r.file(name)

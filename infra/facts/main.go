@@ -42,8 +42,11 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 	var answer any = relied{
 		Queue:         message.Tasks,
 		Subscriptions: map[string]string{message.TaskEvents: message.Orchestrator, inventory.Topic: inventory.Subscription},
-		Containers:    cosmos.Table(),
-		Probes:        probes{Topic: probe.Topic, Subscription: probe.Subscription, Database: probe.Database, Lock: probe.Lock.String()},
+		Sources: map[string]string{
+			"worker": message.Tasks, "orchestrator": message.TaskEvents + "/" + message.Orchestrator, "projector": inventory.Topic + "/" + inventory.Subscription,
+		},
+		Containers: cosmos.Table(),
+		Probes:     probes{Topic: probe.Topic, Subscription: probe.Subscription, Database: probe.Database, Lock: probe.Lock.String()},
 	}
 	if *handlers != "" {
 		settings, err := complete(stdin, *handlers)
@@ -58,6 +61,7 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 // relied is what the code takes for granted of broker and store.
 type relied struct {
 	Queue         string
+	Sources       map[string]string // by service: the entity it consumes
 	Subscriptions map[string]string // by topic
 	Containers    []cosmos.Container
 	Probes        probes
@@ -69,19 +73,25 @@ type probes struct{ Topic, Subscription, Database, Lock string }
 // complete adds to the settings of a deployment what the code fixes and what the
 // handlers declare.
 func complete(from io.Reader, handlers string) (horizon.Settings, error) {
-	s := horizon.Settings{
-		TaskLife:        horizon.Constant("the life of a task", execution.NotAfterAfter),
-		ExecutionID:     horizon.Constant("an execution's id", message.MaxExecutionID),
-		MessageIDSuffix: horizon.Constant("what a copy's MessageID has behind it", len(message.CopyMessageID("", rand.Text()))),
+	var deployment struct {
+		horizon.Settings
+		Timing horizon.Timing // the worker's explicit durations
 	}
+	s := horizon.Defaults()
+	s.Handlers = nil
+	s.TaskLife = horizon.Constant("the task lifetime", execution.NotAfterAfter)
+	s.ExecutionID = horizon.Constant("the execution ID length", message.MaxExecutionID)
+	s.MessageIDSuffix = horizon.Constant("the MessageID suffix of a retry", len(message.CopyMessageID("", rand.Text())))
 	s.Orchestrator.Reconciler = horizon.Constant("the reconciler", true)
 	s.Orchestrator.ReconcileBudget = horizon.Constant("a round of the reconciler", orchestrator.ReconcileBudget)
 	s.Orchestrator.ReplayAge = horizon.Constant("the oldest replay", execution.NotAfterAfter) // past notAfter it refuses
 	decoder := json.NewDecoder(from)
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&s); err != nil {
+	deployment.Settings = s
+	if err := decoder.Decode(&deployment); err != nil {
 		return s, fmt.Errorf("settings: %w", err)
 	}
+	s = deployment.Settings
 	file, err := os.Open(handlers)
 	if err != nil {
 		return s, err
@@ -101,6 +111,7 @@ func complete(from io.Reader, handlers string) (horizon.Settings, error) {
 		}
 		s.Handlers = append(s.Handlers, declaredHandler(h.Declaration()))
 	}
+	s.Worker = s.Worker.WithTiming(deployment.Timing.Derive(s.Handlers))
 	return s, nil
 }
 

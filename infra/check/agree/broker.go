@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/infra/check/bicep"
-
 	"sigs.k8s.io/yaml"
 )
 
@@ -37,28 +35,26 @@ func kindOf(name string, queue string) string {
 }
 
 // bicepEntities are those of the namespace, by name; subscriptions as topic/name.
-func (w *world) bicepEntities() map[string]entity { return entitiesIn(w.bicep[busFile]) }
-
-func entitiesIn(f *bicep.File) map[string]entity {
+func (w *world) bicepEntities() map[string]entity {
 	found := map[string]entity{}
-	for _, kind := range []string{"queues", "topics", "topics/subscriptions"} {
-		for _, d := range f.Resources("Microsoft.ServiceBus/namespaces/" + kind) {
-			name := f.Text(d.Body, "name")
-			if kind == "topics/subscriptions" {
-				if topic := f.Symbol(f.Text(d.Body, "parent")); topic != nil {
-					name = f.Text(topic.Body, "name") + "/" + name
-				}
-			}
-			e := entity{}
-			if properties := f.At(d.Body, "properties"); properties != nil {
-				for i, key := range properties.Keys {
-					e[key] = f.Resolve(properties.Nodes[i]).Text
-				}
-			}
-			found[name] = e
+	for _, kind := range []string{"queues", "topics", "subscriptions"} {
+		for _, r := range OfType(w.resources, kind) {
+			found[childName(r)] = entityOf(at(r.Body, "properties"))
 		}
 	}
 	return found
+}
+
+// entityOf reads properties, with durations in one spelling.
+func entityOf(properties any) entity {
+	e := entity{}
+	for key, value := range fields(properties) {
+		if d, err := iso(value); err == nil {
+			value = fmt.Sprintf("PT%.0fS", d.Seconds())
+		}
+		e[strings.ToLower(key[:1])+key[1:]] = value
+	}
+	return e
 }
 
 // configEntities are those of the emulators.
@@ -68,14 +64,7 @@ func (w *world) configEntities() (map[string]entity, error) {
 		return nil, fmt.Errorf("%s: %w", configFile, err)
 	}
 	found := map[string]entity{}
-	take := func(name string, from any) {
-		e := entity{}
-		properties, _ := at(from, "Properties").(map[string]any)
-		for key := range properties {
-			e[strings.ToLower(key[:1])+key[1:]] = text(properties, key)
-		}
-		found[name] = e
-	}
+	take := func(name string, from any) { found[name] = entityOf(at(from, "Properties")) }
 	for _, namespace := range items(config, "UserConfig", "Namespaces") {
 		for _, queue := range items(namespace, "Queues") {
 			take(text(queue, "Name"), queue)
@@ -115,7 +104,13 @@ func (w *world) entities() error {
 		coded = append(coded, topic, topic+"/"+subscription)
 	}
 	slices.Sort(coded)
-	w.probes(inConfig)
+	w.probes(inBicep, inConfig)
+	notifications := w.targets[0].processes["orchestrator"].explicit("notify-topic")
+	if inBicep[notifications] == nil {
+		w.problem(busFile, "the orchestrator publishes to %q, which is not created", notifications)
+	}
+	delete(inBicep, notifications)
+	delete(inConfig, notifications)
 	for file, has := range map[string]map[string]entity{busFile: inBicep, configFile: inConfig} {
 		w.same(file, "the list of entities", strings.Join(slices.Sorted(maps.Keys(has)), " "), "internal/message", strings.Join(coded, " "))
 		for _, name := range coded {
@@ -127,12 +122,12 @@ func (w *world) entities() error {
 				}
 				switch key {
 				case "deadLetteringOnMessageExpiration":
-					w.same(file, key+" of "+name, value, "what the story relies on", "true")
+					w.same(file, key+" of "+name, value, "the requirements", "true")
 				case "requiresSession":
 					w.same(file, key+" of "+name, value, "what the receivers expect", "false")
 				case "requiresDuplicateDetection":
 					// A completion that is published again must arrive again.
-					w.same(file, key+" of "+name, value, "the design", strconv.FormatBool(kind == "queue"))
+					w.same(file, key+" of "+name, value, "the requirements", strconv.FormatBool(kind == "queue"))
 				}
 				if key != "defaultMessageTimeToLive" {
 					w.same(busFile, key+" of "+name, inBicep[name][key], configFile, inConfig[name][key])
@@ -152,10 +147,8 @@ func (w *world) entities() error {
 
 // probes: taskctl evidence run finds its own topic and database, and the rest of the
 // story does not meet them.
-func (w *world) probes(inConfig map[string]entity) {
+func (w *world) probes(inBicep, inConfig map[string]entity) {
 	p := w.code.Facts.Probes
-	f := w.bicep[evidenceFile]
-	inBicep := entitiesIn(f)
 	for name, kind := range map[string]string{p.Topic: "topic", p.Topic + "/" + p.Subscription: "subscription"} {
 		for _, key := range settings[kind] {
 			is, ok := inBicep[name][key]
@@ -169,12 +162,9 @@ func (w *world) probes(inConfig map[string]entity) {
 		if lock, err := iso(inBicep[name]["lockDuration"]); kind == "subscription" && (err != nil || lock.String() != p.Lock) {
 			w.same(evidenceFile, "lockDuration of "+name, lock.String(), "internal/evidence/probe", p.Lock)
 		}
+		delete(inBicep, name)
 		delete(inConfig, name)
 	}
-	for _, d := range f.Resources("Microsoft.DocumentDB/databaseAccounts/sqlDatabases") {
-		w.same(evidenceFile, "the database", f.Text(d.Body, "name"), "internal/evidence/probe", p.Database)
-	}
-	w.tables(evidenceFile)
 }
 
 // entitiesOf are those that a target's processes meet.
@@ -203,14 +193,7 @@ func iso(text string) (time.Duration, error) {
 }
 
 // listened is what a process takes its work from.
-func (w *world) listened(process string) string {
-	for _, n := range w.needed[process] {
-		if n.what == "receive" && (strings.Contains(n.at, "/") || process == "worker") {
-			return n.at
-		}
-	}
-	return ""
-}
+func (w *world) listened(process string) string { return w.code.Facts.Sources[process] }
 
 // processes: what a process is told of the broker is as it is there, and every
 // variable is one that it knows.
@@ -227,7 +210,9 @@ func (w *world) processes() error {
 			if err != nil {
 				w.problem(file, "lockDuration of %s: %v", w.listened(name), err)
 			}
-			w.same(t.file, "the lock of "+name, w.lasting(p, "lock").String(), file, lock.String())
+			if told := w.lasting(p, "lock"); told != 0 { // zero: discovered
+				w.same(t.file, "the lock of "+name, told.String(), file, lock.String())
+			}
 			w.variables(p)
 		}
 		deliveries, _ := w.setting(t.processes["worker"], "max-delivery")
@@ -237,8 +222,8 @@ func (w *world) processes() error {
 			w.problem(file, "defaultMessageTimeToLive of %s: %v", w.listened("projector"), err)
 		}
 		w.same(t.file, "reservation-ttl of projector", w.lasting(t.processes["projector"], "reservation-ttl").String(), file, ttl.String())
-		for _, flag := range []string{"lease", "challenger-margin", "keep"} {
-			w.same(t.file, flag+" of orchestrator", w.lasting(t.processes["orchestrator"], flag).String(), "the worker's", w.lasting(t.processes["worker"], flag).String())
+		for _, flag := range []string{"challenger-margin", "keep"} {
+			w.same(t.file, flag+" of orchestrator", t.processes["orchestrator"].explicit(flag), "the worker", t.processes["worker"].explicit(flag))
 		}
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 
 // known are the variables that processes know besides those of their flags: the
 // platform's, the SDKs', Go's.
-var known = regexp.MustCompile(`^(AZURE_TOKEN_CREDENTIALS|AZURE_CLIENT_ID|SERVICEBUS_CONNECTION_STRING|COSMOS_KEY|OIDC_CLIENT_SECRET|GOMEMLIMIT|OTEL_[A-Z_]+)$`)
+var known = regexp.MustCompile(`^(AZURE_TOKEN_CREDENTIALS|AZURE_CLIENT_ID|SERVICEBUS_CONNECTION_STRING|COSMOS_KEY|OIDC_CLIENT_SECRET|GOMEMLIMIT|HANDLERS_HASH|OTEL_[A-Z_]+)$`)
 
 var placeholder = regexp.MustCompile(`\$\{([A-Z_]+)\}`)
 
@@ -33,7 +33,7 @@ func (w *world) variables(p *process) {
 	if p.name == "worker" {
 		for _, m := range placeholder.FindAllStringSubmatch(uncommented(w.tree["handlers.yaml"]), -1) {
 			asked[m[1]] = true
-			if p.environment[m[1]] == "" {
+			if p.environment[m[1]] == "" && (file == appsFile || !w.generated(m[1])) {
 				w.problem(file, "%s has no %s, which handlers.yaml asks for", p.name, m[1])
 			}
 		}
@@ -44,7 +44,7 @@ func (w *world) variables(p *process) {
 		flag = strings.ToLower(strings.ReplaceAll(flag, "_", "-"))
 		_, has := w.code.Flags[p.name][flag]
 		webhook := p.name == "projector" && strings.HasPrefix(variable, "WEBHOOK_SECRET_")
-		if ours && !has || !ours && !known.MatchString(variable) && !asked[variable] && !webhook {
+		if ours && !has || !ours && !known.MatchString(variable) && !asked[variable] && !webhook && !w.generated(variable) {
 			w.problem(file, "%s is told %s, which it does not know", p.name, variable)
 		}
 	}
@@ -83,14 +83,14 @@ func (w *world) alike() error {
 			case "AZURE_TOKEN_CREDENTIALS", "AZURE_CLIENT_ID", "GOMEMLIMIT", "OTEL_EXPORTER_OTLP_ENDPOINT":
 				continue
 			}
-			if strings.HasPrefix(variable, "WEBHOOK_SECRET_") {
-				continue // a cluster has them in a secret
+			if strings.HasPrefix(variable, "WEBHOOK_SECRET_") || name == "worker" && w.generated(variable) {
+				continue // deploy-aks.sh adds them
 			}
 			one, here := a.environment[variable]
 			other, there := k.environment[variable]
 			if here != there {
 				w.problem(appsFile, "%s of %s is set on one target only (here: %v, %s: %v)", variable, name, here, azure, there)
-			} else if one != other {
+			} else if one != other && other != "<>" {
 				w.same(appsFile, variable+" of "+name, one, azure, other)
 			}
 		}
@@ -118,4 +118,10 @@ func (w *world) target(file string) *target {
 		}
 	}
 	return nil
+}
+
+// generated reports whether deploy-aks.sh adds a variable to the worker.
+func (w *world) generated(variable string) bool {
+	return variable == "HANDLERS_HASH" || variable == "ONEEFFECT_WORKER_HANDLERS" ||
+		strings.Contains(w.tree["infra/worker.parameters.json"], `"`+variable+`":`)
 }

@@ -1,8 +1,10 @@
 package agree
 
 import (
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -72,11 +74,7 @@ func (w *world) horizonOf(t *target) (group, error) {
 		"Reservations": of(w.listened("projector")),
 		"Official":     set{"the official emulator", t.file == composeFile},
 		"Worker": with(common(worker), group{
-			"Lease": duration(worker, "lease"), "OwnerMargin": duration(worker, "owner-margin"), "ChallengerMargin": duration(worker, "challenger-margin"),
-			"BusyWait": duration(worker, "busy-wait"), "Buffered": set{"the wait for a slot", time.Duration(0)},
-			"PublishTimeout": duration(worker, "publish-timeout"), "KeyMargin": duration(worker, "key-margin"), "Keep": duration(worker, "keep"),
-			"MaxAttempts": count(worker, "max-attempts"),
-			"Renewal":     w.renewal(worker), "Cooldown": set{t.file + ": the cooldown of worker", worker.cooldown()},
+			"MaxAttempts": count(worker, "max-attempts"), "Cooldown": set{t.file + ": the cooldown of worker", worker.cooldown()},
 		}),
 		"Orchestrator": with(common(orchestrator), group{
 			"SendTimeout": duration(orchestrator, "send-timeout"), "RelayAge": duration(orchestrator, "relay-age"), "RelayPeriod": duration(orchestrator, "relay-period"),
@@ -89,7 +87,8 @@ func (w *world) horizonOf(t *target) (group, error) {
 		"Projector": with(common(projector), group{
 			"KeepReceipts": duration(projector, "keep-receipts"), "ReplayAge": duration(projector, "reservation-replay-age"), "WebhookRetry": duration(projector, "webhook-retry"),
 		}),
-		"Store": w.storeSettings(t),
+		"Timing": w.timing(worker, entities[w.listened("worker")]),
+		"Store":  w.storeSettings(t),
 	}, nil
 }
 
@@ -114,38 +113,38 @@ func entitySettings(file, name string, e entity) group {
 	return g
 }
 
+// with merges two groups. It drops zero durations, which mean that the service derives the value.
 func with(a, b group) group {
-	for key, value := range b {
-		a[key] = value
-	}
+	maps.Copy(a, b)
+	maps.DeleteFunc(a, func(_ string, value any) bool {
+		s, _ := value.(set)
+		return s.Value == time.Duration(0)
+	})
 	return a
 }
 
-// renewal is a third of the lease unless it is said.
-func (w *world) renewal(p *process) set {
-	value, name := w.setting(p, "renewal")
-	d, err := time.ParseDuration(value)
-	if err != nil || d == 0 {
-		return set{"the renewal of leases", w.lasting(p, "lease") / 3}
+// timing returns the worker's durations as the fields of horizon.Timing.
+func (w *world) timing(worker *process, queue entity) group {
+	lock, _ := iso(queue["lockDuration"]) // processes reports an invalid one
+	g := group{"lock": lock}
+	for _, flag := range []string{
+		"lease", "renewal", "owner-margin", "challenger-margin", "busy-wait", "store-timeout", "publish-timeout", "settle-timeout", "key-margin", "keep", "grace",
+	} {
+		g[strings.ReplaceAll(flag, "-", "")] = w.lasting(worker, flag)
 	}
-	return set{p.target.file + ": " + name, d}
+	return g
 }
 
 func (w *world) storeSettings(t *target) group {
-	f := w.bicep[storeFile]
 	ttl := map[string]int{}
 	for _, c := range w.code.Facts.Containers {
 		ttl[c.ID] = c.TTL
 	}
 	multiple, session := false, true
 	if t.real {
-		ttl = map[string]int{}
-		for _, d := range f.Resources("Microsoft.DocumentDB/databaseAccounts/sqlDatabases/containers") {
-			ttl[f.Text(d.Body, "name")] = number(f.Text(d.Body, "properties", "resource", "defaultTtl"))
-		}
-		for _, d := range f.Resources("Microsoft.DocumentDB/databaseAccounts") {
-			multiple = f.Text(d.Body, "properties", "enableMultipleWriteLocations") == "true"
-			level := f.Text(d.Body, "properties", "consistencyPolicy", "defaultConsistencyLevel")
+		for _, d := range OfType(w.resources, "databaseAccounts") {
+			multiple = text(d.Body, "properties", "enableMultipleWriteLocations") == "true"
+			level := text(d.Body, "properties", "consistencyPolicy", "defaultConsistencyLevel")
 			session = level == "Session" || level == "BoundedStaleness" || level == "Strong"
 		}
 	}

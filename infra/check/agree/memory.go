@@ -11,17 +11,10 @@ import (
 // memory: wherever a Go program runs, its collector is told of the container's limit,
 // and of a little less: what Go does not count is within that limit, too.
 func (w *world) memory() error {
-	if f := w.bicep[appsFile]; f != nil {
-		for _, app := range f.Resources("Microsoft.App/containerApps") {
-			container := f.At(app.Body, "properties", "template", "containers", "0")
-			soft := ""
-			for _, e := range f.Items(container, "env") {
-				if f.Text(e, "name") == "GOMEMLIMIT" {
-					soft = f.Text(e, "value")
-				}
-			}
-			w.limits(appsFile, app.Symbol, f.Text(container, "resources", "memory"), soft)
-		}
+	for _, app := range OfType(w.resources, "containerApps") {
+		container := at(app.Body, "properties", "template", "containers", "0")
+		name := text(container, "name")
+		w.limits(appsFile, name, text(container, "resources", "memory"), w.targets[0].processes[name].environment["GOMEMLIMIT"])
 	}
 	for name, objects := range w.overlays {
 		for _, kind := range []string{"Deployment", "Job"} {

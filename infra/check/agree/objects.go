@@ -87,3 +87,13 @@ func named(all []object, kind, name string) object {
 	}
 	return nil
 }
+
+// fields returns the fields of the object at a path, as text.
+func fields(v any, path ...string) map[string]string {
+	o, _ := at(v, path...).(map[string]any)
+	all := map[string]string{}
+	for key := range o {
+		all[key] = text(o, key)
+	}
+	return all
+}

@@ -1,6 +1,7 @@
 package agree
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,13 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/infra/check/bicep"
-
 	"sigs.k8s.io/yaml"
 )
 
 const (
-	appsFile     = "infra/modules/containerapps.bicep"
+	appsFile     = "infra/modules/app.bicep"
 	busFile      = "infra/modules/servicebus.bicep"
 	storeFile    = "infra/modules/cosmos.bicep"
 	evidenceFile = "infra/modules/evidence.bicep"
@@ -49,11 +48,7 @@ type process struct {
 }
 
 func (w *world) readTargets() error {
-	apps, err := w.containerApps()
-	if err != nil {
-		return err
-	}
-	w.targets = []*target{apps}
+	w.targets = []*target{w.containerApps()}
 	for _, name := range slices.Sorted(maps.Keys(w.overlays)) {
 		t, err := w.overlay(name)
 		if err != nil {
@@ -76,57 +71,33 @@ func (w *world) readTargets() error {
 	return nil
 }
 
-func (w *world) containerApps() (*target, error) {
-	f := w.bicep[appsFile]
-	if f == nil {
-		return nil, fmt.Errorf("%s is missing", appsFile)
-	}
+func (w *world) containerApps() *target {
 	t := &target{file: appsFile, real: true, processes: map[string]*process{}}
-	for _, d := range f.Resources("Microsoft.App/containerApps") {
-		if !slices.Contains(Processes, d.Symbol) {
-			continue
-		}
-		template := f.At(d.Body, "properties", "template")
-		container := f.At(template, "containers", "0")
-		seconds, err := strconv.Atoi(f.Text(template, "terminationGracePeriodSeconds"))
-		if err != nil {
-			return nil, fmt.Errorf("%s: terminationGracePeriodSeconds of %s: %w", appsFile, d.Symbol, err)
-		}
+	for _, app := range OfType(w.resources, "containerApps") {
+		template := at(app.Body, "properties", "template")
+		container := at(template, "containers", "0")
 		p := &process{
-			target: t, name: d.Symbol, environment: map[string]string{}, probes: map[string]int{},
-			termination: time.Duration(seconds) * time.Second, image: f.Text(container, "name"),
-			scaled: map[string]string{},
+			target: t, name: text(container, "name"), environment: map[string]string{}, probes: map[string]int{},
+			termination: time.Duration(number(text(template, "terminationGracePeriodSeconds"))) * time.Second,
+			image:       text(container, "image"),
+			cooldowns:   []time.Duration{time.Duration(number(text(template, "scale", "cooldownPeriod"))) * time.Second},
+			scaled:      fields(template, "scale", "rules", "0", "custom", "metadata"),
 		}
-		for _, e := range f.Items(container, "env") {
-			value := f.At(e, "value")
-			if value == nil || value.Kind != "string" {
-				p.environment[f.Text(e, "name")] = "<>"
-			} else {
-				p.environment[f.Text(e, "name")] = value.Text
-			}
+		if p.name != "collector" {
+			w.same(appsFile, "the tag azd-service-name", text(app.Body, "tags", "azd-service-name"), "azure.yaml", p.name)
 		}
-		for _, probe := range f.Items(container, "probes") {
-			p.probes[f.Text(probe, "type")+f.Text(probe, "httpGet", "path")] = number(f.Text(probe, "httpGet", "port"))
+		for _, e := range items(container, "env") {
+			p.environment[text(e, "name")] = cmp.Or(text(e, "value"), "<>")
 		}
-		if port := f.Text(d.Body, "properties", "configuration", "ingress", "targetPort"); port != "" {
+		for _, probe := range items(container, "probes") {
+			p.probes[text(probe, "type")+text(probe, "httpGet", "path")] = number(text(probe, "httpGet", "port"))
+		}
+		if port := text(app.Body, "properties", "configuration", "ingress", "targetPort"); port != "" {
 			p.ports = append(p.ports, number(port))
 		}
-		scale := f.At(template, "scale")
-		p.cooldowns = []time.Duration{time.Duration(number(f.Text(scale, "cooldownPeriod"))) * time.Second}
-		p.scale(f, f.At(scale, "rules", "0", "custom", "metadata"))
-		t.processes[d.Symbol] = p
+		t.processes[p.name] = p
 	}
-	return t, nil
-}
-
-func (p *process) scale(f *bicep.File, metadata *bicep.Node) {
-	if metadata == nil {
-		return
-	}
-	for i, key := range metadata.Keys {
-		p.scaled[key] = f.Resolve(metadata.Nodes[i]).Text
-	}
-	delete(p.scaled, "namespace")
+	return t
 }
 
 func number(text string) int {
@@ -175,6 +146,9 @@ func (w *world) overlay(name string) (*target, error) {
 			}
 		}
 		if scaled := named(objects, "ScaledObject", p.name); scaled != nil {
+			if at(d, "spec", "replicas") != nil {
+				w.problem(name, "%s sets replicas, which resets KEDA's count on every apply", p.name)
+			}
 			p.cooldowns = []time.Duration{
 				time.Duration(number(text(scaled, "spec", "cooldownPeriod"))) * time.Second,
 				time.Duration(number(text(scaled, "spec", "advanced", "horizontalPodAutoscalerConfig", "behavior", "scaleDown", "stabilizationWindowSeconds"))) * time.Second,
@@ -218,7 +192,7 @@ func (w *world) compose() (*target, error) {
 // setting is what a process has for a flag in one place, and what it is called
 // there: by a variable, or by default.
 func (w *world) setting(p *process, flag string) (value, name string) {
-	name = "ONEEFFECT_" + strings.ToUpper(p.name+"_"+strings.ReplaceAll(flag, "-", "_"))
+	name = p.variable(flag)
 	if value, ok := p.environment[name]; ok {
 		return value, name
 	}
@@ -237,3 +211,10 @@ func (w *world) lasting(p *process, flag string) time.Duration {
 	}
 	return d
 }
+
+func (p *process) variable(flag string) string {
+	return "ONEEFFECT_" + strings.ToUpper(p.name+"_"+strings.ReplaceAll(flag, "-", "_"))
+}
+
+// explicit returns the value that the deployment sets for a flag, if any.
+func (p *process) explicit(flag string) string { return p.environment[p.variable(flag)] }

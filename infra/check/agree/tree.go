@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"oneeffect/infra/check/bicep"
+	"oneeffect/infra/check/arm"
 )
 
 // Tree is the content of the files that are compared, by path from the root of the
@@ -79,29 +79,17 @@ func (p Problem) String() string { return p.File + ": " + p.Text }
 
 // world is everything, read.
 type world struct {
-	tree     Tree
-	code     Code
-	bicep    map[string]*bicep.File
-	overlays map[string][]object // rendered, by path of the overlay
-	targets  []*target
-	needed   map[string][]need
-	scaler   []string // what its identity may do
-	problems []Problem
+	tree      Tree
+	code      Code
+	resources []arm.Resource
+	overlays  map[string][]object // rendered, by path of the overlay
+	targets   []*target
+	problems  []Problem
 }
 
-// Check compares. Overlays are rendered manifests, by path of the overlay.
-func Check(tree Tree, code Code, overlays map[string][]byte) ([]Problem, error) {
-	w := &world{tree: tree, code: code, bicep: map[string]*bicep.File{}, overlays: map[string][]object{}}
-	for name, content := range tree {
-		if !strings.HasSuffix(name, ".bicep") {
-			continue
-		}
-		file, err := bicep.Parse(name, content)
-		if err != nil {
-			return nil, err
-		}
-		w.bicep[name] = file
-	}
+// Check compares the tree and the code with the rendered overlays and the resources from Deploy.
+func Check(tree Tree, code Code, overlays map[string][]byte, resources []arm.Resource) ([]Problem, error) {
+	w := &world{tree: tree, code: code, resources: resources, overlays: map[string][]object{}}
 	for name, rendered := range overlays {
 		objects, err := parseObjects(rendered)
 		if err != nil {
@@ -109,16 +97,9 @@ func Check(tree Tree, code Code, overlays map[string][]byte) ([]Problem, error) 
 		}
 		w.overlays[name] = objects
 	}
-	w.needed = map[string][]need{}
-	for _, name := range Processes {
-		var err error
-		if w.needed[name], err = w.needs(name); err != nil {
-			return nil, err
-		}
-	}
 	for _, step := range []func() error{
-		w.readTargets, w.entities, w.containers, w.accounts, w.roles, w.scalerRoles, w.processes, w.alike, w.memory, w.ports, w.identities, w.scaling,
-		w.emulators, w.images, w.collectors, w.modules, w.parameters, w.names, w.horizons,
+		w.readTargets, w.entities, w.containers, w.accounts, w.roles, w.processes, w.alike, w.memory, w.ports, w.identities, w.scaling,
+		w.emulators, w.images, w.collectors, w.names, w.horizons,
 	} {
 		if err := step(); err != nil {
 			return nil, err

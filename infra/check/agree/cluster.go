@@ -1,0 +1,71 @@
+package agree
+
+import (
+	"fmt"
+	"path"
+	"strings"
+)
+
+// scaling: each process is scaled by what it takes its work from, and alike on both
+// targets.
+func (w *world) scaling() error {
+	w.scaledObjects()
+	for _, t := range []*target{w.targets[0], w.target(azure)} {
+		for _, name := range Processes {
+			p := t.processes[name]
+			looks := p.scaled["queueName"]
+			if looks == "" {
+				looks = p.scaled["topicName"] + "/" + p.scaled["subscriptionName"]
+			}
+			w.same(t.file, "what "+name+" is scaled by", looks, "the code", w.listened(name))
+			w.same(t.file, "messageCount of "+name, p.scaled["messageCount"], appsFile, w.targets[0].processes[name].scaled["messageCount"])
+			for _, cooldown := range p.cooldowns {
+				w.same(t.file, "the cooldown of "+name, cooldown.String(), appsFile, w.targets[0].processes[name].cooldowns[0].String())
+			}
+		}
+	}
+	return nil
+}
+
+// scaledObjects: KEDA scales what it says, and signs in as the scaler.
+func (w *world) scaledObjects() {
+	objects := w.overlays[azure]
+	settings := named(objects, "ConfigMap", "settings")
+	for _, scaled := range find(objects, "ScaledObject") {
+		name := text(scaled, "metadata", "name")
+		w.same(azure, "what the scaled object "+name+" scales", text(scaled, "spec", "scaleTargetRef", "name"), "its name", name)
+		w.same(azure, "the namespace that "+name+" looks into", text(scaled, "spec", "triggers", "0", "metadata", "namespace"), "its settings", text(settings, "data", "ONEEFFECT_SERVICEBUS_NAME"))
+		authentication := named(objects, "TriggerAuthentication", text(scaled, "spec", "triggers", "0", "authenticationRef", "name"))
+		w.same(azure, "the identity that "+name+" is scaled by", text(authentication, "spec", "podIdentity", "identityId"), "its settings", text(settings, "data", "ONEEFFECT_SCALER_CLIENT_ID"))
+	}
+}
+
+// identities: pods sign in as the identities that the cluster's file lets them.
+func (w *world) identities() error {
+	objects := w.overlays[azure]
+	subjects := map[string]string{}
+	for _, r := range OfType(w.resources, "federatedIdentityCredentials") {
+		identity := path.Dir(r.Name)
+		subjects[identity[strings.LastIndex(identity, "-")+1:]] = text(r.Body, "properties", "subject")
+		w.same(aksFile, "audiences of "+r.Name, text(r.Body, "properties", "audiences", "0"), "the platform", "api://AzureADTokenExchange")
+	}
+	if len(OfType(w.resources, "dataCollectionRuleAssociations")) == 0 {
+		w.problem(aksFile, "Container Insights has no data collection rule")
+	}
+	for _, name := range Processes {
+		d := named(objects, "Deployment", name)
+		account := named(objects, "ServiceAccount", text(d, "spec", "template", "spec", "serviceAccountName"))
+		if account == nil {
+			w.problem(azure, "%s has no service account", name)
+			continue
+		}
+		subject := fmt.Sprintf("system:serviceaccount:%s:%s", text(account, "metadata", "namespace"), text(account, "metadata", "name"))
+		w.same(aksFile, "the subject of "+name, subjects[name], azure, subject)
+		w.same(azure, "the label of "+name+"'s pods", text(d, "spec", "template", "metadata", "labels", "azure.workload.identity/use"), "the platform", "true")
+		settings := named(objects, "ConfigMap", "settings")
+		w.same(azure, "the client of "+name+"'s service account", text(account, "metadata", "annotations", "azure.workload.identity/client-id"),
+			"its settings", text(settings, "data", "ONEEFFECT_"+strings.ToUpper(name)+"_CLIENT_ID"))
+	}
+	w.same(aksFile, "the subject of the scaler", subjects["scaler"], "the platform", "system:serviceaccount:kube-system:keda-operator")
+	return nil
+}
