@@ -16,8 +16,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
-	cosmosemulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/process"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/service/projectorsvc"
 	"oneeffect/internal/standalone"
@@ -27,9 +27,11 @@ import (
 
 // libraryWorker returns a worker on the queue orders.
 func (w *world) libraryWorker(id string, cfg oneeffect.Config) *oneeffect.Worker {
-	cfg.ID, cfg.Queue, cfg.Logger = id, "orders", w.log(id)
-	cfg.ServiceBusConnectionString, cfg.ServiceBusDialer = connection, w.broker.Dial
-	cfg.CosmosEndpoint, cfg.CosmosKey, cfg.CosmosTransport = "http://"+w.host+":8081", cosmosemulator.EmulatorKey, w.store.Transport()
+	var s process.Settings
+	deps := w.connect(&s, id)
+	cfg.ID, cfg.Queue, cfg.Logger = id, "orders", deps.Log
+	cfg.ServiceBusConnectionString, cfg.ServiceBusDialer = s.ConnectionString, deps.Dial
+	cfg.CosmosEndpoint, cfg.CosmosKey, cfg.CosmosTransport = s.Endpoint, s.CosmosKey, deps.CosmosTransport
 	return oneeffect.NewWorker(cfg)
 }
 
@@ -63,7 +65,7 @@ func applyPosting(b balance, p posting) (balance, error) {
 func (w *world) project(id string, p oneeffect.Projection[posting]) *oneeffect.States[balance] {
 	service := w.libraryWorker(id, oneeffect.Config{ClaimsContainer: "unused"})
 	states := oneeffect.Project(service, p, applyPosting)
-	w.startService(service.Run)
+	w.run(service, nil)
 	return states
 }
 
@@ -96,7 +98,7 @@ func TestProject_EveryFormatCostsOneReadAndOneBatch(t *testing.T) {
 				p.Type = messageType
 				states = oneeffect.Project(service, p, func(b balance, _ posting) (balance, error) { return balance{Cents: b.Cents + cents}, nil })
 			}
-			w.startService(service.Run)
+			w.run(service, nil)
 			w.produce(ordersQueue, foreign(format, "Credit", "1"), foreign(format, "Debit", "1"), foreign(format, "Credit", "1"))
 			w.drain(ordersQueue)
 			from := w.hub.Last()
@@ -167,7 +169,7 @@ func TestProject_ChecksItsContainer(t *testing.T) {
 		p, service := postings, w.libraryWorker("worker-1", oneeffect.Config{ClaimsContainer: "unused"})
 		p.CreateContainer = false
 		oneeffect.Project(service, p, applyPosting)
-		w.startService(service.Run)
+		w.run(service, nil)
 		time.Sleep(time.Second)
 		if err := service.Ready(t.Context()); err == nil || !strings.Contains(err.Error(), `"balances"`) {
 			t.Errorf("without the container: %v", err)
@@ -195,7 +197,7 @@ func TestStandalone_KeyFuncAndRawBytes(t *testing.T) {
 			bodies <- string(task.Payload)
 			return "", nil
 		})
-		w.startService(service.Run)
+		w.run(service, nil)
 		const body = "\xff\xfe\x00\x01"
 		w.produce(ordersQueue, &azservicebus.Message{MessageID: new("1"), Body: []byte(body)}, &azservicebus.Message{MessageID: new("2"), Body: []byte(body)})
 		w.drain(ordersQueue)
@@ -239,7 +241,7 @@ func TestProjector_Readiness(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.startService(service.Run)
+			w.run(service, nil)
 			time.Sleep(time.Minute)
 			probe, webhook := httptest.NewRecorder(), httptest.NewRecorder()
 			service.Handler().ServeHTTP(probe, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/readyz", nil))

@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
+	"oneeffect/internal/process"
 	"oneeffect/internal/standalone"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -201,7 +202,11 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 		w.produce(ordersQueue, plainOrder("backlog"))
 		w.closeConnections(w.view, w.bus) // a month of keep-alives would be slow
 		time.Sleep(31 * 24 * time.Hour)
-		w.view, w.bus = w.connect("test")
+		conns, err := w.azure.Setup(t.Context(), process.Defaults("test"), "test")
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.view, w.bus = conns.Cosmos, conns.ServiceBus
 
 		w.standaloneWorker("worker-2", ordersQueue)
 		w.produce(ordersQueue, m) // resubmitted with another tool
@@ -218,6 +223,40 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 		w.drain(ordersQueue)
 		w.wantLedger("/letters", 2, 1)
 		w.wantLedger("/customers", 1, 1)
+	})
+}
+
+func TestStandalone_ReplayUnderANewKey(t *testing.T) {
+	standaloneStory(t, func(t *testing.T, w *world) {
+		w.standaloneWorker("worker-1", ordersQueue)
+		w.failCalls(http.StatusBadRequest, 1)
+		w.produce(ordersQueue, plainOrder("7"))
+		w.drain(ordersQueue)
+		l := w.inspectDead("orders")[0]
+		for range 2 {
+			w.resubmit(ordersQueue, l, standalone.ReplayOptions{NewKey: true})
+			w.drain(ordersQueue)
+		}
+		w.wantLedger("/customers", 2, 1)
+		if keys := w.outside.Ledger().Entries; len(keys) != 2 {
+			t.Errorf("want two keys, got %+v", keys)
+		}
+	})
+}
+
+func TestStandalone_LateDuplicateIsAsOldAsItsClaim(t *testing.T) {
+	standaloneStory(t, func(t *testing.T, w *world) {
+		_, stop := w.standaloneWorker("worker-1", ordersQueue)
+		w.failCalls(http.StatusBadRequest, 1)
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "letter.print", "7"))
+		w.drain(ordersQueue)
+		stop()
+		duplicate := w.wantDead("orders", standalone.Safe)[0].Dead
+		w.hub.Jump(standalone.MaxAge + time.Hour)
+		duplicate.OriginalEnqueuedAt = w.hub.Now()
+		if l, err := standalone.Inspect(t.Context(), w.view.Claims(), duplicate, w.hub.Now()); err != nil || l.Verdict != standalone.HorizonExpired {
+			t.Errorf("got %q, %v", l.Verdict, err)
+		}
 	})
 }
 

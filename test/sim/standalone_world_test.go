@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,27 +53,12 @@ func standaloneStory(t *testing.T, test func(t *testing.T, w *world)) {
 	})
 }
 
-// startService runs a service until stop is called or the world ends.
-func (w *world) startService(run func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := run(ctx); err != nil {
-			w.fault(err)
-		}
-	})
-	stop = func() { cancel(); running.Wait() }
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.stops = append(w.stops, stop)
-	return stop
-}
-
 // commandLine returns what a service's command needs to reach this world.
 func (w *world) commandLine(id string) ([]string, process.Environment, process.Deps) {
-	return []string{"-id", id, "-cosmos-endpoint", "http://" + w.host + ":8081"},
-		process.Environment{"SERVICEBUS_CONNECTION_STRING=" + connection, "COSMOS_KEY=" + cosmosemulator.EmulatorKey},
-		process.Deps{Log: w.log(id), Dial: w.broker.Dial, CosmosTransport: w.store.Transport(), HTTPTransport: w.calls}
+	var s process.Settings
+	deps := w.connect(&s, id)
+	return []string{"-id", id, "-cosmos-endpoint", s.Endpoint},
+		process.Environment{"SERVICEBUS_CONNECTION_STRING=" + s.ConnectionString, "COSMOS_KEY=" + s.CosmosKey}, deps
 }
 
 // standaloneWorker starts a worker for JSON messages whose key is the field "for".
@@ -88,10 +72,7 @@ func (w *world) standaloneWorker(id string, s standalone.Source, flags ...string
 	}
 	cfg.HandlersYAML = []byte(handlers)
 	service, err := workersvc.New(cfg, deps)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return service, w.startService(service.Run)
+	return service, w.run(service, err)
 }
 
 // produce sends messages with the SDK, as another system does.

@@ -49,6 +49,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{cfg: cfg, deps: deps, mux: http.NewServeMux()}
+	cfg.Concurrency = cfg.Slots + cfg.WebhookSlots
 	throttle := servicebus.NewThrottle()
 	if s.conns, err = cfg.Open(deps, throttle.Pull); err != nil {
 		return nil, err
