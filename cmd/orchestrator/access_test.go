@@ -202,9 +202,9 @@ func TestOffLoopbackItStartsWithAnIssuerOnlyAndAsksForTokens(t *testing.T) {
 		{"nobody", "GET", "/v1/executions/82f3", "", 401, "sign in"},
 		{"nobody, alive?", "GET", "/livez", "", 204, ""},
 		{"a forged token", "GET", "/v1/executions/82f3", reader[:len(reader)-20] + "AAAAAAAAAAAAAAAAAAAA", 401, "signed"},
-		{"a reader looks", "GET", "/v1/executions/82f3", reader, 503, "the store did not answer"},
+		{"a reader looks", "GET", "/v1/executions/82f3", reader, 503, "Cosmos DB is unavailable"},
 		{"a reader submits", "POST", "/v1/executions", reader, 403, "the role submit"},
-		{"a submitter submits", "POST", "/v1/executions", submitter, 503, "the store did not answer"},
+		{"a submitter submits", "POST", "/v1/executions", submitter, 503, "Cosmos DB is unavailable"},
 		{"a submitter cancels", "POST", "/v1/executions/82f3/cancel", submitter, 403, "the role operate"},
 	} {
 		status, challenge, body := c.ask(test.method, test.path, "oneeffect.example", test.token)

@@ -28,6 +28,7 @@ const (
 type executionDocument struct {
 	execution.Execution
 	Numbers []string `json:"payloadNumbers,omitzero"` // the spellings of each inline payload
+	TTL     int64    `json:"ttl,omitzero"`            // of a scheduled execution, whose retention counts from RunAt
 
 	// These require format version 2.
 	SeparatePayload bool `json:"separatePayload,omitzero"`
@@ -79,6 +80,9 @@ func (d *executionDocument) respell(numbers []string) {
 func (s *ExecutionStore) documents(ctx context.Context, e execution.Execution) (main []byte, companions [][]byte, err error) {
 	e.Tasks = slices.Clone(e.Tasks)
 	d, size := executionDocument{Execution: e}, 0
+	if e.RunAt.After(e.CreatedAt) {
+		d.TTL = int64((executionRetention + e.RunAt.Sub(e.CreatedAt)) / time.Second)
+	}
 	for _, payload := range d.payloads() {
 		d.Numbers, size = append(d.Numbers, spellings(*payload)), size+len(*payload)
 	}

@@ -22,6 +22,7 @@ type summary struct {
 	Run         int                `json:"run"`
 	CreatedAt   time.Time          `json:"createdAt"`
 	EndedAt     time.Time          `json:"endedAt"`
+	RunAt       time.Time          `json:"runAt"`
 	Failure     *execution.Failure `json:"failure"`
 	ETag        execution.ETag     `json:"_etag"`
 }
@@ -43,7 +44,7 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 		}
 		list = append(list, execution.Summary{
 			ExecutionID: s.ExecutionID, Type: s.Type, Status: s.Status, Run: s.Run,
-			CreatedAt: s.CreatedAt, EndedAt: s.EndedAt, Reason: reason, ETag: s.ETag,
+			CreatedAt: s.CreatedAt, RunAt: s.RunAt, EndedAt: s.EndedAt, Reason: reason, ETag: s.ETag,
 		})
 	}
 	return list, nil
@@ -78,7 +79,7 @@ func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution
 	o := &operation{name: "list older executions"}
 	err = s.d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		answer, err := items.NewQueryItemsPager(
-			"SELECT c.kind, c.executionId, c.type, c.status, c.run, c.createdAt, c.endedAt, c.failure, c._etag FROM c WHERE "+where,
+			"SELECT c.kind, c.executionId, c.type, c.status, c.run, c.createdAt, c.runAt, c.endedAt, c.failure, c._etag FROM c WHERE "+where,
 			azcosmos.NewPartitionKey(),
 			&azcosmos.QueryOptions{PageSizeHint: int32(limit), ContinuationToken: sessionOption(after), QueryParameters: parameters},
 		).NextPage(ctx)

@@ -48,7 +48,7 @@ func ExampleReplay() {
 		fmt.Println(decision, "-", change.Note.What, "- run", change.Reopened.Run)
 	}
 	// Output:
-	// refusal - it failed with OutcomeUnknown, so there may be an effect: look, and either assert that there is none, or resolve it
-	// refusal - it failed with OutcomeUnknown, and its last call may still be on its way: not before 2026-03-01T12:21:00Z
+	// refusal - the downstream call may have succeeded (OutcomeUnknown). If it did, resolve the execution. If it did not, replay with assertNothingApplied set to true
+	// refusal - it failed with OutcomeUnknown, and its last call may still be on its way: replay after 2026-03-01T12:21:00Z
 	// transition - replayed, asserting that nothing was applied - run 2
 }

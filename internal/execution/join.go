@@ -78,7 +78,7 @@ func (e Execution) Begin(child string, now time.Time) (Execution, error) {
 		if p.ExecutionID == child {
 			begun := New(child, p.Type, p.Payload, p.Request, now)
 			begun.Orchestration, begun.TraceParent = e.ExecutionID, e.TraceParent
-			begun.Deadline, begun.NotAfter = e.Deadline, e.NotAfter
+			begun.Deadline, begun.NotAfter, begun.RunAt = e.Deadline, e.NotAfter, e.RunAt
 			return begun, nil
 		}
 	}

@@ -24,7 +24,7 @@ func (c Change) Finishes() bool { return c.Status != Running && c.Status != c.Fr
 func NoticeEntry(id string, run int, n Notice) Entry {
 	state := strings.ToLower(string(n.Status))
 	return Entry{
-		ID: fmt.Sprintf("~notice:%s:%d", state, run), ExecutionID: id, Kind: KindOutbox,
+		ID: fmt.Sprintf("%s:%s~%s:%d", KindOutbox, id, state, run), ExecutionID: id, Kind: KindOutbox,
 		MessageID: fmt.Sprintf("%s/is-%s/%d", id, state, run), Run: run, Notice: &n,
 	}
 }

@@ -29,7 +29,7 @@ func Cancel(stands Execution, o Operator, now time.Time) (Change, Decision, erro
 	case Cancelled:
 		return Change{}, NoOp, nil
 	}
-	return Change{}, Refusal, fmt.Errorf("it is %s: only what is RUNNING can be cancelled", stands.Status)
+	return Change{}, Refusal, fmt.Errorf("it is %s, not RUNNING", stands.Status)
 }
 
 // CancelledBy is who has cancelled an execution, and why.
@@ -42,7 +42,7 @@ func (e Execution) CancelledBy() Operator {
 	return Operator{}
 }
 
-var errOfParts = errors.New("it is made of parts: replay or resolve those that failed, and it follows")
+var errOfParts = errors.New("it is a parent execution: act on its failed child executions instead")
 
 // uncertain are the reasons after which nobody knows of an effect, whatever the
 // downstream honours: a second run needs somebody who has looked.
@@ -56,6 +56,11 @@ func (e Execution) Uncertain() bool {
 
 // UncertainReason reports whether what failed for a reason may have had an effect.
 func UncertainReason(reason string) bool { return slices.Contains(uncertain, reason) }
+
+// NeedsAssertion explains why a failure cannot be replayed without an assertion.
+func NeedsAssertion(reason string) error {
+	return fmt.Errorf("the downstream call may have succeeded (%s). If it did, resolve the execution. If it did not, replay with assertNothingApplied set to true", reason)
+}
 
 // MaxRuns bounds what replays add to an execution's document.
 const MaxRuns = 1000
@@ -71,16 +76,16 @@ func Replay(stands Execution, o Operator, asserted bool, settle time.Duration, n
 	case stands.Status == Running && stands.Run > 1:
 		return Change{}, NoOp, nil
 	case stands.Status != Failed:
-		return Change{}, Refusal, fmt.Errorf("it is %s: only what is FAILED can be replayed", stands.Status)
+		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", stands.Status)
 	case stands.Run >= MaxRuns:
-		return Change{}, Refusal, fmt.Errorf("it was run %d times, and every run is in its history: start a new execution", stands.Run)
+		return Change{}, Refusal, fmt.Errorf("it has reached the limit of %d runs: submit a new execution", stands.Run)
 	case now.After(stands.NotAfter):
-		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s: nobody would run it; start a new execution", stands.NotAfter.Format(time.RFC3339))
+		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s, so no worker would run it: submit a new execution", stands.NotAfter.Format(time.RFC3339))
 	case stands.Uncertain() && !asserted:
-		return Change{}, Refusal, fmt.Errorf("it failed with %s, so there may be an effect: look, and either assert that there is none, or resolve it", stands.Failure.Reason)
+		return Change{}, Refusal, NeedsAssertion(stands.Failure.Reason)
 	case (asserted || stands.Uncertain()) && now.Before(stands.EndedAt.Add(settle)):
 		// Whoever asserts has seen what is there now, not what is still to arrive.
-		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still be on its way: not before %s", stands.Failure.Reason, stands.EndedAt.Add(settle).Format(time.RFC3339))
+		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still be on its way: replay after %s", stands.Failure.Reason, stands.EndedAt.Add(settle).Format(time.RFC3339))
 	}
 	deadline := now.Add(DeadlineAfter)
 	if deadline.After(stands.NotAfter) {
@@ -103,7 +108,7 @@ func Resolve(stands Execution, c message.Completed, o Operator, now time.Time) (
 	case stands.Status == Completed && stands.Result != nil && stands.Result.Digest == c.ResultDigest:
 		return Change{}, NoOp, nil
 	case stands.Status != Failed:
-		return Change{}, Refusal, fmt.Errorf("it is %s: only what is FAILED can be resolved", stands.Status)
+		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", stands.Status)
 	}
 	note := o.note("resolved", Failed, Completed, c.Run, now)
 	note.Fence = c.Fence

@@ -10,6 +10,7 @@ type Summary struct {
 	Status      Status    `json:"status"`
 	Run         int       `json:"run"`
 	CreatedAt   time.Time `json:"createdAt"`
+	RunAt       time.Time `json:"runAt,omitzero"`
 	EndedAt     time.Time `json:"endedAt,omitzero"`
 	Reason      string    `json:"reason,omitzero"` // of its failure
 	ETag        ETag      `json:"etag"`

@@ -1,7 +1,7 @@
 package orchestrator
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"oneeffect/internal/message"
 
@@ -20,37 +19,36 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// API is the orchestrator's HTTP interface. GET /openapi.json describes it, and
-// docs/api.md shows it.
-//
-//	POST /v1/executions                {"type":…, "payload":…, "executionId":…}
-//	GET  /v1/executions                the newest first, ?status= ?type= ?q= ?limit= ?after=
-//	GET  /v1/executions/{id}           the execution, with its ETag
-//	GET  /v1/executions/{id}/timeline  what happened to it
-//	POST /v1/executions/{id}/cancel    {"reason":…}, under If-Match
-//	POST /v1/executions/{id}/replay    {"reason":…, "assertNothingApplied":…}
-//	POST /v1/executions/{id}/resolve   {"reason":…, "resultRef":…}
-//	GET  /v1/dead-letters              with what a replay of each would do, ?from= ?limit=
-//	GET  /openapi.json, /livez, /readyz, /
-//
-// Errors are problem documents (RFC 9457). A web page of another origin cannot
-// make a browser create executions: loopback alone would not keep it from that. Who
-// asks, and whether they may, is for whoever stands in front of it to say.
+// API returns the HTTP interface that openapi.json describes. Errors are problem documents
+// (RFC 9457). It rejects cross-origin writes from browsers; authentication is up to the
+// handler in front of it.
 func (o *Orchestrator) API() http.Handler {
 	mux := http.NewServeMux()
 	for _, r := range []resource{
-		{path: "/v1/executions", get: o.list, post: o.create, query: []string{"status", "type", "q", "limit", "after"}},
-		{path: "/v1/executions/{id}", get: o.show},
+		{path: "/v1/executions", get: o.list, post: o.create, query: []string{"status", "type", "q", "limit", "after", "details"}},
+		{path: "/v1/executions/{id}", get: o.show, query: []string{"wait"}},
 		{path: "/v1/executions/{id}/timeline", get: o.timeline},
 		{path: "/v1/executions/{id}/cancel", post: o.cancel},
 		{path: "/v1/executions/{id}/replay", post: o.replay},
 		{path: "/v1/executions/{id}/resolve", post: o.resolve},
-		{path: "/v1/dead-letters", get: o.deadLetters, query: []string{"from", "limit"}},
+		{path: "/v1/executions/{id}/discard", post: o.discard},
+		{path: "/v1/batches", post: o.batch, maxBody: maxBatchBody},
+		{path: "/v1/dead-letters", get: o.deadLetters, query: append([]string{"from", "limit", "verdict"}, letterParameters...)},
+		{path: "/v1/dead-letters/groups", get: o.letterGroups, query: letterParameters},
+		{path: "/v1/dead-letters/replay", post: o.bulkReplay},
+		{path: "/v1/dead-letters/discard", post: o.bulkDiscard},
+		{path: "/v1/overview", get: o.overview, query: []string{"period"}},
+		{path: "/v1/types", get: o.listTypes},
+		{path: "/v1/types/{type}/pause", post: o.pauseType},
+		{path: "/v1/types/{type}/resume", post: o.resumeType},
 		{path: "/openapi.json", get: o.openAPI},
 		{path: "/livez", get: func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }},
 		{path: "/readyz", get: o.ready},
 		{path: "/{$}", get: o.home},
 	} {
+		if r.post != nil {
+			r.post = o.limitBody(cmp.Or(r.maxBody, maxBody), r.post)
+		}
 		mux.Handle(r.path, r)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { noSuchResource(w) })
@@ -69,7 +67,7 @@ func (o *Orchestrator) API() http.Handler {
 func OwnOrigin(next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	origins.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		WriteProblem(w, CrossOrigin, "a web page of another origin may not do this")
+		WriteProblem(w, CrossOrigin, "cross-origin browser requests are not allowed")
 	}))
 	return origins.Handler(next)
 }
@@ -94,6 +92,7 @@ type resource struct {
 	path      string
 	get, post http.HandlerFunc // nil: it has no such method
 	query     []string         // the parameters of its GET
+	maxBody   int64            // 0: the default
 }
 
 func (s resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -150,65 +149,9 @@ func acceptable(r *http.Request) error {
 		}
 	}
 	if some {
-		return problem{NotAcceptable, "there is only application/json, and application/problem+json for errors: accept it"}
+		return problem{NotAcceptable, "responses are application/json: add it to the Accept header"}
 	}
 	return nil
-}
-
-// jsonBody refuses a body that says it is something else than JSON.
-func jsonBody(r *http.Request) error {
-	if r.Method != http.MethodPost {
-		return nil
-	}
-	if coding := r.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
-		return problem{NotJSON, "the body is encoded as " + strconv.QuoteToASCII(coding) + ": send it as it is"}
-	}
-	said := r.Header.Get("Content-Type")
-	if said == "" {
-		return nil
-	}
-	media, parameters, err := mime.ParseMediaType(said)
-	if charset := parameters["charset"]; err != nil || media != "application/json" || charset != "" && !strings.EqualFold(charset, "utf-8") {
-		return problem{NotJSON, "the body is " + strconv.QuoteToASCII(said) + ": send application/json"}
-	}
-	return nil
-}
-
-// onlyParameters refuses parameters that a resource does not have: one that is
-// mistyped would otherwise be one that is left out.
-func onlyParameters(r *http.Request, known []string) error {
-	given, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil {
-		return problem{InvalidRequest, "the query cannot be read: " + err.Error()}
-	}
-	for name := range given {
-		if !slices.Contains(known, name) {
-			return problem{InvalidRequest, fmt.Sprintf("no parameter is called %+q here; there are %q", name, known)}
-		}
-	}
-	return nil
-}
-
-// number reads a parameter that is a number within bounds.
-func number(r *http.Request, name string, least, most, otherwise int64) (int64, error) {
-	values := r.URL.Query()[name]
-	if len(values) == 0 {
-		return otherwise, nil
-	}
-	n, err := strconv.ParseInt(values[0], 10, 64)
-	if err != nil || len(values) > 1 || n < least || n > most {
-		return 0, problem{InvalidRequest, fmt.Sprintf("%s is %+q: give one number from %d to %d", name, values, least, most)}
-	}
-	return n, nil
-}
-
-// executionID is the id in a path.
-func executionID(r *http.Request) (string, error) {
-	id := r.PathValue("id")
-	if err := message.CheckExecutionID(id); err != nil {
-		return "", problem{NoSuchResource, err.Error()}
-	}
-	return id, nil
 }
 
 // jsonAnyText writes what is no UTF-8 as the replacement character: an error may
@@ -226,22 +169,6 @@ func (o *Orchestrator) writeJSON(w http.ResponseWriter, r *http.Request, status 
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // the peer may be gone: nothing to do about it
 	_, _ = io.WriteString(w, "\n")
-}
-
-func (o *Orchestrator) ready(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
-	defer cancel()
-	if _, err := o.Store.Load(ctx, "readyz"); err != nil && !errors.Is(err, message.ErrNotFound) {
-		o.fail(w, r, err)
-		return
-	}
-	if o.Attached != nil {
-		if err := o.Attached(ctx); err != nil {
-			o.fail(w, r, fmt.Errorf("%w: %w", message.ErrTransient, err))
-			return
-		}
-	}
-	w.WriteHeader(http.StatusNoContent)
 }
 
 func (o *Orchestrator) home(w http.ResponseWriter, _ *http.Request) {

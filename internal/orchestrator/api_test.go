@@ -74,7 +74,8 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 			t.Fatal(err)
 		}
 		b.Orchestrator = &orchestrator.Orchestrator{
-			Store: db.Executions(), Views: db.Executions(), Send: b.send,
+			Store: db.Executions(), Views: db.Executions(), Send: b.send, Types: db.Types(),
+			SendLater:    func(ctx context.Context, m message.Message, _ time.Time) error { return b.send(ctx, m) },
 			ReplaySettle: 21 * time.Minute, FollowPeriod: time.Second, FollowWindow: time.Hour,
 			SendTimeout: 20 * time.Second, RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second, MaxMessage: 8 << 10,
 			Claims: &claim.Desk{
@@ -203,7 +204,7 @@ func TestWhatCannotBeExecutedIsRefusedWithItsCause(t *testing.T) {
 			{`{"payload":{}}`, 422, "task type is missing"},
 			{`{"type":"a b","payload":{}}`, 422, "task type contains"},
 			{`{"type":"t","executionId":"` + long + `"}`, 422, "97 characters, 96 are allowed"},
-			{`{"type":"t","executionId":"a/b"}`, 422, "taskExecutionId contains"},
+			{`{"type":"t","executionId":"a/b"}`, 422, "executionId contains"},
 			{`{"type":"t","executionId":".."}`, 422, "which no URL can name"},
 			{`{"type":"t","payload":` + strings.Repeat("[", 101) + strings.Repeat("]", 101) + `}`, 422, "nested more than 100 levels"},
 			{`{"type":"t","payload":` + strings.Repeat(`{"a":`, 100) + `[]` + strings.Repeat("}", 100) + `}`, 422, "nested more than 100 levels"},
@@ -214,7 +215,7 @@ func TestWhatCannotBeExecutedIsRefusedWithItsCause(t *testing.T) {
 			{`{"type":"t","paylaod":{}}`, 400, "paylaod"},
 			{`{`, 400, "unexpected EOF"},
 			{``, 400, "unexpected EOF"},
-			{`{"type":"t","payload":"` + strings.Repeat("x", 9<<10) + `"}`, 413, "the queue takes 8192"},
+			{`{"type":"t","payload":"` + strings.Repeat("x", 9<<10) + `"}`, 413, "the limit is 8192"},
 			{`{"type":"t","payload":"` + strings.Repeat("x", 2<<20) + `"}`, 413, "1048576"},
 		} {
 			w := b.ask(http.MethodPost, "/v1/executions", test.body)

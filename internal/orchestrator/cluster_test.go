@@ -69,6 +69,7 @@ func (c *cluster) replica() *bench {
 	b := &bench{t: c.t, hub: c.hub}
 	b.Orchestrator = &orchestrator.Orchestrator{
 		Store: db.Executions(), Views: db.Executions(), DeadLetters: &b.dead, Log: slog.New(slog.DiscardHandler),
+		SendLater: func(ctx context.Context, m message.Message, _ time.Time) error { return b.Send(ctx, m) },
 		Send: func(ctx context.Context, m message.Message) error {
 			time.Sleep(2 * time.Duration(c.latency.Load()))
 			return b.send(ctx, m)

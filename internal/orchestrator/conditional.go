@@ -36,13 +36,13 @@ func tagsOf(r *http.Request, header string) (tags, error) {
 		text, after, ends := strings.Cut(after, `"`)
 		next := strings.TrimLeft(after, " \t")
 		if !quoted || !ends || strings.ContainsFunc(text, notInTag) || next != "" && next[0] != ',' {
-			return tags{}, problem{InvalidRequest, header + ` is neither * nor a list of entity tags: give the ETag as it was answered, its quotes included`}
+			return tags{}, problem{InvalidRequest, header + ` is neither * nor a list of entity tags: give the ETag as it was returned, including its quotes`}
 		}
 		t.list = append(t.list, weak+`"`+text+`"`)
 		rest = next
 	}
 	if len(t.list) == 0 {
-		return tags{}, problem{InvalidRequest, header + " is empty: give the ETag as it was answered, or leave the header out"}
+		return tags{}, problem{InvalidRequest, header + " is empty: give the ETag as it was returned, or omit the header"}
 	}
 	return t, nil
 }

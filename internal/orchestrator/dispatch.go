@@ -25,7 +25,7 @@ func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entr
 	}
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
-	if err := o.Send(ctx, m); err != nil {
+	if err := o.sendTask(ctx, e, m); err != nil {
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
 	if err := o.Store.Sent(ctx, entry); err != nil {
@@ -47,6 +47,8 @@ func (o *Orchestrator) followUp(ctx context.Context) (context.Context, context.C
 func (o *Orchestrator) resendFor(ctx context.Context, entry execution.Entry, stands execution.Stored) error {
 	e := stands.Execution
 	switch {
+	case entry.Notice != nil:
+		return o.relayNotice(withTraceparent(ctx, e.TraceParent), e, entry)
 	case entry.Part != "":
 		return o.begin(withTraceparent(ctx, e.TraceParent), e, entry)
 	case e.Run < entry.Run:

@@ -33,11 +33,16 @@
 //	    newest first, and says how old that is; what is older is found by its links.
 //	O4  Looking at a dead letter changes nothing. Its verdict is what a replay would
 //	    come to.
+//	O5  With notifications on, every final state is published at least once: it is
+//	    written in one batch with an outbox entry.
+//	O6  A bulk replay runs only executions whose verdict is safe.
+//	O7  A task with runAt is only ever sent as a scheduled message, and the claim that
+//	    cancels it outlasts that message.
 //	E7  A replay is one batch of execution and outbox entry; a second one is a no-op.
-//	    A resolve writes the claim and then the execution, and goes on where it was
-//	    cut off. The dead letters of both are removed, best effort.
-//	E8  A cancel takes the version that was seen. The execution ends first, and then,
-//	    best effort, its claim. Of an orchestration the parts are cancelled, and those
-//	    that have not begun never will; where that was cut off, the relay and the
-//	    reconciler go on.
+//	    A resolve writes the claim and then the execution, and can be repeated after an
+//	    interruption. The dead letters of a replayed, resolved or discarded run are
+//	    removed, after a restart too.
+//	E8  A cancel requires If-Match. It writes the execution with an outbox entry, and
+//	    succeeds only after marking the claim of the task or of every child. The relay
+//	    finishes an interrupted cancel.
 package orchestrator

@@ -58,6 +58,11 @@ var seeds = map[fuzzed]int{
 	{"DELETE", "/v1/executions/running", "X", "y", ""}:                                                               405,
 	{"OPTIONS", "*", "X", "y", ""}:                                                                                   404,
 	{"CONNECT", "/livez", "X", "y", ""}:                                                                              405,
+	{"POST", "/v1/batches", "Idempotency-Key", `"k"`, `{"executions":[{"type":"t"},7]}`}:                             200,
+	{"POST", "/v1/executions/failed/discard", "X", "y", `{"reason":"x"}`}:                                            200,
+	{"POST", "/v1/dead-letters/replay", "X", "y", `{"filter":{"sequences":[7]},"dryRun":true}`}:                      200,
+	{"POST", "/v1/types/t/pause", "X", "y", `{"reason":"x"}`}:                                                        200,
+	{"GET", "/v1/dead-letters/groups?since=2020-01-01T00:00:00Z", "X", "y", ""}:                                      200,
 	{"GET", "/openapi.json", "X", "y", ""}:                                                                           200,
 	{"GET", "/readyz", "X", "y", ""}:                                                                                 204,
 	{"GET", "/", "X", "y", ""}:                                                                                       200,
@@ -92,6 +97,7 @@ func FuzzAPI(f *testing.F) {
 	once := sync.OnceFunc(func() { close(listed) })
 	b.Orchestrator = &orchestrator.Orchestrator{
 		Store: db.Executions(), Views: db.Executions(), Send: func(context.Context, message.Message) error { return nil }, DeadLetters: &b.dead,
+		Types: db.Types(), SendLater: func(context.Context, message.Message, time.Time) error { return nil },
 		Claims: &claim.Desk{
 			Store: db.Claims(), Process: "orchestrator/1", Timeout: 10 * time.Second,
 			Terms: claim.Terms{Lease: lease, ChallengerMargin: 5 * time.Second, Keep: time.Hour},

@@ -250,20 +250,6 @@ func (o *Orchestrator) joinNow(ctx context.Context, e execution.Execution) {
 	}
 }
 
-// cancelParts cancels what is still running of an orchestration that was cancelled:
-// best effort, as the rest of a cancel is (E8).
-func (o *Orchestrator) cancelParts(ctx context.Context, e execution.Execution, by execution.Operator) {
-	for i, p := range e.Tasks {
-		if ctx.Err() != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "parts not cancelled in time", slog.String("task", e.ExecutionID), slog.Int("parts", len(e.Tasks)-i))
-			return
-		}
-		if err := o.cancelPart(ctx, e, p.ExecutionID, by); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "part not cancelled", slog.String("task", p.ExecutionID), slog.Any("err", err))
-		}
-	}
-}
-
 // cancelPart cancels a part as it stands. One that has not begun is made, cancelled:
 // whoever is about to begin it meets that, and sends nothing. An execution that had
 // its id before is another's, and is left alone.
@@ -281,8 +267,7 @@ func (o *Orchestrator) cancelPart(ctx context.Context, e execution.Execution, id
 			return nil // it has ended
 		}
 		if err == nil {
-			o.cancelled(ctx, stands.Execution, by)
-			return nil
+			return o.stopWork(ctx, stands.Execution)
 		}
 		if !errors.Is(err, message.ErrNotFound) {
 			return err
@@ -298,8 +283,7 @@ func (o *Orchestrator) cancelPart(ctx context.Context, e execution.Execution, id
 		}
 		part = part.With(change)
 		if _, err = o.Store.Create(ctx, part); err == nil {
-			o.joinNow(ctx, part)
-			return nil
+			return o.stopWork(ctx, part)
 		}
 		if !errors.Is(err, message.ErrExists) && !errors.Is(err, message.ErrUnknown) {
 			return err

@@ -6,7 +6,6 @@ import (
 	"math"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -14,98 +13,148 @@ import (
 	"oneeffect/internal/message"
 )
 
-// What one page of dead letters is bounded by: each takes two reads of the store.
 const (
 	lettersPage    = 20
 	maxLettersPage = 100
-	lettersAtOnce  = 8
+	maxPeeked      = 10_000 // dead letters per request
+	maxExamined    = 1000   // verdicts per request; each costs two reads
 )
 
-// letter is a dead letter as the API shows it. Its body is not shown: it may be
-// anything.
-type letter struct {
+// Letter is a dead letter as the API returns it, without its body.
+type Letter struct {
 	Sequence      int64            `json:"sequence"`
 	MessageID     string           `json:"messageId"`
 	Reason        string           `json:"reason"`
 	Description   string           `json:"description"`
+	Cause         string           `json:"cause"` // the description without identifiers, for grouping
 	EnqueuedAt    time.Time        `json:"enqueuedAt"`
 	DeliveryCount int              `json:"deliveryCount"`
-	ExecutionID   string           `json:"executionId,omitzero"` // of what its body asks for, if anybody can read it
+	ExecutionID   string           `json:"executionId,omitzero"` // empty if the message is unreadable
 	Type          string           `json:"type,omitzero"`
 	Run           int              `json:"run,omitzero"`
 	Status        execution.Status `json:"status,omitzero"`     // of the execution
 	CurrentRun    int              `json:"currentRun,omitzero"` // of the execution
-	ETag          execution.ETag   `json:"etag,omitzero"`       // of the execution: the version that the verdict is about
+	ETag          execution.ETag   `json:"etag,omitzero"`       // the version that the verdict applies to
 	Claim         claim.Status     `json:"claim,omitzero"`
 	Verdict       Verdict          `json:"verdict"`
 	Why           string           `json:"why"`
 }
 
-// deadLetters lists dead letters by their sequence numbers, each with what a replay
-// of its execution would come to. Nothing is taken, and nothing changes.
+// LetterPage is the response of GET /v1/dead-letters.
+type LetterPage struct {
+	DeadLetters []Letter `json:"deadLetters"`
+	Next        string   `json:"next,omitzero"`
+}
+
+// deadLetters lists dead letters in sequence order. It locks and changes nothing (O4).
 func (o *Orchestrator) deadLetters(w http.ResponseWriter, r *http.Request) {
 	from, err := number(r, "from", 0, math.MaxInt64, 0)
 	limit, err2 := number(r, "limit", 1, maxLettersPage, lettersPage)
-	if err := errors.Join(err, err2); err != nil {
+	filter, err3 := letterFilterOf(r)
+	if err := errors.Join(err, err2, err3); err != nil {
 		o.fail(w, r, err)
 		return
 	}
-	dead, err := o.DeadLetters.Browse(r.Context(), from, int(limit))
+	letters, next, err := o.selectLetters(r.Context(), filter, from, int(limit))
 	if err != nil {
 		o.fail(w, r, err)
 		return
 	}
-	page := struct {
-		DeadLetters []letter `json:"deadLetters"`
-		Next        string   `json:"next,omitzero"`
-	}{DeadLetters: make([]letter, len(dead))}
-	errs := make([]error, len(dead))
-	var looking sync.WaitGroup
-	for first := range min(lettersAtOnce, len(dead)) {
-		looking.Go(func() {
-			for i := first; i < len(dead); i += lettersAtOnce {
-				page.DeadLetters[i], errs[i] = o.examine(r.Context(), dead[i])
-			}
-		})
-	}
-	looking.Wait()
-	if err := errors.Join(errs...); err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	if last := len(dead) - 1; last >= 0 && len(dead) >= int(limit) && dead[last].Sequence < math.MaxInt64 {
-		page.Next = "/v1/dead-letters?from=" + strconv.FormatInt(dead[last].Sequence+1, 10) + "&limit=" + strconv.FormatInt(limit, 10)
+	page := LetterPage{DeadLetters: letters}
+	if next > 0 {
+		query := r.URL.Query()
+		query.Set("from", strconv.FormatInt(next, 10))
+		query.Set("limit", strconv.FormatInt(limit, 10))
+		page.Next = "/v1/dead-letters?" + query.Encode()
 		w.Header().Set("Link", "<"+page.Next+`>; rel="next"`)
 	}
 	o.writeJSON(w, r, http.StatusOK, page)
 }
 
-// examine reads what a dead letter is about.
-func (o *Orchestrator) examine(ctx context.Context, d DeadLetter) (letter, error) {
-	l := letter{
-		Sequence: d.Sequence, MessageID: d.MessageID, Reason: d.Reason, Description: d.Description,
-		EnqueuedAt: d.EnqueuedAt, DeliveryCount: d.DeliveryCount,
-	}
-	var stands *execution.Execution
-	var held *claim.Claim
-	var task *message.Task
-	if asked, err := message.ParseTask(d.Body); err == nil {
-		task, l.ExecutionID, l.Type, l.Run = &asked, asked.ExecutionID, asked.Type, asked.Run
-		stored, err := o.Store.Load(ctx, asked.ExecutionID)
-		switch {
-		case err == nil:
-			stands, l.Status, l.CurrentRun, l.ETag = &stored.Execution, stored.Execution.Status, stored.Execution.Run, stored.ETag
-		case !errors.Is(err, message.ErrNotFound):
-			return letter{}, err
-		}
-		claimed, err := o.claimOf(ctx, asked.ExecutionID)
+// selectLetters returns up to limit matching dead letters with their verdicts. next is
+// where to continue, or 0 at the end of the queue.
+func (o *Orchestrator) selectLetters(ctx context.Context, f LetterFilter, from int64, limit int) (selected []Letter, next int64, err error) {
+	for peeked, examined := 0, 0; peeked < maxPeeked && examined < maxExamined && len(selected) < limit; {
+		page, err := o.DeadLetters.Browse(ctx, from, maxLettersPage)
 		if err != nil {
-			return letter{}, err
+			return nil, 0, brokerError{err}
 		}
-		if claimed != nil {
-			held, l.Claim = &claimed.Claim, claimed.Claim.Status
+		last := len(page) < maxLettersPage
+		for len(page) > 0 && len(selected) < limit {
+			var letters []Letter
+			var tasks []*message.Task
+			for ; len(page) > 0 && len(selected)+len(letters) < limit; page, peeked = page[1:], peeked+1 {
+				if l, task := letterOf(page[0]); f.matchesMessage(&l) {
+					letters, tasks = append(letters, l), append(tasks, task)
+				}
+				from = page[0].Sequence + 1
+			}
+			if err := inParallel(len(letters), readConcurrency, func(i int) error { return o.addVerdict(ctx, &letters[i], tasks[i]) }); err != nil {
+				return nil, 0, err
+			}
+			for _, l := range letters {
+				if examined++; f.Verdict == "" || f.Verdict == l.Verdict {
+					selected = append(selected, l)
+				}
+			}
+		}
+		if last && len(page) == 0 {
+			return selected, 0, nil
 		}
 	}
-	l.Verdict, l.Why = judge(task, stands, held, time.Now())
-	return l, nil
+	return selected, from, nil
+}
+
+// scanLetters peeks at the first limit dead letters. It returns the first sequence number
+// that it has not covered, which is math.MaxInt64 at the end of the queue.
+func (o *Orchestrator) scanLetters(ctx context.Context, limit int, visit func(DeadLetter)) (next int64, err error) {
+	for seen := 0; seen < limit; seen += maxLettersPage {
+		page, err := o.DeadLetters.Browse(ctx, next, maxLettersPage)
+		if err != nil {
+			return 0, brokerError{err}
+		}
+		for _, d := range page {
+			visit(d)
+			next = d.Sequence + 1
+		}
+		if len(page) < maxLettersPage {
+			return math.MaxInt64, nil
+		}
+	}
+	return next, nil
+}
+
+// letterOf returns what the message alone shows, and its task if it is readable.
+func letterOf(d DeadLetter) (Letter, *message.Task) {
+	task, err := message.ParseTask(d.Body)
+	l := Letter{
+		Sequence: d.Sequence, MessageID: d.MessageID, Reason: reasonOf(d), Description: d.Description, Cause: causeOf(d.Description),
+		EnqueuedAt: d.EnqueuedAt, DeliveryCount: d.DeliveryCount, ExecutionID: task.ExecutionID, Type: task.Type, Run: task.Run,
+	}
+	if err != nil {
+		return l, nil
+	}
+	return l, &task
+}
+
+// addVerdict reads the dead letter's execution and claim.
+func (o *Orchestrator) addVerdict(ctx context.Context, l *Letter, task *message.Task) error {
+	if task == nil {
+		l.Verdict, l.Why = letterVerdict(nil, nil, nil, time.Now())
+		return nil
+	}
+	var e *execution.Execution
+	stored, err := o.Store.LoadState(ctx, task.ExecutionID)
+	switch {
+	case err == nil:
+		e, l.Status, l.CurrentRun, l.ETag = &stored.Execution, stored.Execution.Status, stored.Execution.Run, stored.ETag
+	case !errors.Is(err, message.ErrNotFound):
+		return err
+	}
+	c, err := o.readClaim(ctx, task.ExecutionID)
+	if c != nil {
+		l.Claim = c.Status
+	}
+	l.Verdict, l.Why = letterVerdict(task, e, c, storeTime(stored))
+	return err
 }

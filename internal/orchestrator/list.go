@@ -36,12 +36,14 @@ const (
 	noOrder     = "none"
 )
 
+var errIndexLoading = problem{Unavailable, "the execution list is still loading from Cosmos DB: retry the request"}
+
 // listed is what GET /v1/executions answers.
 type listed struct {
-	Executions []execution.Summary `json:"executions"`
-	Order      string              `json:"order"`
-	AsOf       time.Time           `json:"asOf,omitzero"` // when the index was as new as the store
-	Next       string              `json:"next,omitzero"`
+	Executions []Row     `json:"executions"`
+	Order      string    `json:"order"`
+	AsOf       time.Time `json:"asOf,omitzero"` // when the index was as new as the store
+	Next       string    `json:"next,omitzero"`
 }
 
 // continuation is what the parameter after holds: a place in the index, or beyond it
@@ -59,7 +61,8 @@ func (o *Orchestrator) list(w http.ResponseWriter, r *http.Request) {
 	limit, err3 := number(r, "limit", 1, maxListPage, listPage)
 	text, err4 := textOf(r)
 	after, err5 := continuationOf(r, filter, text)
-	if err := errors.Join(err, err2, err3, err4, err5); err != nil {
+	details, err6 := boolean(r, "details")
+	if err := errors.Join(err, err2, err3, err4, err5, err6); err != nil {
 		o.fail(w, r, err)
 		return
 	}
@@ -69,6 +72,9 @@ func (o *Orchestrator) list(w http.ResponseWriter, r *http.Request) {
 		page, err = o.newest(filter, text, after.Older, int(limit))
 	} else {
 		page, err = o.older(r.Context(), filter, after, int(limit))
+	}
+	if err == nil && details {
+		err = o.addDetails(r.Context(), page.Executions)
 	}
 	if err != nil {
 		o.fail(w, r, err)
@@ -82,6 +88,9 @@ func (o *Orchestrator) list(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("ETag", etag)
 	if page.Next != "" {
 		page.Next = nextPage(filter, text, limit, page.Next)
+		if details {
+			page.Next += "&details=true"
+		}
 		w.Header().Set("Link", "<"+page.Next+`>; rel="next"`)
 	}
 	if known.weak(etag) {
@@ -96,7 +105,7 @@ func (o *Orchestrator) list(w http.ResponseWriter, r *http.Request) {
 func (o *Orchestrator) newest(f execution.Filter, text string, older position, limit int) (listed, error) {
 	page, floor, asOf, ok := o.index.page(f, text, older, limit)
 	if !ok {
-		return listed{}, fmt.Errorf("list executions: %w: the index is being read", message.ErrTransient)
+		return listed{}, errIndexLoading
 	}
 	next := continuation{Below: floor, Asked: digestOf(f, text)}
 	if len(page) == limit {
@@ -105,7 +114,7 @@ func (o *Orchestrator) newest(f execution.Filter, text string, older position, l
 	} else if !older.CreatedAt.IsZero() && older.CreatedAt.Before(floor) {
 		next.Below = nextSecond(older.CreatedAt) // the floor has risen past where this list stood
 	}
-	answer := listed{Executions: page, Order: newestFirst, AsOf: asOf}
+	answer := listed{Executions: rowsOf(page), Order: newestFirst, AsOf: asOf}
 	if text == "" || len(page) == limit {
 		answer.Next = next.String()
 	}
@@ -120,7 +129,7 @@ func (o *Orchestrator) older(ctx context.Context, f execution.Filter, c continua
 		given := c.Query
 		page, c.Query, err = o.Views.Older(ctx, c.Below, f, given, limit)
 		if errors.Is(err, message.ErrRefused) && given != "" {
-			return listed{}, problem{InvalidRequest, "the list does not go on from there any more: begin anew, without after"}
+			return listed{}, problem{InvalidRequest, "the continuation has expired: start again without after"}
 		}
 		if err != nil {
 			return listed{}, err
@@ -129,7 +138,7 @@ func (o *Orchestrator) older(ctx context.Context, f execution.Filter, c continua
 			break
 		}
 	}
-	answer := listed{Executions: page, Order: noOrder}
+	answer := listed{Executions: rowsOf(page), Order: noOrder}
 	if c.Query != "" {
 		answer.Next = c.String()
 	}
@@ -190,7 +199,7 @@ func textOf(r *http.Request) (string, error) {
 		return "", nil
 	}
 	if len(values) > 1 || len(values[0]) > maxText || !utf8.ValidString(values[0]) {
-		return "", problem{InvalidRequest, fmt.Sprintf("q is no one text of at most %d bytes", maxText)}
+		return "", problem{InvalidRequest, fmt.Sprintf("q must be one UTF-8 text of at most %d bytes", maxText)}
 	}
 	return values[0], nil
 }

@@ -165,7 +165,7 @@ func TestAListIsAskedForExactly(t *testing.T) {
 		}
 		for query, want := range map[string]string{
 			"status=DONE": "no execution has the status", "limit=0": "from 1 to 200", "limit=201": "from 1 to 200", "limit=x": "from 1 to 200", "limit=1&limit=2": "one number",
-			"type=a+b": "task type contains", "sort=age": `no parameter is called "sort"`, "status=%zz": "cannot be read", "after=x": "follow that link", "after=e30": "follow that link",
+			"type=a+b": "task type contains", "sort=age": `unknown parameter "sort"`, "status=%zz": "cannot be read", "after=x": "follow that link", "after=e30": "follow that link",
 			"after=" + next.Query().Get("after") + "&status=FAILED": "other filters", strings.Repeat("type=t&", 21): "more than 20",
 			"after=eyJiIjoiMjAyNi0wMS0wMVQwMDowMDowMFoiLCJxIjoibm9uc2Vuc2UiLCJmIjoiMSJ9": "other filters",
 		} {

@@ -117,11 +117,13 @@ func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
 		defer b.follow()()
 		bodies := map[string]string{
 			"/v1/executions": `{"type":"t"}`, "/v1/executions/{id}/cancel": `{"reason":"x"}`, "/v1/executions/{id}/replay": `{"reason":"x"}`,
-			"/v1/executions/{id}/resolve": `{"reason":"x","resultRef":"y"}`,
+			"/v1/executions/{id}/resolve": `{"reason":"x","resultRef":"y"}`, "/v1/executions/{id}/discard": `{"reason":"x"}`,
+			"/v1/types/{type}/pause": `{"reason":"x"}`, "/v1/types/{type}/resume": `{}`, "/v1/batches": `{"executions":[{"type":"t"}]}`,
+			"/v1/dead-letters/replay": `{"reason":"x","filter":{}}`, "/v1/dead-letters/discard": `{"reason":"x","filter":{}}`,
 		}
 		want := func(status int, method, path, body string, header ...string) {
 			t.Helper()
-			if w := b.ask(method, strings.Replace(path, "{id}", "82f3", 1), body, header...); w.Code != status {
+			if w := b.ask(method, pathValues.Replace(path), body, header...); w.Code != status {
 				t.Errorf("%s %s with %q: %d %s, want %d", method, path, header, w.Code, w.Body, status)
 			}
 		}
@@ -136,7 +138,7 @@ func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
 			}
 			want(http.StatusNotAcceptable, http.MethodPost, path, body, "Accept", "application/xml", "If-Match", "*")
 			want(http.StatusUnsupportedMediaType, http.MethodPost, path, body, "Content-Type", "text/plain", "If-Match", "*")
-			want(http.StatusRequestEntityTooLarge, http.MethodPost, path, strings.Repeat(" ", 1<<20+1), "If-Match", "*")
+			want(http.StatusRequestEntityTooLarge, http.MethodPost, path, strings.Repeat(" ", 4<<20+1), "If-Match", "*")
 			want(http.StatusForbidden, http.MethodPost, path, body, "Origin", "http://evil.example", "If-Match", "*")
 			b.slowly(path)
 			if strings.Contains(path, "{id}") {
@@ -150,7 +152,7 @@ func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
 			}
 			for path, methods := range d.Paths {
 				for method, o := range methods {
-					if _, described := o.Responses[strconv.Itoa(status)]; !described || path == "/v1/dead-letters" || ofTheGuard(strings.ToUpper(method)+" "+path, status) {
+					if _, described := o.Responses[strconv.Itoa(status)]; !described || strings.HasPrefix(path, "/v1/dead-letters") || path == "/v1/batches" || ofTheGuard(strings.ToUpper(method)+" "+path, status) {
 						continue
 					}
 					at := path
@@ -167,6 +169,10 @@ func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
 		for status, fails := range map[int]error{http.StatusInternalServerError: message.ErrRefused, http.StatusServiceUnavailable: message.ErrTransient} {
 			b.dead.fails = fails
 			want(status, http.MethodGet, "/v1/dead-letters", "")
+			want(status, http.MethodGet, "/v1/dead-letters/groups", "")
+			for _, path := range []string{"/v1/dead-letters/replay", "/v1/dead-letters/discard"} {
+				want(status, http.MethodPost, path, bodies[path])
+			}
 		}
 		b.dead.fails = nil
 	})
@@ -175,7 +181,7 @@ func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
 // slowly sends a body whose connection has passed its deadline.
 func (b *bench) slowly(path string) {
 	b.t.Helper()
-	r := httptest.NewRequest(http.MethodPost, strings.Replace(path, "{id}", "82f3", 1), slow{})
+	r := httptest.NewRequest(http.MethodPost, pathValues.Replace(path), slow{})
 	r.Header.Set("If-Match", "*")
 	w := httptest.NewRecorder()
 	b.API().ServeHTTP(w, r)
@@ -220,7 +226,16 @@ func (d *described) valid(schema map[string]any, body []byte) error {
 	return s.Validate(value)
 }
 
-var idInPath = regexp.MustCompile(`^/v1/executions/[^/]+`)
+var (
+	idInPath   = regexp.MustCompile(`^/v1/executions/[^/]+`)
+	typeInPath = regexp.MustCompile(`^/v1/types/[^/]+`)
+	pathValues = strings.NewReplacer("{id}", "82f3", "{type}", "t")
+)
+
+// template returns a path as the document names it.
+func template(path string) string {
+	return typeInPath.ReplaceAllString(idInPath.ReplaceAllString(path, "/v1/executions/{id}"), "/v1/types/{type}")
+}
 
 // describes holds a request and its answer to the document.
 func describes(t *testing.T, r *http.Request, sent string, w *httptest.ResponseRecorder) {
@@ -230,7 +245,7 @@ func describes(t *testing.T, r *http.Request, sent string, w *httptest.ResponseR
 		t.Error(err) // not fatal: a test may ask in another goroutine
 		return
 	}
-	path, ok := d.Paths[idInPath.ReplaceAllString(r.URL.Path, "/v1/executions/{id}")]
+	path, ok := d.Paths[template(r.URL.Path)]
 	if !ok {
 		if w.Code != http.StatusNotFound && w.Code != http.StatusForbidden {
 			t.Errorf("%s %s: answered %d, and is not described", r.Method, r.URL.Path, w.Code)
@@ -245,7 +260,7 @@ func describes(t *testing.T, r *http.Request, sent string, w *httptest.ResponseR
 		return
 	}
 	answer, ok := method.Responses[strconv.Itoa(w.Code)]
-	d.saw(idInPath.ReplaceAllString(r.URL.Path, "/v1/executions/{id}"), r.Method, w.Code)
+	d.saw(template(r.URL.Path), r.Method, w.Code)
 	for name := range r.URL.Query() {
 		if !slices.ContainsFunc(method.Parameters, func(p parameter) bool { return p.In == "query" && p.Name == name }) && w.Code < 300 {
 			t.Errorf("%s %s took the parameter %s, which is not described", r.Method, r.URL.Path, name)
@@ -265,8 +280,9 @@ func describes(t *testing.T, r *http.Request, sent string, w *httptest.ResponseR
 	} else if w.Body.Len() > 0 {
 		t.Errorf("%s %s: %d has a body", r.Method, r.URL.Path, w.Code)
 	}
-	if w.Code < 300 && sent != "" { // what was taken must be what the document says is taken
-		if err := d.valid(method.RequestBody.Content["application/json"].Schema, []byte(sent)); err != nil {
+	rejectedItem := r.URL.Path == "/v1/batches" && strings.Contains(w.Body.String(), `"problem":`)
+	if w.Code < 300 && sent != "" && !rejectedItem { // what was taken must be what the document says is taken
+		if err := d.valid(method.RequestBody.Content["application/json"].Schema, message.UTF8([]byte(sent))); err != nil {
 			t.Errorf("%s %s took %s: %v", r.Method, r.URL.Path, sent, err)
 		}
 	}

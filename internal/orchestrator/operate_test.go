@@ -61,10 +61,14 @@ func (b *bench) failed(reason string) {
 
 func (b *bench) failedOf(id, reason string) {
 	b.t.Helper()
+	outcome := claim.EffectUnknown
+	if reason == message.DownstreamRejected {
+		outcome = claim.EffectNone
+	}
 	b.claimedOf(id, func(c *claim.Claim) {
-		c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: reason, Description: "no paper", Outcome: "unknown"}
+		c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: reason, Description: "no paper", Outcome: outcome}
 	})
-	event, err := message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Description: "no paper", Outcome: "unknown"}.Message(time.Now())
+	event, err := message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Description: "no paper", Outcome: outcome}.Message(time.Now())
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -116,7 +120,7 @@ func TestCancelTakesTheVersionThatWasSeen(t *testing.T) { // E8
 func TestACancelWhoseAnswerWasLostWithdrawsTheClaimToo(t *testing.T) { // E8
 	inBubble(t, func(t *testing.T, b *bench) {
 		etag := b.submit()
-		b.arm(t, control.Rule{Match: control.Match{Operation: "patch"}, When: "after", Do: "drop", Times: 1})
+		b.arm(t, control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Times: 1})
 		cancelled := read[execution.Execution](t, b.ask(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag), http.StatusOK)
 		if c := b.claim(t, "82f3"); cancelled.Status != execution.Cancelled || c.Status != claim.Cancelled {
 			t.Errorf("the execution is %s, its claim %q", cancelled.Status, c.Status)
@@ -131,7 +135,7 @@ func TestCancelLeavesAClaimUnderWhichACallMayHaveBeenMade(t *testing.T) { // E8
 		if w := b.ask(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag); w.Code != http.StatusOK {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}
-		if e, c := b.stands().Execution, b.claim(t, "82f3"); e.Status != execution.Cancelled || c.Status != claim.InProgress || c.Fence != 1 {
+		if e, c := b.stands().Execution, b.claim(t, "82f3"); e.Status != execution.Cancelled || c.Status != claim.InProgress || c.Fence != 1 || !c.CancelRequested {
 			t.Errorf("the execution is %s, its claim %+v", e.Status, c)
 		}
 	})
@@ -206,7 +210,7 @@ func TestAReplayOfAnUnknownOutcomeNeedsTimeAndAnAssertion(t *testing.T) { // E7
 		}
 		const asserted = `{"reason":"the printer's tray is empty","assertNothingApplied":true}`
 		for body, want := range map[string]string{
-			`{"reason":"again"}`: "may be an effect", asserted: "may still be on its way",
+			`{"reason":"again"}`: "may have succeeded", asserted: "may still be on its way",
 		} {
 			if status, text := ask(body); status != http.StatusConflict || !strings.Contains(text, want) {
 				t.Errorf("%s: %d %s, want 409 about %q", body, status, text, want)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -12,7 +13,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Orchestrator's fields are its wiring, filled in by cmd/orchestrator.
+// Orchestrator holds the dependencies and settings that orchestratorsvc fills in.
 type Orchestrator struct {
 	Store execution.Store
 	Views Views
@@ -50,9 +51,40 @@ type Orchestrator struct {
 	// nobody is told.
 	Changed func(page []execution.Summary)
 
+	SendLater  func(ctx context.Context, m message.Message, at time.Time) error // schedules a task
+	Types      TypeStore
+	MessageTTL time.Duration // of the task queue, for warnings about paused types
+
+	// Format records the version of an empty database before its first execution. It may be nil.
+	Format func(context.Context) (int, error)
+
+	// RequireUpgrade rejects a feature unless the database is at format 2. nil allows all.
+	RequireUpgrade func(ctx context.Context, feature string) error
+	// Missing names a queue or container that does not exist, for readiness. It may be nil.
+	Missing func() error
+
+	MaxRequestBytes int // 0: DefaultRequestBytes
+	MaxWaiters      int // 0: DefaultWaiters
+
+	publish     func(context.Context, message.Message) error // set by Notify
+	sendFailing atomic.Bool                                  // the last send timed out
+	requests    requestBudget
+	waiters     waiters
+	rowDetails  cache[RowDetails]
+	olderRows   cache[[]Row]
+	expiries    cache[[]Expiry]
+	typeCache   cache[message.TypeStates]
+
 	index    index
 	seen     seen
 	clearing clearing
+}
+
+func (o *Orchestrator) requireUpgrade(ctx context.Context, feature string) error {
+	if o.RequireUpgrade == nil {
+		return nil
+	}
+	return o.RequireUpgrade(ctx, feature)
 }
 
 // maxRaces bounds one transition: races lost to other writers of the execution.
@@ -64,7 +96,7 @@ const (
 	UnknownExecution = "UnknownExecution" // an event about nothing that stands here
 )
 
-// Handle is one delivery of a task event: arrows 12 to 14.
+// Handle applies one completion or failure event to its execution.
 func (o *Orchestrator) Handle(ctx context.Context, d message.Delivery) message.Settlement {
 	event, err := message.ParseEvent(d.Body)
 	if err != nil {
@@ -75,6 +107,7 @@ func (o *Orchestrator) Handle(ctx context.Context, d message.Delivery) message.S
 	if err == nil {
 		err = o.joinEvent(ctx, event, decision)
 	}
+	o.waiters.wake(event.ExecutionID())
 	o.Counters.event(ctx, event, decision, err)
 	level, attrs := slog.LevelInfo, []slog.Attr{
 		slog.String("task", event.ExecutionID()), slog.String("event", event.Type()), slog.Int("delivery", d.Count),
@@ -89,7 +122,7 @@ func (o *Orchestrator) Handle(ctx context.Context, d message.Delivery) message.S
 	o.Log.LogAttrs(ctx, level, "handled", attrs...)
 	switch {
 	case errors.Is(err, message.ErrNotFound):
-		return message.Reject(UnknownExecution, "no execution has this id; it is older than the store keeps, or of another environment")
+		return message.Reject(UnknownExecution, "no execution has this id; it has expired, was lost in a restore, or belongs to another deployment")
 	case err != nil:
 		return message.Hold(d.Count)
 	case decision == execution.Contradiction:
@@ -103,10 +136,14 @@ func (o *Orchestrator) Handle(ctx context.Context, d message.Delivery) message.S
 func (o *Orchestrator) transition(ctx context.Context, event message.Event, stands execution.Stored) (execution.Decision, error) {
 	id, now := event.ExecutionID(), time.Now().UTC()
 	gone := false // by the word of a write, which no lagging replica answers
-	for range maxRaces {
+	for race := range maxRaces {
 		if stands.ETag == "" {
 			var err error
-			stands, err = o.Store.Load(ctx, id)
+			stands, err = o.Store.LoadState(ctx, id)
+			if errors.Is(err, message.ErrNotFound) && race == 0 {
+				stands, err = o.Store.LoadLatest(ctx, id) // only the primary replica can confirm that
+				gone = true
+			}
 			if errors.Is(err, message.ErrNotFound) && !gone {
 				return 0, fmt.Errorf("load %s: %w: not there, or not at this replica yet", id, message.ErrTransient)
 			}

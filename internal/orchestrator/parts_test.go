@@ -168,7 +168,7 @@ func TestCancellingTheWholeCancelsItsPartsAndTheirClaims(t *testing.T) { // E8
 	inBubble(t, func(t *testing.T, b *bench) {
 		ids := b.several(t, 2)
 		b.arm(t, control.Rule{Name: "cut-off", Match: control.Match{Operation: "patch", Key: ids[1]}, Do: "answer", Status: 403})
-		b.cancel(t, "82f3")
+		b.post("/v1/executions/82f3/cancel", "", http.StatusServiceUnavailable, "repeat the cancel", "If-Match", "*")
 		if s := b.load(t, ids[1]).Execution.Status; s != execution.Running {
 			t.Fatalf("%s is %s", ids[1], s)
 		}

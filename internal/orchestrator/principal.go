@@ -13,7 +13,7 @@ type Role string
 const (
 	Read    Role = "read"    // see executions and dead letters
 	Submit  Role = "submit"  // create executions
-	Operate Role = "operate" // cancel, replay and resolve them
+	Operate Role = "operate" // cancel, replay, resolve, discard, pause and resume
 )
 
 // Principal is who asks. Its name is part of an Idempotency-Key's digest and stands

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -18,14 +19,15 @@ type Problem string
 // The kinds of problem.
 const (
 	InvalidRequest       Problem = "invalid-request"       // 400: it cannot be read
-	Unauthenticated      Problem = "unauthenticated"       // 401: nobody knows who asks
-	NotPermitted         Problem = "not-permitted"         // 403: who asks may not
+	Unauthenticated      Problem = "unauthenticated"       // 401: no valid token
+	NotPermitted         Problem = "not-permitted"         // 403: the caller lacks the role
 	CrossOrigin          Problem = "cross-origin"          // 403: a web page of another origin asks
 	NoSuchResource       Problem = "no-such-resource"      // 404
 	NoSuchMethod         Problem = "no-such-method"        // 405
 	NotAcceptable        Problem = "not-acceptable"        // 406: there is only JSON
 	SlowBody             Problem = "slow-body"             // 408
-	NotPossible          Problem = "not-possible"          // 409: not as the execution stands
+	NotPossible          Problem = "not-possible"          // 409: not in the current state
+	UpgradeRequired      Problem = "upgrade-required"      // 409: the feature needs database format 2
 	Changed              Problem = "changed"               // 412: If-Match names another version
 	BodyTooLarge         Problem = "body-too-large"        // 413
 	NotJSON              Problem = "not-json"              // 415
@@ -57,7 +59,7 @@ func (p Problem) Status() int {
 		return http.StatusNotAcceptable
 	case SlowBody:
 		return http.StatusRequestTimeout
-	case NotPossible:
+	case NotPossible, UpgradeRequired:
 		return http.StatusConflict
 	case Changed:
 		return http.StatusPreconditionFailed
@@ -77,15 +79,17 @@ func (p Problem) Status() int {
 	return http.StatusInternalServerError
 }
 
-// WriteProblem answers with a problem document. What it says beside its detail is
-// the same for every problem of its kind.
+// ProblemDocument is the body of an error response.
+type ProblemDocument struct {
+	Type   string `json:"type"`
+	Title  string `json:"title"`
+	Status int    `json:"status"`
+	Detail string `json:"detail"`
+}
+
+// WriteProblem responds with a problem document.
 func WriteProblem(w http.ResponseWriter, p Problem, detail string) {
-	body, err := json.Marshal(struct {
-		Type   string `json:"type"`
-		Title  string `json:"title"`
-		Status int    `json:"status"`
-		Detail string `json:"detail"`
-	}{problemType + string(p), http.StatusText(p.Status()), p.Status(), detail}, jsonAnyText)
+	body, err := json.Marshal(problem{p, detail}.document(), jsonAnyText)
 	if err != nil {
 		body = []byte(`{}`)
 	}
@@ -102,22 +106,42 @@ type problem struct {
 
 func (p problem) Error() string { return p.detail }
 
-// fail answers with an error. What is not a problem of the caller's is the store's:
-// of a refusal nobody is told to try again, since the same request will be refused
-// until somebody removes the cause. The cause goes to the log, not to the caller.
+func (p problem) document() ProblemDocument {
+	return ProblemDocument{problemType + string(p.kind), http.StatusText(p.kind.Status()), p.kind.Status(), p.detail}
+}
+
+// brokerError marks a failure of Service Bus. Unmarked failures are those of Cosmos DB.
+type brokerError struct{ error }
+
+func (e brokerError) Unwrap() error { return e.error }
+
+// fail responds with the problem for an error.
 func (o *Orchestrator) fail(w http.ResponseWriter, r *http.Request, err error) {
-	if p, ok := errors.AsType[problem](err); ok {
-		WriteProblem(w, p.kind, p.detail)
-		return
-	}
-	o.Log.LogAttrs(r.Context(), slog.LevelWarn, "request not answered", slog.String("path", r.URL.Path), slog.Any("err", err))
-	switch {
-	case errors.Is(err, message.ErrNotFound):
-		WriteProblem(w, NoSuchResource, "no execution has this id")
-	case errors.Is(err, message.ErrRefused) && !errors.Is(err, message.ErrUnknown):
-		WriteProblem(w, StoreRefused, "the store refused it, and will again until the cause is removed, which the log of this process names; nothing was begun")
-	default:
+	p := o.problemFor(r.Context(), r.URL.Path, err)
+	if p.kind == Unavailable {
 		w.Header().Set("Retry-After", "1")
-		WriteProblem(w, Unavailable, "the store did not answer; try again: the same request, with the same Idempotency-Key or executionId, is never carried out twice")
 	}
+	WriteProblem(w, p.kind, p.detail)
+}
+
+// problemFor names the service that failed and whether a retry can help. The details go
+// to the log, not to the caller.
+func (o *Orchestrator) problemFor(ctx context.Context, path string, err error) problem {
+	if p, ok := errors.AsType[problem](err); ok {
+		return p
+	}
+	if errors.Is(err, message.ErrUpgradeRequired) {
+		return problem{UpgradeRequired, err.Error()}
+	}
+	o.Log.LogAttrs(ctx, slog.LevelWarn, "request not answered", slog.String("path", path), slog.Any("err", err))
+	service := "Cosmos DB"
+	if _, ok := errors.AsType[brokerError](err); ok {
+		service = "Service Bus"
+	} else if errors.Is(err, message.ErrNotFound) {
+		return problem{NoSuchResource, "no execution has this id"}
+	}
+	if errors.Is(err, message.ErrNotFound) || errors.Is(err, message.ErrRefused) && !errors.Is(err, message.ErrUnknown) {
+		return problem{StoreRefused, service + " rejected the operation, and a retry will not help: the orchestrator's log names the cause"}
+	}
+	return problem{Unavailable, service + " is unavailable or busy: retry the request; with the same Idempotency-Key or executionId, a submission is never repeated"}
 }

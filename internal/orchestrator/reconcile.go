@@ -26,9 +26,6 @@ var errLaterRun = errors.New("it is of a run that has not begun")
 // none of ours, whatever execution it names: that one is looked at as if it were
 // old, and not failed for it.
 func (r *reconciler) lookAtDeadLetter(ctx context.Context, d DeadLetter) error {
-	if slices.Contains(innocent, d.Reason) {
-		return nil
-	}
 	task, err := message.ParseTask(d.Body)
 	readable := err == nil
 	if !readable {
@@ -44,6 +41,10 @@ func (r *reconciler) lookAtDeadLetter(ctx context.Context, d DeadLetter) error {
 	case err != nil:
 		return err
 	}
+	r.clearing.addIfObsolete(task, stands.Execution)
+	if slices.Contains(innocent, d.Reason) {
+		return nil
+	}
 	switch e := stands.Execution; {
 	case e.Status == execution.Failed:
 		return r.recover(ctx, e.ExecutionID)
@@ -57,9 +58,8 @@ func (r *reconciler) lookAtDeadLetter(ctx context.Context, d DeadLetter) error {
 	case task.Run > e.Run:
 		return fmt.Errorf("load %s: %w: %d, and not %d", e.ExecutionID, errLaterRun, task.Run, e.Run)
 	}
-	asked, err := claim.Fingerprint(task.Type, task.Payload)
-	if err != nil || asked != stands.Execution.Request {
-		return err // another payload under its id, which a worker would have refused (C7)
+	if !isTaskOf(task, stands.Execution.Request, stands.Execution.Digits) {
+		return nil // another payload under its id, which a worker would have refused (C7)
 	}
 	_, err = r.look(ctx, stands, reasonOf(d))
 	return err
@@ -228,7 +228,7 @@ func (r *reconciler) redispatch(ctx context.Context, stands execution.Stored) er
 	}
 	bounded, cancel := context.WithTimeout(withTraceparent(ctx, e.TraceParent), r.SendTimeout)
 	defer cancel()
-	if err := r.Send(bounded, m); err != nil {
+	if err := r.sendTask(bounded, e, m); err != nil {
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
 	count(ctx, r.Counters.redispatched)

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"errors"
 	"net/http"
 
 	"oneeffect/internal/execution"
@@ -8,30 +9,46 @@ import (
 
 func (o *Orchestrator) show(w http.ResponseWriter, r *http.Request) {
 	known, err := tagsOf(r, "If-None-Match")
+	id, err2 := executionID(r)
+	wait, err3 := duration(r, "wait", 0, maxWait, 0)
+	if err := errors.Join(err, err2, err3); err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	if wait > 0 {
+		allowTime(w, wait)
+	}
+	stored, err := o.await(r.Context(), id, wait)
 	if err != nil {
 		o.fail(w, r, err)
 		return
 	}
-	id, err := executionID(r)
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	stands, err := o.Store.Load(r.Context(), id)
-	switch {
-	case err != nil:
-		o.fail(w, r, err)
-	case known.weak(string(stands.ETag)):
-		w.Header().Set("ETag", string(stands.ETag))
+	if known.weak(string(stored.ETag)) {
+		w.Header().Set("ETag", string(stored.ETag))
 		w.WriteHeader(http.StatusNotModified)
-	default:
-		o.answer(w, r, http.StatusOK, stands)
+		return
 	}
+	v, err := o.view(r.Context(), stored)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	o.respond(w, r, http.StatusOK, v, stored.ETag)
 }
 
-// answer shows an execution.
-func (o *Orchestrator) answer(w http.ResponseWriter, r *http.Request, status int, s execution.Stored) {
-	w.Header().Set("ETag", string(s.ETag))
-	about(r.Context(), s.Execution)
-	o.writeJSON(w, r, status, s.Execution)
+// respondChanged returns the execution after an operator action. The action has
+// succeeded, so an unreadable claim is only a warning.
+func (o *Orchestrator) respondChanged(w http.ResponseWriter, r *http.Request, s execution.Stored) {
+	v, err := o.view(r.Context(), s)
+	if err != nil {
+		v.warn("the claim could not be read: get the execution again for its effect and attempts")
+	}
+	o.respond(w, r, http.StatusOK, v, s.ETag)
+}
+
+func (o *Orchestrator) respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) {
+	w.Header().Set("ETag", string(etag))
+	w.Header().Set("Cache-Control", "no-store") // the ETag does not cover the claim
+	about(r.Context(), v.Execution)
+	o.writeJSON(w, r, status, &v)
 }

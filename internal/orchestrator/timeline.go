@@ -20,7 +20,7 @@ func (o *Orchestrator) timeline(w http.ResponseWriter, r *http.Request) {
 		o.fail(w, r, err)
 		return
 	}
-	stands, err := o.Store.Load(r.Context(), id)
+	stands, err := o.Store.LoadLatest(r.Context(), id)
 	if err != nil {
 		o.fail(w, r, err)
 		return
@@ -109,7 +109,7 @@ func dispatches(e execution.Execution, waiting []execution.Entry) []diagram.Disp
 	}
 	for run := 1; run <= min(e.Run, execution.MaxRuns); run++ {
 		d := diagram.Dispatch{Run: run, MessageID: message.TaskMessageID(e.ExecutionID, run), State: diagram.DispatchSent}
-		if slices.ContainsFunc(waiting, func(w execution.Entry) bool { return w.Run == run }) {
+		if slices.ContainsFunc(waiting, func(w execution.Entry) bool { return w.Run == run && w.Notice == nil }) {
 			d.State = diagram.DispatchWaiting
 		}
 		list = append(list, d)

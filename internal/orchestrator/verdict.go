@@ -9,72 +9,80 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Verdict is what a replay of a dead letter would come to, told without doing it.
+// Verdict is the replay eligibility of a dead letter or a failed execution.
 type Verdict string
 
-// The verdicts. The first that fits, in the order of judge.
+// The verdicts.
 const (
-	// Inert: whatever is done with the message, nothing follows from it. Nobody can
-	// read it, nobody knows its execution, a later run has replaced it, its execution was
-	// cancelled, or its run has not ended yet.
-	Inert Verdict = "inert"
-	// PayloadConflict: it asks for something else than its execution, or its claim,
-	// stands for.
-	PayloadConflict Verdict = "payload conflict"
-	// AlreadyDone: execution or claim is completed. A replay is refused; nothing is lost.
-	AlreadyDone Verdict = "already done"
-	// HorizonExpired: past notAfter. A replay is refused, since what would keep it from
-	// a second effect may be forgotten.
-	HorizonExpired Verdict = "horizon expired"
-	// OutcomeUnknown: there may be an effect. A replay needs somebody who has looked.
-	OutcomeUnknown Verdict = "outcome unknown"
-	// Safe: a replay is another run, and no second effect.
-	Safe Verdict = "safe"
+	Inert           Verdict = "inert"            // there is nothing to replay for this message
+	PayloadConflict Verdict = "payload conflict" // the message differs from its execution or claim
+	AlreadyDone     Verdict = "already done"     // the execution or claim is completed
+	HorizonExpired  Verdict = "horizon expired"  // past notAfter, or out of runs
+	OutcomeUnknown  Verdict = "outcome unknown"  // a replay needs an assertion
+	RejectionStored Verdict = "rejection stored" // a replay needs a new key to make progress
+	Safe            Verdict = "safe"             // a replay runs, and causes no second effect
 )
 
-// judge says what a replay of a dead letter would come to, and why: task is what the
-// message asks for, stands its execution, held its claim; nil if there is none.
-func judge(task *message.Task, stands *execution.Execution, held *claim.Claim, now time.Time) (Verdict, string) {
+var verdicts = []Verdict{Inert, PayloadConflict, AlreadyDone, HorizonExpired, OutcomeUnknown, RejectionStored, Safe}
+
+// letterVerdict returns a dead letter's verdict and its explanation. task, e and c are
+// nil if the message is unreadable or the record does not exist.
+func letterVerdict(task *message.Task, e *execution.Execution, c *claim.Claim, now time.Time) (Verdict, string) {
 	switch {
 	case task == nil:
-		return Inert, "nobody can read it, so nobody knows what it asks for"
-	case stands == nil:
-		return Inert, "no execution has its id"
+		return Inert, "the message is not a readable task"
+	case e == nil:
+		return Inert, "no execution has the message's id"
+	case !isTaskOf(*task, e.Request, e.Digits):
+		return PayloadConflict, "the execution was created with another type or payload"
+	case c != nil && !c.Matches(task.Type, task.Payload):
+		return PayloadConflict, "the claim was created with another type or payload"
 	}
-	fingerprint, err := claim.Fingerprint(task.Type, task.Payload)
+	verdict, why := replayVerdict(e, c, now)
 	switch {
-	case err != nil || fingerprint != stands.Request:
-		return PayloadConflict, "its execution was created for another type or payload"
-	case held != nil && fingerprint != held.Fingerprint:
-		return PayloadConflict, "its claim was taken for another type or payload"
-	case stands.Status == execution.Completed:
-		return AlreadyDone, "its execution is COMPLETED"
-	case held != nil && held.Status == claim.Completed:
-		return AlreadyDone, "its claim is COMPLETED, and its execution will be"
-	case stands.Status == execution.Cancelled || held != nil && held.Status == claim.Cancelled:
-		return Inert, "it was cancelled"
-	case task.Run < stands.Run:
-		return Inert, fmt.Sprintf("run %d has replaced its run %d", stands.Run, task.Run)
+	case verdict == AlreadyDone:
+	case task.Run < e.Run:
+		return Inert, fmt.Sprintf("run %d has replaced run %d", e.Run, task.Run)
+	case e.Discarded():
+		return Inert, "an operator has discarded it"
 	}
-	ended := held != nil && held.Status == claim.Failed && held.Run >= stands.Run
-	switch {
-	case now.After(stands.NotAfter):
-		return HorizonExpired, "past notAfter, " + stands.NotAfter.Format(time.RFC3339)
-	case stands.Uncertain():
-		return OutcomeUnknown, "it failed with " + stands.Failure.Reason
-	case ended && execution.UncertainReason(held.Failure.Reason):
-		return OutcomeUnknown, "its claim failed with " + held.Failure.Reason
-	case held != nil && held.Status == claim.InProgress && held.CallStarted && (!held.Keyed || held.KeylessStep != ""):
-		return OutcomeUnknown, "a call without a key was started"
-	case stands.Status == execution.Running:
-		return Inert, fmt.Sprintf("its run %d has not ended: what becomes of it is read from the claim, and not from this message", stands.Run)
-	}
-	return Safe, "it failed with " + failureOf(stands)
+	return verdict, why
 }
 
-func failureOf(e *execution.Execution) string {
-	if e.Failure == nil {
-		return "no reason"
+// isTaskOf reports whether a task has the type and payload that an execution recorded.
+func isTaskOf(task message.Task, request, digits string) bool {
+	fingerprint, err := claim.Fingerprint(task.Type, task.Payload)
+	return err == nil && fingerprint == request && message.SameDigits(digits, message.Digits(task.Payload))
+}
+
+// replayVerdict returns what a replay of the execution would do, and why.
+func replayVerdict(e *execution.Execution, c *claim.Claim, now time.Time) (Verdict, string) {
+	if c == nil {
+		c = &claim.Claim{}
 	}
-	return e.Failure.Reason
+	eligibility := claim.ReplayNotFailed
+	if c.Run >= e.Run || e.Status == execution.Failed {
+		eligibility = c.Replay(now)
+	}
+	switch {
+	case e.Status == execution.Completed:
+		return AlreadyDone, "the execution is COMPLETED"
+	case c.Status == claim.Completed:
+		return AlreadyDone, "the claim is COMPLETED"
+	case e.Status == execution.Cancelled || c.Status == claim.Cancelled:
+		return Inert, "the execution was cancelled"
+	case now.After(e.NotAfter):
+		return HorizonExpired, "past notAfter, " + e.NotAfter.Format(time.RFC3339)
+	case e.Run >= execution.MaxRuns:
+		return HorizonExpired, fmt.Sprintf("the execution has used all %d runs", execution.MaxRuns)
+	case e.Uncertain(), eligibility == claim.ReplayNeedsAssertion:
+		return OutcomeUnknown, "a call may have succeeded, and the downstream would not deduplicate another"
+	case c.Status == claim.InProgress && c.CallStarted && (!c.Keyed || c.KeylessStep != ""):
+		return OutcomeUnknown, "a non-idempotent call was started"
+	case e.Status == execution.Running:
+		return Inert, fmt.Sprintf("run %d has not finished: the reconciler decides it from the claim", e.Run)
+	case eligibility == claim.ReplayNeedsNewKey:
+		return RejectionStored, "the downstream has stored its rejection under the idempotency key: replay with newKey"
+	}
+	return Safe, "the failed call was not applied, or the downstream still deduplicates it"
 }

@@ -278,18 +278,18 @@ func TestHoweverManyLookTheStoreIsAskedOnce(t *testing.T) { // P3
 			return len(b.hub.Events(last))
 		}
 		time.Sleep(500 * time.Millisecond) // between two looks at the store
-		nobody := asked(func() {})
 		ctx, leave := context.WithCancel(t.Context())
 		var all []*browser
 		var ended []chan struct{}
-		three := asked(func() {
-			for range 3 {
-				looks, end := look(ctx, b.page, from(b.page))
-				all, ended = append(all, looks), append(ended, end)
-			}
-		})
-		if three != nobody || nobody == 0 {
-			t.Errorf("the store is asked %d times in a minute while three look, %d times while nobody does", three, nobody)
+		open := func() {
+			looks, end := look(ctx, b.page, from(b.page))
+			all, ended = append(all, looks), append(ended, end)
+		}
+		asked(open) // the change feed stops backing off
+		one := asked(func() {})
+		three := asked(func() { open(); open() })
+		if three != one || one == 0 {
+			t.Errorf("%d Cosmos DB requests in a minute with three browsers, %d with one", three, one)
 		}
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
 		leave()

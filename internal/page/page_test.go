@@ -72,7 +72,7 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 		if b.page, err = page.New(page.Options{API: b.API(), MaxSubscribers: 3, Log: b.Log}); err != nil {
 			t.Fatal(err)
 		}
-		b.Changed = b.page.Live.Publish
+		b.Changed, b.Watched = b.page.Live.Publish, b.page.Live.Watched
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
 		go func() { ended <- b.Follow(ctx) }()
@@ -191,12 +191,12 @@ func TestWhatIsAskedForByAFormIsDoneByTheAPI(t *testing.T) { // P2
 			{"cancel", "cancelled", url.Values{"reason": {"x"}}, http.StatusPreconditionRequired, "If-Match"},
 			{"cancel", "cancelled", url.Values{"reason": {"x"}, "etag": {`"another"`}}, http.StatusPreconditionFailed, "has changed"},
 			{"cancel", "cancelled", url.Values{"reason": {"x"}, "etag": {tag("cancelled")}}, http.StatusSeeOther, "/executions/cancelled?done=cancel"},
-			{"replay", "cancelled", url.Values{"reason": {"x"}}, http.StatusConflict, "only what is FAILED can be replayed"},
-			{"replay", "sure", url.Values{}, http.StatusBadRequest, "there is no reason"},
+			{"replay", "cancelled", url.Values{"reason": {"x"}}, http.StatusConflict, "not FAILED"},
+			{"replay", "sure", url.Values{}, http.StatusBadRequest, "reason is required"},
 			{"replay", "sure", url.Values{"reason": {"x"}, "etag": {tag("sure")}}, http.StatusSeeOther, "/executions/sure?done=replay"},
-			{"replay", "unsure", url.Values{"reason": {"I think so"}}, http.StatusConflict, "either assert that there is none, or resolve it"},
+			{"replay", "unsure", url.Values{"reason": {"I think so"}}, http.StatusConflict, "If it did, resolve the execution"},
 			{"replay", "unsure", url.Values{"reason": {"x"}, "assertNothingApplied": {"yes"}, "back": {"/dead-letters"}}, http.StatusSeeOther, "/dead-letters?done=unsure"},
-			{"resolve", "resolved", url.Values{"reason": {"x"}}, http.StatusBadRequest, "say in 1 to 2048 where the effect is"},
+			{"resolve", "resolved", url.Values{"reason": {"x"}}, http.StatusBadRequest, "use 1 to 2048 to identify the effect"},
 			{"resolve", "nobody", url.Values{"reason": {"x"}, "resultRef": {"y"}}, http.StatusNotFound, "no execution has this id"},
 		} {
 			w := b.ask(http.MethodPost, "/executions/"+test.id+"/"+test.path, test.form)

@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/message"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -78,7 +79,7 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, meant func(message.Dead) 
 			met += len(page)
 			for _, m := range page {
 				if err != nil || !meant(deadLetter(m)) {
-					others = append(others, m) // also after an error: what is locked goes back
+					others = append(others, &azservicebus.ReceivedMessage{LockToken: m.LockToken}) // also after an error: what is locked goes back
 					continue
 				}
 				if err = sdk.CompleteMessage(ctx, m, nil); err == nil {
@@ -117,12 +118,12 @@ func (q *DeadLetterQueue) giveBack(ctx context.Context, others []*azservicebus.R
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), DefaultSettleTimeout)
 	defer cancel()
 	_ = q.on(ctx, func(sdk *azservicebus.Receiver) error {
+		var group errgroup.Group
+		group.SetLimit(discardPage)
 		for _, m := range others {
-			if err := sdk.AbandonMessage(ctx, &azservicebus.ReceivedMessage{LockToken: m.LockToken}, nil); err != nil {
-				return err
-			}
+			group.Go(func() error { return sdk.AbandonMessage(ctx, m, nil) })
 		}
-		return nil
+		return group.Wait()
 	})
 }
 

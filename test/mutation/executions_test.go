@@ -70,7 +70,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E7", "a dead letter that asks for something else is removed too", "orchestrator/clear.go",
-		`	return err == nil && asked == dealt.request`, `	return err == nil && asked != ""`,
+		` && isTaskOf(task, h.request, h.digits)`, ``,
 		"orchestrator.TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved",
 	},
 	{
@@ -114,7 +114,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E4", "a dead letter of another payload fails the innocent", "orchestrator/reconcile.go",
-		`if err != nil || asked != stands.Execution.Request {`, `if err != nil || asked == "" {`,
+		`if !isTaskOf(`, `if false && !isTaskOf(`,
 		"orchestrator.TestADeadLetterOfNobodyKnowsWhatEndsNothing",
 	},
 	{
@@ -179,11 +179,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E6", "an entry is forgotten although its task was not sent", "orchestrator/dispatch.go",
-		`	if err := o.Send(ctx, m); err != nil {
-		return fmt.Errorf("send task %s: %w", m.ID, err)
-	}
-	if err := o.Store.Sent`, `	_ = o.Send(ctx, m)
-	if err := o.Store.Sent`,
+		`o.sendTask(ctx, e, m); err != nil`, `o.sendTask(ctx, e, m); false`,
 		"orchestrator.TestTheRelaySendsWhatTheQueueDidNotTake",
 	},
 	{
@@ -207,22 +203,18 @@ var ofExecutions = []variant{
 		"orchestrator.TestResolveClosesClaimAndExecutionWithoutACall",
 	},
 	{
-		"E8", "a cancel does not ask for the version that was seen", "orchestrator/operate.go",
-		`if err == nil && !match.given {`, `if err == nil && !match.given && id == "" {`,
+		"E8", "a cancel does not ask for the version that was seen", "orchestrator/cancel.go",
+		`!match.given`, `false`,
 		"orchestrator.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{
-		"E8", "a cancelled execution's claim is left to whoever comes", "orchestrator/operate.go",
-		`	o.withdraw(ctx, e)
-`, ``,
+		"E8", "a cancelled execution's claim is left to whoever comes", "orchestrator/cancel.go",
+		`desk.Cancel(ctx, look(e))`, `desk.Read(ctx, e.ID)`,
 		"orchestrator.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{
-		"E8", "a cancelled part runs on in its orchestration", "orchestrator/operate.go",
-		`	o.withdraw(ctx, e)
-	o.joinNow(ctx, e)
-`, `	o.withdraw(ctx, e)
-`,
+		"E8", "a cancelled part runs on in its orchestration", "orchestrator/cancel.go",
+		`o.joinCancelled(ctx, e)`, ``,
 		"orchestrator.TestWhatAnOperatorEndsIsJoinedAtOnce",
 	},
 	{
@@ -243,28 +235,42 @@ var ofExecutions = []variant{
 	},
 	{
 		"O4", "a dead letter whose outcome is unknown is said to be safe", "orchestrator/verdict.go",
-		`		return OutcomeUnknown, "it failed with " + stands.Failure.Reason`, `		return Safe, "it failed with " + stands.Failure.Reason`,
+		`case e.Uncertain(), eligibility == claim.ReplayNeedsAssertion:`, `case false:`,
 		"orchestrator.TestADeadLetterIsToldWhatAReplayWouldComeTo",
 	},
 	{
-		"O1", "a key makes an execution every time", "orchestrator/create.go",
-		`		id = base64.RawURLEncoding.EncodeToString(digest[:])`, `		id = base64.RawURLEncoding.EncodeToString(digest[:1]) + rand.Text()`,
+		"O5", "a final state is written without a notice", "orchestrator/notify.go",
+		`s.Reopen(ctx, id, change, entry, unchanged)`, `s.Store.Change(ctx, id, change, unchanged)`,
+		"orchestrator.TestNotify_EveryFinalState",
+	},
+	{
+		"O6", "a bulk replay includes unknown outcomes", "orchestrator/bulk.go",
+		`l.Verdict != Safe`, `l.Verdict == Inert`,
+		"orchestrator.TestBulk_ReplaysOnlyWhatIsSafe",
+	},
+	{
+		"O7", "a scheduled task is sent at once", "orchestrator/send.go",
+		`!e.RunAt.IsZero()`, `false`,
+		"orchestrator.TestSchedule_EverySendIsScheduled",
+	},
+	{
+		"E8", "the relay does not finish a cancel", "orchestrator/notify.go",
+		`entry.Notice.Status == execution.Cancelled`, `false`,
+		"orchestrator.TestCancel_FailsUntilEveryClaimIsMarked",
+	},
+	{
+		"O1", "a key makes an execution every time", "orchestrator/key.go",
+		`EncodeToString(digest[:])`, `EncodeToString(digest[:1]) + rand.Text()`,
 		"orchestrator.TestAKeyMakesOneExecution",
 	},
 	{
 		"O1", "another request under a key is answered with the first", "orchestrator/create.go",
-		`	case !stands.Execution.SameRequest(e):
-		o.fail(w, r, problem{KeyReused, "this key or executionId was used for another request: choose a new one"})
-`, ``,
+		`!stored.Execution.SameRequest(e)`, `false`,
 		"orchestrator.TestAKeyMakesOneExecution",
 	},
 	{
 		"O2", "a creation that did not happen is answered as done", "orchestrator/create.go",
-		`	case errors.Is(err, message.ErrNotFound): // not applied, or not at this replica yet
-		o.fail(w, r, errors.Join(cause, message.ErrTransient))
-`, `	case errors.Is(err, message.ErrNotFound):
-		o.answer(w, r, http.StatusCreated, execution.Stored{Execution: e})
-`,
+		`0, errors.Join(cause, message.ErrTransient)`, `http.StatusCreated, nil`,
 		"orchestrator.TestALostAnswerToTheCreationIsAnsweredFromWhatStands",
 	},
 }

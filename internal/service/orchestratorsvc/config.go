@@ -23,19 +23,22 @@ type Config struct {
 	process.Settings
 	Access access.Settings
 
-	Listen         string
-	Evidence       string
-	Slots          int
-	ReconcileRU    int
-	MaxMessage     int
-	MaxSubscribers int
+	Listen          string
+	NotifyTopic     string
+	MaxWaiters      int
+	MaxRequestBytes int
+	Evidence        string
+	Slots           int
+	ReconcileRU     int
+	MaxMessage      int
+	MaxSubscribers  int
 
 	Lock, SettleTimeout, SendTimeout, Grace time.Duration
 	Lease, ChallengerMargin, Keep           time.Duration
 	RelayAge, RelayPeriod                   time.Duration
 	ReconcileAge, ReconcilePeriod           time.Duration
 	FollowPeriod, FollowWindow              time.Duration
-	ReplaySettle                            time.Duration
+	ReplaySettle, MessageTTL                time.Duration
 
 	// These fields have no flags: tests use them.
 	Clock    claim.Clock // nil: the system clock
@@ -56,6 +59,7 @@ func Defaults() Config {
 		RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second,
 		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute, ReconcileRU: orchestrator.DefaultReconcileRU,
 		FollowPeriod: time.Second, FollowWindow: 24 * time.Hour, ReplaySettle: 21 * time.Minute,
+		MaxWaiters: orchestrator.DefaultWaiters, MaxRequestBytes: orchestrator.DefaultRequestBytes, MessageTTL: 14 * 24 * time.Hour,
 	}
 }
 
@@ -70,6 +74,8 @@ func (c *Config) limits() []setting[int] {
 		{&c.Slots, "slots", "number of completion events to handle concurrently"},
 		{&c.ReconcileRU, "reconcile-ru", "Cosmos DB request units per second that the reconciler of each replica may spend"},
 		{&c.MaxMessage, "max-message", "maximum size of a task message in bytes; Service Bus Standard accepts 256 KiB including headers"},
+		{&c.MaxRequestBytes, "max-request-bytes", "maximum total size of the request bodies in progress; further requests get 503"},
+		{&c.MaxWaiters, "max-waiters", "maximum number of requests that wait for a result; further requests get 503"},
 		{&c.MaxSubscribers, "max-subscribers", "maximum number of browsers that receive live dashboard updates"},
 	}
 }
@@ -82,6 +88,7 @@ func (c *Config) durations() []setting[time.Duration] {
 		{&c.Lease, "lease", "lease duration recorded in claims that the orchestrator creates, in whole seconds"},
 		{&c.ChallengerMargin, "challenger-margin", "time to wait after a worker's lease expires before changing its claim; use the workers' value"},
 		{&c.Keep, "keep", "claim retention after the last write; use the workers' value"},
+		{&c.MessageTTL, "message-ttl", "message time to live of the task queue, used to warn before paused tasks expire"},
 		{&c.RelayAge, "relay-age", "age at which the relay sends a message that is still in the outbox"},
 		{&c.RelayPeriod, "relay-period", "interval between checks of the outbox"},
 		{&c.ReconcileAge, "reconcile-age", "age at which the reconciler checks a running execution, and resends its task if no worker has it"},
@@ -98,6 +105,7 @@ func (c *Config) Register(flags *flag.FlagSet) {
 	c.Access.Register(flags)
 	flags.StringVar(&c.Listen, "listen", c.Listen, "address of the API and dashboard; any but a loopback address requires -oidc-issuer and -oidc-audience")
 	flags.StringVar(&c.Evidence, "evidence", c.Evidence, "directory of evidence runs to serve under /evidence/")
+	flags.StringVar(&c.NotifyTopic, "notify-topic", c.NotifyTopic, "topic that receives an event for every final state; set it on all replicas (default: no notifications)")
 	flags.DurationVar(&c.Lock, "lock", c.Lock, "lock duration of the events subscription (default: detected)")
 	for _, s := range c.limits() {
 		flags.IntVar(s.value, s.name, *s.value, s.usage)

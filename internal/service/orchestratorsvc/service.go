@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync/atomic"
 
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"golang.org/x/sync/errgroup"
@@ -21,6 +22,9 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
+// apiConcurrency is the share of the Cosmos DB connection pool for API requests.
+const apiConcurrency = 128
+
 // Service is an assembled orchestrator.
 type Service struct {
 	// Orchestrator may be adjusted until Run is called.
@@ -31,6 +35,7 @@ type Service struct {
 	conns     process.Connections
 	receiver  servicebus.Receiver
 	dashboard *page.Page
+	missing   atomic.Pointer[error] // set by checkStartup
 
 	listener net.Listener // nil until Listen
 	guard    *access.Guard
@@ -42,6 +47,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		return nil, err
 	}
 	deps = deps.WithDefaults()
+	cfg.Concurrency = max(cfg.Concurrency, cfg.Slots+apiConcurrency)
 	throttle := servicebus.NewThrottle()
 	conns, err := cfg.Open(deps, throttle.Pull)
 	if err != nil {
@@ -83,7 +89,16 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 		SendTimeout: cfg.SendTimeout, RelayAge: cfg.RelayAge, RelayPeriod: cfg.RelayPeriod, MaxMessage: cfg.MaxMessage,
 		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod, ReconcileRU: cfg.ReconcileRU, TypeStates: db.Types().States,
 		ReplaySettle: cfg.ReplaySettle, FollowPeriod: cfg.FollowPeriod, FollowWindow: cfg.FollowWindow,
+		SendLater: tasks.SendLater, Types: db.Types(), Format: db.Format, RequireUpgrade: db.RequireFormat2, Missing: s.missingResource,
+		MaxWaiters: cfg.MaxWaiters, MaxRequestBytes: cfg.MaxRequestBytes, MessageTTL: cfg.MessageTTL,
 		Log: s.deps.Log, Counters: counters,
+	}
+	if cfg.NotifyTopic != "" {
+		topic, err := bus.Sender(cfg.NotifyTopic)
+		if err != nil {
+			return nil, err
+		}
+		o.Notify(topic.Send)
 	}
 	if !cfg.NoEvents {
 		o.Attached = s.receiver.Attachment.Check
@@ -135,7 +150,8 @@ func (s *Service) Run(ctx context.Context) error {
 	_, unchecked := horizon.Check(s.cfg.Horizon())
 	horizon.Log(ctx, log, unchecked)
 	group, ctx := errgroup.WithContext(ctx)
-	for _, loop := range []func(context.Context) error{o.Relay, o.Reconcile, o.Clear, s.dashboard.Live.Run} {
+	context.AfterFunc(ctx, o.ReleaseWaiters)
+	for _, loop := range []func(context.Context) error{s.checkStartup, o.Relay, o.Reconcile, o.Clear, o.WatchPauses, s.dashboard.Live.Run} {
 		group.Go(func() error { return loop(ctx) })
 	}
 	group.Go(func() error { return s.cfg.Profile(ctx, log) })

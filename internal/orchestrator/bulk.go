@@ -1,0 +1,189 @@
+package orchestrator
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"oneeffect/internal/execution"
+)
+
+const (
+	maxBulk     = 1000
+	bulkTimeout = 2 * time.Minute
+	bulkForm    = `{"reason":…, "filter":{"type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
+)
+
+// BulkRequest is the body of a bulk replay or discard.
+type BulkRequest struct {
+	Reason string        `json:"reason,omitzero"`
+	Filter *LetterFilter `json:"filter"`
+	DryRun bool          `json:"dryRun,omitzero"`
+	Limit  int           `json:"limit,omitzero"`
+	From   int64         `json:"from,omitzero"`
+}
+
+// BulkResponse reports a bulk action. In a dry run, done means that it would be done.
+type BulkResponse struct {
+	DryRun  bool         `json:"dryRun"`
+	Done    int          `json:"done"`
+	Skipped int          `json:"skipped"`
+	Failed  int          `json:"failed"`
+	Results []BulkResult `json:"results"`
+	Next    *BulkRequest `json:"next,omitzero"` // the request that continues this one
+}
+
+// BulkResult is the outcome for one dead letter.
+type BulkResult struct {
+	Sequence    int64   `json:"sequence"`
+	ExecutionID string  `json:"executionId,omitzero"`
+	Type        string  `json:"type,omitzero"`
+	Verdict     Verdict `json:"verdict"`
+	Result      string  `json:"result"`
+	Detail      string  `json:"detail,omitzero"`
+}
+
+// The values of BulkResult.Result.
+const (
+	BulkDone    = "done"
+	BulkSkipped = "skipped"
+	BulkFailed  = "failed"
+)
+
+// bulkAction is what a bulk route does to each dead letter before removing it.
+type bulkAction struct {
+	skip       func(Letter) (why string)
+	apply      func(context.Context, Letter, execution.Operator) error
+	mustRemove bool // the action has failed if the message stays
+}
+
+// bulkReplay replays only what is safe, and only the version that was judged so (O6).
+func (o *Orchestrator) bulkReplay(w http.ResponseWriter, r *http.Request) {
+	o.bulk(w, r, bulkAction{
+		skip: func(l Letter) string {
+			if l.Verdict != Safe {
+				return l.Why
+			}
+			return ""
+		},
+		apply: func(ctx context.Context, l Letter, by execution.Operator) error {
+			_, err := o.startReplay(ctx, l.ExecutionID, by, l.version(), replayRequest{})
+			return err
+		},
+	})
+}
+
+func (o *Orchestrator) bulkDiscard(w http.ResponseWriter, r *http.Request) {
+	o.bulk(w, r, bulkAction{
+		mustRemove: true,
+		skip: func(l Letter) string {
+			if l.Status == execution.Running && l.ofCurrentRun() {
+				return "the execution is still RUNNING: wait for the reconciler, or cancel it"
+			}
+			return ""
+		},
+		apply: func(ctx context.Context, l Letter, by execution.Operator) error {
+			if l.Status == execution.Failed && l.ofCurrentRun() {
+				_, _, err := o.operate(ctx, l.ExecutionID, o.discarding(by, l.version()))
+				return err
+			}
+			// No failed execution can record this discard, so the log does.
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "operation", slog.String("operation", "discard"), slog.String("message", l.MessageID),
+				slog.Int64("sequence", l.Sequence), slog.String("by", by.Name), slog.String("reason", by.Reason))
+			return nil
+		},
+	})
+}
+
+func (l Letter) version() tags { return tags{given: true, list: []string{string(l.ETag)}} }
+
+func (l Letter) ofCurrentRun() bool { return l.Run == l.CurrentRun && l.Verdict != PayloadConflict }
+
+func readBulk(r *http.Request) (req BulkRequest, by execution.Operator, err error) {
+	switch err = readBody(r, &req, bulkForm, true); {
+	case err != nil:
+	case req.Filter == nil:
+		err = problem{InvalidRequest, `filter is required: use {} to select every dead letter`}
+	case req.Limit < 0 || req.Limit > maxBulk || req.From < 0:
+		err = problem{InvalidRequest, fmt.Sprintf("limit must be 1 to %d, and from must not be negative", maxBulk)}
+	default:
+		by, err = operator(r, req.Reason, !req.DryRun)
+		err = cmp.Or(err, req.Filter.check())
+	}
+	return req, by, err
+}
+
+func (o *Orchestrator) bulk(w http.ResponseWriter, r *http.Request, action bulkAction) {
+	req, by, err := readBulk(r)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	allowTime(w, bulkTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), bulkTimeout)
+	defer cancel()
+	letters, next, err := o.selectLetters(ctx, *req.Filter, req.From, cmp.Or(req.Limit, maxBulk))
+	if err == nil && next > 0 && req.Filter.Until.IsZero() {
+		// Later pages must not pick up tasks that this one replays and that fail again.
+		req.Filter.Until = time.Now().UTC()
+	}
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	response := BulkResponse{DryRun: req.DryRun, Results: make([]BulkResult, len(letters))}
+	_ = inParallel(len(letters), readConcurrency, func(i int) error { // errors are results
+		l := letters[i]
+		result := BulkResult{Sequence: l.Sequence, ExecutionID: l.ExecutionID, Type: l.Type, Verdict: l.Verdict, Result: BulkDone}
+		if why := action.skip(l); why != "" {
+			result.Result, result.Detail = BulkSkipped, why
+		} else if !req.DryRun {
+			if err := action.apply(ctx, l, by); err != nil {
+				result.Result, result.Detail = BulkFailed, o.problemFor(ctx, r.URL.Path, err).detail
+			}
+		}
+		response.Results[i] = result
+		return nil
+	})
+	if !req.DryRun {
+		o.removeDone(ctx, response.Results, action.mustRemove)
+	}
+	counts := map[string]int{}
+	for _, result := range response.Results {
+		counts[result.Result]++
+	}
+	response.Done, response.Skipped, response.Failed = counts[BulkDone], counts[BulkSkipped], counts[BulkFailed]
+	if next > 0 {
+		req.From, response.Next = next, &req
+	}
+	o.writeJSON(w, r, http.StatusOK, response)
+}
+
+// removeDone removes the dead letters that were acted on, and notes any that stay.
+func (o *Orchestrator) removeDone(ctx context.Context, results []BulkResult, mustRemove bool) {
+	done := map[int64]*BulkResult{}
+	for i, result := range results {
+		if result.Result == BulkDone {
+			done[result.Sequence] = &results[i]
+		}
+	}
+	if len(done) == 0 {
+		return
+	}
+	r, err := o.removeLetters(ctx, func(d DeadLetter) bool { return done[d.Sequence] != nil })
+	if err != nil {
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters removed", slog.Int("removed", r.removed), slog.Any("err", err))
+	}
+	for sequence, result := range done {
+		if r.gone(sequence) {
+			continue
+		}
+		result.Detail = fmt.Sprintf("the message is still in the queue, because it is locked, is not among the first %d, or Service Bus failed: discard it later", removalReach)
+		if mustRemove {
+			result.Result = BulkFailed
+		}
+	}
+}

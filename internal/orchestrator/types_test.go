@@ -1,0 +1,66 @@
+package orchestrator_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/message"
+	"oneeffect/internal/orchestrator"
+)
+
+func TestTypes_PauseWarnsBeforeLimitsExpire(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.MessageTTL = 14 * 24 * time.Hour
+		b.runs(t, "82f3", 1)
+		b.claims(t, "82f3", released)
+		b.post("/v1/types/t/pause", `{}`, 400, "reason is required")
+		b.post("/v1/types/a+b/resume", ``, 400, "task type contains")
+		b.post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true,"by":"anonymous","reason":"maintenance"`)
+		if w := b.view("82f3").Waiting; w.Reason != orchestrator.WaitPaused {
+			t.Errorf("%+v", w)
+		}
+		for i, want := range []string{"idempotency key", "the message", "notAfter"} {
+			time.Sleep([]time.Duration{0, 13*24 + 1, 7 * 24}[i] * time.Hour)
+			v := read[map[string][]orchestrator.TypeView](t, b.ask(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
+			if len(v.Warnings) != i+1 || !strings.Contains(v.Warnings[i], want) || !v.Expiries[i].At.After(time.Now()) {
+				t.Errorf("%+v, want a warning about %s before it expires", v, want)
+			}
+		}
+		var log strings.Builder
+		b.Log = slog.New(slog.NewTextHandler(&log, nil))
+		ctx, cancel := context.WithTimeout(t.Context(), b.ReconcilePeriod+time.Second)
+		defer cancel()
+		if err := b.WatchPauses(ctx); err != nil || strings.Count(log.String(), "about to expire") != 3 {
+			t.Errorf("%v: %s", err, &log)
+		}
+		b.post("/v1/types/t/resume", "", 200, `"paused":false`)
+		if w := b.view("82f3").Waiting; w.Reason != "retrying" {
+			t.Errorf("%+v", w)
+		}
+	})
+}
+
+func TestTypes_ShowOpenBreakers(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.submit()
+		b.create(t, "held")
+		defer b.follow()()
+		report := message.TypeReport{Worker: "w", Type: "t", State: message.TypeOpen, Cause: message.FailureConnection, ExpiresAt: time.Now().Add(time.Hour)}
+		if err := b.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []message.TypeReport{report}); err != nil {
+			t.Fatal(err)
+		}
+		got := b.view("held").Waiting.Reason
+		for _, v := range read[map[string][]orchestrator.TypeView](t, b.ask(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"] {
+			got += fmt.Sprintf(", %s %d", v.Type, len(v.Breakers))
+		}
+		if got != "breaker-open, letter.print 0, t 1" {
+			t.Error(got)
+		}
+	})
+}

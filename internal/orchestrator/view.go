@@ -1,0 +1,221 @@
+package orchestrator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// readConcurrency limits the parallel Cosmos DB operations of one request.
+const readConcurrency = 16
+
+// View is an execution as the API returns it: the stored record, and what its claim adds.
+type View struct {
+	execution.Execution
+	Result    *ResultView       `json:"result,omitzero"`
+	Effect    string            `json:"effect,omitzero"` // none, partial, unknown or applied
+	Waiting   *Waiting          `json:"waiting,omitzero"`
+	Attempts  []claim.Attempt   `json:"attempts,omitempty"`
+	LastError *claim.CallRecord `json:"lastError,omitzero"`
+	Steps     claim.Steps       `json:"steps,omitempty"`
+	Warnings  []string          `json:"warnings,omitempty"`
+	Replay    *ReplayView       `json:"replay,omitzero"` // of a FAILED task
+	Discarded bool              `json:"discarded,omitzero"`
+}
+
+// ResultView is a result with its value.
+type ResultView struct {
+	execution.Result
+	Value   jsontext.Value `json:"value,omitzero"`
+	Omitted string         `json:"omitted,omitzero"` // the digest of a value that could not be stored
+}
+
+// ReplayView describes what a replay requires.
+type ReplayView struct {
+	Verdict       Verdict   `json:"verdict"`
+	Why           string    `json:"why"`
+	NotBefore     time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
+	NewKeyAllowed bool      `json:"newKeyAllowed"`
+}
+
+// storedView returns what the execution shows without reading anything else.
+func storedView(s execution.Stored) View {
+	e := s.Execution
+	v := View{Execution: e, Discarded: e.Discarded()}
+	if e.Result != nil {
+		v.Result, v.Effect = &ResultView{Result: *e.Result}, claim.EffectApplied
+		v.warn(e.Result.Warning)
+	}
+	if e.Status == execution.Running && e.RunAt.After(storeTime(s)) {
+		v.Waiting = scheduledFor(e.RunAt)
+	}
+	return v
+}
+
+func (v *View) warn(warning string) {
+	if warning != "" && !slices.Contains(v.Warnings, warning) {
+		v.Warnings = append(v.Warnings, warning)
+	}
+}
+
+// storeTime is the Cosmos DB time of a read, or else this process's.
+func storeTime(s execution.Stored) time.Time {
+	if s.At.IsZero() {
+		return time.Now().UTC()
+	}
+	return s.At.UTC()
+}
+
+// view reads the claim and adds it. After an error it returns the stored view.
+func (o *Orchestrator) view(ctx context.Context, s execution.Stored) (View, error) {
+	v, e, now := storedView(s), s.Execution, storeTime(s)
+	if len(e.Tasks) > 0 {
+		return o.parentView(ctx, v)
+	}
+	stored, err := o.claimBehind(ctx, e, now)
+	if err != nil {
+		return v, err
+	}
+	var c *claim.Claim
+	if stored != nil {
+		c = &stored.Claim
+		v.addClaim(c)
+	}
+	v.Effect = effectOf(e, c)
+	switch e.Status {
+	case execution.Running:
+		v.Waiting = o.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)
+	case execution.Completed:
+		if c == nil || c.Result == nil {
+			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
+		}
+	case execution.Failed:
+		v.Replay = &ReplayView{}
+		v.Replay.Verdict, v.Replay.Why = replayVerdict(&e, c, now)
+		if v.Replay.Verdict == OutcomeUnknown {
+			v.Replay.NotBefore = e.EndedAt.Add(o.replayDelay(c))
+		}
+		v.Replay.NewKeyAllowed = c != nil && c.NewKeyAllowed() && v.Replay.Verdict != HorizonExpired
+	}
+	return v, nil
+}
+
+// claimBehind reads an execution's claim. Another process wrote it, so just after a
+// completion a replica may not have the result yet; the read is then repeated.
+func (o *Orchestrator) claimBehind(ctx context.Context, e execution.Execution, now time.Time) (*claim.Stored, error) {
+	justCompleted := e.Status == execution.Completed && now.Sub(e.EndedAt) < 10*time.Second
+	for delay := 25 * time.Millisecond; ; delay *= 2 {
+		c, err := o.claimOf(ctx, e.ExecutionID)
+		if err != nil || !justCompleted || c != nil && c.Claim.Result != nil || delay > 200*time.Millisecond {
+			return c, err
+		}
+		if err := message.Pause(ctx, delay); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// readClaim returns an execution's claim, or nil if it has none.
+func (o *Orchestrator) readClaim(ctx context.Context, id string) (*claim.Claim, error) {
+	stored, err := o.claimOf(ctx, id)
+	if err != nil || stored == nil {
+		return nil, err
+	}
+	return &stored.Claim, nil
+}
+
+func (v *View) addClaim(c *claim.Claim) {
+	v.Attempts, v.Steps = workerAttempts(c), c.Steps
+	v.warn(c.Warning)
+	r := c.Result
+	if r == nil {
+		v.LastError = lastError(c)
+		return
+	}
+	if v.Status == execution.Cancelled { // the call in flight succeeded
+		v.Result = &ResultView{Result: execution.Result{Ref: r.Ref, Digest: r.Digest, Fence: c.Fence}}
+	}
+	if v.Result != nil && v.Result.Digest == r.Digest {
+		v.Result.Value, v.Result.Omitted = r.Value, r.Omitted
+	}
+}
+
+// workerAttempts omits the entries that record an operator's or the reconciler's write.
+func workerAttempts(c *claim.Claim) []claim.Attempt {
+	if c.Starts == 0 && c.Fence <= 1 && lastError(c) == nil && c.Status != claim.InProgress {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Attempts), func(a claim.Attempt) bool { return a.End == claim.EndResolved })
+}
+
+func lastError(c *claim.Claim) *claim.CallRecord {
+	for _, attempt := range slices.Backward(c.Attempts) {
+		for _, call := range slices.Backward(attempt.Calls) {
+			if call.Error != "" {
+				return &call
+			}
+		}
+	}
+	return nil
+}
+
+func effectOf(e execution.Execution, c *claim.Claim) string {
+	switch {
+	case e.Status == execution.Completed, e.CompletedAfterCancel():
+		return claim.EffectApplied
+	case e.Failure != nil && (c == nil || c.Status != claim.Completed):
+		return e.Failure.Outcome
+	case c != nil:
+		return c.Effect()
+	case e.Status == execution.Running && e.Run == 1:
+		return claim.EffectNone
+	}
+	return claim.EffectUnknown // the claim has expired
+}
+
+// parentView combines the effects of a failed or cancelled parent's children.
+func (o *Orchestrator) parentView(ctx context.Context, v View) (View, error) {
+	if v.Status != execution.Failed && v.Status != execution.Cancelled {
+		return v, nil
+	}
+	effects := make([]string, len(v.Tasks))
+	err := inParallel(len(effects), readConcurrency, func(i int) (err error) {
+		effects[i], err = o.childEffect(ctx, v.Tasks[i])
+		return err
+	})
+	switch {
+	case err != nil:
+		return v, err
+	case slices.Contains(effects, claim.EffectUnknown):
+		v.Effect = claim.EffectUnknown
+	case len(slices.Compact(effects)) == 1:
+		v.Effect = effects[0]
+	default:
+		v.Effect = claim.EffectPartial
+	}
+	if v.Failure != nil && v.Effect != claim.EffectApplied {
+		v.Failure = new(*v.Failure)
+		v.Failure.Outcome = v.Effect
+	}
+	return v, nil
+}
+
+func (o *Orchestrator) childEffect(ctx context.Context, child execution.Part) (string, error) {
+	switch {
+	case child.Status == execution.Completed:
+		return claim.EffectApplied, nil
+	case child.Reason == message.IdempotencyKeyReused: // the claim is another execution's
+		return claim.EffectNone, nil
+	}
+	c, err := o.readClaim(ctx, child.ExecutionID)
+	if c == nil {
+		return claim.EffectUnknown, err
+	}
+	return c.Effect(), nil
+}

@@ -1,0 +1,97 @@
+package orchestratorsvc_test
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/emulator/cosmos"
+	"oneeffect/emulator/servicebus"
+	"oneeffect/internal/embedded"
+	"oneeffect/internal/service/orchestratorsvc"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// start runs a service in a deployment that uses no default entity name.
+func start(t *testing.T, change func(*orchestratorsvc.Config)) (*control.Hub, http.Handler) {
+	t.Helper()
+	entities := embedded.Entities{Lock: time.Minute}
+	entities.AddQueue("shop-tasks", true)
+	entities.AddSubscription("shop-events", "shop")
+	entities.AddSubscription("shop-results", "billing")
+	emulators, err := embedded.Start(control.New(), servicebus.Config{Namespace: entities.Config}, cosmos.Options{})
+	must(t, err)
+	cfg := orchestratorsvc.Defaults()
+	cfg.Queue, cfg.EventsTopic, cfg.EventsSubscription, cfg.NotifyTopic = "shop-tasks", "shop-events", "shop", "shop-results"
+	setup, err := emulators.Setup(t.Context(), cfg.Settings, "setup")
+	must(t, err)
+	must(t, setup.Close(t.Context(), time.Minute))
+	deps := emulators.Connect(&cfg.Settings, "orchestrator")
+	change(&cfg)
+	service, err := orchestratorsvc.New(cfg, deps)
+	must(t, err)
+	ctx, stop := context.WithCancel(t.Context())
+	stopped := make(chan error, 1)
+	go func() { stopped <- service.Run(ctx) }()
+	t.Cleanup(func() {
+		stop()
+		must(t, <-stopped)
+		must(t, emulators.Close())
+	})
+	time.Sleep(time.Minute)
+	return emulators.Hub, service.Handler()
+}
+
+func want(t *testing.T, h http.Handler, method, path, body string, status int, text string) {
+	t.Helper()
+	w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, strings.NewReader(body))
+	r.Header.Set("If-Match", "*")
+	if h.ServeHTTP(w, r); w.Code != status || !strings.Contains(w.Body.String(), text) {
+		t.Errorf("%s %s: %d %s, want %d with %q", method, path, w.Code, w.Body, status, text)
+	}
+}
+
+func TestService_UsesConfiguredNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub, h := start(t, func(*orchestratorsvc.Config) {})
+		want(t, h, http.MethodGet, "/readyz", "", 204, "")
+		want(t, h, http.MethodPost, "/v1/executions", `{"executionId":"a","type":"t"}`, 201, "")
+		want(t, h, http.MethodPost, "/v1/executions/a/cancel", "", 200, "")
+		var enqueued []string
+		for _, e := range hub.Events(0) {
+			if e.Kind == "enqueued" && e.Entity != "shop-results" {
+				enqueued = append(enqueued, e.Entity+" "+e.Key)
+			}
+		}
+		if got := strings.Join(enqueued, ", "); got != "shop-tasks a, shop-results/subscriptions/billing a/is-cancelled/1" {
+			t.Errorf("enqueued %s", got)
+		}
+	})
+}
+
+func TestService_ReadinessNamesWhatIsMissing(t *testing.T) {
+	for name, change := range map[string]func(*orchestratorsvc.Config){
+		"queue":        func(c *orchestratorsvc.Config) { c.Queue = "typo" },
+		"subscription": func(c *orchestratorsvc.Config) { c.EventsSubscription = "typo" },
+		"claims":       func(c *orchestratorsvc.Config) { c.Containers.Claims = "typo" },
+		"executions":   func(c *orchestratorsvc.Config) { c.Containers.Executions = "typo" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, h := start(t, change)
+				want(t, h, http.MethodGet, "/readyz", "", 503, "typo")
+			})
+		})
+	}
+}

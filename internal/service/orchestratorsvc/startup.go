@@ -1,0 +1,73 @@
+package orchestratorsvc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/message"
+)
+
+const startupRetry = 5 * time.Second
+
+// checkStartup verifies the containers and the queue, and repeats until both pass, because
+// a service may start before its dependencies. What is missing goes to the log and to
+// the readiness probe.
+func (s *Service) checkStartup(ctx context.Context) error {
+	for _, check := range []func(context.Context) (missing bool, err error){s.checkDatabase, s.checkQueue} {
+		for {
+			missing, err := check(ctx)
+			if errors.Is(err, message.ErrUpgradeRequired) {
+				return err
+			}
+			if !missing {
+				s.missing.Store(nil)
+			} else if s.missing.Swap(&err) == nil {
+				s.deps.Log.LogAttrs(ctx, slog.LevelError, "not ready", slog.Any("err", err))
+			}
+			if err == nil || message.Pause(ctx, startupRetry) != nil {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Service) checkDatabase(ctx context.Context) (missing bool, err error) {
+	db := s.conns.Cosmos
+	name := cmp.Or(s.cfg.Containers.Claims, "claims")
+	_, err = db.Format(ctx) // also gives an empty database its version
+	if err == nil && s.cfg.NotifyTopic != "" {
+		err = db.RequireFormat2(ctx, "-notify-topic") // an older orchestrator would drop notifications
+	}
+	if err == nil {
+		name = cmp.Or(s.cfg.Containers.Executions, "executions")
+		_, err = db.Executions().Load(ctx, "readyz")
+	}
+	switch {
+	case errors.Is(err, cosmos.ErrNoContainer):
+		return true, fmt.Errorf("container %s does not exist in Cosmos DB database %s: run taskctl setup, or correct the name", name, s.cfg.Database)
+	case errors.Is(err, message.ErrNotFound):
+		return false, nil
+	}
+	return false, err
+}
+
+func (s *Service) checkQueue(ctx context.Context) (missing bool, err error) {
+	_, err = s.conns.ServiceBus.DeadLetters(s.cfg.QueueName()).Browse(ctx, 0, 1)
+	if errors.Is(err, message.ErrNotFound) {
+		return true, fmt.Errorf("queue %s does not exist in Service Bus: create it, or correct -queue", s.cfg.QueueName())
+	}
+	return false, err
+}
+
+func (s *Service) missingResource() error {
+	if err := s.missing.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
