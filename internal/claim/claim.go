@@ -216,9 +216,12 @@ func (c *Claim) check() error {
 
 func (c *Claim) lease() time.Duration { return time.Duration(c.LeaseSeconds) * time.Second }
 
+// takeoverAge is the age beyond which another worker may take over.
+func (c *Claim) takeoverAge(t Terms) time.Duration { return c.lease() + t.ChallengerMargin }
+
 // leased reports whether a worker may still hold the claim, age after its last write.
 func (c *Claim) leased(age time.Duration, t Terms) bool {
-	return c.Status == InProgress && !c.Released && age <= c.lease()+t.ChallengerMargin
+	return c.Status == InProgress && !c.Released && age <= c.takeoverAge(t)
 }
 
 // Fingerprint identifies what is asked for: task type and canonical payload

@@ -100,7 +100,7 @@ func Take(current *Claim, age time.Duration, ask Ask, owner string, t Terms) (ne
 	case old.leased(age, t):
 		// A negative age means that the clock of Cosmos DB was set back. It does not
 		// make the lease longer.
-		return old, Verdict{Kind: Busy, Wait: old.lease() + t.ChallengerMargin - max(age, 0) + grain, Claim: old}, false
+		return old, Verdict{Kind: Busy, Wait: old.takeoverAge(t) - max(age, 0) + grain, Claim: old}, false
 	case old.CancelRequested:
 		next = cancelled(old, owner, t)
 		return next, Verdict{Kind: Withdrawn, Claim: next}, true

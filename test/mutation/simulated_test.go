@@ -20,7 +20,7 @@ import (
 
 var (
 	simulated = flag.Bool("simulated", false, "build every variant that the simulation catches, and play histories until one fails")
-	rewrite   = flag.Bool("rewrite", false, "with -simulated: write what was measured into docs/guarantees.md")
+	rewrite   = flag.Bool("rewrite", false, "with -simulated: write what was measured into simulated.md")
 )
 
 // within is how many histories at most have to show that something is broken.
@@ -243,7 +243,7 @@ func TestEverySimulatedVariantIsCaught(t *testing.T) {
 }
 
 const (
-	guarantees = "../../docs/guarantees.md"
+	results    = "simulated.md"
 	tableBegin = "<!-- begin: simulated, made by: make sim-variants REWRITE=1 -->\n"
 	tableEnd   = "<!-- end: simulated -->\n"
 )
@@ -252,14 +252,14 @@ const (
 // tried stays.
 func writeTable(t *testing.T, known map[string]caught) {
 	t.Helper()
-	text, err := os.ReadFile(guarantees)
+	text, err := os.ReadFile(results)
 	if err != nil {
 		t.Fatal(err)
 	}
 	before, rest, begins := strings.Cut(string(text), tableBegin)
 	_, after, ends := strings.Cut(rest, tableEnd)
 	if !begins || !ends {
-		t.Fatalf("%s has no table of simulated variants", guarantees)
+		t.Fatalf("%s has no table of simulated variants", results)
 	}
 	rows := slices.Collect(maps.Values(known))
 	slices.SortFunc(rows, func(a, b caught) int {
@@ -274,7 +274,7 @@ func writeTable(t *testing.T, known map[string]caught) {
 			fmt.Fprintf(&table, "| %s | %s | | `%s` |\n", c.promises, c.says, c.test)
 		}
 	}
-	if err := os.WriteFile(guarantees, []byte(before+tableBegin+"\n"+table.String()+"\n"+tableEnd+after), 0o600); err != nil {
+	if err := os.WriteFile(results, []byte(before+tableBegin+"\n"+table.String()+"\n"+tableEnd+after), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -285,7 +285,7 @@ var tableRow = regexp.MustCompile("(?m)^\\| [A-Z][0-9A-Z ]* \\| (.*) \\| ([A-Z0-
 // that a test of its own does.
 func documented(t *testing.T) map[string]caught {
 	t.Helper()
-	text, err := os.ReadFile(guarantees)
+	text, err := os.ReadFile(results)
 	if err != nil {
 		t.Fatal(err)
 	}
