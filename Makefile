@@ -62,7 +62,7 @@ variants: ## every promise broken on purpose, and the test that notices
 	@cd test/mutation && go test -variants -since=$(SINCE) -parallel=2 -timeout=40m
 	@go test -count=1 ./test/model -run=TestEveryBrokenRuleIsCaught -args -deep
 
-sim-variants: ## workers, orchestrators and projectors broken on purpose, and the random history that shows it (REWRITE=1: into docs/guarantees.md; ONLY=C9: of that promise)
+sim-variants: ## workers, orchestrators and projectors broken on purpose, and the random history that shows it (REWRITE=1: into test/mutation/simulated.md; ONLY=C9: of that promise)
 	@cd test/mutation && go test -count=1 -run='TestEverySimulatedVariantIsCaught$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=60m
 
 model: ## the claim protocol explored: every state within the bounds (FAULTS=2 DELIVERIES=3)

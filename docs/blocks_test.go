@@ -25,7 +25,7 @@ var heldBy = map[string]map[string][2]string{
 		"README.md":        {"cmd/orchestrator/docs_test.go", "playTheReadme"},
 		"docs/emulator.md": {"emulator/docs_test.go", `document(t, "go")`},
 	},
-	"text":  {"docs/guarantees.md": {"test/harness/figures_test.go", "```text"}},
+	"text":  {"docs/verification.md": {"test/harness/figures_test.go", "```text"}},
 	"kusto": {"docs/tracing.md": {"test/otel/docs_test.go", "kusto"}},
 	"yaml":  {"README.md": {"cmd/orchestrator/docs_test.go", `block("yaml")`}},
 }

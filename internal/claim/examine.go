@@ -138,12 +138,6 @@ func (d *Desk) Examine(ctx context.Context, l Look) (Found, Claim, error) {
 	return found, current, nil
 }
 
-// Withdraw is Cancel, and reports whether the claim is CANCELLED.
-func (d *Desk) Withdraw(ctx context.Context, l Look) (bool, error) {
-	c, err := d.Cancel(ctx, l)
-	return c.Status == Cancelled, err
-}
-
 // Resolve closes a failed claim of a run as applied.
 func (d *Desk) Resolve(ctx context.Context, id string, run int, r Result) (Claim, error) {
 	return d.overrule(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {

@@ -15,7 +15,7 @@ type promisedRow struct {
 	keyed, keyless string
 }
 
-const document = "../../docs/guarantees.md"
+const document = "../../docs/verification.md"
 
 func documented(t *testing.T) string {
 	t.Helper()
