@@ -11,133 +11,189 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 	"go.opentelemetry.io/otel/propagation"
 
 	"oneeffect/internal/message"
 )
 
-// errTimeout is the cause when a call has taken longer than its declaration allows.
 var errTimeout = errors.New("the call took longer than its timeout")
 
-// caller makes one kind of call.
+// caller sends the requests of one step.
 type caller struct {
 	declared  Request
-	same      *http.Request // what all requests of it have in common
-	target    string        // the URL as people may see it: a query may hold a secret
-	transport http.RoundTripper
-	bearer    bearer
-	watched
-	propagator propagation.TextMapPropagator
+	origin    *url.URL // the declared URL; only its origin receives credentials
+	target    string   // the method and URL for logs, without query or payload values
+	userAgent string
+	tokens    tokenSource // nil without authentication
+	checks    []payloadCheck
+
+	transport http.RoundTripper // for the call
+	pooled    http.RoundTripper // for reads from the origin
+	foreign   http.RoundTripper // for reads from elsewhere: it has no client certificate
+
+	calls, reads instruments
+	propagator   propagation.TextMapPropagator
 }
 
-// caller prepares what a request asks for.
 func (d Request) caller(o Options) (*caller, error) {
-	to, wrongURL := url.Parse(d.URL)
-	bearer, wrongAuth := d.Auth.bearer(o.Getenv, o.Credential)
-	if err := errors.Join(wrongURL, wrongAuth); err != nil {
-		return nil, err
+	origin, err := url.Parse(d.URL)
+	if err != nil {
+		return nil, withoutURL(err)
 	}
-	h := &caller{
-		declared: d, transport: d.transport(o.Transport), bearer: bearer, propagator: o.Propagator,
-		target: to.Scheme + "://" + to.Host + to.EscapedPath(),
-		same: &http.Request{Method: d.Method, URL: to, Header: http.Header{
-			"Content-Type": {"application/json"},
-			"Accept":       {"application/json, application/problem+json;q=0.9, */*;q=0.1"},
-			"User-Agent":   {o.UserAgent},
-		}},
-	}
+	root := origin.Scheme + "://" + origin.Host
+	address := d.secrets.redact(root + strings.ReplaceAll(origin.EscapedPath(), "%7B%7D", "{}"))
+	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, userAgent: o.UserAgent, propagator: o.Propagator}
 	if h.propagator == nil {
 		h.propagator = propagation.TraceContext{}
 	}
-	return h, h.watch(o)
+	if o.Transport == nil {
+		o.Transport = Unpooled(NewTransport())
+	}
+	if h.pooled, err = d.TLS.apply(o.Transport); err != nil {
+		return nil, err
+	}
+	if h.foreign, err = (TLS{CA: d.TLS.CA}).apply(Unpooled(o.Transport)); err != nil {
+		return nil, err
+	}
+	if h.transport = h.pooled; !d.Keyed {
+		h.transport = Unpooled(h.pooled)
+	}
+	h.tokens, err = d.tokenSource(o, h.pooled)
+	return h, errors.Join(err, h.calls.init(o, d.Method, origin, address), h.reads.init(o, http.MethodGet, origin, root))
 }
 
-// call sends one request, within a span of its own.
-func (h *caller) call(ctx context.Context, c message.Call) message.Outcome {
+// exchange is the state of one call, poll, lookup or health check.
+type exchange struct {
+	message.Call
+	secrets secrets // the declared ones, and the token that was sent
+	status  int     // of the response, or 0
+}
+
+// run gives an exchange its timeout and span, and removes secrets from its outcome.
+func (h *caller) run(ctx context.Context, c message.Call, with *instruments, do func(context.Context, *exchange) message.Outcome) message.Outcome {
 	ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, errTimeout)
 	defer cancel()
-	began := time.Now()
-	ctx, span := h.start(ctx, h.declared.Method, c.Task)
+	started := time.Now()
+	ctx, span := with.start(ctx, c.Task)
 	defer span.End()
-	o, status := h.send(ctx, c)
-	o.Description = message.Line(o.Description) // net/http repeats what it cannot read
-	h.ended(ctx, span, began, status, o)
+	x := &exchange{Call: c, secrets: h.declared.secrets}
+	o := do(ctx, x)
+	o = x.secrets.clean(o)
+	o.Status = x.status
+	with.record(ctx, span, started, o)
 	return o
 }
 
-// send returns the status of the reply, too; 0 if there is none.
-func (h *caller) send(ctx context.Context, c message.Call) (message.Outcome, int) {
-	d := h.declared
-	if d.Keyed && c.Key == "" {
-		return d.outcome(permanent, "nothing sent: the handler needs a key and the task has none"), 0
+func (h *caller) call(ctx context.Context, x *exchange) (o message.Outcome) {
+	d := &h.declared
+	if d.Keyed && x.Key == "" {
+		return permanent.outcome("nothing sent: the handler needs a key and the task has none")
 	}
-	body, err := h.body(c)
+	var in input
+	if d.hasExpressions() || h.checks != nil {
+		in = d.input(x.Call)
+	}
+	// Expressions have their own limits. A shutdown must not look like a bad payload.
+	request, err := h.prepare(context.WithoutCancel(ctx), x.Call, in)
 	if err != nil {
-		return d.outcome(permanent, "nothing sent: "+err.Error()), 0
+		o = permanent.outcome("nothing sent: cannot build the request from the payload")
+		o.NoCall, o.Detail = true, err.Error()
+		return o
 	}
-	authorization, err := h.bearer(ctx)
-	if err != nil {
-		return d.outcome(notYet, "nothing sent: "+reason(ctx, err)), 0
+	transport := h.transport
+	if len(request.body) == 0 {
+		transport = Unpooled(transport) // net/http may resend a request without a body
 	}
-	var w watch
-	response, err := h.transport.RoundTrip(h.request(w.observe(ctx), c.Key, body, authorization))
-	if err != nil && w.unsent(err) {
-		return d.outcome(notYet, "nothing sent: "+reason(ctx, err)), 0
+	raw, o := h.send(ctx, x, transport, request, h.target)
+	if raw != nil {
+		defer raw.Body.Close()
+		o = h.classify(ctx, x, readResponse(raw, d.Result, d.rules != nil || d.poll != nil), request.url, in)
 	}
-	if err != nil {
-		return d.outcome(again, fmt.Sprintf("%s %s has no reply: %s", d.Method, h.target, reason(ctx, err))), 0
-	}
-	defer response.Body.Close()
-	return h.judge(read(response)), response.StatusCode
+	return d.restrict(o)
 }
 
-// body is what is sent: the payload, and beside it what the steps before brought
-// if that is declared.
-func (h *caller) body(c message.Call) ([]byte, error) {
-	if !h.declared.Results {
-		return c.Payload, nil
+func (h *caller) prepare(ctx context.Context, c message.Call, in input) (outgoing, error) {
+	for _, check := range h.checks {
+		if err := check.run(ctx, in); err != nil {
+			return outgoing{}, fmt.Errorf("%s: %w", check.name, err)
+		}
 	}
-	body, err := json.Marshal(struct {
-		Payload jsontext.Value                `json:"payload"`
-		Results map[string]message.StepResult `json:"results"`
-	}{c.Payload, c.Results}, json.Deterministic(true))
+	return h.build(ctx, c, in)
+}
+
+// send authenticates and sends one request. It returns the response, or nil and the
+// outcome of the failure.
+func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTripper, r outgoing, name string) (*http.Response, message.Outcome) {
+	token, err := h.authenticate(ctx, r)
 	if err != nil {
-		return nil, fmt.Errorf("encode payload and results: %w", err)
+		o := notYet.outcome("nothing sent: " + reason(ctx, err))
+		o.NoCall = true
+		if ctx.Err() == nil {
+			o.Class = message.FailureUnauthorized
+		}
+		return nil, o
 	}
-	return body, nil
+	x.secrets = x.secrets.with(token)
+	h.propagator.Inject(ctx, propagation.HeaderCarrier(r.header))
+	var tracker sendTracker
+	request := (&http.Request{Method: r.method, URL: r.url, Header: r.header, Body: http.NoBody}).WithContext(tracker.observe(ctx))
+	if len(r.body) > 0 { // GetBody stays nil, so net/http cannot resend the request
+		request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
+	}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return nil, noResponse(ctx, name, err, tracker.unsent(err))
+	}
+	if x.status = response.StatusCode; x.status == http.StatusUnauthorized && token != "" {
+		h.tokens.invalidate(token)
+	}
+	return response, message.Outcome{}
 }
 
-// request is the one request of a call. GetBody stays nil: without it net/http
-// cannot send a body a second time, whatever the headers say.
-func (h *caller) request(ctx context.Context, key string, body []byte, authorization string) *http.Request {
-	r := h.same.WithContext(ctx) // a copy
-	r.Header = h.same.Header.Clone()
-	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	h.inject(ctx, r.Header)
-	if authorization != "" {
-		r.Header.Set("Authorization", authorization)
+func (h *caller) authenticate(ctx context.Context, r outgoing) (string, error) {
+	if h.tokens == nil || r.url != h.origin && !sameOrigin(r.url, h.origin) {
+		return "", nil
 	}
-	if h.declared.Keyed {
-		r.Header.Set(h.declared.Header, h.declared.Form.write(key))
+	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
+	defer cancel()
+	token, err := h.tokens.token(ctx)
+	if err == nil {
+		r.header.Set(h.declared.Auth.header(), h.declared.Auth.prefix()+token)
 	}
-	return r
+	return token, err
 }
 
-// write is the key as its header has it.
-func (f Form) write(key string) string {
-	if f == Quoted {
-		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
-	}
-	return key
+// read describes a GET that accompanies a call.
+type read struct {
+	name    string
+	url     *url.URL
+	headers []header // in addition to the call's
+	result  string
 }
 
-// reason says why a call failed: what ended it, if something did, before what
-// net/http made of that.
-func reason(ctx context.Context, err error) string {
-	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
-		return fmt.Sprintf("%v (%v)", cause, err)
+// get returns the response, or nil and an unknown outcome: a failed read says nothing
+// about the effect. Only the call's origin receives its headers and credentials.
+func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*response, message.Outcome) {
+	request, transport := outgoing{method: http.MethodGet, url: r.url, header: baseHeader(h.userAgent)}, h.foreign
+	var headers []header
+	if sameOrigin(r.url, h.origin) {
+		transport = h.pooled
+		for _, declared := range h.declared.headers {
+			forWrite := strings.HasPrefix(declared.name, "Content-") || strings.HasPrefix(declared.name, "If-")
+			if !forWrite && (in != nil || len(declared.value.exprs) == 0) {
+				headers = append(headers, declared)
+			}
+		}
 	}
-	return err.Error()
+	if err := renderHeaders(ctx, append(headers, r.headers...), in, request.header); err != nil {
+		o := again.outcome(r.name + ": cannot build the request")
+		o.Detail = err.Error()
+		return nil, o
+	}
+	raw, o := h.send(ctx, x, transport, request, "GET")
+	if raw == nil {
+		return nil, again.outcome(r.name + ": " + o.Description)
+	}
+	defer raw.Body.Close()
+	return readResponse(raw, r.result, true), o
 }

@@ -223,15 +223,15 @@ func TestReplies(t *testing.T) {
 			effect: message.EffectApplied, ref: "7", value: `{"id":7}`},
 		{name: "nothing found, applied all the same", reply: answer(200, `{}`, "Content-Type", asJSON),
 			effect: message.EffectApplied, value: `{}`},
-		{name: "what does not say that it is JSON is not kept", reply: answer(200, `{"id":1}`, "Content-Type", "text/plain"),
-			effect: message.EffectApplied},
-		{name: "two readers could differ: not kept", reply: answer(200, `{"id":1,"id":2}`, "Content-Type", asJSON),
-			effect: message.EffectApplied, says: "reply not kept"},
-		{name: "a number no float64 holds: not kept", reply: answer(200, `{"id":9007199254740993}`, "Content-Type", asJSON),
-			effect: message.EffectApplied, says: "reply not kept"},
-		{name: "larger than the limit: not kept", reply: answer(200, `"`+strings.Repeat("x", maxReply)+`"`, "Content-Type", asJSON, "Location", "/l"),
+		{name: "JSON is recognised whatever its content type", reply: answer(200, `{"id":1}`, "Content-Type", "text/plain"),
+			effect: message.EffectApplied, ref: "1", value: `{"id":1}`},
+		{name: "two readers could differ: not kept", reply: answer(200, `{"a":1,"a":2}`, "Content-Type", asJSON),
+			effect: message.EffectApplied, says: "response not stored"},
+		{name: "a number no float64 holds: not kept", reply: answer(200, `{"n":1e400}`, "Content-Type", asJSON),
+			effect: message.EffectApplied, says: "response not stored"},
+		{name: "larger than the limit: not kept", reply: answer(200, `"`+strings.Repeat("x", maxStored)+`"`, "Content-Type", asJSON, "Location", "/l"),
 			effect: message.EffectApplied, ref: "/l", says: "larger than", digest: true},
-		{name: "larger than is read: not even digested", reply: answer(200, `"`+strings.Repeat("x", maxReply+maxDigested)+`"`, "Content-Type", asJSON),
+		{name: "larger than is read: not even digested", reply: answer(200, `"`+strings.Repeat("x", maxStored+maxDigested)+`"`, "Content-Type", asJSON),
 			effect: message.EffectApplied, says: "larger than"},
 		{name: "a reference without end is none", reply: answer(200, "", "Location", strings.Repeat("x", message.MaxRef+1)),
 			effect: message.EffectApplied},
@@ -265,11 +265,10 @@ func TestReplies(t *testing.T) {
 func TestAPointerFindsWhatRFC6901Says(t *testing.T) {
 	const doc = `{"a":{"b/c":[10,{"~":"x"}]},"n":null}`
 	for pointer, ref := range map[string]string{
-		"/a/b~1c/1/~0": "x", "/a/b~1c/0": "10", "/a/b~1c": `[10,{"~":"x"}]`, "/n": "null",
+		"/a/b~1c/1/~0": "x", "/a/b~1c/0": "10", "/a/b~1c": `[10,{"~":"x"}]`, "/n": "",
 		"/a/b~1c/2": "", "/a/b~1c/-": "", "/z": "", "/n/x": "", "/a/b~1c/0/0": "",
 	} {
-		d := Request{Result: pointer}
-		if got := d.ref(http.Header{}, []byte(doc)); got != ref {
+		if got := find(strings.NewReader(doc), pointer); got != ref {
 			t.Errorf("%s is %q, want %q", pointer, got, ref)
 		}
 	}
@@ -321,7 +320,7 @@ func TestABodyThatBreaksOffTakesNothingFromItsStatus(t *testing.T) { // D4
 	defer server.Close()
 	o := call(t, keyedAt(server.URL), Options{})
 	want(t, o, message.EffectApplied, false, false)
-	if !strings.Contains(o.Description, "reply not kept") {
+	if !strings.Contains(o.Description, "response not stored") {
 		t.Errorf("description is %q", o.Description)
 	}
 }

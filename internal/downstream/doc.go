@@ -1,18 +1,19 @@
-// Package downstream is the adapter to the systems that do the work: one HTTP
-// request for one message.Call. A handler is declared in handlers.yaml and needs
-// no Go; what it declares about its downstream computes every retry and takeover.
+// Package downstream turns the entries of handlers.yaml into handlers that call HTTP
+// APIs, and classifies their responses.
 //
 //	handlers.yaml ──ReadHandlers──▶ Declared ──Handler──▶ message.Handler
-//	message.Call  ──one request──▶ reply ──status rules──▶ message.Outcome
+//	message.Call  ──templates──▶ request ──▶ response ──rules──▶ message.Outcome
 //
-//	D1  A call sends at most one request. Redirects are not followed and nothing is
-//	    sent again, neither by us nor by net/http.
-//	D2  A keyless call carries no Idempotency-Key and no X-Idempotency-Key, since
-//	    net/http sends such a request again by itself; it uses a connection of its
-//	    own, since a kept-alive one may be dead, and its first failure is final.
-//	D3  Not applied is said only of what is known not to have been sent, or was
-//	    refused with a status that says so. All else without a reply is unknown.
-//	D4  A reply is read to a limit and within the call's timeout. What is beyond
-//	    does not change what its status says.
-//	D5  A file of handlers is read whole: every mistake is named at once, with its line.
+// Invariants:
+//
+//	D1  A call sends at most one request. Redirects are not followed, and neither this
+//	    package nor net/http resends it.
+//	D2  A non-idempotent call carries no Idempotency-Key or X-Idempotency-Key header,
+//	    because net/http resends such requests. It uses a new connection, because a
+//	    pooled one may be dead and its first failure is final.
+//	D3  An outcome is "not applied" only if the request was never sent or the response
+//	    rejects it. Any other call without a response has an unknown outcome.
+//	D4  A response is read up to a size limit and within the call's timeout. Unless a
+//	    rule needs the body, an unreadable body does not change what the status means.
+//	D5  All errors in a handlers file are reported at once, each with its line.
 package downstream

@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/downstream"
 )
 
-// A file is read whole: every mistake is named at once, with its line.
+// All errors are reported at once, each with its line.
 func ExampleReadHandlers() {
 	const file = `
 - type: customer.create
@@ -27,8 +27,8 @@ func ExampleReadHandlers() {
 	fmt.Println(declared[0].Type, declared[0].Requests[0].Keyed, err)
 	// Output:
 	// read handlers: line 3: the variable CRM_URL is not set
-	// line 3: "soon" is not a positive duration such as 20s or 5m
-	// line 3: url is not of the form http(s)://host/path; credentials belong into auth
-	// line 5: idempotency: { honoured: true or false } is missing: every retry is computed from it
+	// line 3: "soon" is not a positive duration such as 20s, 5m, 30d or PT20S
+	// line 3: url is not of the form http(s)://host/path; put credentials in auth
+	// line 5: idempotency: { honoured: true or false } is missing: it decides whether a call may be retried
 	// letter.print false <nil>
 }

@@ -15,81 +15,106 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Options are what a handler needs of the process it runs in.
+// Options are a handler's dependencies.
 type Options struct {
-	// Transport sends the requests. A keyless call takes a copy of an
-	// *http.Transport, without kept-alive connections; any other kind is used as it is
-	// and must not send anything twice. Nil means a transport without kept-alive
-	// connections; whoever gives one closes its idle connections.
+	// Transport sends the requests; its owner closes its idle connections. An
+	// *http.Transport is copied for tls settings and for non-idempotent calls. Any other
+	// type is used as it is, and must not resend a request. Nil means no pooling.
 	Transport http.RoundTripper
 
-	UserAgent  string                        // the process's ApplicationID
-	Getenv     func(string) string           // for auth env:NAME
-	Credential azcore.TokenCredential        // for auth entra:SCOPE
-	Tracer     trace.Tracer                  // nil: no spans
-	Meter      metric.Meter                  // nil: nothing is measured
-	Propagator propagation.TextMapPropagator // nil: W3C trace context
+	UserAgent     string
+	Getenv        func(string) string                    // for ${NAME} and auth env:NAME
+	Credential    azcore.TokenCredential                 // for auth entra:SCOPE
+	NewCredential func() (azcore.TokenCredential, error) // called if Credential is needed and nil
+	Tracer        trace.Tracer                           // nil: no spans
+	Meter         metric.Meter                           // nil: no metrics
+	Propagator    propagation.TextMapPropagator          // nil: W3C trace context
+
+	oauth2Sources map[string]*oauth2Source
 }
 
-// handler does one task type: a caller for each of its steps, or the one without
-// a name.
+func (o Options) getenv(name string) string {
+	if o.Getenv == nil {
+		return ""
+	}
+	return o.Getenv(name)
+}
+
+func (o Options) credential() (azcore.TokenCredential, error) {
+	if o.Credential != nil {
+		return o.Credential, nil
+	}
+	if o.NewCredential == nil {
+		return nil, errors.New("auth entra: no credential is configured")
+	}
+	credential, err := o.NewCredential()
+	if err != nil {
+		return nil, fmt.Errorf("the call signs in with Entra ID: %w", err)
+	}
+	return credential, nil
+}
+
+// handler runs one task type.
 type handler struct {
 	declaration message.Declaration
-	callers     map[string]*caller
+	callers     map[string]*caller // by step
 }
 
-var _ message.Handler = (*handler)(nil)
+var (
+	_ message.Poller   = (*handler)(nil)
+	_ message.Lookuper = (*handler)(nil)
+	_ message.Prober   = (*handler)(nil)
+)
 
-// Handler makes the handler that was declared, or says what is missing for it.
+// Handler creates the declared handler. It reads secret and certificate files, but
+// sends no request.
 func (d Declared) Handler(o Options) (message.Handler, error) {
 	if d.Go {
 		return nil, fmt.Errorf("prepare handler of %s: it is written in Go", d.Type)
 	}
-	h := &handler{callers: make(map[string]*caller, len(d.Requests))}
-	var errs []error
+	declaration, err := d.declaration()
+	h, errs := &handler{declaration, map[string]*caller{}}, []error{err}
 	if !httpguts.ValidHeaderFieldValue(o.UserAgent) {
 		errs = append(errs, fmt.Errorf("user agent %q cannot be used in a header", o.UserAgent))
 	}
 	for _, r := range d.Requests {
-		c, err := r.caller(o)
-		errs = append(errs, err)
-		h.callers[r.Step] = c
+		if h.callers[r.Step], err = r.caller(o); err != nil {
+			errs = append(errs, fmt.Errorf("line %d: %s: %w", r.line, d.Type, err))
+		}
 	}
-	declaration, err := d.declaration()
-	if err = errors.Join(append(errs, err)...); err != nil {
-		return nil, fmt.Errorf("prepare handler of %s: %w", d.Type, err)
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
 	}
-	h.declaration = declaration
+	h.callers[d.Requests[0].Step].checks = d.payloadChecks()
 	return h, nil
-}
-
-// declaration is what the worker computes its rules from.
-func (d Declared) declaration() (message.Declaration, error) {
-	var m message.Declaration
-	if first := d.Requests[0]; first.Step == "" {
-		m = message.Declaration{Type: d.Type, Keyed: first.Keyed, KeyWindow: first.Window, Timeout: first.Timeout}
-	} else {
-		steps := make([]message.Step, len(d.Requests))
-		for i, r := range d.Requests {
-			steps[i] = message.Step{Name: r.Step, Keyed: r.Keyed, KeyWindow: r.Window, Timeout: r.Timeout}
-		}
-		var err error
-		if m, err = message.Stepwise(d.Type, steps...); err != nil {
-			return m, err
-		}
-	}
-	m.Attempts, m.BackoffMin, m.BackoffMax = d.Attempts, d.BackoffMin, d.BackoffMax
-	m.Prompt = true // D3, D4: request and reply end with the call's context
-	return m, nil
 }
 
 func (h *handler) Declaration() message.Declaration { return h.declaration }
 
-// Call sends one request and says what is known of it.
 func (h *handler) Call(ctx context.Context, c message.Call) message.Outcome {
-	step, known := h.callers[c.Step]
-	if !known {
-		return message.Outcome{Effect: message.EffectNotApplied, Description: fmt.Sprintf("nothing sent: %s has no step %q", h.declaration.Type, c.Step)}
+	if step := h.callers[c.Step]; step != nil {
+		return step.run(ctx, c, &step.calls, step.call)
 	}
-	return step.call(ctx, c)
+	return permanent.outcome(fmt.Sprintf("nothing sent: %s has no step %q", h.declaration.Type, c.Step))
+}
+
+func (h *handler) Poll(ctx context.Context, c message.Call) message.Outcome {
+	if step := h.callers[c.Step]; step != nil && step.declared.poll != nil {
+		return step.run(ctx, c, &step.reads, step.poll)
+	}
+	return again.outcome("cannot poll the accepted operation: the handler declares no poll")
+}
+
+func (h *handler) Lookup(ctx context.Context, c message.Call) message.Outcome {
+	if step := h.callers[c.Step]; step != nil && step.declared.lookup != nil {
+		return step.run(ctx, c, &step.reads, step.lookup)
+	}
+	return final.outcome("the handler declares no lookup")
+}
+
+func (h *handler) Probe(ctx context.Context, name string, after message.FailureClass) error {
+	if step := h.callers[name]; step != nil {
+		return step.probe(ctx, after)
+	}
+	return message.ErrNoProbe
 }

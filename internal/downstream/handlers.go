@@ -5,156 +5,174 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v4"
+
+	"oneeffect/internal/message"
 )
 
-// maxFile bounds handlers.yaml.
+// maxFile limits the size of handlers.yaml.
 const maxFile = 1 << 20
 
-// Form is how a key is written in its header.
-type Form string
-
-// The forms: as it is, or as a String of RFC 8941 (the IETF draft of Idempotency-Key).
-const (
-	Bare   Form = "bare"
-	Quoted Form = "quoted"
-)
-
-// Declared is one handler as handlers.yaml declares it, defaults filled in.
-type Declared struct {
-	Type       string
-	Go         bool      // it is written in Go, and the rest is empty: its own Declaration says it
-	Requests   []Request // one, or one for each step
-	Attempts   int
-	BackoffMin time.Duration
-	BackoffMax time.Duration
-}
-
-// Request is one call as it is declared.
-type Request struct {
-	Step    string // empty if it is the only one
-	Method  string
-	URL     string
-	Results bool // the body also carries the results of the steps before
-	Timeout time.Duration
-
-	Keyed          bool          // the downstream honours the key
-	Header         string        // where the key goes
-	Form           Form          // and how it is written
-	Window         time.Duration // for so long after the first call
-	InProgress     int           // the status that says: the first call is still running; 0 is none
-	ReplayedHeader string        // marks a stored reply that is given again; "" is none
-
-	Auth   Auth
-	Result string // JSON pointer to the result's reference in the reply; "" is none
-}
-
-// ReadHandlers reads handlers.yaml. ${NAME} stands for a variable, in any value;
-// one that is not set is a mistake. All mistakes are reported at once.
+// ReadHandlers parses handlers.yaml and reports all its errors at once. ${NAME} in
+// any value is replaced by a variable, which must be set.
 func ReadHandlers(r io.Reader, getenv func(string) string) ([]Declared, error) {
-	text, err := io.ReadAll(io.LimitReader(r, maxFile+1))
-	if err != nil {
-		return nil, fmt.Errorf("read handlers: %w", err)
-	}
-	if len(text) > maxFile {
-		return nil, fmt.Errorf("read handlers: the file is larger than %d bytes", maxFile)
-	}
-	var document yaml.Node
-	if err := yaml.Load(text, &document); err != nil {
-		return nil, fmt.Errorf("read handlers: %w", err)
-	}
-	in := reading{getenv: getenv, declared: make(map[string]int)}
-	declared := in.document(&document)
-	if len(in.mistakes) > 0 {
-		return nil, fmt.Errorf("read handlers: %w", errors.Join(in.mistakes...))
+	declared, errs := parse(r, getenv)
+	if len(errs) > 0 {
+		return nil, fmt.Errorf("read handlers: %w", errors.Join(errs...))
 	}
 	return declared, nil
 }
 
-// reading is one file being read: its mistakes so far, and where each type was
-// declared.
-type reading struct {
-	getenv   func(string) string
-	declared map[string]int // type → line
-	mistakes []error
+// parse returns the valid entries, and the errors of the others in line order.
+func parse(r io.Reader, getenv func(string) string) (declared []Declared, errs []error) {
+	text, err := io.ReadAll(io.LimitReader(r, maxFile+1))
+	if err != nil {
+		return nil, []error{err}
+	}
+	if len(text) > maxFile {
+		return nil, []error{fmt.Errorf("the file is larger than %d bytes", maxFile)}
+	}
+	var document yaml.Node
+	if err := yaml.Load(message.UTF8(text), &document); err != nil {
+		return nil, []error{err}
+	}
+	p := parser{getenv: getenv, types: map[string]int{}, sources: map[position]string{}}
+	declared = p.document(&document)
+	slices.SortStableFunc(p.errs, func(a, b lineError) int { return a.line - b.line })
+	for _, e := range slices.Compact(p.errs) {
+		errs = append(errs, e)
+	}
+	return declared, errs
 }
 
-func (r *reading) mistake(line int, format string, args ...any) {
-	r.mistakes = append(r.mistakes, fmt.Errorf("line %d: %w", line, fmt.Errorf(format, args...)))
+type lineError struct {
+	line int
+	text string
 }
 
-func (r *reading) document(document *yaml.Node) []Declared {
+func (e lineError) Error() string { return fmt.Sprintf("line %d: %s", e.line, e.text) }
+
+type position struct{ line, column int }
+
+// parser holds the state of reading one file.
+type parser struct {
+	getenv  func(string) string
+	types   map[string]int      // the line that declares each task type
+	sources map[position]string // values as written, before variables were substituted
+	errs    []lineError
+
+	warnings []string // of the current entry
+	earlier  []string // the steps before the current call
+	secrets  secrets  // of the current call
+}
+
+func (p *parser) errorf(line int, format string, args ...any) {
+	p.errs = append(p.errs, lineError{line, fmt.Sprintf(format, args...)})
+}
+
+func (p *parser) warnf(line int, format string, args ...any) {
+	p.warnings = append(p.warnings, lineError{line, fmt.Sprintf(format, args...)}.Error())
+}
+
+func (p *parser) document(document *yaml.Node) []Declared {
 	if len(document.Content) != 1 || document.Content[0].Kind != yaml.SequenceNode {
-		r.mistake(max(document.Line, 1), "a list is expected, each handler beginning with \"- type: NAME\"")
+		p.errorf(max(document.Line, 1), "a list is expected, each handler beginning with \"- type: NAME\"")
 		return nil
 	}
-	r.expand(document)
 	var all []Declared
 	for _, item := range document.Content[0].Content {
-		all = append(all, r.handler(item))
+		before := len(p.errs)
+		p.expand(item)
+		d := p.handler(item)
+		d.Warnings, p.warnings = p.warnings, nil
+		if len(p.errs) == before {
+			all = append(all, d)
+		}
 	}
 	return all
 }
 
-// variable is how a variable is written in a value.
-var variable = regexp.MustCompile(`\$\{([^}]*)\}?`)
+var (
+	variable     = regexp.MustCompile(`\$\{([^}]*)\}?`)
+	smallInteger = regexp.MustCompile(`^(0|-?[1-9]\d{0,8})$`)
+)
 
-// expand puts variables in their places after the file is parsed, so that no
-// value of a variable can change its structure.
-func (r *reading) expand(n *yaml.Node) {
+// expand substitutes variables after the file is parsed, so that their values cannot
+// change its structure.
+func (p *parser) expand(n *yaml.Node) {
 	for _, child := range n.Content {
-		r.expand(child)
+		p.expand(child)
 	}
-	if n.Kind != yaml.ScalarNode {
+	if n.Kind != yaml.ScalarNode || !variable.MatchString(n.Value) {
 		return
 	}
+	p.sources[position{n.Line, n.Column}] = n.Value
 	n.Value = variable.ReplaceAllStringFunc(n.Value, func(text string) string {
 		name := variable.FindStringSubmatch(text)[1]
-		value := r.getenv(name)
+		value := p.getenv(name)
 		switch {
 		case name == "" || !strings.HasSuffix(text, "}"):
-			r.mistake(n.Line, "%q is not a variable: write ${NAME}", text)
+			p.errorf(n.Line, "%q is not a variable: write ${NAME}", text)
 		case value == "":
-			r.mistake(n.Line, "the variable %s is not set", name)
+			p.errorf(n.Line, "the variable %s is not set", name)
 		}
 		return value
 	})
+	switch {
+	case smallInteger.MatchString(n.Value):
+		n.Tag, n.Style = "!!int", 0
+	case slices.Contains([]string{"true", "True", "TRUE", "false", "False", "FALSE"}, n.Value):
+		n.Tag, n.Style = "!!bool", 0
+	}
 }
 
-// load reads one entry, as far as it can be read.
-func (r *reading) load(item *yaml.Node) entry {
-	var e entry
-	err := item.Load(&e, yaml.WithKnownFields())
+// source returns a value as it is written in the file.
+func (p *parser) source(s scalar) string {
+	if source, ok := p.sources[s.position]; ok {
+		return source
+	}
+	return s.value
+}
+
+// quotedValue matches the start of a value in a YAML error. It may be a secret.
+var quotedValue = regexp.MustCompile("(?s) `.*`")
+
+// load decodes as much of n as is valid.
+func (p *parser) load(n *yaml.Node, into any) {
+	err := n.Load(into, yaml.WithKnownFields())
 	if all, ok := errors.AsType[*yaml.LoadErrors](err); ok {
 		for _, one := range all.Errors {
-			what, _, _ := strings.Cut(one.Message, " in type ") // the rest names a type of ours
-			r.mistake(one.Mark.Line, "%s", what)
+			text, _, _ := strings.Cut(quotedValue.ReplaceAllString(one.Message, ""), " in type ")
+			if from, to, _ := strings.Cut(text, " into "); strings.HasPrefix(to, "[]") {
+				text = from + " into a list"
+			} else if strings.ContainsAny(to, ".[{") { // a Go type
+				text = from + " into a mapping such as { name: value }"
+			}
+			p.errorf(one.Mark.Line, "%s", text)
 		}
 	} else if err != nil {
-		r.mistake(item.Line, "%w", err)
+		p.errorf(n.Line, "%v", err)
 	}
-	return e
 }
 
-// at is the line where the member at a path of names stands, or where the
-// nearest of its parents does.
+// at returns the line of the field at path, or of its nearest parent.
 func at(n *yaml.Node, path ...string) int {
-	line := n.Line
 	for _, name := range path {
-		next := member(n, name)
+		next := field(resolve(n), name)
 		if next == nil {
 			break
 		}
-		n, line = next, next.Line
+		n = next
 	}
-	return line
+	return n.Line
 }
 
-func member(n *yaml.Node, name string) *yaml.Node {
-	if n.Kind != yaml.MappingNode {
+// field returns a field that is written in n itself, and not merged into it.
+func field(n *yaml.Node, name string) *yaml.Node {
+	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -163,4 +181,11 @@ func member(n *yaml.Node, name string) *yaml.Node {
 		}
 	}
 	return nil
+}
+
+func resolve(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
 }

@@ -19,6 +19,17 @@ func env(pairs ...string) func(string) string {
 	}
 }
 
+// settings clears the fields that are derived from a declaration.
+func settings(all []Declared) []Declared {
+	for _, d := range all {
+		for i := range d.Requests {
+			r := &d.Requests[i]
+			r.line, r.plan, r.secrets = 0, "", secrets{}
+		}
+	}
+	return all
+}
+
 func TestTheRepositorysHandlersAreTheTwoOfTheDemo(t *testing.T) {
 	file, err := os.Open("../../handlers.yaml")
 	if err != nil {
@@ -40,9 +51,9 @@ func TestTheRepositorysHandlersAreTheTwoOfTheDemo(t *testing.T) {
 	}, {
 		Type:     "letter.print",
 		Requests: []Request{{Method: "POST", URL: "https://print:8443/v1/letters", Timeout: 20 * time.Second}},
-		Attempts: 1,
+		Attempts: 1, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
 	}}
-	if !reflect.DeepEqual(got, want) {
+	if !reflect.DeepEqual(settings(got), want) {
 		t.Errorf("got\n%+v, want\n%+v", got, want)
 	}
 }
@@ -85,7 +96,7 @@ func TestEverythingSaidIsTaken(t *testing.T) {
 		}},
 		Attempts: 3, BackoffMin: time.Second, BackoffMax: time.Minute,
 	}
-	if len(got) != 1 || !reflect.DeepEqual(got[0], want) {
+	if len(got) != 1 || !reflect.DeepEqual(settings(got)[0], want) {
 		t.Errorf("got\n%+v, want\n%+v", got, want)
 	}
 }
@@ -101,7 +112,7 @@ func TestAnEntryMaySayThatItsHandlerIsWrittenInGo(t *testing.T) { // D5
 		t.Error("a handler is made of an entry that declares none")
 	}
 	for file, want := range map[string]string{
-		"- type: report.write\n  go: false\n":                                         "line 2: go: true says",
+		"- type: report.write\n  go: false\n":                                         "line 2: go must be true",
 		"- type: a\n  go: true\n  request: { url: \"http://h/\" }\n":                  "line 3: request is declared by the handler itself",
 		"- type: a\n  go: true\n- type: a\n  go: true\n":                              "line 3: a is declared already",
 		"- type: a\n  go: soon\n  idempotency: { honoured: true }\n":                  "line 2:",
@@ -144,11 +155,11 @@ func TestEveryMistakeIsNamedAtOnceWithItsLine(t *testing.T) { // D5
 		`line 7: the variable NOWHERE is not set`,
 		`line 7: "5x" is not a positive duration`,
 		`line 7: field colour not found`,
-		`line 8: form is "round", bare and quoted are known`,
+		`line 8: form is "round": use bare, quoted or uuid`,
 		`line 8: inProgress is 200`,
 		`line 8: "a b" is not a header name`,
 		`line 8: "c:" is not a header name`,
-		`line 9: auth must be none, env:NAME or entra:SCOPE`,
+		`line 9: auth must be none, env:NAME, file:PATH`,
 		`line 10: "id" is not a JSON pointer`,
 		`line 11: attempts is 0`,
 		`line 11: "5m..2s" is not a range of durations`,

@@ -10,12 +10,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// meaning is what a status says about the effect of a call, and whether the same
-// call may end better later.
+// meaning is what a response implies for the effect, and whether to retry.
 type meaning struct {
 	effect message.Effect
 	retry  bool
-	free   bool // waiting costs no attempt: the downstream is there and asks for it
+	free   bool // the retry costs no attempt
 }
 
 var (
@@ -27,8 +26,8 @@ var (
 	notYet    = meaning{effect: message.EffectNotApplied, retry: true, free: true}
 )
 
-// meaningOf is the table of status rules. Replayed says that the reply is one
-// which the downstream has stored under this key and gives for ever.
+// meaningOf is the table of status rules. A replayed response is one that the
+// downstream stored under the key.
 func (d Request) meaningOf(status int, replayed bool) meaning {
 	switch {
 	case status >= 200 && status <= 299:
@@ -36,38 +35,53 @@ func (d Request) meaningOf(status int, replayed bool) meaning {
 	case d.InProgress != 0 && status == d.InProgress:
 		return wait // the first call with this key is still running
 	case status >= 500 && replayed:
-		return final // the stored outcome of the first call: asking again brings the same
+		return final // a retry would get the same stored response
 	case status == http.StatusTooEarly, status == http.StatusTooManyRequests:
-		return notYet // refused before anything was done
+		return notYet // rejected before processing
+	case status == http.StatusUnauthorized && !replayed:
+		return notYet // wait for a valid credential
 	case status == http.StatusServiceUnavailable:
-		return wait // as a rule before anything was done, but a proxy says it afterwards too
+		return wait // usually not processed, but a proxy can also send it afterwards
 	case status == http.StatusRequestTimeout, status >= 500 && status <= 599:
 		return again
 	case status == http.StatusTemporaryRedirect, status == http.StatusPermanentRedirect:
-		return permanent // nothing was done here, and we do not go elsewhere
+		return permanent // not processed, and redirects are not followed
 	case status >= 400 && status <= 499:
-		return permanent // 409 and 422 of a key used for something else, too
+		return permanent // includes a key that was reused for another request
 	}
-	return final // other redirects (303 may well mean: done, look there), and what HTTP does not know
+	return final // other redirects (303 often follows a success) and undefined statuses
 }
 
-// outcome is what a meaning is worth to this handler: where no key is honoured
-// the first failure of any kind is final.
-func (d Request) outcome(m meaning, description string) message.Outcome {
-	return message.Outcome{
-		Effect:      m.effect,
-		Retry:       m.retry && d.Keyed,
-		Free:        m.free && d.Keyed,
-		Description: description,
-	}
+func (m meaning) outcome(description string) message.Outcome {
+	return message.Outcome{Effect: m.effect, Retry: m.retry, Free: m.free, Description: description}
 }
 
-// longestAfter bounds what a downstream can ask for. Deadline and key window of
-// the task bound it further.
+// restrict makes the first failure of a non-idempotent call final.
+func (d Request) restrict(o message.Outcome) message.Outcome {
+	if !d.Keyed && !o.NoCall {
+		o.Retry, o.Free, o.Conflict = false, false, false
+	}
+	return o
+}
+
+// failureClass is empty unless the status concerns the downstream as a whole.
+func failureClass(status int) message.FailureClass {
+	switch status {
+	case http.StatusUnauthorized:
+		return message.FailureUnauthorized
+	case http.StatusTooManyRequests:
+		return message.FailureThrottled
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return message.FailureUnavailable
+	}
+	return ""
+}
+
+// longestAfter limits Retry-After. The task's deadline and key window also apply.
 const longestAfter = 30 * 24 * time.Hour
 
 // retryAfter reads Retry-After (RFC 9110 §10.2.3): seconds, or a date, which is
-// compared with the Date of the same reply, so that our clock stays out of it.
+// compared with the Date of the same response, so that our clock stays out of it.
 func retryAfter(header http.Header, now time.Time) time.Duration {
 	value := strings.TrimSpace(header.Get("Retry-After"))
 	if value == "" {
@@ -76,7 +90,7 @@ func retryAfter(header http.Header, now time.Time) time.Duration {
 	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
 		return time.Duration(min(seconds, uint64(longestAfter/time.Second))) * time.Second
 	}
-	if n, err := strconv.ParseFloat(value, 64); err == nil { // not in the standard, and seen
+	if n, err := strconv.ParseFloat(value, 64); err == nil { // not standard, but some servers send it
 		if math.IsNaN(n) || n <= 0 {
 			return 0
 		}

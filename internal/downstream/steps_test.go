@@ -33,7 +33,7 @@ func TestATaskMayHaveSeveralSteps(t *testing.T) {
 	}
 	type sent struct{ target, key, body string }
 	var got []sent
-	h, err := declared[0].Handler(Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+	h, err := settings(declared)[0].Handler(Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return nil, err
@@ -45,7 +45,8 @@ func TestATaskMayHaveSeveralSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantDeclared := message.Declaration{
-		Type: "customer.welcome", KeyWindow: time.Hour, Timeout: 20 * time.Second, Attempts: 1, Prompt: true,
+		Type: "customer.welcome", KeyWindow: time.Hour, Timeout: 20 * time.Second, Prompt: true,
+		Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
 		Steps: []message.Step{
 			{Name: "customer", Keyed: true, KeyWindow: 48 * time.Hour, Timeout: 10 * time.Second},
 			{Name: "letter", Timeout: 20 * time.Second},
@@ -81,12 +82,12 @@ func TestEveryMistakeInStepsIsNamedWithItsLine(t *testing.T) { // D5
 	for text, want := range map[string]string{
 		"- type: t\n  steps: []\n":                                                                    "line 2: steps is a list of at least one call",
 		"- type: t\n  steps: 7\n":                                                                     "line 2: steps is a list of at least one call",
-		"- type: t\n  auth: none\n" + step("a", true):                                                 "line 2: auth belongs into each of the steps",
+		"- type: t\n  auth: none\n" + step("a", true):                                                 "line 2: auth belongs in each step",
 		"- type: t\n" + step("a/b", true):                                                             "line 3: step contains '/'",
 		"- type: t\n" + step("", true):                                                                "line 3: step is missing",
 		"- type: t\n" + step("a", true) + more("a", true):                                             "line 3: step a is declared twice",
 		"- type: t\n" + step("a", false) + more("b", false):                                           "line 3: steps a and b honour no key: at most one may",
-		"- type: t\n  retry: {attempts: 3}\n" + step("a", false):                                      "line 2: retry has no meaning where no key is honoured",
+		"- type: t\n  retry: {attempts: 3}\n" + step("a", false):                                      "line 2: retry has no meaning without honoured: true",
 		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":     "line 2: name is for steps",
 		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n": "line 2: results are for steps",
 		"- type: t\n  steps:\n  - name: a\n    request: {url: \"http://h\", results: true}\n    idempotency: {honoured: true}\n": "line 4: there are no results before the first step",

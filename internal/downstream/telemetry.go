@@ -3,6 +3,7 @@ package downstream
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"sync"
@@ -12,7 +13,6 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
 	nometric "go.opentelemetry.io/otel/metric/noop"
-	"go.opentelemetry.io/otel/propagation"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/semconv/v1.43.0/httpconv"
 	"go.opentelemetry.io/otel/trace"
@@ -21,98 +21,85 @@ import (
 	"oneeffect/internal/message"
 )
 
-// watched is what telemetry sees of one kind of call. It is made here and not by
-// otelhttp, which tells the whole URL: a declared query may hold a secret.
-type watched struct {
-	tracer   trace.Tracer
-	duration httpconv.ClientRequestDuration
-	says     []attribute.KeyValue // of every span
-	measured []attribute.KeyValue // and of every measurement
-	known    *sync.Map            // of statuses: the options for it
+// instruments trace and measure one kind of request. otelhttp is not used because it
+// records the whole URL, which may hold secrets and payload values.
+type instruments struct {
+	method      string
+	tracer      trace.Tracer
+	duration    httpconv.ClientRequestDuration
+	spanAttrs   []attribute.KeyValue
+	metricAttrs []attribute.KeyValue
+	options     sync.Map // status → []metric.RecordOption
 }
 
-func (h *caller) watch(o Options) error {
-	h.tracer, h.known = o.Tracer, new(sync.Map)
-	if h.tracer == nil {
-		h.tracer = notrace.Tracer{}
+func (m *instruments) init(o Options, method string, origin *url.URL, address string) (err error) {
+	if m.method, m.tracer = method, o.Tracer; m.tracer == nil {
+		m.tracer = notrace.Tracer{}
 	}
-	meter := o.Meter
-	if meter == nil {
-		meter = nometric.Meter{}
+	if o.Meter == nil {
+		o.Meter = nometric.Meter{}
 	}
-	h.measured = []attribute.KeyValue{semconv.HTTPRequestMethodKey.String(h.declared.Method), semconv.ServerAddress(h.same.URL.Hostname())}
-	if port, err := strconv.Atoi(h.same.URL.Port()); err == nil {
-		h.measured = append(h.measured, semconv.ServerPort(port))
+	m.metricAttrs = []attribute.KeyValue{semconv.HTTPRequestMethodKey.String(method), semconv.ServerAddress(origin.Hostname())}
+	if port, err := strconv.Atoi(origin.Port()); err == nil {
+		m.metricAttrs = append(m.metricAttrs, semconv.ServerPort(port))
 	}
-	// The peer is told by the name that was asked for: Application Insights takes the
-	// target of a dependency from it.
-	h.says = append(h.measured[:len(h.measured):len(h.measured)], semconv.NetworkPeerAddress(h.same.URL.Hostname()), semconv.URLFull(h.target))
-	var err error
-	h.duration, err = httpconv.NewClientRequestDuration(meter,
+	// Application Insights takes a dependency's target from the peer address.
+	m.spanAttrs = append(slices.Clip(m.metricAttrs), semconv.NetworkPeerAddress(origin.Hostname()), semconv.URLFull(address))
+	m.duration, err = httpconv.NewClientRequestDuration(o.Meter,
 		metric.WithExplicitBucketBoundaries(0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10))
 	return err
 }
 
-var callSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
+var clientSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
 
-func (h *watched) start(ctx context.Context, method, task string) (context.Context, trace.Span) {
-	ctx, span := h.tracer.Start(ctx, method, callSpan...)
+const (
+	keyTask   = attribute.Key("oneeffect.task") // a trace may have several tasks
+	keyEffect = attribute.Key("oneeffect.effect")
+)
+
+func (m *instruments) start(ctx context.Context, task string) (context.Context, trace.Span) {
+	ctx, span := m.tracer.Start(ctx, m.method, clientSpan...)
 	if span.IsRecording() {
-		span.SetAttributes(h.says...)
+		span.SetAttributes(m.spanAttrs...)
 		span.SetAttributes(keyTask.String(task))
 	}
 	return ctx, span
 }
 
-// inject sends the trace context on.
-func (h *caller) inject(ctx context.Context, header http.Header) {
-	h.propagator.Inject(ctx, propagation.HeaderCarrier(header))
-}
-
-// What a call says beside the names of the conventions.
-const (
-	keyTask   = attribute.Key("oneeffect.task")   // for which task: a trace may have several
-	keyEffect = attribute.Key("oneeffect.effect") // what is known of its effect
-)
-
-// ended says in span and metric what came of a call. A status of 0 is no reply.
-func (h *watched) ended(ctx context.Context, span trace.Span, began time.Time, status int, o message.Outcome) {
-	recording := span.IsRecording()
-	if !recording && !h.duration.Enabled(ctx) {
+func (m *instruments) record(ctx context.Context, span trace.Span, started time.Time, o message.Outcome) {
+	if !o.NoCall && m.duration.Enabled(ctx) {
+		options, ok := m.options.Load(o.Status)
+		if !ok {
+			set := attribute.NewSet(slices.Concat(statusAttrs(o.Status), m.metricAttrs)...)
+			options, _ = m.options.LoadOrStore(o.Status, []metric.RecordOption{metric.WithAttributeSet(set)})
+		}
+		m.duration.Inst().Record(ctx, time.Since(started).Seconds(), options.([]metric.RecordOption)...)
+	}
+	if !span.IsRecording() {
 		return
 	}
-	options, ok := h.known.Load(status)
-	if !ok {
-		set := attribute.NewSet(slices.Concat(replied(status), h.measured)...)
-		options, _ = h.known.LoadOrStore(status, []metric.RecordOption{metric.WithAttributeSet(set)})
-	}
-	h.duration.Inst().Record(ctx, time.Since(began).Seconds(), options.([]metric.RecordOption)...)
-	if !recording {
-		return
-	}
-	span.SetAttributes(append(replied(status), keyEffect.String(o.Effect.String()))...)
-	if o.Effect != message.EffectApplied {
+	span.SetAttributes(append(statusAttrs(o.Status), keyEffect.String(o.Effect.String()))...)
+	if o.Effect != message.EffectApplied && o.Effect != message.EffectAccepted {
 		span.SetStatus(codes.Error, o.Description)
 		span.AddEvent(semconv.ExceptionEventName, trace.WithAttributes(
-			semconv.ExceptionType("downstream."+class(status)), semconv.ExceptionMessage(o.Description)))
+			semconv.ExceptionType("downstream."+errorType(o.Status)), semconv.ExceptionMessage(o.Description)))
 	}
 }
 
-// replied is what a status says, or that there was none.
-func replied(status int) (says []attribute.KeyValue) {
+// statusAttrs describes a status. Zero means that there was no response.
+func statusAttrs(status int) (attrs []attribute.KeyValue) {
 	if status != 0 {
-		says = append(says, semconv.HTTPResponseStatusCode(status))
+		attrs = append(attrs, semconv.HTTPResponseStatusCode(status))
 	}
 	if status == 0 || status >= http.StatusBadRequest {
-		says = append(says, semconv.ErrorTypeKey.String(class(status)))
+		attrs = append(attrs, semconv.ErrorTypeKey.String(errorType(status)))
 	}
-	return says
+	return attrs
 }
 
-// class is the class of a failure: the status, where that is what says so.
-func class(status int) string {
-	if status >= http.StatusBadRequest {
-		return strconv.Itoa(status)
+func errorType(status int) string {
+	if status == 0 {
+		return "no_reply"
 	}
-	return "no_reply"
+	return strconv.Itoa(status)
 }

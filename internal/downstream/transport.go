@@ -6,42 +6,49 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/net/http/httpproxy"
 )
 
-// maxReplyHeader bounds the head of a reply.
-const maxReplyHeader = 64 << 10
+const (
+	maxResponseHeader  = 64 << 10
+	defaultConcurrency = 256
+)
 
-// NewTransport returns a transport with the bounds that a downstream call wants.
-// It keeps connections alive: close its idle ones in the end.
-func NewTransport() *http.Transport {
+// NewTransport is NewTransportFor with a default concurrency.
+func NewTransport() *http.Transport { return NewTransportFor(defaultConcurrency) }
+
+// NewTransportFor returns a transport that pools one connection per concurrent call
+// and host. It honours HTTPS_PROXY, HTTP_PROXY and NO_PROXY. The caller closes its
+// idle connections.
+func NewTransportFor(concurrency int) *http.Transport {
+	proxy := httpproxy.FromEnvironment().ProxyFunc()
 	return &http.Transport{
+		Proxy:                  func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
 		DialContext:            (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		TLSHandshakeTimeout:    10 * time.Second,
-		MaxIdleConnsPerHost:    256,              // one for each slot, or connections are made and closed all the time
-		IdleConnTimeout:        30 * time.Second, // less than what servers and balancers grant
-		MaxResponseHeaderBytes: maxReplyHeader,
-		DisableCompression:     true, // a limit on the reply is a limit on what comes, not on what it unfolds to
+		MaxIdleConnsPerHost:    concurrency,
+		IdleConnTimeout:        30 * time.Second, // shorter than the usual timeouts of load balancers
+		MaxResponseHeaderBytes: maxResponseHeader,
+		DisableCompression:     true, // readResponse decompresses, whether or not it was requested
 		ForceAttemptHTTP2:      true,
+		// A timeout cancels only its HTTP/2 stream. Without pings, calls would keep
+		// using a connection that has gone silent.
+		HTTP2: &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second, WriteByteTimeout: 25 * time.Second},
 	}
 }
 
-// transport is what this handler sends with.
-func (d Request) transport(given http.RoundTripper) http.RoundTripper {
-	if given == nil {
-		return oneRequestPerConnection(NewTransport())
+// Unpooled returns a copy of an *http.Transport that opens a connection per request,
+// and so never resends one. It uses HTTP/1, because HTTP/2 connections are shared.
+func Unpooled(base http.RoundTripper) http.RoundTripper {
+	t, ok := base.(*http.Transport)
+	if !ok {
+		return base
 	}
-	if pooled, ok := given.(*http.Transport); ok && !d.Keyed {
-		return oneRequestPerConnection(pooled.Clone())
-	}
-	return given
-}
-
-// oneRequestPerConnection makes a transport that never finds out too late that a
-// kept-alive connection is dead. Only HTTP/1, for the same reason: an HTTP/2
-// connection is shared, and a request that it refused is sent again on the next.
-func oneRequestPerConnection(t *http.Transport) *http.Transport {
+	t = t.Clone()
 	t.DisableKeepAlives = true
 	t.ForceAttemptHTTP2 = false
 	t.Protocols = new(http.Protocols)
@@ -52,25 +59,28 @@ func oneRequestPerConnection(t *http.Transport) *http.Transport {
 	return t
 }
 
-// watch sees whether a request can have left this process.
-type watch struct {
-	asked atomic.Bool // net/http has looked for a connection: it is net/http that sends
-	got   atomic.Bool // it had one: from here on bytes may be on their way
+// sendTracker records whether a request can have left this process.
+type sendTracker struct {
+	requested atomic.Bool // net/http looked for a connection
+	connected atomic.Bool // it got one, so bytes may have been sent
 }
 
-func (w *watch) observe(ctx context.Context) context.Context {
+func (t *sendTracker) observe(ctx context.Context) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { w.asked.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) { w.got.Store(true) },
+		GetConn: func(string) { t.requested.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { t.connected.Store(true) },
 	})
 }
 
-// unsent says whether the request is known not to have been sent: there was never
-// a connection for it.
-func (w *watch) unsent(err error) bool {
-	if w.asked.Load() {
-		return !w.got.Load()
+// unsent reports whether the request that failed with err never had a connection.
+func (t *sendTracker) unsent(err error) bool {
+	if t.requested.Load() {
+		return !t.connected.Load()
 	}
-	dial, ok := errors.AsType[*net.OpError](err) // another transport, that says so itself
-	return ok && dial.Op == "dial"
+	return isDialError(err) // from a transport other than net/http's
+}
+
+func isDialError(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial"
 }

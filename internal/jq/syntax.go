@@ -93,3 +93,19 @@ func required(v Value, args []Value) Value {
 	}
 	return v
 }
+
+// Fields splits an expression that constructs an object, at any depth, into the
+// expressions of its values. Any other expression is its own only field.
+func Fields(source string) []string {
+	query, err := gojq.Parse(source)
+	if err != nil || len(query.FuncDefs) > 0 || query.Term == nil || query.Term.Object == nil || len(query.Term.SuffixList) > 0 {
+		return []string{source}
+	}
+	var fields []string
+	for _, field := range query.Term.Object.KeyVals {
+		if field.Val != nil {
+			fields = append(fields, Fields(field.Val.String())...)
+		}
+	}
+	return fields
+}

@@ -3,9 +3,10 @@ package workersvc
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"os"
 	"slices"
 
@@ -15,8 +16,8 @@ import (
 )
 
 // loadHandlers returns the Go and YAML handlers by task type.
-func (c *Config) loadHandlers(deps process.Deps) (map[string]message.Handler, error) {
-	fromYAML, err := c.yamlHandlers(deps)
+func (c *Config) loadHandlers(loaded downstream.Loaded) (map[string]message.Handler, error) {
+	fromYAML, err := c.yamlHandlers(loaded)
 	if err != nil {
 		return nil, err
 	}
@@ -36,50 +37,37 @@ func (c *Config) loadHandlers(deps process.Deps) (map[string]message.Handler, er
 	return handlers, errors.Join(errs...)
 }
 
-func (c *Config) yamlHandlers(deps process.Deps) ([]message.Handler, error) {
-	var source io.Reader = bytes.NewReader(c.HandlersYAML)
-	if c.HandlersYAML == nil {
-		if c.HandlersFile == "" {
-			return nil, nil
-		}
-		file, err := os.Open(c.HandlersFile)
-		if err != nil {
-			return nil, fmt.Errorf("handlers: %w (set the path with -handlers)", err)
-		}
-		defer file.Close()
-		source = file
-	}
-	name := cmp.Or(c.HandlersFile, "handlers")
-	declared, err := downstream.ReadHandlers(source, deps.Getenv)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
+// loadYAML loads the handlers file, if there is one, and logs its warnings.
+func (c *Config) loadYAML(deps process.Deps) (loaded downstream.Loaded, err error) {
 	t := deps.Telemetry
 	options := downstream.Options{
-		Transport: deps.HTTPTransport, UserAgent: c.ID, Getenv: deps.Getenv,
+		Transport: deps.HTTPTransport, UserAgent: c.ID, Getenv: deps.Getenv, NewCredential: deps.Identity,
 		Propagator: t.Propagator, Tracer: t.Traces.Tracer("oneeffect/downstream"), Meter: t.Metrics.Meter("oneeffect/downstream"),
 	}
-	var handlers []message.Handler
-	for _, d := range declared {
-		if d.Go {
-			optional := ofType(c.Optional, d.Type)
-			if n := len(optional) + len(ofType(c.Handlers, d.Type)); n != 1 {
-				return nil, fmt.Errorf(`%s: %s has "go: true", but %d Go handlers have that type: register one with oneeffect.Handle or in cmd/worker/own.go`, name, d.Type, n)
-			}
-			handlers = append(handlers, optional...)
-			continue
+	switch {
+	case c.HandlersYAML != nil:
+		loaded, err = downstream.Load(cmp.Or(c.HandlersFile, "handlers"), bytes.NewReader(c.HandlersYAML), options)
+	case c.HandlersFile != "":
+		loaded, err = downstream.LoadFile(c.HandlersFile, options)
+	}
+	if e, ok := errors.AsType[*os.PathError](err); ok && e.Path == c.HandlersFile {
+		err = fmt.Errorf("handlers: %w (set the path with -handlers)", err)
+	}
+	for _, warning := range loaded.Warnings {
+		deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "handlers file has a likely error", slog.String("warning", warning))
+	}
+	return loaded, err
+}
+
+// yamlHandlers returns the file's handlers, and the optional Go handlers that it enables.
+func (c *Config) yamlHandlers(loaded downstream.Loaded) ([]message.Handler, error) {
+	handlers := slices.Clone(loaded.Handlers)
+	for _, taskType := range loaded.GoTypes {
+		optional := ofType(c.Optional, taskType)
+		if n := len(optional) + len(ofType(c.Handlers, taskType)); n != 1 {
+			return nil, fmt.Errorf(`%s: %s has "go: true", but %d Go handlers have that type: register one with oneeffect.Handle or in cmd/worker/own.go`, cmp.Or(c.HandlersFile, "handlers"), taskType, n)
 		}
-		signsIn := slices.ContainsFunc(d.Requests, func(r downstream.Request) bool { return r.Auth.Scope != "" })
-		if signsIn && options.Credential == nil {
-			if options.Credential, err = deps.Identity(); err != nil {
-				return nil, fmt.Errorf("%s: %s signs in with Entra ID: %w", name, d.Type, err)
-			}
-		}
-		h, err := d.Handler(options)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
-		handlers = append(handlers, h)
+		handlers = append(handlers, optional...)
 	}
 	return handlers, nil
 }

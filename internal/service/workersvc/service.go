@@ -34,6 +34,7 @@ type Service struct {
 	lockKnown sync.Once
 	conns     process.Connections
 	transport *http.Transport // nil if the caller supplied one
+	yaml      downstream.Loaded
 	worker    *worker.Worker
 	admission *admission.Controller
 	receiver  servicebus.Receiver
@@ -47,11 +48,15 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	}
 	s := &Service{cfg: cfg, deps: deps.WithDefaults()}
 	if deps.HTTPTransport == nil {
-		s.transport = downstream.NewTransport()
+		s.transport = downstream.NewTransportFor(cfg.Slots)
 		s.deps.HTTPTransport = s.transport
 	}
 	cfg.Handlers, cfg.Optional = withDefaults(cfg.Handlers), withDefaults(cfg.Optional)
-	handlers, err := cfg.loadHandlers(s.deps)
+	var handlers map[string]message.Handler
+	var err error
+	if s.yaml, err = cfg.loadYAML(s.deps); err == nil {
+		handlers, err = cfg.loadHandlers(s.yaml)
+	}
 	if err == nil {
 		s.consumer, err = cfg.newConsumer(handlers)
 	}
@@ -223,6 +228,7 @@ func (s *Service) Ready(ctx context.Context) error {
 }
 
 func (s *Service) close(ctx context.Context) error {
+	s.yaml.Close()
 	if s.transport != nil {
 		s.transport.CloseIdleConnections()
 	}

@@ -1,0 +1,161 @@
+package downstream
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+)
+
+type pollEntry struct {
+	URL      scalar   `yaml:"url"`
+	Done     scalar   `yaml:"done"`
+	Failed   scalar   `yaml:"failed"`
+	Result   string   `yaml:"result"`
+	Interval duration `yaml:"interval"`
+}
+
+// poll describes how to wait for a long-running operation.
+type poll struct {
+	url          *template // builds the URL, or
+	link         *jq.Expr  // finds it in the response; otherwise a header has it
+	done, failed *jq.Expr
+	result       string
+	interval     time.Duration
+}
+
+func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
+	if e == nil && field(item, "poll") == nil {
+		return nil
+	}
+	if e = cmp.Or(e, &pollEntry{}); !e.Done.present() {
+		p.errorf(at(item, "poll"), `poll.done is missing: add a test such as '.body.status == "Succeeded"'`)
+	}
+	d := &poll{
+		done: p.condition(e.Done), failed: p.condition(e.Failed),
+		result: p.pointer(at(item, "poll", "result"), e.Result), interval: time.Duration(e.Interval),
+	}
+	if t := p.template(e.URL); len(t.exprs) == 1 && t.fill("") == "" {
+		d.link = t.exprs[0]
+	} else if e.URL.present() {
+		d.url = p.checkURL(e.URL.line, t)
+	}
+	return d
+}
+
+func (r *response) operationHeader() string {
+	return cmp.Or(r.header.Get("Operation-Location"), r.header.Get("Azure-AsyncOperation"))
+}
+
+func (r *response) monitor() string { return cmp.Or(r.operationHeader(), r.header.Get("Location")) }
+
+// startsOperation is true for a 202, and for any 2xx that names a status monitor.
+func (r *response) startsOperation() bool {
+	return r.status == http.StatusAccepted || r.successful() && r.operationHeader() != ""
+}
+
+// accepted returns the outcome of a call that started an operation. Its Operation is
+// the poll URL. The fragment holds the result's reference, if the response had one.
+func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *url.URL, in input, description string) message.Outcome {
+	p := h.declared.poll
+	u, err := p.locate(ctx, r, sent, in)
+	if err != nil {
+		return r.unevaluated(description, "poll.url", err)
+	}
+	ref := r.found
+	if location := r.header.Get("Location"); location != "" && location != r.monitor() {
+		ref = location
+	}
+	u.Fragment, u.RawFragment = replaceSecrets(usableRef(ref), x.secrets.credentials, minMaskedInResult), ""
+	u.RawQuery = unsafeInURL.ReplaceAllStringFunc(u.RawQuery, percentEncode)
+	operation := u.String()
+	if h.declaredOrigin(u) {
+		host := completeHost.FindString(operation)
+		operation = host + x.secrets.conceal(operation[len(host):])
+	}
+	if len(operation) > message.MaxOperation {
+		return r.failed(final, fmt.Sprintf("%s: the poll URL is longer than %d bytes", description, message.MaxOperation))
+	}
+	o := p.running(r, description)
+	o.Operation = operation
+	return o
+}
+
+func (p *poll) locate(ctx context.Context, r *response, sent *url.URL, in input) (u *url.URL, err error) {
+	if p.url != nil {
+		return p.url.renderURL(ctx, in, escapeLookup)
+	}
+	link := r.monitor()
+	if p.link != nil { // it cannot see the payload, which must not choose a host
+		if link, err = evalText(ctx, p.link, input{"status": in["status"], "headers": in["headers"], "body": in["body"]}); err != nil {
+			return nil, err
+		}
+	}
+	if u, err = sent.Parse(link); link == "" || err != nil || !isHTTP(u) {
+		return nil, errors.New("the response has no HTTP URL to poll: set poll.url if it is not in Operation-Location, Azure-AsyncOperation or Location")
+	}
+	return u, nil
+}
+
+// declaredOrigin reports whether the handler, and not only a response, names u's origin.
+func (h *caller) declaredOrigin(u *url.URL) bool {
+	if t := h.declared.poll.url; t != nil {
+		if declared, err := url.Parse(t.fill("x")); err == nil && sameOrigin(u, declared) {
+			return true
+		}
+	}
+	return sameOrigin(u, h.origin)
+}
+
+func (p *poll) running(r *response, description string) message.Outcome {
+	return message.Outcome{Effect: message.EffectAccepted, Description: description, After: max(retryAfter(r.header, time.Now()), p.interval)}
+}
+
+func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
+	d, p := &h.declared, h.declared.poll
+	u, err := url.Parse(x.Operation)
+	if err == nil && h.declaredOrigin(u) {
+		u, err = url.Parse(x.secrets.reveal(x.Operation))
+	}
+	if err != nil || !isHTTP(u) {
+		return final.outcome("poll: the stored operation is not an HTTP URL")
+	}
+	in, pointer, acceptedRef := d.input(x.Call), cmp.Or(p.result, d.Result), u.Fragment
+	u.Fragment, u.RawFragment = "", ""
+	r, o := h.get(ctx, x, read{name: "poll", url: u, result: pointer}, in)
+	if r == nil {
+		return o
+	}
+	description := "poll: " + statusText(r.status)
+	if r.status != http.StatusSeeOther && (!r.successful() || r.isHTML()) {
+		if !sameOrigin(u, h.origin) {
+			description += " from " + u.Host + ", which is not the request's origin and receives no credentials"
+		}
+		return r.failed(again, description)
+	}
+	r.addTo(in)
+	// Many APIs mark a failed operation as done, so failed is tested first.
+	if failed, err := r.test(ctx, p.failed, in); err != nil {
+		return r.unevaluated(description, "poll.failed", err)
+	} else if failed {
+		return r.failed(permanent, description+": the operation failed")
+	}
+	if done, err := r.test(ctx, p.done, in); err != nil {
+		return r.unevaluated(description, "poll.done", err)
+	} else if !done {
+		return p.running(r, description+": the operation is running")
+	}
+	if p.result != "" {
+		return r.applied(description, r.found, pointer)
+	}
+	return r.applied(description, cmp.Or(r.found, r.header.Get("Location"), find(bytes.NewBuffer(r.body), "/resourceLocation"), acceptedRef), pointer)
+}

@@ -1,0 +1,135 @@
+package downstream
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+)
+
+// input is what expressions see.
+type input = map[string]jq.Value
+
+func (d Request) input(c message.Call) input {
+	steps := make(input, len(c.Results))
+	for name, result := range c.Results {
+		step := input{}
+		if result.Ref != "" {
+			step["ref"] = result.Ref
+		}
+		if value, err := jq.Decode(result.Value); err == nil {
+			step["value"] = value
+		}
+		steps[name] = step
+	}
+	in := input{
+		"id": c.Task, "key": d.Form.write(cmp.Or(c.Key, message.Key(c.Task, c.Step))),
+		"firstCallAt": c.FirstCallAt.UTC().Format(time.RFC3339), "steps": steps,
+	}
+	if payload, err := jq.Decode(c.Payload); err == nil {
+		in["payload"] = payload
+	}
+	return in
+}
+
+// hasExpressions is false for a call that need not decode its payload.
+func (d Request) hasExpressions() bool {
+	return d.url != nil || d.body != nil || d.rules != nil || d.poll != nil ||
+		slices.ContainsFunc(d.headers, func(h header) bool { return len(h.value.exprs) > 0 })
+}
+
+// outgoing is a request without its credentials and trace headers.
+type outgoing struct {
+	method string
+	url    *url.URL
+	header http.Header
+	body   []byte
+}
+
+func baseHeader(userAgent string) http.Header {
+	return http.Header{
+		"Accept":     {"application/json, application/problem+json;q=0.9, */*;q=0.1"},
+		"User-Agent": {userAgent},
+	}
+}
+
+// build returns the same request on every attempt. Its errors may quote the payload.
+func (h *caller) build(ctx context.Context, c message.Call, in input) (r outgoing, err error) {
+	d := &h.declared
+	r = outgoing{method: d.Method, url: h.origin, header: baseHeader(h.userAgent)}
+	if d.url != nil {
+		if r.url, err = d.url.renderURL(ctx, in, escapeURL); err != nil {
+			return r, fmt.Errorf("url: %w", err)
+		}
+	}
+	if r.body, err = d.renderBody(ctx, c, in); err != nil {
+		return r, fmt.Errorf("body: %w", err)
+	}
+	switch d.encoding {
+	case formBody:
+		r.header.Set("Content-Type", "application/x-www-form-urlencoded")
+	case payloadBody, jsonBody:
+		r.header.Set("Content-Type", "application/json")
+	}
+	if d.Keyed && d.Header != "" {
+		r.header.Set(d.Header, d.Form.write(c.Key))
+	}
+	if d.Scheme == Repeatability {
+		r.header.Set(repeatabilityFirstSent, c.FirstCallAt.UTC().Format(http.TimeFormat))
+	}
+	return r, renderHeaders(ctx, d.headers, in, r.header)
+}
+
+// payloadCheck evaluates part of a later request, so that a payload which cannot
+// complete the task fails it before the first call.
+type payloadCheck struct {
+	name string
+	run  func(context.Context, input) error
+}
+
+// payloadChecks covers lookups and the steps after the first, except for the
+// expressions that need an earlier step's result.
+func (d Declared) payloadChecks() (checks []payloadCheck) {
+	add := func(name string, t *template, escape escaper) {
+		if t == nil || len(t.exprs) == 0 {
+			return
+		}
+		t = t.withoutSteps()
+		checks = append(checks, payloadCheck{name, func(ctx context.Context, in input) error {
+			_, err := t.render(ctx, in, escape)
+			return err
+		}})
+	}
+	for i, r := range d.Requests {
+		if r.lookup != nil {
+			add("lookup.url", r.lookup.url, escapeLookup)
+		}
+		if i == 0 {
+			continue
+		}
+		step := "step " + r.Step + ": "
+		add(step+"url", r.url, escapeURL)
+		for _, h := range r.headers {
+			add(step+"header "+h.name, h.value, escapeHeader)
+		}
+		if r.body == nil {
+			continue
+		}
+		for _, source := range jq.Fields(r.body.String()) {
+			if e, err := jq.CompileStrict(source); err == nil && !strings.Contains(source, "steps") {
+				checks = append(checks, payloadCheck{step + "body", func(ctx context.Context, in input) error {
+					_, err := e.Eval(ctx, in)
+					return err
+				}})
+			}
+		}
+	}
+	return checks
+}

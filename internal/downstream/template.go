@@ -1,0 +1,156 @@
+package downstream
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"oneeffect/internal/jq"
+)
+
+// template is text with embedded {{ expressions }}.
+type template struct {
+	source   string   // as written, with standard spacing in expressions
+	literals []string // one before each expression, and one at the end
+	exprs    []*jq.Expr
+}
+
+// template finds the expressions before it substitutes variables, so that a
+// variable's value is never evaluated.
+func (p *parser) template(s scalar) *template {
+	t := &template{}
+	for rest := p.source(s); ; {
+		literal, after, found := strings.Cut(rest, "{{")
+		t.source += literal
+		t.literals = append(t.literals, p.substitute(literal, func(value string) string { return value }))
+		if !found {
+			return t
+		}
+		end := p.expressionEnd(after)
+		if end < 0 {
+			p.errorf(s.line, "{{ has no closing }}")
+			return t
+		}
+		source := strings.TrimSpace(after[:end])
+		t.source += "{{" + jq.Normalize(source) + "}}"
+		t.exprs = append(t.exprs, p.compile(s.line, source, jq.CompileStrict))
+		rest = after[end+2:]
+	}
+}
+
+// expressionEnd returns the index of the first }} that ends a valid expression,
+// which may itself contain }}. If there is none, it returns the first }}, or -1.
+func (p *parser) expressionEnd(text string) int {
+	for i, tries := 0, 0; i < len(text) && tries < 16; i++ {
+		if strings.HasPrefix(text[i:], "}}") {
+			if _, err := jq.Compile(p.substitute(text[:i], escapeJSON)); err == nil {
+				return i
+			}
+			tries++
+		}
+	}
+	return strings.Index(text, "}}")
+}
+
+func (p *parser) substitute(text string, escape func(string) string) string {
+	return variable.ReplaceAllStringFunc(text, func(reference string) string {
+		name := variable.FindStringSubmatch(reference)[1]
+		if secretVariable.MatchString(name) {
+			p.hideVariables(reference)
+		}
+		return escape(p.getenv(name))
+	})
+}
+
+func escapeJSON(text string) string {
+	quoted := jq.Encode(text)
+	return string(quoted[1 : len(quoted)-1])
+}
+
+var stepReference = regexp.MustCompile(`\B\.steps\.(\w+)`)
+
+// compile returns nil after reporting an error.
+func (p *parser) compile(line int, source string, compile func(string) (*jq.Expr, error)) *jq.Expr {
+	e, err := compile(p.substitute(source, escapeJSON))
+	switch {
+	case err != nil && variable.MatchString(source): // the error could quote a variable's value
+		p.errorf(line, `invalid jq expression: %s (a variable that holds text needs quotes: "${NAME}")`, source)
+	case err != nil:
+		p.errorf(line, "%v, in: %s", err, source)
+	}
+	for _, match := range stepReference.FindAllStringSubmatch(source, -1) {
+		if !slices.Contains(p.earlier, match[1]) {
+			p.warnf(line, "%s does not name an earlier step: correct the name or reorder the steps", match[0])
+		}
+	}
+	return e
+}
+
+// condition compiles an optional test of a response.
+func (p *parser) condition(s scalar) *jq.Expr {
+	if !s.present() {
+		return nil
+	}
+	return p.compile(s.line, p.source(s), jq.Compile)
+}
+
+// mentions reports whether an expression has a path that starts with one of the
+// fields, which are separated by |.
+func mentions(source, fields string) bool {
+	return regexp.MustCompile(`\B\.(\[?")?(` + fields + `)\b`).MatchString(source)
+}
+
+// fill returns the text with a placeholder for each expression.
+func (t *template) fill(placeholder string) string { return strings.Join(t.literals, placeholder) }
+
+// escaper makes a value safe at the position that follows the text before it.
+type escaper func(before, value string) (string, error)
+
+func (t *template) render(ctx context.Context, in input, escape escaper) (string, error) {
+	text := t.literals[0]
+	for i, e := range t.exprs {
+		value, err := evalText(ctx, e, in)
+		if err == nil {
+			value, err = escape(text, value)
+		}
+		if err != nil {
+			return "", fmt.Errorf("{{ %s }}: %w", e, err)
+		}
+		text += value + t.literals[i+1]
+	}
+	if len(text) > maxRendered {
+		return "", fmt.Errorf("the text is longer than %d bytes", maxRendered)
+	}
+	return text, nil
+}
+
+// maxRendered limits a URL or a header value.
+const maxRendered = 16 << 10
+
+func evalText(ctx context.Context, e *jq.Expr, in input) (string, error) {
+	v, err := e.Eval(ctx, in)
+	if err != nil {
+		return "", err
+	}
+	text, ok := jq.Text(v)
+	if !ok {
+		return "", fmt.Errorf("the value is %s, but a string, number or boolean is required", jq.TypeOf(v))
+	}
+	return text, nil
+}
+
+// withoutSteps returns a copy in which the expressions that need an earlier step are
+// constants.
+func (t *template) withoutSteps() *template {
+	known := &template{literals: []string{t.literals[0]}}
+	for i, e := range t.exprs {
+		if strings.Contains(e.String(), "steps") {
+			known.literals[len(known.exprs)] += "x" + t.literals[i+1]
+		} else {
+			known.exprs, known.literals = append(known.exprs, e), append(known.literals, t.literals[i+1])
+		}
+	}
+	return known
+}
