@@ -30,7 +30,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		hub := control.New()
-		w := &world{t: t, hub: hub, server: emulator.New(hub, emulator.Options{})}
+		w := &world{t: t, hub: hub, server: emulator.New(hub, emulator.Options{Partitions: 4})}
 		t.Cleanup(func() {
 			hub.Close()
 			if err := w.server.Close(); err != nil {

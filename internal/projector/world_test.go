@@ -40,7 +40,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		hub := control.New()
-		w := &world{t: t, hub: hub, server: emulator.New(hub, emulator.Options{}), log: &strings.Builder{}}
+		w := &world{t: t, hub: hub, server: emulator.New(hub, emulator.Options{Partitions: 4}), log: &strings.Builder{}}
 		t.Cleanup(func() {
 			hub.Close()
 			if err := w.server.Close(); err != nil {

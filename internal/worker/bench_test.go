@@ -53,7 +53,7 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		hub := control.New()
-		server := emulator.New(hub, emulator.Options{})
+		server := emulator.New(hub, emulator.Options{Partitions: 4})
 		defer func() {
 			hub.Close()
 			if err := server.Close(); err != nil {

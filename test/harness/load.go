@@ -80,7 +80,7 @@ func muster(ctx context.Context, bin, dir string) (*crew, error) {
 	if err := errors.Join(os.WriteFile(entities, loadEntities, 0o600), os.WriteFile(c.handlers, loadHandlers, 0o600)); err != nil {
 		return c, fmt.Errorf("write the settings: %w", err)
 	}
-	if err := c.emulator(ctx, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0", "-config="+entities); err != nil {
+	if err := c.emulator(ctx, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-cosmos-partitions=4", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0", "-config="+entities); err != nil {
 		return c, err
 	}
 	c.log, c.rules = &controller{address: c.control}, &controller{address: c.control}

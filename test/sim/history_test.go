@@ -47,11 +47,19 @@ func play(t *testing.T, p plan) (h *history) {
 		h.hub = hub
 		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
 		pl := &player{
-			world: newWorldAt(t, hub, brisk, cosmosemulator.Options{Committed: h.committed}),
+			world: newWorldAt(t, hub, brisk, cosmosemulator.Options{Committed: h.committed, Partitions: 2}),
 			h:     h, start: time.Now(), slots: map[string]*running{}, rules: map[string]string{}, clocks: map[string]*atomic.Int64{},
 		}
 		pl.calls, pl.loggers, pl.clock = h.witness, pl.logger, pl.clockOf
 		pl.problem = func(err error) { pl.wrong("a process ended: " + err.Error()) }
+		split := time.AfterFunc(chaos/2, func() {
+			for _, container := range []string{"claims", "executions"} {
+				if err := pl.store.Split("oneeffect", container, 2); err != nil {
+					pl.wrong(err.Error())
+				}
+			}
+		})
+		defer split.Stop()
 		pl.play()
 	})
 	return h

@@ -201,7 +201,11 @@ func (c *choice) requests() {
 		if c.IntN(8) == 0 {
 			ids = nil
 			var parts []string
-			for i := range 2 + c.IntN(2) {
+			children := 2 + c.IntN(2)
+			if c.large() && len(c.plan.Tasks) < 10 {
+				children += 10
+			}
+			for i := range children {
 				part := fmt.Sprintf("%s:%d", id, i)
 				ids = append(ids, part)
 				parts = append(parts, "{"+c.task(part)+"}")
@@ -225,6 +229,9 @@ func (c *choice) requests() {
 	}
 }
 
+// large selects the plans whose payloads and fan-outs need several documents.
+func (c *choice) large() bool { return c.plan.Seed%8 == 7 }
+
 func (c *choice) task(id string) string {
 	kind := taskTypes[c.IntN(len(taskTypes))]
 	if kind == "letter.print" {
@@ -235,7 +242,11 @@ func (c *choice) task(id string) string {
 	if c.IntN(10) == 0 {
 		fail = fmt.Sprintf(`,"fail":%d`, []int{400, 422, 500, 503}[c.IntN(4)])
 	}
-	return fmt.Sprintf(`"type":%q,"payload":{"for":%q%s}`, kind, id, fail)
+	bulk := ""
+	if c.large() && len(c.plan.Tasks)%3 == 0 {
+		bulk = `,"price":10.50,"text":"` + strings.Repeat("x", 9000) + `"`
+	}
+	return fmt.Sprintf(`"type":%q,"payload":{"for":%q%s%s}`, kind, id, fail, bulk)
 }
 
 func (c *choice) befalls(task string, at time.Duration) {

@@ -119,7 +119,7 @@ type world struct {
 
 // newWorld starts the emulators. Everything ends with the test, before its bubble does.
 func newWorld(t *testing.T, change ...func(*brokeremulator.Config)) *world {
-	return newWorldAt(t, control.New(), diagram, cosmosemulator.Options{}, change...)
+	return newWorldAt(t, control.New(), diagram, cosmosemulator.Options{Partitions: 4}, change...)
 }
 
 var connection = embedded.ConnectionString("bus.example")
