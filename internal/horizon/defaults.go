@@ -16,7 +16,7 @@ func Defaults() Settings {
 		Orchestrator:    defaultOrchestrator(),
 		Projector:       defaultProjector(),
 		Store:           defaultStore(),
-		TaskLife:        Constant("the life of a task", 21*day),
+		TaskLife:        Constant("the task lifetime", 21*day),
 		ExecutionID:     Constant("an execution's id", 96),
 		MessageIDSuffix: Constant("what a MessageID has behind it", 32),
 	}
@@ -108,7 +108,7 @@ func defaultProjector() Projector {
 
 func defaultStore() Store {
 	return Store{
-		Skew:           Constant("the skew of the store's clocks", 4*time.Second),
+		Skew:           Constant("Cosmos DB clock skew", 4*time.Second),
 		KeepExecutions: Is("executions defaultTtl", 90*day),
 		ClaimTTL:       Is("claims defaultTtl", true),
 		InventoryTTL:   Is("inventory defaultTtl", true),

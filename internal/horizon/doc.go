@@ -5,7 +5,7 @@
 //
 // The relations are a table, H1 to H28. A row says what must hold, and what goes
 // wrong otherwise; what is checked, what an operator reads and what stands in
-// docs/guarantees.md are all made of the same row.
+// docs/configuration.md are all made of the same row.
 //
 //	R1  Check finds every relation that does not hold, at once, and says of each
 //	    the numbers on both sides and which settings to change, by the names that

@@ -11,11 +11,11 @@ import (
 	"oneeffect/emulator/servicebus"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the generated section of docs/guarantees.md anew")
+var rewrite = flag.Bool("rewrite", false, "write the generated section of docs/configuration.md anew")
 
-// The section of docs/guarantees.md that is generated stands between these lines.
+// The section of docs/configuration.md that is generated stands between these lines.
 const (
-	document = "../../docs/guarantees.md"
+	document = "../../docs/configuration.md"
 	begin    = "<!-- begin: horizon, made by: go test ./internal/horizon -run Document -rewrite -->\n"
 	end      = "<!-- end: horizon -->\n"
 )

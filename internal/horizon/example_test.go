@@ -18,8 +18,8 @@ func ExampleCheck() {
 		fmt.Println("remedy:", v.Remedy)
 	}
 	// Output:
-	// H11: a claim is forgotten while a message of it lives: a second effect
+	// H11: a claim can expire before its message, which risks a second effect
 	// remedy: lower -max-attempts or keyed retry.backoff; or raise -keep
-	// H11: a claim is forgotten while a message of it lives: a second effect
+	// H11: a claim can expire before its message, which risks a second effect
 	// remedy: lower -max-attempts; or raise -keep
 }

@@ -6,37 +6,28 @@ import (
 	"strings"
 )
 
-// markdown is the table as people read it: every relation with its formula, the
-// numbers of the defaults, what goes wrong and what to change. It is made of the
-// clauses that Check decides by.
+// markdown returns the constraints as a table, built from the clauses that Check evaluates.
 func markdown() string {
 	var out strings.Builder
 	all := clauses(Defaults())
-	out.WriteString("| | what must hold | as a formula | by default | else | remedy |\n|---|---|---|---|---|---|\n")
+	out.WriteString("| ID | Rule | Formula |\n|---|---|---|\n")
 	for _, r := range Relations() {
-		var formulas, numbers, reasons, remedies []string
+		var formulas []string
 		for _, c := range all {
-			if c.relation != r.Name {
-				continue
-			}
-			if !slices.Contains(formulas, c.formula()) {
+			if c.relation == r.Name && c.advisory {
+				formulas = append(formulas, c.formula()+" (advisory)")
+			} else if c.relation == r.Name {
 				formulas = append(formulas, c.formula())
-				numbers = append(numbers, c.numbers())
-			}
-			reasons = append(reasons, c.otherwise)
-			if remedy := c.remedy(func(l lever) string { return l.symbol }); remedy != "" {
-				remedies = append(remedies, remedy)
 			}
 		}
-		fmt.Fprintf(&out, "| %s | %s | %s | %s | %s | %s |\n", r.Name, r.Words,
-			strings.Join(formulas, "<br>"), strings.Join(numbers, "<br>"), strings.Join(distinct(reasons), "; "), strings.Join(distinct(remedies), "<br>"))
+		fmt.Fprintf(&out, "| %s | %s | %s |\n", r.Name, r.Words, strings.Join(distinct(formulas), "<br>"))
 	}
-	out.WriteString("\n| symbol | is |\n|---|---|\n")
+	out.WriteString("\n| Symbol | Meaning |\n|---|---|\n")
 	for _, s := range symbols(all) {
 		fmt.Fprintf(&out, "| %s | %s |\n", s.sign, s.meaning)
 	}
-	fmt.Fprintf(&out, "| ρ | how far a clock runs wrong at most: %d of a million |\n", Drift)
-	fmt.Fprintf(&out, "| T_sched | how long a process that could run may have to wait: %s |\n", short(Stall))
+	fmt.Fprintf(&out, "| ρ | maximum clock drift: %d ppm |\n", Drift)
+	fmt.Fprintf(&out, "| T_sched | maximum scheduling delay: %s |\n", short(Stall))
 	return out.String()
 }
 
@@ -52,14 +43,4 @@ func symbols(all []clause) []symbol {
 		}
 	}
 	return found
-}
-
-func (c clause) numbers() string {
-	switch {
-	case !c.applies:
-		return "–"
-	case c.op == equal:
-		return c.left.brief()
-	}
-	return c.left.brief() + " " + c.op.sign() + " " + c.right.brief()
 }

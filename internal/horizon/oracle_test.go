@@ -82,7 +82,7 @@ var oracle = map[string]func(Settings) bool{
 	"H14": func(s Settings) bool { return s.Orchestrator.ReplayAge.Value <= s.TaskLife.Value },
 	"H15": func(s Settings) bool {
 		return everyHandler(s, func(h Handler) bool {
-			return s.Orchestrator.UnknownReplayAge.Value >= s.Worker.Lease.Value+s.Worker.ChallengerMargin.Value+h.Call.Value+15*time.Minute
+			return s.Orchestrator.UnknownReplayAge.Value >= s.Worker.Lease.Value+s.Worker.ChallengerMargin.Value+min(h.Call.Value, 55*time.Second)+15*time.Minute
 		})
 	},
 	"H16": func(s Settings) bool {

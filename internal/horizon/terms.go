@@ -39,38 +39,38 @@ func termsOf(s Settings) terms {
 		window:      setting("D", "duplicate detection window of the queue", "", s.Tasks.DuplicateWindow),
 
 		eventLock:     setting("L_ev", "lock of the subscription to task events", "", s.Events.Lock),
-		eventDelivery: setting("N_ev", "its max delivery count", "", s.Events.MaxDelivery),
+		eventDelivery: setting("N_ev", "max delivery count of the events subscription", "", s.Events.MaxDelivery),
 		eventTTL:      setting("T_ev", "time to live of a task event", "", s.Events.TTL),
 
 		lease:            setting("ℓ", "lease of a claim", "", w.Lease),
 		renewal:          setting("R", "time between two renewals of a lease", "", w.Renewal),
-		ownerMargin:      setting("m_o", "an owner stops trusting its lease so long before it ends", "", w.OwnerMargin),
-		challengerMargin: setting("m_s", "another waits so long after it ended", "", w.ChallengerMargin),
-		busy:             setting("w_b", "how long a delivery waits in the worker for a lease to end", "", w.BusyWait),
-		buffered:         setting("w_l", "how long a message waits in the worker for a free slot", "", w.Buffered),
-		publish:          setting("T_p", "budget of publishing one event", "", w.PublishTimeout),
-		keyMargin:        setting("m_k", "a downstream's key window is taken to end so much earlier", "", w.KeyMargin),
-		keep:             setting("T_c", "how long a claim is kept after its last write", "", w.Keep),
+		ownerMargin:      setting("m_o", "owner margin", "", w.OwnerMargin),
+		challengerMargin: setting("m_s", "challenger margin", "", w.ChallengerMargin),
+		busy:             setting("w_b", "busy wait", "", w.BusyWait),
+		buffered:         setting("w_l", "wait for a free handler", "", w.Buffered),
+		publish:          setting("T_p", "publish timeout", "", w.PublishTimeout),
+		keyMargin:        setting("m_k", "key margin", "", w.KeyMargin),
+		keep:             setting("T_c", "claim retention", "", w.Keep),
 		attempts:         setting("A", "starts of one task", "", w.MaxAttempts),
-		store:            setting("T_w", "one operation of the store, its retries included", "the worker", w.StoreTimeout),
-		settle:           setting("T_s", "bound of settling one message", "the worker", w.SettleTimeout),
-		grace:            setting("G", "from SIGTERM to the end of a process", "the worker", w.Grace),
-		taskLife:         setting("H_msg", "life of a task, from its creation to notAfter", "", s.TaskLife),
+		store:            setting("T_w", "Cosmos DB operation timeout", "the worker", w.StoreTimeout),
+		settle:           setting("T_s", "settle timeout", "the worker", w.SettleTimeout),
+		grace:            setting("G", "grace period", "the worker", w.Grace),
+		taskLife:         setting("H_msg", "task lifetime, from its creation to notAfter", "", s.TaskLife),
 
-		send:            setting("T_send", "sending one task, its retries included", "", o.SendTimeout),
-		relayAge:        setting("T_relay", "age from which on the relay takes an outbox entry", "", o.RelayAge),
+		send:            setting("T_send", "send timeout", "", o.SendTimeout),
+		relayAge:        setting("T_relay", "relay age", "", o.RelayAge),
 		relayPeriod:     setting("P_relay", "time between two rounds of the relay", "", o.RelayPeriod),
-		reconcileAge:    setting("X", "age from which on the reconciler takes an execution", "", o.ReconcileAge),
+		reconcileAge:    setting("X", "reconcile age", "", o.ReconcileAge),
 		reconcilePeriod: setting("P", "time between two rounds of the reconciler", "", o.ReconcilePeriod),
-		reconcileBudget: setting("T_x", "bound of one round of the reconciler", "", o.ReconcileBudget),
+		reconcileBudget: setting("T_x", "timeout of a reconciler round", "", o.ReconcileBudget),
 		firstRedispatch: setting("X_1", "age at which a task is first sent again", "", o.FirstRedispatch),
 		replayAge:       setting("A_dl", "age up to which a dead letter may be replayed", "", o.ReplayAge),
-		unknownAge:      setting("A_u", "age from which on a dead letter of unknown outcome may be replayed", "", o.UnknownReplayAge),
-		outage:          setting("Y", "outage of the store that is tolerated", "", o.Outage),
+		unknownAge:      setting("A_u", "delay before an unknown outcome may be replayed", "", o.UnknownReplayAge),
+		outage:          setting("Y", "tolerated Cosmos DB outage", "", o.Outage),
 		reconciler:      setting("the reconciler", "whether the orchestrator reads the claims of old executions", "", o.Reconciler),
-		official:        setting("the official emulator", "whether the entities are its", "", s.Official),
-		keepExecutions:  setting("T_e", "how long an execution is kept after its last write", "", s.Store.KeepExecutions),
-		keepReceipts:    setting("T_r", "how long a receipt is kept", "", s.Projector.KeepReceipts),
+		official:        setting("the official emulator", "whether the namespace is Microsoft's emulator", "", s.Official),
+		keepExecutions:  setting("T_e", "execution retention", "", s.Store.KeepExecutions),
+		keepReceipts:    setting("T_r", "receipt retention", "", s.Projector.KeepReceipts),
 	}
 	t.takeover = longer(t.lock, t.lease.plus(t.challengerMargin))
 	t.handlers, t.processes, t.entities = handlersOf(t), processesOf(s), entitiesOf(s)
@@ -97,18 +97,18 @@ func handlersOf(t terms) []handler {
 	for i, d := range declared {
 		h := handler{
 			keyed:   d.Keyed,
-			call:    setting("T_call", "one call of the downstream", "the handlers", d.Call),
-			window:  setting("W_k", "how long the downstream remembers a key", "the handlers", d.KeyWindow),
-			answers: setting("a", "calls of one run that may end unknown", "the handlers", d.Attempts),
+			call:    setting("T_call", "call timeout", "the handlers", d.Call),
+			window:  setting("W_k", "key window", "the handlers", d.KeyWindow),
+			answers: setting("a", "attempts with an unknown outcome", "the handlers", d.Attempts),
 			backoff: setting("B", "longest wait between two calls", "the handlers", d.BackoffMax),
 		}
 		calls := setting("k", "calls of one attempt, one for each step", "the handlers", d.Calls)
-		h.result = sized("V", "bytes of a reply that are kept", "the handlers", d.Result).times(calls)
+		h.result = sized("V", "stored result size", "the handlers", d.Result).times(calls)
 		h.attempt = t.store.plus(h.call.plus(t.store).times(calls)).
 			as("T_h", "one attempt, from the claim to the result in it", "an attempt", h.call, t.store)
 		// Every start dies at its end, waits for lock and lease to run out, and backs off.
 		h.story = h.attempt.plus(t.publish).plus(t.takeover).plus(t.busy).plus(h.backoff).times(t.attempts).
-			as("S", "the longest automatic story", "the longest story of "+cmp.Or(d.Type, "a task"), t.attempts, h.backoff)
+			as("S", "longest automatic retry period", "the longest retry period of "+cmp.Or(d.Type, "a task"), t.attempts, h.backoff)
 		all[i] = h
 	}
 	return all
@@ -134,7 +134,7 @@ func processesOf(s Settings) []process {
 			renewal:       setting("r", "time between two renewals of a message's lock", p.owner, p.is.LockRenewal),
 			grace:         setting("G", "", p.owner, p.is.Grace),
 			preStop:       setting("preStop", "how long a container waits before SIGTERM", p.owner, p.is.PreStop),
-			term:          setting("T_term", "terminationGracePeriodSeconds: from there to SIGKILL", p.owner, p.is.Termination),
+			term:          setting("T_term", "terminationGracePeriodSeconds: time until SIGKILL", p.owner, p.is.Termination),
 			containerApps: setting("Container Apps", "whether a process runs there", p.owner, p.is.ContainerApps),
 		})
 	}
@@ -157,7 +157,7 @@ func entitiesOf(s Settings) []entity {
 			lock:        setting("L", "", e.owner, e.is.Lock),
 			maxDelivery: setting("N", "", e.owner, e.is.MaxDelivery),
 			ttl:         setting("Q", "", e.owner, e.is.TTL),
-			deadLetter:  setting("DeadLetteringOnMessageExpiration", "what expires becomes a dead letter", e.owner, e.is.DeadLetter),
+			deadLetter:  setting("DeadLetteringOnMessageExpiration", "expired messages are dead-lettered", e.owner, e.is.DeadLetter),
 		})
 	}
 	return all
