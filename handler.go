@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"reflect"
 	"slices"
+	"sync/atomic"
 
 	"oneeffect/internal/message"
 )
@@ -31,6 +33,7 @@ type step struct {
 	message.Step
 	call, lookup func(context.Context, message.Call) message.Outcome
 	health       func(context.Context) error
+	unreachable  atomic.Pointer[string] // the address that the last at-most-once call could not connect to
 	err          error
 }
 
@@ -59,7 +62,7 @@ func newStep[P, R any](w *Worker, name string, idempotency Idempotency, fn func(
 			}
 		}
 		if !s.Keyed {
-			ctx = context.WithValue(ctx, atMostOnceKey{}, true)
+			ctx = context.WithValue(ctx, atMostOnceKey{}, s)
 		}
 		result, err := fn(ctx, t)
 		if err != nil {
@@ -170,14 +173,23 @@ func (h *handler) Lookup(ctx context.Context, c message.Call) message.Outcome {
 	return h.step(c.Step).lookup(ctx, c)
 }
 
-func (h *handler) Probe(ctx context.Context, name string, _ message.FailureClass) (err error) {
+func (h *handler) Probe(ctx context.Context, name string, after message.FailureClass) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the health check panicked: %v", p)
 		}
 	}()
-	if check := h.step(name).health; check != nil {
-		return check(ctx)
+	s := h.step(name)
+	if s.health != nil {
+		return s.health(ctx)
 	}
-	return message.ErrNoProbe
+	address := s.unreachable.Load()
+	if address == nil || after != message.FailureConnection {
+		return message.ErrNoProbe
+	}
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", *address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }

@@ -45,6 +45,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	cfg.Override(ctx)
 	deps, err := w.cfg.deps(ctx, cfg.ID)
 	if err != nil {
 		return err

@@ -1,0 +1,88 @@
+package oneeffect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+func TestConfig_FieldsOverrideFlagsAndVariables(t *testing.T) {
+	t.Setenv("ONEEFFECT_WORKER_QUEUE", "orders")
+	t.Setenv("ONEEFFECT_WORKER_SLOTS", "3")
+	t.Setenv("ONEEFFECT_WORKER_LEASE", "45s")
+	c, err := ConfigFromArgs([]string{"-slots=4", "-probes=127.0.0.1:0"})
+	if err != nil || c.Queue != "orders" || c.Concurrency != 4 {
+		t.Fatalf("config = %+v, %v", c, err)
+	}
+	c.Queue, c.Concurrency, c.ProbeAddress = "other", 0, ""
+	if s := c.service(); s.Queue != "other" || s.Slots != 8 || s.Probes != "" || s.HandlersFile != "" || s.Lease != 45*time.Second {
+		t.Errorf("service config = %+v", s)
+	}
+	t.Setenv("ONEEFFECT_WORKER_SLOT", "3")
+	if _, err := ConfigFromEnv(); err == nil {
+		t.Error("a misspelt variable was accepted")
+	}
+}
+
+func TestConfig_ZeroValueNamesWhatIsMissing(t *testing.T) {
+	err := NewWorker(Config{}).Run(t.Context())
+	for _, want := range []string{"SERVICEBUS_CONNECTION_STRING", "-cosmos-endpoint", "no handlers"} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("error = %v, want %q", err, want)
+		}
+	}
+}
+
+func TestOptions_StepsInheritFromTheirTask(t *testing.T) {
+	w, down := NewWorker(Config{}), errors.New("down")
+	fn := func(context.Context, Task[int]) (int, error) { return 0, nil }
+	steps := HandleSteps[int](w, "t", WithVersion("1"), WithTimeout(time.Minute))
+	AddStep(steps, "a", Idempotent(time.Hour), fn)
+	AddStep(steps, "b", AtMostOnce(), fn, WithVersion("2"), WithHealthCheck(func(context.Context) error { return down }))
+	h := w.handlers[0]
+	if err := h.declare(); err != nil {
+		t.Fatal(err)
+	}
+	d := h.Declaration()
+	if a, b := d.Steps[0], d.Steps[1]; a.Plan == "" || a.Plan == b.Plan || b.Timeout != time.Minute || d.Attempts != 8 {
+		t.Errorf("declaration = %+v", d)
+	}
+	if a, b := h.Probe(t.Context(), "a", ""), h.Probe(t.Context(), "b", ""); !errors.Is(a, message.ErrNoProbe) || !errors.Is(b, down) {
+		t.Errorf("probes = %v, %v", a, b)
+	}
+}
+
+func TestHTTPClient_AtMostOnceNeverReusesAConnection(t *testing.T) {
+	var peers sync.Map
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if _, reused := peers.LoadOrStore(r.RemoteAddr, true); reused {
+			t.Error("a connection was reused")
+		}
+	}))
+	defer server.Close()
+	s := newStep(NewWorker(Config{}), "", AtMostOnce(), func(ctx context.Context, t Task[int]) (int, error) {
+		return PostJSON[int](ctx, t, server.URL, t.Payload)
+	}, options{})
+	call := message.Call{Payload: []byte("1")}
+	for range 3 {
+		if o := s.call(t.Context(), call); o.Effect != message.EffectApplied {
+			t.Errorf("outcome = %+v", o)
+		}
+	}
+	server.Close()
+	if o := s.call(t.Context(), call); o.Effect != message.EffectNotApplied || o.Class != message.FailureConnection {
+		t.Errorf("outcome of a refused connection = %+v", o)
+	}
+	h := &handler{steps: []*step{s}}
+	if err := h.Probe(t.Context(), "", message.FailureConnection); !strings.Contains(fmt.Sprint(err), server.Listener.Addr().String()) {
+		t.Errorf("probe = %v, want a failure to connect to the same server", err)
+	}
+}

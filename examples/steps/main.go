@@ -1,0 +1,26 @@
+// Command steps charges a customer and then prints a letter. See handler.go.
+package main
+
+import (
+	"context"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"oneeffect"
+)
+
+func main() {
+	cfg, err := oneeffect.ConfigFromEnv()
+	if err != nil {
+		log.Fatal(err)
+	}
+	w := oneeffect.NewWorker(cfg)
+	register(w)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := w.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+}

@@ -1,0 +1,19 @@
+package oneeffecttest
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+)
+
+func TestCrashTest_PassesOneCall(t *testing.T) { CrashTest(t, oneCall(idempotent, post, false)) }
+
+// BenchmarkCrashTest measures the whole crash test of a one-call handler. It starts a
+// process for each run, because virtual time needs a *testing.T.
+func BenchmarkCrashTest(b *testing.B) {
+	for b.Loop() {
+		if out, err := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^TestCrashTest_PassesOneCall$").CombinedOutput(); err != nil {
+			b.Fatalf("%v\n%s", err, out)
+		}
+	}
+}

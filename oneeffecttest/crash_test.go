@@ -1,0 +1,210 @@
+package oneeffecttest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect"
+)
+
+type (
+	task        = oneeffect.Task[string]
+	created     struct{ ID string }
+	handlerFunc = func(context.Context, task) (created, error)
+)
+
+var idempotent = oneeffect.Idempotent(24 * time.Hour)
+
+func post(ctx context.Context, t task) (created, error) {
+	return oneeffect.PostJSON[created](ctx, t, "https://api.example/things", t.Payload)
+}
+
+func oneCall(idempotency oneeffect.Idempotency, fn handlerFunc, ignoreKeys bool) func(*testing.T) Scenario {
+	return func(*testing.T) Scenario {
+		api := &FakeAPI{IgnoreKeys: ignoreKeys}
+		return Scenario{
+			Register: func(w *oneeffect.Worker) { oneeffect.Handle(w, "t", idempotency, fn) },
+			Type:     "t", Payload: "a", Downstream: api, Effects: api.Effects,
+		}
+	}
+}
+
+// firstReport runs a crash test until a case fails, and returns that case's report.
+func firstReport(t *testing.T, c crashTest, cases string) (report string) {
+	c.report = func(_ *testing.T, text string) { report = text }
+	clean, _ := c.trial(t, fault{}, nil)
+	for _, f := range faults(clean) {
+		if report == "" && regexp.MustCompile(cases).MatchString(f.name) {
+			t.Run(f.name, func(t *testing.T) { c.trial(t, f, clean) })
+		}
+	}
+	return report
+}
+
+func TestCrashTest_CatchesFaultyHandlers(t *testing.T) {
+	t.Parallel()
+	for cause, scenario := range map[string]func(*testing.T) Scenario{
+		"the key changes between attempts": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {
+			t.IdempotencyKey = rand.Text()
+			return post(ctx, t)
+		}, false),
+		"the key is not sent": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {
+			t.IdempotencyKey = ""
+			return post(ctx, t)
+		}, false),
+		"the request changes between attempts": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {
+			t.Payload += time.Now().Format(time.RFC3339)
+			return post(ctx, t)
+		}, false),
+		"the handler makes two calls under one key": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {
+			if _, err := post(ctx, t); err != nil {
+				return created{}, err
+			}
+			return post(ctx, t)
+		}, false),
+		"the downstream ignores the key": oneCall(idempotent, post, true),
+		"the handler returns Permanent": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {
+			result, err := post(ctx, t)
+			if errors.Is(err, context.DeadlineExceeded) {
+				err = oneeffect.Permanent(err)
+			}
+			return result, err
+		}, false),
+		"an at-most-once handler retries": oneCall(oneeffect.AtMostOnce(), func(ctx context.Context, t task) (created, error) {
+			if result, err := post(ctx, t); err == nil {
+				return result, nil
+			}
+			return post(ctx, t)
+		}, true),
+		"the handler ignores an error": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {
+			result, _ := post(ctx, t)
+			return result, nil
+		}, false),
+	} {
+		t.Run(cause, func(t *testing.T) {
+			report := firstReport(t, crashTest{scenario: scenario}, "downstream")
+			t.Log(report)
+			for _, want := range []string{"Likely cause: " + cause, "create claims", "go test -run '^TestCrashTest_CatchesFaultyHandlers$/^"} {
+				if !strings.Contains(report, want) {
+					t.Errorf("the report does not contain %q", want)
+				}
+			}
+		})
+	}
+}
+
+func TestCrashTest_FindsEveryBoundary(t *testing.T) {
+	clean, _ := crashTest{scenario: oneCall(idempotent, post, false), report: fail}.trial(t, fault{}, nil)
+	var got []string
+	for _, f := range faults(clean) {
+		if boundary, ok := strings.CutSuffix(f.name, "/stall"); ok {
+			got = append(got, boundary)
+		}
+	}
+	if want := []string{"1_cosmos_create", "2_downstream_call", "3_cosmos_replace", "4_servicebus_send", "5_servicebus_complete"}; !slices.Equal(got, want) {
+		t.Errorf("boundaries = %v, want %v", got, want)
+	}
+}
+
+func TestCrashTest_PassesStepsWithLookup(t *testing.T) {
+	t.Parallel()
+	CrashTest(t, func(*testing.T) Scenario {
+		api := &FakeAPI{}
+		return Scenario{Type: "t", Payload: "a", Downstream: api, Effects: api.Effects, WantEffects: 2, Register: func(w *oneeffect.Worker) {
+			steps := oneeffect.HandleSteps[string](w, "t")
+			oneeffect.AddStep(steps, "first", idempotent, post)
+			oneeffect.AddStep(steps, "second", oneeffect.AtMostOnce(), post, oneeffect.WithLookup(func(context.Context, task) (created, bool, error) {
+				return created{ID: "2"}, api.Effects() == 2, nil
+			}))
+		}}
+	})
+}
+
+func TestCrashTest_PassesYAMLOnASubscription(t *testing.T) {
+	t.Parallel()
+	CrashTest(t, func(*testing.T) Scenario {
+		api := &FakeAPI{}
+		return Scenario{Messages: []Message{{Body: `{"id":7}`, Subject: "t"}}, Downstream: api, Effects: api.Effects, Config: oneeffect.Config{
+			Format: oneeffect.FormatJSON, Key: ".body.id", Topic: "shop", Subscription: "shipping", RetryQueue: "retries",
+			HandlersYAML: []byte(`[{type: t, request: {url: "https://api.example/things"}, idempotency: {honoured: true}, auth: "entra:api://things/.default"}]`),
+		}}
+	})
+}
+
+func projection(ordered bool, apply func(state, event string) (string, error)) func(*testing.T) Scenario {
+	return func(*testing.T) Scenario {
+		return Scenario{Messages: []Message{{Body: `"a"`}, {Body: `"b"`}}, Ordered: ordered, Register: func(w *oneeffect.Worker) {
+			oneeffect.Project(w, oneeffect.Projection[string]{
+				Container: "words", PartitionKeyPath: "/word",
+				PartitionKey: func(string) string { return "w" }, EventKey: func(e string) string { return e },
+			}, apply)
+		}}
+	}
+}
+
+func TestCrashTest_Projections(t *testing.T) {
+	t.Parallel()
+	concatenate := func(state, event string) (string, error) { return state + event, nil }
+	t.Run("ordered", func(t *testing.T) { CrashTest(t, projection(true, concatenate)) })
+	t.Run("depends on order", func(t *testing.T) {
+		report := firstReport(t, crashTest{scenario: projection(false, concatenate)}, "reorder")
+		if !strings.Contains(report, `state="ba"`) || !strings.Contains(report, "depends on the order") {
+			t.Errorf("report:\n%s", report)
+		}
+	})
+}
+
+// overSockets calls a loopback server with a client that the test kit cannot see.
+func overSockets(ignoreKeys bool) func(*testing.T) Scenario {
+	return func(t *testing.T) Scenario {
+		api := &FakeAPI{IgnoreKeys: ignoreKeys}
+		server := httptest.NewServer(api)
+		t.Cleanup(server.Close)
+		return Scenario{Type: "t", Payload: "a", Effects: api.Effects, Register: func(w *oneeffect.Worker) {
+			oneeffect.Handle(w, "t", idempotent, func(ctx context.Context, t task) (created, error) {
+				t.HTTPClient = &http.Client{Transport: server.Client().Transport}
+				return oneeffect.PostJSON[created](ctx, t, server.URL, t.Payload)
+			})
+		}}
+	}
+}
+
+func TestCrashTest_RealTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits in real time")
+	}
+	t.Parallel()
+	for _, ignoreKeys := range []bool{false, true} {
+		report := firstReport(t, crashTest{scenario: overSockets(ignoreKeys), realTime: true}, "replace/crash_before")
+		if ignoreKeys && !strings.Contains(report, "applied 2 effects") || !ignoreKeys && report != "" {
+			t.Errorf("ignoreKeys %v: report:\n%s", ignoreKeys, report)
+		}
+	}
+}
+
+func TestCrashTest_ExplainsASocketInVirtualTime(t *testing.T) {
+	const child = "SOCKET_IN_VIRTUAL_TIME"
+	if os.Getenv(child) != "" {
+		CrashTest(t, overSockets(false))
+		return
+	}
+	if testing.Short() {
+		t.Skip("waits in real time")
+	}
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+runPattern(t.Name()), "-test.timeout=1m")
+	cmd.Env = append(os.Environ(), child+"=1")
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "use RunRealTime or CrashTestRealTime") {
+		t.Errorf("error %v, output:\n%.2000s", err, out)
+	}
+}

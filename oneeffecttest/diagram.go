@@ -1,0 +1,52 @@
+package oneeffecttest
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"oneeffect/internal/diagram"
+	"oneeffect/internal/message"
+)
+
+const maxArrows = 80
+
+// draw returns the sequence diagram of a run, from the emulators' event log.
+func draw(o *observation, f fault) string {
+	d := diagram.Diagram{ExecutionID: cmp.Or(f.name, "no fault"), Type: o.scenario.Type, Lifelines: []diagram.Lifeline{
+		{Name: "Service Bus", Kind: diagram.Broker},
+		{Name: "worker-1", Kind: diagram.Worker},
+		{Name: "worker-2", Kind: diagram.Worker},
+		{Name: "Cosmos DB", Kind: diagram.Claims},
+		{Name: "downstream", Kind: diagram.Downstream},
+	}}
+	column := map[string]int{"servicebus": 0, "worker-1": 1, "worker-2": 2, "cosmos": 3, "downstream": 4}
+	for _, e := range o.events {
+		a := diagram.Arrow{Number: len(d.Arrows) + 1, From: column[e.Client], To: column[e.Service], At: e.At}
+		match, isOperation := operation(e)
+		switch {
+		case !strings.HasPrefix(e.Client, "worker-"):
+			continue
+		case e.Kind == "delivered":
+			a.From, a.To, a.Reply, a.Label = a.To, a.From, true, "deliver "+e.Key
+		case e.Kind == "rule-reached":
+			a.To, a.Mark, a.Label = a.From, diagram.Crash, f.label
+		case e.Kind == "dead-lettered":
+			a.Mark, a.Label = diagram.Failure, "dead-letter: "+e.Reason
+		case !isOperation:
+			continue
+		case e.Kind == "call":
+			a.Label = fmt.Sprintf("%s %s, key %s: %d", e.Method, e.Path, cmp.Or(e.Key, "none"), e.Status)
+		case e.Kind == "request":
+			a.Label = fmt.Sprintf("%s: %d", strings.TrimRight(e.Operation+" "+e.Entity+" "+e.BodyStatus, " ,"), e.Status)
+		default:
+			a.Label = match.Operation
+		}
+		if len(d.Arrows) == maxArrows {
+			return diagram.Text(d, 0) + "(later operations are omitted)\n"
+		}
+		a.Label = message.Clip(a.Label, 110)
+		d.Arrows = append(d.Arrows, a)
+	}
+	return diagram.Text(d, 0)
+}

@@ -1,0 +1,64 @@
+package oneeffecttest
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+)
+
+// FakeAPI is a downstream on which every request creates a resource and gets a response
+// such as {"id":"1"}. A repeated idempotency key returns the first resource, or 422 if the
+// request differs. The zero value is ready to use.
+//
+// A test that passes against FakeAPI does not show that the real API honours keys.
+type FakeAPI struct {
+	KeyHeader  string // default "Idempotency-Key"
+	IgnoreKeys bool   // create a resource for every request
+
+	mu      sync.Mutex
+	effects int
+	byKey   map[string]resource
+}
+
+type resource struct {
+	id      int
+	request string
+}
+
+// ServeHTTP implements [http.Handler].
+func (f *FakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	key := r.Header.Get(cmp.Or(f.KeyHeader, "Idempotency-Key"))
+	request := fmt.Sprintln(r.Method, r.URL, string(body))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	created, repeated := f.byKey[key]
+	switch {
+	case !repeated || key == "" || f.IgnoreKeys:
+		if f.byKey == nil {
+			f.byKey = map[string]resource{}
+		}
+		f.effects++
+		created = resource{id: f.effects, request: request}
+		f.byKey[key] = created
+	case created.request != request:
+		http.Error(w, "the idempotency key was used for a different request", http.StatusUnprocessableEntity)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusCreated)
+	fmt.Fprintf(w, `{"id":"%d"}`, created.id)
+}
+
+// Effects returns the number of resources created.
+func (f *FakeAPI) Effects() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.effects
+}

@@ -1,0 +1,126 @@
+package oneeffecttest
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/embedded"
+)
+
+// Message is a message from another system, for a standalone worker or a projection.
+type Message struct {
+	Body          string
+	MessageID     string // default: a new one
+	Subject       string
+	ContentType   string
+	CorrelationID string
+	SessionID     string // visible to key expressions; the test's entities have no sessions
+	Properties    map[string]any
+}
+
+// DeadLetter is a message in a dead-letter queue.
+type DeadLetter struct{ Body, Reason, Description string }
+
+// entity is a queue, or a topic with one of its subscriptions.
+type entity struct{ name, subscription string }
+
+// declareEntities returns the namespace that the configuration needs.
+func (s *System) declareEntities() broker.Config {
+	cfg := s.options.Config
+	namespace := embedded.Entities{Lock: cfg.LockDuration}
+	namespace.AddQueue(s.names.QueueName(), false)
+	namespace.AddSubscription(s.names.EventsTopicName(), s.names.EventsSubscriptionName())
+	s.entities = []entity{{name: s.names.QueueName()}}
+	if cfg.Topic != "" && cfg.Subscription != "" {
+		namespace.AddSubscription(cfg.Topic, cfg.Subscription)
+		s.entities = []entity{{name: cfg.Topic, subscription: cfg.Subscription}}
+	}
+	if cfg.RetryQueue != "" {
+		namespace.AddQueue(cfg.RetryQueue, false)
+		s.entities = append(s.entities, entity{name: cfg.RetryQueue})
+	}
+	return namespace.Config
+}
+
+// Send sends messages to the worker's queue or topic.
+func (s *System) Send(messages ...Message) {
+	s.t.Helper()
+	sender, err := s.bus.NewSender(s.entities[0].name, nil)
+	s.must(err)
+	for _, m := range messages {
+		s.sent++
+		s.must(sender.SendMessage(s.ctx, &azservicebus.Message{
+			Body: []byte(m.Body), MessageID: new(cmp.Or(m.MessageID, fmt.Sprint("sent-", s.sent))), ApplicationProperties: m.Properties,
+			Subject: optional(m.Subject), ContentType: optional(m.ContentType), CorrelationID: optional(m.CorrelationID), SessionID: optional(m.SessionID),
+		}, nil))
+	}
+	s.must(sender.Close(s.ctx))
+}
+
+// Drain waits until every message, including scheduled retries, has been completed or
+// dead-lettered.
+func (s *System) Drain() {
+	s.t.Helper()
+	if !s.await(s.drained) {
+		s.must(fmt.Errorf("messages are still waiting after %v: see the warnings below, or raise Options.Timeout", s.options.Timeout))
+	}
+}
+
+// drained checks the entities in flow order. A worker sends a retry or an event before it
+// settles the original, so no message can slip between two checks.
+func (s *System) drained() bool {
+	s.t.Helper()
+	return !slices.ContainsFunc(s.entities, func(e entity) bool { return len(s.peek(e, 0, 1)) > 0 })
+}
+
+// DeadLetters returns the messages in the dead-letter queues.
+func (s *System) DeadLetters() (letters []DeadLetter) {
+	s.t.Helper()
+	for _, e := range s.entities {
+		for _, m := range s.peek(e, azservicebus.SubQueueDeadLetter, math.MaxInt) {
+			letters = append(letters, DeadLetter{Body: string(m.Body), Reason: text(m.DeadLetterReason), Description: text(m.DeadLetterErrorDescription)})
+		}
+	}
+	return letters
+}
+
+func (s *System) peek(e entity, sub azservicebus.SubQueue, limit int) (all []*azservicebus.ReceivedMessage) {
+	s.t.Helper()
+	var receiver *azservicebus.Receiver
+	var err error
+	if options := (&azservicebus.ReceiverOptions{SubQueue: sub}); e.subscription == "" {
+		receiver, err = s.bus.NewReceiverForQueue(e.name, options)
+	} else {
+		receiver, err = s.bus.NewReceiverForSubscription(e.name, e.subscription, options)
+	}
+	s.must(err)
+	for len(all) < limit {
+		page, err := receiver.PeekMessages(s.ctx, min(limit-len(all), 100), nil)
+		s.must(err)
+		if len(page) == 0 {
+			break
+		}
+		all = append(all, page...)
+	}
+	s.must(receiver.Close(s.ctx))
+	return all
+}
+
+func optional(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}

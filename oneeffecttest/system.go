@@ -1,0 +1,242 @@
+package oneeffecttest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect"
+	"oneeffect/emulator/control"
+	"oneeffect/emulator/cosmos"
+	"oneeffect/emulator/servicebus"
+	"oneeffect/internal/embedded"
+	"oneeffect/internal/horizon"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/service/workersvc"
+)
+
+// Options describe the system under test.
+type Options struct {
+	// Register adds Go handlers and projections. It is called for every worker.
+	Register func(*oneeffect.Worker)
+	// Config selects YAML handlers, the message format and other settings. Its connection
+	// fields are replaced, and the entities and containers that it needs are created.
+	// LockDuration sets the entities' lock duration; the default is 15 seconds.
+	Config oneeffect.Config
+	// Downstream receives every request of YAML handlers and of Worker.HTTPClient, whatever
+	// its host. In real time, nil means the network.
+	Downstream http.Handler
+	// Timeout limits each wait. The default is one virtual hour, or two real minutes.
+	Timeout time.Duration
+}
+
+// System is a running system. Its methods fail the test on any error, so call them from
+// the test's goroutine.
+type System struct {
+	t        *testing.T
+	options  Options
+	realTime bool
+
+	ctx      context.Context // cancelled at cleanup, or with the error of a service
+	cancel   context.CancelCauseFunc
+	services sync.WaitGroup
+	workers  []string
+
+	hub        *control.Hub
+	emulators  *embedded.Emulators
+	names      process.Names
+	conns      process.Connections
+	bus        *azservicebus.Client
+	entities   []entity // in the order in which messages flow; the first is the source
+	api        http.Handler
+	downstream *downstream
+	documents  documents
+	logs       logBuffer
+	sent       int
+}
+
+// Run starts a system with one worker in virtual time, calls test, and stops the system.
+// If the test fails, it prints the services' logs. The t that test receives does not allow
+// t.Run or t.Parallel: call those outside.
+func Run(t *testing.T, o Options, test func(*testing.T, *System)) {
+	t.Helper()
+	run(t, false, o, test)
+}
+
+// RunRealTime is [Run] for handlers that use real sockets.
+func RunRealTime(t *testing.T, o Options, test func(*testing.T, *System)) {
+	t.Helper()
+	run(t, true, o, test)
+}
+
+func run(t *testing.T, realTime bool, o Options, test func(*testing.T, *System)) {
+	t.Helper()
+	withClock(t, realTime, func(t *testing.T, hub *control.Hub) {
+		s := start(t, hub, realTime, o)
+		defer s.stop()
+		s.startWorker()
+		test(t, s)
+	})
+}
+
+// start starts the emulators and connects to them.
+func start(t *testing.T, hub *control.Hub, realTime bool, o Options) *System {
+	t.Helper()
+	cfg := &o.Config
+	cfg.LockDuration = cmp.Or(cfg.LockDuration, horizon.ShortLock)
+	if realTime {
+		o.Timeout = cmp.Or(o.Timeout, 2*time.Minute)
+	}
+	o.Timeout = cmp.Or(o.Timeout, time.Hour)
+	s := &System{t: t, options: o, realTime: realTime, hub: hub}
+	s.ctx, s.cancel = context.WithCancelCause(t.Context())
+	s.downstream = newDownstream(s.ctx, hub, o.Downstream, realTime)
+	s.names = process.Names{Queue: cfg.Queue, EventsTopic: cfg.EventsTopic}
+	s.names.Containers.Claims = cfg.ClaimsContainer
+	s.documents.claimsContainer = s.names.Containers.WithDefaults().Claims
+
+	var err error
+	s.emulators, err = embedded.Start(hub, servicebus.Config{Namespace: s.declareEntities()}, cosmos.Options{Committed: s.documents.committed})
+	s.must(err)
+	s.conns, err = s.emulators.Setup(s.ctx, s.settings(), "test")
+	s.must(err)
+	s.bus, err = azservicebus.NewClientFromConnectionString(embedded.ConnectionString("bus.example"), &azservicebus.ClientOptions{
+		ApplicationID: "test",
+		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+			return s.emulators.ServiceBus.Dial(ctx)
+		},
+	})
+	s.must(err)
+	return s
+}
+
+func (s *System) settings() process.Settings {
+	settings := process.Defaults("test")
+	settings.Names, settings.Database = s.names, cmp.Or(s.options.Config.Database, settings.Database)
+	return settings
+}
+
+// API returns the orchestrator's HTTP API, for example to cancel or replay an execution.
+// The orchestrator starts on first use. It does not maintain the execution list.
+func (s *System) API() http.Handler {
+	s.t.Helper()
+	if s.api == nil {
+		cfg := orchestratorsvc.Defaults()
+		cfg.Settings, cfg.NoList = s.settings(), true
+		deps := s.emulators.Connect(&cfg.Settings, "orchestrator")
+		deps.Log = s.logger(cfg.ID)
+		service, err := orchestratorsvc.New(cfg, deps)
+		s.must(err)
+		s.api = service.Handler()
+		s.entities = append(s.entities, entity{name: s.names.EventsTopicName(), subscription: s.names.EventsSubscriptionName()})
+		s.spawn(cfg.ID, service.Run)
+	}
+	return s.api
+}
+
+// startWorker starts worker-1, then worker-2 and so on.
+func (s *System) startWorker() {
+	id := fmt.Sprint("worker-", len(s.workers)+1)
+	s.workers = append(s.workers, id)
+	var at process.Settings
+	deps := s.emulators.Connect(&at, id)
+	cfg := s.options.Config
+	cfg.ID, cfg.ServiceBusConnectionString, cfg.CosmosEndpoint, cfg.CosmosKey = id, at.ConnectionString, at.Endpoint, at.CosmosKey
+	cfg.ServiceBusDialer, cfg.CosmosTransport, cfg.HTTPTransport = deps.Dial, deps.CosmosTransport, s.downstream.transport(id)
+	cfg.Logger, cfg.ProbeAddress = cmp.Or(cfg.Logger, s.logger(id)), ""
+	if !s.realTime { // observe it, as in production; in real time the emulators' clock jumps
+		cfg.LockDuration = 0
+	}
+	if cfg.Topic == "" {
+		cfg.Queue = s.names.QueueName()
+	}
+	if cfg.Credential == nil {
+		cfg.Credential = credential{}
+	}
+	w := oneeffect.NewWorker(cfg)
+	if s.options.Register != nil {
+		s.options.Register(w)
+	}
+	s.spawn(id, func(ctx context.Context) error {
+		return w.Run(workersvc.WithOverride(ctx, func(c *workersvc.Config) {
+			for i := range c.Projections {
+				c.Projections[i].CreateContainer = true
+			}
+		}))
+	})
+}
+
+func (s *System) spawn(id string, run func(context.Context) error) {
+	s.services.Go(func() {
+		if err := run(s.ctx); err != nil {
+			s.cancel(fmt.Errorf("%s stopped: %w", id, err))
+		}
+	})
+}
+
+func (s *System) logger(id string) *slog.Logger {
+	return slog.New(slog.NewTextHandler(&s.logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("process", id)
+}
+
+func (s *System) stop() {
+	s.t.Helper()
+	if err := context.Cause(s.ctx); err != nil && !s.t.Failed() {
+		s.t.Error("oneeffecttest:", err)
+	}
+	if logs := s.logs.String(); s.t.Failed() && logs != "" {
+		s.t.Logf("warnings and errors of the services:\n%s", logs)
+	}
+	s.cancel(nil)
+	s.hub.Close()
+	for _, id := range s.workers {
+		s.hub.Rejoin(id) // a crashed worker exits sooner if it can reach the emulators
+	}
+	s.services.Wait()
+	s.downstream.close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	_ = errors.Join(s.bus.Close(ctx), s.conns.Close(ctx, time.Minute)) // the broker may have closed an idle connection
+	if err := s.emulators.Close(); err != nil {
+		s.t.Error("oneeffecttest:", err)
+	}
+}
+
+// must fails the test. The error of a stopped service explains the ones that follow it.
+func (s *System) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal("oneeffecttest:", cmp.Or(context.Cause(s.ctx), err))
+	}
+}
+
+// await returns when done reports true, checking whenever a message has been settled. It
+// returns false after Options.Timeout.
+func (s *System) await(done func() bool) bool {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.ctx, s.options.Timeout)
+	defer cancel()
+	for {
+		last := s.hub.Last()
+		if done() {
+			return true
+		}
+		if ctx.Err() != nil {
+			s.must(s.ctx.Err())
+			return false
+		}
+		// An error means a timeout or a gap in the event log. Both call for another check.
+		_, _ = s.hub.WaitEvent(ctx, last, func(e control.Event) bool {
+			return e.Kind == "settled" || e.Kind == "dead-lettered" || e.Kind == "rule-reached"
+		})
+	}
+}

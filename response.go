@@ -1,0 +1,85 @@
+package oneeffect
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"golang.org/x/net/html/charset"
+
+	"oneeffect/internal/downstream"
+)
+
+// CheckResponse classifies the results of [http.Client.Do] by the rules of YAML handlers.
+// For a 2xx status it returns nil and leaves the body open. Otherwise it closes the body
+// and returns an error for the handler to return:
+//
+//   - 425 and 429: not applied, retry after the Retry-After header.
+//   - 401: not applied, retry until the credential is fixed.
+//   - [Worker.HTTPClient] could not connect: not applied, retry.
+//   - 408, 5xx and other transport errors: outcome unknown.
+//   - Other 4xx: [Permanent]. A 409 is retried if an earlier call may still be running.
+//
+// The start of an error body is stored with the task, but is not logged.
+func CheckResponse(resp *http.Response, err error) error {
+	if err == nil && resp.StatusCode/100 == 2 {
+		return nil
+	}
+	o := downstream.Classify(resp, err)
+	if err == nil {
+		err = errors.New(o.Description)
+	}
+	return &classifiedError{err: err, outcome: o}
+}
+
+// maxResponse limits the body that PostJSON decodes.
+const maxResponse = 8 << 20
+
+// PostJSON posts body as JSON, with the task's key in the Idempotency-Key header, and
+// decodes the response. It classifies errors like [CheckResponse]. An empty response gives
+// the zero R, and one that does not decode is an unknown outcome.
+func PostJSON[R, P, B any](ctx context.Context, t Task[P], url string, body B, headers ...http.Header) (result R, err error) {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return result, Permanent(fmt.Errorf("encode the request: %w", err))
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(text))
+	if err != nil || req.URL.Host == "" {
+		return result, Permanent(errors.New("PostJSON needs an absolute URL, such as https://api.example/orders"))
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Accept", "application/json")
+	for _, header := range headers {
+		for name, values := range header {
+			req.Header[http.CanonicalHeaderKey(name)] = values
+		}
+	}
+	if t.IdempotencyKey != "" {
+		req.Header.Set("Idempotency-Key", t.IdempotencyKey)
+	}
+	resp, err := t.HTTPClient.Do(req)
+	if err := CheckResponse(resp, err); err != nil {
+		return result, err
+	}
+	defer resp.Body.Close()
+	if text, err = readText(resp); err == nil && len(text) > 0 {
+		err = decode(text, &result)
+	}
+	if err != nil {
+		return result, fmt.Errorf("decode the %d response: %w", resp.StatusCode, err)
+	}
+	return result, nil
+}
+
+// readText returns a body as UTF-8, without a byte order mark.
+func readText(resp *http.Response) ([]byte, error) {
+	text, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxResponse))
+	if encoding, _, declared := charset.DetermineEncoding(text, resp.Header.Get("Content-Type")); err == nil && declared {
+		text, err = encoding.NewDecoder().Bytes(text)
+	}
+	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\uFEFF"))), err
+}
