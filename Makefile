@@ -91,6 +91,18 @@ browser: build ## the page in a real browser: the demo's picture, live, operated
 	@cd test/e2e && unformatted=$$(gofmt -l .) && [ -z "$$unformatted" ] || { echo "not formatted: $$unformatted" >&2; exit 1; }
 	@cd test/e2e && go mod tidy -diff && go vet ./... && go test -count=1 -timeout=5m -json . | go run ./told
 
+install: ## install oneeffect, taskctl and the three services into Go's binary directory
+	go install -ldflags "-X 'main.installedFrom=$(CURDIR)'" ./cmd/oneeffect ./cmd/taskctl ./cmd/worker ./cmd/orchestrator ./cmd/projector
+
+dist: ## release archives for Linux, macOS and Windows, into dist/ (VERSION=v1.2.3 PLATFORMS=linux/amd64)
+	@.ci/dist
+
+rename: ## change the module path of this copy, to publish it (MODULE=HOST/PATH)
+	@.ci/rename
+
+install-check: ## complete a task outside the checkout: from an archive, a git URL and a renamed copy (git, curl)
+	@.ci/install-check
+
 build: ## every program, into bin/
 	@go build -o bin/ ./cmd/... ./emulator ./test/bench
 	@go build -o bin/otelcheck ./test/otel
@@ -115,4 +127,4 @@ bin/golangci-lint-$(GOLANGCI_LINT_VERSION):
 help:
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
-.PHONY: run demo test test-short compat check conformance crash standalone-check sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser build fmt lint tools help
+.PHONY: run demo test test-short compat check conformance crash standalone-check sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser install dist rename install-check build fmt lint tools help

@@ -48,25 +48,15 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26.8"
-      - name: programs
+      - name: archives
         env:
           VERSION: ${{ github.ref_name }}
-        run: |
-          for arch in amd64 arm64; do
-            folder="dist/oneeffect-$VERSION-linux-$arch"
-            mkdir -p "$folder"
-            CGO_ENABLED=0 GOOS=linux GOARCH=$arch go build -trimpath \
-              -ldflags "-s -w -X oneeffect/internal/process.version=$VERSION" \
-              -o "$folder/" ./cmd/worker ./cmd/orchestrator ./cmd/projector ./cmd/taskctl ./emulator
-            cp LICENSE README.md handlers.yaml "$folder/"
-            tar -C dist -czf "$folder.tar.gz" "$(basename "$folder")"
-            rm -r "$folder"
-          done
+        run: make dist
       - name: bill of materials
         env:
           VERSION: ${{ github.ref_name }}
         run: |
-          for program in worker orchestrator projector taskctl; do
+          for program in oneeffect worker orchestrator projector taskctl; do
             go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 app \
               -json -licenses -main "cmd/$program" -output "dist/$program-$VERSION.cdx.json" .
           done

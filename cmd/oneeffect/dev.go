@@ -1,0 +1,235 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/emulator/cosmos"
+	"oneeffect/emulator/door"
+	"oneeffect/emulator/downstream"
+	"oneeffect/emulator/servicebus"
+	"oneeffect/internal/embedded"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/service/projectorsvc"
+	"oneeffect/internal/service/workersvc"
+)
+
+const demoHandlers = `
+- type: customer.create
+  request: { url: "${CRM_URL}/customers" }
+  idempotency: { honoured: true, inProgress: 409, replayedHeader: Idempotent-Replayed }
+  result: /id
+- type: letter.print
+  request: { url: "${PRINT_URL}/letters" }
+  idempotency: { honoured: false }
+`
+
+// devSystem is a complete system in one process.
+type devSystem struct {
+	devFlags
+	env       process.Environment
+	log       *slog.Logger
+	emulators *embedded.Emulators
+	stop      context.CancelCauseFunc
+	services  sync.WaitGroup
+}
+
+// dev runs the system until ctx is cancelled or a part of it fails.
+func dev(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) (err error) {
+	flags, err := parseDev(args, stderr)
+	if err != nil {
+		return err
+	}
+	d := &devSystem{devFlags: flags, env: env, log: slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: flags.logLevel}))}
+	d.emulators, err = embedded.Start(control.New(), servicebus.Config{Namespace: d.entities.Config, Data: d.data, Log: d.log}, cosmos.Options{})
+	if err != nil {
+		return err
+	}
+	demo := downstream.New(d.emulators.Hub)
+	running, stop := context.WithCancelCause(ctx)
+	d.stop = stop
+	// The ports stay open while the services drain.
+	listening, closePorts := context.WithCancel(context.WithoutCancel(ctx))
+	var ports sync.WaitGroup
+	defer func() {
+		stop(nil)
+		d.services.Wait()
+		closePorts()
+		ports.Wait()
+		err = errors.Join(err, d.emulators.Close(), demo.Close())
+	}()
+
+	broker := d.emulators.ServiceBus
+	for name, server := range map[string]*door.Door{
+		"amqp": {HTTP: broker.Admin(), Log: d.log, AMQP: func(ctx context.Context, c net.Conn) {
+			_ = broker.ServeConn(ctx, c) // clients may disconnect at any time
+		}},
+		"cosmos":     {HTTP: d.emulators.Cosmos, Log: d.log},
+		"downstream": {HTTP: demo, Log: d.log},
+	} {
+		listener, err := d.listen(ctx, name)
+		if err != nil {
+			return err
+		}
+		ports.Go(func() { server.Serve(listening, listener, stop) })
+	}
+	for _, start := range []func(context.Context) error{d.setup, d.startWorker, d.startOrchestrator, d.startProjector} {
+		if err := start(running); err != nil {
+			return err
+		}
+	}
+	if err := d.announce(stdout); err != nil {
+		return err
+	}
+	select {
+	case <-broker.Failed():
+		return broker.Err()
+	case <-d.emulators.Cosmos.Failed():
+		return d.emulators.Cosmos.Err()
+	case <-running.Done():
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return context.Cause(running)
+}
+
+// listen opens the address of a flag and records the actual port.
+func (d *devSystem) listen(ctx context.Context, flag string) (net.Listener, error) {
+	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", *d.addresses[flag])
+	if err != nil {
+		return nil, addressError(err, flag)
+	}
+	*d.addresses[flag] = listener.Addr().String()
+	return listener, nil
+}
+
+func addressError(err error, flag string) error {
+	if cause, ok := errors.AsType[*net.OpError](err); ok {
+		err = cause
+	}
+	return fmt.Errorf("%w: choose another address with -%s (127.0.0.1:0 picks a free port)", err, flag)
+}
+
+func (d *devSystem) url(flag string) string { return "http://" + *d.addresses[flag] }
+
+func (d *devSystem) connect(s *process.Settings, id string) process.Deps {
+	deps := d.emulators.Connect(s, id)
+	deps.Log = d.log.With("process", id)
+	return deps
+}
+
+func (d *devSystem) setup(ctx context.Context) error {
+	conns, err := d.emulators.Setup(ctx, process.Defaults("dev"), "dev")
+	if err != nil {
+		return err
+	}
+	return conns.Close(ctx, time.Second)
+}
+
+func (d *devSystem) startWorker(ctx context.Context) error {
+	if d.noWorker {
+		return nil
+	}
+	cfg := workersvc.Defaults()
+	cfg.Lock = d.entities.Lock
+	if cfg.HandlersFile = d.handlers; d.handlers == "" {
+		cfg.HandlersYAML = []byte(demoHandlers)
+	}
+	deps := d.connect(&cfg.Settings, "dev-worker")
+	deps.Getenv = append(d.variables(), d.env...).Get
+	service, err := workersvc.New(cfg, deps)
+	if err != nil {
+		return err
+	}
+	d.services.Go(func() { d.stop(service.Run(ctx)) })
+	return nil
+}
+
+func (d *devSystem) startOrchestrator(ctx context.Context) error {
+	cfg := orchestratorsvc.Defaults()
+	cfg.Listen = *d.addresses["api"]
+	deps := d.connect(&cfg.Settings, "dev-orchestrator")
+	service, err := orchestratorsvc.New(cfg, deps)
+	if err != nil {
+		return err
+	}
+	address, err := service.Listen(ctx)
+	if err != nil {
+		return errors.Join(addressError(err, "api"), service.Close(ctx))
+	}
+	*d.addresses["api"] = address.String()
+	d.services.Go(func() { d.stop(service.Run(ctx)) })
+	return nil
+}
+
+func (d *devSystem) startProjector(ctx context.Context) (err error) {
+	cfg := projectorsvc.Defaults()
+	if cfg.Secrets, err = projectorsvc.Secrets(d.env); err != nil {
+		return err
+	}
+	listener, err := d.listen(ctx, "projector")
+	if err != nil {
+		return err
+	}
+	deps := d.connect(&cfg.Settings, "dev-projector")
+	service, err := projectorsvc.New(cfg, deps)
+	if err != nil {
+		return errors.Join(err, listener.Close())
+	}
+	d.services.Go(func() { d.stop(service.Serve(ctx, listener)) })
+	return nil
+}
+
+// variables connect a worker and taskctl to this system. The keys in them are the public
+// ones of every emulator.
+func (d *devSystem) variables() process.Environment {
+	return process.Environment{
+		"SERVICEBUS_CONNECTION_STRING=" + embedded.ConnectionString(*d.addresses["amqp"]),
+		"COSMOS_KEY=" + cosmos.EmulatorKey,
+		"ONEEFFECT_WORKER_COSMOS_ENDPOINT=" + d.url("cosmos"),
+		"ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + d.url("cosmos"),
+		"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + d.url("api"),
+		"CRM_URL=" + d.url("downstream"),
+		"PRINT_URL=" + d.url("downstream"),
+	}
+}
+
+const envHeader = "# Variables for your worker and for taskctl, from oneeffect dev\n"
+
+func (d *devSystem) announce(stdout io.Writer) error {
+	exports := envHeader
+	for _, variable := range d.variables() {
+		name, value, _ := strings.Cut(variable, "=")
+		exports += fmt.Sprintf("export %s='%s'\n", name, value)
+	}
+	if d.envFile != "" {
+		if old, err := os.ReadFile(d.envFile); err == nil && len(old) > 0 && !strings.HasPrefix(string(old), envHeader) {
+			return fmt.Errorf("-env-file %s exists and was not written by oneeffect dev: choose another name", d.envFile)
+		}
+		if err := os.WriteFile(d.envFile, []byte(exports), 0o600); err != nil {
+			return fmt.Errorf("-env-file: %w", err)
+		}
+	}
+	fmt.Fprintf(stdout, `Dashboard and API  %[1]s
+Demo downstream    %[2]s/ledger
+Webhooks           %[3]s/webhooks/
+
+%[4]s
+# Submit a task
+curl -H 'Content-Type: application/json' -d '{"type":"customer.create","payload":{"name":"Ada"}}' %[1]s/v1/executions
+
+ready
+`, d.url("api"), d.url("downstream"), d.url("projector"), exports)
+	return nil
+}

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/process"
+	"oneeffect/internal/servicebus"
+)
+
+var freePorts = strings.Fields("dev -api=127.0.0.1:0 -amqp=127.0.0.1:0 -cosmos=127.0.0.1:0 -downstream=127.0.0.1:0 -projector=127.0.0.1:0")
+
+// startDev returns the variables that the command printed.
+func startDev(t testing.TB, args ...string) (env process.Environment, stop func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	reader, writer := io.Pipe()
+	done := make(chan error, 1)
+	go func() {
+		defer writer.Close()
+		done <- run(ctx, slices.Concat(freePorts, args), nil, writer, io.Discard)
+	}()
+	for lines := bufio.NewScanner(reader); lines.Scan() && lines.Text() != "ready"; {
+		if variable, ok := strings.CutPrefix(lines.Text(), "export "); ok {
+			env = append(env, strings.ReplaceAll(variable, "'", ""))
+		}
+	}
+	if env == nil {
+		t.Error(<-done)
+		cancel()
+		t.FailNow()
+	}
+	return env, func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func request(t *testing.T, env process.Environment, method, path, body string) string {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, env.Get("ONEEFFECT_TASKCTL_ORCHESTRATOR_URL")+path, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Accept", "text/html, */*")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode/100 != 2 {
+		t.Fatalf("%s %s: %s, %v: %s", method, path, resp.Status, err, text)
+	}
+	return string(text)
+}
+
+func TestDev_RunsATaskAcrossARestart(t *testing.T) {
+	t.Chdir(t.TempDir())
+	env, stop := startDev(t, "-data=data", "-env-file=dev.env", "-no-worker", "-queue=orders,invoices", "-subscription=shop/shipping")
+	request(t, env, http.MethodPost, "/v1/executions", `{"executionId":"first","type":"customer.create","payload":{"name":"Ada"}}`)
+	manager, err := servicebus.Manage(servicebus.Options{ConnectionString: env.Get("SERVICEBUS_CONNECTION_STRING")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if queue, err := manager.Queue(t.Context(), "invoices"); err != nil || queue.Lock != time.Minute {
+		t.Errorf("extra queue = %+v, %v", queue, err)
+	}
+	if _, err := manager.Subscription(t.Context(), "shop", "shipping"); err != nil {
+		t.Error(err)
+	}
+	if waiting, err := manager.Active(t.Context(), "tasks"); err != nil || waiting != 1 {
+		t.Errorf("without a worker, %d tasks wait, want 1 (%v)", waiting, err)
+	}
+	stop()
+
+	env, stop = startDev(t, "-data=data", "-env-file=dev.env")
+	defer stop()
+	if got := request(t, env, http.MethodGet, "/v1/executions/first?wait=30s", ""); !strings.Contains(got, `"COMPLETED"`) {
+		t.Errorf("execution = %s", got)
+	}
+	if got := request(t, env, http.MethodGet, "/", ""); !strings.Contains(got, "<html") {
+		t.Errorf("dashboard = %s", got)
+	}
+	if saved, err := os.ReadFile("dev.env"); err != nil || !strings.Contains(string(saved), env.Get("CRM_URL")) {
+		t.Errorf("dev.env = %s, %v", saved, err)
+	}
+}
+
+func TestRun_ExplainsBadArguments(t *testing.T) {
+	t.Chdir(t.TempDir())
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	if err := os.WriteFile("main.go", []byte("mine"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	dev := strings.Join(freePorts, " ")
+	for args, want := range map[string]string{
+		"serve":                                "unknown command",
+		dev + " -cosmos=:0":                    "use a loopback address",
+		dev + " -api=" + busy.Addr().String():  "another address with -api",
+		dev + " -amqp=" + busy.Addr().String(): "another address with -amqp",
+		dev + " -lock=1h":                      "5s to 5m",
+		dev + " -subscription=shop":            "topic/name",
+		dev + " -handlers=missing.yaml":        "missing.yaml",
+		dev + " -env-file=main.go":             "choose another name",
+		"init":                                 "exactly one directory",
+		"init new":                             "set -source",
+		"init new -source=nowhere":             "neither a directory",
+		"init new -module=/a":                  "-module",
+		"init . -tidy=false -source=git.example/r.git@v1.0.0": "main.go already exists",
+	} {
+		if err := run(t.Context(), strings.Fields(args), nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error = %v, want %q", args, err, want)
+		}
+	}
+	if text, err := os.ReadFile("main.go"); err != nil || string(text) != "mine" || exists("go.mod") || exists("new") {
+		t.Errorf("a rejected command changed the directory: main.go = %q, %v", text, err)
+	}
+}
+
+// "make install-check" builds and runs the generated module.
+func TestInit_WritesAModule(t *testing.T) {
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for source, want := range map[string]string{"../..": filepath.ToSlash(root), "https://git.example/r.git@v1.0.0": "=> git.example/r.git v1.0.0"} {
+		dir := filepath.Join(t.TempDir(), "my worker")
+		if err := run(t.Context(), []string{"init", "-tidy=false", dir, "-source", source}, nil, io.Discard, io.Discard); err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
+		if err != nil || !strings.HasPrefix(string(text), "module example.com/my-worker\n") || !strings.Contains(string(text), want) {
+			t.Errorf("go.mod = %s, %v", text, err)
+		}
+		for _, name := range []string{"main.go", "handler.go", "handler_test.go", "crash_test.go", "Dockerfile", "README.md"} {
+			if !exists(filepath.Join(dir, name)) {
+				t.Errorf("%s is missing", name)
+			}
+		}
+	}
+}
+
+func BenchmarkDev_StartAndStop(b *testing.B) {
+	for b.Loop() {
+		_, stop := startDev(b)
+		stop()
+	}
+}
