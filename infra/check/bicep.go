@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -50,10 +51,25 @@ func (r *report) bicep(ctx context.Context, _ io.Writer) error {
 	for _, file := range files {
 		r.file(r.relative(file))
 	}
-	// An optional second checker, such as one with newer resource types.
 	if checker := os.Getenv("BICEPCHECK"); checker != "" {
-		if output, err := exec.CommandContext(ctx, checker, files...).CombinedOutput(); err != nil {
-			r.problem("infra", "BICEPCHECK: %v\n%s", err, output)
+		return r.secondChecker(ctx, checker, files)
+	}
+	return nil
+}
+
+var finding = regexp.MustCompile(`(?m)^(.+\.bicep)(?::\d+:\d+:|\(\d+,\d+\) :) (.*)$`)
+
+// secondChecker runs an optional checker, such as one with newer resource types. As with
+// the compiler, an API version that it has no types for is not a problem.
+func (r *report) secondChecker(ctx context.Context, checker string, files []string) error {
+	output, err := exec.CommandContext(ctx, checker, files...).CombinedOutput()
+	found := finding.FindAllStringSubmatch(string(output), -1)
+	if err != nil && len(found) == 0 {
+		return fmt.Errorf("BICEPCHECK: %w\n%s", err, output)
+	}
+	for _, m := range found {
+		if !strings.HasPrefix(m[2], "no types") {
+			r.problem(r.relative(m[1]), "%s", m[2])
 		}
 	}
 	return nil

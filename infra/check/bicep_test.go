@@ -145,3 +145,12 @@ func TestWorkerOnly_AddsOnlyRolesAndDatabase(t *testing.T) {
 		expect(t, encode(t, resources), append(test.settings, `!"Type":"Microsoft.ServiceBus`, `!"Type":"Microsoft.DocumentDB/databaseAccounts"`, "!ca-orchestrator")...)
 	}
 }
+
+func TestBicep_SecondChecker(t *testing.T) {
+	r := &report{root: "/r"}
+	must(t, r.secondChecker(t.Context(), "echo", []string{"/r/a.bicep:1:2: unknown property\n/r/b.bicep:1:2: no types for X"}))
+	expect(t, fmt.Sprint(r.problems), "[a.bicep: unknown property]")
+	if r.secondChecker(t.Context(), "false", nil) == nil {
+		t.Error("a checker that fails without findings went unnoticed")
+	}
+}

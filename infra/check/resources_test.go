@@ -49,7 +49,7 @@ var resourceFlips = map[string][]string{
 	` ca-worker`: {
 		`"10"`, `"12"`, `"CRM_URL"`, `"CRM"`, `"queueName":"`, `"queueName":"x`, `"env":[`, `"env":[{"name":"ONEEFFECT_WORKER_LEASE","value":"4m"},`,
 	},
-	` ca-orchestrator`:    {`OIDC_ISSUER`, `X`, `OIDC_CLIENT`, `X`, `OIDC_SCOPE`, `X`, `PAGE_URL`, `X`, `task-notifications`, `x`},
+	` ca-orchestrator`:    {`OIDC_ISSUER`, `X`, `ORCHESTRATOR_OIDC_CLIENT`, `X`, `OIDC_SCOPE`, `X`, `PAGE_URL`, `X`, `task-notifications`, `x`},
 	` ca-projector`:       {`336h`, `300h`},
 	`Alerts dead letters`: {`"reservations"`, `"x"`, `DynamicThreshold`, `StaticThreshold`},
 	` unknown outcomes`:   {`KeyWindowPassed`, `KeyWindowGone`},
