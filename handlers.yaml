@@ -1,38 +1,32 @@
-# The handlers of this worker: one entry for each task type. A task type that is
-# only an HTTP call needs no Go. ${NAME} stands for a variable of the environment,
-# in any value; the worker does not start while one is not set.
+# yaml-language-server: $schema=handlers.schema.json
 #
-# What an entry says of its downstream decides what may happen after a failure.
-# Say of a key that it is honoured only if a second call with it has no second
-# effect.
-#
-# What is more than an HTTP call is written in Go, in cmd/worker/own.go, and declares
-# itself there. An entry with its type and "go: true", and nothing else, says that
-# this worker uses it.
+# One entry per task type. docs/yaml-handlers.md describes every field, and
+# examples/recipes has entries for real APIs. ${NAME} in any value is an environment
+# variable, which must be set. An entry with only its type and "go: true" enables a
+# handler from cmd/worker/own.go.
 
-# A CRM that honours the key. After a timeout, a lost connection or a crash the
-# same call is made again with the same key, by whichever worker gets the task.
+# A CRM that deduplicates by key. After a timeout, a lost connection or a crash, a
+# worker repeats the call with the same key.
 - type: customer.create
   request:
     method: POST                        # the default
     url: "${CRM_URL}/customers"
-    timeout: 20s                        # one call, reply included
+    timeout: 20s                        # one call, including its response
   idempotency:
-    honoured: true
-    header: Idempotency-Key             # the default; carries the task's execution id
-    form: bare                          # or quoted: a Structured Field string, as the IETF draft has it
-    window: 24h                         # how long the downstream remembers the key
-    inProgress: 409                     # "the first call is still running": wait, at no cost
-    replayedHeader: Idempotent-Replayed # marks a stored reply: a stored failure is final
-  auth: none                            # or env:NAME (bearer token), or entra:<scope>
-  result: /id                           # the result's reference, where the reply has no Location
+    honoured: true                      # only if a repeated key has no second effect
+    header: Idempotency-Key             # the default; carries the execution id
+    form: bare                          # or quoted, or uuid
+    window: 24h                         # how long the downstream retains the key
+    inProgress: 409                     # the first call is still running: wait
+    replayedHeader: Idempotent-Replayed # marks a stored response: a stored failure is final
+  auth: none                            # or env:NAME, file:PATH, entra:SCOPE, basic, oauth2
+  result: /id                           # the result's reference, if there is no Location header
   retry:
-    attempts: 8                         # calls that may end unknown before the task fails
+    attempts: 8                         # calls with an unknown outcome before the task fails
     backoff: 2s..5m
 
-# A print shop that ignores keys. Whatever goes wrong after the call has begun, it
-# is not made again: the task is dead-lettered at its first failure, for a person
-# to look whether the letter was printed.
+# A print shop that ignores keys. The call is never repeated: its first failure
+# dead-letters the task, and an operator checks whether the letter was printed.
 - type: letter.print
   request:
     url: "${PRINT_URL}/letters"
@@ -40,10 +34,8 @@
   idempotency:
     honoured: false
 
-# A task may be several calls, one after the other, each with a key of its own
-# (<execution>/<step>). The result of a step is kept before the next begins, and a
-# step that has one is not made again. At most one of them may honour no key; then
-# the first failure of any of them is final. For example:
+# A task can have several steps, each with its own key (<execution>/<step>). A
+# finished step is not repeated. At most one step may be non-idempotent.
 #
 # - type: customer.welcome
 #   steps:

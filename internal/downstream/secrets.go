@@ -40,7 +40,9 @@ func (p *parser) hideVariables(source string) {
 }
 
 func (s *secrets) addQuery(u *url.URL) {
-	for name, values := range u.Query() {
+	for pair := range strings.SplitSeq(u.RawQuery, "&") {
+		name, raw, _ := strings.Cut(pair, "=")
+		values := []string{raw, u.Query().Get(name)}
 		if credentialName.MatchString(name) {
 			s.credentials = append(s.credentials, values...)
 		} else if name == "code" || name == "key" {
