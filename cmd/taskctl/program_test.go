@@ -235,6 +235,9 @@ func (p *programs) play(t *testing.T, e example) {
 
 // Commands whose examples are played elsewhere, since they take their time.
 var playedElsewhere = map[string]string{
+	"taskctl handlers validate":  "handlers_test.go",
+	"taskctl handlers render":    "handlers_test.go",
+	"taskctl handlers verify":    "handlers_test.go",
 	"taskctl standalone list":    "standalone_test.go",
 	"taskctl standalone replay":  "standalone_test.go",
 	"taskctl standalone resolve": "standalone_test.go",

@@ -74,6 +74,7 @@ AZURE_TOKEN_CREDENTIALS names.
 		a.drill(),
 		a.evidence(),
 		a.get(),
+		a.handlers(),
 		a.list(),
 		a.preflight(),
 		a.resolve(),
