@@ -46,6 +46,9 @@ crash: build ## the crash matrix: real processes killed, paused and left without
 standalone-check: build ## a module outside the checkout consumes an existing queue in five formats while workers are killed (node, npm)
 	@bin/local standalone
 
+recipes: build ## run each recipe in examples/recipes against a stand-in, with a lost response and a killed worker
+	@bin/local recipes
+
 sim: ## random histories of the whole story in virtual time, and every promise held against them (SEEDS=1000)
 	@go test -c -o bin/sim.test ./test/sim && cd test/sim && ../../bin/sim.test -test.run=TestStandaloneHistories -seeds=$$(( $(or $(SEEDS),1000) / 10 )) && ../../bin/sim.test -simulate -seeds=$(or $(SEEDS),1000)
 evidence: build ## the receipt probes and the webhook transfer, with real kills, as evidence records and a page in evidence/
@@ -127,4 +130,4 @@ bin/golangci-lint-$(GOLANGCI_LINT_VERSION):
 help:
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
-.PHONY: run demo test test-short compat check conformance crash standalone-check sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser install dist rename install-check build fmt lint tools help
+.PHONY: run recipes demo test test-short compat check conformance crash standalone-check sim evidence bench bench-guard soak drill variants sim-variants model fuzz infra-check otel-check k8s-dryrun browser install dist rename install-check build fmt lint tools help

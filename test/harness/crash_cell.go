@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,6 +59,8 @@ type stage struct {
 	id     string // of the execution; of a projector: the sku
 	events *controller
 
+	gateway *httptest.Server // in front of the downstream, in a cell that polls
+
 	victim    *child
 	held      bool   // the rule of the crash point holds what comes to it
 	successor string // its name, once it has been started
@@ -96,11 +99,14 @@ func (s *stage) play(ctx context.Context) (outcome, error) {
 
 func (s *stage) prepare(ctx context.Context) error {
 	entities, handlers := filepath.Join(s.dir, "servicebus.json"), s.handlers()
-	if err := errors.Join(os.WriteFile(entities, crashEntities, 0o600), os.WriteFile(handlers, crashHandlers, 0o600)); err != nil {
+	if err := os.WriteFile(entities, crashEntities, 0o600); err != nil {
 		return err
 	}
 	err := s.emulator(ctx, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0", "-config="+entities)
 	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(handlers, s.declareHandlers(), 0o600); err != nil {
 		return err
 	}
 	s.events.address = s.control
@@ -210,6 +216,9 @@ func (s *stage) leave() {
 	for _, c := range s.children {
 		c.kill()
 	}
+	if s.gateway != nil {
+		s.gateway.Close()
+	}
 	_ = s.answered() // it was lost, or has been looked at
 }
 
@@ -238,6 +247,9 @@ func (s *stage) arm(ctx context.Context) error {
 	r.Match.Client = s.victim.name
 	if p.suffix != "" {
 		r.Match.Key = s.id + p.suffix
+	}
+	if p.poll && r.Match.Body == nil {
+		r.Match.Body = map[string]any{"/accepted/operation": s.gateway.URL + s.collection() + "/1001#1001"}
 	}
 	if r.Nth == 0 {
 		r.Nth = 1

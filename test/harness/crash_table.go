@@ -41,6 +41,8 @@ type point struct {
 	twice      bool   // the task is delivered a second time meanwhile
 	standalone bool   // the worker reads plain JSON, and no orchestrator runs
 	replay     bool   // an operator begins another run of a failed execution
+	poll       bool   // the downstream responds with 202, and the handler polls
+	lookup     bool   // the handler declares a lookup
 }
 
 // outcome is what there is to be counted in the end.
@@ -166,4 +168,4 @@ const rowOfNothingWritten = "completion sent, not applied, then crash"
 
 // matrix is the crash matrix. Its rows are those of docs/verification.md, and a test
 // compares the two.
-var matrix = slices.Concat(takingRows, callingRows, endingRows, specialRows, orchestratorRows, projectorRows, standaloneRows())
+var matrix = slices.Concat(takingRows, callingRows, endingRows, specialRows, queryRows, orchestratorRows, projectorRows, standaloneRows())

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 )
 
-const usage = "give a command: up (everything, until Ctrl-C), demo (the fourteen arrows), evidence (the receipt probes), crash (the crash matrix), standalone (an existing queue, with kills), soak (load, kills and faults) or drill (scaling out and in under load); -h after it lists its flags"
+const usage = "give a command: up (everything, until Ctrl-C), demo (the fourteen arrows), evidence (the receipt probes), crash (the crash matrix), standalone (an existing queue, with kills), recipes (the YAML recipes, with faults), soak (load, kills and faults) or drill (scaling out and in under load); -h after it lists its flags"
 
 // Run executes the subcommand in args with the binaries next to the current one.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
@@ -34,6 +34,8 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return crash(ctx, bin, args[1:], stdout, stderr)
 	case "standalone":
 		return standaloneCheck(ctx, bin, args[1:], stdout, stderr)
+	case "recipes":
+		return recipes(ctx, bin, args[1:], stdout, stderr)
 	case "soak":
 		return soak(ctx, bin, args[1:], stdout, stderr)
 	case "drill":

@@ -1,0 +1,137 @@
+package harness
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+)
+
+type recipeFault string
+
+const (
+	noFault      recipeFault = "no-fault"
+	rejection    recipeFault = "rejection"
+	lostResponse recipeFault = "lost-response" // of every call that has an effect
+	killedWorker recipeFault = "killed-worker" // after the task's last effect, before its response
+)
+
+// recipeExecution returns an id that is too long to be a key at Square or PayPal.
+func recipeExecution(f recipeFault) string { return string(f) + "-" + strings.Repeat("0", 45) }
+
+// standIn plays an API for one task at a time. It rejects any request that differs
+// from the expected one, and counts effects.
+type standIn struct {
+	api     recipeAPI
+	holding chan struct{} // a response is being withheld until the worker is killed
+
+	mu         sync.Mutex
+	fault      recipeFault
+	keys       map[string]bool
+	effects    int
+	polls      int
+	violations []error
+}
+
+func newStandIn(api recipeAPI) *standIn {
+	return &standIn{api: api, holding: make(chan struct{}, 1), keys: map[string]bool{}}
+}
+
+// begin retains the keys, so that a key shared by two tasks shows as a missing effect.
+func (s *standIn) begin(f recipeFault) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fault, s.effects, s.polls = f, 0, 0
+}
+
+// standInRequest is one request, handled under the stand-in's lock.
+type standInRequest struct {
+	*standIn
+	request  *http.Request
+	body     string
+	response http.Header
+}
+
+func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	serve := s.api.serve
+	if strings.HasSuffix(r.URL.Path, "/token") {
+		serve = serveToken
+	}
+	s.mu.Lock()
+	before := s.effects
+	status, text := serve(standInRequest{s, r, string(body), w.Header()})
+	if len(s.violations) > 0 {
+		status, text = http.StatusBadRequest, `{"title":"unexpected request"}`
+	}
+	lose := s.effects > before && s.fault == lostResponse
+	hold := s.effects > before && s.fault == killedWorker && s.effects == s.api.effects
+	s.mu.Unlock()
+	if hold {
+		s.holding <- struct{}{}
+		<-r.Context().Done()
+	}
+	if lose || hold {
+		panic(http.ErrAbortHandler)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, text) // the worker notices a failed write
+}
+
+func (r standInRequest) equal(what, got, want string) {
+	if want = strings.ReplaceAll(want, "EXECUTION", recipeExecution(r.fault)); got != want {
+		r.violations = append(r.violations, fmt.Errorf("%s is %q, want %q", what, got, want))
+	}
+}
+
+func (r standInRequest) expectHeader(name, want string) {
+	r.equal(name, r.request.Header.Get(name), want)
+}
+
+func (r standInRequest) expect(line, body string) {
+	r.equal("the request", r.request.Method+" "+r.request.RequestURI, line)
+	r.equal("the body", r.body, body)
+	if strings.HasPrefix(body, "{") {
+		r.expectHeader("Content-Type", "application/json")
+	} else if body != "" {
+		r.expectHeader("Content-Type", "application/x-www-form-urlencoded")
+	}
+}
+
+// apply has an effect, and reports true, if the key is new.
+func (r standInRequest) apply(key string, maxLength int) bool {
+	if key == "" || len(key) > maxLength {
+		r.violations = append(r.violations, fmt.Errorf("the key %q must have 1 to %d characters", key, maxLength))
+	}
+	if r.keys[key] || len(r.violations) > 0 {
+		return false
+	}
+	r.keys[key] = true
+	r.effects++
+	return true
+}
+
+func (s *standIn) check(e execution.Execution) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case len(s.violations) > 0:
+		return errors.Join(s.violations...)
+	case s.fault == rejection:
+		if e.Failure == nil || e.Failure.Reason != claim.DownstreamRejected {
+			return fmt.Errorf("%s with failure %+v, want %s", e.Status, e.Failure, claim.DownstreamRejected)
+		}
+	case e.Result == nil || e.Result.Ref != s.api.ref || e.Result.Warning != "" || s.effects != s.api.effects:
+		return fmt.Errorf("%s with %d effects, result %+v and failure %+v, want %d effects and result %q", e.Status, s.effects, e.Result, e.Failure, s.api.effects, s.api.ref)
+	}
+	return nil
+}
