@@ -91,7 +91,9 @@ func Check(s Settings) (violations []Violation, unchecked []Unchecked) {
 		case !c.applies:
 		case len(c.missing) > 0:
 			u := Unchecked{Relation: c.relation, Formula: c.formula(), Missing: c.missing}
-			same := func(other Unchecked) bool { return other.String() == u.String() }
+			same := func(other Unchecked) bool {
+				return other.Relation == u.Relation && other.Formula == u.Formula && slices.Equal(other.Missing, u.Missing)
+			}
 			if !slices.ContainsFunc(unchecked, same) { // as with two handlers
 				unchecked = append(unchecked, u)
 			}
