@@ -175,11 +175,22 @@ func (p *parser) request(item *yaml.Node, e callEntry) Request {
 	if (d.TLS.Cert == "") != (d.TLS.Key == "") {
 		p.errorf(at(item, "tls"), "tls needs both cert and key for a client certificate")
 	}
+	p.checkBlanks(item)
 	p.body(e.Request, &d)
 	p.idempotency(item, e.Idempotency, &d)
 	p.checkHeaders(item, d)
 	d.plan, d.secrets = p.plan(e.Request, d, address), p.secrets
 	return d
+}
+
+// checkBlanks reports expressions without a value, which would silently act as absent.
+func (p *parser) checkBlanks(item *yaml.Node) {
+	for _, path := range []string{"request.json", "request.form", "response.success", "response.rejected", "response.retry", "poll.failed"} {
+		parent, name, _ := strings.Cut(path, ".")
+		if f := field(field(item, parent), name); f != nil && f.ShortTag() == "!!null" {
+			p.errorf(f.Line, "%s has no value: add a jq expression, or remove the field", path)
+		}
+	}
 }
 
 func (p *parser) pointer(line int, text string) string {
@@ -192,8 +203,11 @@ func (p *parser) pointer(line int, text string) string {
 // retry reads the attempts of idempotent calls. The backoff also spaces polls, lookups
 // and requests for a token.
 func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
-	d.BackoffMin = cmp.Or(time.Duration(e.Retry.Backoff.from), defaultBackoffMin)
-	d.BackoffMax = cmp.Or(time.Duration(e.Retry.Backoff.to), defaultBackoffMax)
+	waits := func(r Request) bool { return r.Keyed || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0 }
+	if slices.ContainsFunc(d.Requests, waits) {
+		d.BackoffMin = cmp.Or(time.Duration(e.Retry.Backoff.from), defaultBackoffMin)
+		d.BackoffMax = cmp.Or(time.Duration(e.Retry.Backoff.to), defaultBackoffMax)
+	}
 	if !slices.ContainsFunc(d.Requests, func(r Request) bool { return r.Keyed }) {
 		d.Attempts = 1
 		if retry := field(item, "retry"); retry != nil {

@@ -1,6 +1,7 @@
 package downstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ type Options struct {
 	Meter         metric.Meter                           // nil: no metrics
 	Propagator    propagation.TextMapPropagator          // nil: W3C trace context
 
+	taskType      string // for errors
 	oauth2Sources map[string]*oauth2Source
 }
 
@@ -49,7 +51,7 @@ func (o Options) credential() (azcore.TokenCredential, error) {
 	}
 	credential, err := o.NewCredential()
 	if err != nil {
-		return nil, fmt.Errorf("the call signs in with Entra ID: %w", err)
+		return nil, fmt.Errorf("%s signs in with Entra ID: %w", cmp.Or(o.taskType, "the call"), err)
 	}
 	return credential, nil
 }
@@ -72,6 +74,7 @@ func (d Declared) Handler(o Options) (message.Handler, error) {
 	if d.Go {
 		return nil, fmt.Errorf("prepare handler of %s: it is written in Go", d.Type)
 	}
+	o.taskType = d.Type
 	declaration, err := d.declaration()
 	h, errs := &handler{declaration, map[string]*caller{}}, []error{err}
 	if !httpguts.ValidHeaderFieldValue(o.UserAgent) {
@@ -79,7 +82,7 @@ func (d Declared) Handler(o Options) (message.Handler, error) {
 	}
 	for _, r := range d.Requests {
 		if h.callers[r.Step], err = r.caller(o); err != nil {
-			errs = append(errs, fmt.Errorf("line %d: %s: %w", r.line, d.Type, err))
+			errs = append(errs, fmt.Errorf("line %d: %w", r.line, err))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {

@@ -51,7 +51,7 @@ func TestTheRepositorysHandlersAreTheTwoOfTheDemo(t *testing.T) {
 	}, {
 		Type:     "letter.print",
 		Requests: []Request{{Method: "POST", URL: "https://print:8443/v1/letters", Timeout: 20 * time.Second}},
-		Attempts: 1, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
+		Attempts: 1,
 	}}
 	if !reflect.DeepEqual(settings(got), want) {
 		t.Errorf("got\n%+v, want\n%+v", got, want)

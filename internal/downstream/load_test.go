@@ -38,6 +38,7 @@ func TestLoad_OrdinarySpellings(t *testing.T) {
 }
 
 var problems = map[string]string{
+	idempotent + `request: {url: "http://h", json: }`:                                             "request.json has no value",
 	idempotent + `request: {url: "http://h/{id}"}`:                                                "write {{ .payload.id }}",
 	idempotent + `request: {url: "http://h{{.id}}/"}`:                                             "cannot choose the host",
 	idempotent + `request: {url: "http://h/{{.id"}`:                                               "no closing",
