@@ -23,10 +23,9 @@ type Deps struct {
 	Credential azcore.TokenCredential
 	Getenv     func(string) string // resolves the variables in handlers.yaml
 
-	Dial                func(context.Context) (net.Conn, error) // opens AMQP connections
-	ManagementTransport policy.Transporter                      // Service Bus management requests
-	CosmosTransport     policy.Transporter
-	HTTPTransport       http.RoundTripper // downstream calls
+	Dial            func(context.Context) (net.Conn, error) // opens AMQP connections
+	CosmosTransport policy.Transporter
+	HTTPTransport   http.RoundTripper // downstream calls
 }
 
 // WithDefaults returns d with a usable Log, Telemetry and Getenv.
