@@ -23,6 +23,9 @@ type Change struct {
 	Unknown   jsontext.Value `json:",embed"`
 }
 
+// maxStateDepth is all that fits in a Cosmos DB item, which may nest 128 levels.
+const maxStateDepth = 127
+
 // ParseChange reads the body of a webhook, or says with ErrPoison what is wrong.
 func ParseChange(body []byte) (Change, error) {
 	var c Change
@@ -34,8 +37,8 @@ func ParseChange(body []byte) (Change, error) {
 	if c.State.Kind() != '{' {
 		errs = append(errs, errors.New("state is missing, or not an object"))
 	}
-	if TooDeep(c.State) {
-		errs = append(errs, fmt.Errorf("state is nested too deeply: the limit is %d levels", MaxDepth))
+	if deeperThan(c.State, maxStateDepth) {
+		errs = append(errs, fmt.Errorf("state is nested too deeply: the limit is %d levels", maxStateDepth))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return Change{}, fmt.Errorf("%w: %w", ErrPoison, cmp.Or(explainChange(body), err))

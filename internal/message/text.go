@@ -43,14 +43,16 @@ func IsJSON(contentType string) bool {
 const MaxDepth = 100
 
 // TooDeep reports whether a valid JSON text is nested more than MaxDepth levels.
-func TooDeep(text []byte) bool {
+func TooDeep(text []byte) bool { return deeperThan(text, MaxDepth) }
+
+func deeperThan(text []byte, limit int) bool {
 	depth := 0
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '"':
 			i = closing(text, i)
 		case '{', '[':
-			if depth++; depth > MaxDepth {
+			if depth++; depth > limit {
 				return true
 			}
 		case '}', ']':
