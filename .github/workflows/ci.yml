@@ -4,22 +4,36 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call: # by release
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ci-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 25
+    timeout-minutes: 65 # .ci/run stops itself after 60
+    strategy:
+      fail-fast: false
+      matrix:
+        steps:
+          - format vet tidy lint infra
+          - test
+          - variants simulation
+          - demo compat recipes standalone install
+          - conformance bench-guard browser
+    env:
+      STEPS: ${{ matrix.steps }}
+      SINCE: ${{ github.event.pull_request.base.sha || github.event.before }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0 # make compat builds the first release
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26.8"

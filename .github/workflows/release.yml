@@ -10,8 +10,11 @@ permissions:
 jobs:
   # Nothing is released that does not pass what every change passes.
   check:
+    uses: ./.github/workflows/ci.yml
+
+  vulnerabilities:
     runs-on: ubuntu-latest
-    timeout-minutes: 35 # .ci/run has 24 of its own, beside what it installs
+    timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
         with:
@@ -19,13 +22,11 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26.8"
-      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
       # Its database is on the network, so it is here and not in make check.
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
 
   images:
-    needs: check
+    needs: [check, vulnerabilities]
     permissions:
       contents: read
       packages: write
@@ -34,7 +35,7 @@ jobs:
     uses: ./.github/workflows/image.yml
 
   release:
-    needs: check
+    needs: [check, vulnerabilities]
     runs-on: ubuntu-latest
     timeout-minutes: 20
     permissions:
