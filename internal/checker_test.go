@@ -129,6 +129,9 @@ func check(files []source) (violations []string) {
 // refuse says why a file of a ring may not import something; "" means it may.
 func refuse(file source, own, imported string) (rule string) {
 	pkg, ours := strings.CutPrefix(imported, module)
+	if imported+"/" == module {
+		pkg, ours = ".", true
+	}
 	first, _, _ := strings.Cut(imported, "/")
 	switch {
 	case ours:
@@ -153,7 +156,7 @@ func refuseOwn(file source, own, imported string) string {
 		return rings["emulator"].rule
 	case file.test() && other != "command" && other != "tests":
 		return ""
-	case imported == file.pkg(), slices.Contains(rings[own].may, other):
+	case imported == file.pkg(), slices.Contains(rings[own].may, other), slices.Contains(rings[own].may, imported):
 		return ""
 	}
 	return rings[own].rule

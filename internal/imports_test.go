@@ -51,7 +51,7 @@ var rings = map[string]ring{
 		rule: "telemetry and horizon stand alone: commands pass on what they make",
 	},
 	"evidence": {
-		may: []string{"story", "adapter", "guard", "leaf", "evidence"}, not: onlyCommands,
+		may: []string{"extension", "story", "adapter", "guard", "leaf", "evidence"}, not: onlyCommands,
 		rule: "evidence probes the story, its guards and its adapters",
 	},
 	"process": {
@@ -62,16 +62,43 @@ var rings = map[string]ring{
 		may:  []string{"story"},
 		rule: "access finds out who asks, and tells the story, which says what they may",
 	},
+	"extension": {
+		may: []string{"story", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
+		rule: "message formats and the sample projection build on the worker and projector, never on an adapter",
+	},
+	"service": {
+		may:  []string{"access", "process", "extension", "story", "page", "adapter", "guard", "leaf", "support"},
+		rule: "a service wires product packages and never the emulator",
+	},
+	"library": {
+		may:  []string{"internal/service/workersvc", "internal/standalone", "process", "adapter", "guard", "leaf", "support"},
+		rule: "the library wraps the worker service and links neither the emulator nor the sample projection",
+	},
+	"client": {
+		may:  []string{"leaf"},
+		rule: "the API client speaks HTTP and links no service code",
+	},
+	"example": {
+		may:  []string{"library", "client"},
+		rule: "an example uses only public packages",
+	},
+	"embedding": {
+		may:  []string{"embedding", "emulator", "emulator layer", "example", "library", "client", "service", "process", "extension", "story", "picture", "adapter", "guard", "leaf", "support"},
+		rule: "the test kit and the dev command run the services on embedded emulators",
+	},
+	"test support": {
+		rule: "a test helper does not depend on the product",
+	},
 	"command": {
-		may:  []string{"access", "process", "story", "picture", "page", "adapter", "guard", "leaf", "support", "evidence"},
+		may:  []string{"service", "extension", "client", "test/harness", "cmd/internal/process", "access", "process", "story", "picture", "page", "adapter", "guard", "leaf", "support", "evidence"},
 		rule: "a command wires what stands in internal/ and never the emulator, which it starts as a process or reaches over the wire",
 	},
 	"worker's benchmark": {
-		may:  []string{"process", "story", "adapter", "guard", "leaf", "support", "measure"},
+		may:  []string{"library", "client", "service", "extension", "process", "story", "adapter", "guard", "leaf", "support", "measure", "test support"},
 		rule: "a benchmark of the product wires it as a command does, and starts the emulator as a process",
 	},
 	"facts": {
-		may:  []string{"story", "adapter", "guard", "leaf", "support", "evidence"},
+		may:  []string{"extension", "story", "adapter", "guard", "leaf", "support", "evidence"},
 		rule: "facts tells the check of infra/ what the code relies on: it reads internal/ and wires nothing",
 	},
 	"emulator layer": {
@@ -146,6 +173,31 @@ var architecture = []row{
 	{pkg: "test/otel", ring: "command"},
 	{pkg: "test/bench", ring: "worker's benchmark"},
 
+	{pkg: "internal/jq", ring: "leaf"},
+	{pkg: "internal/admission", ring: "story"},
+	{pkg: "internal/standalone", ring: "extension"},
+	{pkg: "internal/inventory", ring: "extension"},
+	{pkg: "internal/service/workersvc", ring: "service"},
+	{pkg: "internal/service/orchestratorsvc", ring: "service"},
+	{pkg: "internal/service/projectorsvc", ring: "service"},
+	{pkg: ".", ring: "library"},
+	{pkg: "client", ring: "client"},
+	{pkg: "examples", ring: "example"},
+	{pkg: "examples/balance", ring: "example"},
+	{pkg: "examples/orders", ring: "example"},
+	{pkg: "examples/quickstart", ring: "example"},
+	{pkg: "examples/steps", ring: "example"},
+	{pkg: "internal/embedded", ring: "embedding"},
+	{pkg: "oneeffecttest", ring: "embedding"},
+	{pkg: "cmd/oneeffect", ring: "embedding"},
+	{pkg: "cmd/internal/process", ring: "command"},
+	{pkg: "test/harness", ring: "command"},
+	{pkg: "internal/service", ring: "tests"},
+	{pkg: "test/compat", ring: "tests"},
+	{pkg: "test/latency", ring: "test support"},
+	{pkg: "test/patch", ring: "test support"},
+	{pkg: "test/released", ring: "test support"},
+
 	{pkg: "measure", ring: "measure"},
 	{pkg: "infra/facts", ring: "facts"},
 
@@ -180,37 +232,40 @@ var libraries = []struct {
 	by   []string
 	rule string
 }{
-	{azure + "messaging/azservicebus", []string{"internal/servicebus", "internal/preflight", "benchmark", "worker's benchmark"}, "internal/servicebus alone speaks to the broker, and what measures or probes it"},
+	{azure + "messaging/azservicebus", []string{"internal/servicebus", "internal/preflight", "oneeffecttest", "benchmark", "worker's benchmark"}, "internal/servicebus alone speaks to the broker, and what measures or probes it"},
 	{"github.com/Azure/go-amqp", []string{"internal/servicebus"}, "internal/servicebus alone sees the broker's errors, and the emulator has a codec of its own"},
 	{azure + "data/azcosmos", []string{"internal/cosmos", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "internal/cosmos alone speaks to the store, what measures or probes it, and the broken variant among the probes, which does what internal/cosmos has no method for"},
 	{azure + "azidentity", []string{"command", "process", "adapter"}, "credentials are made in commands and adapters"},
-	{azure + "azcore", []string{"command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
+	{azure + "azcore", []string{"library", "service", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
 	{azure + "azcore/tracing", []string{"command", "process", "adapter", "internal/telemetry"}, "the tracing bridge is telemetry's"},
 
-	{"go.opentelemetry.io/otel", []string{"command", "process", "story", "adapter", "internal/telemetry", "worker's benchmark"}, "guards and messages are not traced, those who use them are"},
+	{"go.opentelemetry.io/otel", []string{"library", "service", "command", "process", "story", "adapter", "internal/telemetry", "worker's benchmark"}, "guards and messages are not traced, those who use them are"},
 	{"go.opentelemetry.io/otel/sdk", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
 	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
 	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
-	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"command", "process", "story", "internal/downstream"}, "HTTP is spoken by commands, the story and internal/downstream"},
+	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"service", "command", "process", "story", "internal/downstream"}, "HTTP is spoken by commands, the story and internal/downstream"},
 	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"internal/evidence"}, "only evidence holds what it reads to a schema, and tests hold answers to theirs"},
 	{"github.com/cloudevents/sdk-go/v2", nil, "the envelope is our own, and the SDK an oracle for its tests"},
 	{"go.opentelemetry.io/proto/otlp", nil, "only tests read what was exported"},
 	{"google.golang.org/grpc", nil, "only tests receive what was exported"},
 	{"google.golang.org/protobuf", nil, "only tests read what was exported"},
 
-	{"github.com/go-json-experiment/json", []string{"leaf", "guard", "story", "page", "adapter", "evidence", "command", "worker's benchmark", "emulator", "emulator/control"}, "JSON is no business of this package"},
+	{"github.com/go-json-experiment/json", []string{"library", "client", "extension", "service", "embedding", "leaf", "guard", "story", "page", "adapter", "evidence", "command", "worker's benchmark", "emulator", "emulator/control"}, "JSON is no business of this package"},
 	{"go.yaml.in/yaml/v4", []string{"command", "internal/downstream"}, "handlers are declared in YAML and nothing else is"},
-	{"golang.org/x/net/http/httpguts", []string{"internal/downstream"}, "internal/downstream alone writes headers that an operator declared"},
+	{"golang.org/x/net/http", []string{"internal/downstream"}, "internal/downstream alone validates declared headers and selects proxies"},
+	{"golang.org/x/net/html/charset", []string{"library"}, "the library decodes responses for Go handlers"},
+	{"golang.org/x/text", []string{"adapter", "internal/standalone", "emulator/servicebus", "cmd/taskctl"}, "text is decoded where it enters"},
+	{"github.com/itchyny/gojq", []string{"internal/jq"}, "internal/jq sets the limits of every expression"},
 	{"github.com/coreos/go-oidc/v3", []string{"internal/access"}, "who asks is found out in one place"},
 	{"github.com/go-jose/go-jose/v4", []string{"internal/access"}, "who asks is found out in one place"},
-	{"golang.org/x/oauth2", []string{"internal/access"}, "who asks is found out in one place"},
+	{"golang.org/x/oauth2", []string{"internal/access", "internal/downstream"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
 	{"github.com/spf13/cobra", []string{"cmd/taskctl"}, "the operator's command line alone has commands within commands"},
 	{"github.com/tmaxmax/go-sse", []string{"cmd/taskctl"}, "the operator's command line alone listens to what browsers are told"},
 	{"golang.org/x/sys/unix", []string{"cmd/taskctl"}, "the operator's command line alone asks how wide a terminal is"},
-	{"golang.org/x/sync/errgroup", []string{"command"}, "commands run several things side by side until the first ends"},
+	{"golang.org/x/sync", []string{"command", "embedding", "service", "process", "story", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},
 	{"github.com/coder/websocket", []string{"emulator/door"}, "AMQP over WebSocket enters by emulator/door alone"},
 	{"github.com/tidwall/jsonc", []string{"emulator", "internal/servicebus"}, "comments in JSON stand only in the emulator's configuration, which internal/servicebus reads for taskctl doctor"},
-	{"github.com/sosodev/duration", []string{"emulator", "internal/servicebus"}, "ISO 8601 durations stand only in the emulator's configuration and in what the management of the broker says"},
+	{"github.com/sosodev/duration", []string{"emulator", "internal/servicebus", "internal/downstream"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},
 }
 
 func TestEveryPackageImportsOnlyWhatItsRingMay(t *testing.T) {
