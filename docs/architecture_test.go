@@ -17,7 +17,7 @@ import (
 
 const (
 	module       = "oneeffect/"
-	architecture = "docs/architecture.md"
+	architecture = "docs/imports.md"
 )
 
 // graph is which package imports which, tests left out.
@@ -135,11 +135,11 @@ func in(names ...string) func(string) bool {
 
 var product = []group{
 	{"commands", func(pkg string) bool { return strings.HasPrefix(pkg, "cmd/") }},
-	{"story", in("internal/worker", "internal/orchestrator", "internal/projector")},
-	{"guards", in("internal/claim", "internal/execution", "internal/receipt")},
+	{"services", in("internal/worker", "internal/orchestrator", "internal/projector")},
+	{"state machines", in("internal/claim", "internal/execution", "internal/receipt")},
 	{"adapters", in("internal/servicebus", "internal/cosmos", "internal/downstream")},
-	{"what travels", in("internal/message")},
-	{"beside", func(pkg string) bool { return strings.HasPrefix(pkg, "internal/") }},
+	{"messages", in("internal/message")},
+	{"wiring and support", func(pkg string) bool { return strings.HasPrefix(pkg, "internal/") }},
 }
 
 var witness = []group{

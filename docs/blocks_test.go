@@ -21,37 +21,46 @@ import (
 // heldBy says which test builds or plays the blocks that are no business of this
 // package: its file, and words in it that would go with the test.
 var heldBy = map[string]map[string][2]string{
-	"go": {
-		"README.md":        {"cmd/orchestrator/docs_test.go", "playTheReadme"},
-		"docs/emulator.md": {"emulator/docs_test.go", `document(t, "go")`},
-	},
+	"go":    {"docs/emulator.md": {"emulator/docs_test.go", `document(t, "go")`}},
 	"text":  {"docs/verification.md": {"test/harness/figures_test.go", "```text"}},
 	"kusto": {"docs/tracing.md": {"test/otel/docs_test.go", "kusto"}},
-	"yaml":  {"README.md": {"cmd/orchestrator/docs_test.go", `block("yaml")`}},
 }
 
 func TestEveryBlockIsWhatItsLanguageSays(t *testing.T) {
+	var code strings.Builder
+	eachGoFile(t, func(name string) error {
+		text, err := os.ReadFile(filepath.Join(root, name))
+		code.WriteString(withoutLayout(string(text)))
+		return err
+	})
 	for _, p := range pages(t) {
 		for i, b := range p.blocks() {
-			if err := b.check(p.name); err != nil {
+			if err := b.check(p.name, code.String()); err != nil {
 				t.Errorf("%s, block %d (%q): %v\n%s", p.name, i+1, b.language, err, b.text)
 			}
 		}
 	}
 }
 
-func (b block) check(name string) error {
+func withoutLayout(code string) string { return strings.Join(strings.Fields(code), " ") }
+
+func (b block) check(name, code string) error {
 	if by, ok := heldBy[b.language][name]; ok {
 		text, err := os.ReadFile(filepath.Join(root, by[0]))
 		if err == nil && !strings.Contains(string(text), by[1]) {
 			err = fmt.Errorf("%s does not hold it: there is no %s", by[0], by[1])
 		}
-		if err == nil && b.language == "yaml" {
-			_, err = downstream.ReadHandlers(strings.NewReader(b.text), func(string) string { return "https://crm.example" })
-		}
 		return err
 	}
 	switch b.language {
+	case "go":
+		if !strings.Contains(code, withoutLayout(b.text)) {
+			return fmt.Errorf("not an excerpt of a Go file: add it to an example")
+		}
+		return nil
+	case "yaml":
+		_, err := downstream.ReadHandlers(strings.NewReader(b.text), func(string) string { return "https://crm.example" })
+		return err
 	case "sh":
 		shell := exec.Command("bash", "-n")
 		shell.Stdin = strings.NewReader(b.text)
@@ -77,7 +86,7 @@ func (b block) check(name string) error {
 	return fmt.Errorf("nothing holds a block of this language on this page: say in heldBy what does")
 }
 
-// The drawing has fourteen arrows, and so has the picture of it.
+// make demo numbers its output as the README does.
 func TestThePictureHasFourteenArrows(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(root, "README.md"))
 	if err != nil {
@@ -179,11 +188,17 @@ func readRepository(t *testing.T) *repository {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shared := literals(t, filepath.Join(root, "cmd", "internal", "process"))
-	shared = append(shared, literals(t, filepath.Join(root, "cmd", "internal", "access"))...)
+	shared := literals(t, filepath.Join(root, "internal", "process"))
+	shared = append(shared, literals(t, filepath.Join(root, "internal", "access"))...)
 	shared = append(shared, literals(t, filepath.Join(root, "measure"))...)
 	for _, folder := range append(programs, filepath.Join(root, "emulator")) {
 		r.words[filepath.Base(folder)] = append(literals(t, folder), shared...)
+	}
+	for binary, dir := range map[string]string{
+		"local": "test/harness", "bench": "test/bench", "otelcheck": "test/otel", "worker": "internal/service/workersvc",
+		"orchestrator": "internal/service/orchestratorsvc", "projector": "internal/service/projectorsvc",
+	} {
+		r.words[binary] = append(literals(t, filepath.Join(root, dir)), shared...)
 	}
 	return r
 }

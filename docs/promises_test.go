@@ -175,7 +175,7 @@ func (all tree) page() string {
 	}
 	slices.SortStableFunc(order, func(a, b string) int { return rank(a) - rank(b) })
 	for _, pkg := range order {
-		fmt.Fprintf(&b, "\n## %s\n\n| | promise | held by, among others |\n|---|---|---|\n", pkg)
+		fmt.Fprintf(&b, "\n## %s\n\n| ID | Invariant | Tests |\n|---|---|---|\n", pkg)
 		for _, p := range all.promises {
 			if p.pkg == pkg {
 				b.WriteString(p.row(all.first(p)))
