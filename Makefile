@@ -13,7 +13,7 @@ endif
 GOLANGCI_LINT_VERSION := v2.15.0
 
 # These packages start no goroutines, so the race detector would only slow them down.
-SEQUENTIAL := ./docs ./internal ./internal/evidence ./internal/horizon ./test/model ./test/mutation
+SEQUENTIAL := ./docs ./internal ./internal/horizon ./test/model ./test/mutation
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:

@@ -236,7 +236,7 @@ var libraries = []struct {
 	{"github.com/Azure/go-amqp", []string{"internal/servicebus"}, "internal/servicebus alone sees the broker's errors, and the emulator has a codec of its own"},
 	{azure + "data/azcosmos", []string{"internal/cosmos", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "internal/cosmos alone speaks to the store, what measures or probes it, and the broken variant among the probes, which does what internal/cosmos has no method for"},
 	{azure + "azidentity", []string{"command", "process", "adapter"}, "credentials are made in commands and adapters"},
-	{azure + "azcore", []string{"library", "service", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
+	{azure + "azcore", []string{"library", "oneeffecttest", "service", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
 	{azure + "azcore/tracing", []string{"command", "process", "adapter", "internal/telemetry"}, "the tracing bridge is telemetry's"},
 
 	{"go.opentelemetry.io/otel", []string{"library", "service", "command", "process", "story", "adapter", "internal/telemetry", "worker's benchmark"}, "guards and messages are not traced, those who use them are"},

@@ -1,4 +1,4 @@
-// This program is a oneeffect worker. Its handlers are in handler.go.
+// Command quickstart is a oneeffect worker. Its handlers are in handler.go.
 package main
 
 import (

@@ -7,7 +7,7 @@ type Case struct {
 	Name     string // of the probe
 	Case     string
 	Sense    Sense
-	Section  int // of the lesson
+	Section  int // stored in the record
 	Expected Class
 
 	EventKey   string
@@ -19,7 +19,7 @@ type Case struct {
 	After      int64    // after the last
 }
 
-// The fixtures of the lesson, sections 3 to 11 and 15.
+// The fixtures of the probes.
 const (
 	SKU          = "sku-42"
 	Reservation  = "R-1001"
@@ -88,7 +88,7 @@ func Cases() []Case {
 	return []Case{first, again, broken, repair, late, incomplete, attempt, retry, lower}
 }
 
-// Sources are the pages that the claims about vendors rest on (sections 13 and 17).
+// Sources are the pages that the claims about vendors rest on.
 func Sources() []Source {
 	const checked, reviewBy = Date("2026-09-16"), Date("2026-12-31")
 	return []Source{

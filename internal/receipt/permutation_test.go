@@ -29,7 +29,7 @@ func (d telling) event(t *testing.T, sku string) receipt.Event {
 	}})
 }
 
-// model is what the lesson says of one projection, in its own words and without a
+// model is the expected behaviour of one projection, written without a
 // line of this program: a stable key is looked up first (its third and fourth
 // sections), receipt and effect are one step (the fifth), and then only a greater
 // version may change the state (the sixth).

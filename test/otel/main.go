@@ -1,4 +1,4 @@
-// Command otelcheck shows what Application Insights would be told: it runs the demo
+// Command otel (bin/otelcheck) shows what Application Insights would be told: it runs the demo
 // with telemetry on, through the real collector with the Azure Monitor exporter, into
 // an ingestion endpoint of its own, and looks at the envelopes that arrive.
 //

@@ -55,7 +55,7 @@ func (w *world) wantStock(stock, version int64) {
 
 var opening = inventory.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}
 
-// The lesson's own numbers.
+// The fixtures of the evidence probes.
 func TestAReservationIsAppliedOnceAndOnlyForwards(t *testing.T) { // R1 R3 R4 P1 P4
 	story(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")

@@ -1,4 +1,4 @@
-// Package probe makes the evidence of the lesson: six probes that act on the real
+// Package probe produces the evidence: six probes that act on the real
 // broker and the real store through the projector's own path, and write down what
 // they saw.
 //
