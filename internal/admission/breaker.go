@@ -84,7 +84,9 @@ func (b *breaker) failTrial(now time.Time, task string) {
 	if b.suspects[task] {
 		return
 	}
-	b.due = b.suspectDue
+	// Prefer untried tasks while there are any. Suspects return sooner, and would
+	// otherwise take most trials.
+	b.due, b.suspectDue = b.suspectDue, b.suspectDue.Add(min(now.Sub(b.openedAt), maxDeferral-maxTrial))
 	if len(b.suspects) < maxSuspects {
 		b.suspects[task] = true
 	}

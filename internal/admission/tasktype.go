@@ -114,7 +114,7 @@ func (t *taskType) deferral(h hold, count int) time.Duration {
 		delay *= 3
 	}
 	if !h.since.IsZero() {
-		delay = max(delay, now.Sub(h.since)/2)
+		delay = max(delay, now.Sub(h.since))
 	}
 	return max(jitter(min(delay, maxDeferral)), h.left+rand.N(h.left/5+1))
 }

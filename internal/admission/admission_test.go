@@ -1,0 +1,157 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// stub is a handler with an idempotent and a non-idempotent step. It is never called.
+type stub struct {
+	message.Handler
+	probe error
+}
+
+var steps = []message.Step{{Name: "reserve", Keyed: true}, {Name: "print"}}
+
+func (*stub) Declaration() message.Declaration { return message.Declaration{Steps: steps} }
+
+func (s *stub) Probe(context.Context, string, message.FailureClass) error { return s.probe }
+
+var (
+	applied = message.Outcome{Effect: message.EffectApplied}
+	refused = message.Outcome{Effect: message.EffectNotApplied, Class: message.FailureConnection}
+)
+
+func newController(t *testing.T, h *stub, store Store) *Controller {
+	t.Helper()
+	c, err := New(Options{Handlers: map[string]message.Handler{"t": h}, Slots: 8, Store: store})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func admit(t *testing.T, c *Controller, id int) message.Permit {
+	now := time.Now()
+	p, _ := c.Admit(t.Context(), message.Task{Type: "t", ExecutionID: fmt.Sprint(id), NotAfter: now.Add(time.Hour)}, message.Delivery{Taken: now, Received: now})
+	return p
+}
+
+// try runs a task whose second step has the given outcome, and reports whether it was admitted.
+func try(t *testing.T, c *Controller, id int, second message.Outcome) bool {
+	p := admit(t, c, id)
+	if p == nil {
+		return false
+	}
+	defer p.Done()
+	for i, o := range []message.Outcome{applied, second} {
+		if wait := p.Before(t.Context(), steps[i]); wait > 0 {
+			t.Errorf("admitted task %d must wait %v", id, wait)
+		}
+		p.Observe(steps[i], o)
+	}
+	return true
+}
+
+func TestBreaker_ProbesBeforeRiskingATask(t *testing.T) {
+	for name, c := range map[string]struct {
+		probe  error
+		risked int
+	}{
+		"probe fails":    {errors.New("connection refused"), 0},
+		"no probe":       {message.ErrNoProbe, 17},
+		"probe misleads": {nil, 17},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &stub{probe: c.probe}
+			controller, failed := newController(t, h, nil), 0
+			for id := range 3600 {
+				if try(t, controller, id, refused) {
+					failed++
+				}
+				time.Sleep(time.Second)
+			}
+			if failed != nonIdempotentThreshold+c.risked {
+				t.Errorf("%s: %d tasks failed in an hour, want %d", name, failed, nonIdempotentThreshold+c.risked)
+			}
+			h.probe = nil
+			controller.Gate(t.Context())
+			if !try(t, controller, -1, applied) || !try(t, controller, -2, applied) {
+				t.Errorf("%s: the breaker did not close", name)
+			}
+		})
+	}
+}
+
+func TestBreaker_IgnoresEarlierCallsAndUnusedTrials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newController(t, &stub{}, nil)
+		slow := admit(t, c, -1)
+		slow.Before(t.Context(), steps[1])
+		for id := range nonIdempotentThreshold {
+			try(t, c, id, refused)
+		}
+		if slow.Observe(steps[1], applied); slow.Before(t.Context(), steps[1]) == 0 {
+			t.Error("a call from before the outage closed the breaker")
+		}
+		slow.Done()
+		time.Sleep(minRisk)
+		duplicate := admit(t, c, 10)
+		if admit(t, c, 11) != nil {
+			t.Error("two trials at once")
+		}
+		if duplicate.Done(); !try(t, c, 11, applied) {
+			t.Error("a task that made no call used up the trial")
+		}
+	})
+}
+
+func TestThrottle_IsLimitedAndNotRenewedByOneTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := newController(t, &stub{}, nil), time.Now()
+		for range 2 {
+			try(t, c, 1, message.Outcome{Effect: message.EffectNotApplied, Class: message.FailureThrottled, After: 24 * time.Hour})
+			c.Gate(t.Context())
+		}
+		if took := time.Since(began); took != maxThrottle {
+			t.Errorf("the type was stopped for %v, want %v", took, maxThrottle)
+		}
+	})
+}
+
+type flakyStore struct{ up atomic.Bool }
+
+func (*flakyStore) Report(context.Context, string, []message.TypeReport) error { return nil }
+
+func (s *flakyStore) Pauses(context.Context) ([]message.TypePause, error) {
+	if !s.up.Load() {
+		return nil, message.ErrTransient
+	}
+	return nil, nil
+}
+
+func TestStart_AdmitsOncePausesAreKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &flakyStore{}
+		c := newController(t, &stub{}, store)
+		stop, err := c.Start(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stop()
+		for i, up := range []bool{false, true, false} {
+			store.up.Store(up)
+			time.Sleep(2 * DefaultPoll)
+			if admitted := try(t, c, i, applied); admitted != (i > 0) {
+				t.Errorf("phase %d: admitted is %v", i, admitted)
+			}
+		}
+	})
+}
