@@ -37,6 +37,8 @@ type Event struct {
 	Operation   string  `json:"operation"`
 	Charge      float64 `json:"charge"` // request units
 	Rule        string  `json:"rule"`
+	Client      string  `json:"client"`
+	Key         string  `json:"key"`
 }
 
 // Events waits for events after a number, and returns them, none if none comes in ten seconds.

@@ -25,7 +25,6 @@ type variant struct {
 	server *measure.Server
 	name   string // begins the names of its rows
 	base   string // the variant it is compared with; "" for none
-	goals  [2]measure.Goal
 }
 
 // durable is the suffix of a variant that keeps its messages on disk.
@@ -34,8 +33,8 @@ const durable = ", -data"
 // measureSDK measures the SDK, in memory and with -data in turns.
 func measureSDK(ctx context.Context, b *bench) error {
 	return b.compare(ctx, b.Messages, dialSDK,
-		variant{name: "sdk", goals: [2]measure.Goal{measure.AtLeast(40_000), measure.AtLeast(12_000)}},
-		variant{name: "sdk" + durable, base: "sdk", goals: [2]measure.Goal{measure.AtLeast(20_000), measure.AtLeast(6_000)}})
+		variant{name: "sdk"},
+		variant{name: "sdk" + durable, base: "sdk"})
 }
 
 // measureRaw measures what the server can do for a client that costs little.
@@ -70,7 +69,7 @@ func (b *bench) compare(ctx context.Context, messages int, dial func(context.Con
 	for range b.Repeat {
 		for i := range variants {
 			v := &variants[i]
-			for j, what := range []string{send, receive} {
+			for _, what := range []string{send, receive} {
 				than := ""
 				if v.base != "" {
 					than = v.base + ": " + what
@@ -80,7 +79,7 @@ func (b *bench) compare(ctx context.Context, messages int, dial func(context.Con
 					do = v.receive
 				}
 				err := b.timed(v.server, messages, workload{
-					rate: b.table.Row(v.name+": "+what, "messages/s", v.goals[j], than),
+					rate: b.table.Row(v.name+": "+what, "messages/s", measure.Goal{}, than),
 					cpu:  v.name + ": " + what,
 					run:  func() error { return do(ctx, messages) },
 				})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"oneeffect/internal/message"
 	"oneeffect/measure"
@@ -101,8 +102,8 @@ type bill struct {
 	ended, forgotten          int // events that the orchestrator has settled, entries that it has deleted from its outbox
 }
 
-// released is what becomes of a message that has come when its receiver is about to end: it was in nobody's hands.
-const released = "released"
+// uncounted is what becomes of a message that has come when its receiver is about to end: it was in nobody's hands.
+const uncounted = "released"
 
 // bills reads the event log.
 type bills struct {
@@ -134,9 +135,15 @@ func (l *bills) next(ctx context.Context, tasks int) (bill, error) {
 // the change feed.
 var periodic = []string{"query", "change-feed", "account", "metadata"}
 
+// forTask reports whether e is a Cosmos DB request that a task caused.
+func forTask(e measure.Event) bool {
+	return e.Service == "cosmos" && e.Kind == "request" && !slices.Contains(periodic, e.Operation) &&
+		!strings.HasPrefix(e.Key, "~") && e.Key != "startup.check"
+}
+
 func (t *bill) add(e measure.Event) {
 	switch {
-	case e.Service == "cosmos" && e.Kind == "request" && !slices.Contains(periodic, e.Operation):
+	case forTask(e):
 		who := "orchestrator"
 		if e.Entity == "claims" {
 			who = "worker"
@@ -148,7 +155,7 @@ func (t *bill) add(e measure.Event) {
 		}
 	case e.Kind == "enqueued" && e.Entity != subscription: // whose messages are copies of the topic's
 		t.sends++
-	case e.Kind == "settled" && e.Disposition != released:
+	case e.Kind == "settled" && e.Disposition != uncounted:
 		t.settlements++
 		if e.Entity == subscription {
 			t.ended++

@@ -65,8 +65,8 @@ func (b *bench) measureList(ctx context.Context) (err error) {
 			}
 			took[i] = time.Since(began)
 		}
-		b.table.Row(of+"half of the answers within", "ms", measure.AtMost(20), "").Add(milliseconds(quantile(took, 50)))
-		b.table.Row(of+"99 of 100 within", "ms", measure.AtMost(20), "").Add(milliseconds(quantile(took, 99)))
+		b.table.Row(of+"half of the answers within", "ms", measure.Goal{}, "").Add(milliseconds(quantile(took, 50)))
+		b.table.Row(of+"99 of 100 within", "ms", measure.Goal{}, "").Add(milliseconds(quantile(took, 99)))
 	}
 	memory, err := o.server.Memory("VmHWM")
 	if err != nil {

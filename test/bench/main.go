@@ -14,6 +14,12 @@
 //	requests     executions created over HTTP by the orchestrator's program
 //	list         the newest of a million executions, by the orchestrator's program
 //	events       events about stock by the projector: many skus, one, and by session
+//	modes        YAML, templated, library and standalone workers against the first release
+//	network      the worker with network latency against the first release
+//	sessions     accepting sessions with network latency against the first release
+//	pipeline     submission to COMPLETED against the first release
+//	batch        one batch against sequential requests, with network latency
+//	startup      time until oneeffect dev is ready
 //
 //	bin/bench                             all of it: make bench
 //	bin/bench -run worker -profile DIR    one part, and where the time goes, for go tool pprof
@@ -42,8 +48,12 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	process.TuneGC(os.Environ()) // as the programs whose parts are measured in this process
 	do := run
+	if os.Getenv(libraryVariable) != "" {
+		do = runLibrary // with Go's default GC settings, as in a user's binary
+	} else {
+		process.TuneGC(os.Environ()) // as the programs whose parts are measured in this process
+	}
 	if slices.Equal(os.Args[1:], []string{collectCommand}) {
 		do = func(ctx context.Context, _ []string, stdout, _ io.Writer) error { return collect(ctx, stdout) }
 	}
@@ -96,6 +106,12 @@ func (b *bench) parts() []measure.Part {
 		{Name: "requests", Measure: b.measureRequests},
 		{Name: "list", Measure: b.measureList},
 		{Name: "events", Measure: b.measureEvents},
+		{Name: "modes", Measure: b.measureModes},
+		{Name: "network", Measure: b.measureNetwork},
+		{Name: "sessions", Measure: b.measureSessions},
+		{Name: "pipeline", Measure: b.measurePipeline},
+		{Name: "batch", Measure: b.measureBatch},
+		{Name: "startup", Measure: b.measureStartup},
 	}
 }
 
@@ -107,7 +123,7 @@ func parse(args []string, stdout io.Writer) (b *bench, err error) {
 	}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.StringVar(&b.emulator, "emulator", "bin/emulator", "the emulator's `program`")
-	flags.StringVar(&b.worker, "worker", "bin/worker", "the worker's `program`")
+	flags.StringVar(&b.worker, "worker", "bin/worker", "path of the worker `binary`; projector, taskctl and oneeffect must be in the same directory")
 	flags.StringVar(&b.orchestrator, "orchestrator", "bin/orchestrator", "the orchestrator's `program`")
 	flags.IntVar(&b.executions, "executions", 1_000_000, "executions in the store where they are listed")
 	flags.IntVar(&b.backlog, "backlog", depths[len(depths)-1], "messages of the longest queue")

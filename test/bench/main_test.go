@@ -18,7 +18,7 @@ import (
 
 // The program starts itself as the collector, and in a test it is the test's.
 func TestMain(m *testing.M) {
-	if slices.Equal(os.Args[1:], []string{collectCommand}) {
+	if slices.Equal(os.Args[1:], []string{collectCommand}) || os.Getenv(libraryVariable) != "" {
 		main()
 		return
 	}
@@ -29,7 +29,8 @@ func TestMain(m *testing.M) {
 func programs(t *testing.T) []string {
 	t.Helper()
 	bin := t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin+"/", "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/orchestrator")
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin+"/", "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/orchestrator",
+		"oneeffect/cmd/projector", "oneeffect/cmd/taskctl", "oneeffect/cmd/oneeffect")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -39,6 +40,9 @@ func programs(t *testing.T) []string {
 // Every row has a figure, every task ends well in every variant, and nothing is left of any of them. A guard whose
 // record is lower than what is measured says so after the table.
 func TestEveryRowIsMeasured(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds binaries")
+	}
 	lowered := filepath.Join(t.TempDir(), "recorded.json")
 	text := `[{"row": "a keyed task: worker's store operations", "recorded": 1, "tolerance": 0.5}, {"row": "a keyed task: calls", "recorded": 1, "tolerance": 0}]`
 	if err := os.WriteFile(lowered, []byte(text), 0o600); err != nil {
@@ -71,6 +75,9 @@ func TestEveryRowIsMeasured(t *testing.T) {
 		"orchestrator, 8 requests at once: half are created within", "orchestrator, 64 requests at once: creations",
 		"orchestrator, newest 50 of 120: half of the answers within",
 		"projector, 1,000 skus: throughput", "projector, one hot sku: applied", "projector, 1,000 skus by session: server",
+		"library worker, share of c56e1dc worker", "standalone worker: Cosmos DB writes", "templated handler, share of YAML worker",
+		"network, 512 slots: speed-up", "network, 64 slots: share of slots ÷ latency", "sessions at a 20 ms round trip: speed-up",
+		"submit to COMPLETED: speed-up", "batch: speed-up", "oneeffect dev: ready after",
 	} {
 		if _, measured := rows[name]; !measured {
 			t.Errorf("no row %q", name)

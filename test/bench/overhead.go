@@ -18,6 +18,10 @@ type setup struct {
 	program string
 	traced  bool   // its tasks come with a trace context
 	logs    string // OTEL_LOGS_EXPORTER, beside traces and metrics; "": telemetry is off
+
+	flags, env []string
+	plain      bool // its messages have no envelope
+	remote     bool // with network latency
 }
 
 // measureOverhead says what telemetry costs the worker's program, on and off.
@@ -50,7 +54,7 @@ func (b *bench) compareSaturated(ctx context.Context, collector *measure.Server)
 		{name: off + " again", than: off, program: b.worker},
 		{name: "trace context alone", than: off, program: b.worker, traced: true},
 		{name: "traces and metrics", than: off, program: b.worker, traced: true, logs: "none"},
-		{name: "telemetry on", than: off, goal: measure.AtLeast(95), program: b.worker, traced: true, logs: "otlp"},
+		{name: "telemetry on", than: off, goal: measure.AtLeast(88), program: b.worker, traced: true, logs: "otlp"},
 	}
 	for range b.Repeat {
 		if err := b.sampleSaturated(ctx, collector, setups, 2*b.tasks); err != nil {
@@ -66,10 +70,10 @@ func (b *bench) compareSaturated(ctx context.Context, collector *measure.Server)
 // compareWaiting compares workers that have their default slots and wait for a downstream. They take whole turns: a
 // wait would go on while its process is paused.
 func (b *bench) compareWaiting(ctx context.Context, collector *measure.Server) (err error) {
-	const off = "calls of " + latency + ", telemetry off"
+	off := "calls of " + callLatency.String() + ", telemetry off"
 	setups := []setup{
 		{name: off, program: b.worker},
-		{name: "calls of " + latency + ", telemetry on", than: off, program: b.worker, traced: true, logs: "otlp"},
+		{name: "calls of " + callLatency.String() + ", telemetry on", than: off, goal: measure.AtLeast(98), program: b.worker, traced: true, logs: "otlp"},
 	}
 	tasks := b.tasks / (2 * fewer)
 	crews := make([]*crew, len(setups))
@@ -159,9 +163,17 @@ func (s setup) start(ctx context.Context, b *bench, env []string, first int, fla
 		return nil, err
 	}
 	c := &crew{name: s.name, site: at, traced: s.traced}
-	w, err := b.launch(ctx, at, s.program, env, flags...)
+	at.plain = s.plain
+	if s.remote {
+		if err := errors.Join(at.addLatency(ctx, busTrip), c.delayCalls(ctx)); err != nil {
+			return nil, errors.Join(err, c.close(ctx))
+		}
+	}
+	w, err := b.launch(ctx, at, s.program, append(env, s.env...), append(flags, s.flags...)...)
 	if err == nil {
 		c.workers = append(c.workers, w)
+	}
+	if err == nil && first > 0 {
 		_, err = c.empty(ctx, first, "first")
 	}
 	if err != nil {

@@ -6,18 +6,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/http"
-	"strings"
 	"time"
 
-	"oneeffect/internal/claim"
-	"oneeffect/internal/downstream"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/telemetry"
-	"oneeffect/internal/worker"
 )
 
 // handlers declares one handler of every kind, with the answers of the emulator's CRM and print shop.
@@ -51,59 +46,27 @@ const handlers = `
       idempotency: { honoured: false }
 `
 
-// product is the worker, wired as cmd/worker wires it, with the durations that its flags default to.
+// product is the worker service, in this process.
 type product struct {
-	out       process.Connections
-	transport *http.Transport
-	receiver  servicebus.Receiver
-	worker    *worker.Worker
-	settled   *tally
-	traces    func(context.Context) error // ends the tracing
+	receiver servicebus.Receiver
+	worker   servicebus.Handle
+	settled  *tally
+	release  func(context.Context) error
+	traces   func(context.Context) error // ends the tracing
 }
 
-// newProduct connects a worker. log is where and how much it says.
+// newProduct creates a worker with default durations.
 func newProduct(s *site, slots int, providers telemetry.Providers, log *slog.Logger) (*product, error) {
-	d := horizon.Defaults()
-	own := d.Worker
-	p := &product{settled: &tally{}, transport: downstream.NewTransport(), traces: providers.Shutdown}
+	p := &product{settled: &tally{}, traces: providers.Shutdown}
 	providers.Metrics = provider{providers.Metrics, p.settled}
-	throttle := servicebus.NewThrottle()
-	var err error
-	if p.out, err = s.connect(providers, log, throttle.Pull); err != nil {
-		return nil, err
-	}
-	events, err := p.out.ServiceBus.Sender(message.TaskEvents)
+	cfg := workersvc.Defaults()
+	cfg.Slots, cfg.HandlersYAML, cfg.Lock, cfg.PausePoll = slots, []byte(handlers), 5*time.Minute, 0
+	deps := s.configure(&cfg.Settings, providers, log)
+	service, err := workersvc.New(cfg, deps)
 	if err != nil {
 		return nil, err
 	}
-	declared, err := handlersAt(s, downstream.Options{
-		Transport: p.transport, UserAgent: "bench", Propagator: providers.Propagator, Tracer: providers.Traces.Tracer("oneeffect/downstream"),
-		Meter: providers.Metrics.Meter("oneeffect/downstream"),
-	})
-	if err != nil {
-		return nil, err
-	}
-	counters, err := worker.NewCounters(providers.Metrics.Meter("oneeffect/worker"))
-	if err != nil {
-		return nil, err
-	}
-	p.worker = &worker.Worker{
-		Claims: &claim.Desk{
-			Store: p.out.Cosmos.Claims(), Process: "bench/" + claim.Nonce(), Timeout: own.StoreTimeout.Value, Renewal: own.Renewal.Value,
-			Terms: claim.Terms{
-				Lease: own.Lease.Value, OwnerMargin: own.OwnerMargin.Value, ChallengerMargin: own.ChallengerMargin.Value,
-				MaxAttempts: own.MaxAttempts.Value, Keep: own.Keep.Value,
-			},
-		},
-		Handlers: declared,
-		Publish:  events.Send,
-		BusyWait: own.BusyWait.Value, PublishTimeout: own.PublishTimeout.Value, SettleTimeout: own.SettleTimeout.Value, KeyMargin: own.KeyMargin.Value,
-		Log: log, Counters: counters,
-	}
-	p.receiver = servicebus.Receiver{
-		Client: p.out.ServiceBus, Queue: message.Tasks, Slots: slots, LockDuration: d.Tasks.Lock.Value,
-		SettleTimeout: own.SettleTimeout.Value, Grace: own.Grace.Value, Throttle: throttle, Log: log,
-	}
+	p.receiver, p.worker, p.release = service.Receiver()
 	return p, nil
 }
 
@@ -126,36 +89,22 @@ func (b *bench) withWorker(ctx context.Context, name string, do func(*site, *pro
 	return do(s, p)
 }
 
-func handlersAt(s *site, o downstream.Options) (map[string]message.Handler, error) {
-	declared, err := downstream.ReadHandlers(strings.NewReader(handlers), process.Environment(s.environment()).Get)
-	if err != nil {
-		return nil, err
-	}
-	byType := map[string]message.Handler{}
-	for _, d := range declared {
-		if byType[d.Type], err = d.Handler(o); err != nil {
-			return nil, err
-		}
-	}
-	return byType, nil
-}
-
 // run does n tasks and says how long the last settlement was in coming. The
 // receiver has ended when it returns.
 func (p *product) run(ctx context.Context, n int) (time.Duration, error) {
-	return receiveUntil(ctx, p.receiver, p.handle, p.settled, n)
+	return receiveUntil(ctx, func(ctx context.Context) error { return p.receiver.Run(ctx, p.handle) }, p.settled, n)
 }
 
 func (p *product) more() int { return p.settled.more() }
 
 // receiveUntil runs a receiver until so many messages are settled.
-func receiveUntil(ctx context.Context, r servicebus.Receiver, handle servicebus.Handle, settled *tally, n int) (time.Duration, error) {
+func receiveUntil(ctx context.Context, receive func(context.Context) error, settled *tally, n int) (time.Duration, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	done := settled.expect(n)
 	ended := make(chan error, 1)
 	began := time.Now()
-	go func() { ended <- r.Run(ctx, handle) }() // received below
+	go func() { ended <- receive(ctx) }() // received below
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -169,7 +118,7 @@ func receiveUntil(ctx context.Context, r servicebus.Receiver, handle servicebus.
 
 // handle is the worker's, whose every task must end well.
 func (p *product) handle(ctx context.Context, d message.Delivery) message.Settlement {
-	s := p.worker.Handle(ctx, d)
+	s := p.worker(ctx, d)
 	if s.Action != message.Complete {
 		p.settled.fail(fmt.Errorf("task %s: %s %s %s", d.CorrelationID, s.Action, s.Reason, s.Description))
 	}
@@ -179,10 +128,7 @@ func (p *product) handle(ctx context.Context, d message.Delivery) message.Settle
 func (p *product) close(ctx context.Context) error {
 	ctx, cancel := closing(ctx)
 	defer cancel()
-	err := errors.Join(p.worker.Wait(ctx), p.out.ServiceBus.Close(ctx), p.traces(ctx))
-	p.out.Cosmos.Close()
-	p.transport.CloseIdleConnections()
-	return err
+	return errors.Join(p.release(ctx), p.traces(ctx))
 }
 
 // quiet is the log of a worker with -log-level=warn, loud that of one with the default.

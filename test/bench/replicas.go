@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,16 +14,17 @@ import (
 // replicas are the numbers of the worker's programs that share a queue.
 var replicas = [...]int{1, 2, 4, 8}
 
-// latency is how long the downstream takes for a call where replicas are compared: with an answer at once, one worker
+// callLatency is how long the downstream takes for a call where replicas are compared: with an answer at once, one worker
 // would keep the machine busy, and more of them could show nothing.
-const latency = "50ms"
+const callLatency = 50 * time.Millisecond
 
 // crew is so many workers at a site of their own.
 type crew struct {
 	name    string
 	site    *site
 	workers []*measure.Server
-	traced  bool // its tasks come with a trace context
+	traced  bool   // its tasks come with a trace context
+	entity  string // whose settlements are awaited; empty: the task queue
 }
 
 // measureReplicas has one queue emptied by one, two, four and eight of the worker's programs, in turns. Those whose turn
@@ -75,7 +77,7 @@ func (b *bench) assemble(ctx context.Context, n int) (*crew, error) {
 
 // delayCalls gives the downstream its latency.
 func (c *crew) delayCalls(ctx context.Context) error {
-	rule := fmt.Sprintf(`{"name":"latency","match":{"service":"downstream"},"do":"delay","delay":%q}`, latency)
+	rule := fmt.Sprintf(`{"name":"latency","match":{"service":"downstream"},"do":"delay","delay":%q}`, callLatency)
 	_, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule)
 	return err
 }
@@ -108,7 +110,7 @@ func (c *crew) empty(ctx context.Context, tasks int, name string) (time.Duration
 
 // expect returns what waits until so many tasks more are settled. The rule that tells so changes nothing.
 func (c *crew) expect(ctx context.Context, tasks int, name string) (settled func(context.Context) error, err error) {
-	rule := fmt.Sprintf(`{"name":%q,"match":{"service":"servicebus","operation":"complete","entity":"tasks"},"when":"after","do":"delay","delay":"1ms","nth":%d}`, name, tasks)
+	rule := fmt.Sprintf(`{"name":%q,"match":{"service":"servicebus","operation":"complete","entity":%q},"when":"after","do":"delay","delay":"1ms","nth":%d}`, name, cmp.Or(c.entity, "tasks"), tasks)
 	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {
 		return nil, err
 	}

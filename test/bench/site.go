@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"log/slog"
 	"strings"
 	"time"
@@ -51,10 +49,12 @@ func payloadOf(kilobytes int) string {
 
 // site is an emulator and what fills its queue.
 type site struct {
-	server *measure.Server
-	bus    *azservicebus.Client
-	tasks  *azservicebus.Sender
-	sent   int
+	server  *measure.Server
+	bus     *azservicebus.Client
+	tasks   *azservicebus.Sender
+	sent    int
+	plain   bool // messages have the payload as their body, without an envelope
+	network network
 }
 
 // newSite starts an emulator and makes the database.
@@ -88,6 +88,9 @@ func (b *bench) newSite(ctx context.Context, name string, flags ...string) (s *s
 func (s *site) close(ctx context.Context) error {
 	ctx, cancel := closing(ctx)
 	defer cancel()
+	for _, stop := range s.network.stops {
+		stop()
+	}
 	return errors.Join(s.bus.Close(ctx), s.server.Stop())
 }
 
@@ -110,17 +113,10 @@ func (s *site) environment() []string {
 	return []string{"SERVICEBUS_CONNECTION_STRING=" + s.connectionString(), "COSMOS_KEY=" + accountKey, "CRM_URL=http://" + s.server.Downstream}
 }
 
-// connect connects as a command does.
-func (s *site) connect(t telemetry.Providers, log *slog.Logger, throttled func()) (process.Connections, error) {
-	var p process.Settings
-	flags := flag.NewFlagSet("worker", flag.ContinueOnError)
-	flags.SetOutput(io.Discard)
-	p.Register(flags)
-	args := []string{"-id=bench", "-cosmos-endpoint=" + s.cosmosURL()}
-	if err := p.Parse(flags, args, s.environment(), func() error { return nil }); err != nil {
-		return process.Connections{}, err
-	}
-	return p.Connect(t, log, throttled)
+// configure points a service's settings at the site and returns its dependencies.
+func (s *site) configure(p *process.Settings, t telemetry.Providers, log *slog.Logger) process.Deps {
+	p.ID, p.Endpoint, p.ConnectionString, p.CosmosKey = "bench", s.cosmosURL(), s.connectionString(), accountKey
+	return process.Deps{Log: log, Telemetry: t, Getenv: process.Environment(s.environment()).Get}
 }
 
 // fill puts tasks that nobody has met yet into the queue, with this payload, and with a trace context or without.
@@ -165,6 +161,9 @@ func (s *site) task(number int, payload string) (*azservicebus.Message, error) {
 		return nil, err
 	}
 	contentType := message.ContentType
+	if s.plain {
+		m.Body, contentType = []byte(payload), "application/json"
+	}
 	return &azservicebus.Message{MessageID: &m.ID, CorrelationID: &m.CorrelationID, Subject: &m.Subject, ContentType: &contentType, Body: m.Body}, nil
 }
 

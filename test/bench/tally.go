@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"go.opentelemetry.io/otel/metric"
+
+	"oneeffect/internal/receipt"
 )
 
 // tally hears of settlements by the product's own counter of them, so that nobody has to ask whether work is done.
 type tally struct {
+	applied atomic.Int64 // events that a projector has applied
+
 	mu     sync.Mutex
 	left   int
 	done   chan struct{} // closed when nothing is left
@@ -84,10 +89,31 @@ func (counter) Enabled(context.Context) bool { return true }
 
 func (m meter) Int64Counter(name string, options ...metric.Int64CounterOption) (metric.Int64Counter, error) {
 	own, err := m.Meter.Int64Counter(name, options...)
-	if name == "oneeffect.servicebus.settlements" {
+	switch name {
+	case "oneeffect.servicebus.settlements":
 		return counter{own, m.tally}, err
+	case "oneeffect.servicebus.dead_letters":
+		return deadLetters{counter{own, m.tally}}, err
+	case "oneeffect.projector.events":
+		return projected{counter{own, m.tally}}, err
 	}
 	return own, err
+}
+
+type (
+	deadLetters struct{ counter }
+	projected   struct{ counter }
+)
+
+func (c deadLetters) Add(context.Context, int64, ...metric.AddOption) {
+	c.tally.fail(errors.New("a message was dead-lettered"))
+}
+
+func (c projected) Add(_ context.Context, n int64, options ...metric.AddOption) {
+	attributes := metric.NewAddConfig(options).Attributes()
+	if class, _ := attributes.Value("oneeffect.class"); class.AsString() == string(receipt.Applied) {
+		c.tally.applied.Add(n)
+	}
 }
 
 func (c counter) Add(ctx context.Context, n int64, options ...metric.AddOption) {

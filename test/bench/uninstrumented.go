@@ -16,7 +16,8 @@ import (
 const noSpan = "ctx, trace.SpanFromContext(nil)"
 
 // instrumentation is every function that telemetry has on the way of a task that goes well, by file, with what it
-// returns where there is none. What stays is in their callers: four looks at the clock, and the End of four empty spans.
+// returns where there is none. What stays is in their callers: four clock reads, the End of four empty spans,
+// and injecting an empty trace context into the call.
 var instrumentation = map[string]map[string]string{
 	"internal/servicebus/trace.go": {
 		"inject": "properties", "startSend": noSpan, "startProcess": noSpan, "startSettle": noSpan, "fail": "", "refused": "",
@@ -24,8 +25,8 @@ var instrumentation = map[string]map[string]string{
 	"internal/servicebus/meters.go":    {"took": "", "hasSent": "", "hasReceived": "", "hasProcessed": "", "hasSettled": ""},
 	"internal/cosmos/meters.go":        {"begin": "time.Time{}, false"},
 	"internal/cosmos/connection.go":    {"mayTrace": "false"},
-	"internal/downstream/telemetry.go": {"start": noSpan, "inject": "", "ended": ""},
-	"internal/worker/telemetry.go":     {"began": "", "claimed": "", "told": "", "traceOf": `""`},
+	"internal/downstream/telemetry.go": {"start": noSpan, "record": ""},
+	"internal/worker/telemetry.go":     {"began": "", "observeClaim": "", "observeDelivery": "", "traceOf": `""`},
 	"internal/telemetry/logs.go":       {"Logger": "log"},
 }
 
