@@ -23,8 +23,8 @@ type Change struct {
 	Unknown   jsontext.Value `json:",embed"`
 }
 
-// maxStateDepth is all that fits in a Cosmos DB item, which may nest 128 levels.
-const maxStateDepth = 127
+// maxStateDepth leaves three of the 128 levels of Cosmos DB to the batch, its operation and the item.
+const maxStateDepth = 125
 
 // ParseChange reads the body of a webhook, or says with ErrPoison what is wrong.
 func ParseChange(body []byte) (Change, error) {

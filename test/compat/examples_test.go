@@ -3,6 +3,7 @@ package compat
 import (
 	"encoding/json"
 	"fmt"
+	"path"
 	"strconv"
 	"strings"
 	"testing"
@@ -48,6 +49,8 @@ func TestExamples_ReleasedEmulatorGuideRuns(t *testing.T) {
 	must(t, err)
 	testWith(t, current, file, text, "-run=^TestEveryCurlOfTheDocumentIsTaken$", "./emulator")
 	for _, example := range []string{"emulator/servicebus/example_test.go", "emulator/cosmos/example_test.go"} {
-		testWith(t, current, example, release.read(t, example), "./"+example)
+		text := release.read(t, example)
+		names := strings.Join(matches(`(?m)^func ((?:Test|Example)\w*)`, text), "|")
+		testWith(t, current, example, text, "-run=^("+names+")$", "./"+path.Dir(example))
 	}
 }

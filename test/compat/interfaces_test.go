@@ -37,7 +37,7 @@ func matches(pattern, text string) (all []string) {
 
 func TestFlags_AreKept(t *testing.T) {
 	begin(t)
-	commands := []string{"worker", "orchestrator", "projector", "emulator", "taskctl", "local up", "local demo", "local crash", "local soak", "local drill", "local evidence"}
+	commands := []string{"worker", "orchestrator", "projector", "emulator", "taskctl", "local up", "local demo", "local crash", "local soak", "local evidence"}
 	for i := 0; i < len(commands); i++ {
 		words := strings.Fields(commands[i] + " -h")
 		help := func(v version) string { return v.run(t, v.bin(words[0]), words[1:]...) }

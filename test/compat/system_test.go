@@ -257,7 +257,7 @@ func (s *system) expireLocks() {
 
 func (s *system) webhook(projector, id string, version int, result string) {
 	s.t.Helper()
-	body := fmt.Sprintf(`{"requestId":%q,"resource":"invoice","version":%d,"state":{"total":10.50,"deepest":%s}}`, id, version, strings.Repeat("[", 126)+strings.Repeat("]", 126))
+	body := fmt.Sprintf(`{"requestId":%q,"resource":"invoice","version":%d,"state":{"total":10.50,"deepest":%s}}`, id, version, strings.Repeat("[", 124)+strings.Repeat("]", 124))
 	now := strconv.FormatInt(time.Now().Unix(), 10)
 	mac := hmac.New(sha256.New, []byte(webhookSecret))
 	fmt.Fprintf(mac, "%s.%s", now, body)
