@@ -88,6 +88,7 @@ func (r *Receiver) Run(ctx context.Context, handle Handle) error {
 		slots:     newSlots(r.Slots),
 		handed:    make(chan *delivery),
 		running:   make(chan struct{}, r.Slots),
+		sessions:  heldSessions{byID: make(map[string]*session)},
 		stopping:  make(chan struct{}),
 		acceptors: make(chan struct{}, min(r.Slots-1, maxAcceptors)),
 	}
@@ -164,9 +165,10 @@ type pump struct {
 	stopping chan struct{}                   // closed when no more messages can arrive
 
 	acceptors      chan struct{} // semaphore of additional session acceptors
-	bySession      bool          // how it is received; belongs to receive
-	other          bool          // one way was refused, and the other is tried
-	sessionTrouble atomic.Int32  // sessions in a row that something was wrong with
+	sessions       heldSessions
+	bySession      bool         // how it is received; belongs to receive
+	other          bool         // one way was refused, and the other is tried
+	sessionTrouble atomic.Int32 // sessions in a row that something was wrong with
 
 	deliveries sync.WaitGroup
 	retired    sync.WaitGroup // links that are replaced and end with their last message

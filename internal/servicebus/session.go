@@ -44,6 +44,30 @@ type session struct {
 	received int // messages
 }
 
+// heldSessions are the sessions that a receiver is working on, by id.
+type heldSessions struct {
+	mu   sync.Mutex
+	byID map[string]*session
+}
+
+// add records s and marks an earlier holder of its id as lost. That holder may not find
+// out otherwise, because its renewals succeed while its connection has the new lock.
+func (h *heldSessions) add(s *session) (remove func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if earlier := h.byID[s.id]; earlier != nil {
+		earlier.lose()
+	}
+	h.byID[s.id] = s
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.byID[s.id] == s {
+			delete(h.byID, s.id)
+		}
+	}
+}
+
 // errNoSession: the broker has waited, and no session has messages.
 var errNoSession = errors.New("no session has messages")
 
@@ -114,6 +138,7 @@ func (p *pump) accept(ctx context.Context, client *azservicebus.Client) (*sessio
 // workOn works on the messages of a session, in their order, and gives it back.
 func (p *pump) workOn(ctx, work context.Context, s *session) {
 	defer p.slots.give(1)
+	defer p.sessions.add(s)()
 	err := p.serve(ctx, work, s)
 	s.lose()
 	s.close(work, p.SettleTimeout)

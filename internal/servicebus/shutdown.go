@@ -22,6 +22,9 @@ const (
 	// creditLife is how long unused credit is assumed to remain after a receive call.
 	// Between calls the SDK uses it up by releasing whatever arrives.
 	creditLife = time.Second
+	// sweepStart, plus a round trip, lets the last receive call start before its link
+	// closes. The SDK does not signal that it has.
+	sweepStart = 10 * time.Millisecond
 )
 
 // refreshStandby attaches the standby link ahead of time: that takes about 16 round
@@ -68,6 +71,7 @@ func (p *pump) sweep(ctx context.Context, l *link) (late []*azservicebus.Receive
 	receiving.Go(func() {
 		late, _ = l.sdk.ReceiveMessages(ctx, l.credit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: p.SettleTimeout})
 	})
+	time.Sleep(sweepStart)
 	if err := p.standby.ping(ctx); err != nil {
 		p.Log.LogAttrs(ctx, slog.LevelDebug, "standby link unavailable", slog.Any("err", err))
 	} else {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -43,7 +44,7 @@ func TestShutdown_ReturnsMessagesInTransit(t *testing.T) { // S5
 		late := numbered("late", 3)
 		do.Store(new(func() {
 			w.send("tasks", late...)
-			w.await("delivered", "late3", 0)
+			synctest.Wait() // the broker has transmitted them
 		}))
 		stop()
 		if e := w.settled("running"); e.Disposition != "completed" || e.Delivery != 1 {
