@@ -220,7 +220,7 @@ func (c *Client) Sender(entity string) (*Sender, error) {
 	if err != nil {
 		return nil, translate("open sender of "+entity, err)
 	}
-	s := &Sender{client: c, entity: entity, station: c.newStation(entity), sdk: sdk}
+	s := &Sender{client: c, entity: entity, station: c.newStation(entity), sdk: sdk, attaching: make(chan struct{}, 1)}
 	c.senders[entity] = s
 	return s, nil
 }

@@ -19,7 +19,9 @@ type Sender struct {
 	entity  string
 	station *station
 
-	sending atomic.Int32 // sends in progress
+	sending   atomic.Int32                        // sends in progress
+	attaching chan struct{}                       // semaphore of attach
+	attached  atomic.Pointer[azservicebus.Sender] // sdk, once it has had a link
 
 	mu          sync.Mutex // guards the fields below; never held over I/O
 	sdk         *azservicebus.Sender
@@ -115,7 +117,10 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isCopy b
 func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message) error {
 	op := "send to " + s.entity
 	sdk := s.current()
-	err := transfer(ctx, sdk, messages)
+	err := s.attach(ctx, sdk)
+	if err == nil {
+		err = transfer(ctx, sdk, messages)
+	}
 	if busy(err) {
 		s.client.reportBusy(ctx, err)
 	}
@@ -126,6 +131,25 @@ func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message)
 		return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
 	}
 	return translate(op, err)
+}
+
+// attach creates a sender's first link, in one goroutine at a time. In the SDK, concurrent
+// first sends can each create a link, and all but the last leak with their goroutines.
+func (s *Sender) attach(ctx context.Context, sdk *azservicebus.Sender) error {
+	if s.attached.Load() == sdk {
+		return nil
+	}
+	select {
+	case s.attaching <- struct{}{}:
+		defer func() { <-s.attaching }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	_, err := sdk.NewMessageBatch(ctx, nil) // attaches and sends nothing
+	if err == nil {
+		s.attached.Store(sdk)
+	}
+	return err
 }
 
 func (s *Sender) current() *azservicebus.Sender {
