@@ -28,7 +28,6 @@ func ExampleReadHandlers() {
 	// Output:
 	// read handlers: line 3: the variable CRM_URL is not set
 	// line 3: "soon" is not a positive duration such as 20s, 5m, 30d or PT20S
-	// line 3: url is not of the form http(s)://host/path; put credentials in auth
 	// line 5: idempotency: { honoured: true or false } is missing: it decides whether a call may be retried
 	// letter.print false <nil>
 }

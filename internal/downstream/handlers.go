@@ -36,14 +36,17 @@ func parse(r io.Reader, getenv func(string) string) (declared []Declared, errs [
 		return nil, []error{fmt.Errorf("the file is larger than %d bytes", maxFile)}
 	}
 	var document yaml.Node
-	if err := yaml.Load(message.UTF8(text), &document); err != nil {
-		return nil, []error{err}
+	text = message.UTF8(text)
+	if err := yaml.Load(text, &document); err != nil {
+		return nil, []error{syntaxError(string(text), err)}
 	}
 	p := parser{getenv: getenv, types: map[string]int{}, sources: map[position]string{}}
 	declared = p.document(&document)
 	slices.SortStableFunc(p.errs, func(a, b lineError) int { return a.line - b.line })
 	for _, e := range slices.Compact(p.errs) {
-		errs = append(errs, e)
+		if !p.followsFromUnset(e) {
+			errs = append(errs, e)
+		}
 	}
 	return declared, errs
 }
@@ -63,6 +66,7 @@ type parser struct {
 	types   map[string]int      // the line that declares each task type
 	sources map[position]string // values as written, before variables were substituted
 	errs    []lineError
+	unset   []int // lines that use a variable without a value
 
 	warnings []string // of the current entry
 	earlier  []string // the steps before the current call
@@ -118,6 +122,7 @@ func (p *parser) expand(n *yaml.Node) {
 			p.errorf(n.Line, "%q is not a variable: write ${NAME}", text)
 		case value == "":
 			p.errorf(n.Line, "the variable %s is not set", name)
+			p.unset = append(p.unset, n.Line)
 		}
 		return value
 	})
@@ -151,7 +156,7 @@ func (p *parser) load(n *yaml.Node, into any) {
 			} else if strings.ContainsAny(to, ".[{") { // a Go type
 				text = from + " into a mapping such as { name: value }"
 			}
-			p.errorf(one.Mark.Line, "%s", text)
+			p.errorf(one.Mark.Line, "%s%s", text, suggestField(text, into))
 		}
 	} else if err != nil {
 		p.errorf(n.Line, "%v", err)
