@@ -159,7 +159,7 @@ func (s *standaloneCommand) claim() *cobra.Command {
 			consumer = cmp.Or(consumer, s.source.Consumer())
 			stored, err := db.Claims().Record(standalone.ClaimID(consumer, messageType, args[0])).Read(c.Context())
 			if errors.Is(err, message.ErrNotFound) {
-				return failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "check --consumer and --message-type; otherwise the message has not run, or its claim has expired")
+				return failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "check --consumer and --message-type (the message's own type, not the worker's -type; omit it if the message has none); otherwise the message has not run, or its claim has expired")
 			}
 			if err != nil {
 				return met(s.app.Endpoint, err)

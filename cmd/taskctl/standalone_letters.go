@@ -82,6 +82,7 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		fmt.Fprintf(s.app.stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
 		page = page[:s.limit]
 	}
+	skipped := map[standalone.Verdict]int{}
 	for _, dead := range page {
 		id := prefix + strconv.FormatInt(dead.Sequence, 10)
 		claimID, recorded := dead.Properties[message.PropertyClaim].(string)
@@ -95,6 +96,13 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		}
 		if s.verdict == "" || s.verdict == string(l.Verdict) {
 			letters = append(letters, standaloneLetter{DeadLetter: l, entity: entity, id: id})
+		} else {
+			skipped[l.Verdict]++
+		}
+	}
+	for _, verdict := range standalone.Verdicts {
+		if n := skipped[verdict]; n > 0 && s.all {
+			fmt.Fprintf(s.app.stderr, "%s: skipped %d with the verdict %q, because --verdict is %q\n", entity, n, verdict, s.verdict)
 		}
 	}
 	return letters, nil

@@ -74,6 +74,13 @@ func requirePaths(query *gojq.Query) {
 	*query = *rewrite(query.String(), query)
 }
 
+// MissingError reports that the input of a strict expression lacks a plain path.
+type MissingError struct{ Path string }
+
+func (e MissingError) Error() string {
+	return fmt.Sprintf("%s is missing (if it is optional, write (%[1]s // DEFAULT))", e.Path)
+}
+
 // required returns the value at a plain path, or an error if there is none.
 func required(v Value, args []Value) Value {
 	path, _ := args[0].(string)
@@ -88,7 +95,7 @@ func required(v Value, args []Value) Value {
 			}
 		}
 		if !found {
-			return fmt.Errorf("%s is missing (if it is optional, write (%[1]s // DEFAULT))", path)
+			return MissingError{path}
 		}
 	}
 	return v

@@ -96,7 +96,7 @@ func TestHandle_DeadLettersWithTheCause(t *testing.T) {
 		{FormatJSON, "", "", "not JSON"},
 		{FormatJSON, "", `{"id":1,"id":2}`, "duplicate"},
 		{FormatJSON, "", "\"\xff\"", "UTF-8"},
-		{FormatJSON, ".body.id", `{}`, "no key: -key .body.id"},
+		{FormatJSON, ".body.id", `{}`, "no key: -key .body.id: .body.id is missing: correct the producer"},
 		{FormatJSON, ".body.id", `{"id":null}`, "missing, null or empty"},
 		{FormatJSON, ".body.id", `{"id":""}`, "missing, null or empty"},
 		{FormatJSON, ".body.id", `{"id":" "}`, "missing, null or empty"},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -53,6 +54,10 @@ func (c *Consumer) key(ctx context.Context, d message.Delivery, text []byte, e e
 	case c.expression != nil:
 		source = "-key " + c.options.Key
 		key, err = evalKey(ctx, c.expression, newMessage(d, e.payload), text)
+		if missing, ok := errors.AsType[jq.MissingError](err); ok {
+			// Suggest no default: it would make unrelated messages duplicates of each other.
+			err = fmt.Errorf("%s is missing: correct the producer or -key", missing.Path)
+		}
 	default:
 		key = e.key
 	}
