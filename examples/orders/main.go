@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"log"
 	"net/http"
 	"os"
@@ -34,13 +33,10 @@ func ship(ctx context.Context, t oneeffect.Task[order]) (string, error) {
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Idempotency-Key", t.IdempotencyKey)
 	resp, err := t.HTTPClient.Do(req)
-	if err != nil {
+	if err := oneeffect.CheckResponse(resp, err); err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode >= http.StatusMultipleChoices {
-		return "", fmt.Errorf("the carrier responded with %s", resp.Status)
-	}
 	return resp.Header.Get("Location"), nil
 }
 

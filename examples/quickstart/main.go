@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	cfg, err := oneeffect.ConfigFromEnv()
+	cfg, err := oneeffect.ConfigFromArgs(os.Args[1:])
 	if err != nil {
 		log.Fatal(err)
 	}
