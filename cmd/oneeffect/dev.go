@@ -200,6 +200,7 @@ func (d *devSystem) variables() process.Environment {
 		"ONEEFFECT_WORKER_COSMOS_ENDPOINT=" + d.url("cosmos"),
 		"ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + d.url("cosmos"),
 		"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + d.url("api"),
+		"ONEEFFECT_TASKCTL_PROJECTOR_URL=" + d.url("projector"),
 		"CRM_URL=" + d.url("downstream"),
 		"PRINT_URL=" + d.url("downstream"),
 	}
@@ -221,15 +222,19 @@ func (d *devSystem) announce(stdout io.Writer) error {
 			return fmt.Errorf("-env-file: %w", err)
 		}
 	}
+	hint := ""
+	if d.handlers != "" && !d.noWorker {
+		hint = "; use a type from " + d.handlers
+	}
 	fmt.Fprintf(stdout, `Dashboard and API  %[1]s
 Demo downstream    %[2]s/ledger
 Webhooks           %[3]s/webhooks/
 
 %[4]s
-# Submit a task
+# Submit a task%[5]s
 curl -H 'Content-Type: application/json' -d '{"type":"customer.create","payload":{"name":"Ada"}}' %[1]s/v1/executions
 
 ready
-`, d.url("api"), d.url("downstream"), d.url("projector"), exports)
+`, d.url("api"), d.url("downstream"), d.url("projector"), exports, hint)
 	return nil
 }

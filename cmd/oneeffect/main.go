@@ -18,6 +18,7 @@ import (
 const usage = `Usage:
   oneeffect dev [flags]        run the emulators, the services and the dashboard
   oneeffect init [flags] DIR   create a Go module with a worker, tests and a Dockerfile
+  oneeffect send ENTITY BODY   send a test message to a queue or topic of "oneeffect dev"
   oneeffect version            print the version
 
 Add -h to a command for its flags.`
@@ -41,6 +42,8 @@ func run(ctx context.Context, args []string, env process.Environment, stdout, st
 		return dev(ctx, args[1:], env, stdout, stderr)
 	case "init":
 		return initModule(ctx, args[1:], stdout, stderr)
+	case "send":
+		return send(ctx, args[1:], env, stdout, stderr)
 	case "version", "-version", "--version":
 		fmt.Fprintln(stdout, "oneeffect", process.Version())
 	case "help", "-h", "-help", "--help":

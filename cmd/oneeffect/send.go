@@ -1,0 +1,62 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/servicebus"
+)
+
+const (
+	sendUsage   = "oneeffect send [flags] QUEUE_OR_TOPIC BODY..."
+	sendTimeout = 10 * time.Second
+)
+
+// send stands in for the producer of an existing queue. It accepts only an emulator's
+// connection string, so that a test message cannot reach production.
+func send(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) error {
+	flags := flag.NewFlagSet(sendUsage, flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	id := flags.String("id", "", "MessageId of every message; by default each gets a random one")
+	subject := flags.String("subject", "", "Subject of every message, which selects the handler in the json and raw formats")
+	session := flags.String("session", "", "SessionId of every message")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if flags.NArg() < 2 || slices.ContainsFunc(flags.Args(), func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		return errors.New("pass flags first, then the entity and at least one body: " + sendUsage)
+	}
+	connection := env.Get("SERVICEBUS_CONNECTION_STRING")
+	if !strings.Contains(connection, "UseDevelopmentEmulator=true") {
+		return errors.New(`SERVICEBUS_CONNECTION_STRING does not name an emulator: set the variables that "oneeffect dev" prints`)
+	}
+	bus, err := servicebus.Dial(servicebus.Options{ConnectionString: connection})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	defer func() { _ = bus.Close(ctx) }() // every send has already been acknowledged or reported
+	sender, err := bus.Sender(flags.Arg(0))
+	if err != nil {
+		return err
+	}
+	for _, body := range flags.Args()[1:] {
+		m := message.Message{ID: cmp.Or(*id, rand.Text()), Subject: *subject, Session: *session, Body: []byte(body)}
+		if err := sender.Send(ctx, m); err != nil {
+			return fmt.Errorf(`%w: check that "oneeffect dev" is running with this -queue or -subscription`, err)
+		}
+		fmt.Fprintln(stdout, "sent", m.ID)
+	}
+	return nil
+}

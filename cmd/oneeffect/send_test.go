@@ -1,0 +1,41 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"oneeffect/internal/servicebus"
+)
+
+func TestSend_FillsAQueueOfDev(t *testing.T) {
+	t.Chdir(t.TempDir())
+	env, stop := startDev(t, "-queue=orders")
+	defer stop()
+	if url := env.Get("ONEEFFECT_TASKCTL_PROJECTOR_URL"); url == "" || strings.HasSuffix(url, ":0") {
+		t.Errorf("projector URL = %q, want the actual address", url)
+	}
+	valid := strings.Fields("send -subject=ship orders {} text")
+	if err := run(t.Context(), valid, env, io.Discard, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if err := run(t.Context(), valid, nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "does not name an emulator") {
+		t.Errorf("without variables: error = %v", err)
+	}
+	for args, want := range map[string]string{
+		"send orders":                  "at least one body",
+		"send orders {} -subject=ship": "flags first",
+		"send missing {}":              "with this -queue",
+	} {
+		if err := run(t.Context(), strings.Fields(args), env, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error = %v, want %q", args, err, want)
+		}
+	}
+	manager, err := servicebus.Manage(servicebus.Options{ConnectionString: env.Get("SERVICEBUS_CONNECTION_STRING")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, err := manager.Active(t.Context(), "orders"); err != nil || n != 2 {
+		t.Errorf("the queue has %d messages, want 2 (%v)", n, err)
+	}
+}
