@@ -113,6 +113,9 @@ func (o *Orchestrator) setPause(w http.ResponseWriter, r *http.Request, paused b
 	if paused {
 		name = "pause"
 		v.Warnings = append(v.Warnings, "a pause does not extend idempotency key windows, the message TTL or notAfter")
+		if recent, _, _, _ := o.index.page(execution.Filter{Types: []string{p.Type}}, "", position{}, 1); len(recent)+len(v.Expiries)+len(v.Breakers) == 0 {
+			v.Warnings = append(v.Warnings, fmt.Sprintf("found no recent execution of type %q: check the spelling", p.Type))
+		}
 	}
 	o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", name), slog.String("type", p.Type), slog.String("by", p.By), slog.String("reason", p.Reason))
 	o.writeJSON(w, r, http.StatusOK, v)

@@ -64,3 +64,11 @@ func TestTypes_ShowOpenBreakers(t *testing.T) {
 		}
 	})
 }
+
+func TestTypes_PauseWarnsOfAnUnknownType(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.runs(t, "82f3", 1)
+		b.post("/v1/types/typo/pause", `{"reason":"r"}`, 200, "check the spelling")
+		b.post("/v1/types/t/pause", `{"reason":"r"}`, 200, `or notAfter"]`)
+	})
+}
