@@ -49,7 +49,7 @@ AZURE_TOKEN_CREDENTIALS names.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return a.check() },
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return usage(err, c.CommandPath()+" --help lists the flags")
+		return usage(err, c.CommandPath()+" --help lists the flags; put an id that starts with a hyphen last, after --")
 	})
 	// The flags of a process of ours, by their names, with what suits a person.
 	flags := flag.NewFlagSet("taskctl", flag.ContinueOnError)
