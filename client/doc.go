@@ -1,0 +1,6 @@
+// Package client calls the orchestrator's HTTP API.
+//
+// Reads, submissions and cancellations are tried up to four times. Every submission has an
+// idempotency key or an execution id, so a retry cannot submit twice. Other operator actions
+// are sent once: after [ErrUnavailable], read the current state before repeating them.
+package client

@@ -1,0 +1,67 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+)
+
+type action struct {
+	Reason    string `json:"reason,omitzero"`
+	ResultRef string `json:"resultRef,omitzero"`
+}
+
+// ReplayOptions describes a replay. Reason is required.
+type ReplayOptions struct {
+	Reason               string `json:"reason,omitzero"`
+	AssertNothingApplied bool   `json:"assertNothingApplied,omitzero"` // you checked the downstream after an unknown outcome
+	NewKey               bool   `json:"newKey,omitzero"`               // the downstream stored its rejection under the old key
+}
+
+// TaskType is the state of a task type, with its last pause or resume.
+type TaskType struct {
+	Type     string   `json:"type,omitzero"`
+	Paused   bool     `json:"paused,omitzero"`
+	By       string   `json:"by,omitzero"`
+	Reason   string   `json:"reason,omitzero"`
+	Warnings []string `json:"warnings,omitzero"`
+}
+
+// Cancel stops a running execution. A call in progress may still be applied.
+func (c *Client) Cancel(ctx context.Context, id, reason string) (Execution, error) {
+	return call[Execution](ctx, c, request{path: executionPath(id) + "/cancel", body: action{Reason: reason}, header: http.Header{"If-Match": {"*"}}, retry: true})
+}
+
+// Replay starts a new run of a failed execution.
+func (c *Client) Replay(ctx context.Context, id string, o ReplayOptions) (Execution, error) {
+	return call[Execution](ctx, c, request{path: executionPath(id) + "/replay", body: o})
+}
+
+// Resolve completes a failed execution without calling the downstream.
+func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string) (Execution, error) {
+	return call[Execution](ctx, c, request{path: executionPath(id) + "/resolve", body: action{Reason: reason, ResultRef: resultRef}})
+}
+
+// Discard removes the dead letter of a failed execution.
+func (c *Client) Discard(ctx context.Context, id, reason string) (Execution, error) {
+	return call[Execution](ctx, c, request{path: executionPath(id) + "/discard", body: action{Reason: reason}})
+}
+
+// Types lists the task types.
+func (c *Client) Types(ctx context.Context) ([]TaskType, error) {
+	type response struct {
+		Types []TaskType `json:"types,omitzero"`
+	}
+	r, err := call[response](ctx, c, request{path: "/v1/types", retry: true})
+	return r.Types, err
+}
+
+// Pause stops workers from starting tasks of a type.
+func (c *Client) Pause(ctx context.Context, taskType, reason string) (TaskType, error) {
+	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/pause", body: action{Reason: reason}})
+}
+
+// Resume ends a pause.
+func (c *Client) Resume(ctx context.Context, taskType, reason string) (TaskType, error) {
+	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/resume", body: action{Reason: reason}})
+}
