@@ -166,3 +166,21 @@ func TestPayload_IsExactWhenSentAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestGet_OnAnotherReplicaAfterCreate(t *testing.T) {
+	inCluster(t, 4, func(t *testing.T, c *cluster) {
+		a, b := c.replica(), c.replica()
+		c.must(c.hub.SetLag("executions", control.Lag{Commits: 100}))
+		for id, suffix := range map[string]string{"plain": "", "waited": "?wait=1s", "drawn": "/timeline"} {
+			path := "/v1/executions/" + id + suffix
+			for _, want := range []int{http.StatusNotFound, http.StatusOK} {
+				if want == http.StatusOK {
+					a.create(t, id)
+				}
+				if w := b.ask(http.MethodGet, path, ""); w.Code != want {
+					t.Errorf("GET %s: %d, want %d", path, w.Code, want)
+				}
+			}
+		}
+	})
+}
