@@ -5,6 +5,7 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"path"
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
@@ -13,17 +14,40 @@ import (
 // maxForm bounds a form's bytes.
 const maxForm = 16 << 10
 
+// maxBulkForm also fits the sequence numbers of a full batch.
+const maxBulkForm = 64 << 10
+
+// readForm parses a form, or writes a problem and returns false.
+func readForm(w http.ResponseWriter, r *http.Request) bool {
+	media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if err != nil || media != "application/x-www-form-urlencoded" {
+		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "this path accepts only dashboard forms; use the API under /v1")
+		return false
+	}
+	limit := int64(maxForm)
+	if path.Dir(r.URL.Path) == lettersPath {
+		limit = maxBulkForm
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
+	if err := r.ParseForm(); err != nil {
+		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "the form is malformed or too large")
+		return false
+	}
+	return true
+}
+
+func invalid(detail string) *problem {
+	return &problem{Status: http.StatusBadRequest, Title: "Invalid request", Detail: detail}
+}
+
 // act does what a form asks for: the API does (P2).
 func (p *Page) act(w http.ResponseWriter, r *http.Request, escaped, action string) {
 	id, err := url.PathUnescape(escaped)
-	media, _, err2 := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	if err := errors.Join(err, err2); err != nil || media != "application/x-www-form-urlencoded" {
-		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "this path takes a form of the page; programs use /v1/executions/{id}/"+action)
+	if err != nil {
+		p.fail(w, r, "/", invalid("the execution ID is not valid"))
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	if err := r.ParseForm(); err != nil {
-		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "the form cannot be read, or is too long")
+	if !readForm(w, r) {
 		return
 	}
 	form := r.PostForm
@@ -31,6 +55,7 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request, escaped, action strin
 	switch action {
 	case "replay":
 		body["assertNothingApplied"] = form.Get("assertNothingApplied") == "yes"
+		body["newKey"] = form.Get("newKey") == "yes"
 	case "resolve":
 		body["resultRef"] = form.Get("resultRef")
 	}

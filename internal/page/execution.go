@@ -6,7 +6,7 @@ import (
 	"net/url"
 
 	"oneeffect/internal/diagram"
-	"oneeffect/internal/execution"
+	"oneeffect/internal/orchestrator"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -14,7 +14,7 @@ import (
 // executionPage is the page of one execution.
 type executionPage struct {
 	frame
-	Execution execution.Execution
+	Execution orchestrator.View
 	ETag      string
 	Line      diagram.Timeline
 	Diagram   diagram.Diagram
@@ -70,7 +70,7 @@ func (p *Page) showExecution(w http.ResponseWriter, r *http.Request, id string, 
 	data.Diagram = diagram.Of(data.Line)
 	data.SVG = template.HTML(diagram.SVG(data.Diagram)) //nolint:gosec // its promise G3: no foreign markup is in it
 	data.Payload, data.Cut = pretty(data.Execution.Payload)
-	if done := r.URL.Query().Get("done"); was.problem == nil && (done == "cancel" || done == "replay" || done == "resolve") {
+	if done := r.URL.Query().Get("done"); was.problem == nil && confirmations[done] != "" {
 		data.Done = done
 	}
 	p.show(w, r, status, "execution.html", data)

@@ -8,12 +8,13 @@ import (
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/orchestrator"
 )
 
 // listPage is the front page.
 type listPage struct {
 	frame
-	Executions []execution.Summary
+	Executions []orchestrator.Row
 	Order      string
 	AsOf       time.Time
 	Next       string
@@ -40,7 +41,7 @@ func (p *Page) list(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, "/executions/"+url.PathEscape(data.Text), http.StatusSeeOther)
 		return
 	}
-	asked := url.Values{}
+	asked := url.Values{"details": {"true"}}
 	for _, name := range []string{"status", "type", "q", "after", "limit"} {
 		for _, value := range query[name] {
 			if value != "" {
@@ -53,10 +54,10 @@ func (p *Page) list(w http.ResponseWriter, r *http.Request) {
 	}
 	data.Filtered = asked.Has("status") || asked.Has("type") || asked.Has("q")
 	var answered struct {
-		Executions []execution.Summary `json:"executions"`
-		Order      string              `json:"order"`
-		AsOf       time.Time           `json:"asOf"`
-		Next       string              `json:"next"`
+		Executions []orchestrator.Row `json:"executions"`
+		Order      string             `json:"order"`
+		AsOf       time.Time          `json:"asOf"`
+		Next       string             `json:"next"`
 	}
 	if _, err := p.ask(r, http.MethodGet, "/v1/executions?"+asked.Encode(), nil, nil, &answered); err != nil {
 		p.fail(w, r, "/", err)

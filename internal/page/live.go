@@ -179,7 +179,7 @@ func (l *Live) serve(w http.ResponseWriter, r *http.Request) {
 	browser, ok := l.join(seen)
 	if !ok {
 		w.Header().Set("Retry-After", "30")
-		orchestrator.WriteProblem(w, orchestrator.Unavailable, "as many browsers as are served at once are told of changes already; the pages work without")
+		orchestrator.WriteProblem(w, orchestrator.Unavailable, "too many live subscribers; retry later or raise -max-subscribers")
 		return
 	}
 	defer func() {

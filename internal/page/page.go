@@ -2,7 +2,8 @@
 //
 //	/                     executions, live; filtered and searched
 //	/executions/{id}      one of them: the sequence diagram of what happened, and what can be done
-//	/dead-letters         with what a replay of each would come to, and the replay
+//	/dead-letters         groups, filters and bulk actions
+//	/overview             counts, charts, paused types and circuit breakers
 //	/evidence/            what cmd has for it, if anything
 //	/live                 server-sent events
 //
@@ -109,10 +110,16 @@ func (p *Page) route(w http.ResponseWriter, r *http.Request) {
 		p.list(w, r)
 	case ofExecution && look && !acts:
 		p.execution(w, r, id)
-	case ofExecution && post && (action == "cancel" || action == "replay" || action == "resolve"):
+	case ofExecution && post && confirmations[action] != "":
 		p.act(w, r, id, action)
 	case path == lettersPath && look:
 		p.letters(w, r)
+	case post && (path == lettersPath+"/replay" || path == lettersPath+"/discard"):
+		p.bulk(w, r, strings.TrimPrefix(path, lettersPath+"/"))
+	case path == overviewPath && look:
+		p.overview(w, r)
+	case post && (path == "/types/pause" || path == "/types/resume"):
+		p.controlType(w, r, strings.TrimPrefix(path, "/types/"))
 	case path == "/live" && look:
 		p.Live.serve(w, r)
 	case strings.HasPrefix(path, "/assets/") && look:
@@ -184,7 +191,7 @@ func (p *Page) show(w http.ResponseWriter, r *http.Request, status int, name str
 	var page strings.Builder
 	if err := p.templates.ExecuteTemplate(&page, name, data); err != nil {
 		p.o.Log.LogAttrs(r.Context(), slog.LevelError, "page not made", slog.String("page", name), slog.Any("err", err))
-		orchestrator.WriteProblem(w, orchestrator.StoreRefused, "the page cannot be made; the log of this process says why")
+		orchestrator.WriteProblem(w, orchestrator.StoreRefused, "the page cannot be rendered; see the orchestrator's log")
 		return
 	}
 	secure(w.Header())
@@ -199,7 +206,7 @@ func (p *Page) fail(w http.ResponseWriter, r *http.Request, here string, err err
 	refused, ok := errors.AsType[*problem](err)
 	if !ok {
 		p.o.Log.LogAttrs(r.Context(), slog.LevelError, "page not made", slog.String("path", r.URL.Path), slog.Any("err", err))
-		refused = &problem{Status: http.StatusInternalServerError, Title: http.StatusText(http.StatusInternalServerError), Detail: "the API's answer cannot be read; the log of this process says why"}
+		refused = &problem{Status: http.StatusInternalServerError, Title: http.StatusText(http.StatusInternalServerError), Detail: "the API's response cannot be read; see the orchestrator's log"}
 	}
 	f := p.frame(r, refused.Title, here)
 	f.Problem = refused

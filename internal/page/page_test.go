@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -36,7 +37,9 @@ type bench struct {
 }
 
 // Browse and Discard are the dead letters.
-func (b *bench) Browse(context.Context, int64, int) ([]message.Dead, error) { return b.dead, nil }
+func (b *bench) Browse(_ context.Context, from int64, _ int) ([]message.Dead, error) {
+	return slices.DeleteFunc(slices.Clone(b.dead), func(d message.Dead) bool { return d.Sequence < from }), nil
+}
 
 func (b *bench) Discard(context.Context, func(message.Dead) bool, int) (int, error) { return 0, nil }
 
@@ -292,7 +295,7 @@ func TestEveryPageHasTheSamePolicyAndLoadsItsOwnFilesOnly(t *testing.T) { // P1
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{"<script>":"` + hostile + `"}}`)
 		b.fails("82f3", message.DownstreamRejected)
 		b.dead = []message.Dead{{Sequence: 1, MessageID: hostile, Reason: hostile, Description: hostile, Body: []byte(hostile)}}
-		for _, path := range []string{"/", "/executions/82f3", "/dead-letters", "/executions/nobody", "/?q=%3Cscript%3Ealert(1)", "/executions/82f3?done=%3Cscript%3E", "/dead-letters?done=%3Cscript%3E"} {
+		for _, path := range []string{"/", "/overview", "/executions/82f3", "/dead-letters", "/executions/nobody", "/?q=%3Cscript%3Ealert(1)", "/executions/82f3?done=%3Cscript%3E", "/dead-letters?done=%3Cscript%3E"} {
 			w := b.ask(http.MethodGet, path, nil)
 			text := w.Body.String()
 			if p := w.Header().Get("Content-Security-Policy"); !strings.Contains(p, "default-src 'none'") || strings.Contains(p, "unsafe") || w.Header().Get("X-Content-Type-Options") != "nosniff" {

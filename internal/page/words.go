@@ -7,10 +7,35 @@ import (
 
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
+
+// confirmations has the success message of each action on an execution.
+var confirmations = map[string]string{
+	"cancel":  "Execution cancelled.",
+	"replay":  "A new run has started.",
+	"resolve": "Execution resolved as applied. No call was made.",
+	"discard": "Dead letter discarded.",
+}
 
 // functions are what templates can call.
 var functions = template.FuncMap{
+	"request":   encodeRequest,
+	"selection": selection,
+	"pretty": func(value jsontext.Value) string {
+		text, cut := pretty(value)
+		if cut {
+			text += "… (truncated)"
+		}
+		return text
+	},
+	"duration": func(millis int64) string {
+		if millis <= 0 {
+			return ""
+		}
+		return (time.Duration(millis) * time.Millisecond).String()
+	},
 	"stamp": func(t time.Time) string {
 		if t.IsZero() {
 			return ""
@@ -27,6 +52,6 @@ var functions = template.FuncMap{
 		return text
 	},
 	"done": func(action string) string {
-		return map[string]string{"cancel": "It is cancelled.", "replay": "Another run has begun.", "resolve": "It is resolved: closed as applied, without a call."}[action]
+		return confirmations[action]
 	},
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// drawn are the arrows of the drawing that the system is built after: from whom, to
+// drawn are the arrows of the crash demo: from whom, to
 // whom, and what stands at each.
 var drawn = []struct{ from, to, says string }{
 	{"Service Bus", "worker-1", "deliver taskExecutionId 82f3 · attempt 1"},
@@ -110,11 +110,11 @@ func (s *system) replay() {
 	s.ended("customer-9")
 	s.ask(http.MethodDelete, s.control+"/control/rules/refused", "")
 	b := open(s.t, s.page+"/dead-letters")
-	b.says("article .verdict", "safe")
+	b.says("#letters .verdict", "safe")
 	b.shoot("letters")
-	b.do(chromedp.Click(chromedp.CSS("article summary")), chromedp.SendKeys(chromedp.CSS(`article input[name="reason"]`), "the downstream is mended"),
-		chromedp.Click(chromedp.CSS("article button")))
-	b.until(`document.querySelector(".done")?.innerText.includes("Another run of customer-9")`)
+	b.do(chromedp.Click(chromedp.CSS("#letters summary")), chromedp.SendKeys(chromedp.CSS(`#letters input[name="reason"]`), "the downstream is mended"),
+		chromedp.Click(chromedp.CSS("#letters button")))
+	b.until(`document.querySelector(".done")?.innerText.includes("A new run of customer-9")`)
 	b.do(chromedp.Navigate(s.page + "/executions/customer-9"))
 	b.until(`document.querySelector("h1 .status.completed")`) // live: it may still run when it is opened
 	if picture := evaluate[string](b, `document.querySelector("svg.diagram").textContent`); !strings.Contains(picture, "replayed by anonymous · the downstream is mended") {
@@ -134,8 +134,8 @@ func (s *system) refused() {
 	b := open(s.t, s.page+"/executions/letter-9")
 	b.until(`document.querySelector("h1 .status.failed")`)
 	reason := chromedp.CSS(`form[action$="/replay"] input[name="reason"]`)
-	b.do(chromedp.SendKeys(reason, "I think so"), chromedp.Click(chromedp.CSS(`form[action$="/replay"] button`)))
-	b.until(`document.querySelector("[role=alert]")?.innerText.includes("assert that there is none")`)
+	b.do(chromedp.Click(chromedp.CSS("#replay summary")), chromedp.SendKeys(reason, "I think so"), chromedp.Click(chromedp.CSS(`form[action$="/replay"] button`)))
+	b.until(`document.querySelector("[role=alert]")?.innerText.includes("If it did, resolve the execution")`)
 	if kept := evaluate[string](b, `document.querySelector('form[action$="/replay"] input[name="reason"]').value`); kept != "I think so" {
 		s.t.Errorf("the reason that was written is gone: %q", kept)
 	}
@@ -145,8 +145,8 @@ func (s *system) refused() {
 	b.says("h1 .status", "FAILED")
 	s.submit(`{"executionId":"letter-8","type":"unknown.type","payload":{}}`)
 	c := open(s.t, s.page+"/executions/letter-8")
-	c.do(chromedp.SendKeys(chromedp.CSS(`form[action$="/cancel"] input[name="reason"]`), "nobody can do it"), chromedp.Click(chromedp.CSS(`form[action$="/cancel"] button`)))
-	c.until(`document.querySelector(".done")?.innerText.includes("It is cancelled")`)
+	c.do(chromedp.Click(chromedp.CSS("#cancel summary")), chromedp.SendKeys(chromedp.CSS(`form[action$="/cancel"] input[name="reason"]`), "nobody can do it"), chromedp.Click(chromedp.CSS(`form[action$="/cancel"] button`)))
+	c.until(`document.querySelector(".done")?.innerText.includes("Execution cancelled")`)
 	c.says("h1 .status", "CANCELLED")
 }
 
@@ -189,12 +189,12 @@ func (s *system) hostile() {
 func (s *system) keyboard() {
 	b := open(s.t, s.page+"/executions/letter-9")
 	b.do(chromedp.KeyEvent("\t"))
-	b.says(":focus", "To the content")
+	b.says(":focus", "Skip to content")
 	b.do(chromedp.KeyEvent("\r"))
 	if at := evaluate[string](b, "location.hash + document.activeElement.id"); at != "#mainmain" {
 		s.t.Errorf("the first stop leads to %q", at)
 	}
-	for _, path := range []string{"/", "/dead-letters", "/executions/letter-9"} {
+	for _, path := range []string{"/", "/overview", "/dead-letters", "/executions/letter-9"} {
 		b.do(chromedp.Navigate(s.page + path))
 		if nameless := evaluate[[]string](b, `[...document.querySelectorAll("input:not([type=hidden]), button, a, summary, table, nav, [role=region]")].filter(e => !(e.labels?.length || e.textContent.trim() || e.ariaLabel || e.querySelector("caption, [alt]") || e.getAttribute("aria-labelledby"))).map(e => e.outerHTML)`); len(nameless) > 0 {
 			s.t.Errorf("%s: without a name: %q", path, nameless)

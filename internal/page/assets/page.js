@@ -21,7 +21,7 @@
 
   function anew() {
     if (writing()) {
-      if (changed) changed.hidden = false; else say("it has changed: load it anew", true);
+      if (changed) changed.hidden = false; else say("out of date: reload", true);
     } else if (!again) {
       again = setTimeout(() => location.reload(), performance.now() < 5000 ? 3000 : 100);
     }
@@ -35,6 +35,11 @@
   }
 
   function stamp(t) { return t ? new Date(t).toISOString().slice(0, 19).replace("T", " ") : ""; }
+
+  function duration(e) {
+    const ms = Date.parse(e.endedAt) - Date.parse(e.runAt ?? e.createdAt);
+    return ms > 0 ? (ms < 1000 ? ms + "ms" : ms / 1000 + "s") : "";
+  }
 
   function cell(name, text) {
     const c = document.createElement(name);
@@ -54,7 +59,7 @@
     badge.className = "status " + e.status.toLowerCase();
     state.append(badge);
     run.className = "number";
-    r.append(head, state, cell("td", e.type), run, cell("td", stamp(e.createdAt)), cell("td", stamp(e.endedAt)), cell("td", e.reason));
+    r.append(head, state, cell("td", e.type), run, cell("td", stamp(e.createdAt)), cell("td", duration(e)), cell("td"), cell("td", e.reason));
     return r;
   }
 
@@ -81,7 +86,7 @@
     stream = new EventSource("/live?after=" + encodeURIComponent(last));
     stream.onopen = () => say("live", true);
     stream.onerror = () => {
-      say("not live at present", false);
+      say("disconnected", false);
       if (stream.readyState === EventSource.CLOSED) { stream = null; setTimeout(open, 30000); }
     };
     stream.addEventListener("changed", (m) => {

@@ -1,0 +1,44 @@
+package page_test
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"oneeffect/internal/message"
+)
+
+func TestIncidentViews(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
+		b.submit(`{"executionId":"b","type":"letter.print","payload":{}}`)
+		b.fails("a", message.DownstreamRejected)
+		b.dead = []message.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
+		for _, step := range []struct {
+			path string
+			form url.Values
+			want string
+		}{
+			{"/overview", nil, "1 failed, peak 1"},
+			{"/", nil, "queued"},
+			{"/executions/b", nil, "Waiting: queued"},
+			{"/dead-letters", nil, "2 in total"},
+			{"/dead-letters?reason=Garbled", nil, "1 in total"},
+			{"/dead-letters?since=yesterday", nil, "must be a UTC time"},
+			{"/dead-letters/discard", url.Values{"request": {`{"filter":{"reason":"Garbled"}}`}}, "sequences&#34;:[7]"},
+			{"/dead-letters/replay", url.Values{"request": {`{"filter":{}}`}}, "Preview: 0 to replay, 2 skipped"},
+			{"/dead-letters/discard", url.Values{"confirm": {"yes"}}, "selection cannot be read"},
+			{"/executions/a/discard", url.Values{"reason": {"obsolete"}}, "?done=discard"},
+			{"/executions/a", nil, "The dead letter was discarded"},
+		} {
+			method := http.MethodGet
+			if step.form != nil {
+				method = http.MethodPost
+			}
+			if w := b.ask(method, step.path, step.form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), step.want) {
+				t.Errorf("%s %s: want %q in\n%s", method, step.path, step.want, w.Body)
+			}
+		}
+	})
+}
