@@ -28,6 +28,7 @@ const (
 type Submission struct {
 	Type           string          `json:"type,omitzero"`
 	Payload        json.RawMessage `json:"payload,omitzero"`
+	Tasks          []Task          `json:"tasks,omitzero"` // a fan-out, instead of Type and Payload
 	ExecutionID    string          `json:"executionId,omitzero"`
 	IdempotencyKey string          `json:"idempotencyKey,omitzero"`
 	RunAt          time.Time       `json:"runAt,omitzero"`
@@ -54,12 +55,15 @@ type Summary struct {
 // Execution is the record of a submitted task.
 type Execution struct {
 	Summary
-	Effect    string   `json:"effect,omitzero"` // none, partial, unknown or applied
-	Result    Result   `json:"result,omitzero"`
-	Failure   Cause    `json:"failure,omitzero"`
-	Waiting   Cause    `json:"waiting,omitzero"`
-	Warnings  []string `json:"warnings,omitzero"`
-	Discarded bool     `json:"discarded,omitzero"`
+	Effect    string          `json:"effect,omitzero"` // none, partial, unknown or applied
+	Result    Result          `json:"result,omitzero"`
+	Failure   Cause           `json:"failure,omitzero"`
+	Attempts  []Attempt       `json:"attempts,omitzero"`
+	Steps     map[string]Step `json:"steps,omitzero"`
+	Replay    Eligibility     `json:"replay,omitzero"`
+	Waiting   Cause           `json:"waiting,omitzero"`
+	Warnings  []string        `json:"warnings,omitzero"`
+	Discarded bool            `json:"discarded,omitzero"`
 }
 
 // Result is what a completed task returned.
@@ -71,8 +75,47 @@ type Result struct {
 
 // Cause explains why an execution failed or is waiting.
 type Cause struct {
-	Reason      string `json:"reason,omitzero"`
-	Description string `json:"description,omitzero"`
+	Reason      string    `json:"reason,omitzero"`
+	Description string    `json:"description,omitzero"`
+	Until       time.Time `json:"until,omitzero"` // the next attempt of a waiting execution, if known
+}
+
+// Task is one child of a fan-out.
+type Task struct {
+	Type    string          `json:"type,omitzero"`
+	Payload json.RawMessage `json:"payload,omitzero"`
+}
+
+// Step is the result of a completed step.
+type Step struct {
+	ResultRef string          `json:"resultRef,omitzero"`
+	Value     json.RawMessage `json:"value,omitzero"`
+}
+
+// Attempt is one worker's attempt at a task.
+type Attempt struct {
+	Owner string    `json:"owner,omitzero"`
+	At    time.Time `json:"at,omitzero"`
+	End   string    `json:"end,omitzero"`
+	Calls []Call    `json:"calls,omitzero"`
+}
+
+// Call is one downstream call.
+type Call struct {
+	Step    string `json:"step,omitzero"`
+	Kind    string `json:"kind,omitzero"` // empty, poll or lookup
+	Status  int    `json:"status,omitzero"`
+	Ms      int64  `json:"ms,omitzero"`
+	Error   string `json:"error,omitzero"`
+	Excerpt string `json:"excerpt,omitzero"`
+}
+
+// Eligibility says whether a failed task can be replayed.
+type Eligibility struct {
+	Verdict       string    `json:"verdict,omitzero"`
+	Why           string    `json:"why,omitzero"`
+	NotBefore     time.Time `json:"notBefore,omitzero"`
+	NewKeyAllowed bool      `json:"newKeyAllowed,omitzero"`
 }
 
 // BatchResult is the outcome of one submission of a batch.
@@ -104,6 +147,9 @@ func (c *Client) SubmitBatch(ctx context.Context, batch []Submission) ([]BatchRe
 		Results []BatchResult `json:"results,omitzero"`
 	}
 	r, err := call[response](ctx, c, request{path: "/v1/batches", body: map[string][]Submission{"executions": items}, retry: true})
+	if err == nil && len(r.Results) != len(batch) {
+		return nil, errors.New("the response does not have one result per submission")
+	}
 	return r.Results, err
 }
 

@@ -20,11 +20,20 @@ type ReplayOptions struct {
 
 // TaskType is the state of a task type, with its last pause or resume.
 type TaskType struct {
-	Type     string   `json:"type,omitzero"`
-	Paused   bool     `json:"paused,omitzero"`
-	By       string   `json:"by,omitzero"`
-	Reason   string   `json:"reason,omitzero"`
-	Warnings []string `json:"warnings,omitzero"`
+	Type     string    `json:"type,omitzero"`
+	Paused   bool      `json:"paused"`
+	By       string    `json:"by,omitzero"`
+	Reason   string    `json:"reason,omitzero"`
+	Warnings []string  `json:"warnings,omitzero"`
+	Breakers []Breaker `json:"breakers,omitzero"`
+}
+
+// Breaker is a worker's report that it is holding back a task type.
+type Breaker struct {
+	Worker string `json:"worker,omitzero"`
+	Step   string `json:"step,omitzero"`
+	State  string `json:"state,omitzero"` // open or throttled
+	Cause  string `json:"cause,omitzero"`
 }
 
 // Cancel stops a running execution. A call in progress may still be applied.

@@ -211,9 +211,10 @@ var remedies = map[orchestrator.Problem]string{
 	orchestrator.NotPermitted:    "ask whoever runs the API's application for the role that is named: read, submit or operate",
 	orchestrator.Misdirected:     "call it by a loopback name: --orchestrator-url http://127.0.0.1:8080",
 
-	orchestrator.NoSuchResource: "taskctl list shows which executions there are",
-	orchestrator.NotPossible:    "taskctl timeline shows how it came to stand so",
-	orchestrator.Changed:        "taskctl get shows how it stands now; then decide again",
+	orchestrator.NoSuchResource:  "taskctl list shows which executions there are",
+	orchestrator.NotPossible:     "taskctl timeline shows how it came to stand so",
+	orchestrator.UpgradeRequired: "stop all processes of the previous release, then run taskctl upgrade",
+	orchestrator.Changed:         "taskctl get shows how it stands now; then decide again",
 
 	orchestrator.InvalidExecution: "correct what it says; taskctl submit --help shows the form",
 	orchestrator.BodyTooLarge:     "put the data elsewhere and submit a reference to it",

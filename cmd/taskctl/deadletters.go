@@ -16,7 +16,7 @@ import (
 
 // verdicts are those of the API: docs/api.md says what each means.
 var verdicts = []orchestrator.Verdict{
-	orchestrator.Safe, orchestrator.AlreadyDone, orchestrator.OutcomeUnknown, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
+	orchestrator.Safe, orchestrator.AlreadyDone, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
 }
 
 // What is read of the dead-letter queue: a page of the API, and one command.
@@ -44,7 +44,7 @@ type letter struct {
 }
 
 func (a *app) deadLetters() *cobra.Command {
-	return group("dead-letters", "See what was dead-lettered, and replay it", a.deadLettersList(), a.deadLettersReplay())
+	return group("dead-letters", "List, replay and discard dead letters", a.deadLettersList(), a.deadLettersReplay(), a.deadLettersDiscard())
 }
 
 func (a *app) deadLettersList() *cobra.Command {

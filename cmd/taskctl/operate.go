@@ -11,9 +11,9 @@ func (a *app) cancel() *cobra.Command {
 	var etag, reason string
 	c := &cobra.Command{
 		Use: "cancel ID", Short: "Cancel a running execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("RUNNING"),
-		Long: `Cancel a running execution. What is cancelled is what was seen: it is read first, or
---if-match names the version that somebody has looked at ("*": whatever stands), and
-nothing is done if it has changed since. Whoever works on it is not interrupted.`,
+		Long: `Cancel a running execution. No retry or further step starts, but a call in progress
+may finish. The command fails if the execution has changed since it was read, or since
+the version in --if-match.`,
 		Example: `  taskctl cancel letter-10 --reason 'ordered twice'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if etag == "" {

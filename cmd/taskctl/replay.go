@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"oneeffect/client"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
 
@@ -22,29 +23,31 @@ type batch struct {
 	from, through int64
 	reason        string
 	asserted      bool
+	newKey        bool
 	dry           bool
 }
 
 func (a *app) deadLettersReplay() *cobra.Command {
 	var b batch
+	var filter client.Filter
 	c := &cobra.Command{
 		Use: "replay [ID...]", Short: "Run again what failed", Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
-		Long: `Run again what failed: the executions that are named, or with --all those of the dead
-letters whose verdict is safe. Each becomes one more run.
+		Long: `Start a new run of the named executions. With --all or filters, replay the dead
+letters whose verdict is safe.
 
-After an unknown outcome somebody must look first whether the effect is there: if it is
-not, name the execution and give --assert-not-applied; if it is, taskctl resolve closes
-it. A batch asserts nothing.
+After an unknown outcome, check the downstream. If the effect is missing, name the
+execution and use --assert-not-applied. If it exists, use taskctl resolve.
 
-A batch is those dead letters that stand in the queue when it begins: --through is the
-last of them. If it is interrupted it says how to go on; the same command with that
---through goes on in any case, since what it has replayed is not in that batch any more,
-not even if it has failed again.`,
+--all covers the dead letters present at the start. After an interruption, repeat it
+with the --through value it printed, which excludes tasks that have failed again.`,
 		Example: `  taskctl dead-letters replay customer-9 --reason 'the customer system takes Eve now'
   taskctl dead-letters replay letter-9 --assert-not-applied --reason 'the tray is empty'
   taskctl dead-letters replay --all --reason 'the customer system is back'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			b.ids = args
+			if hasFilter(filter) {
+				return a.replayFiltered(c, b, filter)
+			}
 			if err := b.check(); err != nil {
 				return err
 			}
@@ -57,7 +60,9 @@ not even if it has failed again.`,
 	c.Flags().StringVar(&b.reason, "reason", "", "why; it stays in the history")
 	c.Flags().BoolVar(&b.asserted, "assert-not-applied", false, "somebody has looked, and nothing was applied")
 	c.Flags().BoolVar(&b.dry, "dry-run", false, "say what would be replayed, and do nothing")
-	required(c, "reason")
+	c.Flags().BoolVar(&b.newKey, "new-key", false, "use a new idempotency key, after the downstream stored its rejection")
+	filterFlags(c, &filter)
+	c.MarkFlagsOneRequired("reason", "dry-run")
 	return c
 }
 
@@ -69,7 +74,9 @@ func (b batch) check() error {
 		return usage(errors.New("--assert-not-applied is about executions that somebody has looked at, one by one"), "name them instead of --all")
 	case !b.all && (b.from != 0 || b.through != 0):
 		return usage(errors.New("--from and --through are about --all"), "leave them out")
-	case b.reason == "":
+	case b.all && b.newKey:
+		return usage(errors.New("--new-key applies to individual executions"), "name them instead of --all")
+	case b.reason == "" && !b.dry:
 		return usage(errors.New("--reason is empty"), "say why: it stays in the history")
 	}
 	return nil
@@ -212,9 +219,13 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 // somebody else has begun, and which has failed too, is not taken for this one.
 func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	d := deed{Sequence: c.sequence, ExecutionID: c.id}
-	_, e, etag, err := a.read(ctx, c.id)
+	document, e, etag, err := a.read(ctx, c.id)
 	if err != nil {
 		return d.refusal(err)
+	}
+	status, err := statusOf(document)
+	if err != nil {
+		return d, err
 	}
 	d.Run = e.Run
 	switch {
@@ -223,6 +234,12 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 		return d, nil
 	case c.run > 0 && e.Status != execution.Failed: // since the batch was read
 		d.Result, d.Detail = left, "it is "+string(e.Status)+" now"
+		return d, nil
+	case b.dry && b.newKey && !status.Replay.NewKeyAllowed:
+		d.Result, d.Detail = left, "a new key is not allowed"
+		return d, nil
+	case b.dry && !b.newKey && status.Replay.Verdict == string(orchestrator.RejectionStored):
+		d.Result, d.Detail = left, "the downstream stored its rejection: use --new-key"
 		return d, nil
 	case b.dry && e.Status == execution.Failed && (!e.Uncertain() || b.asserted):
 		d.Result, d.Detail = would, "it failed with "+reasonOf(e)
@@ -234,7 +251,8 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	got, err := a.change(ctx, c.id, "replay", etag, struct {
 		Reason   string `json:"reason"`
 		Asserted bool   `json:"assertNothingApplied,omitzero"`
-	}{b.reason, b.asserted})
+		NewKey   bool   `json:"newKey,omitzero"`
+	}{b.reason, b.asserted, b.newKey})
 	if err != nil {
 		return d.refusal(err)
 	}
@@ -335,6 +353,9 @@ func (b batch) command() string {
 	}
 	if b.asserted {
 		words = append(words, "--assert-not-applied")
+	}
+	if b.newKey {
+		words = append(words, "--new-key")
 	}
 	if b.dry {
 		words = append(words, "--dry-run")

@@ -10,9 +10,11 @@ import (
 	"strconv"
 	"time"
 
+	"oneeffect/client"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 
+	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 )
@@ -101,6 +103,11 @@ func (a *app) show(document map[string]jsontext.Value, e execution.Execution, et
 	if e.Failure != nil {
 		rows = append(rows, []string{"failure", plain(fmt.Sprintf("%s, effect: %s: %s", e.Failure.Reason, e.Failure.Outcome, e.Failure.Description))})
 	}
+	status, err := statusOf(document)
+	if err != nil {
+		return err
+	}
+	rows = append(rows, statusRows(status)...)
 	if e.Orchestration != "" {
 		rows = append(rows, []string{"part of", plain(e.Orchestration)})
 	}
@@ -112,6 +119,14 @@ func (a *app) show(document map[string]jsontext.Value, e execution.Execution, et
 		rows = append(rows, []string{"history", clock(n.At) + "  " + plain(n.What) + by(n.By) + detail(n.Detail)})
 	}
 	return a.print(document, nil, rows)
+}
+
+func statusOf(document map[string]jsontext.Value) (e client.Execution, err error) {
+	text, err := json.Marshal(document)
+	if err == nil {
+		err = answer{body: text}.decode(&e)
+	}
+	return e, err
 }
 
 func by(who string) string {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -9,6 +10,10 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"time"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -24,21 +29,25 @@ type order struct {
 	Type        string         `json:"type,omitzero"`
 	Payload     jsontext.Value `json:"payload,omitzero"`
 	Tasks       jsontext.Value `json:"tasks,omitzero"`
+	RunAt       time.Time      `json:"runAt,omitzero"`
 }
 
 func (a *app) submit() *cobra.Command {
-	var id, key, tasks string
-	var wait bool
+	var id, key, tasks, path string
+	var wait, watch bool
+	var runAt time.Time
 	c := &cobra.Command{
 		Use: "submit [TYPE [PAYLOAD]]", Short: "Create an execution", Args: cobra.MaximumNArgs(2),
-		Long: `Create an execution of one task, or with --tasks of several that end together.
+		Long: `Submit one task, a fan-out (--tasks) or a file of independent tasks (--file).
 
-PAYLOAD is JSON; @FILE reads it from a file, and - from standard input. --tasks takes
-the same: a list of {"type":…, "payload":…}.
+PAYLOAD is JSON, @FILE, or - for standard input. --tasks takes a list of
+{"type":…,"payload":…} in the same ways. Repeating an --idempotency-key or
+--execution-id returns the existing execution.
 
-The same --idempotency-key, or the same --execution-id, is the same execution: it is
-created once, however often it is submitted. Without either a key is made up, and said
-if the answer is lost, so that it can be submitted again.`,
+--file takes one such object per line, with optional executionId, idempotencyKey and
+runAt. A line without an id or key is identified by its text and --idempotency-key,
+so a rerun creates no duplicates, and identical lines are one execution, even in
+different files. To run such lines again, use a new --idempotency-key.`,
 		Example: `  taskctl submit customer.create '{"name":"Ada"}' --execution-id 82f3
   taskctl submit --tasks @welcome.json --watch`,
 		ValidArgsFunction: func(c *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
@@ -48,13 +57,20 @@ if the answer is lost, so that it can be submitted again.`,
 			return a.completeTypes()(c, args, begun)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if path != "" {
+				if len(args) > 0 {
+					return usage(errors.New("--file takes no TYPE or PAYLOAD"), `write {"type":…,"payload":…} on each line`)
+				}
+				return a.submitFile(c.Context(), path, c.InOrStdin(), key, runAt)
+			}
 			o, err := orderOf(args, tasks, c.InOrStdin())
 			if err != nil {
 				return err
 			}
-			o.ExecutionID = id
+			o.ExecutionID, o.RunAt = id, runAt
 			if id == "" && key == "" {
 				key = rand.Text()
+				fmt.Fprintln(a.stderr, "warning: this submission has no key, so repeating the command creates another execution; set --execution-id or --idempotency-key")
 			}
 			q := inquiry{method: http.MethodPost, path: "/v1/executions", body: o}
 			if key != "" {
@@ -68,7 +84,10 @@ if the answer is lost, so that it can be submitted again.`,
 			if err != nil {
 				return err
 			}
-			if !wait {
+			if wait {
+				return a.awaitResult(c.Context(), e.ExecutionID)
+			}
+			if !watch {
 				return a.show(document, e, etag)
 			}
 			return a.follow(c.Context(), []string{e.ExecutionID}, watchFor)
@@ -77,8 +96,33 @@ if the answer is lost, so that it can be submitted again.`,
 	c.Flags().StringVar(&id, "execution-id", "", "id of the execution; made of the key, or at random, without it")
 	c.Flags().StringVar(&key, "idempotency-key", "", "key of the request, which creates one execution however often it is sent")
 	c.Flags().StringVar(&tasks, "tasks", "", "several tasks that end together, as a JSON list, @FILE or -")
-	c.Flags().BoolVar(&wait, "watch", false, "watch it until it has ended, as taskctl watch does")
+	c.Flags().BoolVar(&watch, "watch", false, "print events until the execution finishes")
+	c.Flags().BoolVar(&wait, "wait", false, "wait for the result; exit with 1 unless it is COMPLETED")
+	c.Flags().TimeVar(&runAt, "run-at", time.Time{}, timeFormats, "start time, such as 2030-01-31T09:00:00Z")
+	c.Flags().StringVar(&path, "file", "", "JSON Lines file of submissions, or - for standard input")
+	c.MarkFlagsMutuallyExclusive("file", "wait", "watch")
+	c.MarkFlagsMutuallyExclusive("file", "tasks")
+	c.MarkFlagsMutuallyExclusive("file", "execution-id")
 	return c
+}
+
+// awaitResult prints an execution once it has finished.
+func (a *app) awaitResult(ctx context.Context, id string) error {
+	api, err := a.api()
+	if err != nil {
+		return err
+	}
+	if _, err := api.Wait(ctx, id); err != nil {
+		return unreachable(fmt.Errorf("submitted, but stopped waiting: %w", a.apiError(err)), "taskctl watch -- "+id)
+	}
+	document, e, etag, err := a.read(ctx, id)
+	if err != nil {
+		return err
+	}
+	if err := a.show(document, e, etag); err != nil || e.Status == execution.Completed {
+		return err
+	}
+	return failed(fmt.Errorf("%s is %s", id, e.Status), "taskctl timeline -- "+id)
 }
 
 // again says under which key a request may be sent again whose answer is lost.
@@ -136,8 +180,8 @@ func document(from string, stdin io.Reader) (jsontext.Value, error) {
 		return nil, usage(fmt.Errorf("it has more than %d bytes, which the API does not take", maxPayload), "put the data elsewhere and submit a reference to it")
 	}
 	var v jsontext.Value
-	if err := json.Unmarshal(bytes.TrimSpace(text), &v); err != nil {
-		return nil, usage(fmt.Errorf("it is no JSON: %w", err), `give JSON, within quotes for the shell: '{"name":"Ada"}'`)
+	if err := json.Unmarshal(bytes.TrimSpace(message.UTF8(text)), &v); err != nil {
+		return nil, usage(fmt.Errorf("invalid JSON: %w", err), `give JSON, within quotes for the shell: '{"name":"Ada"}'`)
 	}
 	return v, nil
 }

@@ -1,0 +1,64 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Filter selects dead letters. The zero value selects all.
+type Filter struct {
+	Type       string    `json:"type,omitzero"`
+	Reason     string    `json:"reason,omitzero"`
+	Cause      string    `json:"cause,omitzero"`
+	Verdict    string    `json:"verdict,omitzero"`
+	Since      time.Time `json:"since,omitzero"` // enqueue time
+	Until      time.Time `json:"until,omitzero"`
+	Unreadable bool      `json:"unreadable,omitzero"`
+	Sequences  []int64   `json:"sequences,omitzero"`
+}
+
+// BulkRequest acts on up to 1,000 dead letters. Reason is required unless DryRun is set.
+type BulkRequest struct {
+	Filter Filter `json:"filter"`
+	Reason string `json:"reason,omitzero"`
+	DryRun bool   `json:"dryRun,omitzero"`
+	Limit  int    `json:"limit,omitzero"`
+	From   int64  `json:"from,omitzero"`
+}
+
+// BulkResponse reports a bulk action. If Next is set, send it to continue.
+type BulkResponse struct {
+	DryRun  bool         `json:"dryRun"`
+	Done    int          `json:"done"`
+	Skipped int          `json:"skipped"`
+	Failed  int          `json:"failed"`
+	Results []BulkResult `json:"results"`
+	Next    *BulkRequest `json:"next,omitzero"`
+}
+
+// BulkResult is the outcome for one dead letter.
+type BulkResult struct {
+	Sequence    int64  `json:"sequence,omitzero"`
+	ExecutionID string `json:"executionId,omitzero"`
+	Verdict     string `json:"verdict,omitzero"`
+	Result      string `json:"result,omitzero"` // done, skipped or failed
+	Detail      string `json:"detail,omitzero"`
+}
+
+// ReplayDeadLetters replays the matching dead letters whose verdict is safe.
+func (c *Client) ReplayDeadLetters(ctx context.Context, r BulkRequest) (BulkResponse, error) {
+	return c.bulk(ctx, "replay", r)
+}
+
+// DiscardDeadLetters permanently removes the matching dead letters.
+func (c *Client) DiscardDeadLetters(ctx context.Context, r BulkRequest) (BulkResponse, error) {
+	return c.bulk(ctx, "discard", r)
+}
+
+func (c *Client) bulk(ctx context.Context, verb string, r BulkRequest) (BulkResponse, error) {
+	if r.Filter.Sequences != nil && len(r.Filter.Sequences) == 0 {
+		return BulkResponse{}, errors.New("empty list of sequence numbers: use nil to match all")
+	}
+	return call[BulkResponse](ctx, c, request{path: "/v1/dead-letters/" + verb, body: r, retry: r.DryRun})
+}

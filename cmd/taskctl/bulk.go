@@ -1,0 +1,111 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"oneeffect/client"
+
+	"github.com/spf13/cobra"
+)
+
+func filterFlags(c *cobra.Command, f *client.Filter) {
+	c.Flags().StringVar(&f.Type, "type", "", "only this task type")
+	c.Flags().StringVar(&f.Reason, "failure", "", "only this dead-letter reason, such as DownstreamRejected")
+	c.Flags().StringVar(&f.Verdict, "verdict", "", "only this verdict")
+	c.Flags().TimeVar(&f.Since, "since", time.Time{}, timeFormats, "only messages enqueued since this RFC 3339 time")
+	c.Flags().TimeVar(&f.Until, "until", time.Time{}, timeFormats, "only messages enqueued until this RFC 3339 time")
+	c.Flags().Int64SliceVar(&f.Sequences, "sequence", nil, "only these sequence numbers")
+	// An unset shell variable must not widen the selection.
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		for _, name := range []string{"type", "failure", "verdict"} {
+			if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
+				return usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
+			}
+		}
+		return nil
+	}
+}
+
+func hasFilter(f client.Filter) bool {
+	return f.Type != "" || f.Reason != "" || f.Verdict != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.Unreadable || len(f.Sequences) > 0
+}
+
+func (a *app) deadLettersDiscard() *cobra.Command {
+	var r client.BulkRequest
+	var all bool
+	c := &cobra.Command{
+		Use: "discard [ID]", Short: "Permanently remove dead letters; their executions stay FAILED",
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
+		Example: `  taskctl dead-letters discard --type customer.create --dry-run`,
+		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case (all || hasFilter(r.Filter)) == (len(args) == 1):
+				return usage(errors.New("specify either an execution id, or filters or --all"), "taskctl dead-letters list shows the dead letters")
+			case len(args) == 0:
+				return a.bulk(c.Context(), r, "discarded", (*client.Client).DiscardDeadLetters)
+			case r.DryRun:
+				return usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
+			}
+			return a.operate(c.Context(), args[0], "discard", "", map[string]string{"reason": r.Reason})
+		},
+	}
+	filterFlags(c, &r.Filter)
+	c.Flags().BoolVar(&r.Filter.Unreadable, "unreadable", false, "only unreadable messages")
+	c.Flags().BoolVar(&all, "all", false, "every dead letter")
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be discarded")
+	c.Flags().StringVar(&r.Reason, "reason", "", "reason to record in the history")
+	c.MarkFlagsOneRequired("reason", "dry-run")
+	return c
+}
+
+func (a *app) replayFiltered(c *cobra.Command, b batch, f client.Filter) error {
+	if len(b.ids) > 0 || slices.ContainsFunc([]string{"through", "assert-not-applied", "new-key"}, c.Flags().Changed) {
+		return usage(errors.New("filters cannot be combined with ids, --through, --assert-not-applied or --new-key"), "use either filters or execution ids")
+	}
+	return a.bulk(c.Context(), client.BulkRequest{Filter: f, Reason: b.reason, DryRun: b.dry, From: b.from}, "replayed", (*client.Client).ReplayDeadLetters)
+}
+
+// bulk applies an action page by page. It reports the completed pages even if a later one fails.
+func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act func(*client.Client, context.Context, client.BulkRequest) (client.BulkResponse, error)) error {
+	api, err := a.api()
+	if err != nil {
+		return err
+	}
+	if r.DryRun {
+		done = "would be " + done
+	}
+	total, line := client.BulkResponse{DryRun: r.DryRun}, a.progress()
+	for next := &r; next != nil && err == nil; {
+		line.say("%d %s", total.Done, done)
+		var page client.BulkResponse
+		page, err = act(api, ctx, *next)
+		total.Done += page.Done
+		total.Skipped += page.Skipped
+		total.Failed += page.Failed
+		total.Results, next = append(total.Results, page.Results...), page.Next
+	}
+	line.clear()
+	var rows [][]string
+	for _, l := range total.Results {
+		if l.Result == "done" {
+			l.Result = done
+		}
+		rows = append(rows, []string{strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Verdict), plain(l.Result), plain(l.Detail)})
+	}
+	if err := a.print(total, nil, rows); err != nil {
+		return err
+	}
+	if err != nil {
+		return a.apiError(err)
+	}
+	fmt.Fprintf(a.stderr, "dead-letters: %d %s, %d skipped, %d failed\n", total.Done, done, total.Skipped, total.Failed)
+	if total.Failed > 0 {
+		return failed(errors.New("some dead letters could not be processed"), "fix the listed causes and run the command again")
+	}
+	return nil
+}
