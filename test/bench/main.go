@@ -19,6 +19,7 @@
 //	sessions     accepting sessions with network latency against the first release
 //	pipeline     submission to COMPLETED against the first release
 //	batch        one batch against sequential requests, with network latency
+//	file         memory of taskctl submit --file
 //	startup      time until oneeffect dev is ready
 //
 //	bin/bench                             all of it: make bench
@@ -111,6 +112,7 @@ func (b *bench) parts() []measure.Part {
 		{Name: "sessions", Measure: b.measureSessions},
 		{Name: "pipeline", Measure: b.measurePipeline},
 		{Name: "batch", Measure: b.measureBatch},
+		{Name: "file", Measure: b.measureFile},
 		{Name: "startup", Measure: b.measureStartup},
 	}
 }

@@ -78,6 +78,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 		"library worker, share of c56e1dc worker", "standalone worker: Cosmos DB writes", "templated handler, share of YAML worker",
 		"network, 512 slots: speed-up", "network, 64 slots: share of slots ÷ latency", "sessions at a 20 ms round trip: speed-up",
 		"submit to COMPLETED: speed-up", "batch: speed-up", "oneeffect dev: ready after",
+		"submit --file: memory growth for ten times the lines",
 	} {
 		if _, measured := rows[name]; !measured {
 			t.Errorf("no row %q", name)
