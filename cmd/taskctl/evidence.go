@@ -57,7 +57,7 @@ func (a *app) evidenceRun() *cobra.Command {
 	var dir string
 	c := &cobra.Command{
 		Use: "run", Short: "Run the six probes and write their evidence", Args: cobra.NoArgs,
-		Long: `Run the five probes of the lesson and the webhook transfer, and write what they
+		Long: `Run the five receipt probes and the webhook transfer, and write what they
 saw: records.jsonl (a chain of Idempotent Event Receipt Records), manifest.json (its
 head), record.schema.json and index.html, in a folder of the run's own.
 
