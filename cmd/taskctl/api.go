@@ -160,7 +160,7 @@ func (a *app) bearer(ctx context.Context) (string, error) {
 // silent is an error of a request that has no answer.
 func (a *app) silent(err error) error {
 	if errors.Is(err, context.Canceled) {
-		return failed(errors.New("interrupted"), "run it again: what was asked for twice happens once")
+		return failed(errors.New("interrupted"), "run it again: check the current state first if it was a replay")
 	}
 	return unreachable(fmt.Errorf("no answer from the orchestrator: %w", err), "start it (make run), or correct --orchestrator-url; taskctl --help lists the flags and their variables")
 }
@@ -208,19 +208,19 @@ func (r *refusal) Error() string {
 var remedies = map[orchestrator.Problem]string{
 	orchestrator.InvalidRequest:  "correct what it says; docs/api.md shows every request",
 	orchestrator.Unauthenticated: "sign in: give --orchestrator-audience and AZURE_TOKEN_CREDENTIALS, or a token in " + tokenVariable,
-	orchestrator.NotPermitted:    "ask whoever runs the API's application for the role that is named: read, submit or operate",
+	orchestrator.NotPermitted:    "ask your administrator for the named role: read, submit or operate",
 	orchestrator.Misdirected:     "call it by a loopback name: --orchestrator-url http://127.0.0.1:8080",
 
 	orchestrator.NoSuchResource:  "taskctl list shows which executions there are",
-	orchestrator.NotPossible:     "taskctl timeline shows how it came to stand so",
+	orchestrator.NotPossible:     "taskctl timeline shows its history",
 	orchestrator.UpgradeRequired: "stop all processes of the previous release, then run taskctl upgrade",
-	orchestrator.Changed:         "taskctl get shows how it stands now; then decide again",
+	orchestrator.Changed:         "taskctl get shows the current state",
 
 	orchestrator.InvalidExecution: "correct what it says; taskctl submit --help shows the form",
 	orchestrator.BodyTooLarge:     "put the data elsewhere and submit a reference to it",
 	orchestrator.KeyReused:        "take another --execution-id or --idempotency-key, or submit what was submitted under it before",
 	orchestrator.StoreRefused:     "look into the orchestrator's log, which names the cause",
-	orchestrator.Unavailable:      "wait, and run it again: what was asked for twice happens once",
+	orchestrator.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
 }
 
 // told is the refusal with what to do next.

@@ -52,9 +52,8 @@ func (a *app) deadLettersList() *cobra.Command {
 	var verdict string
 	limit := lettersPage
 	c := &cobra.Command{
-		Use: "list", Short: "List dead letters, each with what a replay would come to", Args: cobra.NoArgs,
-		Long: `List dead letters by their sequence numbers, each with what a replay of its execution
-would come to. Nothing is taken, and nothing changes.`,
+		Use: "list", Short: "List dead letters with their replay verdicts", Args: cobra.NoArgs,
+		Long: `List dead letters by their sequence numbers, with their replay verdicts.`,
 		Example: `  taskctl dead-letters list --verdict safe`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxLetters {
@@ -74,7 +73,7 @@ would come to. Nothing is taken, and nothing changes.`,
 		},
 	}
 	c.Flags().Int64Var(&from, "from", 0, "sequence number to begin at")
-	c.Flags().IntVar(&limit, "limit", limit, "how many are looked at, at most")
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number to examine")
 	c.Flags().StringVar(&verdict, "verdict", "", "only those with this verdict")
 	names := make([]string, len(verdicts))
 	for i, v := range verdicts {

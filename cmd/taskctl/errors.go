@@ -15,15 +15,15 @@ import (
 // Exit codes. They are part of the interface: scripts rely on them.
 const (
 	exitOK          = 0
-	exitFailed      = 1 // a check failed, or what was asked for is refused
+	exitFailed      = 1 // a check failed, or the request was rejected
 	exitUsage       = 2 // the command line, a variable or a file is not as it must be
 	exitUnreachable = 3 // an endpoint did not answer: nothing is known of what it holds
 )
 
 const exitHelp = `Exit codes:
-  0  done; every check passed
-  1  a check failed, or what was asked for is refused
-  2  the command line or the environment is not as it must be
+  0  success
+  1  a check failed, or the request was rejected
+  2  invalid arguments or environment
   3  an endpoint did not answer`
 
 // problem is an error that a person can act on.

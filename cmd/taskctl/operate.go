@@ -27,8 +27,8 @@ the version in --if-match.`,
 			}{reason})
 		},
 	}
-	c.Flags().StringVar(&etag, "if-match", "", `ETag of the version that was seen, as taskctl get shows it; "*" for whatever stands`)
-	c.Flags().StringVar(&reason, "reason", "", "why; it stays in the history")
+	c.Flags().StringVar(&etag, "if-match", "", `ETag of the version that was seen, as taskctl get shows it; "*" for any version`)
+	c.Flags().StringVar(&reason, "reason", "", "reason to record in the history")
 	return c
 }
 
@@ -36,8 +36,8 @@ func (a *app) resolve() *cobra.Command {
 	var reason, ref string
 	c := &cobra.Command{
 		Use: "resolve ID", Short: "Close a failed execution as applied, without a call", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
-		Long: `Close a failed execution as applied: somebody has looked, and the effect is there.
-Nothing is called. The execution is COMPLETED then, and its dead letter goes.`,
+		Long: `Close a failed execution as applied: use it after confirming that the effect exists.
+Nothing is called. The execution becomes COMPLETED, and its dead letter is removed.`,
 		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'it lies in the tray'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.operate(c.Context(), args[0], "resolve", "", struct {
@@ -46,8 +46,8 @@ Nothing is called. The execution is COMPLETED then, and its dead letter goes.`,
 			}{reason, ref})
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "why; it stays in the history")
-	c.Flags().StringVar(&ref, "result-ref", "", "where the effect is")
+	c.Flags().StringVar(&reason, "reason", "", "reason to record in the history")
+	c.Flags().StringVar(&ref, "result-ref", "", "reference to the existing effect")
 	required(c, "reason", "result-ref")
 	return c
 }

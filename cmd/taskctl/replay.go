@@ -31,7 +31,7 @@ func (a *app) deadLettersReplay() *cobra.Command {
 	var b batch
 	var filter client.Filter
 	c := &cobra.Command{
-		Use: "replay [ID...]", Short: "Run again what failed", Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
+		Use: "replay [ID...]", Short: "Replay failed executions", Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
 		Long: `Start a new run of the named executions. With --all or filters, replay the dead
 letters whose verdict is safe.
 
@@ -56,9 +56,9 @@ with the --through value it printed, which excludes tasks that have failed again
 	}
 	c.Flags().BoolVar(&b.all, "all", false, "every dead letter whose verdict is safe")
 	c.Flags().Int64Var(&b.from, "from", 0, "with --all: sequence number of the first dead letter")
-	c.Flags().Int64Var(&b.through, "through", 0, "with --all: sequence number of the last; 0: what stands there now")
-	c.Flags().StringVar(&b.reason, "reason", "", "why; it stays in the history")
-	c.Flags().BoolVar(&b.asserted, "assert-not-applied", false, "somebody has looked, and nothing was applied")
+	c.Flags().Int64Var(&b.through, "through", 0, "with --all: sequence number of the last; 0: the current last")
+	c.Flags().StringVar(&b.reason, "reason", "", "reason to record in the history")
+	c.Flags().BoolVar(&b.asserted, "assert-not-applied", false, "assert that you checked the downstream and nothing was applied")
 	c.Flags().BoolVar(&b.dry, "dry-run", false, "say what would be replayed, and do nothing")
 	c.Flags().BoolVar(&b.newKey, "new-key", false, "use a new idempotency key, after the downstream stored its rejection")
 	filterFlags(c, &filter)
@@ -71,9 +71,9 @@ func (b batch) check() error {
 	case b.all == (len(b.ids) > 0):
 		return usage(errors.New("name executions, or give --all: one of the two"), "taskctl dead-letters list shows what there is")
 	case b.all && b.asserted:
-		return usage(errors.New("--assert-not-applied is about executions that somebody has looked at, one by one"), "name them instead of --all")
+		return usage(errors.New("--assert-not-applied applies to individual executions"), "name them instead of --all")
 	case !b.all && (b.from != 0 || b.through != 0):
-		return usage(errors.New("--from and --through are about --all"), "leave them out")
+		return usage(errors.New("--from and --through require --all"), "leave them out")
 	case b.all && b.newKey:
 		return usage(errors.New("--new-key applies to individual executions"), "name them instead of --all")
 	case b.reason == "" && !b.dry:

@@ -71,7 +71,7 @@ func documentOf(got answer) (map[string]jsontext.Value, execution.Execution, str
 func (a *app) get() *cobra.Command {
 	return &cobra.Command{
 		Use: "get ID", Short: "Show one execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
-		Long: `Show one execution: how it stands, and its history. As JSON it is the document of
+		Long: `Show one execution: its status, attempts and history. As JSON it is the document of
 the API, with its ETag as the member etag.`,
 		Example: `  taskctl get 82f3`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -187,7 +187,7 @@ found too, in no promised order.`,
 	}
 	c.Flags().StringSliceVar(&statuses, "status", nil, "only RUNNING, COMPLETED, FAILED or CANCELLED; several with commas between them")
 	c.Flags().StringSliceVar(&types, "type", nil, "only these types of task")
-	c.Flags().IntVar(&limit, "limit", limit, "how many at most")
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of executions")
 	names := make([]string, 0, 4)
 	for _, s := range execution.Statuses() {
 		names = append(names, string(s))

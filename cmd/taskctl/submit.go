@@ -93,7 +93,7 @@ different files. To run such lines again, use a new --idempotency-key.`,
 			return a.follow(c.Context(), []string{e.ExecutionID}, watchFor)
 		},
 	}
-	c.Flags().StringVar(&id, "execution-id", "", "id of the execution; made of the key, or at random, without it")
+	c.Flags().StringVar(&id, "execution-id", "", "id of the execution; derived from the key by default")
 	c.Flags().StringVar(&key, "idempotency-key", "", "key of the request, which creates one execution however often it is sent")
 	c.Flags().StringVar(&tasks, "tasks", "", "several tasks that end together, as a JSON list, @FILE or -")
 	c.Flags().BoolVar(&watch, "watch", false, "print events until the execution finishes")
@@ -143,7 +143,7 @@ func refusalIn(err error) bool {
 func orderOf(args []string, tasks string, stdin io.Reader) (order, error) {
 	const form = `give TYPE and PAYLOAD, for example: taskctl submit customer.create '{"name":"Ada"}'; or --tasks`
 	if (tasks == "") == (len(args) == 0) {
-		return order{}, usage(errors.New("a task has a type, or there are several tasks: one of the two"), form)
+		return order{}, usage(errors.New("specify either a task type or --tasks"), form)
 	}
 	var o order
 	var err error
