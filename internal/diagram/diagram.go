@@ -1,5 +1,5 @@
 // Package diagram draws what happened to one execution: lifelines and numbered
-// arrows, as in the drawing that this system is built after, from the claim's grants
+// arrows, from the claim's grants
 // and the execution's history.
 //
 //	Timeline ─▶ Of ─▶ Diagram ─▶ SVG, or Text

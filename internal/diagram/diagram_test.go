@@ -21,7 +21,7 @@ var noon = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
 func after(s float64) time.Time { return noon.Add(time.Duration(s * float64(time.Second))) }
 
-// drawn is the drawing that this system is built after, as a timeline holds it.
+// drawn is the crash demo, as a timeline holds it.
 func drawn() diagram.Timeline {
 	return diagram.Timeline{
 		ExecutionID: "82f3", Type: "customer.create", Status: execution.Completed, Run: 1, TraceID: "0af7651916cd43dd8448eb211c80319c",
@@ -59,19 +59,19 @@ func equal(t *testing.T, got, want []string) {
 	}
 }
 
-// The lifelines of the drawing, and its fourteen arrows between the same of them.
+// The lifelines of the crash demo, and its fourteen arrows between the same of them.
 func TestTheDrawingIsDrawnArrowByArrow(t *testing.T) { // G1
 	d := diagram.Of(drawn())
 	equal(t, said(d), []string{
 		"0 Orchestrator>Orchestrator created by anonymous · RUNNING · 82f3 to be sent",
 		"1 Service Bus>worker-1 deliver taskExecutionId 82f3 · attempt 1",
 		"2 worker-1>Idempotency store claim 82f3 · IN_PROGRESS · lease 5 min",
-		"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3, if it came so far  inferred",
-		"4 Downstream system>worker-1 an answer, if any: not recorded  inferred",
+		"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3, possibly not sent  inferred",
+		"4 Downstream system>worker-1 response (if any): not recorded  inferred",
 		"5 worker-1>worker-1 stopped before recording a result crash inferred",
 		"6 Service Bus>worker-2 lock expired · redeliver 82f3 expired",
 		"7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2",
-		"0 Idempotency store>Idempotency store fenced: what fence 1 writes now is refused fenced inferred",
+		"0 Idempotency store>Idempotency store fenced: any write with fence 1 is rejected fenced inferred",
 		"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3",
 		"9 Downstream system>worker-2 applied · /customers/1",
 		"10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success",
@@ -109,33 +109,33 @@ func TestEveryEndHasItsArrows(t *testing.T) { // G1
 		want    []string
 	}{
 		"the lease stands": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.InProgress, 10 }, []diagram.Moment{grant(1, "")},
-			[]string{"3 Idempotency store>Idempotency store lease stands: another delivery is busy, and nothing runs twice busy"}},
+			[]string{"3 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
 		"granted after it was busy": {nil, []diagram.Moment{grant(1, claim.EndExpired), waited(2, "completed")},
-			[]string{"6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "0 Idempotency store>Idempotency store busy: the lease stood for another 7 s, and nothing ran busy",
-				"7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2", "0 Idempotency store>Idempotency store fenced: what fence 1 writes now is refused fenced inferred",
+			[]string{"6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "0 Idempotency store>Idempotency store busy: the lease was held for another 7 s, and nothing ran busy",
+				"7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2", "0 Idempotency store>Idempotency store fenced: any write with fence 1 is rejected fenced inferred",
 				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 applied · /customers/1", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message"}},
 		"granted at its time": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.InProgress, 10 }, []diagram.Moment{grant(1, "released"), waited(2, "")},
-			[]string{"0 Idempotency store>Idempotency store busy: released, not before its time, which was 7 s away busy", "5 worker-2>Idempotency store read 82f3 → released · IN_PROGRESS, fence 2",
-				"6 Idempotency store>Idempotency store lease stands: another delivery is busy, and nothing runs twice busy"}},
+			[]string{"0 Idempotency store>Idempotency store busy: the next attempt was due in 7 s busy", "5 worker-2>Idempotency store read 82f3 → released · IN_PROGRESS, fence 2",
+				"6 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
 		"the lease is stale": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.InProgress, 400 }, []diagram.Moment{grant(1, "")},
-			[]string{"3 worker-1>worker-1 silent for 6 min, lease 5 min: whoever comes next takes over crash inferred"}},
+			[]string{"3 worker-1>worker-1 no update for 6 min, lease 5 min: the next delivery takes over crash inferred"}},
 		"a call without a key has begun": {func(c *diagram.Claim) { c.Status, c.Keyed, c.CallStarted = claim.InProgress, false, true }, []diagram.Moment{grant(1, "")},
-			[]string{"3 worker-1>Downstream system customer.create · a call has begun", "4 Idempotency store>Idempotency store lease stands: another delivery is busy, and nothing runs twice busy"}},
+			[]string{"3 worker-1>Downstream system customer.create · call started", "4 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
 		"released, and waited for": {func(c *diagram.Claim) { c.Status, c.Released, c.NotBefore = claim.InProgress, true, after(30) }, []diagram.Moment{grant(1, "released")},
 			[]string{"3 worker-1>Idempotency store release 82f3 · for another attempt, not before 12:00:30"}},
 		"failed by its owner": {func(c *diagram.Claim) { c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: DownstreamRejected")},
-			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3", "4 Downstream system>worker-1 refused: not applied failure", "5 worker-1>Idempotency store mark FAILED · DownstreamRejected failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3", "4 Downstream system>worker-1 rejected: not applied failure", "5 worker-1>Idempotency store mark FAILED · DownstreamRejected failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
 		"failed, and nobody knows": {func(c *diagram.Claim) { keyless(c); c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: OutcomeUnknown")},
-			[]string{"3 worker-1>Downstream system customer.create · without a key", "4 Downstream system>worker-1 no answer that tells whether it was applied failure", "5 worker-1>Idempotency store mark FAILED · OutcomeUnknown failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · without a key", "4 Downstream system>worker-1 outcome unknown failure", "5 worker-1>Idempotency store mark FAILED · OutcomeUnknown failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
 		"failed before any call": {func(c *diagram.Claim) { c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: KeyWindowPassed")},
 			[]string{"2 worker-1>Idempotency store claim 82f3 · IN_PROGRESS · lease 5 min", "3 worker-1>Idempotency store mark FAILED · KeyWindowPassed failure", "4 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
 		"failed for another reason": {func(c *diagram.Claim) { c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: AttemptsExhausted")},
-			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3, if it came so far  inferred", "4 Downstream system>worker-1 an answer, if any: not recorded  inferred", "5 worker-1>Idempotency store mark FAILED · AttemptsExhausted failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3, possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>Idempotency store mark FAILED · AttemptsExhausted failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
 		"failed by who came next": {func(c *diagram.Claim) {
 			keyless(c)
 			c.Status, c.Owner, c.CallStarted = claim.Failed, "worker-2/b/9", true
 		}, []diagram.Moment{grant(1, "failed: OutcomeUnknown")},
-			[]string{"3 worker-1>Downstream system customer.create · without a key, if it came so far  inferred", "4 Downstream system>worker-1 an answer, if any: not recorded  inferred", "5 worker-1>worker-1 stopped before recording a result crash inferred", "6 worker-2>Idempotency store read IN_PROGRESS, nobody's any more → FAILED · OutcomeUnknown failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · without a key, possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>worker-1 stopped before recording a result crash inferred", "6 worker-2>Idempotency store read IN_PROGRESS, abandoned → FAILED · OutcomeUnknown failure"}},
 		"resolved by an operator": {nil, []diagram.Moment{grant(1, "completed"), {Source: diagram.FromClaim, Fence: 2, Owner: "orchestrator/x/y", End: "resolved"},
 			{At: after(9), Source: diagram.FromExecution, What: "resolved", By: "eve", From: execution.Failed, To: execution.Completed, Detail: "seen"}},
 			[]string{"7 Operator>Orchestrator resolved by eve · seen decision", "8 Orchestrator>Idempotency store claim FAILED → COMPLETED · fence 2 decision", "9 Orchestrator>Cosmos DB transition FAILED → COMPLETED (ETag) success"}},
@@ -148,11 +148,11 @@ func TestEveryEndHasItsArrows(t *testing.T) { // G1
 		"known to have been refused": {nil, []diagram.Moment{grant(1, claim.EndExpired), grant(2, "completed"), refused(1, "TaskCompleted"), {At: noon, Source: diagram.Seen, What: diagram.NoOp, To: execution.Completed}},
 			[]string{"5 worker-1>worker-1 recorded no result before its lease ended expired", "6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2",
 				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 applied · /customers/1", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message",
-				"12 worker-1>Idempotency store write under fence 1 → refused: it is another's by now fenced", "13 worker-1>Service Bus TaskCompleted again · complete message duplicate", "14 Cosmos DB>Orchestrator already COMPLETED → no-op, message settled duplicate"}},
+				"12 worker-1>Idempotency store write under fence 1 → rejected: claim taken over fenced", "13 worker-1>Service Bus TaskCompleted again · complete message duplicate", "14 Cosmos DB>Orchestrator already COMPLETED → no-op, message settled duplicate"}},
 		"refused, under a grant that is not kept": {nil, []diagram.Moment{refused(3, "TaskFailed")},
-			[]string{"1 a worker>Idempotency store write under fence 3 → refused: it is another's by now fenced", "2 a worker>Service Bus TaskFailed again · dead-letter message duplicate"}},
+			[]string{"1 a worker>Idempotency store write under fence 3 → rejected: claim taken over fenced", "2 a worker>Service Bus TaskFailed again · dead-letter message duplicate"}},
 		"recovered": {nil, []diagram.Moment{{At: noon, Source: diagram.FromExecution, What: "recovered", From: execution.Failed, To: execution.Completed}},
-			[]string{"1 Service Bus>Orchestrator completion for 82f3", "2 Orchestrator>Cosmos DB transition FAILED → COMPLETED (ETag): the claim is right success"}},
+			[]string{"1 Service Bus>Orchestrator completion for 82f3", "2 Orchestrator>Cosmos DB transition FAILED → COMPLETED (ETag): recovered from the claim success"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			line := drawn()
@@ -238,7 +238,7 @@ func TestWhatWaitsIsRemarkedOn(t *testing.T) {
 		Redispatch: &diagram.Redispatch{Run: 1, Times: 2, AgeSeconds: 600},
 	}
 	equal(t, said(diagram.Of(line)), []string{
-		"0 Orchestrator>Orchestrator nobody worked on run 1: sent again 2 times, 10 min ago last",
+		"0 Orchestrator>Orchestrator run 1 stalled: resent 2 times, most recently 10 min ago",
 		"0 Orchestrator>Orchestrator 82f3 waits in the outbox",
 	})
 }
@@ -286,7 +286,7 @@ func TestALongHistoryIsCutInTheMiddleAndSaysSo(t *testing.T) { // G2
 
 // The SVG is well formed, has every arrow, and nothing hostile but as text.
 func TestAnSVGHasEveryArrowAndNoForeignMarkup(t *testing.T) { // G3
-	for name, line := range map[string]diagram.Timeline{"the drawing": drawn(), "hostile": spoiled()} {
+	for name, line := range map[string]diagram.Timeline{"the crash demo": drawn(), "hostile": spoiled()} {
 		d := diagram.Of(line)
 		svg := diagram.SVG(d)
 		arrows := 0

@@ -10,7 +10,7 @@ import (
 )
 
 // noted draws an entry of the execution's history.
-func (s *story) noted(m Moment) {
+func (s *story) noted(i int, m Moment) {
 	switch {
 	case m.What == "created":
 		s.remark(orchestrator, m.At, "created"+by(m)+" · RUNNING · "+s.id+" to be sent")
@@ -20,7 +20,7 @@ func (s *story) noted(m Moment) {
 		s.add(broker, orchestrator, Arrow{At: m.At, Reply: true, Label: "completion for " + s.id})
 		label := fmt.Sprintf("transition %s → %s (ETag)", m.From, m.To)
 		if m.What == "recovered" {
-			label += ": the claim is right"
+			label += ": recovered from the claim"
 		}
 		s.add(orchestrator, store, Arrow{At: m.At, Label: label, Mark: Success})
 	case m.What == "failed" && m.To == execution.Failed:
@@ -32,7 +32,7 @@ func (s *story) noted(m Moment) {
 		s.add(orchestrator, store, Arrow{At: m.At, Label: fmt.Sprintf("transition %s → %s", m.From, m.To), Mark: markOf(m.To)})
 	default: // seen, and kept, and nothing else
 		s.add(broker, orchestrator, Arrow{At: m.At, Reply: true, Label: m.What + detail("", m.Detail), Mark: Duplicate})
-		s.add(store, orchestrator, Arrow{At: m.At, Reply: true, Label: fmt.Sprintf("%s: state unchanged, message settled", s.standing(m)), Mark: Duplicate})
+		s.add(store, orchestrator, Arrow{At: m.At, Reply: true, Label: fmt.Sprintf("%s: state unchanged, message settled", s.standing(i)), Mark: Duplicate})
 	}
 }
 
@@ -49,12 +49,9 @@ func markOf(s execution.Status) Mark {
 }
 
 // standing is the state that a note was made in.
-func (s *story) standing(m Moment) execution.Status {
+func (s *story) standing(i int) execution.Status {
 	state := execution.Running
-	for _, earlier := range s.t.Entries {
-		if earlier == m {
-			break
-		}
+	for _, earlier := range s.t.Entries[:i] {
 		if earlier.Source == FromExecution && earlier.To != "" {
 			state = earlier.To
 		}
@@ -68,6 +65,10 @@ func (s *story) decided(m Moment) {
 		s.add(operator, orchestrator, Arrow{At: m.At, Label: m.What + by(m) + detail("", m.Detail), Mark: Decision})
 	}
 	s.asked = false
+	s.newKey = s.newKey || changesKey(m)
+	if m.To == "" {
+		return // a discard changes no status
+	}
 	label := fmt.Sprintf("transition %s → %s (ETag)", m.From, m.To)
 	if m.To == execution.Running {
 		label += fmt.Sprintf(" · run %d, to be sent", m.Run)
@@ -89,7 +90,7 @@ func (s *story) byOperator(i int, what string) {
 func (s *story) seen(m Moment) {
 	if m.What == Refused {
 		w := s.worker(s.ownerOf(m.Fence))
-		s.add(w, claims, Arrow{Label: fmt.Sprintf("write under fence %d → refused: it is another's by now", m.Fence), Mark: Fenced})
+		s.add(w, claims, Arrow{Label: fmt.Sprintf("write under fence %d → rejected: claim taken over", m.Fence), Mark: Fenced})
 		settles := "complete message"
 		if m.Detail == message.TypeFailed {
 			settles = "dead-letter message"

@@ -15,14 +15,15 @@ import (
 // Of draws a timeline.
 func Of(t Timeline) Diagram {
 	s := &story{t: t, id: t.ExecutionID}
-	for i, m := range t.Entries {
-		switch m.Source {
+	for i := 0; i < len(t.Entries); i++ {
+		switch m := t.Entries[i]; m.Source {
 		case FromClaim:
 			s.granted(i, m)
+			i += s.fold(i)
 		case Seen:
 			s.seen(m)
 		default:
-			s.noted(m)
+			s.noted(i, m)
 		}
 	}
 	s.stands()
@@ -58,6 +59,7 @@ type story struct {
 	steps   []step
 	workers []who
 	before  *Moment // the grant before
+	newKey  bool    // a replay has changed the idempotency key
 	asked   bool    // the operator's arrow of what comes next is drawn
 }
 
@@ -96,7 +98,7 @@ func (s *story) worker(owner string) who {
 	return w
 }
 
-// diagram gives everybody a place and every arrow its number. Those of the drawing
+// diagram gives everybody a place and every arrow its number. The standard lifelines
 // are always there; an operator only if one has done something.
 func (s *story) diagram() Diagram {
 	line := []who{broker}
@@ -140,7 +142,7 @@ func (s *story) granted(i int, m Moment) {
 		s.before = &m
 		return
 	case m.End == claim.EndCancelled && s.before == nil && strings.HasPrefix(m.Owner, "orchestrator"):
-		s.add(orchestrator, claims, Arrow{At: m.At, Label: "claim CANCELLED, so that a late message finds it", Mark: Decision})
+		s.add(orchestrator, claims, Arrow{At: m.At, Label: "claim CANCELLED to block late deliveries", Mark: Decision})
 		s.before = &m
 		return
 	}
@@ -157,14 +159,14 @@ func (s *story) granted(i int, m Moment) {
 			take.Label = fmt.Sprintf("read %s → released · IN_PROGRESS, fence %d", s.id, m.Fence)
 		case strings.HasPrefix(b.End, claim.EndFailed):
 			deliver.Label = "deliver " + s.id + " · another run"
-			take.Label = fmt.Sprintf("read %s → FAILED, of an earlier run · IN_PROGRESS, fence %d", s.id, m.Fence)
+			take.Label = fmt.Sprintf("read %s → FAILED in an earlier run · IN_PROGRESS, fence %d", s.id, m.Fence)
 		default:
 			deliver.Label = "deliver " + s.id + " again"
 			take.Label = fmt.Sprintf("claim %s · IN_PROGRESS, fence %d", s.id, m.Fence)
 		}
 		// One fence alone may be that of whoever failed the run before: it was no grant.
 		if left := m.Fence - b.Fence - 1; left > 1 {
-			s.remark(claims, time.Time{}, strconv.FormatInt(left, 10)+" grants in between are not kept")
+			s.remark(claims, time.Time{}, strconv.FormatInt(left, 10)+" attempts not retained")
 		}
 	}
 	s.add(broker, w, deliver)
@@ -195,9 +197,9 @@ func (s *story) busy(m Moment) {
 	if m.BusySeconds == 0 {
 		return
 	}
-	label := fmt.Sprintf("busy: the lease stood for another %s, and nothing ran", seconds(int64(m.BusySeconds)))
+	label := fmt.Sprintf("busy: the lease was held for another %s, and nothing ran", seconds(int64(m.BusySeconds)))
 	if b := s.before; b != nil && b.End == claim.EndReleased {
-		label = fmt.Sprintf("busy: released, not before its time, which was %s away", seconds(int64(m.BusySeconds)))
+		label = fmt.Sprintf("busy: the next attempt was due in %s", seconds(int64(m.BusySeconds)))
 	}
 	s.steps = append(s.steps, step{from: claims, to: claims, Arrow: Arrow{Label: label, Mark: Busy}, remark: true})
 }
@@ -208,7 +210,7 @@ func (s *story) fenced(fence int64) {
 	if s.refused(fence) {
 		return
 	}
-	label := fmt.Sprintf("fenced: what fence %d writes now is refused", fence)
+	label := fmt.Sprintf("fenced: any write with fence %d is rejected", fence)
 	s.steps = append(s.steps, step{from: claims, to: claims, Arrow: Arrow{Label: label, Mark: Fenced, Inferred: true}, remark: true})
 }
 
@@ -236,9 +238,12 @@ func (s *story) last(i int) bool {
 // newest grant, so of those before it only their ends are known.
 func (s *story) ended(w who, m Moment, newest bool) {
 	reason, failed := strings.CutPrefix(m.End, claim.EndFailed)
+	recorded := s.recorded(w, m)
 	switch {
 	case m.End == claim.EndCompleted:
-		s.called(w, true)
+		if !recorded {
+			s.called(w, true)
+		}
 		s.add(w, claims, Arrow{Label: "mark COMPLETED" + detail("result", s.resultOf(m)), Mark: Success})
 		s.add(w, broker, Arrow{Reply: true, Label: "TaskCompleted · complete message"})
 	case m.End == claim.EndExpired:
@@ -250,13 +255,15 @@ func (s *story) ended(w who, m Moment, newest bool) {
 		// Whoever found it failed it, under a fence that nobody was granted.
 		s.called(w, false)
 		s.silent(w, m)
-		s.add(s.finder(), claims, Arrow{Label: "read IN_PROGRESS, nobody's any more → FAILED · " + reason, Mark: Failure})
+		s.add(s.finder(), claims, Arrow{Label: "read IN_PROGRESS, abandoned → FAILED · " + reason, Mark: Failure})
 	case failed:
-		s.failedCall(w, reason)
+		if !recorded {
+			s.failedCall(w, reason)
+		}
 		s.add(w, claims, Arrow{Label: "mark FAILED · " + reason, Mark: Failure})
 		s.add(w, broker, Arrow{Reply: true, Label: "TaskFailed · dead-letter message", Mark: Failure})
 	case m.End == claim.EndCancelled:
-		s.add(orchestrator, claims, Arrow{Label: "claim CANCELLED: nobody has called", Mark: Decision})
+		s.add(orchestrator, claims, Arrow{Label: "claim CANCELLED: no call was made", Mark: Decision})
 	case newest:
 		s.open(w)
 	}
@@ -287,8 +294,8 @@ func (s *story) called(w who, sure bool) {
 		return // a call without a key is announced in the claim before it is made
 	}
 	if !sure {
-		s.add(w, downstream, Arrow{Label: s.call() + ", if it came so far", Inferred: true})
-		s.add(downstream, w, Arrow{Reply: true, Inferred: true, Label: "an answer, if any: not recorded"})
+		s.add(w, downstream, Arrow{Label: s.call() + ", possibly not sent", Inferred: true})
+		s.add(downstream, w, Arrow{Reply: true, Inferred: true, Label: "response (if any): not recorded"})
 		return
 	}
 	s.add(w, downstream, Arrow{Label: s.call()})
@@ -319,10 +326,10 @@ func (s *story) failedCall(w who, reason string) {
 	case message.TooOld, message.KeyWindowPassed: // there is none, by now
 	case message.DownstreamRejected:
 		s.add(w, downstream, Arrow{Label: s.call()})
-		s.add(downstream, w, Arrow{Reply: true, Label: "refused: not applied", Mark: Failure})
+		s.add(downstream, w, Arrow{Reply: true, Label: "rejected: not applied", Mark: Failure})
 	case message.OutcomeUnknown:
 		s.add(w, downstream, Arrow{Label: s.call()})
-		s.add(downstream, w, Arrow{Reply: true, Label: "no answer that tells whether it was applied", Mark: Failure})
+		s.add(downstream, w, Arrow{Reply: true, Label: "outcome unknown", Mark: Failure})
 	default:
 		s.called(w, false)
 	}
@@ -332,13 +339,13 @@ func (s *story) failedCall(w who, reason string) {
 func (s *story) open(w who) {
 	c := s.t.Claim
 	if c.CallStarted || len(c.Steps) > 0 {
-		s.add(w, downstream, Arrow{Label: s.t.Type + " · a call has begun"})
+		s.add(w, downstream, Arrow{Label: s.t.Type + " · call started"})
 	}
 	if stale := c.AgeSeconds > int64(c.LeaseSeconds); stale {
-		s.add(w, w, Arrow{Label: fmt.Sprintf("silent for %s, lease %s: whoever comes next takes over", seconds(c.AgeSeconds), seconds(int64(c.LeaseSeconds))), Mark: Crash, Inferred: true})
+		s.add(w, w, Arrow{Label: fmt.Sprintf("no update for %s, lease %s: the next delivery takes over", seconds(c.AgeSeconds), seconds(int64(c.LeaseSeconds))), Mark: Crash, Inferred: true})
 		return
 	}
-	s.add(claims, claims, Arrow{Label: "lease stands: another delivery is busy, and nothing runs twice", Mark: Busy})
+	s.add(claims, claims, Arrow{Label: "lease held: other deliveries wait", Mark: Busy})
 }
 
 func (s *story) until(newest bool) string {
@@ -358,7 +365,7 @@ func (s *story) resultOf(m Moment) string {
 // stands remarks on what waits.
 func (s *story) stands() {
 	if r := s.t.Redispatch; r != nil {
-		s.remark(orchestrator, time.Time{}, fmt.Sprintf("nobody worked on run %d: sent again %s, %s ago last", r.Run, times(r.Times), seconds(r.AgeSeconds)))
+		s.remark(orchestrator, time.Time{}, fmt.Sprintf("run %d stalled: resent %s, most recently %s ago", r.Run, times(r.Times), seconds(r.AgeSeconds)))
 	}
 	for _, d := range s.t.Dispatches {
 		if d.State == DispatchWaiting {

@@ -91,6 +91,8 @@ type Moment struct {
 	// Of the claim: its lease, if that of the grant after it was another.
 	LeaseSeconds int    `json:"leaseSeconds,omitzero"`
 	Detail       string `json:"detail,omitzero"`
+	// Calls are the downstream calls that the attempt recorded.
+	Calls []claim.CallRecord `json:"calls,omitempty"`
 }
 
 // Where a moment comes from.

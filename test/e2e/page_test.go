@@ -16,7 +16,7 @@ var drawn = []struct{ from, to, says string }{
 	{"Service Bus", "worker-1", "deliver taskExecutionId 82f3 · attempt 1"},
 	{"worker-1", "Idempotency store", "claim 82f3 · IN_PROGRESS · lease"},
 	{"worker-1", "Downstream system", "Idempotency-Key: 82f3"},
-	{"Downstream system", "worker-1", "answer"},
+	{"Downstream system", "worker-1", "response"},
 	{"worker-1", "worker-1", "stopped before recording a result"},
 	{"Service Bus", "worker-2", "lock expired · redeliver 82f3"},
 	{"worker-2", "Idempotency store", "IN_PROGRESS, lease stale"},
@@ -29,7 +29,7 @@ var drawn = []struct{ from, to, says string }{
 	{"Cosmos DB", "Orchestrator", "already COMPLETED → no-op, message settled"},
 }
 
-func TestTheDemosPictureIsTheDrawingArrowByArrow(t *testing.T) {
+func TestDemoDiagram(t *testing.T) {
 	t.Parallel()
 	s := start(t, "Ctrl-C stops everything", "demo")
 	b := open(t, s.page+"/executions/82f3")

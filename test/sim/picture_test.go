@@ -77,8 +77,8 @@ func TestEverythingThatWentWrongIsInThePictureOfARun(t *testing.T) {
 		for name, mark := range map[string]struct{ svg, says, text string }{
 			"crash":       {`mark-crash"`, "stopped before recording a result", "[crash, inferred]"},
 			"lock expiry": {`mark-expired"`, "lock expired · redeliver 82f3", "[expired]"},
-			"busy":        {`mark-busy"`, "busy: the lease stood for another ", "nothing ran"},
-			"fenced":      {`mark-fenced"`, "fenced: what fence 1 writes now is refused", "fenced: "},
+			"busy":        {`mark-busy"`, "busy: the lease was held for another ", "nothing ran"},
+			"fenced":      {`mark-fenced"`, "fenced: any write with fence 1 is rejected", "fenced: "},
 			"duplicate":   {`mark-duplicate"`, "already COMPLETED", "[duplicate]"},
 			"no-op":       {`mark-duplicate"`, "no-op, message settled", "no-op"},
 		} {
@@ -124,7 +124,7 @@ func TestAWriteThatWasRefusedIsInThePictureOfARun(t *testing.T) {
 		shutOut(w)
 		text := picture.Text(w.drawn(), 40)
 		for _, want := range []string{
-			"worker-1: recorded no result before its lease ended [expired]", "worker-1 → Idempotency store: write under fence 1 → refused: it is another's by now [fenced]",
+			"worker-1: recorded no result before its lease ended [expired]", "worker-1 → Idempotency store: write under fence 1 → rejected: claim taken over [fenced]",
 			"worker-1 → Service Bus: TaskCompleted again · complete message [duplicate]", "Cosmos DB → Orchestrator: already COMPLETED → no-op, message settled [duplicate]",
 		} {
 			if !strings.Contains(text, want) {

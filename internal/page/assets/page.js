@@ -58,7 +58,6 @@
     head.append(link);
     badge.className = "status " + e.status.toLowerCase();
     state.append(badge);
-    run.className = "number";
     r.append(head, state, cell("td", e.type), run, cell("td", stamp(e.createdAt)), cell("td", duration(e)), cell("td"), cell("td", e.reason));
     return r;
   }
