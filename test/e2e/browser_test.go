@@ -91,7 +91,7 @@ func open(t *testing.T, address string) *browser {
 			}
 		}
 	})
-	b.size(1440, 1000)
+	b.size(1400, 1000)
 	b.do(chromedp.Navigate(address))
 	return b
 }
@@ -160,7 +160,7 @@ func (b *browser) shoot(name string) {
 	for _, look := range []struct {
 		suffix, scheme string
 		width          int64
-	}{{"light", "light", 1440}, {"dark", "dark", 1440}, {"narrow", "light", 390}} {
+	}{{"light", "light", 1400}, {"dark", "dark", 1400}, {"narrow", "light", 400}} {
 		b.size(look.width, 900)
 		b.scheme(look.scheme)
 		if over := evaluate[int](b, "document.documentElement.scrollWidth - innerWidth"); over > 0 {
@@ -174,7 +174,7 @@ func (b *browser) shoot(name string) {
 			b.t.Fatal(err)
 		}
 	}
-	b.size(1440, 1000)
+	b.size(1400, 1000)
 	b.scheme("light")
 }
 

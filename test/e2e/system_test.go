@@ -31,6 +31,8 @@ type system struct {
 	control string
 	store   string
 	broker  string // of up: its address
+
+	downstream string // of up: its URL
 }
 
 // start runs bin/local until the test ends, and waits for the line that says that
@@ -89,13 +91,13 @@ func start(t *testing.T, until string, args ...string) *system {
 // up is the whole system, as make run starts it, on free ports and in memory.
 func up(t *testing.T) *system {
 	t.Helper()
-	broker := free(t)
-	args := []string{"up", "-data", "", "-dir", t.TempDir(), "-amqp", broker}
-	for _, at := range []string{"cosmos", "downstream", "control", "api", "projector"} {
+	broker, downstream := free(t), free(t)
+	args := []string{"up", "-data", "", "-dir", t.TempDir(), "-amqp", broker, "-downstream", downstream}
+	for _, at := range []string{"cosmos", "control", "api", "projector"} {
 		args = append(args, "-"+at, "127.0.0.1:0")
 	}
 	s := start(t, "everything runs", args...)
-	s.broker = broker
+	s.broker, s.downstream = broker, "http://"+downstream
 	return s
 }
 
