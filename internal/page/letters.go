@@ -93,7 +93,7 @@ func letterFilter(form url.Values) (orchestrator.LetterFilter, url.Values, error
 func (p *Page) letters(w http.ResponseWriter, r *http.Request) {
 	form := r.URL.Query()
 	filter, query, err := letterFilter(form)
-	data := lettersPage{frame: p.frame(r, "Dead letters", lettersPath), Done: form.Get("done"), Query: form, Filter: filter}
+	data := lettersPage{frame: p.frame(r, "Dead letters", lettersPath), Done: form.Get("done"), Query: maps.Clone(form), Filter: filter}
 	data.Verdicts = []orchestrator.Verdict{
 		orchestrator.Safe, orchestrator.OutcomeUnknown, orchestrator.RejectionStored,
 		orchestrator.AlreadyDone, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
