@@ -33,6 +33,8 @@ func (pl *player) do(s step) {
 		pl.aside.Go(func() { pl.repeat(s) })
 	case cancels:
 		pl.aside.Go(func() { pl.cancel(s.Target) })
+	case schedules, pausesType, resumesType, discards:
+		pl.aside.Go(func() { pl.operate(s) })
 	case attends:
 		pl.aside.Go(func() { pl.attend(s.N) })
 	default:

@@ -146,6 +146,7 @@ func planOf(seed uint64) plan {
 		s.Droppable = true
 		p.Steps = append(p.Steps, s)
 	}
+	c.operations()
 	slices.SortStableFunc(p.Steps, func(a, b step) int { return cmp.Compare(a.At, b.At) })
 	return p
 }

@@ -106,7 +106,7 @@ func (pl *player) begin(r *running) {
 	}
 	switch r.slot[0] {
 	case 'w':
-		r.stop = pl.workerWith(r.id, r.handlers, pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id))
+		r.stop = pl.workerWith(r.id, r.handlers, pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id), pl.withPauses)
 	case 'o':
 		r.stop = pl.orchestratorAs(r.id, true)
 		r.api = pl.api.API()
@@ -190,6 +190,9 @@ func (pl *player) peace() {
 func (pl *player) quiesce() {
 	pl.aside.Go(func() {
 		time.Sleep(pl.pace.replaySettle + time.Minute)
+		if pl.h.plan.hasOperations() {
+			pl.operate(step{Kind: resumesType})
+		}
 		pl.attend(0)
 		if pl.h.plan.mixed() {
 			pl.rollOut()
@@ -206,6 +209,9 @@ func (pl *player) quiesce() {
 	pl.h.stuck = err != nil
 	pl.h.left = left
 	time.Sleep(time.Minute) // whatever is still on its way
+	if pl.h.plan.hasOperations() {
+		pl.discardAll()
+	}
 	synctest.Wait()
 }
 

@@ -140,6 +140,9 @@ func (i *inspection) end() {
 		i.broken("W3", "%v after the last fault there are messages left: %v, and %d executions RUNNING", patience, i.h.left, i.h.running())
 	}
 	i.stockEnds()
+	i.schedulesKept()
+	i.pausesKept()
+	i.discardsKept()
 	for _, p := range i.h.problems {
 		i.broken("SIM", "%s", p)
 	}
