@@ -21,6 +21,9 @@ import (
 // or as one without an answer would have made it; a batch without an answer is there whole or not at all; and no ETag and
 // no LSN is given twice.
 func TestAnAcknowledgedWriteOutlivesTheEmulator(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	survive(t, newBook(t))
 }
 

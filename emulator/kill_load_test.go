@@ -206,7 +206,8 @@ func settle(ctx context.Context, r *azservicebus.Receiver, l *ledger, m *fate, r
 		l.answered(attempt)
 		err = r.DeadLetterMessage(ctx, received, nil)
 	default:
-		attempt, done = func() { m.deferred = unknown }, func() { m.deferred = yes }
+		attempt = func() { m.deferred, m.failing = unknown, true } // deferring counts a delivery
+		done = func() { m.deferred, m.failing, m.count = yes, false, max(m.count, received.DeliveryCount) }
 		l.answered(attempt)
 		err = r.DeferMessage(ctx, received, nil)
 	}

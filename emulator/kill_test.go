@@ -37,6 +37,9 @@ const killConfig = `{"UserConfig": {"Logging": {"Type": "File"}, "Namespaces": [
 // TestAnAcknowledgedMessageOutlivesTheEmulator counts: every acknowledged send is there once or was settled, no answered
 // settlement is undone, locks hold, counts have not gone down. What got no answer may be either way, but whole.
 func TestAnAcknowledgedMessageOutlivesTheEmulator(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	config := filepath.Join(t.TempDir(), "config.json")
 	if err := os.WriteFile(config, []byte(killConfig), 0o600); err != nil {
 		t.Fatal(err)

@@ -277,6 +277,9 @@ func holds(got, want any) bool {
 
 // The curls of both pages, from top to bottom, against the programs that they are about.
 func TestTheExamplesOfThePagesArePlayed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	s := newSystem(t)
 	t.Run("api.md", s.playTheAPI)
 	t.Run("runbook.md and projections.md", s.playOperations)

@@ -229,7 +229,7 @@ func TestBadRequestsAreAnsweredByTheServer(t *testing.T) {
 		{"one of nobody's", as("BREW"), 405, "no-such-method"},
 		{"a form", typed("Content-Type: application/x-www-form-urlencoded"), 415, "not-json"},
 		{"a text", typed("Content-Type: text/plain"), 415, "not-json"},
-		{"another charset", typed("Content-Type: application/json; charset=utf-16"), 415, "not-json"},
+		{"an unsupported charset", typed("Content-Type: application/json; charset=shift_jis"), 415, "not-json"},
 		{"a type that is none", typed("Content-Type: ///"), 415, "not-json"},
 		{"compressed", typed("Content-Encoding: gzip"), 415, "not-json"},
 		{"an answer in XML", typed("Accept: application/xml"), 406, "not-acceptable"},

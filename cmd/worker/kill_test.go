@@ -29,6 +29,9 @@ const lettersKept = 32
 // that says so and half without. Every keyed task has one effect and none is
 // dead-lettered; a keyless one has one effect or is dead-lettered, and never two.
 func TestTasksSurviveTheirWorkers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	t.Parallel()
 	chosen := *seed
 	if chosen == 0 {
@@ -170,6 +173,9 @@ func (l *load) audit() {
 // The process is asked to end while a call gets no answer: the claim is given
 // back and the message put off by a copy. Whoever comes next has both at once.
 func TestAfterACleanStopTheNextWorkerStartsAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	t.Parallel()
 	s := newSite(t, time.Minute)
 	s.arm(control.Rule{Name: "call", Match: control.Match{Service: "downstream", Client: "first"}, Do: "hold"})
@@ -204,6 +210,9 @@ func TestAfterACleanStopTheNextWorkerStartsAtOnce(t *testing.T) {
 // A task whose call kills its process, so that no code runs after it: the starts
 // that the claim has counted end it.
 func TestATaskThatKillsItsProcessIsDeadLettered(t *testing.T) { // C8 D1
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	t.Parallel()
 	const attempts = 2
 	s := newSite(t, 2*time.Minute)

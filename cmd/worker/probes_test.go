@@ -14,6 +14,9 @@ import (
 )
 
 func TestAWorkerWithoutBrokerAndStoreLivesAndIsNotReadyAndEndsWell(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	file := filepath.Join(t.TempDir(), "handlers.yaml")
 	if err := os.WriteFile(file, []byte(shortHandlers), 0o600); err != nil {
 		t.Fatal(err)

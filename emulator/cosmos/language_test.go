@@ -156,6 +156,9 @@ func TestAQueryMakesRows(t *testing.T) {
 
 // No query over an item takes the machine away: what costs too much is refused.
 func TestAQueryThatCostsTooMuchIsRefused(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	w := newWorld(t)
 	c := w.container("items", "/pk")
 	numbers := strings.TrimSuffix(strings.Repeat("1,", 3000), ",")

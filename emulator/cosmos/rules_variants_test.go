@@ -71,6 +71,9 @@ var rules = []guarded{
 }
 
 func TestEveryRulesBrokenVariantIsCaught(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	broken.EveryVariantIsCaught(t, "cosmos", rules)
 }
 

@@ -99,6 +99,9 @@ var rules = []guarded{
 }
 
 func TestEveryRulesBrokenVariantIsCaught(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	broken.EveryVariantIsCaught(t, "servicebus", rules)
 }
 

@@ -211,6 +211,9 @@ func (m *million) Outbox(context.Context, string) ([]execution.Entry, error) { r
 // In a bubble time stands still while something is done, so that this is no
 // measurement; BenchmarkNewest is.
 func TestTheIndexIsBoundedAndHoldsTheNewest(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		o := &orchestrator.Orchestrator{Views: &million{}, FollowPeriod: time.Second, FollowWindow: time.Hour, Log: slog.New(slog.DiscardHandler)}
 		ctx, cancel := context.WithCancel(t.Context())

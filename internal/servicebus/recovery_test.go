@@ -32,6 +32,9 @@ func (i *issuer) GetToken(context.Context, policy.TokenRequestOptions) (azcore.A
 
 // Each trouble lasts for an hour. The receiver is told nothing of its end.
 func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	refusing := func(operation, do, condition string) func(*world, *issuer) (end func()) {
 		return func(w *world, _ *issuer) func() {
 			rule := w.arm(control.Rule{Do: do, Condition: condition, Match: control.Match{Client: "worker-1", Operation: operation}})
@@ -186,6 +189,9 @@ func TestADeafLinkHoldsAMessageForNoLongerThanItsBound(t *testing.T) { // S8
 // Nothing to do for a day: links are replaced and tokens renewed, and an operator
 // reads nothing of it.
 func TestAnIdleDayIsQuietAndCheap(t *testing.T) { // S8
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
 		defer stop()

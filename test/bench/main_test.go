@@ -28,6 +28,9 @@ func TestMain(m *testing.M) {
 // programs builds what is measured and returns the flags that name it.
 func programs(t *testing.T) []string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	bin := t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin+"/", "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/orchestrator",
 		"oneeffect/cmd/projector", "oneeffect/cmd/taskctl", "oneeffect/cmd/oneeffect")

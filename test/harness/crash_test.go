@@ -96,8 +96,8 @@ func TestACellWhoseRuleNeverFiresFails(t *testing.T) {
 // doubling are the words of a worker that calls again where nobody can know, and whose
 // key is new for every grant.
 var doubling = map[string][2]string{
-	"claim/take.go":  {"case !keyed && (old.CallStarted || old.Keyed):", "case false:"},
-	"worker/call.go": {"c.Key = message.Key(j.task.ExecutionID, step.Name)", "c.Key = message.Key(j.task.ExecutionID, fmt.Sprint(step.Name, stands.Fence))"},
+	"claim/take.go":  {"next := old.adopt(&a.ask)", "old.CallStarted = false; next := old.adopt(&a.ask)"},
+	"worker/call.go": {"current.Key(step.Name)", "current.Key(fmt.Sprint(step.Name, current.Fence))"},
 }
 
 // Either of its two mistakes is two effects, and the cells say so.

@@ -47,6 +47,9 @@ func sideBySide() {
 // programs makes the programs as `make demo` does, once for all tests.
 func programs(t *testing.T) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	built.Do(func() {
 		if built.err != nil {
 			return

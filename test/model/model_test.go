@@ -43,6 +43,9 @@ var deploys = []deploy{
 // C1 to C4 and C8 to C14, W4, W5, E1 to E8 and D1, whatever happens in whatever order,
 // within the bounds.
 func TestNoWayThroughTheProtocolBreaksAPromise(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	for _, d := range deploys {
 		t.Run(d.says, func(t *testing.T) {
 			f := newModel(product, d.first, d.second).within(*nFaults, *nDeliveries).explore(*nStates)
@@ -55,6 +58,9 @@ func TestNoWayThroughTheProtocolBreaksAPromise(t *testing.T) {
 }
 
 func TestEveryBrokenRuleIsCaught(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	for _, v := range variants {
 		t.Run(v.says, func(t *testing.T) {
 			if v.bound > 2 && !*deep {

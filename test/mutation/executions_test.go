@@ -25,7 +25,7 @@ var ofExecutions = []variant{
 		"orchestrator.TestALostAnswerToATransitionIsOneTransition",
 	},
 	{
-		"E1", "a part is joined whether it has ended before or not", "cosmos/execution.go",
+		"E1", "a part is joined whether it has ended before or not", "cosmos/parts.go",
 		` + "' AND " + part + ".status = '" + string(execution.Running) + "'")`, ` + "'")`,
 		"cosmos.TestAPartIsJoinedOnceWithoutALook",
 	},

@@ -17,14 +17,15 @@ type eventsSeen struct {
 	failures  map[string]bool              // keys of TaskFailed events
 	tasks     map[string]int               // execution → messages in the queue of tasks
 	sent      map[string]bool              // keys of messages that were not scheduled
-	forged    map[string]bool              // keys of messages with another payload than their execution's
-	copied    map[string]uint64            // execution and client → its newest copy
+	scheduled map[string]bool
+	forged    map[string]bool   // keys of messages with another payload than their execution's
+	copied    map[string]uint64 // execution and client → its newest copy
 }
 
 func newEventsSeen() eventsSeen {
 	return eventsSeen{
 		delivered: map[string]uint64{}, seen: map[string]time.Time{}, told: map[string]map[string]uint64{}, failures: map[string]bool{},
-		tasks: map[string]int{}, sent: map[string]bool{}, forged: map[string]bool{}, copied: map[string]uint64{},
+		tasks: map[string]int{}, sent: map[string]bool{}, scheduled: map[string]bool{}, forged: map[string]bool{}, copied: map[string]uint64{},
 	}
 }
 
@@ -79,6 +80,7 @@ func (i *inspection) sent(e *control.Event, id string) {
 			i.events.sent[e.Key] = true
 		} else {
 			i.hold("W3", "S4")
+			i.events.scheduled[e.Key] = true
 			i.events.copied[id+" "+e.Client] = e.Seq
 		}
 	case "task-events":

@@ -101,7 +101,7 @@ func (d *document) ends() (n int) {
 func (i *inspection) forgotten(v version) {
 	e := i.outbox[v.id]
 	delete(i.outbox, v.id)
-	if e == nil || i.events.sent[e.MessageID] {
+	if e == nil || i.events.sent[e.MessageID] || i.events.scheduled[e.MessageID] {
 		return
 	}
 	task, _, _ := strings.Cut(e.MessageID, "/")

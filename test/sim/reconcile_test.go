@@ -124,6 +124,9 @@ func TestADeadLetterOfWorkThatIsDoneCompletesItsExecution(t *testing.T) { // E4 
 
 // A call without a key was on its way when its worker died. Nobody will ever know.
 func TestAKeylessCallThatNobodyCanTellOfFailsOnce(t *testing.T) { // E4 E5 W1
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	for _, lost := range []string{"given up by the broker", "lost"} {
 		t.Run(lost, func(t *testing.T) {
 			story(t, func(t *testing.T, w *world) {
@@ -160,6 +163,9 @@ func TestAKeylessCallThatNobodyCanTellOfFailsOnce(t *testing.T) { // E4 E5 W1
 
 // Nobody worked for so long that the task was sent again; and then both are there.
 func TestAReDispatchBesideALivingOriginalIsOneTask(t *testing.T) { // E5 C1 E1
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	for kind, k := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			story(t, func(t *testing.T, w *world) {

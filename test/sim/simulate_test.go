@@ -118,6 +118,9 @@ func children(histories, processes int) (*tally, error) {
 // Random histories of everything, with everything that can go wrong, and each
 // promise held against what was seen.
 func TestHistories(t *testing.T) { // C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12 C13 C14 D1 W1 W2 W3 W4 W5 E1 E2 E3 E4 E5 E6 E7 E8 R1 R2 R3 R4 R5 R6 R8 P1 P2 P3 S4
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a history makes a hundred megabytes of garbage, and keeps little of it
 	total := newTally()
 	start := time.Now()
