@@ -132,7 +132,7 @@ func (d *downstream) forward(worker string, r *http.Request, body []byte) reply 
 	d.mu.Unlock()
 	defer func() { d.hub.Record(event) }()
 
-	response, err := d.next.RoundTrip(r)
+	response, err := d.next.RoundTrip(r) //nolint:bodyclose // buffer closes it
 	if err == nil {
 		_, err = buffer(&response.Body)
 	}

@@ -34,7 +34,7 @@ func send(ctx context.Context, args []string, env process.Environment, stdout, s
 		return err
 	}
 	if flags.NArg() < 2 || slices.ContainsFunc(flags.Args(), func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
-		return errors.New("pass flags first, then the entity and at least one body: " + sendUsage)
+		return errors.New("pass flags first, then the entity and at least one body (" + sendUsage + ")")
 	}
 	connection := env.Get("SERVICEBUS_CONNECTION_STRING")
 	if !strings.Contains(connection, "UseDevelopmentEmulator=true") {

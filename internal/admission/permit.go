@@ -171,5 +171,5 @@ func (p *permit) breaker(step message.Step) *breaker {
 }
 
 func (p *permit) log(level slog.Level, text string, b *breaker, attrs ...slog.Attr) {
-	p.c.options.Log.LogAttrs(p.ctx, level, text, append([]slog.Attr{slog.String("type", p.name), slog.String("step", b.step.Name)}, attrs...)...)
+	p.c.options.Log.LogAttrs(p.ctx, level, text, append([]slog.Attr{slog.String("type", p.name), slog.String("step", b.step.Name)}, attrs...)...) //nolint:sloglint // every caller passes a constant
 }

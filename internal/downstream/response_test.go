@@ -112,7 +112,7 @@ func TestClassify_TrustsOnlyATrackedDialError(t *testing.T) { // D3
 	tracked := transport(func(r *http.Request) (*http.Response, error) { return RoundTrip(refused, r) })
 	throttled := transport(func(*http.Request) (*http.Response, error) { return answer(429, ""), nil })
 	for want, via := range map[string]transport{"unknown connection retry free": refused, "not applied connection retry free": tracked, "not applied throttled retry free": throttled} {
-		o := Classify((&http.Client{Transport: via}).Get("http://api?code=s3cret")) //nolint:bodyclose // Classify closes it
+		o := Classify((&http.Client{Transport: via}).Get("http://api?code=s3cret"))
 		if expect(t, o, want); strings.Contains(o.Words(), "s3cret") {
 			t.Errorf("the URL is repeated: %s", o.Words())
 		}

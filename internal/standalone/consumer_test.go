@@ -85,7 +85,7 @@ func TestDecode_Formats(t *testing.T) {
 	for _, test := range samples {
 		got, err := consumer(t, Options{Format: test.format}, "Placed").decode(t.Context(), test.delivery)
 		if want := (decoded{"Placed", test.messageType, test.key, jsontext.Value(test.payload)}); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s, %s: got %s, %v; want %s", test.format, test.name, got, err, want)
+			t.Errorf("%s, %s: got %v, %v; want %v", test.format, test.name, got, err, want)
 		}
 	}
 }

@@ -57,7 +57,7 @@ var variants = []variant{
 			return claim.Fenced
 		}
 	}, "keyless", 2, secondEffect},
-	{"one owner for all grants of a process", func(r *rules) { r.ownerPerTake = false }, "keyed", 3, effectDenied},
+	{"one owner for all grants of a process", func(r *rules) { r.ownerPerTake = false }, "keyed", 2, effectDenied},
 	{"any write of one's own is taken for a grant", func(r *rules) {
 		r.takenBy = func(stands claim.Claim, owner string) bool { return stands.Owner == owner }
 	}, "keyed and keyless", 2, secondEffect},
