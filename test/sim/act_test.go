@@ -354,6 +354,9 @@ func (pl *player) repeat(s step) {
 		return
 	}
 	d := v.doc
+	if submitted, ok := pl.h.plan.Payloads[d.ID]; ok { // a large payload is not in the execution's document
+		e.Payload = jsontext.Value(submitted)
+	}
 	task := message.Task{
 		ExecutionID: d.ID, Run: d.Run, Type: d.Type, Payload: e.Payload, ExecutionETag: d.ETag,
 		Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: d.Asserted, Orchestration: d.Orchestration,

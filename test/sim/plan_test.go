@@ -112,6 +112,7 @@ type plan struct {
 	Clocks                             map[string]wrongClock
 	Steps                              []step
 	Tasks                              map[string]string // execution → type
+	Payloads                           map[string]string // as submitted, by task
 	Stock                              []stockPlan
 }
 
@@ -247,7 +248,11 @@ func (c *choice) task(id string) string {
 	if c.large() && len(c.plan.Tasks)%3 == 0 {
 		bulk = `,"price":10.50,"text":"` + strings.Repeat("x", 9000) + `"`
 	}
-	return fmt.Sprintf(`"type":%q,"payload":{"for":%q%s%s}`, kind, id, fail, bulk)
+	if c.plan.Payloads == nil {
+		c.plan.Payloads = map[string]string{}
+	}
+	c.plan.Payloads[id] = fmt.Sprintf(`{"for":%q%s%s}`, id, fail, bulk)
+	return fmt.Sprintf(`"type":%q,"payload":%s`, kind, c.plan.Payloads[id])
 }
 
 func (c *choice) befalls(task string, at time.Duration) {
