@@ -52,7 +52,7 @@ type answer struct {
 // version.
 func (w answer) decode(into any) error {
 	if err := json.Unmarshal(w.body, into); err != nil {
-		return failed(fmt.Errorf("the orchestrator's answer is not what its API promises: %w", err), "compare taskctl version with what is deployed")
+		return failed(fmt.Errorf("invalid response from the orchestrator: %w", err), "compare taskctl version with what is deployed")
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func (a *app) ask(ctx context.Context, q inquiry) (answer, error) {
 	var body []byte
 	if q.body != nil {
 		if body, err = json.Marshal(q.body); err != nil {
-			return answer{}, usage(err, "give JSON as it is in RFC 8259")
+			return answer{}, usage(err, "provide valid JSON")
 		}
 	}
 	for try := 1; ; try++ {
@@ -101,7 +101,7 @@ func (a *app) send(ctx context.Context, q inquiry, body []byte, token string) (a
 	defer w.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(w.Body, maxAnswer+1))
 	if err == nil && len(text) > maxAnswer {
-		err = fmt.Errorf("the answer has more than %d bytes", maxAnswer)
+		err = fmt.Errorf("the response exceeds %d bytes", maxAnswer)
 	}
 	return answer{w.StatusCode, w.Header, text}, err
 }
@@ -141,7 +141,7 @@ func (a *app) bearer(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	if scheme, here := process.OnLoopback(a.orchestrator); scheme != "https" && !here {
-		return "", usage(fmt.Errorf("%s is no https URL: a token sent there could be read on the way", a.orchestrator), "give --orchestrator-url with https")
+		return "", usage(fmt.Errorf("cannot send a token to %s: HTTPS is required", a.orchestrator), "use an https URL for --orchestrator-url")
 	}
 	if token != "" {
 		return token, nil
@@ -152,7 +152,7 @@ func (a *app) bearer(ctx context.Context) (string, error) {
 	}
 	issued, err := identity.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{strings.TrimRight(a.audience, "/") + "/.default"}})
 	if err != nil {
-		return "", failed(fmt.Errorf("no token for %s: %w", a.audience, err), "sign in (az login), or correct --orchestrator-audience: it is the audience that the orchestrator was given as -oidc-audience")
+		return "", failed(fmt.Errorf("no token for %s: %w", a.audience, err), "sign in (az login), or set --orchestrator-audience to the orchestrator's -oidc-audience")
 	}
 	return issued.Token, nil
 }
@@ -162,7 +162,7 @@ func (a *app) silent(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return failed(errors.New("interrupted"), "run it again: check the current state first if it was a replay")
 	}
-	return unreachable(fmt.Errorf("no answer from the orchestrator: %w", err), "start it (make run), or correct --orchestrator-url; taskctl --help lists the flags and their variables")
+	return unreachable(fmt.Errorf("no answer from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
 }
 
 // pause waits as long as an answer said, and reports whether there is time to.
@@ -199,27 +199,27 @@ func (r *refusal) kind() orchestrator.Problem {
 
 func (r *refusal) Error() string {
 	if r.kind() == "" {
-		return fmt.Sprintf("answered %d %s, and not as the orchestrator's API does", r.status, plain(r.Title))
+		return fmt.Sprintf("unexpected response %d %s: not an orchestrator API error", r.status, plain(r.Title))
 	}
 	return fmt.Sprintf("%s (%d %s)", plain(r.Detail), r.status, plain(string(r.kind())))
 }
 
 // remedies say what to do about a kind of problem.
 var remedies = map[orchestrator.Problem]string{
-	orchestrator.InvalidRequest:  "correct what it says; docs/api.md shows every request",
-	orchestrator.Unauthenticated: "sign in: give --orchestrator-audience and AZURE_TOKEN_CREDENTIALS, or a token in " + tokenVariable,
+	orchestrator.InvalidRequest:  "correct the request; see docs/api.md",
+	orchestrator.Unauthenticated: "sign in: set --orchestrator-audience and AZURE_TOKEN_CREDENTIALS, or a token in " + tokenVariable,
 	orchestrator.NotPermitted:    "ask your administrator for the named role: read, submit or operate",
-	orchestrator.Misdirected:     "call it by a loopback name: --orchestrator-url http://127.0.0.1:8080",
+	orchestrator.Misdirected:     "use a loopback address: --orchestrator-url http://127.0.0.1:8080",
 
-	orchestrator.NoSuchResource:  "taskctl list shows which executions there are",
+	orchestrator.NoSuchResource:  "taskctl list shows the existing executions",
 	orchestrator.NotPossible:     "taskctl timeline shows its history",
 	orchestrator.UpgradeRequired: "stop all processes of the previous release, then run taskctl upgrade",
 	orchestrator.Changed:         "taskctl get shows the current state",
 
-	orchestrator.InvalidExecution: "correct what it says; taskctl submit --help shows the form",
+	orchestrator.InvalidExecution: "correct the submission; see taskctl submit --help",
 	orchestrator.BodyTooLarge:     "put the data elsewhere and submit a reference to it",
-	orchestrator.KeyReused:        "take another --execution-id or --idempotency-key, or submit what was submitted under it before",
-	orchestrator.StoreRefused:     "look into the orchestrator's log, which names the cause",
+	orchestrator.KeyReused:        "use a different --execution-id or --idempotency-key, or repeat the original submission unchanged",
+	orchestrator.StoreRefused:     "check the orchestrator's log for the cause",
 	orchestrator.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
 }
 

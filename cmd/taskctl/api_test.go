@@ -61,10 +61,10 @@ func TestWhatIsNoAnswerOfTheAPIIsSaid(t *testing.T) {
 		code        int
 		want        string
 	}{
-		"a proxy's page": {502, "text/html", "<html>", exitUnreachable, "answered 502 Bad Gateway, and not as the orchestrator's API does"},
+		"a proxy's page": {502, "text/html", "<html>", exitUnreachable, "unexpected response 502 Bad Gateway: not an orchestrator API error"},
 		"another server": {404, "text/plain", "nothing", exitFailed, "is http"},
-		"a redirect":     {302, "text/html", "", exitFailed, "answered 302 Found"},
-		"no JSON":        {200, "text/html", "<html>", exitFailed, "not what its API promises"},
+		"a redirect":     {302, "text/html", "", exitFailed, "unexpected response 302 Found"},
+		"no JSON":        {200, "text/html", "<html>", exitFailed, "invalid response from the orchestrator"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -156,7 +156,7 @@ func TestTheAPIIsGivenATokenForItsAudience(t *testing.T) {
 	}
 	asked.Store(nil)
 	got := taskctl(t, process.Environment{tokenVariable + "=secret"}, "list", "--orchestrator-url=http://api.example")
-	if got.code != exitUsage || !strings.Contains(got.errOut, "could be read on the way") || strings.Contains(got.errOut, "secret") {
+	if got.code != exitUsage || !strings.Contains(got.errOut, "HTTPS is required") || strings.Contains(got.errOut, "secret") {
 		t.Errorf("over http: %+v", got)
 	}
 }

@@ -13,17 +13,16 @@ import (
 )
 
 func (a *app) claims() *cobra.Command {
-	return group("claims", "Look at claims, as they stand in the store", a.claimsGet())
+	return group("claims", "Inspect the claims stored in Cosmos DB", a.claimsGet())
 }
 
 func (a *app) claimsGet() *cobra.Command {
 	return &cobra.Command{
 		Use: "get ID", Short: "Read the claim of an execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
-		Long: `Read the claim of an execution from the store itself, whatever the orchestrator makes
-of it. It needs the right to read in Cosmos DB.
+		Long: `Read the claim of an execution directly from Cosmos DB. Requires read access.
 
-The age is that of its last write, by the store's own clock. A lease that is over may be
-taken by anybody, once the margin of who takes it has passed too.`,
+The age is the time since the last write, measured by Cosmos DB. Another worker can
+take over an expired lease after its -challenger-margin has passed.`,
 		Example: `  taskctl claims get 82f3`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if _, err := at(args[0], ""); err != nil {
@@ -36,7 +35,7 @@ taken by anybody, once the margin of who takes it has passed too.`,
 			defer db.Close()
 			stored, err := db.Claims().Record(args[0]).Read(c.Context())
 			if errors.Is(err, message.ErrNotFound) {
-				return failed(fmt.Errorf("nobody has a claim on %q", args[0]), "taskctl get "+args[0]+" shows whether there is such an execution: its task may not have been taken yet")
+				return failed(fmt.Errorf("no claim exists for %q", args[0]), "taskctl get "+args[0]+" shows whether the execution exists; its task may not have started yet")
 			}
 			if err != nil {
 				return met(a.Endpoint, err)
@@ -55,7 +54,7 @@ func standing(s claim.Stored) string {
 	case s.Claim.Released:
 		return "released"
 	case s.Age > lease:
-		return fmt.Sprintf("%v, over since %v", lease, (s.Age - lease).Round(time.Second))
+		return fmt.Sprintf("%v, expired %v ago", lease, (s.Age - lease).Round(time.Second))
 	}
 	return fmt.Sprintf("%v, %v left", lease, (lease - s.Age).Round(time.Second))
 }

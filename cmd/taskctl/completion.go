@@ -94,11 +94,11 @@ func addCompletion(root *cobra.Command) {
 	if err != nil || c.RunE == nil {
 		return
 	}
-	c.Long = `Print the completion script for bash. It needs nothing but bash, and asks the
-orchestrator for the ids of executions.
+	c.Long = `Print the completion script for bash. The bash-completion package is not required.
+Execution ids are completed by querying the orchestrator.
 
-  eval "$(taskctl completion bash)"                                               in this shell
-  taskctl completion bash >~/.local/share/bash-completion/completions/taskctl     in every new one`
+  eval "$(taskctl completion bash)"                                               current shell
+  taskctl completion bash >~/.local/share/bash-completion/completions/taskctl     new shells`
 	script := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := script(c, args); err != nil {

@@ -53,14 +53,14 @@ func (a *app) deadLettersList() *cobra.Command {
 	limit := lettersPage
 	c := &cobra.Command{
 		Use: "list", Short: "List dead letters with their replay verdicts", Args: cobra.NoArgs,
-		Long: `List dead letters by their sequence numbers, with their replay verdicts.`,
+		Long:    `List dead letters by their sequence numbers, with their replay verdicts.`,
 		Example: `  taskctl dead-letters list --verdict safe`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxLetters {
-				return usage(fmt.Errorf("--limit %d: give 1 to %d", limit, maxLetters), "look at one part after the other, with --from")
+				return usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxLetters), "use --from to page through the list")
 			}
 			if verdict != "" && !slices.Contains(verdicts, orchestrator.Verdict(verdict)) {
-				return usage(fmt.Errorf("--verdict %q: there are %q", verdict, verdicts), "docs/api.md says what each means")
+				return usage(fmt.Errorf("--verdict %q: must be one of %q", verdict, verdicts), "docs/api.md describes each verdict")
 			}
 			found, next, err := a.letters(c.Context(), from, 0, limit)
 			if err != nil {
@@ -72,9 +72,9 @@ func (a *app) deadLettersList() *cobra.Command {
 			return a.showLetters(found, next)
 		},
 	}
-	c.Flags().Int64Var(&from, "from", 0, "sequence number to begin at")
-	c.Flags().IntVar(&limit, "limit", limit, "maximum number to examine")
-	c.Flags().StringVar(&verdict, "verdict", "", "only those with this verdict")
+	c.Flags().Int64Var(&from, "from", 0, "first sequence number to list")
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of dead letters to examine")
+	c.Flags().StringVar(&verdict, "verdict", "", "list only dead letters with this replay verdict")
 	names := make([]string, len(verdicts))
 	for i, v := range verdicts {
 		names[i] = string(v)
@@ -141,7 +141,7 @@ func (a *app) showLetters(found []letter, next int64) error {
 		Next        int64    `json:"next,omitzero"`
 	}{found, next}, []string{"SEQUENCE", "EXECUTION", "TYPE", "RUN", "REASON", "VERDICT", "WHY"}, rows)
 	if err == nil && next > 0 {
-		fmt.Fprintf(a.stderr, "there are more: go on with --from %d\n", next)
+		fmt.Fprintf(a.stderr, "more results: continue with --from %d\n", next)
 	}
 	return err
 }

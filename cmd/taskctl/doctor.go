@@ -97,7 +97,7 @@ func deriveTiming(s horizon.Settings) horizon.Settings {
 // examine reads the real entities and containers.
 func (a *app) examine(ctx context.Context) (patient, error) {
 	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return patient{}, usage(err, "give both endpoints, or neither for the emulators of this machine")
+		return patient{}, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
 	o, err := a.BrokerOptions()
 	if err != nil {

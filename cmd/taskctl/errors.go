@@ -53,9 +53,9 @@ func met(endpoint string, err error) error {
 	case errors.Is(err, context.Canceled):
 		return failed(err, "it was interrupted: run it again")
 	case unanswered(err):
-		return unreachable(fmt.Errorf("no answer from %s: %w", endpoint, err), "start the emulators (make run), or correct the address; taskctl --help lists the flags and their variables")
+		return unreachable(fmt.Errorf("no answer from %s: %w", endpoint, err), "check the address (see taskctl --help), or start the emulators with oneeffect dev")
 	}
-	return failed(err, "correct what "+endpoint+" refuses: the right to do this, the name or the key")
+	return failed(err, "check your permissions, the resource name and the key for "+endpoint)
 }
 
 // unanswered says whether an error is that of an endpoint which gave no answer.
@@ -69,7 +69,7 @@ func mistyped(c *cobra.Command, err error) error {
 	if _, ok := errors.AsType[*problem](err); ok || err == nil || !c.HasParent() {
 		return err
 	}
-	return usage(err, "give "+c.UseLine()+"; "+c.CommandPath()+" --help says more")
+	return usage(err, "use "+c.UseLine()+"; see "+c.CommandPath()+" --help for details")
 }
 
 // exit prints an error with what to do next, and turns it into the exit code.
@@ -79,7 +79,7 @@ func (a *app) exit(err error) int {
 	}
 	p, ok := errors.AsType[*problem](err)
 	if !ok { // cobra's own: an unknown command
-		p = &problem{exitUsage, err, "taskctl --help lists the commands, --help after one its flags"}
+		p = &problem{exitUsage, err, "run taskctl --help to list the commands"}
 	}
 	paint := painter(a.stderr, a.env)
 	fmt.Fprintf(a.stderr, "%s %s\n", paint(red, "taskctl:"), strings.ReplaceAll(err.Error(), "\n", "\n  "))
@@ -92,7 +92,7 @@ func (a *app) exit(err error) int {
 // file is an error of a file that the command line named.
 func file(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return usage(err, "give the path of a file that exists")
+		return usage(err, "specify an existing file")
 	}
-	return usage(err, "give a file that can be read, or a folder that can be written")
+	return usage(err, "specify a readable file or a writable directory")
 }

@@ -20,7 +20,7 @@ import (
 )
 
 func (a *app) evidence() *cobra.Command {
-	return group("evidence", "Probe what is promised of receipts, and check what was recorded", a.evidenceRun(), a.evidenceVerify(), a.evidenceAttempt())
+	return group("evidence", "Test the receipt guarantees and verify the recorded results", a.evidenceRun(), a.evidenceVerify(), a.evidenceAttempt())
 }
 
 // place is where the probes act.
@@ -32,19 +32,19 @@ type place struct {
 }
 
 func (p *place) register(c *cobra.Command) {
-	c.Flags().StringVar(&p.topic, "topic", probe.Topic, "topic of the probes' own")
-	c.Flags().StringVar(&p.subscription, "subscription", probe.Subscription, "subscription of that topic, which nobody else receives from")
-	c.Flags().DurationVar(&p.lock, "lock", probe.Lock, "lock duration of the subscription, as it is configured there")
-	c.Flags().StringVar(&p.database, "evidence-database", probe.Database, "database of the probes' own")
+	c.Flags().StringVar(&p.topic, "topic", probe.Topic, "dedicated topic for the probes")
+	c.Flags().StringVar(&p.subscription, "subscription", probe.Subscription, "dedicated subscription for the probes, with no other receivers")
+	c.Flags().DurationVar(&p.lock, "lock", probe.Lock, "configured lock duration of the probe subscription")
+	c.Flags().StringVar(&p.database, "evidence-database", probe.Database, "dedicated database for the probes")
 }
 
 // check keeps the probes out of the system's own data.
 func (p *place) check(a *app) error {
 	if p.database == a.Database {
-		return usage(fmt.Errorf("--evidence-database %q is the system's own database, and the probes write wrong stock on purpose", p.database), "give the probes a database of their own")
+		return usage(fmt.Errorf("--evidence-database %q is the system's own database, and the probes write wrong stock on purpose", p.database), "set --evidence-database to a separate database")
 	}
 	if p.topic == "" || p.subscription == "" || p.database == "" || p.lock < time.Second {
-		return usage(errors.New("the probes need a topic, a subscription, a database, and a lock of a second at least"), "leave the flags out, or give them values")
+		return usage(errors.New("the probes require a topic, a subscription, a database and a lock duration of at least one second"), "set valid values, or omit the flags to use the defaults")
 	}
 	return nil
 }
@@ -57,13 +57,13 @@ func (a *app) evidenceRun() *cobra.Command {
 	var dir string
 	c := &cobra.Command{
 		Use: "run", Short: "Run the six probes and write their evidence", Args: cobra.NoArgs,
-		Long: `Run the five receipt probes and the webhook transfer, and write what they
-saw: records.jsonl (a chain of Idempotent Event Receipt Records), manifest.json (its
-head), record.schema.json and index.html, in a folder of the run's own.
+		Long: `Run the five receipt probes and the webhook probe. Each run creates a directory with
+records.jsonl (a hash chain of Idempotent Event Receipt Records), manifest.json (the
+chain's head), record.schema.json and index.html.
 
-They act on the broker and the store that are given, with a topic and a database of
-their own. On an emulator the database is created; in Azure, database, containers
-(taskctl setup --cosmos-database says which) and topic must be there.`,
+The probes use a dedicated topic and database. On an emulator, the database is created
+automatically. On Azure, the topic, database and containers must already exist;
+taskctl setup --cosmos-database NAME lists the missing containers.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := at.check(a); err != nil {
 				return err
@@ -74,9 +74,9 @@ their own. On an emulator the database is created; in Azure, database, container
 		},
 	}
 	at.register(c)
-	c.Flags().BoolVar(&at.preflight, "preflight", true, "ask first whether broker and store keep the rules that are relied on: a run on one that does not is invalid (taskctl preflight --help)")
-	c.Flags().StringVar(&at.queue, "preflight-queue", "", "an empty queue for the preflight alone, where no right to manage the namespace is given")
-	c.Flags().StringVar(&dir, "dir", "evidence", "folder in which the run gets one of its own")
+	c.Flags().BoolVar(&at.preflight, "preflight", true, "run taskctl preflight first; a failed preflight invalidates the run")
+	c.Flags().StringVar(&at.queue, "preflight-queue", "", "existing empty queue for the preflight, if you cannot manage the namespace")
+	c.Flags().StringVar(&dir, "dir", "evidence", "parent directory for the results")
 	return c
 }
 
@@ -124,7 +124,7 @@ func (a *app) gather(ctx context.Context, at place, dir string) (err error) {
 }
 
 // noEvidence is what to do where a probe of the preflight does not hold.
-const noEvidence = "take no evidence on these endpoints until each probe of taskctl preflight holds"
+const noEvidence = "fix the failures that taskctl preflight reports before recording evidence"
 
 // conclude prints what has come of it, and fails if that is not what must.
 func (a *app) conclude(results []probe.Result, report evidence.Report, page string) error {
@@ -159,18 +159,18 @@ func (a *app) conclude(results []probe.Result, report evidence.Report, page stri
 	}
 	err := errors.Join(append([]error{errors.New(line)}, failures...)...)
 	if silent {
-		return unreachable(err, "look at the endpoint that did not answer, and at the topic and its subscription, then run it again; what was seen until then is in "+page)
+		return unreachable(err, "check the endpoint, topic and subscription, then retry; partial results are in "+page)
 	}
 	if len(report.Invalid()) > 0 {
-		return failed(err, noEvidence+"; what was seen is in "+page)
+		return failed(err, noEvidence+"; the results are in "+page)
 	}
-	return failed(err, "look at "+page+", which shows what was seen instead")
+	return failed(err, "see "+page+" for the observed results")
 }
 
 // probes wires them as cmd/projector wires the projector.
 func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func() error, err error) {
 	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return nil, nil, usage(err, "give both endpoints, or neither for the emulators of this machine")
+		return nil, nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
 	t, err := telemetry.Start(ctx, telemetry.Options{Service: "taskctl", Instance: a.ID, Getenv: a.env.Get})
 	if err != nil {
@@ -205,7 +205,7 @@ func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func()
 	}
 	ends = append(ends, func() error { unguarded.Close(); return nil })
 	if err := db.Setup(ctx); errors.Is(err, cosmos.ErrDiffers) {
-		return nil, nil, failed(err, "create the database "+at.database+" as it must be: taskctl setup --cosmos-database "+at.database)
+		return nil, nil, failed(err, "create the database "+at.database+" with the required containers: taskctl setup --cosmos-database "+at.database)
 	} else if err != nil {
 		return nil, nil, met(a.Endpoint, err)
 	}
@@ -273,7 +273,7 @@ func (a *app) tellRecords(report evidence.Report, page string) error {
 	if page != "" {
 		fmt.Fprintf(a.stdout, "page     %s\n", page)
 	}
-	fmt.Fprintf(a.stdout, "head     %s (keep it where nobody who can write the records can: taskctl evidence verify --head)\n", report.Head)
+	fmt.Fprintf(a.stdout, "head     %s (store it separately from the records, for taskctl evidence verify --head)\n", report.Head)
 	for _, n := range v.Notices {
 		fmt.Fprintf(a.stdout, "notice   %s\n", n)
 	}

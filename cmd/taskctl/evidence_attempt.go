@@ -18,7 +18,7 @@ func (a *app) evidenceAttempt() *cobra.Command {
 	var at place
 	var o probe.Order
 	c := &cobra.Command{
-		Use: "attempt", Hidden: true, Short: "Work on one delivery of the crash-window probe", Args: cobra.NoArgs,
+		Use: "attempt", Hidden: true, Short: "Process one delivery of the crash-window probe", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := at.check(a); err != nil {
 				return err
@@ -35,9 +35,9 @@ func (a *app) evidenceAttempt() *cobra.Command {
 		},
 	}
 	at.register(c)
-	c.Flags().BoolVar(&o.Broken, "broken", false, "as the broken variant, whose effect comes before its receipt")
-	c.Flags().BoolVar(&o.Kill, "kill", false, "this process kills itself")
-	c.Flags().StringVar(&o.Token, "token", "", "mark of the run")
+	c.Flags().BoolVar(&o.Broken, "broken", false, "use the faulty implementation, which applies the effect before the receipt")
+	c.Flags().BoolVar(&o.Kill, "kill", false, "kill this process in the crash window")
+	c.Flags().StringVar(&o.Token, "token", "", "identifier of the probe run")
 	c.Flags().StringVar(&o.Delivery, "delivery", "", "MessageID")
 	return c
 }

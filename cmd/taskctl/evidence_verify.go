@@ -13,14 +13,13 @@ func (a *app) evidenceVerify() *cobra.Command {
 	var head string
 	c := &cobra.Command{
 		Use: "verify FILE", Short: "Check recorded evidence, offline", Args: cobra.ExactArgs(1),
-		Long: `Check a run's records.jsonl, or the folder that it is in, without any endpoint:
-the schema, the chain and its end, the ten fields, the fixtures, and that each class
-follows from what was observed. A run with a preflight verdict that does not hold is
-invalid, whatever its probes came to.
+		Long: `Verify a run's records.jsonl, or its directory, offline. This checks the schema, the
+hash chain, the ten fields, the fixtures, and that each class matches the observations.
+A run with a failed preflight is invalid.
 
-The chain's end is compared with the manifest beside the file and with --head, the
-head that the run printed. Whoever can write the file can write the manifest too, so
-only the head that was kept elsewhere shows that nobody has computed all of it anew.`,
+The chain's head is compared with manifest.json and with --head. Anyone who can edit
+the records can also edit the manifest, so only a separately stored head proves that
+the chain was not rewritten.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			report, err := evidence.Verify(args[0], head)
 			if err != nil {
@@ -29,7 +28,7 @@ only the head that was kept elsewhere shows that nobody has computed all of it a
 			return a.judge(report)
 		},
 	}
-	c.Flags().StringVar(&head, "head", "", "head of the chain, as the run printed it: sha256:…")
+	c.Flags().StringVar(&head, "head", "", "expected chain head, as printed by evidence run: sha256:…")
 	return c
 }
 
@@ -68,5 +67,5 @@ func (a *app) judge(report evidence.Report) error {
 	if len(report.Invalid()) > 0 {
 		return failed(errors.Join(errs...), "do not rely on this file, and "+noEvidence)
 	}
-	return failed(errors.Join(errs...), "do not rely on this file: get it again from whoever made it, or run the probes anew")
+	return failed(errors.Join(errs...), "do not rely on this file: get a new copy from its source, or rerun the probes")
 }

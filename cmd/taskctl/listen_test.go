@@ -266,7 +266,7 @@ func TestAWatchThatIsToldNothingLooks(t *testing.T) {
 		s.interrupt()
 		err := s.wantEnd(0)
 		p, ok := errors.AsType[*problem](err)
-		if !ok || p.code != exitFailed || !strings.Contains(p.Error(), "interrupted; not ended yet: 82f3") || !strings.Contains(p.next, "taskctl watch 82f3 goes on") {
+		if !ok || p.code != exitFailed || !strings.Contains(p.Error(), "interrupted; still running: 82f3") || !strings.Contains(p.next, "taskctl watch 82f3 resumes watching") {
 			t.Errorf("%+v", err)
 		}
 	})

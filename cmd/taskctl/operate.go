@@ -27,7 +27,7 @@ the version in --if-match.`,
 			}{reason})
 		},
 	}
-	c.Flags().StringVar(&etag, "if-match", "", `ETag of the version that was seen, as taskctl get shows it; "*" for any version`)
+	c.Flags().StringVar(&etag, "if-match", "", `expected ETag, as shown by taskctl get; "*" for any version`)
 	c.Flags().StringVar(&reason, "reason", "", "reason to record in the history")
 	return c
 }
@@ -35,7 +35,7 @@ the version in --if-match.`,
 func (a *app) resolve() *cobra.Command {
 	var reason, ref string
 	c := &cobra.Command{
-		Use: "resolve ID", Short: "Close a failed execution as applied, without a call", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
+		Use: "resolve ID", Short: "Mark a failed execution as completed without calling the downstream", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
 		Long: `Close a failed execution as applied: use it after confirming that the effect exists.
 Nothing is called. The execution becomes COMPLETED, and its dead letter is removed.`,
 		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'it lies in the tray'`,

@@ -52,7 +52,7 @@ func (f *format) Set(text string) error {
 		*f = format(text)
 		return nil
 	}
-	return fmt.Errorf("%q: give table or json", text)
+	return fmt.Errorf("%q: expected table or json", text)
 }
 
 func (f *format) String() string { return cmp.Or(string(*f), string(asTable)) }

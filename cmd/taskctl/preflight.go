@@ -50,7 +50,7 @@ LockDuration PT5S, MaxDeliveryCount 3 and a duplicate detection window of PT20S.
 // fly asks the endpoints, in a database that is set up.
 func (a *app) fly(ctx context.Context, database, queue string) ([]preflight.Verdict, error) {
 	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return nil, usage(err, "give both endpoints, or neither for the emulators of this machine")
+		return nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
 	store, err := a.StoreOptions()
 	if err != nil {
@@ -133,5 +133,5 @@ func (a *app) land(verdicts []preflight.Verdict, kept string) error {
 	if len(failures) == 0 {
 		return nil
 	}
-	return failed(errors.Join(append([]error{errors.New(line)}, failures...)...), "do not run the system on these endpoints, and take no evidence there, until each probe holds")
+	return failed(errors.Join(append([]error{errors.New(line)}, failures...)...), "do not deploy to these endpoints or record evidence on them until every probe passes")
 }

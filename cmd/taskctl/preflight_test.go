@@ -26,7 +26,7 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	if got.code != exitFailed || !strings.HasSuffix(got.out, "\npreflight: 21 probes, 0 hold\n") || !strings.Contains(got.out, "kept in "+dir) {
 		t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
-	for _, text := range []string{"batch-rollback: a batch that is refused leaves nothing", "expected: ", "queue tasks is the product's own", "take no evidence there"} {
+	for _, text := range []string{"batch-rollback: a batch that is refused leaves nothing", "expected: ", "queue tasks is the product's own", "until every probe passes"} {
 		if !strings.Contains(got.errOut, text) {
 			t.Errorf("it does not say %q:\n%s", text, got.errOut)
 		}
@@ -47,7 +47,7 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	if checked.code != exitFailed || !strings.HasSuffix(checked.out, "chain intact, 0 of 21 preflight verdicts as expected, invalid\n") {
 		t.Errorf("verify: exit %d\n%s", checked.code, checked.out)
 	}
-	for _, text := range []string{named, "batch-rollback: a batch that is refused leaves nothing; expected: ", "and take no evidence on these endpoints"} {
+	for _, text := range []string{named, "batch-rollback: a batch that is refused leaves nothing; expected: ", "and fix the failures that taskctl preflight reports"} {
 		if !strings.Contains(checked.errOut, text) {
 			t.Errorf("verify does not say %q:\n%s", text, checked.errOut)
 		}
@@ -55,7 +55,7 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	var out, errOut bytes.Buffer
 	a := &app{stdout: &out, stderr: &errOut}
 	code := a.exit(a.conclude([]probe.Result{{Name: evidence.Baseline}}, report, "index.html"))
-	if code != exitFailed || !strings.HasSuffix(out.String(), ", invalid\n") || !strings.Contains(errOut.String(), named) || !strings.Contains(errOut.String(), "take no evidence on these endpoints") {
+	if code != exitFailed || !strings.HasSuffix(out.String(), ", invalid\n") || !strings.Contains(errOut.String(), named) || !strings.Contains(errOut.String(), "fix the failures that taskctl preflight reports") {
 		t.Errorf("a run of the probes: exit %d\n%s%s", code, out.String(), errOut.String())
 	}
 	for _, e := range s.hub.Events(0) {

@@ -251,6 +251,9 @@ var playedElsewhere = map[string]string{
 
 // The programs themselves: the page, and then a terminal.
 func TestTheProgramsAtWork(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and runs the binaries")
+	}
 	p := startPrograms(t)
 	t.Run("docs/taskctl.md", p.playThePage)
 	t.Run("completion in a terminal", p.completeInATerminal)

@@ -54,12 +54,12 @@ with the --through value it printed, which excludes tasks that have failed again
 			return a.replay(c.Context(), b)
 		},
 	}
-	c.Flags().BoolVar(&b.all, "all", false, "every dead letter whose verdict is safe")
+	c.Flags().BoolVar(&b.all, "all", false, "replay every dead letter whose verdict is safe")
 	c.Flags().Int64Var(&b.from, "from", 0, "with --all: sequence number of the first dead letter")
-	c.Flags().Int64Var(&b.through, "through", 0, "with --all: sequence number of the last; 0: the current last")
+	c.Flags().Int64Var(&b.through, "through", 0, "with --all: sequence number of the last dead letter (default: the newest)")
 	c.Flags().StringVar(&b.reason, "reason", "", "reason to record in the history")
 	c.Flags().BoolVar(&b.asserted, "assert-not-applied", false, "assert that you checked the downstream and nothing was applied")
-	c.Flags().BoolVar(&b.dry, "dry-run", false, "say what would be replayed, and do nothing")
+	c.Flags().BoolVar(&b.dry, "dry-run", false, "show what would be replayed without changing anything")
 	c.Flags().BoolVar(&b.newKey, "new-key", false, "use a new idempotency key, after the downstream stored its rejection")
 	filterFlags(c, &filter)
 	c.MarkFlagsOneRequired("reason", "dry-run")
@@ -69,7 +69,7 @@ with the --through value it printed, which excludes tasks that have failed again
 func (b batch) check() error {
 	switch {
 	case b.all == (len(b.ids) > 0):
-		return usage(errors.New("name executions, or give --all: one of the two"), "taskctl dead-letters list shows what there is")
+		return usage(errors.New("specify either execution ids or --all"), "taskctl dead-letters list shows the ids")
 	case b.all && b.asserted:
 		return usage(errors.New("--assert-not-applied applies to individual executions"), "name them instead of --all")
 	case !b.all && (b.from != 0 || b.through != 0):
@@ -77,7 +77,7 @@ func (b batch) check() error {
 	case b.all && b.newKey:
 		return usage(errors.New("--new-key applies to individual executions"), "name them instead of --all")
 	case b.reason == "" && !b.dry:
-		return usage(errors.New("--reason is empty"), "say why: it stays in the history")
+		return usage(errors.New("--reason is empty"), "provide a reason to record in the history")
 	}
 	return nil
 }
@@ -207,10 +207,10 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 		}
 	}
 	if len(all) > 0 {
-		fmt.Fprintf(a.stderr, "a batch of %d: --through %d, should it be cut off\n", len(all), b.through)
+		fmt.Fprintf(a.stderr, "a batch of %d: --through %d resumes it after an interruption\n", len(all), b.through)
 	}
 	if next > 0 {
-		fmt.Fprintf(a.stderr, "a batch has at most %d dead letters: the rest is another one, from %d\n", maxLetters, next)
+		fmt.Fprintf(a.stderr, "a batch is limited to %d dead letters: replay the rest with --from %d\n", maxLetters, next)
 	}
 	return all, r, nil
 }
@@ -334,11 +334,11 @@ func (a *app) finish(r *report, of int, stop error) error {
 	case stop != nil:
 		code, next := exitFailed, ""
 		if p, ok := errors.AsType[*problem](stop); ok {
-			code, next = p.code, p.next+"; then go on: "
+			code, next = p.code, p.next+"; then continue: "
 		}
-		return &problem{code, fmt.Errorf("ended after %d of %d: %w", len(r.Deeds), of, stop), next + r.Resume}
+		return &problem{code, fmt.Errorf("stopped after %d of %d: %w", len(r.Deeds), of, stop), next + r.Resume}
 	case tally(refused) > 0:
-		return failed(fmt.Errorf("%d of %d were refused", tally(refused), of), "the reason stands beside each; after an unknown outcome look first: nothing was applied: taskctl dead-letters replay ID --assert-not-applied; it was: taskctl resolve ID")
+		return failed(fmt.Errorf("%d of %d were refused", tally(refused), of), "see the reason listed for each execution. After an unknown outcome, check the downstream: if nothing was applied, run taskctl dead-letters replay ID --assert-not-applied; otherwise run taskctl resolve ID")
 	}
 	return nil
 }

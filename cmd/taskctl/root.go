@@ -37,11 +37,11 @@ func (a *app) root() *cobra.Command {
 		Short: "Operate oneeffect, on Azure or on the emulators",
 		Long: `Operate oneeffect, on Azure or on the emulators.
 
-Without configuration it reaches the emulators that "make run" starts. Every flag
-below is a variable too: ONEEFFECT_TASKCTL_ and its name in capitals, "-" as "_".
-Secrets are variables only: SERVICEBUS_CONNECTION_STRING, COSMOS_KEY and
-ORCHESTRATOR_TOKEN. Without them it signs in with the identity that
-AZURE_TOKEN_CREDENTIALS names.
+By default, taskctl connects to the local system that "oneeffect dev" starts.
+To set a connection flag in the environment, use ONEEFFECT_TASKCTL_ followed by its
+name in upper case, with "_" for "-". Secrets are read only from the environment:
+SERVICEBUS_CONNECTION_STRING, COSMOS_KEY and ORCHESTRATOR_TOKEN. Without them,
+taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 
 ` + exitHelp,
 		SilenceErrors:     true,
@@ -55,7 +55,7 @@ AZURE_TOKEN_CREDENTIALS names.
 	flags := flag.NewFlagSet("taskctl", flag.ContinueOnError)
 	a.Register(flags)
 	flags.StringVar(&a.orchestrator, "orchestrator-url", "http://127.0.0.1:8080", "address of the orchestrator's API")
-	flags.StringVar(&a.audience, "orchestrator-audience", "", "audience of the token for the orchestrator's API, as the orchestrator has it in -oidc-audience; empty: the API is open, or "+tokenVariable+" is set")
+	flags.StringVar(&a.audience, "orchestrator-audience", "", "token audience, equal to the orchestrator's -oidc-audience; omit if the API is unauthenticated or "+tokenVariable+" is set")
 	flags.StringVar(&a.projector, "projector-url", "http://127.0.0.1:8083", "address of the projector's webhooks")
 	for name, value := range map[string]string{"id": "taskctl", "log-level": "WARN"} {
 		a.mistakes = errors.Join(a.mistakes, flags.Set(name, value))
@@ -63,7 +63,7 @@ AZURE_TOKEN_CREDENTIALS names.
 	}
 	a.mistakes = errors.Join(a.mistakes, a.FromEnvironment(flags, a.env))
 	root.PersistentFlags().AddGoFlagSet(flags)
-	root.PersistentFlags().VarP(&a.output, "output", "o", "how results are printed: table or json")
+	root.PersistentFlags().VarP(&a.output, "output", "o", "output format: table or json")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
 
 	root.AddCommand(
@@ -98,7 +98,7 @@ func (a *app) check() error {
 	errs := []error{a.mistakes}
 	for _, at := range []struct{ flag, url string }{{"orchestrator-url", a.orchestrator}, {"projector-url", a.projector}} {
 		if u, err := url.Parse(at.url); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			errs = append(errs, fmt.Errorf("--%s %q: give http://host:port", at.flag, at.url))
+			errs = append(errs, fmt.Errorf("--%s %q: expected http://host:port", at.flag, at.url))
 		}
 	}
 	a.OrEmulators()
@@ -111,7 +111,7 @@ func (a *app) check() error {
 // store opens the database. Close it.
 func (a *app) store() (*cosmos.Database, error) {
 	if err := a.CheckStore(); err != nil {
-		return nil, usage(err, "give both endpoints, or neither for the emulators of this machine")
+		return nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
 	db, err := a.Store(nil)
 	if err != nil {
@@ -123,7 +123,7 @@ func (a *app) store() (*cosmos.Database, error) {
 // bus prepares the connection to the broker. Close it.
 func (a *app) bus(t telemetry.Providers) (*servicebus.Client, error) {
 	if err := a.CheckBroker(); err != nil {
-		return nil, usage(err, "give both endpoints, or neither for the emulators of this machine")
+		return nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
 	client, err := a.Broker(t, a.log())
 	if err != nil {
@@ -138,7 +138,7 @@ func (a *app) log() *slog.Logger { return a.Logger(a.stderr) }
 func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			return usage(fmt.Errorf("%q is no command of %s", args[0], c.CommandPath()), c.CommandPath()+" --help lists them")
+			return usage(fmt.Errorf("%q is not a subcommand of %s", args[0], c.CommandPath()), c.CommandPath()+" --help lists them")
 		}
 		return usage(fmt.Errorf("%s needs a command", c.CommandPath()), c.CommandPath()+" --help lists them")
 	}}

@@ -71,8 +71,8 @@ func documentOf(got answer) (map[string]jsontext.Value, execution.Execution, str
 func (a *app) get() *cobra.Command {
 	return &cobra.Command{
 		Use: "get ID", Short: "Show one execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
-		Long: `Show one execution: its status, attempts and history. As JSON it is the document of
-the API, with its ETag as the member etag.`,
+		Long: `Show an execution's status, attempts and history. JSON output is the API response,
+with its ETag in the etag field.`,
 		Example: `  taskctl get 82f3`,
 		RunE: func(c *cobra.Command, args []string) error {
 			document, e, etag, err := a.read(c.Context(), args[0])
@@ -170,13 +170,13 @@ func (a *app) list() *cobra.Command {
 	var statuses, types []string
 	limit := 50
 	c := &cobra.Command{
-		Use: "list", Short: "List executions, the newest first", Args: cobra.NoArgs,
-		Long: `List executions, the newest first. What is older than the orchestrator's index is
-found too, in no promised order.`,
+		Use: "list", Short: "List executions, newest first", Args: cobra.NoArgs,
+		Long: `List executions, newest first. Executions older than the orchestrator's index are
+included in unspecified order.`,
 		Example: `  taskctl list --status FAILED --limit 20`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxList {
-				return usage(fmt.Errorf("--limit %d: give 1 to %d", limit, maxList), "narrow the list with --status and --type")
+				return usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxList), "narrow the list with --status and --type")
 			}
 			l, err := a.page(c.Context(), statuses, types, limit)
 			if err != nil {
@@ -185,8 +185,8 @@ found too, in no promised order.`,
 			return a.showList(l)
 		},
 	}
-	c.Flags().StringSliceVar(&statuses, "status", nil, "only RUNNING, COMPLETED, FAILED or CANCELLED; several with commas between them")
-	c.Flags().StringSliceVar(&types, "type", nil, "only these types of task")
+	c.Flags().StringSliceVar(&statuses, "status", nil, "filter by status, comma-separated: RUNNING, COMPLETED, FAILED or CANCELLED")
+	c.Flags().StringSliceVar(&types, "type", nil, "filter by task type, comma-separated")
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of executions")
 	names := make([]string, 0, 4)
 	for _, s := range execution.Statuses() {
@@ -256,7 +256,7 @@ func (a *app) showList(l listing) error {
 		return err
 	}
 	if l.More {
-		fmt.Fprintln(a.stderr, "there are more: raise --limit, or narrow the list with --status and --type")
+		fmt.Fprintln(a.stderr, "more results: raise --limit, or narrow the list with --status and --type")
 	}
 	return nil
 }

@@ -94,8 +94,8 @@ different files. To run such lines again, use a new --idempotency-key.`,
 		},
 	}
 	c.Flags().StringVar(&id, "execution-id", "", "id of the execution; derived from the key by default")
-	c.Flags().StringVar(&key, "idempotency-key", "", "key of the request, which creates one execution however often it is sent")
-	c.Flags().StringVar(&tasks, "tasks", "", "several tasks that end together, as a JSON list, @FILE or -")
+	c.Flags().StringVar(&key, "idempotency-key", "", "request key; submissions with the same key create one execution")
+	c.Flags().StringVar(&tasks, "tasks", "", "tasks of a fan-out, as a JSON array, @FILE or -")
 	c.Flags().BoolVar(&watch, "watch", false, "print events until the execution finishes")
 	c.Flags().BoolVar(&wait, "wait", false, "wait for the result; exit with 1 unless it is COMPLETED")
 	c.Flags().TimeVar(&runAt, "run-at", time.Time{}, timeFormats, "start time, such as 2030-01-31T09:00:00Z")
@@ -141,7 +141,7 @@ func refusalIn(err error) bool {
 
 // orderOf what the command line says.
 func orderOf(args []string, tasks string, stdin io.Reader) (order, error) {
-	const form = `give TYPE and PAYLOAD, for example: taskctl submit customer.create '{"name":"Ada"}'; or --tasks`
+	const form = `specify TYPE and PAYLOAD, for example: taskctl submit customer.create '{"name":"Ada"}'; or --tasks`
 	if (tasks == "") == (len(args) == 0) {
 		return order{}, usage(errors.New("specify either a task type or --tasks"), form)
 	}
@@ -177,11 +177,11 @@ func document(from string, stdin io.Reader) (jsontext.Value, error) {
 		return nil, file(err)
 	}
 	if len(text) > maxPayload {
-		return nil, usage(fmt.Errorf("it has more than %d bytes, which the API does not take", maxPayload), "put the data elsewhere and submit a reference to it")
+		return nil, usage(fmt.Errorf("input exceeds the API limit of %d bytes", maxPayload), "put the data elsewhere and submit a reference to it")
 	}
 	var v jsontext.Value
 	if err := json.Unmarshal(bytes.TrimSpace(message.UTF8(text)), &v); err != nil {
-		return nil, usage(fmt.Errorf("invalid JSON: %w", err), `give JSON, within quotes for the shell: '{"name":"Ada"}'`)
+		return nil, usage(fmt.Errorf("invalid JSON: %w", err), `provide JSON, quoted for the shell: '{"name":"Ada"}'`)
 	}
 	return v, nil
 }

@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -62,5 +65,45 @@ func TestSubmit_FilesAndOperations(t *testing.T) {
 		expect(exitUsage, "--type is empty", "dead-letters", "discard", "--all", "--type=", "--reason=r")
 		expect(exitOK, "0 discarded", "dead-letters", "discard", "--type=other", "--reason=r")
 		expect(exitOK, "discarded", "dead-letters", "discard", "bad", "--reason=r")
+	})
+}
+
+func TestSubmit_FileResumesAcrossBatches(t *testing.T) {
+	if testing.Short() {
+		t.Skip("submits over a thousand executions")
+	}
+	const extra = 5
+	var lines strings.Builder
+	for n := range batchLines + extra {
+		fmt.Fprintf(&lines, `{"type":"job","payload":%d}`+"\n", n)
+	}
+	path := filepath.Join(t.TempDir(), "tasks.jsonl")
+	if err := os.WriteFile(path, []byte(lines.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	register := func(w *oneeffect.Worker) {
+		oneeffect.Handle(w, "job", oneeffect.Idempotent(24*time.Hour), func(context.Context, oneeffect.Task[int]) (string, error) { return "ok", nil })
+	}
+	oneeffecttest.RunRealTime(t, oneeffecttest.Options{Register: register}, func(t *testing.T, sys *oneeffecttest.System) {
+		var batches atomic.Int32
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if batches.Add(1) == 2 { // the first run stops after one batch
+				w.WriteHeader(http.StatusInternalServerError)
+				return
+			}
+			sys.API().ServeHTTP(w, r)
+		}))
+		defer server.Close()
+		for i, want := range []struct{ code, created, existing int }{
+			{exitFailed, batchLines, 0},
+			{exitOK, extra, batchLines},
+			{exitOK, 0, batchLines + extra},
+		} {
+			got := taskctl(t, nil, "submit", "--file", path, "--orchestrator-url="+server.URL)
+			summary := fmt.Sprintf("submit: %d created, %d existing, 0 rejected", want.created, want.existing)
+			if got.code != want.code || !strings.Contains(got.out, summary) {
+				t.Fatalf("run %d: got %+v, want exit %d and %q", i+1, got, want.code, summary)
+			}
+		}
 	})
 }

@@ -31,7 +31,7 @@ func built() (version, revision string) {
 
 func (a *app) version() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Say what this program was built from", Args: cobra.NoArgs,
+		Use: "version", Short: "Print version and build information", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			version, revision := built()
 			v := struct {

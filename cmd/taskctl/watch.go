@@ -31,24 +31,24 @@ const (
 func (a *app) watch() *cobra.Command {
 	bound := watchFor
 	c := &cobra.Command{
-		Use: "watch ID...", Short: "Watch executions until they have ended", Args: cobra.RangeArgs(1, maxWatched), ValidArgsFunction: a.completeIDs("RUNNING"),
-		Long: `Watch executions until they have ended, and print what happens to each and to its
-claim. The orchestrator tells of each change of an execution, as it tells those who
-look at its page; claims are looked at every five seconds. Where it tells nothing, all
-is looked at every second. As JSON each thing that happened is one object a line.
+		Use: "watch ID...", Short: "Watch executions until they finish", Args: cobra.RangeArgs(1, maxWatched), ValidArgsFunction: a.completeIDs("RUNNING"),
+		Long: `Print changes to executions and their claims until the executions finish. Execution
+changes are streamed from the orchestrator, and claims are polled every five seconds.
+If streaming is unavailable, both are polled every second. JSON output has one event
+per line.
 
-It ends with 0 if all of them are COMPLETED, and with 1 if one is not, or still runs
-when the time is over.`,
+The exit code is 0 if all executions are COMPLETED, and 1 if any fails, is cancelled
+or is still running when --for expires.`,
 		Example: `  taskctl watch 82f3
   taskctl watch 82f3 welcome-7 --for 5m -o json`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if bound <= 0 {
-				return usage(fmt.Errorf("--for %v: it must be positive", bound), "give for example --for 5m")
+				return usage(fmt.Errorf("--for %v: it must be positive", bound), "use a duration such as --for 5m")
 			}
 			return a.follow(c.Context(), args, bound)
 		},
 	}
-	c.Flags().DurationVar(&bound, "for", bound, "how long at most")
+	c.Flags().DurationVar(&bound, "for", bound, "maximum time to watch")
 	return c
 }
 
@@ -221,7 +221,7 @@ func waiting(all []*watched, since time.Duration) string {
 		if c := w.stands.Claim; c != nil {
 			text += fmt.Sprintf(", claim %s, fence %d", plain(string(c.Status)), c.Fence)
 		} else if w.answers {
-			text += ", nobody has taken it"
+			text += ", not claimed yet"
 		}
 		running = append(running, text)
 	}
@@ -236,11 +236,11 @@ func (a *app) unfinished(ctx context.Context, all []*watched, bound time.Duratio
 			running = append(running, w.id)
 		}
 	}
-	why := fmt.Errorf("after %v not ended: %s", bound, strings.Join(running, ", "))
+	why := fmt.Errorf("still running after %v: %s", bound, strings.Join(running, ", "))
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		why = fmt.Errorf("interrupted; not ended yet: %s", strings.Join(running, ", "))
+		why = fmt.Errorf("interrupted; still running: %s", strings.Join(running, ", "))
 	}
-	return failed(why, "taskctl watch "+strings.Join(running, " ")+" goes on; taskctl timeline shows what has happened")
+	return failed(why, "taskctl watch "+strings.Join(running, " ")+" resumes watching; taskctl timeline shows the history")
 }
 
 // conclusion is how the watched have ended.
@@ -258,18 +258,18 @@ func conclusion(all []*watched) error {
 	if len(bad) == 0 {
 		return nil
 	}
-	return failed(errors.Join(bad...), "taskctl timeline shows what has happened, and taskctl dead-letters list what a replay would come to")
+	return failed(errors.Join(bad...), "taskctl timeline shows the history; taskctl dead-letters list shows whether a replay is safe")
 }
 
 func (a *app) timeline() *cobra.Command {
 	columns := -1
 	c := &cobra.Command{
-		Use: "timeline ID", Short: "Draw what happened to an execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
-		Long: `Draw what happened to an execution, as lifelines and numbered arrows, from its history
-and from the grants of its claim. What is not on record says that it is inferred. Where
-the lifelines do not fit side by side, each arrow is a line of its own.
+		Use: "timeline ID", Short: "Show an execution as a sequence diagram", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
+		Long: `Draw a sequence diagram from an execution's history and its claim's attempts. Steps
+that were not recorded are marked as inferred. If the diagram is too wide, each step
+is printed on its own line.
 
-As JSON it is the document of the API.`,
+JSON output is the API response.`,
 		Example: `  taskctl timeline 82f3
   taskctl timeline 82f3 --columns 0 >82f3.txt`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -287,7 +287,7 @@ As JSON it is the document of the API.`,
 			return err
 		},
 	}
-	c.Flags().IntVar(&columns, "columns", columns, "how wide it may be; 0: as wide as it is; -1: as wide as the terminal")
+	c.Flags().IntVar(&columns, "columns", columns, "maximum diagram width; 0 for unlimited, -1 for the terminal width")
 	return c
 }
 

@@ -11,6 +11,9 @@ import (
 // Who waits for an event may have missed it when the log has forgotten some: nothing can
 // be said then, and waiting on would be for nothing. What is skipped may be forgotten.
 func TestAWitnessNoticesWhatTheLogHasForgotten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("overflows the event log")
+	}
 	const kept = 65536
 	hub := control.New()
 	defer hub.Close()

@@ -41,7 +41,7 @@ var zombieTerms = []string{
 var zombieHandlers []byte
 
 func (a *app) drill() *cobra.Command {
-	return group("drill", "Try on a running system what must never go wrong", a.zombie())
+	return group("drill", "Run a failure drill against a running system", a.zombie())
 }
 
 // ground is where a drill takes place.
@@ -50,19 +50,17 @@ type ground struct{ control, downstream, worker string }
 func (a *app) zombie() *cobra.Command {
 	var g ground
 	c := &cobra.Command{
-		Use: "zombie", Short: "Stop a worker past its lease and wake it: its write is fenced, and the effect is one", Args: cobra.NoArgs,
-		Long: `Start a worker of its own beside those of a system on the emulators ("make run"),
-stop it with SIGSTOP when its call has had its effect, and wait until its lease is
-over and another worker has taken the task over and ended it. Then it is woken by
-SIGCONT. What it writes then is refused by the store, it says "fenced", and it settles
-by what the other one wrote.
+		Use: "zombie", Short: "Pause a worker past its lease and verify that its write is fenced", Args: cobra.NoArgs,
+		Long: `Start an extra worker in the sample system ("make run") and pause it with SIGSTOP once
+its downstream call is applied. After its lease expires and another worker finishes
+the task, resume it with SIGCONT. Cosmos DB rejects its write, so it logs "fenced" and
+settles the message according to the stored claim.
 
-It is done with a task whose downstream honours a key, and with one that has no key:
-that one is called once and never again, so it is dead-lettered as OutcomeUnknown.
-Effects are counted by the downstream. Everything that is shown was seen by the
-emulators or stands in the claim; only the word "fenced" is from the worker's log.
+The drill runs one idempotent and one non-idempotent task. The latter is called only
+once and is dead-lettered as OutcomeUnknown. The downstream counts the effects. All
+results come from the emulators or the claim, except "fenced" from the worker's log.
 
-It takes about half a minute, and is for emulators only: faults are injected.`,
+The drill takes about 30 seconds. It injects faults, so it requires the emulators.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), zombieBound)
 			defer cancel()
@@ -73,7 +71,7 @@ It takes about half a minute, and is for emulators only: faults are injected.`,
 	a.mistakes = errors.Join(a.mistakes, err)
 	c.Flags().StringVar(&g.control, "control-url", "http://127.0.0.1:8084", "address of the emulators' control interface")
 	c.Flags().StringVar(&g.downstream, "downstream-url", "http://127.0.0.1:8082", "address of the emulators' downstream")
-	c.Flags().StringVar(&g.worker, "worker", filepath.Join(filepath.Dir(program), "worker"), "the worker's program")
+	c.Flags().StringVar(&g.worker, "worker", filepath.Join(filepath.Dir(program), "worker"), "path to the worker binary")
 	return c
 }
 
@@ -81,11 +79,11 @@ It takes about half a minute, and is for emulators only: faults are injected.`,
 func (a *app) raise(ctx context.Context, g ground) error {
 	for name, at := range map[string]string{"control-url": g.control, "downstream-url": g.downstream} {
 		if u, err := url.Parse(at); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return usage(fmt.Errorf("--%s %q: give http://host:port", name, at), "give the addresses that make run prints")
+			return usage(fmt.Errorf("--%s %q: expected http://host:port", name, at), "use the addresses that make run prints")
 		}
 	}
 	if _, err := os.Stat(g.worker); err != nil {
-		return usage(err, "build it with make build, or give it with --worker")
+		return usage(err, "run make build, or set --worker to the worker binary")
 	}
 	lock, err := a.lockOfTasks(ctx)
 	if err != nil {
@@ -104,7 +102,7 @@ func (a *app) raise(ctx context.Context, g ground) error {
 		z.app, z.ground, z.lock, z.dir = a, g, lock, filepath.Join(dir, z.taskType)
 		z.id = "zombie-" + strings.ToLower(rand.Text()[:8])
 		if err := z.play(ctx); err != nil {
-			return failed(fmt.Errorf("%s: %w", z.taskType, err), "look at the emulators' events at "+g.control+"/control/events; if they are not there, start them with make run")
+			return failed(fmt.Errorf("%s: %w", z.taskType, err), "see the emulators' events at "+g.control+"/control/events; if the emulators are not running, start them with make run")
 		}
 	}
 	return a.tellZombies(zombies)
@@ -125,7 +123,7 @@ func (a *app) lockOfTasks(ctx context.Context) (time.Duration, error) {
 		return 0, met(a.BrokerHost(), err)
 	}
 	if queue.Lock < shortestLock {
-		return 0, usage(fmt.Errorf("the lock of the queue %s is %v", message.Tasks, queue.Lock), "give the queue a lock of "+shortestLock.String()+" at least")
+		return 0, usage(fmt.Errorf("the lock of the queue %s is %v", message.Tasks, queue.Lock), "set the queue's lock duration to "+shortestLock.String()+" at least")
 	}
 	return queue.Lock, nil
 }
@@ -158,7 +156,7 @@ func (a *app) tellZombies(zombies []*zombie) error {
 		fmt.Fprintln(a.stdout, line)
 	}
 	if len(wrong) > 0 {
-		return failed(errors.Join(append([]error{errors.New(line)}, wrong...)...), "this must never be: keep the output, the claim (taskctl claims get) and the emulators' events")
+		return failed(errors.Join(append([]error{errors.New(line)}, wrong...)...), "a guarantee was violated: save the output, the claim (taskctl claims get) and the emulators' events")
 	}
 	return nil
 }
