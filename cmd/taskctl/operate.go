@@ -36,9 +36,9 @@ func (a *app) resolve() *cobra.Command {
 	var reason, ref string
 	c := &cobra.Command{
 		Use: "resolve ID", Short: "Mark a failed execution as completed without calling the downstream", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
-		Long: `Close a failed execution as applied: use it after confirming that the effect exists.
+		Long: `Mark a failed execution as completed, after you have confirmed that the effect exists.
 Nothing is called. The execution becomes COMPLETED, and its dead letter is removed.`,
-		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'it lies in the tray'`,
+		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'found in the tray'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.operate(c.Context(), args[0], "resolve", "", struct {
 				Reason    string `json:"reason"`

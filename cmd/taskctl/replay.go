@@ -207,7 +207,7 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 		}
 	}
 	if len(all) > 0 {
-		fmt.Fprintf(a.stderr, "a batch of %d: --through %d resumes it after an interruption\n", len(all), b.through)
+		fmt.Fprintf(a.stderr, "a batch of %d: --through %d, if you need to resume it\n", len(all), b.through)
 	}
 	if next > 0 {
 		fmt.Fprintf(a.stderr, "a batch is limited to %d dead letters: replay the rest with --from %d\n", maxLetters, next)
