@@ -24,7 +24,7 @@ const (
 	Inert           Verdict = "inert"
 	AlreadyDone     Verdict = "already done"
 	PayloadConflict Verdict = "payload conflict"
-	StoredRejection Verdict = "stored rejection"
+	StoredRejection Verdict = "rejection stored"
 	OutcomeUnknown  Verdict = "outcome unknown"
 	HorizonExpired  Verdict = "horizon expired"
 )
