@@ -30,8 +30,8 @@ type deadLetters struct {
 
 func (d *deadLetters) Browse(_ context.Context, from int64, limit int) ([]message.Dead, error) {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	d.browse++
-	d.mu.Unlock()
 	if d.fails != nil {
 		return nil, d.fails
 	}
