@@ -137,7 +137,7 @@ func (p discovery) Do(req *policy.Request) (*http.Response, error) {
 		return nil, context.Canceled
 	}
 	defer p.d.discoveries.Done()
-	ctx, cancel := context.WithTimeout(req.Raw().Context(), p.d.options.Timeout)
+	ctx, cancel := context.WithTimeout(withoutValues{req.Raw().Context()}, p.d.options.Timeout)
 	defer cancel()
 	defer context.AfterFunc(p.d.life, cancel)()
 	response, err := req.WithContext(ctx).Next()
@@ -146,6 +146,12 @@ func (p discovery) Do(req *policy.Request) (*http.Response, error) {
 	}
 	return response, err
 }
+
+// withoutValues hides an operation's context values from a discovery. The SDK keeps
+// unsynchronised tracing state there, and refreshes the account concurrently.
+type withoutValues struct{ context.Context }
+
+func (withoutValues) Value(any) any { return nil }
 
 // discover registers a discovery, so that Close waits for it.
 func (d *Database) discover() bool {
