@@ -125,7 +125,7 @@ func TestSetupCreatesOnceAndThenCompares(t *testing.T) {
 			t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 		}
 	}
-	if got := taskctl(t, process.Environment{"COSMOS_KEY=a2V5"}, "setup", "--cosmos-endpoint="+at); got.code != exitFailed || !strings.Contains(got.errOut, "correct the account's key") {
+	if got := taskctl(t, process.Environment{"COSMOS_KEY=a2V5"}, "setup", "--cosmos-endpoint="+at); got.code != exitFailed || !strings.Contains(got.errOut, "correct COSMOS_KEY") {
 		t.Errorf("with another key: exit %d\n%s", got.code, got.errOut)
 	}
 }

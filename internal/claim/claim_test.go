@@ -149,7 +149,7 @@ func TestAResultWithoutACanonicalFormIsRefused(t *testing.T) {
 		if test.value != "" {
 			value = jsontext.Value(test.value)
 		}
-		if got, err := claim.NewResult(test.ref, value, ""); err == nil || !strings.HasPrefix(err.Error(), "digest the result: ") || !reflect.DeepEqual(got, claim.Result{}) {
+		if got, err := claim.NewResult(test.ref, value, ""); err == nil || !strings.HasPrefix(err.Error(), "hash the result: ") || !reflect.DeepEqual(got, claim.Result{}) {
 			t.Errorf("%q %s: %+v, %v, want it refused", test.ref, test.value, got, err)
 		}
 	}

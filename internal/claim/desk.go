@@ -116,7 +116,7 @@ func (t *taking) run(ctx context.Context) (Verdict, error) {
 	for round := range maxRounds {
 		if last != nil {
 			if err := pause(ctx, round); err != nil {
-				return Verdict{}, fmt.Errorf("take %s: %w", t.ask.ID, errors.Join(last, err))
+				return Verdict{}, fmt.Errorf("acquire claim %s: %w", t.ask.ID, errors.Join(last, err))
 			}
 		}
 		if t.read {
@@ -148,7 +148,7 @@ func (t *taking) run(ctx context.Context) (Verdict, error) {
 		}
 		t.read = true
 	}
-	return Verdict{}, fmt.Errorf("take %s: no verdict in %d rounds: %w", t.ask.ID, maxRounds, last)
+	return Verdict{}, fmt.Errorf("acquire claim %s: gave up after %d attempts: %w", t.ask.ID, maxRounds, last)
 }
 
 func (t *taking) decide() (Claim, Verdict, bool) {

@@ -104,7 +104,7 @@ func Resolve(current Claim, run int, r Result, owner string, t Terms) (next Clai
 	case current.Status == Completed:
 		return current, false, nil // it is, already
 	case current.Status != Failed || current.Run != run:
-		return current, false, fmt.Errorf("resolve claim %s: %w: it is %s of run %d, want FAILED of run %d", current.ID, ErrNotFailed, current.Status, current.Run, run)
+		return current, false, fmt.Errorf("resolve claim %s: %w: it is %s in run %d, want FAILED in run %d", current.ID, ErrNotFailed, current.Status, current.Run, run)
 	}
 	next = current
 	next.Status, next.Result, next.Failure, next.Accepted = Completed, &r, nil, nil
@@ -142,7 +142,7 @@ func (d *Desk) Examine(ctx context.Context, l Look) (Found, Claim, error) {
 func (d *Desk) Resolve(ctx context.Context, id string, run int, r Result) (Claim, error) {
 	return d.overrule(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
 		if current == nil {
-			return Claim{}, false, fmt.Errorf("resolve claim %s: %w: there is none", id, ErrNotFailed)
+			return Claim{}, false, fmt.Errorf("resolve claim %s: %w: the claim does not exist", id, ErrNotFailed)
 		}
 		return Resolve(*current, run, r, owner, d.Terms)
 	})
@@ -187,7 +187,7 @@ func (d *Desk) overrule(ctx context.Context, id string, decide func(current *Cla
 			return next, last
 		}
 	}
-	return Claim{}, fmt.Errorf("no decision in %d rounds: %w", maxRounds, last)
+	return Claim{}, fmt.Errorf("gave up after %d attempts: %w", maxRounds, last)
 }
 
 // peek reads a record; nil is none.

@@ -134,7 +134,7 @@ func (l *Lease) Ensure(ctx context.Context, need time.Duration) error {
 		return nil
 	}
 	if err := l.trusted(ctx, func(*Claim) {}); err != nil {
-		return fmt.Errorf("renew: %w", err)
+		return fmt.Errorf("renew lease: %w", err)
 	}
 	if left := l.Left(); left < need {
 		return fmt.Errorf("%w: %v left, %v needed", ErrLost, left, need)
@@ -146,7 +146,7 @@ func (l *Lease) Ensure(ctx context.Context, need time.Duration) error {
 // authorised if it returns nil and the claim has no cancel request.
 func (l *Lease) CallStarting(ctx context.Context) error {
 	if err := l.trusted(ctx, Starting); err != nil {
-		return fmt.Errorf("record that the call starts: %w", err)
+		return fmt.Errorf("save callStarted to the claim: %w", err)
 	}
 	l.license(true)
 	return nil
@@ -157,7 +157,7 @@ func (l *Lease) CallStarting(ctx context.Context) error {
 func (l *Lease) CallWithdrawn(ctx context.Context) error {
 	l.license(false)
 	if err := l.write(ctx, NotStarting); err != nil {
-		return fmt.Errorf("record that no call was made: %w", err)
+		return fmt.Errorf("clear callStarted on the claim: %w", err)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (l *Lease) license(calling bool) {
 // made.
 func (l *Lease) StepDone(ctx context.Context, step string, r message.StepResult) error {
 	if err := l.write(ctx, Keeping(step, r)); err != nil {
-		return fmt.Errorf("keep the result of step %s: %w", step, err)
+		return fmt.Errorf("save the result of step %s: %w", step, err)
 	}
 	l.license(false)
 	return nil
@@ -203,7 +203,7 @@ func (l *Lease) annotated() Claim {
 // trusted: if anyone took over, the write fails.
 func (l *Lease) Complete(ctx context.Context, r Result) (Verdict, error) {
 	if err := l.write(ctx, Completing(r)); err != nil {
-		return Verdict{}, fmt.Errorf("complete: %w", err)
+		return Verdict{}, fmt.Errorf("mark claim COMPLETED: %w", err)
 	}
 	return Verdict{Kind: Done, Claim: l.Claim()}, nil
 }
@@ -211,7 +211,7 @@ func (l *Lease) Complete(ctx context.Context, r Result) (Verdict, error) {
 // Fail ends the run without a result.
 func (l *Lease) Fail(ctx context.Context, f Failure) (Verdict, error) {
 	if err := l.write(ctx, Failing(f)); err != nil {
-		return Verdict{}, fmt.Errorf("fail: %w", err)
+		return Verdict{}, fmt.Errorf("mark claim FAILED: %w", err)
 	}
 	if c := l.Claim(); c.Status == Cancelled {
 		return Verdict{Kind: Withdrawn, Claim: c}, nil
@@ -227,10 +227,10 @@ func (l *Lease) Release(ctx context.Context, r Release) error {
 	calling := l.calling
 	l.mu.Unlock()
 	if calling && r.Accepted == nil && !r.Lookup {
-		return fmt.Errorf("release: %w: a non-idempotent call may have been made", message.ErrRefused)
+		return fmt.Errorf("release claim: %w: a non-idempotent call may have been made", message.ErrRefused)
 	}
 	if err := l.write(ctx, Releasing(r)); err != nil {
-		return fmt.Errorf("release: %w", err)
+		return fmt.Errorf("release claim: %w", err)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func NewResult(ref string, value jsontext.Value, omitted string) (Result, error)
 	if value != nil {
 		var err error
 		if whole, err = message.Canonical(value); err != nil {
-			return Result{}, fmt.Errorf("digest the result: %w", err)
+			return Result{}, fmt.Errorf("hash the result: %w", err)
 		}
 	}
 	if len(value) > MaxValue {
@@ -39,7 +39,7 @@ func NewResult(ref string, value jsontext.Value, omitted string) (Result, error)
 	}
 	stored, err := r.canonical(whole)
 	if err != nil {
-		return Result{}, fmt.Errorf("digest the result: %w", err)
+		return Result{}, fmt.Errorf("hash the result: %w", err)
 	}
 	r.Digest = digest(stored)
 	return r, nil

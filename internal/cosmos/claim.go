@@ -25,14 +25,14 @@ func (s *ClaimStore) Record(id string) claim.Record {
 
 // ErrNoClock: answers have no Date. No lease could ever be seen to end there, so a
 // process that relies on leases must not start (K4).
-var ErrNoClock = errors.New("the store shows no clock")
+var ErrNoClock = errors.New("cannot read the Cosmos DB clock")
 
 // CheckClock reads a claim that nobody has and looks whether the answer tells the
 // store's time. Any other error says that there was no answer to look at. As a
 // worker's first request, it also loads the format version.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	const nobody = "startup.check"
-	o := operation{name: "look at the store's clock"}
+	o := operation{name: "read the Cosmos DB clock"}
 	err := s.d.onItems(ctx, &o, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(nobody), nobody, nil)
 		return err
@@ -41,7 +41,7 @@ func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	case err != nil && !errors.Is(err, message.ErrNotFound):
 		return err
 	case !o.dated:
-		return fmt.Errorf("%w: an answer of the account has no Date header: a gateway or proxy on the way removes it, let it pass", ErrNoClock)
+		return fmt.Errorf("%w: the response has no Date header: configure gateways and proxies to forward it", ErrNoClock)
 	}
 	_, err = s.d.Format(ctx)
 	return err
@@ -133,7 +133,7 @@ func sessionOption(token string) *string {
 // the write would overwrite whatever stands.
 func ifMatch(unchanged string) (*azcore.ETag, error) {
 	if unchanged == "" {
-		return nil, fmt.Errorf("%w: no version to compare with", message.ErrRefused)
+		return nil, fmt.Errorf("%w: a conditional write requires an ETag", message.ErrRefused)
 	}
 	etag := azcore.ETag(unchanged)
 	return &etag, nil

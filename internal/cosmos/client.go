@@ -167,7 +167,7 @@ func (o Options) check() (errs []error) {
 		errs = append(errs, errors.New("give either a key or a credential"))
 	}
 	if len(o.ApplicationID) > maxApplicationID || strings.Contains(o.ApplicationID, " ") {
-		errs = append(errs, fmt.Errorf("the application id %q is too long or contains a blank: at most %d characters", o.ApplicationID, maxApplicationID))
+		errs = append(errs, fmt.Errorf("the application id %q is too long or contains a space: use at most %d characters", o.ApplicationID, maxApplicationID))
 	}
 	if o.Timeout < 0 {
 		errs = append(errs, fmt.Errorf("the timeout is %v: it must be positive", o.Timeout))

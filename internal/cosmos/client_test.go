@@ -112,7 +112,7 @@ func TestOperationsThatWaitForOneDiscoveryShareItsEnd(t *testing.T) { // K7
 		if _, discoveries := w.wire.requests(); len(discoveries) != 1 {
 			t.Errorf("%d discoveries were made, want one for all", len(discoveries))
 		}
-		if n := strings.Count(logged.String(), "account not discovered"); n != 1 {
+		if n := strings.Count(logged.String(), "account discovery failed"); n != 1 {
 			t.Errorf("it was logged %d times:\n%s", n, logged.String())
 		}
 	})

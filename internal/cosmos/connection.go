@@ -112,7 +112,7 @@ func (d *Database) forget(ctx context.Context, c *connection) {
 	first := d.current.drop(c)
 	d.mu.Unlock()
 	if first {
-		d.options.Log.LogAttrs(ctx, slog.LevelWarn, "account not discovered, the next operation tries again",
+		d.options.Log.LogAttrs(ctx, slog.LevelWarn, "Cosmos DB account discovery failed; the next operation will retry",
 			slog.String("endpoint", d.options.Endpoint))
 	}
 }
@@ -232,7 +232,7 @@ func InOneWrite(r *http.Request) error {
 	}
 	body := make([]byte, r.ContentLength)
 	if _, err := io.ReadFull(r.Body, body); err != nil {
-		return fmt.Errorf("read what is to be sent: %w", err)
+		return fmt.Errorf("read the request body: %w", err)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	return nil

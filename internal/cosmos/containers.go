@@ -182,7 +182,7 @@ func ttlText(seconds *int32) string {
 	case seconds == nil:
 		return "off"
 	case *seconds == perItem:
-		return "on, for each item as it says (-1)"
+		return "on with no default (-1)"
 	}
 	return fmt.Sprintf("%d seconds", *seconds)
 }

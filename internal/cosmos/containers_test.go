@@ -106,7 +106,7 @@ func TestSetupSaysEveryDifferenceAndChangesNothing(t *testing.T) {
 		}
 		for _, want := range []string{
 			"container claims: partition key is /owner, it must be /id",
-			"container claims: default TTL is 60 seconds, it must be on, for each item as it says (-1)",
+			"container claims: default TTL is 60 seconds, it must be on with no default (-1)",
 			"container inventory: default TTL is off, it must be on",
 		} {
 			if !strings.Contains(err.Error(), want) {

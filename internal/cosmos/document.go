@@ -57,8 +57,8 @@ func decode(text []byte, record any, unknown *jsontext.Value) error {
 }
 
 var (
-	errNoDate = fmt.Errorf("%w: the answer has no Date header, without which no age can be told: let the gateway's pass", message.ErrRefused)
-	errNoTS   = fmt.Errorf("%w: the document has no _ts, without which no age can be told", message.ErrRefused)
+	errNoDate = fmt.Errorf("%w: the response has no Date header, which is needed to compute the item's age: configure proxies to forward it", message.ErrRefused)
+	errNoTS   = fmt.Errorf("%w: the document has no _ts, which is needed to compute its age", message.ErrRefused)
 )
 
 // age is how long ago a document was written when its answer was made: both times
@@ -70,7 +70,7 @@ func age(answer http.Header, text []byte) (time.Duration, error) {
 	}
 	now, err := http.ParseTime(sent)
 	if err != nil {
-		return 0, fmt.Errorf("%w: the answer's Date header: %w", message.ErrRefused, err)
+		return 0, fmt.Errorf("%w: invalid Date header in the response: %w", message.ErrRefused, err)
 	}
 	var stamp struct {
 		TS *int64 `json:"_ts"`

@@ -98,8 +98,8 @@ const statusRetryWith = 449
 // Refusals whose remedy is known.
 var (
 	ErrNoContainer = fmt.Errorf("%w: the container or its database does not exist: create it", message.ErrRefused)
-	errNotSignedIn = fmt.Errorf("%w: correct the account's key, or give this process an identity that the account knows", message.ErrRefused)
-	errNoRole      = fmt.Errorf("%w: grant this identity the account's role Cosmos DB Built-in Data Contributor", message.ErrRefused)
+	errNotSignedIn = fmt.Errorf("%w: authentication failed: correct COSMOS_KEY, or use an Entra ID identity that the account trusts", message.ErrRefused)
+	errNoRole      = fmt.Errorf("%w: grant this identity the role Cosmos DB Built-in Data Contributor on the account", message.ErrRefused)
 )
 
 func substatus(answer *azcore.ResponseError) string {

@@ -104,7 +104,7 @@ func TestARefusalNamesItsRemedy(t *testing.T) { // K1
 		status            int
 		substatus, remedy string
 	}{
-		{401, "", "correct the account's key"},
+		{401, "", "correct COSMOS_KEY"},
 		{403, "5301", "Cosmos DB Built-in Data Contributor"},
 		{403, "5302", "Cosmos DB Built-in Data Contributor"},
 		{404, "1003", "create it"},
@@ -127,7 +127,7 @@ func TestAWrongKeyNamesItsRemedy(t *testing.T) { // K1
 		defer db.Close()
 		_, err := db.Claims().Record("82f3").Read(t.Context())
 		wantError(t, err, message.ErrRefused)
-		if !strings.Contains(err.Error(), "correct the account's key") {
+		if !strings.Contains(err.Error(), "correct COSMOS_KEY") {
 			t.Errorf("%v: no remedy", err)
 		}
 	})

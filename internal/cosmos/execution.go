@@ -84,7 +84,7 @@ func refusedBy(results []azcosmos.TransactionalBatchResult) refusal {
 // Change applies a transition in one conditional patch: what it does not name stays
 // as it is, whoever wrote it.
 func (s *ExecutionStore) Change(ctx context.Context, id string, change execution.Change, unchanged execution.ETag) (execution.ETag, error) {
-	name := "change execution " + id
+	name := "update execution " + id
 	patch, err := patchFor(change)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
@@ -179,7 +179,7 @@ func patchFor(change execution.Change) (azcosmos.PatchOperations, error) {
 		}
 		p.SetCondition(condition)
 	default:
-		p.failed = fmt.Errorf("%w: a change from no state, %q", message.ErrRefused, change.From)
+		p.failed = fmt.Errorf("%w: invalid current status %q", message.ErrRefused, change.From)
 	}
 	p.set("/status", change.Status)
 	if !change.EndedAt.IsZero() {

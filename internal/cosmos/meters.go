@@ -50,10 +50,10 @@ func newMeters(o Options) (*meters, error) {
 	var errs [3]error
 	m.duration, errs[0] = dbconv.NewClientOperationDuration(meter, metric.WithExplicitBucketBoundaries(0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10))
 	m.charge, errs[1] = meter.Float64Histogram("azure.cosmosdb.client.operation.request_charge", metric.WithUnit("{request_unit}"),
-		metric.WithDescription("Request units that operations are charged."),
+		metric.WithDescription("Request units charged per operation."),
 		metric.WithExplicitBucketBoundaries(1, 5, 10, 25, 50, 100, 250, 500, 1000))
 	m.throttled, errs[2] = meter.Int64Counter("oneeffect.cosmos.throttled", metric.WithUnit("{attempt}"),
-		metric.WithDescription("Attempts that were answered with 429, also where a later one succeeded."))
+		metric.WithDescription("Requests throttled with 429, including those that succeeded on retry."))
 	return m, errors.Join(errs[:]...)
 }
 

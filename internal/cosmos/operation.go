@@ -173,7 +173,7 @@ func (d *Database) onContainer(ctx context.Context, o *operation, name string, s
 // could name its version, so it is to be read back like a lost one.
 func versioned(etag azcore.ETag, err error) error {
 	if err == nil && etag == "" {
-		return errors.New("the answer names no version")
+		return errors.New("the response has no ETag")
 	}
 	return err
 }

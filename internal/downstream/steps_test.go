@@ -86,7 +86,7 @@ func TestEveryMistakeInStepsIsNamedWithItsLine(t *testing.T) { // D5
 		"- type: t\n" + step("a/b", true):                                                             "line 3: step contains '/'",
 		"- type: t\n" + step("", true):                                                                "line 3: step is missing",
 		"- type: t\n" + step("a", true) + more("a", true):                                             "line 3: step a is declared twice",
-		"- type: t\n" + step("a", false) + more("b", false):                                           "line 3: steps a and b honour no key: at most one may",
+		"- type: t\n" + step("a", false) + more("b", false):                                           "line 3: steps a and b are both non-idempotent, but at most one step may be",
 		"- type: t\n  retry: {attempts: 3}\n" + step("a", false):                                      "line 2: retry has no meaning without honoured: true",
 		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":     "line 2: name is for steps",
 		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n": "line 2: results are for steps",

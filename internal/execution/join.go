@@ -45,10 +45,10 @@ type Part struct {
 // entries of its parts. It carries no task and no ticket of its own.
 func NewOrchestration(id string, parts []Part, request string, now time.Time) (Execution, []Entry, error) {
 	if len(parts) == 0 || len(parts) > MaxParts {
-		return Execution{}, nil, fmt.Errorf("%d tasks: an orchestration has 1 to %d", len(parts), MaxParts)
+		return Execution{}, nil, fmt.Errorf("%d tasks: a fan-out must have 1 to %d", len(parts), MaxParts)
 	}
 	if len(id) > maxOrchestrationID {
-		return Execution{}, nil, fmt.Errorf("executionId has %d characters, an orchestration's may have %d", len(id), maxOrchestrationID)
+		return Execution{}, nil, fmt.Errorf("executionId has %d characters: use at most %d for a fan-out", len(id), maxOrchestrationID)
 	}
 	e := New(id, TypeOrchestration, jsontext.Value("{}"), request, now)
 	entries := make([]Entry, len(parts))
@@ -82,7 +82,7 @@ func (e Execution) Begin(child string, now time.Time) (Execution, error) {
 			return begun, nil
 		}
 	}
-	return Execution{}, fmt.Errorf("%w: %s is no part of %s", message.ErrRefused, child, e.ExecutionID)
+	return Execution{}, fmt.Errorf("%w: %s is not a child of %s", message.ErrRefused, child, e.ExecutionID)
 }
 
 // Ended is a part as its execution's end shows it, and nothing while it runs.
@@ -111,7 +111,7 @@ type Joined struct {
 const PartFailed = "PartFailed"
 
 // errNotAPart: the end of an execution came to an orchestration that does not list it.
-var errNotAPart = errors.New("it is no part of this orchestration")
+var errNotAPart = errors.New("it is not a child of this execution")
 
 // Unseen is the join of a part whose orchestration nobody has looked at: to be
 // written on the condition that the part stands there, and as running. The place is
@@ -143,7 +143,7 @@ func Join(stands Execution, ended Part, now time.Time) (Change, Decision, error)
 	ended.Type, ended.Payload, ended.Request = old.Type, old.Payload, old.Request
 	switch {
 	case old.Status == Completed && ended.Status == Completed && old.Digest != ended.Digest:
-		return Change{}, Contradiction, fmt.Errorf("join %s into %s: it completed with another result before", ended.ExecutionID, stands.ExecutionID)
+		return Change{}, Contradiction, fmt.Errorf("join %s into %s: the child already completed with a different result", ended.ExecutionID, stands.ExecutionID)
 	case old.Status == Completed, old.Status != Running && ended.Status != Completed && old.Run >= ended.Run:
 		change, d := Conclude(stands, now)
 		return change, d, nil

@@ -127,7 +127,7 @@ func ParseStockEvent(body []byte) (StockEvent, error) {
 		}
 		return StockEvent{Count: &c}, nil
 	}
-	return StockEvent{}, fmt.Errorf("%w: type is %q, the topic carries %s and %s", message.ErrPoison, eventType, TypeReservation, TypeStockCount)
+	return StockEvent{}, fmt.Errorf("%w: type is %q, want %s or %s", message.ErrPoison, eventType, TypeReservation, TypeStockCount)
 }
 
 // decodeData also accepts PascalCase field names, which .NET writes by default.
@@ -154,7 +154,7 @@ func (r Reservation) check() error {
 		errs = append(errs, message.CheckText("reservationId", r.ReservationID, MaxSKU))
 	}
 	if r.Quantity < 1 || r.Quantity > MaxQuantity {
-		errs = append(errs, fmt.Errorf("quantity is %d: a reservation takes 1 to %d", r.Quantity, MaxQuantity))
+		errs = append(errs, fmt.Errorf("quantity is %d: it must be from 1 to %d", r.Quantity, MaxQuantity))
 	}
 	return errors.Join(errs...)
 }
@@ -165,7 +165,7 @@ func (c StockCount) check(counted bool) error {
 	case !counted:
 		errs = append(errs, errors.New("stock is missing"))
 	case c.Stock < 0 || c.Stock > MaxStock:
-		errs = append(errs, fmt.Errorf("stock is %d: what is counted is 0 to %d", c.Stock, MaxStock))
+		errs = append(errs, fmt.Errorf("stock is %d: it must be from 0 to %d", c.Stock, MaxStock))
 	}
 	return errors.Join(errs...)
 }
@@ -174,7 +174,7 @@ func (c StockCount) check(counted bool) error {
 func checkStock(key, sku string, version int64) error {
 	errs := []error{message.CheckEntity("sku", sku)}
 	if begins := keyBegins + sku + ":"; !strings.HasPrefix(key, begins) || len(key) == len(begins) {
-		errs = append(errs, fmt.Errorf("eventKey is %q: the key of an event about this sku is %s and a name of the event's own", key, begins))
+		errs = append(errs, fmt.Errorf("eventKey is %q: it must be %s followed by a unique event name", key, begins))
 	} else {
 		errs = append(errs, message.CheckText("eventKey", key, MaxEventKey))
 	}

@@ -65,11 +65,11 @@ func (r Reservation) apply(state jsontext.Value) (jsontext.Value, error) {
 			return nil, fmt.Errorf("%w: read the stock of sku %q: %w", message.ErrRefused, r.SKU, err)
 		}
 	} else if r.Version != 1 {
-		return nil, fmt.Errorf("%w: nothing is known of sku %q at version %d: send its %s first", receipt.ErrNoItem, r.SKU, r.Version, TypeStockCount)
+		return nil, fmt.Errorf("%w: no stock is recorded for sku %q (event version %d): send its %s first", receipt.ErrNoItem, r.SKU, r.Version, TypeStockCount)
 	}
 	next := stock - r.Quantity
 	if next < -MaxStock || next > MaxStock {
-		return nil, &receipt.Rejection{Reason: StockOutOfRange, Err: fmt.Errorf("%w: %d less %d", ErrRange, stock, r.Quantity)}
+		return nil, &receipt.Rejection{Reason: StockOutOfRange, Err: fmt.Errorf("%w: %d minus %d", ErrRange, stock, r.Quantity)}
 	}
 	return State(next), nil
 }

@@ -74,7 +74,7 @@ const (
 // CheckVersion says what is wrong with the version of an entity.
 func CheckVersion(version int64) error {
 	if version < 1 || version > MaxVersion {
-		return fmt.Errorf("version is %d, or missing: versions count from 1 to %d", version, MaxVersion)
+		return fmt.Errorf("version is %d, or missing: it must be from 1 to %d", version, MaxVersion)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func CheckEntity(what, name string) error {
 		return fmt.Errorf("%s is missing", what)
 	}
 	if strings.Contains(name, ":") {
-		return fmt.Errorf("%s contains a colon, which ends it in the key of an event", what)
+		return fmt.Errorf("%s contains a colon, which is the separator in event keys", what)
 	}
 	return CheckText(what, name, MaxName)
 }
@@ -100,11 +100,11 @@ const maxPlane = 0xFFFF
 // store does.
 func CheckText(what, text string, longest int) error {
 	if len(text) > longest {
-		return fmt.Errorf("%s has %d bytes, %d are allowed", what, len(text), longest)
+		return fmt.Errorf("%s has %d bytes, but the limit is %d", what, len(text), longest)
 	}
 	for _, r := range text {
 		if !unicode.IsPrint(r) || r == utf8.RuneError || r > maxPlane {
-			return fmt.Errorf("%s contains %+q: printable characters up to U+FFFF are allowed", what, r)
+			return fmt.Errorf("%s contains %+q: only printable characters up to U+FFFF are allowed", what, r)
 		}
 	}
 	return nil

@@ -100,11 +100,11 @@ func open(body []byte) (eventType string, data jsontext.Value, err error) {
 func (e *envelope[T]) check() error {
 	switch {
 	case e.SpecVersion != "1.0":
-		return fmt.Errorf("specversion is %q, this reader knows 1.0", e.SpecVersion)
+		return fmt.Errorf("specversion is %q, want 1.0", e.SpecVersion)
 	case e.ID == "", e.Source == "", e.Type == "":
-		return errors.New("id, source and type are required of a CloudEvents event")
+		return errors.New("id, source and type are required in a CloudEvents event")
 	case e.DataContentType != "" && !IsJSON(e.DataContentType):
-		return fmt.Errorf("datacontenttype is %q, this reader knows application/json", e.DataContentType)
+		return fmt.Errorf("datacontenttype is %q, want application/json", e.DataContentType)
 	}
 	return nil
 }

@@ -6,11 +6,11 @@ import "errors"
 // the border; everything above it asks errors.Is.
 var (
 	// ErrExists: a create found a record under that key. Nothing was written.
-	ErrExists = errors.New("exists already")
+	ErrExists = errors.New("already exists")
 	// ErrNotFound: there is no such record, or none visible yet at that replica.
 	ErrNotFound = errors.New("not found")
 	// ErrConflict: the record is not the one the condition named. Nothing was written.
-	ErrConflict = errors.New("changed meanwhile")
+	ErrConflict = errors.New("modified concurrently")
 	// ErrTransient: not applied, and worth another try: throttled, or refused for now.
 	ErrTransient = errors.New("not applied, try again")
 	// ErrUnknown: the answer was lost. It may have been applied, or may be still.

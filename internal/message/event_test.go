@@ -39,14 +39,14 @@ func TestAnEventIsReadAsItWasWritten(t *testing.T) {
 }
 
 func TestAnEventThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
-	const counts = "runs and fences count from 1"
+	const counts = "both must be at least 1"
 	completed := func(m members) string { return envelopeOf(message.TypeCompleted, completedData.with(m)).object() }
 	failed := func(m members) string { return envelopeOf(message.TypeFailed, failedData.with(m)).object() }
 	for eventType, data := range map[string]members{message.TypeCompleted: completedData, message.TypeFailed: failedData} {
 		t.Run(eventType, func(t *testing.T) { refuses(t, message.ParseEvent, envelopeRefusals(eventType, data)) })
 	}
 	refuses(t, message.ParseEvent, []refusal{
-		{"another event type", envelopeOf(message.TypeTask, taskData).object(), `type is "TaskRequested", the topic carries TaskCompleted and TaskFailed`},
+		{"another event type", envelopeOf(message.TypeTask, taskData).object(), `type is "TaskRequested", want TaskCompleted or TaskFailed`},
 		{"a completion of run 0", completed(members{"run": "0"}), "run 0 and fence 2: " + counts},
 		{"a completion without a run", completed(members{"run": ""}), "run 0 and fence 2: " + counts},
 		{"a completion under fence 0", completed(members{"fence": "0"}), "run 1 and fence 0: " + counts},
@@ -57,7 +57,7 @@ func TestAnEventThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
 		{"a failure without a fence", failed(members{"fence": ""}), "run 1 and fence 0: " + counts},
 		{"a failure without a reason", failed(members{"reason": ""}), "reason is missing"},
 		{"a failure whose reason is no string", failed(members{"reason": "[]"}), `unmarshal JSON array into Go string within "/reason"`},
-		{"a fence out of range", failed(members{"fence": "1e400"}), `at "/data/fence": a number out of range`},
+		{"a fence out of range", failed(members{"fence": "1e400"}), `at "/data/fence": number out of range`},
 	})
 }
 

@@ -149,7 +149,7 @@ func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 		case s.Keyed && (d.KeyWindow == 0 || s.KeyWindow < d.KeyWindow):
 			d.KeyWindow = s.KeyWindow
 		case !s.Keyed && keyless != "":
-			return d, fmt.Errorf("steps %s and %s honour no key: at most one may, make two task types of it", keyless, s.Name)
+			return d, fmt.Errorf("steps %s and %s are both non-idempotent, but at most one step may be: split them into two task types", keyless, s.Name)
 		case !s.Keyed:
 			d.Keyed, keyless = false, s.Name
 		}
@@ -165,7 +165,7 @@ func (d Declaration) Check() error {
 	}
 	sum, err := Stepwise(d.Type, d.Steps...)
 	if err == nil && (d.Keyed != sum.Keyed || d.KeyWindow > sum.KeyWindow || d.Timeout < sum.Timeout) {
-		err = errors.New("the whole promises more than its steps: sum them up with Stepwise")
+		err = errors.New("its idempotency or timeout does not match its steps: build it with Stepwise")
 	}
 	if err != nil {
 		return fmt.Errorf("declaration of %s: %w", d.Type, err)

@@ -19,7 +19,7 @@ const (
 // store's and ours, and there these two are not names but ways to another place.
 func CheckExecutionID(id string) error {
 	if id == "." || id == ".." {
-		return fmt.Errorf("taskExecutionId is %q, which no URL can name: choose another", id)
+		return fmt.Errorf("taskExecutionId is %q, which is not usable in a URL path: choose another", id)
 	}
 	return checkName("taskExecutionId", id, MaxExecutionID, "._:-")
 }
@@ -47,7 +47,7 @@ func checkName(what, name string, longest int, punctuation string) error {
 		return fmt.Errorf("%s is missing: give 1 to %d of A-Z a-z 0-9 %s", what, longest, punctuation)
 	}
 	if len(name) > longest {
-		return fmt.Errorf("%s has %d characters, %d are allowed", what, len(name), longest)
+		return fmt.Errorf("%s has %d characters, but the limit is %d", what, len(name), longest)
 	}
 	for _, r := range name {
 		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'

@@ -18,7 +18,7 @@ func CheckCanonical(text []byte) error {
 		return err
 	}
 	if !jsontext.Value(text).IsValid() {
-		return cmp.Or(walk(text), errors.New("canonical form: there is more than one value, or none"))
+		return cmp.Or(walk(text), errors.New("canonical form: expected exactly one JSON value"))
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func closing(text []byte, quote int) int {
 // it does not quote the number.
 func checkNumber(literal string) error {
 	if _, err := strconv.ParseFloat(literal, 64); err != nil {
-		return errors.New("a number out of range")
+		return errors.New("number out of range")
 	}
 	return nil
 }

@@ -91,7 +91,7 @@ func TestCanonicalNumbersAreTheOnesOfRFC8785(t *testing.T) {
 }
 
 func TestNumbersThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // M3
-	const outOfRange = "a number out of range"
+	const outOfRange = "number out of range"
 	for _, test := range []struct{ literal, refusal string }{
 		{"999999999999999", ""}, // fifteen digits: exact whatever they are
 		{"-99999999999999.9", ""},

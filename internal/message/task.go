@@ -39,7 +39,7 @@ func ParseTask(body []byte) (Task, error) {
 			return Task{}, err
 		}
 		if eventType != TypeTask {
-			return Task{}, fmt.Errorf("%w: type is %q, the queue carries %s", ErrPoison, eventType, TypeTask)
+			return Task{}, fmt.Errorf("%w: type is %q, want %s", ErrPoison, eventType, TypeTask)
 		}
 		if err := openData(eventType, data, &t); err != nil {
 			return Task{}, err
@@ -54,7 +54,7 @@ func ParseTask(body []byte) (Task, error) {
 func (t Task) checkRest() error {
 	var errs []error
 	if t.Run < 1 {
-		errs = append(errs, fmt.Errorf("run is %d, the first is 1", t.Run))
+		errs = append(errs, fmt.Errorf("run is %d: it must be at least 1", t.Run))
 	}
 	if t.Payload == nil {
 		errs = append(errs, errors.New("payload is missing"))
@@ -194,7 +194,7 @@ func ParseEvent(body []byte) (Event, error) {
 		}
 		return Event{Failed: &f}, nil
 	}
-	return Event{}, fmt.Errorf("%w: type is %q, the topic carries %s and %s", ErrPoison, eventType, TypeCompleted, TypeFailed)
+	return Event{}, fmt.Errorf("%w: type is %q, want %s or %s", ErrPoison, eventType, TypeCompleted, TypeFailed)
 }
 
 func checkEvent(id string, run int, fence int64, required, value string) error {
@@ -202,7 +202,7 @@ func checkEvent(id string, run int, fence int64, required, value string) error {
 	switch {
 	case err != nil:
 	case run < 1 || fence < 1:
-		err = fmt.Errorf("run %d and fence %d: runs and fences count from 1", run, fence)
+		err = fmt.Errorf("run %d and fence %d: both must be at least 1", run, fence)
 	case value == "":
 		err = fmt.Errorf("%s is missing", required)
 	default:

@@ -106,18 +106,18 @@ func envelopeRefusals(eventType string, data members) []refusal {
 		{"nothing", "", "not a CloudEvents event: jsontext: unexpected EOF"},
 		{"an array", "[]", "unmarshal JSON array into Go message.envelope"},
 		{"a string", `"x"`, "unmarshal JSON string into Go message.envelope"},
-		{"null", "null", `specversion is "", this reader knows 1.0`},
-		{"an empty object", "{}", `specversion is "", this reader knows 1.0`},
+		{"null", "null", `specversion is "", want 1.0`},
+		{"an empty object", "{}", `specversion is "", want 1.0`},
 		{"trailing bytes", good.object() + "x", "invalid character 'x' at start of value after offset " + strconv.Itoa(len(good.object()))},
 		{"a second event", good.object() + good.object(), "invalid character '{' after top-level value after offset " + strconv.Itoa(len(good.object()))},
 		{"a batch of events", "[" + good.object() + "]", "unmarshal JSON array into Go message.envelope"},
-		{"another specversion", good.with(members{"specversion": `"0.3"`}).object(), `specversion is "0.3", this reader knows 1.0`},
+		{"another specversion", good.with(members{"specversion": `"0.3"`}).object(), `specversion is "0.3", want 1.0`},
 		{"a specversion that is a number", good.with(members{"specversion": `1.0`}).object(), `unmarshal JSON number into Go string within "/specversion"`},
-		{"no id", good.with(members{"id": ""}).object(), "id, source and type are required of a CloudEvents event"},
-		{"an empty id", good.with(members{"id": `""`}).object(), "id, source and type are required of a CloudEvents event"},
-		{"no source", good.with(members{"source": ""}).object(), "id, source and type are required of a CloudEvents event"},
-		{"no type", good.with(members{"type": ""}).object(), "id, source and type are required of a CloudEvents event"},
-		{"another content type", good.with(members{"datacontenttype": `"application/xml"`}).object(), `datacontenttype is "application/xml", this reader knows application/json`},
+		{"no id", good.with(members{"id": ""}).object(), "id, source and type are required in a CloudEvents event"},
+		{"an empty id", good.with(members{"id": `""`}).object(), "id, source and type are required in a CloudEvents event"},
+		{"no source", good.with(members{"source": ""}).object(), "id, source and type are required in a CloudEvents event"},
+		{"no type", good.with(members{"type": ""}).object(), "id, source and type are required in a CloudEvents event"},
+		{"another content type", good.with(members{"datacontenttype": `"application/xml"`}).object(), `datacontenttype is "application/xml", want application/json`},
 		{"a time that is none", good.with(members{"time": `"yesterday"`}).object(), `within "/time"`},
 		{"no data", good.with(members{"data": ""}).object(), "data is not an object"},
 		{"data of null", good.with(members{"data": "null"}).object(), "data is not an object"},
@@ -127,11 +127,11 @@ func envelopeRefusals(eventType string, data members) []refusal {
 		{"a duplicate name in data", good.with(members{"data": strings.Replace(data.object(), "{", `{"run":1,`, 1)}).object(), `duplicate object member name "run"`},
 		{"an unknown duplicate name in data", good.with(members{"data": data.with(members{"x": `{"y":1,"y":1}`}).object()}).object(), `duplicate object member name "y"`},
 		{"bad UTF-8", good.with(members{"data": data.with(members{"x": "\"\xff\""}).object()}).object(), `invalid UTF-8 within "/data/x"`},
-		{"a nested number out of range", good.with(members{"data": data.with(members{"x": "[1e400]"}).object()}).object(), `at "/data/x/0": a number out of range`},
-		{"1e400", good.with(members{"data": data.with(members{"x": "1e400"}).object()}).object(), `at "/data/x": a number out of range`},
-		{"1e400 beside data", good.with(members{"x": "1e400"}).object(), `at "/x": a number out of range`},
+		{"a nested number out of range", good.with(members{"data": data.with(members{"x": "[1e400]"}).object()}).object(), `at "/data/x/0": number out of range`},
+		{"1e400", good.with(members{"data": data.with(members{"x": "1e400"}).object()}).object(), `at "/data/x": number out of range`},
+		{"1e400 beside data", good.with(members{"x": "1e400"}).object(), `at "/x": number out of range`},
 		{"no execution id", good.with(members{"data": data.with(members{"taskExecutionId": ""}).object()}).object(), "taskExecutionId is missing: give 1 to 96 of A-Z a-z 0-9 ._:-"},
-		{"an execution id that is too long", good.with(members{"data": data.with(members{"taskExecutionId": `"` + strings.Repeat("x", 97) + `"`}).object()}).object(), "taskExecutionId has 97 characters, 96 are allowed"},
+		{"an execution id that is too long", good.with(members{"data": data.with(members{"taskExecutionId": `"` + strings.Repeat("x", 97) + `"`}).object()}).object(), "taskExecutionId has 97 characters, but the limit is 96"},
 		{"an execution id with a slash", good.with(members{"data": data.with(members{"taskExecutionId": `"a/completed"`}).object()}).object(), "taskExecutionId contains '/': only A-Z a-z 0-9 ._:- are allowed"},
 		{"names in another case", good.with(members{"data": data.with(members{"taskExecutionId": "", "taskexecutionid": `"82f3"`}).object()}).object(), "taskExecutionId is missing: give 1 to 96 of A-Z a-z 0-9 ._:-"},
 		{"a run that is a string", good.with(members{"data": data.with(members{"run": `"1"`}).object()}).object(), `unmarshal JSON string into Go int within "/run"`},
@@ -161,13 +161,13 @@ func refuses[T any](t *testing.T, parse func([]byte) (T, error), tests []refusal
 func TestATaskThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
 	task := func(m members) string { return envelopeOf(message.TypeTask, taskData.with(m)).object() }
 	refuses(t, message.ParseTask, append(envelopeRefusals(message.TypeTask, taskData), []refusal{
-		{"another event type", envelopeOf(message.TypeCompleted, completedData).object(), `type is "TaskCompleted", the queue carries TaskRequested`},
-		{"an event type in another case", envelopeOf("taskrequested", taskData).object(), `type is "taskrequested", the queue carries TaskRequested`},
-		{"no run", task(members{"run": ""}), "run is 0, the first is 1"},
-		{"run 0", task(members{"run": "0"}), "run is 0, the first is 1"},
-		{"a negative run", task(members{"run": "-1"}), "run is -1, the first is 1"},
+		{"another event type", envelopeOf(message.TypeCompleted, completedData).object(), `type is "TaskCompleted", want TaskRequested`},
+		{"an event type in another case", envelopeOf("taskrequested", taskData).object(), `type is "taskrequested", want TaskRequested`},
+		{"no run", task(members{"run": ""}), "run is 0: it must be at least 1"},
+		{"run 0", task(members{"run": "0"}), "run is 0: it must be at least 1"},
+		{"a negative run", task(members{"run": "-1"}), "run is -1: it must be at least 1"},
 		{"no task type", task(members{"type": ""}), "task type is missing: give 1 to 64 of A-Z a-z 0-9 ._-"},
-		{"a task type that is too long", task(members{"type": `"` + strings.Repeat("x", 65) + `"`}), "task type has 65 characters, 64 are allowed"},
+		{"a task type that is too long", task(members{"type": `"` + strings.Repeat("x", 65) + `"`}), "task type has 65 characters, but the limit is 64"},
 		{"a task type with a colon", task(members{"type": `"a:b"`}), "task type contains ':': only A-Z a-z 0-9 ._- are allowed"},
 		{"no payload", task(members{"payload": ""}), "payload is missing"},
 		{"no deadline", task(members{"deadline": ""}), "deadline and notAfter are required"},
@@ -183,7 +183,7 @@ func TestATaskIsToldAllItsMistakesAtOnce(t *testing.T) { // M1
 	_, err := message.ParseTask([]byte(envelopeOf(message.TypeTask, members{"x": "1"}).object()))
 	const want = `poison message: taskExecutionId is missing: give 1 to 96 of A-Z a-z 0-9 ._:-
 task type is missing: give 1 to 64 of A-Z a-z 0-9 ._-
-run is 0, the first is 1
+run is 0: it must be at least 1
 payload is missing
 deadline and notAfter are required`
 	if got := errorText(err); got != want {

@@ -84,7 +84,7 @@ func canonical(u *url.URL) bool {
 }
 
 func noSuchResource(w http.ResponseWriter) {
-	WriteProblem(w, NoSuchResource, "no such resource: the executions are at /v1/executions, and /openapi.json describes everything")
+	WriteProblem(w, NoSuchResource, "no such resource: the executions are at /v1/executions, and /openapi.json lists all routes")
 }
 
 // resource is what one path answers to.
@@ -105,7 +105,7 @@ func (s resource) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if serve == nil {
 		w.Header().Set("Allow", s.allowed())
-		WriteProblem(w, NoSuchMethod, "not "+strconv.QuoteToASCII(r.Method)+": this resource has "+s.allowed())
+		WriteProblem(w, NoSuchMethod, "method "+strconv.QuoteToASCII(r.Method)+" is not allowed: use "+s.allowed())
 		return
 	}
 	for _, check := range []func(*http.Request) error{

@@ -203,9 +203,9 @@ func TestWhatCannotBeExecutedIsRefusedWithItsCause(t *testing.T) {
 		}{
 			{`{"payload":{}}`, 422, "task type is missing"},
 			{`{"type":"a b","payload":{}}`, 422, "task type contains"},
-			{`{"type":"t","executionId":"` + long + `"}`, 422, "97 characters, 96 are allowed"},
+			{`{"type":"t","executionId":"` + long + `"}`, 422, "97 characters, but the limit is 96"},
 			{`{"type":"t","executionId":"a/b"}`, 422, "executionId contains"},
-			{`{"type":"t","executionId":".."}`, 422, "which no URL can name"},
+			{`{"type":"t","executionId":".."}`, 422, "which is not usable in a URL path"},
 			{`{"type":"t","payload":` + strings.Repeat("[", 101) + strings.Repeat("]", 101) + `}`, 422, "nested more than 100 levels"},
 			{`{"type":"t","payload":` + strings.Repeat(`{"a":`, 100) + `[]` + strings.Repeat("}", 100) + `}`, 422, "nested more than 100 levels"},
 			{`{"type":"t","payload":["}]\\\"]",` + strings.Repeat("[", 100) + strings.Repeat("]", 100) + `]}`, 422, "nested more than 100 levels"},
@@ -270,7 +270,7 @@ func TestAMethodThatIsNotThereIsAnsweredWithThoseThatAre(t *testing.T) {
 		} {
 			method, path, _ := strings.Cut(request, " ")
 			w := b.ask(method, path, "")
-			if w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != allow || !strings.Contains(problemOf(t, w).Detail, `not "`+method+`"`) {
+			if w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != allow || !strings.Contains(problemOf(t, w).Detail, `method "`+method+`" is not allowed`) {
 				t.Errorf("%s: %d, Allow %q: %s", request, w.Code, w.Header().Get("Allow"), w.Body)
 			}
 		}

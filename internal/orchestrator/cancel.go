@@ -36,7 +36,7 @@ func (o *Orchestrator) cancel(w http.ResponseWriter, r *http.Request) {
 	ctx, stop := o.followUp(r.Context())
 	defer stop()
 	if err := o.stopWork(ctx, stored.Execution); err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancel is left to the relay", slog.String("task", id), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
 		o.fail(w, r, problem{Unavailable, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed: repeat the cancel"})
 		return
 	}
@@ -78,7 +78,7 @@ func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) erro
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
 	if part, ended := e.Ended(); ended && e.Orchestration != "" {
 		if err := o.joinUnseen(ctx, e.Orchestration, part); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "join is left to the reconciler", slog.String("task", e.ExecutionID), slog.Any("err", err))
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "parent execution not updated; the reconciler will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 		}
 	}
 }

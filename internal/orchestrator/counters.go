@@ -35,10 +35,10 @@ func NewCounters(meter metric.Meter) (Counters, error) {
 		what string
 		in   *metric.Int64Counter
 	}{
-		"oneeffect.orchestrator.events":       {"Task events handled: decision no-op is a duplicate.", &c.events},
-		"oneeffect.orchestrator.reconciled":   {"Claims looked at for their executions, by what was found.", &c.reconciled},
-		"oneeffect.orchestrator.redispatched": {"Tasks sent again because nobody worked on them.", &c.redispatched},
-		"oneeffect.orchestrator.conflicts":    {"Transitions that had to look again: somebody else wrote, or an answer was lost.", &c.conflicts},
+		"oneeffect.orchestrator.events":       {"Task events handled, by decision; no-op means a duplicate.", &c.events},
+		"oneeffect.orchestrator.reconciled":   {"Claims checked by the reconciler, by finding.", &c.reconciled},
+		"oneeffect.orchestrator.redispatched": {"Tasks resent because no worker was running them.", &c.redispatched},
+		"oneeffect.orchestrator.conflicts":    {"Execution updates retried after a concurrent write or a lost response.", &c.conflicts},
 	} {
 		made, err := meter.Int64Counter(name, metric.WithDescription(counter.what))
 		if err != nil {
@@ -48,7 +48,7 @@ func NewCounters(meter metric.Meter) (Counters, error) {
 	}
 	var err error
 	c.outboxAge, err = meter.Float64Gauge("oneeffect.orchestrator.outbox_age", metric.WithUnit("s"),
-		metric.WithDescription("How long the oldest task has waited to be sent that the relay found in its last round; 0: it found none."))
+		metric.WithDescription("Age of the oldest unsent outbox entry in the relay's last round, or 0 if there was none."))
 	return c, err
 }
 

@@ -83,7 +83,7 @@ func (o *Orchestrator) submit(ctx context.Context, req *request, key string) (st
 		o.fanOut(ctx, e, entries)
 	} else if err := o.dispatch(ctx, e, entries[0], etag); err != nil {
 		// The execution and its outbox entry are stored, so the relay sends it (O2, E6).
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "dispatch is left to the relay", slog.String("task", e.ExecutionID), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
 	return execution.Stored{Execution: e, ETag: etag}, http.StatusCreated, nil
 }

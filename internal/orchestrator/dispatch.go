@@ -29,7 +29,7 @@ func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entr
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
 	if err := o.Store.Sent(ctx, entry); err != nil {
-		return fmt.Errorf("forget outbox entry %s: %w", entry.ID, err) // the relay will send it twice, which is harmless
+		return fmt.Errorf("delete outbox entry %s: %w", entry.ID, err) // the relay will send it twice, which is harmless
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (o *Orchestrator) resendFor(ctx context.Context, entry execution.Entry, sta
 	case entry.Part != "":
 		return o.begin(withTraceparent(ctx, e.TraceParent), e, entry)
 	case e.Run < entry.Run:
-		return fmt.Errorf("relay run %d of %s: %w: read at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)
+		return fmt.Errorf("relay run %d of %s: %w: read a stale version at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)
 	case e.Run > entry.Run || e.Status != execution.Running:
 		return o.Store.Sent(ctx, entry)
 	}

@@ -41,7 +41,7 @@ func (o *Orchestrator) Follow(ctx context.Context) error {
 		}
 		if err != nil && ctx.Err() == nil {
 			if failures++; failures == 1 {
-				o.Log.LogAttrs(ctx, slog.LevelWarn, "the list of executions stands still", slog.Any("err", err))
+				o.Log.LogAttrs(ctx, slog.LevelWarn, "change feed read failed; the execution list is stale", slog.Any("err", err))
 			}
 			if errors.Is(err, message.ErrRefused) {
 				feed = nil // the position may no longer be valid
@@ -50,7 +50,7 @@ func (o *Orchestrator) Follow(ctx context.Context) error {
 			continue
 		}
 		if failures > 0 && err == nil {
-			o.Log.LogAttrs(ctx, slog.LevelInfo, "the list of executions is followed again", slog.Int("failures", failures))
+			o.Log.LogAttrs(ctx, slog.LevelInfo, "change feed read recovered", slog.Int("failures", failures))
 		}
 		if failures, idle = 0, idle+1; changed {
 			idle = 0

@@ -20,7 +20,7 @@ func (o *Orchestrator) fanOut(ctx context.Context, e execution.Execution, entrie
 	defer cancel()
 	concurrently(entries, func(entry execution.Entry) {
 		if err := o.begin(ctx, e, entry); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "part is left to the relay", slog.String("task", entry.Part), slog.Any("err", err))
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "child execution dispatch failed; the outbox relay will retry", slog.String("task", entry.Part), slog.Any("err", err))
 		}
 	})
 }
@@ -47,7 +47,7 @@ func (o *Orchestrator) begin(ctx context.Context, e execution.Execution, entry e
 		return o.begun(ctx, e, entry)
 	}
 	if err != nil {
-		return fmt.Errorf("begin %s: %w", entry.Part, err)
+		return fmt.Errorf("start child execution %s: %w", entry.Part, err)
 	}
 	return o.dispatch(ctx, part, entry, ticket)
 }
@@ -141,16 +141,16 @@ func (o *Orchestrator) whole(ctx context.Context, stands execution.Stored, id st
 			var err error
 			stands, err = o.Store.LoadState(ctx, id)
 			if errors.Is(err, message.ErrNotFound) && !gone {
-				err = fmt.Errorf("%w: not there, or not at this replica yet", message.ErrTransient)
+				err = fmt.Errorf("%w: the execution does not exist or has not replicated yet", message.ErrTransient)
 			}
 			if err != nil {
-				return fmt.Errorf("join into %s: %w", id, err)
+				return fmt.Errorf("update parent execution %s: %w", id, err)
 			}
 		}
 		change, d, err := decide(stands.Execution, time.Now().UTC())
 		if d == execution.Contradiction {
 			// Nothing that a redelivery could mend, and the part itself has ended well.
-			o.Log.LogAttrs(ctx, slog.LevelError, "part not joined", slog.String("execution", id), slog.Any("err", err))
+			o.Log.LogAttrs(ctx, slog.LevelError, "child result rejected by the parent execution", slog.String("execution", id), slog.Any("err", err))
 			return nil
 		}
 		if d == execution.NoOp {
@@ -168,16 +168,16 @@ func (o *Orchestrator) whole(ctx context.Context, stands execution.Stored, id st
 		}
 		if err == nil {
 			if d == execution.Transition {
-				o.Log.LogAttrs(ctx, slog.LevelInfo, "orchestration ended", slog.String("execution", id), slog.String("status", string(change.Status)))
+				o.Log.LogAttrs(ctx, slog.LevelInfo, "parent execution finished", slog.String("execution", id), slog.String("status", string(change.Status)))
 			}
 			return nil
 		}
 		if !lookAgain(err) {
-			return fmt.Errorf("join into %s: %w", id, err)
+			return fmt.Errorf("update parent execution %s: %w", id, err)
 		}
 		gone, stands = errors.Is(err, message.ErrNotFound), execution.Stored{}
 	}
-	return fmt.Errorf("join into %s: lost %d races: %w", id, 2*maxRaces, message.ErrTransient)
+	return fmt.Errorf("update parent execution %s: gave up after %d write conflicts: %w", id, 2*maxRaces, message.ErrTransient)
 }
 
 // rejoin looks after an orchestration that has been running for long: parts that
@@ -246,7 +246,7 @@ func (o *Orchestrator) joinPart(ctx context.Context, e execution.Execution) erro
 // left to the reconciler.
 func (o *Orchestrator) joinNow(ctx context.Context, e execution.Execution) {
 	if err := o.joinPart(ctx, e); err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "join is left to the reconciler", slog.String("task", e.ExecutionID), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "parent execution not updated; the reconciler will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
 }
 
@@ -257,7 +257,7 @@ func (o *Orchestrator) cancelPart(ctx context.Context, e execution.Execution, id
 	cancel := o.cancelling(by, tags{})
 	cancel.next = func(stands execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		if stands.Orchestration != e.ExecutionID {
-			return execution.Change{}, execution.Refusal, errors.New("it is no part of " + e.ExecutionID)
+			return execution.Change{}, execution.Refusal, errors.New("it is not a child of " + e.ExecutionID)
 		}
 		return execution.Cancel(stands, by, now)
 	}
@@ -289,5 +289,5 @@ func (o *Orchestrator) cancelPart(ctx context.Context, e execution.Execution, id
 			return err
 		}
 	}
-	return fmt.Errorf("cancel %s: lost %d races: %w", id, maxRaces, message.ErrTransient)
+	return fmt.Errorf("cancel %s: gave up after %d write conflicts: %w", id, maxRaces, message.ErrTransient)
 }

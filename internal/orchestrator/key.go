@@ -23,7 +23,7 @@ func idempotencyKey(r *http.Request) (string, error) {
 	case len(keys) == 0:
 		return "", nil
 	case len(keys) > 1:
-		return "", problem{InvalidRequest, "there are several Idempotency-Keys: send one"}
+		return "", problem{InvalidRequest, "the request has several Idempotency-Key headers: send one"}
 	case keys[0] == "" || len(keys[0]) > maxKey:
 		return "", problem{InvalidRequest, fmt.Sprintf("the Idempotency-Key has %d characters: use 1 to %d", len(keys[0]), maxKey)}
 	}

@@ -174,12 +174,12 @@ func filterOf(r *http.Request) (execution.Filter, error) {
 	query := r.URL.Query()
 	var f execution.Filter
 	if len(query["status"]) > maxFilters || len(query["type"]) > maxFilters {
-		return f, problem{InvalidRequest, fmt.Sprintf("there are more than %d of status or type", maxFilters)}
+		return f, problem{InvalidRequest, fmt.Sprintf("too many filters: give at most %d values each for status and type", maxFilters)}
 	}
 	for _, s := range query["status"] {
 		status := execution.Status(s)
 		if !slices.Contains(execution.Statuses(), status) {
-			return f, problem{InvalidRequest, fmt.Sprintf("no execution has the status %+q: give RUNNING, COMPLETED, FAILED or CANCELLED", s)}
+			return f, problem{InvalidRequest, fmt.Sprintf("unknown status %+q: use RUNNING, COMPLETED, FAILED or CANCELLED", s)}
 		}
 		f.Statuses = append(f.Statuses, status)
 	}
@@ -199,7 +199,7 @@ func textOf(r *http.Request) (string, error) {
 		return "", nil
 	}
 	if len(values) > 1 || len(values[0]) > maxText || !utf8.ValidString(values[0]) {
-		return "", problem{InvalidRequest, fmt.Sprintf("q must be one UTF-8 text of at most %d bytes", maxText)}
+		return "", problem{InvalidRequest, fmt.Sprintf("q must be one UTF-8 string of at most %d bytes", maxText)}
 	}
 	return values[0], nil
 }
@@ -230,10 +230,10 @@ func continuationOf(r *http.Request, f execution.Filter, text string) (continuat
 		err = json.Unmarshal(plain, &c, json.RejectUnknownMembers(true))
 	}
 	if err != nil || len(values) > 1 || len(values[0]) > maxAfter || c.Older.CreatedAt.IsZero() == c.Below.IsZero() || c.Below.IsZero() && c.Query != "" {
-		return c, problem{InvalidRequest, "after is not what an earlier page gave as its next: follow that link as it is"}
+		return c, problem{InvalidRequest, "after is not a valid continuation token: follow the previous page's next link unchanged"}
 	}
 	if c.Asked != digestOf(f, text) {
-		return c, problem{InvalidRequest, "after belongs to a list with other filters: follow the link of a page as it is"}
+		return c, problem{InvalidRequest, "after was issued for different filters: follow the previous page's next link unchanged"}
 	}
 	return c, nil
 }

@@ -164,10 +164,10 @@ func TestAListIsAskedForExactly(t *testing.T) {
 			t.Fatal(err)
 		}
 		for query, want := range map[string]string{
-			"status=DONE": "no execution has the status", "limit=0": "from 1 to 200", "limit=201": "from 1 to 200", "limit=x": "from 1 to 200", "limit=1&limit=2": "one number",
-			"type=a+b": "task type contains", "sort=age": `unknown parameter "sort"`, "status=%zz": "cannot be read", "after=x": "follow that link", "after=e30": "follow that link",
-			"after=" + next.Query().Get("after") + "&status=FAILED": "other filters", strings.Repeat("type=t&", 21): "more than 20",
-			"after=eyJiIjoiMjAyNi0wMS0wMVQwMDowMDowMFoiLCJxIjoibm9uc2Vuc2UiLCJmIjoiMSJ9": "other filters",
+			"status=DONE": "unknown status", "limit=0": "from 1 to 200", "limit=201": "from 1 to 200", "limit=x": "from 1 to 200", "limit=1&limit=2": "one number",
+			"type=a+b": "task type contains", "sort=age": `unknown parameter "sort"`, "status=%zz": "invalid query string", "after=x": "not a valid continuation token", "after=e30": "not a valid continuation token",
+			"after=" + next.Query().Get("after") + "&status=FAILED": "different filters", strings.Repeat("type=t&", 21): "at most 20",
+			"after=eyJiIjoiMjAyNi0wMS0wMVQwMDowMDowMFoiLCJxIjoibm9uc2Vuc2UiLCJmIjoiMSJ9": "different filters",
 		} {
 			w := b.ask(http.MethodGet, "/v1/executions?"+query, "")
 			if p := problemOf(t, w); w.Code != http.StatusBadRequest || !strings.Contains(p.Detail, want) {

@@ -57,7 +57,7 @@ func noticeFor(id string, c execution.Change) execution.Entry {
 // tryNotice publishes a notice now, or leaves it to the relay.
 func (o *Orchestrator) tryNotice(ctx context.Context, e execution.Execution, entry execution.Entry) {
 	if err := o.publishNotice(ctx, e, entry); err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "notification is left to the relay", slog.String("task", e.ExecutionID), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "notification failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
 }
 

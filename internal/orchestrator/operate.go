@@ -94,7 +94,7 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 			return current, false, fmt.Errorf("%s %s: %w", op.name, id, err)
 		}
 	}
-	return current, false, fmt.Errorf("%s %s: lost %d races: %w", op.name, id, maxRaces, message.ErrTransient)
+	return current, false, fmt.Errorf("%s %s: gave up after %d write conflicts: %w", op.name, id, maxRaces, message.ErrTransient)
 }
 
 // change writes a transition that nothing has to be sent for.

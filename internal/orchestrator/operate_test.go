@@ -297,7 +297,7 @@ func TestResolveRefusesWhatDidNotFail(t *testing.T) { // E7
 			t.Fatal(err)
 		}
 		w = b.ask(http.MethodPost, "/v1/executions/82f3/resolve", `{"reason":"x","resultRef":"tray/7"}`)
-		if p := problemOf(t, w); w.Code != http.StatusConflict || !strings.Contains(p.Detail, "want FAILED of run 1") {
+		if p := problemOf(t, w); w.Code != http.StatusConflict || !strings.Contains(p.Detail, "want FAILED in run 1") {
 			t.Errorf("a claim of another run: %d %s", w.Code, w.Body)
 		}
 	})

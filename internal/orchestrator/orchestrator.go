@@ -100,7 +100,7 @@ const (
 func (o *Orchestrator) Handle(ctx context.Context, d message.Delivery) message.Settlement {
 	event, err := message.ParseEvent(d.Body)
 	if err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "not taken", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
 		return message.Reject(message.InvalidMessage, err.Error())
 	}
 	decision, err := o.transition(ctx, event, execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.Ticket())})
@@ -145,7 +145,7 @@ func (o *Orchestrator) transition(ctx context.Context, event message.Event, stan
 				gone = true
 			}
 			if errors.Is(err, message.ErrNotFound) && !gone {
-				return 0, fmt.Errorf("load %s: %w: not there, or not at this replica yet", id, message.ErrTransient)
+				return 0, fmt.Errorf("load %s: %w: the execution does not exist or has not replicated yet", id, message.ErrTransient)
 			}
 			if err != nil {
 				return 0, fmt.Errorf("load %s: %w", id, err)
@@ -164,13 +164,13 @@ func (o *Orchestrator) transition(ctx context.Context, event message.Event, stan
 			return decision, nil
 		}
 		if !lookAgain(err) {
-			return 0, fmt.Errorf("transition of %s: %w", id, err)
+			return 0, fmt.Errorf("update execution %s: %w", id, err)
 		}
 		o.Counters.lookingAgain(ctx, err)
 		gone = errors.Is(err, message.ErrNotFound)
 		stands = execution.Stored{}
 	}
-	return 0, fmt.Errorf("transition of %s: lost %d races: %w", id, maxRaces, message.ErrTransient)
+	return 0, fmt.Errorf("update execution %s: gave up after %d write conflicts: %w", id, maxRaces, message.ErrTransient)
 }
 
 // lookAgain reports whether what stands may explain the error: somebody else

@@ -16,7 +16,7 @@ import (
 func onlyParameters(r *http.Request, known []string) error {
 	given, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return problem{InvalidRequest, "the query cannot be read: " + err.Error()}
+		return problem{InvalidRequest, "invalid query string: " + err.Error()}
 	}
 	for name := range given {
 		if !slices.Contains(known, name) {

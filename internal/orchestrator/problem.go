@@ -133,7 +133,7 @@ func (o *Orchestrator) problemFor(ctx context.Context, path string, err error) p
 	if errors.Is(err, message.ErrUpgradeRequired) {
 		return problem{UpgradeRequired, err.Error()}
 	}
-	o.Log.LogAttrs(ctx, slog.LevelWarn, "request not answered", slog.String("path", path), slog.Any("err", err))
+	o.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))
 	service := "Cosmos DB"
 	if _, ok := errors.AsType[brokerError](err); ok {
 		service = "Service Bus"

@@ -20,7 +20,7 @@ var innocent = []string{message.IdempotencyKeyReused, message.InvalidMessage, me
 
 // errLaterRun: a replica does not know the run yet, or nobody does, as after a restore of
 // the store. Whichever it is, those behind it do not wait, and the next sweep checks it again.
-var errLaterRun = errors.New("it is of a run that has not begun")
+var errLaterRun = errors.New("the dead letter belongs to a run that has not started")
 
 // lookAtDeadLetter takes a dead letter for a hint (E4). One that nobody can read is
 // none of ours, whatever execution it names: that one is looked at as if it were
@@ -56,7 +56,7 @@ func (r *reconciler) lookAtDeadLetter(ctx context.Context, d DeadLetter) error {
 	case task.Run < e.Run:
 		return nil
 	case task.Run > e.Run:
-		return fmt.Errorf("load %s: %w: %d, and not %d", e.ExecutionID, errLaterRun, task.Run, e.Run)
+		return fmt.Errorf("load %s: %w: run %d, but the execution is at run %d", e.ExecutionID, errLaterRun, task.Run, e.Run)
 	}
 	if !isTaskOf(task, stands.Execution.Request, stands.Execution.Digits) {
 		return nil // another payload under its id, which a worker would have refused (C7)
@@ -136,7 +136,7 @@ func (r *reconciler) recover(ctx context.Context, id string) error {
 func (r *reconciler) look(ctx context.Context, stands execution.Stored, deadLetter string) (claim.Found, error) {
 	e := stands.Execution
 	if stands.At.IsZero() {
-		return 0, fmt.Errorf("load %s: %w: the answer has no Date header, without which nothing can be too old: let the gateway's pass", e.ExecutionID, message.ErrRefused)
+		return 0, fmt.Errorf("load %s: %w: the Cosmos DB response has no Date header, which is needed to check notAfter: configure proxies to forward it", e.ExecutionID, message.ErrRefused)
 	}
 	ctx = withTraceparent(ctx, e.TraceParent) // how it ends belongs to its story
 	known := look(e)
@@ -232,6 +232,6 @@ func (r *reconciler) redispatch(ctx context.Context, stands execution.Stored) er
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
 	count(ctx, r.Counters.redispatched)
-	r.Log.LogAttrs(bounded, slog.LevelInfo, "sent again", slog.String("task", e.ExecutionID), slog.Int("run", e.Run), slog.Int("times", next.Count))
+	r.Log.LogAttrs(bounded, slog.LevelInfo, "task resent", slog.String("task", e.ExecutionID), slog.Int("run", e.Run), slog.Int("times", next.Count))
 	return nil
 }

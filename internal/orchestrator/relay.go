@@ -44,7 +44,7 @@ func (o *Orchestrator) Relay(ctx context.Context) error {
 		var round relayRound
 		from = o.drainOutbox(ctx, from, &round)
 		if round.err != nil && ctx.Err() == nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "relay", slog.Int("failed", round.failed), slog.Any("err", round.err))
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "outbox relay failed", slog.Int("failed", round.failed), slog.Any("err", round.err))
 		}
 		if round.failed > 0 {
 			failedAt = time.Now()

@@ -57,7 +57,7 @@ func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.
 	})
 	if e := stored.Execution; written {
 		if err := o.dispatch(withTraceparent(ctx, e.TraceParent), e, entry(e.Run), stored.ETag); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "dispatch is left to the relay", slog.String("task", id), slog.Any("err", err))
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
 		}
 	}
 	return stored, err

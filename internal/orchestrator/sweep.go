@@ -59,7 +59,7 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 				return nil
 			}
 			if err != nil {
-				r.Log.LogAttrs(ctx, slog.LevelWarn, "reconcile", slog.String("part", s.name), slog.Any("err", err))
+				r.Log.LogAttrs(ctx, slog.LevelWarn, "reconciler sweep failed", slog.String("part", s.name), slog.Any("err", err))
 			}
 			if !more {
 				s.due = time.Now().Add(period)
@@ -200,5 +200,5 @@ func (f *sweepFailures) err() error {
 	if f.first == nil {
 		return nil
 	}
-	return fmt.Errorf("%d left for the next sweep; the first is %w", f.count, f.first)
+	return fmt.Errorf("%d left for the next sweep; first error: %w", f.count, f.first)
 }

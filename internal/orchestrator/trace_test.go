@@ -33,7 +33,7 @@ func TestTheReconcilerGoesOnInTheTraceOfTheRequest(t *testing.T) { // E4, E5
 		b.bury(t, "82f3", 1, "MaxDeliveryCountExceeded")
 		time.Sleep(2 * b.ReconcileAge)
 		b.reconcileFor(t, oneRound)
-		for _, line := range []string{"reconciled", "sent again"} {
+		for _, line := range []string{"reconciled", "task resent"} {
 			if lines.of[line] != id {
 				t.Errorf("%q is in the trace %q, want that of the request", line, lines.of[line])
 			}

@@ -157,7 +157,7 @@ func TestExecutionsAreListedFilteredAndFound(t *testing.T) {
 		if w := b.ask(http.MethodGet, "/?q=82f3", nil); w.Code != http.StatusSeeOther || w.Header().Get("Location") != "/executions/82f3" {
 			t.Errorf("an id: %d to %s", w.Code, w.Header().Get("Location"))
 		}
-		if w := b.ask(http.MethodGet, "/?status=DONE", nil); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), `role="alert"`) || !strings.Contains(w.Body.String(), "no execution has the status") {
+		if w := b.ask(http.MethodGet, "/?status=DONE", nil); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), `role="alert"`) || !strings.Contains(w.Body.String(), "unknown status") {
 			t.Errorf("no such state: %d %s", w.Code, w.Body)
 		}
 		if w := b.ask(http.MethodGet, "/", nil, "Accept", "*/*"); !strings.HasPrefix(w.Body.String(), "oneeffect orchestrator") {

@@ -30,7 +30,7 @@ const (
 func (p *Projector) Handle(ctx context.Context, d message.Delivery) message.Settlement {
 	event, err := p.Decode(d)
 	if err != nil {
-		p.Log.LogAttrs(ctx, slog.LevelWarn, "not taken", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
+		p.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
 		return message.Reject(message.InvalidMessage, err.Error())
 	}
 	return p.Apply(ctx, d, event)
@@ -65,7 +65,7 @@ func settlementFor(e receipt.Event, d receipt.Decision, err error, delivery mess
 		s.InVain = delivery.InVain + 1
 		return s
 	case d.Class == receipt.Conflict:
-		return message.Reject(ReceiptConflict, fmt.Sprintf("the event %q is known with other content (version %d, %s); nothing was changed", e.Key, d.Receipt.Version, d.Receipt.Digest))
+		return message.Reject(ReceiptConflict, fmt.Sprintf("the event %q was already recorded with different content (version %d, %s); nothing was changed", e.Key, d.Receipt.Version, d.Receipt.Digest))
 	}
 	return message.Done()
 }

@@ -66,11 +66,11 @@ type Counters struct {
 func NewCounters(meter metric.Meter) (*Counters, error) {
 	var c Counters
 	var errs [3]error
-	c.events, errs[0] = meter.Int64Counter("oneeffect.projector.events", metric.WithDescription("Events by what became of them."), metric.WithUnit("{event}"))
-	c.races, errs[1] = meter.Int64Counter("oneeffect.projector.races", metric.WithDescription("Writes that found their item changed."), metric.WithUnit("{write}"))
+	c.events, errs[0] = meter.Int64Counter("oneeffect.projector.events", metric.WithDescription("Events handled, by outcome."), metric.WithUnit("{event}"))
+	c.races, errs[1] = meter.Int64Counter("oneeffect.projector.races", metric.WithDescription("Writes that conflicted with a concurrent update of the item."), metric.WithUnit("{write}"))
 	c.gaps, errs[2] = meter.Int64Counter("oneeffect.projector.gaps", metric.WithDescription("Versions that were skipped."), metric.WithUnit("{version}"))
 	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("make counters: %w", err)
+		return nil, fmt.Errorf("create counters: %w", err)
 	}
 	return &c, nil
 }

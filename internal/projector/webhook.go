@@ -60,12 +60,12 @@ func (h *Webhooks) hear(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err != nil {
-		problem(w, http.StatusBadRequest, "the body ended early")
+		problem(w, http.StatusBadRequest, "the body is incomplete: send the request again")
 		return
 	}
 	if !signed(h.Secrets[source], r.Header.Get(HeaderTimestamp), r.Header.Get(HeaderSignature), body, time.Now()) {
-		h.Log.LogAttrs(r.Context(), slog.LevelWarn, "webhook not heard", slog.String("source", cut(source)), slog.String("reason", "signature"))
-		problem(w, http.StatusUnauthorized, "no known source signed this body within the last five minutes: sign each attempt anew, with its own time")
+		h.Log.LogAttrs(r.Context(), slog.LevelWarn, "webhook authentication failed", slog.String("source", cut(source)), slog.String("reason", "signature"))
+		problem(w, http.StatusUnauthorized, "unknown source, invalid signature, or timestamp not within five minutes: sign each attempt with the current time")
 		return
 	}
 	change, err := message.ParseChange(body)
@@ -74,7 +74,7 @@ func (h *Webhooks) hear(w http.ResponseWriter, r *http.Request) {
 		event, err = receipt.FromWebhook(source, change)
 	}
 	if err != nil {
-		h.Log.LogAttrs(r.Context(), slog.LevelWarn, "webhook not taken", slog.String("source", source), slog.Any("err", err))
+		h.Log.LogAttrs(r.Context(), slog.LevelWarn, "webhook rejected as invalid", slog.String("source", source), slog.Any("err", err))
 		problem(w, http.StatusBadRequest, err.Error())
 		return
 	}

@@ -42,7 +42,7 @@ const maxRounds = 12
 func (b *Book) Record(ctx context.Context, e Event, d Delivery) (Decision, error) {
 	turn, err := b.turns.take(ctx, e.Entity, e.Version)
 	if err != nil {
-		return Decision{}, fmt.Errorf("record %q: wait for the events before it: %w", e.Key, err)
+		return Decision{}, fmt.Errorf("record %q: wait for earlier events: %w", e.Key, err)
 	}
 	r := &recording{book: b, event: e, delivery: d, w: nonce(), look: d.Again, stands: turn.known}
 	defer func() { turn.pass(r.stands) }() // also if the store panics: others wait for it
@@ -80,7 +80,7 @@ func (r *recording) run(ctx context.Context) (Decision, error) {
 			return Decision{}, fmt.Errorf("record %q: %w", r.event.Key, last)
 		}
 	}
-	return Decision{}, fmt.Errorf("record %q: no decision in %d rounds, %d races lost: %w", r.event.Key, maxRounds, r.races, last)
+	return Decision{}, fmt.Errorf("record %q: gave up after %d attempts and %d write conflicts: %w", r.event.Key, maxRounds, r.races, last)
 }
 
 // round is one try. An error other than a final one is worth another.

@@ -128,7 +128,7 @@ func (r Receipt) check() error {
 	if r.Outcome == OutcomeApplied || r.Outcome == OutcomeStale {
 		return nil
 	}
-	return fmt.Errorf("%w: the receipt of %q says %q, a later version may have written it", message.ErrRefused, r.Key, r.Outcome)
+	return fmt.Errorf("%w: the receipt of %q has unknown outcome %q: a later version may have written it", message.ErrRefused, r.Key, r.Outcome)
 }
 
 // nonce is 64 random bits: enough to tell apart those who write one receipt.

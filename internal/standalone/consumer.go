@@ -215,7 +215,7 @@ func (c *Consumer) reject(ctx context.Context, d message.Delivery, err error) me
 	if !errors.Is(err, errNoHandler) {
 		s.Reason, s.Private = message.InvalidMessage, true // the cause may quote the body
 	}
-	c.Worker.Log.LogAttrs(ctx, slog.LevelWarn, "not taken", slog.String("message", d.MessageID),
+	c.Worker.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID),
 		slog.String("settlement", s.Action.String()), slog.String("reason", s.Reason), slog.String("description", s.Public()))
 	return s
 }

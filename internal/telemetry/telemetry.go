@@ -167,7 +167,7 @@ func checkEndpoint(endpoint string) error {
 	if err == nil && (u.Scheme == "unix" || (u.Scheme == "http" || u.Scheme == "https") && u.Host != "") {
 		return nil
 	}
-	return errors.New("an endpoint is a URL such as http://collector:4318") // err would repeat it
+	return errors.New("the endpoint must be a URL such as http://collector:4318") // err would repeat it
 }
 
 // redacted is an endpoint as a log may show it. Where a password or a token stands in
@@ -193,7 +193,7 @@ func describe(ctx context.Context, o Options) (*resource.Resource, error) {
 	// The environment comes last and therefore wins.
 	who, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithHost(), resource.WithAttributes(attrs...), resource.WithFromEnv())
 	if err != nil {
-		return nil, fmt.Errorf("describe this process from OTEL_RESOURCE_ATTRIBUTES (form: key=value,key=value): %w", err)
+		return nil, fmt.Errorf("parse OTEL_RESOURCE_ATTRIBUTES (form: key=value,key=value): %w", err)
 	}
 	return who, nil
 }

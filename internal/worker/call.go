@@ -87,7 +87,7 @@ func (w *Worker) await(ctx context.Context, j *job, c message.Call, m method) ou
 	case o := <-done:
 		return outcome{Outcome: o}
 	case <-timer.C:
-		w.Log.LogAttrs(ctx, slog.LevelError, "handler does not return", slog.String("task", j.task.ExecutionID), slog.String("type", c.Type), slog.String("step", c.Step),
+		w.Log.LogAttrs(ctx, slog.LevelError, "handler did not return after cancellation", slog.String("task", j.task.ExecutionID), slog.String("type", c.Type), slog.String("step", c.Step),
 			slog.String("remedy", "make the handler return when its context is cancelled, and restart this worker"))
 		return outcome{running: true, Outcome: message.Outcome{
 			Effect: message.EffectUnknown, Retry: true,
@@ -99,7 +99,7 @@ func (w *Worker) await(ctx context.Context, j *job, c message.Call, m method) ou
 // noAnswer is the cause when a call has taken as long as it may.
 type noAnswer time.Duration
 
-func (n noAnswer) Error() string { return fmt.Sprintf("no answer within %v", time.Duration(n)) }
+func (n noAnswer) Error() string { return fmt.Sprintf("no response within %v", time.Duration(n)) }
 
 // guarded calls the handler. One that panics ends its own call and nothing else;
 // what it had done by then is unknown.

@@ -12,7 +12,7 @@ import (
 
 // notTaken reports a message that this worker cannot run.
 func (w *Worker) notTaken(ctx context.Context, level slog.Level, d message.Delivery, s message.Settlement) {
-	w.Log.LogAttrs(ctx, level, "not taken",
+	w.Log.LogAttrs(ctx, level, "message not processed",
 		slog.String("task", d.CorrelationID), slog.String("message", d.MessageID), slog.String("settlement", s.Action.String()),
 		slog.String("reason", s.Reason), slog.String("description", s.Description))
 	w.observeNotTaken(ctx, s)

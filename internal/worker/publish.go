@@ -69,7 +69,7 @@ func settlementFor(v claim.Verdict, err error, left time.Duration, inVain int) m
 	if err != nil && left < 0 {
 		// A store or a topic that refuses for ever must not be asked for ever (W3). What
 		// became of the task stands in the claim, if anywhere, and is not said here (D1).
-		return message.Reject(claim.TooOld, "past notAfter, and still: "+err.Error())
+		return message.Reject(claim.TooOld, "past notAfter; last error: "+err.Error())
 	}
 	if err != nil {
 		// Nothing is known to be wrong with the task: another delivery finds out, and

@@ -147,7 +147,7 @@ func (w *Worker) withdraw(ctx context.Context, lease *claim.Lease) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.SettleTimeout)
 	defer cancel()
 	if err := lease.CallWithdrawn(ctx); err != nil {
-		w.Log.LogAttrs(ctx, slog.LevelWarn, "call not withdrawn yet", slog.String("task", lease.Claim().ID), slog.Any("err", err))
+		w.Log.LogAttrs(ctx, slog.LevelWarn, "could not clear callStarted after a skipped call", slog.String("task", lease.Claim().ID), slog.Any("err", err))
 	}
 }
 

@@ -53,13 +53,13 @@ func NewCounters(meter metric.Meter) (Counters, error) {
 	c := Counters{known: &known{by: map[series][]metric.AddOption{}}}
 	var errs [5]error
 	c.deliveries, errs[0] = meter.Int64Counter("oneeffect.worker.deliveries", metric.WithUnit("{delivery}"),
-		metric.WithDescription("Deliveries by verdict, and by what is to become of their messages."))
+		metric.WithDescription("Message deliveries, by claim result (verdict) and settlement."))
 	c.claims, errs[1] = meter.Int64Counter("oneeffect.worker.claims", metric.WithUnit("{claim}"),
-		metric.WithDescription("Claims asked for, by outcome; and writes that were fenced."))
+		metric.WithDescription("Claim requests and fenced writes, by outcome."))
 	c.renewals, errs[2] = meter.Int64Counter("oneeffect.worker.lease_renewals", metric.WithUnit("{renewal}"),
-		metric.WithDescription("Renewals of leases: renewed, or failed."))
+		metric.WithDescription("Lease renewals, by outcome: renewed or failed."))
 	c.unknown, errs[3] = meter.Int64Counter("oneeffect.worker.unknown_outcomes", metric.WithUnit("{call}"),
-		metric.WithDescription("Calls after which nobody knows whether they had an effect."))
+		metric.WithDescription("Downstream calls with an unknown outcome."))
 	c.panics, errs[4] = meter.Int64Counter("oneeffect.worker.panics", metric.WithUnit("{panic}"),
 		metric.WithDescription("Handlers that panicked."))
 	return c, errors.Join(errs[:]...)

@@ -109,7 +109,7 @@ func TestAMessageThatIsNotTakenIsToldLikeOthers(t *testing.T) {
 		if settlement.AsString() != "dead-letter" || reason.AsString() != message.InvalidMessage {
 			t.Errorf("the span says %s of it, %s", settlement.AsString(), reason.AsString())
 		}
-		if want := `msg="not taken" task=82f3 message=m1 settlement=dead-letter reason=` + message.InvalidMessage; !strings.Contains(log.String(), want) {
+		if want := `msg="message not processed" task=82f3 message=m1 settlement=dead-letter reason=` + message.InvalidMessage; !strings.Contains(log.String(), want) {
 			t.Errorf("logged %s, want %s in it", log.String(), want)
 		}
 		wantCounted(t, reader, map[string]int64{`oneeffect.worker.deliveries oneeffect.settlement=dead-letter,oneeffect.verdict=not taken`: 1})

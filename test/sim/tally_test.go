@@ -82,7 +82,7 @@ func (s said) verdict() (v string) {
 	switch s.record.Message {
 	case "reconciled":
 		role = "reconciler"
-	case "sent again":
+	case "task resent":
 		return "reconciler: sent again"
 	case "handled":
 	default:

@@ -159,7 +159,7 @@ func (c *Config) Horizon() horizon.Settings {
 			Process: horizon.Process{
 				StoreTimeout:  horizon.Is("-store-timeout", c.StoreLimit),
 				SettleTimeout: horizon.Is("-settle-timeout", c.SettleTimeout),
-				LockRenewal:   horizon.Constant("the renewal of locks", c.lock()/3),
+				LockRenewal:   horizon.Constant("the lock renewal interval", c.lock()/3),
 				Grace:         horizon.Is("-grace", c.Grace),
 			},
 			SendTimeout: horizon.Is("-send-timeout", c.SendTimeout),
@@ -170,7 +170,7 @@ func (c *Config) Horizon() horizon.Settings {
 			Reconciler:      horizon.Constant("the reconciler", true),
 			ReconcileAge:    horizon.Is("-reconcile-age", c.ReconcileAge),
 			ReconcilePeriod: horizon.Is("-reconcile-period", c.ReconcilePeriod),
-			ReconcileBudget: horizon.Constant("a round of the reconciler", orchestrator.ReconcileBudget),
+			ReconcileBudget: horizon.Constant("the reconciler round timeout", orchestrator.ReconcileBudget),
 			FirstRedispatch: horizon.Is("-reconcile-age", c.ReconcileAge),
 
 			UnknownReplayAge: horizon.Is("-replay-settle", c.ReplaySettle),
@@ -180,9 +180,9 @@ func (c *Config) Horizon() horizon.Settings {
 			ChallengerMargin: horizon.Is("-challenger-margin", c.ChallengerMargin),
 			Keep:             horizon.Is("-keep", c.Keep),
 		},
-		Store:           horizon.Store{Skew: horizon.Constant("the skew of the store's clocks", c.StoreSkew())},
-		TaskLife:        horizon.Constant("the life of a task", execution.NotAfterAfter),
-		ExecutionID:     horizon.Constant("an execution's id", message.MaxExecutionID),
-		MessageIDSuffix: horizon.Constant("what a copy's MessageID has behind it", suffix),
+		Store:           horizon.Store{Skew: horizon.Constant("Cosmos DB clock skew", c.StoreSkew())},
+		TaskLife:        horizon.Constant("the task lifetime", execution.NotAfterAfter),
+		ExecutionID:     horizon.Constant("the execution id length", message.MaxExecutionID),
+		MessageIDSuffix: horizon.Constant("the retry MessageID suffix length", suffix),
 	}
 }

@@ -105,5 +105,5 @@ var shelfPage = template.Must(template.New("shelf").Parse(`<!doctype html>
 <style>:root{color-scheme:light dark}body{font:16px/1.5 system-ui,sans-serif;margin:1.5em auto;max-width:50em;padding:0 1em}</style></head>
 <body><main><p><a href="/">Executions</a></p><h1>Evidence</h1>
 {{if .}}<ul>{{range .}}<li><a href="{{.Name}}/">{{.Name}}</a>, {{.At.Format "2006-01-02 15:04:05"}}</li>{{end}}</ul>
-{{else}}<p>There is none yet: <code>make evidence</code> and <code>make crash</code> write it.</p>{{end}}</main></body></html>
+{{else}}<p>No evidence runs yet. Create one with <code>make evidence</code> or <code>make crash</code>.</p>{{end}}</main></body></html>
 `))

@@ -90,11 +90,11 @@ func (c *Config) check() error {
 		value int64
 	}{{"slots", int64(c.Slots)}, {"webhook-slots", int64(c.WebhookSlots)}, {"webhook-body", c.WebhookBody}} {
 		if n.value < 1 {
-			errs = append(errs, fmt.Errorf("-%s %d: at least 1", n.flag, n.value))
+			errs = append(errs, fmt.Errorf("-%s %d: must be at least 1", n.flag, n.value))
 		}
 	}
 	if c.WebhookBody > maxWebhookBody {
-		errs = append(errs, fmt.Errorf("-webhook-body %d: at most %d, because a Cosmos DB document is limited to 2 MB", c.WebhookBody, maxWebhookBody))
+		errs = append(errs, fmt.Errorf("-webhook-body %d: must be at most %d, because a Cosmos DB document is limited to 2 MB", c.WebhookBody, maxWebhookBody))
 	}
 	for _, d := range []struct {
 		flag  string
@@ -122,7 +122,7 @@ func (c *Config) horizon() horizon.Settings {
 			Process: horizon.Process{
 				StoreTimeout:  horizon.Is("-store-timeout", c.StoreLimit),
 				SettleTimeout: horizon.Is("-settle-timeout", c.SettleTimeout),
-				LockRenewal:   horizon.Constant("the renewal of locks", c.Lock/3),
+				LockRenewal:   horizon.Constant("the lock renewal interval", c.Lock/3),
 				Grace:         horizon.Is("-grace", c.Grace),
 			},
 			KeepReceipts: horizon.Is("-keep-receipts", c.KeepReceipts),
@@ -154,7 +154,7 @@ func Secrets(env process.Environment) (map[string][][]byte, error) {
 		}
 		source := strings.ReplaceAll(strings.ToLower(name), "_", "-")
 		if !sourceName.MatchString(source) || len(source) > 64 {
-			errs = append(errs, fmt.Errorf("%s names no source: after %s come 1 to 64 capitals, digits and single _", variable, secretVariable))
+			errs = append(errs, fmt.Errorf("%s has an invalid source name: follow %s with 1 to 64 uppercase letters, digits and single underscores", variable, secretVariable))
 			continue
 		}
 		var all [][]byte

@@ -66,9 +66,9 @@ func TestSecretsNameTheirSourceAndAreNeverSaid(t *testing.T) {
 		t.Errorf("sources: %d, secrets of billing-eu: %d", len(s.Secrets), len(s.Secrets["billing-eu"]))
 	}
 	for variable, want := range map[string]string{
-		"WEBHOOK_SECRET_=" + good:               "WEBHOOK_SECRET_ names no source",
-		"WEBHOOK_SECRET_A__B=" + good:           "WEBHOOK_SECRET_A__B names no source",
-		"WEBHOOK_SECRET_A.B=" + good:            "WEBHOOK_SECRET_A.B names no source",
+		"WEBHOOK_SECRET_=" + good:               "WEBHOOK_SECRET_ has an invalid source name",
+		"WEBHOOK_SECRET_A__B=" + good:           "WEBHOOK_SECRET_A__B has an invalid source name",
+		"WEBHOOK_SECRET_A.B=" + good:            "WEBHOOK_SECRET_A.B has an invalid source name",
 		"WEBHOOK_SECRET_A=hunter2":              "a secret of 7 bytes: give at least 16",
 		"WEBHOOK_SECRET_A=" + good + " hunter2": "a secret of 7 bytes",
 	} {

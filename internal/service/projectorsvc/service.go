@@ -113,7 +113,7 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 	log := s.deps.Log
 	_, unchecked := horizon.Check(s.cfg.horizon())
 	horizon.Log(ctx, log, unchecked)
-	log.LogAttrs(ctx, slog.LevelInfo, "sources of webhooks", slog.Any("sources", slices.Sorted(maps.Keys(s.cfg.Secrets))))
+	log.LogAttrs(ctx, slog.LevelInfo, "webhook sources", slog.Any("sources", slices.Sorted(maps.Keys(s.cfg.Secrets))))
 
 	group, ctx := errgroup.WithContext(ctx)
 	context.AfterFunc(ctx, s.unready)
@@ -123,7 +123,7 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 	group.Go(func() error { return s.cfg.Profile(ctx, log) })
 	group.Go(func() error {
 		if err := s.Ready(ctx); err != nil {
-			log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
+			log.LogAttrs(ctx, slog.LevelWarn, "Cosmos DB is not reachable yet", slog.Any("err", err))
 		}
 		return s.receiver.Run(ctx, s.projector.Handle)
 	})

@@ -217,7 +217,7 @@ func (s *Service) start(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
+		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "Cosmos DB is not reachable yet", slog.Any("err", err))
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func (s *Service) awaitContainers(ctx context.Context) error {
 		if err == nil || errors.Is(err, cosmos.ErrDiffers) {
 			return err
 		}
-		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "store not reached yet", slog.Any("err", err))
+		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "Cosmos DB is not reachable yet", slog.Any("err", err))
 		_ = message.Pause(ctx, 10*time.Second) // the loop checks ctx
 	}
 	return nil
