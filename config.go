@@ -42,7 +42,7 @@ type Config struct {
 	Format       string // -format: one of the Format constants; default FormatTask
 	Topic        string // -topic
 	Subscription string // -subscription
-	RetryQueue   string // -retry-queue: takes a subscription's retries and replays
+	RetryQueue   string // -retry-queue: receives a subscription's retries and replays
 	Type         string // -type: the handler for every message; default: by message type
 	Consumer     string // -consumer: scope of the keys; default: the source's path
 	Key          string // -key: jq expression; default: the format's message id

@@ -110,7 +110,7 @@ type Call struct {
 	Excerpt string `json:"excerpt,omitzero"`
 }
 
-// Eligibility says whether a failed task can be replayed.
+// Eligibility reports whether a failed task can be replayed.
 type Eligibility struct {
 	Verdict       string    `json:"verdict,omitzero"`
 	Why           string    `json:"why,omitzero"`

@@ -35,7 +35,7 @@ type tree struct {
 }
 
 var (
-	numbered = regexp.MustCompile(`(?m)^\t([A-Z][0-9]{1,2}) {2,}(\S.*(?:\n\t {4,}\S.*)*)`)
+	numbered = regexp.MustCompile(`(?m)^\t([A-Z][0-9]{1,2}) +(\S.*(?:\n\t {4,}\S.*)*)`)
 	number   = regexp.MustCompile(`\b[A-Z][0-9]{1,2}\b`)
 )
 

@@ -24,7 +24,7 @@ type Result struct {
 	Status  string
 	Ref     string          // the result's reference
 	Value   json.RawMessage // the handler's result
-	Warning string          // a defect of the result
+	Warning string          // a problem with the result, such as a failure to encode it
 	Reason  string          // why it failed, such as "DownstreamRejected" or "OutcomeUnknown"
 	Error   string          // the description of the failure
 	Effect  string          // "applied", "none", "partial" or "unknown"

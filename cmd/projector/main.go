@@ -1,5 +1,5 @@
-// Command projector applies messages about stock, and webhooks, to what they are
-// about: each once.
+// Command projector applies stock events and webhooks to items in Cosmos DB, once per
+// event.
 package main
 
 import (

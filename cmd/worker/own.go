@@ -5,7 +5,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// own are the handlers that are written in Go; README.md has a complete one. The
-// file of handlers says which of them a worker uses (go: true), and declares what is
-// only an HTTP call.
+// own returns the Go handlers compiled into this command. Enable each one with "go:
+// true" in handlers.yaml. To write a worker with the oneeffect package instead, see
+// docs/go-handlers.md.
 func own(process.Environment) []message.Handler { return nil }

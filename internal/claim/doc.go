@@ -18,10 +18,10 @@
 //	C4   Only the newest holder can complete, fail, renew or release. An earlier
 //	     holder's write fails with ErrFenced.
 //	C5   A holder stops trusting its lease before another worker may take over. It
-//	     trusts the lease less a margin, counted from before the request was sent, by
+//	     trusts the lease minus a margin, counted from before the request was sent, by
 //	     the larger of monotonic and wall time. Its context is then cancelled with ErrLost.
 //	C6   No worker's clock is compared with another's or with a server's. A lease has
-//	     expired when the Date of a response less the _ts of its document exceeds
+//	     expired when the Date of a response minus the _ts of its document exceeds
 //	     lease and margin.
 //	C7   The same key with another payload is rejected on every path that reads an
 //	     existing claim.

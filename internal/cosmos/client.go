@@ -1,38 +1,37 @@
-// Package cosmos is the adapter to Azure Cosmos DB. Nothing else in the product
-// knows the SDK, and nothing of it leaves this package but credentials.
+// Package cosmos is the adapter to Azure Cosmos DB. It hides the SDK from the services
+// and exposes no SDK type except credentials.
 //
 //	claim.Store     ──ClaimStore──▶     container "claims"
 //	execution.Store ──ExecutionStore──▶ container "executions"
 //	receipt.Store   ──ReceiptStore──▶   containers "inventory", "webhooks"
 //
-//	K1  An error says what is known. A write any attempt of which may have reached
-//	    the service without a definite answer is message.ErrUnknown, whatever came
-//	    after it; a write that was refused, or never left this host, is not.
-//	K2  A write whose answer was lost is not sent again, neither here nor by the
-//	    SDK. Whoever sent it reads back and decides.
-//	K3  Every operation ends within Options.Timeout, its retries included, and so
-//	    does the discovery of the account that the first one waits for.
-//	K4  The age of a record is Date less _ts of one answer. An answer without a
-//	    Date has no age, and is refused.
-//	K5  A conversation about one key reads at least what it has seen: it passes on
-//	    the session token of the last answer, refusals included. The SDK keeps none.
-//	    About an execution, or an entity with receipts, a process has one
-//	    conversation; it remembers the newest 1,024 of each kind.
-//	K6  What the store adds to a document (_rid, _ts, …) is not handed on and not
-//	    sent back. Members of later versions are.
-//	K7  A process may start before its database. Until the account has answered
-//	    once, every failed discovery is forgotten, and the next operation discovers
-//	    anew.
-//	K8  An operation is a span by the conventions of now, if the caller's provider makes
-//	    one, and is measured with the request units of all its attempts, also where its
-//	    trace is not sampled.
+//	K1  A write returns message.ErrUnknown if any attempt may have reached Cosmos DB
+//	    without a definite response, regardless of later attempts. A write that was
+//	    rejected or never sent does not.
+//	K2  Neither this package nor the SDK resends a write whose response was lost. The
+//	    caller reads the item back and decides.
+//	K3  Every operation, including its retries, finishes within Options.Timeout. So does
+//	    the account discovery that the first operation waits for.
+//	K4  An item's age is the Date header minus _ts, both from the same response. Without
+//	    a Date header there is no age, and the response is rejected.
+//	K5  Reads in a session on one key are monotonic: each request carries the session
+//	    token of the last response, including error responses. The SDK stores no tokens.
+//	    A process has one session per execution and per entity with receipts, and retains
+//	    the newest 1,024 of each kind.
+//	K6  System properties (_rid, _ts, …) are neither returned to callers nor written
+//	    back. Fields added by later versions are preserved.
+//	K7  A process may start before Cosmos DB is available. Until the account has
+//	    responded once, a failed discovery is not cached, and the next operation retries
+//	    it.
+//	K8  Each operation has a span that follows the current semantic conventions, if the
+//	    caller's provider creates one. Its metrics include the request units of all
+//	    attempts, even if the trace is not sampled.
 //
-// About K7: the SDK asks for the account document (GET /) before its first
-// request, for up to a minute and whatever the caller's context says, and answers
-// every request of the next five minutes with the error of a discovery that
-// failed. So the discovery is bounded here, and a client whose discovery failed is
-// thrown away. What remains: the first operation of a process does not heed its
-// caller's cancellation before Options.Timeout.
+// K7 works around the SDK, which reads the account document (GET /) before its first
+// request. That read can take a minute and ignores the caller's context. If it fails,
+// the SDK returns the same error for five minutes. This package therefore applies a
+// timeout to discovery and discards a client whose discovery failed. The first
+// operation of a process still ignores cancellation until Options.Timeout.
 package cosmos
 
 import (

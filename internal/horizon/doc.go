@@ -1,18 +1,16 @@
-// Package horizon holds the relations between durations, counts and sizes that
-// "one effect" rests on. Each part of the system may be right by itself, and a
-// wrong pair of settings still makes a second effect: a claim that is forgotten
-// while a message of it lives, a key that the downstream forgets between two calls.
+// Package horizon validates the constraints between configured durations, counts and
+// sizes. Two settings that are each valid can together cause a duplicate effect: a
+// claim may expire before its message, or an idempotency key between two calls.
 //
-// The relations are a table, H1 to H28. A row says what must hold, and what goes
-// wrong otherwise; what is checked, what an operator reads and what stands in
-// docs/configuration.md are all made of the same row.
+// The constraints are a table, H1 to H28. Each row states a rule and the consequence of
+// violating it. The check, its error message and docs/configuration.md are generated
+// from the same row.
 //
-//	R1  Check finds every relation that does not hold, at once, and says of each
-//	    the numbers on both sides and which settings to change, by the names that
-//	    their owner gave them.
-//	R2  A relation of which one side is not known is reported as not checked, and
-//	    never passes for one that holds.
-//	R3  Nothing here looks anything up: what is checked is what the caller says.
-//	    So one table serves a process that starts, a deployment that is planned,
-//	    and entities that are read from a namespace.
+//	R1  Check reports all violated constraints at once. For each, it gives the values on
+//	    both sides and the settings to change, under the names that the caller supplied.
+//	R2  A constraint with an unknown value is reported as not checked, never as
+//	    satisfied.
+//	R3  The package checks only the values that the caller supplies and looks nothing up.
+//	    The same table therefore validates a starting process, a planned deployment and
+//	    the entities of a live namespace.
 package horizon

@@ -1,38 +1,39 @@
-// Package orchestrator takes requests, dispatches them as tasks, and moves each
-// execution to its end when the task's event arrives.
+// Package orchestrator accepts requests, dispatches them as tasks, and finishes each
+// execution when its task's event arrives.
 //
-//	request ─▶ execution and outbox entry, one batch ─▶ send ─▶ forget the entry
-//	event   ─▶ transition under the ticket ─▶ settle
-//	dead letter, age, failure ─▶ read the claim ─▶ transition, or send again
+//	request ─▶ execution and outbox entry, one batch ─▶ send ─▶ delete the entry
+//	event   ─▶ conditional transition ─▶ settle
+//	dead letter, age, failure ─▶ read the claim ─▶ transition, or resend
 //
-// What happens to an execution is decided in internal/execution (E1 to E3, E7, E8)
-// and what happens to its claim in internal/claim; this package carries it out. A
-// crash at any arrow is repaired: by the relay, which sends what stands in the
-// outbox (E6), by the redelivery of the event, or at last by the reconciler, which
-// reads the claim (E4, E5). Any number of processes do all of this at once.
+// This package applies the decisions of internal/execution (E1 to E3, E7, E8) and
+// internal/claim. A crash at any step is repaired by the relay, which sends pending
+// outbox entries (E6), by redelivery of the event, or finally by the reconciler, which
+// reads the claim (E4, E5). Any number of replicas may run concurrently.
 //
-//	E4  No execution stays RUNNING for ever and none is FAILED while its claim is
-//	    COMPLETED. A dead letter, the broker's too, is only a hint to read the claim:
-//	    what has ended ends the execution, what is alive is left, and everything else
-//	    is written FAILED first, in the claim, so that no late copy can run. A dead
-//	    letter of an earlier run, or for a reason that says nothing about the
-//	    execution, changes nothing. Failed executions are looked at too.
-//	E5  The claim of an execution that has been running for ReconcileAge is read: what
-//	    has ended ends it, what is alive is left, a keyless call that began ends it as
-//	    unknown, notAfter ends it as too old; and what nobody works on is sent again,
-//	    with waits that double, counted beside the execution and never in it.
-//	E6  An execution that was created is sent to the queue at least once, whatever
-//	    crashes: execution and outbox entry are one write, and an entry is forgotten
-//	    only once its task is sent.
-//	O1  A request with an Idempotency-Key, or with an executionId of its own, which
-//	    then stands for the key, makes at most one execution: 201 the first
-//	    time, 200 with the same execution afterwards, 422 for another payload.
-//	    The principal is part of the key.
-//	O2  A request is answered 201 only when its execution and its outbox entry stand.
-//	O3  The list's newest page holds every execution that the change feed has shown,
-//	    newest first, and says how old that is; what is older is found by its links.
-//	O4  Looking at a dead letter changes nothing. Its verdict is what a replay would
-//	    come to.
+//	E4  No execution stays RUNNING forever, or FAILED while its claim is COMPLETED. A
+//	    dead letter, including one from the broker, only prompts a read of the claim. A
+//	    finished claim finishes the execution, and an active one is left alone. Any other
+//	    claim is marked FAILED first, so that no late message can run. A dead letter from
+//	    an earlier run, or whose reason does not concern the execution, changes nothing.
+//	    Failed executions are also checked.
+//	E5  The reconciler reads the claim of an execution that has run for ReconcileAge. A
+//	    finished claim finishes the execution, and an active one is left alone.
+//	    Otherwise, the execution fails with an unknown outcome if a non-idempotent call
+//	    was started, or as too old after notAfter. A task that no worker is running is
+//	    resent at doubling intervals. Resends are counted in a separate item, never in
+//	    the execution.
+//	E6  The task of every created execution is sent at least once, despite any crash. The
+//	    execution and its outbox entry are written atomically, and the entry is deleted
+//	    only after the task is sent.
+//	O1  A request with an Idempotency-Key, or an executionId that serves as the key,
+//	    creates at most one execution. The response is 201 the first time, 200 with the
+//	    same execution afterwards, and 422 for a different payload. The principal is part
+//	    of the key.
+//	O2  The API returns 201 only after the execution and its outbox entry are stored.
+//	O3  The newest page of the list has every execution seen on the change feed, newest
+//	    first, and reports the age of that data. Its links lead to older executions.
+//	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
+//	    replay.
 //	O5  With notifications on, every final state is published at least once: it is
 //	    written in one batch with an outbox entry.
 //	O6  A bulk replay runs only executions whose verdict is safe.

@@ -1,20 +1,19 @@
-// Package preflight asks a broker and a store whether they keep the rules that
-// this product relies on, before the first message does.
+// Package preflight checks that Service Bus and Cosmos DB behave as oneeffect requires,
+// before any message is processed.
 //
-//	probe ──own items, own queue──▶ endpoint ──▶ verdict: what was sent, expected and seen
+//	probe ──own items, own queue──▶ endpoint ──▶ result: sent, expected, observed
 //
-// An endpoint that breaks one of them (an emulator, a proxy, an account that is set up
-// otherwise) makes everything that is shown on it worthless: evidence that was taken
-// there is invalid.
+// An emulator, a proxy or a misconfigured account may fail a check. Evidence collected
+// on such an endpoint is invalid.
 //
-//	F1  A verdict says what was seen. What could not be asked does not hold, and says
-//	    why: nothing is taken for granted, and no probe is left out in silence.
-//	F2  A probe touches nothing but what it made: items under keys of its own, which
-//	    expire by themselves, and a queue of its own. A queue that is given instead
-//	    must be none of the product's, and empty.
-//	F3  What a probe made it removes, also when it is interrupted.
-//	F4  Every probe has a bound.
+//	F1  Each result reports what was observed. A check that could not run does not pass,
+//	    and reports why. No probe is skipped silently.
+//	F2  A probe touches only what it created: items with their own keys and a TTL, and
+//	    its own queue. A queue supplied instead must be empty and must not be one of
+//	    oneeffect's.
+//	F3  A probe deletes what it created, even if it is interrupted.
+//	F4  Every probe has a timeout.
 //
-// The probes use the SDKs as they are. The product's adapters would repair or
-// translate what is to be seen.
+// The probes call the SDKs directly, because the adapters would mask the behaviour
+// under test.
 package preflight

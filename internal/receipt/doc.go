@@ -1,45 +1,44 @@
-// Package receipt decides whether an event has been applied: a receipt for each
-// event, written together with what the event does, and a version rule for those
-// that come out of order.
+// Package receipt decides whether an event has been applied. Each event has a receipt
+// that is written atomically with its effect, and versions detect events that arrive
+// out of order.
 //
 //	           ┌─ receipt "applied" and the new item, one batch ─▶ RECEIPT_COMMITTED_EFFECT_APPLIED
 //	event ─────┼─ receipt "stale" alone ─────────────────────────▶ STALE_EVENT_REJECTED
-//	           └─ nothing: a receipt of this key stands already ─▶ DUPLICATE_SUPPRESSED, RECEIPT_CONFLICT
+//	           └─ nothing: a receipt of this key already exists ─▶ DUPLICATE_SUPPRESSED, RECEIPT_CONFLICT
 //
-// One entity has one item, and its receipts beside it, in a store that writes two
-// documents of one partition together or neither. The decisions are pure (Decide,
-// Recognise); Book carries them out.
+// An entity's item and receipts share a partition, so they can be written in one
+// transaction. Decide and Recognise are pure decisions; Book carries them out.
 //
-//	R1  An event has one receipt, under its key. A receipt says "applied" or "stale"
-//	    and never changes.
-//	R2  An item is written only in one batch with a receipt that says "applied": both
-//	    stand, or neither. Nothing in this package can write one without the other.
-//	R3  The version of an item rises strictly. An event with another key and a
-//	    version that is not greater than the item's is stale: it gets its receipt and
-//	    changes nothing. An equal version is not greater.
-//	R4  An event is known by its key alone. However often it comes, and under
-//	    whatever transport id, it is applied once.
-//	R5  The same key with other content is a conflict, on every path that sees a
-//	    receipt. Nothing is written.
-//	R6  After an answer that was lost, the receipt is read back, and only the nonce
-//	    in it proves who wrote it. While nothing can be read, nothing is said.
-//	R7  A lagging replica delays and does not mislead: what it hides is found by the
-//	    write that it provokes, and "stale" stays true because versions only rise.
-//	R8  An event's effect decides whether it may create an item. The receipt records
-//	    skipped versions as a gap.
-//	R9  One recording makes a bounded number of rounds. In one process, the events of
-//	    one entity take turns, the lowest version first, so that only processes race
-//	    for it.
-//	R10 An event without a version is never stale, and its receipt never expires.
-//	R11 An effect's rejection is final only if it was decided from the current item and
-//	    the event has no receipt. It writes nothing.
+//	R1   An event has one receipt, stored under its key. The receipt is "applied" or
+//	     "stale" and never changes.
+//	R2   An item is written only in an atomic batch with an "applied" receipt. This
+//	     package cannot write one without the other.
+//	R3   An item's version strictly increases. An event with a new key and a version less
+//	     than or equal to the item's is stale: it gets a receipt and changes nothing.
+//	R4   An event is identified only by its key. It is applied once, regardless of how
+//	     often or under which transport id it is delivered.
+//	R5   The same key with different content is a conflict on every path that reads a
+//	     receipt. Nothing is written.
+//	R6   After a lost response, the receipt is read back, and only its nonce proves which
+//	     writer stored it. No outcome is reported until the read succeeds.
+//	R7   A lagging replica can delay a decision but cannot make it wrong. The write that
+//	     follows a stale read detects it, and a stale event stays stale because versions
+//	     only increase.
+//	R8   An event's effect decides whether it may create an item. The receipt records
+//	     skipped versions as a gap.
+//	R9   Recording an event takes a limited number of attempts. Within a process, an
+//	     entity's events are serialised, lowest version first, so conflicts occur only
+//	     between processes.
+//	R10  An event without a version is never stale, and its receipt never expires.
+//	R11  An effect's rejection is final only if it was decided from the current item and
+//	     the event has no receipt. It writes nothing.
 //
-// What this does not give:
+// The package does not provide:
 //
-//   - Order. A versioned event that arrives late is not applied. If it is a difference,
-//     the state stays wrong by it until an event replaces the state.
+//   - Order. A versioned event that arrives late is not applied. If it is a delta,
+//     the state stays wrong until an event replaces it.
 //   - Unlimited history. The receipts of versioned events expire. A later duplicate
 //     changes nothing, but is reported as STALE_EVENT_REJECTED.
-//   - More than this one effect. What other systems do with what they read here is
-//     theirs to make idempotent.
+//   - Idempotency elsewhere. Systems that read the state must deduplicate
+//     their own effects.
 package receipt
