@@ -46,7 +46,7 @@ func compile(source string, strict bool) (*Expr, error) {
 	if strings.TrimSpace(source) == "" {
 		return nil, errors.New("invalid jq expression: it is empty")
 	}
-	query, err := gojq.Parse(source)
+	query, err := parse(source)
 	if err == nil {
 		err = checkPure(query)
 	}

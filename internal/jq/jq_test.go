@@ -65,3 +65,27 @@ func TestDecode_RejectsTrailingData(t *testing.T) {
 		}
 	}
 }
+
+func TestCompile_NamesLookalikeCharacters(t *testing.T) {
+	for source, want := range map[string]string{
+		".a\u00a0== 1":           "character 3 is a non-breaking space (U+00A0): replace it",
+		"\"é\u00a0\"\u202f+ 1":   "character 5 is a non-breaking space (U+202F)",
+		"\"\\(.a\u00a0)\"":       "character 6 is a non-breaking space",
+		".a\u3000":               "character 3 is a Unicode space",
+		".a\u200bb":              "character 3 is invisible (U+200B): delete it",
+		`.a == “b”`:              "character 7 is a curly quote (U+201C)",
+		`.a == "b” or .c == "d"`: "character 9 is a curly quote (U+201D)",
+		`.a == "b”`:              "character 9 is a curly quote",
+		`‘.a’`:                   "character 1 is a curly quote",
+		`.a == 'b'`:              "character 7 is a single quote",
+		`.a – 1`:                 "character 4 is a typographic dash",
+		`"“quoted”" |`:           "unexpected EOF",
+	} {
+		if _, err := Compile(source); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: error %v, want %q", source, err, want)
+		}
+	}
+	if _, err := Compile("\"“a”\u00a0– b\" # it’s text"); err != nil {
+		t.Errorf("in a string or a comment: %v", err)
+	}
+}
