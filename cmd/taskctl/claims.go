@@ -77,12 +77,16 @@ func (a *app) showClaim(s claim.Stored) error {
 		{"owner", plain(c.Owner)},
 		{"age", s.Age.Round(time.Second).String()},
 		{"lease", standing(s)},
-		{"keyed", strconv.FormatBool(c.Keyed)},
-		{"call started", strconv.FormatBool(c.CallStarted)},
+		{"idempotent", strconv.FormatBool(c.Keyed)},
+		{"effect", plain(c.Effect())},
 		{"first call", clock(c.FirstCallAt)},
 		{"starts", strconv.Itoa(c.Starts)},
 	}
-	if !c.NotBefore.IsZero() {
+	// Idempotent calls never set CallStarted, and a recorded result makes it meaningless.
+	if c.Status == claim.InProgress && c.CallStarted {
+		rows = append(rows, []string{"call", "started, with no result recorded yet"})
+	}
+	if !c.NotBefore.IsZero() && c.Status == claim.InProgress {
 		rows = append(rows, []string{"not before", clock(c.NotBefore)})
 	}
 	if c.Result != nil {
@@ -93,7 +97,7 @@ func (a *app) showClaim(s claim.Stored) error {
 	}
 	rows = append(rows, []string{"etag", plain(string(s.ETag))})
 	for _, g := range c.Attempts {
-		rows = append(rows, []string{"grant", plain(fmt.Sprintf("fence %d  %s  %s  %s", g.Fence, clock(g.At), g.Owner, g.End))})
+		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", g.Fence, clock(g.At), g.Owner, g.End))})
 	}
 	return a.print(struct {
 		Claim      claim.Claim `json:"claim"`
