@@ -124,14 +124,19 @@ func (a *app) renderHandler(path *string) *cobra.Command {
 	var s sampleTask
 	c := &cobra.Command{
 		Use: "render TYPE PAYLOAD", Short: "Print the requests for a payload, with secrets masked", Args: cobra.ExactArgs(2),
-		Long: "Print the requests that a handler would send, with secrets masked. Nothing is sent.\nPAYLOAD is JSON, @FILE, or - for standard input.",
+		Long: `Print the requests that a handler would send, with secrets masked. Nothing is sent.
+PAYLOAD is JSON, @FILE, or - for standard input.
+
+Each call is followed by its poll and lookup requests. In a poll URL, FROM-RESPONSE
+stands for a value from the call's response. If the response names another origin, the
+poll goes there, without the call's headers and credentials.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := a.loadSample(c, &s, *path, args[0], args[1]); err != nil {
 				return err
 			}
 			var all []downstream.Rendered
 			for _, request := range s.requests {
-				r, err := request.Render(c.Context(), s.call(request))
+				r, err := request.RenderAll(c.Context(), s.call(request))
 				if err != nil {
 					return failed(fmt.Errorf("%s: %w", *path, err), sampleHint)
 				}
@@ -154,6 +159,18 @@ func (a *app) printRendered(r downstream.Rendered) {
 	if r.Step != "" {
 		fmt.Fprintln(a.stdout, "### step", r.Step)
 	}
+	a.printRequest(r)
+	if r.Poll != nil {
+		fmt.Fprintln(a.stdout, "### poll, if the response starts a long-running operation")
+		a.printRequest(*r.Poll)
+	}
+	if r.Lookup != nil {
+		fmt.Fprintln(a.stdout, "### lookup, if the call would fail with an unknown outcome")
+		a.printRequest(*r.Lookup)
+	}
+}
+
+func (a *app) printRequest(r downstream.Rendered) {
 	fmt.Fprintln(a.stdout, r.Method, r.URL)
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
 		fmt.Fprintf(a.stdout, "%s: %s\n", name, r.Headers[name])

@@ -64,7 +64,7 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 	n = resolve(n)
 	switch kind, rest, _ := strings.Cut(n.Value, ":"); {
 	case n.Kind == yaml.MappingNode:
-		p.load(n, &a)
+		p.load(n, "auth", &a)
 	case n.Kind == yaml.SequenceNode:
 	case n.Value == "" || n.Value == "none" || n.ShortTag() == "!!null":
 		return a

@@ -175,17 +175,11 @@ type read struct {
 // about the effect. Only the call's origin receives its headers and credentials.
 func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*response, message.Outcome) {
 	request, transport := outgoing{method: http.MethodGet, url: r.url, header: baseHeader(h.userAgent)}, h.foreign
-	var headers []header
-	if sameOrigin(r.url, h.origin) {
+	own := sameOrigin(r.url, h.origin)
+	if own {
 		transport = h.pooled
-		for _, declared := range h.declared.headers {
-			forWrite := strings.HasPrefix(declared.name, "Content-") || strings.HasPrefix(declared.name, "If-")
-			if !forWrite && (in != nil || len(declared.value.exprs) == 0) {
-				headers = append(headers, declared)
-			}
-		}
 	}
-	if err := renderHeaders(ctx, append(headers, r.headers...), in, request.header); err != nil {
+	if err := renderHeaders(ctx, h.declared.readHeaders(r, own, in), in, request.header); err != nil {
 		o := again.outcome(r.name + ": cannot build the request")
 		o.Detail = err.Error()
 		return nil, o
@@ -196,4 +190,16 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 	}
 	defer raw.Body.Close()
 	return readResponse(raw, r.result, true), o
+}
+
+// readHeaders returns the declared headers of a GET. Only the request's own origin
+// receives the request's headers.
+func (d Request) readHeaders(r read, ownOrigin bool, in input) (headers []header) {
+	for _, declared := range d.headers {
+		forWrite := strings.HasPrefix(declared.name, "Content-") || strings.HasPrefix(declared.name, "If-")
+		if ownOrigin && !forWrite && (in != nil || len(declared.value.exprs) == 0) {
+			headers = append(headers, declared)
+		}
+	}
+	return append(headers, r.headers...)
 }

@@ -66,7 +66,7 @@ type requestEntry struct {
 // handler validates one entry. It continues after an error, to find the others.
 func (p *parser) handler(item *yaml.Node) Declared {
 	var e entry
-	p.load(item, &e)
+	p.load(item, "", &e)
 	p.earlier = nil
 	d := Declared{Type: e.Type, Go: e.Go != nil}
 	p.checkType(item, d.Type)

@@ -27,7 +27,7 @@ func ExampleReadHandlers() {
 	fmt.Println(declared[0].Type, declared[0].Requests[0].Keyed, err)
 	// Output:
 	// read handlers: line 3: the variable CRM_URL is not set
-	// line 3: "soon" is not a positive duration such as 20s, 5m, 30d or PT20S
+	// line 3: request.timeout: "soon" is not a positive duration such as 20s, 5m, 30d or PT20S
 	// line 5: idempotency: { honoured: true or false } is missing: it decides whether a call may be retried
 	// letter.print false <nil>
 }

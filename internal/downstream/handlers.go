@@ -142,27 +142,6 @@ func (p *parser) source(s scalar) string {
 	return s.value
 }
 
-// quotedValue matches the start of a value in a YAML error. It may be a secret.
-var quotedValue = regexp.MustCompile("(?s) `.*`")
-
-// load decodes as much of n as is valid.
-func (p *parser) load(n *yaml.Node, into any) {
-	err := n.Load(into, yaml.WithKnownFields())
-	if all, ok := errors.AsType[*yaml.LoadErrors](err); ok {
-		for _, one := range all.Errors {
-			text, _, _ := strings.Cut(quotedValue.ReplaceAllString(one.Message, ""), " in type ")
-			if from, to, _ := strings.Cut(text, " into "); strings.HasPrefix(to, "[]") {
-				text = from + " into a list"
-			} else if strings.ContainsAny(to, ".[{") { // a Go type
-				text = from + " into a mapping such as { name: value }"
-			}
-			p.errorf(one.Mark.Line, "%s%s", text, suggestField(text, into))
-		}
-	} else if err != nil {
-		p.errorf(n.Line, "%v", err)
-	}
-}
-
 // at returns the line of the field at path, or of its nearest parent.
 func at(n *yaml.Node, path ...string) int {
 	for _, name := range path {

@@ -153,8 +153,8 @@ func TestEveryMistakeIsNamedAtOnceWithItsLine(t *testing.T) { // D5
 		`line 4: idempotency.window has no meaning`,
 		`line 5: retry has no meaning`,
 		`line 7: the variable NOWHERE is not set`,
-		`line 7: "5x" is not a positive duration`,
-		`line 7: field colour not found`,
+		`line 7: request.timeout: "5x" is not a positive duration`,
+		`line 7: unknown field colour`,
 		`line 8: form is "round": use bare, quoted or uuid`,
 		`line 8: inProgress is 200`,
 		`line 8: "a b" is not a header name`,
@@ -162,13 +162,13 @@ func TestEveryMistakeIsNamedAtOnceWithItsLine(t *testing.T) { // D5
 		`line 9: auth must be none, env:NAME, file:PATH`,
 		`line 10: "id" is not a JSON pointer`,
 		`line 11: attempts is 0`,
-		`line 11: "5m..2s" is not a range of durations`,
+		`line 11: retry.backoff: "5m..2s" is not a range of durations`,
 		`line 12: ok is declared already, in line 6`,
 		`line 13: "post" is not a method`,
 		`line 13: url is not of the form`,
 		`line 12: idempotency: { honoured: true or false } is missing`,
 		`line 15: "${" is not a variable`,
-		`line 16: cannot construct`,
+		`line 16: idempotency.honoured must be true or false, not text`,
 		`line 17: auth: the variable MISSING is not set`,
 	} {
 		if !strings.Contains(err.Error(), want) {
@@ -199,7 +199,7 @@ func TestWhatIsNoListOfHandlersIsRefused(t *testing.T) {
 		strings.ReplaceAll(one[2:], "\n  ", "\n"):         "line 1: a list is expected",
 		one + "---\n" + strings.Replace(one, "a", "b", 1): "expected single document, found multiple",
 		"- type: [a\n": "did not find expected ',' or ']'",
-		one + "- a\n":  "line 4: cannot construct",
+		one + "- a\n":  "line 4: a handler must be a mapping, not text",
 		filled + "x":   "the file is larger than 1048576 bytes",
 	} {
 		if got, err := ReadHandlers(strings.NewReader(text), env()); err == nil || !strings.Contains(err.Error(), want) {

@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 )
+
+// curlyQuoted matches a value that starts with a curly quote.
+var curlyQuoted = regexp.MustCompile(`(^|: +)[‘’“”„]`)
 
 // syntaxError adds the likely cause to a YAML syntax error. It never quotes the file,
 // which may contain secrets.
@@ -30,6 +34,8 @@ func syntaxError(text string, err error) error {
 			return fmt.Errorf("line %d: remove the Markdown code fence (%w)", n, err)
 		case strings.Contains(line, "\u00a0"):
 			return fmt.Errorf("line %d: replace the non-breaking space with a space (%w)", n, err)
+		case curlyQuoted.MatchString(line):
+			return fmt.Errorf("line %d: replace the curly quotes with straight quotes (%w)", n, err)
 		}
 	}
 	return err

@@ -26,3 +26,31 @@ func TestReadHandlers_DoesNotBlameTheURLForAnUnsetVariable(t *testing.T) {
 		t.Errorf("error = %v, want %q", err, want)
 	}
 }
+
+func TestReadHandlers_ExplainsInvalidValues(t *testing.T) {
+	for text, want := range map[string]string{
+		"auth: { oauth2: { scopes: read } }":             "line 2: auth.oauth2.scopes must be a list, not text (example: scopes: [orders.read, orders.write])",
+		"auth: { oauth2: { scopes: [[a]] } }":            "line 2: auth.oauth2.scopes[0] must be text, not a list (example: scopes: [",
+		"request:\n    headers:\n      - A: b":           "line 4: request.headers must be a mapping, not a list (example: headers: { Accept:",
+		"steps:\n    name: a":                            "line 3: steps must be a list, not a mapping",
+		"steps:\n    - idempotency: true":                "line 3: steps[0].idempotency must be a mapping, not a boolean",
+		"retry: 3":                                       "line 2: retry must be a mapping, not a number (example: retry: { attempts: 8",
+		"retry: { attempts: a into b }":                  "line 2: retry.attempts must be a whole number, not text (example: attempts: 8)",
+		"idempotency: { form: [uuid] }":                  "line 2: idempotency.form must be text, not a list",
+		"idempotency: { scheme: {} }":                    "line 2: idempotency.scheme must be text, not a mapping",
+		"<<: { poll: true }":                             "line 2: poll must be a mapping",
+		"result: &r /id\n- tls: *r":                      "line 2: tls must be a mapping, not text",
+		"result: &r [*r]":                                "line 2: result must be text, not a list",
+		"request: { json: { a: 1 } }":                    "line 2: request.json: text is expected",
+		"request:\n    json: ‘{a: .id}’":                 "line 3: replace the curly quotes",
+		"request:\n    url: “http://h/”":                 "line 3: url starts with a curly quote",
+		"poll: { done: '.body == “ok”' }":                "line 2: invalid jq expression: character 10 is a curly quote",
+		"poll: { done: '\"${V}\"\u00a0== .body' }":       "line 2: invalid jq expression: character 7 is a non-breaking space",
+		"request: { url: 'http://h/{{ .a\u00a0+ 1 }}' }": "line 2: invalid jq expression: character 3 is a non-breaking space",
+	} {
+		_, err := ReadHandlers(strings.NewReader("- type: a\n  "+text), env("V", "a long value"))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: error = %v, want %q", text, err, want)
+		}
+	}
+}

@@ -51,7 +51,7 @@ var problems = map[string]string{
 	idempotent + `request: {url: "http://h", timeout: P1M}`:                                       "not a positive duration",
 	idempotent + `request: {url: "http://h", timeout: -PT1S}`:                                     "not a positive duration",
 	`idempotency: {honoured: false}, request: {url: "http://h", headers: {x-idempotency-key: a}}`: "resend",
-	plainCall + `auth: {basic: "${S}"}`:                                                           "into a mapping",
+	plainCall + `auth: {basic: "${S}"}`:                                                           "auth.basic must be a mapping",
 	plainCall + `auth: "env:${S}"`:                                                                "write env:NAME",
 	plainCall + `auth: "file:absent"`:                                                             "open absent",
 	plainCall + `tls: {ca: "${S}"}`:                                                               "path of a PEM file",

@@ -1,7 +1,9 @@
 package downstream
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -74,7 +76,13 @@ var stepReference = regexp.MustCompile(`\B\.steps\.(\w+)`)
 // compile returns nil after reporting an error.
 func (p *parser) compile(line int, source string, compile func(string) (*jq.Expr, error)) *jq.Expr {
 	e, err := compile(p.substitute(source, escapeJSON))
+	character, mistyped := errors.AsType[jq.CharacterError](err)
 	switch {
+	case mistyped && strings.ContainsRune(source, character.Char):
+		// Count the position in the expression as written, whatever the variables hold.
+		blanked := variable.ReplaceAllStringFunc(source, func(name string) string { return strings.Repeat("x", len(name)) })
+		_, asWritten := compile(blanked)
+		p.errorf(line, "%v, in: %s", cmp.Or(asWritten, err), source)
 	case err != nil && variable.MatchString(source): // the error could quote a variable's value
 		p.errorf(line, `invalid jq expression: %s (a variable that holds text needs quotes: "${NAME}")`, source)
 	case err != nil:
@@ -144,10 +152,15 @@ func evalText(ctx context.Context, e *jq.Expr, in input) (string, error) {
 // withoutSteps returns a copy in which the expressions that need an earlier step are
 // constants.
 func (t *template) withoutSteps() *template {
+	return t.without(func(source string) bool { return strings.Contains(source, "steps") }, "x")
+}
+
+// without returns a copy with a placeholder for each expression that unknown selects.
+func (t *template) without(unknown func(source string) bool, placeholder string) *template {
 	known := &template{literals: []string{t.literals[0]}}
 	for i, e := range t.exprs {
-		if strings.Contains(e.String(), "steps") {
-			known.literals[len(known.exprs)] += "x" + t.literals[i+1]
+		if unknown(e.String()) {
+			known.literals[len(known.exprs)] += placeholder + t.literals[i+1]
 		} else {
 			known.exprs, known.literals = append(known.exprs, e), append(known.literals, t.literals[i+1])
 		}

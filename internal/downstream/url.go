@@ -20,6 +20,10 @@ var (
 func (p *parser) url(line int, s scalar) *template { return p.checkURL(line, p.template(s)) }
 
 func (p *parser) checkURL(line int, t *template) *template {
+	if at := curlyQuoted.FindStringIndex(t.source); at != nil && at[0] == 0 {
+		p.errorf(line, "url starts with a curly quote: use straight quotes")
+		return t
+	}
 	host := completeHost.FindString(t.literals[0])
 	if len(t.exprs) > 0 && host == "" {
 		p.errorf(line, "url must have http(s)://host/ before its first expression: a payload cannot choose the host")
