@@ -97,14 +97,14 @@ func (p *programs) bringTokens(t *testing.T) {
 		next  string
 	}{
 		"no token":            {"", []string{"get", "by-token"}, exitUsage, "sign in: send a bearer token", "next: sign in: set --orchestrator-audience"},
-		"expired":             {i.token(-time.Hour, "api", "read"), []string{"get", "by-token"}, exitUsage, "the token has expired: ask the issuer for a new one", "a token in " + tokenVariable},
+		"expired":             {i.token(-time.Hour, "api", "read"), []string{"get", "by-token"}, exitUsage, "the token has expired: request a new one", "a token in " + tokenVariable},
 		"expired, watched":    {i.token(-time.Hour, "api", "read"), []string{"watch", "by-token"}, exitUsage, "the token has expired", "a token in " + tokenVariable},
 		"for somebody else":   {i.token(time.Hour, "another", "read"), []string{"list"}, exitUsage, "the token is for another audience", "a token in " + tokenVariable},
-		"no token at all":     {"not-a-token", []string{"list"}, exitUsage, "the token is no JWT", "a token in " + tokenVariable},
+		"no token at all":     {"not-a-token", []string{"list"}, exitUsage, "the token is not a JWT", "a token in " + tokenVariable},
 		"may read":            {i.token(time.Hour, "api", "read"), []string{"get", "by-token"}, exitOK, "COMPLETED", ""},
 		"may watch":           {i.token(time.Hour, "api", "read"), []string{"watch", "by-token"}, exitOK, "COMPLETED", ""},
-		"may not submit":      {i.token(time.Hour, "api", "read"), []string{"submit", "customer.create"}, exitFailed, "this takes the role submit", "ask your administrator for the named role"},
-		"may not cancel":      {i.token(time.Hour, "api", "read", "submit"), []string{"cancel", "by-token", "--reason=r"}, exitFailed, "this takes the role operate", "ask your administrator for the named role"},
+		"may not submit":      {i.token(time.Hour, "api", "read"), []string{"submit", "customer.create"}, exitFailed, "this request requires the role submit", "ask your administrator for the named role"},
+		"may not cancel":      {i.token(time.Hour, "api", "read", "submit"), []string{"cancel", "by-token", "--reason=r"}, exitFailed, "this request requires the role operate", "ask your administrator for the named role"},
 		"may not even replay": {i.token(time.Hour, "api", "read"), []string{"dead-letters", "replay", "by-token", "--reason=r"}, exitFailed, "operate", "next: "},
 	} {
 		t.Run(name, func(t *testing.T) {

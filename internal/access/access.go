@@ -130,8 +130,8 @@ func (g *Guard) open(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !loopbackHost(r.Host) {
 			w.Header().Set("Cache-Control", "no-store")
-			g.log(r, orchestrator.Misdirected, "the host is no loopback name")
-			orchestrator.WriteProblem(w, orchestrator.Misdirected, "this API is offered to this machine alone: call it as localhost, 127.0.0.1 or [::1]")
+			g.log(r, orchestrator.Misdirected, "the Host header is not a loopback name")
+			orchestrator.WriteProblem(w, orchestrator.Misdirected, "this API accepts only local requests: call it as localhost, 127.0.0.1 or [::1]")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -156,7 +156,7 @@ func loopbackHost(host string) bool {
 type missing struct{ role orchestrator.Role }
 
 func (m *missing) Error() string {
-	return fmt.Sprintf("this takes the role %s, and the token does not give it", m.role)
+	return fmt.Sprintf("this request requires the role %s, which the token does not have", m.role)
 }
 
 // realm is what every challenge begins with.

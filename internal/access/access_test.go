@@ -84,16 +84,16 @@ func TestATokenThatIsNotGoodIsRefusedAndSaysNothing(t *testing.T) { // A1 A4
 		"for another audience":     {b.rsa.token(t, b.url, map[string]any{"aud": "https://graph.microsoft.com"}), "another audience"},
 		"for no audience":          {b.rsa.token(t, b.url, map[string]any{"aud": nil}), "another audience"},
 		"for part of the audience": {b.rsa.token(t, b.url, map[string]any{"aud": "api"}), "another audience"},
-		"unsigned":                 {unsigned + "." + payload + ".", "that a key of the issuer signed"},
-		"unsigned, with signature": {unsigned + "." + payload + "." + signature, "that a key of the issuer signed"},
-		"signature taken away":     {head + "." + payload + ".", "that a key of the issuer signed"},
-		"claims exchanged":         {head + "." + other + "." + signature, "that a key of the issuer signed"},
+		"unsigned":                 {unsigned + "." + payload + ".", "signed with one of the issuer's keys"},
+		"unsigned, with signature": {unsigned + "." + payload + "." + signature, "signed with one of the issuer's keys"},
+		"signature taken away":     {head + "." + payload + ".", "signed with one of the issuer's keys"},
+		"claims exchanged":         {head + "." + other + "." + signature, "signed with one of the issuer's keys"},
 		"HS256 with the public key": {
-			signed(t, jose.SigningKey{Algorithm: jose.HS256, Key: jose.JSONWebKey{Key: secret, KeyID: "rsa-1"}}, b.url, nil), "that a key of the issuer signed"},
-		"a foreign key, known kid": {foreign.token(t, b.url, nil), "that a key of the issuer signed"},
-		"unknown kid":              {ecKey(t, "ec-2").token(t, b.url, nil), "that a key of the issuer signed"},
-		"no JWT":                   {"c2VjcmV0LXNlY3JldC1zZWNyZXQ", "that a key of the issuer signed"},
-		"five parts":               {good + "." + payload + "." + payload, "that a key of the issuer signed"},
+			signed(t, jose.SigningKey{Algorithm: jose.HS256, Key: jose.JSONWebKey{Key: secret, KeyID: "rsa-1"}}, b.url, nil), "signed with one of the issuer's keys"},
+		"a foreign key, known kid": {foreign.token(t, b.url, nil), "signed with one of the issuer's keys"},
+		"unknown kid":              {ecKey(t, "ec-2").token(t, b.url, nil), "signed with one of the issuer's keys"},
+		"no JWT":                   {"c2VjcmV0LXNlY3JldC1zZWNyZXQ", "signed with one of the issuer's keys"},
+		"five parts":               {good + "." + payload + "." + payload, "signed with one of the issuer's keys"},
 		"nobody's":                 {b.rsa.token(t, b.url, map[string]any{"sub": nil}), "no usable subject"},
 		"of an endless name":       {b.rsa.token(t, b.url, map[string]any{"sub": strings.Repeat("a", 256)}), "no usable subject"},
 		"of a name with NUL":       {b.rsa.token(t, b.url, map[string]any{"sub": "ada\x00key"}), "no usable subject"},
@@ -279,7 +279,7 @@ func TestAnOpenAPIIsCalledByLoopbackNamesOnly(t *testing.T) { // A5
 			(&bench{t: t}).problemOf(w)
 		}
 	}
-	if !strings.Contains(log.String(), "no loopback name") {
+	if !strings.Contains(log.String(), "not a loopback name") {
 		t.Errorf("nothing of it is in the log: %s", log)
 	}
 }

@@ -61,7 +61,7 @@ func newKeys(issuer string, transport http.RoundTripper, log *slog.Logger) *keys
 		client: &http.Client{
 			Transport: bounded{transport},
 			CheckRedirect: func(*http.Request, []*http.Request) error {
-				return errors.New("the issuer sends elsewhere, which is not followed: give its own URL")
+				return errors.New("the issuer responded with a redirect, which is not followed: set -oidc-issuer to the final URL")
 			},
 		},
 		wanted: make(chan struct{}, 1), ended: make(chan struct{}), next: make(chan struct{}),
@@ -199,9 +199,9 @@ func (k *keys) publish(ctx context.Context, set keySet, err error, began time.Ti
 	k.mu.Unlock()
 	switch {
 	case err != nil && first:
-		k.log.LogAttrs(ctx, slog.LevelWarn, "nobody can sign in: the issuer's keys were not read yet", slog.String("issuer", k.issuer), slog.Duration("wait", wait), slog.Any("err", err))
+		k.log.LogAttrs(ctx, slog.LevelWarn, "sign-in is unavailable: cannot fetch the issuer's keys", slog.String("issuer", k.issuer), slog.Duration("wait", wait), slog.Any("err", err))
 	case err != nil:
-		k.log.LogAttrs(ctx, slog.LevelWarn, "the issuer's keys were not read again: those of before are believed for a day", slog.String("issuer", k.issuer), slog.Duration("wait", wait), slog.Any("err", err))
+		k.log.LogAttrs(ctx, slog.LevelWarn, "cannot refresh the issuer's keys: the cached keys stay valid for a day after they were fetched", slog.String("issuer", k.issuer), slog.Duration("wait", wait), slog.Any("err", err))
 	case first || recovered:
 		k.log.LogAttrs(ctx, slog.LevelInfo, "the issuer's keys were read", slog.String("issuer", k.issuer), slog.Int("keys", len(set[""].PublicKeys)))
 	}
@@ -222,7 +222,7 @@ func (k *keys) fetch(ctx context.Context) (keySet, error) {
 		return nil, fmt.Errorf("discover: %w", err)
 	}
 	if !strings.HasPrefix(document.Keys, "https://") {
-		return nil, errors.New("discover: jwks_uri is no https URL, and keys that somebody on the way can change are worth nothing")
+		return nil, errors.New("discover: jwks_uri must be an https URL, so that the keys cannot be altered in transit")
 	}
 	k.mu.Lock()
 	k.endpoint = provider.Endpoint()
@@ -250,10 +250,10 @@ func parseKeys(body []byte) (keySet, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(body, &document); err != nil {
-		return nil, fmt.Errorf("the keys are no JSON Web Key Set: %w", err)
+		return nil, fmt.Errorf("the response is not a JSON Web Key Set: %w", err)
 	}
 	if len(document.Keys) > maxKeys {
-		return nil, fmt.Errorf("the issuer publishes %d keys, %d are read", len(document.Keys), maxKeys)
+		return nil, fmt.Errorf("the issuer publishes %d keys, and the limit is %d", len(document.Keys), maxKeys)
 	}
 	set := keySet{"": {}}
 	for _, text := range document.Keys {
@@ -270,7 +270,7 @@ func parseKeys(body []byte) (keySet, error) {
 		}
 	}
 	if len(set[""].PublicKeys) == 0 {
-		return nil, errors.New("among the issuer's keys is no public RSA or EC key for signatures")
+		return nil, errors.New("the issuer publishes no public RSA or EC signing key")
 	}
 	return set, nil
 }
@@ -313,7 +313,7 @@ func (b bounded) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if response.StatusCode >= 400 {
 		_ = response.Body.Close() // nothing of it is wanted
-		return nil, fmt.Errorf("it answered %d %s", response.StatusCode, http.StatusText(response.StatusCode))
+		return nil, fmt.Errorf("the issuer returned %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	response.Body = http.MaxBytesReader(nil, response.Body, maxDocument)
 	return response, nil

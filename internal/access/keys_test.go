@@ -115,7 +115,7 @@ func TestWhileTheIssuerIsAwayItsKeysAreBelievedForADay(t *testing.T) { // A2 A3
 		if w := b.bring(b.rsa.token(t, b.url, nil)); w.Code != http.StatusOK {
 			t.Errorf("with the issuer back: %d", w.Code)
 		}
-		for _, want := range []string{"believed for a day", "answered 502 Bad Gateway", "the issuer's keys were read"} {
+		for _, want := range []string{"stay valid for a day", "returned 502 Bad Gateway", "the issuer's keys were read"} {
 			if !strings.Contains(b.log.String(), want) {
 				t.Errorf("the log has nothing of %q", want)
 			}
@@ -163,7 +163,7 @@ func TestTheProcessStartsWithoutTheIssuer(t *testing.T) { // A3
 		if w := b.bring(ecKey(t, "ec-2").token(t, b.url, nil)); w.Code != http.StatusServiceUnavailable {
 			t.Errorf("an unknown key when nobody reads any more: %d", w.Code)
 		}
-		if log := b.log.String(); !strings.Contains(log, "nobody can sign in") || !strings.Contains(log, "deadline exceeded") {
+		if log := b.log.String(); !strings.Contains(log, "sign-in is unavailable") || !strings.Contains(log, "deadline exceeded") {
 			t.Errorf("the log does not say that nobody can sign in, or why: %s", log)
 		}
 		b.quiet(token, b.bring(token))
@@ -203,19 +203,19 @@ func TestAnIssuerThatIsNotWhatItShouldBeIsNotBelieved(t *testing.T) { // A1
 		change func(b *bench)
 		cause  string
 	}{
-		"another name":        {func(b *bench) { b.claimed = "https://evil.example" }, "did not match the issuer"},
-		"keys over http":      {func(b *bench) { b.keysAt = "http://issuer.example/keys" }, "no https URL"},
-		"sends elsewhere":     {func(b *bench) { b.answer = http.StatusFound }, "302"},
-		"secrets only":        {func(b *bench) { b.published = []any{secret} }, "no public RSA or EC key"},
-		"no keys":             {func(b *bench) { b.published = nil }, "no public RSA or EC key"},
-		"nonsense for keys":   {func(b *bench) { b.published = []any{"x", 1, map[string]any{"kty": "XYZ"}} }, "no public RSA or EC key"},
-		"too many keys":       {func(b *bench) { b.published = make([]any, maxKeys+1) }, "publishes 65 keys"},
-		"an endless document": {func(b *bench) { b.published = []any{strings.Repeat("x", maxDocument)} }, "too large"},
+		"another name":              {func(b *bench) { b.claimed = "https://evil.example" }, "did not match the issuer"},
+		"keys over http":            {func(b *bench) { b.keysAt = "http://issuer.example/keys" }, "must be an https URL"},
+		"responded with a redirect": {func(b *bench) { b.answer = http.StatusFound }, "302"},
+		"secrets only":              {func(b *bench) { b.published = []any{secret} }, "no public RSA or EC signing key"},
+		"no keys":                   {func(b *bench) { b.published = nil }, "no public RSA or EC signing key"},
+		"nonsense for keys":         {func(b *bench) { b.published = []any{"x", 1, map[string]any{"kty": "XYZ"}} }, "no public RSA or EC signing key"},
+		"too many keys":             {func(b *bench) { b.published = make([]any, maxKeys+1) }, "publishes 65 keys"},
+		"an endless document":       {func(b *bench) { b.published = []any{strings.Repeat("x", maxDocument)} }, "too large"},
 		"keys for secrecy": {func(b *bench) {
 			public := b.rsa.public()
 			public.Use = "enc"
 			b.published = []any{public}
-		}, "no public RSA or EC key"},
+		}, "no public RSA or EC signing key"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -27,12 +27,12 @@ const SecretVariable = "OIDC_CLIENT_SECRET"
 
 // Register defines the flags.
 func (s *Settings) Register(flags *flag.FlagSet) {
-	flags.StringVar(&s.Issuer, "oidc-issuer", "", "URL of the OpenID Connect issuer whose bearer tokens are taken, for example https://login.microsoftonline.com/TENANT/v2.0; needed off loopback, and with it tokens are required on loopback too")
-	flags.StringVar(&s.Audience, "oidc-audience", "", "audience that a token must be for: in Entra ID the application's client id")
-	flags.StringVar(&s.RolesClaim, "oidc-roles-claim", "roles", "claim of the token that lists the caller's roles: read, submit, operate")
-	flags.StringVar(&s.Client, "oidc-client", "", "this application's client id at the issuer, by which browsers sign in to the page; takes -oidc-scope and -page-url, and "+SecretVariable+" in the environment if it has a secret")
-	flags.StringVar(&s.Scope, "oidc-scope", "", "scopes that a browser's token is asked for, for example CLIENT/.default")
-	flags.StringVar(&s.PageURL, "page-url", "", "where browsers find the page, for example https://tasks.example.com; the issuer must know its path /signed-in as a redirect URI")
+	flags.StringVar(&s.Issuer, "oidc-issuer", "", "URL of the OpenID Connect issuer whose bearer tokens are accepted, such as https://login.microsoftonline.com/TENANT/v2.0; required unless -listen is a loopback address; if set, local requests also need a token")
+	flags.StringVar(&s.Audience, "oidc-audience", "", "required token audience; in Entra ID, the application's client ID")
+	flags.StringVar(&s.RolesClaim, "oidc-roles-claim", "roles", "token claim that lists the caller's roles: read, submit, operate")
+	flags.StringVar(&s.Client, "oidc-client", "", "OAuth client ID for dashboard sign-in; requires -oidc-scope and -page-url, and "+SecretVariable+" in the environment if the client has a secret")
+	flags.StringVar(&s.Scope, "oidc-scope", "", "scopes to request at dashboard sign-in, such as CLIENT/.default")
+	flags.StringVar(&s.PageURL, "page-url", "", "public URL of the dashboard, such as https://tasks.example.com; register its path /signed-in as a redirect URI with the issuer")
 }
 
 // Required reports whether callers must bring a token.
@@ -42,14 +42,14 @@ func (s *Settings) Required() bool { return s.Issuer != "" || s.Audience != "" }
 func (s *Settings) Check(listen string) error {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
-		return fmt.Errorf("-listen %q: give host:port, for example 127.0.0.1:8080", listen)
+		return fmt.Errorf("-listen %q: expected host:port, such as 127.0.0.1:8080", listen)
 	}
 	if !s.Required() {
 		if !loopback(host) {
-			return fmt.Errorf("-listen %q is not a loopback address, and the API is not offered to a network without sign-in: give -oidc-issuer and -oidc-audience, or listen on 127.0.0.1", listen)
+			return fmt.Errorf("-listen %q is not a loopback address, so the API requires authentication: set -oidc-issuer and -oidc-audience, or listen on 127.0.0.1", listen)
 		}
 		if s.Client != "" {
-			return errors.New("-oidc-client without -oidc-issuer and -oidc-audience: say where browsers sign in, and what for")
+			return errors.New("-oidc-client requires -oidc-issuer and -oidc-audience")
 		}
 		return nil
 	}
@@ -58,10 +58,10 @@ func (s *Settings) Check(listen string) error {
 		errs = append(errs, err)
 	}
 	if s.Audience == "" {
-		errs = append(errs, errors.New("-oidc-issuer without -oidc-audience: a token that its issuer made for another API would be taken; give the audience too"))
+		errs = append(errs, errors.New("-oidc-issuer requires -oidc-audience; otherwise tokens issued for other APIs would be accepted"))
 	}
 	if s.RolesClaim == "" {
-		errs = append(errs, errors.New("-oidc-roles-claim is empty: nobody would have a role; name the claim, for example roles"))
+		errs = append(errs, errors.New("-oidc-roles-claim is empty: set it to the claim that lists the caller's roles, such as roles"))
 	}
 	return errors.Join(append(errs, s.checkClient())...)
 }
@@ -74,22 +74,22 @@ func (s *Settings) checkClient() error {
 	at, err := url.Parse(s.PageURL)
 	if err != nil || at.Host == "" || at.User != nil || at.RawQuery != "" || at.Fragment != "" || at.Path != "" && at.Path != "/" ||
 		at.Scheme != "https" && (at.Scheme != "http" || !loopback(at.Hostname())) {
-		return errors.New("-oidc-client takes -page-url: give the https URL that browsers find the page at, without a path; http on loopback alone")
+		return errors.New("-oidc-client requires -page-url: set it to the dashboard's https URL, without a path (http is allowed only on loopback)")
 	}
 	if s.Scope == "" {
-		return errors.New("-oidc-client without -oidc-scope: a token for another API would come back; give the scope of this one, for example CLIENT/.default")
+		return errors.New("-oidc-client requires -oidc-scope, so that tokens are issued for this API: set a scope such as CLIENT/.default")
 	}
 	return nil
 }
 
 func checkIssuer(issuer string) error {
 	if issuer == "" {
-		return errors.New("-oidc-audience without -oidc-issuer: say whose tokens are taken")
+		return errors.New("-oidc-audience requires -oidc-issuer: set it to the URL of the token issuer")
 	}
 	at, err := url.Parse(issuer)
 	if err != nil || at.Scheme != "https" || at.Host == "" || at.User != nil || at.RawQuery != "" || at.Fragment != "" {
 		// It is not quoted: a password may be in it.
-		return errors.New("-oidc-issuer is no https URL without user, query and fragment: give it exactly as the claim iss has it")
+		return errors.New("-oidc-issuer must be an https URL without user, query or fragment: copy it exactly from a token's iss claim")
 	}
 	return nil
 }

@@ -121,9 +121,9 @@ func (g *Guard) signOut(w http.ResponseWriter, r *http.Request) {
 
 // Why a sign-in fails.
 var (
-	errNoFlow   = errors.New("this browser has begun no such sign-in, or too long ago: begin at /")
-	errDenied   = errors.New("the issuer has not signed you in; its own page has said why")
-	errExchange = errors.New("the issuer did not give a token for the code that it has sent: begin at /, and if that does not help see the flags -oidc-client, -oidc-scope and -page-url")
+	errNoFlow   = errors.New("this sign-in has expired or was not started in this browser: start again at /")
+	errDenied   = errors.New("the issuer denied the sign-in; see its sign-in page for the reason")
+	errExchange = errors.New("cannot exchange the authorization code for a token: start again at /; if that fails, check -oidc-client, -oidc-scope and -page-url")
 )
 
 // client is this page as the issuer knows it, once the issuer has been asked.

@@ -155,7 +155,7 @@ func (s *system) expiry(i *issuer, page string) {
 		b.do(chromedp.Navigate(page + "/"))
 	}
 	b.signIn(i, "nobody")
-	b.until(`document.body.innerText.includes("this takes the role read")`)
+	b.until(`document.body.innerText.includes("this request requires the role read")`)
 	if at := evaluate[string](b, "location.href"); !strings.HasPrefix(at, page) {
 		s.t.Errorf("who has no role is at %s", at)
 	}
