@@ -144,9 +144,9 @@ func TestEveryEndHasItsArrows(t *testing.T) { // G1
 		"a late failure": {nil, []diagram.Moment{{At: noon, Source: diagram.FromExecution, What: "completed", From: execution.Running, To: execution.Completed}, {At: noon, Source: diagram.FromExecution, What: "failure after completion ignored", Detail: "OutcomeUnknown"}},
 			[]string{"3 Service Bus>Orchestrator failure after completion ignored · OutcomeUnknown duplicate", "4 Cosmos DB>Orchestrator COMPLETED: state unchanged, message settled duplicate"}},
 		"another result": {nil, []diagram.Moment{{At: noon, Source: diagram.Seen, What: diagram.Contradiction, To: execution.Completed}},
-			[]string{"1 Cosmos DB>Orchestrator COMPLETED with another result: unchanged, event dead-lettered failure"}},
+			[]string{"1 Cosmos DB>Orchestrator COMPLETED with a different result: unchanged, event dead-lettered failure"}},
 		"known to have been refused": {nil, []diagram.Moment{grant(1, claim.EndExpired), grant(2, "completed"), refused(1, "TaskCompleted"), {At: noon, Source: diagram.Seen, What: diagram.NoOp, To: execution.Completed}},
-			[]string{"5 worker-1>worker-1 recorded no result before its lease ended expired", "6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2",
+			[]string{"5 worker-1>worker-1 recorded no result before its lease expired expired", "6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2",
 				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 applied · /customers/1", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message",
 				"12 worker-1>Idempotency store write under fence 1 → rejected: claim taken over fenced", "13 worker-1>Service Bus TaskCompleted again · complete message duplicate", "14 Cosmos DB>Orchestrator already COMPLETED → no-op, message settled duplicate"}},
 		"refused, under a grant that is not kept": {nil, []diagram.Moment{refused(3, "TaskFailed")},
@@ -275,10 +275,10 @@ func TestALongHistoryIsCutInTheMiddleAndSaysSo(t *testing.T) { // G2
 	d := diagram.Of(line)
 	all := 16 + 2*(execution.MaxRuns-1)
 	if len(d.Arrows) != 400 || d.Omitted != all-400 || d.Arrows[399].Number != all-2 {
-		t.Errorf("%d arrows, %d left out, the last is %d; want 400 of %d", len(d.Arrows), d.Omitted, d.Arrows[399].Number, all)
+		t.Errorf("%d arrows, %d steps omitted, the last is %d; want 400 of %d", len(d.Arrows), d.Omitted, d.Arrows[399].Number, all)
 	}
 	for _, text := range []string{diagram.Text(d, 0), diagram.Text(d, 60)} {
-		if !strings.Contains(text, fmt.Sprintf("… %d left out …", d.Omitted)) {
+		if !strings.Contains(text, fmt.Sprintf("… %d steps omitted …", d.Omitted)) {
 			t.Error("what is left out is not told")
 		}
 	}

@@ -101,7 +101,7 @@ func (s *story) seen(m Moment) {
 	label := fmt.Sprintf("already %s → no-op, message settled", m.To)
 	mark := Duplicate
 	if m.What == Contradiction {
-		label, mark = fmt.Sprintf("%s with another result: unchanged, event dead-lettered", m.To), Failure
+		label, mark = fmt.Sprintf("%s with a different result: unchanged, event dead-lettered", m.To), Failure
 	}
 	s.add(store, orchestrator, Arrow{At: m.At, Reply: true, Label: label + detail("", m.Detail), Mark: mark})
 }

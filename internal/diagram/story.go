@@ -158,7 +158,7 @@ func (s *story) granted(i int, m Moment) {
 			deliver.Label = "deliver " + s.id + " again"
 			take.Label = fmt.Sprintf("read %s → released · IN_PROGRESS, fence %d", s.id, m.Fence)
 		case strings.HasPrefix(b.End, claim.EndFailed):
-			deliver.Label = "deliver " + s.id + " · another run"
+			deliver.Label = "deliver " + s.id + " · new run"
 			take.Label = fmt.Sprintf("read %s → FAILED in an earlier run · IN_PROGRESS, fence %d", s.id, m.Fence)
 		default:
 			deliver.Label = "deliver " + s.id + " again"
@@ -272,7 +272,7 @@ func (s *story) ended(w who, m Moment, newest bool) {
 // silent draws the end of a grant that its owner has not written.
 func (s *story) silent(w who, m Moment) {
 	if s.refused(m.Fence) {
-		s.add(w, w, Arrow{Label: "recorded no result before its lease ended", Mark: Expired})
+		s.add(w, w, Arrow{Label: "recorded no result before its lease expired", Mark: Expired})
 		return
 	}
 	s.add(w, w, Arrow{Label: "stopped before recording a result", Mark: Crash, Inferred: true})

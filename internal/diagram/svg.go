@@ -28,7 +28,7 @@ func SVG(d Diagram) string {
 	}
 	width, height := svgGutter+svgPitch*len(d.Lifelines), svgHead+svgRow*rows+40
 	fmt.Fprintf(&b, `<svg class="diagram" xmlns="http://www.w3.org/2000/svg" role="img" aria-labelledby="diagram-title diagram-text" viewBox="0 0 %d %d" width="%d" height="%d">`, width, height, width, height)
-	fmt.Fprintf(&b, `<title id="diagram-title">Sequence diagram of %s</title><desc id="diagram-text">%d lifelines and %d arrows; the list below says the same in words.</desc>`, html.EscapeString(d.ExecutionID), len(d.Lifelines), len(d.Arrows))
+	fmt.Fprintf(&b, `<title id="diagram-title">Sequence diagram of %s</title><desc id="diagram-text">%d participants and %d steps. A text version follows the diagram.</desc>`, html.EscapeString(d.ExecutionID), len(d.Lifelines), len(d.Arrows))
 	b.WriteString(`<defs>` + head("open", `<path d="M1 1 8 5 1 9" class="tip-open"/>`) + head("full", `<path d="M1 1 9 5 1 9Z" class="tip-full"/>`) + `</defs>`)
 	for i, l := range d.Lifelines {
 		x := place(i)
@@ -38,7 +38,7 @@ func SVG(d Diagram) string {
 	y := svgHead + 30
 	for i, a := range d.Arrows {
 		if d.Omitted > 0 && i == maxArrows/4 {
-			fmt.Fprintf(&b, `<text class="omitted" x="%d" y="%d">… %d arrows are left out …</text>`, width/2, y, d.Omitted)
+			fmt.Fprintf(&b, `<text class="omitted" x="%d" y="%d">… %d steps omitted …</text>`, width/2, y, d.Omitted)
 			y += svgRow
 		}
 		drawArrow(&b, d, a, y, width)

@@ -39,7 +39,7 @@ func list(b *strings.Builder, d Diagram) {
 // leftOut says where arrows are missing.
 func leftOut(b *strings.Builder, d Diagram, i int) {
 	if d.Omitted > 0 && i == maxArrows/4 {
-		fmt.Fprintf(b, "%*s… %d left out …\n", gutter, "", d.Omitted)
+		fmt.Fprintf(b, "%*s… %d steps omitted …\n", gutter, "", d.Omitted)
 	}
 }
 

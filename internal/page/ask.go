@@ -45,12 +45,12 @@ func (p *Page) ask(r *http.Request, method, path string, header http.Header, bod
 	var text []byte
 	if body != nil {
 		if text, err = json.Marshal(body); err != nil {
-			return "", fmt.Errorf("ask %s: %w", path, err)
+			return "", fmt.Errorf("request %s: %w", path, err)
 		}
 	}
 	q, err := http.NewRequestWithContext(r.Context(), method, path, bytes.NewReader(text))
 	if err != nil {
-		return "", fmt.Errorf("ask %s: %w", path, err)
+		return "", fmt.Errorf("request %s: %w", path, err)
 	}
 	q.Host, q.RemoteAddr = r.Host, r.RemoteAddr
 	for name, values := range header {
@@ -64,12 +64,12 @@ func (p *Page) ask(r *http.Request, method, path string, header http.Header, bod
 	if a.status >= http.StatusBadRequest {
 		refused := &problem{}
 		if err := json.Unmarshal(a.body.Bytes(), refused); err != nil {
-			return "", fmt.Errorf("ask %s: status %d, and no problem document: %w", path, a.status, err)
+			return "", fmt.Errorf("request %s: status %d without problem details: %w", path, a.status, err)
 		}
 		return "", refused
 	}
 	if err := json.Unmarshal(a.body.Bytes(), into); err != nil {
-		return "", fmt.Errorf("ask %s: read the answer: %w", path, err)
+		return "", fmt.Errorf("request %s: read the response: %w", path, err)
 	}
 	return a.header.Get("ETag"), nil
 }

@@ -190,7 +190,7 @@ func (p *Page) frame(r *http.Request, title, here string) frame {
 func (p *Page) show(w http.ResponseWriter, r *http.Request, status int, name string, data any) {
 	var page strings.Builder
 	if err := p.templates.ExecuteTemplate(&page, name, data); err != nil {
-		p.o.Log.LogAttrs(r.Context(), slog.LevelError, "page not made", slog.String("page", name), slog.Any("err", err))
+		p.o.Log.LogAttrs(r.Context(), slog.LevelError, "cannot render dashboard page", slog.String("page", name), slog.Any("err", err))
 		orchestrator.WriteProblem(w, orchestrator.StoreRefused, "the page cannot be rendered; see the orchestrator's log")
 		return
 	}
@@ -205,7 +205,7 @@ func (p *Page) show(w http.ResponseWriter, r *http.Request, status int, name str
 func (p *Page) fail(w http.ResponseWriter, r *http.Request, here string, err error) {
 	refused, ok := errors.AsType[*problem](err)
 	if !ok {
-		p.o.Log.LogAttrs(r.Context(), slog.LevelError, "page not made", slog.String("path", r.URL.Path), slog.Any("err", err))
+		p.o.Log.LogAttrs(r.Context(), slog.LevelError, "cannot render dashboard page", slog.String("path", r.URL.Path), slog.Any("err", err))
 		refused = &problem{Status: http.StatusInternalServerError, Title: http.StatusText(http.StatusInternalServerError), Detail: "the API's response cannot be read; see the orchestrator's log"}
 	}
 	f := p.frame(r, refused.Title, here)

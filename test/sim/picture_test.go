@@ -124,7 +124,7 @@ func TestAWriteThatWasRefusedIsInThePictureOfARun(t *testing.T) {
 		shutOut(w)
 		text := picture.Text(w.drawn(), 40)
 		for _, want := range []string{
-			"worker-1: recorded no result before its lease ended [expired]", "worker-1 → Idempotency store: write under fence 1 → rejected: claim taken over [fenced]",
+			"worker-1: recorded no result before its lease expired [expired]", "worker-1 → Idempotency store: write under fence 1 → rejected: claim taken over [fenced]",
 			"worker-1 → Service Bus: TaskCompleted again · complete message [duplicate]", "Cosmos DB → Orchestrator: already COMPLETED → no-op, message settled [duplicate]",
 		} {
 			if !strings.Contains(text, want) {
