@@ -78,10 +78,10 @@ func (p *parser) handler(item *yaml.Node) Declared {
 		d.Requests = p.steps(item, e)
 	} else {
 		if name := field(item, "name"); name != nil {
-			p.errorf(name.Line, "name is for steps: this task is one call")
+			p.errorf(name.Line, "name applies only to steps: remove it, or move the call into steps")
 		}
 		if e.Call.Request.Results {
-			p.errorf(at(item, "request", "results"), "results are for steps: this task is one call")
+			p.errorf(at(item, "request", "results"), "request.results applies only to steps: remove it, or move the call into steps")
 		}
 		d.Requests = []Request{p.request(item, e.Call)}
 	}
@@ -100,7 +100,7 @@ func (p *parser) checkType(item *yaml.Node, taskType string) {
 	if err := message.CheckType(taskType); err != nil {
 		p.errorf(line, "%v", err)
 	} else if first, twice := p.types[taskType]; twice {
-		p.errorf(line, "%s is declared already, in line %d", taskType, first)
+		p.errorf(line, "type %s is already declared on line %d", taskType, first)
 	} else {
 		p.types[taskType] = line
 	}
@@ -112,7 +112,7 @@ func (p *parser) checkGo(item *yaml.Node, value bool) {
 	}
 	for i := 0; i+1 < len(item.Content); i += 2 {
 		if name := item.Content[i]; name.Value != "type" && name.Value != "go" {
-			p.errorf(name.Line, "%s is declared by the handler itself, which is written in Go", name.Value)
+			p.errorf(name.Line, "%s cannot be combined with go: true: configure it in the Go handler", name.Value)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (p *parser) steps(item *yaml.Node, e entry) []Request {
 		nodes = resolve(list).Content
 	}
 	if len(nodes) != len(e.Steps) || len(e.Steps) == 0 {
-		p.errorf(at(item, "steps"), "steps is a list of at least one call, each beginning with \"- name: NAME\"")
+		p.errorf(at(item, "steps"), "steps must be a list of at least one call, each starting with \"- name: NAME\"")
 		return nil
 	}
 	requests := make([]Request, len(e.Steps))
@@ -220,6 +220,6 @@ func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
 		d.Attempts = *e.Retry.Attempts
 	}
 	if d.Attempts < 1 {
-		p.errorf(at(item, "retry", "attempts"), "attempts is %d, at least 1 is needed", d.Attempts)
+		p.errorf(at(item, "retry", "attempts"), "attempts is %d: set at least 1", d.Attempts)
 	}
 }

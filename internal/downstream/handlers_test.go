@@ -113,10 +113,10 @@ func TestAnEntryMaySayThatItsHandlerIsWrittenInGo(t *testing.T) { // D5
 	}
 	for file, want := range map[string]string{
 		"- type: report.write\n  go: false\n":                                         "line 2: go must be true",
-		"- type: a\n  go: true\n  request: { url: \"http://h/\" }\n":                  "line 3: request is declared by the handler itself",
-		"- type: a\n  go: true\n- type: a\n  go: true\n":                              "line 3: a is declared already",
+		"- type: a\n  go: true\n  request: { url: \"http://h/\" }\n":                  "line 3: request cannot be combined with go: true",
+		"- type: a\n  go: true\n- type: a\n  go: true\n":                              "line 3: type a is already declared",
 		"- type: a\n  go: soon\n  idempotency: { honoured: true }\n":                  "line 2:",
-		"- type: a\n  go: true\n  steps: [ { name: x } ]\n  retry: { attempts: 3 }\n": "line 4: retry is declared by the handler itself",
+		"- type: a\n  go: true\n  steps: [ { name: x } ]\n  retry: { attempts: 3 }\n": "line 4: retry cannot be combined with go: true",
 	} {
 		if _, err := read(file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\nsaid %v, want %q", file, err, want)
@@ -163,7 +163,7 @@ func TestEveryMistakeIsNamedAtOnceWithItsLine(t *testing.T) { // D5
 		`line 10: "id" is not a JSON pointer`,
 		`line 11: attempts is 0`,
 		`line 11: retry.backoff: "5m..2s" is not a range of durations`,
-		`line 12: ok is declared already, in line 6`,
+		`line 12: type ok is already declared on line 6`,
 		`line 13: "post" is not a method`,
 		`line 13: url is not of the form`,
 		`line 12: idempotency: { honoured: true or false } is missing`,
@@ -227,7 +227,7 @@ func TestAMistakeDoesNotRepeatASecret(t *testing.T) {
 func TestAKeyDoesNotGoWhereItWouldNotArrive(t *testing.T) { // D5
 	for _, header := range []string{"Host", "content-length", "Authorization", "Transfer-Encoding"} {
 		text := "- type: t\n  request: { url: \"http://h/\" }\n  idempotency: { honoured: true, header: " + header + " }\n"
-		if _, err := ReadHandlers(strings.NewReader(text), env()); err == nil || !strings.Contains(err.Error(), "line 3: "+header+" has another meaning") {
+		if _, err := ReadHandlers(strings.NewReader(text), env()); err == nil || !strings.Contains(err.Error(), "line 3: "+header+" is a reserved header") {
 			t.Errorf("%s: %v", header, err)
 		}
 	}

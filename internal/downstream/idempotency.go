@@ -107,7 +107,7 @@ func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 		p.errorf(line("header"), "%q is not a header name", d.Header)
 	}
 	if slices.Contains(slices.Concat(reservedHeaders, standardHeaders), http.CanonicalHeaderKey(d.Header)) {
-		p.errorf(line("header"), "%s has another meaning in every request: the key would not arrive", d.Header)
+		p.errorf(line("header"), "%s is a reserved header and cannot carry the key: choose another idempotency.header", d.Header)
 	}
 	if d.ReplayedHeader != "" && !httpguts.ValidHeaderFieldName(d.ReplayedHeader) {
 		p.errorf(line("replayedHeader"), "%q is not a header name", d.ReplayedHeader)

@@ -80,16 +80,16 @@ func TestATaskMayHaveSeveralSteps(t *testing.T) {
 
 func TestEveryMistakeInStepsIsNamedWithItsLine(t *testing.T) { // D5
 	for text, want := range map[string]string{
-		"- type: t\n  steps: []\n":                                                                    "line 2: steps is a list of at least one call",
-		"- type: t\n  steps: 7\n":                                                                     "line 2: steps is a list of at least one call",
+		"- type: t\n  steps: []\n":                                                                    "line 2: steps must be a list of at least one call",
+		"- type: t\n  steps: 7\n":                                                                     "line 2: steps must be a list of at least one call",
 		"- type: t\n  auth: none\n" + step("a", true):                                                 "line 2: auth belongs in each step",
 		"- type: t\n" + step("a/b", true):                                                             "line 3: step contains '/'",
 		"- type: t\n" + step("", true):                                                                "line 3: step is missing",
 		"- type: t\n" + step("a", true) + more("a", true):                                             "line 3: step a is declared twice",
 		"- type: t\n" + step("a", false) + more("b", false):                                           "line 3: steps a and b are both non-idempotent, but at most one step may be",
 		"- type: t\n  retry: {attempts: 3}\n" + step("a", false):                                      "line 2: retry has no meaning without honoured: true",
-		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":     "line 2: name is for steps",
-		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n": "line 2: results are for steps",
+		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":     "line 2: name applies only to steps",
+		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n": "line 2: request.results applies only to steps",
 		"- type: t\n  steps:\n  - name: a\n    request: {url: \"http://h\", results: true}\n    idempotency: {honoured: true}\n": "line 4: there are no results before the first step",
 	} {
 		_, err := ReadHandlers(strings.NewReader(text), env())
