@@ -52,7 +52,7 @@ type answer struct {
 // version.
 func (w answer) decode(into any) error {
 	if err := json.Unmarshal(w.body, into); err != nil {
-		return failed(fmt.Errorf("invalid response from the orchestrator: %w", err), "compare taskctl version with what is deployed")
+		return failed(fmt.Errorf("invalid response from the orchestrator: %w", err), "compare taskctl version with the deployed version")
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (a *app) silent(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return failed(errors.New("interrupted"), "run it again: check the current state first if it was a replay")
 	}
-	return unreachable(fmt.Errorf("no answer from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
+	return unreachable(fmt.Errorf("no response from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
 }
 
 // pause waits as long as an answer said, and reports whether there is time to.
@@ -230,7 +230,7 @@ func (r *refusal) told(endpoint string) error {
 	case r.kind() == "":
 		remedy = "correct --orchestrator-url: is " + endpoint + " the orchestrator?"
 	case !known:
-		remedy = "docs/api.md lists the problems"
+		remedy = "docs/api.md lists the error types"
 	}
 	switch r.status {
 	case http.StatusServiceUnavailable, http.StatusBadGateway, http.StatusGatewayTimeout:

@@ -14,12 +14,12 @@ import (
 )
 
 func filterFlags(c *cobra.Command, f *client.Filter) {
-	c.Flags().StringVar(&f.Type, "type", "", "only this task type")
-	c.Flags().StringVar(&f.Reason, "failure", "", "only this dead-letter reason, such as DownstreamRejected")
-	c.Flags().StringVar(&f.Verdict, "verdict", "", "only this verdict")
-	c.Flags().TimeVar(&f.Since, "since", time.Time{}, timeFormats, "only messages enqueued since this RFC 3339 time")
-	c.Flags().TimeVar(&f.Until, "until", time.Time{}, timeFormats, "only messages enqueued until this RFC 3339 time")
-	c.Flags().Int64SliceVar(&f.Sequences, "sequence", nil, "only these sequence numbers")
+	c.Flags().StringVar(&f.Type, "type", "", "select only dead letters of this task type")
+	c.Flags().StringVar(&f.Reason, "failure", "", "select only dead letters with this reason, such as DownstreamRejected")
+	c.Flags().StringVar(&f.Verdict, "verdict", "", "select only dead letters with this replay verdict")
+	c.Flags().TimeVar(&f.Since, "since", time.Time{}, timeFormats, "select only messages enqueued since this RFC 3339 time")
+	c.Flags().TimeVar(&f.Until, "until", time.Time{}, timeFormats, "select only messages enqueued until this RFC 3339 time")
+	c.Flags().Int64SliceVar(&f.Sequences, "sequence", nil, "select only messages with these sequence numbers")
 	// An unset shell variable must not widen the selection.
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
 		for _, name := range []string{"type", "failure", "verdict"} {
@@ -55,8 +55,8 @@ func (a *app) deadLettersDiscard() *cobra.Command {
 		},
 	}
 	filterFlags(c, &r.Filter)
-	c.Flags().BoolVar(&r.Filter.Unreadable, "unreadable", false, "only unreadable messages")
-	c.Flags().BoolVar(&all, "all", false, "every dead letter")
+	c.Flags().BoolVar(&r.Filter.Unreadable, "unreadable", false, "select only messages that cannot be parsed as a task")
+	c.Flags().BoolVar(&all, "all", false, "discard every dead letter")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be discarded")
 	c.Flags().StringVar(&r.Reason, "reason", "", "reason to record in the history")
 	c.MarkFlagsOneRequired("reason", "dry-run")

@@ -62,7 +62,7 @@ func (a *app) newest(ctx context.Context, statuses []string, pick func(listing) 
 // put together again where bash has parted them at "=" and ":", since an execution's id
 // may hold the one and a flag the other.
 const wordsOfLine = `
-# For a shell without the package bash-completion: words end at blanks, and nowhere else.
+# Fallback for shells without bash-completion: split words only at whitespace.
 __taskctl_init_completion()
 {
     local i at=-1 rest="$COMP_LINE" blanks

@@ -45,7 +45,7 @@ doctor checks a Service Bus emulator configuration file instead.`,
 			return a.diagnose(p)
 		},
 	}
-	c.Flags().StringVar(&config, "config", "", "a Config.json of the official emulator, for example emulator/config.json")
+	c.Flags().StringVar(&config, "config", "", "path of a Config.json for Microsoft's Service Bus emulator, such as emulator/config.json")
 	return c
 }
 
@@ -171,7 +171,7 @@ func (p *patient) missing(name string) {
 func (p *patient) tell(name, what string, is, must bool, otherwise string) {
 	f := finding{Check: name, State: healthy, Says: fmt.Sprintf("%s is %s", what, onOff(is))}
 	if is != must {
-		f.State, f.Says = ill, f.Says+", else: "+otherwise
+		f.State, f.Says = ill, f.Says+"; as a result, "+otherwise
 		f.Remedy = "recreate it with " + what + " " + onOff(must)
 	}
 	p.unrelated = append(p.unrelated, f)
@@ -260,7 +260,7 @@ func (a *app) diagnose(p patient) error {
 			if findings[len(findings)-1].State != ill {
 				findings = findings[:len(findings)-1]
 			}
-			findings = append(findings, finding{r.Name, ill, fmt.Sprintf("%s %s %s, else %s", v.Left, v.Must, v.Right, v.Else), v.Remedy})
+			findings = append(findings, finding{r.Name, ill, fmt.Sprintf("%s %s %s; otherwise %s", v.Left, v.Must, v.Right, v.Else), v.Remedy})
 		}
 	}
 	paint := painter(a.stdout, a.env)
@@ -274,7 +274,7 @@ func (a *app) diagnose(p patient) error {
 		}
 		rows[i] = []string{f.Check, paint(colour, f.State), f.Says}
 	}
-	if err := a.print(findings, []string{"CHECK", "STATE", "SAYS"}, rows); err != nil {
+	if err := a.print(findings, []string{"CHECK", "STATE", "DETAIL"}, rows); err != nil {
 		return err
 	}
 	line := fmt.Sprintf("doctor: %d checks of %d entities and containers, %d broken", len(findings), len(p.looked), len(bad))
@@ -284,5 +284,5 @@ func (a *app) diagnose(p patient) error {
 	if len(bad) == 0 {
 		return nil
 	}
-	return failed(errors.Join(append([]error{errors.New(line)}, bad...)...), "change what is listed; docs/configuration.md lists the constraints")
+	return failed(errors.Join(append([]error{errors.New(line)}, bad...)...), "correct the listed settings; docs/configuration.md lists the constraints")
 }

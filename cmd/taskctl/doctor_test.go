@@ -234,12 +234,12 @@ func wantIll(t *testing.T, got outcome, want []string) {
 func TestTheDoctorFindsEachContainerThatIsWrong(t *testing.T) {
 	s := startSystem(t, nil, "Eventual")
 	s.setUp(t)
-	wantIll(t, taskctl(t, s.env, "doctor"), []string{"H28: ", "defaultConsistencyLevel Session (it is Eventual)", "a process does not see what it wrote"})
+	wantIll(t, taskctl(t, s.env, "doctor"), []string{"H28: ", "defaultConsistencyLevel Session (it is Eventual)", "a process may not read its own writes"})
 
 	s = startSystem(t, nil, "")
 	s.setUp(t)
 	s.manyWriters.Store(true)
-	wantIll(t, taskctl(t, s.env, "doctor"), []string{"H28: ", "two regions grant one claim", "switch off enableMultipleWriteLocations"})
+	wantIll(t, taskctl(t, s.env, "doctor"), []string{"H28: ", "workers in two regions can acquire the same claim", "switch off enableMultipleWriteLocations"})
 
 	for name, test := range map[string]struct {
 		container, key string

@@ -17,14 +17,14 @@ const (
 	exitOK          = 0
 	exitFailed      = 1 // a check failed, or the request was rejected
 	exitUsage       = 2 // the command line, a variable or a file is not as it must be
-	exitUnreachable = 3 // an endpoint did not answer: nothing is known of what it holds
+	exitUnreachable = 3 // an endpoint did not respond: nothing is known of what it holds
 )
 
 const exitHelp = `Exit codes:
   0  success
   1  a check failed, or the request was rejected
   2  invalid arguments or environment
-  3  an endpoint did not answer`
+  3  an endpoint did not respond`
 
 // problem is an error that a person can act on.
 type problem struct {
@@ -51,9 +51,9 @@ func met(endpoint string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.Canceled):
-		return failed(err, "it was interrupted: run it again")
+		return failed(err, "the command was interrupted: run it again")
 	case unanswered(err):
-		return unreachable(fmt.Errorf("no answer from %s: %w", endpoint, err), "check the address (see taskctl --help), or start the emulators with oneeffect dev")
+		return unreachable(fmt.Errorf("no response from %s: %w", endpoint, err), "check the address (see taskctl --help), or start the emulators with oneeffect dev")
 	}
 	return failed(err, "check your permissions, the resource name and the key for "+endpoint)
 }

@@ -41,7 +41,7 @@ func (p *place) register(c *cobra.Command) {
 // check keeps the probes out of the system's own data.
 func (p *place) check(a *app) error {
 	if p.database == a.Database {
-		return usage(fmt.Errorf("--evidence-database %q is the system's own database, and the probes write wrong stock on purpose", p.database), "set --evidence-database to a separate database")
+		return usage(fmt.Errorf("--evidence-database %q is the application's database, and the probes deliberately write incorrect stock levels", p.database), "set --evidence-database to a separate database")
 	}
 	if p.topic == "" || p.subscription == "" || p.database == "" || p.lock < time.Second {
 		return usage(errors.New("the probes require a topic, a subscription, a database and a lock duration of at least one second"), "set valid values, or omit the flags to use the defaults")
@@ -263,7 +263,7 @@ func (a *app) tellRecords(report evidence.Report, page string) error {
 		}
 		rows = append(rows, []string{fmt.Sprint(r.Sequence), what, which, string(r.Observed), mark})
 	}
-	if err := a.print(v, []string{"RECORD", "WHAT", "CASE", "OBSERVED", ""}, rows); err != nil {
+	if err := a.print(v, []string{"RECORD", "PROBE", "CASE", "OBSERVED", "RESULT"}, rows); err != nil {
 		return err
 	}
 	if a.output == asJSON {

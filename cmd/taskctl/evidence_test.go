@@ -52,7 +52,7 @@ func TestVerifyTellsByItsExitCode(t *testing.T) {
 	}{
 		{[]string{file}, exitOK, "verify: 2 records, 0 of 0 probes as expected, chain intact, 1 of 1 cells as expected"},
 		{[]string{good, "--head=" + head}, exitOK, "chain intact"},
-		{[]string{good, "--head=sha256:1"}, exitFailed, "the run told sha256:1"},
+		{[]string{good, "--head=sha256:1"}, exitFailed, ", expected sha256:1"},
 		{[]string{bad}, exitFailed, "chain intact, 0 of 1 cells as expected"},
 		{[]string{filepath.Join(t.TempDir(), "nothing")}, exitUsage, "no such file"},
 		{nil, exitUsage, "accepts 1 arg"},

@@ -59,7 +59,7 @@ func TestEveryMistakeIsSaidWithWhatToDoNext(t *testing.T) {
 		{args: []string{"version"}, env: process.Environment{"ONEEFFECT_TASKCTL_NONSENSE=1"}, code: exitUsage, want: "ONEEFFECT_TASKCTL_NONSENSE is not a known setting"},
 		{args: []string{"setup"}, env: process.Environment{"ONEEFFECT_TASKCTL_SERVICEBUS_NAMESPACE=n.servicebus.windows.net"}, code: exitUsage, want: "no Cosmos DB"},
 		{args: []string{"setup", "--cosmos-endpoint=https://a.example", "--id=much-too-long-to-be-an-id-"}, code: exitUsage, want: "-id"},
-		{args: []string{"setup", "--store-timeout=300ms", "--cosmos-endpoint=http://" + gone}, code: exitUnreachable, want: "no answer from http://" + gone},
+		{args: []string{"setup", "--store-timeout=300ms", "--cosmos-endpoint=http://" + gone}, code: exitUnreachable, want: "no response from http://" + gone},
 	} {
 		got := taskctl(t, c.env, c.args...)
 		if got.code != c.code || !strings.Contains(got.errOut, c.want) || !strings.Contains(got.errOut, "\nnext: ") {
@@ -121,7 +121,7 @@ func TestSetupCreatesOnceAndThenCompares(t *testing.T) {
 	at := account(t)
 	for range 2 {
 		got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + at}, "setup")
-		if got.code != exitOK || strings.Count(got.out, "as it must be") != 4 || !strings.Contains(got.out, "inventory") {
+		if got.code != exitOK || strings.Count(got.out, " valid\n") != 4 || !strings.Contains(got.out, "inventory") {
 			t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 		}
 	}

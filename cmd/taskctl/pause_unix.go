@@ -15,7 +15,7 @@ const signalContinue = syscall.SIGCONT
 // signal takes effect when the child is given a processor.
 func standStill(pid int) error {
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-		return fmt.Errorf("stop the worker: %w", err)
+		return fmt.Errorf("suspend the worker: %w", err)
 	}
 	var status syscall.WaitStatus
 	_, err := syscall.Wait4(pid, &status, syscall.WUNTRACED, nil)
@@ -23,10 +23,10 @@ func standStill(pid int) error {
 		_, err = syscall.Wait4(pid, &status, syscall.WUNTRACED, nil)
 	}
 	if err == nil && !status.Stopped() {
-		err = errors.New("it ended instead")
+		err = errors.New("the process exited")
 	}
 	if err != nil {
-		return fmt.Errorf("stop the worker: %w", err)
+		return fmt.Errorf("suspend the worker: %w", err)
 	}
 	return nil
 }

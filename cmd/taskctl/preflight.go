@@ -74,7 +74,7 @@ func flown(verdicts []preflight.Verdict) []evidence.Record {
 	records := make([]evidence.Record, len(verdicts))
 	for i, v := range verdicts {
 		records[i] = evidence.Record{Kind: evidence.KindPreflight, Expected: evidence.Held, Preflight: &evidence.Verdict{
-			Reliance: v.Probe + ": " + v.Reliance, Expected: v.Expected, Seen: "sent " + v.Sent + "; seen: " + v.Seen, Holds: v.Holds,
+			Reliance: v.Probe + ": " + v.Reliance, Expected: v.Expected, Seen: "sent " + v.Sent + "; observed: " + v.Seen, Holds: v.Holds,
 		}}
 	}
 	return records
@@ -116,17 +116,17 @@ func (a *app) land(verdicts []preflight.Verdict, kept string) error {
 			hold++
 			state = paint(green, "holds")
 		} else {
-			failures = append(failures, fmt.Errorf("%s: %s\n  sent: %s\n  expected: %s\n  seen: %s", v.Probe, v.Reliance, v.Sent, v.Expected, v.Seen))
+			failures = append(failures, fmt.Errorf("%s: %s\n  sent: %s\n  expected: %s\n  observed: %s", v.Probe, v.Reliance, v.Sent, v.Expected, v.Seen))
 		}
 		rows[i] = []string{v.Probe, state, v.Seen}
 	}
-	if err := a.print(verdicts, []string{"PROBE", "STATE", "SEEN"}, rows); err != nil {
+	if err := a.print(verdicts, []string{"PROBE", "STATE", "OBSERVED"}, rows); err != nil {
 		return err
 	}
 	line := fmt.Sprintf("preflight: %d probes, %d hold", len(verdicts), hold)
 	if a.output != asJSON {
 		if kept != "" {
-			fmt.Fprintln(a.stdout, "kept in", kept)
+			fmt.Fprintln(a.stdout, "saved in", kept)
 		}
 		fmt.Fprintln(a.stdout, line)
 	}

@@ -23,10 +23,10 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	}
 	dir := t.TempDir()
 	got := taskctl(t, s.env, "preflight", "--queue=tasks", "--dir="+dir)
-	if got.code != exitFailed || !strings.HasSuffix(got.out, "\npreflight: 21 probes, 0 hold\n") || !strings.Contains(got.out, "kept in "+dir) {
+	if got.code != exitFailed || !strings.HasSuffix(got.out, "\npreflight: 21 probes, 0 hold\n") || !strings.Contains(got.out, "saved in "+dir) {
 		t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
-	for _, text := range []string{"batch-rollback: a batch that is refused leaves nothing", "expected: ", "queue tasks is the product's own", "until every probe passes"} {
+	for _, text := range []string{"batch-rollback: a rejected batch is rolled back completely", "expected: ", "queue tasks is used by oneeffect itself", "until every probe passes"} {
 		if !strings.Contains(got.errOut, text) {
 			t.Errorf("it does not say %q:\n%s", text, got.errOut)
 		}
@@ -42,12 +42,12 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	if report.Passes() || report.Count(evidence.KindPreflight) != (evidence.Tally{Of: 21}) {
 		t.Errorf("the evidence passes: %+v", report.Count(evidence.KindPreflight))
 	}
-	const named = "preflight: record 1: invalid: what is relied on does not hold where this run was made: "
+	const named = "preflight: record 1: invalid: a preflight check failed: "
 	checked := taskctl(t, nil, "evidence", "verify", filepath.Join(dir, runs[0].Name()))
 	if checked.code != exitFailed || !strings.HasSuffix(checked.out, "chain intact, 0 of 21 preflight verdicts as expected, invalid\n") {
 		t.Errorf("verify: exit %d\n%s", checked.code, checked.out)
 	}
-	for _, text := range []string{named, "batch-rollback: a batch that is refused leaves nothing; expected: ", "and fix the failures that taskctl preflight reports"} {
+	for _, text := range []string{named, "batch-rollback: a rejected batch is rolled back completely; expected: ", "and fix the failures that taskctl preflight reports"} {
 		if !strings.Contains(checked.errOut, text) {
 			t.Errorf("verify does not say %q:\n%s", text, checked.errOut)
 		}

@@ -40,7 +40,7 @@ execution and use --assert-not-applied. If it exists, use taskctl resolve.
 
 --all covers the dead letters present at the start. After an interruption, repeat it
 with the --through value it printed, which excludes tasks that have failed again.`,
-		Example: `  taskctl dead-letters replay customer-9 --reason 'the customer system takes Eve now'
+		Example: `  taskctl dead-letters replay customer-9 --reason 'the CRM validation rule is fixed'
   taskctl dead-letters replay letter-9 --assert-not-applied --reason 'the tray is empty'
   taskctl dead-letters replay --all --reason 'the customer system is back'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -71,11 +71,11 @@ func (b batch) check() error {
 	case b.all == (len(b.ids) > 0):
 		return usage(errors.New("specify either execution ids or --all"), "taskctl dead-letters list shows the ids")
 	case b.all && b.asserted:
-		return usage(errors.New("--assert-not-applied applies to individual executions"), "name them instead of --all")
+		return usage(errors.New("--assert-not-applied applies to individual executions"), "pass execution ids instead of --all")
 	case !b.all && (b.from != 0 || b.through != 0):
-		return usage(errors.New("--from and --through require --all"), "leave them out")
+		return usage(errors.New("--from and --through require --all"), "add --all, or omit these flags")
 	case b.all && b.newKey:
-		return usage(errors.New("--new-key applies to individual executions"), "name them instead of --all")
+		return usage(errors.New("--new-key applies to individual executions"), "pass execution ids instead of --all")
 	case b.reason == "" && !b.dry:
 		return usage(errors.New("--reason is empty"), "provide a reason to record in the history")
 	}
@@ -161,7 +161,7 @@ func (a *app) finishing(ctx context.Context, b batch, c candidate, line *progres
 	case <-done:
 	case <-ctx.Done():
 		line.clear()
-		fmt.Fprintf(a.stderr, "interrupted: %s is finished first\n", plain(c.id))
+		fmt.Fprintf(a.stderr, "interrupted: finishing the replay of %s first\n", plain(c.id))
 		<-done
 	}
 	return d, err
@@ -207,7 +207,7 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 		}
 	}
 	if len(all) > 0 {
-		fmt.Fprintf(a.stderr, "a batch of %d: --through %d, if you need to resume it\n", len(all), b.through)
+		fmt.Fprintf(a.stderr, "batch of %d: add --through %d, if you need to resume it\n", len(all), b.through)
 	}
 	if next > 0 {
 		fmt.Fprintf(a.stderr, "a batch is limited to %d dead letters: replay the rest with --from %d\n", maxLetters, next)
@@ -230,10 +230,10 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	d.Run = e.Run
 	switch {
 	case c.run > 0 && e.Run > c.run, c.run == 0 && e.Status == execution.Running && e.Run > 1:
-		d.Result, d.Detail = before, "it is "+string(e.Status)+" now"
+		d.Result, d.Detail = before, "the execution is now "+string(e.Status)
 		return d, nil
 	case c.run > 0 && e.Status != execution.Failed: // since the batch was read
-		d.Result, d.Detail = left, "it is "+string(e.Status)+" now"
+		d.Result, d.Detail = left, "the execution is now "+string(e.Status)
 		return d, nil
 	case b.dry && b.newKey && !status.Replay.NewKeyAllowed:
 		d.Result, d.Detail = left, "a new key is not allowed"
@@ -242,10 +242,10 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 		d.Result, d.Detail = left, "the downstream stored its rejection: use --new-key"
 		return d, nil
 	case b.dry && e.Status == execution.Failed && (!e.Uncertain() || b.asserted):
-		d.Result, d.Detail = would, "it failed with "+reasonOf(e)
+		d.Result, d.Detail = would, "failed with "+reasonOf(e)
 		return d, nil
 	case b.dry:
-		d.Result, d.Detail = left, "it is "+string(e.Status)+", "+reasonOf(e)
+		d.Result, d.Detail = left, "the execution is "+string(e.Status)+", "+reasonOf(e)
 		return d, nil
 	}
 	got, err := a.change(ctx, c.id, "replay", etag, struct {
@@ -260,7 +260,7 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	if err != nil {
 		return d, err
 	}
-	d.Result, d.Run, d.Detail = replayed, now.Run, "it had failed with "+reasonOf(e)
+	d.Result, d.Run, d.Detail = replayed, now.Run, "the previous run failed with "+reasonOf(e)
 	return d, nil
 }
 
@@ -316,7 +316,7 @@ func (a *app) finish(r *report, of int, stop error) error {
 		}
 		return n
 	}
-	line := fmt.Sprintf("dead-letters: %d of %d looked at, %d replayed, %d refused", len(r.Deeds), of, tally(replayed), tally(refused))
+	line := fmt.Sprintf("dead-letters: %d of %d examined, %d replayed, %d refused", len(r.Deeds), of, tally(replayed), tally(refused))
 	for _, what := range slices.Sorted(maps.Keys(counts)) {
 		line += fmt.Sprintf(", %d %s", counts[what], what)
 	}

@@ -25,7 +25,7 @@ Creating requires COSMOS_KEY. With an Entra ID identity, setup only validates.`,
 			defer db.Close()
 			err = db.Setup(c.Context())
 			if errors.Is(err, cosmos.ErrDiffers) {
-				return failed(err, "create or change what is listed, then run it again: partition keys cannot be changed, the rest can")
+				return failed(err, "create or correct the listed resources, then run setup again; to change a partition key, recreate the container")
 			}
 			if err != nil {
 				return met(a.Endpoint, err)
@@ -44,7 +44,7 @@ Creating requires COSMOS_KEY. With an Entra ID identity, setup only validates.`,
 			}{a.Endpoint, a.Database, db.Containers()}
 			rows := make([][]string, len(v.Containers))
 			for i, name := range v.Containers {
-				rows[i] = []string{v.Database, name, "as it must be"}
+				rows[i] = []string{v.Database, name, "valid"}
 			}
 			return a.print(v, []string{"DATABASE", "CONTAINER", "STATE"}, rows)
 		},

@@ -109,7 +109,7 @@ func (a *app) show(document map[string]jsontext.Value, e execution.Execution, et
 	}
 	rows = append(rows, statusRows(status)...)
 	if e.Orchestration != "" {
-		rows = append(rows, []string{"part of", plain(e.Orchestration)})
+		rows = append(rows, []string{"parent", plain(e.Orchestration)})
 	}
 	for _, p := range e.Tasks {
 		rows = append(rows, []string{"task", plain(fmt.Sprintf("%s  %s  ", p.ExecutionID, p.Type)) + paint(colourOf(p.Status), plain(string(p.Status)))})
@@ -238,7 +238,7 @@ func queryOf(next string) (url.Values, error) {
 	}
 	link, err := url.Parse(next)
 	if err != nil {
-		return nil, failed(fmt.Errorf("the orchestrator's link %q: %w", next, err), "compare taskctl version with what is deployed")
+		return nil, failed(fmt.Errorf("the orchestrator's link %q: %w", next, err), "compare taskctl version with the deployed version")
 	}
 	return link.Query(), nil
 }

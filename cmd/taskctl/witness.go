@@ -62,7 +62,7 @@ func (w *witness) await(ctx context.Context, what string, match func(sighting) b
 			}
 		}
 		if err := w.more(ctx, newsWait); err != nil {
-			return sighting{}, fmt.Errorf("wait for the event %s: %w", what, err)
+			return sighting{}, fmt.Errorf("wait for %s: %w", what, err)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func (w *witness) more(ctx context.Context, wait time.Duration) error {
 	}
 	for _, s := range news {
 		if s.Seq != w.last+1 {
-			return fmt.Errorf("events %d to %d were forgotten before they were read: try again with less load on the emulators", w.last+1, s.Seq-1)
+			return fmt.Errorf("events %d to %d were dropped from the event log before they were read: retry with less load on the emulators", w.last+1, s.Seq-1)
 		}
 		w.seen, w.last = append(w.seen, s), s.Seq
 	}

@@ -35,7 +35,7 @@ func TestAWitnessNoticesWhatTheLogHasForgotten(t *testing.T) {
 	}
 	record(kept+2, "after")
 	_, err := w.await(t.Context(), "that is after", func(s sighting) bool { return s.Kind == "after" })
-	if err == nil || !strings.Contains(err.Error(), "events 65548 to 65549 were forgotten before they were read") {
+	if err == nil || !strings.Contains(err.Error(), "events 65548 to 65549 were dropped from the event log before they were read") {
 		t.Errorf("with events missing: %v", err)
 	}
 }

@@ -123,7 +123,7 @@ func (a *app) lockOfTasks(ctx context.Context) (time.Duration, error) {
 		return 0, met(a.BrokerHost(), err)
 	}
 	if queue.Lock < shortestLock {
-		return 0, usage(fmt.Errorf("the lock of the queue %s is %v", message.Tasks, queue.Lock), "set the queue's lock duration to "+shortestLock.String()+" at least")
+		return 0, usage(fmt.Errorf("the lock duration of queue %s is too short: %v", message.Tasks, queue.Lock), "set the queue's lock duration to at least "+shortestLock.String())
 	}
 	return queue.Lock, nil
 }
@@ -148,7 +148,7 @@ func (a *app) tellZombies(zombies []*zombie) error {
 			wrong = append(wrong, fmt.Errorf("%s %s: %d effects, fenced %v, claim %s", r.Type, r.Task, r.Effects, r.Fenced, r.Claim))
 		}
 	}
-	if err := a.print(reports, []string{"TASK", "WHAT", "SEEN"}, rows); err != nil {
+	if err := a.print(reports, []string{"TASK", "STEP", "OBSERVED"}, rows); err != nil {
 		return err
 	}
 	line := fmt.Sprintf("zombie: %d tasks, %d effects, %d writes fenced", len(zombies), effects, fenced)

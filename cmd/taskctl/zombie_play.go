@@ -115,7 +115,7 @@ func (z *zombie) start(ctx context.Context) error {
 		return nil
 	case err := <-z.ended:
 		z.ended <- err
-		return fmt.Errorf("the worker ended before it was ready (%v); its log:\n%s", z.cmd.ProcessState, z.said())
+		return fmt.Errorf("the worker exited before it was ready (%v); its log:\n%s", z.cmd.ProcessState, z.said())
 	case <-ctx.Done():
 		z.kill()
 		return context.Cause(ctx)
@@ -165,12 +165,12 @@ func (z *zombie) caught(ctx context.Context) error {
 		return err
 	}
 	z.report = zombieReport{Type: z.taskType, Task: z.task}
-	z.report.saw("taken by "+z.id, "store, event %d: claim created, with a lease of %v", taken.Seq, zombieLease)
-	held, err := z.witness.await(ctx, "that it calls", func(e sighting) bool { return e.Kind == "rule-reached" && e.Rule == z.id })
+	z.report.saw("claimed by "+z.id, "Cosmos DB event %d: claim created with a lease of %v", taken.Seq, zombieLease)
+	held, err := z.witness.await(ctx, "the worker's downstream call", func(e sighting) bool { return e.Kind == "rule-reached" && e.Rule == z.id })
 	if err != nil {
 		return fmt.Errorf("%w; its log:\n%s", err, z.said())
 	}
-	z.report.saw("its call has its effect", "downstream, event %d: done, and not answered yet", held.Seq)
+	z.report.saw("call applied", "downstream event %d: effect applied, response delayed", held.Seq)
 	return nil
 }
 
@@ -182,7 +182,7 @@ func (z *zombie) taken(ctx context.Context) (sighting, error) {
 		if err := z.submitTask(ctx, id, header); err != nil {
 			return sighting{}, err
 		}
-		e, err := z.witness.await(ctx, "that a worker takes "+id, func(e sighting) bool {
+		e, err := z.witness.await(ctx, "a worker to claim "+id, func(e sighting) bool {
 			return e.Entity == "claims" && e.Operation == "create" && e.Key == id && e.Status == http.StatusCreated
 		})
 		if err != nil {
@@ -193,7 +193,7 @@ func (z *zombie) taken(ctx context.Context) (sighting, error) {
 			return e, nil
 		}
 	}
-	return sighting{}, fmt.Errorf("%d tasks were submitted and other workers took all of them", mostTries)
+	return sighting{}, fmt.Errorf("other workers claimed all %d submitted tasks before the drill's worker could", mostTries)
 }
 
 func (z *zombie) submitTask(ctx context.Context, id, traceparent string) error {
@@ -219,7 +219,7 @@ func (z *zombie) stop(ctx context.Context) error {
 	if err := standStill(z.cmd.Process.Pid); err != nil {
 		return err
 	}
-	z.report.saw("stopped by SIGSTOP", "process %d", z.cmd.Process.Pid)
+	z.report.saw("suspended with SIGSTOP", "process %d", z.cmd.Process.Pid)
 	if err := z.witness.ask(ctx, http.MethodPost, "/control/rules/"+z.id+"/release", map[string]any{"action": "go"}); err != nil {
 		return err
 	}
@@ -259,12 +259,12 @@ func (z *zombie) stop(ctx context.Context) error {
 
 // takenOver waits until another worker has ended the task in the place of the stopped.
 func (z *zombie) takenOver(ctx context.Context) error {
-	e, err := z.witness.await(ctx, "that another worker ends it", func(e sighting) bool {
+	e, err := z.witness.await(ctx, "another worker to finish the task", func(e sighting) bool {
 		return e.Entity == "claims" && e.Operation == "replace" && e.Key == z.task && e.Client != z.id && e.Status == http.StatusOK && e.BodyStatus == string(z.end)
 	})
 	if err == nil {
 		z.over = e.Seq
-		z.report.saw("taken over and ended by "+e.Client, "store, event %d: claim %s", e.Seq, e.BodyStatus)
+		z.report.saw("taken over and finished by "+e.Client, "Cosmos DB event %d: claim %s", e.Seq, e.BodyStatus)
 	}
 	return err
 }
@@ -274,16 +274,16 @@ func (z *zombie) wake(ctx context.Context) error {
 	if err := z.cmd.Process.Signal(signalContinue); err != nil {
 		return err
 	}
-	z.report.saw("woken by SIGCONT", "process %d", z.cmd.Process.Pid)
-	e, err := z.witness.await(ctx, "that it writes its claim", func(e sighting) bool {
+	z.report.saw("resumed with SIGCONT", "process %d", z.cmd.Process.Pid)
+	e, err := z.witness.await(ctx, "the resumed worker to write its claim", func(e sighting) bool {
 		return e.Kind == "request" && e.Entity == "claims" && e.Operation == "replace" && e.Key == z.task && e.Client == z.id && e.Seq > z.over
 	})
 	if err != nil {
 		return fmt.Errorf("%w; its log:\n%s", err, z.said())
 	}
 	refused := e.Status == http.StatusPreconditionFailed
-	z.report.saw("writes "+e.BodyStatus, "store, event %d: status %d", e.Seq, e.Status)
-	settled, err := z.witness.await(ctx, "that it settles", func(e sighting) bool {
+	z.report.saw("tried to write "+e.BodyStatus, "Cosmos DB event %d: status %d", e.Seq, e.Status)
+	settled, err := z.witness.await(ctx, "the resumed worker to settle its message", func(e sighting) bool {
 		return e.Kind == "settled" && e.Entity == message.Tasks && e.Client == z.id && strings.HasPrefix(e.Key, z.task)
 	})
 	if err != nil {
@@ -293,14 +293,14 @@ func (z *zombie) wake(ctx context.Context) error {
 		return strings.Contains(line, `"fenced"`) && strings.Contains(line, z.task)
 	})
 	z.report.Fenced = refused && known
-	z.report.saw("fenced", "its log says so: %v", known)
-	z.report.saw("settles by what stands", "broker, event %d: %s", settled.Seq, settled.Disposition)
+	z.report.saw("fenced", "reported in the worker's log: %v", known)
+	z.report.saw("settled according to the stored claim", "Service Bus event %d: %s", settled.Seq, settled.Disposition)
 	return nil
 }
 
 // count counts, when everything has been said of the task.
 func (z *zombie) count(ctx context.Context) error {
-	if _, err := z.witness.await(ctx, "the end of the execution", func(e sighting) bool {
+	if _, err := z.witness.await(ctx, "the execution to finish", func(e sighting) bool {
 		return e.Entity == "executions" && e.Operation == "patch" && e.Key == z.task && e.Status == http.StatusOK
 	}); err != nil {
 		return err
@@ -323,9 +323,9 @@ func (z *zombie) count(ctx context.Context) error {
 		}
 	}
 	z.report.Claim, z.report.Reason = string(stands.Claim.Status), whyFailed(stands.Claim)
-	z.report.saw("in the end", "claim %s, fence %d, %d effects at the downstream", strings.TrimSpace(z.report.Claim+" "+z.report.Reason), stands.Claim.Fence, z.report.Effects)
+	z.report.saw("final state", "claim %s, fence %d, %d effects at the downstream", strings.TrimSpace(z.report.Claim+" "+z.report.Reason), stands.Claim.Fence, z.report.Effects)
 	if z.report.Claim == string(claim.Failed) && z.report.Reason != claim.OutcomeUnknown {
-		return errors.New("the claim failed for another reason: " + z.report.Reason)
+		return errors.New("the claim failed for an unexpected reason: " + z.report.Reason)
 	}
 	return nil
 }

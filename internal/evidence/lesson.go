@@ -94,20 +94,20 @@ func Sources() []Source {
 	return []Source{
 		{
 			Title: "Event-driven architecture style", Locator: "https://learn.microsoft.com/azure/architecture/guide/architecture-styles/event-driven",
-			Supports:     "Producers, channel and consumers are decoupled; delivery, order and eventual consistency are then the design's to take care of.",
+			Supports:     "Producers, channel and consumers are decoupled, so the application must handle delivery, ordering and eventual consistency.",
 			DoesNotProve: "That any channel delivers once, or in order, or that this projection would notice if it did not.",
 			Checked:      checked, ReviewBy: reviewBy,
 		},
 		{
 			Title: "Idempotent Consumer pattern", Locator: "https://learn.microsoft.com/azure/architecture/patterns/idempotent-consumer",
-			Supports:     "A consumer that meets duplicates needs an identifier that stays the same, and a durable record of what it has processed.",
-			DoesNotProve: "That this consumer has chosen the right identifier, or writes its record and its effect together: the probes look at that.",
+			Supports:     "A consumer that receives duplicates needs a stable identifier and a durable record of processed messages.",
+			DoesNotProve: "That this consumer uses the right identifier, or writes its record and its effect atomically. The probes test that.",
 			Checked:      checked, ReviewBy: reviewBy,
 		},
 		{
 			Title: "Retry pattern", Locator: "https://learn.microsoft.com/azure/architecture/patterns/retry",
-			Supports:     "What is retried must be idempotent, or a retry repeats its effect.",
-			DoesNotProve: "That retrying makes anything idempotent, or that any number of retries ends a crash window.",
+			Supports:     "A retried operation must be idempotent, or the retry repeats its effect.",
+			DoesNotProve: "That retrying makes an operation idempotent, or that retries close a crash window.",
 			Checked:      checked, ReviewBy: reviewBy,
 		},
 	}
@@ -119,17 +119,17 @@ type Part struct{ Name, What string }
 // Parts are what is under test, along its chain (section 2).
 func Parts() []Part {
 	return []Part{
-		{"Event producer", "taskctl, in the place of whoever accepts reservations; for the webhook, a sender that signs each attempt"},
+		{"Event producer", "taskctl, acting as the reservation service; for the webhook, a sender that signs each attempt"},
 		{"Event channel", "a Service Bus topic with a subscription; for the webhook, HTTP on this machine's loopback"},
-		{"Event consumer", "the projector: the receiver, the guard and the store's adapter that are deployed, wired in this program"},
-		{"Business entity", "the sku " + SKU + "; for the webhook, the resource " + Resource},
+		{"Event consumer", "the projector's production receiver, receipt logic and Cosmos DB adapter, running inside taskctl"},
+		{"Business entity", "the SKU " + SKU + "; for the webhook, the resource " + Resource},
 		{"Stable receipt key", "the event's own key, " + EventKey + "; for the webhook, source, resource and " + RequestID},
-		{"Version", "of the entity, given by its producer"},
+		{"Version", "the entity's version, assigned by the producer"},
 		{"Owned side effect", "the projection's stock, or its copy of the resource; nothing outside of its partition"},
-		{"Atomic boundary", "receipt and effect in one batch of one partition; then the acknowledgement, last"},
-		{"Duplicate rule", "an event whose key has a receipt changes nothing, whatever its delivery is called"},
-		{"Ordering rule", "an event with a new key changes something only if its version is greater than the one that was accepted"},
-		{"Residual risk", "stands in every record, and at the end of this page"},
+		{"Atomic boundary", "receipt and effect are written in one transactional batch in one partition; the message is acknowledged afterwards"},
+		{"Duplicate rule", "an event whose key has a receipt changes nothing, regardless of its delivery id"},
+		{"Ordering rule", "an event with a new key is applied only if its version is greater than the last accepted version"},
+		{"Residual risk", "stated in every record and at the end of this report"},
 	}
 }
 
@@ -144,15 +144,15 @@ type Forbidden struct {
 // ForbiddenConclusions are all of them.
 func ForbiddenConclusions() []Forbidden {
 	return []Forbidden{
-		{"An event-driven design guarantees order, or side effects that happen once.", []string{StaleLower, CrashWindow},
-			"The channel delivered version 9 after version 10, and delivered one message twice: the version rule and the atomic pair answered that, not the channel."},
+		{"An event-driven architecture guarantees ordering or exactly-once side effects.", []string{StaleLower, CrashWindow},
+			"The channel delivered version 9 after version 10, and delivered one message twice. The consumer's version rule and atomic write handled both."},
 		{"If the broker suppresses duplicates, the consumer need not be idempotent.", []string{Redelivery, CrashWindow},
-			"The same event came under another transport id, which no suppression by transport id can see; and after the kill the broker itself delivered one message again, as it must."},
+			"The same event arrived with a different transport id, which broker duplicate detection cannot recognise. After the kill, the broker itself correctly redelivered a message."},
 		{"The id of a delivery is the right idempotency key.", []string{Redelivery, Webhook},
-			"One event had two delivery ids. By them it would have been two events."},
-		{"Deduplication takes care of stale events and of order.", []string{StaleLower, Webhook},
-			"The late event had a key that nobody had seen: it was no duplicate. Only its version told."},
-		{"A green run on one machine shows that production is reliable.", []string{NoRisk, CrashWindow},
-			"A record that does not say what remains unproven is refused, however green its run; and the broken variant is green as well until somebody kills it at the right moment."},
+			"One event had two delivery ids. Keyed by delivery id, it would have counted as two events."},
+		{"Deduplication handles stale and out-of-order events.", []string{StaleLower, Webhook},
+			"The late event had a new key, so it was not a duplicate. Only its version showed that it was stale."},
+		{"A passing run on one machine shows that production is reliable.", []string{NoRisk, CrashWindow},
+			"A record that omits its residual risk is rejected even if the run passed. The faulty consumer also passes until it is killed in the crash window."},
 	}
 }

@@ -24,7 +24,7 @@ var pageStyle string
 func WritePage(w io.Writer, r Report, now time.Time) error {
 	page, err := template.New("page").Parse(pageText)
 	if err != nil {
-		return fmt.Errorf("read the page's template: %w", err)
+		return fmt.Errorf("parse the report template: %w", err)
 	}
 	sum := sha256.Sum256([]byte(pageStyle))
 	return page.Execute(w, pageView{
@@ -130,11 +130,11 @@ func (v pageView) Decision() []Statement {
 		text   string
 		probes []string
 	}{
-		{"One event under one stable receipt key takes effect once, also when it is delivered again under another transport id.", []string{Baseline, Redelivery}},
-		{"A consumer that applies its effect before its receipt repeats the effect when it dies between the two; with both in one batch the same death does not repeat it.", []string{CrashWindow}},
-		{"A stale version must be rejected by a rule of its own: its key is new, so deduplication has nothing to say.", []string{StaleLower}},
-		{"A record that does not say what remains unproven is found out.", []string{NoRisk}},
-		{"The same two rules hold for a webhook: the request id survives redelivery, and a lower version is rejected under a new one.", []string{Webhook}},
+		{"An event with a stable receipt key takes effect once, even if it is redelivered with a different transport id.", []string{Baseline, Redelivery}},
+		{"A consumer that applies its effect before its receipt repeats the effect if it crashes between the two. With both in one batch, the same crash does not repeat it.", []string{CrashWindow}},
+		{"A stale version needs its own rule: its key is new, so deduplication does not detect it.", []string{StaleLower}},
+		{"A record that omits its residual risk is detected.", []string{NoRisk}},
+		{"Both rules apply to a webhook: the request id survives redelivery, and a lower version is rejected even with a new request id.", []string{Webhook}},
 	}
 	if len(v.Invalid()) > 0 {
 		return nil
@@ -154,10 +154,10 @@ func (v pageView) Undecided() []string {
 		"A total order of events, or any order beyond the versions of one entity.",
 		"That another topology is safe: several regions, failover, a restore from a backup, receipts that have expired.",
 		"That systems downstream of this projection are idempotent.",
-		"That the projector which is deployed is the one that was probed, or is configured like it: the probes ran the same code in a process of their own, with a topic and a database of their own.",
+		"That the deployed projector has the same version and configuration as the tested one. The probes ran the code in a separate process, with a dedicated topic and database.",
 	}
 	if v.Count(KindPreflight).Of == 0 {
-		all = append(all, "That broker and store keep the rules that are relied on: this run did not ask them.")
+		all = append(all, "That Service Bus and Cosmos DB behave as oneeffect requires: this run skipped the preflight.")
 	}
 	return all
 }

@@ -23,8 +23,8 @@ func TestThePageSaysWhatWasSeenAndWhatWasNotShown(t *testing.T) {
 	report := verified(t, dir, head)
 	text := page(t, report, beforeReview)
 	for _, want := range []string{
-		"Probes: 6 of 6 as expected. Chain intact.", head, EventKey, string(NonAtomic), "The vendor says", "Sent and seen here", "We conclude",
-		"Conclusions that nobody may draw", "The decision, and its bounds", "Exactly-once delivery", "an inference", "a risk", "Atomic boundary", "Duplicate rule", "Ordering rule",
+		"Probes: 6 of 6 as expected. Chain intact.", head, EventKey, string(NonAtomic), "Vendor documentation", "<h4>Observations", "<h4>Inference",
+		"Incorrect conclusions", "Conclusions and limits", "Exactly-once delivery", "an inference", "a risk", "Atomic boundary", "Duplicate rule", "Ordering rule",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no word of %q", want)
@@ -67,10 +67,10 @@ func flown(reliance string, holds bool) Record {
 
 // All probes may have come out as expected: what they saw counts for nothing.
 func TestAnInvalidRunSaysSoFirstAndDecidesNothing(t *testing.T) { // V8
-	const broken, unasked = "batch-rollback: a batch that is refused leaves nothing", "this run did not ask them"
+	const broken, unasked = "batch-rollback: a batch that is refused leaves nothing", "this run skipped the preflight"
 	dir, head := recorded(t, PurposeProbes, append([]Record{flown("etag: ETags change", true), flown(broken, false)}, records(t)...))
 	report := verified(t, dir, head)
-	want := []Problem{{AspectPreflight, 2, "invalid: what is relied on does not hold where this run was made: " + broken + "; expected: 412; sent a batch; seen: what was seen"}}
+	want := []Problem{{AspectPreflight, 2, "invalid: a preflight check failed: " + broken + "; expected: 412; sent a batch; seen: what was seen"}}
 	if report.Passes() || !report.Intact() || !slices.Equal(report.Problems, want) {
 		t.Errorf("%v, want %v alone", report, want)
 	}
@@ -81,7 +81,7 @@ func TestAnInvalidRunSaysSoFirstAndDecidesNothing(t *testing.T) { // V8
 		t.Errorf("the page begins with %s", top)
 	}
 	for what, times := range map[string]int{
-		"Withdrawn: this run is invalid, and decides nothing.": 1, "What this run shows": 0, "takes effect once": 0, "What it does not show": 1, "not in this run": len(ForbiddenConclusions()), unasked: 0,
+		"Withdrawn: this run is invalid and supports no conclusions.": 1, "What this run shows": 0, "takes effect once": 0, "What it does not show": 1, "not in this run": len(ForbiddenConclusions()), unasked: 0,
 	} {
 		if got := strings.Count(rest, what); got != times {
 			t.Errorf("%q is there %d times, want %d", what, got, times)
@@ -104,12 +104,12 @@ func TestThePageShowsCellsAndPreflights(t *testing.T) {
 	cell.Cell = &Cell{Row: "completed, event not published", Handler: "keyed", Signal: "SIGKILL", Expected: []Counts{{Effects: 1, Completions: 1}}, Observed: Counts{Effects: 1, Completions: 1}}
 	dir, head := recorded(t, "crash matrix", []Record{cell, flown("ETags change", true)})
 	text := page(t, verified(t, dir, head), beforeReview)
-	for _, want := range []string{"Crash cells: 1 of 1 as expected", "completed, event not published", "effects 1, completions 1", "ETags change", "What is relied on"} {
+	for _, want := range []string{"Crash cells: 1 of 1 as expected", "completed, event not published", "effects 1, completions 1", "ETags change", "Preflight checks"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no word of %q", want)
 		}
 	}
-	if strings.Contains(text, "The decision, and its bounds") {
+	if strings.Contains(text, "Conclusions and limits") {
 		t.Error("a run without probes decides nothing about them")
 	}
 }

@@ -63,21 +63,21 @@ func NewRun(dir string, about About) (*Run, error) {
 	r := &Run{schema: s, name: now.Format("20060102T150405Z") + "-" + hex.EncodeToString(nonce[:])}
 	r.dir = filepath.Join(dir, r.name)
 	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return nil, fmt.Errorf("begin a run: %w", err)
+		return nil, fmt.Errorf("start an evidence run: %w", err)
 	}
 	if err := os.Mkdir(r.dir, 0o750); err != nil {
-		return nil, fmt.Errorf("begin a run: %w", err)
+		return nil, fmt.Errorf("start an evidence run: %w", err)
 	}
 	r.file, err = os.OpenFile(filepath.Join(r.dir, RecordsFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
 	if err != nil {
-		return nil, fmt.Errorf("begin a run: %w", err)
+		return nil, fmt.Errorf("start an evidence run: %w", err)
 	}
 	err = os.WriteFile(filepath.Join(r.dir, SchemaFile), schemaText, 0o640)
 	if err == nil {
 		err = r.Append(Record{Kind: KindRun, At: now, About: &about})
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("begin a run: %w", err), r.file.Close())
+		return nil, errors.Join(fmt.Errorf("start an evidence run: %w", err), r.file.Close())
 	}
 	return r, nil
 }
@@ -133,15 +133,15 @@ func (r *Run) Close() (head string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := errors.Join(r.failed, r.file.Sync(), r.file.Close()); err != nil {
-		return "", fmt.Errorf("end the run: %w", err)
+		return "", fmt.Errorf("close the evidence run: %w", err)
 	}
-	r.failed = errors.New("the run has ended")
+	r.failed = errors.New("the evidence run is closed")
 	text, err := canonical(Manifest{Schema: manifestVersion, Run: r.name, Records: r.next, Head: r.previous, Closed: time.Now().UTC()})
 	if err != nil {
-		return "", fmt.Errorf("end the run: %w", err)
+		return "", fmt.Errorf("close the evidence run: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(r.dir, ManifestFile), append(text, '\n'), 0o640); err != nil {
-		return "", fmt.Errorf("end the run: %w", err)
+		return "", fmt.Errorf("close the evidence run: %w", err)
 	}
 	return r.previous, nil
 }

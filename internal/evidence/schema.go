@@ -22,16 +22,16 @@ const schemaLocation = "urn:oneeffect:" + Version
 func compile() (*schema, error) {
 	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(schemaText))
 	if err != nil {
-		return nil, fmt.Errorf("read the schema of records: %w", err)
+		return nil, fmt.Errorf("load the record schema: %w", err)
 	}
 	c := jsonschema.NewCompiler()
 	c.AssertFormat()
 	if err := c.AddResource(schemaLocation, document); err != nil {
-		return nil, fmt.Errorf("read the schema of records: %w", err)
+		return nil, fmt.Errorf("load the record schema: %w", err)
 	}
 	compiled, err := c.Compile(schemaLocation)
 	if err != nil {
-		return nil, fmt.Errorf("read the schema of records: %w", err)
+		return nil, fmt.Errorf("load the record schema: %w", err)
 	}
 	return &schema{compiled}, nil
 }
@@ -44,7 +44,7 @@ func (s *schema) check(line []byte) error {
 		return fmt.Errorf("read JSON: %w", err)
 	}
 	if err := s.compiled.Validate(instance); err != nil {
-		return fmt.Errorf("not as the schema says: %w", err)
+		return fmt.Errorf("schema validation failed: %w", err)
 	}
 	return nil
 }

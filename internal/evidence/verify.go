@@ -158,7 +158,7 @@ func (v *verification) line(text []byte) {
 	var loose Record
 	if err := message.Decode(text, &loose); err == nil {
 		if missing := loose.missing(); len(missing) > 0 {
-			v.problem(AspectCompleteness, n, "%s: it lacks %s", Incomplete, strings.Join(missing, ", "))
+			v.problem(AspectCompleteness, n, "%s: missing %s", Incomplete, strings.Join(missing, ", "))
 		}
 	}
 	r, err := v.schema.read(text)
@@ -177,17 +177,17 @@ func (v *verification) line(text []byte) {
 	}
 	switch {
 	case r.Sequence != n:
-		v.problem(AspectChain, n, "it says that it is number %d", r.Sequence)
+		v.problem(AspectChain, n, "out of order: its sequence number is %d", r.Sequence)
 	case r.Run != v.Run:
-		v.problem(AspectChain, n, "it is of the run %s", r.Run)
+		v.problem(AspectChain, n, "belongs to another run, %s", r.Run)
 	case (n == 0) != (r.Kind == KindRun):
-		v.problem(AspectSchema, n, "its kind is %s: the run's own record is the first one, and there is no other", r.Kind)
+		v.problem(AspectSchema, n, "unexpected kind %s: the first record, and no other, must have the kind run", r.Kind)
 	}
 	if derived := r.Class(); derived != r.Observed {
-		v.problem(AspectClass, n, "it says %s, and its observations say %s", r.Observed, derived)
+		v.problem(AspectClass, n, "the recorded class is %s, but the observations imply %s", r.Observed, derived)
 	}
 	if p := r.Preflight; p != nil && !p.Holds {
-		v.problem(AspectPreflight, n, "invalid: what is relied on does not hold where this run was made: %s; expected: %s; %s", p.Reliance, p.Expected, message.Line(p.Seen))
+		v.problem(AspectPreflight, n, "invalid: a preflight check failed: %s; expected: %s; %s", p.Reliance, p.Expected, message.Line(p.Seen))
 	}
 	v.Records = append(v.Records, r)
 }
@@ -196,7 +196,7 @@ func (v *verification) line(text []byte) {
 func (v *verification) link(text []byte, n int) {
 	var members map[string]jsontext.Value
 	if err := message.Decode(text, &members); err != nil {
-		v.problem(AspectChain, n, "it cannot be read")
+		v.problem(AspectChain, n, "cannot be parsed")
 		return
 	}
 	var hash, previous string
@@ -205,17 +205,17 @@ func (v *verification) link(text []byte, n int) {
 	delete(members, "hash")
 	bare, err := canonical(members)
 	if err != nil {
-		v.problem(AspectChain, n, "it has no canonical form: %v", err)
+		v.problem(AspectChain, n, "cannot be converted to canonical JSON: %v", err)
 		return
 	}
 	if computed := digest(bare); computed != hash {
-		v.problem(AspectChain, n, "its hash is %s, and its content has %s", cmp.Or(hash, "missing"), computed)
+		v.problem(AspectChain, n, "the recorded hash is %s, but the content hashes to %s", cmp.Or(hash, "missing"), computed)
 	}
 	if whole, err := message.Canonical(text); err != nil || !bytes.Equal(whole, text) {
-		v.problem(AspectChain, n, "it is not in its canonical form")
+		v.problem(AspectChain, n, "is not in canonical form")
 	}
 	if previous != v.previous {
-		v.problem(AspectChain, n, "it follows %s, and the record before it has %s", cmp.Or(previous, "nothing"), cmp.Or(v.previous, "no hash"))
+		v.problem(AspectChain, n, "links to %s, but the previous record has %s", cmp.Or(previous, "nothing"), cmp.Or(v.previous, "no hash"))
 	}
 	v.previous, v.Head = hash, hash
 }
@@ -223,11 +223,11 @@ func (v *verification) link(text []byte, n int) {
 // anchor compares the chain's end with what was written down elsewhere.
 func (v *verification) anchor(manifest []byte, head string) {
 	if head != "" && head != v.Head {
-		v.problem(AspectChain, -1, "its head is %s, and the run told %s", v.Head, head)
+		v.problem(AspectChain, -1, "the head is %s, expected %s", v.Head, head)
 	}
 	if manifest == nil {
 		if head == "" {
-			v.problem(AspectChain, -1, "there is no %s beside it and no head was given: anybody could have computed this chain anew", ManifestFile)
+			v.problem(AspectChain, -1, "cannot rule out a rewritten chain: %s is missing and --head is not set", ManifestFile)
 		}
 		return
 	}
@@ -238,11 +238,11 @@ func (v *verification) anchor(manifest []byte, head string) {
 	}
 	v.Closed = m.Closed
 	for _, d := range []struct{ what, is, says string }{
-		{"form", manifestVersion, m.Schema}, {"run", v.Run, m.Run}, {"head", v.Head, m.Head},
+		{"schema", manifestVersion, m.Schema}, {"run", v.Run, m.Run}, {"head", v.Head, m.Head},
 		{"number of records", fmt.Sprint(v.lines), fmt.Sprint(m.Records)},
 	} {
 		if d.is != d.says {
-			v.problem(AspectChain, -1, "%s says that the %s is %s, and it is %s", ManifestFile, d.what, d.says, d.is)
+			v.problem(AspectChain, -1, "%s gives the %s as %s, but it is %s", ManifestFile, d.what, d.says, d.is)
 		}
 	}
 }
@@ -265,12 +265,12 @@ func (v *verification) cover() {
 			}
 		}
 		if found != 1 {
-			v.problem(AspectCoverage, -1, "%s (%s): %d records, and there must be one", c.Name, c.Case, found)
+			v.problem(AspectCoverage, -1, "%s (%s): %d records, expected one", c.Name, c.Case, found)
 		}
 	}
 	for _, r := range v.Records {
 		if r.Probe != nil && !slices.ContainsFunc(cases, func(c Case) bool { return c.Name == r.Probe.Name && c.Case == r.Probe.Case }) {
-			v.problem(AspectCoverage, r.Sequence, "%s (%s) is none of the cases", r.Probe.Name, r.Probe.Case)
+			v.problem(AspectCoverage, r.Sequence, "%s (%s) is not a known case", r.Probe.Name, r.Probe.Case)
 		}
 	}
 }
@@ -280,12 +280,12 @@ func (c Case) differences(r Record) []string {
 	var wrong []string
 	compare := func(what string, is, must any) {
 		if is != must {
-			wrong = append(wrong, fmt.Sprintf("%s is %v, and the table says %v", what, is, must))
+			wrong = append(wrong, fmt.Sprintf("%s is %v, expected %v", what, is, must))
 		}
 	}
-	compare("its number", r.Probe.Number, c.Probe)
-	compare("its sense", r.Probe.Sense, c.Sense)
-	compare("what is expected", r.Expected, c.Expected)
+	compare("the probe number", r.Probe.Number, c.Probe)
+	compare("the kind of evidence", r.Probe.Sense, c.Sense)
+	compare("the expected class", r.Expected, c.Expected)
 	compare("the event key", r.EventKey, c.EventKey)
 	compare("the business entity", r.BusinessEntity, c.Entity)
 	compare("the version", r.Version, c.Version)
@@ -303,8 +303,8 @@ func (c Case) differences(r Record) []string {
 				stocks = append(stocks, o.State.Stock)
 			}
 		}
-		compare("the stock before it", stocks[0], c.Before)
-		compare("the stock after it", stocks[len(stocks)-1], c.After)
+		compare("the initial stock", stocks[0], c.Before)
+		compare("the final stock", stocks[len(stocks)-1], c.After)
 	}
 	return wrong
 }
@@ -391,7 +391,7 @@ func (r Report) Notices(now time.Time) []string {
 	var notices []string
 	for _, s := range r.About.Sources {
 		if s.ReviewBy.Passed(now) {
-			notices = append(notices, fmt.Sprintf("%q was last checked on %s and was to be reviewed by %s: look at it again before relying on what is claimed from it (%s)", s.Title, s.Checked, s.ReviewBy, s.Locator))
+			notices = append(notices, fmt.Sprintf("%q was last checked on %s and was due for review by %s: reread it before relying on the statements that cite it (%s)", s.Title, s.Checked, s.ReviewBy, s.Locator))
 		}
 	}
 	return notices

@@ -114,7 +114,7 @@ func (a amount) less(b amount) amount {
 	rest := put(a, b)
 	rest.value = a.value - b.value
 	rest.formula = a.formula + " − " + formula
-	rest.words = a.words + " less " + words
+	rest.words = a.words + " minus " + words
 	return rest
 }
 

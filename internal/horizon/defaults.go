@@ -17,8 +17,8 @@ func Defaults() Settings {
 		Projector:       defaultProjector(),
 		Store:           defaultStore(),
 		TaskLife:        Constant("the task lifetime", 21*day),
-		ExecutionID:     Constant("an execution's id", 96),
-		MessageIDSuffix: Constant("what a MessageID has behind it", 32),
+		ExecutionID:     Constant("the execution ID length", 96),
+		MessageIDSuffix: Constant("the MessageID suffix length", 32),
 	}
 }
 
@@ -53,7 +53,7 @@ func defaultWorker() Worker {
 		OwnerMargin:      Is("-owner-margin", 10*time.Second),
 		ChallengerMargin: Is("-challenger-margin", 5*time.Second),
 		BusyWait:         Is("-busy-wait", 20*time.Second),
-		Buffered:         Constant("the wait for a slot", time.Duration(0)),
+		Buffered:         Constant("the wait for a free handler", time.Duration(0)),
 		PublishTimeout:   Is("-publish-timeout", 30*time.Second),
 		KeyMargin:        Is("-key-margin", 15*time.Minute),
 		Keep:             Is("-keep", 30*day),
@@ -65,16 +65,16 @@ func defaultWorker() Worker {
 func defaultHandlers() []Handler {
 	return []Handler{
 		{
-			Type: "keyed", Keyed: true,
-			Call: Is("keyed request.timeout", 20*time.Second), Calls: Constant("keyed steps", 1),
-			KeyWindow: Is("keyed idempotency.window", day), Attempts: Is("keyed retry.attempts", 8),
-			BackoffMax: Is("keyed retry.backoff", 5*time.Minute), Result: Constant("a keyed reply", 64<<10),
+			Type: "an idempotent task", Keyed: true,
+			Call: Is("an idempotent task's request.timeout", 20*time.Second), Calls: Constant("an idempotent task's steps", 1),
+			KeyWindow: Is("an idempotent task's idempotency.window", day), Attempts: Is("an idempotent task's retry.attempts", 8),
+			BackoffMax: Is("an idempotent task's retry.backoff", 5*time.Minute), Result: Constant("an idempotent call's result", 64<<10),
 		},
 		{
-			Type: "keyless",
-			Call: Is("keyless request.timeout", 20*time.Second), Calls: Constant("keyless steps", 1),
-			Attempts: Constant("keyless attempts", 1), BackoffMax: Constant("keyless backoff", time.Duration(0)),
-			Result: Constant("a keyless reply", 64<<10),
+			Type: "a non-idempotent task",
+			Call: Is("a non-idempotent task's request.timeout", 20*time.Second), Calls: Constant("a non-idempotent task's steps", 1),
+			Attempts: Constant("a non-idempotent task's attempts", 1), BackoffMax: Constant("a non-idempotent task's backoff", time.Duration(0)),
+			Result: Constant("a non-idempotent call's result", 64<<10),
 		},
 	}
 }

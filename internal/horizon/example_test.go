@@ -19,7 +19,7 @@ func ExampleCheck() {
 	}
 	// Output:
 	// H11: a claim can expire before its message, which risks a second effect
-	// remedy: lower -max-attempts or keyed retry.backoff; or raise -keep
+	// remedy: lower -max-attempts or an idempotent task's retry.backoff; or raise -keep
 	// H11: a claim can expire before its message, which risks a second effect
 	// remedy: lower -max-attempts; or raise -keep
 }

@@ -80,8 +80,8 @@ func hosting() []Relation {
 			c.is(setting("TTL of claims", "container TTL −1, with one in every item", "", t.Store.ClaimTTL), true, inert)
 			c.is(setting("TTL of inventory", "as for claims", "", t.Store.InventoryTTL), true, inert)
 			c.is(setting("TTL of webhooks", "as for claims", "", t.Store.WebhookTTL), true, inert)
-			c.is(setting("writes in several regions", "a property of the account", "", t.Store.MultipleWrites), false, "two regions grant one claim")
-			c.is(setting("Session", "consistency is Session or stronger", "", t.Store.Session), true, "a process does not see what it wrote")
+			c.is(setting("writes in several regions", "a property of the account", "", t.Store.MultipleWrites), false, "workers in two regions can acquire the same claim")
+			c.is(setting("Session", "consistency is Session or stronger", "", t.Store.Session), true, "a process may not read its own writes")
 		}},
 	}
 }

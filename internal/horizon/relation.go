@@ -33,7 +33,7 @@ type Violation struct {
 }
 
 func (v Violation) Error() string {
-	text := fmt.Sprintf("%s: %s %s %s, else %s", v.Relation, v.Left, v.Must, v.Right, v.Else)
+	text := fmt.Sprintf("%s: %s %s %s; otherwise %s", v.Relation, v.Left, v.Must, v.Right, v.Else)
 	if v.Remedy != "" {
 		text += ": " + v.Remedy
 	}
@@ -69,7 +69,7 @@ type Unchecked struct {
 }
 
 func (u Unchecked) String() string {
-	return fmt.Sprintf("%s: %s (not known: %s)", u.Relation, u.Formula, strings.Join(u.Missing, ", "))
+	return fmt.Sprintf("%s: %s (unknown: %s)", u.Relation, u.Formula, strings.Join(u.Missing, ", "))
 }
 
 // Log says which relations nothing is known about here, and at debug level why.
@@ -77,10 +77,10 @@ func Log(ctx context.Context, log *slog.Logger, unchecked []Unchecked) {
 	var names []string
 	for _, u := range unchecked {
 		names = append(names, u.Relation)
-		log.LogAttrs(ctx, slog.LevelDebug, "relation not checked", slog.String("relation", u.String()))
+		log.LogAttrs(ctx, slog.LevelDebug, "configuration constraint not checked", slog.String("relation", u.String()))
 	}
 	if len(names) > 0 {
-		log.LogAttrs(ctx, slog.LevelInfo, "relations not checked here, or not in full", slog.Any("relations", distinct(names)))
+		log.LogAttrs(ctx, slog.LevelInfo, "configuration constraints not fully checked by this process", slog.Any("relations", distinct(names)))
 	}
 }
 

@@ -317,10 +317,10 @@ func TestAViolationSaysNumbersReasonAndRemedyInTheOwnersWords(t *testing.T) { //
 	s.Store.Session.Value = false
 	violations, _ := Check(s)
 	want := []string{
-		"H4: 2 × -renewal 2m21s + -store-timeout 10s = 4m52s must be at most -lease 5m less -owner-margin 10s = 4m50s, else one slow response loses the lease: lower -renewal, -store-timeout or -owner-margin; or raise -lease",
-		"H11: config.json keep 528h must be at least the task lifetime 504h + the longest retry period of keyed 1h32m40s + 24h = 529h32m40s, else a claim can expire before its message, which risks a second effect: lower -max-attempts or keyed retry.backoff; or raise config.json keep",
-		"H11: config.json keep 528h must be at least the task lifetime 504h + the longest retry period of keyless 52m40s + 24h = 528h52m40s, else a claim can expire before its message, which risks a second effect: lower -max-attempts; or raise config.json keep",
-		"H28: defaultConsistencyLevel off must be on, else a process does not see what it wrote: switch on defaultConsistencyLevel",
+		"H4: 2 × -renewal 2m21s + -store-timeout 10s = 4m52s must be at most -lease 5m minus -owner-margin 10s = 4m50s; otherwise one slow response loses the lease: lower -renewal, -store-timeout or -owner-margin; or raise -lease",
+		"H11: config.json keep 528h must be at least the task lifetime 504h + the longest retry period of an idempotent task 1h32m40s + 24h = 529h32m40s; otherwise a claim can expire before its message, which risks a second effect: lower -max-attempts or an idempotent task's retry.backoff; or raise config.json keep",
+		"H11: config.json keep 528h must be at least the task lifetime 504h + the longest retry period of a non-idempotent task 52m40s + 24h = 528h52m40s; otherwise a claim can expire before its message, which risks a second effect: lower -max-attempts; or raise config.json keep",
+		"H28: defaultConsistencyLevel off must be on; otherwise a process may not read its own writes: switch on defaultConsistencyLevel",
 	}
 	if len(violations) != len(want) {
 		t.Fatalf("%d violations: %v", len(violations), violations)

@@ -29,7 +29,7 @@ func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err er
 	b := &broker{nonce: nonce, remove: func(context.Context) {}}
 	queue := o.Queue
 	if strings.EqualFold(queue, message.Tasks) || queue != "" && strings.EqualFold(queue, o.TaskQueue) {
-		return nil, fmt.Errorf("queue %s is the product's own: give one for the probes alone", queue)
+		return nil, fmt.Errorf("queue %s is used by oneeffect itself: specify a dedicated queue for the probes", queue)
 	}
 	if queue == "" {
 		queue = "preflight-" + nonce
@@ -61,7 +61,7 @@ func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err er
 		return nil, fmt.Errorf("queue %s: %w", queue, err)
 	}
 	if len(found) > 0 {
-		return nil, fmt.Errorf("queue %s is not empty: give one for the probes alone", queue)
+		return nil, fmt.Errorf("queue %s is not empty: specify a dedicated queue for the probes", queue)
 	}
 	return b, nil
 }
@@ -79,7 +79,7 @@ func (b *broker) make(ctx context.Context, o Options, queue string) error {
 		DeadLetterExpired: true, DetectsDuplicates: true, DuplicateWindow: 20 * time.Second,
 	})
 	if err != nil {
-		return fmt.Errorf("%w (without the right to manage the namespace, name a queue for the probes)", err)
+		return fmt.Errorf("%w (without permission to manage the namespace, specify an existing queue for the probes)", err)
 	}
 	b.remove = func(ctx context.Context) { _ = manager.DeleteQueue(ctx, queue) } // it deletes itself when nobody uses it
 	return nil
@@ -156,31 +156,31 @@ func (b *broker) sent(ctx context.Context, probe string) (id string, m *azservic
 
 var brokerProbes = []probe[*broker]{
 	{
-		"lock-expiry", "a lock that has run out is lost, and its message comes again",
-		"a message, settled after its lock has run out", "the settlement is refused, and the message comes again", lockExpiry,
+		"lock-expiry", "a message is redelivered after its lock expires",
+		"a message, settled after its lock expired", "the settlement is rejected, and the message is redelivered", lockExpiry,
 	},
 	{
-		"lock-renewal", "a lock that is renewed lasts from then on",
-		"a message whose lock is renewed once, settled after the first lock's end", "it is settled, and does not come again", lockRenewal,
+		"lock-renewal", "renewing a lock extends it",
+		"a message whose lock is renewed once, settled after the original expiry time", "the message is settled and not redelivered", lockRenewal,
 	},
 	{
-		"delivery-count", "every delivery that comes to nothing is counted, and the last one ends the message with a reason",
-		"a message that is given back three times, of three that are allowed", "deliveries 1, 2 and 3, then the dead-letter queue with MaxDeliveryCountExceeded", deliveryCount,
+		"delivery-count", "every failed delivery is counted, and the last one dead-letters the message with a reason",
+		"a message that is abandoned three times, with MaxDeliveryCount 3", "deliveries 1, 2 and 3, then the dead-letter queue with MaxDeliveryCountExceeded", deliveryCount,
 	},
 	{
-		"lock-expiry-counted", "a lock that runs out is a delivery that came to nothing",
-		"a message that is left to its lock", "the next delivery is one more", expiryCounted,
+		"lock-expiry-counted", "an expired lock counts as a failed delivery",
+		"a message whose lock is left to expire", "the delivery count increases by one", expiryCounted,
 	},
 	{
-		"duplicate-window", "a known MessageID is taken once within the window: it saves work",
-		"two messages of one MessageID", "one comes", duplicateWindow,
+		"duplicate-window", "duplicate detection drops a repeated MessageID within its window, which saves work",
+		"two messages with the same MessageID", "one is delivered", duplicateWindow,
 	},
 	{
-		"scheduled-copy", "a scheduled message comes at its time, by the broker's clock",
-		"a message for 5 s from now", "nothing for 3 s; then it comes, enqueued at its time", scheduledCopy,
+		"scheduled-copy", "a scheduled message is delivered at its scheduled time, by the Service Bus clock",
+		"a message scheduled 5 s ahead", "no delivery for 3 s; then the message, enqueued at its scheduled time", scheduledCopy,
 	},
 	{
-		"dead-letter-reason", "a dead letter says why",
+		"dead-letter-reason", "a dead letter retains its reason and description",
 		"a message, dead-lettered with a reason and a description", "both in the dead-letter queue", deadLetterReason,
 	},
 	{
@@ -216,7 +216,7 @@ func lockExpiry(ctx context.Context, b *broker) (string, bool, error) {
 	if err == nil && again != nil {
 		err = b.receiver.CompleteMessage(ctx, again, nil)
 	}
-	return fmt.Sprintf("refused as lost: %t; came again: %t", refused, again != nil), refused && again != nil, err
+	return fmt.Sprintf("rejected as lock lost: %t; redelivered: %t", refused, again != nil), refused && again != nil, err
 }
 
 func lockRenewal(ctx context.Context, b *broker) (string, bool, error) {
@@ -238,7 +238,7 @@ func lockRenewal(ctx context.Context, b *broker) (string, bool, error) {
 	if again != nil {
 		err = errors.Join(err, b.receiver.CompleteMessage(ctx, again, nil))
 	}
-	return fmt.Sprintf("settled: %t; came again: %t", settled == nil, again != nil), settled == nil && again == nil, err
+	return fmt.Sprintf("settled: %t; redelivered: %t", settled == nil, again != nil), settled == nil && again == nil, err
 }
 
 func deliveryCount(ctx context.Context, b *broker) (string, bool, error) {
@@ -258,7 +258,7 @@ func deliveryCount(ctx context.Context, b *broker) (string, bool, error) {
 	}
 	if m != nil {
 		err = b.receiver.CompleteMessage(ctx, m, nil)
-		return fmt.Sprintf("deliveries %v, and it came again", counts), false, err
+		return fmt.Sprintf("deliveries %v, then another delivery", counts), false, err
 	}
 	dead, err := b.must(ctx, b.dead, id)
 	if err != nil {
@@ -300,7 +300,7 @@ func duplicateWindow(ctx context.Context, b *broker) (string, bool, error) {
 	if err == nil && second != nil {
 		err = b.receiver.CompleteMessage(ctx, second, nil)
 	}
-	return fmt.Sprintf("the second one came: %t", second != nil), second == nil, err
+	return fmt.Sprintf("duplicate delivered: %t", second != nil), second == nil, err
 }
 
 func scheduledCopy(ctx context.Context, b *broker) (string, bool, error) {
@@ -314,7 +314,7 @@ func scheduledCopy(ctx context.Context, b *broker) (string, bool, error) {
 		return "", false, err
 	}
 	if m.EnqueuedTime == nil {
-		return "a message without the time at which it was enqueued", false, nil
+		return "a message without an enqueued time", false, nil
 	}
 	at := m.EnqueuedTime.Add(5 * time.Second)
 	id := "preflight-scheduled-copy-" + b.nonce
@@ -326,7 +326,7 @@ func scheduledCopy(ctx context.Context, b *broker) (string, bool, error) {
 		return "", false, err
 	}
 	if early != nil {
-		return "it came at once", false, b.receiver.CompleteMessage(ctx, early, nil)
+		return "delivered before its scheduled time", false, b.receiver.CompleteMessage(ctx, early, nil)
 	}
 	due, err := b.must(ctx, b.receiver, id)
 	if err == nil {
@@ -336,10 +336,10 @@ func scheduledCopy(ctx context.Context, b *broker) (string, bool, error) {
 		return "", false, err
 	}
 	if due.EnqueuedTime == nil {
-		return "nothing early; then a message without the time at which it was enqueued", false, nil
+		return "no early delivery; then a message without an enqueued time", false, nil
 	}
 	off := due.EnqueuedTime.Sub(at)
-	return fmt.Sprintf("nothing early; enqueued %v after its time", off), off > -time.Second && off < 10*time.Second, nil
+	return fmt.Sprintf("no early delivery; enqueued %v after its scheduled time", off), off > -time.Second && off < 10*time.Second, nil
 }
 
 func deadLetterReason(ctx context.Context, b *broker) (string, bool, error) {

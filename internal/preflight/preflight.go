@@ -94,7 +94,7 @@ func (p probe[on]) run(ctx context.Context, endpoint on) Verdict {
 	seen, holds, err := p.ask(bounded, endpoint)
 	v.Seen, v.Holds = seen, holds && err == nil
 	if err != nil {
-		v.Seen = "not known: " + errors.Join(err, ctx.Err()).Error()
+		v.Seen = "inconclusive: " + errors.Join(err, ctx.Err()).Error()
 	}
 	return v
 }
@@ -108,7 +108,7 @@ func unasked[on any](probes []probe[on], why error) []Verdict {
 	var verdicts []Verdict
 	for _, p := range probes {
 		v := p.verdict()
-		v.Seen = "not asked: " + why.Error()
+		v.Seen = "not run: " + why.Error()
 		verdicts = append(verdicts, v)
 	}
 	return verdicts

@@ -299,8 +299,8 @@ func TestAnEndpointThatCannotBeAskedFailsEveryProbeOfIt(t *testing.T) { // F1 F2
 	}{
 		"no right to manage": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "admin-create"}, Do: "answer", Status: http.StatusUnauthorized})
-		}, "without the right to manage the namespace, name a queue for the probes", 11},
-		"the product's own queue": {func(w *world) { w.options.Queue = "tasks" }, "is the product's own", 11},
+		}, "without permission to manage the namespace, specify an existing queue for the probes", 11},
+		"the product's own queue": {func(w *world) { w.options.Queue = "tasks" }, "is used by oneeffect itself", 11},
 		"a queue that somebody uses": {func(w *world) {
 			w.options.Queue = "probes"
 			w.send("probes", "somebody's")
@@ -308,17 +308,17 @@ func TestAnEndpointThatCannotBeAskedFailsEveryProbeOfIt(t *testing.T) { // F1 F2
 		"a queue that is not there": {func(w *world) { w.options.Queue = "nowhere" }, "could not be found", 11},
 		"a broker that takes no dead letters": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "dead-letter"}, Do: "silence"})
-		}, "not known: ", 2},
+		}, "inconclusive:", 2},
 		"a store that refuses": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
-		}, "not known: ", 10},
+		}, "inconclusive:", 10},
 		"no queries": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "query"}, Do: "answer", Status: http.StatusBadRequest})
-		}, "not known: ", 1},
+		}, "inconclusive:", 1},
 		"no change feed": {func(w *world) {
 			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "change-feed"}, Do: "answer", Status: http.StatusBadRequest})
-		}, "not known: ", 1},
-		"a renamed task queue": {func(w *world) { w.options.Queue, w.options.TaskQueue = "probes", "Probes" }, "is the product's own", 11},
+		}, "inconclusive:", 1},
+		"a renamed task queue": {func(w *world) { w.options.Queue, w.options.TaskQueue = "probes", "Probes" }, "is used by oneeffect itself", 11},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

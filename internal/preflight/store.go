@@ -145,7 +145,7 @@ func status(answer azcosmos.ItemResponse, err error) (int, error) {
 		return refused.StatusCode, nil
 	}
 	if err != nil || answer.RawResponse == nil {
-		return 0, errors.Join(err, errors.New("no answer"))
+		return 0, errors.Join(err, errors.New("no response"))
 	}
 	return answer.RawResponse.StatusCode, nil
 }
@@ -182,15 +182,15 @@ func (p *partition) refusedBatch(ctx context.Context, fill func(*azcosmos.Transa
 		return "", false, err
 	}
 	refused := len(results) == 2 && results[0] == http.StatusFailedDependency && results[1] == want
-	return fmt.Sprintf("operations %v; afterwards the receipt is %d, the item's value %d", results, receipt, stands.Value),
+	return fmt.Sprintf("operations %v; then reading the receipt returns %d, and the item's value is %d", results, receipt, stands.Value),
 		refused && receipt == http.StatusNotFound && stands.Value == 2, nil
 }
 
 var storeProbes = []probe[*store]{
 	{
-		"batch-if-match", "a receipt and its effect are written together, on the condition that the item has not changed",
-		"a batch: create a receipt, and replace an item under the ETag that it had before",
-		"operations [424 412], no receipt, the item as it was",
+		"batch-if-match", "a receipt and its effect are written atomically, and only if the item has not changed",
+		"a batch: create a receipt, and replace an item using a stale ETag",
+		"operations [424 412], no receipt, the item unchanged",
 		func(ctx context.Context, s *store) (string, bool, error) {
 			p, remove := s.partition("batch-if-match", "item", "receipt")
 			defer remove(ctx)
@@ -208,9 +208,9 @@ var storeProbes = []probe[*store]{
 		},
 	},
 	{
-		"batch-rollback", "a batch that is refused leaves nothing",
+		"batch-rollback", "a rejected batch is rolled back completely",
 		"a batch: create a receipt, and create an item that exists",
-		"operations [424 409], no receipt, the item as it was",
+		"operations [424 409], no receipt, the item unchanged",
 		func(ctx context.Context, s *store) (string, bool, error) {
 			p, remove := s.partition("batch-rollback", "item", "receipt")
 			defer remove(ctx)
@@ -224,29 +224,29 @@ var storeProbes = []probe[*store]{
 		},
 	},
 	{
-		"racing-creates", "of many who create one key at once, one does: a claim is a lock",
-		"8 creates of one id, at once", "one 201, seven 409", racingCreates,
+		"racing-creates", "exactly one concurrent create of an id succeeds, so a claim acts as a lock",
+		"8 concurrent creates of one id", "one 201, seven 409", racingCreates,
 	},
 	{
-		"if-match", "who replaces what has changed meanwhile is refused, and every write has an ETag of its own",
-		"two replacements of an item under one ETag, and a write of another item beside it",
-		"200 with another ETag, then 412; the other write changes no ETag", ifMatch,
+		"if-match", "a replace with a stale ETag is rejected, and every write produces a new ETag",
+		"two replacements of an item with the same ETag, and a write of another item in its partition",
+		"200 with a new ETag, then 412; the other write does not change the item's ETag", ifMatch,
 	},
 	{
-		"conditional-patch", "a transition is one patch, on the condition that nothing has changed",
-		"two patches of an item under one ETag, and one whose own condition does not hold", "200, then 412 and 412, and the first one's value", conditionalPatch,
+		"conditional-patch", "a state transition is one patch, applied only if the item has not changed",
+		"two patches of an item with the same ETag, and one with a false filter predicate", "200, then 412 and 412; the first patch's value is stored", conditionalPatch,
 	},
 	{
-		"ttl", "what says how long it lives is gone after that, and its key is free",
-		"two items that live for 2 s; after 5 s the one is read and the other created again", "404 and 201", expiry,
+		"ttl", "an item expires after its TTL, and its id can be reused",
+		"two items with a TTL of 2 s; after 5 s, a read of one and a create of the other", "404 and 201", expiry,
 	},
 	{
-		"session", "who has a write's session token reads that write, at whatever replica",
-		"two writes, each read with its token", "a token with each, another the second time, and each read sees its write", session,
+		"session", "a read with a write's session token sees that write on any replica",
+		"two writes, each read with its token", "each write returns a new token, and each read sees its write", session,
 	},
 	{
-		"clock", "Date and _ts are one clock, so that their difference is an age",
-		"an item, replaced after 3 s and read 2 s later", "Date with every answer; _ts rises by 3 s or a little more; Date less _ts is 2 s, give or take 5", clock,
+		"clock", "the Date header and _ts use the same clock, so their difference is the item's age",
+		"an item, replaced after 3 s and read 2 s later", "Date in every response; _ts increases by 3 s or slightly more; Date minus _ts is 2 s ± 5 s", clock,
 	},
 	{
 		"query", "the outbox relay and the reconciler find items by age, across partitions and pages",
@@ -301,7 +301,7 @@ func ifMatch(ctx context.Context, s *store) (string, bool, error) {
 		return "", false, err
 	}
 	_, now, err := p.read(ctx, "item", nil)
-	return fmt.Sprintf("another ETag: %t; then %d; unchanged by its neighbour: %t", first.ETag != second.ETag, stale, now.ETag == second.ETag),
+	return fmt.Sprintf("new ETag: %t; then %d; unchanged by the other write: %t", first.ETag != second.ETag, stale, now.ETag == second.ETag),
 		first.ETag != second.ETag && stale == http.StatusPreconditionFailed && now.ETag == second.ETag, err
 }
 
@@ -358,7 +358,7 @@ func session(ctx context.Context, s *store) (string, bool, error) {
 	defer remove(ctx)
 	first, err := p.create(ctx, "item", 1)
 	if err != nil || first.SessionToken == nil {
-		return "no session token with the write", false, err
+		return "the write returned no session token", false, err
 	}
 	one, _, err := p.read(ctx, "item", first.SessionToken)
 	if missing, _ := status(azcosmos.ItemResponse{}, err); err != nil && missing != http.StatusNotFound {
@@ -366,14 +366,14 @@ func session(ctx context.Context, s *store) (string, bool, error) {
 	}
 	second, err := p.replace(ctx, "item", 2, "")
 	if err != nil || second.SessionToken == nil {
-		return "no session token with the second write", false, err
+		return "the second write returned no session token", false, err
 	}
 	two, _, err := p.read(ctx, "item", second.SessionToken)
 	if missing, _ := status(azcosmos.ItemResponse{}, err); err != nil && missing != http.StatusNotFound {
 		return "", false, err
 	}
 	risen := *first.SessionToken != *second.SessionToken
-	return fmt.Sprintf("values %d and %d; another token: %t", one.Value, two.Value, risen), one.Value == 1 && two.Value == 2 && risen, nil
+	return fmt.Sprintf("values %d and %d; new token: %t", one.Value, two.Value, risen), one.Value == 1 && two.Value == 2 && risen, nil
 }
 
 // clockSkew is what gateway and replica may differ by, and what an answer takes.
@@ -408,7 +408,7 @@ func clock(ctx context.Context, s *store) (string, bool, error) {
 	}
 	age := date.Sub(time.Unix(second.Stamp, 0))
 	rose := time.Duration(second.Stamp-first.Stamp) * time.Second
-	return fmt.Sprintf("_ts rose by %v; Date less _ts is %v", rose, age),
+	return fmt.Sprintf("_ts increased by %v; Date minus _ts is %v", rose, age),
 		rose >= 2*time.Second && rose < 3*time.Second+clockSkew && age > 2*time.Second-clockSkew && age < 2*time.Second+clockSkew, nil
 }
 

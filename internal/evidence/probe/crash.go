@@ -91,27 +91,27 @@ func (p *Probes) attempt(ctx context.Context, f *findings, o Order) error {
 	cmd.Stdout, cmd.Stderr = &out, &errOut
 	err := cmd.Run()
 	if cmd.ProcessState == nil {
-		return fmt.Errorf("start the process that is to be killed: %w", err)
+		return fmt.Errorf("start the crash probe's process: %w", err)
 	}
 	var a evidence.Attempt
 	if e := message.Decode(bytes.TrimSpace(out.Bytes()), &a); e != nil {
-		return errors.Join(fmt.Errorf("the process for %s said nothing of its delivery and ended with %s", o.Delivery, cmd.ProcessState), errors.New(last(errOut.String())))
+		return errors.Join(fmt.Errorf("the process for %s did not report its delivery and exited with %s", o.Delivery, cmd.ProcessState), errors.New(last(errOut.String())))
 	}
 	a.Process = fmt.Sprintf("pid %d", cmd.ProcessState.Pid())
 	if a.Ended == "killed" {
 		a.Ended = cmd.ProcessState.String() // by what the system says: signal: killed
 	}
 	f.attempt(a)
-	f.saw("process", "%s worked on delivery %d of message %s (%s) and ended with %q", a.Process, a.Count, a.ID, variant(o), cmd.ProcessState)
+	f.saw("process", "%s processed delivery %d of message %s (%s) and exited with %q", a.Process, a.Count, a.ID, variant(o), cmd.ProcessState)
 	return nil
 }
 
 func variant(o Order) string {
 	switch {
 	case o.Broken && o.Kill:
-		return "the broken variant, killed between effect and receipt"
+		return "the faulty consumer, killed between effect and receipt"
 	case o.Broken:
-		return "the broken variant"
+		return "the faulty consumer"
 	case o.Kill:
 		return "the projector, killed between its batch and the settlement"
 	}
@@ -146,7 +146,7 @@ func (p *Probes) window(ctx context.Context, c evidence.Case, broken bool) (evid
 	f := found(c)
 	id := c.Deliveries[0]
 	err := inTurn(
-		func() error { return p.look(ctx, f, p.Inventory, "before it is sent") },
+		func() error { return p.look(ctx, f, p.Inventory, "before sending") },
 		func() error { return p.send(ctx, f, id) },
 		func() error { return p.attempt(ctx, f, Order{Broken: broken, Kill: true, Delivery: id}) },
 		func() error { return p.lookChanged(ctx, f, p.Inventory, "after the process was killed") },
@@ -161,7 +161,7 @@ func (p *Probes) window(ctx context.Context, c evidence.Case, broken bool) (evid
 			if broken {
 				look = p.lookChanged // it was another process again
 			}
-			return look(ctx, f, p.Inventory, "after the broker had delivered it again")
+			return look(ctx, f, p.Inventory, "after redelivery")
 		},
 	)
 	if err != nil {

@@ -87,7 +87,7 @@ func (p *Probes) book(s receipt.Store) *receipt.Book {
 // and says what the broker and the handler's own log told of it. What an earlier run
 // has left in the subscription is removed.
 func (p *Probes) receive(ctx context.Context, id string, handler func(*slog.Logger) servicebus.Handle) (evidence.Attempt, error) {
-	ctx, stop := context.WithTimeoutCause(ctx, p.Lock+patience, fmt.Errorf("%w: message %s was not delivered within %v: are the topic %s and its subscription %s there, with a lock of %v, and does nobody else receive from it?",
+	ctx, stop := context.WithTimeoutCause(ctx, p.Lock+patience, fmt.Errorf("%w: message %s was not delivered within %v: check that topic %s and subscription %s exist, with a lock duration of %v and no other receiver",
 		message.ErrTransient, id, p.Lock+patience, p.Topic, p.Subscription, p.Lock))
 	defer stop()
 	heard := &witness{Handler: p.Log.Handler(), id: id, ended: "not settled"}

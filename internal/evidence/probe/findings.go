@@ -41,7 +41,7 @@ func (f *findings) sent(s evidence.Sent, saw string) {
 func (f *findings) attempt(a evidence.Attempt) {
 	f.attempts = append(f.attempts, a)
 	if a.Transport == "servicebus" {
-		f.saw("broker", "message %s (sequence number %d) delivered, delivery %d, to %s; its end: %s", a.ID, a.Sequence, a.Count, a.Process, a.Ended)
+		f.saw("broker", "message %s (sequence number %d), delivery %d, received by %s; outcome: %s", a.ID, a.Sequence, a.Count, a.Process, a.Ended)
 	}
 }
 
@@ -49,7 +49,7 @@ func (f *findings) attempt(a evidence.Attempt) {
 func (p *Probes) look(ctx context.Context, f *findings, store receipt.Store, when string) error {
 	s, err := p.read(ctx, f, store)
 	if err != nil {
-		return fmt.Errorf("look %s: %w", when, err)
+		return fmt.Errorf("read the state %s: %w", when, err)
 	}
 	f.note(s, when)
 	return nil
@@ -70,7 +70,7 @@ func (p *Probes) lookChanged(ctx context.Context, f *findings, store receipt.Sto
 	for {
 		s, err := p.read(ctx, f, store)
 		if err != nil {
-			return fmt.Errorf("look %s: %w", when, err)
+			return fmt.Errorf("read the state %s: %w", when, err)
 		}
 		if changed := !reflect.DeepEqual(s, before); changed || bounded.Err() != nil {
 			f.note(s, when)
@@ -85,7 +85,7 @@ func (p *Probes) lookChanged(ctx context.Context, f *findings, store receipt.Sto
 
 func (f *findings) note(s evidence.State, when string) {
 	f.states = append(f.states, s)
-	f.seen = append(f.seen, evidence.Observation{Source: "store", Saw: when + ": " + s.String() + " of this event", State: &s})
+	f.seen = append(f.seen, evidence.Observation{Source: "store", Saw: when + ": " + s.String() + " for this event", State: &s})
 }
 
 // read reads the item, and the receipts that matter to the case.
@@ -136,8 +136,8 @@ func (f *findings) record() evidence.Record {
 	}
 	f.say(&r)
 	if got := r.Class(); got != f.c.Expected {
-		r.Evidence.Inference = []string{fmt.Sprintf("The observations come to %s where %s was expected: nothing of what this case was to show can be concluded.", got, f.c.Expected)}
-		r.ResidualRisk = append([]string{"All of it: the case did not come out as expected."}, r.ResidualRisk...)
+		r.Evidence.Inference = []string{fmt.Sprintf("Observed %s, expected %s: this case supports no conclusion.", got, f.c.Expected)}
+		r.ResidualRisk = append([]string{"Nothing is proven: the case had an unexpected result."}, r.ResidualRisk...)
 	}
 	return r
 }
@@ -176,7 +176,7 @@ func sideEffect(e evidence.Sent, first, last evidence.State) string {
 	case e.Content != "" && first.Content == last.Content:
 		return "none: the resource stays " + last.Content
 	case e.Content != "":
-		return fmt.Sprintf("the resource was %s and is %s", orNothing(first.Content), last.Content)
+		return fmt.Sprintf("the resource changed from %s to %s", orNothing(first.Content), last.Content)
 	case first.Stock == last.Stock:
 		return fmt.Sprintf("none: the stock stays %d", last.Stock)
 	}
@@ -184,7 +184,7 @@ func sideEffect(e evidence.Sent, first, last evidence.State) string {
 	if e.Delta != 0 && (last.Stock-first.Stock)%e.Delta == 0 {
 		times = fmt.Sprintf(", which is %d times %+d", (last.Stock-first.Stock)/e.Delta, e.Delta)
 	}
-	return fmt.Sprintf("the stock was %d and is %d%s", first.Stock, last.Stock, times)
+	return fmt.Sprintf("the stock changed from %d to %d%s", first.Stock, last.Stock, times)
 }
 
 func orNothing(content string) string {
@@ -199,15 +199,15 @@ func (f *findings) duplicateDecision(before, after evidence.State) string {
 	last := f.attempts[len(f.attempts)-1]
 	switch {
 	case len(before.Receipts) == 0 && last.Reported == "" && len(f.attempts) > 1:
-		return "not recognised: the effect of the attempt before had left no receipt, so the event was taken for a new one"
+		return "not recognised: the previous attempt applied its effect without a receipt, so the event was treated as new"
 	case len(before.Receipts) == 0:
-		return "no duplicate: there was no receipt under this key"
+		return "not a duplicate: no receipt existed for this key"
 	case len(after.Receipts) == 0:
-		return "the receipt that stood under this key is gone"
+		return "the receipt for this key no longer exists"
 	case before.Receipts[0] == after.Receipts[0] && before.Receipts[0].Digest == f.event.Digest:
-		return fmt.Sprintf("a duplicate: the receipt that delivery %s left stands under this key, with the same digest; this attempt is %s, delivery %d", before.Receipts[0].Delivery, last.ID, last.Count)
+		return fmt.Sprintf("a duplicate: delivery %s stored a receipt with this key and the same digest; this attempt is %s, delivery %d", before.Receipts[0].Delivery, last.ID, last.Count)
 	}
-	return "the receipt under this key was changed, or is another event's"
+	return "the receipt for this key was changed, or belongs to another event"
 }
 
 // orderingDecision compares the event's version with the one that the last attempt found.
@@ -215,9 +215,9 @@ func (f *findings) orderingDecision(before, after evidence.State) string {
 	last := f.attempts[len(f.attempts)-1]
 	switch {
 	case last.Reported == "":
-		return "none was made: the broken variant has no version rule"
+		return "none: the faulty consumer has no version rule"
 	case len(before.Receipts) > 0:
-		return "not asked: a duplicate is decided by its receipt alone"
+		return "not evaluated: the receipt alone identifies a duplicate"
 	case f.event.Version > before.Version:
 		return fmt.Sprintf("in order: version %d is greater than %d", f.event.Version, before.Version)
 	}
@@ -235,7 +235,7 @@ func subjectRecord(c evidence.Case, subject evidence.Fields) ([]evidence.Record,
 	r := f.blank()
 	r.Probe.Subject = text
 	r.Fields = subject
-	r.Evidence = evidence.Evidence{LocalObservations: []evidence.Observation{{Source: "record", Saw: fmt.Sprintf("of the ten fields of the subject, these are missing: %s; everything else is that of %s", orNothing(missing), evidence.Baseline)}}}
+	r.Evidence = evidence.Evidence{LocalObservations: []evidence.Observation{{Source: "record", Saw: fmt.Sprintf("required fields missing from the tested record: %s; the others are copied from %s", orNothing(missing), evidence.Baseline)}}}
 	f.say(&r)
 	return []evidence.Record{r}, nil
 }

@@ -22,14 +22,14 @@ func TestTheWordsOfARecordFollowFromWhatWasSeen(t *testing.T) {
 		want     []string
 	}{
 		{"applied", evidence.Applied, []evidence.State{with(9, 100), with(10, 97, r)},
-			[]string{"none → applied, version 10, written for delivery-A", "was 100 and is 97, which is 1 times -3", "no duplicate", "in order: version 10 is greater than 9"}},
+			[]string{"none → applied, version 10, written for delivery-A", "changed from 100 to 97, which is 1 times -3", "not a duplicate", "in order: version 10 is greater than 9"}},
 		{"again", evidence.Duplicate, []evidence.State{with(10, 97, r), with(10, 97, r)},
-			[]string{"none: the stock stays 97", "a duplicate: the receipt that delivery delivery-A left", "not asked"}},
+			[]string{"none: the stock stays 97", "a duplicate: delivery delivery-A stored a receipt", "not evaluated"}},
 		{"stale", evidence.Stale, []evidence.State{with(11, 97), with(11, 97, r)},
-			[]string{"stale: version 10 is not greater than 11", "no duplicate"}},
+			[]string{"stale: version 10 is not greater than 11", "not a duplicate"}},
 		{"changed", evidence.Duplicate, []evidence.State{with(10, 97, r), with(10, 95, evidence.ReceiptSeen{Key: c.EventKey})},
-			[]string{"was 97 and is 95", "the receipt under this key was changed"}},
-		{"gone", evidence.Duplicate, []evidence.State{with(10, 97, r), with(10, 97)}, []string{"is gone"}},
+			[]string{"changed from 97 to 95", "the receipt for this key was changed"}},
+		{"gone", evidence.Duplicate, []evidence.State{with(10, 97, r), with(10, 97)}, []string{"no longer exists"}},
 	} {
 		f := found(c)
 		f.event = evidence.Sent{EventKey: c.EventKey, Entity: c.Entity, Version: 10, Digest: "d", Delta: -3}

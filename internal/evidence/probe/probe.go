@@ -114,10 +114,10 @@ func (p *Probes) delivered(ctx context.Context, c evidence.Case) ([]evidence.Rec
 	f := found(c)
 	id := c.Deliveries[0]
 	err := inTurn(
-		func() error { return p.look(ctx, f, p.Inventory, "before it is sent") },
+		func() error { return p.look(ctx, f, p.Inventory, "before sending") },
 		func() error { return p.send(ctx, f, id) },
 		func() error { return p.project(ctx, f, id) },
-		func() error { return p.look(ctx, f, p.Inventory, "after it was settled") },
+		func() error { return p.look(ctx, f, p.Inventory, "after settlement") },
 	)
 	if err != nil {
 		return nil, err
@@ -138,7 +138,7 @@ func inTurn(steps ...func() error) error {
 // withoutRisk is a plausible record from which the residual risk was taken.
 func withoutRisk(c evidence.Case, plausible *evidence.Record) ([]evidence.Record, error) {
 	if plausible == nil {
-		return nil, errors.New("there is no plausible record to take the residual risk from: the first probe made none")
+		return nil, errors.New("cannot test a record without its residual risk: the first probe produced no record")
 	}
 	subject := plausible.Fields
 	subject.ResidualRisk = nil
@@ -148,7 +148,7 @@ func withoutRisk(c evidence.Case, plausible *evidence.Record) ([]evidence.Record
 // open begins with nothing but a counted sku.
 func (p *Probes) open(ctx context.Context) error {
 	if err := p.Unguarded.clear(ctx, stockContainer, evidence.SKU, evidence.CountKey, evidence.EventKey, evidence.LateKey); err != nil {
-		return fmt.Errorf("remove what an earlier run has left: %w", err)
+		return fmt.Errorf("delete the data of an earlier run: %w", err)
 	}
 	count := inventory.StockCount{EventKey: evidence.CountKey, SKU: evidence.SKU, Version: evidence.OpenedAt, Stock: evidence.Opening}
 	m, err := count.Message("opening", time.Now())
@@ -163,7 +163,7 @@ func (p *Probes) open(ctx context.Context) error {
 		return err
 	}
 	if got.Reported != evidence.Applied {
-		return fmt.Errorf("the count that opens the books is %q, want it applied", got.Reported)
+		return fmt.Errorf("the initial stock count was not applied: its result is %q", got.Reported)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func TestAProjectorThatForgetsItsReceiptsIsFoundOut(t *testing.T) {
 		if got := r.Class(); got != evidence.Unclassified {
 			t.Errorf("%s, want %s: the effect is there and its receipt is not", got, evidence.Unclassified)
 		}
-		if !strings.Contains(r.Evidence.Inference[0], "nothing") || !strings.HasPrefix(r.ResidualRisk[0], "All of it") {
+		if !strings.Contains(r.Evidence.Inference[0], "supports no conclusion") || !strings.HasPrefix(r.ResidualRisk[0], "Nothing is proven") {
 			t.Errorf("it infers %q, and the risk is %q", r.Evidence.Inference, r.ResidualRisk)
 		}
 	})

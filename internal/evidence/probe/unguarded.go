@@ -50,7 +50,7 @@ func OpenUnguarded(o cosmos.Options) (*Unguarded, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the database of the probes: %w", err)
+		return nil, fmt.Errorf("open the evidence database: %w", err)
 	}
 	return u, nil
 }
@@ -116,7 +116,7 @@ func (u *Unguarded) handle(between func(d message.Delivery)) servicebus.Handle {
 	return func(ctx context.Context, d message.Delivery) message.Settlement {
 		m, err := inventory.ParseStockEvent(d.Body)
 		if err != nil || m.Reservation == nil {
-			return message.Reject(message.InvalidMessage, "the broken variant knows reservations only")
+			return message.Reject(message.InvalidMessage, "the faulty consumer handles only reservations")
 		}
 		if err := u.apply(ctx, *m.Reservation, d, between); err != nil {
 			return message.Reject("BrokenVariant", err.Error())
@@ -128,7 +128,7 @@ func (u *Unguarded) handle(between func(d message.Delivery)) servicebus.Handle {
 func (u *Unguarded) apply(ctx context.Context, r inventory.Reservation, d message.Delivery, between func(d message.Delivery)) error {
 	partition := azcosmos.NewPartitionKeyString(r.SKU)
 	known := false
-	err := u.do(ctx, "look for the receipt", stockContainer, func(ctx context.Context, c *azcosmos.ContainerClient) error {
+	err := u.do(ctx, "read the receipt", stockContainer, func(ctx context.Context, c *azcosmos.ContainerClient) error {
 		_, err := c.ReadItem(ctx, partition, receipt.ID(r.EventKey), nil)
 		known = err == nil
 		return err

@@ -64,7 +64,7 @@ func (p *Probes) webhook(ctx context.Context, cases []evidence.Case) ([]evidence
 	entity := cases[0].Entity
 	keys := []string{cases[0].EventKey, cases[2].EventKey}
 	if err := p.Unguarded.clear(ctx, webhooks, entity, keys...); err != nil {
-		return nil, fmt.Errorf("remove what an earlier run has left: %w", err)
+		return nil, fmt.Errorf("delete the data of an earlier run: %w", err)
 	}
 	h, stop, err := p.serve(ctx)
 	if err != nil {
@@ -79,7 +79,7 @@ func (p *Probes) webhook(ctx context.Context, cases []evidence.Case) ([]evidence
 		err := inTurn(
 			func() error { return p.look(ctx, f, p.Webhooks, "before the request") },
 			func() error { return p.request(ctx, f, h, change) },
-			func() error { return p.look(ctx, f, p.Webhooks, "after the answer") },
+			func() error { return p.look(ctx, f, p.Webhooks, "after the response") },
 		)
 		if err != nil {
 			return records, fmt.Errorf("%s: %w", cases[i].Case, err)
@@ -125,13 +125,13 @@ func (p *Probes) request(ctx context.Context, f *findings, h *hooks, change mess
 	defer answer.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(answer.Body, maxAnswer))
 	if err != nil {
-		return fmt.Errorf("read the answer: %w: %w", message.ErrUnknown, err)
+		return fmt.Errorf("read the response: %w: %w", message.ErrUnknown, err)
 	}
 	var told struct {
 		Class evidence.Class `json:"class"`
 	}
 	if err := json.Unmarshal(text, &told); err != nil {
-		return fmt.Errorf("read the answer %s: %w", answer.Status, err)
+		return fmt.Errorf("read the response %s: %w", answer.Status, err)
 	}
 	f.attempt(evidence.Attempt{Transport: "http", ID: id, Count: 1, Process: processName(), Ended: answer.Status, Reported: told.Class})
 	f.saw("http", "%s: %s", answer.Status, bytes.TrimSpace(text))

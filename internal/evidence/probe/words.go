@@ -29,38 +29,38 @@ func words(c evidence.Case) said {
 	switch c.Name {
 	case evidence.Baseline:
 		return said{
-			facts:     []claim{{idempotentConsumer, "A consumer needs a stable identifier of each message and a durable record of those that it has processed."}},
+			facts:     []claim{{idempotentConsumer, "A consumer needs a stable identifier for each message and a durable record of processed messages."}},
 			inference: []string{"Receipt and effect became visible together, under the event's own key."},
 			risk: []string{
-				"One delivery, without a fault, shows nothing of what happens when it is repeated or cut short.",
-				"What other systems do with the stock that they read here is theirs to make idempotent.",
+				"One successful delivery does not show what happens when a delivery is repeated or interrupted.",
+				"Other systems that read this stock level must make their own actions idempotent.",
 			},
 		}
 	case evidence.Redelivery:
 		return said{
 			facts: []claim{
 				{eventDriven, "The channel may deliver an event more than once."},
-				{idempotentConsumer, "The record of processed messages is what suppresses the repetition."},
+				{idempotentConsumer, "The record of processed messages suppresses duplicates."},
 			},
-			inference: []string{"The event's key, and not the id of its delivery, is what was recognised: by delivery ids these would be two events."},
+			inference: []string{"The duplicate was recognised by its event key. Keyed by delivery id, it would have counted as a second event."},
 			risk: []string{
-				"A receipt expires. A repetition that comes later than that is stale by its version: it changes nothing, and is not called a duplicate.",
-				"A producer that gives one event two keys makes two events of it.",
+				"Receipts expire. A later duplicate changes nothing, but is reported as stale because of its version.",
+				"If a producer gives one event two keys, it is treated as two events.",
 			},
 		}
 	case evidence.StaleLower:
 		return said{
-			facts:     []claim{{eventDriven, "The order of delivery is the design's to take care of."}},
-			inference: []string{"The key was new, so deduplication had nothing to say. The version alone kept the older event from changing what is newer."},
+			facts:     []claim{{eventDriven, "The application must handle out-of-order delivery."}},
+			inference: []string{"The key was new, so deduplication did not apply. Only the version rule stopped the older event from changing newer state."},
 			risk: []string{
-				"A reservation is a difference. Rejected as stale, it is lost to the stock, which stays too high by its quantity until a count sets it right.",
-				"The rule relies on one producer, or several that agree, to count versions of a sku.",
+				"A reservation is a delta. If it is rejected as stale, the stock stays too high by its quantity until a stock count corrects it.",
+				"The rule requires a SKU's versions to be assigned by one producer, or by producers that coordinate.",
 			},
 		}
 	case evidence.NoRisk:
 		return said{
-			inference: []string{"A run that comes out green is no evidence as long as it does not say what remains unproven."},
-			risk:      []string{"That a residual risk is named does not mean that it is the right one, or all of it: a person has to judge that."},
+			inference: []string{"A passing run is not evidence unless it states what remains unproven."},
+			risk:      []string{"A stated residual risk may be wrong or incomplete. A person must review it."},
 		}
 	}
 	return webhookWords(c)
@@ -70,24 +70,24 @@ func windowWords(c evidence.Case) said {
 	if c.Case == evidence.BrokenVariant {
 		return said{
 			facts: []claim{
-				{retry, "A retry of what is not idempotent may repeat its effect."},
+				{retry, "Retrying a non-idempotent operation may repeat its effect."},
 				{idempotentConsumer, "Under duplicate delivery a consumer needs a durable record of what it has processed."},
 			},
 			inference: []string{
-				"Looking for a receipt is not enough. Between an effect and its receipt is a moment in which a death leaves the one without the other, and the redelivery, which nobody can prevent, applies the effect again.",
+				"Checking for a receipt is not enough. A crash between the effect and its receipt leaves no receipt, so the unavoidable redelivery applies the effect again.",
 			},
 			risk: []string{
-				"This is the failure itself, kept on record: a consumer that writes its effect first has it at every crash in that moment, however rare.",
-				"The kill was at one chosen instruction; it says nothing of how often a process dies there.",
+				"This case records the failure itself: a consumer that writes its effect first repeats it after every crash in that window, however rare.",
+				"The process was killed at one chosen point. This does not show how often a process crashes there.",
 			},
 		}
 	}
 	return said{
 		facts:     []claim{{idempotentConsumer, "Under duplicate delivery a consumer needs a durable record of what it has processed."}},
-		inference: []string{"With receipt and effect in one batch the same kill leaves both, and the redelivery is a duplicate. There is no moment between the two to die in."},
+		inference: []string{"With receipt and effect in one batch, both survive the same kill, and the redelivery is a duplicate. There is no crash window between them."},
 		risk: []string{
-			"The atomic boundary is one partition of one container. An effect outside of it, a call or another store, is not covered.",
-			"The kill came after the batch was acknowledged. That a batch whose answer was lost is read back is shown elsewhere, by the crash matrix, and not by this case.",
+			"The atomic boundary is one partition of one container. Effects outside it, such as an API call or a write to another database, are not covered.",
+			"The process was killed after the batch was acknowledged. Reading back a batch whose response was lost is tested by the crash matrix, not by this case.",
 		},
 	}
 }
@@ -97,22 +97,22 @@ func webhookWords(c evidence.Case) said {
 	case evidence.FirstAttempt:
 		return said{
 			facts:     []claim{{idempotentConsumer, "The identifier must stay the same in every repetition of the unit of work."}},
-			inference: []string{"The receipt key is the source, the resource and the request id. The id of the delivery is another in each attempt and is evidence only."},
-			risk:      []string{"The sender must keep the request id over its retries; one that makes a new id for each is a sender of new requests."},
+			inference: []string{"The receipt key consists of the source, the resource and the request id. The delivery id changes with each attempt and is only recorded."},
+			risk:      []string{"The sender must reuse the request id when it retries. A retry with a new id is treated as a new request."},
 		}
 	case evidence.RetriedAttempt:
 		return said{
-			facts:     []claim{{retry, "Whoever retries needs the other side to be idempotent."}},
-			inference: []string{"The request id survives redelivery because the sender gives it to the request and not to the attempt: the retry was recognised under another delivery id."},
-			risk:      []string{"The answer to a retry says what became of the request, not what was answered to the first attempt word for word."},
+			facts:     []claim{{retry, "Retries are safe only if the receiver is idempotent."}},
+			inference: []string{"The sender assigns one request id to all attempts, so the retry was recognised despite its different delivery id."},
+			risk:      []string{"The response to a retry reports the request's outcome. It is not an exact copy of the first response."},
 		}
 	}
 	return said{
-		facts:     []claim{{eventDriven, "The order of delivery is the design's to take care of."}},
+		facts:     []claim{{eventDriven, "The application must handle out-of-order delivery."}},
 		inference: []string{"The two rules are independent: the request id was new, so nothing was suppressed; the version was lower, so nothing was changed."},
 		risk: []string{
-			"The sender counts the versions of its resource. Two senders that do not agree on them reject each other's changes.",
-			"Of a state, unlike a difference, nothing is lost by the rejection: the newer state stands.",
+			"The sender assigns the resource's versions. If two senders do not coordinate, one's changes can be rejected as stale.",
+			"The webhook carries full state, not a delta, so the rejection loses nothing: the newer state remains.",
 		},
 	}
 }
