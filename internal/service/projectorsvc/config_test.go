@@ -25,7 +25,7 @@ func TestSettingsThatContradictEachOtherAreRefused(t *testing.T) {
 		"-slots=0":                      "-slots",
 		"-webhook-slots=0":              "-webhook-slots",
 		"-webhook-body=0":               "-webhook-body",
-		"-webhook-body=2097152":         "-webhook-body 2097152: at most 1048576",
+		"-webhook-body=2097152":         "-webhook-body 2097152: must be at most 1048576",
 		"-grace=25s":                    "H23: -store-timeout 10s + -settle-timeout 10s + 5s = 25s must be less than -grace 25s",
 		"-lock=301s":                    "H1: -lock 5m1s must be at most 5m",
 		"-lock=0s":                      "-lock",
