@@ -1,14 +1,7 @@
-// Command local runs everything on one machine: the emulators, the orchestrator
-// and the workers, each a process of its own, as they would be deployed.
+// Command local runs the emulators and services as separate processes on one machine,
+// for demos and fault tests. Run "local -h" to list its commands.
 //
-//	local up        all of it, until Ctrl-C
-//	local demo      the fourteen arrows, observed from outside, with a real kill
-//	local evidence  the probes of taskctl, against emulators of their own
-//	local crash     the crash matrix: processes killed, paused and left without answers
-//	local soak      constant load, with workers killed, links dropped and requests throttled
-//	local drill     workers scaled from none to eight and back under load, with and without SIGTERM
-//
-// It finds the other programs beside itself: make builds them all into one folder.
+// The other binaries must be in the same directory; "make build" puts them all in bin/.
 package main
 
 import (

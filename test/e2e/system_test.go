@@ -71,9 +71,9 @@ func start(t *testing.T, until string, args ...string) *system {
 			case !strings.HasPrefix(word, "http://") || strings.HasPrefix(line, "curl"):
 			case strings.HasSuffix(word, "/control/events"):
 				s.control = strings.TrimSuffix(word, "/control/events")
-			case strings.HasPrefix(line, "store"):
+			case strings.HasPrefix(line, "Cosmos DB"):
 				s.store = word
-			case strings.HasPrefix(line, "page and API") || strings.HasPrefix(line, "orchestrator"):
+			case strings.HasPrefix(line, "dashboard/API") || strings.HasPrefix(line, "orchestrator"):
 				s.page = word
 			}
 		}

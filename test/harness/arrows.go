@@ -61,7 +61,7 @@ var arrows = []arrow{
 	{"worker 2 -> claim", "COMPLETED with the result", recorded},
 	{"worker 2 -> Service Bus", "TaskCompleted, then complete the message", published},
 	{"Service Bus -> orchestrator", "completion of " + task, announced},
-	{"orchestrator -> Cosmos DB", "RUNNING to COMPLETED under the ETag", moved},
+	{"orchestrator -> Cosmos DB", "RUNNING to COMPLETED if the ETag matches", moved},
 	{"Cosmos DB -> orchestrator", "duplicate: no-op, message settled", ignored},
 }
 
@@ -75,7 +75,7 @@ func (d *demonstration) delivered(ctx context.Context, to string, count int) (si
 	if e.Delivery != count {
 		return sight{}, fmt.Errorf("delivery %d of %s to %s, want %d", e.Delivery, task, to, count)
 	}
-	return saw(e, "broker", "delivered to %s, count %d", to, count), nil
+	return saw(e, "Service Bus", "delivered to %s, count %d", to, count), nil
 }
 
 // readClaim reads the claim as anyone may.
@@ -98,7 +98,7 @@ func claimed(ctx context.Context, d *demonstration) (sight, error) {
 	if c.Status != claim.InProgress || c.Fence != 1 || !strings.HasPrefix(c.Owner, worker1+"/") {
 		return sight{}, fmt.Errorf("the claim is %s, fence %d, owner %s", c.Status, c.Fence, c.Owner)
 	}
-	return saw(e, "store", "claim %s, fence %d, lease %d s", c.Status, c.Fence, c.LeaseSeconds), nil
+	return saw(e, "Cosmos DB", "claim %s, fence %d, lease %d s", c.Status, c.Fence, c.LeaseSeconds), nil
 }
 
 func (d *demonstration) called(ctx context.Context, by string) (sight, error) {
@@ -123,7 +123,7 @@ func created(ctx context.Context, d *demonstration) (sight, error) {
 		return sight{}, err
 	}
 	if e.Status != http.StatusCreated || e.Effects != 1 {
-		return sight{}, fmt.Errorf("reply %d with %d effects", e.Status, e.Effects)
+		return sight{}, fmt.Errorf("HTTP %d with %d effects, want 201 with 1", e.Status, e.Effects)
 	}
 	d.resource = e.Resource
 	return saw(e, "ledger", "%d, %s, %s", e.Status, e.Resource, plural(e.Effects, "effect")), nil
@@ -133,7 +133,7 @@ func created(ctx context.Context, d *demonstration) (sight, error) {
 // not applied, and ends worker 1 at that very moment.
 func killed(ctx context.Context, d *demonstration) (sight, error) {
 	if _, err := d.events.await(ctx, func(e event) bool { return e.Kind == "rule-reached" && e.Rule == holdRule }); err != nil {
-		return sight{}, fmt.Errorf("worker 1 does not try to record its result: %w", err)
+		return sight{}, fmt.Errorf("wait for worker 1 to write its result: %w", err)
 	}
 	if d.lie != lieNoKill {
 		d.worker1.kill()
@@ -141,13 +141,13 @@ func killed(ctx context.Context, d *demonstration) (sight, error) {
 	// Only then: a worker that went on in another way must not pass for a dead one.
 	gone, err := d.events.await(ctx, func(e event) bool { return e.Kind == "disconnected" && e.Client == worker1 })
 	if err != nil {
-		return sight{}, fmt.Errorf("the broker still has a connection of worker 1: %w", err)
+		return sight{}, fmt.Errorf("wait for worker 1 to disconnect from Service Bus: %w", err)
 	}
 	if _, err := d.events.await(ctx, func(e event) bool { return e.Kind == "peer-gone" && e.Rule == holdRule }); err != nil {
-		return sight{}, fmt.Errorf("the store still waits for worker 1: %w", err)
+		return sight{}, fmt.Errorf("wait for worker 1 to disconnect from Cosmos DB: %w", err)
 	}
 	if !d.worker1.killed() {
-		return sight{}, errors.New("worker 1 was not ended by SIGKILL")
+		return sight{}, errors.New("worker 1 was not terminated by SIGKILL")
 	}
 	if d.stands, err = d.readClaim(ctx); err != nil {
 		return sight{}, err
@@ -155,7 +155,7 @@ func killed(ctx context.Context, d *demonstration) (sight, error) {
 	if c := d.stands.Claim; c.Status != claim.InProgress || c.Fence != 1 {
 		return sight{}, fmt.Errorf("the claim is %s, fence %d", c.Status, c.Fence)
 	}
-	return saw(gone, "broker", "connection lost; SIGKILL; claim still %s, fence 1", claim.InProgress), nil
+	return saw(gone, "Service Bus", "connection lost; SIGKILL; claim still %s, fence 1", claim.InProgress), nil
 }
 
 func redelivered(ctx context.Context, d *demonstration) (sight, error) {
@@ -166,13 +166,13 @@ func redelivered(ctx context.Context, d *demonstration) (sight, error) {
 		return e.Kind == "lock-expired" && e.Entity == message.Tasks && e.Key == task
 	})
 	if err != nil {
-		return sight{}, fmt.Errorf("the lock does not expire: %w", err)
+		return sight{}, fmt.Errorf("wait for the message lock to expire: %w", err)
 	}
 	s, err := d.delivered(ctx, worker2, 2)
 	if err != nil {
 		return sight{}, err
 	}
-	s.source = fmt.Sprintf("broker event %d: lock expired; %s", expired.Seq, s.source)
+	s.source = fmt.Sprintf("Service Bus event %d: lock expired; %s", expired.Seq, s.source)
 	return s, nil
 }
 
@@ -180,7 +180,7 @@ func redelivered(ctx context.Context, d *demonstration) (sight, error) {
 // worker 1 left, and that version was older than its lease by the store's clock.
 func takenOver(ctx context.Context, d *demonstration) (sight, error) {
 	if d.stands.ETag == "" {
-		return sight{}, errors.New("what worker 1 left is not known")
+		return sight{}, errors.New("worker 1's claim was not read after the kill")
 	}
 	e, err := d.events.await(ctx, func(e event) bool {
 		return e.Entity == "claims" && e.Operation == "replace" && e.Client == worker2 && e.Key == task && e.Status == http.StatusOK
@@ -202,9 +202,9 @@ func takenOver(ctx context.Context, d *demonstration) (sight, error) {
 	}
 	lease := time.Duration(d.stands.Claim.LeaseSeconds) * time.Second
 	if age := e.At.Sub(left.At); read.Seq > e.Seq || e.ETagBefore != string(d.stands.ETag) || age <= lease {
-		return sight{}, fmt.Errorf("version %s of age %v was replaced, want %s, read before and older than %v", e.ETagBefore, age, d.stands.ETag, lease)
+		return sight{}, fmt.Errorf("the takeover replaced ETag %s at age %v; want ETag %s, read first and older than %v", e.ETagBefore, age, d.stands.ETag, lease)
 	}
-	return saw(e, "store", "read by event %d; replaced by %s, %.1f s after its last write, lease %v", read.Seq, worker2, e.At.Sub(left.At).Seconds(), lease), nil
+	return saw(e, "Cosmos DB", "read by event %d; replaced by %s, %.1f s after its last write, lease %v", read.Seq, worker2, e.At.Sub(left.At).Seconds(), lease), nil
 }
 
 func replayed(ctx context.Context, d *demonstration) (sight, error) {
@@ -213,7 +213,7 @@ func replayed(ctx context.Context, d *demonstration) (sight, error) {
 		return sight{}, err
 	}
 	if e.Status != http.StatusOK || e.Resource != d.resource || e.Effects != 1 {
-		return sight{}, fmt.Errorf("reply %d, %s, %s; the first call made %s", e.Status, e.Resource, plural(e.Effects, "effect"), d.resource)
+		return sight{}, fmt.Errorf("HTTP %d, %s, %s; the first call created %s", e.Status, e.Resource, plural(e.Effects, "effect"), d.resource)
 	}
 	return saw(e, "ledger", "%d, %s, %s", e.Status, e.Resource, plural(e.Effects, "effect")), nil
 }
@@ -232,7 +232,7 @@ func recorded(ctx context.Context, d *demonstration) (sight, error) {
 	if c := s.Claim; c.Status != claim.Completed || c.Fence != 2 || c.Result == nil {
 		return sight{}, fmt.Errorf("the claim is %s, fence %d", c.Status, c.Fence)
 	}
-	return saw(e, "store", "claim %s, fence %d, result %s", s.Claim.Status, s.Claim.Fence, s.Claim.Result.Ref), nil
+	return saw(e, "Cosmos DB", "claim %s, fence %d, result %s", s.Claim.Status, s.Claim.Fence, s.Claim.Result.Ref), nil
 }
 
 // published: first the event, then the settlement.
@@ -253,7 +253,7 @@ func published(ctx context.Context, d *demonstration) (sight, error) {
 	if settled.Disposition != "completed" || settled.Seq < d.completed.Seq {
 		return sight{}, fmt.Errorf("settled as %q by event %d, published by event %d", settled.Disposition, settled.Seq, d.completed.Seq)
 	}
-	return saw(d.completed, "broker", "%s enqueued; event %d: message completed", d.completed.Key, settled.Seq), nil
+	return saw(d.completed, "Service Bus", "%s enqueued; event %d: message completed", d.completed.Key, settled.Seq), nil
 }
 
 func announced(ctx context.Context, d *demonstration) (sight, error) {
@@ -263,7 +263,7 @@ func announced(ctx context.Context, d *demonstration) (sight, error) {
 	if err != nil {
 		return sight{}, err
 	}
-	return saw(e, "broker", "delivered to %s", e.Client), nil
+	return saw(e, "Service Bus", "delivered to %s", e.Client), nil
 }
 
 func moved(ctx context.Context, d *demonstration) (sight, error) {
@@ -277,9 +277,9 @@ func moved(ctx context.Context, d *demonstration) (sight, error) {
 		return sight{}, err
 	}
 	if s.Execution.Status != execution.Completed || d.moved.ETagBefore != d.ticket {
-		return sight{}, fmt.Errorf("the execution is %s; the transition replaced version %s, the ticket was %s", s.Execution.Status, d.moved.ETagBefore, d.ticket)
+		return sight{}, fmt.Errorf("the execution is %s; the transition replaced ETag %s, want %s", s.Execution.Status, d.moved.ETagBefore, d.ticket)
 	}
-	return saw(d.moved, "store", "execution %s, written over the version of its creation", s.Execution.Status), nil
+	return saw(d.moved, "Cosmos DB", "execution %s, replacing its initial ETag", s.Execution.Status), nil
 }
 
 func (d *demonstration) transitionSeen(ctx context.Context) (event, error) {
@@ -302,13 +302,13 @@ func ignored(ctx context.Context, d *demonstration) (sight, error) {
 		return e.Kind == "delivered" && e.Entity == subscription && e.Key == task+"/completed" && e.Seq > d.moved.Seq
 	})
 	if err != nil {
-		return sight{}, fmt.Errorf("no second completion is delivered: %w", err)
+		return sight{}, fmt.Errorf("wait for the duplicate completion to be delivered: %w", err)
 	}
 	settled, err := d.events.await(ctx, func(e event) bool {
 		return e.Kind == "settled" && e.Entity == subscription && e.Key == task+"/completed" && e.Seq > again.Seq
 	})
 	if err != nil {
-		return sight{}, fmt.Errorf("the second completion is not settled: %w", err)
+		return sight{}, fmt.Errorf("wait for the duplicate completion to be settled: %w", err)
 	}
 	s, err := d.store.Executions().Load(ctx, task)
 	if err != nil {
@@ -318,7 +318,7 @@ func ignored(ctx context.Context, d *demonstration) (sight, error) {
 	if settled.Disposition != "completed" || string(s.ETag) != d.moved.ETagAfter || writes != 1 {
 		return sight{}, fmt.Errorf("settled as %q, the execution was written %d times", settled.Disposition, writes)
 	}
-	return saw(settled, "broker", "second completion settled; execution unchanged, version %s", s.ETag), nil
+	return saw(settled, "Service Bus", "duplicate completion settled; execution unchanged, ETag %s", s.ETag), nil
 }
 
 // repeat publishes what worker 2 has published, to the letter.
@@ -329,7 +329,7 @@ func (d *demonstration) repeat(ctx context.Context) error {
 	}
 	c := s.Claim
 	if c.Result == nil {
-		return errors.New("there is no result to announce again")
+		return errors.New("cannot send a duplicate completion: the claim has no result")
 	}
 	m, err := message.Completed{
 		ExecutionID: c.ID, Run: c.Run, Fence: c.Fence, ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest, ExecutionETag: d.ticket,

@@ -33,7 +33,7 @@ const stopGrace = 15 * time.Second
 // its name in dir.
 func start(ctx context.Context, name, program, dir string, env []string, args ...string) (*child, error) {
 	if _, err := os.Stat(program); err != nil {
-		return nil, fmt.Errorf("start %s: %w (`make run` and `make demo` build it)", name, err)
+		return nil, fmt.Errorf("start %s: %w (run `make build`)", name, err)
 	}
 	c := &child{name: name, logPath: filepath.Join(dir, name+".log"), addresses: map[string]string{}, ended: make(chan struct{})}
 	logFile, err := os.Create(c.logPath)
@@ -58,7 +58,7 @@ func start(ctx context.Context, name, program, dir string, env []string, args ..
 	case <-ready:
 		return c, nil
 	case <-c.ended:
-		return nil, fmt.Errorf("start %s: it ended before it was ready (%w); its log is %s and ends with:\n%s", name, c.err, c.logPath, c.lastLines())
+		return nil, fmt.Errorf("start %s: exited before it was ready (%w); last lines of %s:\n%s", name, c.err, c.logPath, c.lastLines())
 	case <-ctx.Done():
 		c.stop()
 		return nil, fmt.Errorf("start %s: %w", name, context.Cause(ctx))

@@ -118,7 +118,7 @@ func (c *controller) next(ctx context.Context, wait time.Duration) (events []eve
 			return events, fmt.Errorf("read the event log: %w", err)
 		}
 		if e.Seq != c.last+1 {
-			return events, fmt.Errorf("events %d to %d were forgotten before they were read: nothing can be counted", c.last+1, e.Seq-1)
+			return events, fmt.Errorf("cannot count effects: the emulator discarded events %d to %d before they were read", c.last+1, e.Seq-1)
 		}
 		events, c.last = append(events, e), e.Seq
 	}

@@ -25,11 +25,11 @@ const cellBound = 3 * time.Minute
 func crash(ctx context.Context, bin string, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("local crash", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	only := flags.String("cells", "", "regular expression: only the cells whose names match")
-	parallel := flags.Int("parallel", 8, "cells at a time; most of their time they wait")
-	keep := flags.Bool("keep", false, "keep logs and events of cells that passed, too")
-	records := flags.String("evidence", "evidence", "folder for the evidence: each run makes one of its own in it; \"\" keeps none")
-	list := flags.Bool("list", false, "print the names of the cells, and run none")
+	only := flags.String("cells", "", "run only the cells (test cases) whose names match this `regexp`")
+	parallel := flags.Int("parallel", 8, "number of cells to run concurrently")
+	keep := flags.Bool("keep", false, "also retain the logs and events of cells that pass")
+	records := flags.String("evidence", "evidence", "`directory` for evidence, with one subdirectory per run; empty disables evidence")
+	list := flags.Bool("list", false, "print the cell names and exit")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func crash(ctx context.Context, bin string, args []string, stdout, stderr io.Wri
 		return fmt.Errorf("-cells: %w", err)
 	}
 	if flags.NArg() > 0 || *parallel < 1 {
-		return errors.New("local crash takes flags only, -parallel at least 1; -h lists them")
+		return errors.New("crash accepts no positional arguments, and -parallel must be at least 1: see local crash -h")
 	}
 	var chosen []cell
 	for _, c := range cells(matrix) {
@@ -127,7 +127,7 @@ func (r *crashing) play(ctx context.Context, c cell) verdict {
 	if v.err = os.MkdirAll(v.dir, 0o755); v.err != nil {
 		return v
 	}
-	bounded, cancel := context.WithTimeoutCause(ctx, cellBound, fmt.Errorf("a cell is bounded to %v", cellBound))
+	bounded, cancel := context.WithTimeoutCause(ctx, cellBound, fmt.Errorf("the cell timed out after %v", cellBound))
 	defer cancel()
 	s := r.stage(c, v.dir)
 	defer s.leave()
@@ -164,9 +164,9 @@ func (r *crashing) tell(v verdict) {
 	}
 	fmt.Fprintf(r.out, "cell %s (%.1f s) FAILED\n  row   %s\n  want  %s\n", v.cell.name(), v.took.Seconds(), v.cell.row, v.cell.want)
 	if v.err != nil {
-		fmt.Fprintf(r.out, "  saw   %s\n", strings.ReplaceAll(v.err.Error(), "\n", "\n        "))
+		fmt.Fprintf(r.out, "  got   %s\n", strings.ReplaceAll(v.err.Error(), "\n", "\n        "))
 	} else {
-		fmt.Fprintf(r.out, "  saw   %s\n", v.saw)
+		fmt.Fprintf(r.out, "  got   %s\n", v.saw)
 	}
 	fmt.Fprintf(r.out, "  logs, events and rules are in %s\n", v.dir)
 }
@@ -186,7 +186,7 @@ func (r *crashing) closeRecord() error {
 		return err
 	}
 	if len(report.Problems) > 0 {
-		return fmt.Errorf("the evidence does not pass: %v", report.Problems)
+		return fmt.Errorf("evidence verification failed: %v", report.Problems)
 	}
 	var page bytes.Buffer
 	if err := proof.WritePage(&page, report, time.Now()); err != nil {
@@ -194,9 +194,9 @@ func (r *crashing) closeRecord() error {
 	}
 	path := filepath.Join(r.record.Dir(), proof.PageFile)
 	if err := os.WriteFile(path, page.Bytes(), 0o640); err != nil {
-		return fmt.Errorf("write the page: %w", err)
+		return fmt.Errorf("write the evidence report: %w", err)
 	}
-	fmt.Fprintf(r.out, "page %s\nhead %s (keep it where nobody who can write the records can: taskctl evidence verify --head)\n", path, head)
+	fmt.Fprintf(r.out, "page %s\nhead %s (store this hash where writers of the records cannot change it; check it with taskctl evidence verify --head)\n", path, head)
 	return nil
 }
 
@@ -206,7 +206,7 @@ func (r *crashing) conclude(ctx context.Context, wanted int) error {
 	fmt.Fprintf(r.out, "crash: %d cells, %d passed, %d failed\n", wanted, r.passed, failed)
 	switch {
 	case ctx.Err() != nil:
-		return errors.New("stopped before all cells were played")
+		return errors.New("interrupted before all cells had run")
 	case failed > 0:
 		return fmt.Errorf("%d of %d cells failed; their logs are in %s", failed, wanted, r.folder)
 	case !r.keep:

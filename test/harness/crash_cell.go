@@ -79,10 +79,10 @@ func (s *stage) play(ctx context.Context) (outcome, error) {
 		what string
 		do   func(context.Context) error
 	}{
-		{"begin", s.begin},
-		{"come to the crash point", s.arrive},
-		{"go on from there", s.strike},
-		{"come to an end", s.finish},
+		{"start the task", s.begin},
+		{"reach the crash point", s.arrive},
+		{"inject the fault and recover", s.strike},
+		{"wait for the final state", s.finish},
 	} {
 		if err := step.do(ctx); err != nil {
 			return outcome{}, fmt.Errorf("%s: %w", step.what, err)
@@ -163,7 +163,7 @@ func (s *stage) begin(ctx context.Context) error {
 	p := s.cell.point
 	if p.replay {
 		if err := s.failFirst(ctx); err != nil {
-			return fmt.Errorf("have the first run fail: %w", err)
+			return fmt.Errorf("make the first run fail: %w", err)
 		}
 		if err := s.arm(ctx); err != nil {
 			return err
@@ -279,7 +279,7 @@ func (s *stage) failFirst(ctx context.Context) error {
 // neverFired is how long a rule is waited for when all has come to its end without it.
 const neverFired = 5 * time.Second
 
-var errNeverFired = errors.New("its rule never fired: the cell shows nothing")
+var errNeverFired = errors.New("the fault rule never fired, so the crash point was not tested")
 
 // arrive waits until the victim is at the crash point.
 func (s *stage) arrive(ctx context.Context) error {
@@ -351,7 +351,7 @@ func (s *stage) finish(ctx context.Context) error {
 		}
 	}
 	if err := s.answered(); err != nil && s.cell.point.program != "orchestrator" {
-		return fmt.Errorf("the request was not answered: %w", err)
+		return fmt.Errorf("the API request failed: %w", err)
 	}
 	if err := s.events.rest(ctx); err != nil {
 		return err

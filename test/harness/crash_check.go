@@ -113,7 +113,7 @@ func (s *stage) stocked(ctx context.Context) (outcome, error) {
 	}
 	taken := stockBefore - inventory.Stock(item.Item)
 	if taken%reserved != 0 {
-		return outcome{}, fmt.Errorf("the stock is %d: that is no number of reservations of %d", inventory.Stock(item.Item), reserved)
+		return outcome{}, fmt.Errorf("stock %d cannot result from whole reservations of %d", inventory.Stock(item.Item), reserved)
 	}
 	return outcome{Effects: int(taken / reserved), DeadLetters: buried(s.events.seen, stockEvents)}, nil
 }

@@ -26,6 +26,15 @@ func documented(t *testing.T) string {
 	return string(text)
 }
 
+// cellSpelling maps the table's terms to cell names, which keep their spelling because
+// -cells selects by them and evidence records store them.
+var cellSpelling = strings.NewReplacer(
+	"response", "answer",
+	"retry scheduled", "delayed copy sent",
+	"settlement sent", "settle sent",
+	"two concurrent deliveries in one process", "two deliveries in two slots of one process",
+)
+
 // promisedRows reads the table as a person does.
 func promisedRows(t *testing.T) []promisedRow {
 	t.Helper()
@@ -36,9 +45,9 @@ func promisedRows(t *testing.T) []promisedRow {
 	}
 	var rows []promisedRow
 	for _, m := range regexp.MustCompile(`(?m)^\| (.+?) \| (.+?) \| (.+?) \|$`).FindAllStringSubmatch(section, -1) {
-		rows = append(rows, promisedRow{m[1], m[2], m[3]})
+		rows = append(rows, promisedRow{cellSpelling.Replace(m[1]), m[2], m[3]})
 	}
-	if len(rows) < 2 || rows[0].keyed != "keyed" || rows[0].keyless != "keyless" {
+	if len(rows) < 2 || rows[0].keyed != "Idempotent" || rows[0].keyless != "Non-idempotent" {
 		t.Fatalf("the table begins with %v", rows)
 	}
 	return rows[1:]
@@ -111,7 +120,7 @@ func TestTheMatrixIsThatOfTheDocumentation(t *testing.T) {
 			t.Errorf("%q is no row of the documentation", c.row)
 		}
 	}
-	if said := fmt.Sprintf("They are %d cells.", len(played)); len(played) < 60 || !strings.Contains(documented(t), said) {
+	if said := fmt.Sprintf("There are %d cells.", len(played)); len(played) < 60 || !strings.Contains(documented(t), said) {
 		t.Errorf("%d cells: want 60 at least, and %q in the documentation", len(played), said)
 	}
 	for _, r := range rows {

@@ -27,10 +27,10 @@ func openRecord(dir string) (*proof.Run, error) {
 			}
 		}
 	}
-	const where = "emulator on this machine's loopback, one for each cell"
+	const where = "local emulator, one per cell"
 	return proof.NewRun(dir, proof.About{
 		Purpose: "crash matrix", Program: "local crash, " + revision, ServiceBus: where, CosmosDB: where,
-		Machine: fmt.Sprintf("%s/%s, %s", runtime.GOOS, runtime.GOARCH, plural(runtime.NumCPU(), "processor")),
+		Machine: fmt.Sprintf("%s/%s, %s", runtime.GOOS, runtime.GOARCH, plural(runtime.NumCPU(), "CPU")),
 	})
 }
 
@@ -68,7 +68,7 @@ func (s *stage) fields(saw outcome, failed error) proof.Fields {
 		DeliveryAttempt: s.attempts(),
 		ReceiptState:    "no claim was read",
 		SideEffect:      plural(saw.Effects, "effect") + " in the downstream's ledger",
-		ResidualRisk:    []string{"Processes were caught at operations that others can see, not at every instruction."},
+		ResidualRisk:    []string{"Processes were interrupted at external operations, not at every instruction."},
 	}
 	if p.standalone {
 		f.BusinessEntity = "message " + s.id
@@ -78,17 +78,17 @@ func (s *stage) fields(saw outcome, failed error) proof.Fields {
 	}
 	calls := s.events.count(func(e event) bool { return e.Service == "downstream" && e.Kind == "call" })
 	f.DuplicateDecision = fmt.Sprintf("%s, %s, %s", plural(len(f.DeliveryAttempt), "attempt"), plural(calls, "call"), plural(saw.Completions, "completion"))
-	f.OrderingDecision = fmt.Sprintf("%s of the claim refused, since it had changed", plural(s.refused("claims"), "write"))
+	f.OrderingDecision = fmt.Sprintf("%s to the claim rejected because it had changed", plural(s.refused("claims"), "write"))
 	switch {
 	case p.program == "projector":
 		f.EventKey, f.BusinessEntity, f.Version = reservationKey(s.id), s.id, 2
 		f.ReceiptState, f.SideEffect = "receipt and item are one batch", plural(saw.Effects, "reservation")+" taken from the stock"
 		f.DuplicateDecision = plural(len(f.DeliveryAttempt), "attempt") + ", " + plural(saw.Effects, "effect")
-		f.OrderingDecision = fmt.Sprintf("%s of the inventory refused", plural(s.refused("inventory"), "write"))
+		f.OrderingDecision = fmt.Sprintf("%s to the inventory rejected", plural(s.refused("inventory"), "write"))
 	case s.cell.isKeyed:
-		f.ResidualRisk = append(f.ResidualRisk, "One effect rests on the downstream, which knows a key for as long as it says and no longer.")
+		f.ResidualRisk = append(f.ResidualRisk, "A single effect depends on the downstream, which deduplicates only while it retains the idempotency key.")
 	case s.claim.Failure != nil && s.claim.Failure.Reason == claim.OutcomeUnknown:
-		f.ResidualRisk = append(f.ResidualRisk, "Whether the call had its effect is not known here: a person has to look, and may be wrong.")
+		f.ResidualRisk = append(f.ResidualRisk, "The call's outcome is unknown. An operator must check the downstream, and could be mistaken.")
 	}
 	f.Evidence = s.observations(saw, failed)
 	return f
@@ -101,7 +101,7 @@ func (s *stage) observations(saw outcome, failed error) proof.Evidence {
 		LocalObservations: []proof.Observation{
 			{Source: "downstream, execution, broker", Saw: saw.String()},
 		},
-		Inference: []string{"The process has no part in its being caught: it is held, or left without an answer, by the emulators."},
+		Inference: []string{"The emulators hold the request or drop the response. The process contains no crash hooks."},
 	}
 	for _, event := range s.events.seen {
 		if reached(event) {
@@ -141,7 +141,7 @@ func (s *stage) attempts() []proof.Attempt {
 		case e.Kind == "delivered":
 			open[e.Sequence] = len(attempts)
 			attempts = append(attempts, proof.Attempt{
-				Transport: "servicebus", ID: e.Key, Count: e.Delivery, Sequence: e.Sequence, Process: e.Client, Ended: "nothing more was heard",
+				Transport: "servicebus", ID: e.Key, Count: e.Delivery, Sequence: e.Sequence, Process: e.Client, Ended: "no settlement or lock expiry recorded",
 			})
 		case known && e.Kind == "settled":
 			attempts[i].Ended = e.Disposition

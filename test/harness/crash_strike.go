@@ -56,7 +56,7 @@ func (s *stage) release(ctx context.Context, name, service, action string, appli
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("what was let go of comes to nothing: %w", err)
+		return fmt.Errorf("wait for the released operation to finish: %w", err)
 	}
 	return nil
 }
@@ -67,11 +67,11 @@ var deeds = []string{"request", "reply", "enqueued", "duplicate-dropped", "settl
 func (s *stage) kill(ctx context.Context) error {
 	s.victim.kill()
 	if !s.victim.killed() {
-		return fmt.Errorf("%s was not ended by SIGKILL: %w", s.victim.name, s.victim.err)
+		return fmt.Errorf("%s was not terminated by SIGKILL: %w", s.victim.name, s.victim.err)
 	}
 	_, err := s.events.await(ctx, func(e event) bool { return e.Kind == "peer-gone" && e.Rule == pointRule })
 	if err != nil {
-		return fmt.Errorf("the emulators still wait for %s: %w", s.victim.name, err)
+		return fmt.Errorf("wait for %s to disconnect from the emulators: %w", s.victim.name, err)
 	}
 	if err := s.events.jump(ctx, allExpired); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (s *stage) takenOver(ctx context.Context) error {
 		return slices.ContainsFunc(seen, by(s.successor, last)) && !left(seen)
 	})
 	if err != nil {
-		return fmt.Errorf("%s does not go on: %w", s.successor, err)
+		return fmt.Errorf("wait for %s to take over: %w", s.successor, err)
 	}
 	return nil
 }
@@ -174,10 +174,10 @@ func (s *stage) end(ctx context.Context, c *child) error {
 	select {
 	case <-c.ended:
 	case <-ctx.Done():
-		return fmt.Errorf("%s does not end: %w", c.name, context.Cause(ctx))
+		return fmt.Errorf("wait for %s to exit: %w", c.name, context.Cause(ctx))
 	}
 	if meant := c == s.victim && s.cell.mode == sigkill; !meant && !c.cmd.ProcessState.Success() {
-		return fmt.Errorf("%s ended badly: %w", c.name, c.err)
+		return fmt.Errorf("%s exited with an error: %w", c.name, c.err)
 	}
 	return nil
 }

@@ -63,14 +63,14 @@ var lies = map[string][]string{
 func demo(ctx context.Context, bin string, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("local demo", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	lie := flags.String("lie", "", "make it fail, to see that it can: "+lieForgetful+", "+lieNoKill+", "+lieLock+", "+lieNoDuplicate+" or "+lieNoConditions)
-	stock := flags.Bool("stock", false, "a projector too, which applies what was reserved once, although it is told twice")
-	entra := flags.Bool("entra", false, "broker and store over TLS, and everybody signs in with a managed identity, as in Azure")
+	lie := flags.String("lie", "", "inject a `defect` that the demo must detect: "+lieForgetful+", "+lieNoKill+", "+lieLock+", "+lieNoDuplicate+" or "+lieNoConditions)
+	stock := flags.Bool("stock", false, "also run a projector, which receives a reservation twice and applies it once")
+	entra := flags.Bool("entra", false, "connect to the emulators with TLS and a managed identity, as in Azure")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if _, known := lies[*lie]; flags.NArg() > 0 || *lie != "" && !known {
-		return fmt.Errorf("%q is not a flag or not a lie; -h lists them", append(flags.Args(), *lie)[0])
+		return fmt.Errorf("unexpected argument or unknown -lie value %q: see local demo -h", append(flags.Args(), *lie)[0])
 	}
 	logs, err := logFolder("")
 	if err != nil {
@@ -113,7 +113,7 @@ type demonstration struct {
 }
 
 func (d *demonstration) perform(ctx context.Context) error {
-	bounded, cancel := context.WithTimeoutCause(ctx, demoBound, fmt.Errorf("the demo is bounded to %v", demoBound))
+	bounded, cancel := context.WithTimeoutCause(ctx, demoBound, fmt.Errorf("the demo timed out after %v", demoBound))
 	defer cancel()
 	defer d.disconnect(ctx)
 	if err := d.prepare(bounded); err != nil {
@@ -140,7 +140,7 @@ func (d *demonstration) perform(ctx context.Context) error {
 	}
 	fmt.Fprintf(d.out, "demo: %d/%d arrows observed, %s, %s\n", observed, len(arrows), plural(effects, "effect"), plural(transitions, "transition"))
 	if observed < len(arrows) || effects != 1 || transitions != 1 {
-		return fmt.Errorf("not what the diagram shows; logs are in %s", d.dir)
+		return fmt.Errorf("the demo did not follow the expected sequence; logs are in %s", d.dir)
 	}
 	return noteErr
 }
@@ -222,7 +222,7 @@ func (d *demonstration) submit(ctx context.Context, request string) (string, err
 
 // observe prints an arrow as it was seen, or that it was not.
 func (d *demonstration) observe(ctx context.Context, number int, a arrow, bound time.Duration) bool {
-	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not seen within %v", bound))
+	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("timed out after %v", bound))
 	defer cancel()
 	seen, err := a.observe(ctx, d)
 	if err != nil {
@@ -236,28 +236,28 @@ func (d *demonstration) observe(ctx context.Context, number int, a arrow, bound 
 // note is the line under the diagram: a handler whose downstream honours no key
 // fails once and is dead-lettered, after one call.
 func (d *demonstration) note(ctx context.Context, bound time.Duration) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not seen within %v", bound))
+	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("timed out after %v", bound))
 	defer cancel()
 	if _, err := d.submit(ctx, fmt.Sprintf(`{"executionId":%q,"type":"letter.print","payload":{"to":"Ada Lovelace","fail":500}}`, letter)); err != nil {
 		return err
 	}
 	dead, err := d.events.await(ctx, func(e event) bool { return e.Kind == "dead-lettered" && e.Entity == "tasks" && e.Key == letter })
 	if err != nil {
-		return fmt.Errorf("note: the keyless task is not dead-lettered: %w", err)
+		return fmt.Errorf("wait for the non-idempotent task to be dead-lettered: %w", err)
 	}
 	if _, err := d.events.await(ctx, func(e event) bool {
 		return e.Entity == "executions" && e.Operation == "patch" && e.Key == letter && e.BodyStatus == string(execution.Failed)
 	}); err != nil {
-		return fmt.Errorf("note: the keyless execution does not fail: %w", err)
+		return fmt.Errorf("wait for the non-idempotent execution to fail: %w", err)
 	}
 	calls, err := d.calls(ctx, "/letters")
 	if err != nil {
 		return err
 	}
 	if calls.Calls != 1 || dead.Reason != claim.OutcomeUnknown {
-		return fmt.Errorf("note: %d calls and reason %q, want 1 and %s", calls.Calls, dead.Reason, claim.OutcomeUnknown)
+		return fmt.Errorf("non-idempotent task: %d calls and reason %q, want 1 and %s", calls.Calls, dead.Reason, claim.OutcomeUnknown)
 	}
-	fmt.Fprintf(d.out, "note      %s  a handler without a key failed once: dead-lettered %s (%s) after %s [broker event %d, ledger, execution %s]\n",
+	fmt.Fprintf(d.out, "note      %s  a non-idempotent handler failed once: dead-lettered %s (%s) after %s [Service Bus event %d, ledger, execution %s]\n",
 		dead.At.Format("15:04:05.000"), letter, dead.Reason, plural(calls.Calls, "call"), dead.Seq, execution.Failed)
 	return nil
 }

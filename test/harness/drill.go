@@ -48,7 +48,7 @@ func drill(ctx context.Context, bin string, args []string, stdout, stderr io.Wri
 		return err
 	}
 	if flags.NArg() > 0 {
-		return fmt.Errorf("%q: local drill takes nothing", flags.Arg(0))
+		return fmt.Errorf("unexpected argument %q: drill accepts none", flags.Arg(0))
 	}
 	return withCrew(ctx, bin, func(c *crew) error {
 		d := &drilling{crew: c, out: stdout, started: time.Now()}
@@ -108,7 +108,7 @@ func (d *drilling) rounds(ctx context.Context) error {
 // play is one round. It ends when the scaler has taken the last worker away and every
 // task is over.
 func (d *drilling) play(ctx context.Context, r *round) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, drillBound, fmt.Errorf("a round of the drill is bounded to %v", drillBound))
+	ctx, cancel := context.WithTimeoutCause(ctx, drillBound, fmt.Errorf("the drill round timed out after %v", drillBound))
 	defer cancel()
 	load, running := errgroup.WithContext(ctx)
 	loaded := make(chan struct{})
@@ -141,7 +141,7 @@ func (d *drilling) play(ctx context.Context, r *round) error {
 		return err
 	}
 	if r.peak != drillRule.most {
-		return fmt.Errorf("there were %d workers at most, and not %d: the load was too small", r.peak, drillRule.most)
+		return fmt.Errorf("the load was too low: scaled to %d workers, want %d", r.peak, drillRule.most)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func (d *drilling) scale(ctx context.Context, r *round) error {
 	want, memory := drillRule.decide(d.memory, time.Now(), length, before)
 	d.memory = memory
 	if want != before {
-		fmt.Fprintf(d.out, "drill: %5.1f s: %s in the queue, %d workers become %d (%s)\n", time.Since(d.started).Seconds(), plural(length, "message"), before, want, signalName(r.signal))
+		fmt.Fprintf(d.out, "drill: %5.1f s: %s in the queue, scaling workers from %d to %d (%s)\n", time.Since(d.started).Seconds(), plural(length, "message"), before, want, signalName(r.signal))
 	}
 	for len(d.running) < want {
 		w, err := d.hire(ctx, "-slots=2")
@@ -194,7 +194,7 @@ func (d *drilling) scale(ctx context.Context, r *round) error {
 	}
 	r.peak = max(r.peak, len(d.running))
 	for ; len(d.running) == drillRule.most && r.evict > 0; r.evict-- {
-		fmt.Fprintf(d.out, "drill: %5.1f s: %s is killed with all that it does\n", time.Since(d.started).Seconds(), d.dismiss(syscall.SIGKILL))
+		fmt.Fprintf(d.out, "drill: %5.1f s: killed the busiest worker, %s\n", time.Since(d.started).Seconds(), d.dismiss(syscall.SIGKILL))
 	}
 	for len(d.running) > want {
 		d.dismiss(r.signal)
@@ -220,7 +220,7 @@ func (d *drilling) dismiss(by syscall.Signal) string {
 		if !w.cmd.ProcessState.Success() {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			d.badly = append(d.badly, fmt.Errorf("%s was asked to end and ended badly: %w", w.name, w.err))
+			d.badly = append(d.badly, fmt.Errorf("%s exited with an error after SIGTERM: %w", w.name, w.err))
 		}
 	})
 	return w.name
@@ -228,9 +228,9 @@ func (d *drilling) dismiss(by syscall.Signal) string {
 
 func signalName(s syscall.Signal) string {
 	if s == syscall.SIGTERM {
-		return "with SIGTERM"
+		return "SIGTERM round"
 	}
-	return "without SIGTERM"
+	return "SIGKILL round"
 }
 
 // conclude counts, and measures.
@@ -245,7 +245,7 @@ func (d *drilling) conclude(ctx context.Context) error {
 	fmt.Fprintf(d.out, "drill: %s\n", counted.apart())
 	wrong := d.badly
 	if !counted.right() {
-		wrong = append(wrong, fmt.Errorf("the counts are not as they must be: %d lost, %d doubled", counted.lost, counted.doubled))
+		wrong = append(wrong, fmt.Errorf("the count check failed: %d lost, %d doubled", counted.lost, counted.doubled))
 	}
 	took, err := d.measured()
 	fmt.Fprintf(d.out, "drill: %s, %s, %s\n", plural(counted.tasks, "task"), plural(counted.effects, "effect"), took)
@@ -256,12 +256,12 @@ func (d *drilling) conclude(ctx context.Context) error {
 func (d *drilling) measured() (line string, err error) {
 	all := slices.SortedFunc(slices.Values(d.tally.takeovers), func(a, b takeover) int { return int(a.took - b.took) })
 	if len(all) == 0 {
-		return "no takeover", errors.New("nobody was killed while it held a claim: nothing was measured")
+		return "no takeover", errors.New("no worker was killed while it held a claim, so nothing was measured")
 	}
-	fmt.Fprintf(d.out, "drill: %s of killed workers, from the kill to another's write of the claim\n", plural(len(all), "takeover"))
+	fmt.Fprintf(d.out, "drill: %s, timed from the kill until another worker writes the claim\n", plural(len(all), "takeover"))
 	for _, t := range all {
 		if t.took > takeoverBound {
-			err = errors.Join(err, fmt.Errorf("%s went from %s to %s in %v, more than %v", t.job, t.from, t.to, t.took, takeoverBound))
+			err = errors.Join(err, fmt.Errorf("takeover of %s from %s by %s took %v, more than %v", t.job, t.from, t.to, t.took, takeoverBound))
 		}
 	}
 	const ms = time.Millisecond

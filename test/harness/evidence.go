@@ -23,13 +23,13 @@ const elsewhere = "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT"
 func evidence(ctx context.Context, bin string, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("local evidence", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	dir := flags.String("dir", "evidence", "folder in which the run gets one of its own")
-	entra := flags.Bool("entra", false, "broker and store over TLS, and taskctl signs in with a managed identity, as in Azure")
+	dir := flags.String("dir", "evidence", "`directory` for evidence, with one subdirectory per run")
+	entra := flags.Bool("entra", false, "connect to the emulators with TLS and a managed identity, as in Azure")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if flags.NArg() > 0 {
-		return fmt.Errorf("%q is not a flag: local evidence takes flags only, -h lists them", flags.Arg(0))
+		return fmt.Errorf("unexpected argument %q: see local evidence -h", flags.Arg(0))
 	}
 	command := []string{"evidence", "run", "--dir=" + *dir}
 	var environment []string
@@ -84,7 +84,7 @@ func (s *system) forProbes(ctx context.Context, entra bool) error {
 	}
 	defer db.Close()
 	if err := db.Setup(ctx); err != nil {
-		return fmt.Errorf("set up the database of the probes: %w", err)
+		return fmt.Errorf("create the evidence database: %w", err)
 	}
 	return nil
 }

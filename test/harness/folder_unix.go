@@ -16,14 +16,14 @@ import (
 func holdFolder(path string) (release func(), err error) {
 	f, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("hold the folder for logs: %w", err)
+		return nil, fmt.Errorf("lock the log directory: %w", err)
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = f.Close() // it is held by another process, or not at all
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("another run has its logs in %s: end it with Ctrl-C, or give this one a folder and addresses of its own (-dir, -amqp, -cosmos, -downstream, -control, -api)", path)
+			return nil, fmt.Errorf("another run has its logs in %s: stop it with Ctrl-C, or set different values for -dir, -data, -amqp, -cosmos, -downstream, -control, -api and -projector", path)
 		}
-		return nil, fmt.Errorf("hold the folder for logs: %w", err)
+		return nil, fmt.Errorf("lock the log directory: %w", err)
 	}
 	return func() { _ = f.Close() }, nil // which releases it
 }

@@ -20,7 +20,7 @@ func inGroupOfItsOwn(cmd *exec.Cmd) {
 // then it may do much. Whoever waits for the child's end is not disturbed by this.
 func (c *child) stopped() error {
 	if err := c.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		return fmt.Errorf("stop %s: %w", c.name, err)
+		return fmt.Errorf("pause %s: %w", c.name, err)
 	}
 	for {
 		var status syscall.WaitStatus
@@ -28,9 +28,9 @@ func (c *child) stopped() error {
 		switch {
 		case errors.Is(err, syscall.EINTR):
 		case err != nil:
-			return fmt.Errorf("stop %s: %w", c.name, err)
+			return fmt.Errorf("pause %s: %w", c.name, err)
 		case !status.Stopped():
-			return fmt.Errorf("stop %s: it ended instead", c.name)
+			return fmt.Errorf("pause %s: the process exited", c.name)
 		default:
 			return nil
 		}

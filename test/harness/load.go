@@ -112,7 +112,7 @@ func (c *crew) watched(ctx context.Context, play func(context.Context) error) er
 		return err
 	}
 	if ctx.Err() != nil {
-		return errors.New("stopped before the end: nothing was counted")
+		return errors.New("interrupted before the effects were counted")
 	}
 	return nil
 }

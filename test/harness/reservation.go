@@ -20,7 +20,7 @@ var demoProjector = []string{"-lock=5s", "-settle-timeout=500ms", "-store-timeou
 // it tells what it has reserved, and its broker tells it twice. The projector applies
 // it once.
 func (d *demonstration) reserve(ctx context.Context, bound time.Duration) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not seen within %v", bound))
+	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("timed out after %v", bound))
 	defer cancel()
 	if err := d.projector(ctx, "127.0.0.1:0", demoProjector...); err != nil {
 		return err
@@ -51,9 +51,9 @@ func (d *demonstration) reserve(ctx context.Context, bound time.Duration) error 
 			return e.Kind == "settled" && e.Entity == inventory.Topic+"/subscriptions/"+inventory.Subscription && e.Key == m.ID
 		})
 		if err != nil {
-			return fmt.Errorf("stock: %s is not settled: %w", m.ID, err)
+			return fmt.Errorf("wait for the projector to settle %s: %w", m.ID, err)
 		}
-		fmt.Fprintf(d.out, "stock     %s  %s settled by the projector [broker event %d: %s]\n", settled.At.Format("15:04:05.000"), m.ID, settled.Seq, settled.Disposition)
+		fmt.Fprintf(d.out, "stock     %s  %s settled by the projector [Service Bus event %d: %s]\n", settled.At.Format("15:04:05.000"), m.ID, settled.Seq, settled.Disposition)
 	}
 	return nil
 }

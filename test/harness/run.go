@@ -5,25 +5,41 @@ package harness
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 )
 
-const usage = "give a command: up (everything, until Ctrl-C), demo (the fourteen arrows), evidence (the receipt probes), crash (the crash matrix), standalone (an existing queue, with kills), recipes (the YAML recipes, with faults), soak (load, kills and faults) or drill (scaling out and in under load); -h after it lists its flags"
+const usage = `Usage: local COMMAND [flags]
+
+Commands:
+  up          run the emulators and all services until Ctrl-C
+  demo        kill a worker after its call and show the recovery
+  evidence    run the receipt probes and write a verifiable report
+  crash       interrupt real processes at every crash point
+  standalone  consume an existing queue while workers are killed
+  recipes     run the YAML recipes with injected faults
+  soak        run constant load with kills and faults, then count the effects
+  drill       scale workers out and in under load, and time takeovers
+
+Run "local COMMAND -h" for a command's flags`
 
 // Run executes the subcommand in args with the binaries next to the current one.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) == 0 {
-		return errors.New(usage)
+		return errors.New("missing command\n\n" + usage)
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find the other programs: %w", err)
+		return fmt.Errorf("locate the service binaries: %w", err)
 	}
 	bin := filepath.Dir(program)
 	switch args[0] {
+	case "-h", "-help", "--help", "help":
+		fmt.Fprintln(stderr, usage)
+		return flag.ErrHelp
 	case "up":
 		return up(ctx, bin, args[1:], stdout, stderr)
 	case "demo":
@@ -41,5 +57,5 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	case "drill":
 		return drill(ctx, bin, args[1:], stdout, stderr)
 	}
-	return fmt.Errorf("%q is no command: %s", args[0], usage)
+	return fmt.Errorf("unknown command %q\n\n%s", args[0], usage)
 }

@@ -39,16 +39,16 @@ func soak(ctx context.Context, bin string, args []string, stdout, stderr io.Writ
 	flags := flag.NewFlagSet("local soak", flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	var p soakPlan
-	flags.DurationVar(&p.load, "for", time.Minute, "how long tasks are submitted")
-	flags.Float64Var(&p.rate, "rate", 10, "tasks a second")
-	flags.IntVar(&p.workers, "workers", 3, "workers at a time, at least 2: the first is watched, the others are killed")
-	flags.DurationVar(&p.kill, "kill-every", 4*time.Second, "a worker is killed so often, on average")
-	flags.Uint64Var(&p.seed, "seed", 0, "of the moments, the victims and the faults; 0: by chance")
+	flags.DurationVar(&p.load, "for", time.Minute, "how long to submit tasks")
+	flags.Float64Var(&p.rate, "rate", 10, "tasks submitted per second")
+	flags.IntVar(&p.workers, "workers", 3, "number of workers, at least 2; the first is monitored for leaks and never killed")
+	flags.DurationVar(&p.kill, "kill-every", 4*time.Second, "average time between worker kills")
+	flags.Uint64Var(&p.seed, "seed", 0, "random seed for kills and faults; 0 picks one")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if flags.NArg() > 0 || p.load <= 0 || p.rate <= 0 || p.workers < 2 || p.kill <= 0 {
-		return errors.New("local soak takes flags only, -for, -rate and -kill-every positive, -workers at least 2; -h lists them")
+		return errors.New("soak accepts no positional arguments; -for, -rate and -kill-every must be positive, and -workers at least 2: see local soak -h")
 	}
 	if p.seed == 0 {
 		p.seed = rand.Uint64()
@@ -75,11 +75,11 @@ type soaking struct {
 }
 
 func (s *soaking) run(ctx context.Context) error {
-	fmt.Fprintf(s.out, "soak: %v of %g tasks a second, %d workers, one killed every %v or so (-seed %d)\n", s.load, s.rate, s.workers, s.kill, s.seed)
+	fmt.Fprintf(s.out, "soak: %v at %g tasks per second, %d workers, one killed about every %v (-seed %d)\n", s.load, s.rate, s.workers, s.kill, s.seed)
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.out, "soak: it runs; logs are in %s, and stay there if anything is wrong in the end\n", s.dir)
+	fmt.Fprintf(s.out, "soak: running; logs are in %s, and are retained if the run fails\n", s.dir)
 	if err := s.watched(ctx, s.soak); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (s *soaking) prepare(ctx context.Context) error {
 	for i, f := range faults {
 		f.Seed = s.seed + uint64(i) + 1
 		if err := s.rules.arm(ctx, f.rule); err != nil {
-			return fmt.Errorf("arm %s: %w", f.Name, err)
+			return fmt.Errorf("add fault rule %s: %w", f.Name, err)
 		}
 	}
 	return nil
@@ -126,7 +126,7 @@ func (s *soaking) soak(ctx context.Context) error {
 		}
 		s.fired[f.kind] += fired
 	}
-	bounded, cancel := context.WithTimeoutCause(ctx, drainBound, fmt.Errorf("the last tasks were not over %v after the load", drainBound))
+	bounded, cancel := context.WithTimeoutCause(ctx, drainBound, fmt.Errorf("timed out %v after the load stopped", drainBound))
 	defer cancel()
 	err := s.tally.drained(bounded)
 	if err != nil && ctx.Err() == nil {
@@ -189,7 +189,7 @@ func (s *soaking) whole() error {
 	for _, c := range append([]*child{s.children[0], s.children[1], s.elder}, s.others...) {
 		select {
 		case <-c.ended:
-			return fmt.Errorf("%s ended by itself (%w); its log ends with:\n%s", c.name, c.err, c.lastLines())
+			return fmt.Errorf("%s exited unexpectedly (%w); last lines of its log:\n%s", c.name, c.err, c.lastLines())
 		default:
 		}
 	}
@@ -203,7 +203,7 @@ func (s *soaking) conclude(ctx context.Context) error {
 		return err
 	}
 	if s.heldBack > 0 {
-		fmt.Fprintf(s.out, "soak: %s not submitted, since %d were under way: this machine does not carry that rate\n", plural(s.heldBack, "task"), maxUnderWay)
+		fmt.Fprintf(s.out, "soak: skipped %s because %d were in flight; lower -rate for this machine\n", plural(s.heldBack, "task"), maxUnderWay)
 	}
 	wrong := s.missing()
 	var done []string
@@ -211,7 +211,7 @@ func (s *soaking) conclude(ctx context.Context) error {
 		done = append(done, fmt.Sprintf("%d %s", s.fired[kind], kind))
 	}
 	submitted := len(s.tally.jobs)
-	fmt.Fprintf(s.out, "soak: %s submitted, %.1f a second; %s killed, %s\n", plural(submitted, "task"), float64(submitted)/s.load.Seconds(), plural(s.kills, "worker"), strings.Join(done, ", "))
+	fmt.Fprintf(s.out, "soak: %s submitted, %.1f per second; %s killed, %s\n", plural(submitted, "task"), float64(submitted)/s.load.Seconds(), plural(s.kills, "worker"), strings.Join(done, ", "))
 	for _, v := range s.vitals {
 		line, err := v.judge(s.load)
 		fmt.Fprintf(s.out, "soak: %s\n", line)
@@ -223,7 +223,7 @@ func (s *soaking) conclude(ctx context.Context) error {
 	fmt.Fprintf(s.out, "soak: %s\n", counted.apart())
 	fmt.Fprintf(s.out, "soak: %s, %s, %d lost, %d doubled\n", plural(counted.tasks, "task"), plural(counted.effects, "effect"), counted.lost, counted.doubled)
 	if !counted.right() {
-		wrong = append(wrong, errors.New("the counts are not as they must be"))
+		wrong = append(wrong, errors.New("the count check failed"))
 	}
 	return errors.Join(wrong...)
 }
@@ -232,11 +232,11 @@ func (s *soaking) conclude(ctx context.Context) error {
 func (s *soaking) missing() []error {
 	var none []error
 	if s.kills == 0 {
-		none = append(none, errors.New("no worker was killed: run it for longer"))
+		none = append(none, errors.New("no worker was killed: increase -for"))
 	}
 	for _, kind := range faultKinds() {
 		if s.fired[kind] == 0 {
-			none = append(none, fmt.Errorf("there were no %s: run it for longer", kind))
+			none = append(none, fmt.Errorf("there were no %s: increase -for", kind))
 		}
 	}
 	return none
@@ -263,8 +263,8 @@ func faultKinds() []string {
 const (
 	dropped   = "links dropped"
 	throttled = "requests throttled"
-	unheard   = "answers lost"
-	slow      = "calls slowed down"
+	unheard   = "responses lost"
+	slow      = "calls delayed"
 )
 
 // faults are what the system has to live with, beside the kills. Calls take a while,

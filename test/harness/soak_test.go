@@ -19,7 +19,7 @@ func shortSoak(t *testing.T, bin string, seed int) (out string, counts []string,
 	t.Helper()
 	var printed, errs strings.Builder
 	err = soak(t.Context(), bin, []string{"-for=10s", "-rate=20", "-kill-every=3s", fmt.Sprintf("-seed=%d", seed)}, &printed, &errs)
-	if logs := regexp.MustCompile(`logs are in (.+), and stay there`).FindStringSubmatch(printed.String()); logs != nil {
+	if logs := regexp.MustCompile(`logs are in (.+), and are retained`).FindStringSubmatch(printed.String()); logs != nil {
 		t.Cleanup(func() {
 			if !t.Failed() {
 				_ = os.RemoveAll(logs[1]) // there already, unless the soak has failed
@@ -71,7 +71,7 @@ func TestAnInterruptedSoakLeavesNoProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(out)
-	for lines.Scan() && !strings.HasPrefix(lines.Text(), "soak: it runs") {
+	for lines.Scan() && !strings.HasPrefix(lines.Text(), "soak: running") {
 	}
 	if n := len(running(t, dir)); n < 5 {
 		t.Errorf("%d processes of it run, want emulators, orchestrator and three workers", n)

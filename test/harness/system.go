@@ -200,7 +200,7 @@ func (s *system) failed(ctx context.Context) error {
 	}
 	select {
 	case c := <-first:
-		return fmt.Errorf("%s ended by itself (%w); its log is %s and ends with:\n%s", c.name, c.err, c.logPath, c.lastLines())
+		return fmt.Errorf("%s exited unexpectedly (%w); last lines of %s:\n%s", c.name, c.err, c.logPath, c.lastLines())
 	case <-ctx.Done():
 		return nil
 	}
@@ -212,7 +212,7 @@ func logFolder(path string) (string, error) {
 		return os.MkdirTemp("", "oneeffect-")
 	}
 	if err := os.MkdirAll(path, 0o755); err != nil {
-		return "", fmt.Errorf("make the folder for logs: %w", err)
+		return "", fmt.Errorf("create the log directory: %w", err)
 	}
 	return path, nil
 }

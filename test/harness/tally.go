@@ -104,7 +104,7 @@ func (t *tally) drained(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("%s: not over: %s", context.Cause(ctx), strings.Join(t.unfinished(5), "; "))
+			return fmt.Errorf("%s: unfinished: %s", context.Cause(ctx), strings.Join(t.unfinished(5), "; "))
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (t *tally) unfinished(atMost int) []string {
 			some = append(some, fmt.Sprintf("%s (%s, claim %s by %s, execution %v, dead letter %q)", id, plural(j.open, "message"), j.claim, j.holder, j.ends, j.reason))
 		}
 	}
-	return append(some, plural(t.pending, "task")+" in all")
+	return append(some, plural(t.pending, "task")+" in total")
 }
 
 // follow reads the event log until ctx ends.
@@ -246,7 +246,7 @@ func (t *tally) sum() sum {
 		s.job(t.jobs[id])
 	}
 	for _, stray := range t.strays {
-		s.find("an effect that no task had asked for: %s", stray)
+		s.find("an effect belongs to no submitted task: %s", stray)
 	}
 	return s
 }
@@ -278,7 +278,7 @@ func (s *sum) job(j *job) {
 	}
 	if len(j.ends) > 1 {
 		s.twice++
-		s.find("%s ended %d times: %v", j.id, len(j.ends), j.ends)
+		s.find("%s finished %d times: %v", j.id, len(j.ends), j.ends)
 	}
 }
 
@@ -300,17 +300,17 @@ func (s *sum) compare(entries []entry) {
 			continue
 		}
 		if told, known := s.keyed[e.Key]; !known || told != e.Effects {
-			s.find("the ledger has %s under the key %q, and the event log told of %d", plural(e.Effects, "effect"), e.Key, told)
+			s.find("the ledger has %s under the key %q, but the event log has %d", plural(e.Effects, "effect"), e.Key, told)
 		}
 		delete(s.keyed, e.Key)
 	}
 	for key, told := range s.keyed {
 		if told != 0 {
-			s.find("the ledger has nothing under the key %q, and the event log told of %d", key, told)
+			s.find("the ledger has nothing under the key %q, but the event log has %d", key, told)
 		}
 	}
 	if letters != s.lettersInLedger {
-		s.find("the ledger has %s without a key, and the event log told of %d", plural(letters, "effect"), s.lettersInLedger)
+		s.find("the ledger has %s without a key, but the event log has %d", plural(letters, "effect"), s.lettersInLedger)
 	}
 }
 
@@ -325,7 +325,7 @@ func (s *sum) apart() string {
 	if n == 0 {
 		return "no task was dead-lettered"
 	}
-	return fmt.Sprintf("%s without a key, dead-lettered (%s), not counted below: %d had their effect, %d none", plural(n, "task"), strings.Join(reasons, ", "), s.deadWith, n-s.deadWith)
+	return fmt.Sprintf("%s dead-lettered (%s) and excluded below: %d applied, %d not applied", plural(n, "non-idempotent task"), strings.Join(reasons, ", "), s.deadWith, n-s.deadWith)
 }
 
 // right says whether all is as it must be.

@@ -29,19 +29,19 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 	flags.SetOutput(stderr)
 	amqp := flags.String("amqp", usualAMQP, "address of the Service Bus emulator")
 	cosmos := flags.String("cosmos", usualCosmos, "address of the Cosmos DB emulator")
-	downstream := flags.String("downstream", usualDownstream, "address of the downstream system")
-	control := flags.String("control", usualControl, "address of the emulators' control interface")
-	api := flags.String("api", usualAPI, "address of the orchestrator")
+	downstream := flags.String("downstream", usualDownstream, "address of the demo downstream")
+	control := flags.String("control", usualControl, "address of the emulators' control API")
+	api := flags.String("api", usualAPI, "address of the orchestrator's API and dashboard")
 	projector := flags.String("projector", "127.0.0.1:8083", "address of the projector's webhooks")
 	handlers := flags.String("handlers", "handlers.yaml", "file that declares the handlers")
-	dir := flags.String("dir", ".local/log", "folder for the logs")
-	data := flags.String("data", ".local/data", "folder in which messages and documents outlive the emulators; delete it to start afresh, \"\" keeps nothing")
-	proofs := flags.String("evidence", "evidence", "folder of evidence that the page shows, if it is there")
+	dir := flags.String("dir", ".local/log", "`directory` for logs")
+	data := flags.String("data", ".local/data", "`directory` for the emulators' messages and documents; delete it to reset them; empty stores them in memory")
+	proofs := flags.String("evidence", "evidence", "evidence `directory` to show in the dashboard, if it exists")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if flags.NArg() > 0 {
-		return fmt.Errorf("%q is not a flag: local up takes flags only, -h lists them", flags.Arg(0))
+		return fmt.Errorf("unexpected argument %q: see local up -h", flags.Arg(0))
 	}
 	logs, err := logFolder(*dir)
 	if err != nil {
@@ -54,7 +54,7 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 	defer release()
 	s := &system{bin: bin, dir: logs}
 	defer func() {
-		fmt.Fprintln(stdout, "stopping; a call that has begun may end first, Ctrl-C again ends everything at once")
+		fmt.Fprintln(stdout, "stopping after the calls in progress; press Ctrl-C again to exit immediately")
 		s.stop()
 		fmt.Fprintln(stdout, "stopped")
 	}()
@@ -77,9 +77,9 @@ func up(ctx context.Context, bin string, args []string, stdout, stderr io.Writer
 	if err := s.projector(ctx, *projector); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "page and API  http://%s\nprojector     http://%s/webhooks/local (docs/projections.md says how to sign)\ndownstream    http://%s/ledger\ncontrol       http://%s/control/events\nstore         http://%s\nlogs          %s\n", s.api, s.webhooks, s.downstream, s.control, s.cosmos, s.dir)
+	fmt.Fprintf(stdout, "dashboard/API http://%s\nprojector     http://%s/webhooks/local (for signatures, see docs/projections.md)\ndownstream    http://%s/ledger\ncontrol       http://%s/control/events\nCosmos DB     http://%s\nlogs          %s\n", s.api, s.webhooks, s.downstream, s.control, s.cosmos, s.dir)
 	if *data != "" {
-		fmt.Fprintf(stdout, "data          %s (delete it to start afresh)\n", *data)
+		fmt.Fprintf(stdout, "data          %s (delete it to reset the emulators)\n", *data)
 	}
 	if err := s.sample(ctx, stdout); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (s *system) sample(ctx context.Context, stdout io.Writer) error {
 			e.Operation == "patch" && e.Key == created.ExecutionID && e.Status == http.StatusOK
 	})
 	if err != nil {
-		return fmt.Errorf("the sample %s did not end within %v; see the logs in %s: %w", created.ExecutionID, sampleBound, s.dir, err)
+		return fmt.Errorf("the sample %s did not finish within %v; see the logs in %s: %w", created.ExecutionID, sampleBound, s.dir, err)
 	}
 	answer, _, err = ask(ctx, http.DefaultClient, http.MethodGet, "http://"+s.api+"/v1/executions/"+created.ExecutionID, nil)
 	if err != nil {

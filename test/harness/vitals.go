@@ -55,7 +55,7 @@ func (s *soaking) watch(ctx context.Context) error {
 			case errors.Is(err, context.DeadlineExceeded):
 				v.missed++
 			case err != nil:
-				return fmt.Errorf("look at %s: %w", v.child.name, err)
+				return fmt.Errorf("sample memory and goroutines of %s: %w", v.child.name, err)
 			}
 		}
 	}
@@ -124,7 +124,7 @@ func (v *vitals) ask(ctx context.Context, profile string) ([]byte, error) {
 func numberIn(profile []byte, number string) (float64, error) {
 	found := regexp.MustCompile(number).FindSubmatch(profile)
 	if found == nil {
-		return 0, fmt.Errorf("the profile does not say %s: %.80s", number, profile)
+		return 0, fmt.Errorf("the profile has no match for %s: %.80s", number, profile)
 	}
 	return strconv.ParseFloat(string(found[1]), 64)
 }
@@ -221,7 +221,7 @@ func (s slope) exceeds(bound float64) bool { return s.rise-3*s.err > bound }
 func (v *vitals) judge(load time.Duration) (line string, err error) {
 	half := v.seen[len(v.seen)/2:]
 	if len(half) < 3 || v.missed > len(v.seen) {
-		line = fmt.Sprintf("%s was looked at %d times, and did not answer %d times: nothing is known of it", v.child.name, len(v.seen), v.missed)
+		line = fmt.Sprintf("too few samples to check %s for leaks: %d succeeded, %d timed out", v.child.name, len(v.seen), v.missed)
 		if load >= 2*judgedFrom {
 			err = errors.New(line)
 		}
@@ -252,20 +252,20 @@ func (v *vitals) judged(half []vital, heap float64) (line string, err error) {
 	} {
 		last := m.of(half[len(half)-1])
 		if math.IsNaN(last) {
-			said = append(said, m.name+" not known on this system")
+			said = append(said, m.name+" unavailable on this system")
 			continue
 		}
 		s := fit(half, m.of)
-		said = append(said, fmt.Sprintf("%s %.0f%s, %+.1f ± %.1f a minute (bound %.0f)", m.name, last/m.unit, m.unitName, s.rise/m.unit, s.err/m.unit, m.bound/m.unit))
+		said = append(said, fmt.Sprintf("%s %.0f%s, %+.1f ± %.1f per minute (limit %.0f)", m.name, last/m.unit, m.unitName, s.rise/m.unit, s.err/m.unit, m.bound/m.unit))
 		if took >= judgedFrom && s.exceeds(m.bound) {
-			errs = append(errs, fmt.Errorf("%s of %s grow by %.1f%s a minute, more than %.0f", m.name, v.child.name, s.rise/m.unit, m.unitName, m.bound/m.unit))
+			errs = append(errs, fmt.Errorf("possible leak: %s of %s grew by %.1f%s per minute (limit %.0f)", m.name, v.child.name, s.rise/m.unit, m.unitName, m.bound/m.unit))
 		}
 	}
 	renewals := half[len(half)-1].renewals
-	said = append(said, fmt.Sprintf("renewals of tokens %.0f, %+.0f", renewals, renewals-half[0].renewals))
-	line = fmt.Sprintf("%s over the last %v, %d looks: %s", v.child.name, took.Round(time.Second), len(half), strings.Join(said, "; "))
+	said = append(said, fmt.Sprintf("token-renewal goroutines %.0f, %+.0f", renewals, renewals-half[0].renewals))
+	line = fmt.Sprintf("%s over the last %v, %d samples: %s", v.child.name, took.Round(time.Second), len(half), strings.Join(said, "; "))
 	if took < judgedFrom {
-		line += fmt.Sprintf(" (not judged: under %v says nothing of a slope)", judgedFrom)
+		line += fmt.Sprintf(" (not checked: a trend needs at least %v of samples)", judgedFrom)
 	}
 	return line, errors.Join(errs...)
 }

@@ -14,7 +14,7 @@ func TestAProcessThatDoesNotAnswerIsNotJudgedFlat(t *testing.T) {
 		"never":        {child: &child{name: "w1"}},
 		"now and then": {child: &child{name: "w1"}, seen: looks(30, 0), missed: 30*60 + 1},
 	} {
-		if _, err := v.judge(30 * time.Minute); err == nil || !strings.Contains(err.Error(), "nothing is known") {
+		if _, err := v.judge(30 * time.Minute); err == nil || !strings.Contains(err.Error(), "too few samples") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -70,8 +70,8 @@ func TestGrowthIsSaidAndScatterIsNot(t *testing.T) {
 	}{
 		"flat":               {30, 0, "", "goroutines"},
 		"it falls":           {30, -5, "", "goroutines"},
-		"one for every kill": {30, 15, "goroutines of w1 grow by", "bound 1"},
-		"too short to say":   {1, 15, "", "not judged"},
+		"one for every kill": {30, 15, "goroutines of w1 grew by", "limit 1"},
+		"too short to say":   {1, 15, "", "not checked"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := vitals{child: &child{name: "w1"}, seen: looks(test.minutes, test.rise)}
