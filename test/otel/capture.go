@@ -115,7 +115,7 @@ func (p programs) startCollector(ctx context.Context, ingestion string, stderr i
 	select {
 	case <-ready:
 	case err := <-ended:
-		return "", nil, fmt.Errorf("the collector ended before it was ready: %w", err)
+		return "", nil, fmt.Errorf("the collector exited before it was ready: %w", err)
 	}
 	return free[0], func() error {
 		err := c.Process.Signal(syscall.SIGTERM)
@@ -146,7 +146,7 @@ func follow(c *exec.Cmd, log io.Reader, ready chan<- struct{}, stderr io.Writer)
 	}
 	_, _ = io.Copy(io.Discard, log) // after a line too long
 	if err := c.Wait(); err != nil {
-		return fmt.Errorf("%w; its log ends with:\n%s", err, strings.Join(last, "\n"))
+		return fmt.Errorf("%w; last lines of its log:\n%s", err, strings.Join(last, "\n"))
 	}
 	return nil
 }

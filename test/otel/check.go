@@ -108,7 +108,7 @@ func examine(all []envelope) findings {
 	}
 	f.spans(inside, root)
 	f.operations = operationsOf(all, root.operation())
-	f.want(f.operations == 1, "one operation for all that was done for %s: there are %d", task, f.operations)
+	f.want(f.operations == 1, "a single operation for task %s: there are %d", task, f.operations)
 	f.links(all, inside, root)
 	f.rest(all, root)
 	f.sums(all)
@@ -166,7 +166,7 @@ func linksTo(e envelope, operation, id string) bool {
 func (f *findings) links(all, inside []envelope, root envelope) {
 	for _, e := range inside {
 		if strings.HasPrefix(e.Data.BaseData.Name, "process ") {
-			f.want(linksTo(e, root.operation(), e.parent()), "the link of %s of %s to what sent its message", e.Data.BaseData.Name, e.instance())
+			f.want(linksTo(e, root.operation(), e.parent()), "the link from span %s of %s to its producer span", e.Data.BaseData.Name, e.instance())
 		}
 	}
 	var suppressed, takeover, repeated, applied bool
@@ -185,9 +185,9 @@ func (f *findings) links(all, inside []envelope, root envelope) {
 		}
 		applied = applied || p["oneeffect.class"] == "RECEIPT_COMMITTED_EFFECT_APPLIED"
 	}
-	f.want(suppressed, "the link of the second completion to the request of %s", task)
-	f.want(takeover, "the link of the takeover to the work of %s", killed)
-	f.want(applied && repeated, "the link of the repeated reservation to the delivery that was applied")
+	f.want(suppressed, "the link from the duplicate completion to the request that created %s", task)
+	f.want(takeover, "the link from the takeover to the attempt by %s", killed)
+	f.want(applied && repeated, "the link from the duplicate reservation to the delivery that was applied")
 }
 
 // rest is what is no span of the task: the failed one, the log, and what was measured.
@@ -210,9 +210,9 @@ func (f *findings) rest(all []envelope, root envelope) {
 			}
 		}
 	}
-	f.want(exception, "the exception of the call of %s", letter)
+	f.want(exception, "the exception for the failed call of task %s", letter)
 	f.want(deadLettered, "the settlement of %s, with its disposition", letter)
-	f.want(line, "the line of the log about %s, in its operation", task)
+	f.want(line, "the log record for task %s in its operation", task)
 	for _, role := range []string{orchestrator, worker, projector} {
 		for _, name := range metrics[role] {
 			f.want(measured[role+" "+name], "metric %s of %s", name, role)
@@ -251,7 +251,7 @@ func (f *findings) discreet(all []envelope) {
 	for _, e := range all {
 		said, err := json.Marshal(e.Data)
 		for _, text := range private {
-			f.want(err == nil && !strings.Contains(string(said), text), "silence about %q in %s %s of %s", text, e.Data.BaseType, e.Data.BaseData.Name, e.instance())
+			f.want(err == nil && !strings.Contains(string(said), text), "redaction of %q in %s %s of %s", text, e.Data.BaseType, e.Data.BaseData.Name, e.instance())
 		}
 	}
 }

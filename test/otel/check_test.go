@@ -106,7 +106,7 @@ func TestACountThatIsSentAgainIsNoticed(t *testing.T) {
 func TestAPayloadInASignalIsNoticed(t *testing.T) {
 	all := sample(t)
 	all[0].Data.BaseData.Properties["err"] = "no customer Ada Lovelace"
-	if found := examine(all); len(found.problems) != 1 || !strings.Contains(found.problems[0], "silence about") {
+	if found := examine(all); len(found.problems) != 1 || !strings.Contains(found.problems[0], "redaction of") {
 		t.Errorf("%q", found.problems)
 	}
 }

@@ -115,7 +115,7 @@ func readFile(name string) ([]envelope, error) {
 func keepFile(name string, all []envelope) error {
 	host, err := os.Hostname()
 	if err != nil {
-		return fmt.Errorf("find what to clean: %w", err)
+		return fmt.Errorf("read the host name to redact: %w", err)
 	}
 	var text bytes.Buffer
 	seen := map[string]bool{}
@@ -130,7 +130,7 @@ func keepFile(name string, all []envelope) error {
 		}
 		line, err := json.Marshal(e)
 		if err != nil {
-			return fmt.Errorf("keep an envelope: %w", err)
+			return fmt.Errorf("encode an envelope: %w", err)
 		}
 		text.Write(bytes.ReplaceAll(line, []byte(host), []byte("machine")))
 		text.WriteByte('\n')

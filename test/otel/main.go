@@ -1,15 +1,15 @@
-// Command otel (bin/otelcheck) shows what Application Insights would be told: it runs the demo
-// with telemetry on, through the real collector with the Azure Monitor exporter, into
-// an ingestion endpoint of its own, and looks at the envelopes that arrive.
+// Command otel (bin/otelcheck) checks the telemetry that Application Insights would receive.
+// It runs the demo through a real collector with the Azure Monitor exporter, and captures
+// the envelopes at a local ingestion endpoint.
 //
 //	orchestrator, workers, projector ──OTLP──▶ collector ──/v2.1/track──▶ otelcheck
 //
-//	otelcheck                        run it, and check
-//	otelcheck -read FILE             check envelopes that were kept
-//	otelcheck -keep FILE             run it, check, and keep the envelopes, cleaned
+//	otelcheck                        run the demo and check its telemetry
+//	otelcheck -read FILE             check saved envelopes
+//	otelcheck -keep FILE             run, check and save the envelopes
 //
-// Its last line is computed: otel-check: N envelopes, 1 operation, 0 missing. Exit
-// status 1 if anything is missing.
+// The last line is "otel-check: N envelopes, 1 operation, 0 missing". The exit status
+// is 1 if anything is missing.
 package main
 
 import (
@@ -40,18 +40,18 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	var p programs
 	flags := flag.NewFlagSet("otelcheck", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.StringVar(&p.collector, "collector", "bin/collector", "the collector's `program`")
-	flags.StringVar(&p.config, "config", "infra/collector/config.yaml", "its configuration")
-	flags.StringVar(&p.local, "local", "bin/local", "the `program` that shows the demo")
-	read := flags.String("read", "", "check the envelopes in this `file`, and run nothing")
-	keep := flags.String("keep", "", "keep the envelopes in this `file`")
+	flags.StringVar(&p.collector, "collector", "bin/collector", "`path` of the OpenTelemetry Collector binary")
+	flags.StringVar(&p.config, "config", "infra/collector/config.yaml", "collector configuration `file`")
+	flags.StringVar(&p.local, "local", "bin/local", "`path` of the binary that runs the demo")
+	read := flags.String("read", "", "check the envelopes in this `file` instead of running the demo")
+	keep := flags.String("keep", "", "save the envelopes to this `file`, without host names and repeated metrics")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if flags.NArg() > 0 {
-		return fmt.Errorf("%q is no flag; -h lists them", flags.Arg(0))
+		return fmt.Errorf("unexpected argument %q: see otelcheck -h", flags.Arg(0))
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("otelcheck is bounded to %v", bound))
+	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("timed out after %v", bound))
 	defer cancel()
 	var all []envelope
 	var err error
@@ -74,7 +74,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	fmt.Fprintln(stdout, found.summary())
 	if len(found.problems) > 0 {
-		return errors.New("not all that docs/tracing.md says would reach Application Insights")
+		return errors.New("the exported telemetry does not match docs/tracing.md")
 	}
 	return nil
 }
