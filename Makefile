@@ -1,5 +1,5 @@
-# Everything that this repository can do. `make` alone prints the list.
-# Needed: Go and make; for `make test` a C compiler too (the race detector's).
+# Run `make` to list the targets.
+# Requires Go. `make test` also requires a C compiler for the race detector.
 
 FUZZTIME ?= 30s
 export FUZZTIME
@@ -30,7 +30,7 @@ test: ## run every test, with the race detector wherever code is concurrent
 	@# By default the race detector sleeps for a second whenever a process exits.
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -vet=off -p=3 -timeout=15m $$(go list ./... | grep -vxF "$$(go list $(SEQUENTIAL))")
 	go test -vet=off -timeout=5m $(SEQUENTIAL)
-	@# What clients see does not depend on whether it is kept on disk.
+	@# Repeat the emulator tests with persistence enabled.
 	go test -vet=off -timeout=5m -skip='^TestEveryRulesBrokenVariantIsCaught$$' ./emulator/servicebus ./emulator/cosmos -kept
 
 test-short: ## run the quick tests
@@ -48,7 +48,7 @@ conformance: ## run the Azure SDKs' own tests against the emulators (Linux, unsh
 crash: build ## kill, pause and disconnect real processes at every crash point (KILLS=100)
 	@.ci/crash
 
-standalone-check: build ## a module outside the checkout consumes an existing queue in five formats while workers are killed (node, npm)
+standalone-check: build ## from an external module, consume an existing queue in five formats while workers are killed (node, npm)
 	@bin/local standalone
 
 recipes: build ## run each recipe in examples/recipes against a stand-in, with a lost response and a killed worker
@@ -102,7 +102,7 @@ browser: build ## test the dashboard in Chromium
 install: ## install oneeffect, taskctl and the three services into Go's binary directory
 	go install -ldflags "-X 'main.installedFrom=$(CURDIR)'" ./cmd/oneeffect ./cmd/taskctl ./cmd/worker ./cmd/orchestrator ./cmd/projector
 
-dist: ## release archives for Linux, macOS and Windows, into dist/ (VERSION=v1.2.3 PLATFORMS=linux/amd64)
+dist: ## build release archives for Linux, macOS and Windows into dist/ (VERSION=v1.2.3 PLATFORMS=linux/amd64)
 	@.ci/dist
 
 rename: ## change the module path of this copy, to publish it (MODULE=HOST/PATH)
@@ -128,8 +128,7 @@ tools: bin/golangci-lint-$(GOLANGCI_LINT_VERSION)
 	go -C infra/check vet ./...
 	go -C test/e2e vet ./...
 
-# The version is in the name: another version is another file, and the one that
-# is there already is not fetched again.
+# The file name includes the version, so each version is installed once.
 bin/golangci-lint-$(GOLANGCI_LINT_VERSION):
 	CGO_ENABLED=0 GOBIN=$(CURDIR)/bin go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
 	@mv bin/golangci-lint $@

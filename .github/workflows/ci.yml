@@ -37,6 +37,6 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26.8"
-      # make conformance runs in a private network namespace, which Ubuntu keeps from ordinary users.
+      # make conformance needs unprivileged user namespaces, which Ubuntu restricts.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run

@@ -26,8 +26,8 @@ jobs:
       - run: az bicep install
       - run: for file in infra/*.bicep; do az bicep build --file "$file" --stdout > /dev/null; done
 
-  # What a deployment would change. It signs in by a federated credential of this
-  # repository's environment; without the variables there is nothing to compare with.
+  # Previews a deployment with the environment's federated credential. Skipped if the
+  # Azure variables are not set.
   what-if:
     needs: bicep
     if: vars.AZURE_CLIENT_ID != '' && github.event_name == 'pull_request' && github.event.pull_request.head.repo.full_name == github.repository

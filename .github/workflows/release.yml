@@ -8,7 +8,7 @@ permissions:
   contents: read
 
 jobs:
-  # Nothing is released that does not pass what every change passes.
+  # A release must pass CI.
   check:
     uses: ./.github/workflows/ci.yml
 
@@ -22,7 +22,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26.8"
-      # Its database is on the network, so it is here and not in make check.
+      # Not part of make check, because the vulnerability database is online.
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.9.0 ./...
 
   images:
