@@ -1,10 +1,9 @@
 # syntax=docker/dockerfile:1
-# One build for all programs, and one image for each:
+# Builds all binaries once, with one image target for each:
 #
 #   docker build --target worker --build-arg VERSION=v0.1.0 --tag oneeffect/worker .
 #
-# The build runs on the builder's own processor and cross-compiles, so that an
-# image for another one takes no emulation.
+# The build cross-compiles, so other architectures need no emulation.
 FROM --platform=$BUILDPLATFORM golang:1.26.8-bookworm AS build
 ARG TARGETOS
 ARG TARGETARCH
@@ -18,7 +17,7 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache
     go build -trimpath -ldflags "-s -w -X oneeffect/internal/process.version=$VERSION" -o /out/ \
     ./cmd/worker ./cmd/orchestrator ./cmd/projector ./cmd/taskctl ./emulator
 
-# No shell, no package manager, and nobody's rights.
+# Runs as a non-root user, with no shell or package manager.
 FROM gcr.io/distroless/static-debian12:nonroot AS base
 WORKDIR /app
 USER 65532:65532
@@ -27,7 +26,7 @@ FROM base AS taskctl
 COPY --from=build /out/taskctl /app/taskctl
 ENTRYPOINT ["/app/taskctl"]
 
-# For trying it out: its keys are known to everybody.
+# For testing only: the emulator's keys are public.
 FROM base AS emulator
 COPY --from=build /out/emulator /app/emulator
 ENTRYPOINT ["/app/emulator"]

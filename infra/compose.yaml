@@ -1,18 +1,17 @@
-# Everything of oneeffect on the official emulators, for those with Docker who want
-# to see it there. make run does the same on ours, with nothing but Go.
+# Runs oneeffect on Microsoft's emulators with Docker. make run uses this repository's
+# emulators instead, and requires only Go.
 #
 #   ACCEPT_EULA=Y MSSQL_SA_PASSWORD='…' docker compose -f infra/compose.yaml up --build
 #
-# All of it is on this machine's loopback (network_mode: host; in Docker Desktop that
-# is a setting to switch on), since the orchestrator offers its API to a network only
-# behind sign-in. The API is at http://127.0.0.1:8085: the Cosmos DB emulator's health
-# is at 8080.
+# Services use the host's loopback interface (network_mode: host, which Docker Desktop
+# must have enabled), because the orchestrator requires authentication on any other.
+# The API is at http://127.0.0.1:8085; the Cosmos DB emulator uses 8080 for health checks.
 #
-# That orchestrator may ask for sign-in too, and browsers sign in to its page, if these
-# are set: ONEEFFECT_OIDC_ISSUER, ONEEFFECT_OIDC_AUDIENCE, ONEEFFECT_OIDC_CLIENT and
-# ONEEFFECT_OIDC_SCOPE, and OIDC_CLIENT_SECRET if the client has one.
+# To enable API authentication and dashboard sign-in, set ONEEFFECT_OIDC_ISSUER,
+# ONEEFFECT_OIDC_AUDIENCE, ONEEFFECT_OIDC_CLIENT, ONEEFFECT_OIDC_SCOPE and, if the client
+# has a secret, OIDC_CLIENT_SECRET.
 #
-# Processes restart until the emulators answer, which takes a minute the first time.
+# The services restart until the emulators are ready.
 name: oneeffect
 
 include:
@@ -30,7 +29,7 @@ x-process: &process
       condition: service_completed_successfully
 
 x-emulators: &emulators
-  # The emulators' own keys, which everybody knows.
+  # The emulators' well-known keys. They are not secret.
   SERVICEBUS_CONNECTION_STRING: "Endpoint=sb://127.0.0.1;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true;"
   COSMOS_KEY: "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
 
@@ -52,8 +51,7 @@ services:
       ONEEFFECT_TASKCTL_COSMOS_ENDPOINT: "http://127.0.0.1:8081"
       GOMEMLIMIT: 57MiB
 
-  # The CRM and the print shop of handlers.yaml; what else this program can be is on
-  # ports that nobody asks for.
+  # The demo downstream for handlers.yaml. This binary's other listeners are unused.
   downstream:
     build:
       context: ..

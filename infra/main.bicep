@@ -2,7 +2,7 @@
 // separately: by azd deploy on Container Apps, by scripts/deploy-aks.sh on AKS.
 targetScope = 'subscription'
 
-@description('Name of this deployment; part of every name.')
+@description('Name of this deployment, used in resource names.')
 @minLength(1)
 @maxLength(32)
 param environmentName string
@@ -10,25 +10,25 @@ param environmentName string
 @description('Region of all resources. Cosmos DB must have only one write region.')
 param location string
 
-@description('Where the processes run.')
+@description('Platform that hosts the services.')
 @allowed(['containerapps', 'aks'])
 param target string = 'containerapps'
 
-@description('Service Bus and Cosmos DB are reached by private endpoints only. Takes Service Bus Premium.')
+@description('Allow access to Service Bus and Cosmos DB only through private endpoints. Uses Service Bus Premium.')
 param privateNetwork bool = false
 
-@description('serverless bills each request; autoscale bills the peak of each hour, and has no limit on a container.')
+@description('Cosmos DB capacity mode. serverless bills per request; autoscale bills the peak of each hour and allows higher throughput.')
 @allowed(['serverless', 'autoscale'])
 param cosmosCapacity string = 'serverless'
 
-@description('Highest throughput of each container under autoscale, in request units a second.')
+@description('Autoscale maximum of each container in RU/s.')
 @minValue(1000)
 param cosmosMaxThroughput int = 4000
 
 @description('Object ID that gets the operator roles of roles.json. Empty assigns none.')
 param operatorPrincipalId string = ''
 
-@description('Whether the operator can run taskctl evidence run here: it has a topic and a database of its own.')
+@description('Create the separate topic and database that taskctl evidence run requires.')
 param evidence bool = false
 
 @description('Lock duration of the task queue. A shorter lock recovers sooner from a crash and is renewed more often.')

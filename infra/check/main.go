@@ -30,7 +30,7 @@ const bound = 15 * time.Minute
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("the check is bounded to %v", bound))
+	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("the check timed out after %v", bound))
 	defer cancel()
 	root := flag.String("root", "../..", "the repository")
 	flag.Parse()

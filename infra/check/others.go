@@ -90,7 +90,7 @@ func (r *report) workflows(_ context.Context, stdout io.Writer) error {
 	shellcheck, err := exec.LookPath("shellcheck")
 	if err != nil {
 		shellcheck = ""
-		fmt.Fprintln(stdout, "shellcheck: NOT CHECKED, what workflows run (install shellcheck)")
+		fmt.Fprintln(stdout, "shellcheck: NOT CHECKED (install shellcheck to check workflow scripts)")
 	}
 	linter, err := actionlint.NewLinter(io.Discard, &actionlint.LinterOptions{Shellcheck: shellcheck, WorkingDir: r.root})
 	if err != nil {

@@ -71,7 +71,7 @@ func download(ctx context.Context, module, version, sum string) (string, error) 
 		return "", fmt.Errorf("go mod download %s@%s: %w %s", module, version, err, told.Error)
 	}
 	if told.Sum != sum {
-		return "", fmt.Errorf("%s@%s has the hash %s, which is not the one known here, %s", module, version, told.Sum, sum)
+		return "", fmt.Errorf("%s@%s has the hash %s, want %s", module, version, told.Sum, sum)
 	}
 	return told.Dir, nil
 }
@@ -164,7 +164,7 @@ func convertDefinitions(folder, to string) error {
 		return err
 	}
 	if len(files) == 0 {
-		return errors.New("there are no definitions of custom resources")
+		return errors.New("no custom resource definitions found")
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)

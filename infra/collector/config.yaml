@@ -1,11 +1,10 @@
-# The OpenTelemetry Collector between the three processes and Application Insights.
-# Processes send OTLP, by gRPC or HTTP; what they are told is
-# OTEL_EXPORTER_OTLP_ENDPOINT, and nothing of Azure. They must send metrics as deltas
-# (OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta): the exporter converts
-# nothing, and Application Insights adds rows up.
+# Forwards OTLP (gRPC or HTTP) from the services to Application Insights. Point the
+# services at it with OTEL_EXPORTER_OTLP_ENDPOINT. They must send metrics as deltas
+# (OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta), because the exporter does not
+# convert cumulative values and queries sum the rows.
 #
-# Checked against version 0.161.0 of the contrib distribution by `make otel-check`,
-# with the very exporter: a misspelt key of azure_monitor is taken in silence.
+# Run `make otel-check` after a change: azure_monitor silently ignores misspelt keys.
+# It tests version 0.161.0 of the contrib distribution.
 receivers:
   otlp:
     protocols:
@@ -22,9 +21,8 @@ processors:
   batch:
     timeout: ${env:BATCH_TIMEOUT:-5s}
 
-# One exporter for each signal. The pipelines would share one of the same name, and
-# the first of them to stop closes its channel under the queues of the others: the
-# collector panics while it stops ("send on closed channel", seen at 0.161.0).
+# One exporter per signal. With a shared exporter, the first pipeline to stop closes
+# its channel and the collector panics ("send on closed channel" in 0.161.0).
 exporters:
   azure_monitor/traces: &azure_monitor
     connection_string: ${env:APPLICATIONINSIGHTS_CONNECTION_STRING}
@@ -33,7 +31,7 @@ exporters:
     shutdown_timeout: 10s
     sending_queue:
       enabled: true
-    # One instance is one process, whatever it runs on.
+    # Each process is a separate role instance, even on a shared host.
     tag_mappings:
       cloud_role_instance: [service.instance.id, host.name]
   azure_monitor/metrics: *azure_monitor
@@ -42,7 +40,7 @@ exporters:
 service:
   telemetry:
     metrics:
-      level: none # its own, which nobody here reads; set basic and a reader to watch it
+      level: none # to monitor the collector itself, set basic and add a reader
     logs:
       level: ${env:COLLECTOR_LOG_LEVEL:-warn}
   pipelines:

@@ -149,7 +149,7 @@ func (c *cluster) prepare(ctx context.Context, root string) error {
 	if _, err := c.kubectl(ctx, "apply", "--server-side", "-f", filepath.Join(told.Dir, "config", "crd", "bases")); err != nil {
 		return err
 	}
-	return c.until(ctx, "the kinds of KEDA are there", func(ctx context.Context) error {
+	return c.until(ctx, "KEDA's CRDs are established", func(ctx context.Context) error {
 		_, err := c.kubectl(ctx, "wait", "--for=condition=Established", "crd", "--all", "--timeout=10s")
 		return err
 	})
@@ -169,7 +169,7 @@ func (c *cluster) until(ctx context.Context, what string, ask func(context.Conte
 		select {
 		case <-ctx.Done():
 			log, _ := os.ReadFile(filepath.Join(c.dir, "kube-apiserver.log")) // empty if there is none
-			return fmt.Errorf("waited until %s: %w\n%s", what, err, log)
+			return fmt.Errorf("wait until %s: %w\n%s", what, err, log)
 		case <-again.C:
 		}
 	}

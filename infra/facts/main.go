@@ -84,7 +84,7 @@ func complete(from io.Reader, handlers string) (horizon.Settings, error) {
 	s.MessageIDSuffix = horizon.Constant("the MessageID suffix of a retry", len(message.CopyMessageID("", rand.Text())))
 	s.Orchestrator.Reconciler = horizon.Constant("the reconciler", true)
 	s.Orchestrator.ReconcileBudget = horizon.Constant("a round of the reconciler", orchestrator.ReconcileBudget)
-	s.Orchestrator.ReplayAge = horizon.Constant("the oldest replay", execution.NotAfterAfter) // past notAfter it refuses
+	s.Orchestrator.ReplayAge = horizon.Constant("the maximum replay age", execution.NotAfterAfter) // past notAfter it refuses
 	decoder := json.NewDecoder(from)
 	decoder.DisallowUnknownFields()
 	deployment.Settings = s
@@ -125,7 +125,7 @@ func declaredHandler(d message.Declaration) horizon.Handler {
 		KeyWindow:  horizon.Is(d.Type+" idempotency.window", d.KeyWindow),
 		Attempts:   horizon.Is(d.Type+" retry.attempts", d.Attempts),
 		BackoffMax: horizon.Is(d.Type+" retry.backoff", d.BackoffMax),
-		Result:     horizon.Constant("what a claim keeps of a reply", claim.MaxValue),
+		Result:     horizon.Constant("the maximum stored result size", claim.MaxValue),
 	}
 }
 

@@ -1,5 +1,4 @@
-// Target B: a cluster whose pods sign in as the processes' identities, with KEDA.
-// What runs in it is in infra/k8s.
+// An AKS cluster with workload identity and KEDA. The manifests are in infra/k8s.
 param name string
 param location string
 param tags object
@@ -30,7 +29,7 @@ resource cluster 'Microsoft.ContainerService/managedClusters@2026-05-01' = {
     workloadAutoScalerProfile: {
       keda: { enabled: true }
     }
-    // Cilium, so that network policies are enforced and not only written.
+    // Cilium enforces the network policies.
     networkProfile: {
       networkPlugin: 'azure'
       networkPluginMode: 'overlay'
@@ -113,7 +112,7 @@ resource projectorPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federat
   }
 }
 
-// The scaler's identity is taken by KEDA's own pods and by none of ours.
+// Only KEDA's pods use the scaler identity.
 resource scalerPods 'Microsoft.ManagedIdentity/userAssignedIdentities/federatedIdentityCredentials@2023-01-31' = {
   parent: scaler
   name: 'keda'

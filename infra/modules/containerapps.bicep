@@ -34,8 +34,8 @@ resource diagnostics 'Microsoft.Insights/diagnosticSettings@2021-05-01-preview' 
   }
 }
 
-// The managed OpenTelemetry agent does not take metrics to Application Insights;
-// this collector does.
+// The managed OpenTelemetry agent cannot export metrics to Application Insights, so a
+// collector is deployed instead.
 resource collector 'Microsoft.App/containerApps@2026-01-01' = {
   name: collectorName
   location: location
@@ -48,7 +48,7 @@ resource collector 'Microsoft.App/containerApps@2026-01-01' = {
         { name: 'connection-string', value: insightsConnectionString }
         { name: 'configuration', value: loadTextContent('../collector/config.yaml') }
       ]
-      // Within the environment, under its name: http on port 80.
+      // Reachable only inside the environment, by app name, over HTTP on port 80.
       ingress: {
         external: false
         targetPort: 4318

@@ -20,7 +20,7 @@ resource account 'Microsoft.DocumentDB/databaseAccounts@2024-05-15' = {
     locations: [
       { locationName: location, failoverPriority: 0, isZoneRedundant: false }
     ]
-    // Two regions that both take writes would both grant one claim.
+    // With two write regions, two workers could acquire the same claim.
     enableMultipleWriteLocations: false
     // An automatic failover could lose the newest claims unnoticed.
     enableAutomaticFailover: false

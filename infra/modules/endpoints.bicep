@@ -1,4 +1,4 @@
-// Broker and store inside the network, under their public names.
+// Private endpoints and DNS zones for Service Bus and Cosmos DB.
 param prefix string
 param location string
 param tags object

@@ -20,7 +20,7 @@ resource probes 'Microsoft.ServiceBus/namespaces/topics/subscriptions@2026-01-01
   parent: evidence
   name: 'probes'
   properties: {
-    // Short: the probes wait for a killed process to lose it.
+    // Short, because the probes wait for a killed process's lock to expire.
     lockDuration: 'PT5S'
     maxDeliveryCount: 10
     defaultMessageTimeToLive: 'PT1H'

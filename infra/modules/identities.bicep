@@ -1,5 +1,4 @@
-// One identity for each process, so that each can be given exactly what it needs,
-// and one for the scaler, which must see the length of queues and nothing else.
+// One managed identity per service, for least privilege, and one for the scaler.
 param prefix string
 param location string
 param tags object

@@ -1,4 +1,4 @@
-// Where traces, metrics and logs end up.
+// Log Analytics and Application Insights, for traces, metrics and logs.
 param workspaceName string
 param componentName string
 param location string
@@ -24,8 +24,8 @@ resource component 'Microsoft.Insights/components@2020-02-02' = {
     Application_Type: 'web'
     WorkspaceResourceId: workspace.id
     IngestionMode: 'LogAnalytics'
-    // The collector's exporter sends by connection string: it has no Entra ID sign-in
-    // without an extension that is not published for its version.
+    // The collector authenticates with a connection string. Entra ID would require an
+    // extension that is not published for its version.
     DisableLocalAuth: false
   }
 }

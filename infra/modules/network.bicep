@@ -1,4 +1,4 @@
-// A network for those who reach broker and store by private endpoints only.
+// The virtual network for deployments with private endpoints.
 param name string
 param location string
 param tags object

@@ -1,4 +1,4 @@
-// Images: pushed by whoever deploys, pulled by identity.
+// The container registry. Services pull images with a managed identity.
 param name string
 param location string
 param tags object

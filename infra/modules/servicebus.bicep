@@ -39,7 +39,7 @@ resource tasks 'Microsoft.ServiceBus/namespaces/queues@2026-01-01' = {
     maxDeliveryCount: 10
     defaultMessageTimeToLive: 'P14D'
     deadLetteringOnMessageExpiration: true
-    // Saves work, and nothing relies on it.
+    // An optimisation only: correctness does not depend on duplicate detection.
     requiresDuplicateDetection: true
     duplicateDetectionHistoryTimeWindow: 'PT5M'
     requiresSession: false
@@ -52,7 +52,7 @@ resource taskEvents 'Microsoft.ServiceBus/namespaces/topics@2026-01-01' = {
   name: 'task-events'
   properties: {
     defaultMessageTimeToLive: 'P14D'
-    // A completion that is published again must arrive again.
+    // A republished completion must be delivered again.
     requiresDuplicateDetection: false
     maxSizeInMegabytes: 5120
   }
@@ -96,7 +96,7 @@ var sender = subscriptionResourceId('Microsoft.Authorization/roleDefinitions', '
 var receiver = subscriptionResourceId('Microsoft.Authorization/roleDefinitions', '4f6d3b9b-027b-4f4c-9142-0e5a2a2247e0')
 var owner = subscriptionResourceId('Microsoft.Authorization/roleDefinitions', '090c5cfd-751d-490a-894a-3ce6f1109419')
 
-// The worker takes tasks, puts delayed copies of them back, and says how they ended.
+// The worker receives tasks, schedules retries and publishes task events.
 resource workerReceivesTasks 'Microsoft.Authorization/roleAssignments@2022-04-01' = {
   scope: tasks
   name: guid(tasks.id, workerPrincipalId, receiver)
@@ -115,7 +115,7 @@ resource workerSendsEvents 'Microsoft.Authorization/roleAssignments@2022-04-01' 
   properties: { principalId: workerPrincipalId, principalType: 'ServicePrincipal', roleDefinitionId: sender }
 }
 
-// The orchestrator sends tasks, reads their dead letters, and hears how they ended.
+// The orchestrator sends tasks, reads their dead-letter queue and receives task events.
 resource orchestratorSendsTasks 'Microsoft.Authorization/roleAssignments@2022-04-01' = {
   scope: tasks
   name: guid(tasks.id, orchestratorPrincipalId, sender)
@@ -140,8 +140,8 @@ resource projectorReceivesReservations 'Microsoft.Authorization/roleAssignments@
   properties: { principalId: projectorPrincipalId, principalType: 'ServicePrincipal', roleDefinitionId: receiver }
 }
 
-// The scaler asks for lengths by the management API, which Data Owner is documented
-// to allow and no smaller role is. It has it on what it looks at, and nowhere else.
+// The scaler reads message counts from the management API, for which only Data Owner
+// is documented. The role is scoped to the entities that it monitors.
 resource scalerSeesTasks 'Microsoft.Authorization/roleAssignments@2022-04-01' = {
   scope: tasks
   name: guid(tasks.id, scalerPrincipalId, owner)

@@ -1,4 +1,4 @@
-// What an operator looks at first.
+// The Azure Monitor workbook for operators.
 param location string
 param tags object
 param workspaceId string

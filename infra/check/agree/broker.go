@@ -118,13 +118,13 @@ func (w *world) entities() error {
 			for _, key := range settings[kind] {
 				value, ok := has[name][key]
 				if !ok {
-					w.problem(file, "%s does not say its %s", name, key)
+					w.problem(file, "%s does not set %s", name, key)
 				}
 				switch key {
 				case "deadLetteringOnMessageExpiration":
 					w.same(file, key+" of "+name, value, "the requirements", "true")
 				case "requiresSession":
-					w.same(file, key+" of "+name, value, "what the receivers expect", "false")
+					w.same(file, key+" of "+name, value, "the receivers' requirements", "false")
 				case "requiresDuplicateDetection":
 					// A completion that is published again must arrive again.
 					w.same(file, key+" of "+name, value, "the requirements", strconv.FormatBool(kind == "queue"))
@@ -153,7 +153,7 @@ func (w *world) probes(inBicep, inConfig map[string]entity) {
 		for _, key := range settings[kind] {
 			is, ok := inBicep[name][key]
 			if !ok {
-				w.problem(evidenceFile, "%s does not say its %s", name, key)
+				w.problem(evidenceFile, "%s does not set %s", name, key)
 			}
 			if key != "defaultMessageTimeToLive" {
 				w.same(evidenceFile, key+" of "+name, is, configFile, inConfig[name][key])
@@ -182,7 +182,7 @@ var isoDuration = regexp.MustCompile(`^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:
 func iso(text string) (time.Duration, error) {
 	m := isoDuration.FindStringSubmatch(text)
 	if m == nil || strings.Join(m[1:], "") == "" {
-		return 0, fmt.Errorf("%q is no duration", text)
+		return 0, fmt.Errorf("%q is not an ISO 8601 duration", text)
 	}
 	var d time.Duration
 	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {

@@ -17,7 +17,7 @@ func (w *world) scaling() error {
 			if looks == "" {
 				looks = p.scaled["topicName"] + "/" + p.scaled["subscriptionName"]
 			}
-			w.same(t.file, "what "+name+" is scaled by", looks, "the code", w.listened(name))
+			w.same(t.file, "the scale trigger of "+name, looks, "the code", w.listened(name))
 			w.same(t.file, "messageCount of "+name, p.scaled["messageCount"], appsFile, w.targets[0].processes[name].scaled["messageCount"])
 			for _, cooldown := range p.cooldowns {
 				w.same(t.file, "the cooldown of "+name, cooldown.String(), appsFile, w.targets[0].processes[name].cooldowns[0].String())
@@ -33,10 +33,10 @@ func (w *world) scaledObjects() {
 	settings := named(objects, "ConfigMap", "settings")
 	for _, scaled := range find(objects, "ScaledObject") {
 		name := text(scaled, "metadata", "name")
-		w.same(azure, "what the scaled object "+name+" scales", text(scaled, "spec", "scaleTargetRef", "name"), "its name", name)
-		w.same(azure, "the namespace that "+name+" looks into", text(scaled, "spec", "triggers", "0", "metadata", "namespace"), "its settings", text(settings, "data", "ONEEFFECT_SERVICEBUS_NAME"))
+		w.same(azure, "scaleTargetRef of "+name, text(scaled, "spec", "scaleTargetRef", "name"), "its name", name)
+		w.same(azure, "the trigger namespace of "+name, text(scaled, "spec", "triggers", "0", "metadata", "namespace"), "its settings", text(settings, "data", "ONEEFFECT_SERVICEBUS_NAME"))
 		authentication := named(objects, "TriggerAuthentication", text(scaled, "spec", "triggers", "0", "authenticationRef", "name"))
-		w.same(azure, "the identity that "+name+" is scaled by", text(authentication, "spec", "podIdentity", "identityId"), "its settings", text(settings, "data", "ONEEFFECT_SCALER_CLIENT_ID"))
+		w.same(azure, "the scaler identity of "+name, text(authentication, "spec", "podIdentity", "identityId"), "its settings", text(settings, "data", "ONEEFFECT_SCALER_CLIENT_ID"))
 	}
 }
 
@@ -63,7 +63,7 @@ func (w *world) identities() error {
 		w.same(aksFile, "the subject of "+name, subjects[name], azure, subject)
 		w.same(azure, "the label of "+name+"'s pods", text(d, "spec", "template", "metadata", "labels", "azure.workload.identity/use"), "the platform", "true")
 		settings := named(objects, "ConfigMap", "settings")
-		w.same(azure, "the client of "+name+"'s service account", text(account, "metadata", "annotations", "azure.workload.identity/client-id"),
+		w.same(azure, "the client ID of "+name+"'s service account", text(account, "metadata", "annotations", "azure.workload.identity/client-id"),
 			"its settings", text(settings, "data", "ONEEFFECT_"+strings.ToUpper(name)+"_CLIENT_ID"))
 	}
 	w.same(aksFile, "the subject of the scaler", subjects["scaler"], "the platform", "system:serviceaccount:kube-system:keda-operator")

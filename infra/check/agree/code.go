@@ -48,7 +48,7 @@ func Ask(ctx context.Context, root, folder string) (Code, error) {
 	build := exec.CommandContext(ctx, "go", "build", "-o", folder+string(filepath.Separator), "./cmd/worker", "./cmd/orchestrator", "./cmd/projector", "./infra/facts")
 	build.Dir = root
 	if output, err := build.CombinedOutput(); err != nil {
-		return Code{}, fmt.Errorf("build what is deployed: %w\n%s", err, output)
+		return Code{}, fmt.Errorf("build the services: %w\n%s", err, output)
 	}
 	code := Code{Flags: map[string]map[string]string{}}
 	for _, name := range Processes {
@@ -58,7 +58,7 @@ func Ask(ctx context.Context, root, folder string) (Code, error) {
 		}
 		code.Flags[name] = flagsOf(string(usage))
 		if len(code.Flags[name]) == 0 {
-			return code, fmt.Errorf("%s -h names no flag:\n%s", name, usage)
+			return code, fmt.Errorf("%s -h lists no flags:\n%s", name, usage)
 		}
 	}
 	facts := filepath.Join(folder, "facts")

@@ -34,7 +34,7 @@ func (w *world) variables(p *process) {
 		for _, m := range placeholder.FindAllStringSubmatch(uncommented(w.tree["handlers.yaml"]), -1) {
 			asked[m[1]] = true
 			if p.environment[m[1]] == "" && (file == appsFile || !w.generated(m[1])) {
-				w.problem(file, "%s has no %s, which handlers.yaml asks for", p.name, m[1])
+				w.problem(file, "%s lacks the variable %s, which handlers.yaml requires", p.name, m[1])
 			}
 		}
 	}
@@ -45,7 +45,7 @@ func (w *world) variables(p *process) {
 		_, has := w.code.Flags[p.name][flag]
 		webhook := p.name == "projector" && strings.HasPrefix(variable, "WEBHOOK_SECRET_")
 		if ours && !has || !ours && !known.MatchString(variable) && !asked[variable] && !webhook && !w.generated(variable) {
-			w.problem(file, "%s is told %s, which it does not know", p.name, variable)
+			w.problem(file, "%s has the unknown variable %s", p.name, variable)
 		}
 	}
 	must := []string{prefix + "COSMOS_ENDPOINT", "SERVICEBUS_CONNECTION_STRING", "COSMOS_KEY"}
@@ -57,14 +57,14 @@ func (w *world) variables(p *process) {
 	}
 	for _, variable := range must {
 		if p.environment[variable] == "" {
-			w.problem(file, "%s is not told %s", p.name, variable)
+			w.problem(file, "%s lacks the variable %s", p.name, variable)
 		}
 	}
 	if p.target.real && p.environment[temporality] != "delta" {
-		w.problem(file, "%s is not told %s=delta: alerts would add its totals up", p.name, temporality)
+		w.problem(file, "%s lacks %s=delta, so alerts would sum cumulative values", p.name, temporality)
 	}
 	if p.target.real && (p.environment["COSMOS_KEY"] != "" || p.environment["SERVICEBUS_CONNECTION_STRING"] != "") {
-		w.problem(file, "%s is given a key, where identities are for", p.name)
+		w.problem(file, "%s has an access key: use its managed identity", p.name)
 	}
 }
 
@@ -95,10 +95,10 @@ func (w *world) alike() error {
 			}
 		}
 		if a.environment["AZURE_CLIENT_ID"] == "" {
-			w.problem(appsFile, "%s is not told AZURE_CLIENT_ID: it has two identities", name)
+			w.problem(appsFile, "%s needs AZURE_CLIENT_ID, because it has two identities", name)
 		}
 		for _, t := range w.targets {
-			w.same(t.file, "the time that "+name+" is given to stop", t.processes[name].termination.String(), appsFile, a.termination.String())
+			w.same(t.file, "the termination grace period of "+name, t.processes[name].termination.String(), appsFile, a.termination.String())
 			w.same(t.file, "grace of "+name, w.lasting(t.processes[name], "grace").String(), appsFile, w.lasting(a, "grace").String())
 		}
 	}

@@ -60,15 +60,15 @@ func (w *world) horizonOf(t *target) (group, error) {
 	common := func(p *process) group {
 		return group{
 			"StoreTimeout": duration(p, "store-timeout"), "SettleTimeout": duration(p, "settle-timeout"),
-			"LockRenewal": set{"the renewal of locks", w.lasting(p, "lock") / 3},
+			"LockRenewal": set{"the lock renewal interval", w.lasting(p, "lock") / 3},
 			"Grace":       duration(p, "grace"), "PreStop": set{t.file + ": preStop", time.Duration(0)},
-			"Termination":   set{t.file + ": the time that " + p.name + " is given to stop", p.termination},
+			"Termination":   set{t.file + ": the termination grace period of " + p.name, p.termination},
 			"ContainerApps": set{"Container Apps", t.file == appsFile},
 		}
 	}
 	return group{
 		"Tasks": with(of(w.listened("worker")), group{
-			"MaxMessage": set{"the size of a message", 256 << 10}, // of Standard, and of the emulators
+			"MaxMessage": set{"the maximum message size", 256 << 10}, // of Standard, and of the emulators
 		}),
 		"Events":       of(w.listened("orchestrator")),
 		"Reservations": of(w.listened("projector")),
@@ -82,7 +82,7 @@ func (w *world) horizonOf(t *target) (group, error) {
 			"ReconcilePeriod": duration(orchestrator, "reconcile-period"), "FirstRedispatch": duration(orchestrator, "reconcile-age"),
 			"UnknownReplayAge": duration(orchestrator, "replay-settle"),
 			// A reconciler is there: what an outage of the store turns into dead letters, it heals.
-			"Outage": set{"the outage that is tolerated", 45 * time.Minute},
+			"Outage": set{"the tolerated outage", 45 * time.Minute},
 		}),
 		"Projector": with(common(projector), group{
 			"KeepReceipts": duration(projector, "keep-receipts"), "ReplayAge": duration(projector, "reservation-replay-age"), "WebhookRetry": duration(projector, "webhook-retry"),
@@ -149,7 +149,7 @@ func (w *world) storeSettings(t *target) group {
 		}
 	}
 	return group{
-		"Skew":           set{"the skew of the store's clocks", 4 * time.Second},
+		"Skew":           set{"the clock skew within Cosmos DB", 4 * time.Second},
 		"KeepExecutions": set{storeFile + ": defaultTtl of executions", time.Duration(ttl["executions"]) * time.Second},
 		"ClaimTTL":       set{storeFile + ": defaultTtl of claims", ttl["claims"] == -1},
 		"InventoryTTL":   set{storeFile + ": defaultTtl of inventory", ttl["inventory"] == -1},

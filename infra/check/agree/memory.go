@@ -58,7 +58,7 @@ func (w *world) limits(file, name, hard, soft string) {
 		return
 	}
 	if told > limit*9/10 || told < limit*3/4 {
-		w.problem(file, "GOMEMLIMIT of %s is %s: take between three quarters and nine tenths of its %s", name, soft, hard)
+		w.problem(file, "GOMEMLIMIT of %s is %s: use 75%% to 90%% of its memory limit, %s", name, soft, hard)
 	}
 }
 
@@ -69,5 +69,5 @@ func amount(text string) (int, error) {
 			return number * unit, err
 		}
 	}
-	return 0, fmt.Errorf("%q is no amount of memory: take Mi or Gi", text)
+	return 0, fmt.Errorf("invalid memory size %q: use Mi or Gi", text)
 }

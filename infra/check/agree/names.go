@@ -30,7 +30,7 @@ func (w *world) images() error {
 	}
 	for _, m := range from.FindAllStringSubmatch(dockerfile, -1) {
 		if !made[m[1]] {
-			w.problem("Dockerfile", "files are copied from %s, which is no stage", m[1])
+			w.problem("Dockerfile", "files are copied from %s, which is not a build stage", m[1])
 		}
 	}
 	for _, t := range w.targets {
@@ -38,7 +38,7 @@ func (w *world) images() error {
 			image, ours := strings.CutPrefix(p.image, "oneeffect/")
 			image, _, _ = strings.Cut(image, ":")
 			if (ours || t.file == composeFile) && !made[image] {
-				w.problem(t.file, "%s runs the image %q, which the Dockerfile does not make", name, p.image)
+				w.problem(t.file, "%s runs the image %q, which the Dockerfile does not build", name, p.image)
 			}
 			if slices.Contains(Processes, name) {
 				w.same(t.file, "the image of "+name, image, "its name", name)
@@ -52,13 +52,13 @@ func (w *world) images() error {
 // programs: the Dockerfile stamps and builds what there is, with the Go of the workflows.
 func (w *world) programs(dockerfile string) {
 	if m := stamped.FindStringSubmatch(dockerfile); m == nil || !strings.Contains(w.text(m[1]), "var "+m[2]+" string") {
-		w.problem("Dockerfile", "the version is stamped nowhere: %v", m)
+		w.problem("Dockerfile", "the build does not set the version variable: %v", m)
 	}
 	_, packages, _ := strings.Cut(dockerfile, "-o /out/")
 	packages, _, _ = strings.Cut(packages, "\n\n")
 	for _, m := range built.FindAllStringSubmatch(packages, -1) {
 		if m[1] != "emulator" && w.text(m[1]) == "" {
-			w.problem("Dockerfile", "%s is built, and is no package", m[1])
+			w.problem("Dockerfile", "build target %s is not a package", m[1])
 		}
 	}
 	builder := goImage.FindStringSubmatch(dockerfile)
@@ -89,7 +89,7 @@ func (w *world) collectors() error {
 	listens := text(config, "receivers", "otlp", "protocols", "http", "endpoint") // ${env:NAME:-address}
 	for _, port := range []string{text(named(w.overlays[azure], "Service", "collector"), "spec", "ports", "0", "port"), strconv.Itoa(app.ports[0])} {
 		if !strings.HasSuffix(strings.TrimSuffix(listens, "}"), ":"+port) {
-			w.problem("infra/collector/config.yaml", "it listens at %s for OTLP by HTTP, and processes send to %s", listens, port)
+			w.problem("infra/collector/config.yaml", "the OTLP/HTTP receiver listens on %s, but the services send to %s", listens, port)
 		}
 	}
 	return nil
@@ -126,12 +126,12 @@ func (w *world) names() error {
 	for _, name := range []string{alertsFile, "infra/workbook.json"} {
 		found := ourName.FindAllString(w.tree[name], -1)
 		if len(found) == 0 {
-			w.problem(name, "asks for nothing of ours")
+			w.problem(name, "queries no oneeffect telemetry")
 		}
 		for _, n := range found {
 			role := slices.Contains(Processes, strings.TrimPrefix(n, "oneeffect."))
 			if !role && !strings.Contains(code.String(), `"`+n+`"`) {
-				w.problem(name, "%s is named nowhere in internal/", n)
+				w.problem(name, "%s is not defined in internal/", n)
 			}
 		}
 	}

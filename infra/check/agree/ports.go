@@ -20,7 +20,7 @@ func (w *world) ports() error {
 			}
 			if _, has := w.code.Flags[name][flag]; !has {
 				if len(p.ports)+len(p.probes) > 0 {
-					w.problem(t.file, "%s is asked at %v and listens nowhere", name, p.ports)
+					w.problem(t.file, "%s exposes %v but has no listen address", name, p.ports)
 				}
 				continue
 			}
@@ -61,7 +61,7 @@ func (w *world) ports() error {
 func (w *world) policies(t *target, name, port string) {
 	objects := w.overlays[t.file]
 	if policy := named(objects, "NetworkPolicy", name+"-called"); policy != nil {
-		w.same(t.file, "the port that is open on "+name, text(policy, "spec", "ingress", "0", "ports", "0", "port"), "its address", port)
+		w.same(t.file, "the network policy port of "+name, text(policy, "spec", "ingress", "0", "ports", "0", "port"), "its address", port)
 	} else if len(objects) > 0 {
 		w.problem(t.file, "no network policy opens %s", name)
 	}
@@ -87,7 +87,7 @@ func (w *world) emulators() error {
 			}
 			for _, port := range items(service, "spec", "ports") {
 				open[host+":"+text(port, "port")] = true
-				w.same(overlay, "what the port "+text(port, "port")+" of "+host+" leads to", listening[text(port, "targetPort")], "its service", text(port, "port"))
+				w.same(overlay, "the target of port "+text(port, "port")+" of "+host, listening[text(port, "targetPort")], "its service", text(port, "port"))
 			}
 		}
 		for _, d := range slices.Concat(find(objects, "Deployment"), find(objects, "Job")) {
@@ -98,7 +98,7 @@ func (w *world) emulators() error {
 			for _, argument := range items(container, "args") {
 				_, address, ok := strings.Cut(text(argument), "=0.0.0.0:")
 				if ok && !open[text(d, "metadata", "name")+":"+address] {
-					w.problem(overlay, "%s listens at %s, and no service leads there", text(d, "metadata", "name"), address)
+					w.problem(overlay, "%s listens at %s, but no Service targets that port", text(d, "metadata", "name"), address)
 				}
 			}
 		}
@@ -115,7 +115,7 @@ func (w *world) reachable(overlay, who, variable, value string, open map[string]
 		return
 	}
 	if !open[u.Host] {
-		w.problem(overlay, "%s of %s is %s, and no service is there", variable, who, value)
+		w.problem(overlay, "%s of %s is %s, which matches no Service", variable, who, value)
 	}
 }
 
@@ -135,7 +135,7 @@ func (w *world) egress(overlay string) {
 	}
 	for _, port := range must {
 		if !allowed[port] {
-			w.problem(overlay, "no network policy lets anybody out to port %s", port)
+			w.problem(overlay, "no network policy allows egress to port %s", port)
 		}
 	}
 }
@@ -147,13 +147,13 @@ func (w *world) composed() {
 	included := w.tree["emulator/compose.yaml"]
 	for variable, at := range map[string]string{"COSMOS_ENDPOINT": "127.0.0.1:8081", "the broker's port": "127.0.0.1:5672"} {
 		if !strings.Contains(included, `"`+at+`:`) {
-			w.problem("emulator/compose.yaml", "%s is not at %s, where %s says", variable, at, composeFile)
+			w.problem("emulator/compose.yaml", "%s is not at %s, as %s expects", variable, at, composeFile)
 		}
 	}
 	t := w.target(composeFile)
 	for _, name := range Processes {
 		endpoint := t.processes[name].environment["ONEEFFECT_"+strings.ToUpper(name)+"_COSMOS_ENDPOINT"]
-		w.same(composeFile, "where "+name+" looks for the store", endpoint, "emulator/compose.yaml", "http://127.0.0.1:8081")
+		w.same(composeFile, "the Cosmos DB endpoint of "+name, endpoint, "emulator/compose.yaml", "http://127.0.0.1:8081")
 	}
 	for _, variable := range []string{"CRM_URL", "PRINT_URL"} {
 		u, err := url.Parse(t.processes["worker"].environment[variable])

@@ -123,7 +123,7 @@ func (w *world) overlay(name string) (*target, error) {
 			if key := text(e, "valueFrom", "configMapKeyRef", "key"); key != "" {
 				settings := named(objects, "ConfigMap", text(e, "valueFrom", "configMapKeyRef", "name"))
 				if at(settings, "data", key) == nil {
-					w.problem(name, "%s takes %s from the settings, which have none", p.name, key)
+					w.problem(name, "%s references %s, which is missing from the settings", p.name, key)
 				}
 				value = "<>"
 			} else if at(e, "valueFrom") != nil {

@@ -116,6 +116,6 @@ func (w *world) problem(file, format string, args ...any) {
 // same complains if one thing is not the same in two places.
 func (w *world) same(file, what, is, elsewhere, must string) {
 	if is != must {
-		w.problem(file, "%s is %q, and %q in %s", what, is, must, elsewhere)
+		w.problem(file, "%s is %q, but %q in %s", what, is, must, elsewhere)
 	}
 }

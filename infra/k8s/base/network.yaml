@@ -1,4 +1,4 @@
-# Nobody speaks to anybody, but …
+# Deny all traffic by default.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -7,7 +7,7 @@ spec:
   podSelector: {}
   policyTypes: [Ingress, Egress]
 ---
-# … everybody asks for names;
+# Allow DNS lookups.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -24,7 +24,7 @@ spec:
         - {protocol: UDP, port: 53}
         - {protocol: TCP, port: 53}
 ---
-# the API is called from namespaces with this label (label the ingress controller's);
+# Allow API calls from namespaces with this label. Add it to the ingress controller's namespace.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -42,7 +42,7 @@ spec:
       ports:
         - {protocol: TCP, port: 8080}
 ---
-# and so are the webhooks.
+# Allow webhook calls from the same namespaces.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: projector
-# Nothing here speaks to the Kubernetes API.
+# The service does not call the Kubernetes API.
 automountServiceAccountToken: false
 ---
 apiVersion: apps/v1
@@ -25,7 +25,7 @@ spec:
         app.kubernetes.io/name: projector
     spec:
       serviceAccountName: projector
-      # Above -grace, which is above the drain: whoever is stopped has time to end.
+      # Longer than -grace, so that the service exits before SIGKILL.
       terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
@@ -78,8 +78,7 @@ spec:
             requests:
               cpu: 100m
               memory: 512Mi
-            # No limit on processor time: throttling a process that holds leases costs
-            # more than it saves.
+            # No CPU limit: throttling could let message locks expire.
             limits:
               memory: 512Mi
           securityContext:

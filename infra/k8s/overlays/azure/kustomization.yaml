@@ -53,7 +53,7 @@ replacements:
     targets:
       - select: {kind: ScaledObject}
         fieldPaths: [spec.triggers.0.metadata.namespace]
-# Where the images are: kustomize edit set image oneeffect/worker=REGISTRY/worker:VERSION
+# To set an image: kustomize edit set image oneeffect/worker=REGISTRY/worker:VERSION
 images:
   - name: oneeffect/worker
   - name: oneeffect/orchestrator

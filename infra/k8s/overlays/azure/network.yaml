@@ -1,4 +1,4 @@
-# What a process needs outside: the broker (AMQP over TLS), the store, Entra ID and
+# Allow egress to Service Bus (AMQP over TLS) and to Cosmos DB, Entra ID and
 # downstreams (HTTPS).
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -23,7 +23,7 @@ spec:
               valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_OIDC_AUDIENCE}}
             - name: ONEEFFECT_ORCHESTRATOR_NOTIFY_TOPIC
               valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_NOTIFY_TOPIC, optional: true}}
-            # By which browsers sign in to the page, if they do.
+            # Optional, for dashboard sign-in.
             - name: ONEEFFECT_ORCHESTRATOR_OIDC_CLIENT
               valueFrom: {configMapKeyRef: {name: settings, key: ONEEFFECT_OIDC_CLIENT, optional: true}}
             - name: ONEEFFECT_ORCHESTRATOR_OIDC_SCOPE

@@ -29,6 +29,6 @@ spec:
               value: parentbased_traceidratio
             - name: OTEL_TRACES_SAMPLER_ARG
               value: "0.1"
-          # Secrets of webhooks, if there are sources: WEBHOOK_SECRET_ and the source.
+          # Optional: one WEBHOOK_SECRET_<SOURCE> for each webhook source.
           envFrom:
             - secretRef: {name: webhooks, optional: true}

@@ -1,4 +1,4 @@
-# KEDA signs in as the scaler, and no pod of ours does.
+# Only KEDA uses the scaler identity.
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
 metadata:
@@ -18,12 +18,12 @@ spec:
   minReplicaCount: 2
   maxReplicaCount: 40
   pollingInterval: 30
-  # From one to none, which does not happen here; the rest of scaling in is below.
+  # Applies only when scaling to zero, which minReplicaCount prevents. See scaleDown below.
   cooldownPeriod: 600
   advanced:
     horizontalPodAutoscalerConfig:
       behavior:
-        # Locked and scheduled messages are in no count: wait until none can be left.
+        # The scaler does not count locked or scheduled messages, so allow time for them.
         scaleDown:
           stabilizationWindowSeconds: 600
           policies:
@@ -47,12 +47,12 @@ spec:
   minReplicaCount: 2
   maxReplicaCount: 10
   pollingInterval: 30
-  # From one to none, which does not happen here; the rest of scaling in is below.
+  # Applies only when scaling to zero, which minReplicaCount prevents. See scaleDown below.
   cooldownPeriod: 600
   advanced:
     horizontalPodAutoscalerConfig:
       behavior:
-        # Locked and scheduled messages are in no count: wait until none can be left.
+        # The scaler does not count locked or scheduled messages, so allow time for them.
         scaleDown:
           stabilizationWindowSeconds: 600
           policies:
@@ -77,12 +77,12 @@ spec:
   minReplicaCount: 2
   maxReplicaCount: 10
   pollingInterval: 30
-  # From one to none, which does not happen here; the rest of scaling in is below.
+  # Applies only when scaling to zero, which minReplicaCount prevents. See scaleDown below.
   cooldownPeriod: 600
   advanced:
     horizontalPodAutoscalerConfig:
       behavior:
-        # Locked and scheduled messages are in no count: wait until none can be left.
+        # The scaler does not count locked or scheduled messages, so allow time for them.
         scaleDown:
           stabilizationWindowSeconds: 600
           policies:

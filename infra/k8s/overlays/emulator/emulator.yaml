@@ -1,5 +1,5 @@
-# Broker, store and downstream in one pod, in memory. Its keys are known to everybody:
-# for trying things out, and nowhere else.
+# In-memory Service Bus, Cosmos DB and downstream emulators in one pod.
+# For testing only: the keys are public.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

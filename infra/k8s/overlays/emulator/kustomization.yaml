@@ -7,7 +7,7 @@ resources:
 secretGenerator:
   - name: emulators
     literals:
-      # The emulators' own keys, which everybody knows.
+      # The emulators' well-known keys. They are not secret.
       - "SERVICEBUS_CONNECTION_STRING=Endpoint=sb://emulator;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true;"
       - COSMOS_KEY=C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw==
 patches:

@@ -1,5 +1,5 @@
-# The API is open on loopback only: kubectl port-forward reaches it there, and the
-# kubelet's probes do not.
+# Without authentication, the API listens only on loopback. kubectl port-forward can
+# reach it, but the kubelet's probes cannot.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
