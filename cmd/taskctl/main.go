@@ -1,9 +1,9 @@
-// Command taskctl is the operator's command line. It works on Azure and on the
-// emulators alike: without any configuration on those that `make run` starts.
+// Command taskctl is the operator's command line. It works with Azure and with the
+// emulators, and connects to `oneeffect dev` or `make run` by default.
 //
-// Each command is a file of this folder and a line in root.go. A command returns
+// Each command is a file in this directory and a line in root.go. A command returns
 // its error with what to do next (errors.go), prints through output.go, reaches the
-// orchestrator's API through api.go, and broker and store through app.
+// orchestrator's API through api.go, and Service Bus and Cosmos DB through app.
 package main
 
 import (

@@ -64,7 +64,9 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 	n = resolve(n)
 	switch kind, rest, _ := strings.Cut(n.Value, ":"); {
 	case n.Kind == yaml.MappingNode:
-		p.load(n, "auth", &a)
+		if !p.load(n, "auth", &a) {
+			return a
+		}
 	case n.Kind == yaml.SequenceNode:
 	case n.Value == "" || n.Value == "none" || n.ShortTag() == "!!null":
 		return a

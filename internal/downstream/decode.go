@@ -10,20 +10,25 @@ import (
 )
 
 // load decodes as much of n as is valid. path is the key of n, or empty for a handler.
-func (p *parser) load(n *yaml.Node, path string, into any) {
+// It returns false if a whole mapping or list is unusable: validating n further would
+// only report its fields as missing.
+func (p *parser) load(n *yaml.Node, path string, into any) bool {
 	err := n.Load(into, yaml.WithKnownFields())
 	all, ok := errors.AsType[*yaml.LoadErrors](err)
 	if !ok {
 		if err != nil {
 			p.errorf(n.Line, "%v", err)
 		}
-		return
+		return err == nil
 	}
-	paths := keyPaths{}
+	paths, usable := keyPaths{}, true
 	paths.add(n, path)
 	for _, one := range all.Errors {
-		p.errorf(one.Mark.Line, "%s", explain(one.Message, paths[position{one.Mark.Line, one.Mark.Column}], into))
+		text, expected := explain(one.Message, paths[position{one.Mark.Line, one.Mark.Column}], into)
+		p.errorf(one.Mark.Line, "%s", text)
+		usable = usable && expected != aMapping && expected != aList
 	}
+	return usable
 }
 
 // keyPaths maps the position of each value to its key, such as steps[0].request.
@@ -52,24 +57,30 @@ func (k keyPaths) add(n *yaml.Node, path string) {
 }
 
 // explain rewrites a decoder error in terms of the file, without Go types or YAML tags.
-// It drops the value that the decoder quotes, which may be a secret.
-func explain(problem, path string, target any) string {
+// It drops the value that the decoder quotes, which may be a secret. expected is set
+// for a value of the wrong type.
+func explain(problem, path string, target any) (text, expected string) {
 	if rest, ok := strings.CutPrefix(problem, "cannot construct "); ok && strings.Contains(rest, " into ") {
 		tag, _, _ := strings.Cut(rest, " ")
 		return wrongType(path, tag, rest[strings.LastIndex(rest, " into ")+len(" into "):])
 	}
 	problem, _, _ = strings.Cut(problem, " in type ")
 	if rest, ok := strings.CutSuffix(problem, " not found"); ok {
-		return "unknown " + rest + suggestField(problem, target)
+		return "unknown " + rest + suggestField(problem, target), ""
 	}
 	if path == "" {
-		return problem
+		return problem, ""
 	}
-	return path + ": " + problem
+	return path + ": " + problem, ""
 }
 
+const (
+	aMapping = "a mapping"
+	aList    = "a list"
+)
+
 var tagNames = map[string]string{
-	"!!str": "text", "!!int": "a number", "!!float": "a decimal number", "!!bool": "a boolean", "!!seq": "a list", "!!map": "a mapping",
+	"!!str": "text", "!!int": "a number", "!!float": "a decimal number", "!!bool": "a boolean", "!!seq": aList, "!!map": aMapping,
 }
 
 // fieldExamples has a valid value for each key. Any other key holds free text.
@@ -93,8 +104,8 @@ var fieldExamples = map[string]string{
 	"params":      "{ audience: orders }",
 }
 
-func wrongType(path, tag, goType string) string {
-	expected := "a mapping"
+func wrongType(path, tag, goType string) (text, expected string) {
+	expected = aMapping
 	switch goType {
 	case "bool":
 		expected = "true or false"
@@ -104,7 +115,7 @@ func wrongType(path, tag, goType string) string {
 		expected = "text"
 	default:
 		if strings.HasPrefix(goType, "[]") {
-			expected = "a list"
+			expected = aList
 		}
 	}
 	example := "- type: customer.create"
@@ -112,5 +123,5 @@ func wrongType(path, tag, goType string) string {
 		key, _, _ := strings.Cut(path[strings.LastIndex(path, ".")+1:], "[")
 		example = key + ": " + cmp.Or(fieldExamples[key], `"text"`)
 	}
-	return fmt.Sprintf("%s must be %s, not %s (example: %s)", cmp.Or(path, "a handler"), expected, cmp.Or(tagNames[tag], "this value"), example)
+	return fmt.Sprintf("%s must be %s, not %s (example: %s)", cmp.Or(path, "a handler"), expected, cmp.Or(tagNames[tag], "this value"), example), expected
 }

@@ -66,7 +66,9 @@ type requestEntry struct {
 // handler validates one entry. It continues after an error, to find the others.
 func (p *parser) handler(item *yaml.Node) Declared {
 	var e entry
-	p.load(item, "", &e)
+	if !p.load(item, "", &e) {
+		return Declared{}
+	}
 	p.earlier = nil
 	d := Declared{Type: e.Type, Go: e.Go != nil}
 	p.checkType(item, d.Type)

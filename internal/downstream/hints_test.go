@@ -34,6 +34,7 @@ func TestReadHandlers_ExplainsInvalidValues(t *testing.T) {
 		"request:\n    headers:\n      - A: b":           "line 4: request.headers must be a mapping, not a list (example: headers: { Accept:",
 		"steps:\n    name: a":                            "line 3: steps must be a list, not a mapping",
 		"steps:\n    - idempotency: true":                "line 3: steps[0].idempotency must be a mapping, not a boolean",
+		"retry: { backoff: [2s, 5m] }":                   "line 2: retry.backoff: a list is not a range of durations such as 2s..5m",
 		"retry: 3":                                       "line 2: retry must be a mapping, not a number (example: retry: { attempts: 8",
 		"retry: { attempts: a into b }":                  "line 2: retry.attempts must be a whole number, not text (example: attempts: 8)",
 		"idempotency: { form: [uuid] }":                  "line 2: idempotency.form must be text, not a list",
@@ -51,6 +52,14 @@ func TestReadHandlers_ExplainsInvalidValues(t *testing.T) {
 		_, err := ReadHandlers(strings.NewReader("- type: a\n  "+text), env("V", "a long value"))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: error = %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestReadHandlers_ReportsAWrongTypeOnce(t *testing.T) {
+	for _, text := range []string{"- a", "- {type: a, request: 'http://h/'}", "- {type: a, " + plainCall + "auth: {oauth2: x}}"} {
+		if _, errs := parse(strings.NewReader(text), env()); len(errs) != 1 {
+			t.Errorf("%q: errors = %q, want one", text, errs)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (d *duration) UnmarshalYAML(n *yaml.Node) error {
 	}
 	value, err := time.ParseDuration(text)
 	if err != nil || value <= 0 {
-		return fmt.Errorf("%q is not a positive duration such as 20s, 5m, 30d or PT20S", n.Value)
+		return fmt.Errorf("%s is not a positive duration such as 20s, 5m, 30d or PT20S", describe(n))
 	}
 	*d = duration(value)
 	return nil
@@ -58,7 +58,7 @@ func (r *durationRange) UnmarshalYAML(n *yaml.Node) error {
 	from, to, _ := strings.Cut(n.Value, "..")
 	err := errors.Join(r.from.UnmarshalYAML(&yaml.Node{Value: from}), r.to.UnmarshalYAML(&yaml.Node{Value: to}))
 	if err != nil || r.from > r.to {
-		return fmt.Errorf("%q is not a range of durations such as 2s..5m", n.Value)
+		return fmt.Errorf("%s is not a range of durations such as 2s..5m", describe(n))
 	}
 	return nil
 }
@@ -75,8 +75,19 @@ func (r *rate) UnmarshalYAML(n *yaml.Node) error {
 	var period duration
 	count, err := strconv.ParseFloat(number, 64)
 	if err != nil || count <= 0 || math.IsNaN(count) || math.IsInf(count, 0) || period.UnmarshalYAML(&yaml.Node{Value: unit}) != nil {
-		return fmt.Errorf("%q is not a rate such as 20/s, 600/m or 5/10s", n.Value)
+		return fmt.Errorf("%s is not a rate such as 20/s, 600/m or 5/10s", describe(n))
 	}
 	*r = rate(count / time.Duration(period).Seconds())
 	return nil
+}
+
+// describe quotes a scalar, and names the type of any other node.
+func describe(n *yaml.Node) string {
+	switch n.Kind {
+	case yaml.SequenceNode:
+		return aList
+	case yaml.MappingNode:
+		return aMapping
+	}
+	return strconv.Quote(n.Value)
 }

@@ -81,7 +81,7 @@ func TestATaskMayHaveSeveralSteps(t *testing.T) {
 func TestEveryMistakeInStepsIsNamedWithItsLine(t *testing.T) { // D5
 	for text, want := range map[string]string{
 		"- type: t\n  steps: []\n":                                                                    "line 2: steps must be a list of at least one call",
-		"- type: t\n  steps: 7\n":                                                                     "line 2: steps must be a list of at least one call",
+		"- type: t\n  steps: 7\n":                                                                     "line 2: steps must be a list, not a number",
 		"- type: t\n  auth: none\n" + step("a", true):                                                 "line 2: auth belongs in each step",
 		"- type: t\n" + step("a/b", true):                                                             "line 3: step contains '/'",
 		"- type: t\n" + step("", true):                                                                "line 3: step is missing",
