@@ -1,22 +1,20 @@
-// Command emulator is everything that oneeffect runs on, on this machine: a
-// Service Bus namespace, a Cosmos DB account, two downstream systems, and a
-// control port that injects faults and tells what happened.
+// Command emulator runs oneeffect's dependencies locally: a Service Bus namespace, a Cosmos DB account, two
+// downstream APIs, and a control API that injects faults and reports events.
 //
 //	azservicebus ──AMQP──▶ servicebus ┐
 //	azcosmos     ──HTTP──▶ cosmos     ├── control: rules, events, clock ◀──HTTP── tests, drivers, curl
 //	workers      ──HTTP──▶ downstream ┘
 //
-// Every listener speaks TLS too, with a certificate of this run's own authority
-// (-ca-file), and -amqp speaks HTTP: AMQP over WebSocket, management and health.
+// Every listener also accepts TLS, using a CA generated for each run (-ca-file). The -amqp listener also serves
+// HTTP for AMQP over WebSocket, the management API and health checks.
 //
-// It listens on loopback only, unless -expose is given: its keys are published in
-// every emulator's documentation, and whoever reaches the control port rules it.
+// Only loopback addresses are allowed without -expose, because the default keys are public and the control API is
+// unauthenticated.
 //
-// Everything is in memory. With -data, Service Bus and Cosmos DB keep what they hold
-// in a folder, and what they have acknowledged outlives the process however it ends.
+// Data is stored in memory by default. With -data, acknowledged Service Bus and Cosmos DB writes survive a crash.
 //
-// It prints one line per listener, its name and its address, then "ready". It
-// ends at SIGINT or SIGTERM, after everything it started has ended.
+// The command prints the name and address of each listener, then "ready". It shuts down cleanly on SIGINT or
+// SIGTERM.
 package main
 
 import (

@@ -9,7 +9,7 @@ import (
 	"net/http"
 )
 
-// Ask sends a request to the emulator's control port and returns the answer's body.
+// Ask sends a request to the emulator's control API and returns the response body.
 func (s *Server) Ask(ctx context.Context, method, path, body string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+s.Control+path, bytes.NewReader([]byte(body)))
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Server) Ask(ctx context.Context, method, path, body string) ([]byte, er
 	return answer, err
 }
 
-// Event is what is read here of a line of the event log.
+// Event contains the fields of an emulator event that the benchmarks use.
 type Event struct {
 	Seq         uint64  `json:"seq"`
 	Service     string  `json:"service"`
@@ -41,7 +41,8 @@ type Event struct {
 	Key         string  `json:"key"`
 }
 
-// Events waits for events after a number, and returns them, none if none comes in ten seconds.
+// Events waits up to ten seconds for events with a sequence number greater than after. It returns no events on
+// timeout.
 func (s *Server) Events(ctx context.Context, after uint64) ([]Event, error) {
 	text, err := s.Ask(ctx, http.MethodGet, fmt.Sprintf("/control/events?after=%d&wait=10s", after), "")
 	if err != nil {

@@ -1,4 +1,3 @@
-// Package measure is what the two benchmarks share, that of the emulators and that of the worker: processes that are
-// looked at from outside, and a table of medians with their spread. It knows nothing of either side. Linux only, for
-// what /proc tells.
+// Package measure supports the emulator and worker benchmarks without importing either. It launches and monitors
+// processes, and prints tables of medians and ranges. It reads /proc, so it requires Linux.
 package measure

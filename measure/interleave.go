@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// Job is processes that have a fixed amount of work before them.
+// Job is a group of processes with a fixed amount of work.
 type Job struct {
 	Processes []*Server
-	Wait      func(context.Context) error // returns when the work is done, or the context ends
+	Wait      func(context.Context) error // returns when the work is done or the context is cancelled
 }
 
 // slice is how long one job has the machine: long beside a task, and short beside the moods of a shared host, whose
 // speed changes by a tenth from one second to the next.
 const slice = 25 * time.Millisecond
 
-// Interleave gives the machine to one job after the other, a slice at a time, and says how long each has had it when
-// its work is done. All others stand still meanwhile, so that what a job does in the background, collecting garbage or
-// sending a batch, is done in its own time. Their clocks do not: a timer fires more often for the same work.
+// Interleave runs jobs in round-robin time slices and returns the running time that each needed to finish. The
+// other jobs are paused during a slice, so background work such as garbage collection is charged to the job that
+// caused it. Clocks keep running while a job is paused, so timers fire more often for the same work.
 //
-// Processes may be paused when it is called; all of them run when it returns.
+// Processes may be paused on entry. All are running on return.
 func Interleave(ctx context.Context, jobs []Job) (took []time.Duration, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var waiting sync.WaitGroup
@@ -85,10 +85,10 @@ func (j Job) each(do func(*Server) error) (err error) {
 	return err
 }
 
-// Pause has the process stand still until Resume.
+// Pause suspends the process until Resume.
 func (s *Server) Pause() error { return s.signal("pause", syscall.SIGSTOP) }
 
-// Resume has a paused process go on, and does nothing to another.
+// Resume continues a paused process. It has no effect on a running one.
 func (s *Server) Resume() error { return s.signal("resume", syscall.SIGCONT) }
 
 func (s *Server) signal(verb string, signal syscall.Signal) error {

@@ -19,9 +19,9 @@ import (
 // patience is how long a process may take to be ready, and to end.
 const patience = 20 * time.Second
 
-// Server is a process that is measured, and may listen.
+// Server is a process under measurement.
 type Server struct {
-	AMQP, Cosmos, Downstream, Control, HTTP string // addresses, "" for those that it does not tell
+	AMQP, Cosmos, Downstream, Control, HTTP string // listener addresses; "" if the process did not print one
 
 	program string
 	process *os.Process
@@ -31,8 +31,8 @@ type Server struct {
 	err     error         // what it has ended with
 }
 
-// Launch starts a program that says its addresses and that it is ready, with some variables more than this process has.
-// The program ends with the context, or by Stop.
+// Launch starts a program, adding env to the current environment, and waits for it to print its addresses and
+// "ready". The program runs until ctx is cancelled or Stop is called.
 func Launch(ctx context.Context, env []string, program string, args ...string) (*Server, error) {
 	ctx, end := context.WithCancel(ctx)
 	s := &Server{program: filepath.Base(program), end: end, ended: make(chan struct{})}
@@ -86,7 +86,7 @@ func Launch(ctx context.Context, env []string, program string, args ...string) (
 	return nil, fmt.Errorf("%s did not become ready: %w: %s", s.program, s.err, s.stderr.String())
 }
 
-// Stop ends the process and waits for it. To have ended before is an error.
+// Stop terminates the process and waits for it. It returns an error if the process had already exited.
 func (s *Server) Stop() error {
 	select {
 	case <-s.ended:
@@ -101,8 +101,8 @@ func (s *Server) Stop() error {
 	return nil
 }
 
-// Goroutines ends the process by the signal that makes a Go program tell its goroutines, and counts those that are
-// neither the runtime's own nor those of net/http, which a control port has.
+// Goroutines terminates the process with SIGQUIT and counts the goroutines in its stack dump. It excludes those of
+// the runtime and of net/http, which serves the control API.
 func (s *Server) Goroutines() (int, error) {
 	if err := s.process.Signal(syscall.SIGQUIT); err != nil {
 		return 0, fmt.Errorf("ask %s for its goroutines: %w", s.program, err)
@@ -115,7 +115,7 @@ func (s *Server) Goroutines() (int, error) {
 	return s.stderr.goroutines, nil
 }
 
-// Goroutines counts those of this process, as (*Server).Goroutines does.
+// Goroutines counts the current process's goroutines, with the same exclusions as [Server.Goroutines].
 func Goroutines() (int, error) {
 	var t tail
 	if err := pprof.Lookup("goroutine").WriteTo(&t, 2); err != nil {
@@ -163,7 +163,7 @@ func (t *tail) String() string {
 // ticks is the unit of processor time in /proc, which is the same on every Linux that Go runs on.
 const ticks = 100
 
-// CPU is the processor time the process has used, in seconds.
+// CPU returns the CPU time used by the process, in seconds.
 func (s *Server) CPU() (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.process.Pid))
 	if err != nil {
@@ -179,7 +179,7 @@ func (s *Server) CPU() (float64, error) {
 	return (user + system) / ticks, errors.Join(err1, err2)
 }
 
-// OwnCPU is the processor time this process has used, in seconds.
+// OwnCPU returns the CPU time used by the current process, in seconds.
 func OwnCPU() (float64, error) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -188,7 +188,7 @@ func OwnCPU() (float64, error) {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()).Seconds(), nil
 }
 
-// Memory is a figure of the process's in /proc, in megabytes: VmRSS is what it has now, VmHWM the most it has had.
+// Memory returns a memory statistic from /proc in megabytes: VmRSS for current usage, or VmHWM for the peak.
 func (s *Server) Memory(figure string) (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.process.Pid))
 	if err != nil {

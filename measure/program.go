@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// Settings are what every benchmark is told.
+// Settings contains the flags common to all benchmarks.
 type Settings struct {
 	Parts   []string
 	Repeat  int
-	Profile string // folder, "" for none
+	Profile string // directory, "" for none
 	Samples string // file, "" for none
 	Guard   string // file, "" for none
 	Limit   time.Duration
@@ -27,8 +27,8 @@ type Part struct {
 	Measure func(context.Context) error
 }
 
-// Parse reads the flags that every benchmark has, and those that were defined before. names are the parts that there
-// are. flag.ErrHelp says that the flags have been listed.
+// Parse adds the common benchmark flags to flags and parses args. names lists the available parts. It returns
+// flag.ErrHelp after printing help.
 func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Settings, error) {
 	var s Settings
 	flags.SetOutput(io.Discard) // errors are returned, not printed twice
@@ -60,7 +60,7 @@ func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Setting
 	return s, nil
 }
 
-// Run measures the chosen parts one after the other and prints the table that they fill.
+// Run measures the selected parts in sequence and prints the results.
 func (s Settings) Run(ctx context.Context, table *Table, parts []Part, stdout, stderr io.Writer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.Limit, fmt.Errorf("not done after %v (-limit)", s.Limit))
 	defer cancel()

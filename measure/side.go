@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// LaunchSelf starts this program once more, as another process that its argument makes something else of: a server that
-// is compared with, or that something is sent to.
+// LaunchSelf starts the current executable with command as its argument, to run a baseline server or a request sink
+// in a separate process.
 func LaunchSelf(ctx context.Context, command string) (*Server, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -21,7 +21,8 @@ func LaunchSelf(ctx context.Context, command string) (*Server, error) {
 	return Launch(ctx, nil, self, command)
 }
 
-// Serve is such a server: it says its address under a name, as Launch reads it, and answers until the context ends.
+// Serve serves h until ctx is cancelled. It prints name and the listener's address in the format that Launch
+// expects.
 func Serve(ctx context.Context, name string, h http.Handler, stdout io.Writer) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -11,17 +11,17 @@ import (
 	"text/tabwriter"
 )
 
-// Goal is what a median is held to. The zero Goal is none.
+// Goal is a target for a row's median. The zero value means no target.
 type Goal struct {
 	value   float64
 	atLeast bool // otherwise at most
 	set     bool
 }
 
-// AtLeast is met by what is not smaller.
+// AtLeast returns a goal with a minimum of v.
 func AtLeast(v float64) Goal { return Goal{value: v, atLeast: true, set: true} }
 
-// AtMost is met by what is not larger.
+// AtMost returns a goal with a maximum of v.
 func AtMost(v float64) Goal { return Goal{value: v, set: true} }
 
 func (g Goal) met(v float64) bool {
@@ -40,11 +40,11 @@ type Row struct {
 	samples []float64
 }
 
-// Table is all rows, in the order in which they were first named. Its zero value is empty.
+// Table contains result rows in creation order. The zero value is an empty table.
 type Table struct{ rows []*Row }
 
-// Row finds a row, or makes one. than names the row that it is compared with, "" for none, whose samples are taken in
-// turns with this one's.
+// Row returns the named row, creating it if necessary. than names a baseline row whose samples are measured
+// alternately with this row's, or is "" for no comparison.
 func (t *Table) Row(name, unit string, g Goal, than string) *Row {
 	if r := t.Find(name); r != nil {
 		return r
@@ -54,7 +54,7 @@ func (t *Table) Row(name, unit string, g Goal, than string) *Row {
 	return r
 }
 
-// Find is the row of that name, nil if there is none.
+// Find returns the named row, or nil if there is none.
 func (t *Table) Find(name string) *Row {
 	for _, r := range t.rows {
 		if r.name == name {
@@ -67,10 +67,10 @@ func (t *Table) Find(name string) *Row {
 // Add adds a sample.
 func (r *Row) Add(v float64) { r.samples = append(r.samples, v) }
 
-// Sample is that of a turn, the first being 0.
+// Sample returns the sample from the given round, starting at 0.
 func (r *Row) Sample(turn int) float64 { return r.samples[turn] }
 
-// Turns is how many samples there are.
+// Turns returns the number of samples.
 func (r *Row) Turns() int { return len(r.samples) }
 
 // summary is a median with the smallest and the largest.

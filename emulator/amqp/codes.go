@@ -1,12 +1,12 @@
 package amqp
 
-// Code is the constructor of an encoded value (1.6): its type and width. The
-// upper half tells how the data is laid out:
+// Code is the constructor of an encoded value (AMQP section 1.6), which specifies its type and width. The high four
+// bits determine the data layout:
 //
 //	4x none   5x 1 byte  6x 2 bytes  7x 4 bytes  8x 8 bytes  9x 16 bytes
-//	ax, bx    as many bytes as a size of 1 or 4 bytes says
-//	cx, dx    the same, then a count, then the values (list, map)
-//	ex, fx    the same, then a count, then one constructor and the data of each element (array)
+//	ax, bx    a size of 1 or 4 bytes, then that many bytes
+//	cx, dx    a size, a count, then the values (list, map)
+//	ex, fx    a size, a count, one constructor, then the data of each element (array)
 type Code byte
 
 // The constructors.

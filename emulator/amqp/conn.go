@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Conn is one connection, as the handler sees it.
+// Conn is the handler's view of a connection.
 type Conn struct {
 	// Peer is the open performative of the peer: its container-id, hostname and properties. Do not change it.
 	Peer Open
-	// Data is the handler's own, to be set in Handler.Open.
+	// Data is for the handler's use. Set it in Handler.Open.
 	Data any
 
 	ctx    context.Context
@@ -64,11 +64,11 @@ type linkName struct {
 	role Role
 }
 
-// Context ends when the connection does; its cause says why.
+// Context returns a context that is cancelled when the connection closes. Its cause is the reason.
 func (c *Conn) Context() context.Context { return c.ctx }
 
-// Close tells the peer that the connection is over, with an error or nil, and
-// ends it once the peer has answered or CloseTimeout has passed. What was sent before is still written.
+// Close sends a close frame with e, which may be nil, and closes the connection when the peer responds or
+// CloseTimeout elapses. Frames that are already queued are still written.
 func (c *Conn) Close(e *Error) {
 	if e == nil {
 		c.shut(nil, nil)
@@ -77,7 +77,7 @@ func (c *Conn) Close(e *Error) {
 	c.shut(e, e)
 }
 
-// Cut ends the connection at once, without a word, as a broken network does. What waits to be written is lost.
+// Cut drops the connection immediately without a close frame, like a network failure. Queued frames are lost.
 func (c *Conn) Cut() { c.fail(errCut) }
 
 var errCut = errors.New("the connection was cut")

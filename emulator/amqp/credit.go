@@ -10,8 +10,8 @@ func (l *Link) granted() uint32 {
 	return l.limit - l.count
 }
 
-// Credit is how many more messages the peer takes now on an outgoing link: what it granted minus what
-// Send took. It is 0 while too much waits for the peer to read.
+// Credit returns the remaining credit of an outgoing link: the credit granted by the peer minus the credit used by
+// Send. It returns 0 while the write queue is full.
 func (l *Link) Credit() uint32 {
 	c := l.s.c
 	c.mu.Lock()
@@ -40,15 +40,15 @@ func (l *Link) starve() {
 	}
 }
 
-// Draining reports whether the peer waits for Drained.
+// Draining reports whether the peer is waiting for Drained.
 func (l *Link) Draining() bool {
 	l.s.c.mu.Lock()
 	defer l.s.c.mu.Unlock()
 	return l.phase == attached && l.draining && !l.drain
 }
 
-// Drained tells a draining peer that nothing more is there: its remaining
-// credit is used up. It does nothing if the peer does not drain.
+// Drained notifies a draining peer that no messages remain, and consumes its remaining credit. It does nothing if
+// the peer is not draining.
 func (l *Link) Drained() error {
 	l.s.c.mu.Lock()
 	defer l.s.c.mu.Unlock()
@@ -101,7 +101,8 @@ func (l *Link) onFlow(p *Flow) bool {
 	return l.granted() > 0 || l.draining
 }
 
-// SetCredit changes the credit window of an incoming link. A smaller one takes effect as messages come; 0 stops renewal.
+// SetCredit changes the credit window of an incoming link. A smaller window takes effect as messages arrive; 0
+// stops renewing credit.
 func (l *Link) SetCredit(window uint32) error {
 	l.s.c.mu.Lock()
 	defer l.s.c.mu.Unlock()

@@ -15,7 +15,7 @@ const (
 	maxZeroWidth = 4_096 // elements of an array whose elements take no bytes
 )
 
-// Decode decodes the first value of the input and returns what follows it. The value keeps no part of the input.
+// Decode decodes the first value in b and returns the remaining bytes. The value does not alias b.
 func Decode(b []byte) (v any, rest []byte, err error) {
 	d := decoder{b: b, end: len(b)}
 	v, err = d.value(0)

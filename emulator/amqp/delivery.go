@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// Delivery is one message on its way over a link, in either direction.
+// Delivery is a message in transit over a link, in either direction.
 type Delivery struct {
 	Link    *Link
 	Tag     []byte
 	Format  uint32
-	Settled bool   // was sent settled
-	Message []byte // of an incoming delivery: the encoded message; the handler's from now on
-	Data    any    // the handler's own: set it in Outgoing, or in Handler.Transfer
+	Settled bool   // sent pre-settled
+	Message []byte // encoded message of an incoming delivery; owned by the handler
+	Data    any    // for the handler's use; set it in Outgoing or Handler.Transfer
 
 	id uint32 // delivery-id; of an outgoing delivery from its first frame on
 }
@@ -103,8 +103,8 @@ func (l *Link) receive(p *Transfer, payload []byte) (*Delivery, *Error) {
 	return d, nil
 }
 
-// Settle tells the peer the outcome and forgets the delivery. It answers ErrGone, and sends nothing, if the
-// delivery was settled before (also by the peer), was sent settled, or its link has ended.
+// Settle sends the outcome to the peer and stops tracking the delivery. It returns ErrGone and sends nothing if the
+// delivery was pre-settled, either side has already settled it, or its link is closed.
 func (d *Delivery) Settle(state State) error {
 	l := d.Link
 	s, c := l.s, l.s.c

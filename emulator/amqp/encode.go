@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Append appends the encoded value in its narrowest form. A Go value of a type that types.go does not list is an error.
+// Append appends the shortest encoding of v. It returns an error if the type of v is not listed in types.go.
 func Append(dst []byte, v any) ([]byte, error) {
 	switch v := v.(type) {
 	case nil:

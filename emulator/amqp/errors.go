@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Error is the error of the protocol, carried by detach, end, close and the rejected outcome.
+// Error is an AMQP error, carried by detach, end, close and the rejected outcome.
 //
 //	<type name="error" class="composite" source="list">
 //	  <descriptor name="amqp:error:list" code="0x00000000:0x0000001d"/>
@@ -19,7 +19,7 @@ type Error struct {
 	Info        Map
 }
 
-// Errorf makes an error of the protocol.
+// Errorf returns an AMQP error with a formatted description.
 func Errorf(condition Symbol, format string, args ...any) *Error {
 	return &Error{Condition: condition, Description: fmt.Sprintf(format, args...)}
 }
@@ -61,17 +61,18 @@ const (
 	ErrCondStolen                Symbol = "amqp:link:stolen"
 )
 
-// What a call may answer when the peer has moved on.
+// Errors returned when the state of a link does not allow a call.
 var (
-	// ErrGone: the link, its session or its connection has ended, or the delivery is settled; nothing was sent.
+	// ErrGone means that nothing was sent because the link, session or connection is closed, or the delivery is
+	// settled.
 	ErrGone = errors.New("the link has ended")
-	// ErrNoCredit: the peer takes no message on this link now. Handler.Credit tells when that has changed.
+	// ErrNoCredit means that the link cannot send now. Handler.Credit is called when it can.
 	ErrNoCredit = errors.New("the link has no credit")
-	// ErrAnswered: the link has been accepted or refused before, or is not accepted yet where it has to be.
+	// ErrAnswered means that the link was already accepted or rejected, or must be accepted before this call.
 	ErrAnswered = errors.New("the attach is not waiting for this answer")
 )
 
-// What is wrong with the input, wrapped by a DecodeError.
+// Causes of a DecodeError.
 var (
 	ErrTruncated = errors.New("input ends too early")
 	ErrMalformed = errors.New("malformed")
@@ -79,8 +80,7 @@ var (
 	ErrTooMany   = errors.New("too many elements")
 )
 
-// DecodeError says where decoding stopped and why; errors.Is finds one of
-// ErrTruncated, ErrMalformed, ErrTooDeep and ErrTooMany in it.
+// DecodeError reports where and why decoding failed. It wraps ErrTruncated, ErrMalformed, ErrTooDeep or ErrTooMany.
 type DecodeError struct {
 	At  int // offset in the input
 	Err error

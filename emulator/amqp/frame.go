@@ -17,10 +17,10 @@ const (
 type Frame struct {
 	Channel uint16
 	Body    Performative
-	Payload []byte // after a transfer: a part of a message, a view of the frame
+	Payload []byte // message fragment after a transfer; aliases the frame
 }
 
-// DecodeFrame decodes one whole AMQP frame, as it comes over the wire.
+// DecodeFrame decodes one complete AMQP frame in wire format.
 func DecodeFrame(b []byte) (Frame, error) {
 	channel, body, err := splitFrame(b, frameAMQP)
 	if err != nil || len(body) == 0 {

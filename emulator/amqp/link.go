@@ -4,11 +4,11 @@ import (
 	"fmt"
 )
 
-// Link is one link, from the peer's attach on.
+// Link is a link that the peer has asked to attach.
 type Link struct {
 	// Peer is the attach performative of the peer. Do not change it.
 	Peer Attach
-	// Data is the handler's own, to be set in Handler.Attach.
+	// Data is for the handler's use. Set it in Handler.Attach.
 	Data any
 
 	s    *session
@@ -44,14 +44,14 @@ const (
 	detached
 )
 
-// Acceptance is how a link is accepted. Name, handle and settle modes are those of the peer.
+// Acceptance contains the parameters of Link.Accept. The name, handle and settle modes are copied from the peer.
 type Acceptance struct {
-	Source         *Source // nil: the peer's, echoed
-	Target         *Target // nil: the peer's, echoed
+	Source         *Source // nil echoes the peer's source
+	Target         *Target // nil echoes the peer's target
 	Properties     Map
-	MaxMessageSize uint64 // enforced on incoming links; 0: not sent, no limit but Options.MaxDelivery
-	// Credit is the credit window of an incoming link: credit is renewed by itself so that
-	// messages on their way and messages not settled yet are never more than this.
+	MaxMessageSize uint64 // enforced on incoming links; if 0, it is omitted and only Options.MaxDelivery applies
+	// Credit is the credit window of an incoming link. Credit is renewed automatically so that in-flight and unsettled
+	// messages together never exceed it.
 	Credit uint32
 }
 
@@ -61,7 +61,7 @@ func (l *Link) Conn() *Conn { return l.s.c }
 // Outgoing reports whether messages go to the peer on this link, that is, whether the peer is its receiver.
 func (l *Link) Outgoing() bool { return l.Peer.Role == RoleReceiver }
 
-// Done is closed when the link has ended: nothing can be sent on it any more.
+// Done returns a channel that is closed when the link closes and can no longer send.
 func (l *Link) Done() <-chan struct{} { return l.done }
 
 // onAttach makes the link and leaves the answer to the handler.
@@ -93,7 +93,7 @@ func (s *session) onAttach(p *Attach) *Error {
 	return nil
 }
 
-// Accept answers the attach. An incoming link gets its credit.
+// Accept completes the attach and grants credit to an incoming link.
 func (l *Link) Accept(a Acceptance) error {
 	c := l.s.c
 	c.mu.Lock()
@@ -143,7 +143,7 @@ func (l *Link) reply() Attach {
 	return a
 }
 
-// Refuse answers the attach with a link that has neither source nor target, and detaches it with the error.
+// Refuse rejects the attach: it responds without a source or target, then detaches the link with e.
 func (l *Link) Refuse(e *Error) error {
 	l.s.c.mu.Lock()
 	defer l.s.c.mu.Unlock()
@@ -153,8 +153,8 @@ func (l *Link) Refuse(e *Error) error {
 	return l.end(e)
 }
 
-// Detach ends the link (closed, as opposed to suspended) with an error or nil. A
-// link whose attach is not answered yet is refused. Messages that wait for the peer's window are lost.
+// Detach closes the link (rather than suspending it) with e, which may be nil. A pending attach is rejected.
+// Messages waiting for the peer's window are lost.
 func (l *Link) Detach(e *Error) error {
 	l.s.c.mu.Lock()
 	defer l.s.c.mu.Unlock()

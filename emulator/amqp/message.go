@@ -4,9 +4,8 @@ import (
 	"fmt"
 )
 
-// Message is an encoded message taken apart into its sections (3.2). Every
-// field is a view of the encoded message: the section as it came, with its
-// descriptor; nil if it is absent. The inside of the sections is looked at only on demand.
+// Message is an encoded message split into sections (AMQP section 3.2). Each field aliases the original bytes of a
+// section, including its descriptor, or is nil if the section is absent. Sections are decoded on demand.
 type Message struct {
 	Header                Section
 	DeliveryAnnotations   Section
@@ -39,8 +38,8 @@ const (
 	KindFooter                SectionKind = 0x78
 )
 
-// SplitMessage takes an encoded message apart. Sections out of order, twice, unknown or cut off are an error;
-// so is a body of mixed sections or of two amqp-values.
+// SplitMessage splits an encoded message into sections. It returns an error if a section is out of order,
+// duplicated, unknown or truncated, or if the body mixes section types or has two amqp-value sections.
 func SplitMessage(raw []byte) (Message, error) {
 	m := Message{raw: raw, bare: len(raw)}
 	d := decoder{b: raw, end: len(raw)}
@@ -121,7 +120,7 @@ func (k SectionKind) holds(c Code) bool {
 
 func (k SectionKind) isBody() bool { return k >= KindData && k <= KindValue }
 
-// Bare returns the bare message and the footer as they came: everything from the properties on.
+// Bare returns the original bytes of the bare message and footer, starting at the properties section.
 func (m Message) Bare() []byte { return m.raw[m.bare:] }
 
 // Value returns the value of a body that is an amqp-value section.
@@ -137,7 +136,7 @@ func (m Message) Value() (any, error) {
 	return d.value(1)
 }
 
-// DataSections returns the contents of a body of data sections, as views.
+// DataSections returns the contents of the body's data sections. The slices alias the message.
 func (m Message) DataSections() ([][]byte, error) {
 	var out [][]byte
 	d := decoder{b: m.Body, end: len(m.Body)}
@@ -166,8 +165,8 @@ func (m Message) DataSections() ([][]byte, error) {
 	return out, nil
 }
 
-// Map decodes a section that is a map (annotations, application-properties, footer). Keys are decoded,
-// values stay Raw, views of the message. An absent section is a nil map.
+// Map decodes a map section (annotations, application-properties or footer). Keys are decoded; values remain Raw
+// and alias the message. An absent section yields a nil map.
 func (s Section) Map() (Map, error) {
 	if len(s) == 0 {
 		return nil, nil
@@ -194,7 +193,7 @@ func (s Section) Map() (Map, error) {
 	return m, d.leave(outer)
 }
 
-// AppendMap appends a section that is a map; kind is one of the map sections'.
+// AppendMap appends a map section. kind must identify a section that contains a map.
 func AppendMap(dst []byte, kind SectionKind, m Map) ([]byte, error) {
 	return appendMapValue(appendSectionHead(dst, kind), m)
 }

@@ -7,10 +7,10 @@ import (
 
 // Outgoing is a message to be sent.
 type Outgoing struct {
-	Tag     []byte   // delivery-tag, at most 32 bytes; nil: one is made
+	Tag     []byte   // delivery-tag, at most 32 bytes; generated if nil
 	Format  uint32   // message-format, 0 for an AMQP message
-	Settled bool     // sent settled: no disposition will follow
-	Message [][]byte // the encoded message in consecutive parts; kept until written, so must not be changed
+	Settled bool     // send pre-settled: no disposition will follow
+	Message [][]byte // consecutive fragments of the encoded message; retained until written, so do not modify
 	Data    any      // becomes Delivery.Data
 }
 
@@ -33,9 +33,9 @@ var (
 	errDirection = errors.New("messages come in on this link, they do not go out")
 )
 
-// Send takes one credit and sends a message on an outgoing link; it is written
-// as soon as the windows of the session allow. ErrNoCredit: nothing was taken
-// or sent; Handler.Credit will be called. Disposition may be called before Send returns.
+// Send consumes one credit and queues a message on an outgoing link. The message is written when the session
+// windows allow. After ErrNoCredit, nothing was consumed or sent, and Handler.Credit will be called.
+// Handler.Disposition may be called before Send returns.
 func (l *Link) Send(m Outgoing) (*Delivery, error) {
 	s, c := l.s, l.s.c
 	c.mu.Lock()

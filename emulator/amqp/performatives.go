@@ -33,7 +33,7 @@ const (
 	SendSettled   SenderSettleMode = 1
 	SendMixed     SenderSettleMode = 2 // the default
 
-	ReceiveFirst  ReceiverSettleMode = 0 // the default: the receiver settles by itself
+	ReceiveFirst  ReceiverSettleMode = 0 // the default: the receiver settles without waiting for the sender
 	ReceiveSecond ReceiverSettleMode = 1 // the receiver settles after the sender has
 )
 
@@ -192,7 +192,7 @@ type Transfer struct {
 	Batchable     bool
 }
 
-// Disposition tells the state of deliveries.
+// Disposition reports the state of deliveries.
 //
 //	<type name="disposition" class="composite" source="list" provides="frame">
 //	  <descriptor name="amqp:disposition:list" code="0x00000000:0x00000015"/>

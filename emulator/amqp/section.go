@@ -44,7 +44,7 @@ type Properties struct {
 	To                 Optional[string]
 	Subject            Optional[string]
 	ReplyTo            Optional[string]
-	CorrelationID      any // as MessageID
+	CorrelationID      any // same types as MessageID
 	ContentType        Optional[Symbol]
 	ContentEncoding    Optional[Symbol]
 	AbsoluteExpiryTime Optional[time.Time]
@@ -108,7 +108,7 @@ func (m Message) DecodeProperties() (p Properties, err error) {
 	return p, err
 }
 
-// AppendProperties appends an encoded properties section. Identifiers are not checked for their type, beyond having one in AMQP.
+// AppendProperties appends an encoded properties section. Identifiers may have any type that AMQP can encode.
 func AppendProperties(dst []byte, p Properties) ([]byte, error) {
 	w := compose(dst, byte(KindProperties))
 	w.any(p.MessageID)

@@ -1,19 +1,19 @@
 package amqp
 
-// State is the state of a delivery: Accepted, Rejected, Released, Modified or
-// Received; OtherState for what this package has no type for (transactional states).
+// State is the state of a delivery: Accepted, Rejected, Released, Modified or Received. Other states, such as
+// transactional ones, are represented by OtherState.
 type State interface {
 	appendState(dst []byte) ([]byte, error)
 }
 
-// Accepted: the message has been processed.
+// Accepted means that the message was processed.
 //
 //	<type name="accepted" class="composite" source="list" provides="delivery-state, outcome">
 //	  <descriptor name="amqp:accepted:list" code="0x00000000:0x00000024"/>
 //	</type>
 type Accepted struct{}
 
-// Rejected: the message is invalid or cannot be processed.
+// Rejected means that the message is invalid or cannot be processed.
 //
 //	<type name="rejected" class="composite" source="list" provides="delivery-state, outcome">
 //	  <descriptor name="amqp:rejected:list" code="0x00000000:0x00000025"/>
@@ -23,14 +23,14 @@ type Rejected struct {
 	Error *Error
 }
 
-// Released: the message was not and will not be processed by this receiver.
+// Released means that this receiver has not processed the message and will not.
 //
 //	<type name="released" class="composite" source="list" provides="delivery-state, outcome">
 //	  <descriptor name="amqp:released:list" code="0x00000000:0x00000026"/>
 //	</type>
 type Released struct{}
 
-// Modified: as released, and the message should be changed first.
+// Modified is like Released, but requests changes to the message first.
 //
 //	<type name="modified" class="composite" source="list" provides="delivery-state, outcome">
 //	  <descriptor name="amqp:modified:list" code="0x00000000:0x00000027"/>
@@ -44,7 +44,7 @@ type Modified struct {
 	MessageAnnotations Map
 }
 
-// Received: not an outcome; how far a delivery was received.
+// Received reports how much of a delivery was received. It is not an outcome.
 //
 //	<type name="received" class="composite" source="list" provides="delivery-state">
 //	  <descriptor name="amqp:received:list" code="0x00000000:0x00000023"/>

@@ -45,7 +45,7 @@ func (u UUID) String() string {
 	return string(b[:])
 }
 
-// Decimal32, Decimal64 and Decimal128 are IEEE 754-2008 decimals, carried but not computed with.
+// Decimal32, Decimal64 and Decimal128 are IEEE 754-2008 decimals, treated as opaque values.
 type (
 	Decimal32  [4]byte
 	Decimal64  [8]byte
@@ -55,8 +55,8 @@ type (
 // List is a sequence of values of any types.
 type List []any
 
-// Map is a map whose entries keep their order, as the specification asks.
-// The values of a section's map ([Section.Map]) are Raw until they are set.
+// Map is an ordered map, as the specification requires. Values returned by [Section.Map] are Raw until they are
+// set.
 type Map []Entry
 
 // Entry is one key and its value.
@@ -65,9 +65,8 @@ type Entry struct {
 	Value any
 }
 
-// Get returns the value of the first entry with this key; a Raw value is
-// decoded on the way. A value that does not decode counts as absent.
-// Keys compare with their type: Symbol("a") is not "a".
+// Get returns the value of the first entry with this key, decoding it if it is Raw. A value that fails to decode is
+// reported as absent. Key types must match: Symbol("a") is not "a".
 func (m Map) Get(key any) (value any, ok bool) {
 	i := m.index(key)
 	if i < 0 {
@@ -81,7 +80,7 @@ func (m Map) Get(key any) (value any, ok bool) {
 	return v, err == nil
 }
 
-// Set replaces the value of a key, in its place, or appends the entry.
+// Set replaces the value of a key in place, or appends a new entry.
 func (m *Map) Set(key, value any) {
 	if i := m.index(key); i >= 0 {
 		(*m)[i].Value = value
@@ -138,11 +137,11 @@ type Described struct {
 // Array is a sequence of values that share one constructor.
 type Array struct {
 	Of         Code // constructor of the elements
-	Descriptor any  // of the elements, nil if they are not described
+	Descriptor any  // descriptor of the elements, or nil
 	Items      []any
 }
 
-// ArrayOf makes an array of a scalar type, with a constructor that fits every item.
+// ArrayOf returns an array of scalars, with a constructor that fits every item.
 func ArrayOf[T Scalar](items ...T) Array {
 	var zero T
 	a := Array{Of: widest(zero), Items: make([]any, len(items))}
@@ -153,7 +152,7 @@ func ArrayOf[T Scalar](items ...T) Array {
 	return a
 }
 
-// Scalar is what ArrayOf takes.
+// Scalar lists the element types that ArrayOf accepts.
 type Scalar interface {
 	bool | uint8 | uint16 | uint32 | uint64 | int8 | int16 | int32 | int64 | float32 | float64 |
 		Char | time.Time | UUID | []byte | string | Symbol
@@ -182,7 +181,8 @@ func Slice[T any](v any) ([]T, bool) {
 	return out, true
 }
 
-// Integer returns the number in any of the eight integer types, if it fits an int64.
+// Integer converts any of the eight integer types to int64. It reports false if v is not an integer or does not
+// fit.
 func Integer(v any) (int64, bool) {
 	switch v := v.(type) {
 	case uint8:
@@ -205,7 +205,7 @@ func Integer(v any) (int64, bool) {
 	return 0, false
 }
 
-// Raw is one encoded value, constructor included. Encoding it writes it as it is.
+// Raw is one encoded value, including its constructor. It is encoded verbatim.
 type Raw []byte
 
 // Decode decodes the value; bytes after it are an error.
@@ -226,7 +226,7 @@ type Optional[T any] struct {
 	Set   bool
 }
 
-// Some is an optional field that is set.
+// Some returns an Optional set to v.
 func Some[T any](v T) Optional[T] { return Optional[T]{v, true} }
 
 // Or returns the value, or the default if it is null.

@@ -1,12 +1,8 @@
-// Package authority makes the certificates of one run of the emulator: a
-// certificate authority of its own, and one certificate for all of its listeners,
-// signed by that.
+// Package authority generates the TLS certificates for one run of the emulator: a certificate authority (CA) and
+// one server certificate shared by all listeners. The server certificate covers localhost, 127.0.0.1, ::1 and the
+// given hosts. Both certificates have the same lifetime.
 //
-//	authority, valid as long as its certificate; its key is forgotten once it has signed
-//	  └── certificate for localhost, 127.0.0.1, ::1 and the given hosts and addresses
-//
-// Whoever trusts the authority trusts this one certificate and nothing else, ever,
-// since nobody can sign with it any more.
+// The CA's private key is discarded after signing, so trusting the CA trusts only that one server certificate.
 package authority
 
 import (
@@ -35,18 +31,17 @@ const (
 	tolerance = 24 * time.Hour
 )
 
-// Authority is an authority that has signed its one certificate.
+// Authority is a CA and the server certificate that it signed.
 type Authority struct {
 	root        []byte // DER
 	certificate tls.Certificate
 }
 
-// New makes an authority and its certificate for localhost and for hosts: names,
-// IP addresses, or either with a port.
+// New creates a CA and a server certificate for localhost and hosts. Each host is a name or IP address with an
+// optional port.
 //
-// A host with a port is put into the certificate twice: without the port, and as
-// it stands. The Service Bus library for Go looks for the latter if its connection
-// string has a port, which no certificate would have otherwise.
+// A host with a port is listed both with and without the port, because the Service Bus SDK for Go verifies
+// host:port when its connection string includes a port.
 func New(hosts []string, now time.Time) (*Authority, error) {
 	names, addresses, err := subjects(hosts)
 	if err != nil {
@@ -129,18 +124,17 @@ func subjects(hosts []string) (names []string, addresses []net.IP, err error) {
 	return names, addresses, errors.Join(mistakes...)
 }
 
-// Server returns the settings of a TLS server with the certificate. Each call
-// returns settings of their own. They negotiate no protocol above TLS.
+// Server returns a new TLS server configuration that uses the certificate. It does not enable ALPN.
 func (a *Authority) Server() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{a.certificate}}
 }
 
-// PEM returns the authority's own certificate, for those who are to trust it.
+// PEM returns the CA certificate for clients to trust.
 func (a *Authority) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.root})
 }
 
-// WriteFile writes PEM to a file. Who waits for the file to appear finds all of it there.
+// WriteFile atomically writes the PEM-encoded CA certificate to path.
 func (a *Authority) WriteFile(path string) error {
 	file, err := os.CreateTemp(filepath.Dir(path), ".ca-*")
 	if err != nil {

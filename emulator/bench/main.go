@@ -1,22 +1,22 @@
-// Command bench measures the emulator from outside: it runs as a process of its own on free loopback ports, the clients
-// run here, and both share this machine's processors. Linux only, for what /proc tells.
+// Command bench benchmarks the emulator. The emulator runs in a separate process on free loopback ports and shares
+// the machine's CPUs with the clients. The command reads /proc, so it requires Linux.
 //
-//	sdk     the Go SDK: sends, receives and completes with 64 in flight, in memory and with -data
-//	raw     a client without the SDK, which costs little: what the server itself can do
-//	rules   the same with a rule armed, and with a reader of the event log
-//	depth   what receiving costs in queues of 10³, 10⁵ and 10⁶ messages, and what memory those take
-//	links   1,000 connections with 4 links each: their memory, and what they leave behind
-//	cosmos  azcosmos with 32 callers: in memory, with -data, and against a server that has its answers ready
-//	growth  what is asked of containers of 10³, 10⁵ and 10⁶ items, and what memory those take
+//	sdk     send, receive and complete with the Go SDK, 64 in flight, in memory and with -data
+//	raw     server throughput with a lightweight client instead of the SDK
+//	rules   overhead of an armed fault rule and of an event log reader
+//	depth   receive cost and memory with 10³, 10⁵ and 10⁶ queued messages
+//	links   memory and leaked goroutines for 1,000 connections with 4 links each
+//	cosmos  azcosmos with 32 callers: in memory, with -data, and against canned responses
+//	growth  request cost and memory with containers of 10³, 10⁵ and 10⁶ items
 //
-//	go run ./emulator/bench -emulator bin/emulator               all of it: make bench
-//	go run ./emulator/bench -emulator bin/emulator -run sdk,raw  two parts
-//	go run ./emulator/bench -emulator bin/emulator -profile DIR  and where the time goes, for go tool pprof
-//	go run ./emulator/bench -emulator bin/emulator -samples FILE and every sample, for benchstat
+//	go run ./emulator/bench -emulator bin/emulator               all benchmarks, as in make bench
+//	go run ./emulator/bench -emulator bin/emulator -run sdk,raw  two benchmarks
+//	go run ./emulator/bench -emulator bin/emulator -profile DIR  also write CPU profiles for go tool pprof
+//	go run ./emulator/bench -emulator bin/emulator -samples FILE also write every sample for benchstat
 //
-// Every row is the median of several repetitions with its smallest and its largest. Rows that are compared were
-// measured in turns, and their ratio is the median of the ratios of the turns, so that it holds on a machine whose
-// speed drifts; single figures of a busy machine mean little, and the last line says how busy it was.
+// Each row shows the median, minimum and maximum of several rounds. Compared rows are measured alternately, and
+// their ratio is the median of the per-round ratios, which compensates for drift in machine speed. Absolute figures
+// from a busy machine are unreliable; the last line reports the load.
 package main
 
 import (

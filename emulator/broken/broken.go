@@ -1,12 +1,8 @@
-// Package broken shows that tests can fail. A test that stays green whatever its
-// subject does proves nothing; so each rule of an emulator has a switch that breaks
-// it (see control), and here the rule's own test runs without it, and has to be red.
+// Package broken runs mutation tests for the emulators. Each emulator guarantee has a switch in package control
+// that disables it. This package reruns the guarantee's test in a subprocess with that switch off, and requires an
+// assertion to fail.
 //
-//	table of rules ──rule R is off──▶ its own binary, -test.run=^TestOfR$
-//	    ▲                                  │
-//	    └──────red, by an assertion────────┘
-//
-// It is for the tests of emulators, and no part of them.
+// Only the emulators' tests use this package.
 package broken
 
 import (
@@ -26,9 +22,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// Rule is a rule of an emulator, the switch of control that breaks it, without the
-// service's name, and the test that must notice. Each package of tests has a type
-// of its own for them, so that its table is one of plain lines.
+// Rule associates a guarantee with the switch that disables it (without the service prefix) and the test that must
+// then fail. Each test package defines its own type so that its table can use unkeyed literals.
 type Rule interface {
 	~struct{ Says, Off, Test string }
 }
@@ -39,8 +34,7 @@ type rule struct{ Says, Off, Test string }
 // world of a process begins.
 const variable = "EMULATOR_BROKEN_RULE"
 
-// Break turns off the rule that this process is to be without, if there is one.
-// Every test makes its worlds with it.
+// Break turns off the switch selected for this subprocess, if any. Tests call it for every hub that they create.
 func Break(t testing.TB, hub *control.Hub) {
 	t.Helper()
 	if name := os.Getenv(variable); name != "" {
@@ -58,9 +52,8 @@ const (
 	wholeLimit   = 3 * time.Minute
 )
 
-// EveryVariantIsCaught runs each rule's test in a process of its own against a
-// service without that rule, and wants it red: by an assertion, neither by a panic
-// nor by the clock.
+// EveryVariantIsCaught runs each rule's test in a subprocess with the rule's switch off. The test must fail an
+// assertion; a panic or timeout does not count.
 func EveryVariantIsCaught[R Rule](t *testing.T, service string, table []R) {
 	rules := plain(table)
 	binary, err := os.Executable()
@@ -101,8 +94,8 @@ func EveryVariantIsCaught[R Rule](t *testing.T, service string, table []R) {
 		len(tests), whole.Seconds(), time.Since(start).Seconds(), strings.Join(verdicts, "\n"))
 }
 
-// EverySwitchHasATest wants a rule for every switch of a service, and a switch for
-// every rule.
+// EverySwitchHasATest checks that table has a rule for every switch of the service, and that every rule's switch
+// exists.
 func EverySwitchHasATest[R Rule](t *testing.T, service string, table []R) {
 	rules := plain(table)
 	known := make(map[string]bool)

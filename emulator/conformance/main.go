@@ -1,25 +1,22 @@
-// Command conformance holds the emulators to test suites that others wrote:
+// Command conformance tests the emulators with the Azure SDKs:
 //
-//	azservicebus   the live tests of the Go SDK for Service Bus, against one namespace
-//	azcosmos       the emulator tests of the Go SDK for Cosmos DB, each against an account of its own
-//	second client  @azure/service-bus and @azure/cosmos for Node.js, which share no code with the Go SDKs
+//	azservicebus   the Service Bus Go SDK's live tests, against one namespace
+//	azcosmos       the Cosmos DB Go SDK's emulator tests, each against a new account
+//	second         this repository's checks with @azure/service-bus and @azure/cosmos for Node.js,
+//	               which share no code with the Go SDKs
 //
-// The SDKs' tests are compiled as their modules ship them, and testdata/ lists
-// those that must run: one that is missing, skipped or not on the list is a
-// failure. Skipped subtests are printed with their reason.
+// The SDK tests are compiled unmodified. The files in testdata/ list the tests that must run: a missing, skipped or
+// unlisted test is a failure. Skipped subtests are printed with their reason.
 //
-// The SDKs insist on ports: 5671 and 443 of one address, 8081 and 8903 of
-// localhost. Everything therefore runs in a network namespace of its own, where
-// all ports are free and no other machine exists (Linux only). What needs the
-// network, modules and packages, is fetched and compiled before entering it.
+// The SDK tests use fixed ports: 5671 and 443 on one address, and 8081 and 8903 on localhost. They therefore run in
+// an isolated network namespace, which requires Linux. Modules and packages are downloaded and compiled first.
 //
-//	go run ./emulator/conformance                       all of it: make conformance
-//	go run ./emulator/conformance -run 'TestSender.*'   the SDKs' tests whose whole name matches
+//	go run ./emulator/conformance                       all suites, as in make conformance
+//	go run ./emulator/conformance -run 'TestSender.*'   SDK tests whose full name matches
 //	go run ./emulator/conformance -suite azcosmos       one suite: azservicebus, azcosmos or second
-//	go run ./emulator/conformance -run X -v             with all that the tests and the emulator say
+//	go run ./emulator/conformance -run X -v             also print test and emulator output
 //
-// What the tests said is kept in -results: per suite a file of test2json events
-// and one of the emulator's log.
+// Each suite's test2json events and emulator log are saved in the -results directory.
 package main
 
 import (

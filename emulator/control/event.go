@@ -8,19 +8,18 @@ import (
 	"time"
 )
 
-// Event is one thing that happened, one line of GET /control/events. Which
-// fields are filled depends on Service and Kind; empty ones are left out of the
-// JSON.
+// Event is an entry in the event log, returned as one line by GET /control/events. Service and Kind determine which
+// fields are set. Empty fields are omitted from the JSON. The kinds are:
 //
 //	servicebus: connected, disconnected, enqueued, duplicate-dropped, scheduled, activated,
 //	            delivered, lock-renewed, lock-expired, settled, settle-refused, dead-lettered,
 //	            session-locked, session-lock-renewed, session-lock-expired, session-released
 //	cosmos:     request
-//	downstream: call (arrived), effect (it was done, whatever becomes of the reply), reply
+//	downstream: call (received), effect (applied, even if the response is lost), reply
 //	any:        rule-reached, rule-released, peer-gone
 type Event struct {
 	Seq     uint64    `json:"seq"` // 1, 2, 3, …; set by Record
-	At      time.Time `json:"at"`  // the servers' clock; set by Record
+	At      time.Time `json:"at"`  // emulator time; set by Record
 	Service string    `json:"service,omitempty"`
 	Kind    string    `json:"kind"`
 	Entity  string    `json:"entity,omitempty"`
@@ -32,20 +31,20 @@ type Event struct {
 	Subject        string     `json:"subject,omitempty"`
 	Session        string     `json:"session,omitempty"` // SessionID
 	SequenceNumber int64      `json:"sequenceNumber,omitempty"`
-	Delivery       int        `json:"delivery,omitempty"` // as the receiver counts, 1 is the first
+	Delivery       int        `json:"delivery,omitempty"` // delivery count seen by the receiver, starting at 1
 	LockedUntil    *time.Time `json:"lockedUntil,omitempty"`
 	Disposition    string     `json:"disposition,omitempty"` // completed, abandoned, dead-lettered, released, deferred
 	Reason         string     `json:"reason,omitempty"`
-	Until          *time.Time `json:"until,omitempty"` // of scheduled: when it becomes active
+	Until          *time.Time `json:"until,omitempty"` // activation time of a scheduled message
 
-	// Cosmos.
+	// Cosmos DB.
 	Operation  string  `json:"operation,omitempty"`
 	ETagBefore string  `json:"etagBefore,omitempty"`
 	ETagAfter  string  `json:"etagAfter,omitempty"`
-	BodyStatus string  `json:"bodyStatus,omitempty"` // the body's "status" member; of a batch: each operation's, joined by ","
+	BodyStatus string  `json:"bodyStatus,omitempty"` // the body's "status" field; comma-separated per operation for a batch
 	Charge     float64 `json:"charge,omitempty"`     // request units
 
-	// Downstream, and Status of Cosmos too.
+	// Downstream. Cosmos DB also sets Status.
 	Method   string `json:"method,omitempty"`
 	Path     string `json:"path,omitempty"`
 	Status   int    `json:"status,omitempty"`
@@ -53,7 +52,7 @@ type Event struct {
 	Replayed bool   `json:"replayed,omitempty"`
 	Resource string `json:"resource,omitempty"`
 
-	Traceparent string `json:"traceparent,omitempty"` // of the call: what tells calls without a key apart
+	Traceparent string `json:"traceparent,omitempty"` // the call's header; distinguishes calls that have no key
 
 	// Rules.
 	Rule string `json:"rule,omitempty"`
@@ -93,15 +92,15 @@ func (h *Hub) Record(e Event) {
 	}
 }
 
-// Last is the number of the newest event, 0 if there is none.
+// Last returns the sequence number of the newest event, or 0 if there is none.
 func (h *Hub) Last() uint64 {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
 	return h.log.last
 }
 
-// Events returns the events after a number, as far as they are kept: a first
-// event with a greater number than after+1 shows that some were forgotten.
+// Events returns the retained events with a sequence number greater than after. If the first one's number exceeds
+// after+1, earlier events were evicted.
 func (h *Hub) Events(after uint64) []Event {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
@@ -136,12 +135,12 @@ func (l *eventLog) next(after uint64, limit int) (events []Event, grown <-chan s
 	return nil, l.grown
 }
 
-// ErrForgotten is returned by WaitEvent when events it should have looked at are
-// not kept any more. Wait from a later event, Last for example.
+// ErrForgotten is returned by WaitEvent when events that it needed to inspect were evicted. Retry from a later
+// sequence number, such as Last.
 var ErrForgotten = errors.New("events have been forgotten")
 
-// WaitEvent returns the first event after a number that matches, and waits for
-// it if need be. A nil match takes any.
+// WaitEvent returns the first matching event with a sequence number greater than after, waiting if necessary. A nil
+// match accepts any event.
 func (h *Hub) WaitEvent(ctx context.Context, after uint64, match func(Event) bool) (Event, error) {
 	// Small pages at first, since the match is mostly near; larger ones for a reader
 	// that has fallen behind.

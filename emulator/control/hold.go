@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ErrNoRule is returned for a rule that is not armed, or not any more.
+// ErrNoRule is returned when no armed rule has the given name.
 var ErrNoRule = errors.New("no such rule is armed")
 
 // ErrNotReached is returned by Release for a rule that has not fired since it
@@ -40,13 +40,11 @@ type hold struct {
 	released chan struct{}
 }
 
-// Before asks the rules about an operation that has not been applied. It blocks
-// while a rule holds or delays it. ctx is the peer's life: it ends when the
-// peer's connection or request has gone.
+// Before evaluates the rules for an operation that has not been applied. It blocks while a rule holds or delays the
+// operation. ctx must be cancelled when the client disconnects or abandons the request.
 func (h *Hub) Before(ctx context.Context, op Op) Decision { return h.ask(ctx, "before", op) }
 
-// After asks the rules about an operation that has been applied and not been
-// answered. Whatever it decides, the operation stays applied.
+// After evaluates the rules for an applied operation before its response is sent. No decision undoes the operation.
 func (h *Hub) After(ctx context.Context, op Op) Decision { return h.ask(ctx, "after", op) }
 
 func (h *Hub) ask(ctx context.Context, when string, op Op) Decision {
@@ -203,7 +201,7 @@ func (h *Hub) recordRule(kind string, r *armed, op Op, reason string) {
 	})
 }
 
-// Arm puts a rule to work and returns its name. An error names every mistake in it.
+// Arm activates a rule and returns its name. If the rule is invalid, the error lists every problem.
 func (h *Hub) Arm(rule Rule) (string, error) {
 	if rule.When == "" {
 		rule.When = "before"
@@ -237,9 +235,8 @@ func (h *Hub) Arm(rule Rule) (string, error) {
 	return r.rule.Name, nil
 }
 
-// Concerns reports whether any rule could match an operation, whatever its body, which need not be filled in. It is
-// cheap: a dialect asks it for every operation, and only if it says so hands the operation to a goroutine of its own,
-// since Before and After may block.
+// Concerns reports whether any rule could match op, ignoring op.Body. It is cheap, so a service can call it for
+// every operation and start a goroutine for Before and After, which may block, only when it returns true.
 func (h *Hub) Concerns(op Op) bool {
 	rules := h.concerns.Load()
 	return rules != nil && slices.ContainsFunc(*rules, func(r *armed) bool { return r.rule.Match.covers(op) })
@@ -260,7 +257,7 @@ func (h *Hub) find(name string) *armed {
 	return h.rules[i]
 }
 
-// Disarm takes a rule away and releases what it holds with "go".
+// Disarm removes a rule and releases its held operations with "go".
 func (h *Hub) Disarm(name string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -274,8 +271,8 @@ func (h *Hub) Disarm(name string) error {
 	return nil
 }
 
-// Release lets go of everything a rule holds now, or, where its peer went away,
-// held. The rule stays armed, and WaitReached waits for its next firing.
+// Release releases all operations held by a rule. It also succeeds if their clients have disconnected. The rule
+// stays armed, and WaitReached then waits for its next firing.
 func (h *Hub) Release(name string, how Release) error {
 	decision, err := how.decision()
 	if err != nil {
@@ -304,8 +301,7 @@ func (h *Hub) WaitReached(ctx context.Context, name string) (Firing, error) {
 	return firing, nil
 }
 
-// WaitPeerGone waits until the peer of an operation that the rule held since its
-// last release has gone away.
+// WaitPeerGone waits until a client disconnects whose operation the rule has held since its last release.
 func (h *Hub) WaitPeerGone(ctx context.Context, name string) error {
 	_, err := h.waitRule(ctx, name, func(r *armed) *Firing { return r.gone })
 	if err != nil {
@@ -342,7 +338,7 @@ func (h *Hub) waitRule(ctx context.Context, name string, happened func(*armed) *
 	}
 }
 
-// Rules lists the armed rules in the order in which operations ask them.
+// Rules lists the armed rules in evaluation order.
 func (h *Hub) Rules() []RuleState {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -22,22 +22,23 @@ const (
 // face is the hub over HTTP.
 type face struct{ hub *Hub }
 
-// Handler serves the hub over HTTP, for a loopback listener of its own. A
-// browser's request from another site's page is refused.
+// Handler returns the HTTP control API. Serve it on a dedicated loopback listener. It rejects cross-origin browser
+// requests.
 //
 //	POST   /control/rules                        arm a rule: 201 {"name": …}
-//	GET    /control/rules                        every rule and its state
-//	GET    /control/rules/{name}                 one; ?for=reached or peer-gone, &wait=30s: 200, or 408 if it did not happen
+//	GET    /control/rules                        list rules and their state
+//	GET    /control/rules/{name}                 get a rule; ?for=reached or peer-gone and &wait=30s wait: 408 on timeout
 //	POST   /control/rules/{name}/release         {"action": "go"} or "drop" or "answer"
-//	DELETE /control/rules/{name}                 disarm
+//	DELETE /control/rules/{name}                 disarm a rule
 //	GET    /control/events?after=N&wait=30s      JSON lines; waits if there are none
 //	GET    /control/clock                        {"now": …, "offset": …}
 //	POST   /control/clock                        {"jump": "5m"}
-//	GET    /control/switches                     every switch
+//	GET    /control/switches                     list switches
 //	PUT    /control/switches/{name}              {"off": true}
-//	PUT    /control/clients/{client}/isolation   and DELETE
-//	GET    /control/lag                          every lag of a replica
-//	PUT    /control/lag/{container}              {"commits": 3} or {"duration": "5s"}; /control/lag is of all; and DELETE
+//	PUT    /control/clients/{client}/isolation   isolate a client; DELETE undoes it
+//	GET    /control/lag                          list replica lags
+//	PUT    /control/lag/{container}              {"commits": 3} or {"duration": "5s"}; DELETE undoes it
+//	PUT    /control/lag                          set the default lag for all containers; DELETE undoes it
 //	GET    /healthz
 func (h *Hub) Handler() http.Handler {
 	f := face{hub: h}

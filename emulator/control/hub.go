@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// ErrClosed is returned to whoever waits on a hub that has been closed.
+// ErrClosed is returned by the Wait methods after the hub is closed.
 var ErrClosed = errors.New("the hub is closed")
 
-// Hub is what the emulators share. Make one with New; all methods may be called
-// from any goroutine.
+// Hub contains the clock, rules, switches and event log shared by the emulators. Create one with New. It is safe
+// for concurrent use.
 type Hub struct {
 	log      eventLog
 	switches atomic.Pointer[map[string]bool] // replaced as a whole, so that Off costs one load
@@ -27,8 +27,8 @@ type Hub struct {
 	closed    chan struct{}
 }
 
-// New returns a hub whose clock is right, with no rule armed, every switch on
-// and nobody isolated. Make it inside the bubble that uses it, if any.
+// New returns a hub with no clock offset, rules or isolated clients, and with every switch on. With
+// testing/synctest, call it inside the bubble.
 func New() *Hub {
 	h := &Hub{
 		jumped:    make(chan struct{}),
@@ -41,14 +41,13 @@ func New() *Hub {
 	return h
 }
 
-// Now is the servers' clock, in UTC: this machine's, plus all jumps so far.
+// Now returns the emulator time in UTC: the system time plus Offset.
 func (h *Hub) Now() time.Time {
 	return time.Now().UTC().Add(time.Duration(h.offset.Load()))
 }
 
-// Jump moves the servers' clock, forward if d is positive, back if it is
-// negative, and closes the channel that Jumped handed out. Timers do not follow
-// by themselves: whoever waits for a time of this clock also waits for Jumped.
+// Jump moves the emulator clock by d, which may be negative, and closes the channel returned by Jumped. Timers are
+// not adjusted, so code that waits for an emulator time must also wait on Jumped.
 func (h *Hub) Jump(d time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -57,19 +56,19 @@ func (h *Hub) Jump(d time.Duration) {
 	h.jumped = make(chan struct{})
 }
 
-// Jumped is closed at the next Jump. Ask for it before reading Now, so that no
-// jump falls between the two, and ask again after each one.
+// Jumped returns a channel that the next Jump closes. To avoid missing a jump, call it before Now and again after
+// each jump.
 func (h *Hub) Jumped() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.jumped
 }
 
-// Offset is the sum of all jumps so far.
+// Offset returns the sum of all clock jumps.
 func (h *Hub) Offset() time.Duration { return time.Duration(h.offset.Load()) }
 
-// Close ends every hold with Drop and every wait with ErrClosed. A hub that is
-// closed still answers: rules that would hold drop instead.
+// Close drops all held operations and makes all waits return ErrClosed. A closed hub still evaluates rules, but
+// drops operations instead of holding them.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

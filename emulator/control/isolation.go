@@ -6,14 +6,12 @@ type isolation struct {
 	isolated bool
 }
 
-// Isolate lets nothing of a client through any more, until Rejoin: its death as
-// seen from outside. In a synctest bubble this is the only way to kill a client,
-// since cancelling it would run the clean-up code that a killed process never runs.
+// Isolate blocks all traffic of a client until Rejoin, as if the client had crashed. Use it to simulate a kill in a
+// synctest bubble, where cancelling the client would run cleanup code that a killed process never runs.
 //
-// An AMQP dialect cuts the client's connections and accepts, then closes, new
-// ones. An HTTP dialect neither applies nor answers: it waits until the request's
-// context ends, and aborts. Before and After do their part by themselves: they
-// answer Silence, and what they hold for the client counts as having lost its peer.
+// AMQP services drop the client's connections, and close new ones after accepting them. HTTP services neither apply
+// a request nor respond; they abort when its context is cancelled. Before and After return Silence, and treat the
+// client's held operations as disconnected.
 func (h *Hub) Isolate(client string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -41,7 +39,7 @@ func (h *Hub) Isolated(client string) bool {
 	return ok && i.isolated
 }
 
-// IsolatedC is closed once the client is isolated. Ask again after a Rejoin.
+// IsolatedC returns a channel that is closed when the client is isolated. Call it again after Rejoin.
 func (h *Hub) IsolatedC(client string) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -9,25 +9,23 @@ import (
 	"time"
 )
 
-// Lag is how far the replica that reads may be served from is behind the writes:
-// by a number of commits, or by a time of the hub's clock. Exactly one of the two
-// is said.
+// Lag specifies how far a read replica trails writes, in commits or in emulator time. Set exactly one field.
 type Lag struct {
 	Commits  int      `json:"commits,omitempty"`
 	Duration Duration `json:"duration,omitzero"`
 }
 
-// LagState is one lag as GET /control/lag shows it.
+// LagState is an element of the GET /control/lag response.
 type LagState struct {
-	Container string `json:"container"` // empty: of all that have none of their own
+	Container string `json:"container"` // empty for the default lag
 	Lag
 }
 
 // lagLimit is the longest lag: further behind, no replica is still taken for one.
 const lagLimit = 24 * time.Hour
 
-// SetLag makes the replica of a Cosmos DB container lag, or of all containers with
-// "". It begins with what is there now, and falls behind with every commit.
+// SetLag sets the replica lag of a Cosmos DB container, or the default for all containers if container is "". The
+// replica starts with the current data and falls behind on later commits.
 func (h *Hub) SetLag(container string, l Lag) error {
 	var mistakes []error
 	wrong := func(format string, args ...any) { mistakes = append(mistakes, fmt.Errorf(format, args...)) }
@@ -50,7 +48,7 @@ func (h *Hub) SetLag(container string, l Lag) error {
 	return nil
 }
 
-// EndLag lets the replica of a container, or of all with "", be current again.
+// EndLag removes the lag of a container, or the default lag if container is "".
 func (h *Hub) EndLag(container string) {
 	h.changeLags(func(all map[string]*Lag) { delete(all, container) })
 }
@@ -63,8 +61,7 @@ func (h *Hub) changeLags(change func(map[string]*Lag)) {
 	h.lags.Store(&next)
 }
 
-// LagOf gives the lag of a container, nil if it has none. It is the same pointer as
-// long as nobody sets another.
+// LagOf returns the lag of a container, or nil. It returns the same pointer until the lag is changed.
 func (h *Hub) LagOf(container string) *Lag {
 	all := *h.lags.Load()
 	if len(all) == 0 {

@@ -2,14 +2,14 @@ package control
 
 import "time"
 
-// Op is one operation of a client as a rule sees it.
+// Op describes a client operation for rule matching.
 type Op struct {
 	Service   string // "servicebus", "cosmos" or "downstream"
-	Operation string // one of the service's operations, see operations
+	Operation string // such as "send" or "create"; docs/emulator.md lists them
 	Entity    string // lower case: "tasks", "task-events/subscriptions/orchestrator", "claims", "/customers"
-	Client    string // the caller's ApplicationID, "" if it gave none
+	Client    string // the caller's ApplicationID, or ""
 	Key       string // Service Bus: MessageID; Cosmos: item id; downstream: Idempotency-Key
-	Body      []byte // the JSON document, if there is one; not to be changed afterwards
+	Body      []byte // the JSON document, if any; do not modify it afterwards
 }
 
 // operations is what each service calls its operations; a rule that names
@@ -29,31 +29,30 @@ var operations = map[string][]string{
 	"downstream": {"call"},
 }
 
-// Kind is what an emulator has to do with an operation.
+// Kind is the action that an emulator must take for an operation.
 type Kind int
 
 const (
-	// Proceed goes on as if there were no rule.
+	// Proceed continues the operation normally.
 	Proceed Kind = iota
-	// Drop sends no answer and cuts the connection; before apply, nothing is applied.
+	// Drop closes the connection without responding. If Before returns it, the operation is not applied.
 	Drop
-	// Answer sends the decision's Status or Condition instead of the true answer;
-	// before apply, nothing is applied.
+	// Answer responds with the decision's Status or Condition instead of the real response. If Before returns it, the
+	// operation is not applied.
 	Answer
 	// Detach detaches the AMQP link with the decision's Condition.
 	Detach
-	// Reset cuts the connection. For HTTP it is the same as Drop.
+	// Reset drops the connection. For HTTP it is the same as Drop.
 	Reset
 	// Close closes the AMQP connection with the decision's Condition.
 	Close
-	// LoseLock ends the lock of the message that the operation is about, or of its session, as if its time had come; then
-	// the operation goes on, and finds it gone.
+	// LoseLock expires the lock of the operation's message or session, then continues the operation.
 	LoseLock
-	// Silence never answers and keeps the connection; before apply, nothing is applied.
+	// Silence leaves the connection open and never responds. If Before returns it, the operation is not applied.
 	Silence
 )
 
-// String names the kind as a rule's "do" does.
+// String returns the name of the kind, as used in Rule.Do.
 func (k Kind) String() string {
 	switch k {
 	case Proceed:
@@ -76,8 +75,7 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Decision is what the rules have decided about one operation. Its zero value
-// is to proceed.
+// Decision is the result of evaluating the rules for an operation. The zero value means proceed.
 type Decision struct {
 	Kind        Kind
 	Status      int    // HTTP status of an Answer
@@ -86,35 +84,35 @@ type Decision struct {
 	RetryAfter  time.Duration
 }
 
-// Rule is one fault: where (Match, Nth, Times, Probability), when (When) and
-// what (Do). Its JSON form is what POST /control/rules takes.
+// Rule describes a fault: the operations it affects (Match, Nth, Times, Probability), its timing (When) and its
+// action (Do). POST /control/rules accepts its JSON form.
 //
-// An operation asks the rules in the order in which they were armed. A rule that
-// lets it proceed (a delay that has passed, a hold released with "go") passes it
-// on to the next; any other ends the asking, so that later rules do not count it.
+// Rules are evaluated in the order they were armed. If a rule lets the operation proceed (a delay elapses, or a
+// hold is released with "go"), the next rule is evaluated. Any other result stops evaluation, and later rules do
+// not count the operation.
 type Rule struct {
 	Name  string `json:"name,omitempty"` // unique; "rule-1", "rule-2", … if empty
 	Match Match  `json:"match,omitzero"`
-	When  string `json:"when,omitempty"` // "before" apply (default) or "after"
+	When  string `json:"when,omitempty"` // "before" (default) or "after" the operation is applied
 	Do    string `json:"do"`             // "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"
 
-	Delay       Duration `json:"delay,omitzero"`        // of "delay"
-	Status      int      `json:"status,omitempty"`      // of "answer" over HTTP
-	Condition   string   `json:"condition,omitempty"`   // of "answer" over AMQP, "detach" and "close"
-	Description string   `json:"description,omitempty"` // of "answer", "detach" and "close"
-	RetryAfter  Duration `json:"retryAfter,omitzero"`   // of "answer" over HTTP
+	Delay       Duration `json:"delay,omitzero"`        // for "delay"
+	Status      int      `json:"status,omitempty"`      // for "answer" over HTTP
+	Condition   string   `json:"condition,omitempty"`   // for "answer" over AMQP, "detach" and "close"
+	Description string   `json:"description,omitempty"` // for "answer", "detach" and "close"
+	RetryAfter  Duration `json:"retryAfter,omitzero"`   // for "answer" over HTTP
 
-	// Late keeps a "hold" or "delay" going when its peer has gone, and then applies
-	// the operation all the same: a request that was on its way when its sender died.
+	// Late continues a "hold" or "delay" after the client disconnects, and then applies the operation. It simulates a
+	// request that was in flight when its sender crashed.
 	Late bool `json:"late,omitempty"`
 
-	Nth         int     `json:"nth,omitempty"`         // fires at the nth matching operation only; 0: at every one
-	Times       int     `json:"times,omitempty"`       // fires at most so often; 0: without limit
-	Probability float64 `json:"probability,omitempty"` // fires with this chance; 0: always
-	Seed        uint64  `json:"seed,omitempty"`        // of Probability
+	Nth         int     `json:"nth,omitempty"`         // fire only on the nth matching operation; 0 means every one
+	Times       int     `json:"times,omitempty"`       // maximum number of firings; 0 means unlimited
+	Probability float64 `json:"probability,omitempty"` // probability of firing; 0 means always
+	Seed        uint64  `json:"seed,omitempty"`        // random seed for Probability
 }
 
-// Match says which operations a rule is about. An empty field matches any.
+// Match selects the operations that a rule affects. An empty field matches anything.
 type Match struct {
 	Service   string `json:"service,omitempty"`
 	Operation string `json:"operation,omitempty"`
@@ -122,14 +120,13 @@ type Match struct {
 	Client    string `json:"client,omitempty"`
 	Key       string `json:"key,omitempty"`
 
-	// Body maps JSON pointers (RFC 6901) to the value that must stand there. A
-	// segment "*" stands for any array element or object member, so that one
-	// operation of a batch can be matched: "/*/resourceBody/status".
+	// Body maps JSON pointers (RFC 6901) to required values. The segment "*" matches any array element or object field,
+	// so "/*/resourceBody/status" matches any operation in a batch.
 	Body map[string]any `json:"body,omitempty"`
 }
 
-// Release lets go of what a rule holds. Action is "go", "drop" or "answer"; the
-// other fields belong to "answer".
+// Release specifies how to release held operations. Action is "go", "drop" or "answer". The other fields apply only
+// to "answer".
 type Release struct {
 	Action      string   `json:"action"`
 	Status      int      `json:"status,omitempty"`
@@ -138,32 +135,32 @@ type Release struct {
 	RetryAfter  Duration `json:"retryAfter,omitzero"`
 }
 
-// Firing is one operation at which a rule has fired.
+// Firing records an operation on which a rule fired.
 type Firing struct {
 	Op       Op
-	PeerGone bool // its peer went away while the rule held or delayed it
+	PeerGone bool // the client disconnected during the hold or delay
 }
 
-// RuleState is an armed rule and what has become of it.
+// RuleState is an armed rule and its counters.
 type RuleState struct {
 	Rule     Rule `json:"rule"`
 	Matched  int  `json:"matched"`  // operations that matched
-	Fired    int  `json:"fired"`    // operations at which it fired
-	Held     int  `json:"held"`     // operations it holds now
+	Fired    int  `json:"fired"`    // operations on which the rule fired
+	Held     int  `json:"held"`     // operations currently held
 	Reached  bool `json:"reached"`  // fired since the last release
-	PeerGone bool `json:"peerGone"` // the peer of one of those has gone
+	PeerGone bool `json:"peerGone"` // a held client disconnected since the last release
 }
 
-// Duration is a time.Duration that is written "1.5s" in JSON.
+// Duration is a time.Duration encoded in JSON as a string, such as "1.5s".
 type Duration time.Duration
 
-// String is that of time.Duration.
+// String formats d like a time.Duration.
 func (d Duration) String() string { return time.Duration(d).String() }
 
 // MarshalText writes the duration as time.Duration.String does.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// UnmarshalText reads what time.ParseDuration takes.
+// UnmarshalText parses text with time.ParseDuration.
 func (d *Duration) UnmarshalText(text []byte) error {
 	parsed, err := time.ParseDuration(string(text))
 	*d = Duration(parsed)

@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// SwitchState is one switch as GET /control/switches shows it.
+// SwitchState is an element of the GET /control/switches response.
 type SwitchState struct {
 	Name string `json:"name"`
 	Off  bool   `json:"off"`
-	Says string `json:"whenOff"` // what is so while it is off
+	Says string `json:"whenOff"` // behaviour while the switch is off
 }
 
-// Off reports whether the named rule of an emulator is turned off. A name with
-// an entity, "cosmos.if-match/executions", is off also when the name without it is.
+// Off reports whether a switch is off. A per-entity switch, such as "cosmos.if-match/executions", is also off when
+// the switch for all entities is.
 func (h *Hub) Off(name string) bool {
 	off := *h.switches.Load()
 	if len(off) == 0 {
@@ -25,7 +25,7 @@ func (h *Hub) Off(name string) bool {
 	return off[name] || off[base]
 }
 
-// Switch turns the named rule of an emulator off, or on again.
+// Switch disables the named emulator guarantee if off is true, and restores it otherwise.
 func (h *Hub) Switch(name string, off bool) error {
 	base, entity, hasEntity := strings.Cut(name, "/")
 	known, ok := knownSwitches[base]
@@ -50,7 +50,7 @@ func (h *Hub) Switch(name string, off bool) error {
 	return nil
 }
 
-// Switches lists every switch, and those for one entity that are off.
+// Switches lists all switches, including per-entity switches that are off.
 func (h *Hub) Switches() []SwitchState {
 	off := *h.switches.Load()
 	names := slices.Collect(maps.Keys(knownSwitches))

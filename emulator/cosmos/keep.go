@@ -10,10 +10,10 @@ import (
 	"oneeffect/emulator/disk"
 )
 
-// FolderName is the account's folder within the data folder.
+// FolderName is the account's subdirectory in the data directory.
 const FolderName = "cosmos"
 
-// Open makes an account that is kept in a folder, or goes on with the one that is there. Close must be called.
+// Open opens or creates an account persisted in the given directory. The caller must call Close.
 func Open(h *control.Hub, o Options, folder string) (*Server, error) {
 	file, err := disk.Open(filepath.Join(folder, FolderName), disk.Options{Schema: schema})
 	if err != nil {
@@ -71,8 +71,8 @@ func (l *lock) Unlock() {
 	}
 }
 
-// Failed is closed when the account's data cannot be written any more. Nothing that was not kept is ever answered: it is
-// time to end the process. For an account in memory it is nil.
+// Failed returns a channel that is closed when a disk write fails. Requests that were not persisted get no
+// response, and the process should exit. The channel is nil for an in-memory account.
 func (s *Server) Failed() <-chan struct{} {
 	if s.store.kept == nil {
 		return nil
@@ -80,7 +80,7 @@ func (s *Server) Failed() <-chan struct{} {
 	return s.store.kept.Failed()
 }
 
-// Err is why the account's data cannot be written any more.
+// Err returns the error that stopped persistence, or nil.
 func (s *Server) Err() error {
 	if s.store.kept == nil {
 		return nil

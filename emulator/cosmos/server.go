@@ -1,28 +1,25 @@
-// Package cosmos is a Cosmos DB account (NoSQL API) over HTTP, in memory or kept on
-// disk: an independent witness for programs that use the real SDK. It shares no code with
-// what it is used to test, and where the service and it could differ it is the
-// stricter of the two.
+// Package cosmos emulates a Cosmos DB account (NoSQL API) over HTTP, in memory or on disk, for testing programs
+// that use the real SDK. It shares no code with the programs under test. Where Azure's behaviour is uncertain, it
+// chooses the stricter interpretation.
 //
-// What it promises:
+// Invariants:
 //
-//	V1  A precondition (If-Match, a patch condition, an id that must not exist yet)
-//	    is checked under the same lock as the write: of writers that race under one
-//	    ETag exactly one wins.
-//	V2  A transactional batch is all or nothing, and nobody sees half of it.
-//	V3  A request that a rule holds before it is applied, and whose client goes away,
-//	    is never applied, unless the rule says so.
-//	V4  Date and _ts come from one clock, the hub's. The difference between the two in
-//	    one response is an age, whatever any other clock says.
-//	V5  Requests are signed with the account's key, or refused.
-//	V6  Limits are the service's: 2 MB an item and a batch, 100 operations a batch, 10 a
-//	    patch, 1023 bytes an id.
-//	V7  A query that the service's gateway would not serve is refused here too. What
-//	    this emulator does not do is a 400 that names it, never a guess.
-//	V8  A rule that holds a request holds that request alone: the store's lock is never
-//	    held over a rule, a body or an answer.
-//	V9  An account that is kept on disk tells nothing before it is kept: no write, no read
-//	    and no refusal. What was told is there after the process has ended in whatever way,
-//	    a batch is there whole or not at all, and no number is given twice.
+//	V1  A precondition (If-Match, a patch condition or ID uniqueness) is checked under the same lock as the
+//	    write. Among concurrent writers with the same ETag, exactly one succeeds.
+//	V2  A transactional batch is atomic and isolated.
+//	V3  A request held by a rule before it is applied is discarded if its client disconnects, unless the rule
+//	    sets Late.
+//	V4  The Date header and _ts both use the hub's clock, so their difference in one response is the item's age
+//	    regardless of other clocks.
+//	V5  Requests that are not signed with the account key are rejected.
+//	V6  Azure's limits apply: 2 MB per item or batch, 100 operations per batch, 10 per patch and 1023 bytes per
+//	    ID.
+//	V7  Queries that Azure's gateway cannot serve are rejected. An unsupported feature gets a 400 response that
+//	    names it.
+//	V8  A held request blocks no other request. The store's lock is never held while evaluating a rule, reading
+//	    a body or writing a response.
+//	V9  A persistent account sends no response, even for a read or an error, until the state behind it is on
+//	    disk. That state survives any process exit, batches stay atomic, and no ETag, LSN or _rid is reused.
 package cosmos
 
 import (
@@ -37,30 +34,26 @@ import (
 	"oneeffect/emulator/inprocess"
 )
 
-// EmulatorKey is the key that every Cosmos DB emulator is known by.
+// EmulatorKey is the well-known account key of Cosmos DB emulators.
 const EmulatorKey = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
 
-// Options of a server. The zero value is a server with the well-known key.
+// Options configures a Server. The zero value uses the well-known key.
 type Options struct {
 	Key         string // account key in base64; EmulatorKey if empty
 	Consistency string // default consistency level in the account document; Session if empty
 	Endpoint    string // address in the account document; built from the request's Host if empty
 
-	// TokenCheck decides on a JSON web token for an audience such as https://localhost.
-	// A token that it takes may do everything. Without it, only the tokens of the
-	// emulators' own test credential are taken.
+	// TokenCheck validates a JSON web token for an audience such as https://localhost. A valid token grants all rights.
+	// If nil, only tokens from the SDK's emulator test credential are accepted.
 	TokenCheck func(token, audience string) (expires time.Time, err error)
 
-	// ComputeGateway serves item ids that the service's older routing gateway refuses
-	// in a path: with slashes, backslashes, number signs, percent escapes, trailing
-	// blanks or control characters. The older gateway is what a client meets first, so
-	// its refusals are the default.
+	// ComputeGateway accepts item IDs that Azure's older routing gateway rejects in a path: those with slashes,
+	// backslashes, number signs, percent escapes, trailing spaces or control characters. They are rejected by default
+	// because clients reach the older gateway first.
 	ComputeGateway bool
 
-	// Committed, if set, is told of every change of items, in the order in which the
-	// store makes them and before any client can see them: what a witness needs that
-	// trusts no client. It is called under the store's lock, so it must not call the
-	// account.
+	// Committed is an optional callback for observing writes independently of clients. It receives every item change in
+	// commit order, before any client can read it. It runs under the store's lock, so it must not call the server.
 	Committed func(container string, versions []Version)
 
 	// Partitions is the number of physical partitions of a new container: one if zero, at
@@ -68,14 +61,13 @@ type Options struct {
 	Partitions int
 }
 
-// Version is an item as a commit leaves it.
+// Version is the state of an item after a commit.
 type Version struct {
 	ID   string
-	Text []byte // with the system's properties; nil: it was deleted. Not to be changed.
+	Text []byte // JSON including system properties, or nil if deleted; do not modify
 }
 
-// Server is one account. It is an http.Handler and needs no listener; of its own
-// it starts no goroutine.
+// Server emulates one account. It is an http.Handler, needs no listener and starts no goroutines itself.
 type Server struct {
 	hub       *control.Hub
 	options   Options
@@ -84,7 +76,7 @@ type Server struct {
 	transport *inprocess.RoundTripper
 }
 
-// New makes an empty account in memory, whose clock, rules, switches and event log are the hub's.
+// New returns an empty in-memory account that uses the clock, rules, switches and event log of h.
 func New(h *control.Hub, o Options) *Server { return serve(h, o, newStore(nil, h.Off)) }
 
 func serve(h *control.Hub, o Options, held *store) *Server {
@@ -100,13 +92,11 @@ func serve(h *control.Hub, o Options, held *store) *Server {
 	return s
 }
 
-// Transport calls the server without a network; it is what azcosmos takes as
-// ClientOptions.Transport.
+// Transport returns an in-process transport to the server, for use as ClientOptions.Transport in azcosmos.
 func (s *Server) Transport() *inprocess.RoundTripper { return s.transport }
 
-// ComputeGateway is the same account behind the service's newer gateway, whatever
-// the account's options say of that. The account document has the address by which
-// a client has reached it.
+// ComputeGateway returns a handler that serves the same account as if Options.ComputeGateway were true. Its account
+// document advertises the address that the client used.
 func (s *Server) ComputeGateway() http.Handler {
 	gateway := *s
 	gateway.options.ComputeGateway = true
@@ -114,8 +104,8 @@ func (s *Server) ComputeGateway() http.Handler {
 	return &gateway
 }
 
-// Close ends the calls that came through Transport and waits for them; every
-// other call must have ended. Calls held by a late rule end when the hub is closed.
+// Close cancels calls made through Transport and waits for them. All other calls must already have returned. Calls
+// held by a late rule return when the hub is closed.
 func (s *Server) Close() error {
 	s.transport.Close()
 	if s.store.kept == nil {
@@ -152,12 +142,11 @@ func headerOf(r *http.Request, name string) string {
 // minimal reports whether the client does not want to be sent what it wrote.
 func (c *call) minimal() bool { return strings.EqualFold(c.header("Prefer"), "return=minimal") }
 
-// ServeHTTP answers one request of the REST API.
+// ServeHTTP handles one REST API request.
 //
-// A client's isolation is looked at when its request has been read (net/http
-// notices that a client has gone only then) and before it is answered. Between the
-// two the hub decides: what a late rule held is applied although its client is cut
-// off, as a write that was on its way is.
+// Client isolation is checked after reading the request (net/http cannot detect a disconnect earlier) and again
+// before responding. In between, a request held by a late rule is applied even if its client is isolated, like a
+// write already in flight.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{request: r}
 	c.op = control.Op{Service: "cosmos", Client: applicationID(r.UserAgent())}
@@ -238,7 +227,7 @@ func (c *call) readBody(limit int64) ([]byte, error) {
 // consistencyLevels are those of the service, strongest first.
 var consistencyLevels = []string{"Strong", "BoundedStaleness", "Session", "ConsistentPrefix", "Eventual"}
 
-// ConsistencyLevels are what Options.Consistency may be, strongest first.
+// ConsistencyLevels returns the valid values of Options.Consistency, strongest first.
 func ConsistencyLevels() []string { return slices.Clone(consistencyLevels) }
 
 // consistency is the level that a request asks for, or the account's.

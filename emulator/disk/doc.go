@@ -1,37 +1,38 @@
-// Package disk keeps an emulator's data beyond the end of its process, however that ends: an ordered store of bytes that
-// is written in groups.
+// Package disk is a crash-safe, ordered key-value store with group commit. It persists the emulators' data.
 //
-//	Begin, Put…, End ──▶ pending ──cut──▶ one group of the log, fsync ──▶ answers, in order
-//	 (in memory)                 (one goroutine)                 (another)
+//	Begin, Put…, End ──▶ pending ──cut──▶ one log group, fsync ──▶ callbacks, in order
+//	 (in memory)                          (commit goroutine)       (callback goroutine)
 //
-// What it promises, each held by the tests that name it:
+// Invariants:
 //
-//	D1  An answer that was given to Kept is called only when everything that had ended before is on disk. Answers are
-//	    called in the order in which they were given.
-//	D2  What is on disk is whole operations only, and all of those before any of them.
-//	D3  What is loaded is what was put last, and nothing that was deleted, however often the store is opened.
-//	D4  A folder that another process has open, that another version or another user of this package wrote or that is
-//	    damaged is refused, with the cause and the remedy. It is never changed then.
-//	D5  When the disk takes no more, no answer is called, Failed is closed, and nobody waits for ever.
-//	D6  What waits to be written is bounded: operations begin when there is room.
-//	D7  What is on disk is bounded by what is kept: the log is no larger than a few times that, and a few segments.
+//	D1  A callback passed to Kept runs only after all previously finished operations are on disk. Callbacks run
+//	    in registration order.
+//	D2  Only complete operations are persisted, and never without all earlier operations.
+//	D3  Load returns the latest value of each key and no deleted keys, however often the store is reopened.
+//	D4  A directory that is open in another process, has a different version or schema, or is corrupt is
+//	    rejected and left unmodified. The error gives the cause and the fix.
+//	D5  After a write fails, no callback runs, the Failed channel is closed, and no caller blocks indefinitely.
+//	D6  The write buffer is limited: Begin blocks until it has room.
+//	D7  The log is at most a few times the size of the live data, plus a few segments.
 //
 // # Group commit
 //
-// While one group is written, the operations of the next gather. Operations run under a shared lock and the committing
-// goroutine takes what has gathered under the exclusive one: that is the whole of D2. It holds it for the exchange of a
-// slice. Nothing is delayed to make groups larger.
+// Operations accumulate while the previous group is written. They run under a shared lock. The commit goroutine
+// acquires the exclusive lock just long enough to swap the buffer, which makes operations atomic (disk/D2). Writes
+// are never delayed to form larger groups.
 //
-// # The log
+// # Log format
 //
-// The log is all there is: files of about 64 MiB, the segments, of which the last is written to. A key's place in them is
-// in memory. A group is one fsync, and carries a number and checksums. After the last group there are zeros, which the next
-// ones overwrite: to a file system, a file that grows is twice the work. When the log has become twice as large as what it
-// keeps, the oldest segment is cleaned: with each group that is written, some of its values that are still in use are put
-// anew, and at its end it is deleted. A deletion needs no more than that: what it deletes is never in a later segment.
+// The store consists only of a log, split into segment files of about 64 MiB. Writes go to the last segment, and an
+// in-memory index locates each key. Each group has a sequence number and checksums, and costs one fsync. Space
+// after the last group is zero-filled in advance, because extending a file doubles the file system's work.
 //
-// What a crash leaves of a group that was not acknowledged is cut off. It is told from damage by what follows: a group is
-// written when the one before is on disk, so one that is not whole while a later one is was whole once. Close writes a
-// group without content, and from then on the last ones cannot be mistaken either. A log that somebody else has cut, at
-// the end of a group, cannot be told from one that was never longer.
+// When the log reaches twice the size of the live data, the oldest segment is compacted. Each new group rewrites
+// some of its live values, and the segment is then deleted. Deletion records need not be rewritten, because the
+// deleted value is never in a later segment.
+//
+// Recovery truncates an incomplete, unacknowledged final group. An incomplete group followed by a complete one
+// indicates corruption, because a group is written only after its predecessor is on disk. Close appends an empty
+// group so that corruption of the last data is also detected. External truncation at a group boundary cannot be
+// detected.
 package disk

@@ -13,16 +13,16 @@ const (
 	maxSpare = 4 << 20
 )
 
-// Options say what a store is.
+// Options configures a Store.
 type Options struct {
-	// Schema names what the keys and values are, and its version. A store of another schema is refused.
+	// Schema identifies the format and version of the keys and values. Open rejects a store with a different schema.
 	Schema string
 }
 
-// Store is an open folder. Its methods may be called from any goroutine.
+// Store is an open data directory. It is safe for concurrent use.
 //
-// Keys are in buckets, which come and go with their keys. Load shows buckets in the order of their names, and the keys of
-// each in the order of their bytes.
+// Keys are grouped in buckets, which exist only while they contain keys. Load visits buckets in name order and
+// their keys in byte order.
 type Store struct {
 	folder string
 	log    *log // the committing goroutine's, once there is one
@@ -54,7 +54,7 @@ type group struct {
 	answers []func()
 }
 
-// Open opens the store in a folder, or makes both. Close must be called.
+// Open opens the store in a directory, creating both if necessary. The caller must call Close.
 func Open(folder string, o Options) (*Store, error) {
 	return open(folder, o, files())
 }
@@ -75,13 +75,13 @@ func open(folder string, o Options, m medium) (*Store, error) {
 	return s, nil
 }
 
-// Load shows everything that is kept. It may be called until the first operation begins. The slices are the visitor's
-// during the call only; its error ends the visit and is returned.
+// Load calls visit for every stored key. Call it before the first operation. The slices are valid only during the
+// call to visit. If visit returns an error, Load stops and returns it.
 func (s *Store) Load(visit func(bucket string, key, value []byte) error) error {
 	return s.log.load(visit)
 }
 
-// Close writes what is pending, calls the answers to it and closes the folder. No operation may run any more.
+// Close flushes pending writes, runs their callbacks and closes the store. All operations must have finished.
 func (s *Store) Close() error {
 	first := false
 	s.end.Do(func() {
@@ -98,7 +98,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// Begin begins an operation, once there is room for what it will write. It does not nest.
+// Begin starts an atomic operation, blocking until the write buffer has room. Operations cannot be nested.
 func (s *Store) Begin() {
 	s.mu.Lock()
 	for s.err == nil && len(s.pending.records) >= maxPending {
@@ -108,7 +108,7 @@ func (s *Store) Begin() {
 	s.gate.RLock()
 }
 
-// End ends an operation.
+// End finishes the operation started by Begin.
 func (s *Store) End() { s.gate.RUnlock() }
 
 // Put writes a value, within an operation. Key and value are copied.
@@ -121,7 +121,7 @@ func (s *Store) Put(bucket string, key, value []byte) {
 	}
 }
 
-// Delete deletes a key, which need not be there, within an operation.
+// Delete removes a key, if it exists, within an operation.
 func (s *Store) Delete(bucket string, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +131,7 @@ func (s *Store) Delete(bucket string, key []byte) {
 	}
 }
 
-// Drop deletes a bucket with all its keys, within an operation. What is put into it later is there.
+// Drop deletes a bucket and its keys within an operation. A later Put recreates the bucket.
 func (s *Store) Drop(bucket string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,8 +141,8 @@ func (s *Store) Drop(bucket string) {
 	}
 }
 
-// Kept calls answer once everything that has ended by now is on disk. The order of the calls is kept; the last of them
-// may be on this goroutine, if nothing has to be waited for.
+// Kept calls answer once all operations finished so far are on disk. Callbacks run in order. If nothing is pending,
+// answer may run on the calling goroutine.
 func (s *Store) Kept(answer func()) {
 	s.mu.Lock()
 	idle := len(s.pending.records) == 0 && len(s.pending.answers) == 0
@@ -162,18 +162,18 @@ func (s *Store) Kept(answer func()) {
 	}
 }
 
-// Failed is closed when nothing can be written any more; Err says why.
+// Failed returns a channel that is closed when the store can no longer write. Err returns the cause.
 func (s *Store) Failed() <-chan struct{} { return s.failed }
 
-// Err is why nothing is written any more; nil while it is.
+// Err returns the error that stopped writes, or nil.
 func (s *Store) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
-// Fail ends writing for good, for an operation that cannot be written whole. Answers that wait are never called: nobody
-// may hear of what is not kept.
+// Fail permanently stops writes. Call it when an operation cannot be written completely. Pending callbacks never
+// run, so data that was not persisted is never acknowledged.
 func (s *Store) Fail(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,5 +193,5 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// ErrData is wrapped by every refusal of a folder.
+// ErrData is wrapped by every error that rejects a data directory.
 var ErrData = errors.New("the data cannot be used")

@@ -14,29 +14,28 @@ import (
 	"time"
 )
 
-// Connections bounds the connections that one door has open at the same time.
+// Connections is the maximum number of open connections per listener.
 const Connections = 1024
 
 // defaultPatience is how long a peer may take to say what it speaks.
 const defaultPatience = 10 * time.Second
 
-// Door is what answers behind one listener. The fields are read only.
+// Door contains the protocol handlers for one listener. Do not modify its fields while it is serving.
 type Door struct {
-	// HTTP answers requests, over TLS or not.
+	// HTTP handles HTTP and HTTPS requests.
 	HTTP http.Handler
-	// AMQP speaks AMQP on a connection until that ends or the context does, and
-	// closes it. Without it the door does not speak AMQP.
+	// AMQP serves a connection until the client disconnects or the context is cancelled, and must then close it. If
+	// nil, AMQP is disabled.
 	AMQP func(context.Context, net.Conn)
-	// TLS has the certificate. Without it the door does not speak TLS.
+	// TLS provides the server certificate. If nil, TLS is disabled.
 	TLS *tls.Config
-	// Patience is how long a peer may take until it is known what it speaks, 0 for the default.
+	// Patience is the timeout for protocol detection. Zero means ten seconds.
 	Patience time.Duration
 	Log      *slog.Logger
 }
 
-// Serve answers on a listener until the context ends, closes it, and returns when
-// nothing that it has started is left. If the listener breaks, it says so at once
-// through broke, which must end the context: what Serve then waits for ends with that.
+// Serve accepts connections on l until ctx is cancelled, then closes l and waits for its goroutines. If the
+// listener fails, Serve immediately calls broke, which must cancel ctx so that Serve can return.
 func (d *Door) Serve(ctx context.Context, l net.Listener, broke func(error)) {
 	var work sync.WaitGroup
 	defer work.Wait()

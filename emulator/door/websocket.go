@@ -16,9 +16,8 @@ import (
 // OASIS binding, and the one before it, which Azure's JavaScript library still uses.
 var subprotocols = []string{"amqp", "AMQPWSB10"}
 
-// WebSocket answers requests for AMQP over WebSocket. Each connection is given to
-// amqp, which closes it, as the stream of bytes that its binary messages carry;
-// where a message begins has no meaning.
+// WebSocket returns a handler for AMQP over WebSocket. It passes each connection to amqp as the byte stream of its
+// binary messages, ignoring message boundaries. amqp must close the connection.
 func WebSocket(amqp func(context.Context, net.Conn)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		taken := &takeover{ResponseWriter: w}

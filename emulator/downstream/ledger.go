@@ -17,7 +17,7 @@ const (
 	keyWindow = 24 * time.Hour
 )
 
-// Reply is one answer that was sent, be it the ledger's own, a refusal or a rule's.
+// Reply records a response that was sent, including error responses and those injected by a rule.
 type Reply struct {
 	At          time.Time `json:"at"`
 	Status      int       `json:"status"`
@@ -27,21 +27,21 @@ type Reply struct {
 	Traceparent string    `json:"traceparent,omitempty"`
 }
 
-// Entry is what the ledger knows about one path and key. Calls without a key
-// share the entry whose key is empty.
+// Entry is the ledger's record for one path and idempotency key. Calls without a key share the entry with an empty
+// key.
 type Entry struct {
 	Path        string   `json:"path"`
 	Key         string   `json:"key"`
-	Calls       int      `json:"calls"`     // calls that arrived, whatever became of them
-	Effects     int      `json:"effects"`   // what they did to the world
-	Running     bool     `json:"running"`   // the first call has not been answered yet
-	Resource    string   `json:"resource"`  // the newest
-	Resources   []string `json:"resources"` // all different ones, the newest 32
+	Calls       int      `json:"calls"`     // calls received, regardless of outcome
+	Effects     int      `json:"effects"`   // side effects applied
+	Running     bool     `json:"running"`   // the first call is still in progress
+	Resource    string   `json:"resource"`  // the most recent resource
+	Resources   []string `json:"resources"` // the 32 most recent distinct resources
 	Traceparent string   `json:"traceparent,omitempty"`
-	Replies     []Reply  `json:"replies"` // the newest 32
+	Replies     []Reply  `json:"replies"` // the 32 most recent responses
 }
 
-// Summary is the whole ledger.
+// Summary is a snapshot of the ledger.
 type Summary struct {
 	Calls   int     `json:"calls"`
 	Effects int     `json:"effects"`

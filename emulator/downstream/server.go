@@ -1,34 +1,28 @@
-// Package downstream is the world the workers act on, told apart by what it does
-// with an Idempotency-Key:
+// Package downstream emulates two APIs for workers to call, and records their side effects in a ledger:
 //
-//	POST /customers   the CRM, which honours it
-//	POST /letters     the print shop, which ignores it
-//	GET  /ledger      what was called and what it did, for witnesses; also /ledger/{key}
+//	POST /customers   a CRM that honours Idempotency-Key
+//	POST /letters     a print shop that ignores Idempotency-Key
+//	GET  /ledger      recorded calls and effects; /ledger/{key} selects one key
 //
-// What it promises, each held by the tests that name it:
+// Invariants:
 //
-//	S1  One key has one effect at the CRM, however often and however concurrently
-//	    it is called: 201 with a Location the first time, then 200 with the same
-//	    Location and Idempotent-Replayed: true.
-//	S2  The same key with another payload is refused with 422, and while the first
-//	    call is running with 409; no key at all with 400. None of them has an effect.
-//	S3  Every accepted call of the print shop is one more effect.
-//	S4  A call that is refused, held and dropped before apply, or told to fail by its
-//	    payload {"fail": 500}, has no effect; one dropped after apply has, and the
-//	    ledger shows it. Every effect is an event as it happens, also if nobody is
-//	    told of it in a reply.
-//	    At the CRM that failure is stored under the key and given again, marked
-//	    Idempotent-Replayed: true, for as long as the key is remembered.
-//	S5  The CRM remembers a key for 24 hours of the hub's clock. After that, a call
-//	    under it is a first one: a new effect.
-//	S6  With the switch downstream.idempotency off keys are forgotten: each call is
-//	    a new effect and a new resource. The ledger still counts them under their key.
-//	S7  An answer of a rule with a status of 3xx has a Location at another host. With
-//	    the switch downstream.reply-ends off, the bodies of replies never end.
+//	S1  The CRM applies one effect per key, even for repeated or concurrent calls. The first call gets 201 with
+//	    a Location. Later calls get 200 with the same Location and Idempotent-Replayed: true.
+//	S2  The CRM returns 422 for a key reused with a different payload, 409 while the first call is in progress,
+//	    and 400 for a missing key. These calls have no effect.
+//	S3  Every call that the print shop accepts has a new effect.
+//	S4  A call has no effect if it is rejected, is dropped before it is applied, or has the payload {"fail":
+//	    500}. The CRM stores such a requested failure and replays it with Idempotent-Replayed: true until the
+//	    key expires. A call dropped after it is applied has an effect, which the ledger shows. Every effect
+//	    emits an event immediately, even if no response is sent.
+//	S5  CRM keys expire after 24 hours of emulator time. A call with an expired key has a new effect.
+//	S6  With the switch downstream.idempotency off, every call creates a new effect and resource. The ledger
+//	    still counts them by key.
+//	S7  A 3xx response injected by a rule has a Location on another host. With the switch downstream.reply-ends
+//	    off, response bodies never end.
 //
-// Rules of emulator/control see one operation, "call", whose entity is the path.
-// Held before apply, a call has not arrived at the system yet: nothing is known
-// about its key. Held after apply it is running: its effect has happened, and
+// Fault rules (package control) match the operation "call", with the path as its entity. While a call is held
+// before it is applied, its key is not yet registered. While it is held afterwards, its effect exists and other
 // calls with the same key get 409.
 package downstream
 
@@ -56,7 +50,7 @@ const (
 	keyLimit  = 255
 )
 
-// Server is the CRM and the print shop.
+// Server serves the CRM and print shop APIs.
 type Server struct {
 	hub       *control.Hub
 	ledger    *ledger
@@ -64,7 +58,7 @@ type Server struct {
 	transport *inprocess.RoundTripper
 }
 
-// New returns a downstream that nobody has called yet.
+// New returns a server with an empty ledger.
 func New(h *control.Hub) *Server {
 	s := &Server{hub: h, ledger: newLedger(), mux: http.NewServeMux()}
 	s.mux.HandleFunc("POST /customers", func(w http.ResponseWriter, r *http.Request) { s.call(w, r, "/customers") })
@@ -86,24 +80,23 @@ func New(h *control.Hub) *Server {
 	return s
 }
 
-// ServeHTTP serves the downstream on any listener.
+// ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
-// Transport calls the server without a network.
+// Transport returns an in-process transport to the server.
 func (s *Server) Transport() *inprocess.RoundTripper { return s.transport }
 
-// Close ends the calls that came through Transport and waits for them. Calls
-// held by a late rule end when the hub is closed.
+// Close cancels calls made through Transport and waits for them. Calls held by a late rule return when the hub is
+// closed.
 func (s *Server) Close() error {
 	s.transport.Close()
 	return nil
 }
 
-// Ledger is what GET /ledger answers.
+// Ledger returns the same data as GET /ledger.
 func (s *Server) Ledger() Summary { return s.ledger.summary(func(Entry) bool { return true }) }
 
-// LedgerOf is the part of the ledger under one key, which is empty if it was
-// never used.
+// LedgerOf returns the ledger entries for one key. The result is empty if the key was never used.
 func (s *Server) LedgerOf(key string) Summary {
 	return s.ledger.summary(func(e Entry) bool { return e.Key == key })
 }

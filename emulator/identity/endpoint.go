@@ -11,9 +11,8 @@ import (
 // apiVersion is the one version of the endpoint that clients use today.
 const apiVersion = "2019-08-01"
 
-// ServeHTTP is the managed-identity endpoint of Azure App Service. Clients find it
-// by the environment variables IDENTITY_ENDPOINT=http://ADDRESS/msi and
-// IDENTITY_HEADER, whose value they send along; any will do here.
+// ServeHTTP implements the managed identity endpoint of Azure App Service. In the client's environment, set
+// IDENTITY_ENDPOINT=http://ADDRESS/msi and set IDENTITY_HEADER to any value.
 func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	resource := query.Get("resource")

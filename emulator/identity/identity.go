@@ -1,12 +1,11 @@
-// Package identity stands in for the managed identity of a cloud host: clients ask
-// it for tokens, and the emulated services ask it whether a token is good.
+// Package identity emulates an Azure managed identity. It issues tokens to clients and validates them for the
+// emulated services.
 //
 //	client ──GET /msi?resource=R──▶ Issuer ──token for R──▶ client ──token──▶ service
 //	                                  ▲                                          │
 //	                                  └────────────────Check(token, R)───────────┘
 //
-// Tokens are JSON web tokens, header.payload.signature, signed with HMAC-SHA256
-// and a key that only this process has.
+// Tokens are JSON web tokens signed with HMAC-SHA256. The signing key never leaves the process.
 package identity
 
 import (
@@ -21,14 +20,14 @@ import (
 	"time"
 )
 
-// TokenCheck says whether a token is good for an audience, and until when. What is
-// wrong with it is in the error, in the words that services use.
+// TokenCheck validates a token for an audience and returns its expiry time. Errors use the wording of the Azure
+// services.
 type TokenCheck func(token, audience string) (expires time.Time, err error)
 
-// ErrToken is wrapped by every reason not to take a token.
+// ErrToken is wrapped by every token validation error.
 var ErrToken = errors.New("the token is not accepted")
 
-// Lifetime is how long a token is good.
+// Lifetime is how long a token is valid.
 const Lifetime = 24 * time.Hour
 
 const (
@@ -41,13 +40,13 @@ const (
 // has a say in how a token is checked.
 var header = base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"HS256","typ":"JWT"}`))
 
-// Issuer issues tokens and checks them.
+// Issuer issues and validates tokens.
 type Issuer struct {
 	key []byte
 	now func() time.Time
 }
 
-// New makes an issuer with a key of its own. Its clock is that of the services.
+// New returns an issuer with a random signing key. now must be the clock that the emulated services use.
 func New(now func() time.Time) *Issuer {
 	key := make([]byte, sha256.Size)
 	_, _ = rand.Read(key) // never fails
@@ -83,7 +82,7 @@ func (i *Issuer) sign(text string) string {
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// Check is a TokenCheck.
+// Check implements TokenCheck.
 func (i *Issuer) Check(token, audience string) (expires time.Time, err error) {
 	end := strings.LastIndexByte(token, '.')
 	if end < 0 || strings.Count(token, ".") != 2 {

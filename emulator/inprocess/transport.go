@@ -1,29 +1,23 @@
-// Package inprocess carries HTTP without a network: an http.RoundTripper that
-// runs an http.Handler in the same process, so that real clients can be used
-// against the emulators inside a testing/synctest bubble.
+// Package inprocess provides an http.RoundTripper that calls an http.Handler without a network, so that real
+// clients can use the emulators inside a testing/synctest bubble.
 //
-//	client ──▶ RoundTrip ──request──▶ handler, in a goroutine of the call
+//	client ──▶ RoundTrip ──request──▶ handler, one goroutine per call
 //	              ▲                      │
 //	              └──response, streamed──┘
 //
-// It keeps to what a client sees of net/http over a socket, each point held by a
-// test:
+// To a client, it behaves like net/http over a socket. Invariants:
 //
-//	T1  A caller whose context ends returns at once, and the handler's request
-//	    context ends too. The handler may go on; Wait and Close wait for it.
-//	T2  panic(http.ErrAbortHandler) is a connection that broke after the request
-//	    was sent: an error of RoundTrip before the answer has begun, an error of
-//	    the body afterwards. It is never retried here.
-//	T3  Bodies are streamed in both directions within bounds. A short answer comes
-//	    with its Content-Length, and its handler does not wait for the reader.
-//	T4  After RoundTrip has returned an error, or the answer's body is closed, the
-//	    request's body is not touched any more.
-//	T5  What a handler does with its request or its headers afterwards does not
-//	    reach the caller, nor the other way round.
+//	T1  When the caller's context is cancelled, the call returns immediately and the handler's request context
+//	    is cancelled. The handler may keep running; Wait and Close wait for it.
+//	T2  panic(http.ErrAbortHandler) simulates a connection failure after the request was sent. RoundTrip returns
+//	    the error if the response has not started; otherwise reading the body does. The transport never retries.
+//	T3  Bodies are streamed in both directions with limited buffering. A short response has a Content-Length,
+//	    and its handler does not wait for the reader.
+//	T4  The request body is not accessed after RoundTrip returns an error or the response body is closed.
+//	T5  The handler and the caller do not see each other's later changes to the request or headers.
 //
-// It does not do trailers, hijacking, 1xx answers, or compression. A handler that
-// panics with anything else than http.ErrAbortHandler ends the program, as a
-// panic does anywhere else: net/http would hide it.
+// Trailers, hijacking, 1xx responses and compression are not supported. Unlike net/http, the transport does not
+// recover from handler panics other than http.ErrAbortHandler.
 package inprocess
 
 import (
@@ -63,17 +57,16 @@ type RoundTripper struct {
 
 var _ http.RoundTripper = (*RoundTripper)(nil)
 
-// Transport returns a RoundTripper to a handler. Make it inside the bubble whose
-// calls it carries.
+// Transport returns a RoundTripper that calls h. With testing/synctest, call it inside the bubble.
 func Transport(h http.Handler) *RoundTripper {
 	life, stop := context.WithCancelCause(context.Background())
 	return &RoundTripper{handler: h, slots: make(chan struct{}, handlersAtOnce), life: life, stop: stop}
 }
 
-// Do is RoundTrip under the name that azcore's policy.Transporter gives it.
+// Do calls RoundTrip. It implements azcore's policy.Transporter.
 func (t *RoundTripper) Do(req *http.Request) (*http.Response, error) { return t.RoundTrip(req) }
 
-// RoundTrip runs the handler and returns its answer as soon as it has begun.
+// RoundTrip runs the handler and returns as soon as the response starts.
 func (t *RoundTripper) RoundTrip(req *http.Request) (*http.Response, error) {
 	body := newRequestBody(req.Body)
 	if req.URL == nil {
@@ -122,11 +115,11 @@ func (t *RoundTripper) start(f func()) bool {
 	return !t.closed
 }
 
-// Wait blocks until every handler started so far has ended.
+// Wait blocks until every handler started so far has returned.
 func (t *RoundTripper) Wait() { t.handlers.Wait() }
 
-// Close refuses further calls, ends the context of every running handler, breaks
-// the calls that wait for one, and waits until all have ended.
+// Close rejects new calls, cancels the contexts of running handlers, fails pending calls, and waits for the
+// handlers to return.
 func (t *RoundTripper) Close() {
 	t.mu.Lock()
 	t.closed = true

@@ -1,9 +1,7 @@
-// Package late takes the place of a disk that takes its time, in the tests of
-// emulators that tell nothing before it is kept:
+// Package late simulates a slow disk, to test that an emulator does not respond before its data is persisted. Stop
+// queues commit callbacks and Start runs them.
 //
-//	Stop ──▶ what is done now waits to be told ──Start──▶ all of it is told
-//
-// It is for the tests of emulators, and no part of them.
+// Only the emulators' tests use this package.
 package late
 
 import (
@@ -11,15 +9,14 @@ import (
 	"testing/synctest"
 )
 
-// Answers are what an emulator says when something is kept: at once, unless they
-// are stopped.
+// Answers runs commit callbacks immediately, or queues them while stopped.
 type Answers struct {
 	mu      sync.Mutex
 	stopped bool
 	waiting []func()
 }
 
-// Kept gives an answer, or has it wait.
+// Kept calls answer, or queues it between Stop and Start.
 func (a *Answers) Kept(answer func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -30,14 +27,14 @@ func (a *Answers) Kept(answer func()) {
 	answer()
 }
 
-// Stop has every answer wait from now on.
+// Stop makes later calls to Kept queue their callbacks.
 func (a *Answers) Stop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.stopped = true
 }
 
-// Start gives the answers that wait, in their order.
+// Start runs the queued callbacks in order and stops queueing.
 func (a *Answers) Start() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,8 +45,8 @@ func (a *Answers) Start() {
 	a.waiting = nil
 }
 
-// Told starts something that ends when it is told, and reports whether it has ended
-// once nothing in the test's bubble can go on.
+// Told runs do in a goroutine. The returned function waits until the synctest bubble is idle and reports whether do
+// has returned.
 func Told(do func()) func() bool {
 	ended := make(chan struct{})
 	go func() {

@@ -37,8 +37,8 @@ const (
 	apiWithFilterCounts = "2024-05"
 )
 
-// Admin answers the namespace's management API: ATOM entries and feeds over HTTP, as the service does at
-// https://<namespace>/. It looks at the path alone, so it may be mounted beside other handlers, with and without TLS.
+// Admin returns a handler for the ATOM management API that Azure serves at https://<namespace>/. It routes by path
+// only, so it can share a listener with other handlers, with or without TLS.
 func (s *Server) Admin() http.Handler { return http.HandlerFunc(s.admin) }
 
 // resource is what a path names: exactly one of the forms that route knows.

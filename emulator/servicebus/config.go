@@ -18,16 +18,16 @@ import (
 const (
 	// DefaultKeyName is the name of the shared access key in the connection strings of every Service Bus emulator.
 	DefaultKeyName = "RootManageSharedAccessKey"
-	// DefaultKey is that key. It has all rights, and is no secret.
+	// DefaultKey is the publicly known key for DefaultKeyName. It grants all rights.
 	DefaultKey = "SAS_KEY_VALUE"
 
 	// maxConfig bounds a configuration file; the largest the official limits allow is far smaller.
 	maxConfig = 4 << 20
 )
 
-// Config is what a server starts with: its entities, its keys and where it logs.
+// Config specifies a server's entities, keys and logger.
 type Config struct {
-	// Name is the namespace's name, kept for error texts.
+	// Name is the namespace name used in error messages.
 	Name string
 	// MessagingSKU is the tier of the service: Standard, Premium or AnyTier; empty means Standard.
 	MessagingSKU string
@@ -35,27 +35,25 @@ type Config struct {
 	Namespace broker.Config
 	// Keys maps a shared access key name to its key. Empty means the emulators' well-known one, with all rights.
 	Keys map[string]Key
-	// TokenCheck decides on a JSON web token for an audience and says when it ends. A token that it takes has all
-	// rights. nil refuses every one of them.
+	// TokenCheck validates a JSON web token for an audience and returns its expiry time. A valid token grants all
+	// rights. If nil, all JSON web tokens are rejected.
 	TokenCheck func(token, audience string) (expires time.Time, err error)
-	// Pace is the least time between two deliveries on one link, for clients that rely on a broker not being faster than
-	// a network; 0 is no pause.
+	// Pace is the minimum time between deliveries on a link, for clients that depend on network latency. Zero disables
+	// pacing.
 	Pace time.Duration
-	// Data is the folder that everything is kept in, beyond the life of the process; empty: nothing is kept. What is in
-	// it goes before Namespace, except for entities that Namespace describes otherwise than it did when the folder was
-	// last used.
+	// Data is the directory for persistent data. If empty, data is stored only in memory. Persisted entities override
+	// Namespace, except those whose entry in Namespace has changed since the directory was last used.
 	Data string
-	// Log receives what an operator should see; nil discards it.
+	// Log receives operational messages. If nil, they are discarded.
 	Log *slog.Logger
-	// Beyond says, each with its path, where the file that this was read from goes beyond the official emulator's
-	// limits. That is allowed here; the official emulator would refuse the file.
+	// Beyond lists, with their paths, the settings in which ReadConfig found the file to exceed the official emulator's
+	// limits. This emulator accepts them; the official one would reject the file.
 	Beyond []string
 }
 
-// ReadConfig reads the official emulator's Config.json. Comments and trailing commas are allowed, as in the file
-// that ships with it, and a byte order mark selects UTF-8 or UTF-16.
-// Every mistake is reported at once, each with its path. Locks and times to live shorter than the
-// official emulator's limits are accepted, because tests want them, and so is more of everything; Beyond says where.
+// ReadConfig parses the official emulator's Config.json. It allows comments and trailing commas, and a byte order
+// mark selects UTF-8 or UTF-16. It reports all validation errors together, each with its path. For testing, it
+// accepts shorter locks and TTLs and higher counts than the official emulator, and lists them in Config.Beyond.
 func ReadConfig(r io.Reader) (Config, error) {
 	r = transform.NewReader(r, unicode.BOMOverride(transform.Nop))
 	text, err := io.ReadAll(io.LimitReader(r, maxConfig+1))

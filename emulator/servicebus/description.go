@@ -17,11 +17,12 @@ import (
 const (
 	Standard = "Standard"
 	Premium  = "Premium"
-	// AnyTier takes what either tier takes, and calls itself Standard: one server in the place of two namespaces.
+	// AnyTier accepts settings that are valid in either tier and reports itself as Standard, so that one server can
+	// replace two namespaces.
 	AnyTier = "Any"
 )
 
-// Tiers are the tiers that a server can be of.
+// Tiers returns the supported tiers.
 func Tiers() []string { return []string{Standard, Premium, AnyTier} }
 
 // What the management API allows. A configuration may go below the least, for tests' sake.

@@ -1,44 +1,47 @@
-// Package servicebus is the Service Bus emulator: the dialect that Azure's SDKs speak over AMQP 1.0, in front of the
-// engine in package broker. It never stores anything; the engine never sees AMQP.
+// Package servicebus emulates Azure Service Bus. It implements the AMQP 1.0 protocol used by the Azure SDKs, and
+// leaves message storage to package broker.
 //
-//	azservicebus ──AMQP──▶ emulator/amqp ──▶ dialect ──▶ broker
-//	                                          $cbs          tokens: who may send and listen
+//	azservicebus ──AMQP──▶ emulator/amqp ──▶ servicebus ──▶ broker
+//	                                          $cbs          tokens that authorize send and listen
 //	                                          entity        senders and receivers
 //	                                          …/$management renew, peek, schedule, cancel, settle
 //
-// It is an independent witness: it shares no code with the clients under test and is never kinder than Azure. What it
-// cannot do is refused by name.
+// It shares no code with the clients under test and aims to be at least as strict as Azure. An unsupported feature
+// is rejected with an error that names it.
 //
-// What it promises, each held by the tests that name it:
+// Invariants:
 //
-//	D1  A link is attached, and a request answered, only under a token that stands and has the claim it needs.
-//	D2  A link ends with the last token that covers it; a connection without any token that stands lives 20 seconds.
-//	D3  A link that nobody uses for ten minutes ends, and so does a connection without links to entities after five,
-//	    or after one if it never had any. Requests to $management in the name of a link are a use of it.
-//	D4  A change of an entity ends every link to it, with what it holds, before it is answered; a change of nothing
-//	    ends nothing. A link is attached to what is there when it is attached, however long that was held.
-//	D5  Every fault of testdata/faults.json does to a client what it says there.
+//	D1  Attaching a link or making a request requires a valid token with the necessary claim.
+//	D2  A link is detached when the last token that covers it expires. A connection without a valid token is
+//	    closed after 20 seconds.
+//	D3  An idle link is detached after ten minutes; $management requests associated with it count as activity. A
+//	    connection without entity links is closed after five minutes, or after one if it never had any.
+//	D4  Updating an entity detaches its links and releases their resources before the response is sent. An
+//	    update that changes nothing detaches nothing. An attach held by a rule uses the entity as it is on
+//	    release.
+//	D5  Every fault in testdata/faults.json has the effect on a client that the file specifies.
 //
-// Of the management API, which Admin answers:
+// Invariants of the management API ([Server.Admin]):
 //
-//	M1   What a client creates, reads, changes and deletes is what it has described; what it leaves out has the
-//	     service's default. Names are compared without case and keep it.
-//	M2   What is not there is said not to be, in the way that the service says it for each kind; what is there
-//	     already is a conflict, whatever the kind.
-//	M3   The service's limits hold, least and most, and every property that is out of them is said at once. An entity
-//	     may keep what a configuration has made shorter.
-//	M4   What is for life cannot be changed: sessions, duplicate detection, partitions.
-//	M5   The tier decides how large messages and entities may be.
-//	M6   A request that means nothing is refused by name and changes nothing; an answer has what its version knows.
-//	M7   Lists come by name, in pages, each with the address of the next.
-//	M8   Only a token that stands, for this resource and with the claim to manage, is good for anything.
-//	M9   Counts are those of the moment: what is due has happened before. Times are the server's.
-//	M10  Another set of rules decides from the next message on; a scheduled message meets the rules of its time. It
-//	     ends no links.
+//	M1   Create, read, update and delete act on the entity as the client described it. Omitted properties get
+//	     Azure's defaults. Names are case-insensitive and case-preserving.
+//	M2   A missing entity gets Azure's not-found response for its type. Creating an entity with an existing name
+//	     is a conflict, regardless of type.
+//	M3   Azure's minimum and maximum values are enforced, and all violations are reported together. An entity
+//	     may retain a shorter duration set by the configuration.
+//	M4   Sessions, duplicate detection and partitioning cannot be changed after creation.
+//	M5   The tier determines the size limits of messages and entities.
+//	M6   An invalid request is rejected with a specific error and changes nothing. A response contains only the
+//	     fields of the requested API version.
+//	M7   Lists are sorted by name and paginated, with a link to the next page.
+//	M8   Every request requires a valid token for the resource with the Manage claim.
+//	M9   Counts are current: overdue deadlines are processed first. Timestamps use the server's clock.
+//	M10  Rule changes apply from the next message and detach no links. A scheduled message uses the rules in
+//	     effect when it is due.
 //
-// Kept and shown, and without effect here: the authorization rules of an entity, since tokens are signed with the keys of
-// the namespace; partitions, batched operations, express and ordering.
+// These settings are stored and returned but have no effect: partitioning, batched operations, express, ordering,
+// and entity authorization rules (tokens are signed with namespace keys).
 //
-// Every operation passes the hub's rules, before and after it is applied, in a goroutine of its own when a rule could
-// hold it: a held operation keeps neither its link nor its connection nor the engine.
+// The hub's fault rules are evaluated before and after every operation. An operation that a rule could hold runs in
+// its own goroutine, so it never blocks its link, its connection or the broker.
 package servicebus

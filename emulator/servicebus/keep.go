@@ -49,8 +49,9 @@ func restored(h *control.Hub, j *journal.Journal, declared broker.Config) (*brok
 	return n, nil
 }
 
-// Failed is closed when the server's data cannot be written any more. Every connection is cut then, and nothing that was
-// not kept is ever answered: it is time to end the process. Without a data folder it is nil.
+// Failed returns a channel that is closed when a disk write fails. All connections are then dropped, operations
+// that were not persisted get no response, and the process should exit. The channel is nil without a data
+// directory.
 func (s *Server) Failed() <-chan struct{} {
 	if s.journal == nil {
 		return nil
@@ -58,7 +59,7 @@ func (s *Server) Failed() <-chan struct{} {
 	return s.journal.Failed()
 }
 
-// Err is why the server's data cannot be written any more.
+// Err returns the error that stopped persistence, or nil.
 func (s *Server) Err() error {
 	if s.journal == nil {
 		return nil

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Rights are what a key or a token allows.
+// Rights is the set of permissions granted by a key or token.
 type Rights uint8
 
-// The claims of Service Bus. One who may manage may do the others too, as AllRights says.
+// Service Bus claims. A client with Manage may also send and listen; AllRights combines the three.
 const (
 	Listen Rights = 1 << iota
 	Send
@@ -19,7 +19,7 @@ const (
 	AllRights = Listen | Send | Manage
 )
 
-// String is the right as refusals name it.
+// String returns the name of the right as it appears in authorization errors.
 func (r Rights) String() string {
 	switch r {
 	case Listen:
@@ -55,7 +55,7 @@ func (e *claimError) Error() string {
 
 func (e *claimError) Unwrap() error { return errClaim }
 
-// Key is a shared access key and what tokens signed with it allow.
+// Key is a shared access key and the rights of tokens signed with it.
 type Key struct {
 	Value  string
 	Rights Rights

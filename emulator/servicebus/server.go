@@ -20,7 +20,7 @@ import (
 // ErrServerClosed is returned by Dial and ServeConn after Close.
 var ErrServerClosed = errors.New("the Service Bus emulator is closed")
 
-// Server is one namespace and its doors.
+// Server emulates one Service Bus namespace.
 type Server struct {
 	name      string // the namespace's, in error texts
 	tier      string
@@ -41,7 +41,7 @@ type Server struct {
 	closed bool
 }
 
-// New makes a server with the entities of the configuration and with what its data folder has kept.
+// New returns a server with the entities in c and any data persisted in c.Data.
 func New(h *control.Hub, c Config) (*Server, error) {
 	keys := c.Keys
 	if len(keys) == 0 {
@@ -82,7 +82,8 @@ func (s *Server) enter() error {
 	return nil
 }
 
-// ServeConn speaks AMQP on a connection until it ends, and closes it. It returns nil if the client closed it cleanly.
+// ServeConn serves AMQP on nc until the connection terminates, then closes nc. It returns nil if the client closed
+// cleanly.
 func (s *Server) ServeConn(ctx context.Context, nc net.Conn) error {
 	if err := s.enter(); err != nil {
 		return errors.Join(err, nc.Close())
@@ -94,8 +95,8 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn) error {
 	return s.serve(ctx, nc)
 }
 
-// Dial returns the client's end of an in-memory connection. The server's end belongs to the server: it ends when the
-// client closes its own, at the latest at Close. The context bounds nothing but the dialling itself.
+// Dial returns the client side of an in-memory connection. The server closes its side when the client disconnects
+// or Close is called. ctx applies only to dialling.
 func (s *Server) Dial(ctx context.Context) (net.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("dial Service Bus emulator: %w", err)
@@ -113,8 +114,8 @@ func (s *Server) Dial(ctx context.Context) (net.Conn, error) {
 	return client, nil
 }
 
-// Close ends every connection and waits for everything the server has started. Operations that a rule holds are
-// dropped with their connections; one held by a late rule is waited for until the rule lets go or the hub is closed.
+// Close closes all connections and waits for the server's goroutines. Operations held by a rule are dropped. For a
+// late rule, Close waits until the rule releases the operation or the hub is closed.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	s.closed = true

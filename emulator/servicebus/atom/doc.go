@@ -1,6 +1,5 @@
-// Package atom holds the documents of Service Bus's management API as they travel: ATOM entries and feeds with a
-// description of a queue, a topic, a subscription, a rule or a namespace in each, and the error document. It knows how
-// they are written and read, and nothing of what they mean.
+// Package atom encodes and decodes the XML documents of the Service Bus management API: errors, and ATOM entries
+// and feeds that describe queues, topics, subscriptions, rules or namespaces. It does not interpret their values.
 //
 //	<entry>
 //	  <title>orders</title>
@@ -9,13 +8,13 @@
 //	  </content>
 //	</entry>
 //
-// What it promises, each held by the tests that name it:
+// Invariants:
 //
-//	A1  What has been read and is written is read as the same again.
-//	A2  What a client leaves out stays nil, so that whoever uses a description can tell it from a zero.
-//	A3  What a client may send and cannot set, such as counts and times, is taken away.
-//	A4  Elements are read in any order and whatever the prefixes; those that no description has are skipped, as the
-//	    service skips them.
-//	A5  Elements are written in the order and with the prefixes of the service, since some clients find them by these.
-//	A6  A document that cannot be read is an error that says why, whatever it holds.
+//	A1  Encoding a decoded document and decoding it again yields the same value.
+//	A2  Omitted elements decode as nil, so callers can distinguish them from zero values.
+//	A3  Read-only elements sent by a client, such as counts and timestamps, are discarded.
+//	A4  Elements are decoded in any order and with any namespace prefix. As in Azure, unknown elements are
+//	    ignored.
+//	A5  Elements are encoded with Azure's order and prefixes, because some clients depend on them.
+//	A6  Any malformed document produces an error that gives the cause.
 package atom

@@ -75,7 +75,7 @@ type Subscription struct {
 	DefaultMessageTimeToLive                  *string
 	DeadLetteringOnMessageExpiration          *bool
 	DeadLetteringOnFilterEvaluationExceptions *bool
-	DefaultRuleDescription                    *Rule // sent at creation, never answered
+	DefaultRuleDescription                    *Rule // accepted on creation, never returned
 	MessageCount                              *int64
 	MaxDeliveryCount                          *int32
 	EnableBatchedOperations                   *bool
@@ -91,7 +91,7 @@ type Subscription struct {
 	EntityAvailabilityStatus                  *string
 }
 
-// Counts are the messages of an entity. They are written only: a client cannot set them.
+// Counts contains an entity's message counts. Clients cannot set them.
 type Counts struct {
 	Space                   string `xml:"xmlns:d2p1,attr"`
 	Active                  int64  `xml:"d2p1:ActiveMessageCount"`
@@ -101,12 +101,12 @@ type Counts struct {
 	Transferring            int64  `xml:"d2p1:TransferMessageCount"`
 }
 
-// AuthorizationRules are the keys of an entity.
+// AuthorizationRules lists an entity's shared access keys.
 type AuthorizationRules struct {
 	Rules []AuthorizationRule `xml:"AuthorizationRule"`
 }
 
-// AuthorizationRule is a key and what it allows.
+// AuthorizationRule is a shared access key and its rights.
 type AuthorizationRule struct {
 	Type         Type `xml:"http://www.w3.org/2001/XMLSchema-instance type,attr"`
 	ClaimType    *string

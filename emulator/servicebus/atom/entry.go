@@ -20,7 +20,7 @@ const (
 	spaceSchema   = "http://www.w3.org/2001/XMLSchema"
 )
 
-// ErrDocument is wrapped by every reason why a document cannot be read.
+// ErrDocument is wrapped by every decoding error.
 var ErrDocument = errors.New("the document cannot be read")
 
 // Description is a *Queue, *Topic, *Subscription, *Rule or *Namespace.
@@ -35,8 +35,8 @@ type Description interface {
 
 // Entry is one entity with its description.
 type Entry struct {
-	ID          string // its address
-	Title       string // its name
+	ID          string // entity URL
+	Title       string // entity name
 	Author      string // the namespace's name
 	Published   time.Time
 	Updated     time.Time
@@ -45,10 +45,10 @@ type Entry struct {
 
 // Feed is a list of entities.
 type Feed struct {
-	ID      string // its address
+	ID      string // feed URL
 	Title   string
 	Updated time.Time
-	Next    string // the address of what follows; empty at the end
+	Next    string // URL of the next page; empty on the last page
 	Entries []Entry
 }
 
@@ -88,10 +88,10 @@ func (e Entry) wire(space string) entryElement {
 	}
 }
 
-// Encode writes the entry as a document.
+// Encode returns the entry as XML.
 func (e Entry) Encode() ([]byte, error) { return encode(e.wire(spaceAtom)) }
 
-// Encode writes the feed as a document.
+// Encode returns the feed as XML.
 func (f Feed) Encode() ([]byte, error) {
 	document := struct {
 		XMLName xml.Name `xml:"feed"`
@@ -111,13 +111,13 @@ func (f Feed) Encode() ([]byte, error) {
 	return encode(document)
 }
 
-// Error is the document that goes with every status from 400 on.
+// Error is the response body for status codes of 400 and above.
 type Error struct {
 	Code   int
 	Detail string
 }
 
-// Encode writes the error as a document. Quotes stay as they are: clients look for them in the document.
+// Encode returns the error as XML. Quotes are not escaped, because clients search the raw document for them.
 func (e Error) Encode() ([]byte, error) {
 	var detail strings.Builder
 	if err := xml.EscapeText(&detail, []byte(e.Detail)); err != nil {
@@ -141,7 +141,7 @@ func encode(document any) ([]byte, error) {
 	return append([]byte(`<?xml version="1.0" encoding="utf-8"?>`), encoded...), nil
 }
 
-// Decode reads the description out of an entry that a client has sent. What a client cannot set is left out.
+// Decode parses the description in a client's entry, discarding read-only elements.
 func Decode(document []byte, into Description) error {
 	d := xml.NewDecoder(bytes.NewReader(document))
 	for _, name := range []string{"entry", "content", into.element()} {
@@ -199,7 +199,7 @@ func descend(d *xml.Decoder, name string) (xml.StartElement, error) {
 	}
 }
 
-// Time writes a time; the zero time has a form of its own.
+// Time formats a timestamp. The zero time has a special representation.
 func Time(t time.Time) string {
 	if t.IsZero() {
 		return "0001-01-01T00:00:00"
@@ -215,7 +215,7 @@ type spaces struct {
 
 func (s *spaces) declare() { s.Default, s.Instance = spaceService, spaceInstance }
 
-// Type is the type of an element where several may stand. It is read under any prefix and written under the service's.
+// Type is the type attribute of a polymorphic element. It is decoded with any prefix and encoded with Azure's.
 type Type string
 
 // MarshalXMLAttr writes the attribute under the prefix that every description declares.

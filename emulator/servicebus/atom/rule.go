@@ -25,8 +25,8 @@ type Rule struct {
 	Name      *string
 }
 
-// Filter is a rule's filter of any type. A correlation filter has the members from CorrelationId to Properties, the
-// others an SQL expression with its parameters.
+// Filter is a rule's filter. A correlation filter uses the fields from CorrelationId to Properties. Other types use
+// an SQL expression and its parameters.
 type Filter struct {
 	Type               Type    `xml:"http://www.w3.org/2001/XMLSchema-instance type,attr"`
 	CorrelationID      *string `xml:"CorrelationId"`
@@ -56,7 +56,7 @@ type Parameters struct {
 	List []Parameter `xml:"KeyValueOfstringanyType"`
 }
 
-// Parameter is one of them.
+// Parameter is a named value.
 type Parameter struct {
 	Key   string
 	Value Value
@@ -75,12 +75,13 @@ type valueElement struct {
 	Text string `xml:",chardata"`
 }
 
-// MarshalXML writes the value with its type under a prefix that it declares itself, so that the element can be moved.
+// MarshalXML encodes the value and its type. The element declares its own namespace prefix, so it is
+// self-contained.
 func (v Value) MarshalXML(e *xml.Encoder, start xml.StartElement) error {
 	return e.EncodeElement(valueElement{Type: Type("d6p1:" + v.Type), XSD: spaceSchema, Text: v.Text}, start)
 }
 
-// UnmarshalXML reads the value under whatever prefix its type has.
+// UnmarshalXML decodes the value, accepting any namespace prefix on its type.
 func (v *Value) UnmarshalXML(d *xml.Decoder, start xml.StartElement) error {
 	var element struct {
 		Type string `xml:"http://www.w3.org/2001/XMLSchema-instance type,attr"`

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// What a zero field of a configuration means: the service's own defaults.
+// Azure's defaults and limits. The defaults apply to zero configuration fields.
 const (
 	defaultLock        = time.Minute
 	defaultMaxDelivery = 10
 	defaultWindow      = 10 * time.Minute
 
-	// Forever is a time to live that never ends.
+	// Forever is an unlimited time to live.
 	Forever = time.Duration(math.MaxInt64)
 
 	// MaxMessage is the Standard tier's limit on one message or one batch, in bytes.
@@ -22,41 +22,41 @@ const (
 	// topic with all its subscriptions.
 	MaxEntity = 5 << 30
 
-	// MaxHeader is the largest that a message's properties may be together, in bytes.
+	// MaxHeader is the maximum total size of a message's properties, in bytes.
 	MaxHeader = 64 << 10
 
 	// MaxMessageID is the longest MessageID, in characters.
 	MaxMessageID = 128
 )
 
-// Config describes a namespace. Names are unique without regard to case.
+// Config describes a namespace. Names are case-insensitive and must be unique.
 type Config struct {
 	Queues []QueueConfig
 	Topics []TopicConfig
-	// Journal keeps everything beyond the life of the process; nil: nothing is kept.
+	// Journal persists the namespace. If nil, data is stored only in memory.
 	Journal Journal
 }
 
 // QueueConfig describes a queue.
 type QueueConfig struct {
 	Name              string
-	LockDuration      time.Duration // 0: a minute
-	MaxDelivery       int           // 0: 10
-	TimeToLive        time.Duration // of messages without one, and the most any may have; 0: for ever
-	DeadLetterExpired bool          // expired messages become dead letters instead of vanishing
+	LockDuration      time.Duration // default 1 minute
+	MaxDelivery       int           // default 10
+	TimeToLive        time.Duration // default and maximum message TTL; 0 means unlimited
+	DeadLetterExpired bool          // dead-letter expired messages instead of discarding them
 	DetectDuplicates  bool
-	DuplicateWindow   time.Duration // 0: ten minutes
+	DuplicateWindow   time.Duration // default 10 minutes
 
 	RequiresSession      bool
-	ForwardTo            string // path of a queue or topic; empty: messages stay
-	ForwardDeadLettersTo string // path of a queue or topic; empty: dead letters stay
+	ForwardTo            string // path of a queue or topic; empty disables forwarding
+	ForwardDeadLettersTo string // path of a queue or topic; empty disables dead-letter forwarding
 
-	AutoDelete time.Duration // deleted when nobody has used it for so long; 0: never
+	AutoDelete time.Duration // idle time before the queue is deleted; 0 means never
 	Status     Status
-	MaxMessage int   // bytes of one message or batch; 0: MaxMessage
-	MaxSize    int64 // bytes of all messages; 0: MaxEntity
+	MaxMessage int   // maximum bytes per message or batch; default MaxMessage
+	MaxSize    int64 // maximum total bytes; default MaxEntity
 
-	// Description is what a dialect keeps with the entity. The engine never reads it.
+	// Description is opaque data that the protocol layer stores with the entity.
 	Description any
 }
 
@@ -88,17 +88,17 @@ type SubscriptionConfig struct {
 	Status               Status
 	Description          any
 
-	// Rules decide which messages come here. Nil means one rule, $Default, which matches every message.
+	// Rules select the messages that the subscription receives. Nil means one rule, $Default, which matches every
+	// message.
 	Rules []Rule
-	// DeadLetterUnevaluated makes a dead letter of a message that a rule cannot be evaluated for, instead of ignoring
-	// it.
+	// DeadLetterUnevaluated dead-letters a message when rule evaluation fails, instead of ignoring the message.
 	DeadLetterUnevaluated bool
 }
 
-// Status says what clients may do with an entity. The zero value means Active.
+// Status determines which operations an entity allows. The zero value means Active.
 type Status string
 
-// The statuses an entity may be given.
+// Entity statuses.
 const (
 	Active          Status = "Active"
 	Disabled        Status = "Disabled"

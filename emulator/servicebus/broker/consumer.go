@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Mode is how a consumer takes messages.
+// Mode is a consumer's receive mode.
 type Mode int
 
 const (
@@ -19,8 +19,8 @@ const (
 // does not read keeps few messages from the others.
 const inboxSize = 64
 
-// Consumer takes messages of a queue, as many as it has credit for. Consumers are served in the order in which they
-// came to want messages. A consumer is used by one goroutine, but Close may be called from any.
+// Consumer receives messages from a queue, up to its credit. Consumers are served in the order they requested
+// messages. Only Close is safe for concurrent use.
 type Consumer struct {
 	queue  *Queue
 	client string
@@ -38,8 +38,8 @@ type Consumer struct {
 	taken  []Reservation // the slice that Collect returns
 }
 
-// Consume makes a consumer without credit. Whenever it has reason to Collect, a value is put into wake, which must
-// have room for one.
+// Consume returns a consumer with no credit. The queue signals wake, which must be buffered, whenever the consumer
+// should call Collect.
 func (q *Queue) Consume(client string, mode Mode, wake chan<- struct{}) *Consumer {
 	q.begin()
 	defer q.end()
@@ -47,15 +47,15 @@ func (q *Queue) Consume(client string, mode Mode, wake chan<- struct{}) *Consume
 	return &Consumer{queue: q, client: client, mode: mode, wake: wake}
 }
 
-// Reservation is a message that is promised to a consumer. Exactly one of Begin and Cancel must be called, once.
+// Reservation is a message reserved for a consumer. Call either Begin or Cancel exactly once.
 type Reservation struct {
 	consumer *Consumer
 	entry    *entry
 }
 
-// Collect states how many messages the consumer takes now and returns those there are, at most that many. The rest of
-// the credit stays: what it reserves later is announced by wake and is part of the next Collect. The slice is valid
-// until then. Once the consumer is closed, Collect returns nothing.
+// Collect sets the consumer's credit and returns up to that many reservations. Unused credit reserves later
+// messages, which are signalled on wake and returned by the next Collect. The slice is valid until that call. A
+// closed consumer returns nothing.
 func (c *Consumer) Collect(credit int) []Reservation {
 	q := c.queue
 	q.begin()
@@ -79,9 +79,9 @@ func (c *Consumer) Collect(credit int) []Reservation {
 	return c.taken
 }
 
-// Close takes the consumer off the queue. What was reserved for it and not collected is available again at once, the
-// rest when its Begin or Cancel is called. Its locks stay; but the lock of a session, and every lock under it, ends with
-// the consumer that has it.
+// Close removes the consumer from the queue. Uncollected reservations are released immediately, and collected ones
+// on Begin or Cancel. Message locks remain valid, except that a session consumer releases its session lock and that
+// session's message locks.
 func (c *Consumer) Close() {
 	q := c.queue
 	now := q.begin()
@@ -180,11 +180,11 @@ func (c *Consumer) reserve(e *entry) {
 	}
 }
 
-// Message is the reserved message.
+// Message returns the reserved message.
 func (r Reservation) Message() *Message { return r.entry.message }
 
-// Begin makes the delivery: the lock starts now, or the message is removed, as the consumer's mode says. It returns
-// nil if the consumer has been closed; the message is then available again.
+// Begin delivers the message, locking or removing it according to the receive mode. If the consumer is closed,
+// Begin makes the message available again and returns nil.
 func (r Reservation) Begin() *Delivery {
 	c, e, q := r.consumer, r.entry, r.consumer.queue
 	now := q.begin()
@@ -198,7 +198,8 @@ func (r Reservation) Begin() *Delivery {
 	return q.deliver(e, c.client, c.mode, now)
 }
 
-// Cancel makes the message available again, at its old place. The credit it used stays used until the next Collect.
+// Cancel makes the message available again at its original position. Its credit is not restored until the next
+// Collect.
 func (r Reservation) Cancel() {
 	q := r.consumer.queue
 	now := q.begin()

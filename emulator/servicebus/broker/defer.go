@@ -15,8 +15,8 @@ func (q *Queue) shelve(e *entry) {
 	}
 }
 
-// ReceiveDeferred takes deferred messages by sequence number, all or none, locked or removed as the mode says. They
-// stay deferred until they are settled otherwise.
+// ReceiveDeferred atomically receives deferred messages by sequence number, locking or removing them according to
+// mode. Locked messages stay deferred until a settlement removes them.
 func (q *Queue) ReceiveDeferred(client string, mode Mode, numbers ...int64) ([]*Delivery, error) {
 	now := q.begin()
 	defer q.end()

@@ -9,8 +9,8 @@ import (
 // maxHops is how often a message is forwarded; then it is a dead letter where it stands.
 const maxHops = 4
 
-// TransferSuffix follows an entity's path in the path of its transfer dead letter queue, which keeps what a client sent
-// via the entity and what could not go on. This emulator does not send via an entity, so nothing ever comes there.
+// TransferSuffix is appended to an entity's path to address its transfer dead-letter queue, where Azure stores
+// failed send-via messages. The emulator does not support send-via, so no message is ever placed there.
 const TransferSuffix = "/$Transfer" + DeadLetterSuffix
 
 // passage is what a message has behind it when it comes to a queue.

@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Info is what management shows of an entity: how it is described, how old it is and what is in it.
+// Info contains an entity's configuration, timestamps and counts, for the management API.
 type Info struct {
-	Name                       string // of a subscription without its topic
+	Name                       string // for a subscription, excludes the topic name
 	Description                any
 	Created, Updated, Accessed time.Time // Accessed is zero until a client first sends or receives
 	Counts
-	Bytes         int64      // messages of a queue and its dead letters, or of a topic and its subscriptions
-	Subscriptions []RuleList // of a topic
+	Bytes         int64      // total message size, including a queue's dead letters or a topic's subscriptions
+	Subscriptions []RuleList // topics only
 }
 
-// Counts counts the messages of an entity by where they stand.
+// Counts contains an entity's message counts by state.
 type Counts struct {
-	Active      int // also those that are locked or deferred
+	Active      int // includes locked and deferred messages
 	DeadLetters int
 	Scheduled   int
 
@@ -36,7 +36,7 @@ type RuleList struct {
 	Rules        []Rule
 }
 
-// Queues returns up to top queues, by name, after the first skip.
+// Queues returns up to top queues in name order, starting at offset skip.
 func (n *Namespace) Queues(skip, top int) []Info {
 	var found []*Queue
 	for _, e := range n.all() {
@@ -47,7 +47,7 @@ func (n *Namespace) Queues(skip, top int) []Info {
 	return page(found, skip, top, func(q *Queue) Info { return q.info(q.Path()) })
 }
 
-// Topics returns up to top topics, by name, after the first skip.
+// Topics returns up to top topics in name order, starting at offset skip.
 func (n *Namespace) Topics(skip, top int) []Info {
 	var found []*Topic
 	for _, e := range n.all() {
@@ -58,7 +58,7 @@ func (n *Namespace) Topics(skip, top int) []Info {
 	return page(found, skip, top, (*Topic).info)
 }
 
-// Subscriptions returns up to top subscriptions of a topic, by name, after the first skip.
+// Subscriptions returns up to top subscriptions of a topic in name order, starting at offset skip.
 func (n *Namespace) Subscriptions(topic string, skip, top int) ([]Info, error) {
 	t, err := n.topic(topic)
 	if err != nil {
@@ -70,7 +70,7 @@ func (n *Namespace) Subscriptions(topic string, skip, top int) ([]Info, error) {
 	return page(found, skip, top, func(s *subscription) Info { return s.queue.info(s.name) }), nil
 }
 
-// Info describes the queue or topic of a name.
+// Info describes the named queue or topic.
 func (n *Namespace) Info(name string) (Info, error) {
 	e, err := n.Find(name)
 	if err != nil {
@@ -87,7 +87,7 @@ func (n *Namespace) Info(name string) (Info, error) {
 	return Info{}, fmt.Errorf("queue or topic %q: %w", name, ErrNotFound)
 }
 
-// IsTopic reports whether the name is a topic's.
+// IsTopic reports whether name identifies a topic.
 func (n *Namespace) IsTopic(name string) bool {
 	_, err := n.topic(name)
 	return err == nil
@@ -175,7 +175,7 @@ func (t *Topic) rulesOf(s *subscription) []Rule {
 	return s.rules
 }
 
-// Rules returns the rules of a subscription, by name.
+// Rules returns a subscription's rules in name order.
 func (n *Namespace) Rules(topic, name string) ([]Rule, error) {
 	t, s, err := n.subscription(topic, name)
 	if err != nil {
@@ -232,7 +232,7 @@ func (n *Namespace) CreateRule(topic, name string, r Rule) error {
 	})
 }
 
-// UpdateRule replaces a rule of a subscription by another of its name.
+// UpdateRule replaces the subscription's rule that has the same name as r.
 func (n *Namespace) UpdateRule(topic, name string, r Rule) error {
 	return n.changeRules(topic, name, func(s *subscription, rules []Rule) ([]Rule, error) {
 		i := ruleIndex(rules, r.Name)
@@ -245,7 +245,7 @@ func (n *Namespace) UpdateRule(topic, name string, r Rule) error {
 	})
 }
 
-// DeleteRule takes a rule off a subscription. A subscription without rules gets no messages.
+// DeleteRule removes a rule from a subscription. A subscription without rules receives no messages.
 func (n *Namespace) DeleteRule(topic, name, rule string) error {
 	return n.changeRules(topic, name, func(s *subscription, rules []Rule) ([]Rule, error) {
 		i := ruleIndex(rules, rule)

@@ -5,50 +5,50 @@ import (
 	"time"
 )
 
-// Journal keeps a namespace beyond the life of its process. The engine tells it of every change, under the lock of what
-// changes and therefore in the order in which it happens; how and when the journal writes is its own business.
+// Journal persists a namespace. The broker reports each change while holding the changed object's lock, so changes
+// arrive in order. The implementation decides how and when to write them.
 //
-// Begin and End enclose every operation, above all other locks. What is written between the two is kept as a whole or
-// not at all, together with everything that was written before.
+// Begin and End enclose every operation, outside the queue locks. Records written between them must be persisted
+// atomically, and never without all earlier records.
 type Journal interface {
-	// Load returns what was kept. It is called once, before anything else.
+	// Load returns the persisted state. It is called once, before any other method.
 	Load() (*Snapshot, error)
-	// Begin may wait until what was written before has become less. It does not nest.
+	// Begin starts an operation. It may block until the write backlog shrinks. Operations are not nested.
 	Begin()
 	End()
-	// Write takes a change. It does not wait.
+	// Write records a change without blocking.
 	Write(Record)
-	// Kept calls answer once all operations that have ended by now are kept, in the order of the calls; never, if they
-	// cannot be kept.
+	// Kept calls answer once all operations finished so far are persisted. Callbacks run in order, and never run if
+	// persistence fails.
 	Kept(answer func())
 }
 
-// Change says what a record is about.
+// Change is the type of a Record.
 type Change int
 
 const (
-	// Added: Stored is new in the queue.
+	// Added means that Stored was added to the queue.
 	Added Change = iota
-	// Altered: Stored stands otherwise than before.
+	// Altered means that the mutable fields of Stored changed.
 	Altered
-	// Removed: the message of this sequence number has left the queue.
+	// Removed means that the message with this sequence number left the queue.
 	Removed
-	// Sighted: the message of this ID became visible at this time, which the history of duplicates remembers.
+	// Sighted adds a MessageID, and the time it became visible, to the duplicate detection history.
 	Sighted
-	// Forgotten: the history does not any more.
+	// Forgotten removes a MessageID from the duplicate detection history.
 	Forgotten
-	// StateSet: the session of this ID has this state; nil for none.
+	// StateSet sets the state of the session with this ID. Nil clears it.
 	StateSet
-	// Described: this is what the entity is configured as from now on.
+	// Described replaces the entity's configuration.
 	Described
-	// Dropped: the queue is gone with everything in it.
+	// Dropped means that the queue and its contents were deleted.
 	Dropped
 )
 
-// Record is one change of one queue, of those members that its kind of change has.
+// Record is one change to one queue. The type of change determines which fields are set.
 type Record struct {
 	Change Change
-	Queue  string // its path in lower case
+	Queue  string // queue path in lower case
 	Stored Stored
 	ID     string
 	At     time.Time
@@ -56,8 +56,8 @@ type Record struct {
 	Entity *Description
 }
 
-// Stored is a message in a queue as it outlives the process. What is reserved for a consumer is available: nobody
-// outside has seen it yet.
+// Stored is the persisted form of a message. A reserved message is stored as available, because no client has seen
+// it yet.
 type Stored struct {
 	Message        *Message
 	SequenceNumber int64
@@ -67,8 +67,8 @@ type Stored struct {
 	EnqueuedNumber int64
 	Source         string
 
-	// What follows changes in the course of time.
-	State       State // any but Reserved and Gone
+	// The remaining fields are mutable.
+	State       State // never Reserved or Gone
 	Deferred    bool
 	Failures    uint32
 	Token       Token
@@ -77,8 +77,8 @@ type Stored struct {
 	Changes     map[string]any // never changed in place
 }
 
-// Description is an entity's configuration and history: of a queue, a topic or a subscription, whichever is not nil.
-// Subscriptions have descriptions of their own.
+// Description contains the configuration and timestamps of a queue, topic or subscription, whichever is not nil. A
+// topic's subscriptions are described separately.
 type Description struct {
 	Queue        *QueueConfig
 	Topic        *TopicConfig
@@ -88,36 +88,36 @@ type Description struct {
 	Created, Updated, Accessed time.Time
 }
 
-// Snapshot is everything that a journal has kept.
+// Snapshot is the complete state loaded from a journal.
 type Snapshot struct {
 	Entities []Description
 	Contents map[string]*Contents // by the queue's path in lower case
 }
 
-// Contents is what a queue holds.
+// Contents is the persisted data of one queue.
 type Contents struct {
-	SequenceNumber int64      // the last that was given
+	SequenceNumber int64      // the last number assigned
 	Messages       []Stored   // by sequence number
 	History        []Sighting // in the order in which they became visible
 	Sessions       []SessionState
 }
 
-// Sighting is a MessageID in the history of duplicates.
+// Sighting is an entry in the duplicate detection history.
 type Sighting struct {
 	ID string
 	At time.Time
 }
 
-// SessionState is what consumers keep with a session.
+// SessionState is the state that consumers store in a session.
 type SessionState struct {
 	ID    string
 	State []byte
 	At    time.Time
 }
 
-// Kept calls answer once everything that has been done so far outlives the process: at once if there is no journal, and
-// never if the journal has failed. Whoever tells the outside of anything does it in an answer, so that nothing is known
-// outside which a crash can take back.
+// Kept calls answer once all operations so far are persisted: immediately if there is no journal, and never if the
+// journal has failed. Send every response from such a callback, so that clients never observe state that a crash
+// could undo.
 func (n *Namespace) Kept(answer func()) {
 	if n.journal == nil {
 		answer()

@@ -53,7 +53,7 @@ func (q *Queue) lockEnded(e *entry, now time.Time) {
 	q.fail(e, now)
 }
 
-// Lose ends a lock as if its time had come, or that of the session it is under. A lock that is over already stays so.
+// Lose expires a message lock, or the lock of the message's session. It does nothing if the token is stale.
 func (q *Queue) Lose(t Token) {
 	now := q.begin()
 	defer q.end()
@@ -116,7 +116,7 @@ func (q *Queue) giveBack(e *entry, now time.Time) {
 	q.shelf.giveBack(e)
 }
 
-// Renew extends locks to a full duration from now, all or none, and returns when they end.
+// Renew atomically extends locks to a full lock duration from now and returns their expiry times.
 func (q *Queue) Renew(client string, tokens ...Token) ([]time.Time, error) {
 	now := q.begin()
 	defer q.end()
@@ -145,7 +145,7 @@ func (q *Queue) Renew(client string, tokens ...Token) ([]time.Time, error) {
 	return ends, nil
 }
 
-// Locked returns the message that a token locks, and nil if the lock is over.
+// Locked returns the message locked by t, or nil if the token is stale.
 func (q *Queue) Locked(t Token) *Message {
 	q.begin()
 	defer q.end()
@@ -155,7 +155,7 @@ func (q *Queue) Locked(t Token) *Message {
 	return nil
 }
 
-// Disposition is how a consumer settles a message. Its text is what events show.
+// Disposition is how a consumer settles a message. Its value appears in events.
 type Disposition string
 
 // The dispositions.
@@ -167,13 +167,13 @@ const (
 	Defer      Disposition = "deferred"
 )
 
-// Settlement is what a consumer decides about a message it has locked.
+// Settlement is a consumer's request to settle a locked message.
 type Settlement struct {
 	Disposition Disposition
 	Client      string
-	MessageID   string         // if known; only for the event of a refusal
+	MessageID   string         // optional; used only in the settle-refused event
 	Changes     map[string]any // application properties to set
-	Reason      string         // of DeadLetter; only for the event, Changes carries it to the message
+	Reason      string         // dead-letter reason for the event; use Changes to set it on the message
 }
 
 // Settle applies a settlement to the message that the token locks, or returns ErrLockLost and changes nothing.

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// SubscriptionPath is where a topic's subscription is found.
+// SubscriptionPath returns the entity path of a subscription.
 func SubscriptionPath(topic, name string) string { return topic + "/Subscriptions/" + name }
 
 // times are what management shows of an entity's life.
@@ -95,7 +95,8 @@ func (n *Namespace) createSubscription(t *Topic, c SubscriptionConfig) error {
 	return nil
 }
 
-// UpdateQueue changes a queue. What it does with sessions and duplicates stays as it is. Links to the queue end.
+// UpdateQueue reconfigures a queue and detaches its links. It cannot enable or disable sessions or duplicate
+// detection.
 func (n *Namespace) UpdateQueue(c QueueConfig) error {
 	n.changes.Lock()
 	defer n.changes.Unlock()
@@ -114,7 +115,7 @@ func (n *Namespace) UpdateQueue(c QueueConfig) error {
 	return nil
 }
 
-// UpdateTopic changes a topic; its subscriptions stay as they are. Links to the topic end.
+// UpdateTopic reconfigures a topic and detaches its links. Its subscriptions are unchanged.
 func (n *Namespace) UpdateTopic(c TopicConfig) error {
 	n.changes.Lock()
 	defer n.changes.Unlock()
@@ -133,7 +134,7 @@ func (n *Namespace) UpdateTopic(c TopicConfig) error {
 	return nil
 }
 
-// UpdateSubscription changes a subscription; its rules stay as they are. Links to the subscription end.
+// UpdateSubscription reconfigures a subscription and detaches its links. Its rules are unchanged.
 func (n *Namespace) UpdateSubscription(topic string, c SubscriptionConfig) error {
 	n.changes.Lock()
 	defer n.changes.Unlock()
@@ -155,7 +156,8 @@ func (n *Namespace) UpdateSubscription(topic string, c SubscriptionConfig) error
 	return nil
 }
 
-// Delete removes a queue, a topic with its subscriptions, or a subscription, and everything in it. Links to it end.
+// Delete removes a queue, a subscription, or a topic with its subscriptions. It discards their messages and
+// detaches their links.
 func (n *Namespace) Delete(path string) error {
 	n.changes.Lock()
 	defer n.changes.Unlock()
@@ -336,14 +338,14 @@ func (q *Queue) discardLocked() {
 	q.tellChanged()
 }
 
-// Changed is closed when the queue's configuration has changed or it is deleted.
+// Changed returns a channel that is closed when the queue is reconfigured or deleted.
 func (q *Queue) Changed() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.changed
 }
 
-// MaxMessage is the largest message or batch the queue takes, in bytes.
+// MaxMessage returns the queue's size limit for a message or batch, in bytes.
 func (q *Queue) MaxMessage() int {
 	if q.hub.Off("servicebus.size-limit") {
 		return math.MaxInt32
@@ -353,7 +355,7 @@ func (q *Queue) MaxMessage() int {
 	return q.config.MaxMessage
 }
 
-// TakesReceives says why nobody can receive from the queue: its status, or that its messages go on to another.
+// TakesReceives returns an error if the queue's status or auto-forwarding prevents receiving.
 func (q *Queue) TakesReceives() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

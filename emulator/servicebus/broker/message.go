@@ -7,52 +7,52 @@ import (
 	"time"
 )
 
-// The refusals of the engine. A dialect gives each its own words on the wire.
+// Broker errors. The protocol layer translates them into wire errors.
 var (
-	// ErrLockLost: the lock has expired, or the message has been settled already.
+	// ErrLockLost means that the lock expired or the message was already settled.
 	ErrLockLost = errors.New("the lock supplied is invalid. Either the lock expired, or the message has already been removed from the queue")
-	// ErrNotFound: no entity, or no scheduled message, of that name or number.
+	// ErrNotFound means that the entity or scheduled message does not exist.
 	ErrNotFound = errors.New("not found")
-	// ErrNoMessage: no scheduled or deferred message of that number. It is an ErrNotFound.
+	// ErrNoMessage means that no scheduled or deferred message has that sequence number. It wraps ErrNotFound.
 	ErrNoMessage = fmt.Errorf("message %w", ErrNotFound)
-	// ErrTooLarge: a message or a batch is larger than its entity takes.
+	// ErrTooLarge means that a message or batch exceeds the entity's size limit.
 	ErrTooLarge = errors.New("message too large")
-	// ErrFull: the entity holds as much as it may.
+	// ErrFull means that the entity has reached its maximum size.
 	ErrFull = errors.New("the maximum entity size has been reached or exceeded")
-	// ErrExists: there is an entity or a rule of that name.
+	// ErrExists means that an entity or rule with that name already exists.
 	ErrExists = errors.New("already exists")
-	// ErrDisabled: the entity's status does not allow it.
+	// ErrDisabled means that the entity's status does not allow the operation.
 	ErrDisabled = errors.New("messaging entity is currently disabled")
-	// ErrSessionLocked: somebody else has the lock of the session.
+	// ErrSessionLocked means that another consumer holds the session lock.
 	ErrSessionLocked = errors.New("the requested session cannot be accepted. It may be locked by another receiver")
-	// ErrSessionLockLost: nobody has the lock of the session, or not any more.
+	// ErrSessionLockLost means that the session lock expired or was never acquired.
 	ErrSessionLockLost = errors.New("the session lock has expired on the session, or was never taken. Accept the session again")
-	// ErrInvalid: the message or the request breaks a rule of the service.
+	// ErrInvalid means that the message or request violates a Service Bus constraint.
 	ErrInvalid = errors.New("invalid")
-	// ErrUnsupported: the service does it, this emulator does not yet.
+	// ErrUnsupported means that the emulator does not implement this Service Bus feature.
 	ErrUnsupported = errors.New("not supported by this emulator yet")
 )
 
-// Message is what a sender gave. It never changes and is shared by all its copies.
+// Message is a message as it was sent. It is immutable and shared by all queues that contain it.
 type Message struct {
 	ID            string
 	CorrelationID string
 	Subject       string
-	SessionID     string        // which may be the empty string
-	InSession     bool          // it has a SessionID
-	TimeToLive    time.Duration // 0: the entity's
-	ScheduledFor  time.Time     // zero: at once
-	Size          int           // in bytes, as limits count it
-	HeaderSize    int           // that of its properties and annotations
+	SessionID     string        // may be empty even if InSession is true
+	InSession     bool          // SessionID is set
+	TimeToLive    time.Duration // 0 uses the entity's TTL
+	ScheduledFor  time.Time     // zero enqueues immediately
+	Size          int           // bytes counted against size limits
+	HeaderSize    int           // bytes of properties and annotations
 
-	// Content is the message itself, which the engine carries and never reads.
+	// Content is the payload, which is opaque to the broker.
 	Content any
 }
 
-// Token names one lock. It is a random UUID in the byte order of RFC 9562.
+// Token identifies a lock. It is a random UUID in the byte order of RFC 9562.
 type Token [16]byte
 
-// NewToken makes a token that no lock has had.
+// NewToken returns a unique lock token.
 func NewToken() Token {
 	var t Token
 	_, _ = rand.Read(t[:]) // it never fails: crypto/rand ends the program instead
@@ -61,38 +61,38 @@ func NewToken() Token {
 	return t
 }
 
-// State is where a message stands.
+// State is the lifecycle state of a message.
 type State uint8
 
 const (
-	// Available waits for a consumer.
+	// Available messages are waiting for a consumer.
 	Available State = iota
-	// Reserved is promised to a consumer and not delivered yet.
+	// Reserved messages are assigned to a consumer but not yet delivered.
 	Reserved
-	// Locked is delivered and not settled.
+	// Locked messages are delivered but not yet settled.
 	Locked
-	// Scheduled waits for its time.
+	// Scheduled messages are waiting for their enqueue time.
 	Scheduled
-	// Deferred was put aside by a consumer and is received by its sequence number only.
+	// Deferred messages were set aside by a consumer and can be received only by sequence number.
 	Deferred
-	// Forwarding is on its way to where its queue forwards.
+	// Forwarding messages are being moved to the queue's forwarding destination.
 	Forwarding
-	// Gone is completed, expired, moved or cancelled.
+	// Gone messages were completed, expired, moved or cancelled.
 	Gone
 )
 
-// Delivery is a message as a consumer or a peek sees it.
+// Delivery is a received or peeked message.
 type Delivery struct {
 	Message          *Message
 	State            State
-	Deferred         bool // received by its sequence number, or waiting for that
+	Deferred         bool // the message is deferred, or was received by sequence number
 	SequenceNumber   int64
-	EnqueuedNumber   int64 // the sequence number where it was sent first, if it was forwarded since
+	EnqueuedNumber   int64 // original sequence number of a forwarded message
 	EnqueuedAt       time.Time
-	TimeToLive       time.Duration // the smaller of message's and entity's; Forever if neither has one
+	TimeToLive       time.Duration // the shorter of the message and entity TTLs; Forever if neither is set
 	Failures         uint32        // deliveries that have failed before this one
-	Token            Token         // of a locked delivery
-	LockedUntil      time.Time     // of a locked delivery
+	Token            Token         // locked deliveries only
+	LockedUntil      time.Time     // locked deliveries only
 	DeadLetterSource string        // the path it was dead-lettered from
 
 	// Changes are application properties that settlements and dead-lettering have set since the message was sent.

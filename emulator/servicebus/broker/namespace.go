@@ -12,7 +12,7 @@ import (
 // DeadLetterSuffix follows a queue's or subscription's path in the path of its dead letter queue.
 const DeadLetterSuffix = "/$DeadLetterQueue"
 
-// Namespace holds queues and topics under one clock.
+// Namespace contains queues and topics that share a clock.
 type Namespace struct {
 	hub     *control.Hub
 	keeper  *timekeeper
@@ -25,23 +25,23 @@ type Namespace struct {
 
 // Entity is a *Queue (a queue, a subscription or the dead letter queue of either) or a *Topic.
 type Entity interface {
-	// Path is the entity's path in the case it was configured in.
+	// Path returns the entity's path in its configured letter case.
 	Path() string
-	// Enqueue takes messages from a sender, all or none, and returns their sequence numbers, 0 for a dropped duplicate.
+	// Enqueue adds messages atomically and returns their sequence numbers, with 0 for a dropped duplicate.
 	Enqueue(client string, messages ...*Message) ([]int64, error)
-	// CancelScheduled forgets scheduled messages by sequence number, all or none.
+	// CancelScheduled atomically cancels scheduled messages by sequence number.
 	CancelScheduled(numbers ...int64) error
-	// Peek returns up to n messages from a sequence number on, in every state, without locking them.
+	// Peek returns up to n messages in any state, starting at sequence number from, without locking them.
 	Peek(from int64, n int) []*Delivery
-	// MaxMessage is the largest message or batch the entity takes, in bytes.
+	// MaxMessage returns the entity's size limit for a message or batch, in bytes.
 	MaxMessage() int
-	// Changed is closed when the entity's configuration has changed or the entity is deleted: links to it end then. Ask
-	// again afterwards.
+	// Changed returns a channel that is closed when the entity is reconfigured or deleted, which detaches its links.
+	// Call it again after each change.
 	Changed() <-chan struct{}
 }
 
-// New makes a namespace with what its journal has kept, has the entities of the configuration be as they are described,
-// and starts its timekeeper.
+// New creates a namespace, restores its journal, creates or updates the entities in c, and starts the timekeeper
+// goroutine.
 func New(hub *control.Hub, c Config) (*Namespace, error) {
 	n := &Namespace{hub: hub, keeper: newTimekeeper(hub), entities: make(map[string]Entity), journal: c.Journal}
 	if n.journal != nil {
@@ -64,13 +64,13 @@ func New(hub *control.Hub, c Config) (*Namespace, error) {
 	return n, nil
 }
 
-// Close ends the timekeeper and waits for it. Nothing expires or activates by itself any more.
+// Close stops the timekeeper goroutine and waits for it. Messages no longer expire or activate in the background.
 func (n *Namespace) Close() { n.keeper.stop() }
 
 // key is a path as entities are found by.
 func key(path string) string { return strings.ToLower(strings.Trim(path, "/")) }
 
-// Find returns the entity at a path, compared without case.
+// Find returns the entity at a case-insensitive path.
 func (n *Namespace) Find(path string) (Entity, error) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

@@ -13,8 +13,8 @@ import (
 const noSessionID = "The SessionId was not set on a message, and it cannot be sent to the entity. " +
 	"Entities that have session support enabled can only receive messages that have the SessionId set to a valid value."
 
-// Queue is a queue, a subscription, the dead letter queue of either, or the inlet of a topic, which is a queue whose
-// messages do not stay.
+// Queue is a queue, a subscription, a dead-letter queue, or the input queue from which a topic distributes
+// messages.
 type Queue struct {
 	namespace *Namespace
 	hub       *control.Hub
@@ -93,17 +93,17 @@ func (n *Namespace) bareQueue(c QueueConfig, shared *quota) *Queue {
 	}
 }
 
-// Path is the queue's path in the case it was configured in.
+// Path returns the queue's path in its configured letter case.
 func (q *Queue) Path() string { return q.config.Name }
 
-// LockDuration is how long a lock lasts.
+// LockDuration returns how long a lock lasts.
 func (q *Queue) LockDuration() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.config.LockDuration
 }
 
-// TakesSends reports whether clients may send to the queue: not to a subscription, nor to a dead letter queue.
+// TakesSends reports whether clients may send to the queue. It is false for subscriptions and dead-letter queues.
 func (q *Queue) TakesSends() bool { return q.source == nil }
 
 // begin takes the mutex for a client's operation and brings the queue up to date; end tells the timekeeper what has
@@ -179,8 +179,8 @@ func (q *Queue) announce() {
 	}
 }
 
-// Enqueue takes messages from a sender, all or none. It returns their sequence numbers, 0 for a duplicate that was
-// accepted and dropped.
+// Enqueue adds messages atomically and returns their sequence numbers, with 0 for a duplicate that was accepted and
+// dropped.
 func (q *Queue) Enqueue(client string, messages ...*Message) ([]int64, error) {
 	if !q.TakesSends() {
 		return nil, fmt.Errorf("send to %s: %w: messages come here only from the entity it belongs to", q.config.Name, ErrInvalid)
@@ -304,7 +304,7 @@ func (q *Queue) lifetime(m *Message) time.Duration {
 	return min(m.TimeToLive, q.config.TimeToLive)
 }
 
-// Peek returns up to n messages from a sequence number on, in every state, without locking them.
+// Peek returns up to n messages in any state, starting at sequence number from, without locking them.
 func (q *Queue) Peek(from int64, n int) []*Delivery {
 	q.begin()
 	defer q.end()

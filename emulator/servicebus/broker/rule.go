@@ -2,19 +2,19 @@ package broker
 
 import "time"
 
-// DefaultRule is the name of the rule that a subscription has from its beginning, unless it is given others.
+// DefaultRule is the name of the rule added to a subscription that is created without rules.
 const DefaultRule = "$Default"
 
-// Rule gives a subscription copies of its topic's messages. Names are unique in a subscription, without regard to case.
+// Rule selects topic messages for a subscription. Names are case-insensitive and unique within a subscription.
 type Rule struct {
 	Name string
-	// Apply returns the message as the subscription gets it, or nil if it gets none. A rule without Apply gives it
-	// every message as it is. It must not change its argument, and may be called from many goroutines.
+	// Apply returns the message to deliver, or nil if the rule does not match. A nil Apply delivers every message
+	// unchanged. Apply must not modify its argument and must be safe for concurrent use.
 	Apply func(*Message) (*Message, error)
-	// Acts says that Apply changes what it returns: such a rule gives a copy of its own. All matching rules that do
-	// not act give one copy together.
+	// Acts indicates that Apply returns a modified message. Each matching rule with an action delivers its own copy.
+	// All other matching rules deliver one copy in total.
 	Acts bool
-	// Description is what a dialect keeps with the rule. The engine never reads it.
+	// Description is opaque data that the protocol layer stores with the rule.
 	Description any
 	// Created is set by the engine.
 	Created time.Time

@@ -36,7 +36,7 @@ func (q *Queue) activate(e *entry, now time.Time) {
 	q.place(passage{}, "activated", m, now)
 }
 
-// CancelScheduled forgets scheduled messages by the numbers they were scheduled under, all or none.
+// CancelScheduled atomically cancels scheduled messages by the sequence numbers that Enqueue returned.
 func (q *Queue) CancelScheduled(numbers ...int64) error {
 	q.begin()
 	defer q.end()

@@ -180,7 +180,7 @@ func (q *Queue) checkSession(id string) error {
 
 const noSessions = "It is not possible for an entity that does not require sessions to create a sessionful message receiver."
 
-// Applicant waits for the next session that has messages and no holder. Applicants are served in their order.
+// Applicant is a pending request for the next unlocked session that has messages. Requests are served in order.
 type Applicant struct {
 	queue    *Queue
 	client   string
@@ -190,7 +190,7 @@ type Applicant struct {
 	consumer *Consumer // belongs to the queue's mutex until granted is closed
 }
 
-// AwaitSession asks for the lock of the next session. Withdraw must be called when nobody waits any more.
+// AwaitSession requests the next available session. Call Withdraw when you stop waiting.
 func (q *Queue) AwaitSession(client string, mode Mode, wake chan<- struct{}) (*Applicant, error) {
 	if err := q.checkSession(""); err != nil {
 		return nil, err
@@ -206,10 +206,10 @@ func (q *Queue) AwaitSession(client string, mode Mode, wake chan<- struct{}) (*A
 	return a, nil
 }
 
-// Granted is closed once there is a session.
+// Granted returns a channel that is closed when a session is assigned.
 func (a *Applicant) Granted() <-chan struct{} { return a.granted }
 
-// Withdraw ends the wait, and returns the consumer if a session was granted before.
+// Withdraw stops waiting and returns the consumer if a session was already assigned.
 func (a *Applicant) Withdraw() *Consumer {
 	q := a.queue
 	q.begin()
@@ -257,7 +257,7 @@ func (q *Queue) sessionExpired(s *session, now time.Time) {
 	q.endSession(s, now)
 }
 
-// LoseSession ends the lock of a session as if its time had come.
+// LoseSession expires a session lock immediately.
 func (q *Queue) LoseSession(id string) {
 	now := q.begin()
 	defer q.end()
@@ -295,8 +295,8 @@ func (q *Queue) endSessions() {
 	q.dirty, q.ready = nil, nil
 }
 
-// RenewSession extends the lock of a session to a full duration from now and returns when it ends. A client whose lock
-// has passed to another one has none to renew.
+// RenewSession extends a session lock to a full lock duration from now and returns its expiry time. It fails if
+// another client now holds the lock.
 func (q *Queue) RenewSession(client, id string) (time.Time, error) {
 	now := q.begin()
 	defer q.end()
@@ -331,7 +331,7 @@ func (q *Queue) lockedSession(id string) (*session, error) {
 	return s, nil
 }
 
-// SessionState returns what was last set, nil if nothing is.
+// SessionState returns a session's state, or nil if none is set.
 func (q *Queue) SessionState(id string) ([]byte, error) {
 	q.begin()
 	defer q.end()
@@ -342,7 +342,7 @@ func (q *Queue) SessionState(id string) ([]byte, error) {
 	return s.state, nil
 }
 
-// SetSessionState keeps a state with a session; an empty one clears it. It takes up space like a message.
+// SetSessionState stores a session's state. An empty state clears it. State counts towards the entity's size.
 func (q *Queue) SetSessionState(id string, state []byte) error {
 	now := q.begin()
 	defer q.end()
@@ -365,8 +365,8 @@ func (q *Queue) SetSessionState(id string, state []byte) error {
 	return nil
 }
 
-// Sessions lists sessions by id, at most top of them after the first skip: those whose state was set after a time, or,
-// if that time is the end of all times, those that have messages or state.
+// Sessions returns up to top session IDs in order, starting at offset skip. It selects sessions whose state was set
+// after since. If since is the maximum timestamp, it selects sessions that have messages or state.
 func (q *Queue) Sessions(since time.Time, skip, top int) []string {
 	q.begin()
 	defer q.end()
@@ -381,16 +381,16 @@ func (q *Queue) Sessions(since time.Time, skip, top int) []string {
 	return ids[:min(max(0, top), len(ids))]
 }
 
-// Session is the id of the session that the consumer has locked.
+// Session returns the ID of the session that the consumer has locked.
 func (c *Consumer) Session() string { return c.session.id }
 
-// SessionLockedUntil is when the lock of the consumer's session ends.
+// SessionLockedUntil returns the expiry time of the consumer's session lock.
 func (c *Consumer) SessionLockedUntil() time.Time {
 	c.queue.begin()
 	defer c.queue.end()
 	return c.session.lockedUntil
 }
 
-// Lost is closed when the lock of the consumer's session has run out. The consumer is closed then. It is nil for a
-// consumer without a session.
+// Lost returns a channel that is closed when the session lock expires, which also closes the consumer. The channel
+// is nil for a consumer without a session.
 func (c *Consumer) Lost() <-chan struct{} { return c.lost }

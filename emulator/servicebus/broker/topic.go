@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// Topic takes messages like a queue and spreads each to its subscriptions, as their rules say. Scheduled messages wait
-// in the topic. The event log shows a message enqueued in the topic, then in each subscription under its number there.
+// Topic distributes messages to its subscriptions according to their rules. Scheduled messages wait in the topic.
+// The event log records an enqueue in the topic, then one in each subscription with that subscription's sequence
+// number.
 type Topic struct {
 	inlet         *Queue
 	subscriptions []*subscription // belongs to the inlet's mutex, and is never changed in place
@@ -22,16 +23,15 @@ type subscription struct {
 
 var _ Entity = (*Topic)(nil)
 
-// Path is the topic's name in the case it was configured in.
+// Path returns the topic's name in its configured letter case.
 func (t *Topic) Path() string { return t.inlet.Path() }
 
-// Enqueue takes messages from a sender, all or none: each is in every subscription whose rules want it when it returns,
-// or in none.
+// Enqueue adds messages atomically. When it returns, each message is in all matching subscriptions or in none.
 func (t *Topic) Enqueue(client string, messages ...*Message) ([]int64, error) {
 	return t.inlet.Enqueue(client, messages...)
 }
 
-// CancelScheduled forgets scheduled messages by sequence number, all or none.
+// CancelScheduled atomically cancels scheduled messages by sequence number.
 func (t *Topic) CancelScheduled(numbers ...int64) error {
 	return t.inlet.CancelScheduled(numbers...)
 }
@@ -39,10 +39,10 @@ func (t *Topic) CancelScheduled(numbers ...int64) error {
 // Peek returns messages that are still scheduled; all others are in the subscriptions.
 func (t *Topic) Peek(from int64, n int) []*Delivery { return t.inlet.Peek(from, n) }
 
-// MaxMessage is the largest message or batch the topic takes, in bytes.
+// MaxMessage returns the topic's size limit for a message or batch, in bytes.
 func (t *Topic) MaxMessage() int { return t.inlet.MaxMessage() }
 
-// Changed is closed when the topic's configuration has changed or it is deleted.
+// Changed returns a channel that is closed when the topic is reconfigured or deleted.
 func (t *Topic) Changed() <-chan struct{} { return t.inlet.Changed() }
 
 // list returns the subscriptions as they are now.

@@ -1,11 +1,12 @@
-// Package journal keeps a namespace of the Service Bus emulator on disk, so that what was acknowledged outlives the
-// process, however it ends. It says what of the engine is which bytes; package disk keeps those, and with them go its
-// promises: nothing is answered before it is kept (D1), whole operations only (D2), what is not ours or damaged is
-// refused (D4), a disk that is full ends all answers (D5), and operations wait for room (D6).
+// Package journal persists a Service Bus emulator namespace so that acknowledged operations survive a crash. It
+// serialises broker state to package disk and inherits its guarantees: responses wait for persistence (disk/D1),
+// operations are atomic (disk/D2), incompatible or corrupt data is rejected (disk/D4), a full disk stops all
+// responses (disk/D5), and operations wait for buffer space (disk/D6).
 //
-// What it promises itself, held by the tests that name it:
+// It adds one invariant:
 //
-//	J3  What is loaded is what was written: every field of every message, entity, rule, history and session.
+//	J3  Load restores every field of every message, entity, rule, duplicate history and session exactly as
+//	    written.
 //
-// What never changes of a message has a key, and what does has another, so that a lock does not write the body again.
+// A message's immutable and mutable fields use separate keys, so locking a message does not rewrite its body.
 package journal

@@ -9,15 +9,15 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 )
 
-// Codec writes and reads what the engine carries and never looks into. What it is given to read is its own to keep. It
-// calls nobody: it runs under the locks of the engine.
+// Codec encodes and decodes values that are opaque to the broker. It may retain the bytes passed to it for
+// decoding. It runs under the broker's locks, so it must not call other components.
 type Codec interface {
 	AppendContent(dst []byte, content any) ([]byte, error)
 	Content(encoded []byte) (any, error)
-	// AppendChanges and Changes are for application properties set since a message was sent.
+	// AppendChanges and Changes encode and decode application properties set after a message was sent.
 	AppendChanges(dst []byte, changes map[string]any) ([]byte, error)
 	Changes(encoded []byte) (map[string]any, error)
-	// DescriptionJSON and the others are for what a dialect keeps with entities and rules.
+	// DescriptionJSON and the following methods handle the protocol layer's entity and rule descriptions.
 	DescriptionJSON(description any) ([]byte, error)
 	QueueDescription(text []byte) (any, error)
 	TopicDescription(text []byte) (any, error)

@@ -133,9 +133,9 @@ func decodeEntity(codec Codec, text []byte) (d broker.Description, err error) {
 	return d, err
 }
 
-// News returns those entities of a configuration that it declares otherwise than the last one did that Declared was
-// called with, or for the first time. A declaration that has not changed says nothing new: what has been made of its
-// entity since, through the management API, stands. A topic is declared together with its subscriptions.
+// News returns the entities in c that are new or changed since the configuration last passed to Declared. Unchanged
+// entities are omitted, which preserves changes made through the management API. A topic and its subscriptions are
+// compared as one unit.
 func (j *Journal) News(c broker.Config) (broker.Config, error) {
 	sums, err := j.declarations(c)
 	news := c
@@ -157,7 +157,7 @@ func (j *Journal) News(c broker.Config) (broker.Config, error) {
 	return news, err
 }
 
-// Declared notes that all entities of a configuration have become what it declares. It is called once.
+// Declared records that all entities in c have been configured. Call it once.
 func (j *Journal) Declared(c broker.Config) error {
 	sums, err := j.declarations(c)
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 )
 
-// FolderName is the store's folder within the data folder.
+// FolderName is the journal's subdirectory in the data directory.
 const FolderName = "servicebus"
 
-// Journal is an open store. Its methods may be called from any goroutine.
+// Journal implements broker.Journal on disk. It is safe for concurrent use.
 type Journal struct {
 	store    *disk.Store
 	codec    Codec
@@ -27,7 +27,7 @@ type Journal struct {
 
 var _ broker.Journal = (*Journal)(nil)
 
-// Open opens the journal in a folder, or makes both. Close must be called.
+// Open opens the journal in a directory, creating both if necessary. The caller must call Close.
 func Open(folder string, codec Codec) (*Journal, error) {
 	store, err := disk.Open(filepath.Join(folder, FolderName), disk.Options{Schema: schema})
 	if err != nil {
@@ -43,25 +43,25 @@ func Open(folder string, codec Codec) (*Journal, error) {
 	return j, nil
 }
 
-// Close writes what is pending, calls the answers to it and closes the store. No operation may run any more.
+// Close flushes pending writes, runs their callbacks and closes the store. All operations must have finished.
 func (j *Journal) Close() error { return j.store.Close() }
 
-// Begin begins an operation, once there is room for what it will write.
+// Begin starts an atomic operation, blocking until the write buffer has room.
 func (j *Journal) Begin() { j.store.Begin() }
 
-// End ends an operation.
+// End finishes the operation started by Begin.
 func (j *Journal) End() { j.store.End() }
 
-// Kept calls answer once everything that has ended by now is on disk. The order of the calls is kept.
+// Kept calls answer once all operations finished so far are on disk. Callbacks run in order.
 func (j *Journal) Kept(answer func()) { j.store.Kept(answer) }
 
-// Failed is closed when nothing can be written any more; Err says why.
+// Failed returns a channel that is closed when the journal can no longer write. Err returns the cause.
 func (j *Journal) Failed() <-chan struct{} { return j.store.Failed() }
 
-// Err is why nothing is written any more; nil while it is.
+// Err returns the error that stopped writes, or nil.
 func (j *Journal) Err() error { return j.store.Err() }
 
-// Write takes a record of an operation that has begun.
+// Write records a change. Call it between Begin and End.
 func (j *Journal) Write(r broker.Record) {
 	buffer, _ := j.buffers.Get().(*[]byte)
 	w := writer{journal: j, queue: r.Queue, value: (*buffer)[:0]}

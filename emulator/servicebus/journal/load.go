@@ -10,7 +10,7 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 )
 
-// Load reads everything there is. It is called before the first operation.
+// Load returns all persisted state. Call it before the first operation.
 func (j *Journal) Load() (*broker.Snapshot, error) {
 	past := &broker.Snapshot{Contents: make(map[string]*broker.Contents)}
 	err := j.store.Load(func(path string, key, value []byte) error {

@@ -8,11 +8,11 @@ import (
 // Copy is a subscription's copy of a message, which an action may change.
 type Copy interface {
 	Message
-	// SetSystem sets a system property to a string, or takes it away if there is none.
+	// SetSystem sets a system property, or removes it if value is nil.
 	SetSystem(name string, value *string) error
-	// SetUser sets a user property, under the name it has if it is there.
+	// SetUser sets a user property. An existing property keeps the letter case of its name.
 	SetUser(name string, value any)
-	// RemoveUser takes a user property away, if it is there.
+	// RemoveUser removes a user property if it exists.
 	RemoveUser(name string)
 }
 
@@ -21,7 +21,7 @@ var writable = []string{
 	"ContentType", "CorrelationId", "Label", "MessageId", "PartitionKey", "ReplyTo", "ReplyToSessionId", "SessionId", "To",
 }
 
-// Action changes messages.
+// Action is a parsed SQL action, which modifies messages.
 type Action struct{ statements []statement }
 
 type statement struct {
@@ -29,7 +29,7 @@ type statement struct {
 	value    node // nil to remove the property
 }
 
-// ParseAction reads an SQL action: SET and REMOVE statements, with or without a semicolon after each.
+// ParseAction parses an SQL action: SET and REMOVE statements, each with an optional semicolon.
 func ParseAction(expression string, parameters map[string]any) (*Action, error) {
 	p, err := newParser(expression, parameters)
 	if err != nil {
@@ -80,7 +80,7 @@ func (p *parser) statement() (statement, error) {
 	return statement{property, value}, p.value(value, at, "SET")
 }
 
-// Apply changes the copy. After an error, it is half changed and to be thrown away.
+// Apply modifies c. After an error, c may be partly modified and must be discarded.
 func (a *Action) Apply(c Copy) error {
 	for _, s := range a.statements {
 		if err := s.apply(c); err != nil {

@@ -1,12 +1,12 @@
 package rule
 
-// Correlation matches messages whose properties are equal to all of these.
+// Correlation is a filter that matches messages having all the given property values.
 type Correlation struct {
-	System map[string]string // by their names, in the case of systemProperties
+	System map[string]string // keyed by canonical property name, such as "MessageId"
 	User   map[string]any
 }
 
-// Match reports whether every property is there and equal.
+// Match reports whether m has every property of the filter with an equal value.
 func (f Correlation) Match(m Message) (bool, error) {
 	for name, want := range f.System {
 		got, ok := m.System(name)

@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Message is a message as filters read it. Values are nil, bool, string, integers and floats of every width, time.Time,
-// time.Duration and GUID; values of other types exist and equal nothing.
+// Message exposes message properties to filters. Supported values are nil, bool, string, all integer and float
+// types, time.Time, time.Duration and GUID. A property of another type exists but never compares equal.
 type Message interface {
-	// System returns a system property by its name as systemProperties has it, and whether the message has it.
+	// System looks up a system property by its canonical name, such as "MessageId".
 	System(name string) (any, bool)
-	// User returns a user property, found without regard to case, and whether the message has it.
+	// User looks up a user property by its case-insensitive name.
 	User(name string) (any, bool)
 }
 

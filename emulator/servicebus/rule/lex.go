@@ -15,9 +15,9 @@ const (
 	MaxStatements = 32
 )
 
-// SyntaxError is what is wrong with an expression, and where.
+// SyntaxError reports the cause and position of an error in an expression.
 type SyntaxError struct {
-	At   int // the character, from 1
+	At   int // character position, starting at 1
 	What string
 }
 

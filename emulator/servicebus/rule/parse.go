@@ -27,7 +27,8 @@ func (False) Match(Message) (bool, error) { return false, nil }
 // SQL is a filter in the service's dialect of SQL-92.
 type SQL struct{ predicate node }
 
-// ParseFilter reads an SQL filter. Parameters are named with their @; their values have the types that properties have.
+// ParseFilter parses an SQL filter. Parameter names include the @ prefix. Their values use the same types as
+// properties.
 func ParseFilter(expression string, parameters map[string]any) (*SQL, error) {
 	p, err := newParser(expression, parameters)
 	if err != nil {
