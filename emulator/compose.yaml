@@ -1,21 +1,19 @@
-# The official emulators, for those with Docker who want to compare. Nothing in
-# this repository needs them: `go run ./emulator` answers on the same ports, reads
-# the same config.json and takes the same keys.
+# Microsoft's emulators, for comparison. Nothing in this repository requires them:
+# `go run ./emulator` uses the same ports, config.json and keys.
 #
 #   ACCEPT_EULA=Y MSSQL_SA_PASSWORD='…' docker compose -f emulator/compose.yaml up
 #
 # ACCEPT_EULA=Y accepts Microsoft's terms for SQL Server and the Service Bus
-# emulator. The password wants 8 characters of three kinds.
+# emulator. The password needs at least 8 characters from three character classes.
 #
-# Ready when both of these answer 200 (their images are too bare for a health
-# check of their own):
+# The images lack the tools for a container health check. They are ready when both
+# URLs return 200:
 #
 #   http://127.0.0.1:5300/health    Service Bus
 #   http://127.0.0.1:8080/ready     Cosmos DB
 #
-# Known to be kinder than Azure: the Cosmos DB emulator does not enforce If-Match
-# inside a transactional batch, nor the batch limits, nor the account key. A green
-# run on it proves less than one on ours.
+# Unlike Azure, Microsoft's Cosmos DB emulator does not enforce If-Match inside a
+# transactional batch, batch limits or the account key, so tests can miss those errors.
 name: oneeffect
 
 services:

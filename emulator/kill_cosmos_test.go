@@ -258,7 +258,7 @@ func (b *book) makeAndDrop(ctx context.Context, client *azcosmos.Client, round i
 func TestADiskThatTakesNoMoreItemsEndsTheEmulator(t *testing.T) {
 	b := newBook(t)
 	answered := 0
-	data := fillDisk(t, "keep the data in ", func(v *victim) {
+	data := fillDisk(t, "write data to ", func(v *victim) {
 		client := v.account()
 		b.setUp(t.Context(), client)
 		var err error

@@ -52,17 +52,17 @@ func (l *listener) open(ctx context.Context, expose bool, log *slog.Logger) erro
 	if !isLoopback(host) {
 		if !expose {
 			return fmt.Errorf("-%s %s: other machines could reach this address, and the emulator's keys are public; "+
-				"take 127.0.0.1, or add -expose if you mean it", l.name, l.address)
+				"use 127.0.0.1, or add -expose to allow remote access", l.name, l.address)
 		}
-		log.LogAttrs(ctx, slog.LevelWarn, "other machines can reach this listener with public keys",
+		log.LogAttrs(ctx, slog.LevelWarn, "listener is reachable from other machines and the default keys are public",
 			slog.String("listener", l.name), slog.String("address", l.address))
 	}
 	var config net.ListenConfig
 	opened, err := config.Listen(ctx, "tcp", l.address)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return fmt.Errorf("-%s %s: the port is in use; end the program that listens there, "+
-			"or take another port with -%s (0 is any free one)", l.name, l.address, l.name)
+		return fmt.Errorf("-%s %s: the port is in use; stop the process that is using it, "+
+			"or choose another port with -%s (0 selects a free port)", l.name, l.address, l.name)
 	case err != nil:
 		return fmt.Errorf("-%s %s: %w", l.name, l.address, err)
 	}

@@ -124,7 +124,7 @@ func assemble(s settings, log *slog.Logger) (*emulators, error) {
 		return nil, err
 	}
 	for _, beyond := range config.Beyond {
-		log.Warn("beyond the limits of the official emulator", slog.String("config", beyond))
+		log.Warn("configuration exceeds the limits of the official emulator", slog.String("config", beyond))
 	}
 	config.MessagingSKU = s.tier
 	config.Keys = keys(s.sasKey)

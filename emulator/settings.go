@@ -59,28 +59,28 @@ func parse(args []string, stdout io.Writer) (settings, error) {
 	flags := flag.NewFlagSet("emulator", flag.ContinueOnError)
 	flags.SetOutput(io.Discard) // errors are returned, not printed twice
 	flags.Usage = func() {}
-	flags.Var(&s.amqp, "amqp", "addresses of Service Bus, each `host:port`; port 0 is any free one; several times, or with commas")
-	flags.StringVar(&s.cosmos, "cosmos", "127.0.0.1:8081", "address of Cosmos DB, `host:port`")
-	flags.StringVar(&s.compute, "cosmos-compute", "", "address of the same account behind the gateway that takes every item id, `host:port` (default: none)")
-	flags.StringVar(&s.account.Endpoint, "cosmos-endpoint", "", "`URL` that the account sends its clients to (default: where they have found it)")
+	flags.Var(&s.amqp, "amqp", "Service Bus listen address, `host:port`; port 0 selects a free port; repeat or separate with commas")
+	flags.StringVar(&s.cosmos, "cosmos", "127.0.0.1:8081", "Cosmos DB listen address, `host:port`")
+	flags.StringVar(&s.compute, "cosmos-compute", "", "listen address, `host:port`, of a second Cosmos DB gateway that accepts any item ID in a path (default: none)")
+	flags.StringVar(&s.account.Endpoint, "cosmos-endpoint", "", "`URL` that Cosmos DB advertises to clients (default: the host of the request)")
 	flags.IntVar(&s.account.Partitions, "cosmos-partitions", 1, "`number` of physical partitions of each new Cosmos DB container")
-	flags.StringVar(&s.account.Consistency, "cosmos-consistency", "Session", "default consistency `level` of the account")
-	flags.StringVar(&s.downstream, "downstream", "127.0.0.1:8082", "address of the CRM and the print shop, `host:port`")
-	flags.StringVar(&s.control, "control", "127.0.0.1:8084", "address of rules, events and clock, `host:port`")
-	flags.StringVar(&s.msi, "msi", "", "address of a managed identity, `host:port`, for IDENTITY_ENDPOINT=http://host:port/msi (default: none)")
-	flags.StringVar(&s.config, "config", "", "queues and topics, a `file` in the official emulator's format (default: emulator/config.json, built in)")
-	flags.StringVar(&s.tier, "tier", servicebus.Standard, "`tier` of Service Bus: Standard, Premium, or Any, which takes what either does")
-	flags.StringVar(&s.sasKey, "sas-key", servicebus.DefaultKey, "`key` of "+servicebus.DefaultKeyName+", and of NoManage, SendOnly and ListenOnly, which allow less")
-	flags.DurationVar(&s.pace, "pace", 0, "least `duration` between two deliveries on one link of Service Bus, for clients that rely on a slow network")
-	flags.StringVar(&s.account.Key, "cosmos-key", cosmos.EmulatorKey, "account `key`, in base64")
-	flags.StringVar(&s.caFile, "ca-file", "", "write the certificate authority of this run to a `file`, for clients that come by TLS")
-	flags.Var(&s.tlsHosts, "tls-host", "`host` that clients reach the emulator by, for its certificate; several times, or with commas")
-	flags.BoolVar(&s.expose, "expose", false, "allow addresses that other machines can reach; the keys are public")
-	flags.StringVar(&s.data, "data", "", "`folder` in which Service Bus and Cosmos DB keep everything beyond the end of the emulator; delete it to start afresh (default: in memory)")
+	flags.StringVar(&s.account.Consistency, "cosmos-consistency", "Session", "default consistency `level` of the Cosmos DB account")
+	flags.StringVar(&s.downstream, "downstream", "127.0.0.1:8082", "listen address, `host:port`, of the downstream APIs (/customers and /letters)")
+	flags.StringVar(&s.control, "control", "127.0.0.1:8084", "listen address, `host:port`, of the control API (fault rules, events and clock)")
+	flags.StringVar(&s.msi, "msi", "", "managed identity listen address, `host:port`; clients set IDENTITY_ENDPOINT=http://host:port/msi (default: none)")
+	flags.StringVar(&s.config, "config", "", "`file` that declares queues and topics in the official emulator's Config.json format (default: built-in emulator/config.json)")
+	flags.StringVar(&s.tier, "tier", servicebus.Standard, "Service Bus `tier`: Standard, Premium, or Any to accept the settings of both")
+	flags.StringVar(&s.sasKey, "sas-key", servicebus.DefaultKey, "Service Bus shared access `key` for "+servicebus.DefaultKeyName+" and the restricted policies NoManage, SendOnly and ListenOnly")
+	flags.DurationVar(&s.pace, "pace", 0, "minimum `duration` between deliveries on a Service Bus link, for clients that depend on network latency")
+	flags.StringVar(&s.account.Key, "cosmos-key", cosmos.EmulatorKey, "Cosmos DB account `key`, in base64")
+	flags.StringVar(&s.caFile, "ca-file", "", "write this run's CA certificate to `file`, for TLS clients to trust")
+	flags.Var(&s.tlsHosts, "tls-host", "additional `host` name or IP address for the TLS certificate; repeat or separate with commas")
+	flags.BoolVar(&s.expose, "expose", false, "allow listen addresses other than loopback; the default keys are public and the control API is unauthenticated")
+	flags.StringVar(&s.data, "data", "", "`directory` that persists Service Bus and Cosmos DB data across restarts; delete it to start empty (default: in memory)")
 	flags.StringVar(&s.cpuProfile, "cpuprofile", "", "write a CPU profile of the run to a `file`, for go tool pprof")
 	err := flags.Parse(args)
 	if errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintln(stdout, "emulator: Service Bus, Cosmos DB and two downstream systems on this machine")
+		fmt.Fprintln(stdout, "emulator: run Service Bus, Cosmos DB and two downstream APIs locally")
 		flags.SetOutput(stdout)
 		flags.PrintDefaults()
 		return s, err
@@ -90,7 +90,7 @@ func parse(args []string, stdout io.Writer) (settings, error) {
 	}
 	var mistakes []error
 	if flags.NArg() > 0 {
-		mistakes = append(mistakes, fmt.Errorf("unexpected argument %s: there are only flags; emulator -h lists them",
+		mistakes = append(mistakes, fmt.Errorf("unexpected argument %s: only flags are accepted; emulator -h lists them",
 			strings.Join(flags.Args(), " ")))
 	}
 	if s.pace < 0 {
@@ -103,7 +103,7 @@ func parse(args []string, stdout io.Writer) (settings, error) {
 		mistakes = append(mistakes, errors.New("-sas-key: cannot be empty"))
 	}
 	if key, err := base64.StdEncoding.DecodeString(s.account.Key); err != nil || len(key) == 0 {
-		mistakes = append(mistakes, errors.New("-cosmos-key: must be base64, like the key of an account"))
+		mistakes = append(mistakes, errors.New("-cosmos-key: must be base64 and not empty"))
 	}
 	if n := s.account.Partitions; n < 1 || n > cosmos.MaxPartitions {
 		mistakes = append(mistakes, fmt.Errorf("-cosmos-partitions %d: want 1 to %d", n, cosmos.MaxPartitions))

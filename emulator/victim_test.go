@@ -222,7 +222,7 @@ func fillDisk(t *testing.T, says string, fill func(v *victim)) (data string) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
 		t.Errorf("the emulator has ended with %v", err)
 	}
-	for _, want := range []string{"emulator: " + says + data, "file too large", "make room", "start again"} {
+	for _, want := range []string{"emulator: " + says + data, "file too large", "free space", "then restart"} {
 		if !strings.Contains(v.stderr.String(), want) {
 			t.Errorf("it does not say %q but\n%s", want, &v.stderr)
 		}

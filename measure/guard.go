@@ -43,11 +43,11 @@ func readRecords(path string) (records []record, err error) {
 		return nil, fmt.Errorf("-guard %s: %w", path, err)
 	}
 	if len(records) == 0 {
-		return nil, fmt.Errorf("-guard %s: no row is held to anything", path)
+		return nil, fmt.Errorf("-guard %s: the file contains no baselines", path)
 	}
 	for _, r := range records {
 		if r.Row == "" || r.Recorded <= 0 || r.Tolerance < 0 {
-			return nil, fmt.Errorf("-guard %s: %q: want a row, what is recorded of it, and a tolerance that is not negative", path, r.name())
+			return nil, fmt.Errorf("-guard %s: %q: want a row name, a positive recorded value and a non-negative tolerance", path, r.name())
 		}
 	}
 	return records, nil
@@ -61,7 +61,7 @@ func (t *Table) guard(out io.Writer, path string, records []record) error {
 	for _, r := range records {
 		turns, ok := t.turns(r)
 		if !ok {
-			worse = append(worse, fmt.Errorf("%s: not measured in this run: is the row called otherwise now, or its part not in -run?", r.name()))
+			worse = append(worse, fmt.Errorf("%s: not measured in this run; check the row name and that -run includes its benchmark", r.name()))
 			continue
 		}
 		median := summarize(turns).median
@@ -69,10 +69,10 @@ func (t *Table) guard(out io.Writer, path string, records []record) error {
 		switch limit := r.Recorded * (1 + r.Tolerance); {
 		case low > limit:
 			worse = append(worse, fmt.Errorf(
-				"%s: measured %.4g (%.4g–%.4g in %d turns), recorded %.4g, at most %.4g allowed: find what was added (-profile DIR), or, if it is wanted, record %.4g and why in %s",
+				"%s: measured %.4g (%.4g–%.4g in %d rounds), recorded %.4g, at most %.4g allowed: find the regression with -profile DIR or, if it is intended, record %.4g and the reason in %s",
 				r.name(), median, low, high, len(turns), r.Recorded, limit, median, path))
 		case high < r.Recorded*(1-r.Tolerance):
-			fmt.Fprintf(out, "guard: %s: measured %.4g, recorded %.4g: better, and %s can hold it\n", r.name(), median, r.Recorded, path)
+			fmt.Fprintf(out, "guard: %s: measured %.4g, recorded %.4g: improved; consider updating %s\n", r.name(), median, r.Recorded, path)
 		}
 	}
 	fmt.Fprintf(out, "guard: %d rows, %d worse than recorded\n", len(records), len(worse))

@@ -35,7 +35,7 @@ func TestARowThatIsWorseThanItsRecordFailsTheRun(t *testing.T) {
 		{
 			"an operation more",
 			`{"row": "a keyed task: store operations", "recorded": 1, "tolerance": 0.5}`,
-			"a keyed task: store operations: measured 2 (2–2 in 1 turns), recorded 1, at most 1.5 allowed: find what was added (-profile DIR), or, if it is wanted, record 2 and why in ",
+			"a keyed task: store operations: measured 2 (2–2 in 1 rounds), recorded 1, at most 1.5 allowed: find the regression with -profile DIR or, if it is intended, record 2 and the reason in ",
 			"guard: 1 rows, 1 worse than recorded\n",
 		},
 		{
@@ -46,12 +46,12 @@ func TestARowThatIsWorseThanItsRecordFailsTheRun(t *testing.T) {
 		{
 			"a ratio of which eight turns of nine are worse",
 			`{"row": "worker: client", "than": "ideal: client", "recorded": 1.0, "tolerance": 0.05}`,
-			"worker: client / ideal: client: measured 1.1 (1.08–1.13 in 9 turns), recorded 1, at most 1.05 allowed", "1 worse",
+			"worker: client / ideal: client: measured 1.1 (1.08–1.13 in 9 rounds), recorded 1, at most 1.05 allowed", "1 worse",
 		},
 		{
 			"a ratio that has become better",
 			`{"row": "worker: client", "than": "ideal: client", "recorded": 1.5, "tolerance": 0.1}`,
-			"", "guard: worker: client / ideal: client: measured 1.1, recorded 1.5: better, and ",
+			"", "guard: worker: client / ideal: client: measured 1.1, recorded 1.5: improved; consider updating ",
 		},
 		{
 			"a row that is not there any more",
@@ -91,7 +91,7 @@ func TestAFileOfRecordsSaysWhatIsWrongWithIt(t *testing.T) {
 		`[{"row": "a", "recorded": 0, "tolerance": 0}]`:  `"a": want`,
 		`[{"row": "a", "recorded": 1, "tolerance": -1}]`: `"a": want`,
 		`[{"recorded": 1, "tolerance": 0}]`:              "want a row",
-		`[]`:                                             "no row",
+		`[]`:                                             "no baselines",
 		`{`:                                              "EOF",
 	} {
 		if _, err := readRecords(write(t, text)); err == nil || !strings.Contains(err.Error(), want) {

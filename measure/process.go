@@ -90,13 +90,13 @@ func Launch(ctx context.Context, env []string, program string, args ...string) (
 func (s *Server) Stop() error {
 	select {
 	case <-s.ended:
-		return fmt.Errorf("%s ended before it was told to: %v: %s", s.program, s.err, s.stderr.String())
+		return fmt.Errorf("%s exited unexpectedly: %v: %s", s.program, s.err, s.stderr.String())
 	default:
 	}
 	s.end()
 	<-s.ended
 	if s.err != nil && !errors.Is(s.err, context.Canceled) { // what Wait says of a good end after Cancel
-		return fmt.Errorf("%s did not end well: %w: %s", s.program, s.err, s.stderr.String())
+		return fmt.Errorf("%s did not shut down cleanly: %w: %s", s.program, s.err, s.stderr.String())
 	}
 	return nil
 }
@@ -105,12 +105,12 @@ func (s *Server) Stop() error {
 // the runtime and of net/http, which serves the control API.
 func (s *Server) Goroutines() (int, error) {
 	if err := s.process.Signal(syscall.SIGQUIT); err != nil {
-		return 0, fmt.Errorf("ask %s for its goroutines: %w", s.program, err)
+		return 0, fmt.Errorf("request a goroutine dump from %s: %w", s.program, err)
 	}
 	<-s.ended
 	s.end()
 	if s.stderr.goroutines == 0 {
-		return 0, fmt.Errorf("%s did not tell its goroutines: %s", s.program, s.stderr.String())
+		return 0, fmt.Errorf("%s did not print a goroutine dump: %s", s.program, s.stderr.String())
 	}
 	return s.stderr.goroutines, nil
 }
@@ -167,12 +167,12 @@ const ticks = 100
 func (s *Server) CPU() (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.process.Pid))
 	if err != nil {
-		return 0, fmt.Errorf("read the server's processor time: %w", err)
+		return 0, fmt.Errorf("read the server's CPU time: %w", err)
 	}
 	_, rest, _ := strings.Cut(string(text), ") ") // the name of the program, which may hold anything, ends here
 	fields := strings.Fields(rest)
 	if len(fields) < 13 {
-		return 0, fmt.Errorf("read the server's processor time: %q", text)
+		return 0, fmt.Errorf("read the server's CPU time: %q", text)
 	}
 	user, err1 := strconv.ParseFloat(fields[11], 64)
 	system, err2 := strconv.ParseFloat(fields[12], 64)
@@ -183,7 +183,7 @@ func (s *Server) CPU() (float64, error) {
 func OwnCPU() (float64, error) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0, fmt.Errorf("read this process's processor time: %w", err)
+		return 0, fmt.Errorf("read this process's CPU time: %w", err)
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()).Seconds(), nil
 }
@@ -207,7 +207,7 @@ func (s *Server) Memory(figure string) (float64, error) {
 func loadAverage() (string, error) {
 	text, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
-		return "", fmt.Errorf("this program needs Linux: %w", err)
+		return "", fmt.Errorf("benchmarks require Linux: %w", err)
 	}
 	first, _, _ := strings.Cut(string(text), " ")
 	return first, nil

@@ -32,12 +32,12 @@ type Part struct {
 func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Settings, error) {
 	var s Settings
 	flags.SetOutput(io.Discard) // errors are returned, not printed twice
-	chosen := flags.String("run", strings.Join(names, ","), "the `parts` to measure")
-	flags.IntVar(&s.Repeat, "repeat", 5, "repetitions of every row")
-	flags.StringVar(&s.Profile, "profile", "", "write CPU profiles of client and server, and what the client allocates, to a `folder`")
+	chosen := flags.String("run", strings.Join(names, ","), "comma-separated `names` of the benchmarks to run")
+	flags.IntVar(&s.Repeat, "repeat", 5, "number of rounds per row")
+	flags.StringVar(&s.Profile, "profile", "", "write client and server CPU profiles and the client's allocation profile to `directory`")
 	flags.StringVar(&s.Samples, "samples", "", "write every sample to a `file`, in the format that benchstat reads")
-	flags.StringVar(&s.Guard, "guard", "", "fail if a row is worse than a `file` has it, by more than the file allows")
-	flags.DurationVar(&s.Limit, "limit", 18*time.Minute, "`duration` after which the run has failed")
+	flags.StringVar(&s.Guard, "guard", "", "fail if a row exceeds its baseline in `file` by more than the tolerance given there")
+	flags.DurationVar(&s.Limit, "limit", 18*time.Minute, "timeout for the whole run")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -62,7 +62,7 @@ func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Setting
 
 // Run measures the selected parts in sequence and prints the results.
 func (s Settings) Run(ctx context.Context, table *Table, parts []Part, stdout, stderr io.Writer) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.Limit, fmt.Errorf("not done after %v (-limit)", s.Limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, s.Limit, fmt.Errorf("timed out after %v; increase -limit", s.Limit))
 	defer cancel()
 	held, err := readRecords(s.Guard) // what is no record is told before the minutes, not after them
 	if err != nil {

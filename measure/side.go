@@ -16,7 +16,7 @@ import (
 func LaunchSelf(ctx context.Context, command string) (*Server, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("locate executable: %w", err)
 	}
 	return Launch(ctx, nil, self, command)
 }

@@ -53,7 +53,7 @@ func TestThisProgramIsAlsoAServer(t *testing.T) {
 	if err := s.Stop(); err != nil {
 		t.Error(err)
 	}
-	if err := s.Stop(); err == nil || !strings.Contains(err.Error(), "ended before") {
+	if err := s.Stop(); err == nil || !strings.Contains(err.Error(), "exited unexpectedly") {
 		t.Errorf("its end was not noticed: %v", err)
 	}
 }

@@ -100,7 +100,7 @@ func ratios(of, than *Row) ([]float64, bool) {
 // print writes the table and, last, what can be counted, with how busy the machine was before and after.
 func (t *Table) print(out io.Writer, before, after string) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ROW\tMEDIAN\tMIN–MAX\tUNIT\tTARGET\tRATIO\tTHAN")
+	fmt.Fprintln(w, "ROW\tMEDIAN\tMIN–MAX\tUNIT\tTARGET\tRATIO\tBASELINE")
 	goals, met := 0, 0
 	for _, r := range t.rows {
 		s := summarize(r.samples)

@@ -22,7 +22,7 @@ func TestTheTableSaysMedianSpreadTargetAndRatio(t *testing.T) {
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	for i, want := range []string{
-		"ROW MEDIAN MIN–MAX UNIT TARGET RATIO THAN",
+		"ROW MEDIAN MIN–MAX UNIT TARGET RATIO BASELINE",
 		"memory: send 20,000 10,000–30,000 messages/s ≥ 15 met",
 		"disk: send 6,000 1,000–6,000 messages/s ≥ 15,000 missed 0.20 (0.10–0.30) memory: send",
 		"memory 4.50 4.50–4.50 MB ≤ 15 met",

@@ -37,7 +37,7 @@ func (d *decoder) described() (uint64, error) {
 		return 0, err
 	}
 	if c != codeDescribed {
-		return 0, d.malformed("constructor 0x%02x where a described value belongs", byte(c))
+		return 0, d.malformed("constructor 0x%02x, want a described value", byte(c))
 	}
 	return d.descriptor()
 }
@@ -96,7 +96,7 @@ func (f *fieldReader) next() (Code, bool) {
 
 func (f *fieldReader) wrong(c Code, want string) {
 	if f.err == nil {
-		f.err = f.d.malformed("constructor 0x%02x where %s belongs", byte(c), want)
+		f.err = f.d.malformed("constructor 0x%02x, want %s", byte(c), want)
 	}
 }
 
@@ -373,7 +373,7 @@ func decodeComposite(b []byte, want uint64, fields func(*fieldReader)) error {
 		return err
 	}
 	if code != want {
-		return d.malformed("descriptor 0x%02x where 0x%02x belongs", code, want)
+		return d.malformed("descriptor 0x%02x, want 0x%02x", code, want)
 	}
 	f := d.fields()
 	fields(&f)

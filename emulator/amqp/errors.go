@@ -69,7 +69,7 @@ var (
 	// ErrNoCredit means that the link cannot send now. Handler.Credit is called when it can.
 	ErrNoCredit = errors.New("the link has no credit")
 	// ErrAnswered means that the link was already accepted or rejected, or must be accepted before this call.
-	ErrAnswered = errors.New("the attach is not waiting for this answer")
+	ErrAnswered = errors.New("the attach was already completed, or the link is not accepted yet")
 )
 
 // Causes of a DecodeError.

@@ -66,7 +66,7 @@ func splitFrame(b []byte, kind byte) (channel uint16, body []byte, err error) {
 	size, doff := binary.BigEndian.Uint32(b), int(b[4])*4
 	switch {
 	case uint64(size) != uint64(len(b)):
-		return 0, nil, fail(0, "a frame of %d bytes says it has %d", len(b), size)
+		return 0, nil, fail(0, "frame has %d bytes but its header specifies %d", len(b), size)
 	case doff < frameHead || doff > len(b):
 		return 0, nil, fail(4, "data offset %d in a frame of %d bytes", doff, len(b))
 	case b[5] != kind:

@@ -180,7 +180,7 @@ func (s Section) Map() (Map, error) {
 		return nil, err
 	}
 	if c != codeMap8 && c != codeMap32 {
-		return nil, d.malformed("constructor 0x%02x where a map belongs", byte(c))
+		return nil, d.malformed("constructor 0x%02x, want a map", byte(c))
 	}
 	count, outer, err := d.enter(c)
 	if err != nil {

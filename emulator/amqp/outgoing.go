@@ -30,7 +30,7 @@ const headroom = 8 + 6 + 5 + 5 + 34 + 5 + 7
 
 var (
 	errTag       = errors.New("a delivery-tag has at most 32 bytes")
-	errDirection = errors.New("messages come in on this link, they do not go out")
+	errDirection = errors.New("cannot send on an incoming link")
 )
 
 // Send consumes one credit and queues a message on an outgoing link. The message is written when the session

@@ -108,7 +108,7 @@ func (r *frameReader) next(kind byte) (frame, error) {
 	}
 	size := binary.BigEndian.Uint32(head)
 	if size < frameHead || size > r.max {
-		return frame{}, Errorf(ErrCondFramingError, "a frame of %d bytes, where the largest is %d", size, r.max)
+		return frame{}, Errorf(ErrCondFramingError, "frame of %d bytes exceeds the limit of %d", size, r.max)
 	}
 	b, err := r.br.Peek(int(size))
 	if err != nil {
@@ -256,7 +256,7 @@ func (c *Conn) onOpen(p *Open, opened *bool) error {
 	defer c.mu.Unlock()
 	c.maxFrame = int(min(maxFrame, c.o.MaxFrameSize))
 	if err := c.queue(0, &reply); err != nil {
-		return fmt.Errorf("answer open: %w", err)
+		return fmt.Errorf("respond to open: %w", err)
 	}
 	if ms := p.IdleTimeOut.Value; ms > 0 {
 		c.heartbeat = max(time.Duration(ms)*time.Millisecond/2, time.Millisecond)

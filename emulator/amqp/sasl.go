@@ -24,7 +24,7 @@ var errAuthentication = errors.New("authentication failed")
 
 func onlyAnonymous(mechanism Symbol, _ []byte) error {
 	if mechanism != anonymous {
-		return fmt.Errorf("mechanism %q is offered for show, only %s works", mechanism, anonymous)
+		return fmt.Errorf("SASL mechanism %q is advertised but not implemented; use %s", mechanism, anonymous)
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (c *Conn) header(r *frameReader, want [8]byte) error {
 	c.signal()
 	c.mu.Unlock()
 	if !bytes.Equal(got[:], want[:]) {
-		return fmt.Errorf("protocol header % x where % x belongs: %w", got, want, ErrMalformed)
+		return fmt.Errorf("protocol header % x, want % x: %w", got, want, ErrMalformed)
 	}
 	return nil
 }

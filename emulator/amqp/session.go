@@ -86,7 +86,7 @@ func (c *Conn) onBegin(channel uint16, p *Begin) error {
 		return Errorf(ErrCondFramingError, "channel %d is above channel-max %d", channel, c.o.ChannelMax)
 	}
 	if p.RemoteChannel.Set {
-		return Errorf(ErrCondNotAllowed, "begin answers channel %d, where nothing was begun", p.RemoteChannel.Value)
+		return Errorf(ErrCondNotAllowed, "begin refers to remote channel %d, but the server started no session", p.RemoteChannel.Value)
 	}
 	s := &session{
 		c: c, channel: channel,

@@ -52,7 +52,7 @@ func New(hosts []string, now time.Time) (*Authority, error) {
 	rootSerial, err3 := serialNumber()
 	serial, err4 := serialNumber()
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		return nil, fmt.Errorf("make keys: %w", err)
+		return nil, fmt.Errorf("generate TLS keys: %w", err)
 	}
 	root := &x509.Certificate{
 		SerialNumber:          rootSerial,
@@ -66,10 +66,10 @@ func New(hosts []string, now time.Time) (*Authority, error) {
 	}
 	rootDER, err := x509.CreateCertificate(rand.Reader, root, root, &rootKey.PublicKey, rootKey)
 	if err != nil {
-		return nil, fmt.Errorf("make the authority: %w", err)
+		return nil, fmt.Errorf("create CA certificate: %w", err)
 	}
 	if root, err = x509.ParseCertificate(rootDER); err != nil { // with the key id that the certificate is to name
-		return nil, fmt.Errorf("make the authority: %w", err)
+		return nil, fmt.Errorf("parse CA certificate: %w", err)
 	}
 	leaf := &x509.Certificate{
 		SerialNumber:          serial,
@@ -84,7 +84,7 @@ func New(hosts []string, now time.Time) (*Authority, error) {
 	}
 	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, root, &key.PublicKey, rootKey)
 	if err != nil {
-		return nil, fmt.Errorf("make the certificate: %w", err)
+		return nil, fmt.Errorf("create server certificate: %w", err)
 	}
 	return &Authority{
 		root:        rootDER,
@@ -112,7 +112,7 @@ func subjects(hosts []string) (names []string, addresses []net.IP, err error) {
 	}
 	for _, host := range slices.Concat([]string{"localhost", "127.0.0.1", "::1"}, hosts) {
 		if strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' }) || host == "" {
-			mistakes = append(mistakes, fmt.Errorf("%q is neither a host's name nor its address", host))
+			mistakes = append(mistakes, fmt.Errorf("%q is not a valid host name or IP address", host))
 			continue
 		}
 		bare, _, err := net.SplitHostPort(host)
@@ -138,16 +138,16 @@ func (a *Authority) PEM() []byte {
 func (a *Authority) WriteFile(path string) error {
 	file, err := os.CreateTemp(filepath.Dir(path), ".ca-*")
 	if err != nil {
-		return fmt.Errorf("write the authority's certificate: %w", err)
+		return fmt.Errorf("write CA certificate: %w", err)
 	}
 	defer os.Remove(file.Name()) // which is gone if all went well
 	_, err1 := file.Write(a.PEM())
 	err2 := file.Chmod(0o644) // it is public
 	if err := errors.Join(err1, err2, file.Close()); err != nil {
-		return fmt.Errorf("write the authority's certificate: %w", err)
+		return fmt.Errorf("write CA certificate: %w", err)
 	}
 	if err := os.Rename(file.Name(), path); err != nil {
-		return fmt.Errorf("write the authority's certificate: %w", err)
+		return fmt.Errorf("write CA certificate: %w", err)
 	}
 	return nil
 }

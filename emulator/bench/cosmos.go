@@ -26,13 +26,13 @@ type account struct {
 // turns.
 func measureCosmos(ctx context.Context, b *bench) (err error) {
 	accounts := []*account{
-		{name: "fixed answers"},
-		{name: "cosmos", base: "fixed answers", share: shareOfFixed},
+		{name: "canned responses"},
+		{name: "cosmos", base: "canned responses", share: shareOfFixed},
 		{name: "cosmos" + durable, base: "cosmos", share: 0.5},
 	}
 	for _, a := range accounts {
 		switch a.name {
-		case "fixed answers":
+		case "canned responses":
 			a.server, err = startFixed(ctx)
 		case "cosmos" + durable:
 			a.server, err = b.start(ctx, "cosmos-data", "-data", filepath.Join(b.work, "cosmos-data"))
@@ -83,7 +83,7 @@ func (b *bench) measureRequest(ctx context.Context, a *account, what string) err
 	turn := rate.Turns() - 1
 	share := rate.Sample(turn) / b.table.Find(than).Sample(turn)
 	b.table.Row(name+", share of "+a.base, "", measure.AtLeast(a.share), "").Add(share)
-	b.table.Row(name+", the same by processor time", "", measure.Goal{}, "").Add(b.spent(than, turn) / b.spent(name, turn))
+	b.table.Row(name+", share by CPU time", "", measure.Goal{}, "").Add(b.spent(than, turn) / b.spent(name, turn))
 	return nil
 }
 

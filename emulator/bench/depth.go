@@ -85,6 +85,6 @@ func (b *bench) weigh(s *measure.Server, r *blaster) error {
 		return err
 	}
 	b.table.Row("memory, 10⁶ queued", "MB", measure.AtMost(2048), "").Add(rest)
-	b.table.Row("memory, 10⁶ queued and others come and go", "MB", measure.AtMost(2048), "").Add(most)
+	b.table.Row("memory, 10⁶ queued, peak under load", "MB", measure.AtMost(2048), "").Add(most)
 	return nil
 }

@@ -42,15 +42,15 @@ type documents struct {
 func dialDocuments(ctx context.Context, s *measure.Server, name string) (*documents, error) {
 	credential, err := azcosmos.NewKeyCredential(accountKey)
 	if err != nil {
-		return nil, fmt.Errorf("make a credential: %w", err)
+		return nil, fmt.Errorf("create credential: %w", err)
 	}
 	client, err := azcosmos.NewClientWithKey("http://"+s.Cosmos+"/", credential, nil)
 	if err != nil {
-		return nil, fmt.Errorf("make a client: %w", err)
+		return nil, fmt.Errorf("create client: %w", err)
 	}
 	_, err = client.CreateDatabase(ctx, azcosmos.DatabaseProperties{ID: databaseName}, nil)
 	if refusal, ok := errors.AsType[*azcore.ResponseError](err); err != nil && (!ok || refusal.StatusCode != http.StatusConflict) {
-		return nil, fmt.Errorf("make the database: %w", err)
+		return nil, fmt.Errorf("create database: %w", err)
 	}
 	database, err := client.NewDatabase(databaseName)
 	if err != nil {
@@ -60,7 +60,7 @@ func dialDocuments(ctx context.Context, s *measure.Server, name string) (*docume
 		ID: name, PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/pk"}, Version: 2},
 	}, nil)
 	if err != nil {
-		return nil, fmt.Errorf("make the container: %w", err)
+		return nil, fmt.Errorf("create container: %w", err)
 	}
 	container, err := client.NewContainer(databaseName, name)
 	return &documents{container: container, together: inPartition, padding: strings.Repeat("x", itemSize-450)}, err
@@ -142,7 +142,7 @@ func (d *documents) batch(ctx context.Context, n int) error {
 		}
 		response, err := d.container.ExecuteTransactionalBatch(ctx, batch, nil)
 		if err == nil && !response.Success {
-			err = errors.New("a batch was refused")
+			err = errors.New("batch was rejected")
 		}
 		return err
 	})
@@ -171,7 +171,7 @@ func (d *documents) expect(ctx context.Context, text string, key azcosmos.Partit
 		got += len(page.Items)
 	}
 	if got != want {
-		return fmt.Errorf("%s gave %d items, want %d", text, got, want)
+		return fmt.Errorf("%s returned %d items, want %d", text, got, want)
 	}
 	return nil
 }

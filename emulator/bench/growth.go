@@ -53,8 +53,8 @@ func measureGrowth(ctx context.Context, b *bench) (err error) {
 		do   func(context.Context, *grown) error
 	}{
 		{"point read", func(ctx context.Context, c *grown) error { return c.read(ctx, requestsAsked) }},
-		{"filter that finds 10", func(ctx context.Context, c *grown) error { return c.seek(ctx) }},
-		{"newest 10 of the feed", func(ctx context.Context, c *grown) error { return c.follow(ctx) }},
+		{"filter matching 10", func(ctx context.Context, c *grown) error { return c.seek(ctx) }},
+		{"change feed, newest 10", func(ctx context.Context, c *grown) error { return c.follow(ctx) }},
 		{"replace", func(ctx context.Context, c *grown) error { return c.replace(ctx, requestsAsked) }},
 	}
 	for _, a := range asked {
@@ -81,7 +81,7 @@ func measureGrowth(ctx context.Context, b *bench) (err error) {
 		return err
 	}
 	b.table.Row("memory, 1.1 × 10⁶ items of 1 KB", "MB", measure.AtMost(3072), "").Add(rest)
-	b.table.Row("memory, the same and asked", "MB", measure.AtMost(3072), "").Add(most)
+	b.table.Row("memory, 1.1 × 10⁶ items, peak under load", "MB", measure.AtMost(3072), "").Add(most)
 	return nil
 }
 
@@ -106,7 +106,7 @@ func (g *grown) fill(ctx context.Context) error {
 		}
 		response, err := g.container.ExecuteTransactionalBatch(ctx, batch, nil)
 		if err == nil && !response.Success {
-			err = errors.New("a batch was refused")
+			err = errors.New("batch was rejected")
 		}
 		return err
 	})
@@ -136,7 +136,7 @@ func (g *grown) follow(ctx context.Context) error {
 	return each(ctx, requestsAsked, func(ctx context.Context, _ int) error {
 		page, err := g.container.ReadChangeFeed(ctx, &azcosmos.ChangeFeedOptions{Continuation: &g.feed})
 		if err == nil && len(page.Items) != sought {
-			err = fmt.Errorf("the change feed gave %d items, want %d", len(page.Items), sought)
+			err = fmt.Errorf("change feed returned %d items, want %d", len(page.Items), sought)
 		}
 		return err
 	})

@@ -51,7 +51,7 @@ func measureLinks(ctx context.Context, b *bench) error {
 	}
 	b.table.Row("memory, idle", "MB", measure.Goal{}, "").Add(before)
 	b.table.Row(fmt.Sprintf("memory, %d connections with %d links each", connections, 1+receivers), "MB", measure.AtMost(200), "").Add(memory)
-	b.table.Row("goroutines left of them", "goroutines", measure.AtMost(0), "").Add(float64(left - none))
+	b.table.Row("goroutines leaked after disconnect", "goroutines", measure.AtMost(0), "").Add(float64(left - none))
 	return nil
 }
 

@@ -81,8 +81,8 @@ func parse(args []string, stdout io.Writer) (s settings, err error) {
 		names = append(names, p.name)
 	}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.StringVar(&s.Emulator, "emulator", "bin/emulator", "the emulator's `program`")
-	flags.IntVar(&s.Messages, "messages", 20_000, "messages of one repetition")
+	flags.StringVar(&s.Emulator, "emulator", "bin/emulator", "`path` of the emulator binary")
+	flags.IntVar(&s.Messages, "messages", 20_000, "number of messages per round")
 	s.Settings, err = measure.Parse(flags, args, names, stdout)
 	if err == nil && s.Messages < 1 {
 		err = errors.New("-messages must be at least 1")
@@ -108,7 +108,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	b := &bench{settings: s, table: &measure.Table{}}
 	if b.work, err = os.MkdirTemp("", "bench-"); err != nil {
-		return fmt.Errorf("make a temporary folder: %w", err)
+		return fmt.Errorf("create temporary directory: %w", err)
 	}
 	defer os.RemoveAll(b.work)
 	if b.config, err = writeConfig(b.work); err != nil {

@@ -103,7 +103,7 @@ func (p *peer) expect(want []byte) error {
 		return fmt.Errorf("read a protocol header: %w", err)
 	}
 	if string(got) != string(want) {
-		return fmt.Errorf("protocol header % x where % x belongs", got, want)
+		return fmt.Errorf("protocol header % x, want % x", got, want)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (p *peer) handle() (amqp.Performative, error) {
 		p.received++
 	case *amqp.Disposition:
 		if _, ok := body.State.(amqp.Accepted); !ok {
-			return nil, fmt.Errorf("a message was answered %T %+v", body.State, body.State)
+			return nil, fmt.Errorf("unexpected delivery outcome %T %+v", body.State, body.State)
 		}
 		p.settled += int(body.Last.Or(body.First) - body.First + 1)
 	case *amqp.Detach:

@@ -53,7 +53,7 @@ func measureRules(ctx context.Context, b *bench) (err error) {
 			b.timed(s, b.Messages, workload{rate: rate("send"), run: func() error { return r.send(b.Messages) }}),
 			b.timed(s, b.Messages, workload{rate: rate("receive and complete"), run: func() error { return r.receive(b.Messages) }}))
 	}
-	const none = "nothing armed"
+	const none = "no rules"
 	for range b.Repeat {
 		if err := turn(none, ""); err != nil {
 			return err
@@ -62,7 +62,7 @@ func measureRules(ctx context.Context, b *bench) (err error) {
 		if _, err := s.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {
 			return err
 		}
-		if err := turn("a rule armed", none); err != nil {
+		if err := turn("one rule armed", none); err != nil {
 			return err
 		}
 		if _, err := s.Ask(ctx, http.MethodDelete, "/control/rules/idle", ""); err != nil {
@@ -71,7 +71,7 @@ func measureRules(ctx context.Context, b *bench) (err error) {
 		following, stop := context.WithCancel(ctx)
 		followed := make(chan error, 1)
 		go func() { followed <- follow(following, s) }() // received below
-		err := turn("the event log read", none)
+		err := turn("with event log reader", none)
 		stop()
 		if err := errors.Join(err, <-followed); err != nil {
 			return err

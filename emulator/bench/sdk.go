@@ -30,14 +30,14 @@ func dialSDK(_ context.Context, s *measure.Server) (client, error) {
 	sdk, err := azservicebus.NewClientFromConnectionString("Endpoint=sb://"+s.AMQP+
 		";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey="+sasKey+";UseDevelopmentEmulator=true", nil)
 	if err != nil {
-		return nil, fmt.Errorf("make a client: %w", err)
+		return nil, fmt.Errorf("create client: %w", err)
 	}
 	c := &sdkClient{sdk: sdk}
 	if c.sender, err = sdk.NewSender(queueWork, nil); err != nil {
-		return nil, fmt.Errorf("make a sender: %w", err)
+		return nil, fmt.Errorf("create sender: %w", err)
 	}
 	if c.receiver, err = sdk.NewReceiverForQueue(queueWork, nil); err != nil {
-		return nil, fmt.Errorf("make a receiver: %w", err)
+		return nil, fmt.Errorf("create receiver: %w", err)
 	}
 	return c, nil
 }

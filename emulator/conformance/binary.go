@@ -48,14 +48,14 @@ func runBinary(ctx context.Context, test2json string, p *testPackage, names, env
 
 	reader, writer, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("make a pipe: %w", err)
+		return nil, fmt.Errorf("create pipe: %w", err)
 	}
 	defer reader.Close()
 	defer writer.Close()
 	tests.Stdout, tests.Stderr, convert.Stdin = writer, writer, reader
 	output, err := convert.StdoutPipe()
 	if err != nil {
-		return nil, fmt.Errorf("make a pipe: %w", err)
+		return nil, fmt.Errorf("create pipe: %w", err)
 	}
 	if err := convert.Start(); err != nil {
 		return nil, fmt.Errorf("start test2json: %w", err)

@@ -99,10 +99,10 @@ func TestOnlyAListedTestThatRanToItsEndHasPassed(t *testing.T) {
 		said   string
 	}{
 		{"TestGood", true, nil, true, "", "skipping"},
-		{"TestGood", false, nil, false, "it ran and is not on the list", ""},
-		{"TestBad", true, nil, false, "it failed", "x_test.go:1: no"},
-		{"TestSkipped", true, nil, false, "it was skipped: not today", ""},
-		{"TestCutOff", true, nil, false, "its process ended before it did", "SIGQUIT: quit"},
+		{"TestGood", false, nil, false, "ran but is not listed in testdata", ""},
+		{"TestBad", true, nil, false, "failed", "x_test.go:1: no"},
+		{"TestSkipped", true, nil, false, "skipped: not today", ""},
+		{"TestCutOff", true, nil, false, "process exited before the test finished", "SIGQUIT: quit"},
 		{"TestCutOff", true, stuck, false, "a test took too long", ""},
 	} {
 		o := runner{}.judge(tr.verdicts[test.name], test.listed, test.err, tr.between.last())
@@ -165,7 +165,7 @@ func TestATestThatIsMissingOrNotListedFails(t *testing.T) {
 	if got := r.suites["azcosmos"].String(); got != "1 passed, 2 failed" {
 		t.Errorf("%s, want 1 passed, 2 failed:\n%s", got, &out)
 	}
-	for _, want := range []string{"TestOther (0.0 s): it ran and is not on the list", "TestGone (0.0 s): no such test in this package"} {
+	for _, want := range []string{"TestOther (0.0 s): ran but is not listed in testdata", "TestGone (0.0 s): no such test in this package"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in:\n%s", want, &out)
 		}

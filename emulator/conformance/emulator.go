@@ -63,13 +63,13 @@ func startEmulator(ctx context.Context, program string, flags []string, log io.W
 func (e *emulator) stop() error {
 	select {
 	case err := <-e.ended:
-		return fmt.Errorf("the emulator ended before it was told to: %v: %s", err, e.said.String())
+		return fmt.Errorf("emulator exited unexpectedly: %v: %s", err, e.said.String())
 	default:
 	}
 	e.end()
 	err := <-e.ended
 	if err != nil && !errors.Is(err, context.Canceled) { // what Wait says of a good end after Cancel
-		return fmt.Errorf("the emulator did not end well: %w: %s", err, e.said.String())
+		return fmt.Errorf("emulator did not shut down cleanly: %w: %s", err, e.said.String())
 	}
 	return nil
 }

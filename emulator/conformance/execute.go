@@ -24,7 +24,7 @@ func (p plan) execute(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, p.Settings.Limit, fmt.Errorf("the whole run took longer than %v (-limit)", p.Settings.Limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, p.Settings.Limit, fmt.Errorf("run timed out after %v; increase -limit", p.Settings.Limit))
 	defer cancel()
 	r := newReport(out, p.Settings.Verbose)
 	if p.Scripts != "" {
@@ -48,12 +48,12 @@ func (p plan) runSuite(ctx context.Context, s suite, r *report) error {
 	}
 	events, err := os.Create(filepath.Join(p.Settings.Results, s.Name+".json"))
 	if err != nil {
-		return fmt.Errorf("keep what the tests say: %w", err)
+		return fmt.Errorf("save test output: %w", err)
 	}
 	defer events.Close()
 	log, err := os.Create(filepath.Join(p.Settings.Results, s.Name+".log"))
 	if err != nil {
-		return fmt.Errorf("keep what the emulator says: %w", err)
+		return fmt.Errorf("save emulator log: %w", err)
 	}
 	defer log.Close()
 	for _, pkg := range s.Packages {
@@ -121,17 +121,17 @@ func (r runner) judge(v *verdict, listed bool, err error, between []string) outc
 	o := outcome{label: r.label, name: v.Name, took: v.Took, said: v.Said.last(), skipped: v.Skipped}
 	switch {
 	case !listed:
-		o.why = "it ran and is not on the list"
+		o.why = "ran but is not listed in testdata"
 	case v.Outcome == "pass":
 		o.passed = true
 	case v.Outcome == "skip":
-		o.why = "it was skipped: " + reason(v.Said)
+		o.why = "skipped: " + reason(v.Said)
 	case v.Outcome == "fail":
-		o.why = "it failed"
+		o.why = "failed"
 	case err != nil:
 		o.why = err.Error()
 	default:
-		o.why = "its process ended before it did"
+		o.why = "process exited before the test finished"
 		o.said = append(o.said, between...)
 	}
 	return o
@@ -140,7 +140,7 @@ func (r runner) judge(v *verdict, listed bool, err error, between []string) outc
 // missing reports tests that should have run and never began. The cause is theirs
 // together, and said once.
 func (r runner) missing(ctx context.Context, names []string, err error, said []string) {
-	why := "it did not begin"
+	why := "did not start"
 	switch {
 	case ctx.Err() != nil:
 		said = append(said, context.Cause(ctx).Error())

@@ -44,11 +44,11 @@ func readSuite(name string) (suite, error) {
 			s.Module, s.Version = words[1], words[2]
 		case len(words) == 0 || words[0] == "#":
 		case len(words) != 2:
-			return s, fmt.Errorf("testdata/%s.txt: %q is not a package and a name", name, lines.Text())
+			return s, fmt.Errorf("testdata/%s.txt: invalid line %q: want a package and a test name", name, lines.Text())
 		default:
 			p := s.at(words[0])
 			if slices.Contains(p.Tests, words[1]) {
-				return s, fmt.Errorf("testdata/%s.txt: %q is there twice", name, lines.Text())
+				return s, fmt.Errorf("testdata/%s.txt: duplicate line %q", name, lines.Text())
 			}
 			p.Tests = append(p.Tests, words[1])
 		}

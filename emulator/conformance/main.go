@@ -64,12 +64,12 @@ func parse(args []string) (settings, error) {
 	var s settings
 	flags := flag.NewFlagSet("conformance", flag.ContinueOnError)
 	flags.SetOutput(io.Discard) // errors are returned, not printed twice
-	flags.StringVar(&s.Run, "run", "", "run only the SDKs' tests whose whole name matches this regular `expression`")
+	flags.StringVar(&s.Run, "run", "", "run only the SDK tests whose full name matches this regular `expression`")
 	flags.StringVar(&s.Suite, "suite", "", "run one `suite`: "+strings.Join(suites, ", "))
-	flags.StringVar(&s.Results, "results", ".local/conformance", "`folder` for what the tests and the emulator say, and for what is compiled")
-	flags.BoolVar(&s.Verbose, "v", false, "print what the tests say, the passing ones too")
-	flags.DurationVar(&s.Limit, "limit", 9*time.Minute, "`duration` after which what still runs has failed")
-	flags.StringVar(&s.inside, "inside", "", "of the program itself: `path` of what is prepared")
+	flags.StringVar(&s.Results, "results", ".local/conformance", "`directory` for test output, emulator logs and compiled binaries")
+	flags.BoolVar(&s.Verbose, "v", false, "also print the output of passing tests")
+	flags.DurationVar(&s.Limit, "limit", 9*time.Minute, "timeout for the whole run")
+	flags.StringVar(&s.inside, "inside", "", "internal use: `path` of the prepared test plan")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -102,7 +102,7 @@ func (s settings) wants(suite string) bool {
 func (s settings) complete() bool { return s.Run == "" && s.Suite == "" }
 
 // errFailed ends a run whose failures have been printed.
-var errFailed = errors.New("not everything passed")
+var errFailed = errors.New("some tests failed")
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	s, err := parse(args)
@@ -130,7 +130,7 @@ func prepareAndEnter(ctx context.Context, s settings, stdout, stderr io.Writer) 
 	}
 	work, err := os.MkdirTemp("", "conformance-")
 	if err != nil {
-		return fmt.Errorf("make a temporary folder: %w", err)
+		return fmt.Errorf("create temporary directory: %w", err)
 	}
 	defer os.RemoveAll(work)
 	path, err := prepare(ctx, s, work, stderr)

@@ -33,7 +33,7 @@ func findNamespace(ctx context.Context) (namespace, error) {
 			return namespace{unshare: []string{unshare, options}}, nil
 		}
 	}
-	return namespace{}, fmt.Errorf("this machine refuses a private network namespace: %w: %s\n"+
+	return namespace{}, fmt.Errorf("cannot create a private network namespace: %w: %s\n"+
 		"on Ubuntu: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0; in a container: --privileged",
 		err, strings.TrimSpace(string(said)))
 }
@@ -54,7 +54,7 @@ func find(name, pkg string) (string, error) {
 func (n namespace) run(ctx context.Context, stdout, stderr io.Writer, args ...string) error {
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find this program: %w", err)
+		return fmt.Errorf("locate executable: %w", err)
 	}
 	command := append(append([]string{}, n.unshare...), self)
 	cmd := exec.CommandContext(ctx, command[0], append(command[1:], args...)...)
@@ -63,7 +63,7 @@ func (n namespace) run(ctx context.Context, stdout, stderr io.Writer, args ...st
 	cmd.WaitDelay = 20 * time.Second
 	life, err := cmd.StdinPipe()
 	if err != nil {
-		return fmt.Errorf("make a pipe: %w", err)
+		return fmt.Errorf("create pipe: %w", err)
 	}
 	defer life.Close()
 	err = cmd.Run()
@@ -84,12 +84,12 @@ func settle(ctx context.Context) (context.Context, error) {
 		return nil, err
 	}
 	if said, err := exec.CommandContext(ctx, ip, "link", "set", "lo", "up").CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("start the loopback of the namespace: %w: %s", err, strings.TrimSpace(string(said)))
+		return nil, fmt.Errorf("bring up the namespace's loopback interface: %w: %s", err, strings.TrimSpace(string(said)))
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() { // ends with the process: its owner is the pipe
 		_, _ = io.Copy(io.Discard, os.Stdin)
-		cancel(errors.New("the process outside the namespace is gone"))
+		cancel(errors.New("the parent process exited"))
 	}()
 	return ctx, nil
 }

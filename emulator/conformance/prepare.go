@@ -30,10 +30,10 @@ func readPlan(path string) (plan, error) {
 	var p plan
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return p, fmt.Errorf("read what is prepared: %w", err)
+		return p, fmt.Errorf("read test plan: %w", err)
 	}
 	if err := json.Unmarshal(text, &p); err != nil {
-		return p, fmt.Errorf("read what is prepared: %w", err)
+		return p, fmt.Errorf("parse test plan: %w", err)
 	}
 	return p, nil
 }
@@ -76,7 +76,7 @@ func prepare(ctx context.Context, s settings, work string, stderr io.Writer) (st
 		p.Suites = append(p.Suites, su)
 	}
 	if s.Run != "" && len(p.Suites) > 0 && !slices.ContainsFunc(p.Suites, func(s suite) bool { return len(s.Packages) > 0 }) {
-		return "", fmt.Errorf("-run %s: no test on the lists has such a name", s.Run)
+		return "", fmt.Errorf("-run %s: no listed test matches", s.Run)
 	}
 	if s.wants("second") {
 		if err := p.addSecondClients(ctx, tools); err != nil {
@@ -133,7 +133,7 @@ func (s *suite) build(ctx context.Context, tools toolchain, root, folder string)
 	}
 	var module struct{ Dir string }
 	if err := json.Unmarshal([]byte(said), &module); err != nil {
-		return fmt.Errorf("read what go mod download says: %w", err)
+		return fmt.Errorf("parse output of go mod download: %w", err)
 	}
 	all, err := readSuite(s.Name) // of every package, whatever was chosen
 	if err != nil {
@@ -141,7 +141,7 @@ func (s *suite) build(ctx context.Context, tools toolchain, root, folder string)
 	}
 	half, err := os.MkdirTemp(filepath.Dir(folder), "half-")
 	if err != nil {
-		return fmt.Errorf("make a folder: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	defer os.RemoveAll(half) // it has another name when all went well
 	if err := os.CopyFS(filepath.Join(half, "src"), os.DirFS(module.Dir)); err != nil {
@@ -155,7 +155,7 @@ func (s *suite) build(ctx context.Context, tools toolchain, root, folder string)
 		}
 	}
 	if err := os.Chmod(half, 0o755); err != nil {
-		return fmt.Errorf("open the folder to all: %w", err)
+		return fmt.Errorf("set directory permissions: %w", err)
 	}
 	return os.Rename(half, folder)
 }

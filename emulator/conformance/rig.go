@@ -30,7 +30,7 @@ func (p plan) rigFor(suite string) (rig, error) {
 	case "azcosmos":
 		return p.cosmosRig(), nil
 	}
-	return rig{}, fmt.Errorf("nothing is known about what it runs against")
+	return rig{}, fmt.Errorf("no emulator configuration exists for this suite")
 }
 
 // authority is where the emulator writes the certificate that its clients trust.
@@ -41,7 +41,7 @@ func (p plan) authority() string { return filepath.Join(p.Work, "ca.pem") }
 func (p plan) serviceBusRig() (rig, error) {
 	config := filepath.Join(p.Work, "azservicebus.json")
 	if err := os.WriteFile(config, entities, 0o600); err != nil {
-		return rig{}, fmt.Errorf("write the entities that exist beforehand: %w", err)
+		return rig{}, fmt.Errorf("write entity configuration: %w", err)
 	}
 	env := []string{
 		"AZURE_RECORD_MODE=live",

@@ -50,7 +50,7 @@ func (p *plan) addSecondClients(ctx context.Context, tools toolchain) error {
 func install(ctx context.Context, tools toolchain, folder string) error {
 	half, err := os.MkdirTemp(filepath.Dir(folder), "half-")
 	if err != nil {
-		return fmt.Errorf("make a folder: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	defer os.RemoveAll(half) // it has another name when all went well
 	if err := copyScripts(half, "*.json"); err != nil {
@@ -125,7 +125,7 @@ func (p plan) runSecondClients(ctx context.Context, r *report) error {
 func (p plan) runSecondClient(ctx context.Context, r *report, c secondClient) error {
 	log, err := os.Create(filepath.Join(p.Settings.Results, c.log))
 	if err != nil {
-		return fmt.Errorf("keep what the emulator says: %w", err)
+		return fmt.Errorf("save emulator log: %w", err)
 	}
 	defer log.Close()
 	e, err := startEmulator(ctx, p.Emulator, c.flags, log)
@@ -158,7 +158,7 @@ func (p plan) runScript(ctx context.Context, r *report, c secondClient) error {
 		return errors.Join(err, context.Cause(ctx))
 	}
 	if want := c.title + ": " + counted.String(); said != want && ctx.Err() == nil {
-		return fmt.Errorf("its last line is %q, and its lines count as %q", said, want)
+		return fmt.Errorf("summary line %q does not match the counted results %q", said, want)
 	}
 	return context.Cause(ctx)
 }

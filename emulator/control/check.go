@@ -18,10 +18,10 @@ func (r Rule) check() ([]bodyMatch, error) {
 	wrong := func(format string, args ...any) { mistakes = append(mistakes, fmt.Errorf(format, args...)) }
 
 	if r.Name != "" && !ruleName.MatchString(r.Name) {
-		wrong("name %q: take 1 to 64 of A-Z a-z 0-9 . _ -, the first a letter or digit", r.Name)
+		wrong("name %q: must be 1 to 64 characters from A-Z a-z 0-9 . _ - and start with a letter or digit", r.Name)
 	}
 	if r.When != "before" && r.When != "after" {
-		wrong(`when %q: say "before" or "after"`, r.When)
+		wrong(`when %q: must be "before" or "after"`, r.When)
 	}
 	mistakes = append(mistakes, r.Match.check()...)
 	mistakes = append(mistakes, r.checkDo()...)
@@ -33,16 +33,16 @@ func (r Rule) check() ([]bodyMatch, error) {
 		wrong("times %d: cannot be negative", r.Times)
 	}
 	if r.Nth > 0 && r.Times > 1 {
-		wrong("nth and times %d: the nth operation comes once; leave one of them out", r.Times)
+		wrong("nth and times %d: a rule with nth fires only once; remove one of them", r.Times)
 	}
 	if !(r.Probability >= 0 && r.Probability <= 1) {
 		wrong("probability %v: must be between 0 and 1", r.Probability)
 	}
 	if r.Nth > 0 && r.Probability > 0 {
-		wrong("nth and probability: leave one of them out")
+		wrong("nth and probability: cannot be combined; remove one of them")
 	}
 	if r.Seed != 0 && r.Probability == 0 {
-		wrong("seed: means nothing without a probability")
+		wrong("seed: requires probability")
 	}
 	body, wrongBody := compileBody(r.Match.Body)
 	mistakes = append(mistakes, wrongBody...)
@@ -66,36 +66,36 @@ func (r Rule) checkDo() (mistakes []error) {
 		mistakes = append(mistakes, checkAnswer(r.Status, r.Condition, r.RetryAfter)...)
 	case "detach", "close":
 		if r.Match.Service != "servicebus" {
-			wrong(`do %q is of AMQP: say match.service "servicebus"`, r.Do)
+			wrong(`do %q applies only to AMQP: set match.service to "servicebus"`, r.Do)
 		}
 		if r.Condition == "" {
-			wrong(`condition: do %q needs one, like %q`, r.Do, map[string]string{"detach": "amqp:link:detach-forced", "close": "amqp:connection:forced"}[r.Do])
+			wrong(`condition: required with do %q, for example %q`, r.Do, map[string]string{"detach": "amqp:link:detach-forced", "close": "amqp:connection:forced"}[r.Do])
 		}
 	case "lose-lock":
 		if r.Match.Service != "servicebus" || !slices.Contains(underLock, r.Match.Operation) {
-			wrong(`do "lose-lock" is of what needs a lock: say match.service "servicebus" and match.operation %s`, strings.Join(underLock, ", "))
+			wrong(`do "lose-lock" requires an operation that uses a lock: set match.service to "servicebus" and match.operation to one of %s`, strings.Join(underLock, ", "))
 		}
 		if r.When == "after" {
-			wrong(`do "lose-lock": means nothing after apply, since the operation has used its lock`)
+			wrong(`do "lose-lock": not allowed with when "after", because the operation has already used its lock`)
 		}
 	default:
-		wrong(`do %q: say "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"`, r.Do)
+		wrong(`do %q: must be "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"`, r.Do)
 		return mistakes
 	}
 	if r.Delay != 0 && r.Do != "delay" {
-		wrong(`delay: means nothing with do %q`, r.Do)
+		wrong(`delay: not allowed with do %q`, r.Do)
 	}
 	if r.Late && r.Do != "hold" && r.Do != "delay" {
-		wrong(`late: means nothing with do %q`, r.Do)
+		wrong(`late: not allowed with do %q`, r.Do)
 	}
 	if r.Late && r.When == "after" {
-		wrong(`late: means nothing after apply, since the operation is applied already`)
+		wrong(`late: not allowed with when "after", because the operation is already applied`)
 	}
 	if r.Do != "answer" && (r.Status != 0 || r.RetryAfter != 0) {
-		wrong(`status and retryAfter: mean nothing with do %q`, r.Do)
+		wrong(`status and retryAfter: not allowed with do %q`, r.Do)
 	}
 	if r.Do != "answer" && r.Do != "detach" && r.Do != "close" && (r.Condition != "" || r.Description != "") {
-		wrong(`condition and description: mean nothing with do %q`, r.Do)
+		wrong(`condition and description: not allowed with do %q`, r.Do)
 	}
 	return mistakes
 }
@@ -103,7 +103,7 @@ func (r Rule) checkDo() (mistakes []error) {
 // checkAnswer checks what an answer says, in a rule or in a release.
 func checkAnswer(status int, condition string, retryAfter Duration) (mistakes []error) {
 	if status == 0 && condition == "" {
-		mistakes = append(mistakes, errors.New(`an answer needs a status (HTTP) or a condition (AMQP)`))
+		mistakes = append(mistakes, errors.New(`"answer" requires a status (HTTP) or a condition (AMQP)`))
 	}
 	if status != 0 && (status < 200 || status > 599) {
 		mistakes = append(mistakes, fmt.Errorf("status %d: must be between 200 and 599", status))
@@ -124,13 +124,13 @@ func (m Match) check() (mistakes []error) {
 			known = append(known, operations[service]...)
 		}
 	case !isService:
-		wrong("match.service %q: there are %s", m.Service, strings.Join(services, ", "))
+		wrong("match.service %q: must be one of %s", m.Service, strings.Join(services, ", "))
 	}
 	if m.Operation != "" && len(known) > 0 && !slices.Contains(known, m.Operation) {
-		wrong("match.operation %q: there are %s", m.Operation, strings.Join(known, ", "))
+		wrong("match.operation %q: must be one of %s", m.Operation, strings.Join(known, ", "))
 	}
 	if m.Entity != strings.ToLower(m.Entity) {
-		wrong("match.entity %q: entities are written in lower case here", m.Entity)
+		wrong("match.entity %q: must be lower case", m.Entity)
 	}
 	return mistakes
 }
@@ -141,7 +141,7 @@ func (r Release) decision() (Decision, error) {
 	switch r.Action {
 	case "go", "drop":
 		if !plain {
-			return Decision{}, fmt.Errorf("status, condition, description and retryAfter mean nothing with action %q", r.Action)
+			return Decision{}, fmt.Errorf("status, condition, description and retryAfter are not allowed with action %q", r.Action)
 		}
 		if r.Action == "drop" {
 			return Decision{Kind: Drop}, nil
@@ -156,5 +156,5 @@ func (r Release) decision() (Decision, error) {
 			Description: r.Description, RetryAfter: time.Duration(r.RetryAfter),
 		}, nil
 	}
-	return Decision{}, fmt.Errorf(`action %q: say "go", "drop" or "answer"`, r.Action)
+	return Decision{}, fmt.Errorf(`action %q: must be "go", "drop" or "answer"`, r.Action)
 }

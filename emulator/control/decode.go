@@ -43,7 +43,7 @@ func decodeObject(at string, object jsontext.Value, into reflect.Value) (mistake
 		path := strings.TrimPrefix(at+"."+name, ".")
 		switch {
 		case !known:
-			mistakes = append(mistakes, fmt.Errorf("%s: there is no such member; there are %s",
+			mistakes = append(mistakes, fmt.Errorf("%s: unknown field; valid fields are %s",
 				path, strings.Join(slices.Sorted(maps.Keys(fields)), ", ")))
 		case field.Kind() == reflect.Struct:
 			mistakes = append(mistakes, decodeObject(path, members[name], field)...)
@@ -67,9 +67,9 @@ func wanted(field reflect.Value) string {
 	case reflect.Bool, reflect.Pointer:
 		return "true or false"
 	case reflect.Int:
-		return "a whole number"
+		return "an integer"
 	case reflect.Uint64:
-		return "a whole number from 0"
+		return "a non-negative integer"
 	case reflect.Float64:
 		return "a number"
 	default:

@@ -137,7 +137,7 @@ func (l *eventLog) next(after uint64, limit int) (events []Event, grown <-chan s
 
 // ErrForgotten is returned by WaitEvent when events that it needed to inspect were evicted. Retry from a later
 // sequence number, such as Last.
-var ErrForgotten = errors.New("events have been forgotten")
+var ErrForgotten = errors.New("events were evicted from the log")
 
 // WaitEvent returns the first matching event with a sequence number greater than after, waiting if necessary. A nil
 // match accepts any event.

@@ -41,8 +41,8 @@ func Example() {
 		fmt.Println(e.Seq, e.Kind, e.Client)
 	}
 	// Output:
-	// arm a rule: when "later": say "before" or "after"
-	// do "explode": say "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"
+	// arm a rule: when "later": must be "before" or "after"
+	// do "explode": must be "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"
 	// drop
 	// 1 rule-reached worker-1
 	// 2 rule-released worker-1

@@ -220,7 +220,7 @@ func (h *Hub) Arm(rule Rule) (string, error) {
 		return "", fmt.Errorf("arm a rule: %w", ErrClosed)
 	}
 	if len(h.rules) >= rulesKept {
-		return "", fmt.Errorf("arm a rule: %d are armed already, the most there may be; disarm some", rulesKept)
+		return "", fmt.Errorf("arm a rule: the limit of %d rules is reached; disarm some", rulesKept)
 	}
 	for r.rule.Name == "" {
 		h.named++
@@ -229,7 +229,7 @@ func (h *Hub) Arm(rule Rule) (string, error) {
 		}
 	}
 	if h.find(r.rule.Name) != nil {
-		return "", fmt.Errorf("arm a rule: name %q is taken: choose another or disarm that rule", r.rule.Name)
+		return "", fmt.Errorf("arm a rule: name %q is in use; choose another or disarm that rule", r.rule.Name)
 	}
 	h.setRules(append(h.rules, r))
 	return r.rule.Name, nil
@@ -305,7 +305,7 @@ func (h *Hub) WaitReached(ctx context.Context, name string) (Firing, error) {
 func (h *Hub) WaitPeerGone(ctx context.Context, name string) error {
 	_, err := h.waitRule(ctx, name, func(r *armed) *Firing { return r.gone })
 	if err != nil {
-		return fmt.Errorf("wait until the peer at rule %q is gone: %w", name, err)
+		return fmt.Errorf("wait for the client held by rule %q to disconnect: %w", name, err)
 	}
 	return nil
 }

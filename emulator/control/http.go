@@ -64,8 +64,8 @@ func (h *Hub) Handler() http.Handler {
 		write(w, http.StatusOK, map[string]string{"status": "ok"})
 	})
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		problem(w, http.StatusNotFound, fmt.Errorf("there is no %s %s; there are /control/rules, /control/events, "+
-			"/control/clock, /control/switches, /control/clients/{client}/isolation, /control/lag and /healthz", r.Method, r.URL.Path))
+		problem(w, http.StatusNotFound, fmt.Errorf("no route for %s %s; use /control/rules, /control/events, "+
+			"/control/clock, /control/switches, /control/clients/{client}/isolation, /control/lag or /healthz", r.Method, r.URL.Path))
 	})
 	return http.NewCrossOriginProtection().Handler(mux)
 }
@@ -134,14 +134,14 @@ func (f face) rule(w http.ResponseWriter, r *http.Request) {
 	case "peer-gone":
 		firing, err = f.hub.waitRule(ctx, name, func(r *armed) *Firing { return r.gone })
 	default:
-		err = fmt.Errorf(`for=%q: say "reached" or "peer-gone"`, what)
+		err = fmt.Errorf(`for=%q: must be "reached" or "peer-gone"`, what)
 	}
 	switch {
 	case err == nil:
 		write(w, http.StatusOK, viewOf(name, firing))
 	case r.Context().Err() != nil: // nobody is there to read an answer
 	case errors.Is(err, context.DeadlineExceeded):
-		problem(w, http.StatusRequestTimeout, fmt.Errorf("rule %q: did not happen within %v; ask again, or for longer", name, wait))
+		problem(w, http.StatusRequestTimeout, fmt.Errorf("rule %q: timed out after %v; retry or increase wait", name, wait))
 	default:
 		problem(w, statusOf(err), fmt.Errorf("rule %q: %w", name, err))
 	}
@@ -175,7 +175,7 @@ func (f face) events(w http.ResponseWriter, r *http.Request) {
 	if text := r.URL.Query().Get("after"); text != "" {
 		n, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
-			mistakes = append(mistakes, fmt.Errorf("after=%q: must be the number of an event, or 0", text))
+			mistakes = append(mistakes, fmt.Errorf("after=%q: must be an event sequence number or 0", text))
 		}
 		after = n
 	}
@@ -226,7 +226,7 @@ func (f face) jump(w http.ResponseWriter, r *http.Request) {
 	}
 	jump := time.Duration(body.Jump)
 	if jump == 0 || jump.Abs() > jumpLimit {
-		problem(w, http.StatusBadRequest, fmt.Errorf(`jump %v: say how far, like "5m" or "-1h", at most %v`, jump, jumpLimit))
+		problem(w, http.StatusBadRequest, fmt.Errorf(`jump %v: must be a non-zero duration such as "5m" or "-1h", at most %v`, jump, jumpLimit))
 		return
 	}
 	f.hub.Jump(jump)
@@ -245,7 +245,7 @@ func (f face) turn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if body.Off == nil {
-		problem(w, http.StatusBadRequest, errors.New(`off: say true or false`))
+		problem(w, http.StatusBadRequest, errors.New(`off: must be true or false`))
 		return
 	}
 	done(w, f.hub.Switch(r.PathValue("name"), *body.Off))

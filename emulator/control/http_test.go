@@ -55,7 +55,7 @@ func TestARuleIsArmedWatchedAndReleasedOverHTTP(t *testing.T) { // H3
 		got := want(t, h, 201, "POST", "/control/rules",
 			`{"name":"completed","match":{"service":"cosmos","operation":"replace","body":{"/status":"COMPLETED"}},"do":"hold"}`)
 		wantContains(t, got, `"name":"completed"`)
-		wantContains(t, want(t, h, 408, "GET", "/control/rules/completed?for=reached&wait=30s", ""), "within 30s")
+		wantContains(t, want(t, h, 408, "GET", "/control/rules/completed?for=reached&wait=30s", ""), "timed out after 30s")
 
 		watched := make(chan *httptest.ResponseRecorder, 1)
 		go func() { watched <- do(t, h, "GET", "/control/rules/completed?for=reached&wait=30s", "") }()
@@ -82,9 +82,9 @@ func TestEveryMistakeInABodyIsNamedAtOnce(t *testing.T) { // H7
 	h := New()
 	got := want(t, h, 400, "POST", "/control/rules",
 		`{"match":{"entitty":"x","body":[]},"do":7,"delay":5,"nth":1.5,"late":"yes","seed":-1,"probability":"half","when":"after"}`)
-	wantContains(t, got, `match.entitty: there is no such member; there are body, client`, `match.body: want an object, not []`,
-		`do: want a string, not 7`, `delay: want a duration like \"1.5s\", not 5`, `nth: want a whole number`,
-		`late: want true or false`, `seed: want a whole number from 0`, `probability: want a number`, `"mistakes":[`)
+	wantContains(t, got, `match.entitty: unknown field; valid fields are body, client`, `match.body: want an object, not []`,
+		`do: want a string, not 7`, `delay: want a duration like \"1.5s\", not 5`, `nth: want an integer`,
+		`late: want true or false`, `seed: want a non-negative integer`, `probability: want a number`, `"mistakes":[`)
 	for _, test := range []struct{ body, says string }{
 		{``, "the body is empty"},
 		{`{"do":"drop"`, "not one JSON document"},
@@ -92,7 +92,7 @@ func TestEveryMistakeInABodyIsNamedAtOnce(t *testing.T) { // H7
 		{`{"do":"drop","do":"hold"}`, "not one JSON document"},
 		{`["do"]`, "the body: must be a JSON object"},
 		{`{"do":"drop","match":"all"}`, "match: must be a JSON object"},
-		{`{"do":"dorp"}`, `do \"dorp\": say`},
+		{`{"do":"dorp"}`, `do \"dorp\": must be`},
 	} {
 		wantContains(t, want(t, h, 400, "POST", "/control/rules", test.body), test.says)
 	}
@@ -109,13 +109,13 @@ func TestParametersThatAreNotUnderstoodAreRefused(t *testing.T) { // H7
 		"/control/rules/r?for=reached&wait=soon": "wait=",
 		"/control/rules/r?for=reached&wait=-1s":  "wait=",
 		"/control/rules/r?for=reached&wait=11m":  "at most 10m",
-		"/control/rules/r?for=fun":               `say \"reached\" or \"peer-gone\"`,
+		"/control/rules/r?for=fun":               `must be \"reached\" or \"peer-gone\"`,
 		"/control/events?after=-1&wait=x":        `after=`,
 	} {
 		wantContains(t, want(t, h, 400, "GET", target, ""), says)
 	}
-	wantContains(t, want(t, h, 404, "GET", "/contro/rules", ""), "there is no GET /contro/rules", "/control/events")
-	wantContains(t, want(t, h, 404, "PATCH", "/control/rules", ""), "there is no PATCH /control/rules")
+	wantContains(t, want(t, h, 404, "GET", "/contro/rules", ""), "no route for GET /contro/rules", "/control/events")
+	wantContains(t, want(t, h, 404, "PATCH", "/control/rules", ""), "no route for PATCH /control/rules")
 }
 
 func TestEventsAreReadAsLinesAndWaitedFor(t *testing.T) { // H6
@@ -192,8 +192,8 @@ func TestClockSwitchesAndIsolationOverHTTP(t *testing.T) {
 			t.Error("the switch is still on")
 		}
 		wantContains(t, want(t, h, 200, "GET", "/control/switches", ""), `{"name":"cosmos.if-match/executions","off":true,`)
-		wantContains(t, want(t, h, 400, "PUT", "/control/switches/cosmos.etag", `{"off":true}`), "there is none of that name")
-		wantContains(t, want(t, h, 400, "PUT", "/control/switches/cosmos.ttl", `{}`), "off: say true or false")
+		wantContains(t, want(t, h, 400, "PUT", "/control/switches/cosmos.etag", `{"off":true}`), "unknown name")
+		wantContains(t, want(t, h, 400, "PUT", "/control/switches/cosmos.ttl", `{}`), "off: must be true or false")
 		wantContains(t, want(t, h, 400, "PUT", "/control/switches/cosmos.ttl", `{"off":1}`), "off: want true or false, not 1")
 
 		want(t, h, 204, "PUT", "/control/clients/worker-1/isolation", "")
@@ -233,9 +233,9 @@ func TestALagStandsUntilItIsEnded(t *testing.T) {
 func TestALagThatMeansNothingIsRefused(t *testing.T) { // H7
 	h := New()
 	for body, says := range map[string]string{
-		`{}`:                            "say either commits",
-		`{"commits":0}`:                 "say either commits",
-		`{"commits":1,"duration":"1s"}`: "say either commits",
+		`{}`:                            "set either commits",
+		`{"commits":0}`:                 "set either commits",
+		`{"commits":1,"duration":"1s"}`: "set either commits",
 		`{"commits":-1}`:                "cannot be negative",
 		`{"duration":"-1s"}`:            "cannot be negative",
 		`{"duration":"25h"}`:            "at most 24h",

@@ -70,8 +70,8 @@ func TestSwitchesAreOnUntilTurnedOff(t *testing.T) {
 
 func TestASwitchThatDoesNotExistIsRefused(t *testing.T) { // H7
 	for name, want := range map[string]string{
-		"cosmos.etags":                 "there is none of that name; there are cosmos.absent, ",
-		"servicebus.lock-expiry/tasks": "has no switch per entity",
+		"cosmos.etags":                 "unknown name; valid switches are cosmos.absent, ",
+		"servicebus.lock-expiry/tasks": "cannot be set per entity",
 		"cosmos.if-match/":             "the entity after the / is missing",
 	} {
 		if err := New().Switch(name, true); err == nil || !strings.Contains(err.Error(), want) {

@@ -30,16 +30,16 @@ func (h *Hub) SetLag(container string, l Lag) error {
 	var mistakes []error
 	wrong := func(format string, args ...any) { mistakes = append(mistakes, fmt.Errorf(format, args...)) }
 	if container != strings.ToLower(container) {
-		wrong("container %q: containers are written in lower case here", container)
+		wrong("container %q: must be lower case", container)
 	}
 	if l.Commits < 0 || l.Duration < 0 {
 		wrong("commits %d, duration %v: cannot be negative", l.Commits, l.Duration)
 	}
 	if (l.Commits == 0) == (l.Duration == 0) {
-		wrong(`say either commits, a number, or duration, like "5s"; DELETE ends a lag`)
+		wrong(`set either commits (a number) or duration (such as "5s"); use DELETE to remove a lag`)
 	}
 	if time.Duration(l.Duration) > lagLimit {
-		wrong("duration %v: at most %v", l.Duration, lagLimit)
+		wrong("duration %v: must be at most %v", l.Duration, lagLimit)
 	}
 	if err := errors.Join(mistakes...); err != nil {
 		return err

@@ -182,20 +182,20 @@ func TestARuleThatCannotMeanWhatItSaysIsRefused(t *testing.T) { // H7
 		rule Rule
 		want string
 	}{
-		{"nothing to do", Rule{}, `do "": say`},
+		{"nothing to do", Rule{}, `do "": must be`},
 		{"an operation of another service", Rule{Do: "drop", Match: Match{Service: "cosmos", Operation: "send"}}, `match.operation "send"`},
 		{"an operation that nobody has", Rule{Do: "drop", Match: Match{Operation: "poke"}}, `match.operation "poke"`},
-		{"an answer of nothing", Rule{Do: "answer"}, "needs a status"},
+		{"an answer of nothing", Rule{Do: "answer"}, "requires a status"},
 		{"an answer of 100", Rule{Do: "answer", Status: 100}, "status 100"},
 		{"a negative retryAfter", Rule{Do: "answer", Status: 429, RetryAfter: -1}, "retryAfter"},
-		{"a detach over HTTP", Rule{Do: "detach", Condition: "x", Match: Match{Service: "cosmos"}}, `match.service "servicebus"`},
+		{"a detach over HTTP", Rule{Do: "detach", Condition: "x", Match: Match{Service: "cosmos"}}, `match.service to "servicebus"`},
 		{"a detach without its condition", Rule{Do: "detach", Match: Match{Service: "servicebus"}}, "condition"},
-		{"a close without its condition", Rule{Do: "close", Match: Match{Service: "servicebus"}}, `like "amqp:connection:forced"`},
-		{"a lock lost where none is needed", Rule{Do: "lose-lock", Match: Match{Service: "servicebus", Operation: "send"}}, "what needs a lock"},
-		{"a lock lost after apply", Rule{Do: "lose-lock", When: "after", Match: Match{Service: "servicebus", Operation: "complete"}}, "has used its lock"},
-		{"a delay on a hold", Rule{Do: "hold", Delay: 1}, `delay: means nothing with do "hold"`},
-		{"late where nothing waits", Rule{Do: "drop", Late: true}, `late: means nothing with do "drop"`},
-		{"late after apply", Rule{Do: "hold", When: "after", Late: true}, "late: means nothing after apply"},
+		{"a close without its condition", Rule{Do: "close", Match: Match{Service: "servicebus"}}, `for example "amqp:connection:forced"`},
+		{"a lock lost where none is needed", Rule{Do: "lose-lock", Match: Match{Service: "servicebus", Operation: "send"}}, "an operation that uses a lock"},
+		{"a lock lost after apply", Rule{Do: "lose-lock", When: "after", Match: Match{Service: "servicebus", Operation: "complete"}}, "has already used its lock"},
+		{"a delay on a hold", Rule{Do: "hold", Delay: 1}, `delay: not allowed with do "hold"`},
+		{"late where nothing waits", Rule{Do: "drop", Late: true}, `late: not allowed with do "drop"`},
+		{"late after apply", Rule{Do: "hold", When: "after", Late: true}, `late: not allowed with when "after"`},
 		{"the nth, twice", Rule{Do: "drop", Nth: 2, Times: 2}, "nth and times"},
 		{"the nth, by chance", Rule{Do: "drop", Nth: 2, Probability: 0.5}, "nth and probability"},
 		{"a seed for nothing", Rule{Do: "drop", Seed: 3}, "seed"},
@@ -215,7 +215,7 @@ func TestRulesAreNamedOnce(t *testing.T) {
 	if got := mustArm(t, h, Rule{Do: "drop"}); got != "rule-2" {
 		t.Errorf("named %q, want rule-2", got)
 	}
-	if _, err := h.Arm(Rule{Name: "rule-1", Do: "drop"}); err == nil || !strings.Contains(err.Error(), `"rule-1" is taken`) {
+	if _, err := h.Arm(Rule{Name: "rule-1", Do: "drop"}); err == nil || !strings.Contains(err.Error(), `"rule-1" is in use`) {
 		t.Errorf("a taken name: %v", err)
 	}
 	if err := h.Disarm("rule-1"); err != nil {

@@ -31,10 +31,10 @@ func (h *Hub) Switch(name string, off bool) error {
 	known, ok := knownSwitches[base]
 	switch {
 	case !ok:
-		return fmt.Errorf("switch %q: there is none of that name; there are %s",
+		return fmt.Errorf("switch %q: unknown name; valid switches are %s",
 			name, strings.Join(slices.Sorted(maps.Keys(knownSwitches)), ", "))
 	case hasEntity && !known.perEntity:
-		return fmt.Errorf("switch %q: %s has no switch per entity; use the name without it", name, base)
+		return fmt.Errorf("switch %q: %s cannot be set per entity; omit the entity", name, base)
 	case hasEntity && entity == "":
 		return fmt.Errorf("switch %q: the entity after the / is missing", name)
 	}

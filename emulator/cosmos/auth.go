@@ -74,7 +74,7 @@ func (s *Server) authorizeKey(r *http.Request, t target, sig string) *failure {
 		return refuse(http.StatusUnauthorized, "Header x-ms-date %q is not an RFC 1123 date.", date)
 	}
 	if s.signer == nil {
-		return refuse(http.StatusUnauthorized, "The account's own key is not base64: start the emulator with one that is.")
+		return refuse(http.StatusUnauthorized, "The emulator's account key is not valid base64. Restart it with a valid key.")
 	}
 	if !s.signer.signed(sig, r.Method, t, date) {
 		return refuse(http.StatusUnauthorized, unauthorized)

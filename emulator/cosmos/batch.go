@@ -72,7 +72,7 @@ func readOperation(o *object) (operation, error) {
 				op.partition = text
 			}
 		default:
-			return op, badRequest("this emulator does not know the member %q", m.name)
+			return op, badRequest("this emulator does not support the field %q", m.name)
 		}
 	}
 	switch op.kind {

@@ -107,7 +107,7 @@ func (c *call) effectiveRange(d keyDefinition) (*effectiveRange, *failure) {
 	case d.version != 2:
 		return nil, notImplemented("a range of effective partition keys (x-ms-start-epk, x-ms-end-epk) of a container whose partition key is of version 1")
 	case r.max == "" || r.max < r.min:
-		return nil, badRequest("The range of effective partition keys from %q to %q is none.", r.min, r.max)
+		return nil, badRequest("The effective partition key range from %q to %q is invalid.", r.min, r.max)
 	}
 	return &r, nil
 }

@@ -357,7 +357,7 @@ func (p *parser) invocation(name token) (expression, error) {
 	f, ok := functions[upper]
 	if !ok {
 		return nil, &syntaxError{name.start, name.end, "SC2005",
-			fmt.Sprintf("'%s' is not a function that this emulator has.", name.text)}
+			fmt.Sprintf("This emulator does not support the function '%s'.", name.text)}
 	}
 	if len(arguments) < f.least || len(arguments) > f.most {
 		return nil, &syntaxError{name.start, name.end, "SC2050",

@@ -24,7 +24,7 @@ func restored(kept keeper, off func(rule string) bool) (*store, error) {
 	}
 	err := kept.Load(func(bucket string, key, value []byte) error {
 		if err := l.record(bucket, key, value); err != nil {
-			return fmt.Errorf("%w: %s, %q: %w; use the emulator that wrote it, or delete the folder to start afresh", disk.ErrData, bucket, key, err)
+			return fmt.Errorf("%w: %s, %q: %w; use the emulator version that wrote it, or delete the directory to start empty", disk.ErrData, bucket, key, err)
 		}
 		return nil
 	})
@@ -39,7 +39,7 @@ func (l *loading) record(bucket string, key, value []byte) error {
 	k := l.buckets[bucket]
 	switch {
 	case k == nil:
-		return fmt.Errorf("%w: it belongs to nothing", errRecord)
+		return fmt.Errorf("%w: it has no parent resource", errRecord)
 	case bytes.Equal(key, countersKey):
 		var stamps uint64
 		if _, err := readNumbers(value, &k.lsn, &k.ordinals, &stamps); err != nil {
@@ -102,7 +102,7 @@ func (l *loading) resource(key, value []byte) error {
 func (l *loading) container(serial, owner uint32, body *object) error {
 	d := l.databases[owner]
 	if d == nil {
-		return fmt.Errorf("%w: its database is not there", errRecord)
+		return fmt.Errorf("%w: its database is missing", errRecord)
 	}
 	set, refusal := readSettings(body)
 	if refusal != nil {

@@ -62,7 +62,7 @@ func (d keyDefinition) of(item *object) (partitionKey, *failure) {
 		key[i] = v
 	}
 	if tooLong(key) {
-		return nil, badRequest("The partition key of the item is longer than the service stores.")
+		return nil, badRequest("The partition key of the item exceeds the length limit.")
 	}
 	return key, nil
 }
@@ -99,14 +99,14 @@ func (d keyDefinition) parse(header string) (partitionKey, *failure) {
 			}
 			key[i] = undefined{}
 		case []any:
-			return nil, badRequest("Partition key %s is invalid: it holds an array.", header)
+			return nil, badRequest("Partition key %s is invalid: it contains a nested array.", header)
 		}
 	}
 	if len(key) != len(d.paths) {
 		return nil, &failure{400, partitionKeyMismatch, "Partition key provided either doesn't correspond to definition in the collection or doesn't match partition key field values specified in the document."}
 	}
 	if tooLong(key) {
-		return nil, badRequest("The partition key in the header is longer than the service stores.")
+		return nil, badRequest("The partition key in the header exceeds the length limit.")
 	}
 	return key, nil
 }

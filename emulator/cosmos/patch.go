@@ -66,7 +66,7 @@ func readPatch(o *object) (*patchDocument, *failure) {
 		case "operations":
 			list, _ = m.value.([]any)
 		default:
-			return nil, badRequest("The patch has a member %q, which means nothing.", m.name)
+			return nil, badRequest("The patch has an unknown field %q.", m.name)
 		}
 	}
 	if len(list) == 0 {
@@ -104,7 +104,7 @@ func readPatchOperation(v value) (patchOperation, error) {
 		case m.name == "from":
 			op.from, err = parsePointer(text)
 		default:
-			err = fmt.Errorf("it has a member %q, which means nothing", m.name)
+			err = fmt.Errorf("it has an unknown field %q", m.name)
 		}
 		if err != nil {
 			return op, err
@@ -140,7 +140,7 @@ func readPatchOperation(v value) (patchOperation, error) {
 // parsePointer reads a JSON pointer (RFC 6901), which must lead below the root.
 func parsePointer(text string) ([]string, error) {
 	if !strings.HasPrefix(text, "/") || text == "/" {
-		return nil, fmt.Errorf("the path %q does not lead from the root to a member", text)
+		return nil, fmt.Errorf("the path %q must start with / and name a property", text)
 	}
 	path := strings.Split(text[1:], "/")
 	for i, name := range path {
@@ -206,7 +206,7 @@ func change(v value, path []string, last func(parent value, name string) (value,
 	case *object:
 		below, ok := v.get(path[0])
 		if !ok {
-			return nil, fmt.Errorf("the path leads over %q, which does not exist", path[0])
+			return nil, fmt.Errorf("the path segment %q does not exist", path[0])
 		}
 		changed, err := change(below, path[1:], last)
 		if err != nil {
@@ -267,7 +267,7 @@ func removeStep(parent value, name string) (value, error) {
 	switch parent := parent.(type) {
 	case *object:
 		if _, ok := parent.get(name); !ok {
-			return nil, fmt.Errorf("the member %q to remove does not exist", name)
+			return nil, fmt.Errorf("the property %q to remove does not exist", name)
 		}
 		return parent.without(name), nil
 	case []any:
@@ -316,7 +316,7 @@ func replaceStep(v value) func(value, string) (value, error) {
 		switch parent := parent.(type) {
 		case *object:
 			if _, ok := parent.get(name); !ok {
-				return nil, fmt.Errorf("the member %q to replace does not exist", name)
+				return nil, fmt.Errorf("the property %q to replace does not exist", name)
 			}
 			return parent.with(name, v), nil
 		case []any:
@@ -350,7 +350,7 @@ func incrementStep(by number) func(value, string) (value, error) {
 		}
 		result := sum(n, by)
 		if isUndefined(result) {
-			return nil, fmt.Errorf("the increment of %q does not fit a number", name)
+			return nil, fmt.Errorf("incrementing %q overflows", name)
 		}
 		return replaceStep(result)(parent, name)
 	}

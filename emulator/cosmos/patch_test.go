@@ -57,10 +57,10 @@ func TestAPatchDoesWhatItsOperationsSay(t *testing.T) {
 		"a system property":            {``, `{"op":"set","path":"/_ts","value":1}`, "", "cannot be patched"},
 		"the partition key":            {``, `{"op":"set","path":"/pk","value":"q"}`, "", "partition key"},
 		"the partition key, removed":   {``, `{"op":"remove","path":"/pk"}`, "", "partition key"},
-		"the root":                     {``, `{"op":"set","path":"/","value":1}`, "", "root"},
+		"the root":                     {``, `{"op":"set","path":"/","value":1}`, "", "must start with / and name a property"},
 		"no path":                      {``, `{"op":"set","value":1}`, "", "no path"},
 		"an operation that is not one": {``, `{"op":"test","path":"/a","value":1}`, "", "not one of"},
-		"a member that is not one":     {``, `{"op":"set","path":"/a","values":"1"}`, "", "means nothing"},
+		"a member that is not one":     {``, `{"op":"set","path":"/a","values":"1"}`, "", "unknown field"},
 		"no operations":                {``, ``, "", "no operations"},
 	} {
 		t.Run(name, func(t *testing.T) {

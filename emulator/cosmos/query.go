@@ -50,7 +50,7 @@ func (c *call) readQuery() (querySpec, *failure) {
 				return spec, f
 			}
 		default:
-			return spec, badRequest("The query has a member %q, which means nothing.", m.name)
+			return spec, badRequest("The query has an unknown field %q.", m.name)
 		}
 	}
 	if spec.text == "" {

@@ -125,7 +125,7 @@ func TestARefusalNamesItsCause(t *testing.T) {
 		"a body that is not JSON":   {request{method: "POST", path: docs, headers: keyOne, body: `{"id":"1"`}, 400, "BadRequest", "JSON"},
 		"a body that is an array":   {request{method: "POST", path: docs, headers: keyOne, body: `[]`}, 400, "BadRequest", "an array, want an object"},
 		"a member twice":            {request{method: "POST", path: docs, headers: keyOne, body: `{"id":"1","a":1,"a":2}`}, 400, "BadRequest", "duplicate"},
-		"something behind the body": {request{method: "POST", path: docs, headers: keyOne, body: `{"id":"1"} {}`}, 400, "BadRequest", "behind"},
+		"something behind the body": {request{method: "POST", path: docs, headers: keyOne, body: `{"id":"1"} {}`}, 400, "BadRequest", "after the JSON value"},
 		"a number beyond doubles":   {request{method: "POST", path: docs, headers: keyOne, body: `{"id":"1","n":1e999}`}, 400, "BadRequest", "double"},
 		"nesting without end":       {request{method: "POST", path: docs, headers: keyOne, body: `{"id":"1","a":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `}`}, 400, "BadRequest", "nested"},
 		"no id":                     {request{method: "POST", path: docs, headers: keyOne, body: `{"a":1}`}, 400, "BadRequest", "id"},

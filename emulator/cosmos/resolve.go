@@ -119,7 +119,7 @@ func (p *parser) onlyGroups(s *selection, e expression) (stray error) {
 			t := p.used[e.name]
 			stray = &syntaxError{t.start, t.end, "SC2103", fmt.Sprintf("Property reference '%s' is invalid in the select list because it is not contained in either an aggregate function or the GROUP BY clause.", e.name)}
 		case subquery:
-			stray = &syntaxError{0, len(p.text), codeUnsupported, "This emulator does not support a subquery beside an aggregate or GROUP BY."}
+			stray = &syntaxError{0, len(p.text), codeUnsupported, "This emulator does not support a subquery together with an aggregate or GROUP BY."}
 		}
 		return stray == nil
 	})

@@ -99,7 +99,7 @@ func unknownResource(kind, path string) *failure {
 // fits the signature, and control characters are refused outright.
 func routable(id string) *failure {
 	if strings.ContainsFunc(id, func(c rune) bool { return c < ' ' || c == 0x7f }) {
-		return badRequest("The item id in the request path holds control characters.")
+		return badRequest("The item id in the request path contains control characters.")
 	}
 	twice, err := url.PathUnescape(id)
 	if err != nil || twice != id || strings.ContainsAny(id, `/\#`) || strings.HasSuffix(id, " ") {

@@ -294,7 +294,7 @@ func decided(d control.Decision, r *http.Request) reply {
 	case control.Answer:
 		status := cmp.Or(d.Status, http.StatusInternalServerError)
 		code, substatus := condition(status, d.Condition)
-		message := cmp.Or(d.Description, "A rule of the emulator answers so.")
+		message := cmp.Or(d.Description, "Response injected by an emulator fault rule.")
 		return reply{failure: &failure{status, substatus, message}, code: code, retryAfter: d.RetryAfter}
 	case control.Silence:
 		vanish(r)

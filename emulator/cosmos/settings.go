@@ -99,7 +99,7 @@ func readKeyDefinition(body *object) (keyDefinition, *failure) {
 		text, _ := p.(string)
 		path, ok := parsePath(text)
 		if !ok || slices.Contains(systemProperties, path[0]) {
-			return key, badRequest("The partition key path %s is not one of names behind slashes.", textOf(p))
+			return key, badRequest("The partition key path %s must have the form /name or /name/name and must not be a system property.", textOf(p))
 		}
 		key.paths = append(key.paths, path)
 	}
@@ -127,7 +127,7 @@ func readUniqueKeys(body *object) ([][][]string, *failure) {
 			text, _ := p.(string)
 			path, ok := parsePath(text)
 			if !ok {
-				return nil, badRequest("The unique key path %s is not one of names behind slashes.", textOf(p))
+				return nil, badRequest("The unique key path %s must have the form /name or /name/name.", textOf(p))
 			}
 			paths = append(paths, path)
 		}
@@ -167,7 +167,7 @@ func (s *settings) readIndexing(body *object) *failure {
 		for _, e := range entries {
 			o, ok := e.(*object)
 			if !ok {
-				return badRequest("A composite index holds %s, want objects with path and order.", kindName(e))
+				return badRequest("A composite index contains %s, want objects with path and order.", kindName(e))
 			}
 			one = append(one, compositePath{o.text("path"), strings.EqualFold(o.text("order"), "descending")})
 		}
@@ -183,7 +183,7 @@ func readIndexPaths(policy *object, name string) ([]indexPath, *failure) {
 	for _, e := range list {
 		o, ok := e.(*object)
 		if !ok {
-			return nil, badRequest("%s of the indexing policy holds %s, want objects with path.", name, kindName(e))
+			return nil, badRequest("%s of the indexing policy contains %s, want objects with path.", name, kindName(e))
 		}
 		text := o.text("path")
 		var p indexPath
@@ -260,7 +260,7 @@ func validName(body *object) (string, *failure) {
 	case len(id) > 255:
 		return "", badRequest("The id is %d bytes long, want at most 255.", len(id))
 	case strings.ContainsAny(id, `/\?#`) || strings.HasSuffix(id, " "):
-		return "", badRequest(`The id %q must not hold any of / \ ? # nor end in a blank.`, id)
+		return "", badRequest(`The id %q must not contain / \ ? # or end with a space.`, id)
 	}
 	return id, nil
 }

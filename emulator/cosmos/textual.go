@@ -247,17 +247,17 @@ const maxPattern = 1000
 // that of package regexp: no backward reference and no look-around.
 func pattern(text, modifiers string) (*regexp.Regexp, error) {
 	if len(text) > maxPattern {
-		return nil, fmt.Errorf("The regular expression is longer than the %d bytes that this emulator takes.", maxPattern) //nolint:staticcheck // as the service's messages are
+		return nil, fmt.Errorf("The regular expression exceeds this emulator's limit of %d bytes.", maxPattern) //nolint:staticcheck // as the service's messages are
 	}
 	if strings.Trim(modifiers, "ims") != "" {
-		return nil, errors.New("This emulator has the modifiers i, m and s of a regular expression, and no other.") //nolint:staticcheck // as the service's messages are
+		return nil, errors.New("This emulator supports only the regular expression modifiers i, m and s.") //nolint:staticcheck // as the service's messages are
 	}
 	if modifiers != "" {
 		text = "(?" + modifiers + ")" + text
 	}
 	compiled, err := regexp.Compile(text)
 	if err != nil {
-		return nil, fmt.Errorf("The regular expression is not one that this emulator takes: %w.", err) //nolint:staticcheck // as the service's messages are
+		return nil, fmt.Errorf("This emulator does not support the regular expression: %w.", err) //nolint:staticcheck // as the service's messages are
 	}
 	return compiled, nil
 }

@@ -139,7 +139,7 @@ func parseThoroughly(data []byte) (value, error) {
 		return nil, err
 	}
 	if _, err := d.ReadToken(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("there is something behind the JSON value")
+		return nil, errors.New("unexpected data after the JSON value")
 	}
 	return v, nil
 }

@@ -93,9 +93,9 @@ func (w *work) spent() *failure {
 	case w.large:
 		return badRequest("A result of the query is larger than a page of %d bytes.", maxPage)
 	case w.rows < 0:
-		return badRequest("The JOINs of the query make more than the %d rows that this emulator looks at.", maxRows)
+		return badRequest("The JOINs of the query exceed this emulator's limit of %d rows.", maxRows)
 	case w.steps < 0:
-		return badRequest("The query takes more steps than the %d, beside those for each item, that this emulator makes for a page.", maxSteps)
+		return badRequest("The query exceeds this emulator's limit of %d steps per page, excluding the allowance for each item.", maxSteps)
 	}
 	return nil
 }

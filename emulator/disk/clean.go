@@ -36,13 +36,13 @@ func (l *log) clean(written int64) (released bool, err error) {
 				return true, nil
 			}
 			if err := c.enter(g); err != nil {
-				return false, fmt.Errorf("clean %s: %w", g.path, err)
+				return false, fmt.Errorf("compact %s: %w", g.path, err)
 			}
 			continue
 		}
 		r, after, err := nextRecord(c.rest)
 		if err != nil {
-			return false, fmt.Errorf("clean %s: %w", g.path, err)
+			return false, fmt.Errorf("compact %s: %w", g.path, err)
 		}
 		size := len(c.rest) - len(after)
 		if r.kind == recordPut && l.index.has(r.bucket, r.key, r.place(g, c.offset-int64(len(after)))) {
@@ -97,7 +97,7 @@ func (c *cleaner) enter(g *segment) error {
 	return nil
 }
 
-var errRotten = errors.New("what was written there is not there any more")
+var errRotten = errors.New("previously written data is missing or corrupt")
 
 // release gives the oldest segment up.
 func (l *log) release() error {

@@ -137,7 +137,7 @@ func TestADiskThatTakesNoMoreEndsAllAnswers(t *testing.T) { // D5
 				}
 			}
 			<-s.Failed()
-			if err := s.Err(); err == nil || !strings.Contains(err.Error(), folder) || !strings.Contains(err.Error(), "make room") {
+			if err := s.Err(); err == nil || !strings.Contains(err.Error(), folder) || !strings.Contains(err.Error(), "free space") {
 				t.Errorf("it failed with %v", err)
 			}
 			s.Kept(func() { t.Error("it answers although it has failed") })

@@ -233,7 +233,7 @@ func refused(t *testing.T, folder, path string, at int) {
 		mustClose(t, s)
 		t.Fatalf("%s, spoiled at byte %d, was opened", path, at)
 	}
-	if !errors.Is(err, ErrData) || !strings.Contains(err.Error(), "start afresh") || !strings.Contains(err.Error(), folder) {
+	if !errors.Is(err, ErrData) || !strings.Contains(err.Error(), "start empty") || !strings.Contains(err.Error(), folder) {
 		t.Errorf("refused with %v", err)
 	}
 	if !before.equal(contents(t, folder)) {

@@ -57,7 +57,7 @@ func (l *log) write(records []byte) error {
 	}
 	anew := l.front[groupSize:]
 	if len(anew)+len(records) > maxRecords {
-		return fmt.Errorf("%d bytes are too many for one group", len(anew)+len(records))
+		return fmt.Errorf("%d bytes exceed the size limit of a commit group", len(anew)+len(records))
 	}
 	g := l.active()
 	g.groupHead(l.front, l.next, anew, records)

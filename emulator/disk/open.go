@@ -26,14 +26,14 @@ func openLog(folder string, o Options, m medium) (*log, error) {
 		return nil, fmt.Errorf("schema %q is longer than %d bytes", o.Schema, maxSchema)
 	}
 	if err := os.MkdirAll(folder, 0o700); err != nil {
-		return nil, fmt.Errorf("make the data folder: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	lock, err := lockFile(filepath.Join(folder, lockName))
 	switch {
 	case errors.Is(err, errLocked):
-		return nil, fmt.Errorf("%w: another emulator has %s open; end it, or give this one a folder of its own", ErrData, folder)
+		return nil, fmt.Errorf("%w: another emulator has %s open; stop it or use a different directory", ErrData, folder)
 	case err != nil:
-		return nil, fmt.Errorf("lock the data folder: %w", err)
+		return nil, fmt.Errorf("lock data directory: %w", err)
 	}
 	l := &log{folder: folder, schema: o.Schema, medium: m, lock: lock, index: newIndex(), next: 1, cleaner: cleaner{offset: headSize}, zeros: make([]byte, m.ahead)}
 	if err := l.open(); err != nil {
@@ -49,7 +49,7 @@ func openLog(folder string, o Options, m medium) (*log, error) {
 func (l *log) open() error {
 	numbers, err := l.list()
 	if err != nil {
-		return fmt.Errorf("list the data folder: %w", err)
+		return fmt.Errorf("list data directory: %w", err)
 	}
 	var unborn []uint32 // a segment whose making was not finished
 	if n := len(numbers); n > 0 {
@@ -69,16 +69,16 @@ func (l *log) open() error {
 	}
 	for _, n := range slices.Concat(unborn, stale) {
 		if err := os.Remove(l.path(n)); err != nil {
-			return fmt.Errorf("remove what is no longer in use: %w", err)
+			return fmt.Errorf("remove obsolete log file: %w", err)
 		}
 	}
 	if len(numbers) == 0 {
 		if err := l.begin(1, 1); err != nil {
-			return fmt.Errorf("begin the log in %s: %w", l.folder, err)
+			return fmt.Errorf("create log in %s: %w", l.folder, err)
 		}
 	}
 	if err := l.tidy(); err != nil {
-		return fmt.Errorf("tidy up the log in %s: %w", l.folder, err)
+		return fmt.Errorf("recover log in %s: %w", l.folder, err)
 	}
 	return nil
 }
@@ -132,9 +132,9 @@ func (l *log) replay(numbers []uint32) (stale []uint32, err error) {
 	case err != nil:
 		return nil, l.damaged(last, err)
 	case last.later(tail[end:], next):
-		return nil, l.damaged(last, fmt.Errorf("group %d is not whole and others follow", next))
+		return nil, l.damaged(last, fmt.Errorf("group %d is incomplete but later groups exist", next))
 	case oldest > last.number:
-		return nil, l.damaged(last, fmt.Errorf("it says that segment %08x is the oldest", oldest))
+		return nil, l.damaged(last, fmt.Errorf("invalid oldest segment number %08x", oldest))
 	}
 	l.next = 0
 	var content []byte
@@ -160,7 +160,7 @@ func (l *log) enter(number uint32, buffer []byte) (*segment, []byte, error) {
 	g := &segment{path: l.path(number)}
 	f, err := l.medium.open(g.path, os.O_RDWR)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil, l.damaged(g, errors.New("it is not there"))
+		return nil, nil, l.damaged(g, errors.New("the file is missing"))
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("open the data: %w", err)
@@ -178,14 +178,14 @@ func (l *log) enter(number uint32, buffer []byte) (*segment, []byte, error) {
 	}
 	switch err := g.readHead(content); {
 	case errors.Is(err, errVersion):
-		return nil, nil, fmt.Errorf("%w: %s: %w; use the emulator that wrote it, or delete the folder to start afresh", ErrData, g.path, err)
+		return nil, nil, fmt.Errorf("%w: %s: %w; use the emulator version that wrote it, or delete the directory to start empty", ErrData, g.path, err)
 	case err != nil:
 		return nil, nil, l.damaged(g, err)
 	case g.number != number:
-		return nil, nil, l.damaged(g, fmt.Errorf("it says that it is segment %08x", g.number))
+		return nil, nil, l.damaged(g, fmt.Errorf("the header has the wrong segment number %08x", g.number))
 	case g.schema != l.schema:
-		return nil, nil, fmt.Errorf("%w: %s keeps %q and this emulator knows %q; use the emulator that wrote it, "+
-			"give this one a folder of its own, or delete the folder to start afresh", ErrData, l.folder, g.schema, l.schema)
+		return nil, nil, fmt.Errorf("%w: %s has schema %q but this emulator requires %q; use the emulator version that wrote it, "+
+			"use a different directory, or delete the directory to start empty", ErrData, l.folder, g.schema, l.schema)
 	}
 	return g, content, nil
 }
@@ -193,14 +193,14 @@ func (l *log) enter(number uint32, buffer []byte) (*segment, []byte, error) {
 // take notes in the index what a segment says, which follows those before.
 func (l *log) take(g *segment, content []byte) error {
 	if l.next != 0 && g.first != l.next {
-		return l.damaged(g, fmt.Errorf("it begins with group %d and the one before ends before group %d", g.first, l.next))
+		return l.damaged(g, fmt.Errorf("the segment starts at group %d, want group %d", g.first, l.next))
 	}
 	end, next, err := g.walk(content, func(offset int64, records []byte) error { return l.apply(g, offset, records) })
 	switch {
 	case err != nil:
 		return l.damaged(g, err)
 	case end < int64(len(content)):
-		return l.damaged(g, fmt.Errorf("group %d is not whole", next))
+		return l.damaged(g, fmt.Errorf("group %d is incomplete", next))
 	}
 	l.next = next
 	l.total += end
@@ -222,5 +222,5 @@ func oldestIn(records []byte) (oldest uint32, err error) {
 }
 
 func (l *log) damaged(g *segment, cause error) error {
-	return fmt.Errorf("%w: %s is damaged (%w); put back a copy of the folder, or delete it to start afresh", ErrData, g.path, cause)
+	return fmt.Errorf("%w: %s is corrupt (%w); restore the directory from a backup, or delete it to start empty", ErrData, g.path, cause)
 }

@@ -52,7 +52,7 @@ func TestAFolderThatCannotBeUsedIsRefusedWithCauseAndRemedy(t *testing.T) { // D
 			}
 			mustClose(t, s)
 			return folder
-		}, []string{`"others 3"`, `"tests 1"`, "a folder of its own"}},
+		}, []string{`"others 3"`, `"tests 1"`, "a different directory"}},
 		{"of another version", func(t *testing.T) string {
 			folder := made(t)
 			path := segments(t, folder)[0]
@@ -61,35 +61,35 @@ func TestAFolderThatCannotBeUsedIsRefusedWithCauseAndRemedy(t *testing.T) { // D
 			binary.LittleEndian.PutUint32(content[headSize-4:], crc32.Checksum(content[:headSize-4], castagnoli))
 			write(t, path, content)
 			return folder
-		}, []string{"format 9", "knows 1", "use the emulator that wrote it"}},
+		}, []string{"format 9", "requires 1", "use the emulator version that wrote it"}},
 		{"open in this process", func(t *testing.T) string {
 			folder := made(t)
 			s := mustOpen(t, folder, large())
 			t.Cleanup(func() { mustClose(t, s) })
 			return folder
-		}, []string{"another emulator", "end it"}},
+		}, []string{"another emulator", "stop it"}},
 		{"open in another process", func(t *testing.T) string {
 			folder := made(t)
 			hold(t, folder)
 			return folder
-		}, []string{"another emulator", "end it"}},
+		}, []string{"another emulator", "stop it"}},
 		{"no log", func(t *testing.T) string {
 			folder := t.TempDir()
 			write(t, filepath.Join(folder, "00000001.log"), bytes.Repeat([]byte("no "), 10_000))
 			return folder
-		}, []string{"damaged", "start afresh"}},
+		}, []string{"corrupt", "start empty"}},
 		{"under another number", func(t *testing.T) string {
 			folder := made(t)
 			if err := os.Rename(segments(t, folder)[0], filepath.Join(folder, "00000007.log")); err != nil {
 				t.Fatal(err)
 			}
 			return folder
-		}, []string{"damaged", "segment 00000001"}},
+		}, []string{"corrupt", "segment number 00000001"}},
 		{"in no folder", func(t *testing.T) string {
 			path := filepath.Join(t.TempDir(), "file")
 			write(t, path, nil)
 			return filepath.Join(path, "folder")
-		}, []string{"make the data folder"}},
+		}, []string{"create data directory"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			folder := row.spoil(t)

@@ -71,9 +71,9 @@ func nextRecord(b []byte) (r record, rest []byte, err error) {
 		}
 		r.number, b = binary.LittleEndian.Uint32(b), b[4:]
 	default:
-		return r, nil, fmt.Errorf("a record is of kind %q", r.kind)
+		return r, nil, fmt.Errorf("unknown record kind %q", r.kind)
 	}
 	return r, b, err
 }
 
-var errRecord = errors.New("a record ends too early")
+var errRecord = errors.New("truncated record")

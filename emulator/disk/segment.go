@@ -82,11 +82,11 @@ func (g *segment) readHead(b []byte) error {
 	le := binary.LittleEndian
 	switch {
 	case len(b) < headSize || string(b[:8]) != segmentMagic:
-		return errors.New("it does not begin as a log does")
+		return errors.New("invalid segment header")
 	case le.Uint32(b[8:]) != format:
-		return fmt.Errorf("%w: it is in format %d and this emulator knows %d", errVersion, le.Uint32(b[8:]), format)
+		return fmt.Errorf("%w: the file has format %d but this emulator requires %d", errVersion, le.Uint32(b[8:]), format)
 	case crc32.Checksum(b[:headSize-4], castagnoli) != le.Uint32(b[headSize-4:]) || b[36] > maxSchema:
-		return errors.New("its beginning does not fit its checksum")
+		return errors.New("header checksum mismatch")
 	}
 	g.number, g.oldest, g.first = le.Uint32(b[12:]), le.Uint32(b[16:]), le.Uint64(b[20:])
 	copy(g.salt[:], b[28:])
@@ -94,7 +94,7 @@ func (g *segment) readHead(b []byte) error {
 	return nil
 }
 
-var errVersion = errors.New("another version")
+var errVersion = errors.New("incompatible version")
 
 // make makes the file of a segment.
 func (g *segment) make(open opener) (err error) {
@@ -125,7 +125,7 @@ func (g *segment) cut(end int64) error {
 		return nil
 	}
 	if err := errors.Join(g.file.Truncate(end), g.file.Sync()); err != nil {
-		return fmt.Errorf("cut %s off at its end: %w", g.path, err)
+		return fmt.Errorf("truncate %s: %w", g.path, err)
 	}
 	g.size, g.taken = end, end
 	return nil

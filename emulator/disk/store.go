@@ -180,7 +180,7 @@ func (s *Store) Fail(cause error) {
 	if s.err != nil {
 		return
 	}
-	s.err = fmt.Errorf("keep the data in %s: %w; make room or repair the disk and start again: whatever was acknowledged is there", s.folder, cause)
+	s.err = fmt.Errorf("write data to %s: %w; free space or repair the disk, then restart (acknowledged data is intact)", s.folder, cause)
 	s.pending = group{}
 	s.room.Broadcast()
 	close(s.failed)

@@ -109,7 +109,7 @@ func (d *Door) meet(ctx context.Context, c *conn, requests *handover) {
 			if errors.Is(err, io.ErrUnexpectedEOF) { // like those who only look whether the port is open
 				level = slog.LevelDebug
 			}
-			d.Log.LogAttrs(ctx, level, "nothing came of a connection", slog.String("peer", peer(c)), slog.Any("err", err))
+			d.Log.LogAttrs(ctx, level, "connection failed during protocol detection", slog.String("peer", peer(c)), slog.Any("err", err))
 		}
 		return
 	}
@@ -133,7 +133,7 @@ func (d *Door) greet(ctx context.Context, c *conn) (net.Conn, protocol, error) {
 	}
 	layer := tls.Server(c, d.TLS)
 	if err := layer.HandshakeContext(ctx); err != nil {
-		return c, unknown, fmt.Errorf("shake hands under TLS: %w", err)
+		return c, unknown, fmt.Errorf("TLS handshake: %w", err)
 	}
 	inner := &secure{conn: &conn{Conn: layer, socket: c.socket, closed: c.closed}, layer: layer}
 	spoken, err = inner.sniff()

@@ -131,7 +131,7 @@ func TestADoorSpeaksOnlyWhatItHasAServerFor(t *testing.T) {
 			w := start(t, d, newPipes())
 			c, _ := w.come("plainly")
 			w.send(c, first)
-			if got := w.wantCut(c); !strings.Contains(got, "This port speaks HTTP/1.1. ") {
+			if got := w.wantCut(c); !strings.Contains(got, "This port accepts HTTP/1.1, ") {
 				t.Errorf("it was told %q", got)
 			}
 		})

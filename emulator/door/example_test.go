@@ -52,5 +52,5 @@ func Example() {
 	// Output:
 	// HTTP: /health
 	// AMQP: 41 4d 51 50 00 01 00 00
-	// This port speaks AMQP 1.0, HTTP/1.1. The connection began with 48 45 4c 4f 20 68 65 72, which is none of these.
+	// Unknown protocol. This port accepts AMQP 1.0, HTTP/1.1, but the connection started with 48 45 4c 4f 20 68 65 72.
 }

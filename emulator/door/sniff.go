@@ -137,8 +137,8 @@ func (d *Door) refuse(ctx context.Context, nc net.Conn) {
 	if d.AMQP != nil {
 		spoken = "AMQP 1.0, " + spoken
 	}
-	text := fmt.Sprintf("This port speaks %s. The connection began with % x, which is none of these.\n", spoken, first[:n])
-	d.Log.LogAttrs(ctx, slog.LevelInfo, "a connection was refused",
+	text := fmt.Sprintf("Unknown protocol. This port accepts %s, but the connection started with % x.\n", spoken, first[:n])
+	d.Log.LogAttrs(ctx, slog.LevelInfo, "connection rejected: unknown protocol",
 		slog.String("peer", peer(nc)), slog.String("speaks", spoken), slog.String("got", fmt.Sprintf("% x", first[:n])))
 	_ = nc.SetDeadline(time.Now().Add(farewellTime)) // the peer may not care to listen, nor to end
 	defer context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Now()) })()

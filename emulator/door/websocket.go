@@ -27,7 +27,7 @@ func WebSocket(amqp func(context.Context, net.Conn)) http.Handler {
 		}
 		if ws.Subprotocol() == "" {
 			c := newStream(ws, taken.conn)
-			c.leave(websocket.StatusPolicyViolation, `offer the subprotocol "amqp": nothing else is spoken here`)
+			c.leave(websocket.StatusPolicyViolation, `the WebSocket subprotocol "amqp" is required`)
 			return
 		}
 		ws.SetReadLimit(-1) // messages are read as they come; AMQP bounds its frames
@@ -67,8 +67,8 @@ func (s *stream) Read(p []byte) (int, error) {
 			case err != nil:
 				return 0, err
 			case kind != websocket.MessageBinary:
-				s.leave(websocket.StatusUnsupportedData, "AMQP travels in binary messages")
-				return 0, errors.New("the peer sent text where binary messages belong")
+				s.leave(websocket.StatusUnsupportedData, "AMQP requires binary messages")
+				return 0, errors.New("received a WebSocket text message, want binary")
 			}
 			s.message = message
 		}

@@ -129,12 +129,12 @@ func (l *ledger) decideFor(e *entry, c call) outcome {
 	switch {
 	case known && c.payload != e.payload:
 		return outcome{status: http.StatusUnprocessableEntity, problem: fmt.Errorf(
-			"Idempotency-Key %q was used with another payload; send that payload again, or take a new key", c.key)}
+			"Idempotency-Key %q was used with another payload; resend that payload or use a new key", c.key)}
 	case known && e.Running:
 		return outcome{status: http.StatusConflict, problem: fmt.Errorf(
 			"the first call with Idempotency-Key %q is still running; send the same call again later", c.key)}
 	case known && e.stored != 0:
-		return outcome{status: e.stored, replayed: true, problem: errors.New("the failure that is stored under this key, for as long as the key is remembered")}
+		return outcome{status: e.stored, replayed: true, problem: errors.New("replay of the failure stored for this key; it is returned until the key expires")}
 	case known:
 		return outcome{status: http.StatusOK, resource: e.Resource, replayed: true}
 	case c.fail != 0:

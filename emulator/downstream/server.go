@@ -73,8 +73,8 @@ func New(h *control.Hub) *Server {
 		write(w, http.StatusOK, map[string]string{"status": "ok"})
 	})
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		problem(w, http.StatusNotFound, fmt.Errorf("there is no %s %s; there are POST /customers, POST /letters, "+
-			"GET /ledger, GET /ledger/{key} and GET /healthz", r.Method, r.URL.Path))
+		problem(w, http.StatusNotFound, fmt.Errorf("no route for %s %s; use POST /customers, POST /letters, "+
+			"GET /ledger, GET /ledger/{key} or GET /healthz", r.Method, r.URL.Path))
 	})
 	s.transport = inprocess.Transport(s)
 	return s
@@ -105,7 +105,7 @@ func (s *Server) ledgerOf(w http.ResponseWriter, r *http.Request) {
 	key := r.PathValue("key")
 	summary := s.LedgerOf(key)
 	if len(summary.Entries) == 0 {
-		problem(w, http.StatusNotFound, fmt.Errorf("no call has come under the key %q", key))
+		problem(w, http.StatusNotFound, fmt.Errorf("no call was received with key %q", key))
 		return
 	}
 	write(w, http.StatusOK, summary)
@@ -115,7 +115,7 @@ func (s *Server) resource(w http.ResponseWriter, r *http.Request, path string) {
 	text := r.PathValue("number")
 	n, err := strconv.Atoi(text)
 	if err != nil || !s.ledger.made(path, n) {
-		problem(w, http.StatusNotFound, fmt.Errorf("there is no %s", r.URL.Path))
+		problem(w, http.StatusNotFound, fmt.Errorf("%s not found", r.URL.Path))
 		return
 	}
 	write(w, http.StatusOK, map[string]string{"id": text})
@@ -182,7 +182,7 @@ func (s *Server) obey(w http.ResponseWriter, r *http.Request, c call, d control.
 		}
 		s.reply(w, c, outcome{
 			status:   cmp.Or(d.Status, http.StatusInternalServerError),
-			problem:  errors.New(cmp.Or(d.Description, "a fault rule answers this")),
+			problem:  errors.New(cmp.Or(d.Description, "response injected by a fault rule")),
 			effects:  event.Effects,
 			resource: event.Resource,
 		}, event)
@@ -265,7 +265,7 @@ func read(w http.ResponseWriter, r *http.Request, path, client string) (c call, 
 // parse takes one JSON object without repeated members or trailing bytes.
 func parse(body []byte) (map[string]any, error) {
 	if value := jsontext.Value(body); !value.IsValid() {
-		return nil, errors.New("the body is not one valid JSON document with distinct members")
+		return nil, errors.New("the body must be one valid JSON document without duplicate fields")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()

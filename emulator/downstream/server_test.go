@@ -111,7 +111,7 @@ func TestABadRequestIsRefusedAndHasNoEffect(t *testing.T) { // S2, S4
 		{"too large", "/customers", `{"x":"` + strings.Repeat("x", bodyLimit) + `"}`, []string{key}, 413, "larger than 1048576"},
 		{"no JSON", "/customers", `{"name":`, []string{key}, 400, "valid JSON"},
 		{"nothing", "/customers", ``, []string{key}, 400, "valid JSON"},
-		{"a repeated member", "/customers", `{"a":1,"a":2}`, []string{key}, 400, "distinct members"},
+		{"a repeated member", "/customers", `{"a":1,"a":2}`, []string{key}, 400, "duplicate fields"},
 		{"trailing bytes", "/customers", `{} {}`, []string{key}, 400, "valid JSON"},
 		{"not an object", "/letters", `[1]`, nil, 400, "JSON object"},
 		{"null", "/letters", `null`, nil, 400, "JSON object"},
@@ -328,7 +328,7 @@ func TestEventsAndLedgerTellTheSameStory(t *testing.T) {
 				t.Errorf("%s: %+v", path, e)
 			}
 		}
-		if got := w.get("/ledger/unknown"); got.status != 404 || !strings.Contains(got.body, "no call has come") {
+		if got := w.get("/ledger/unknown"); got.status != 404 || !strings.Contains(got.body, "no call was received") {
 			t.Errorf("an unknown key: %+v", got)
 		}
 		if got := w.get("/healthz"); got.status != 200 {

@@ -21,13 +21,13 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, "the endpoint of the managed identity is /msi")
 	case r.Method != http.MethodGet:
 		w.Header().Set("Allow", http.MethodGet)
-		refuse(w, http.StatusMethodNotAllowed, "ask for a token with GET")
+		refuse(w, http.StatusMethodNotAllowed, "use GET to request a token")
 	case r.Header.Get("X-IDENTITY-HEADER") == "":
 		refuse(w, http.StatusUnauthorized, "the header X-IDENTITY-HEADER is missing; set IDENTITY_HEADER to any value")
 	case query.Get("api-version") != apiVersion:
 		refuse(w, http.StatusBadRequest, "only api-version="+apiVersion+" is supported by this emulator")
 	case resource == "":
-		refuse(w, http.StatusBadRequest, "the parameter resource is missing: say what the token is for")
+		refuse(w, http.StatusBadRequest, "the resource parameter is missing; set it to the token's audience")
 	default:
 		token, expires := i.Token(resource)
 		answer(w, http.StatusOK, map[string]string{

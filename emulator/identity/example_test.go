@@ -32,6 +32,6 @@ func Example() {
 	// Output:
 	// good until 2026-03-02T12:00:00Z
 	// the token is not accepted: InvalidAudience: the token is for "https://cosmos.azure.com", not for "https://servicebus.azure.net"
-	// the token is not accepted: ExpiredToken: the token is expired since 2026-03-02T12:00:00Z
+	// the token is not accepted: ExpiredToken: the token expired at 2026-03-02T12:00:00Z
 	// 200
 }

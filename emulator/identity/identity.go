@@ -90,7 +90,7 @@ func (i *Issuer) Check(token, audience string) (expires time.Time, err error) {
 	}
 	signed, signature := token[:end], token[end+1:]
 	if !hmac.Equal([]byte(signature), []byte(i.sign(signed))) {
-		return time.Time{}, fmt.Errorf("%w: InvalidSignature: this emulator has not issued the token; ask its -msi address for one", ErrToken)
+		return time.Time{}, fmt.Errorf("%w: InvalidSignature: this emulator did not issue the token; request one from its -msi address", ErrToken)
 	}
 	var c claims
 	_, encoded, _ := strings.Cut(signed, ".")
@@ -103,7 +103,7 @@ func (i *Issuer) Check(token, audience string) (expires time.Time, err error) {
 	}
 	expires = time.Unix(c.Expires, 0).UTC()
 	if !expires.After(i.now()) {
-		return time.Time{}, fmt.Errorf("%w: ExpiredToken: the token is expired since %s", ErrToken, expires.Format(time.RFC3339))
+		return time.Time{}, fmt.Errorf("%w: ExpiredToken: the token expired at %s", ErrToken, expires.Format(time.RFC3339))
 	}
 	if !sameAudience(c.Audience, audience) {
 		return time.Time{}, fmt.Errorf("%w: InvalidAudience: the token is for %q, not for %q", ErrToken, c.Audience, audience)

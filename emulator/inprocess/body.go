@@ -8,7 +8,7 @@ import (
 )
 
 // errHungUp is what a handler sees of a caller that has gone.
-var errHungUp = errors.New("the caller has hung up")
+var errHungUp = errors.New("the caller disconnected")
 
 // requestBody is the caller's request body in the handler's hands, until cut.
 type requestBody struct {

@@ -188,11 +188,11 @@ func orderedAnswer(d control.Decision) answer {
 func (s *Server) adminRead(w http.ResponseWriter, r *http.Request) (*adminRequest, error) {
 	to, ok := route(r.URL.Path)
 	if !ok {
-		return nil, refuse(http.StatusNotFound, "SubCode=40400. Not Found. %s names nothing of this API.", r.URL.Path)
+		return nil, refuse(http.StatusNotFound, "SubCode=40400. Not Found. %s is not a path of this API.", r.URL.Path)
 	}
 	q := &adminRequest{Request: r, server: s, to: to, version: r.URL.Query().Get("api-version"), update: r.Header.Get("If-Match") != ""}
 	if q.version != "" && (!apiVersions.MatchString(q.version) || q.version > apiWithFilterCounts) {
-		return nil, refuse(http.StatusBadRequest, "SubCode=40000. The api-version %q is not supported by this emulator, which knows those up to %s.", q.version, apiWithFilterCounts)
+		return nil, refuse(http.StatusBadRequest, "SubCode=40000. The api-version %q is not supported by this emulator. The latest supported version is %s.", q.version, apiWithFilterCounts)
 	}
 	var err error
 	if q.mayManage, err = q.authorize(); err != nil {
@@ -257,7 +257,7 @@ func (s *Server) adminAnswer(w http.ResponseWriter, a answer) {
 	}
 	encoded, err := a.document.Encode()
 	if err != nil {
-		s.log.Error("management answer not encoded", slog.Any("err", err))
+		s.log.Error("cannot encode management response", slog.Any("err", err))
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -274,7 +274,7 @@ func (s *Server) adminAnswer(w http.ResponseWriter, a answer) {
 	}
 	w.WriteHeader(a.status)
 	if _, err := w.Write(encoded); err != nil {
-		s.log.Debug("management answer not sent", slog.Any("err", err))
+		s.log.Debug("cannot send management response", slog.Any("err", err))
 	}
 }
 

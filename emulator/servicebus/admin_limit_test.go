@@ -44,7 +44,7 @@ func TestTheServicesLimitsOfAQueueHold(t *testing.T) { // M3
 		"at most 12 authorization rules are allowed, got 13":                                         {AuthorizationRules: keys},
 		`two authorization rules are named "k"`:                                                      {AuthorizationRules: append(keys[:1:1], keys[0])},
 		"an authorization rule lacks its KeyName":                                                    {AuthorizationRules: []admin.AuthorizationRule{{}}},
-		`authorization rule "k" has the right "Sell"; there are Listen, Send and Manage`:             {AuthorizationRules: []admin.AuthorizationRule{{KeyName: new("k"), AccessRights: []admin.AccessRight{"Sell"}}}},
+		`authorization rule "k" has the right "Sell"; valid rights are Listen, Send and Manage`:      {AuthorizationRules: []admin.AuthorizationRule{{KeyName: new("k"), AccessRights: []admin.AccessRight{"Sell"}}}},
 		"LockDuration must be at most PT5M, is PT1H; MaxDeliveryCount must be from 1 to 2000, is -1": {LockDuration: new("PT1H"), MaxDeliveryCount: new(int32(-1))},
 	} {
 		managed(t, func(t *testing.T, w *world, a *admin.Client) {

@@ -27,10 +27,10 @@ func TestRequestsThatMeanNothingAreRefusedByName(t *testing.T) { // M6
 		status             int
 		says               string
 	}{
-		{"GET", "/", "", 404, "names nothing of this API"},
-		{"GET", "/$metadata", "", 404, "/$metadata names nothing"},
-		{"GET", "/t/Subscriptions/s/Keys", "", 404, "names nothing"},
-		{"GET", "/t/Subscriptions/s/Rules/r/x", "", 404, "names nothing"},
+		{"GET", "/", "", 404, "is not a path of this API"},
+		{"GET", "/$metadata", "", 404, "/$metadata is not a path"},
+		{"GET", "/t/Subscriptions/s/Keys", "", 404, "is not a path"},
+		{"GET", "/t/Subscriptions/s/Rules/r/x", "", 404, "is not a path"},
 		{"POST", "/q", queue, 405, "POST /q is not supported by this emulator"},
 		{"PUT", "/$namespaceinfo", "", 405, "PUT /$namespaceinfo"},
 		{"DELETE", "/$Resources/Queues", "", 405, "DELETE /$Resources/Queues"},
@@ -47,7 +47,7 @@ func TestRequestsThatMeanNothingAreRefusedByName(t *testing.T) { // M6
 		{"PUT", "/q", "<entry>" + strings.Repeat(" ", 1<<20), 413, "too large"},
 		{"GET", "/q?api-version=2030-01", "", 400, `api-version "2030-01" is not supported`},
 		{"GET", "/q?api-version=2024-06", "", 400, `api-version "2024-06" is not supported`},
-		{"GET", "/q?api-version=latest", "", 400, "those up to 2024-05"},
+		{"GET", "/q?api-version=latest", "", 400, "latest supported version is 2024-05"},
 		{"GET", "/$Resources/Queues?$skip=-1", "", 400, "$skip must be a number of at least 0"},
 		{"GET", "/$Resources/Topics?$top=x", "", 400, "$top must be a number of at least 0"},
 	} {

@@ -85,7 +85,7 @@ func (w *walk) config(root node) Config {
 			"Namespaces": func(n node) {
 				list := w.list(n, 1)
 				if len(list) != 1 {
-					w.mistake(n, "must hold exactly one namespace, holds %d", len(list))
+					w.mistake(n, "must contain exactly one namespace, has %d", len(list))
 				}
 				for _, n := range list {
 					w.namespace(n, &c)
@@ -107,7 +107,7 @@ func (w *walk) namespace(n node, c *Config) {
 	w.members(n, members{
 		"Name": func(n node) {
 			if c.Name = w.name(n); c.Name != officialName {
-				w.exceeds(n, "is %q; the official emulator knows only %s", c.Name, officialName)
+				w.exceeds(n, "is %q; the official emulator accepts only %s", c.Name, officialName)
 			}
 		},
 		"Queues": func(n node) {
@@ -127,7 +127,7 @@ func (w *walk) namespace(n node, c *Config) {
 	}, "Name")
 	queues, topics := len(c.Namespace.Queues), len(c.Namespace.Topics)
 	if max(queues, topics) <= officialEntities && queues+topics > officialEntities {
-		w.exceeds(n, "has %d queues and topics; the official emulator takes at most %d together", queues+topics, officialEntities)
+		w.exceeds(n, "has %d queues and topics; the official emulator accepts at most %d in total", queues+topics, officialEntities)
 	}
 }
 
@@ -165,7 +165,7 @@ func (w *walk) topic(n node) broker.TopicConfig {
 			taken := make(map[string]string)
 			subscriptions := w.list(n, officialSubscriptions)
 			if len(subscriptions) == 0 {
-				w.exceeds(n, "has no element; the official emulator wants at least one")
+				w.exceeds(n, "is empty; the official emulator requires at least one element")
 			}
 			for _, n := range subscriptions {
 				s := w.subscription(n)

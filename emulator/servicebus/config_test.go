@@ -107,32 +107,32 @@ func TestReadConfigSaysEveryMistakeAtOnceWithItsPath(t *testing.T) {
 	}
 	const queues, rules = "UserConfig.Namespaces[0].Queues", "UserConfig.Namespaces[0].Topics[0].Subscriptions[0].Rules"
 	for _, want := range []string{
-		"More: is not known here",
+		"More: unknown field",
 		"UserConfig.Logging.Type: must be one of",
 		queues + "[0].Name: must begin and end with a letter or digit",
 		queues + `[0].Properties.LockDuration: must be an ISO 8601 duration such as PT1M, is "5m"`,
 		queues + "[0].Properties.MaxDeliveryCount: must be a whole number of at least 1, is 0",
-		queues + "[0].Properties: RequiresSession and ForwardTo exclude each other",
-		queues + "[0].Properties.Typo: is not known here; known are",
+		queues + "[0].Properties: RequiresSession and ForwardTo cannot be combined",
+		queues + "[0].Properties.Typo: unknown field; valid fields are",
 		queues + "[1].Properties.DefaultMessageTimeToLive: must not use years or months",
 		queues + "[1].Properties.LockDuration: must be at most PT5M, is \"PT6M\"",
 		queues + "[1].Properties.DuplicateDetectionHistoryTimeWindow: must be at most P7D",
 		queues + `[1].Properties.ForwardTo: must name a queue or a topic of this namespace, and there is no "other"`,
 		queues + `[2].Properties.DefaultMessageTimeToLive: must be at least a millisecond, is "-P200000D"`,
-		queues + `[3]: has the name "same", which ` + queues + "[1] has already",
+		queues + `[3]: the name "same" is already used by ` + queues + "[1]",
 		queues + "[3].Properties.RequiresSession: must be true or false, is a number",
 		queues + "[3].Properties.MaxDeliveryCount: must be at most 2000, is 2001",
 		queues + "[4]: lacks Name",
 		queues + "[5]: must be an object, is a number",
 		queues + "[6].Properties.ForwardDeadLetteredMessagesTo: must not name the queue itself",
-		rules + "[0].Name: must hold only letters",
-		rules + "[0].Properties: lacks SqlFilter, which its FilterType asks for",
-		rules + "[1].Properties.SqlFilter: character 10: here is the end where a value should stand",
+		rules + "[0].Name: must contain only letters",
+		rules + "[0].Properties: lacks SqlFilter, which its FilterType requires",
+		rules + "[1].Properties.SqlFilter: character 10: found the end, expected a value",
 		rules + "[1].Properties.Action: character 5: an action cannot change sys.Size",
-		rules + `[2]: has the name "SQL", which ` + rules + "[1] has already",
+		rules + `[2]: the name "SQL" is already used by ` + rules + "[1]",
 		rules + "[2].Properties.CorrelationFilter: a correlation filter needs at least one property",
 		rules + "[3].Properties.CorrelationFilter.Label: must be a string, is a number",
-		rules + "[3].Properties.CorrelationFilter.Subject: is not known here",
+		rules + "[3].Properties.CorrelationFilter.Subject: unknown field",
 		rules + "[3].Properties.CorrelationFilter.Properties.a: must be a string, a number or a boolean, is null",
 		rules + "[4].Properties.CorrelationFilter.Properties: must be an object with at least one property",
 		rules + "[5].Properties: must have one filter, and has both",
@@ -158,11 +158,11 @@ func TestReadConfigAllowsMoreThanTheOfficialEmulatorAndSaysWhere(t *testing.T) {
 	}
 	const properties = "UserConfig.Namespaces[0].Queues[0].Properties."
 	want := []string{
-		`UserConfig.Namespaces[0].Name: is "mine"; the official emulator knows only sbemulatorns`,
-		properties + "DefaultMessageTimeToLive: is PT2H; the official emulator takes PT5M to PT1H",
-		properties + "DuplicateDetectionHistoryTimeWindow: is PT1S; the official emulator takes PT5S to PT5M",
-		properties + "LockDuration: is PT1S; the official emulator takes PT5S to PT5M",
-		properties + "MaxDeliveryCount: is 11; the official emulator takes at most 10",
+		`UserConfig.Namespaces[0].Name: is "mine"; the official emulator accepts only sbemulatorns`,
+		properties + "DefaultMessageTimeToLive: is PT2H; the official emulator accepts PT5M to PT1H",
+		properties + "DuplicateDetectionHistoryTimeWindow: is PT1S; the official emulator accepts PT5S to PT5M",
+		properties + "LockDuration: is PT1S; the official emulator accepts PT5S to PT5M",
+		properties + "MaxDeliveryCount: is 11; the official emulator accepts at most 10",
 	}
 	if !slices.Equal(c.Beyond, want) {
 		t.Errorf("beyond the official limits: %q\nwant %q", c.Beyond, want)
@@ -188,8 +188,8 @@ func TestReadConfigCountsQueuesAndTopicsTogether(t *testing.T) {
 	}{
 		{25, 25, nil},
 		{50, 0, nil},
-		{26, 25, []string{in + ": has 51 queues and topics; the official emulator takes at most 50 together"}},
-		{51, 1, []string{in + ".Queues: has 51 elements; the official emulator takes at most 50"}},
+		{26, 25, []string{in + ": has 51 queues and topics; the official emulator accepts at most 50 in total"}},
+		{51, 1, []string{in + ".Queues: has 51 elements; the official emulator accepts at most 50"}},
 	} {
 		c, err := servicebus.ReadConfig(strings.NewReader(config(row.queues, row.topics)))
 		if err != nil || !slices.Equal(c.Beyond, row.want) {
@@ -197,7 +197,7 @@ func TestReadConfigCountsQueuesAndTopicsTogether(t *testing.T) {
 		}
 	}
 	c, err := servicebus.ReadConfig(strings.NewReader(`{"UserConfig": {"Namespaces": [{"Name": "sbemulatorns", "Queues": [], "Topics": [{"Name": "t", "Subscriptions": []}]}], "Logging": {"Type": "File"}}}`))
-	if want := []string{in + ".Topics[0].Subscriptions: has no element; the official emulator wants at least one"}; err != nil || !slices.Equal(c.Beyond, want) {
+	if want := []string{in + ".Topics[0].Subscriptions: is empty; the official emulator requires at least one element"}; err != nil || !slices.Equal(c.Beyond, want) {
 		t.Errorf("a topic without subscriptions: %q, %v; want %q", c.Beyond, err, want)
 	}
 }

@@ -19,7 +19,7 @@ func (w *walk) rule(n node) broker.Rule {
 	w.members(n, members{
 		"Name": func(n node) {
 			if name = w.text(n); name == "" || !nestedName.MatchString(name) {
-				w.mistake(n, "must hold only letters, digits and _ - . $, is %q", name)
+				w.mistake(n, "must contain only letters, digits and _ - . $, is %q", name)
 			}
 			d.Name = &name
 		},
@@ -42,7 +42,7 @@ func (w *walk) rule(n node) broker.Rule {
 			d.Filter = found[kind]
 			switch {
 			case d.Filter == nil && (kind == "Correlation" || kind == "Sql"):
-				w.mistake(n, "lacks %sFilter, which its FilterType asks for", kind)
+				w.mistake(n, "lacks %sFilter, which its FilterType requires", kind)
 			case len(found) > 1:
 				w.mistake(n, "must have one filter, and has both")
 			}

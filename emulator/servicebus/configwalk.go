@@ -80,7 +80,7 @@ func (w *walk) members(n node, known members, required ...string) {
 		if read, ok := known[name]; ok {
 			read(child)
 		} else {
-			w.mistake(child, "is not known here; known are %s", strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			w.mistake(child, "unknown field; valid fields are %s", strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 		}
 	}
 	for _, name := range required {
@@ -103,7 +103,7 @@ func (w *walk) list(n node, official int) []node {
 		return nil
 	}
 	if len(values) > official && official > 1 {
-		w.exceeds(n, "has %d elements; the official emulator takes at most %d", len(values), official)
+		w.exceeds(n, "has %d elements; the official emulator accepts at most %d", len(values), official)
 	}
 	nodes := make([]node, len(values))
 	for i, v := range values {
@@ -139,7 +139,7 @@ func (w *walk) count(n node) int {
 	case f > maxMaxDelivery:
 		w.mistake(n, "must be at most %d, is %v", maxMaxDelivery, f)
 	case f > officialMaxDelivery:
-		w.exceeds(n, "is %v; the official emulator takes at most %d", f, officialMaxDelivery)
+		w.exceeds(n, "is %v; the official emulator accepts at most %d", f, officialMaxDelivery)
 	}
 	return int(f)
 }
@@ -172,7 +172,7 @@ func (w *walk) within(n node, s span) time.Duration {
 	case d > s.never:
 		w.mistake(n, "must be at most %s, is %q", formatDuration(s.never), n.value)
 	case d < s.least || d > s.most:
-		w.exceeds(n, "is %v; the official emulator takes %s to %s", n.value, formatDuration(s.least), formatDuration(s.most))
+		w.exceeds(n, "is %v; the official emulator accepts %s to %s", n.value, formatDuration(s.least), formatDuration(s.most))
 	}
 	return d
 }
@@ -183,7 +183,7 @@ func (w *walk) name(n node) string {
 	case !ok:
 		w.mistake(n, "must be a string, is %s", kind(n.value))
 	case !entityName.MatchString(s):
-		w.mistake(n, "must begin and end with a letter or digit and hold only letters, digits and _ - . /, is %q", s)
+		w.mistake(n, "must begin and end with a letter or digit and contain only letters, digits and _ - . /, is %q", s)
 	case len(s) > maxName:
 		w.mistake(n, "must not be longer than %d characters, is %d", maxName, len(s))
 	}
@@ -193,7 +193,7 @@ func (w *walk) name(n node) string {
 func (w *walk) unique(n node, taken map[string]string, name string) {
 	key := strings.ToLower(name)
 	if first, ok := taken[key]; ok && name != "" {
-		w.mistake(n, "has the name %q, which %s has already (names are compared without case)", name, first)
+		w.mistake(n, "the name %q is already used by %s (names are case-insensitive)", name, first)
 		return
 	}
 	taken[key] = n.path
@@ -253,7 +253,7 @@ func (w *walk) checkForwarding() {
 
 func (w *walk) notBoth(n node, session bool, forwardTo string) {
 	if session && forwardTo != "" {
-		w.mistake(n, "RequiresSession and ForwardTo exclude each other: messages of sessions are not forwarded")
+		w.mistake(n, "RequiresSession and ForwardTo cannot be combined: session messages cannot be forwarded")
 	}
 }
 

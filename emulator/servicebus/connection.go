@@ -127,7 +127,7 @@ func (c *connection) Closed(_ *amqp.Conn, err error) {
 // log notes an answer that found nobody: the peer has moved on, which is its right.
 func (c *connection) log(what string, err error) {
 	if err != nil {
-		c.server.log.Debug("answer not sent", slog.String("what", what), slog.String("client", c.client), slog.Any("err", err))
+		c.server.log.Debug("cannot send response", slog.String("what", what), slog.String("client", c.client), slog.Any("err", err))
 	}
 }
 
@@ -220,7 +220,7 @@ func (c *connection) reply(r *request, names replyNames, answer reply) {
 func (c *connection) request(r *request, names replyNames, p plan) {
 	if c.requests.Add(1) > maxRequests {
 		c.requests.Add(-1)
-		c.reply(r, names, reply{status: http.StatusServiceUnavailable, description: "too many requests of this connection wait for their answers"})
+		c.reply(r, names, reply{status: http.StatusServiceUnavailable, description: "too many pending requests on this connection"})
 		return
 	}
 	c.perform(operation{

@@ -206,7 +206,7 @@ func parseTransfer(hub *control.Hub, format uint32, raw []byte) ([]*broker.Messa
 		return []*broker.Message{m}, err
 	case batchFormat:
 	default:
-		return nil, fmt.Errorf("message-format %#x: %w: 0 and %#x are", format, broker.ErrUnsupported, uint32(batchFormat))
+		return nil, fmt.Errorf("message-format %#x: %w: use 0 or %#x", format, broker.ErrUnsupported, uint32(batchFormat))
 	}
 	envelope, err := amqp.SplitMessage(raw)
 	if err != nil {

@@ -176,7 +176,7 @@ func (x *examination) keys(rules *atom.AuthorizationRules) {
 		seen[*r.KeyName] = true
 		for _, right := range r.Rights {
 			if !slices.Contains([]string{"Listen", "Send", "Manage"}, right) {
-				x.mistake("authorization rule %q has the right %q; there are Listen, Send and Manage", *r.KeyName, right)
+				x.mistake("authorization rule %q has the right %q; valid rights are Listen, Send and Manage", *r.KeyName, right)
 			}
 		}
 	}
@@ -195,7 +195,7 @@ func (x *examination) forward(property string, p **string) string {
 	if strings.Contains(target, "://") {
 		address, err := url.Parse(target)
 		if err != nil {
-			x.mistake("%s is no address: %w", property, err)
+			x.mistake("%s is not a valid address: %w", property, err)
 			return ""
 		}
 		target = address.Path
@@ -322,12 +322,12 @@ const maxName = 260
 
 func (x *examination) entityName(name string) {
 	if !entityName.MatchString(name) || len(name) > maxName {
-		x.mistake("the name must begin and end with a letter or digit, hold only letters, digits and _ - . / and have at most %d characters, is %q", maxName, name)
+		x.mistake("the name must begin and end with a letter or digit, contain only letters, digits and _ - . / and have at most %d characters, is %q", maxName, name)
 	}
 }
 
 func (x *examination) nestedName(name string) {
 	if !nestedName.MatchString(name) || len(name) > maxNested {
-		x.mistake("the name must hold only letters, digits and _ - . and have at most %d characters, is %q", maxNested, name)
+		x.mistake("the name must contain only letters, digits and _ - . and have at most %d characters, is %q", maxNested, name)
 	}
 }

@@ -77,7 +77,7 @@ func ordered(d control.Decision) *amqp.Error {
 	}
 	description := d.Description
 	if description == "" {
-		description = "ordered by a fault rule of the emulator"
+		description = "injected by an emulator fault rule"
 	}
 	return amqp.Errorf(condition, "%s", description)
 }

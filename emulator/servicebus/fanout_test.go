@@ -309,12 +309,12 @@ func TestAnExpressionThatMeansNothingIsRefusedWithItsPlace(t *testing.T) { // R6
 		sql := func(expression string) admin.RuleProperties {
 			return admin.RuleProperties{Name: "r", Filter: &admin.SQLFilter{Expression: expression}}
 		}
-		refused(sql("color == 1"), "character 8: here is \"=\" where a value should stand")
+		refused(sql("color == 1"), "character 8: found \"=\", expected a value")
 		refused(sql("sys.Subject = 'x'"), "a message's subject is sys.Label")
 		refused(sql("a = @a"), "character 5: the parameter @a has no value")
-		refused(sql("a = '"+strings.Repeat("x", 1024)+"'"), "an expression has at most 1024 characters")
+		refused(sql("a = '"+strings.Repeat("x", 1024)+"'"), "an expression can have at most 1024 characters")
 		refused(admin.RuleProperties{Name: "r", Filter: &admin.CorrelationFilter{}}, "a correlation filter needs at least one property")
-		refused(admin.RuleProperties{Name: "r", Filter: &admin.TrueFilter{}, Action: &admin.SQLAction{Expression: "DROP TABLE"}}, "SET or REMOVE should stand")
+		refused(admin.RuleProperties{Name: "r", Filter: &admin.TrueFilter{}, Action: &admin.SQLAction{Expression: "DROP TABLE"}}, "expected SET or REMOVE")
 		refused(admin.RuleProperties{Name: "r", Filter: &admin.TrueFilter{}, Action: &admin.SQLAction{Expression: "SET sys.Size = 1"}}, "an action cannot change sys.Size")
 		rules := pages(w, a.NewListRulesPager("t", "s", nil), func(r admin.ListRulesResponse) []string {
 			return namesOf(r.Rules, func(r admin.RuleProperties) string { return fmt.Sprintf("%s %T", r.Name, r.Filter) })

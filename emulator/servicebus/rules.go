@@ -177,12 +177,12 @@ func parseGUID(s string) (rule.GUID, error) {
 	var g rule.GUID
 	digits := strings.ReplaceAll(s, "-", "")
 	if len(digits) != 2*len(g) {
-		return g, fmt.Errorf("%q is no GUID", s)
+		return g, fmt.Errorf("%q is not a GUID", s)
 	}
 	for i := range g {
 		b, err := strconv.ParseUint(digits[2*i:2*i+2], 16, 8)
 		if err != nil {
-			return g, fmt.Errorf("%q is no GUID: %w", s, err)
+			return g, fmt.Errorf("%q is not a GUID: %w", s, err)
 		}
 		g[i] = byte(b)
 	}

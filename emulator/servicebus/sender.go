@@ -19,7 +19,7 @@ var _ incoming = (*sender)(nil)
 
 func (c *connection) attachSender(l *amqp.Link, entity broker.Entity) (accept func(), err error) {
 	if q, ok := entity.(*broker.Queue); ok && !q.TakesSends() {
-		return nil, fmt.Errorf("send to %s: %w: messages come here only from the entity it belongs to", entity.Path(), broker.ErrInvalid)
+		return nil, fmt.Errorf("send to %s: %w: it receives messages only from its parent entity", entity.Path(), broker.ErrInvalid)
 	}
 	s := &sender{attachment: attachmentTo(l, entityText(entity.Path()), Send), connection: c, entity: entity}
 	l.Data = s

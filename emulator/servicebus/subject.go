@@ -170,7 +170,7 @@ func (s *subject) SetSystem(name string, value *string) error {
 	switch p := &s.properties; name {
 	case "MessageId":
 		if value == nil {
-			return fmt.Errorf("%w: a message cannot be without sys.MessageId", rule.ErrEvaluation)
+			return fmt.Errorf("%w: sys.MessageId cannot be removed", rule.ErrEvaluation)
 		}
 		p.MessageID = *value
 	case "CorrelationId":

@@ -200,8 +200,8 @@ func TestUnknownLinksAreRefused(t *testing.T) {
 		}{
 			{"nothing", amqp.ErrCondNotFound, "could not be found"},
 			{"nothing/$management", amqp.ErrCondNotFound, "could not be found"},
-			{"tasks/$DeadLetterQueue", amqp.ErrCondNotAllowed, "messages come here only from the entity it belongs to"},
-			{"task-events/Subscriptions/audit", amqp.ErrCondNotAllowed, "messages come here only from the entity it belongs to"},
+			{"tasks/$DeadLetterQueue", amqp.ErrCondNotAllowed, "it receives messages only from its parent entity"},
+			{"task-events/Subscriptions/audit", amqp.ErrCondNotAllowed, "it receives messages only from its parent entity"},
 		} {
 			_, err := p.session().NewSender(w.ctx, row.address, nil)
 			w.wantCondition(err, row.condition, row.text)

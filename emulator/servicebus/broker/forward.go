@@ -95,7 +95,7 @@ func (n *Namespace) carry(to string, m *Message, p passage) error {
 		q = t.inlet
 	}
 	if !q.TakesSends() {
-		return fmt.Errorf("forward to %s: %w: it takes no messages from others", to, ErrInvalid)
+		return fmt.Errorf("forward to %s: %w: the entity does not accept forwarded messages", to, ErrInvalid)
 	}
 	now := q.beginInner()
 	defer q.endInner()

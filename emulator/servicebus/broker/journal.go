@@ -304,11 +304,11 @@ func forLife(old Entity, what string, c QueueConfig) error {
 	}
 	switch {
 	case q.config.RequiresSession != c.RequiresSession:
-		return fmt.Errorf("%s: RequiresSession is %t and was %t when it was made, %w", what, c.RequiresSession, q.config.RequiresSession, errForLife)
+		return fmt.Errorf("%s: RequiresSession is %t but was %t at creation, %w", what, c.RequiresSession, q.config.RequiresSession, errForLife)
 	case q.config.DetectDuplicates != c.DetectDuplicates:
-		return fmt.Errorf("%s: RequiresDuplicateDetection is %t and was %t when it was made, %w", what, c.DetectDuplicates, q.config.DetectDuplicates, errForLife)
+		return fmt.Errorf("%s: RequiresDuplicateDetection is %t but was %t at creation, %w", what, c.DetectDuplicates, q.config.DetectDuplicates, errForLife)
 	}
 	return nil
 }
 
-var errForLife = fmt.Errorf("which is for life: %w: take another name, or start afresh", ErrInvalid)
+var errForLife = fmt.Errorf("and cannot be changed: %w: use another name, or delete the data directory", ErrInvalid)

@@ -166,7 +166,7 @@ func (n *Namespace) Delete(path string) error {
 		return err
 	}
 	if q, ok := e.(*Queue); ok && q.isDeadLetter {
-		return fmt.Errorf("delete %s: %w: it goes with what it belongs to", path, ErrInvalid)
+		return fmt.Errorf("delete %s: %w: it can be deleted only with its parent entity", path, ErrInvalid)
 	}
 	n.enter()
 	defer n.leave()

@@ -47,18 +47,18 @@ func New(hub *control.Hub, c Config) (*Namespace, error) {
 	if n.journal != nil {
 		past, err := n.journal.Load()
 		if err != nil {
-			return nil, fmt.Errorf("make namespace: %w", err)
+			return nil, fmt.Errorf("create namespace: %w", err)
 		}
 		if err := n.restore(past); err != nil {
-			return nil, fmt.Errorf("make namespace: %w", err)
+			return nil, fmt.Errorf("create namespace: %w", err)
 		}
 	}
 	known := n.keptPaths()
 	if err := errors.Join(n.declare(c)...); err != nil {
-		return nil, fmt.Errorf("make namespace: %w", err)
+		return nil, fmt.Errorf("create namespace: %w", err)
 	}
 	if err := n.checkForwarding(known); err != nil {
-		return nil, fmt.Errorf("make namespace: %w", err)
+		return nil, fmt.Errorf("create namespace: %w", err)
 	}
 	n.keeper.start()
 	return n, nil
@@ -91,7 +91,7 @@ func (c QueueConfig) check(what string) error {
 		errs = append(errs, fmt.Errorf("%s: durations and MaxDelivery must not be negative", what))
 	}
 	if c.RequiresSession && c.ForwardTo != "" {
-		errs = append(errs, fmt.Errorf("%s: %w: messages of sessions are not forwarded", what, ErrInvalid))
+		errs = append(errs, fmt.Errorf("%s: %w: an entity that requires sessions cannot forward messages", what, ErrInvalid))
 	}
 	return errors.Join(errs...)
 }

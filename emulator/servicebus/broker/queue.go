@@ -183,7 +183,7 @@ func (q *Queue) announce() {
 // dropped.
 func (q *Queue) Enqueue(client string, messages ...*Message) ([]int64, error) {
 	if !q.TakesSends() {
-		return nil, fmt.Errorf("send to %s: %w: messages come here only from the entity it belongs to", q.config.Name, ErrInvalid)
+		return nil, fmt.Errorf("send to %s: %w: it receives messages only from its parent entity", q.config.Name, ErrInvalid)
 	}
 	size := 0
 	for i, m := range messages {

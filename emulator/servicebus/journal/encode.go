@@ -73,7 +73,7 @@ func isNew(s *broker.Stored) bool {
 func encodeState(codec Codec, dst []byte, s *broker.Stored) ([]byte, error) {
 	letter, ok := letters[s.State]
 	if !ok {
-		return dst, fmt.Errorf("write message %d: state %d is not for keeping", s.SequenceNumber, s.State)
+		return dst, fmt.Errorf("write message %d: state %d cannot be persisted", s.SequenceNumber, s.State)
 	}
 	dst = append(dst, letter)
 	dst = appendBool(dst, s.Deferred)
@@ -104,7 +104,7 @@ func stateOf(letter byte) (broker.State, error) {
 			return state, nil
 		}
 	}
-	return 0, fmt.Errorf("no state is written as %q", letter)
+	return 0, fmt.Errorf("unknown message state %q", letter)
 }
 
 // reader reads what was written, in its order. The first mistake stays.
@@ -116,7 +116,7 @@ type reader struct {
 func (r *reader) fail() {
 	r.b = nil
 	if r.err == nil {
-		r.err = errors.New("a value ends too early")
+		r.err = errors.New("truncated value")
 	}
 }
 

@@ -128,7 +128,7 @@ func decodeEntity(codec Codec, text []byte) (d broker.Description, err error) {
 			d.Subscription.Rules = append(d.Subscription.Rules, r)
 		}
 	default:
-		return d, fmt.Errorf("no entity is a %q", e.Kind)
+		return d, fmt.Errorf("unknown entity kind %q", e.Kind)
 	}
 	return d, err
 }

@@ -146,10 +146,10 @@ func TestWhatIsNotAJournalIsRefused(t *testing.T) { // D4
 		says         []string
 	}{
 		{"of another version", "servicebus 7", "m", "", []string{`"servicebus 7"`, `"servicebus 2"`}},
-		{"with a key that says nothing", "servicebus 2", "?", "", []string{"not one of ours"}},
-		{"with a number that is too short", "servicebus 2", "m123", "", []string{"not one of ours"}},
-		{"with a message that is too short", "servicebus 2", "m12345678", "\x01", []string{"ends too early"}},
-		{"with a state of no message", "servicebus 2", "s12345678", "a", []string{"without its message"}},
+		{"with a key that says nothing", "servicebus 2", "?", "", []string{"unrecognised key"}},
+		{"with a number that is too short", "servicebus 2", "m123", "", []string{"unrecognised key"}},
+		{"with a message that is too short", "servicebus 2", "m12345678", "\x01", []string{"truncated value"}},
+		{"with a state of no message", "servicebus 2", "s12345678", "a", []string{"has no message"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			folder := t.TempDir()
@@ -173,7 +173,7 @@ func TestWhatIsNotAJournalIsRefused(t *testing.T) { // D4
 			if !errors.Is(err, disk.ErrData) {
 				t.Fatalf("loaded with %v", err)
 			}
-			for _, want := range append(row.says, "start afresh") {
+			for _, want := range append(row.says, "start empty") {
 				if !strings.Contains(err.Error(), want) {
 					t.Errorf("%v\ndoes not say %q", err, want)
 				}

@@ -24,7 +24,7 @@ func (j *Journal) Load() (*broker.Snapshot, error) {
 		}
 		err := j.load(past, c, key, value)
 		if err != nil {
-			err = fmt.Errorf("%w: %s, %q: %w; use the emulator that wrote it, or delete the folder to start afresh", disk.ErrData, path, key, err)
+			err = fmt.Errorf("%w: %s, %q: %w; use the emulator version that wrote it, or delete the directory to start empty", disk.ErrData, path, key, err)
 		}
 		return err
 	})
@@ -82,14 +82,14 @@ func (j *Journal) load(past *broker.Snapshot, c *broker.Contents, key, value []b
 	case ofState:
 		i, ok := slices.BinarySearchFunc(c.Messages, number, func(s broker.Stored, n int64) int { return int(s.SequenceNumber - n) })
 		if !ok {
-			return errors.New("a state is without its message")
+			return errors.New("state record has no message")
 		}
 		return decodeState(j.codec, value, &c.Messages[i])
 	}
 	return errKey
 }
 
-var errKey = errors.New("a key is not one of ours")
+var errKey = errors.New("unrecognised key")
 
 // loadDeclared reads what Declared has written.
 func (j *Journal) loadDeclared() error {

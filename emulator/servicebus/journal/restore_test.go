@@ -259,7 +259,7 @@ func TestADeclarationThatChangesIsAppliedToWhatIsThere(t *testing.T) { // B16
 		}
 		r.close()
 		r.config.Queues[1].RequiresSession = false
-		if err := r.tryOpen(); err == nil || !strings.Contains(err.Error(), "start afresh") {
+		if err := r.tryOpen(); err == nil || !strings.Contains(err.Error(), "delete the data directory") {
 			t.Errorf("what is for life was changed: %v", err)
 		}
 		r.config.Queues[1].RequiresSession = true

@@ -43,7 +43,7 @@ func ParseAction(expression string, parameters map[string]any) (*Action, error) 
 			return nil, err
 		}
 		if a.statements = append(a.statements, s); len(a.statements) > MaxStatements {
-			return nil, &SyntaxError{at, fmt.Sprintf("an action has at most %d statements, and this is one more", MaxStatements)}
+			return nil, &SyntaxError{at, fmt.Sprintf("an action can have at most %d statements", MaxStatements)}
 		}
 		p.accept(symbol, ";")
 	}
@@ -56,7 +56,7 @@ func ParseAction(expression string, parameters map[string]any) (*Action, error) 
 func (p *parser) statement() (statement, error) {
 	word := p.next()
 	if !word.is(keyword, "SET") && !word.is(keyword, "REMOVE") {
-		return statement{}, p.unexpected(word, "SET or REMOVE should stand")
+		return statement{}, p.unexpected(word, "expected SET or REMOVE")
 	}
 	at := p.peek().at
 	property, err := p.property(p.next())

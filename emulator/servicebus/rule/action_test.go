@@ -81,7 +81,7 @@ func TestActionsSetSystemPropertiesAsStrings(t *testing.T) {
 
 func TestActionsThatCannotBeApplied(t *testing.T) { // R7
 	for expression, want := range map[string]string{
-		"SET a = 'grows' " + strings.Repeat("SET a=a+a ", 31): "a string of 81920 bytes is longer than any that a message has room for",
+		"SET a = 'grows' " + strings.Repeat("SET a=a+a ", 31): "a string of 81920 bytes is too large for a message",
 		"SET a = 1 / 0":         "division by zero",
 		"SET sys.Label = other": "sys.Label cannot be a []uint8",
 		"SET color = color * 2": "a string * an integer",
@@ -140,18 +140,18 @@ func TestValuesAreWrittenAsCSharpWritesThem(t *testing.T) {
 func TestMistakesInActionsAreSaidWithTheirPlace(t *testing.T) { // R6
 	for expression, want := range map[string]string{
 		"":                              "character 1: an action needs at least one statement",
-		"color = 1":                     `character 1: here is "color" where SET or REMOVE should stand`,
-		"SET color 1":                   `character 11: here is the constant 1 where "=" should stand`,
-		"SET color = ":                  "character 13: here is the end where a value should stand",
-		"SET 1 = 1":                     "character 5: here is the constant 1 where a value should stand",
-		"SET a = 1, SET b = 2":          `character 10: here is "," where SET or REMOVE should stand`,
-		"SET a = 1 AND 2":               `character 11: here is "AND" where SET or REMOVE should stand`,
-		"SET a = (1=1)":                 "character 9: SET takes values, and this is a condition",
+		"color = 1":                     `character 1: found "color", expected SET or REMOVE`,
+		"SET color 1":                   `character 11: found the constant 1, expected "="`,
+		"SET color = ":                  "character 13: found the end, expected a value",
+		"SET 1 = 1":                     "character 5: found the constant 1, expected a value",
+		"SET a = 1, SET b = 2":          `character 10: found ",", expected SET or REMOVE`,
+		"SET a = 1 AND 2":               `character 11: found "AND", expected SET or REMOVE`,
+		"SET a = (1=1)":                 "character 9: SET requires a value, not a condition",
 		"SET sys.Size = 1":              "character 5: an action cannot change sys.Size",
 		"REMOVE sys.TimeToLive":         "character 8: an action cannot change sys.TimeToLive",
-		"SET sys.Nothing = 1":           "character 9: there is no system property Nothing",
+		"SET sys.Nothing = 1":           "character 9: unknown system property Nothing",
 		"SET a = @b":                    "character 9: the parameter @b has no value",
-		strings.Repeat("REMOVE a ", 33): "character 289: an action has at most 32 statements, and this is one more",
+		strings.Repeat("REMOVE a ", 33): "character 289: an action can have at most 32 statements",
 	} {
 		_, err := rule.ParseAction(expression, nil)
 		syntax, ok := errors.AsType[*rule.SyntaxError](err)

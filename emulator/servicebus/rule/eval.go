@@ -39,7 +39,7 @@ func systemProperty(name string) (string, error) {
 	if same("Subject") {
 		return "", fmt.Errorf("there is no system property %s: a message's subject is sys.Label", name)
 	}
-	return "", fmt.Errorf("there is no system property %s; there are %s", name, strings.Join(systemProperties, ", "))
+	return "", fmt.Errorf("unknown system property %s; valid properties are %s", name, strings.Join(systemProperties, ", "))
 }
 
 // node is a part of an expression: a predicate, which is true, false or unknown, or a value.

@@ -65,7 +65,7 @@ var symbols = []string{"<>", "!=", ">=", "<=", "=", ">", "<", "+", "-", "*", "/"
 func lex(expression string) ([]token, error) {
 	l := lexer{rest: []rune(expression)}
 	if n := len(l.rest); n > MaxExpression {
-		return nil, &SyntaxError{MaxExpression + 1, fmt.Sprintf("an expression has at most %d characters, this one %d", MaxExpression, n)}
+		return nil, &SyntaxError{MaxExpression + 1, fmt.Sprintf("an expression can have at most %d characters, got %d", MaxExpression, n)}
 	}
 	var tokens []token
 	for {
@@ -152,7 +152,7 @@ func (l *lexer) next() (token, error) {
 			return t, nil
 		}
 	}
-	return t, &SyntaxError{t.at, fmt.Sprintf("%q has no meaning here", string(l.peek()))}
+	return t, &SyntaxError{t.at, fmt.Sprintf("unexpected character %q", string(l.peek()))}
 }
 
 func inName(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }
@@ -174,7 +174,7 @@ func (l *lexer) enclosed(closing rune, what string) (string, error) {
 		l.take(1)
 		b.WriteRune(closing)
 	}
-	return "", &SyntaxError{opened, "the " + what + " that begins here does not end"}
+	return "", &SyntaxError{opened, "the " + what + " that starts here is unterminated"}
 }
 
 // number reads an integer, or with a point or an exponent a float.
@@ -200,13 +200,13 @@ func (l *lexer) number() (any, error) {
 	if whole {
 		n, err := strconv.ParseInt(written, 10, 64)
 		if err != nil {
-			return nil, &SyntaxError{at, "the integer " + written + " is larger than any of 64 bits"}
+			return nil, &SyntaxError{at, "the integer " + written + " does not fit in 64 bits"}
 		}
 		return n, nil
 	}
 	n, err := strconv.ParseFloat(written, 64)
 	if err != nil {
-		return nil, &SyntaxError{at, "the number " + written + " cannot be read"}
+		return nil, &SyntaxError{at, "the number " + written + " is invalid"}
 	}
 	return n, nil
 }

@@ -39,10 +39,10 @@ func ParseFilter(expression string, parameters map[string]any) (*SQL, error) {
 		return nil, err
 	}
 	if t := p.next(); t.kind != end {
-		return nil, p.unexpected(t, "the filter should end")
+		return nil, p.unexpected(t, "expected the end of the filter")
 	}
 	if !isPredicate(n) {
-		return nil, &SyntaxError{1, "this is a value; a filter is a condition, such as a comparison"}
+		return nil, &SyntaxError{1, "a filter must be a condition, such as a comparison, not a value"}
 	}
 	return &SQL{n}, nil
 }
@@ -87,25 +87,25 @@ func (p *parser) accept(kind tokenKind, text string) bool {
 
 func (p *parser) expect(text string) error {
 	if t := p.next(); !t.is(symbol, text) {
-		return p.unexpected(t, fmt.Sprintf("%q should stand", text))
+		return p.unexpected(t, fmt.Sprintf("expected %q", text))
 	}
 	return nil
 }
 
 func (p *parser) unexpected(t token, instead string) error {
-	return &SyntaxError{t.at, fmt.Sprintf("here is %s where %s", t, instead)}
+	return &SyntaxError{t.at, fmt.Sprintf("found %s, %s", t, instead)}
 }
 
 func (p *parser) condition(n node, at int, operator string) error {
 	if !isPredicate(n) {
-		return &SyntaxError{at, operator + " joins conditions, and this is a value"}
+		return &SyntaxError{at, operator + " requires a condition, not a value"}
 	}
 	return nil
 }
 
 func (p *parser) value(n node, at int, operator string) error {
 	if isPredicate(n) {
-		return &SyntaxError{at, operator + " takes values, and this is a condition"}
+		return &SyntaxError{at, operator + " requires a value, not a condition"}
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func (p *parser) comparison() (node, error) {
 	case t.is(keyword, "LIKE"):
 		n, err = p.like(left, at)
 	case negated:
-		return nil, p.unexpected(t, "IN or LIKE should follow NOT")
+		return nil, p.unexpected(t, "expected IN or LIKE after NOT")
 	default:
 		return left, nil
 	}
@@ -193,11 +193,11 @@ func (p *parser) comparison() (node, error) {
 func (p *parser) isNull(left node, at int) (node, error) {
 	negated := p.accept(keyword, "NOT")
 	if t := p.next(); !t.is(keyword, "NULL") {
-		return nil, p.unexpected(t, "NULL should follow IS")
+		return nil, p.unexpected(t, "expected NULL after IS")
 	}
 	property, ok := left.(propertyNode)
 	if !ok {
-		return nil, &SyntaxError{at, "IS NULL asks about a property, and this is none"}
+		return nil, &SyntaxError{at, "IS NULL requires a property"}
 	}
 	var n node = nullNode{property}
 	if negated {
@@ -329,14 +329,14 @@ func (p *parser) primary() (node, error) {
 // property reads a name, with sys. or user. before it or without.
 func (p *parser) property(t token) (propertyNode, error) {
 	if t.kind != name && t.kind != quoted {
-		return propertyNode{}, p.unexpected(t, "a value should stand")
+		return propertyNode{}, p.unexpected(t, "expected a value")
 	}
 	if t.kind == quoted || !p.accept(symbol, ".") {
 		return propertyNode{name: t.text}, nil
 	}
 	of := p.next()
 	if of.kind != name && of.kind != quoted {
-		return propertyNode{}, p.unexpected(of, "the name of a property should follow")
+		return propertyNode{}, p.unexpected(of, "expected a property name")
 	}
 	switch {
 	case strings.EqualFold(t.text, "user"):
@@ -348,7 +348,7 @@ func (p *parser) property(t token) (propertyNode, error) {
 		}
 		return propertyNode{system: true, name: canonical}, nil
 	}
-	return propertyNode{}, &SyntaxError{t.at, fmt.Sprintf("%q is no scope; there are sys and user, and a name with a point in it stands in [brackets]", t.text)}
+	return propertyNode{}, &SyntaxError{t.at, fmt.Sprintf("unknown scope %q; use sys or user, or put a name that contains a dot in [brackets]", t.text)}
 }
 
 func (p *parser) function(t token) (node, error) {
@@ -367,5 +367,5 @@ func (p *parser) function(t token) (node, error) {
 		}
 		return lookupNode{n}, p.expect(")")
 	}
-	return nil, &SyntaxError{t.at, fmt.Sprintf("there is no function %s; there are newid, property and p", t.text)}
+	return nil, &SyntaxError{t.at, fmt.Sprintf("unknown function %s; use newid, property or p", t.text)}
 }

@@ -139,7 +139,7 @@ func order(a, b any) (int, error) {
 			return cmp.Compare(x, y), nil
 		}
 	}
-	return 0, fmt.Errorf("%w: %s and %s have no order", ErrEvaluation, kind(a), kind(b))
+	return 0, fmt.Errorf("%w: cannot order %s and %s", ErrEvaluation, kind(a), kind(b))
 }
 
 // compute applies an arithmetic operator to two values that are there.
@@ -182,7 +182,7 @@ func compute(op string, a, b any) (any, error) {
 // join adds a string to another. A few statements that each double a string would otherwise fill the memory.
 func join(x, y string) (any, error) {
 	if len(x)+len(y) > maxText {
-		return nil, fmt.Errorf("%w: a string of %d bytes is longer than any that a message has room for", ErrEvaluation, len(x)+len(y))
+		return nil, fmt.Errorf("%w: a string of %d bytes is too large for a message", ErrEvaluation, len(x)+len(y))
 	}
 	return x + y, nil
 }
