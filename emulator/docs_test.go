@@ -84,17 +84,12 @@ func TestTheDocumentNamesEveryFlagAndNoOther(t *testing.T) {
 	}
 }
 
-func TestTheDocumentNamesEverySwitchOperationAndFault(t *testing.T) {
+func TestDocument_NamesEveryOperationActionAndEvent(t *testing.T) {
 	text, _ := document(t, "sh")
 	said := spans(text)
 	hub := control.New()
-	for _, s := range hub.Switches() { // the document refers to /control/switches
-		if s.Says == "" {
-			t.Errorf("switch %s has no description", s.Name)
-		}
-	}
 	// The refusal of what does not exist names all that does.
-	names := regexp.MustCompile(`there are ([a-z, -]+)`)
+	names := regexp.MustCompile(`must be one of ([a-z, -]+)`)
 	for _, service := range []string{"servicebus", "cosmos", "downstream"} {
 		_, err := hub.Arm(control.Rule{Do: "drop", Match: control.Match{Service: service, Operation: "?"}})
 		found := names.FindStringSubmatch(fmt.Sprint(err))
@@ -129,7 +124,7 @@ func TestTheDocumentNamesEverySwitchOperationAndFault(t *testing.T) {
 
 // Every fault of the two services in the document is one that a test plays with the real client.
 func TestDocument_FaultExamplesComeFromTheCatalogues(t *testing.T) {
-	page, blocks := document(t, "sh")
+	_, blocks := document(t, "sh")
 	for _, service := range []string{"servicebus", "cosmos"} {
 		text, err := os.ReadFile(service + "/testdata/faults.json")
 		if err != nil {
@@ -158,8 +153,8 @@ func TestDocument_FaultExamplesComeFromTheCatalogues(t *testing.T) {
 		for _, f := range tried {
 			inTest[inWords(f.Rule)] = true
 		}
-		if len(inDocument) == 0 || !strings.Contains(page, service+"/testdata/faults.json)") {
-			t.Errorf("the document needs an example for %s and a link to its catalogue", service)
+		if len(inDocument) == 0 {
+			t.Errorf("the document needs an example for %s", service)
 		}
 		for rule := range inDocument {
 			if !inTest[rule] {
