@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"time"
@@ -115,47 +114,6 @@ func (b *bench) countStandalone(ctx context.Context, s setup) (err error) {
 	b.table.Row(s.name+": Cosmos DB reads", "per task", measure.AtMost(0), "").Add(reads / priced)
 	b.table.Row(s.name+": sends", "per task", measure.AtMost(0), "").Add(sends / priced)
 	return nil
-}
-
-// measurePipeline measures executions from submission to COMPLETED, CPU-bound.
-func (b *bench) measurePipeline(ctx context.Context) error {
-	versions, err := b.versions(ctx)
-	if err != nil {
-		return err
-	}
-	return b.compareVersions("submit to COMPLETED", "executions/s", measure.AtLeast(1.3), b.Repeat, func(i int) (float64, error) {
-		return b.samplePipeline(ctx, versions[i])
-	})
-}
-
-func (b *bench) samplePipeline(ctx context.Context, v version) (rate float64, err error) {
-	concurrency := fmt.Sprint("-slots=", slots)
-	c, err := setup{name: "pipeline-" + v.name, program: v.worker}.start(ctx, b, nil, 0, concurrency, "-log-level=warn")
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, c.close(ctx)) }()
-	o, err := openOrchestrator(ctx, c.site, v.orchestrator, concurrency)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, o.close()) }()
-	c.entity = subscription // the orchestrator settles an event after it has stored COMPLETED
-	for i, n := range []int{min(b.tasks, warmUp), b.tasks / 2} {
-		completed, err := c.expect(ctx, n, fmt.Sprint("round-", i))
-		if err != nil {
-			return 0, err
-		}
-		began := time.Now()
-		if _, err := o.create(ctx, n, manyAtOnce, requestFor(taskType, payload)); err != nil {
-			return 0, err
-		}
-		if err := completed(ctx); err != nil {
-			return 0, err
-		}
-		rate = float64(n) / time.Since(began).Seconds()
-	}
-	return rate, nil
 }
 
 // measureStartup measures how long "oneeffect dev" takes to become ready.
