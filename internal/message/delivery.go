@@ -41,9 +41,10 @@ type Delivery struct {
 	Waiter        Waiter        // set by the receiver; may be nil
 }
 
-// Waiter is the receiver's side of [Delivery.Wait].
+// Waiter is the receiver's side of [Delivery.Wait] and [Delivery.Finishing].
 type Waiter interface {
 	Wait(ctx context.Context, delay time.Duration) bool
+	Finishing()
 }
 
 // Wait pauses the handler while the message stays locked and its concurrency slot is
@@ -54,6 +55,15 @@ func (d Delivery) Wait(ctx context.Context, delay time.Duration) bool {
 		return Pause(ctx, delay) == nil
 	}
 	return d.Waiter.Wait(ctx, delay)
+}
+
+// Finishing reports that the handler's work is recorded and only a send to Service Bus
+// remains. The receiver may then give the concurrency slot to another message. Only the
+// handler's own goroutine may call it, and it must not call Wait afterwards.
+func (d Delivery) Finishing() {
+	if d.Waiter != nil {
+		d.Waiter.Finishing()
+	}
 }
 
 // BrokerNow is what the broker's clock shows now, by our own clock's rate alone:

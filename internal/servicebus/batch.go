@@ -12,7 +12,7 @@ import (
 // batch, so that a lone message never waits.
 const (
 	batchAbove = 4 // sends in progress
-	batchWait  = 500 * time.Microsecond
+	batchWait  = 2 * time.Millisecond
 
 	// These keep a batch within the 256 KB of the Standard tier.
 	maxBatch      = 64

@@ -22,7 +22,8 @@ type delivery struct {
 	lock   lockEnd // not used where it came by a session
 	poison error   // why nobody can read the body, if so
 
-	session *session // nil where it came by a link
+	session   *session // nil where it came by a link
+	finishing bool     // its slot is free, see Finishing
 }
 
 // take makes a delivery of what the SDK received at a moment of our own clock.
@@ -92,6 +93,7 @@ func (p *pump) deliver(work context.Context, d *delivery) (settled bool) {
 	defer span.End()
 	p.keep(ctx, d)
 	defer d.lock.release()
+	defer d.reoccupy()
 
 	var err error
 	s, action, read := message.Retry(), message.Abandon, false

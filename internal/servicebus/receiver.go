@@ -298,7 +298,7 @@ var errSilent = errors.New("nothing received for long, the link may be deaf")
 // A receive call cannot add credit for slots that become free while it waits. During a
 // backlog, the next few calls are therefore cut short and repeated with more credit.
 const (
-	topUps     = 2
+	topUps     = 5
 	topUpAfter = 3 * time.Millisecond
 )
 

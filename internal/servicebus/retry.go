@@ -33,6 +33,7 @@ func (p *pump) process(ctx context.Context, d *delivery) (message.Settlement, me
 		if s.Action != message.CopyLater {
 			return s, s.Action, nil
 		}
+		d.reoccupy()
 		switch {
 		case d.session == nil && d.lock.over(): // Service Bus redelivers it: a retry would be a duplicate
 			return s, message.Leave, errLockOver
@@ -55,11 +56,15 @@ func (p *pump) process(ctx context.Context, d *delivery) (message.Settlement, me
 	}
 }
 
-// call runs the handler once. At most Slots handlers run at a time, even when a waiting
-// message resumes while all free slots are promised to the broker.
+// call runs the handler once. At most Slots handlers run at a time, not counting those that
+// wait or are finishing, even when one resumes while all free slots are promised to the broker.
 func (p *pump) call(ctx context.Context, d *delivery, current message.Delivery) message.Settlement {
 	p.running <- struct{}{}
-	defer func() { <-p.running }()
+	defer func() {
+		if !d.finishing {
+			<-p.running
+		}
+	}()
 	if current.Retries > 0 && p.isStopping() {
 		return message.Retry()
 	}

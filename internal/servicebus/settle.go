@@ -48,7 +48,7 @@ const overlapAfter = 500 * time.Microsecond
 // complete completes a message. Its slot is free while the broker's response is awaited,
 // so that the round trip of the next receive overlaps with this one.
 func (p *pump) complete(ctx context.Context, d *delivery, s message.Settlement) error {
-	if d.session == nil {
+	if d.session == nil && !d.finishing {
 		free := time.AfterFunc(overlapAfter, func() { p.slots.park(len(d.Body)) })
 		defer func() {
 			if !free.Stop() {

@@ -12,13 +12,14 @@ import (
 type slots struct {
 	most int // the configured bound
 
-	mu     sync.Mutex
-	bound  int // 1 … most
-	used   int
-	parked int       // messages that wait without a slot
-	bytes  int       // of their bodies
-	peace  int       // deliveries settled since the last complaint, or since the bound grew
-	halved time.Time // when the bound was halved last
+	mu        sync.Mutex
+	bound     int // 1 … most
+	used      int
+	parked    int       // messages that wait without a slot
+	bytes     int       // of their bodies
+	finishing int       // messages that are being published and settled without a slot
+	peace     int       // deliveries settled since the last complaint, or since the bound grew
+	halved    time.Time // when the bound was halved last
 
 	freed chan struct{} // holds a token when used or bound changed
 }
@@ -90,6 +91,28 @@ func (s *slots) unpark(size int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.parked, s.bytes, s.used = s.parked-1, s.bytes-size, s.used+1
+}
+
+// finish frees the slot of a finishing message, unless there are as many of those as
+// slots. A slow topic therefore still slows the receiver down.
+func (s *slots) finish() bool {
+	s.mu.Lock()
+	freed := s.finishing < s.bound
+	if freed {
+		s.finishing++
+	}
+	s.mu.Unlock()
+	if freed {
+		s.give(1)
+	}
+	return freed
+}
+
+// unfinish reverses finish, even if no slot is free.
+func (s *slots) unfinish() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.finishing, s.used = s.finishing-1, s.used+1
 }
 
 // occupy takes n slots, even if they are not free.

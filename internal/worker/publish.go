@@ -31,6 +31,9 @@ func (w *Worker) publish(ctx context.Context, j *job, v claim.Verdict) error {
 	if err != nil {
 		return err
 	}
+	if v.Kind == claim.Done {
+		j.delivery.Finishing()
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.PublishTimeout)
 	defer cancel()
 	for {

@@ -126,14 +126,14 @@ func (s *Service) receive(ctx context.Context) error {
 
 // sharedSlot frees a waiting handler's share of the limit that both receivers observe.
 type sharedSlot struct {
-	waiter message.Waiter
-	slots  chan struct{}
+	message.Waiter
+	slots chan struct{}
 }
 
 func (s sharedSlot) Wait(ctx context.Context, delay time.Duration) bool {
 	<-s.slots
 	defer func() { s.slots <- struct{}{} }()
-	return s.waiter.Wait(ctx, delay)
+	return s.Waiter.Wait(ctx, delay)
 }
 
 // awaitContainers waits until the projections' containers exist or ctx is cancelled.

@@ -1,0 +1,73 @@
+package servicebus
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
+)
+
+func TestFinishing_FreesSlotUpToLimit(t *testing.T) { // S1
+	inBubble(t, func(t *testing.T, w *world) {
+		const slots, messages = 3, 30
+		w.send("tasks", numbered("m", messages)...)
+		r := w.receiver()
+		r.Slots = slots
+		var working journal
+		var started atomic.Int64
+		topic := make(chan struct{})
+		defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+			started.Add(1)
+			end := working.begin(d.MessageID)
+			time.Sleep(time.Second)
+			end()
+			d.Finishing()
+			d.Finishing() // frees nothing more
+			<-topic
+			return message.Done()
+		})()
+		time.Sleep(time.Minute)
+		if n := started.Load(); n != 2*slots {
+			t.Errorf("%d messages started while the topic hung, want %d", n, 2*slots)
+		}
+		close(topic)
+		time.Sleep(time.Minute)
+		completed := w.count("settled", func(e control.Event) bool { return e.Disposition == "completed" })
+		if completed != messages || working.peak() != slots {
+			t.Errorf("%d completed, %d at once; want %d and %d", completed, working.peak(), messages, slots)
+		}
+	})
+}
+
+func TestFinishing_RetryInPlaceNeedsSlotAgain(t *testing.T) { // S1
+	inBubble(t, func(t *testing.T, w *world) {
+		const slots, messages = 2, 12
+		w.send("tasks", numbered("m", messages)...)
+		r := w.receiver()
+		r.Slots = slots
+		var working journal
+		var done sync.WaitGroup
+		done.Add(messages)
+		defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+			end := working.begin(d.MessageID)
+			time.Sleep(time.Second)
+			end()
+			d.Finishing()
+			if d.Retries < 2 {
+				s := message.Later(time.Second)
+				s.InPlace = true
+				return s
+			}
+			done.Done()
+			return message.Done()
+		})()
+		done.Wait()
+		if n := working.peak(); n != slots {
+			t.Errorf("%d at once, want %d", n, slots)
+		}
+	})
+}
