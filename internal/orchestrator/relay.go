@@ -19,7 +19,7 @@ import (
 const (
 	dispatchConcurrency = 64 // sends of one relay page or one fan-out
 
-	// From this many entries on a page, each is reserved before it is sent, so that replicas
+	// Once a round has read this many entries, each is reserved before it is sent, so that replicas
 	// share a backlog. For fewer, an occasional duplicate is cheaper than the extra write.
 	minBacklog = 4
 )
@@ -63,6 +63,8 @@ func (o *Orchestrator) Relay(ctx context.Context) error {
 
 // relayRound collects the results of one round.
 type relayRound struct {
+	read int // entries
+
 	mu           sync.Mutex
 	sent, failed int
 	err          error         // the first one
@@ -106,8 +108,9 @@ func (o *Orchestrator) relayPage(ctx context.Context, entries []execution.Entry,
 		load[entry.ExecutionID] = sync.OnceValues(func() (execution.Stored, error) { return o.Store.Load(ctx, entry.ExecutionID) })
 	}
 	rand.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] }) // replicas start on different entries
+	round.read += len(entries)
 	concurrently(entries, func(entry execution.Entry) {
-		if len(entries) >= minBacklog {
+		if round.read >= minBacklog {
 			err := o.Store.Reserve(ctx, entry)
 			if errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrNotFound) {
 				return // another replica has it; any other failure risks only a duplicate
