@@ -4,39 +4,39 @@
 //	message.Message ──Sender──▶ queue or topic
 //	queue or subscription ──Receiver──▶ handler ──message.Settlement──▶ broker
 //
-//	S1  A message is requested only for a free slot. One that arrives between two
-//	    receives goes back uncounted. A message that waits frees its slot.
-//	S2  A lock is renewed from its receipt on, by the monotonic clock. Losing it
-//	    does not disturb the handler: the redelivery will be told what happened.
-//	S3  The renewer has ended before a message is settled. Settling outlives the
-//	    cancellation of the work, is bounded, and may fail: that is counted and
-//	    logged, and the redelivery repairs it.
-//	S4  A delayed copy is in the queue before its original is completed, so a
-//	    crash between the two leaves two messages and never none. It spends no
-//	    delivery count. Of a message whose lock is over no copy is made. It says how many
-//	    deliveries in a row came to nothing, so that waits can grow. If it cannot be
-//	    sent, the message is retried in place. It is never sent to a topic.
-//	S5  Run returns when its context has ended and nothing that it started still
-//	    runs. Handlers are asked to stop, with ErrStopping, only when the grace is over.
-//	    A message in transit at that moment is returned, not left locked.
-//	S6  Whatever the broker refuses, Run goes on: it backs off, says the remedy,
-//	    and tries again.
+//	S1   A message is requested only when a handler slot is free. One that arrives
+//	     between two receives is released without increasing its delivery count. A
+//	     waiting message frees its slot. So does one whose work is recorded, for at most
+//	     as many messages as there are slots.
+//	S2   A lock is renewed from the time of receipt, by the monotonic clock. Losing it
+//	     does not interrupt the handler: the redelivery finds the recorded outcome.
+//	S3   Lock renewal stops before a message is settled. Settlement continues after the
+//	     work is cancelled, and has a timeout. A failure is counted and logged, and
+//	     redelivery repairs it.
+//	S4   A scheduled retry message is sent before the original is completed, so a crash
+//	     in between leaves two messages, never none. It uses no delivery count, and is
+//	     not created if the lock has expired. It carries the number of consecutive
+//	     failures, for backoff. If it cannot be sent, the message is retried in place. It
+//	     is never sent to a topic.
+//	S5   Run returns once its context is cancelled and everything it started has stopped.
+//	     Handlers are cancelled, with ErrStopping, only after the grace period. A message
+//	     in transit at that moment is returned, not left locked.
+//	S6   Run continues after any broker error: it backs off, logs the remedy and retries.
 //	S7  The trace context travels as traceparent, tracestate and Diagnostic-Id.
 //	    It is read from traceparent, else from Diagnostic-Id.
-//	S8  A receiver says once that it does not receive, as a warning with the remedy,
-//	    and once that it does again: within a minute of the broker's answering
-//	    again, without a restart. A link that has become deaf is replaced within
-//	    Silence; what was sent into it comes back when its lock ends.
-//	S9  Complaints, the broker's and those by Throttle, halve how much is worked on
-//	    at once; peace brings it back.
-//	S10 A delivery is a span, child of the one that sent its message and linked to it;
-//	    sends, settlements and delayed copies are spans of their own. With telemetry
-//	    off, nothing is made for it.
-//	S11 An entity that requires sessions is received by as many sessions at once
-//	    as there are slots, each message by message: none is received before the one
-//	    before it is settled. A session is given back when it is empty, when it has had
-//	    its turn, and when it is not known what stands of a message of it, which then
-//	    comes again before those behind it.
+//	S8   A receiver logs one warning, with the remedy, when it cannot receive, and one
+//	     line when it recovers. It recovers within a minute of the broker, without a
+//	     restart. An unresponsive link is replaced within Silence; messages sent on it
+//	     are redelivered when their locks expire.
+//	S9   Throttling, reported by the broker or through Throttle, halves the concurrency.
+//	     It recovers when the throttling stops.
+//	S10  Each delivery has a span that is a child of the sender's span and linked to it.
+//	     Sends, settlements and scheduled retries have their own spans. With telemetry
+//	     off, no telemetry data is created.
+//	S11  On an entity that requires sessions, each slot handles one session, and receives
+//	     a message only after settling the previous one. A session is released when it is
+//	     empty, when it has used its share, or when a message's state is unknown. That
+//	     message is then redelivered before later ones.
 package servicebus
 
 import (

@@ -312,7 +312,7 @@ func TestAMessageWhoseLockIsOverIsNotCopied(t *testing.T) { // S4
 						t.Errorf("%+v", e)
 					}
 				}
-				w.logged("disposition=leave", "lock is over")
+				w.logged("disposition=leave", "lock has expired")
 			})
 		})
 	}

@@ -137,7 +137,7 @@ func (q *DeadLetterQueue) open() (*azservicebus.Receiver, error) {
 
 // on makes a receiver for one use and ends it.
 func (q *DeadLetterQueue) on(ctx context.Context, use func(*azservicebus.Receiver) error) error {
-	op := "look at the dead letters of " + q.queue
+	op := "peek the dead-letter queue of " + q.queue
 	sdk, err := q.open()
 	if err != nil {
 		return translate(op, err)

@@ -14,7 +14,7 @@ import (
 
 // ErrStopping is the cause of a handler's cancelled context: the process stops
 // and its grace is over.
-var ErrStopping = errors.New("stopping: the grace is over")
+var ErrStopping = errors.New("shutting down: the grace period has expired")
 
 // errLockLost: the message is somebody else's by now, or soon.
 var errLockLost = errors.New("the lock is lost")
@@ -123,15 +123,15 @@ func full(err error) bool {
 	return ok && answer.Condition == amqp.ErrCondResourceLimitExceeded
 }
 
-const noRemedy = "none needed: receiving goes on when the broker answers again"
+const noRemedy = "none needed: receiving resumes when Service Bus responds"
 
 // remedy is what an operator can do about a receiver that receives nothing.
 func (c *Client) remedy(err error) string {
 	if c.identity.fails.Load() {
-		return "give this process an identity that Entra ID has a token for: receiving goes on when it has"
+		return "assign this process an identity that can get an Entra ID token; receiving then resumes"
 	}
 	if answer, ok := errors.AsType[*amqp.Error](err); ok && answer.Condition == condEntityDisabled {
-		return "enable the entity again (status Active or SendDisabled): receiving goes on by itself"
+		return "enable the entity again (status Active or SendDisabled); receiving then resumes"
 	}
 	switch {
 	case errors.Is(err, message.ErrNotFound):

@@ -75,7 +75,7 @@ func (l *link) close(ctx context.Context, bound time.Duration) {
 const standTimeout = 30 * time.Second
 
 // errNoAnswer: connection, token or link were asked for, and nobody answered.
-var errNoAnswer = errors.New("no answer in time")
+var errNoAnswer = errors.New("timed out waiting for Service Bus")
 
 // stand has the link made, if it does not stand, and returns when it is known to:
 // waiting for messages would not tell a link that cannot be made from an empty

@@ -99,7 +99,7 @@ func (p *pump) renew(ctx context.Context, d *delivery) {
 	}, func(err error) {
 		d.lock.extend(time.Time{})
 		p.Client.instruments.locksLost.Add(ctx, 1, p.station.entity...)
-		p.Log.LogAttrs(ctx, slog.LevelWarn, "lock lost, the handler goes on", append(names, slog.Any("err", err))...)
+		p.Log.LogAttrs(ctx, slog.LevelWarn, "lock lost, handler continues", append(names, slog.Any("err", err))...)
 	}, names...)
 }
 

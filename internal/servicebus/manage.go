@@ -40,7 +40,7 @@ type Manager struct{ sdk *admin.Client }
 // Manage prepares a manager. It does no I/O.
 func Manage(o Options) (*Manager, error) {
 	if err := o.check(); err != nil {
-		return nil, fmt.Errorf("prepare the management of Service Bus: %w", err)
+		return nil, fmt.Errorf("create Service Bus management client: %w", err)
 	}
 	options := &admin.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: o.Management, Telemetry: policy.TelemetryOptions{ApplicationID: o.ApplicationID},
@@ -56,7 +56,7 @@ func Manage(o Options) (*Manager, error) {
 		m.sdk, err = admin.NewClientFromConnectionString(o.ConnectionString, options)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("prepare the management of Service Bus: %w", err)
+		return nil, fmt.Errorf("create Service Bus management client: %w", err)
 	}
 	return &m, nil
 }
@@ -119,7 +119,7 @@ func (m *Manager) MakeQueue(ctx context.Context, e Entity) error {
 		DeadLetteringOnMessageExpiration: &e.DeadLetterExpired, RequiresDuplicateDetection: &e.DetectsDuplicates,
 		DuplicateDetectionHistoryTimeWindow: text(e.DuplicateWindow), AutoDeleteOnIdle: text(5 * time.Minute),
 	}})
-	return managed("make queue "+e.Name, err)
+	return managed("create queue "+e.Name, err)
 }
 
 // DeleteQueue deletes a queue.
@@ -173,7 +173,7 @@ func lasting(text *string, errs *[]error) time.Duration {
 	}
 	d, err := duration.Parse(*text)
 	if err != nil {
-		*errs = append(*errs, fmt.Errorf("read a duration %q: %w", *text, err))
+		*errs = append(*errs, fmt.Errorf("parse duration %q: %w", *text, err))
 		return 0
 	}
 	if d.Years > 0 || d.Days+d.Weeks*7+d.Months*31 > longest.Hours()/24 {

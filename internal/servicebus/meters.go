@@ -38,11 +38,11 @@ func newInstruments(meter metric.Meter) (instruments, error) {
 	i.operation, errs[2] = messagingconv.NewClientOperationDuration(meter, seconds)
 	i.process, errs[3] = messagingconv.NewProcessDuration(meter, seconds)
 	i.settlements, errs[4] = meter.Int64Counter("oneeffect.servicebus.settlements", metric.WithUnit("{message}"),
-		metric.WithDescription("Deliveries settled, or not: see failed."))
+		metric.WithDescription("Settlements, successful or failed."))
 	i.deadLetters, errs[5] = meter.Int64Counter("oneeffect.servicebus.dead_letters", metric.WithUnit("{message}"),
 		metric.WithDescription("Messages moved to the dead-letter queue by this process, by reason."))
 	i.locksLost, errs[6] = meter.Int64Counter("oneeffect.servicebus.locks_lost", metric.WithUnit("{lock}"),
-		metric.WithDescription("Locks lost while a handler worked."))
+		metric.WithDescription("Locks lost while a handler was running."))
 	i.receiveFailures, errs[7] = meter.Int64Counter("oneeffect.servicebus.receive_failures", metric.WithUnit("{receive}"),
 		metric.WithDescription("Receives that ended in an error or with a dead link."))
 	i.slots, errs[8] = meter.Int64ObservableGauge("oneeffect.servicebus.slots", metric.WithUnit("{slot}"),

@@ -120,7 +120,7 @@ func (r *Receiver) check() error {
 		errs = append(errs, fmt.Errorf("slots is %d, at least 1 is needed", r.Slots))
 	}
 	if r.LockDuration <= 0 {
-		errs = append(errs, fmt.Errorf("lock duration is %v: give the entity's", r.LockDuration))
+		errs = append(errs, fmt.Errorf("lock duration is %v: set it to the queue's or subscription's LockDuration", r.LockDuration))
 	}
 	if r.LockRenewal < 0 || r.LockRenewal > r.LockDuration/2 {
 		errs = append(errs, fmt.Errorf("lock renewal (%v) must be at most half the lock duration (%v), so that one may fail", r.LockRenewal, r.LockDuration))
@@ -290,10 +290,10 @@ func (p *pump) begin(ctx, work context.Context, free int) (started int, err erro
 }
 
 // errDeadLink: the SDK found its link dead. It makes a new one when it is asked again.
-var errDeadLink = errors.New("the link died")
+var errDeadLink = errors.New("the AMQP link was closed")
 
 // errSilent: nothing came for so long that the link may be deaf.
-var errSilent = errors.New("nothing received for long, the link may be deaf")
+var errSilent = errors.New("the AMQP link has been idle for too long")
 
 // A receive call cannot add credit for slots that become free while it waits. During a
 // backlog, the next few calls are therefore cut short and repeated with more credit.

@@ -200,7 +200,7 @@ func TestLeaveAndNoDecisionBothWaitForTheLock(t *testing.T) {
 			t.Errorf("took %v, want two locks", took)
 		}
 		stop()
-		w.logged("level=ERROR", `msg="not settled"`, "delivery=2", "did not decide")
+		w.logged("level=ERROR", `msg="not settled"`, "delivery=2", "returned no settlement")
 	})
 }
 

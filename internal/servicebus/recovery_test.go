@@ -60,7 +60,7 @@ func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
 			i.refuses.Store(true)
 			w.cutAll()
 			return func() { i.refuses.Store(false) }
-		}, "an identity that Entra ID has a token for"},
+		}, "an identity that can get an Entra ID token"},
 		"no connection": {func(w *world, _ *issuer) func() {
 			w.unreachable()
 			return w.reachable

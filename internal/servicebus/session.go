@@ -142,7 +142,7 @@ func (p *pump) workOn(ctx, work context.Context, s *session) {
 	err := p.serve(ctx, work, s)
 	s.lose()
 	s.close(work, p.SettleTimeout)
-	p.Log.LogAttrs(work, slog.LevelDebug, "session given back", slog.String("session", s.id),
+	p.Log.LogAttrs(work, slog.LevelDebug, "session released", slog.String("session", s.id),
 		slog.Int("messages", s.received), slog.Duration("took", time.Since(s.accepted)), slog.Any("err", err))
 	if err == nil {
 		return
@@ -226,7 +226,7 @@ func (p *pump) renewSession(ctx context.Context, s *session) {
 	lost := func(err error) {
 		s.lose()
 		p.Client.instruments.locksLost.Add(ctx, 1, p.station.entity...)
-		p.Log.LogAttrs(ctx, slog.LevelWarn, "session lost, the handler goes on", slog.String("session", s.id), slog.Any("err", err))
+		p.Log.LogAttrs(ctx, slog.LevelWarn, "session lost, handler continues", slog.String("session", s.id), slog.Any("err", err))
 	}
 	if message.Pause(ctx, time.Until(s.accepted.Add(p.renewal(s.lock)))) != nil {
 		return

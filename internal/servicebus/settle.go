@@ -14,11 +14,11 @@ import (
 
 // errUndecided: the handler returned no settlement. The message stays locked
 // until its lock ends by itself.
-var errUndecided = errors.New("the handler did not decide: the message is left to its lock")
+var errUndecided = errors.New("the handler returned no settlement: the message is redelivered when its lock expires")
 
 // errLockOver: there is nothing to settle any more. The message comes again, or has
 // been settled by whoever got it.
-var errLockOver = errors.New("the lock is over: no copy is made of a message that comes again by itself")
+var errLockOver = errors.New("the lock has expired: no retry is scheduled, because Service Bus redelivers the message")
 
 // settle carries out an action and returns what was done. The lock is renewed until
 // then and no longer: a renewal that overtook the settlement would report a lost lock.

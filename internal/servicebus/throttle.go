@@ -24,7 +24,7 @@ func (t *Throttle) Pull() {
 }
 
 // errPulled: a system behind the handlers has complained.
-var errPulled = errors.New("a system behind the handlers is asked for too much")
+var errPulled = errors.New("a dependency is throttling requests")
 
 // obey slows down at every pull, until everything is drained.
 func (p *pump) obey(ctx context.Context, t *Throttle, drained <-chan struct{}) {

@@ -128,7 +128,7 @@ func TestALostLockDoesNotDisturbTheHandler(t *testing.T) { // S2, S3
 		}
 		w.await("settle-refused", "82f3", 0)
 		stop()
-		w.logged("lock lost, the handler goes on", "delivery=1")
+		w.logged("lock lost, handler continues", "delivery=1")
 		w.logged("level=WARN", `msg="not settled"`, "delivery=1", "the lock is lost")
 		w.logged("level=DEBUG", "msg=settled", "delivery=2", "disposition=complete")
 	})

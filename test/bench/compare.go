@@ -139,7 +139,7 @@ func (b *bench) compare(ctx context.Context, tasks int, variants ...*variant) (e
 	calls := map[*site]int{}
 	for _, v := range variants {
 		if calls[v.site] += first + b.Repeat*tasks; calls[v.site] > ledgerHolds {
-			return fmt.Errorf("the emulator's ledger holds %d calls, and these are more: give a smaller -tasks or -repeat", ledgerHolds)
+			return fmt.Errorf("the emulator's ledger is limited to %d calls: reduce -tasks or -repeat", ledgerHolds)
 		}
 	}
 	for _, v := range variants {

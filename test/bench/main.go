@@ -1,33 +1,5 @@
-// Command bench measures the worker and the orchestrator: the worker's packages in this process, the orchestrator's
-// program and the emulators as processes of their own, and all share this machine's processors. Linux only, for what /proc tells.
-//
-//	worker       the same tasks by the worker, by a loop that a careful hand would write, and by one that guards nothing
-//	telemetry    what the worker allocates with its log, and with traces and metrics
-//	overhead     what telemetry costs the worker's program, on and off
-//	alone        a task that comes alone, and how long it takes
-//	cost         operations and request units of one task, by the kind of its handler
-//	concurrency  the worker with 1 to 256 slots
-//	payload      the worker with payloads of 1 to 200 KB
-//	backlog      the worker with 1,000 to 1,000,000 messages in the queue
-//	replicas     1 to 8 of the worker's program on one queue
-//	memory       the worker's program with 500 tasks in flight
-//	requests     executions created over HTTP by the orchestrator's program
-//	list         the newest of a million executions, by the orchestrator's program
-//	events       events about stock by the projector: many skus, one, and by session
-//	modes        YAML, templated, library and standalone workers against the first release
-//	network      the worker with network latency against the first release
-//	sessions     accepting sessions with network latency against the first release
-//	pipeline     submission to COMPLETED against the first release
-//	batch        one batch against sequential requests, with network latency
-//	file         memory of taskctl submit --file
-//	startup      time until oneeffect dev is ready
-//
-//	bin/bench                             all of it: make bench
-//	bin/bench -run worker -profile DIR    one part, and where the time goes, for go tool pprof
-//	bin/bench -samples FILE               and every sample, for benchstat
-//	bin/bench -run worker,telemetry,cost -guard test/bench/recorded.json   fails if a ratio is worse than recorded: make bench-guard
-//
-// docs/benchmarks.md says what the rows mean.
+// Command bench measures the services against the emulators, which share the machine's CPUs.
+// It requires Linux, for /proc. docs/benchmarks.md describes its parts and their targets.
 package main
 
 import (
@@ -85,7 +57,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		return err
 	}
 	if b.work, err = os.MkdirTemp("", "bench-"); err != nil {
-		return fmt.Errorf("make a temporary folder: %w", err)
+		return fmt.Errorf("create a temporary directory: %w", err)
 	}
 	defer os.RemoveAll(b.work)
 	return b.Run(ctx, &b.table, b.parts(), stdout, stderr)
@@ -124,12 +96,12 @@ func parse(args []string, stdout io.Writer) (b *bench, err error) {
 		names = append(names, p.Name)
 	}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.StringVar(&b.emulator, "emulator", "bin/emulator", "the emulator's `program`")
+	flags.StringVar(&b.emulator, "emulator", "bin/emulator", "path of the emulator `binary`")
 	flags.StringVar(&b.worker, "worker", "bin/worker", "path of the worker `binary`; projector, taskctl and oneeffect must be in the same directory")
-	flags.StringVar(&b.orchestrator, "orchestrator", "bin/orchestrator", "the orchestrator's `program`")
-	flags.IntVar(&b.executions, "executions", 1_000_000, "executions in the store where they are listed")
-	flags.IntVar(&b.backlog, "backlog", depths[len(depths)-1], "messages of the longest queue")
-	flags.IntVar(&b.tasks, "tasks", 4000, "tasks of one repetition")
+	flags.StringVar(&b.orchestrator, "orchestrator", "bin/orchestrator", "path of the orchestrator `binary`")
+	flags.IntVar(&b.executions, "executions", 1_000_000, "number of stored executions in the list benchmark")
+	flags.IntVar(&b.backlog, "backlog", depths[len(depths)-1], "largest number of queued messages in the backlog benchmark")
+	flags.IntVar(&b.tasks, "tasks", 4000, "number of tasks per round")
 	b.Settings, err = measure.Parse(flags, args, names, stdout)
 	if err == nil && (b.tasks < leastTasks || b.executions < 1 || b.backlog < 1) {
 		err = fmt.Errorf("-tasks must be at least %d, -executions and -backlog positive", leastTasks)

@@ -45,7 +45,7 @@ func (b *bench) measureNetwork(ctx context.Context) error {
 	if _, err := b.compareRemote(ctx, 512, b.tasks, measure.AtLeast(1.25)); err != nil {
 		return err
 	}
-	name, err := b.compareRemote(ctx, slots, b.tasks/3, measure.Goal{})
+	name, err := b.compareRemote(ctx, slots, b.tasks/2, measure.Goal{})
 	if err != nil {
 		return err
 	}
