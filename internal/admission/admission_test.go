@@ -113,6 +113,22 @@ func TestBreaker_IgnoresEarlierCallsAndUnusedTrials(t *testing.T) {
 	})
 }
 
+func TestBreaker_DefersBrieflyDuringATrial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newController(t, &stub{}, nil)
+		for id := range nonIdempotentThreshold {
+			try(t, c, id, refused)
+		}
+		time.Sleep(time.Hour)
+		defer admit(t, c, 0).Done()
+		now := time.Now()
+		p, s := c.Admit(t.Context(), message.Task{Type: "t", ExecutionID: "1", NotAfter: now.Add(time.Hour)}, message.Delivery{Taken: now, Received: now})
+		if p != nil || s.Reason != ReasonOpen || s.Delay > minDeferral {
+			t.Errorf("deferred for %v (%s), want at most %v", s.Delay, s.Reason, minDeferral)
+		}
+	})
+}
+
 func TestThrottle_IsLimitedAndNotRenewedByOneTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, began := newController(t, &stub{}, nil), time.Now()

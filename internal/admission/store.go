@@ -39,7 +39,7 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("register admission metrics: %w", err)
 	}
-	ctx, cancel := context.WithCancel(untraced(ctx))
+	ctx, cancel := context.WithCancel(ctx)
 	var polling sync.WaitGroup
 	if c.options.Store != nil {
 		polling.Go(func() { c.poll(ctx, "read paused types", c.readPauses) })
@@ -75,7 +75,7 @@ func (c *Controller) poll(ctx context.Context, operation string, do func(context
 }
 
 func (c *Controller) readPauses(ctx context.Context) error {
-	pauses, err := c.options.Store.Pauses(ctx)
+	pauses, err := c.options.Store.Pauses(untraced(ctx))
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (c *Controller) reporter() func(context.Context) error {
 		for i := range stamped {
 			stamped[i].Worker, stamped[i].ExpiresAt = c.options.Worker, now.Add(reportLife+c.options.Poll).UTC()
 		}
-		if err := c.options.Store.Report(ctx, c.options.Worker, stamped); err != nil {
+		if err := c.options.Store.Report(untraced(ctx), c.options.Worker, stamped); err != nil {
 			return err
 		}
 		stored, storedAt = reports, now

@@ -91,7 +91,10 @@ func (t *taskType) hold(now time.Time, task string) hold {
 		if !b.open() {
 			continue
 		}
-		if left := max(b.dueFor(task).Sub(now), 0); left > 0 || b.trial != nil {
+		if b.trial != nil { // it may succeed at any moment, however long the outage has been
+			return hold{reason: ReasonOpen}
+		}
+		if left := b.dueFor(task).Sub(now); left > 0 {
 			return hold{reason: ReasonOpen, since: b.openedAt, left: left}
 		}
 	}
