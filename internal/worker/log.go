@@ -36,7 +36,7 @@ func (w *Worker) logDelivery(ctx context.Context, j *job, o outcome, v claim.Ver
 	)
 	switch s.Action {
 	case message.CopyLater:
-		attrs = append(attrs, slog.String("owner", v.Claim.Owner), slog.Duration("delay", s.Delay))
+		attrs = append(attrs, slog.String("owner", v.Claim.Owner), slog.Duration("delay", s.Delay), slog.String("type", j.task.Type))
 	case message.DeadLetter:
 		attrs = append(attrs, slog.String("reason", s.Reason), slog.String("type", j.task.Type))
 	}

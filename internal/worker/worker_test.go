@@ -61,10 +61,10 @@ func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
 		err     error
 		want    string
 	}{
-		"applied":     {outcome{Outcome: message.Outcome{Effect: message.EffectApplied}}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s effect=applied`},
-		"no call":     {outcome{}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s`},
-		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s effect="not applied" call="POST: connection refused"`},
-		"no store":    {outcome{}, errors.New("no store"), `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s err="no store"`},
+		"applied":     {outcome{Outcome: message.Outcome{Effect: message.EffectApplied}}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t effect=applied`},
+		"no call":     {outcome{}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t`},
+		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t effect="not applied" call="POST: connection refused"`},
+		"no store":    {outcome{}, errors.New("no store"), `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t err="no store"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out strings.Builder
@@ -74,7 +74,7 @@ func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
 				}
 				return a
 			}}))}
-			j := &job{delivery: message.Delivery{Count: 2}, task: message.Task{ExecutionID: "82f3", Run: 1}}
+			j := &job{delivery: message.Delivery{Count: 2}, task: message.Task{ExecutionID: "82f3", Run: 1, Type: "t"}}
 			w.logDelivery(t.Context(), j, test.outcome, claim.Verdict{Kind: claim.Busy, Claim: claim.Claim{Fence: 7, Owner: "worker-1"}}, message.Later(time.Minute), test.err)
 			if got := strings.TrimSpace(out.String()); got != test.want {
 				t.Errorf("logged %s\nwant   %s", got, test.want)
