@@ -66,7 +66,7 @@ func (e unsentError) Unwrap() error { return e.error }
 
 // noResponse classifies a transport error.
 func noResponse(ctx context.Context, name string, err error, unsent bool) message.Outcome {
-	o := again.outcome(name + " has no response: " + reason(ctx, err))
+	o := again.outcome(name + " received no response: " + reason(ctx, err))
 	if unsent {
 		o = notYet.outcome("nothing sent: " + reason(ctx, err))
 	}

@@ -49,6 +49,6 @@ func ExampleReplay() {
 	}
 	// Output:
 	// refusal - the downstream call may have succeeded (OutcomeUnknown). If it did, resolve the execution. If it did not, replay with assertNothingApplied set to true
-	// refusal - it failed with OutcomeUnknown, and its last call may still be on its way: replay after 2026-03-01T12:21:00Z
+	// refusal - it failed with OutcomeUnknown, and its last call may still take effect: replay after 2026-03-01T12:21:00Z
 	// transition - replayed, asserting that nothing was applied - run 2
 }

@@ -85,7 +85,7 @@ func Replay(stands Execution, o Operator, asserted bool, settle time.Duration, n
 		return Change{}, Refusal, NeedsAssertion(stands.Failure.Reason)
 	case (asserted || stands.Uncertain()) && now.Before(stands.EndedAt.Add(settle)):
 		// Whoever asserts has seen what is there now, not what is still to arrive.
-		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still be on its way: replay after %s", stands.Failure.Reason, stands.EndedAt.Add(settle).Format(time.RFC3339))
+		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", stands.Failure.Reason, stands.EndedAt.Add(settle).Format(time.RFC3339))
 	}
 	deadline := now.Add(DeadlineAfter)
 	if deadline.After(stands.NotAfter) {

@@ -210,7 +210,7 @@ func TestAReplayOfAnUnknownOutcomeNeedsTimeAndAnAssertion(t *testing.T) { // E7
 		}
 		const asserted = `{"reason":"the printer's tray is empty","assertNothingApplied":true}`
 		for body, want := range map[string]string{
-			`{"reason":"again"}`: "may have succeeded", asserted: "may still be on its way",
+			`{"reason":"again"}`: "may have succeeded", asserted: "may still take effect",
 		} {
 			if status, text := ask(body); status != http.StatusConflict || !strings.Contains(text, want) {
 				t.Errorf("%s: %d %s, want 409 about %q", body, status, text, want)

@@ -138,6 +138,9 @@ func entries(history []execution.Note, attempts []claim.Attempt) []diagram.Momen
 }
 
 func before(a claim.Attempt, n execution.Note) bool {
+	if n.What == "created" { // first, even if the worker's clock is behind
+		return false
+	}
 	if a.At.IsZero() || a.At.Equal(n.At) {
 		return n.Fence >= a.Fence
 	}

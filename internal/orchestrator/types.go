@@ -35,7 +35,7 @@ type TypeView struct {
 	Warnings []string             `json:"warnings,omitempty"`
 }
 
-// listTypes lists the types of recent executions, and all that were paused or reported.
+// listTypes lists the types of recent executions, and all that are paused or reported.
 func (o *Orchestrator) listTypes(w http.ResponseWriter, r *http.Request) {
 	states, err := o.readTypeStates(r.Context())
 	if err != nil {
@@ -53,7 +53,9 @@ func (o *Orchestrator) listTypes(w http.ResponseWriter, r *http.Request) {
 		known[report.Type] = message.TypePause{Type: report.Type}
 	}
 	for _, pause := range states.Pauses {
-		known[pause.Type] = pause
+		if _, used := known[pause.Type]; used || pause.Paused {
+			known[pause.Type] = pause
+		}
 	}
 	var views []TypeView
 	for _, name := range slices.Sorted(maps.Keys(known)) {
@@ -82,6 +84,9 @@ func (o *Orchestrator) typeView(ctx context.Context, p message.TypePause, states
 		if e.near() {
 			v.Warnings = append(v.Warnings, e.warning())
 		}
+	}
+	if recent, _, _, _ := o.index.page(execution.Filter{Types: []string{p.Type}}, "", position{}, 1); len(recent)+len(v.Expiries)+len(v.Breakers) == 0 {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("found no recent execution of type %q: check the spelling", p.Type))
 	}
 	return v
 }
@@ -113,9 +118,6 @@ func (o *Orchestrator) setPause(w http.ResponseWriter, r *http.Request, paused b
 	if paused {
 		name = "pause"
 		v.Warnings = append(v.Warnings, "a pause does not extend idempotency key windows, the message TTL or notAfter")
-		if recent, _, _, _ := o.index.page(execution.Filter{Types: []string{p.Type}}, "", position{}, 1); len(recent)+len(v.Expiries)+len(v.Breakers) == 0 {
-			v.Warnings = append(v.Warnings, fmt.Sprintf("found no recent execution of type %q: check the spelling", p.Type))
-		}
 	}
 	o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", name), slog.String("type", p.Type), slog.String("by", p.By), slog.String("reason", p.Reason))
 	o.writeJSON(w, r, http.StatusOK, v)
@@ -146,7 +148,8 @@ func (o *Orchestrator) blockedByType(ctx context.Context, taskType string, own *
 			return &Waiting{Reason: WaitPaused, Description: fmt.Sprintf("paused by %s: %s", p.By, p.Reason)}
 		}
 	}
-	if open := breakersOf(states, taskType); len(open) > 0 && own.Reason == WaitQueued {
+	due := own.Reason == WaitQueued || !own.Until.IsZero() && own.Until.Before(time.Now())
+	if open := breakersOf(states, taskType); len(open) > 0 && due {
 		return &Waiting{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s: %v)", open[0].Worker, open[0].State, open[0].Cause)}
 	}
 	return own

@@ -69,6 +69,13 @@ func TestTypes_PauseWarnsOfAnUnknownType(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.runs(t, "82f3", 1)
 		b.post("/v1/types/typo/pause", `{"reason":"r"}`, 200, "check the spelling")
+		if list := b.ask(http.MethodGet, "/v1/types", "").Body.String(); !strings.Contains(list, "check the spelling") {
+			t.Errorf("the list has no warning: %s", list)
+		}
+		b.post("/v1/types/typo/resume", "", 200, `"paused":false`)
+		if list := b.ask(http.MethodGet, "/v1/types", "").Body.String(); strings.Contains(list, "typo") {
+			t.Errorf("the resumed type is still listed: %s", list)
+		}
 		b.post("/v1/types/t/pause", `{"reason":"r"}`, 200, `or notAfter"]`)
 	})
 }

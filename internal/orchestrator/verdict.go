@@ -84,5 +84,15 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, now time.Time) (Verdi
 	case eligibility == claim.ReplayNeedsNewKey:
 		return RejectionStored, "the downstream has stored its rejection under the idempotency key: replay with newKey"
 	}
-	return Safe, "the failed call was not applied, or the downstream still deduplicates it"
+	return Safe, whySafe(e.Failure)
+}
+
+func whySafe(f *execution.Failure) string {
+	switch {
+	case f != nil && f.Reason == message.InvalidPayload:
+		return "the payload is invalid: a replay fails again unless the handler has changed"
+	case f != nil && (f.Outcome == claim.EffectNone || f.Outcome == claim.EffectPartial):
+		return "the failed call was not applied"
+	}
+	return "a replay cannot repeat the effect"
 }

@@ -119,7 +119,7 @@ func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
 		b.post("/v1/executions/doubt/replay", `{"reason":"x","newKey":true,"assertNothingApplied":true}`, 409, "could repeat its effect")
 
 		const asserted = `{"reason":"x","assertNothingApplied":true}`
-		b.post("/v1/executions/long/replay", asserted, 409, "on its way")
+		b.post("/v1/executions/long/replay", asserted, 409, "may still take effect")
 		time.Sleep(time.Until(b.view("long").Replay.NotBefore) + time.Second)
 		b.post("/v1/executions/long/replay", asserted, 200, "")
 

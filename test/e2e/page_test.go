@@ -141,7 +141,7 @@ func (s *system) refused() {
 	}
 	b.shoot("refused")
 	b.do(chromedp.Click(chromedp.CSS(`form[action$="/replay"] input[type="checkbox"]`)), chromedp.Click(chromedp.CSS(`form[action$="/replay"] button`)))
-	b.until(`document.querySelector("[role=alert]")?.innerText.includes("may still be on its way")`)
+	b.until(`document.querySelector("[role=alert]")?.innerText.includes("may still take effect")`)
 	b.says("h1 .status", "FAILED")
 	s.submit(`{"executionId":"letter-8","type":"unknown.type","payload":{}}`)
 	c := open(s.t, s.page+"/executions/letter-8")

@@ -1,0 +1,41 @@
+package orchestrator
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+func TestEntries_StartWithCreationDespiteClockSkew(t *testing.T) {
+	now := time.Now()
+	got := entries([]execution.Note{{What: "created", At: now}}, []claim.Attempt{{Fence: 1, At: now.Add(-time.Millisecond)}})
+	if len(got) != 2 || got[0].What != "created" {
+		t.Errorf("entries = %+v", got)
+	}
+}
+
+func TestWhySafe_NamesTheCase(t *testing.T) {
+	for want, f := range map[string]*execution.Failure{
+		"fails again":     {Reason: message.InvalidPayload, Outcome: claim.EffectNone},
+		"was not applied": {Reason: message.DownstreamRejected, Outcome: claim.EffectNone},
+		"cannot repeat":   {Outcome: claim.EffectUnknown},
+	} {
+		if got := whySafe(f); !strings.Contains(got, want) {
+			t.Errorf("whySafe(%+v) = %q, want %q", f, got, want)
+		}
+	}
+}
+
+func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
+	var o Orchestrator
+	o.typeCache.set("", time.Hour, message.TypeStates{Reports: []message.TypeReport{{Type: "t", State: message.TypeOpen}}})
+	for due, want := range map[time.Duration]string{time.Hour: "retrying", -time.Second: WaitBreakerOpen} {
+		if got := o.blockedByType(t.Context(), "t", &Waiting{Reason: "retrying", Until: time.Now().Add(due)}); got.Reason != want {
+			t.Errorf("due in %v: %+v, want %s", due, got, want)
+		}
+	}
+}
