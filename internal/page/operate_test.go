@@ -14,13 +14,15 @@ func TestIncidentViews(t *testing.T) {
 		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
 		b.submit(`{"executionId":"b","type":"letter.print","payload":{}}`)
 		b.fails("a", message.DownstreamRejected)
+		b.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
+		b.fails("c", message.OutcomeUnknown)
 		b.dead = []message.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
 		for _, step := range []struct {
 			path string
 			form url.Values
 			want string
 		}{
-			{"/overview", nil, "1 failed, peak 1"},
+			{"/overview", nil, "2 failed, peak 2"},
 			{"/", nil, "queued"},
 			{"/executions/b", nil, "Waiting: queued"},
 			{"/dead-letters", nil, "2 in total"},
@@ -28,6 +30,10 @@ func TestIncidentViews(t *testing.T) {
 			{"/dead-letters?since=yesterday", nil, "must be a UTC time"},
 			{"/dead-letters/discard", url.Values{"request": {`{"filter":{"reason":"Garbled"}}`}}, "sequences&#34;:[7]"},
 			{"/dead-letters/replay", url.Values{"request": {`{"filter":{}}`}}, "Preview: 0 to replay, 2 skipped"},
+			{"/dead-letters/replay", url.Values{"request": {`{"filter":{}}`}}, "Open a skipped execution"},
+			{"/dead-letters", nil, "message 7<"},
+			{"/executions/c", nil, "Earliest replay: "},
+			{"/executions/c/replay", url.Values{"reason": {"again"}}, "nothing was applied” selected"},
 			{"/dead-letters/discard", url.Values{"confirm": {"yes"}}, "selection cannot be read"},
 			{"/executions/a/discard", url.Values{"reason": {"obsolete"}}, "?done=discard"},
 			{"/executions/a", nil, "The dead letter was discarded"},

@@ -19,10 +19,17 @@ var confirmations = map[string]string{
 	"discard": "Dead letter discarded.",
 }
 
+// checkboxNames replaces the API's field names in its advice by the form's controls.
+var checkboxNames = strings.NewReplacer(
+	"assertNothingApplied set to true", "“I checked, and nothing was applied” selected",
+	"with newKey", "with a new idempotency key", "without newKey", "without a new idempotency key",
+)
+
 // functions are what templates can call.
 var functions = template.FuncMap{
 	"request":   encodeRequest,
 	"selection": selection,
+	"advice":    checkboxNames.Replace,
 	"pretty": func(value jsontext.Value) string {
 		text, cut := pretty(value)
 		if cut {
