@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"oneeffect/client"
+	"oneeffect/internal/orchestrator"
 
 	"github.com/spf13/cobra"
 )
@@ -20,15 +22,29 @@ func filterFlags(c *cobra.Command, f *client.Filter) {
 	c.Flags().TimeVar(&f.Since, "since", time.Time{}, timeFormats, "select only messages enqueued since this RFC 3339 time")
 	c.Flags().TimeVar(&f.Until, "until", time.Time{}, timeFormats, "select only messages enqueued until this RFC 3339 time")
 	c.Flags().Int64SliceVar(&f.Sequences, "sequence", nil, "select only messages with these sequence numbers")
+	c.PreRunE = checkAction
+}
+
+// checkAction validates the flags that all actions on dead letters share.
+func checkAction(c *cobra.Command, _ []string) error {
 	// An unset shell variable must not widen the selection.
-	c.PreRunE = func(c *cobra.Command, _ []string) error {
-		for _, name := range []string{"type", "failure", "verdict"} {
-			if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
-				return usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
-			}
+	for _, name := range []string{"type", "failure", "verdict"} {
+		if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
+			return usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
 		}
-		return nil
 	}
+	if strings.TrimSpace(c.Flag("reason").Value.String()) == "" && c.Flag("dry-run").Value.String() != "true" {
+		return usage(errors.New("--reason is required"), "pass --reason TEXT, or --dry-run for a preview")
+	}
+	return nil
+}
+
+// suggestSequence explains an unknown execution id that may be a sequence number.
+func suggestSequence(id string, err error) error {
+	if _, notNumber := strconv.ParseUint(id, 10, 63); notNumber == nil && refusedAs(err, orchestrator.NoSuchResource) {
+		return fmt.Errorf("%w; for a sequence number, use --sequence %s", err, id)
+	}
+	return err
 }
 
 func hasFilter(f client.Filter) bool {
@@ -39,19 +55,24 @@ func (a *app) deadLettersDiscard() *cobra.Command {
 	var r client.BulkRequest
 	var all bool
 	c := &cobra.Command{
-		Use: "discard [ID]", Short: "Permanently remove dead letters; their executions stay FAILED",
-		Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
+		Use: "discard [ID...]", Short: "Permanently remove dead letters; their executions stay FAILED",
+		Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
 		Example: `  taskctl dead-letters discard --type customer.create --dry-run`,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
-			case (all || hasFilter(r.Filter)) == (len(args) == 1):
-				return usage(errors.New("specify either an execution id, or filters or --all"), "taskctl dead-letters list shows the dead letters")
+			case (all || hasFilter(r.Filter)) == (len(args) > 0):
+				return usage(errors.New("specify either execution ids, or filters or --all"), "taskctl dead-letters list shows the dead letters")
 			case len(args) == 0:
 				return a.bulk(c.Context(), r, "discarded", (*client.Client).DiscardDeadLetters)
 			case r.DryRun:
 				return usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
 			}
-			return a.operate(c.Context(), args[0], "discard", "", map[string]string{"reason": r.Reason})
+			for i, id := range args {
+				if err := a.operate(c.Context(), id, "discard", "", map[string]string{"reason": r.Reason}); err != nil {
+					return fmt.Errorf("discard %s (%d of %d): %w", plain(id), i+1, len(args), suggestSequence(id, err))
+				}
+			}
+			return nil
 		},
 	}
 	filterFlags(c, &r.Filter)
@@ -59,13 +80,12 @@ func (a *app) deadLettersDiscard() *cobra.Command {
 	c.Flags().BoolVar(&all, "all", false, "discard every dead letter")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be discarded")
 	c.Flags().StringVar(&r.Reason, "reason", "", "reason to record in the history")
-	c.MarkFlagsOneRequired("reason", "dry-run")
 	return c
 }
 
 func (a *app) replayFiltered(c *cobra.Command, b batch, f client.Filter) error {
 	if len(b.ids) > 0 || slices.ContainsFunc([]string{"through", "assert-not-applied", "new-key"}, c.Flags().Changed) {
-		return usage(errors.New("filters cannot be combined with ids, --through, --assert-not-applied or --new-key"), "use either filters or execution ids")
+		return usage(errors.New("filters cannot be combined with ids, --through, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
 	}
 	return a.bulk(c.Context(), client.BulkRequest{Filter: f, Reason: b.reason, DryRun: b.dry, From: b.from}, "replayed", (*client.Client).ReplayDeadLetters)
 }
@@ -97,11 +117,14 @@ func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act f
 		}
 		rows = append(rows, []string{strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Verdict), plain(l.Result), plain(l.Detail)})
 	}
-	if err := a.print(total, nil, rows); err != nil {
+	if err := a.print(total, []string{"SEQUENCE", "EXECUTION", "VERDICT", "RESULT", "DETAIL"}, rows); err != nil {
 		return err
 	}
 	if err != nil {
 		return a.apiError(err)
+	}
+	if len(total.Results) == 0 && hasFilter(r.Filter) {
+		fmt.Fprintln(a.stderr, "warning: no dead letter matches the filters; compare them with taskctl dead-letters list")
 	}
 	fmt.Fprintf(a.stderr, "dead-letters: %d %s, %d skipped, %d failed\n", total.Done, done, total.Skipped, total.Failed)
 	if total.Failed > 0 {

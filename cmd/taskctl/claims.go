@@ -93,7 +93,11 @@ func (a *app) showClaim(s claim.Stored) error {
 		rows = append(rows, []string{"result", plain(c.Result.Ref)}, []string{"digest", plain(c.Result.Digest)})
 	}
 	if c.Failure != nil {
-		rows = append(rows, []string{"failure", plain(fmt.Sprintf("%s, effect: %s: %s", c.Failure.Reason, c.Failure.Outcome, c.Failure.Description))})
+		label := "failure"
+		if c.Status != claim.Failed {
+			label = "earlier failure"
+		}
+		rows = append(rows, []string{label, plain(fmt.Sprintf("%s, effect: %s: %s", c.Failure.Reason, c.Failure.Outcome, c.Failure.Description))})
 	}
 	rows = append(rows, []string{"etag", plain(string(s.ETag))})
 	for _, g := range c.Attempts {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"oneeffect/internal/orchestrator"
@@ -49,7 +50,7 @@ func (a *app) deadLetters() *cobra.Command {
 
 func (a *app) deadLettersList() *cobra.Command {
 	var from int64
-	var verdict string
+	var verdict, taskType, failure string
 	limit := lettersPage
 	c := &cobra.Command{
 		Use: "list", Short: "List dead letters with their replay verdicts", Args: cobra.NoArgs,
@@ -66,15 +67,17 @@ func (a *app) deadLettersList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if verdict != "" {
-				found = slices.DeleteFunc(found, func(l letter) bool { return string(l.Verdict) != verdict })
-			}
+			found = slices.DeleteFunc(found, func(l letter) bool {
+				return excludes(verdict, string(l.Verdict)) || excludes(taskType, l.Type) || excludes(failure, l.Reason)
+			})
 			return a.showLetters(found, next)
 		},
 	}
 	c.Flags().Int64Var(&from, "from", 0, "first sequence number to list")
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of dead letters to examine")
 	c.Flags().StringVar(&verdict, "verdict", "", "list only dead letters with this replay verdict")
+	c.Flags().StringVar(&taskType, "type", "", "list only dead letters of this task type")
+	c.Flags().StringVar(&failure, "failure", "", "list only dead letters with this reason, such as DownstreamRejected")
 	names := make([]string, len(verdicts))
 	for i, v := range verdicts {
 		names[i] = string(v)
@@ -82,6 +85,12 @@ func (a *app) deadLettersList() *cobra.Command {
 	_ = c.RegisterFlagCompletionFunc("verdict", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
 	return c
 }
+
+// excludes reports whether a filter is set and differs from value.
+func excludes(filter, value string) bool { return filter != "" && filter != value }
+
+// flagNames replaces the API's field names in its advice by the corresponding flags.
+var flagNames = strings.NewReplacer("assertNothingApplied set to true", "--assert-not-applied", "with newKey", "with --new-key", "without newKey", "without --new-key")
 
 // letters reads dead letters from one sequence number to another, 0: to the end. next
 // is where there is more, else 0.
@@ -133,13 +142,14 @@ func (a *app) showLetters(found []letter, next int64) error {
 			colour = red
 		}
 		rows[i] = []string{
-			strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Type), runOf(l), plain(l.Reason), paint(colour, plain(string(l.Verdict))), plain(l.Why),
+			strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Type), runOf(l), plain(l.Reason), paint(colour, plain(string(l.Verdict))),
+			flagNames.Replace(plain(l.Why)), cut(plain(l.Description), 160),
 		}
 	}
 	err := a.print(struct {
 		DeadLetters []letter `json:"deadLetters"`
 		Next        int64    `json:"next,omitzero"`
-	}{found, next}, []string{"SEQUENCE", "EXECUTION", "TYPE", "RUN", "REASON", "VERDICT", "WHY"}, rows)
+	}{found, next}, []string{"SEQUENCE", "EXECUTION", "TYPE", "RUN", "REASON", "VERDICT", "WHY", "ERROR"}, rows)
 	if err == nil && next > 0 {
 		fmt.Fprintf(a.stderr, "more results: continue with --from %d\n", next)
 	}

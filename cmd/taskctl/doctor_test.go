@@ -297,7 +297,7 @@ func TestTheDoctorLooksAtAConfigurationAlone(t *testing.T) {
 		"a window":       {`"DuplicateDetectionHistoryTimeWindow": "PT5M"`, `"DuplicateDetectionHistoryTimeWindow": "PT10M"`, exitFailed, "H18: "},
 		"expiry":         {`"DeadLetteringOnMessageExpiration": true`, `"DeadLetteringOnMessageExpiration": false`, exitFailed, "H12: "},
 		"no queue":       {`"Name": "tasks"`, `"Name": "task"`, exitFailed, "tasks: is missing"},
-		"no duration":    {`"PT5M"`, `"five minutes"`, exitUsage, `read a duration "five minutes"`},
+		"no duration":    {`"PT5M"`, `"five minutes"`, exitUsage, `parse duration "five minutes"`},
 		"no JSON at all": {`{`, `<`, exitUsage, "read entities"},
 	} {
 		path := filepath.Join(t.TempDir(), "config.json")

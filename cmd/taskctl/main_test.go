@@ -52,7 +52,7 @@ func TestEveryMistakeIsSaidWithWhatToDoNext(t *testing.T) {
 		{args: []string{"version", "more"}, code: exitUsage, want: `unknown command "more"`},
 		{args: []string{"timeline"}, code: exitUsage, want: "next: use taskctl timeline ID [flags]; see taskctl timeline --help for details"},
 		{args: []string{"get", "82f3", "82f4"}, code: exitUsage, want: "next: use taskctl get ID [flags]; see taskctl get --help for details"},
-		{args: []string{"dead-letters", "replay", "82f3"}, code: exitUsage, want: "next: use taskctl dead-letters replay [ID...] [flags]; see taskctl dead-letters replay --help for details"},
+		{args: []string{"dead-letters", "replay", "82f3"}, code: exitUsage, want: "next: pass --reason TEXT, or --dry-run for a preview"},
 		{args: []string{"version", "--nonsense"}, code: exitUsage, want: "unknown flag: --nonsense"},
 		{args: []string{"version", "--output=xml"}, code: exitUsage, want: "expected table or json"},
 		{args: []string{"version", "--orchestrator-url=localhost:8080"}, code: exitUsage, want: "expected http://host:port"},

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"oneeffect/client"
 	"oneeffect/internal/execution"
@@ -62,7 +63,6 @@ with the --through value it printed, which excludes tasks that have failed again
 	c.Flags().BoolVar(&b.dry, "dry-run", false, "show what would be replayed without changing anything")
 	c.Flags().BoolVar(&b.newKey, "new-key", false, "use a new idempotency key, after the downstream stored its rejection")
 	filterFlags(c, &filter)
-	c.MarkFlagsOneRequired("reason", "dry-run")
 	return c
 }
 
@@ -76,8 +76,6 @@ func (b batch) check() error {
 		return usage(errors.New("--from and --through require --all"), "add --all, or omit these flags")
 	case b.all && b.newKey:
 		return usage(errors.New("--new-key applies to individual executions"), "pass execution ids instead of --all")
-	case b.reason == "" && !b.dry:
-		return usage(errors.New("--reason is empty"), "provide a reason to record in the history")
 	}
 	return nil
 }
@@ -147,7 +145,7 @@ func (a *app) replay(ctx context.Context, b batch) error {
 		}
 	}
 	line.clear()
-	return a.finish(r, len(all), stop)
+	return a.finish(b, r, len(all), stop)
 }
 
 // finishing replays one, to its end also when the batch is interrupted meanwhile.
@@ -229,23 +227,17 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	}
 	d.Run = e.Run
 	switch {
+	case b.newKey && e.Status == execution.Running && !e.NewKey:
+		d.Result, d.Detail = refused, "the execution is RUNNING without a new key: repeat the command if this run fails"
+		return d, nil
 	case c.run > 0 && e.Run > c.run, c.run == 0 && e.Status == execution.Running && e.Run > 1:
 		d.Result, d.Detail = before, "the execution is now "+string(e.Status)
 		return d, nil
 	case c.run > 0 && e.Status != execution.Failed: // since the batch was read
 		d.Result, d.Detail = left, "the execution is now "+string(e.Status)
 		return d, nil
-	case b.dry && b.newKey && !status.Replay.NewKeyAllowed:
-		d.Result, d.Detail = left, "a new key is not allowed"
-		return d, nil
-	case b.dry && !b.newKey && status.Replay.Verdict == string(orchestrator.RejectionStored):
-		d.Result, d.Detail = left, "the downstream stored its rejection: use --new-key"
-		return d, nil
-	case b.dry && e.Status == execution.Failed && (!e.Uncertain() || b.asserted):
-		d.Result, d.Detail = would, "failed with "+reasonOf(e)
-		return d, nil
 	case b.dry:
-		d.Result, d.Detail = left, "the execution is "+string(e.Status)+", "+reasonOf(e)
+		d.Result, d.Detail = b.preview(e, status)
 		return d, nil
 	}
 	got, err := a.change(ctx, c.id, "replay", etag, struct {
@@ -261,7 +253,33 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 		return d, err
 	}
 	d.Result, d.Run, d.Detail = replayed, now.Run, "the previous run failed with "+reasonOf(e)
+	if !b.newKey && status.Replay.Verdict == string(orchestrator.RejectionStored) {
+		d.Detail += "; the downstream stored its rejection, so expect another failure without --new-key"
+	}
 	return d, nil
+}
+
+// preview predicts the result of a replay from the orchestrator's verdict.
+func (b batch) preview(e execution.Execution, status client.Execution) (result, why string) {
+	switch verdict := orchestrator.Verdict(status.Replay.Verdict); {
+	case e.Status != execution.Failed:
+		return left, "the execution is " + string(e.Status) + ", not FAILED"
+	case len(e.Tasks) > 0:
+		return left, "this is a parent execution: replay its failed children"
+	case verdict == orchestrator.HorizonExpired:
+		return left, status.Replay.Why
+	case b.newKey && !status.Replay.NewKeyAllowed:
+		return left, "a new key is not allowed, because an earlier call may have been applied"
+	case !b.newKey && verdict == orchestrator.RejectionStored:
+		return left, "the downstream stored its rejection: use --new-key"
+	case !b.asserted && (e.Uncertain() || verdict == orchestrator.OutcomeUnknown):
+		return left, "the call may have succeeded: check the downstream, then resolve or use --assert-not-applied"
+	case time.Now().Before(status.Replay.NotBefore):
+		return left, "the last call may still take effect: replay after " + clock(status.Replay.NotBefore)
+	case b.asserted && verdict == orchestrator.Safe:
+		return would, "safe without --assert-not-applied, which is rejected soon after a failure: omit it"
+	}
+	return would, "failed with " + reasonOf(e)
 }
 
 func reasonOf(e execution.Execution) string {
@@ -276,7 +294,7 @@ func (d deed) refusal(err error) (deed, error) {
 	if p, ok := errors.AsType[*problem](err); !ok || !refusalIn(err) || p.code != exitFailed || refusedAs(err, orchestrator.NotPermitted) {
 		return d, err
 	}
-	d.Result, d.Detail = refused, err.Error()
+	d.Result, d.Detail = refused, flagNames.Replace(suggestSequence(d.ExecutionID, err).Error())
 	return d, nil
 }
 
@@ -296,12 +314,12 @@ func (a *app) tellDeed(d deed) error {
 	if d.Sequence > 0 {
 		sequence = strconv.FormatInt(d.Sequence, 10)
 	}
-	_, err := fmt.Fprintf(a.stdout, "%-6s  %-24s  %s  run %d  %s\n", sequence, plain(d.ExecutionID), paint(colour, d.Result), d.Run, plain(d.Detail))
+	_, err := fmt.Fprintf(a.stdout, "%-6s  %-24s  %s  run %s  %s\n", sequence, plain(d.ExecutionID), paint(colour, d.Result), runOf(letter{Run: d.Run}), plain(d.Detail))
 	return err
 }
 
 // finish says what was done, all in all.
-func (a *app) finish(r *report, of int, stop error) error {
+func (a *app) finish(b batch, r *report, of int, stop error) error {
 	counts := maps.Clone(r.Left)
 	for _, d := range r.Deeds {
 		if d.Result != replayed && d.Result != refused {
@@ -337,8 +355,10 @@ func (a *app) finish(r *report, of int, stop error) error {
 			code, next = p.code, p.next+"; then continue: "
 		}
 		return &problem{code, fmt.Errorf("stopped after %d of %d: %w", len(r.Deeds), of, stop), next + r.Resume}
+	case tally(refused) > 0 && (b.asserted || b.newKey):
+		return failed(fmt.Errorf("%d of %d were refused", tally(refused), of), "see the reason listed for each execution; taskctl get ID shows when and how it can be replayed")
 	case tally(refused) > 0:
-		return failed(fmt.Errorf("%d of %d were refused", tally(refused), of), "see the reason listed for each execution. After an unknown outcome, check the downstream: if nothing was applied, run taskctl dead-letters replay ID --assert-not-applied; otherwise run taskctl resolve ID")
+		return failed(fmt.Errorf("%d of %d were refused", tally(refused), of), "see the reason listed for each execution. After an unknown outcome, check the downstream: if nothing was applied, run taskctl dead-letters replay ID --assert-not-applied; otherwise run taskctl resolve ID --result-ref REF")
 	}
 	return nil
 }

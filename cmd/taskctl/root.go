@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/process"
@@ -46,7 +48,7 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 ` + exitHelp,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
-		PersistentPreRunE: func(*cobra.Command, []string) error { return a.check() },
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return cmp.Or(a.check(), a.checkQueue(c)) },
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return usage(err, c.CommandPath()+" --help lists the flags; put an id that starts with a hyphen last, after --")
@@ -61,6 +63,7 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 		a.mistakes = errors.Join(a.mistakes, flags.Set(name, value))
 		flags.Lookup(name).DefValue = value
 	}
+	flags.Lookup("queue").Usage = `queue for commands that connect to Service Bus directly, such as standalone and doctor (default "tasks")`
 	a.mistakes = errors.Join(a.mistakes, a.FromEnvironment(flags, a.env))
 	root.PersistentFlags().AddGoFlagSet(flags)
 	root.PersistentFlags().VarP(&a.output, "output", "o", "output format: table or json")
@@ -108,6 +111,26 @@ func (a *app) check() error {
 	return nil
 }
 
+// apiCommands act on the orchestrator's queue, whatever --queue names.
+var apiCommands = []string{"cancel", "dead-letters", "get", "list", "pause", "resolve", "resume", "smoke", "submit", "timeline", "types", "watch"}
+
+// checkQueue rejects a --queue that the command would ignore. The variable only causes
+// a warning, because it may name the orchestrator's own queue for other commands.
+func (a *app) checkQueue(c *cobra.Command) error {
+	top := c
+	for top.HasParent() && top.Parent().HasParent() {
+		top = top.Parent()
+	}
+	const fix = "omit --queue, or use taskctl standalone for a worker on an existing queue"
+	switch {
+	case c.Flags().Changed("queue") && slices.Contains(apiCommands, top.Name()):
+		return usage(fmt.Errorf("--queue does not apply to %s, which always uses the orchestrator's queue", c.CommandPath()), fix)
+	case a.Queue != "" && top.Name() == "dead-letters":
+		fmt.Fprintln(a.stderr, "warning: dead-letters uses the orchestrator's queue and ignores ONEEFFECT_TASKCTL_QUEUE; see taskctl standalone")
+	}
+	return nil
+}
+
 // store opens the database. Close it.
 func (a *app) store() (*cosmos.Database, error) {
 	if err := a.CheckStore(); err != nil {
@@ -138,7 +161,11 @@ func (a *app) log() *slog.Logger { return a.Logger(a.stderr) }
 func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			return usage(fmt.Errorf("%q is not a subcommand of %s", args[0], c.CommandPath()), c.CommandPath()+" --help lists them")
+			next := c.CommandPath() + " --help lists them"
+			if use == "dead-letters" && (args[0] == "resolve" || args[0] == "get") {
+				next = "use taskctl " + args[0]
+			}
+			return usage(fmt.Errorf("%q is not a subcommand of %s", args[0], c.CommandPath()), next)
 		}
 		return usage(fmt.Errorf("%s needs a command", c.CommandPath()), c.CommandPath()+" --help lists them")
 	}}

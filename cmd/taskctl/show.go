@@ -101,7 +101,11 @@ func (a *app) show(document map[string]jsontext.Value, e execution.Execution, et
 		rows = append(rows, []string{"result", plain(e.Result.Ref)})
 	}
 	if e.Failure != nil {
-		rows = append(rows, []string{"failure", plain(fmt.Sprintf("%s, effect: %s: %s", e.Failure.Reason, e.Failure.Outcome, e.Failure.Description))})
+		label := "failure"
+		if e.Status != execution.Failed {
+			label = "earlier failure"
+		}
+		rows = append(rows, []string{label, plain(fmt.Sprintf("%s, effect: %s: %s", e.Failure.Reason, e.Failure.Outcome, e.Failure.Description))})
 	}
 	status, err := statusOf(document)
 	if err != nil {

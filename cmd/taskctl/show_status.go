@@ -38,7 +38,8 @@ func statusRows(e client.Execution) (rows [][]string) {
 			add("  call", strings.Join(strings.Fields(fmt.Sprintf("%s %s %s %d ms", c.Step, c.Kind, status, c.Ms)), " ")+detail(c.Error)+detail(c.Excerpt))
 		}
 	}
-	add("replay", e.Replay.Verdict+detail(e.Replay.Why))
+	add("replay", e.Replay.Verdict+detail(flagNames.Replace(e.Replay.Why)))
+	add("replay after", clock(e.Replay.NotBefore))
 	if e.Replay.Verdict == "rejection stored" && e.Replay.NewKeyAllowed {
 		add("next", "taskctl dead-letters replay --new-key --reason TEXT -- "+e.ExecutionID)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"oneeffect/internal/message"
@@ -20,6 +21,7 @@ type standaloneCommand struct {
 	from             int64
 	limit            int
 	verdict, failure string
+	taskType         string
 	all, dryRun      bool
 	reason           string
 }
@@ -41,7 +43,7 @@ An ID is a value from the ID column of "list", or a claim id.`
 func (s *standaloneCommand) checkSource() error {
 	s.source.Queue = s.app.Queue
 	if err := s.source.Validate(); err != nil {
-		return usage(err, "pass the worker's --queue, or its --topic and --subscription")
+		return usage(errors.New(strings.ReplaceAll(" "+err.Error(), " -", " --")[1:]), "pass the worker's --queue, or its --topic and --subscription")
 	}
 	return nil
 }
@@ -50,6 +52,7 @@ func (s *standaloneCommand) filterFlags(c *cobra.Command) *cobra.Command {
 	c.Flags().Int64Var(&s.from, "from", 0, "first sequence number to read")
 	c.Flags().IntVar(&s.limit, "limit", 1000, "maximum number of dead letters to read from each queue")
 	c.Flags().StringVar(&s.verdict, "verdict", "", "select only dead letters with this verdict")
+	c.Flags().StringVar(&s.taskType, "type", "", "select only dead letters whose claim has this task type")
 	c.Flags().StringVar(&s.failure, "failure", "", "select only dead letters with this dead-letter reason")
 	return c
 }
@@ -57,13 +60,17 @@ func (s *standaloneCommand) filterFlags(c *cobra.Command) *cobra.Command {
 func (s *standaloneCommand) actionFlags(c *cobra.Command) *cobra.Command {
 	c.Flags().StringVar(&s.reason, "reason", "", "why you are taking this action")
 	c.Flags().BoolVar(&s.dryRun, "dry-run", false, "print what would happen and change nothing")
-	required(c, "reason")
+	c.PreRunE = func(c *cobra.Command, ids []string) error {
+		s.all = s.all || len(ids) == 0 && cmp.Or(s.taskType, s.failure, s.verdict) != ""
+		return checkAction(c, ids)
+	}
 	return s.filterFlags(c)
 }
 
 func (s *standaloneCommand) list() *cobra.Command {
 	return s.filterFlags(&cobra.Command{
 		Use: "list", Short: "List dead letters and whether each is safe to replay", Args: cobra.NoArgs,
+		Long:    "List dead letters and whether each is safe to replay. For a message without a claim,\nsuch as a malformed one, JSON output includes the start of its body.",
 		Example: "  taskctl standalone list --queue orders",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return s.withLetters(c.Context(), nil, func(_ standaloneClients, letters []standaloneLetter) error { return s.print(letters, "VERDICT") })
@@ -85,7 +92,7 @@ func (s *standaloneCommand) replay() *cobra.Command {
 			case target == "":
 				return usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), "create a queue, start the worker with -retry-queue, and pass the same --retry-queue here")
 			case s.all && o.Asserted:
-				return usage(errors.New("--assert-not-applied cannot be combined with --all"), "check each message in the downstream and pass its ID")
+				return usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
 			case s.all:
 				s.verdict = cmp.Or(s.verdict, string(standalone.Safe))
 			}
@@ -159,7 +166,7 @@ func (s *standaloneCommand) claim() *cobra.Command {
 			consumer = cmp.Or(consumer, s.source.Consumer())
 			stored, err := db.Claims().Record(standalone.ClaimID(consumer, messageType, args[0])).Read(c.Context())
 			if errors.Is(err, message.ErrNotFound) {
-				return failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "check --consumer and --message-type (the message's own type, not the worker's -type; omit it if the message has none); otherwise the message has not run, or its claim has expired")
+				return failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "copy the key from the KEY column of taskctl standalone list, and check --consumer and --message-type (the message's own type, not the worker's -type; omit it if the message has none); otherwise the message has not run, or its claim has expired")
 			}
 			if err != nil {
 				return met(s.app.Endpoint, err)

@@ -94,6 +94,9 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		if err != nil {
 			return nil, met(s.app.Endpoint, err)
 		}
+		if s.taskType != "" && (l.Claim == nil || l.Claim.TaskType != s.taskType) {
+			continue
+		}
 		if s.verdict == "" || s.verdict == string(l.Verdict) {
 			letters = append(letters, standaloneLetter{DeadLetter: l, entity: entity, id: id})
 		} else {
@@ -116,12 +119,12 @@ type standaloneAction func(standaloneClients, standalone.DeadLetter) (func() err
 // interruption can leave a dead letter behind but cannot lose one.
 func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, prepare standaloneAction) error {
 	if s.all == (len(ids) > 0) {
-		return usage(errors.New("pass either IDs or --all"), "taskctl standalone list shows the IDs")
-	}
-	if strings.TrimSpace(s.reason) == "" {
-		return usage(errors.New("--reason is empty"), "state why you are taking this action")
+		return usage(errors.New("pass either IDs or --all; a filter without IDs implies --all"), "taskctl standalone list shows the IDs")
 	}
 	return s.withLetters(ctx, ids, func(clients standaloneClients, letters []standaloneLetter) error {
+		if len(letters) == 0 {
+			fmt.Fprintln(s.app.stderr, "warning: no dead letter matches")
+		}
 		var stopped, rejected error
 		remove := map[string][]int64{}
 		for i := range letters {
@@ -168,6 +171,7 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		Verdict     standalone.Verdict `json:"verdict"`
 		Result      string             `json:"result,omitzero"`
 		Why         string             `json:"why"`
+		Body        string             `json:"body,omitzero"` // the start of a message that has no claim
 	}
 	var views []view
 	var rows [][]string
@@ -178,6 +182,9 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		}
 		if l.Claim != nil && l.Claim.Origin != nil {
 			v.Type, v.Key = l.Claim.TaskType, l.Claim.Origin.Key
+		}
+		if l.Claim == nil {
+			v.Body = cut(strings.ToValidUTF8(string(l.Body), "\uFFFD"), 4096)
 		}
 		detail := v.Why
 		if v.Result == "" {

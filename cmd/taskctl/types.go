@@ -66,6 +66,9 @@ func (a *app) showTypes(types ...client.TaskType) error {
 		}
 		var breakers []string
 		for _, b := range t.Breakers {
+			if b.Cause == b.State {
+				b.Cause = ""
+			}
 			breakers = append(breakers, b.State+" on "+b.Worker+detail(b.Cause))
 		}
 		rows = append(rows, []string{plain(t.Type), state, cut(plain(strings.Join(breakers, "; ")), 120)})
