@@ -6,21 +6,22 @@
 // Which role a request takes is package orchestrator's to say (orchestrator.Needs);
 // who has it is a claim in the token, and this package's to find out.
 //
-//	A1  A token is taken only if a key of the issuer signed it, by an asymmetric
-//	    algorithm, for our audience, and within its time, give or take a minute.
-//	A2  A key that the issuer no longer publishes is not believed for longer than a
-//	    day, one hour as a rule. A new one is looked for when a token comes that no
-//	    key fits, at most once in ten seconds, however many such tokens come.
-//	A3  While nothing is known of the issuer, a token is neither taken nor refused:
-//	    503 with Retry-After, and /readyz too. A crash of the issuer does not end
-//	    what runs, and the process starts without it.
-//	A4  No token, and nothing read from one that was refused, is in a log or in an
-//	    answer. A token goes no further than this package.
-//	A5  A web page cannot reach an open API by a name of its own that it has made
-//	    point to loopback: the request's Host must be a loopback name or address.
-//	A6  A browser signs in by the authorization code flow with PKCE, if a client is
-//	    configured. What it then sends is the issuer's access token, in a cookie that no
-//	    script reads and no other site's form takes along, and the rules are the same.
+//	A1  A token is accepted only if it is signed with an issuer's key and an asymmetric
+//	    algorithm, has the configured audience, and is within its validity period,
+//	    allowing one minute of clock skew.
+//	A2  A key that the issuer no longer publishes is usually trusted for up to an hour,
+//	    and never for more than a day. A token that matches no key triggers a key
+//	    refresh, at most once every ten seconds.
+//	A3  While the issuer's keys are unknown, requests with a token and /readyz get 503
+//	    with Retry-After. An issuer outage neither stops the process nor prevents it from
+//	    starting.
+//	A4  No log or response contains a token, or any data from a rejected token. Tokens
+//	    never leave this package.
+//	A5  An unauthenticated API requires a loopback name or address in the Host header,
+//	    which prevents DNS rebinding.
+//	A6  If a client is configured, browsers sign in by the authorization code flow with
+//	    PKCE. They then send the issuer's access token in a cookie that scripts cannot
+//	    read and cross-site forms do not send. The same rules apply to that token.
 package access
 
 import (

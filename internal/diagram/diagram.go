@@ -7,11 +7,11 @@
 // It is pure, so that the page and the command line show the same picture, arrow by
 // arrow.
 //
-//	G1  An arrow stands for what is on record, or says that it is inferred. Of a call
-//	    whose grant ended without a word, nobody knows: it is drawn as possible.
-//	G2  The picture is bounded, whatever a history holds, and says what it leaves out.
-//	G3  Nothing of what callers, downstreams and operators wrote reaches a terminal or
-//	    a page as anything but text.
+//	G1  Each arrow shows a recorded event or is marked as inferred. If an attempt
+//	    recorded no outcome, its call is drawn as possible.
+//	G2  The diagram's size is limited for any history, and it reports what it omits.
+//	G3  Input from callers, downstreams and operators is rendered only as plain text, in
+//	    a terminal or a browser.
 package diagram
 
 import (

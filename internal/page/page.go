@@ -11,14 +11,15 @@
 // in the same process, asks in the name of whoever looks, and can do no more than they
 // may. Without scripts everything works but that the pages are not live.
 //
-//	P1  Nothing that a caller, a downstream or an operator wrote is anything but text
-//	    in a page, and no page loads or runs anything but this package's own files.
-//	P2  Whatever is changed is changed by the API, with its rules, under the version
-//	    that was seen; its refusals are shown in its words. A page of another origin
-//	    changes nothing.
-//	P3  However many look, the store is asked once. There are at most MaxSubscribers; who
-//	    does not keep up is dropped, comes again, and is told what it has missed, or to
-//	    look anew. So is everybody when anything may have changed.
+//	P1  Input from callers, downstreams and operators is rendered only as plain text. The
+//	    dashboard loads and runs only this package's files.
+//	P2  Every change goes through the API and its rules, conditional on the version that
+//	    the user saw. API errors are shown unchanged. Cross-origin requests change
+//	    nothing.
+//	P3  All viewers share one read of Cosmos DB. There are at most MaxSubscribers. A slow
+//	    subscriber is disconnected; on reconnecting, it receives the missed events or an
+//	    instruction to reload. All subscribers get that instruction when anything may
+//	    have changed.
 package page
 
 import (
