@@ -54,7 +54,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	var out strings.Builder
 	args := append(programs(t), "-repeat", "1", "-tasks", "16", "-executions", "120", "-backlog", "1200", "-guard", lowered)
 	err := run(t.Context(), args, &out, t.Output())
-	if want := "a keyed task: worker's store operations: measured 2 (2–2 in 1 turns), recorded 1, at most 1.5 allowed"; err == nil || !strings.HasPrefix(err.Error(), want) {
+	if want := "a keyed task: worker's store operations: measured 2 (2–2 in 1 rounds), recorded 1, at most 1.5 allowed"; err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Fatalf("the guard says %v, want %s", err, want)
 	}
 	if want := "guard: 2 rows, 1 worse than recorded\n"; !strings.HasSuffix(out.String(), want) {
