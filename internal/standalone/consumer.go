@@ -80,7 +80,10 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 		errs = append(errs, errors.New("both -key and KeyFunc are set: remove one"))
 	case o.Key != "":
 		var err error
-		if c.expression, err = jq.CompileStrict(o.Key); err != nil {
+		if c.expression, err = jq.CompileStrict(o.Key); err == nil {
+			err = keyInputs(o.Format).Check(c.expression)
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("-key %s: %w", o.Key, err))
 		}
 	case needsKey && o.KeyFunc == nil && f.keySource == "":
@@ -98,7 +101,7 @@ func (c *Consumer) Handle(ctx context.Context, d message.Delivery) message.Settl
 	if p := c.routes[m.route]; p != nil {
 		event, err := p.event(m.payload, m.messageType, m.key)
 		if err != nil {
-			return c.reject(ctx, d, err)
+			return c.reject(ctx, d, privateError{err, "the message is not a valid event for projection " + p.Container + seeDeadLetter})
 		}
 		return c.Projectors[p.Container].Apply(ctx, d, event)
 	}
@@ -133,7 +136,9 @@ func (c *Consumer) decode(ctx context.Context, d message.Delivery) (decoded, err
 	text := toUTF8(d.Body, d.ContentType)
 	e, err := c.format.read(d, text)
 	if err != nil {
-		return decoded{}, fmt.Errorf("read as -format %s: %w", c.options.Format, err)
+		return decoded{}, privateError{
+			fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format " + c.options.Format + seeDeadLetter,
+		}
 	}
 	if e.payload == nil {
 		e.payload = jsontext.Value("null")
@@ -209,13 +214,25 @@ func storable(text string) string {
 	return message.Line(text)
 }
 
+// privateError is an error that may quote the message, with a summary that does not.
+type privateError struct {
+	error
+	summary string
+}
+
+const seeDeadLetter = ": see the dead letter"
+
 // reject dead-letters a message that reached neither a claim nor a receipt.
 func (c *Consumer) reject(ctx context.Context, d message.Delivery, err error) message.Settlement {
 	s := message.Reject(NoHandler, message.Line(err.Error()))
 	if !errors.Is(err, errNoHandler) {
 		s.Reason, s.Private = message.InvalidMessage, true // the cause may quote the body
 	}
+	description := s.Public()
+	if private, ok := errors.AsType[privateError](err); ok {
+		description = private.summary
+	}
 	c.Worker.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID),
-		slog.String("settlement", s.Action.String()), slog.String("reason", s.Reason), slog.String("description", s.Public()))
+		slog.String("settlement", s.Action.String()), slog.String("reason", s.Reason), slog.String("description", description))
 	return s
 }

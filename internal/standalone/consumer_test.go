@@ -207,6 +207,8 @@ func TestNewConsumer_RejectsInvalidOptions(t *testing.T) {
 		"use cloudevents, eventgrid": {Format: "xml"},
 		"no default key: set -key":   {Format: FormatJSON},
 		"invalid jq expression":      {Format: FormatJSON, Key: "now"},
+		"did you mean .body.n?":      {Format: FormatJSON, Key: ".n"},
+		"did you mean .payload.n?":   {Format: FormatMassTransit, Key: ".n"},
 		"-type shop has no handler":  {Format: FormatEventGrid, Type: "shop"},
 		"Container is required":      project(Projection{}),
 		"one top-level field":        project(Projection{Container: "c", PartitionKeyPath: "/a/b"}),
@@ -251,4 +253,22 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestHandle_LogsTheCauseWithoutThePayload(t *testing.T) {
+	for _, test := range []struct{ key, body, want string }{
+		{".body.id", `{"a":"private"}`, ".body.id is missing: correct the producer or -key"},
+		{".body.id", `{"id":null,"a":"private"}`, "-key .body.id is missing, null or empty"},
+		{".body.id | tonumber", `{"id":"private"}`, "tonumber is invalid for this message: see the dead letter"},
+		{"error(.body)", `"private"`, "the message has no key"},
+		{".body.id", `{"private":1,"private":2}`, "does not match -format json: see the dead letter"},
+	} {
+		var log strings.Builder
+		c := consumer(t, Options{Format: FormatJSON, Key: test.key}, "Placed")
+		c.Worker.Log = slog.New(slog.NewTextHandler(&log, nil))
+		c.Handle(t.Context(), delivery(test.body, "", nil))
+		if got := log.String(); !strings.Contains(got, test.want) || strings.Contains(got, "private") {
+			t.Errorf("%s: log = %s, want %q and no payload", test.body, got, test.want)
+		}
+	}
 }

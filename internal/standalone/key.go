@@ -56,18 +56,33 @@ func (c *Consumer) key(ctx context.Context, d message.Delivery, text []byte, e e
 		key, err = evalKey(ctx, c.expression, newMessage(d, e.payload), text)
 		if missing, ok := errors.AsType[jq.MissingError](err); ok {
 			// Suggest no default: it would make unrelated messages duplicates of each other.
-			err = fmt.Errorf("%s is missing: correct the producer or -key", missing.Path)
+			return "", noKey(source + ": " + missing.Path + " is missing: correct the producer or -key")
 		}
 	default:
 		key = e.key
 	}
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("the message has no key: %s: %w", source, err)
+		return "", privateError{fmt.Errorf("the message has no key: %s: %w", source, err), "the message has no key: " + source + " is invalid for this message" + seeDeadLetter}
 	case strings.TrimSpace(key) == "":
-		return "", fmt.Errorf("the message has no key: %s is missing, null or empty", source)
+		return "", noKey(source + " is missing, null or empty")
 	}
 	return key, nil
+}
+
+// noKey returns an error that is logged in full, so cause must not quote the message.
+func noKey(cause string) error {
+	text := "the message has no key: " + cause
+	return privateError{errors.New(text), text}
+}
+
+// keyInputs describes the input that evalKey builds.
+func keyInputs(format string) jq.Inputs {
+	in := jq.Inputs{Fields: []string{"body", "payload", "properties", "messageId", "subject", "correlationId", "sessionId"}, Data: "payload"}
+	if format == FormatJSON || format == FormatRaw {
+		in.Data = "body"
+	}
+	return in
 }
 
 func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (string, error) {
