@@ -44,7 +44,7 @@ func (p *parser) body(e requestEntry, d *Request) {
 	if strings.Contains(p.source(s), "{{ .") || strings.Contains(p.source(s), "{{.") {
 		p.warnf(s.line, `{{ … }} in a body is sent literally: the body is one jq expression, so write .payload.name or "text \(.payload.name)"`)
 	}
-	d.body = p.compile(s.line, p.source(s), jq.CompileStrict)
+	d.body = p.compile(s.line, p.source(s), requestInputs, jq.CompileStrict)
 }
 
 func (d Request) renderBody(ctx context.Context, c message.Call, in input) (body []byte, err error) {

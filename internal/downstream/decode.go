@@ -24,7 +24,7 @@ func (p *parser) load(n *yaml.Node, path string, into any) bool {
 	paths, usable := keyPaths{}, true
 	paths.add(n, path)
 	for _, one := range all.Errors {
-		text, expected := explain(one.Message, paths[position{one.Mark.Line, one.Mark.Column}], into)
+		text, expected := explain(one.Message, paths[position{one.Mark.Line, one.Mark.Column}])
 		p.errorf(one.Mark.Line, "%s", text)
 		usable = usable && expected != aMapping && expected != aList
 	}
@@ -59,14 +59,14 @@ func (k keyPaths) add(n *yaml.Node, path string) {
 // explain rewrites a decoder error in terms of the file, without Go types or YAML tags.
 // It drops the value that the decoder quotes, which may be a secret. expected is set
 // for a value of the wrong type.
-func explain(problem, path string, target any) (text, expected string) {
+func explain(problem, path string) (text, expected string) {
 	if rest, ok := strings.CutPrefix(problem, "cannot construct "); ok && strings.Contains(rest, " into ") {
 		tag, _, _ := strings.Cut(rest, " ")
 		return wrongType(path, tag, rest[strings.LastIndex(rest, " into ")+len(" into "):])
 	}
 	problem, _, _ = strings.Cut(problem, " in type ")
 	if rest, ok := strings.CutSuffix(problem, " not found"); ok {
-		return "unknown " + rest + suggestField(problem, target), ""
+		return "unknown " + rest + suggestField(problem), ""
 	}
 	if path == "" {
 		return problem, ""
@@ -87,6 +87,7 @@ var tagNames = map[string]string{
 var fieldExamples = map[string]string{
 	"type": "customer.create", "method": "POST", "result": "/id", "bodyField": "/requestId", "scheme": "natural", "form": "uuid",
 	"go": "true", "honoured": "false", "results": "true", "attempts": "8", "concurrency": "4", "inProgress": "409",
+	"clientId": `"${CLIENT_ID}"`, "clientSecret": `"${SECRET}"`, "username": `"${API_USER}"`, "password": `"${PASSWORD}"`,
 
 	"steps":       "[{ name: first, request: …, idempotency: … }]",
 	"request":     `{ url: "https://example.com/orders" }`,

@@ -90,6 +90,7 @@ func (p *parser) document(document *yaml.Node) []Declared {
 	for _, item := range document.Content[0].Content {
 		before := len(p.errs)
 		p.expand(item)
+		p.checkReferences(item, "")
 		d := p.handler(item)
 		d.Warnings, p.warnings = p.warnings, nil
 		if len(p.errs) == before {

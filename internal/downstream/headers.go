@@ -32,7 +32,7 @@ func (p *parser) headers(line int, entries map[string]scalar) []header {
 	var headers []header
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		s := entries[name]
-		h := header{http.CanonicalHeaderKey(name), p.template(s)}
+		h := header{http.CanonicalHeaderKey(name), p.template(s, requestInputs)}
 		// A variable that was filled from a file often ends with a line break.
 		last := &h.value.literals[len(h.value.exprs)]
 		*last = strings.TrimRight(*last, "\r\n")

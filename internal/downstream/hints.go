@@ -47,35 +47,94 @@ func (p *parser) followsFromUnset(e lineError) bool {
 	return slices.Contains(p.unset, e.line) && strings.Contains(e.text, "http(s)://host/")
 }
 
-// suggestField returns a hint for an unknown-field error, if a field of target differs
-// only in case, separators or American spelling.
-func suggestField(problem string, target any) string {
+// suggestField returns a hint for an unknown-field error, if the field belongs at another
+// level, or differs from a known one only in case, separators or American spelling.
+func suggestField(problem string) string {
 	var name string
 	if _, err := fmt.Sscanf(problem, "field %s not found", &name); err != nil {
 		return ""
 	}
+	places := fieldPlaces{}
+	places.add(reflect.TypeFor[entry](), "")
+	places.add(reflect.TypeFor[Auth](), "auth.")
+	if len(places[name]) > 0 {
+		return ": move it " + strings.Join(places[name], ", or ")
+	}
 	normal := strings.NewReplacer("_", "", "-", "", "honored", "honoured").Replace(strings.ToLower(name))
-	for _, known := range fieldNames(reflect.TypeOf(target)) {
-		if known != name && strings.ToLower(known) == normal {
+	for known := range places {
+		if strings.ToLower(known) == normal {
 			return ": write " + known
 		}
 	}
 	return ""
 }
 
-// fieldNames returns the YAML field names of a struct and of the structs in it.
-func fieldNames(t reflect.Type) (names []string) {
+// fieldPlaces describes where each YAML field is valid.
+type fieldPlaces map[string][]string
+
+func (places fieldPlaces) add(t reflect.Type, prefix string) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	if t.Kind() != reflect.Struct {
-		return nil
+		return
+	}
+	place := "under " + strings.TrimSuffix(prefix, ".")
+	switch t {
+	case reflect.TypeFor[entry]():
+		place = "to the handler"
+	case reflect.TypeFor[callEntry]():
+		place = "to the handler or step"
 	}
 	for f := range t.Fields() {
-		if tag, ok := f.Tag.Lookup("yaml"); ok {
-			name, _, _ := strings.Cut(tag, ",")
-			names = append(append(names, name), fieldNames(f.Type)...)
+		switch name := f.Tag.Get("yaml"); name {
+		case "":
+		case ",inline":
+			places.add(f.Type, prefix)
+		default:
+			places[name] = append(places[name], place)
+			places.add(f.Type, prefix+name+".")
 		}
 	}
-	return names
+}
+
+var (
+	// authReference matches the env:NAME and file:PATH forms of auth, but not a file URL.
+	authReference = regexp.MustCompile(`^(?:Bearer |Basic )?(env|file):/?[^/]`)
+	// likelyVariable tells env:TENANT from a tag such as env:prod.
+	likelyVariable = regexp.MustCompile(`^env:[A-Z][A-Z0-9_]*$`)
+)
+
+// checkReferences reports env:NAME and file:PATH in values other than that of auth, where
+// they are literal text. It never quotes a value, which may be a secret.
+func (p *parser) checkReferences(n *yaml.Node, parent string) {
+	written := func(n *yaml.Node) string { return p.source(scalar{n.Value, position{n.Line, n.Column}}) }
+	for i, child := range n.Content {
+		key := parent
+		if n.Kind == yaml.MappingNode {
+			if i%2 == 0 {
+				continue
+			}
+			key = written(n.Content[i-1])
+		}
+		p.checkReferences(child, key)
+		text := written(resolve(child))
+		match := authReference.FindStringSubmatch(text)
+		if match == nil || key == "auth" {
+			continue
+		}
+		report, fix := p.errorf, `write "${NAME}" to use an environment variable`
+		freeText := slices.Contains([]string{"headers", "params", "scopes", "<<"}, parent) && !credentialName.MatchString(key)
+		switch {
+		case freeText && !likelyVariable.MatchString(text):
+			continue
+		case freeText:
+			report = p.warnf
+		case key == match[1], parent == "tls" && match[1] == "file":
+			fix = "remove the prefix"
+		case parent == "headers" && match[1] == "file":
+			fix = "use auth: file:PATH, or auth: { file: PATH, header: NAME }"
+		}
+		report(child.Line, "%s does not support the %s: prefix: %s", key, match[1], fix)
+	}
 }

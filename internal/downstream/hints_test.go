@@ -63,3 +63,56 @@ func TestReadHandlers_ReportsAWrongTypeOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestReadHandlers_NamesTheLevelOfAMisplacedField(t *testing.T) {
+	for text, want := range map[string]string{
+		"request: { auth: env:V }": "auth: move it to the handler or step",
+		"url: http://h/":           "url: move it under request, or under poll, or under lookup",
+		"honoured: true":           "honoured: move it under idempotency",
+		"oauth2: {}":               "oauth2: move it under auth",
+		"auth: { clientId: a }":    "clientId: move it under auth.oauth2",
+		"auth: { ca: a }":          "ca: move it under tls",
+		"steps: [{ limits: {} }]":  "limits: move it to the handler",
+	} {
+		_, err := ReadHandlers(strings.NewReader("- type: a\n  "+text), env())
+		if err == nil || !strings.Contains(err.Error()+"\n", "line 2: unknown field "+want+"\n") {
+			t.Errorf("%q: error = %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestReadHandlers_RejectsReferencesThatCannotResolve(t *testing.T) {
+	for text, want := range map[string]string{
+		"auth: { oauth2: { clientSecret: env:hunter2 } }":             `clientSecret does not support the env: prefix: write "${NAME}"`,
+		"auth: { basic: { password: file:/hunter2 } }":                "password does not support the file: prefix",
+		"auth: { basic: { password: { env: hunter2 } } }":             `(example: password: "${PASSWORD}")`,
+		"request: { headers: { Authorization: Bearer env:hunter2 } }": "Authorization does not support the env: prefix",
+		"request: { headers: { X-API-Key: file:hunter2 } }":           "use auth: file:PATH",
+		"steps: [{ request: { url: env:API } }]":                      "url does not support the env: prefix",
+		"tls: { key: file:hunter2 }":                                  "remove the prefix",
+		"request: { json: '{n}' }":                                    "did you mean .payload.n?",
+		"request: { url: 'http://h/{{ .body.n }}' }":                  "did you mean .payload?",
+		"poll: { url: '{{ .payload.url }}' }":                         "can read only .status, .headers, .body",
+		"response: { success: '.ok' }":                                "did you mean .body.ok?",
+		"response: { success: '.${V}' }":                              "the input has only the fields .status",
+	} {
+		_, err := ReadHandlers(strings.NewReader("- type: a\n  "+text), env("V", "hunter2"))
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: error = %v, want %q and no secret", text, err, want)
+		}
+	}
+}
+
+func TestReadHandlers_AcceptsTextThatResemblesAReference(t *testing.T) {
+	declared, err := ReadHandlers(strings.NewReader(`
+- type: a
+  request: { url: "http://h/", headers: { X-Tags: env:prod, X-Tenant: env:TENANT } }
+  auth: { oauth2: { tokenUrl: "http://h/", clientId: a, clientSecret: "${V}", scopes: [file:read] } }
+  idempotency: { honoured: true }`), env("V", "env:SECRET"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := declared[0].Warnings; len(got) != 1 || !strings.Contains(got[0], "X-Tenant does not support") {
+		t.Errorf("warnings = %q, want one about X-Tenant", got)
+	}
+}

@@ -44,8 +44,11 @@ func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
 		done: p.condition(e.Done), failed: p.condition(e.Failed),
 		result: p.pointer(at(item, "poll", "result"), e.Result), interval: time.Duration(e.Interval),
 	}
-	if t := p.template(e.URL); len(t.exprs) == 1 && t.fill("") == "" {
+	if t := p.template(e.URL, responseInputs); len(t.exprs) == 1 && t.fill("") == "" {
 		d.link = t.exprs[0]
+		if d.link != nil && responseInputs.Check(d.link) == nil && linkInputs.Check(d.link) != nil {
+			p.errorf(e.URL.line, "a poll.url that is one expression can read only %s: start it with a scheme and host to use other inputs", linkInputs)
+		}
 	} else if e.URL.present() {
 		d.url = p.checkURL(e.URL.line, t)
 	}

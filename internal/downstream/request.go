@@ -17,6 +17,13 @@ import (
 // input is what expressions see.
 type input = map[string]jq.Value
 
+// The fields of an input, before and after a response is added.
+var (
+	requestInputs  = jq.Inputs{Fields: []string{"payload", "id", "key", "firstCallAt", "steps"}, Data: "payload"}
+	responseInputs = jq.Inputs{Fields: append([]string{"status", "headers", "body"}, requestInputs.Fields...), Data: "body"}
+	linkInputs     = jq.Inputs{Fields: []string{"status", "headers", "body"}, Data: "body"} // see poll.locate
+)
+
 func (d Request) input(c message.Call) input {
 	steps := make(input, len(c.Results))
 	for name, result := range c.Results {

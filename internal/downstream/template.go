@@ -21,7 +21,7 @@ type template struct {
 
 // template finds the expressions before it substitutes variables, so that a
 // variable's value is never evaluated.
-func (p *parser) template(s scalar) *template {
+func (p *parser) template(s scalar, inputs jq.Inputs) *template {
 	t := &template{}
 	for rest := p.source(s); ; {
 		literal, after, found := strings.Cut(rest, "{{")
@@ -37,7 +37,7 @@ func (p *parser) template(s scalar) *template {
 		}
 		source := strings.TrimSpace(after[:end])
 		t.source += "{{" + jq.Normalize(source) + "}}"
-		t.exprs = append(t.exprs, p.compile(s.line, source, jq.CompileStrict))
+		t.exprs = append(t.exprs, p.compile(s.line, source, inputs, jq.CompileStrict))
 		rest = after[end+2:]
 	}
 }
@@ -74,7 +74,7 @@ func escapeJSON(text string) string {
 var stepReference = regexp.MustCompile(`\B\.steps\.(\w+)`)
 
 // compile returns nil after reporting an error.
-func (p *parser) compile(line int, source string, compile func(string) (*jq.Expr, error)) *jq.Expr {
+func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
 	e, err := compile(p.substitute(source, escapeJSON))
 	character, mistyped := errors.AsType[jq.CharacterError](err)
 	switch {
@@ -87,6 +87,8 @@ func (p *parser) compile(line int, source string, compile func(string) (*jq.Expr
 		p.errorf(line, `invalid jq expression: %s (a variable that holds text needs quotes: "${NAME}")`, source)
 	case err != nil:
 		p.errorf(line, "%v, in: %s", err, source)
+	default:
+		p.checkInputs(line, source, inputs, e)
 	}
 	for _, match := range stepReference.FindAllStringSubmatch(source, -1) {
 		if !slices.Contains(p.earlier, match[1]) {
@@ -96,12 +98,21 @@ func (p *parser) compile(line int, source string, compile func(string) (*jq.Expr
 	return e
 }
 
+func (p *parser) checkInputs(line int, source string, inputs jq.Inputs, e *jq.Expr) {
+	switch err := inputs.Check(e); {
+	case err != nil && variable.MatchString(source): // the error could quote a variable's value
+		p.errorf(line, "%s: the input has only the fields %s", source, inputs)
+	case err != nil:
+		p.errorf(line, "%s: %v", source, err)
+	}
+}
+
 // condition compiles an optional test of a response.
 func (p *parser) condition(s scalar) *jq.Expr {
 	if !s.present() {
 		return nil
 	}
-	return p.compile(s.line, p.source(s), jq.Compile)
+	return p.compile(s.line, p.source(s), responseInputs, jq.Compile)
 }
 
 // mentions reports whether an expression has a path that starts with one of the

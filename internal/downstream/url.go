@@ -17,7 +17,9 @@ var (
 )
 
 // url parses a URL template. Its errors omit the URL, which may hold a secret.
-func (p *parser) url(line int, s scalar) *template { return p.checkURL(line, p.template(s)) }
+func (p *parser) url(line int, s scalar) *template {
+	return p.checkURL(line, p.template(s, requestInputs))
+}
 
 func (p *parser) checkURL(line int, t *template) *template {
 	if at := curlyQuoted.FindStringIndex(t.source); at != nil && at[0] == 0 {
