@@ -80,7 +80,7 @@ func Log(ctx context.Context, log *slog.Logger, unchecked []Unchecked) {
 		log.LogAttrs(ctx, slog.LevelDebug, "configuration constraint not checked", slog.String("relation", u.String()))
 	}
 	if len(names) > 0 {
-		log.LogAttrs(ctx, slog.LevelInfo, "configuration constraints not fully checked by this process", slog.Any("relations", distinct(names)))
+		log.LogAttrs(ctx, slog.LevelInfo, "configuration constraints not fully checked by this process: run taskctl doctor", slog.Any("relations", distinct(names)))
 	}
 }
 

@@ -160,7 +160,7 @@ func TestConfig_DefaultsMatchTheDeployment(t *testing.T) {
 	for _, difference := range horizon.Differences(s.cfg.constraints(s.timing, declarations(s.worker.Handlers)), horizon.Defaults()) {
 		t.Error(difference)
 	}
-	if !regexp.MustCompile(`not fully checked by this process.*H12.*H28`).MatchString(log) || strings.Contains(log, "H4 ") {
+	if !regexp.MustCompile(`not fully checked by this process: run taskctl doctor.*H12.*H28`).MatchString(log) || strings.Contains(log, "H4 ") {
 		t.Errorf("the log does not list exactly the unchecked constraints:\n%s", log)
 	}
 }
