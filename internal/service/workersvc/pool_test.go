@@ -1,0 +1,61 @@
+package workersvc
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"oneeffect/internal/message"
+)
+
+func TestNew_PoolsOneDownstreamConnectionPerConcurrentCall(t *testing.T) {
+	const concurrency = 300 // more than any default pool size
+	var arrived atomic.Int64
+	waves := []chan struct{}{make(chan struct{}), make(chan struct{}), make(chan struct{})}
+	// No call gets its response until its whole wave is in progress.
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		n := arrived.Add(1)
+		full := waves[(n-1)/concurrency]
+		if n%concurrency == 0 {
+			close(full)
+		}
+		select {
+		case <-full:
+		case <-r.Context().Done():
+		}
+	}))
+	defer server.Close()
+	s, _, err := configure(t, func(c *Config) {
+		c.Slots = concurrency
+		c.HandlersYAML = []byte(`[{type: t, request: {url: "` + server.URL + `"}, idempotency: {honoured: true}}]`)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.transport.CloseIdleConnections()
+	var dials atomic.Int64
+	dial := s.transport.DialContext
+	s.transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		dials.Add(1)
+		return dial(ctx, network, address)
+	}
+	for wave := range waves {
+		var calls sync.WaitGroup
+		for range concurrency {
+			calls.Go(func() {
+				if o := s.worker.Handlers["t"].Call(t.Context(), message.Call{Key: "k", Payload: []byte("{}")}); o.Effect != message.EffectApplied {
+					t.Error(o.Description)
+				}
+			})
+		}
+		calls.Wait()
+		// On a busy machine, net/http may discard a connection whose write it cannot confirm.
+		if got := dials.Load(); got < concurrency || got > concurrency+10 {
+			t.Fatalf("%d connections after wave %d, want about %d", got, wave+1, concurrency)
+		}
+	}
+}
