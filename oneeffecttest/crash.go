@@ -105,6 +105,7 @@ func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observat
 		scenario.Config.Concurrency = 1 // makes the order of operations repeatable
 		s := start(t, hub, c.realTime, Options{Register: scenario.Register, Config: scenario.Config, Downstream: scenario.Downstream, Timeout: scenario.Timeout})
 		defer s.stop()
+		s.scenarioType = scenario.Type
 		o = &observation{scenario: scenario, finished: s.play(scenario, f)}
 		o.events, o.calls, o.states = hub.Events(0), s.Calls(), s.documents.states()
 		o.claims, o.dead = s.claims(), s.DeadLetters()
@@ -113,7 +114,7 @@ func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observat
 		}
 		problem, cause := o.judge(clean)
 		if passed = problem == ""; !passed {
-			c.report(t, fmt.Sprintf("%s\n\n%s\nLikely cause: %s\n\nRepeat with: go test -run '%s'", problem, draw(o, f), cause, runPattern(t.Name())))
+			c.report(t, fmt.Sprintf("%s\nLikely cause: %s\n\n%s\nRepeat with: go test -run '%s'", problem, cause, draw(o, f), runPattern(t.Name())))
 		}
 	})
 	return o, passed

@@ -208,3 +208,35 @@ func TestCrashTest_ExplainsASocketInVirtualTime(t *testing.T) {
 		t.Errorf("error %v, output:\n%.2000s", err, out)
 	}
 }
+
+func TestUnknownType_IsReportedFirst(t *testing.T) {
+	const child = "UNKNOWN_TYPE"
+	scenario := oneCall(idempotent, post, false)(t)
+	scenario.Type = "typo"
+	switch os.Getenv(child) {
+	case "CrashTest":
+		CrashTest(t, func(*testing.T) Scenario { return scenario })
+		return
+	case "Wait":
+		Run(t, Options{Register: scenario.Register, Timeout: time.Minute}, func(_ *testing.T, s *System) { s.Wait(s.Submit("typo", "a")) })
+		return
+	}
+	t.Parallel()
+	for _, mode := range []string{"CrashTest", "Wait"} {
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+runPattern(t.Name()), "-test.timeout=1m")
+		cmd.Env = append(os.Environ(), child+"="+mode)
+		if out, err := cmd.CombinedOutput(); err == nil || !regexp.MustCompile(`^--- FAIL.*\n.*no handler for "typo"; registered: t\n`).Match(out) {
+			t.Errorf("%s: error %v, output:\n%.2000s", mode, err, out)
+		}
+	}
+}
+
+func TestCrashTest_MarksOnlyCrashesAsCrashes(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{"crash_after": "crashes [crash]", "lost_response": "loses the response [fault]", "timeout": "gets no response [fault]"} {
+		report := firstReport(t, crashTest{scenario: oneCall(idempotent, post, true)}, "call/"+name)
+		if _, afterCause, _ := strings.Cut(report, "Likely cause"); !strings.Contains(afterCause, want) {
+			t.Errorf("%s: want %q after the cause:\n%s", name, want, report)
+		}
+	}
+}

@@ -30,7 +30,10 @@ func draw(o *observation, f fault) string {
 		case e.Kind == "delivered":
 			a.From, a.To, a.Reply, a.Label = a.To, a.From, true, "deliver "+e.Key
 		case e.Kind == "rule-reached":
-			a.To, a.Mark, a.Label = a.From, diagram.Crash, f.label
+			a.To, a.Mark, a.Label = a.From, diagram.Fault, f.label
+			if f.label == crashLabel {
+				a.Mark = diagram.Crash
+			}
 		case e.Kind == "dead-lettered":
 			a.Mark, a.Label = diagram.Failure, "dead-letter: "+e.Reason
 		case !isOperation:

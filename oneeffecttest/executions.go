@@ -59,6 +59,7 @@ func (s *System) Wait(id string) Result {
 		return e.Status != execution.Running
 	})
 	if !finished {
+		s.must(s.checkType(e.Type))
 		s.must(fmt.Errorf("%s (%s) is still running after %v: see the warnings below, or raise Options.Timeout", id, e.Type, s.options.Timeout))
 	}
 	r := Result{Status: string(e.Status)}

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	victim   = "worker-1"
-	ruleName = "fault"
+	victim     = "worker-1"
+	ruleName   = "fault"
+	crashLabel = "crashes"
 )
 
 // fault is one case of a crash test. The zero value injects nothing.
@@ -40,8 +41,8 @@ func faults(clean *observation) (all []fault) {
 				rule: control.Rule{Name: ruleName, Match: match, Nth: seen[fmt.Sprint(match)], When: when, Do: do, Late: name == "stall"},
 			})
 		}
-		add("crash_before", "crashes", "before", "hold", (*System).crash)
-		add("crash_after", "crashes", "after", "hold", (*System).crash)
+		add("crash_before", crashLabel, "before", "hold", (*System).crash)
+		add("crash_after", crashLabel, "after", "hold", (*System).crash)
 		add("lost_response", "loses the response", "after", "drop", nil)
 		add("duplicate", "a duplicate is sent", "before", "hold", (*System).duplicate)
 		add("stall", "stalls", "before", "hold", (*System).stall)

@@ -8,7 +8,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,6 +54,9 @@ type System struct {
 	cancel   context.CancelCauseFunc
 	services sync.WaitGroup
 	workers  []string
+
+	types        atomic.Pointer[[]string] // of the handlers; nil until a worker has loaded them
+	scenarioType string                   // the type that a crash test submits, if any
 
 	hub        *control.Hub
 	emulators  *embedded.Emulators
@@ -169,11 +175,28 @@ func (s *System) startWorker() {
 	}
 	s.spawn(id, func(ctx context.Context) error {
 		return w.Run(workersvc.WithOverride(ctx, func(c *workersvc.Config) {
+			c.OnHandlers = s.recordTypes
 			for i := range c.Projections {
 				c.Projections[i].CreateContainer = true
 			}
 		}))
 	})
+}
+
+// recordTypes stops a crash test whose task would wait for a handler until the timeout.
+func (s *System) recordTypes(types []string) {
+	s.types.Store(&types)
+	if err := s.checkType(s.scenarioType); s.scenarioType != "" && err != nil {
+		s.cancel(fmt.Errorf("invalid Scenario.Type: %w", err))
+	}
+}
+
+func (s *System) checkType(taskType string) error {
+	types := s.types.Load()
+	if types == nil || slices.Contains(*types, taskType) {
+		return nil
+	}
+	return fmt.Errorf("no handler for %q; registered: %s", taskType, cmp.Or(strings.Join(*types, ", "), "none"))
 }
 
 func (s *System) spawn(id string, run func(context.Context) error) {

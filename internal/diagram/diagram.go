@@ -72,6 +72,7 @@ type Mark string
 const (
 	Plain     Mark = ""
 	Crash     Mark = "crash"     // an owner went silent, or was ended
+	Fault     Mark = "fault"     // a test injected a fault other than a crash
 	Expired   Mark = "expired"   // a lock or a lease ran out, and the message came again
 	Busy      Mark = "busy"      // somebody holds it: nobody else works on it
 	Fenced    Mark = "fenced"    // what an earlier owner still writes is refused: it was, or would be

@@ -33,6 +33,9 @@ type Config struct {
 	PausePoll time.Duration // zero: pauses are ignored and breakers are not reported
 
 	Clock claim.Clock // nil: the system clock
+
+	// OnHandlers, if set, receives the sorted task types once New has validated them.
+	OnHandlers func(types []string)
 }
 
 // Defaults returns the default configuration, with no handlers and no probe address.

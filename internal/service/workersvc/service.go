@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,6 +65,9 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	timing, timingErr := cfg.startupTiming(declarations(handlers))
 	if err := errors.Join(cfg.Validate(), cfg.check(), err, timingErr); err != nil {
 		return nil, err
+	}
+	if cfg.OnHandlers != nil {
+		cfg.OnHandlers(slices.Sorted(maps.Keys(handlers)))
 	}
 	s.timing = timing
 	cfg.StoreLimit, cfg.Concurrency = timing.StoreTimeout, cfg.Slots
