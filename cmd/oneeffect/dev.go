@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -42,6 +43,7 @@ type devSystem struct {
 	emulators *embedded.Emulators
 	stop      context.CancelCauseFunc
 	services  sync.WaitGroup
+	types     []string // of the built-in worker
 }
 
 // dev runs the system until ctx is cancelled or a part of it fails.
@@ -143,6 +145,7 @@ func (d *devSystem) startWorker(ctx context.Context) error {
 	}
 	cfg := workersvc.Defaults()
 	cfg.Lock = d.entities.Lock
+	cfg.OnHandlers = func(types []string) { d.types = types }
 	if cfg.HandlersFile = d.handlers; d.handlers == "" {
 		cfg.HandlersYAML = []byte(demoHandlers)
 	}
@@ -222,19 +225,28 @@ func (d *devSystem) announce(stdout io.Writer) error {
 			return fmt.Errorf("-env-file: %w", err)
 		}
 	}
-	hint := ""
-	if d.handlers != "" && !d.noWorker {
-		hint = "; use a type from " + d.handlers
-	}
+	task, hint := d.sampleTask()
 	fmt.Fprintf(stdout, `Dashboard and API  %[1]s
 Demo downstream    %[2]s/ledger
 Webhooks           %[3]s/webhooks/
 
 %[4]s
 # Submit a task%[5]s
-curl -H 'Content-Type: application/json' -d '{"type":"customer.create","payload":{"name":"Ada"}}' %[1]s/v1/executions
+curl -H 'Content-Type: application/json' -d '%[6]s' %[1]s/v1/executions
 
 ready
-`, d.url("api"), d.url("downstream"), d.url("projector"), exports, hint)
+`, d.url("api"), d.url("downstream"), d.url("projector"), exports, hint, task)
 	return nil
+}
+
+// sampleTask returns the body of the printed request, and what to change in it.
+func (d *devSystem) sampleTask() (task, hint string) {
+	const demo = `{"type":"customer.create","payload":{"name":"Ada"}}`
+	switch {
+	case d.noWorker:
+		return demo, "; use a type and payload that your worker handles"
+	case slices.Contains(d.types, "customer.create"):
+		return demo, ""
+	}
+	return fmt.Sprintf(`{"type":%q,"payload":{}}`, d.types[0]), fmt.Sprintf("; fill in the payload (types in %s: %s)", d.handlers, strings.Join(d.types, ", "))
 }

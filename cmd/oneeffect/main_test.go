@@ -61,6 +61,10 @@ func request(t *testing.T, env process.Environment, method, path, body string) s
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
+	if resp.StatusCode == http.StatusServiceUnavailable && strings.Contains(string(text), "list is still loading") {
+		time.Sleep(50 * time.Millisecond)
+		return request(t, env, method, path, body)
+	}
 	if err != nil || resp.StatusCode/100 != 2 {
 		t.Fatalf("%s %s: %s, %v: %s", method, path, resp.Status, err, text)
 	}
@@ -161,5 +165,27 @@ func BenchmarkDev_StartAndStop(b *testing.B) {
 	for b.Loop() {
 		_, stop := startDev(b)
 		stop()
+	}
+}
+
+func TestDev_SampleUsesADeclaredType(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("handlers.yaml", []byte(`[{type: pay, request: {url: "${CRM_URL}"}, idempotency: {honoured: true}}]`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	reader, writer := io.Pipe()
+	go func() { writer.CloseWithError(run(ctx, freePorts, nil, writer, io.Discard)) }()
+	var sample string
+	lines := bufio.NewScanner(reader)
+	for lines.Scan() {
+		cancel()
+		if strings.HasPrefix(lines.Text(), "curl") {
+			sample = lines.Text()
+		}
+	}
+	if lines.Err() != nil || !strings.Contains(sample, `{"type":"pay",`) {
+		t.Errorf("sample = %q, error = %v", sample, lines.Err())
 	}
 }

@@ -53,7 +53,10 @@ func send(ctx context.Context, args []string, env process.Environment, stdout, s
 	}
 	for _, body := range flags.Args()[1:] {
 		m := message.Message{ID: cmp.Or(*id, rand.Text()), Subject: *subject, Session: *session, Body: []byte(body)}
-		if err := sender.Send(ctx, m); err != nil {
+		switch err := sender.Send(ctx, m); {
+		case errors.Is(err, message.ErrNotFound):
+			return fmt.Errorf(`queue or topic %q does not exist: correct the name, or create it with -queue or -subscription of "oneeffect dev"`, flags.Arg(0))
+		case err != nil:
 			return fmt.Errorf(`%w: check that "oneeffect dev" is running with this -queue or -subscription`, err)
 		}
 		fmt.Fprintln(stdout, "sent", m.ID)

@@ -25,7 +25,7 @@ func TestSend_FillsAQueueOfDev(t *testing.T) {
 	for args, want := range map[string]string{
 		"send orders":                  "at least one body",
 		"send orders {} -subject=ship": "flags first",
-		"send missing {}":              "with this -queue",
+		"send missing {}":              `queue or topic "missing" does not exist: correct the name, or create it with -queue`,
 	} {
 		if err := run(t.Context(), strings.Fields(args), env, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error = %v, want %q", args, err, want)
