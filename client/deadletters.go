@@ -51,7 +51,8 @@ func (c *Client) ReplayDeadLetters(ctx context.Context, r BulkRequest) (BulkResp
 	return c.bulk(ctx, "replay", r)
 }
 
-// DiscardDeadLetters permanently removes the matching dead letters.
+// DiscardDeadLetters permanently removes the matching dead letters. It skips the verdicts
+// "outcome unknown" and "horizon expired" unless the filter sets Sequences, Verdict or Reason.
 func (c *Client) DiscardDeadLetters(ctx context.Context, r BulkRequest) (BulkResponse, error) {
 	return c.bulk(ctx, "discard", r)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 )
 
 const (
@@ -55,7 +56,8 @@ const (
 
 // bulkAction is what a bulk route does to each dead letter before removing it.
 type bulkAction struct {
-	skip       func(Letter) (why string)
+	skip       func(Letter, *LetterFilter) (why string)
+	warn       func(Letter) string // optional
 	apply      func(context.Context, Letter, execution.Operator) error
 	mustRemove bool // the action has failed if the message stays
 }
@@ -63,8 +65,14 @@ type bulkAction struct {
 // bulkReplay replays only what is safe, and only the version that was judged so (O6).
 func (o *Orchestrator) bulkReplay(w http.ResponseWriter, r *http.Request) {
 	o.bulk(w, r, bulkAction{
-		skip: func(l Letter) string {
+		skip: func(l Letter, _ *LetterFilter) string {
 			if l.Verdict != Safe {
+				return l.Why
+			}
+			return ""
+		},
+		warn: func(l Letter) string {
+			if l.Reason == message.InvalidPayload {
 				return l.Why
 			}
 			return ""
@@ -79,9 +87,12 @@ func (o *Orchestrator) bulkReplay(w http.ResponseWriter, r *http.Request) {
 func (o *Orchestrator) bulkDiscard(w http.ResponseWriter, r *http.Request) {
 	o.bulk(w, r, bulkAction{
 		mustRemove: true,
-		skip: func(l Letter) string {
+		skip: func(l Letter, f *LetterFilter) string {
 			if l.Status == execution.Running && l.ofCurrentRun() {
 				return "the execution is still RUNNING: wait for the reconciler, or cancel it"
+			}
+			if l.Verdict.NeedsCheck() && f.Verdict == "" && f.Reason == "" && f.Sequences == nil {
+				return "a call may have succeeded: check the downstream, then resolve it, or select it by sequence number, verdict or failure reason"
 			}
 			return ""
 		},
@@ -138,7 +149,10 @@ func (o *Orchestrator) bulk(w http.ResponseWriter, r *http.Request, action bulkA
 	_ = inParallel(len(letters), readConcurrency, func(i int) error { // errors are results
 		l := letters[i]
 		result := BulkResult{Sequence: l.Sequence, ExecutionID: l.ExecutionID, Type: l.Type, Verdict: l.Verdict, Result: BulkDone}
-		if why := action.skip(l); why != "" {
+		if action.warn != nil {
+			result.Detail = action.warn(l)
+		}
+		if why := action.skip(l, req.Filter); why != "" {
 			result.Result, result.Detail = BulkSkipped, why
 		} else if !req.DryRun {
 			if err := action.apply(ctx, l, by); err != nil {

@@ -80,7 +80,8 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		b.DeadLetters = lockedLetters{&b.dead}
 		b.wantBulk("discard", request{Reason: "x", Filter: &filter{Unreadable: true}}, [4]int{0, 0, 1, 4})
 		b.DeadLetters = &b.dead
-		b.wantBulk("discard", request{Reason: "given up", Filter: &filter{}}, [4]int{3, 1, 0, 1})
+		b.wantBulk("discard", request{Reason: "given up", Filter: &filter{}}, [4]int{2, 2, 0, 2})
+		b.wantBulk("discard", request{Reason: "given up", Filter: &filter{Verdict: orchestrator.OutcomeUnknown}}, [4]int{1, 0, 0, 1})
 		if v := b.view("unknown"); v.Status != execution.Failed || v.History[2].Detail != "given up" || v.History[2].By != "anonymous" || len(b.sent) != 4 {
 			t.Errorf("%d tasks sent, %+v", len(b.sent), v)
 		}
@@ -122,5 +123,28 @@ func TestClear_RemovesLeftoversAfterRestart(t *testing.T) { // E7
 		if err := b.Clear(ctx); err != nil || len(b.dead.all) != 1 || b.dead.all[0].CorrelationID != "open" {
 			t.Errorf("%d dead letters are left, %v", len(b.dead.all), err)
 		}
+	})
+}
+
+func TestBulk_DiscardsUnknownOutcomesOnlyIfSelected(t *testing.T) {
+	type filter = orchestrator.LetterFilter
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.deadLettered("unknown", message.OutcomeUnknown, "")
+		for _, verdict := range []orchestrator.Verdict{orchestrator.OutcomeUnknown, orchestrator.HorizonExpired} {
+			for _, f := range []filter{{}, {Type: "t"}, {Until: time.Now()}} {
+				b.wantBulk("discard", orchestrator.BulkRequest{Reason: "x", Filter: &f}, [4]int{0, 1, 0, 1})
+			}
+			for _, f := range []filter{{Verdict: verdict}, {Reason: message.OutcomeUnknown}, {Sequences: []int64{1}}} {
+				b.wantBulk("discard", orchestrator.BulkRequest{DryRun: true, Filter: &f}, [4]int{1, 0, 0, 1})
+			}
+			time.Sleep(execution.NotAfterAfter)
+		}
+	})
+}
+
+func TestBulk_WarnsOfAnInvalidPayload(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.deadLettered("a", message.InvalidPayload, "")
+		b.post("/v1/dead-letters/replay", `{"reason":"x","filter":{}}`, 200, `"result":"done","detail":"the payload is invalid`)
 	})
 }

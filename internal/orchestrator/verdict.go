@@ -25,6 +25,10 @@ const (
 
 var verdicts = []Verdict{Inert, PayloadConflict, AlreadyDone, HorizonExpired, OutcomeUnknown, RejectionStored, Safe}
 
+// NeedsCheck reports whether an operator must check for an effect before a discard.
+// HorizonExpired counts because it replaces OutcomeUnknown as a dead letter ages.
+func (v Verdict) NeedsCheck() bool { return v == OutcomeUnknown || v == HorizonExpired }
+
 // letterVerdict returns a dead letter's verdict and its explanation. task, e and c are
 // nil if the message is unreadable or the record does not exist.
 func letterVerdict(task *message.Task, e *execution.Execution, c *claim.Claim, now time.Time) (Verdict, string) {

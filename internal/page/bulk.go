@@ -20,6 +20,7 @@ type bulkPage struct {
 	Request  orchestrator.BulkRequest
 	Response orchestrator.BulkResponse
 	Confirm  orchestrator.BulkRequest // exactly the messages that the preview would change
+	Unknown  int                      // how many of those may have had an effect
 	Next     string                   // the request that continues this one, as JSON
 }
 
@@ -48,6 +49,9 @@ func (p *Page) bulk(w http.ResponseWriter, r *http.Request, action string) {
 	for _, result := range data.Response.Results {
 		if result.Result == "done" {
 			sequences = append(sequences, result.Sequence)
+			if result.Verdict.NeedsCheck() {
+				data.Unknown++
+			}
 		}
 	}
 	data.Confirm = orchestrator.BulkRequest{From: data.Request.From, Filter: &orchestrator.LetterFilter{Sequences: sequences}}

@@ -48,3 +48,28 @@ func TestIncidentViews(t *testing.T) {
 		}
 	})
 }
+
+func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
+		b.fails("a", message.OutcomeUnknown)
+		stored, err := b.Store.Load(t.Context(), "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := stored.Execution.Task(1, stored.ETag).Message("a", stored.At)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.dead = []message.Dead{{Sequence: 1, Reason: message.OutcomeUnknown, Body: m.Body}}
+		for request, want := range map[string]string{
+			`{"filter":{}}`:                          "0 to discard, 1 skipped",
+			`{"filter":{"reason":"OutcomeUnknown"}}`: "may have succeeded for 1 of these",
+		} {
+			body := b.ask(http.MethodPost, "/dead-letters/discard", url.Values{"request": {request}}).Body.String()
+			if !strings.Contains(body, want) || !strings.Contains(body, "<td>outcome unknown</td>") {
+				t.Errorf("%s: want %q and the verdict in\n%s", request, want, body)
+			}
+		}
+	})
+}

@@ -75,7 +75,8 @@ func TestIncident(t *testing.T) {
 	b.follow(`nav a[href="/dead-letters"]`)
 	b.follow(`#all button[formaction$=replay]`)
 	b.says("main [role=status]", "97 to replay, 3 skipped") // never the unknown outcomes
-	bulk(`#all button[formaction$=discard]`, "100 to discard", "100 discarded, 0 skipped, 0 failed")
+	bulk(`#all button[formaction$=discard]`, "97 to discard, 3 skipped", "97 discarded, 0 skipped, 0 failed")
+	bulk(`#groups tr:first-child button[formaction$=discard]`, "3 to discard", "3 discarded, 0 skipped, 0 failed")
 	const completed = 400 + 1 // the local system runs one task at startup
 	s.await("/v1/overview", fmt.Sprintf(`"COMPLETED":%d`, completed))
 	b = open(t, s.page+"/dead-letters")

@@ -72,7 +72,8 @@ func TestIncident_PauseRepairReplayDiscard(t *testing.T) { // O6
 		w.disarm("broken")
 		w.operate("/v1/types/customer.create/resume", "", "")
 		before := w.claim("l0")
-		w.operate("/v1/dead-letters/discard", `{"reason":"sent by post","filter":{}}`, `"done":61,"skipped":0,"failed":0`)
+		w.operate("/v1/dead-letters/discard", `{"reason":"sent by post","filter":{}}`, `"done":1,"skipped":60,"failed":0`)
+		w.operate("/v1/dead-letters/discard", `{"reason":"sent by post","filter":{"verdict":"outcome unknown"}}`, `"done":60,"skipped":0,"failed":0`)
 		time.Sleep(10 * time.Minute)
 
 		effects := effectsAt(w.outside)

@@ -63,6 +63,7 @@ func (pl *player) operate(s step) {
 		pl.ask(http.MethodPost, "/v1/types/"+pausedType+"/resume", "", "")
 	case discards:
 		pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":{}}`, ""))
+		pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":{"verdict":"outcome unknown"}}`, ""))
 	}
 }
 
