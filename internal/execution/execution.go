@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -113,6 +114,18 @@ type Note struct {
 	Run    int       `json:"run"`
 	Fence  int64     `json:"fence,omitzero"`
 	Detail string    `json:"detail,omitzero"`
+}
+
+// DisplayHistory returns a copy of the history in which no time precedes the one before
+// it. The stored times come from several clocks, one of which has whole seconds.
+func (e Execution) DisplayHistory() []Note {
+	notes := slices.Clone(e.History)
+	for i := 1; i < len(notes); i++ {
+		if notes[i].At.Before(notes[i-1].At) {
+			notes[i].At = notes[i-1].At
+		}
+	}
+	return notes
 }
 
 // Entry is an outbox entry: a message that must be sent, in the partition of its

@@ -83,6 +83,7 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 		if err != nil {
 			return current, false, err
 		}
+		stampLocally(&change)
 		etag, err := op.apply(ctx, current, &change)
 		if err == nil {
 			o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", op.name), slog.String("task", id),
@@ -95,6 +96,16 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 		}
 	}
 	return current, false, fmt.Errorf("%s %s: gave up after %d write conflicts: %w", op.name, id, maxRaces, message.ErrTransient)
+}
+
+// stampLocally records an operator's change by this process's clock, like the events
+// around it. The decision uses the Cosmos DB clock, whose Date header has whole seconds.
+// No operator action fails an execution, so no replay delay starts from these times.
+func stampLocally(change *execution.Change) {
+	change.Note.At = time.Now().UTC()
+	if !change.EndedAt.IsZero() {
+		change.EndedAt = change.Note.At
+	}
 }
 
 // change writes a transition that nothing has to be sent for.

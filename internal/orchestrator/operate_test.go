@@ -340,3 +340,19 @@ func sorted(t *testing.T, text []byte) string {
 	}
 	return string(form)
 }
+
+func TestOperate_RecordsFractionsButDecidesByTheStoreClock(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		time.Sleep(700 * time.Millisecond)
+		b.runs(t, "a", 1)
+		b.fails(t, "a", message.OutcomeUnknown)
+		failedAt := time.Now()
+		time.Sleep(100 * time.Millisecond)
+		b.post("/v1/executions/a/discard", `{"reason":"x"}`, 200, "")
+		if v := b.view("a"); !v.History[2].At.Equal(time.Now()) || !v.EndedAt.Equal(failedAt) {
+			t.Errorf("ended at %v, history %+v", v.EndedAt, v.History)
+		}
+		time.Sleep(b.ReplaySettle) // over by the local clock only
+		b.post("/v1/executions/a/replay", `{"reason":"x","assertNothingApplied":true}`, 409, "may still take effect")
+	})
+}

@@ -36,10 +36,10 @@ func (o *Orchestrator) timeline(w http.ResponseWriter, r *http.Request) {
 	t := diagram.Timeline{
 		ExecutionID: id, Type: e.Type, Status: e.Status, Run: e.Run, TraceID: traceID(e.TraceParent),
 		CreatedAt: e.CreatedAt, EndedAt: e.EndedAt, Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
-		Result: e.Result, Failure: e.Failure, Dispatches: dispatches(e, waiting), Redispatch: again, Entries: entries(e.History, nil),
+		Result: e.Result, Failure: e.Failure, Dispatches: dispatches(e, waiting), Redispatch: again, Entries: entries(e.DisplayHistory(), nil),
 	}
 	if held != nil {
-		t.Claim, t.Entries = viewOf(*held), entries(e.History, held.Claim.Attempts)
+		t.Claim, t.Entries = viewOf(*held), entries(e.DisplayHistory(), held.Claim.Attempts)
 	}
 	t.Entries = o.seen.among(id, t.Entries)
 	o.writeJSON(w, r, http.StatusOK, t)
