@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -58,10 +60,42 @@ func (o *Orchestrator) listTypes(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	var views []TypeView
+	stalled := o.stalledTypes(r.Context(), recent)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
-		views = append(views, o.typeView(r.Context(), known[name], states))
+		v := o.typeView(r.Context(), known[name], states)
+		if warning, ok := stalled[name]; ok && !v.Paused {
+			v.Warnings = append(v.Warnings, warning)
+		}
+		views = append(views, v)
 	}
 	o.writeJSON(w, r, http.StatusOK, map[string][]TypeView{"types": views})
+}
+
+// Limits on the claims that one list of types reads.
+const (
+	stalledSamplePerType = 3
+	stalledSample        = 60
+)
+
+// stalledTypes returns a warning for each type whose oldest due tasks are retrying or
+// have no matching handler. recent is ordered newest first.
+func (o *Orchestrator) stalledTypes(ctx context.Context, recent []execution.Summary) map[string]string {
+	var sample []Row
+	sampled, now := map[string]int{}, time.Now()
+	for _, s := range slices.Backward(recent) {
+		if s.Status == execution.Running && !s.RunAt.After(now) && sampled[s.Type] < stalledSamplePerType && len(sample) < stalledSample {
+			sampled[s.Type]++
+			sample = append(sample, Row{Summary: s})
+		}
+	}
+	_ = o.addDetails(ctx, sample) // an unreadable claim must not hide the pauses and breakers
+	warnings := map[string]string{}
+	for _, row := range slices.Backward(sample) {
+		if w := row.Waiting; w != nil && (w.Reason == claim.WaitRetrying || w.Reason == claim.WaitNoHandler || w.Reason == claim.WaitHandlerChanged) {
+			warnings[row.Type] = fmt.Sprintf("execution %q is waiting (%s): %s", row.ExecutionID, w.Reason, cmp.Or(w.Description, row.LastError, "no error was recorded"))
+		}
+	}
+	return warnings
 }
 
 func (o *Orchestrator) readTypeStates(ctx context.Context) (message.TypeStates, error) {

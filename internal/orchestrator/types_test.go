@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -78,4 +79,25 @@ func TestTypes_PauseWarnsOfAnUnknownType(t *testing.T) {
 		}
 		b.post("/v1/types/t/pause", `{"reason":"r"}`, 200, `or notAfter"]`)
 	})
+}
+
+func TestTypes_WarnOfStalledTasks(t *testing.T) {
+	for reason, want := range map[string]string{
+		claim.WaitRetrying:  `execution "a" is waiting (retrying): no token`,
+		claim.WaitNoHandler: `execution "a" is waiting (no-handler): no token`,
+		claim.WaitPolling:   "",
+	} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.runs(t, "a", 1)
+			b.claims(t, "a", func(c *claim.Claim) {
+				c.Released, c.Waiting = true, &claim.Waiting{Reason: reason, Fence: c.Fence}
+				c.Attempts = []claim.Attempt{{Fence: c.Fence, Calls: []claim.CallRecord{{Error: "no token"}}}}
+			})
+			defer b.follow()()
+			v := read[map[string][]orchestrator.TypeView](t, b.ask(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
+			if got := strings.Join(v.Warnings, "; "); got != want {
+				t.Errorf("%s: warnings %q, want %q", reason, got, want)
+			}
+		})
+	}
 }
