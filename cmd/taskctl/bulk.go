@@ -55,8 +55,12 @@ func (a *app) deadLettersDiscard() *cobra.Command {
 	var r client.BulkRequest
 	var all bool
 	c := &cobra.Command{
-		Use: "discard [ID...]", Short: "Permanently remove dead letters; their executions stay FAILED",
+		Use: "discard [EXECUTION...]", Short: "Permanently remove dead letters; their executions stay FAILED",
 		Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
+		Long: `Permanently remove dead letters. Their executions stay FAILED.
+
+The verdicts "outcome unknown" and "horizon expired" are skipped unless you select
+them by execution id, --sequence, --verdict or --failure.`,
 		Example: `  taskctl dead-letters discard --type customer.create --dry-run`,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
@@ -68,7 +72,7 @@ func (a *app) deadLettersDiscard() *cobra.Command {
 				return usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
 			}
 			for i, id := range args {
-				if err := a.operate(c.Context(), id, "discard", "", map[string]string{"reason": r.Reason}); err != nil {
+				if err := a.discard(c.Context(), id, r.Reason); err != nil {
 					return fmt.Errorf("discard %s (%d of %d): %w", plain(id), i+1, len(args), suggestSequence(id, err))
 				}
 			}
@@ -77,10 +81,23 @@ func (a *app) deadLettersDiscard() *cobra.Command {
 	}
 	filterFlags(c, &r.Filter)
 	c.Flags().BoolVar(&r.Filter.Unreadable, "unreadable", false, "select only messages that cannot be parsed as a task")
-	c.Flags().BoolVar(&all, "all", false, "discard every dead letter")
+	c.Flags().BoolVar(&all, "all", false, "discard every dead letter, except those whose outcome may be unknown")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be discarded")
 	c.Flags().StringVar(&r.Reason, "reason", "", "reason to record in the history")
 	return c
+}
+
+// discard removes the dead letters of one execution. JSON output is the execution.
+func (a *app) discard(ctx context.Context, id, reason string) error {
+	got, err := a.change(ctx, id, "discard", "", map[string]string{"reason": reason})
+	if err != nil {
+		return err
+	}
+	document, e, _, err := documentOf(got)
+	if err != nil {
+		return err
+	}
+	return a.print(document, nil, [][]string{{plain(id), "discarded", "the execution stays FAILED with " + plain(reasonOf(e))}})
 }
 
 func (a *app) replayFiltered(c *cobra.Command, b batch, f client.Filter) error {
@@ -115,7 +132,7 @@ func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act f
 		if l.Result == "done" {
 			l.Result = done
 		}
-		rows = append(rows, []string{strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Verdict), plain(l.Result), plain(l.Detail)})
+		rows = append(rows, []string{strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Verdict), plain(l.Result), flagNames.Replace(plain(l.Detail))})
 	}
 	if err := a.print(total, []string{"SEQUENCE", "EXECUTION", "VERDICT", "RESULT", "DETAIL"}, rows); err != nil {
 		return err

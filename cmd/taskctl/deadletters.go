@@ -90,7 +90,10 @@ func (a *app) deadLettersList() *cobra.Command {
 func excludes(filter, value string) bool { return filter != "" && filter != value }
 
 // flagNames replaces the API's field names in its advice by the corresponding flags.
-var flagNames = strings.NewReplacer("assertNothingApplied set to true", "--assert-not-applied", "with newKey", "with --new-key", "without newKey", "without --new-key")
+var flagNames = strings.NewReplacer(
+	"assertNothingApplied set to true", "--assert-not-applied", "with newKey", "with --new-key", "without newKey", "without --new-key",
+	"by sequence number, verdict or failure reason", "with --sequence, --verdict or --failure",
+)
 
 // letters reads dead letters from one sequence number to another, 0: to the end. next
 // is where there is more, else 0.

@@ -23,6 +23,7 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 	const (
 		tooEarly = `{"status":"FAILED","replay":{"verdict":"outcome unknown","notBefore":"2999-01-01T00:00:00Z"}}`
 		stored   = `{"status":"FAILED","replay":{"verdict":"rejection stored","why":"replay with newKey"}}`
+		mixed    = `{"status":"FAILED","deadLetters":[{"executionId":"a","verdict":"safe"},{"verdict":"inert"},{"verdict":"outcome unknown"}]}`
 		letters  = `{"deadLetters":[{"sequence":1,"type":"a","reason":"X"},{"sequence":2,"type":"b","reason":"Y","description":"HTTP 400"}]}`
 	)
 	for _, c := range []struct {
@@ -33,16 +34,21 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 		{"dead-letters replay a --assert-not-applied --dry-run", tooEarly, exitOK, "replay after 2999"},
 		{"dead-letters replay a --assert-not-applied --dry-run", strings.Replace(tooEarly, "2999", "1999", 1), exitOK, "1 would be replayed"},
 		{"dead-letters replay a --dry-run", tooEarly, exitOK, "may have succeeded"},
-		{"dead-letters replay a --dry-run", `{"status":"FAILED","replay":{"verdict":"horizon expired"}}`, exitOK, "1 left"},
+		{"dead-letters replay a --dry-run", `{"status":"FAILED","replay":{"verdict":"horizon expired"}}`, exitOK, "0 would be replayed, 1 skipped (1 not eligible), 0 rejected"},
 		{"dead-letters replay a --reason=r", stored, exitOK, "expect another failure"},
 		{"dead-letters replay a --new-key --reason=r", `{"status":"RUNNING","run":2}`, exitFailed, "without a new key"},
 		{"dead-letters replay a --new-key --reason=r", `{"status":"RUNNING","run":2,"newKey":true}`, exitOK, "1 replayed before"},
 		{"dead-letters replay --type=typo --reason=r", `{}`, exitOK, "no dead letter matches"},
-		{"dead-letters discard a b --reason=r", `{}`, exitOK, "etag execution"},
+		{"dead-letters discard a b --reason=r", `{}`, exitOK, "a discarded the execution stays FAILED with no reason b discarded"},
 		{"dead-letters discard --all", `{}`, exitUsage, "--reason TEXT, or --dry-run"},
 		{"dead-letters list --type=b", letters, exitOK, "ERROR 2 b - Y HTTP 400"},
 		{"dead-letters list --failure=Y", letters, exitOK, "ERROR 2 b"},
 		{"dead-letters resolve a", `{}`, exitUsage, "use taskctl resolve"},
+		{"dead-letters resolve a --result-ref=x --reason=r", `{}`, exitUsage, "use taskctl resolve"},
+		{"dead-letters replay a --reason=r", `{"status":"FAILED","failure":{"reason":"InvalidPayload"}}`, exitOK, "warning: 1 had failed with InvalidPayload"},
+		{"dead-letters replay --all --reason=r", mixed, exitOK, "1 replayed, 2 skipped (1 inert, 1 outcome unknown), 0 rejected"},
+		{"get a", `{"notAfter":"2999-01-01T00:00:00Z"}`, exitOK, "notAfter 2999"},
+		{"get a", `{"history":[{"at":"2026-01-01T00:00:06.767Z"},{"at":"2026-01-01T00:00:06Z","what":"discarded"}]}`, exitOK, "06.767Z discarded"},
 		{"get a", tooEarly, exitOK, "replay after 2999"},
 		{"get a", stored, exitOK, "replay with --new-key"},
 		{"get a", `{"status":"COMPLETED","failure":{"reason":"X"}}`, exitOK, "earlier failure X"},
@@ -58,7 +64,7 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 func TestDeadLetters_SuggestSequenceForANumericID(t *testing.T) {
 	env, _ := answering(t, http.StatusNotFound, "application/problem+json", problemDocument("no-such-resource", 404, "not found"))
 	for _, action := range []string{"replay", "discard"} {
-		if got := taskctl(t, env, "dead-letters", action, "10", "--reason=r"); got.code != exitFailed || !strings.Contains(got.out+got.errOut, "--sequence 10") {
+		if got := taskctl(t, env, "dead-letters", action, "10", "--reason=r"); got.code != exitFailed || !strings.Contains(got.out+got.errOut, "--sequence 10") || strings.Contains(got.errOut, "--assert-not-applied") {
 			t.Errorf("%s: %+v", action, got)
 		}
 	}

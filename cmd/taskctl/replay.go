@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 
 	"github.com/spf13/cobra"
@@ -32,7 +33,7 @@ func (a *app) deadLettersReplay() *cobra.Command {
 	var b batch
 	var filter client.Filter
 	c := &cobra.Command{
-		Use: "replay [ID...]", Short: "Replay failed executions", Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
+		Use: "replay [EXECUTION...]", Short: "Replay failed executions", Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
 		Long: `Start a new run of the named executions. With --all or filters, replay the dead
 letters whose verdict is safe.
 
@@ -103,6 +104,10 @@ type deed struct {
 	Result      string `json:"result"`
 	Run         int    `json:"run,omitzero"`
 	Detail      string `json:"detail,omitzero"`
+
+	notFound       bool // no execution has the id
+	unknownOutcome bool
+	invalidPayload bool
 }
 
 // report is what a replay prints as JSON.
@@ -204,8 +209,8 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 			r.Left[string(l.Verdict)]++
 		}
 	}
-	if len(all) > 0 {
-		fmt.Fprintf(a.stderr, "batch of %d: add --through %d, if you need to resume it\n", len(all), b.through)
+	if len(all) > 0 && !b.dry {
+		fmt.Fprintf(a.stderr, "%d to replay; if interrupted, repeat the command with --through %d, which excludes newer failures\n", len(all), b.through)
 	}
 	if next > 0 {
 		fmt.Fprintf(a.stderr, "a batch is limited to %d dead letters: replay the rest with --from %d\n", maxLetters, next)
@@ -225,7 +230,8 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	if err != nil {
 		return d, err
 	}
-	d.Run = e.Run
+	d.Run, d.invalidPayload = e.Run, reasonOf(e) == message.InvalidPayload
+	d.unknownOutcome = e.Uncertain() || status.Replay.Verdict == string(orchestrator.OutcomeUnknown)
 	switch {
 	case b.newKey && e.Status == execution.Running && !e.NewKey:
 		d.Result, d.Detail = refused, "the execution is RUNNING without a new key: repeat the command if this run fails"
@@ -294,6 +300,7 @@ func (d deed) refusal(err error) (deed, error) {
 	if p, ok := errors.AsType[*problem](err); !ok || !refusalIn(err) || p.code != exitFailed || refusedAs(err, orchestrator.NotPermitted) {
 		return d, err
 	}
+	d.notFound = refusedAs(err, orchestrator.NoSuchResource)
 	d.Result, d.Detail = refused, flagNames.Replace(suggestSequence(d.ExecutionID, err).Error())
 	return d, nil
 }
@@ -320,29 +327,24 @@ func (a *app) tellDeed(d deed) error {
 
 // finish says what was done, all in all.
 func (a *app) finish(b batch, r *report, of int, stop error) error {
-	counts := maps.Clone(r.Left)
+	var rejected []deed
+	invalid := 0
 	for _, d := range r.Deeds {
-		if d.Result != replayed && d.Result != refused {
-			counts[d.Result]++
+		switch {
+		case d.Result == refused:
+			rejected = append(rejected, d)
+		case d.invalidPayload && (d.Result == replayed || d.Result == would):
+			invalid++
 		}
 	}
-	tally := func(result string) (n int) {
-		for _, d := range r.Deeds {
-			if d.Result == result {
-				n++
-			}
-		}
-		return n
-	}
-	line := fmt.Sprintf("dead-letters: %d of %d examined, %d replayed, %d refused", len(r.Deeds), of, tally(replayed), tally(refused))
-	for _, what := range slices.Sorted(maps.Keys(counts)) {
-		line += fmt.Sprintf(", %d %s", counts[what], what)
+	if invalid > 0 {
+		fmt.Fprintf(a.stderr, "warning: %d had failed with InvalidPayload, and a replay fails again unless the handler has changed\n", invalid)
 	}
 	var err error
 	if a.output == asJSON {
 		err = a.print(r, nil, nil)
 	} else {
-		_, err = fmt.Fprintln(a.stdout, line)
+		_, err = fmt.Fprintln(a.stdout, r.summary(b.dry))
 	}
 	switch {
 	case err != nil:
@@ -355,12 +357,53 @@ func (a *app) finish(b batch, r *report, of int, stop error) error {
 			code, next = p.code, p.next+"; then continue: "
 		}
 		return &problem{code, fmt.Errorf("stopped after %d of %d: %w", len(r.Deeds), of, stop), next + r.Resume}
-	case tally(refused) > 0 && (b.asserted || b.newKey):
-		return failed(fmt.Errorf("%d of %d were refused", tally(refused), of), "see the reason listed for each execution; taskctl get ID shows when and how it can be replayed")
-	case tally(refused) > 0:
-		return failed(fmt.Errorf("%d of %d were refused", tally(refused), of), "see the reason listed for each execution. After an unknown outcome, check the downstream: if nothing was applied, run taskctl dead-letters replay ID --assert-not-applied; otherwise run taskctl resolve ID --result-ref REF")
+	case len(rejected) > 0:
+		return failed(fmt.Errorf("%d of %d replays were rejected", len(rejected), of), b.advice(rejected))
 	}
 	return nil
+}
+
+// summary counts each dead letter once: as replayed, skipped or rejected.
+func (r *report) summary(dryRun bool) string {
+	verb := replayed
+	if dryRun {
+		verb = would
+	}
+	var done, skipped, rejected int
+	skips := maps.Clone(r.Left)
+	for _, d := range r.Deeds {
+		switch d.Result {
+		case verb:
+			done++
+		case refused:
+			rejected++
+		case left:
+			skips["not eligible"]++
+		default:
+			skips[d.Result]++
+		}
+	}
+	var causes []string
+	for _, cause := range slices.Sorted(maps.Keys(skips)) {
+		skipped += skips[cause]
+		causes = append(causes, fmt.Sprintf("%d %s", skips[cause], cause))
+	}
+	breakdown := ""
+	if skipped > 0 {
+		breakdown = " (" + strings.Join(causes, ", ") + ")"
+	}
+	return fmt.Sprintf("dead-letters: %d %s, %d skipped%s, %d rejected", done, verb, skipped, breakdown, rejected)
+}
+
+// advice returns the next step after rejected replays. Only an unknown outcome suggests an assertion.
+func (b batch) advice(rejected []deed) string {
+	switch {
+	case !b.asserted && !b.newKey && slices.ContainsFunc(rejected, func(d deed) bool { return d.unknownOutcome }):
+		return "after an unknown outcome, check the downstream: if nothing was applied, run taskctl dead-letters replay EXECUTION --assert-not-applied; otherwise run taskctl resolve EXECUTION --result-ref REF"
+	case slices.ContainsFunc(rejected, func(d deed) bool { return d.notFound }):
+		return "pass a value from the EXECUTION column of taskctl dead-letters list, or use --sequence"
+	}
+	return "see the reason listed for each execution; taskctl get EXECUTION shows when and how it can be replayed"
 }
 
 // command is the command line that goes on with a batch.

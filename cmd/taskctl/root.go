@@ -51,6 +51,9 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return cmp.Or(a.check(), a.checkQueue(c)) },
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if c.HasSubCommands() && c.Flags().NArg() > 0 { // the flag belongs to the mistyped subcommand
+			return unknownSubcommand(c, c.Flags().Arg(0))
+		}
 		return usage(err, c.CommandPath()+" --help lists the flags; put an id that starts with a hyphen last, after --")
 	})
 	// The flags of a process of ours, by their names, with what suits a person.
@@ -161,14 +164,18 @@ func (a *app) log() *slog.Logger { return a.Logger(a.stderr) }
 func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			next := c.CommandPath() + " --help lists them"
-			if use == "dead-letters" && (args[0] == "resolve" || args[0] == "get") {
-				next = "use taskctl " + args[0]
-			}
-			return usage(fmt.Errorf("%q is not a subcommand of %s", args[0], c.CommandPath()), next)
+			return unknownSubcommand(c, args[0])
 		}
 		return usage(fmt.Errorf("%s needs a command", c.CommandPath()), c.CommandPath()+" --help lists them")
 	}}
 	c.AddCommand(commands...)
 	return c
+}
+
+func unknownSubcommand(c *cobra.Command, name string) error {
+	next := c.CommandPath() + " --help lists them"
+	if c.Name() == "dead-letters" && (name == "resolve" || name == "get") {
+		next = "use taskctl " + name
+	}
+	return usage(fmt.Errorf("%q is not a subcommand of %s", name, c.CommandPath()), next)
 }

@@ -72,7 +72,10 @@ func (a *app) get() *cobra.Command {
 	return &cobra.Command{
 		Use: "get ID", Short: "Show one execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
 		Long: `Show an execution's status, attempts and history. JSON output is the API response,
-with its ETag in the etag field.`,
+with its ETag in the etag field.
+
+The deadline limits waiting for a downstream. A task that has no handler waits until
+notAfter, when it can no longer be run or replayed.`,
 		Example: `  taskctl get 82f3`,
 		RunE: func(c *cobra.Command, args []string) error {
 			document, e, etag, err := a.read(c.Context(), args[0])
@@ -95,6 +98,7 @@ func (a *app) show(document map[string]jsontext.Value, e execution.Execution, et
 		{"created", clock(e.CreatedAt)},
 		{"ended", clock(e.EndedAt)},
 		{"deadline", clock(e.Deadline)},
+		{"notAfter", clock(e.NotAfter)},
 		{"payload", cut(plain(string(e.Payload)), 120)},
 	}
 	if e.Result != nil {
@@ -119,7 +123,7 @@ func (a *app) show(document map[string]jsontext.Value, e execution.Execution, et
 		rows = append(rows, []string{"task", plain(fmt.Sprintf("%s  %s  ", p.ExecutionID, p.Type)) + paint(colourOf(p.Status), plain(string(p.Status)))})
 	}
 	rows = append(rows, []string{"etag", plain(etag)})
-	for _, n := range e.History {
+	for _, n := range e.DisplayHistory() {
 		rows = append(rows, []string{"history", clock(n.At) + "  " + plain(n.What) + by(n.By) + detail(n.Detail)})
 	}
 	return a.print(document, nil, rows)

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
+const defaultReplaySettle = 21 * time.Minute
+
 // standaloneCommand holds the flags of "taskctl standalone".
 type standaloneCommand struct {
 	app    *app
@@ -24,6 +26,9 @@ type standaloneCommand struct {
 	taskType         string
 	all, dryRun      bool
 	reason           string
+
+	// skipByDefault, if set, returns why a bulk action leaves out a verdict, or "".
+	skipByDefault func(standalone.Verdict) string
 }
 
 func (a *app) standalone() *cobra.Command {
@@ -52,7 +57,7 @@ func (s *standaloneCommand) filterFlags(c *cobra.Command) *cobra.Command {
 	c.Flags().Int64Var(&s.from, "from", 0, "first sequence number to read")
 	c.Flags().IntVar(&s.limit, "limit", 1000, "maximum number of dead letters to read from each queue")
 	c.Flags().StringVar(&s.verdict, "verdict", "", "select only dead letters with this verdict")
-	c.Flags().StringVar(&s.taskType, "type", "", "select only dead letters whose claim has this task type")
+	c.Flags().StringVar(&s.taskType, "type", "", "select only dead letters with this value in the TYPE column")
 	c.Flags().StringVar(&s.failure, "failure", "", "select only dead letters with this dead-letter reason")
 	return c
 }
@@ -93,8 +98,10 @@ func (s *standaloneCommand) replay() *cobra.Command {
 				return usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), "create a queue, start the worker with -retry-queue, and pass the same --retry-queue here")
 			case s.all && o.Asserted:
 				return usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
-			case s.all:
-				s.verdict = cmp.Or(s.verdict, string(standalone.Safe))
+			case s.all && s.verdict == "":
+				s.skipByDefault = skipUnlessSafe
+			case o.Asserted && o.Settle < defaultReplaySettle:
+				fmt.Fprintf(s.app.stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
 			}
 			o.Reason = s.reason
 			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l standalone.DeadLetter) (func() error, error) {
@@ -112,7 +119,7 @@ func (s *standaloneCommand) replay() *cobra.Command {
 	c.Flags().BoolVar(&s.all, "all", false, `replay every dead letter that matches the filters; --verdict defaults to "safe"`)
 	c.Flags().BoolVar(&o.Asserted, "assert-not-applied", false, "confirm that you checked the downstream and the call was not applied")
 	c.Flags().BoolVar(&o.NewKey, "new-key", false, "use a new idempotency key, because the downstream has stored a rejection")
-	c.Flags().DurationVar(&o.Settle, "replay-settle", 21*time.Minute, "time after a failure during which its last call may still take effect, and an assertion is rejected")
+	c.Flags().DurationVar(&o.Settle, "replay-settle", defaultReplaySettle, "time after a failure during which its last call may still take effect, and an assertion is rejected")
 	return c
 }
 
@@ -140,20 +147,41 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 func (s *standaloneCommand) discard() *cobra.Command {
 	c := s.actionFlags(&cobra.Command{
 		Use: "discard [ID...]", Short: "Delete dead letters; their claims stay unchanged",
+		Long: `Permanently delete dead letters. Their claims stay unchanged.
+
+The verdicts "outcome unknown" and "horizon expired" are skipped unless you select
+them by ID, --verdict or --failure.`,
 		Example: "  taskctl standalone discard --queue orders --all --verdict 'already done' --reason duplicates",
 		RunE: func(c *cobra.Command, ids []string) error {
+			if s.all && s.verdict == "" && s.failure == "" {
+				s.skipByDefault = skipUnknownOutcome
+			}
 			return s.act(c.Context(), ids, "discarded", func(standaloneClients, standalone.DeadLetter) (func() error, error) { return nil, nil })
 		},
 	})
-	c.Flags().BoolVar(&s.all, "all", false, "discard every dead letter that matches the filters")
+	c.Flags().BoolVar(&s.all, "all", false, "discard every dead letter that matches the filters; unknown outcomes need --verdict or --failure")
 	return c
+}
+
+func skipUnlessSafe(v standalone.Verdict) string {
+	if v == standalone.Safe {
+		return ""
+	}
+	return "only safe ones are replayed by default"
+}
+
+func skipUnknownOutcome(v standalone.Verdict) string {
+	if v != standalone.OutcomeUnknown && v != standalone.HorizonExpired {
+		return ""
+	}
+	return "a call may have succeeded: check the downstream, then resolve them, or select them by ID, --verdict or --failure"
 }
 
 func (s *standaloneCommand) claim() *cobra.Command {
 	var consumer, messageType string
 	c := &cobra.Command{
 		Use: "claim KEY", Short: "Show the claim of a message key", Args: cobra.ExactArgs(1),
-		Example: "  taskctl standalone claim --queue orders --message-type OrderPlaced 1042",
+		Example: "  taskctl standalone claim --queue orders 1042\n  taskctl standalone claim --queue orders --message-type OrderPlaced 1042",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := s.checkSource(); err != nil && consumer == "" {
 				return err
@@ -165,6 +193,14 @@ func (s *standaloneCommand) claim() *cobra.Command {
 			defer db.Close()
 			consumer = cmp.Or(consumer, s.source.Consumer())
 			stored, err := db.Claims().Record(standalone.ClaimID(consumer, messageType, args[0])).Read(c.Context())
+			if errors.Is(err, message.ErrNotFound) && messageType != "" {
+				// The TYPE column of list shows the handler, also for a message without a type.
+				untyped, readErr := db.Claims().Record(standalone.ClaimID(consumer, "", args[0])).Read(c.Context())
+				if readErr == nil && untyped.Claim.TaskType == messageType {
+					fmt.Fprintf(s.app.stderr, "warning: %q is this claim's handler; its message had no type, so omit --message-type\n", messageType)
+					return s.app.showClaim(untyped)
+				}
+			}
 			if errors.Is(err, message.ErrNotFound) {
 				return failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "copy the key from the KEY column of taskctl standalone list, and check --consumer and --message-type (the message's own type, not the worker's -type; omit it if the message has none); otherwise the message has not run, or its claim has expired")
 			}

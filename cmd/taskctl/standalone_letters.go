@@ -75,6 +75,9 @@ func (s *standaloneCommand) withLetters(ctx context.Context, ids []string, use f
 // read returns the selected dead letters of one entity. prefix distinguishes their IDs.
 func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients, entity, prefix string, ids []string) (letters []standaloneLetter, err error) {
 	page, err := clients.bus.DeadLetters(entity).Browse(ctx, s.from, s.limit+1)
+	if errors.Is(err, message.ErrNotFound) {
+		return nil, s.missingEntity(entity)
+	}
 	if err != nil {
 		return nil, met(s.app.BrokerHost(), err)
 	}
@@ -94,10 +97,10 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		if err != nil {
 			return nil, met(s.app.Endpoint, err)
 		}
-		if s.taskType != "" && (l.Claim == nil || l.Claim.TaskType != s.taskType) {
+		if excludes(s.taskType, l.Type()) {
 			continue
 		}
-		if s.verdict == "" || s.verdict == string(l.Verdict) {
+		if s.whySkipped(l.Verdict) == "" {
 			letters = append(letters, standaloneLetter{DeadLetter: l, entity: entity, id: id})
 		} else {
 			skipped[l.Verdict]++
@@ -105,10 +108,32 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 	}
 	for _, verdict := range standalone.Verdicts {
 		if n := skipped[verdict]; n > 0 && s.all {
-			fmt.Fprintf(s.app.stderr, "%s: skipped %d with the verdict %q, because --verdict is %q\n", entity, n, verdict, s.verdict)
+			fmt.Fprintf(s.app.stderr, "%s: skipped %d with the verdict %q, because %s\n", entity, n, verdict, s.whySkipped(verdict))
 		}
 	}
 	return letters, nil
+}
+
+// whySkipped returns why dead letters with a verdict are not selected, or "".
+func (s *standaloneCommand) whySkipped(v standalone.Verdict) string {
+	switch {
+	case excludes(s.verdict, string(v)):
+		return fmt.Sprintf("--verdict is %q", s.verdict)
+	case s.skipByDefault != nil:
+		return s.skipByDefault(v)
+	}
+	return ""
+}
+
+func (s *standaloneCommand) missingEntity(entity string) error {
+	kind, flags := "subscription", "--topic and --subscription"
+	switch entity {
+	case s.source.Queue:
+		kind, flags = "queue", "--queue"
+	case s.source.RetryQueue:
+		kind, flags = "queue", "--retry-queue"
+	}
+	return failed(fmt.Errorf("read dead letters: %s %q does not exist on %s", kind, entity, s.app.BrokerHost()), "correct "+flags)
 }
 
 // standaloneAction returns what to do before a dead letter is removed, if anything, or
@@ -177,11 +202,11 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 	var rows [][]string
 	for _, l := range letters {
 		v := view{
-			ID: l.id, Entity: l.entity, MessageID: l.OriginalID, EnqueuedAt: l.OriginalEnqueuedAt, Claim: l.ClaimID,
+			ID: l.id, Entity: l.entity, MessageID: l.OriginalID, EnqueuedAt: l.OriginalEnqueuedAt, Claim: l.ClaimID, Type: l.Type(),
 			Reason: l.Reason, Description: l.Description, Verdict: l.Verdict, Result: l.result, Why: l.Why,
 		}
 		if l.Claim != nil && l.Claim.Origin != nil {
-			v.Type, v.Key = l.Claim.TaskType, l.Claim.Origin.Key
+			v.Key = l.Claim.Origin.Key
 		}
 		if l.Claim == nil {
 			v.Body = cut(strings.ToValidUTF8(string(l.Body), "\uFFFD"), 4096)

@@ -15,10 +15,12 @@ import (
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/servicebus"
+	"oneeffect/internal/standalone"
 )
 
 // failsOnce is a non-idempotent handler. The first call for a payload fails: as not
@@ -80,6 +82,13 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		check(err)
 	}
 
+	db, err := cfg.Store(nil)
+	check(err)
+	defer db.Close()
+	untyped := standalone.ClaimID("orders", "", "12")
+	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Status: claim.InProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1})
+	check(err)
+
 	bus, err := servicebus.Dial(servicebus.Options{ConnectionString: cfg.ConnectionString})
 	check(err)
 	defer func() { check(bus.Close(ctx)) }()
@@ -89,12 +98,23 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		check(topic.Send(ctx, message.Message{ID: strconv.Itoa(i), Subject: "ship", Body: []byte(body)}))
 		await(i+1, "shop/subscriptions/shipping")
 	}
+	check(topic.Send(ctx, message.Message{ID: "typo", Subject: "shpi", Body: []byte(`{}`)}))
+	await(7, "shop/subscriptions/shipping")
 	for _, step := range []struct {
 		command string
 		code    int
 		want    string
 	}{
 		{"list", exitOK, "1 rejected ship DownstreamRejected safe no such address 2 lost ship OutcomeUnknown outcome unknown"},
+		{"list --type=shpi", exitOK, "DETAIL 7 - shpi UnknownTaskType inert"},
+		{"list --subscription=typo", exitFailed, "correct --topic and --subscription"},
+		{"list --retry-queue=typo", exitFailed, "correct --retry-queue"},
+		{"list --topic= --subscription= --queue=typo", exitFailed, `queue "typo" does not exist`},
+		{"discard --all --from=2 --limit=3 --reason=r", exitOK, `skipped 3 with the verdict "outcome unknown"`},
+		{"discard --type=ship --dry-run", exitOK, `skipped 3 with the verdict "outcome unknown"`},
+		{"discard --failure=OutcomeUnknown --dry-run", exitOK, "2 lost ship OutcomeUnknown would be discarded"},
+		{"discard 2 --dry-run", exitOK, "2 lost ship OutcomeUnknown would be discarded"},
+		{"replay 2 --dry-run --assert-not-applied --replay-settle=0s", exitOK, "doubles the effect"},
 		{"list --limit=2", exitOK, "continue with --from 3"},
 		{"replay --all --reason=r --retry-queue=", exitUsage, "cannot be sent to the topic"},
 		{"replay --all --reason=r --assert-not-applied", exitUsage, "cannot be combined"},
@@ -107,7 +127,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		{"discard --all", exitUsage, "--reason is required"},
 		{"discard 1 99 --reason=r", exitFailed, "nothing was changed"},
 		{"discard --all --dry-run --reason=r", exitOK, "would be discarded"},
-		{"replay --all --reason=r --failure=InvalidMessage", exitOK, `skipped 1 with the verdict "inert"`},
+		{"replay --all --reason=r --failure=InvalidMessage", exitOK, `skipped 1 with the verdict "inert", because only safe ones are replayed by default`},
 		{"replay --all --reason=r", exitOK, "1 rejected ship DownstreamRejected replayed"},
 		{"replay 2 --reason=r", exitFailed, "may have succeeded"},
 		{"replay 2 --reason=r --assert-not-applied", exitFailed, "may still take effect"},
@@ -117,6 +137,8 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		{"resolve 3 --reason=r --result-ref=shipment/42", exitOK, "resolved"},
 		{"claim landed --message-type=ship", exitOK, "shipment/42"},
 		{"claim landed --message-type=other", exitFailed, "not the worker's -type"},
+		{"claim 12 --consumer=orders --message-type=ship", exitOK, "omit --message-type"},
+		{"claim 12 --consumer=orders --message-type=other", exitFailed, "no claim exists"},
 		{"claim landed", exitFailed, "no claim exists"},
 		{"replay 4 --reason=r --assert-not-applied", exitFailed, "COMPLETED"},
 		{"resolve 6 --reason=r --result-ref=x", exitFailed, "no FAILED claim"},

@@ -226,15 +226,15 @@ func (p *programs) replayInATerminal(t *testing.T) {
 	p.holdReplayOf(t, ids[2], "reached", func() {
 		c.line("taskctl dead-letters replay --all --reason 'it isn'\\''t down'")
 	}, func() {
-		c.expect("batch of 4: add --through ", ids[0], "\x1b[32mreplayed\x1b[0m", ids[1], "\x1b[32mreplayed\x1b[0m", "3 of 4: "+ids[2])
+		c.expect("4 to replay; if interrupted, repeat the command with --through ", ids[0], "\x1b[32mreplayed\x1b[0m", ids[1], "\x1b[32mreplayed\x1b[0m", "3 of 4: "+ids[2])
 		c.keys("\x03")
 		c.expect("interrupted: finishing the replay of " + ids[2] + " first")
 		p.control(t, "POST", "rules/held/release", `{"action":"go"}`)
-		end = c.expect(ids[2], "replayed", "dead-letters: 3 of 4 examined, 3 replayed, 0 refused", "interrupted after 3 of 4", "next:", prompt)
+		end = c.expect(ids[2], "replayed", "dead-letters: 3 replayed, ", ", 0 rejected", "interrupted after 3 of 4", "next:", prompt)
 	})
 	resume := regexp.MustCompile(`taskctl dead-letters replay --all --from \d+ --through \d+ --reason .*'`).FindString(end)
 	p.wantLetters(t, ids[:3], 2) // they have failed again
-	if shown, code := c.run(resume); code != "0" || !strings.Contains(shown, ids[3]) || !strings.Contains(shown, "dead-letters: 1 of 1 examined, 1 replayed, 0 refused") {
+	if shown, code := c.run(resume); code != "0" || !strings.Contains(shown, ids[3]) || !strings.Contains(shown, "dead-letters: 1 replayed, ") || !strings.Contains(shown, ", 0 rejected") {
 		t.Errorf("%s\ncode %s: %q", resume, code, shown)
 	}
 	ids = p.wantLetters(t, ids, 2) // now in the order in which they have failed
@@ -243,14 +243,14 @@ func (p *programs) replayInATerminal(t *testing.T) {
 	p.holdReplayOf(t, ids[1], "peer-gone", func() {
 		c.line("taskctl dead-letters replay --all --reason again & pid=$!")
 		c.expect(prompt)
-		begun := c.expect("batch of 4: add --through ", ",", ids[0], "replayed", "2 of 4: "+ids[1])
+		begun := c.expect("4 to replay; if interrupted, repeat the command with --through ", ",", ids[0], "replayed", "2 of 4: "+ids[1])
 		through = regexp.MustCompile(`--through (\d+),`).FindStringSubmatch(begun)[1]
 		p.control(t, "GET", "rules/held?for=reached&wait=30s", "")
 		c.line("kill -9 $pid; wait $pid; echo over=$?.")
 		c.expect("over=137.", prompt)
 	}, func() {})
 	p.wantLetters(t, ids[:1], 3)
-	if shown, code := c.run("taskctl dead-letters replay --all --reason again --through " + through); code != "0" || !strings.Contains(shown, "3 of 3 examined, 3 replayed, 0 refused") {
+	if shown, code := c.run("taskctl dead-letters replay --all --reason again --through " + through); code != "0" || !strings.Contains(shown, "dead-letters: 3 replayed, ") || !strings.Contains(shown, ", 0 rejected") {
 		t.Errorf("code %s: %q", code, shown)
 	}
 	p.wantLetters(t, ids, 3)

@@ -12,7 +12,7 @@ import (
 
 func (a *app) types() *cobra.Command {
 	return &cobra.Command{
-		Use: "types", Short: "List task types with their pauses and circuit breakers", Args: cobra.NoArgs,
+		Use: "types", Short: "List task types with their pauses, circuit breakers and warnings", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			api, err := a.api()
 			if err != nil {

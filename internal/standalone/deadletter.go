@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
+	"strings"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -88,6 +89,19 @@ func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 		return StoredRejection, "the downstream has stored its rejection under the key"
 	}
 	return OutcomeUnknown, "the downstream call may have succeeded (" + l.Claim.Failure.Reason + ")"
+}
+
+// Type returns the claim's task type or, for a message without a handler, the message
+// type that the worker put in the description. It is empty if neither is known.
+func (l DeadLetter) Type() string {
+	if l.Claim != nil {
+		return l.Claim.TaskType
+	}
+	var messageType string
+	if rest, ok := strings.CutPrefix(l.Description, "no handler for type "); ok && l.Reason == NoHandler {
+		_, _ = fmt.Sscanf(rest, "%q", &messageType) // stays empty if the description was truncated
+	}
+	return messageType
 }
 
 func (l DeadLetter) failed() bool {
