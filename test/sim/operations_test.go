@@ -62,8 +62,9 @@ func (pl *player) operate(s step) {
 		pl.note(s.Kind, "", "", 0) // it can take effect before it returns
 		pl.ask(http.MethodPost, "/v1/types/"+pausedType+"/resume", "", "")
 	case discards:
-		pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":{}}`, ""))
-		pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":{"verdict":"outcome unknown"}}`, ""))
+		for _, filter := range []string{`{}`, `{"verdict":"outcome unknown"}`, `{"verdict":"horizon expired"}`} {
+			pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, ""))
+		}
 	}
 }
 
