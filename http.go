@@ -21,11 +21,12 @@ type transport struct {
 	direct           bool // it uses the default dialer, so a probe can do the same
 }
 
-func newHTTPClient(base http.RoundTripper) *http.Client {
+func newHTTPClient(base http.RoundTripper, concurrency int) *http.Client {
 	direct := base == nil
 	if direct {
 		own := downstream.NewTransport()
 		own.DisableCompression = false
+		own.MaxIdleConnsPerHost = max(own.MaxIdleConnsPerHost, concurrency)
 		base = own
 	}
 	return &http.Client{

@@ -23,7 +23,7 @@ type Worker struct {
 
 // NewWorker returns a worker with no Go handlers. It does no I/O.
 func NewWorker(cfg Config) *Worker {
-	return &Worker{cfg: cfg, client: newHTTPClient(cfg.HTTPTransport)}
+	return &Worker{cfg: cfg, client: newHTTPClient(cfg.HTTPTransport, cfg.Concurrency)}
 }
 
 // Run handles tasks until ctx is cancelled. It then lets running tasks finish within
