@@ -54,11 +54,16 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 // documents have a varying number of digits, so they are compared as texts up to
 // their second: what begins with it is later.
 func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error) {
+	const second = "2006-01-02T15:04:05"
 	parameters := []azcosmos.QueryParameter{
 		{Name: "@kind", Value: execution.KindExecution},
-		{Name: "@below", Value: below.UTC().Format("2006-01-02T15:04:05")},
+		{Name: "@below", Value: below.UTC().Format(second)},
 	}
 	where := "c.kind = @kind AND c.createdAt < @below"
+	if !f.Since.IsZero() {
+		parameters = append(parameters, azcosmos.QueryParameter{Name: "@since", Value: f.Since.UTC().Format(second)})
+		where += " AND c.createdAt >= @since"
+	}
 	oneOf := func(member string, values []string) {
 		var alternatives []string
 		for _, v := range values {

@@ -21,4 +21,5 @@ type Summary struct {
 type Filter struct {
 	Statuses []Status
 	Types    []string
+	Since    time.Time // a whole second; if set, only executions created then or later
 }

@@ -115,15 +115,19 @@ func (o *Orchestrator) loadIndex(ctx context.Context) (*feedReader, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	recent := best.feed.since
+	history, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	for window := time.Duration(0); window < o.FollowWindow && best.read < historyEnough; {
 		window = min(max(5*window, 30*time.Second), o.FollowWindow)
-		longer, err := o.loadWindow(ctx, window)
+		longer, err := o.loadWindow(history, window)
 		if err != nil || longer == nil {
 			break // queries find what is older than the index
 		}
 		best = longer
+	}
+	if history.Err() == nil && o.backfill(ctx, &best.index) {
+		best.feed = &feedReader{since: recent} // a query may have missed a change that the feed has passed
 	}
 	o.index.replace(&best.index, time.Now().UTC())
 	if o.Changed != nil {

@@ -113,6 +113,33 @@ func TestFollow_StartupCostDoesNotGrowWithHistory(t *testing.T) {
 	}
 }
 
+func TestFollow_ListsTheNewestAfterABurst(t *testing.T) { // O3
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
+	inCluster(t, 4, func(t *testing.T, c *cluster) {
+		const seconds, perSecond = 9, 700
+		writer := c.replica()
+		for second := range seconds {
+			c.seed(writer, fmt.Sprint(second, "-"), perSecond)
+			time.Sleep(time.Second)
+		}
+		c.seed(writer, "last", 1)
+		for _, idle := range []time.Duration{time.Second, 10 * time.Minute} {
+			time.Sleep(idle)
+			reader := c.replica()
+			stop := reader.follow()
+			if got := ids(reader.page("/v1/executions?limit=2")); got != "last0 8-99" {
+				t.Errorf("%v after the burst, the first page has %q", idle, got)
+			}
+			if sorted, all := reader.listAll(); sorted != perSecond+1 || all != seconds*perSecond+1 {
+				t.Errorf("%v after the burst, %d of %d are sorted", idle, sorted, all)
+			}
+			stop()
+		}
+	})
+}
+
 func TestList_FiltersByTypeAndTimeUseTheIndex(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		b := c.replica()

@@ -105,7 +105,8 @@ func (x *index) page(f execution.Filter, text string, older position, limit int)
 }
 
 func fits(f execution.Filter, s *execution.Summary) bool {
-	return (len(f.Statuses) == 0 || slices.Contains(f.Statuses, s.Status)) && (len(f.Types) == 0 || slices.Contains(f.Types, s.Type))
+	return !s.CreatedAt.Before(f.Since) &&
+		(len(f.Statuses) == 0 || slices.Contains(f.Statuses, s.Status)) && (len(f.Types) == 0 || slices.Contains(f.Types, s.Type))
 }
 
 // says reports whether a text stands in what a list shows in words.

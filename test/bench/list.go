@@ -19,6 +19,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/execution"
 	"oneeffect/measure"
 )
@@ -41,6 +42,9 @@ func (b *bench) measureList(ctx context.Context) (err error) {
 		return err
 	}
 	b.table.Row("store, executions one by one: create", "executions/s", measure.Goal{}, "").Add(float64(b.executions) / time.Since(began).Seconds())
+	if err := s.buildIndexes(ctx); err != nil {
+		return err
+	}
 	began = time.Now()
 	o, err := b.open(ctx, s)
 	if err != nil {
@@ -74,6 +78,19 @@ func (b *bench) measureList(ctx context.Context) (err error) {
 	}
 	b.table.Row(of+"orchestrator's memory", "MB", measure.Goal{}, "").Add(memory)
 	return nil
+}
+
+// buildIndexes runs the orchestrator's queries once. Azure indexes on write, but the emulator
+// builds an index at its first use, which takes seconds for a million items.
+func (s *site) buildIndexes(ctx context.Context) error {
+	db, err := cosmos.Open(cosmos.Options{Endpoint: s.cosmosURL(), Key: accountKey, Timeout: 5 * time.Minute})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	_, _, err1 := db.Executions().Older(ctx, time.Now(), execution.Filter{}, "", 1)
+	_, _, err2 := db.Executions().Unchanged(ctx, execution.Running, 0, time.Hour, "")
+	return errors.Join(err1, err2)
 }
 
 var listPath = fmt.Sprintf("/v1/executions?limit=%d", listed)
