@@ -37,7 +37,7 @@ func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Setting
 	flags.StringVar(&s.Profile, "profile", "", "write client and server CPU profiles and the client's allocation profile to `directory`")
 	flags.StringVar(&s.Samples, "samples", "", "write every sample to a `file`, in the format that benchstat reads")
 	flags.StringVar(&s.Guard, "guard", "", "fail if a row exceeds its baseline in `file` by more than the tolerance given there")
-	flags.DurationVar(&s.Limit, "limit", 18*time.Minute, "timeout for the whole run")
+	flags.DurationVar(&s.Limit, "limit", 40*time.Minute, "timeout for the whole run")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
