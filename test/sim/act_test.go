@@ -136,7 +136,14 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	pl.note("ended", r.id, how, 0)
 	pl.mu.Unlock()
 	pl.count(how)
-	pl.aside.Go(stop)
+	pl.aside.Go(func() {
+		if how != terminates {
+			// Let the connections fail first. go-amqp 1.7.0 can block for ever in a send
+			// that is cancelled just as its link closes, and a real kill cancels nothing.
+			time.Sleep(time.Microsecond)
+		}
+		stop()
+	})
 	pl.in(down, func() {
 		pl.mu.Lock()
 		defer pl.mu.Unlock()
