@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"oneeffect/internal/execution"
@@ -185,7 +184,7 @@ func (o *Orchestrator) whole(ctx context.Context, stands execution.Stored, id st
 // ended is ended.
 func (o *Orchestrator) rejoin(ctx context.Context, stands execution.Stored) error {
 	e := stands.Execution
-	withPayloads := sync.OnceValues(func() (execution.Stored, error) { return o.Store.Load(ctx, e.ExecutionID) })
+	withPayloads := readOnce(func() (execution.Stored, error) { return o.Store.Load(ctx, e.ExecutionID) })
 	errs := []error{o.conclude(ctx, stands)}
 	for _, p := range e.Tasks {
 		if p.Status == execution.Completed || ctx.Err() != nil {

@@ -105,7 +105,7 @@ func (o *Orchestrator) drainOutbox(ctx context.Context, from execution.Cursor, r
 func (o *Orchestrator) relayPage(ctx context.Context, entries []execution.Entry, round *relayRound) {
 	load := map[string]func() (execution.Stored, error){} // the entries of a fan-out share one read
 	for _, entry := range entries {
-		load[entry.ExecutionID] = sync.OnceValues(func() (execution.Stored, error) { return o.Store.Load(ctx, entry.ExecutionID) })
+		load[entry.ExecutionID] = readOnce(func() (execution.Stored, error) { return o.Store.Load(ctx, entry.ExecutionID) })
 	}
 	rand.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] }) // replicas start on different entries
 	round.read += len(entries)

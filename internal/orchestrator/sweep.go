@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"oneeffect/internal/execution"
@@ -145,7 +144,7 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r.typeStates = sync.OnceValues(func() (message.TypeStates, error) {
+	r.typeStates = readOnce(func() (message.TypeStates, error) {
 		if r.TypeStates == nil {
 			return message.TypeStates{}, nil
 		}
