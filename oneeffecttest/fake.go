@@ -36,24 +36,29 @@ func (f *FakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	key := r.Header.Get(cmp.Or(f.KeyHeader, "Idempotency-Key"))
 	request := fmt.Sprintln(r.Method, r.URL, string(body))
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	created, repeated := f.byKey[key]
-	switch {
-	case !repeated || key == "" || f.IgnoreKeys:
-		if f.byKey == nil {
-			f.byKey = map[string]resource{}
-		}
-		f.effects++
-		created = resource{id: f.effects, request: request}
-		f.byKey[key] = created
-	case created.request != request:
+	created := f.resourceFor(key, request)
+	if created.request != request {
 		http.Error(w, "the idempotency key was used for a different request", http.StatusUnprocessableEntity)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusCreated)
 	fmt.Fprintf(w, `{"id":"%d"}`, created.id)
+}
+
+// resourceFor returns the resource that key already names, or creates one.
+func (f *FakeAPI) resourceFor(key, request string) resource {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if created, repeated := f.byKey[key]; repeated && key != "" && !f.IgnoreKeys {
+		return created
+	}
+	if f.byKey == nil {
+		f.byKey = map[string]resource{}
+	}
+	f.effects++
+	f.byKey[key] = resource{id: f.effects, request: request}
+	return f.byKey[key]
 }
 
 // Effects returns the number of resources created.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"oneeffect/internal/message"
@@ -33,7 +34,8 @@ type Lease struct {
 
 	turn   chan struct{} // holds a token while nobody writes; whoever has it writes; Close keeps it
 	ending chan struct{} // closed by Close
-	closed sync.Once
+	closer atomic.Bool   // set by the first call of Close
+	closed chan struct{} // closed when that call returns
 
 	mu      sync.Mutex
 	claim   Claim       // as last written or read by us; written in turn only
@@ -52,7 +54,7 @@ type Lease struct {
 func newLease(ctx context.Context, t taking) *Lease {
 	l := &Lease{
 		desk: t.desk, record: t.record, owner: t.owner, fence: t.held.Fence,
-		turn: make(chan struct{}, 1), ending: make(chan struct{}),
+		turn: make(chan struct{}, 1), ending: make(chan struct{}), closed: make(chan struct{}),
 		claim: t.held, etag: t.etag, asked: t.sent,
 	}
 	l.ctx, l.lose = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -117,14 +119,17 @@ func (l *Lease) expire() {
 // Close stops the renewals and waits for the write in flight. It writes nothing: a
 // lease that was not completed, failed or released ends by itself.
 func (l *Lease) Close() {
-	l.closed.Do(func() {
-		close(l.ending)
-		l.lose(ErrLost) // and with it a renewal in flight
-		<-l.turn
-		l.alarm.Stop()
-		l.renewal.Stop()
-		l.desk.leave(l.claim.ID)
-	})
+	if l.closer.Swap(true) {
+		<-l.closed // waiting in a sync.Once would stop virtual time
+		return
+	}
+	defer close(l.closed)
+	close(l.ending)
+	l.lose(ErrLost) // and with it a renewal in flight
+	<-l.turn
+	l.alarm.Stop()
+	l.renewal.Stop()
+	l.desk.leave(l.claim.ID)
 }
 
 // Ensure returns when the lease can be trusted for at least need, renewing it if

@@ -397,3 +397,21 @@ func TestCloseMayBeCalledFromEverywhereAtOnce(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+func TestClose_ConcurrentCallersWaitInVirtualTime(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		lease := w.grant(w.desk("worker-1"), task())
+		w.arm(control.Rule{Match: match(nil), Do: "delay", Delay: control.Duration(time.Second), Times: 1})
+		completed := going(func() error { _, err := lease.Complete(t.Context(), done(t)); return err })
+		synctest.Wait()
+		start := time.Now()
+		closeLease := func() time.Duration { lease.Close(); return time.Since(start) }
+		first, second := going(closeLease), going(closeLease)
+		if a, b := first(), second(); a != time.Second || b != time.Second {
+			t.Errorf("Close returned after %v and %v, want both after the write of 1s", a, b)
+		}
+		if err := completed(); err != nil {
+			t.Errorf("the write in flight: %v", err)
+		}
+	})
+}

@@ -202,12 +202,16 @@ func (w *world) run(service interface{ Run(context.Context) error }, err error) 
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- service.Run(ctx) }()
-	stop = sync.OnceFunc(func() {
+	stop = func() { // concurrent callers wait on the channel: a sync.Once would stop virtual time
 		cancel()
-		if err := <-ended; err != nil {
+		err, first := <-ended
+		if first {
+			defer close(ended)
+		}
+		if err != nil {
 			w.fault(err)
 		}
-	})
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stops = append(w.stops, stop)
