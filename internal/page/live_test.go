@@ -237,11 +237,15 @@ func TestWhenAnythingMayHaveChangedEveryPageLooksAnew(t *testing.T) { // P3
 		p, stop := live(t, 1)
 		none := p.Live.Now()
 		b, ended := look(t.Context(), p, from(p))
+		// The first change is sent at once. The pause after it collects the next three.
+		p.Live.Publish(changed("first"))
+		synctest.Wait()
+		before := b.got()
 		p.Live.Publish(changed("a"))
 		p.Live.Publish(nil)
 		p.Live.Publish(changed("b"))
 		time.Sleep(time.Second)
-		if got, want := b.got(), fmt.Sprintf("id: %d\nevent: missed\ndata: -\n\n", none+1); !strings.Contains(got, want) {
+		if got, want := b.got(), before+fmt.Sprintf("id: %d\nevent: missed\ndata: -\n\n", none+2); got != want {
 			t.Errorf("told %q, want %q", got, want)
 		}
 		stop()
