@@ -54,8 +54,10 @@ standalone-check: build ## from an external module, consume an existing queue in
 recipes: build ## run each recipe in examples/recipes against a stand-in, with a lost response and a killed worker
 	@bin/local recipes
 
-sim: ## check the invariants in random fault histories, in virtual time (SEEDS=1000)
-	@go test -c -o bin/sim.test ./test/sim && cd test/sim && ../../bin/sim.test -test.run=TestStandaloneHistories -seeds=$$(( $(or $(SEEDS),1000) / 10 )) && ../../bin/sim.test -simulate -seeds=$(or $(SEEDS),1000)
+sim: ## check the invariants in random fault histories, in virtual time (SEEDS=1000 from seed FIRST=1)
+	@go test -c -o bin/sim.test ./test/sim
+	@cd test/sim && ../../bin/sim.test -test.run=TestStandaloneHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
+	@cd test/sim && ../../bin/sim.test -simulate -first=$(or $(FIRST),1) -seeds=$(or $(SEEDS),1000)
 evidence: build ## run the receipt probes and write a verifiable report to evidence/
 	@bin/local evidence
 bench: build ## run the benchmarks and print their ratios

@@ -16,7 +16,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 65 # .ci/run stops itself after 60
+    timeout-minutes: 90 # .ci/run stops itself after 85
     strategy:
       fail-fast: false
       matrix:

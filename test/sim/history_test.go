@@ -42,6 +42,7 @@ type said struct {
 func play(t *testing.T, p plan) (h *history) {
 	h = &history{plan: p, witness: newWitness(), faults: map[string]int{}, left: map[string]int{}, effects: map[string]map[string]int{}, gone: map[string]bool{}}
 	defer h.forgive()
+	defer failIfStalled(p.Seed, fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d", p.Seed))()
 	synctest.Test(t, func(t *testing.T) {
 		hub := control.New()
 		h.hub = hub

@@ -33,10 +33,13 @@ var (
 )
 
 // few is how many histories `make test` plays, under the race detector, where each costs
-// several times as much. enough is from how many on nothing may be missing.
+// several times as much. No fault, verdict or invariant may be missing from enough
+// histories that start at seed 1, or from plenty that start anywhere: another hundred
+// can miss a rare fault by chance.
 const (
 	few    = 50
 	enough = 100
+	plenty = 1000
 )
 
 func TestMain(m *testing.M) {
@@ -51,6 +54,7 @@ func TestMain(m *testing.M) {
 // bubble runs one goroutine at a time for the most part.
 func simulation() int {
 	start := time.Now()
+	fmt.Printf("sim: playing from seed %d (again: make sim SEEDS=%d FIRST=%[1]d)\n", *first, max(*seeds, 1))
 	total, err := children(max(*seeds, 1), runtime.GOMAXPROCS(0))
 	total.print(os.Stdout)
 	bad := total.Violations > 0
@@ -58,7 +62,7 @@ func simulation() int {
 		fmt.Println("sim:", err)
 		bad = true
 	}
-	if total.Histories >= enough {
+	if total.Histories >= enough && *first == 1 || total.Histories >= plenty {
 		for _, what := range total.never() {
 			fmt.Println("sim: never seen:", what)
 			bad = true
@@ -92,7 +96,7 @@ func children(histories, processes int) (*tally, error) {
 			share := (histories - n + processes - 1) / processes
 			command := exec.CommandContext(context.Background(), self, "-test.run=^TestHistories$", "-test.timeout=2h",
 				"-first="+strconv.FormatUint(*first+uint64(n), 10), "-stride="+strconv.Itoa(processes), "-seeds="+strconv.Itoa(share),
-				"-shorten="+strconv.Itoa(*shorten), "-keep="+*keepIn, "-tally="+path)
+				"-shorten="+strconv.Itoa(*shorten), "-stall="+stallAfter.String(), "-keep="+*keepIn, "-tally="+path)
 			command.Env = append(os.Environ(), "GOMAXPROCS=1")
 			output, err := command.CombinedOutput()
 			if err != nil {

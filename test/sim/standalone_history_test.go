@@ -31,6 +31,9 @@ func TestStandaloneHistories(t *testing.T) {
 				random:  &choice{Rand: rand.New(rand.NewPCG(number, 0))},
 				source:  sources[number%4], format: formats[number%5],
 			}
+			again := fmt.Sprintf("go test ./test/sim -run '^TestStandaloneHistories$' -first=%d -seeds=1 -count=%d", number, *tries)
+			defer failIfStalled(number, again)()
+			t.Log("again:", again)
 			h.play(t)
 			for _, problem := range h.problems {
 				t.Error(problem)
