@@ -64,6 +64,9 @@ type Execution struct {
 	Waiting   Cause           `json:"waiting,omitzero"`
 	Warnings  []string        `json:"warnings,omitzero"`
 	Discarded bool            `json:"discarded,omitzero"`
+
+	FailedStep     string   `json:"failedStep,omitzero"`     // the step that a resolve applies to
+	RemainingSteps []string `json:"remainingSteps,omitzero"` // the steps that run after a resolve
 }
 
 // Result is what a completed task returned.

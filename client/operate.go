@@ -2,13 +2,13 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 )
 
 type action struct {
-	Reason    string `json:"reason,omitzero"`
-	ResultRef string `json:"resultRef,omitzero"`
+	Reason string `json:"reason,omitzero"`
 }
 
 // ReplayOptions describes a replay. Reason is required.
@@ -16,6 +16,15 @@ type ReplayOptions struct {
 	Reason               string `json:"reason,omitzero"`
 	AssertNothingApplied bool   `json:"assertNothingApplied,omitzero"` // you checked the downstream after an unknown outcome
 	NewKey               bool   `json:"newKey,omitzero"`               // the downstream stored its rejection under the old key
+}
+
+// ResolveOptions describes a resolve. Reason and ResultRef are required.
+type ResolveOptions struct {
+	Reason    string          `json:"reason,omitzero"`
+	ResultRef string          `json:"resultRef,omitzero"`
+	Value     json.RawMessage `json:"value,omitzero"` // the step's result, for later steps that read it
+	Step      string          `json:"step,omitzero"`  // resolve only this step; see Execution.FailedStep
+	All       bool            `json:"all,omitzero"`   // you applied the remaining steps too: complete the execution
 }
 
 // TaskType is the state of a task type, with its last pause or resume.
@@ -46,9 +55,16 @@ func (c *Client) Replay(ctx context.Context, id string, o ReplayOptions) (Execut
 	return call[Execution](ctx, c, request{path: executionPath(id) + "/replay", body: o})
 }
 
-// Resolve completes a failed execution without calling the downstream.
+// Resolve is [Client.ResolveWith] with only a result reference and a reason.
 func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string) (Execution, error) {
-	return call[Execution](ctx, c, request{path: executionPath(id) + "/resolve", body: action{Reason: reason, ResultRef: resultRef}})
+	return c.ResolveWith(ctx, id, ResolveOptions{Reason: reason, ResultRef: resultRef})
+}
+
+// ResolveWith records that the failed step of an execution was applied, without calling it
+// again. After the last step the execution is COMPLETED. Otherwise it is RUNNING, and a new
+// run does its RemainingSteps. Repeating a resolve changes nothing.
+func (c *Client) ResolveWith(ctx context.Context, id string, o ResolveOptions) (Execution, error) {
+	return call[Execution](ctx, c, request{path: executionPath(id) + "/resolve", body: o})
 }
 
 // Discard removes the dead letter of a failed execution.

@@ -32,26 +32,6 @@ the version in --if-match.`,
 	return c
 }
 
-func (a *app) resolve() *cobra.Command {
-	var reason, ref string
-	c := &cobra.Command{
-		Use: "resolve ID", Short: "Mark a failed execution as completed without calling the downstream", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
-		Long: `Mark a failed execution as completed, after you have confirmed that the effect exists.
-Nothing is called. The execution becomes COMPLETED, and its dead letter is removed.`,
-		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'found in the tray'`,
-		RunE: func(c *cobra.Command, args []string) error {
-			return a.operate(c.Context(), args[0], "resolve", "", struct {
-				Reason    string `json:"reason"`
-				ResultRef string `json:"resultRef"`
-			}{reason, ref})
-		},
-	}
-	c.Flags().StringVar(&reason, "reason", "", "reason to record in the history")
-	c.Flags().StringVar(&ref, "result-ref", "", "reference to the existing effect")
-	required(c, "reason", "result-ref")
-	return c
-}
-
 // required makes flags needed, which cobra then says.
 func required(c *cobra.Command, flags ...string) {
 	for _, name := range flags {

@@ -28,6 +28,8 @@ func statusRows(e client.Execution) (rows [][]string) {
 	for _, name := range slices.Sorted(maps.Keys(e.Steps)) {
 		add("step", name+detail(e.Steps[name].ResultRef)+" "+string(e.Steps[name].Value))
 	}
+	add("failed step", e.FailedStep)
+	add("remaining steps", strings.Join(e.RemainingSteps, ", "))
 	for _, attempt := range e.Attempts {
 		add("attempt", clock(attempt.At)+by(attempt.Owner)+detail(attempt.End))
 		for _, c := range attempt.Calls {

@@ -2,11 +2,13 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 
@@ -92,10 +94,9 @@ func (s *standaloneCommand) replay() *cobra.Command {
 			if err := s.checkSource(); err != nil {
 				return err
 			}
-			target := cmp.Or(s.source.Queue, s.source.RetryQueue)
 			switch {
-			case target == "":
-				return usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), "create a queue, start the worker with -retry-queue, and pass the same --retry-queue here")
+			case s.target() == "":
+				return usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), useRetryQueue)
 			case s.all && o.Asserted:
 				return usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
 			case s.all && s.verdict == "":
@@ -104,15 +105,9 @@ func (s *standaloneCommand) replay() *cobra.Command {
 				fmt.Fprintf(s.app.stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
 			}
 			o.Reason = s.reason
-			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l standalone.DeadLetter) (func() error, error) {
+			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l *standaloneLetter) (func() error, error) {
 				m, err := l.Replay(o)
-				return func() error {
-					sender, err := clients.bus.Sender(target)
-					if err == nil {
-						err = sender.Resubmit(c.Context(), m)
-					}
-					return met(s.app.BrokerHost(), err)
-				}, err
+				return func() error { return s.resubmit(c.Context(), clients, m) }, err
 			})
 		},
 	})
@@ -124,24 +119,51 @@ func (s *standaloneCommand) replay() *cobra.Command {
 }
 
 func (s *standaloneCommand) resolve() *cobra.Command {
-	var ref string
+	var flags resolveFlags
 	c := s.actionFlags(&cobra.Command{
-		Use: "resolve ID", Short: "Mark a failed message as applied, without calling the downstream", Args: cobra.ExactArgs(1),
+		Use: "resolve ID", Short: "Record that the failed step of a message was applied, and run the remaining steps", Args: cobra.ExactArgs(1),
+		Long:    resolveHelp,
 		Example: "  taskctl standalone resolve --queue orders 17 --result-ref shipment/42 --reason 'found at the carrier'",
 		RunE: func(c *cobra.Command, ids []string) error {
-			if ref == "" || len(ref) > message.MaxRef {
-				return usage(fmt.Errorf("--result-ref must have 1 to %d bytes", message.MaxRef), "pass the id or URL of the effect")
+			r, err := flags.request()
+			if err != nil {
+				return err
 			}
-			return s.act(c.Context(), ids, "resolved", func(clients standaloneClients, l standalone.DeadLetter) (func() error, error) {
+			r.By, r.Reason, r.Now = s.app.ID, s.reason, time.Now().UTC()
+			return s.act(c.Context(), ids, "resolved", func(clients standaloneClients, l *standaloneLetter) (func() error, error) {
+				next, err := l.PlanResolve(r)
+				if err != nil {
+					return nil, err
+				}
+				if next.Status != claim.Completed && s.target() == "" {
+					return nil, errors.New("steps remain, and the message cannot be sent to the topic, where other subscribers would receive it: " + useRetryQueue)
+				}
+				l.remaining = next.Unfinished()
 				return func() error {
-					return met(s.app.Endpoint, l.Resolve(c.Context(), clients.claims, s.app.StoreLimit, s.app.ID, ref, s.reason))
-				}, l.CheckResolve()
+					m, err := l.Resolve(c.Context(), clients.claims, s.app.StoreLimit, r)
+					if m == nil {
+						return met(s.app.Endpoint, err)
+					}
+					return s.resubmit(c.Context(), clients, *m)
+				}, nil
 			})
 		},
 	})
-	c.Flags().StringVar(&ref, "result-ref", "", "id or URL of the effect in the downstream")
-	required(c, "result-ref")
+	flags.add(c)
 	return c
+}
+
+const useRetryQueue = "create a queue, start the worker with -retry-queue, and pass the same --retry-queue here"
+
+// target is the queue that receives resubmitted messages, or "" if there is none.
+func (s *standaloneCommand) target() string { return cmp.Or(s.source.Queue, s.source.RetryQueue) }
+
+func (s *standaloneCommand) resubmit(ctx context.Context, clients standaloneClients, m message.Dead) error {
+	sender, err := clients.bus.Sender(s.target())
+	if err == nil {
+		err = sender.Resubmit(ctx, m)
+	}
+	return met(s.app.BrokerHost(), err)
 }
 
 func (s *standaloneCommand) discard() *cobra.Command {
@@ -156,7 +178,7 @@ them by ID, --verdict or --failure.`,
 			if s.all && s.verdict == "" && s.failure == "" {
 				s.skipByDefault = skipUnknownOutcome
 			}
-			return s.act(c.Context(), ids, "discarded", func(standaloneClients, standalone.DeadLetter) (func() error, error) { return nil, nil })
+			return s.act(c.Context(), ids, "discarded", func(standaloneClients, *standaloneLetter) (func() error, error) { return nil, nil })
 		},
 	})
 	c.Flags().BoolVar(&s.all, "all", false, "discard every dead letter that matches the filters; unknown outcomes need --verdict or --failure")

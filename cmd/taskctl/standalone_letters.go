@@ -26,6 +26,7 @@ type standaloneClients struct {
 type standaloneLetter struct {
 	standalone.DeadLetter
 	entity, id, result string
+	remaining          []string // the steps that run after a resolve
 }
 
 // withLetters connects and reads the selected dead letters. Every claim is read before
@@ -138,7 +139,7 @@ func (s *standaloneCommand) missingEntity(entity string) error {
 
 // standaloneAction returns what to do before a dead letter is removed, if anything, or
 // why it must stay.
-type standaloneAction func(standaloneClients, standalone.DeadLetter) (func() error, error)
+type standaloneAction func(standaloneClients, *standaloneLetter) (func() error, error)
 
 // act applies an action to the selected dead letters and only then removes them, so an
 // interruption can leave a dead letter behind but cannot lose one.
@@ -154,7 +155,7 @@ func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, 
 		remove := map[string][]int64{}
 		for i := range letters {
 			l := &letters[i]
-			apply, err := prepare(clients, l.DeadLetter)
+			apply, err := prepare(clients, l)
 			if err != nil {
 				l.result, l.Why = "rejected", err.Error()
 				rejected = failed(errors.New("some dead letters were not "+done), "the output gives the cause for each")
@@ -197,13 +198,16 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		Result      string             `json:"result,omitzero"`
 		Why         string             `json:"why"`
 		Body        string             `json:"body,omitzero"` // the start of a message that has no claim
+
+		FailedStep     string   `json:"failedStep,omitzero"`
+		RemainingSteps []string `json:"remainingSteps,omitempty"`
 	}
 	var views []view
 	var rows [][]string
 	for _, l := range letters {
 		v := view{
 			ID: l.id, Entity: l.entity, MessageID: l.OriginalID, EnqueuedAt: l.OriginalEnqueuedAt, Claim: l.ClaimID, Type: l.Type(),
-			Reason: l.Reason, Description: l.Description, Verdict: l.Verdict, Result: l.result, Why: l.Why,
+			Reason: l.Reason, Description: l.Description, Verdict: l.Verdict, Result: l.result, Why: l.Why, RemainingSteps: l.remaining,
 		}
 		if l.Claim != nil && l.Claim.Origin != nil {
 			v.Key = l.Claim.Origin.Key
@@ -214,6 +218,15 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		detail := v.Why
 		if v.Result == "" {
 			detail = cmp.Or(v.Description, v.Why)
+		}
+		if l.Claim != nil && l.Claim.Status == claim.Failed && l.Claim.AwaitsRun() == nil {
+			v.FailedStep, _ = l.Claim.FailedStep()
+		}
+		if v.FailedStep != "" && v.Result == "" {
+			detail = "step " + v.FailedStep + ": " + detail
+		}
+		if len(l.remaining) > 0 {
+			detail += "; remaining steps: " + strings.Join(l.remaining, ", ")
 		}
 		views = append(views, v)
 		rows = append(rows, []string{v.ID, plain(cmp.Or(v.Key, "-")), plain(cmp.Or(v.Type, "-")), plain(v.Reason), cmp.Or(v.Result, string(v.Verdict)), plain(detail)})

@@ -34,6 +34,7 @@ const (
 	DeadlinePassed       = message.DeadlinePassed
 	IdempotencyKeyReused = message.IdempotencyKeyReused
 	DownstreamRejected   = message.DownstreamRejected
+	StepResolved         = message.StepResolved
 )
 
 // Claim is the stored state of one task. FirstCallAt and NotBefore are broker time.
@@ -76,6 +77,8 @@ type Claim struct {
 	Origin          *Origin           `json:"origin,omitzero"`          // standalone mode
 	Waiting         *Waiting          `json:"waiting,omitzero"`         // read it through WaitingFor
 	Warning         string            `json:"warning,omitzero"`         // the newest warning about a result
+
+	Resolutions []Resolution `json:"resolutions,omitzero"` // the steps whose results an operator supplied
 
 	Unknown jsontext.Value `json:",embed"` // members of later versions and of the store, kept
 }

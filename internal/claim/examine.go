@@ -94,25 +94,6 @@ func abandoned(c *Claim, l Look) (Failure, bool) {
 	return Failure{}, false
 }
 
-// ErrNotFailed: what is to be resolved is not a failure of that run.
-var ErrNotFailed = fmt.Errorf("%w: only a failed claim can be resolved", message.ErrRefused)
-
-// Resolve decides whether a failed claim can be closed as applied (E7): an operator
-// has looked, and the effect is there.
-func Resolve(current Claim, run int, r Result, owner string, t Terms) (next Claim, write bool, err error) {
-	switch {
-	case current.Status == Completed:
-		return current, false, nil // it is, already
-	case current.Status != Failed || current.Run != run:
-		return current, false, fmt.Errorf("resolve claim %s: %w: it is %s in run %d, want FAILED in run %d", current.ID, ErrNotFailed, current.Status, current.Run, run)
-	}
-	next = current
-	next.Status, next.Result, next.Failure, next.Accepted = Completed, &r, nil, nil
-	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, t.ttl()
-	next.Attempts = append(next.Attempts[:len(next.Attempts):len(next.Attempts)], Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
-	return next, true, nil
-}
-
 // Read looks at a claim and changes nothing; nil is none.
 func (d *Desk) Read(ctx context.Context, id string) (*Claim, error) {
 	s, err := d.peek(ctx, d.Store.Record(id))
@@ -136,16 +117,6 @@ func (d *Desk) Examine(ctx context.Context, l Look) (Found, Claim, error) {
 		return 0, Claim{}, fmt.Errorf("examine claim %s: %w", l.ID, err)
 	}
 	return found, current, nil
-}
-
-// Resolve closes a failed claim of a run as applied.
-func (d *Desk) Resolve(ctx context.Context, id string, run int, r Result) (Claim, error) {
-	return d.overrule(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
-		if current == nil {
-			return Claim{}, false, fmt.Errorf("resolve claim %s: %w: the claim does not exist", id, ErrNotFailed)
-		}
-		return Resolve(*current, run, r, owner, d.Terms)
-	})
 }
 
 // overrule reads, decides and writes on the condition, until one decision holds.

@@ -190,12 +190,12 @@ func TestAFailedClaimIsResolvedAsAppliedOnce(t *testing.T) { // E7
 			id  string
 			run int
 		}{"a run that has not failed": {"82f3", 2}, "what nobody has claimed": {"91aa", 1}} {
-			if _, err := d.Resolve(t.Context(), ask.id, ask.run, done(t)); !errors.Is(err, claim.ErrNotFailed) {
-				t.Errorf("%s is resolved: %v, want ErrNotFailed", says, err)
+			if _, err := d.Resolve(t.Context(), ask.id, claim.ResolveRequest{Run: ask.run, Ref: "r", All: true}); !errors.As(err, new(claim.ResolveError)) {
+				t.Errorf("%s is resolved: %v, want a ResolveError", says, err)
 			}
 		}
 		for range 2 {
-			stands, err := d.Resolve(t.Context(), "82f3", 1, done(t))
+			stands, err := d.Resolve(t.Context(), "82f3", claim.ResolveRequest{Run: 1, Ref: "r", All: true})
 			if err != nil || stands.Status != claim.Completed || stands.Fence != 2 || stands.Failure != nil {
 				t.Errorf("%+v, %v", stands, err)
 			}

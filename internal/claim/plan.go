@@ -84,7 +84,7 @@ func (c *Claim) changedStep(ask *Ask) (name string, changed bool) {
 	if len(c.Steps) > 0 {
 		for _, done := range slices.Sorted(maps.Keys(c.Steps)) {
 			was, planned := c.Plan.step(done)
-			if is, declared := ask.Plan.step(done); !declared || planned && is.Digest != was.Digest {
+			if is, declared := ask.Plan.step(done); !declared || planned && is.Digest != was.Digest && !c.Resolved(done) {
 				return done, true
 			}
 		}

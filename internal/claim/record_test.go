@@ -32,7 +32,7 @@ func TestNothingIsDecidedFromARecordThatThisVersionDoesNotWrite(t *testing.T) { 
 				_, read := d.Read(t.Context(), c.ID)
 				_, _, examined := d.Examine(t.Context(), look(deadLetter))
 				_, withdrawn := d.Cancel(t.Context(), look())
-				_, resolved := d.Resolve(t.Context(), c.ID, c.Run, done(t))
+				_, resolved := d.Resolve(t.Context(), c.ID, claim.ResolveRequest{Run: c.Run, Ref: "r"})
 				for asked, err := range map[string]error{"read": read, "examined": examined, "withdrawn": withdrawn, "resolved": resolved} {
 					if !errors.Is(err, message.ErrRefused) {
 						t.Errorf("%s: %v, want it refused", asked, err)

@@ -87,16 +87,39 @@ func Replay(stands Execution, o Operator, asserted bool, settle time.Duration, n
 		// Whoever asserts has seen what is there now, not what is still to arrive.
 		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", stands.Failure.Reason, stands.EndedAt.Add(settle).Format(time.RFC3339))
 	}
-	deadline := now.Add(DeadlineAfter)
-	if deadline.After(stands.NotAfter) {
-		deadline = stands.NotAfter
-	}
+	deadline := stands.nextDeadline(now)
 	run := stands.Run + 1
 	note := o.note("replayed", Failed, Running, run, now)
 	if asserted {
 		note.What = "replayed, asserting that nothing was applied"
 	}
 	return Change{From: Failed, Status: Running, Note: note, Reopened: &Reopened{Run: run, Deadline: deadline, Asserted: asserted}}, Transition, nil
+}
+
+// nextDeadline is the deadline of a run that starts now.
+func (e Execution) nextDeadline(now time.Time) time.Time {
+	if deadline := now.Add(DeadlineAfter); deadline.Before(e.NotAfter) {
+		return deadline
+	}
+	return e.NotAfter
+}
+
+// Continue starts the run that does the steps after a resolved one (E7). It needs no
+// assertion and no delay, because the resolved step is not called again.
+func Continue(current Execution, step string, o Operator, now time.Time) (Change, Decision, error) {
+	switch {
+	case current.Status != Failed:
+		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", current.Status)
+	case current.Run >= MaxRuns:
+		return Change{}, Refusal, fmt.Errorf("it has reached the limit of %d runs", current.Run)
+	case now.After(current.NotAfter):
+		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s", current.NotAfter.Format(time.RFC3339))
+	}
+	run := current.Run + 1
+	return Change{
+		From: Failed, Status: Running, Note: o.note("resolved step "+step, Failed, Running, run, now),
+		Reopened: &Reopened{Run: run, Deadline: current.nextDeadline(now)},
+	}, Transition, nil
 }
 
 // Resolve closes a failed execution as applied, from its claim, which an operator

@@ -12,5 +12,6 @@ const (
 	KeyWindowPassed      = "KeyWindowPassed"      // the downstream may have forgotten the key
 	TooOld               = "TooOld"               // past notAfter: nobody runs it any more
 	IdempotencyKeyReused = "IdempotencyKeyReused" // one execution id, two payloads
+	StepResolved         = "StepResolved"         // an operator resolved a step, and the next run has not started
 	InvalidMessage       = "InvalidMessage"       // nobody can read it
 )

@@ -118,9 +118,13 @@ func (r *reconciler) cancelWithWhole(ctx context.Context, part execution.Executi
 	return true, r.cancelPart(ctx, whole.Execution, part.ExecutionID, whole.Execution.CancelledBy())
 }
 
-// recover completes a failed execution if its claim is completed.
+// recover completes a failed execution if its claim is completed, and finishes an
+// interrupted resolve.
 func (r *reconciler) recover(ctx context.Context, id string) error {
 	c, err := r.Claims.Read(ctx, id)
+	if c != nil && c.AwaitsRun() != nil {
+		return r.finishResolve(ctx, c)
+	}
 	if err != nil || c != nil && c.Status != claim.Completed {
 		return err
 	}

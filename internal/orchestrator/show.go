@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
@@ -36,14 +37,19 @@ func (o *Orchestrator) show(w http.ResponseWriter, r *http.Request) {
 	o.respond(w, r, http.StatusOK, v, stored.ETag)
 }
 
-// respondChanged returns the execution after an operator action. The action has
-// succeeded, so an unreadable claim is only a warning.
+// respondChanged returns the execution after an operator action.
 func (o *Orchestrator) respondChanged(w http.ResponseWriter, r *http.Request, s execution.Stored) {
-	v, err := o.view(r.Context(), s)
+	o.respond(w, r, http.StatusOK, o.changedView(r.Context(), s), s.ETag)
+}
+
+// changedView is the view after an operator action. The action has succeeded, so an
+// unreadable claim is only a warning.
+func (o *Orchestrator) changedView(ctx context.Context, s execution.Stored) View {
+	v, err := o.view(ctx, s)
 	if err != nil {
 		v.warn("the claim could not be read: get the execution again for its effect and attempts")
 	}
-	o.respond(w, r, http.StatusOK, v, s.ETag)
+	return v
 }
 
 func (o *Orchestrator) respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) {

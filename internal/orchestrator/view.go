@@ -27,6 +27,9 @@ type View struct {
 	Warnings  []string          `json:"warnings,omitempty"`
 	Replay    *ReplayView       `json:"replay,omitzero"` // of a FAILED task
 	Discarded bool              `json:"discarded,omitzero"`
+
+	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
+	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve
 }
 
 // ResultView is a result with its value.
@@ -134,6 +137,14 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Attempts, v.Steps = workerAttempts(c), c.Steps
 	v.warn(c.Warning)
 	r := c.Result
+	if v.Status == execution.Failed && c.Status == claim.Failed {
+		v.RemainingSteps = c.Unfinished()
+		if resolved := c.AwaitsRun(); resolved != nil {
+			v.FailedStep = resolved.Step
+		} else if v.FailedStep, _ = c.FailedStep(); len(v.RemainingSteps) > 0 {
+			v.RemainingSteps = v.RemainingSteps[1:]
+		}
+	}
 	if r == nil {
 		v.LastError = lastError(c)
 		return

@@ -12,8 +12,6 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Verdict is a dead letter's replay eligibility.
@@ -122,20 +120,30 @@ func (l DeadLetter) Replay(o ReplayOptions) (message.Dead, error) {
 	if err := l.checkReplay(o); err != nil {
 		return message.Dead{}, err
 	}
-	m := l.Dead
-	m.Properties = map[string]any{}
-	maps.Copy(m.Properties, l.Properties)
-	m.Properties[propertyReason] = message.Line(o.Reason)
+	m := l.resubmission(o.Reason)
 	if l.failed() {
-		m.Properties[propertyRun] = strconv.Itoa(l.Claim.Run + 1)
-		m.Properties[propertyAsserted] = strconv.FormatBool(o.Asserted)
-		m.Properties[propertyNewKey] = strconv.FormatBool(o.NewKey)
+		setRun(m, l.Claim.Run+1, o)
 	}
 	m.OriginalEnqueuedAt = l.since
 	if o.Asserted {
 		m.OriginalEnqueuedAt = time.Time{} // its age restarts
 	}
 	return m, nil
+}
+
+// resubmission copies the message, so that its properties can be changed.
+func (l DeadLetter) resubmission(reason string) message.Dead {
+	m := l.Dead
+	m.Properties = map[string]any{}
+	maps.Copy(m.Properties, l.Properties)
+	m.Properties[propertyReason] = message.Line(reason)
+	return m
+}
+
+func setRun(m message.Dead, run int, o ReplayOptions) {
+	m.Properties[propertyRun] = strconv.Itoa(run)
+	m.Properties[propertyAsserted] = strconv.FormatBool(o.Asserted)
+	m.Properties[propertyNewKey] = strconv.FormatBool(o.NewKey)
 }
 
 func (l DeadLetter) checkReplay(o ReplayOptions) error {
@@ -154,33 +162,4 @@ func (l DeadLetter) checkReplay(o ReplayOptions) error {
 		return fmt.Errorf("its last call may still take effect: check the downstream again in %v", l.Claim.ReplayDelay(o.Settle)-l.claimAge)
 	}
 	return nil
-}
-
-// CheckResolve reports why the dead letter cannot be resolved.
-func (l DeadLetter) CheckResolve() error {
-	switch {
-	case l.Verdict == PayloadConflict:
-		return fmt.Errorf("%s: discard it", l.Why)
-	case l.Verdict != AlreadyDone && !l.failed():
-		return errors.New("it has no FAILED claim to resolve: replay or discard it")
-	}
-	return nil
-}
-
-// Resolve completes the claim without a call. An operator has confirmed the effect.
-func (l DeadLetter) Resolve(ctx context.Context, claims claim.Store, timeout time.Duration, operator, ref, reason string) error {
-	if err := l.CheckResolve(); err != nil {
-		return err
-	}
-	note, err := json.Marshal(map[string]string{"resolved": message.Line(reason)})
-	if err != nil {
-		return err
-	}
-	result, err := claim.NewResult(ref, note, "")
-	if err != nil {
-		return err
-	}
-	desk := &claim.Desk{Store: claims, Process: operator, Timeout: timeout, Terms: claim.Terms{Keep: time.Duration(l.Claim.TTL) * time.Second}}
-	_, err = desk.Resolve(ctx, l.ClaimID, l.Claim.Run, result)
-	return err
 }

@@ -181,7 +181,7 @@ func (m *model) nothingUnknown(s *state) bool {
 }
 
 func (m *model) resolve(s state, stands claim.Claim, run uint8) {
-	next, write, err := m.rules.resolve(stands, int(run), claim.Result{}, names[overruled], terms)
+	next, write, err := m.rules.resolve(stands, claim.ResolveRequest{Run: int(run), All: true}, names[overruled], terms)
 	if err != nil || !write {
 		return
 	}

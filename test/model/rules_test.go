@@ -14,7 +14,7 @@ type rules struct {
 	take     func(stands *claim.Claim, age time.Duration, ask claim.Ask, owner string, t claim.Terms) (claim.Claim, claim.Verdict, bool)
 	examine  func(stands *claim.Claim, age time.Duration, l claim.Look, owner string, t claim.Terms) (claim.Claim, claim.Found, bool)
 	withdraw func(stands *claim.Claim, age time.Duration, l claim.Look, owner string, t claim.Terms) (claim.Claim, bool)
-	resolve  func(stands claim.Claim, run int, r claim.Result, owner string, t claim.Terms) (claim.Claim, bool, error)
+	resolve  func(stands claim.Claim, r claim.ResolveRequest, owner string, t claim.Terms) (claim.Claim, bool, error)
 	effect   func(*claim.Claim) string
 	eligible func(*claim.Claim, time.Time) claim.Eligibility
 	takenBy  func(stands claim.Claim, owner string) bool

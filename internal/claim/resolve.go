@@ -1,0 +1,198 @@
+package claim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"oneeffect/internal/message"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Resolution records that an operator supplied the result of a step.
+type Resolution struct {
+	Run    int       `json:"run"` // the failed run; the next one continues the task
+	Step   string    `json:"step"`
+	By     string    `json:"by,omitzero"`
+	Reason string    `json:"reason,omitzero"`
+	At     time.Time `json:"at"`
+}
+
+// ResolveRequest is an operator's statement that a failed run's step was applied.
+type ResolveRequest struct {
+	Run   int
+	Step  string // empty: the step at which the run failed
+	All   bool   // the later steps were applied too
+	Ref   string
+	Value jsontext.Value // may be nil
+
+	By, Reason string
+	Now        time.Time
+}
+
+// Validate checks the operator's input.
+func (r ResolveRequest) Validate() error {
+	switch {
+	case r.All && r.Step != "":
+		return fmt.Errorf("step %q cannot be combined with all, which resolves every remaining step: omit one", message.Clip(r.Step, message.MaxName))
+	case len(r.Value) > MaxStepValue:
+		return fmt.Errorf("the value has %d bytes: the limit is %d, so include only what later steps read", len(r.Value), MaxStepValue)
+	case r.Value != nil:
+		if err := message.CheckCanonical(r.Value); err != nil {
+			return fmt.Errorf("the value cannot be stored: %w", err)
+		}
+	}
+	if r.Step == "" {
+		return nil
+	}
+	return message.CheckText("the step", r.Step, message.MaxName)
+}
+
+// ResolveError explains why the stored claim does not allow a resolve.
+type ResolveError string
+
+func (e ResolveError) Error() string { return string(e) }
+
+func cannotResolve(format string, args ...any) error {
+	return ResolveError(fmt.Sprintf(format, args...))
+}
+
+// Resolve decides how to store the result of a failed run's step (C15). After the last
+// step, or with r.All, the claim is COMPLETED. Otherwise it stays FAILED with a partial
+// effect, so that a worker of any version runs the remaining steps in the next run.
+// A repeated request returns the claim unchanged.
+func Resolve(current Claim, r ResolveRequest, owner string, t Terms) (next Claim, write bool, err error) {
+	result, err := NewResult(r.Ref, r.Value, "")
+	if err != nil {
+		return current, false, err
+	}
+	if earlier := current.Repeats(r); earlier != nil {
+		return resolveAgain(current, earlier.Step, r, result, t)
+	}
+	switch {
+	case current.Status == Completed:
+		return current, false, nil
+	case current.Status != Failed || current.Run != r.Run:
+		return current, false, cannotResolve("its claim is %s in run %d, want FAILED in run %d", current.Status, current.Run, r.Run)
+	case r.All:
+		return completeByOperator(current, result, owner, t), true, nil
+	case current.AwaitsRun() != nil:
+		return current, false, cannotResolve("step %q of run %d is already resolved: replay the task to run its remaining steps", current.AwaitsRun().Step, r.Run)
+	}
+	step, known := current.FailedStep()
+	switch {
+	case !known && r.Step == "":
+		return current, false, cannotResolve("its claim does not list the handler's steps: set all if the whole task was applied, or name the applied step")
+	case !known:
+		if _, done := current.Steps[r.Step]; done {
+			return current, false, cannotResolve("step %q already has a result: name the step after it", r.Step)
+		}
+		step = r.Step
+	case r.Step != "" && step == "":
+		return current, false, cannotResolve("the task has no step %q to resolve: omit the step", r.Step)
+	case r.Step != "" && r.Step != step:
+		return current, false, cannotResolve("run %d failed at step %q, not at %q", r.Run, step, r.Step)
+	}
+	if step == "" || current.Plan != nil && len(current.Unfinished()) == 1 {
+		return completeByOperator(current, result, owner, t), true, nil
+	}
+	return storeResolved(current, step, r, t), true, nil
+}
+
+// Repeats returns the earlier resolve that a request is about, or nil: that of the step
+// it names or, if it names none, the one with its result reference.
+func (c *Claim) Repeats(r ResolveRequest) *Resolution {
+	for _, earlier := range slices.Backward(c.Resolutions) {
+		if !r.All && (earlier.Step == r.Step || r.Step == "" && c.Steps[earlier.Step].Ref == r.Ref) {
+			return &earlier
+		}
+	}
+	return nil
+}
+
+// resolveAgain decides on a step that an operator has resolved before. Its result never
+// changes, except that a missing value can be added while no call can have relied on it.
+func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t Terms) (Claim, bool, error) {
+	stored := current.Steps[step]
+	was, err := NewResult(stored.Ref, stored.Value, "")
+	switch {
+	case err != nil, was.Digest == result.Digest:
+		return current, false, err
+	case r.Step == "":
+		return current, false, cannotResolve("step %q was resolved with this result reference and another value: name the step that you mean", step)
+	case stored.Ref != r.Ref, stored.Value != nil:
+		return current, false, cannotResolve("step %q is already resolved with another result", step)
+	case current.Status != Failed || current.Run != r.Run || current.Effect() != EffectPartial:
+		return current, false, cannotResolve("a value can be added to step %q only after a later step has failed without an effect", step)
+	}
+	return storeResolved(current, step, r, t), true, nil
+}
+
+func storeResolved(current Claim, step string, r ResolveRequest, t Terms) Claim {
+	next := current
+	Keeping(step, message.StepResult{Ref: r.Ref, Value: r.Value})(&next)
+	// No call of the next step was applied, so its key window starts now.
+	next.CleanFence, next.FirstCallAt, next.TTL = next.Fence, r.Now, t.ttl()
+	next.Failure = &Failure{Reason: StepResolved, Outcome: EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the next run continues after it", step)}
+	next.Resolutions = append(slices.Clip(next.Resolutions), Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
+	return next
+}
+
+func completeByOperator(current Claim, r Result, owner string, t Terms) Claim {
+	next := current
+	next.Status, next.Result, next.Failure, next.Accepted = Completed, &r, nil, nil
+	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, t.ttl()
+	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
+	return next
+}
+
+// AwaitsRun returns the resolve after which no worker has started the next run, or nil.
+func (c *Claim) AwaitsRun() *Resolution {
+	if n := len(c.Resolutions); n > 0 && c.Status == Failed && c.Resolutions[n-1].Run == c.Run {
+		return &c.Resolutions[n-1]
+	}
+	return nil
+}
+
+// Resolved reports whether an operator supplied the result of a step.
+func (c *Claim) Resolved(step string) bool {
+	return slices.ContainsFunc(c.Resolutions, func(r Resolution) bool { return r.Step == step })
+}
+
+// FailedStep returns the first step without a result. Its name is empty for a handler
+// without steps. A claim without a plan identifies only a non-idempotent call.
+func (c *Claim) FailedStep() (name string, known bool) {
+	switch {
+	case c.Plan != nil:
+		step, _ := c.Plan.pending(c.Steps)
+		return step.Name, true
+	case c.KeylessStep != "" && c.CallStarted:
+		return c.KeylessStep, true
+	}
+	return "", !c.Keyed && c.KeylessStep == "" && (c.CallStarted || c.Starts > 0)
+}
+
+// Unfinished returns the names of the planned steps that have no result, in order.
+func (c *Claim) Unfinished() (names []string) {
+	for _, step := range c.Plan {
+		if _, done := c.Steps[step.Name]; !done && step.Name != "" && c.Status != Completed {
+			names = append(names, step.Name)
+		}
+	}
+	return names
+}
+
+// Resolve stores the result of a failed run's step, and returns the claim.
+func (d *Desk) Resolve(ctx context.Context, id string, r ResolveRequest) (Claim, error) {
+	return d.overrule(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
+		if current == nil {
+			return Claim{}, false, ErrNoClaim
+		}
+		return Resolve(*current, r, owner, d.Terms)
+	})
+}
+
+// ErrNoClaim rejects the resolve of a task whose claim does not exist.
+const ErrNoClaim ResolveError = "its claim does not exist"

@@ -1,0 +1,189 @@
+package orchestrator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+type resolveRequest struct {
+	Reason    string         `json:"reason"`
+	ResultRef string         `json:"resultRef"`
+	Value     jsontext.Value `json:"value"`
+	All       bool           `json:"all"`
+	Step      string         `json:"step"`
+}
+
+func (b resolveRequest) parse(by execution.Operator) (claim.ResolveRequest, error) {
+	req := claim.ResolveRequest{Step: b.Step, All: b.All, Ref: b.ResultRef, By: by.Name, Reason: by.Reason}
+	if b.Value.Kind() != 'n' {
+		req.Value = b.Value
+	}
+	if req.Ref == "" || len(req.Ref) > maxResultRef {
+		return req, problem{InvalidRequest, fmt.Sprintf("the resultRef has %d bytes: use 1 to %d to identify the effect, such as its URL", len(req.Ref), maxResultRef)}
+	}
+	if err := req.Validate(); err != nil {
+		return req, problem{InvalidRequest, err.Error()}
+	}
+	return req, nil
+}
+
+// resolve stores the result of the step at which an execution failed (E7). It writes the
+// claim first. After a crash, the same request or the reconciler updates the execution.
+func (o *Orchestrator) resolve(w http.ResponseWriter, r *http.Request) {
+	var body resolveRequest
+	id, by, match, err := readOperation(r, &body, `{"reason":…, "resultRef":…, "value":…, "step":…, "all":…}`, &body.Reason, true)
+	op := resolving{Orchestrator: o, by: by}
+	if err == nil {
+		op.request, err = body.parse(by)
+	}
+	var stored execution.Stored
+	if err == nil {
+		stored, err = op.run(r.Context(), id, match)
+	}
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	v := o.changedView(r.Context(), stored)
+	switch earlier := op.claim.Repeats(op.request); {
+	case v.Status == execution.Running:
+		v.RemainingSteps = op.claim.Unfinished()
+	case v.Status == execution.Failed && earlier != nil:
+		v.warn(fmt.Sprintf("nothing was changed, because step %q is already resolved with this result: to resolve a later step, name it", earlier.Step))
+	}
+	o.respond(w, r, http.StatusOK, v, stored.ETag)
+}
+
+// resolving is one resolve.
+type resolving struct {
+	*Orchestrator
+	by      execution.Operator
+	request claim.ResolveRequest
+	claim   claim.Claim // as the resolve leaves it
+}
+
+func (r *resolving) run(ctx context.Context, id string, match tags) (execution.Stored, error) {
+	stored, written, err := r.operate(ctx, id, operation{
+		name: "resolve", match: match, apply: r.apply,
+		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
+			return r.decide(ctx, current, now)
+		},
+	})
+	if err != nil {
+		return stored, err
+	}
+	e := stored.Execution
+	r.clearing.add(e)
+	if written && e.Status == execution.Running {
+		if err := r.dispatch(withTraceparent(ctx, e.TraceParent), e, runEntry(id, e.Run), stored.ETag); err != nil {
+			r.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
+		}
+	}
+	ctx, stop := r.followUp(ctx)
+	defer stop()
+	r.joinNow(ctx, e)
+	return stored, nil
+}
+
+func runEntry(id string, run int) execution.Entry {
+	return execution.OutboxEntry(id, message.TaskMessageID(id, run), run)
+}
+
+// decide rejects a resolve before its first write, unless both writes are possible.
+func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
+	r.request.Run, r.request.Now = e.Run, now
+	result, err := claim.NewResult(r.request.Ref, r.request.Value, "")
+	if err != nil {
+		return execution.Change{}, 0, err
+	}
+	completion, decision, refusal := execution.Resolve(e, message.Completed{ExecutionID: e.ExecutionID, Run: e.Run, ResultRef: result.Ref, ResultDigest: result.Digest}, r.by, now)
+	if decision == execution.NoOp {
+		return completion, decision, nil
+	}
+	c, err := r.readClaim(ctx, e.ExecutionID)
+	if err != nil {
+		return execution.Change{}, 0, err
+	}
+	if c == nil {
+		return execution.Change{}, execution.Refusal, cmp.Or[error](refusal, claim.ErrNoClaim)
+	}
+	next, write, err := claim.Resolve(*c, r.request, "", r.Claims.Terms)
+	r.claim = next
+	earlier := c.Repeats(r.request)
+	switch {
+	case err == nil && !write && earlier != nil && (earlier.Run < e.Run || e.Status != execution.Failed):
+		return execution.Change{}, execution.NoOp, nil
+	case refusal != nil || err != nil:
+		return execution.Change{}, execution.Refusal, cmp.Or(refusal, err)
+	case next.Status == claim.Completed:
+		return completion, decision, nil
+	case next.AwaitsRun() == nil:
+		return execution.Change{}, 0, fmt.Errorf("resolve %s: %w: read a stale version at run %d", e.ExecutionID, message.ErrTransient, e.Run)
+	}
+	return r.decideRun(ctx, e, *next.AwaitsRun(), now)
+}
+
+// decideRun decides on the run that continues after a resolved step.
+func (r *resolving) decideRun(ctx context.Context, e execution.Execution, resolved claim.Resolution, now time.Time) (execution.Change, execution.Decision, error) {
+	change, decision, refusal := execution.Continue(e, resolved.Step, execution.Operator{Name: resolved.By, Reason: resolved.Reason}, now)
+	if e.Orchestration != "" {
+		parent, err := r.Store.LoadLatest(ctx, e.Orchestration)
+		if err != nil && !errors.Is(err, message.ErrNotFound) {
+			return execution.Change{}, 0, err
+		}
+		if parent.Execution.Status == execution.Cancelled {
+			refusal = errors.New("its parent execution was cancelled")
+		}
+	}
+	if refusal != nil {
+		return execution.Change{}, execution.Refusal, fmt.Errorf("the steps after %q cannot run, because %w: apply them yourself and resolve with all, or discard the execution", resolved.Step, refusal)
+	}
+	return change, decision, nil
+}
+
+func (r *resolving) apply(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
+	id := current.Execution.ExecutionID
+	c, err := r.Claims.Resolve(ctx, id, r.request)
+	if _, rejected := errors.AsType[claim.ResolveError](err); rejected {
+		return "", problem{NotPossible, fmt.Sprintf("cannot resolve execution %q: %v", id, err)}
+	}
+	if err != nil {
+		return "", err
+	}
+	switch r.claim = c; {
+	case (c.Status == claim.Completed) != (change.Status == execution.Completed):
+		return "", message.ErrConflict // another operator changed the claim: decide again
+	case change.Reopened != nil:
+		return r.Store.Reopen(ctx, id, *change, runEntry(id, change.Reopened.Run), current.ETag)
+	}
+	// A claim that was completed after all has its own result (claim/C2).
+	change.Result = &execution.Result{Ref: c.Result.Ref, Digest: c.Result.Digest, Fence: c.Fence}
+	change.Note.Run, change.Note.Fence = c.Run, c.Fence
+	return r.Store.Change(ctx, id, *change, current.ETag)
+}
+
+// finishResolve starts the run of a resolve that was interrupted after its claim write.
+func (o *Orchestrator) finishResolve(ctx context.Context, c *claim.Claim) error {
+	resolved := c.AwaitsRun()
+	result := c.Steps[resolved.Step]
+	op := resolving{
+		Orchestrator: o, by: execution.Operator{Name: resolved.By, Reason: resolved.Reason},
+		request: claim.ResolveRequest{Step: resolved.Step, Ref: result.Ref, Value: result.Value},
+	}
+	_, err := op.run(ctx, c.ID, tags{})
+	if _, rejected := errors.AsType[problem](err); rejected {
+		return nil // no run is possible any more, so the execution stays FAILED
+	}
+	return err
+}
