@@ -68,20 +68,21 @@ func TestHTTPClient_AtMostOnceNeverReusesAConnection(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	s := newStep(NewWorker(Config{}), "", AtMostOnce(), func(ctx context.Context, t Task[int]) (int, error) {
+	w := NewWorker(Config{})
+	Handle(w, "t", AtMostOnce(), func(ctx context.Context, t Task[int]) (int, error) {
 		return PostJSON[int](ctx, t, server.URL, t.Payload)
-	}, options{})
+	})
+	h := w.handlers[0]
 	call := message.Call{Payload: []byte("1")}
 	for range 3 {
-		if o := s.call(t.Context(), call); o.Effect != message.EffectApplied {
+		if o := h.Call(t.Context(), call); o.Effect != message.EffectApplied {
 			t.Errorf("outcome = %+v", o)
 		}
 	}
 	server.Close()
-	if o := s.call(t.Context(), call); o.Effect != message.EffectNotApplied || o.Class != message.FailureConnection {
+	if o := h.Call(t.Context(), call); o.Effect != message.EffectNotApplied || o.Class != message.FailureConnection {
 		t.Errorf("outcome of a refused connection = %+v", o)
 	}
-	h := &handler{steps: []*step{s}}
 	if err := h.Probe(t.Context(), "", message.FailureConnection); !strings.Contains(fmt.Sprint(err), server.Listener.Addr().String()) {
 		t.Errorf("probe = %v, want a failure to connect to the same server", err)
 	}

@@ -3,8 +3,6 @@ package oneeffect
 import (
 	"errors"
 	"net"
-	"net/url"
-	"strings"
 	"time"
 
 	"oneeffect/internal/message"
@@ -14,6 +12,10 @@ import (
 // task is dead-lettered. Do not use it for a timeout or a broken connection, after which
 // the downstream may have applied the call.
 //
+// The handler may interpret the last response that it received. If a request through
+// [Worker.HTTPClient] received no response, or another one may have been applied, the task
+// still ends, but its effect is unknown.
+//
 // The result is never nil, and it keeps its meaning when wrapped with %w.
 func Permanent(err error) error {
 	return classify(err, "the call was rejected", message.Outcome{Effect: message.EffectNotApplied})
@@ -21,7 +23,8 @@ func Permanent(err error) error {
 
 // RetryAfter reports that the call was not applied and should be retried after at least d.
 // The wait does not count as an attempt. An [AtMostOnce] task is not retried: it is
-// dead-lettered as not applied.
+// dead-lettered as not applied. As with [Permanent], the call's requests can make its effect
+// unknown.
 //
 // The result is never nil, and it keeps its meaning when wrapped with %w.
 func RetryAfter(d time.Duration, err error) error {
@@ -36,6 +39,15 @@ type classifiedError struct {
 
 func (e *classifiedError) Error() string { return e.err.Error() }
 func (e *classifiedError) Unwrap() error { return e.err }
+
+// redactedError is an error whose text has no URL paths.
+type redactedError struct {
+	text  string
+	cause error
+}
+
+func (e redactedError) Error() string { return e.text }
+func (e redactedError) Unwrap() error { return e.cause }
 
 func classify(err error, fallback string, o message.Outcome) error {
 	if err == nil {
@@ -61,10 +73,5 @@ func failure(err error) message.Outcome {
 		o.Class = message.FailureConnection
 	}
 	o.Description = err.Error()
-	if request, ok := errors.AsType[*url.Error](err); ok { // a query may contain a secret
-		if _, query, found := strings.Cut(request.URL, "?"); found {
-			o.Description = strings.ReplaceAll(o.Description, "?"+query, "")
-		}
-	}
 	return o
 }

@@ -26,7 +26,8 @@ type Task[P any] struct {
 	FirstCallAt time.Time
 	// MessageKey is the key found in the message, in standalone mode.
 	MessageKey string
-	// HTTPClient is [Worker.HTTPClient].
+	// HTTPClient is like [Worker.HTTPClient], and also attributes requests that lack the
+	// handler's context to this call. Do not share it with other tasks.
 	HTTPClient *http.Client
 
 	results map[string]message.StepResult
@@ -42,12 +43,11 @@ type Task[P any] struct {
 // value also becomes the reference in the completion event.
 func Handle[P, R any](w *Worker, taskType string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) {
 	h := w.newHandler(taskType, opts)
-	h.steps = append(h.steps, newStep(w, "", idempotency, fn, h.options))
+	h.steps = append(h.steps, newStep(h, "", idempotency, fn, h.options))
 }
 
 // Steps is a task type that makes several calls in order.
 type Steps[P any] struct {
-	worker  *Worker
 	handler *handler
 }
 
@@ -60,17 +60,17 @@ func HandleSteps[P any](w *Worker, taskType string, opts ...Option) *Steps[P] {
 	h := w.newHandler(taskType, opts)
 	h.stepwise = true
 	h.options.require(h.options.lookup == nil, "WithLookup applies to one step: pass it to AddStep")
-	return &Steps[P]{worker: w, handler: h}
+	return &Steps[P]{handler: h}
 }
 
 // AddStep appends a step. At most one step of a task may be [AtMostOnce]. The name is part
 // of the step's idempotency key, so do not change it while tasks are in progress.
 func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) Step[P, R] {
-	s.worker.checkNotStarted()
+	s.handler.worker.checkNotStarted()
 	h := s.handler
 	o := options{timeout: h.options.timeout, plan: h.options.plan, health: h.options.health}.with(opts)
 	o.require(o.task == taskOptions{}, "attempts, backoff and limits apply to the whole task: pass them to HandleSteps")
-	h.steps = append(h.steps, newStep(s.worker, name, idempotency, fn, o))
+	h.steps = append(h.steps, newStep(h, name, idempotency, fn, o))
 	return Step[P, R]{name: name}
 }
 

@@ -8,15 +8,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"reflect"
 	"slices"
 	"sync/atomic"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
 // handler adapts typed functions to message.Handler.
 type handler struct {
+	worker      *Worker
 	taskType    string
 	options     options
 	stepwise    bool
@@ -29,9 +32,12 @@ var (
 	_ message.Prober   = (*handler)(nil)
 )
 
+// method is the call or the lookup of a step.
+type method func(context.Context, message.Call, *httpcall.Call) message.Outcome
+
 type step struct {
 	message.Step
-	call, lookup func(context.Context, message.Call) message.Outcome
+	call, lookup method
 	health       func(context.Context) error
 	unreachable  atomic.Pointer[string] // the address that the last at-most-once call could not connect to
 	err          error
@@ -39,12 +45,12 @@ type step struct {
 
 func (w *Worker) newHandler(taskType string, opts []Option) *handler {
 	w.checkNotStarted()
-	h := &handler{taskType: taskType, options: options{}.with(opts)}
+	h := &handler{worker: w, taskType: taskType, options: options{}.with(opts)}
 	w.handlers = append(w.handlers, h)
 	return h
 }
 
-func newStep[P, R any](w *Worker, name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), o options) *step {
+func newStep[P, R any](h *handler, name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), o options) *step {
 	lookup, typed := o.lookup.(lookupFunc[P, R])
 	o.require(typed || o.lookup == nil, "WithLookup: the function must accept Task[%v] and return %v, like the handler", reflect.TypeFor[P](), reflect.TypeFor[R]())
 	o.require(fn != nil, "the handler function is nil")
@@ -53,25 +59,22 @@ func newStep[P, R any](w *Worker, name string, idempotency Idempotency, fn func(
 		Name: name, Keyed: !idempotency.atMostOnce, KeyWindow: idempotency.window,
 		Timeout: cmp.Or(o.timeout, message.DefaultTimeout), Plan: o.plan, Lookup: typed,
 	}}
-	s.call = func(ctx context.Context, c message.Call) message.Outcome {
-		t, err := newTask[P](w, c)
+	s.call = func(ctx context.Context, c message.Call, requests *httpcall.Call) message.Outcome {
+		t, err := newTask[P](c, h.worker.calls.HTTP(requests))
 		if err != nil {
 			return message.Outcome{
 				Effect: message.EffectNotApplied, NoCall: true,
 				Description: fmt.Sprintf("the payload is not a valid %v", reflect.TypeFor[P]()), Detail: err.Error(),
 			}
 		}
-		if !s.Keyed {
-			ctx = context.WithValue(ctx, atMostOnceKey{}, s)
-		}
 		result, err := fn(ctx, t)
 		if err != nil {
-			return failure(err)
+			return requests.Judge(failure(err))
 		}
-		return applied(result)
+		return requests.Judge(applied(result))
 	}
-	s.lookup = func(ctx context.Context, c message.Call) message.Outcome {
-		t, err := newTask[P](w, c)
+	s.lookup = func(ctx context.Context, c message.Call, requests *httpcall.Call) message.Outcome {
+		t, err := newTask[P](c, h.worker.calls.HTTP(requests))
 		if err != nil {
 			return message.Outcome{Effect: message.EffectUnknown, Description: "the payload cannot be decoded", Detail: err.Error()}
 		}
@@ -89,10 +92,10 @@ func newStep[P, R any](w *Worker, name string, idempotency Idempotency, fn func(
 	return s
 }
 
-func newTask[P any](w *Worker, c message.Call) (Task[P], error) {
+func newTask[P any](c message.Call, client *http.Client) (Task[P], error) {
 	t := Task[P]{
 		ID: c.Task, Type: c.Type, IdempotencyKey: c.Key, FirstCallAt: c.FirstCallAt.UTC(), MessageKey: c.OriginalKey,
-		HTTPClient: w.client, results: c.Results,
+		HTTPClient: client, results: c.Results,
 	}
 	err := decode(c.Payload, &t.Payload)
 	return t, err
@@ -166,11 +169,27 @@ func (h *handler) step(name string) *step {
 func (h *handler) Declaration() message.Declaration { return h.declaration }
 
 func (h *handler) Call(ctx context.Context, c message.Call) message.Outcome {
-	return h.step(c.Step).call(ctx, c)
+	s := h.step(c.Step)
+	return h.invoke(ctx, c, !s.Keyed, func(ctx context.Context, c message.Call, requests *httpcall.Call) message.Outcome {
+		o := s.call(ctx, c, requests)
+		if !s.Keyed && !o.NoCall && h.worker.cfg.HTTPTransport == nil { // a probe uses the default dialer
+			s.unreachable.Store(new(requests.Unreachable()))
+		}
+		return o
+	})
 }
 
 func (h *handler) Lookup(ctx context.Context, c message.Call) message.Outcome {
-	return h.step(c.Step).lookup(ctx, c)
+	return h.invoke(ctx, c, false, h.step(c.Step).lookup)
+}
+
+// invoke runs m as one call of the worker's HTTP client, and removes URLs from its outcome.
+func (h *handler) invoke(ctx context.Context, c message.Call, atMostOnce bool, m method) (o message.Outcome) {
+	ctx, requests := h.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: h.taskType + " " + c.Step, AtMostOnce: atMostOnce})
+	defer func() { requests.End(o) }()
+	o = m(ctx, c, requests)
+	o.Description, o.Detail, o.Excerpt = requests.Redact(o.Description), requests.Redact(o.Detail), requests.Redact(o.Excerpt)
+	return o
 }
 
 func (h *handler) Probe(ctx context.Context, name string, after message.FailureClass) (err error) {
@@ -181,10 +200,10 @@ func (h *handler) Probe(ctx context.Context, name string, after message.FailureC
 	}()
 	s := h.step(name)
 	if s.health != nil {
-		return s.health(ctx)
+		return h.checkHealth(ctx, s)
 	}
 	address := s.unreachable.Load()
-	if address == nil || after != message.FailureConnection {
+	if address == nil || *address == "" || after != message.FailureConnection {
 		return message.ErrNoProbe
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", *address)
@@ -192,4 +211,18 @@ func (h *handler) Probe(ctx context.Context, name string, after message.FailureC
 		return err
 	}
 	return conn.Close()
+}
+
+func (h *handler) checkHealth(ctx context.Context, s *step) error {
+	var err error
+	o := h.invoke(ctx, message.Call{Step: s.Name}, false, func(ctx context.Context, _ message.Call, _ *httpcall.Call) message.Outcome {
+		if err = s.health(ctx); err != nil {
+			return failure(err)
+		}
+		return message.Outcome{Effect: message.EffectApplied}
+	})
+	if err != nil {
+		return redactedError{text: o.Description, cause: err}
+	}
+	return nil
 }

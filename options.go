@@ -23,7 +23,8 @@ func Idempotent(window time.Duration) Idempotency { return Idempotency{window: w
 
 // AtMostOnce declares that a repeated call could have a second effect. The worker calls
 // the handler once and dead-letters the task on any failure, including a crash. The handler
-// and its SDK must not retry either.
+// and its SDK must not retry either. [Worker.HTTPClient] refuses to repeat a request whose
+// outcome is unknown, but cannot recognise a retry with another URL or body.
 func AtMostOnce() Idempotency { return Idempotency{atMostOnce: true} }
 
 // Option configures a handler or a step.

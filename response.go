@@ -36,6 +36,25 @@ func CheckResponse(resp *http.Response, err error) error {
 	return &classifiedError{err: err, outcome: o}
 }
 
+// FromStatus classifies an SDK's error by the rules of [CheckResponse]. status and header are
+// those of the response that caused err. header may be nil, and status is 0 if there was no
+// response. An error with a 2xx status is an unknown outcome.
+//
+// The result wraps err. It is nil if err is nil and status is 0 or 2xx.
+func FromStatus(status int, header http.Header, err error) error {
+	switch {
+	case status/100 == 2, status == 0 && err == nil:
+		return err
+	case status == 0:
+		return CheckResponse(nil, err)
+	}
+	o := downstream.Classify(&http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil)
+	if err == nil {
+		err = errors.New(o.Description)
+	}
+	return &classifiedError{err: err, outcome: o}
+}
+
 // maxResponse limits the body that PostJSON decodes.
 const maxResponse = 8 << 20
 

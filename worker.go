@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/standalone"
 )
@@ -14,7 +15,8 @@ import (
 // then call [Worker.Run] once.
 type Worker struct {
 	cfg         Config
-	client      *http.Client
+	calls       *httpcall.Client
+	client      *http.Client // of calls
 	handlers    []*handler
 	projections []standalone.Projection
 	started     atomic.Bool
@@ -23,7 +25,14 @@ type Worker struct {
 
 // NewWorker returns a worker with no Go handlers. It does no I/O.
 func NewWorker(cfg Config) *Worker {
-	return &Worker{cfg: cfg, client: newHTTPClient(cfg.HTTPTransport, cfg.Concurrency)}
+	base := cfg.HTTPTransport
+	if base == nil {
+		pool := httpcall.NewPool(cfg.Concurrency)
+		pool.DisableCompression = false
+		base = pool
+	}
+	calls := httpcall.NewClient(base)
+	return &Worker{cfg: cfg, calls: calls, client: calls.HTTP(nil)}
 }
 
 // Run handles tasks until ctx is cancelled. It then lets running tasks finish within
@@ -51,6 +60,12 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, deps.Telemetry.Shutdown(ctx)) }()
+	providers := deps.Telemetry.WithDefaults()
+	requests, err := httpcall.NewTelemetry(providers.Traces.Tracer(httpcall.Scope), providers.Metrics.Meter(httpcall.Scope), providers.Propagator)
+	if err != nil {
+		return err
+	}
+	w.calls.SetTelemetry(requests)
 	service, err := workersvc.New(cfg, deps)
 	if err != nil {
 		return err
@@ -71,9 +86,12 @@ func (w *Worker) Ready(ctx context.Context) error {
 }
 
 // HTTPClient returns a client for downstream calls, for example to pass to a vendor's SDK.
-// It propagates the trace context and does not follow redirects. With an [AtMostOnce]
-// handler's context it uses a new connection, so that net/http never resends the request.
-// Under oneeffecttest it reaches the test's downstream.
+// It traces each request, follows no redirects, and stops net/http from resending a request
+// that may have an effect. Under oneeffecttest it reaches the test's downstream.
+//
+// The worker checks a handler's error against the requests of its call; see [Permanent].
+// Give each request the handler's context. One without it counts against every call that
+// is running, unless it is sent through [Task.HTTPClient].
 func (w *Worker) HTTPClient() *http.Client { return w.client }
 
 func (w *Worker) checkNotStarted() {

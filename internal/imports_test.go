@@ -43,7 +43,7 @@ var rings = map[string]ring{
 		rule: "the page shows the orchestrator's answers and its pictures, and reaches nothing else",
 	},
 	"adapter": {
-		may: []string{"guard", "leaf"}, not: onlyCommands,
+		may: []string{"internal/httpcall", "guard", "leaf"}, not: onlyCommands,
 		rule: "an adapter knows guards, messages and its SDK, never the story and never another adapter",
 	},
 	"support": {
@@ -153,6 +153,7 @@ var architecture = []row{
 	{pkg: "internal/servicebus", ring: "adapter"},
 	{pkg: "internal/cosmos", ring: "adapter"},
 	{pkg: "internal/downstream", ring: "adapter"},
+	{pkg: "internal/httpcall", ring: "adapter"},
 
 	{pkg: "internal/telemetry", ring: "support"},
 	{pkg: "internal/horizon", ring: "support"},
@@ -252,7 +253,7 @@ var libraries = []struct {
 
 	{"github.com/go-json-experiment/json", []string{"library", "client", "extension", "service", "embedding", "leaf", "guard", "story", "page", "adapter", "evidence", "command", "worker's benchmark", "emulator", "emulator/control"}, "JSON is no business of this package"},
 	{"go.yaml.in/yaml/v4", []string{"command", "internal/downstream"}, "handlers are declared in YAML and nothing else is"},
-	{"golang.org/x/net/http", []string{"internal/downstream"}, "internal/downstream alone validates declared headers and selects proxies"},
+	{"golang.org/x/net/http", []string{"internal/downstream", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
 	{"golang.org/x/net/html/charset", []string{"library"}, "the library decodes responses for Go handlers"},
 	{"golang.org/x/text", []string{"adapter", "internal/standalone", "emulator/servicebus", "cmd/taskctl"}, "text is decoded where it enters"},
 	{"github.com/itchyny/gojq", []string{"internal/jq"}, "internal/jq sets the limits of every expression"},

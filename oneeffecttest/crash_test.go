@@ -84,6 +84,7 @@ func TestCrashTest_CatchesFaultyHandlers(t *testing.T) {
 			if result, err := post(ctx, t); err == nil {
 				return result, nil
 			}
+			t.Payload += " again" // the transport refuses an identical request
 			return post(ctx, t)
 		}, true),
 		"the handler ignores an error": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {

@@ -41,7 +41,9 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 	case failed > 0 && !uncertain:
 		// No injected fault is a rejection, so the handler cannot know that a call failed.
 		return fmt.Sprintf("the task failed as not applied, and the downstream applied %d of %d effects: %s", o.effects, want, o.failure()),
-			"the handler returns Permanent or RetryAfter after a timeout or a lost response. Return a plain error when the outcome is unknown."
+			finalAfterLoss
+	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Keyed && rejectedWithoutResponse(c) }):
+		return "an idempotent task was not retried after a lost response: " + o.failure(), finalAfterLoss
 	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Status == claim.Failed && c.Keyed }):
 		return "an idempotent task failed after one fault: " + o.failure(),
 			"the handler does not accept the downstream's response to a repeated key, or it has too few attempts."
@@ -55,6 +57,18 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 				"With a Version, each event must carry the whole state. Set Scenario.Ordered if sessions guarantee the order."
 	}
 	return "", ""
+}
+
+const finalAfterLoss = "the handler returns Permanent or RetryAfter after a timeout or a lost response. Return a plain error when the outcome is unknown."
+
+// rejectedWithoutResponse reports whether a handler ended its task although its last
+// request had no response.
+func rejectedWithoutResponse(c claim.Claim) bool {
+	if c.Status != claim.Failed || c.Failure.Reason != claim.DownstreamRejected || len(c.Attempts) == 0 {
+		return false
+	}
+	calls := slices.DeleteFunc(slices.Clone(c.Attempts[len(c.Attempts)-1].Calls), func(r claim.CallRecord) bool { return r.Kind != "" })
+	return len(calls) > 0 && calls[len(calls)-1].Status == 0
 }
 
 func (o *observation) judgeClean() (problem, cause string) {

@@ -21,6 +21,7 @@ import (
 	"oneeffect/internal/evidence/probe"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -105,7 +106,7 @@ func complete(from io.Reader, handlers string) (horizon.Settings, error) {
 		if d.Go {
 			continue // what it declares is in its own code: the worker holds it when it starts
 		}
-		h, err := d.Handler(downstream.Options{Transport: downstream.NewTransport(), Getenv: anywhere})
+		h, err := d.Handler(downstream.Options{Transport: httpcall.NewPool(0), Getenv: anywhere})
 		if err != nil {
 			return s, fmt.Errorf("%s: %w", handlers, err)
 		}

@@ -3,20 +3,15 @@ package downstream
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
-	"go.opentelemetry.io/otel/propagation"
-
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
-
-var errTimeout = errors.New("the call took longer than its timeout")
 
 // caller sends the requests of one step.
 type caller struct {
@@ -27,12 +22,10 @@ type caller struct {
 	tokens    tokenSource // nil without authentication
 	checks    []payloadCheck
 
-	transport http.RoundTripper // for the call
-	pooled    http.RoundTripper // for reads from the origin
-	foreign   http.RoundTripper // for reads from elsewhere: it has no client certificate
-
-	calls, reads instruments
-	propagator   propagation.TextMapPropagator
+	pool    http.RoundTripper   // the connections, with the step's tls settings
+	calls   *httpcall.Transport // for the call
+	reads   *httpcall.Transport // for reads from the origin
+	foreign *httpcall.Transport // for reads from elsewhere: it has no client certificate
 }
 
 func (d Request) caller(o Options) (*caller, error) {
@@ -40,26 +33,28 @@ func (d Request) caller(o Options) (*caller, error) {
 	if err != nil {
 		return nil, withoutURL(err)
 	}
-	root := origin.Scheme + "://" + origin.Host
-	address := d.secrets.redact(root + strings.ReplaceAll(origin.EscapedPath(), "%7B%7D", "{}"))
-	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, userAgent: o.UserAgent, propagator: o.Propagator}
-	if h.propagator == nil {
-		h.propagator = propagation.TraceContext{}
-	}
+	address := d.secrets.redact(origin.Scheme + "://" + origin.Host + strings.ReplaceAll(origin.EscapedPath(), "%7B%7D", "{}"))
+	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, userAgent: o.UserAgent}
 	if o.Transport == nil {
-		o.Transport = Unpooled(NewTransport())
+		o.Transport = httpcall.Unpooled(httpcall.NewPool(0))
 	}
-	if h.pooled, err = d.TLS.apply(o.Transport); err != nil {
+	if h.pool, err = d.TLS.apply(o.Transport); err != nil {
 		return nil, err
 	}
-	if h.foreign, err = (TLS{CA: d.TLS.CA}).apply(Unpooled(o.Transport)); err != nil {
+	anonymous, err := (TLS{CA: d.TLS.CA}).apply(httpcall.Unpooled(o.Transport))
+	if err != nil {
 		return nil, err
 	}
-	if h.transport = h.pooled; !d.Keyed {
-		h.transport = Unpooled(h.pooled)
+	telemetry, err := httpcall.NewTelemetry(o.Tracer, o.Meter, o.Propagator)
+	if err != nil {
+		return nil, err
 	}
-	h.tokens, err = d.tokenSource(o, h.pooled)
-	return h, errors.Join(err, h.calls.init(o, d.Method, origin, address), h.reads.init(o, http.MethodGet, origin, root))
+	target := httpcall.Target{URL: address, Host: d.secrets.describe(origin).Host}
+	h.calls = httpcall.New(h.pool, httpcall.Options{Kind: httpcall.Effects, Telemetry: telemetry, Describe: func(*url.URL) httpcall.Target { return target }})
+	reads := httpcall.Options{Kind: httpcall.Reads, Telemetry: telemetry, Describe: d.secrets.describe}
+	h.reads, h.foreign = httpcall.New(h.pool, reads), httpcall.New(anonymous, reads)
+	h.tokens, err = d.tokenSource(o, h.reads)
+	return h, err
 }
 
 // exchange is the state of one call, poll, lookup or health check.
@@ -69,18 +64,16 @@ type exchange struct {
 	status  int     // of the response, or 0
 }
 
-// run gives an exchange its timeout and span, and removes secrets from its outcome.
-func (h *caller) run(ctx context.Context, c message.Call, with *instruments, do func(context.Context, *exchange) message.Outcome) message.Outcome {
-	ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, errTimeout)
+// run gives an exchange its timeout, and removes secrets from its outcome.
+func (h *caller) run(ctx context.Context, c message.Call, do func(context.Context, *exchange) message.Outcome) message.Outcome {
+	ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, httpcall.ErrTimeout)
 	defer cancel()
-	started := time.Now()
-	ctx, span := with.start(ctx, c.Task)
-	defer span.End()
+	ctx, call := httpcall.Begin(ctx, httpcall.Step{Task: c.Task, AtMostOnce: !h.declared.Keyed})
 	x := &exchange{Call: c, secrets: h.declared.secrets}
 	o := do(ctx, x)
 	o = x.secrets.clean(o)
 	o.Status = x.status
-	with.record(ctx, span, started, o)
+	call.End(o)
 	return o
 }
 
@@ -100,11 +93,7 @@ func (h *caller) call(ctx context.Context, x *exchange) (o message.Outcome) {
 		o.NoCall, o.Detail = true, err.Error()
 		return o
 	}
-	transport := h.transport
-	if len(request.body) == 0 {
-		transport = Unpooled(transport) // net/http may resend a request without a body
-	}
-	raw, o := h.send(ctx, x, transport, request, h.target)
+	raw, o := h.send(ctx, x, h.calls, request, h.target)
 	if raw != nil {
 		defer raw.Body.Close()
 		o = h.classify(ctx, x, readResponse(raw, d.Result, d.rules != nil || d.poll != nil), request.url, in)
@@ -134,15 +123,13 @@ func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTrip
 		return nil, o
 	}
 	x.secrets = x.secrets.with(token)
-	h.propagator.Inject(ctx, propagation.HeaderCarrier(r.header))
-	var tracker sendTracker
-	request := (&http.Request{Method: r.method, URL: r.url, Header: r.header, Body: http.NoBody}).WithContext(tracker.observe(ctx))
-	if len(r.body) > 0 { // GetBody stays nil, so net/http cannot resend the request
+	request := (&http.Request{Method: r.method, URL: r.url, Header: r.header, Body: http.NoBody}).WithContext(ctx)
+	if len(r.body) > 0 {
 		request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
 	}
 	response, err := transport.RoundTrip(request)
 	if err != nil {
-		return nil, noResponse(ctx, name, err, tracker.unsent(err))
+		return nil, noResponse(ctx, name, err, httpcall.Unsent(err))
 	}
 	if x.status = response.StatusCode; x.status == http.StatusUnauthorized && token != "" {
 		h.tokens.invalidate(token)
@@ -177,7 +164,7 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 	request, transport := outgoing{method: http.MethodGet, url: r.url, header: baseHeader(h.userAgent)}, h.foreign
 	own := sameOrigin(r.url, h.origin)
 	if own {
-		transport = h.pooled
+		transport = h.reads
 	}
 	if err := renderHeaders(ctx, h.declared.readHeaders(r, own, in), in, request.header); err != nil {
 		o := again.outcome(r.name + ": cannot build the request")

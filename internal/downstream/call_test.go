@@ -16,6 +16,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"go.opentelemetry.io/otel/trace"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
@@ -189,7 +190,7 @@ func TestACallEndsWithItsTimeoutOrItsContextAndSaysWhich(t *testing.T) { // D3
 		began := time.Now()
 		o := call(t, keyedAt("http://h/"), Options{Transport: hang})
 		want(t, o, message.EffectUnknown, true, false)
-		if took := time.Since(began); took != time.Minute || !strings.Contains(o.Description, errTimeout.Error()) {
+		if took := time.Since(began); took != time.Minute || !strings.Contains(o.Description, httpcall.ErrTimeout.Error()) {
 			t.Errorf("after %v: %s", took, o.Description)
 		}
 		ctx, cancel := context.WithCancelCause(t.Context())

@@ -5,26 +5,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
 // Classify applies the status rules to the result of http.Client.Do, and reads and
-// closes the body. An error is an unknown outcome unless RoundTrip marked it: even a
+// closes the body. An error is an unknown outcome unless httpcall marked it: even a
 // dial error can follow a redirect, or net/http's resend of an applied request.
 func Classify(raw *http.Response, err error) message.Outcome {
 	if err != nil {
-		_, unsent := errors.AsType[unsentError](err)
+		unsent := httpcall.Unsent(err)
 		o := noResponse(context.Background(), "the request", withoutURL(err), unsent)
-		o.Free = unsent || isDialError(err)
+		o.Free = unsent || httpcall.IsDialError(err)
 		return o
 	}
 	if raw.Body != nil {
@@ -41,7 +40,7 @@ func Classify(raw *http.Response, err error) message.Outcome {
 	}
 	d := Request{Keyed: true, ReplayedHeader: "Idempotent-Replayed"}
 	r := readResponse(raw, "", false)
-	o := d.byStatus(r, statusText(r.status))
+	o := d.byStatus(r, httpcall.StatusText(r.status))
 	if redirected := raw.Request != nil && raw.Request.Response != nil; redirected && o.Effect == message.EffectNotApplied {
 		o.Effect = message.EffectUnknown // the status is not that of the original request
 	}
@@ -49,35 +48,13 @@ func Classify(raw *http.Response, err error) message.Outcome {
 	return hidden.clean(o)
 }
 
-// RoundTrip sends a request, and marks the error for Classify if the request never
-// had a connection.
-func RoundTrip(transport http.RoundTripper, request *http.Request) (*http.Response, error) {
-	var tracker sendTracker
-	raw, err := transport.RoundTrip(request.WithContext(tracker.observe(request.Context())))
-	if redirected := request.Response != nil; err != nil && !redirected && tracker.unsent(err) {
-		err = unsentError{err}
-	}
-	return raw, err
-}
-
-type unsentError struct{ error }
-
-func (e unsentError) Unwrap() error { return e.error }
-
 // noResponse classifies a transport error.
 func noResponse(ctx context.Context, name string, err error, unsent bool) message.Outcome {
 	o := again.outcome(name + " received no response: " + reason(ctx, err))
 	if unsent {
 		o = notYet.outcome("nothing sent: " + reason(ctx, err))
 	}
-	network, _ := errors.AsType[net.Error](err)
-	timedOut := errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), errTimeout) || network != nil && network.Timeout()
-	switch {
-	case timedOut && !unsent:
-		o.Class = message.FailureTimeout
-	case timedOut || ctx.Err() == nil && !errors.Is(err, context.Canceled):
-		o.Class = message.FailureConnection
-	}
+	o.Class = httpcall.ErrorClass(ctx, err, !unsent)
 	return o
 }
 
@@ -91,7 +68,7 @@ func reason(ctx context.Context, err error) string {
 
 // classify applies the declared rules to the response of a call, then the status rules.
 func (h *caller) classify(ctx context.Context, x *exchange, r *response, sent *url.URL, in input) message.Outcome {
-	d, description := &h.declared, h.target+": "+statusText(r.status)
+	d, description := &h.declared, h.target+": "+httpcall.StatusText(r.status)
 	if d.rules == nil && d.poll == nil {
 		return d.byStatus(r, description)
 	}
@@ -200,10 +177,10 @@ func (r *response) failed(m meaning, description string) message.Outcome {
 		o.Detail = cmp.Or(problem.Detail, o.Detail)
 	}
 	if m.retry {
-		o.Class = failureClass(r.status)
+		o.Class = httpcall.StatusClass(r.status)
 	}
 	if m.retry || r.status == http.StatusConflict {
-		o.After = retryAfter(r.header, time.Now())
+		o.After = httpcall.RetryAfter(r.header, time.Now())
 	}
 	return o
 }
@@ -214,8 +191,4 @@ func (r *response) unevaluated(description, name string, err error) message.Outc
 	// gojq quotes a shortened value, in which a secret could no longer be recognised.
 	o.Detail, _, _ = strings.Cut(err.Error(), " (")
 	return o
-}
-
-func statusText(status int) string {
-	return strings.TrimSpace(strconv.Itoa(status) + " " + http.StatusText(status))
 }

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
@@ -73,7 +74,7 @@ func ok(c net.Conn) bool {
 type plain struct{ *http.Transport }
 
 func pooled(t *testing.T) plain {
-	p := plain{NewTransport()}
+	p := plain{httpcall.NewPool(0)}
 	t.Cleanup(p.CloseIdleConnections)
 	return p
 }
@@ -90,7 +91,7 @@ func TestARefusedConnectionIsNotApplied(t *testing.T) { // D3
 	}
 	defer taken.Close()
 	url := "http://" + taken.LocalAddr().String() // nobody listens at a port that a connection goes out from, nor can begin to
-	for name, given := range map[string]http.RoundTripper{"own": nil, "pooled": NewTransport(), "wrapped": pooled(t)} {
+	for name, given := range map[string]http.RoundTripper{"own": nil, "pooled": httpcall.NewPool(0), "wrapped": pooled(t)} {
 		t.Run(name, func(t *testing.T) {
 			o := call(t, keyedAt(url), Options{Transport: given})
 			want(t, o, message.EffectNotApplied, true, true)
@@ -202,7 +203,7 @@ func TestAKeylessCallHasAConnectionOfItsOwn(t *testing.T) { // D2
 		}
 		return ok(c)
 	})
-	shared := NewTransport()
+	shared := httpcall.NewPool(0)
 	t.Cleanup(shared.CloseIdleConnections)
 	h := handlerOf(t, keylessAt(s.url), Options{Transport: shared})
 	for range 3 {
@@ -223,7 +224,7 @@ func TestAKeylessCallIsMadeByHTTP1(t *testing.T) { // D2
 	server.EnableHTTP2 = true
 	server.StartTLS()
 	defer server.Close()
-	shared := NewTransport()
+	shared := httpcall.NewPool(0)
 	shared.TLSClientConfig = &tls.Config{RootCAs: server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
 	defer shared.CloseIdleConnections()
 	for _, c := range []struct {

@@ -96,21 +96,21 @@ func (h *handler) Declaration() message.Declaration { return h.declaration }
 
 func (h *handler) Call(ctx context.Context, c message.Call) message.Outcome {
 	if step := h.callers[c.Step]; step != nil {
-		return step.run(ctx, c, &step.calls, step.call)
+		return step.run(ctx, c, step.call)
 	}
 	return permanent.outcome(fmt.Sprintf("nothing sent: %s has no step %q", h.declaration.Type, c.Step))
 }
 
 func (h *handler) Poll(ctx context.Context, c message.Call) message.Outcome {
 	if step := h.callers[c.Step]; step != nil && step.declared.poll != nil {
-		return step.run(ctx, c, &step.reads, step.poll)
+		return step.run(ctx, c, step.poll)
 	}
 	return again.outcome("cannot poll the accepted operation: the handler declares no poll")
 }
 
 func (h *handler) Lookup(ctx context.Context, c message.Call) message.Outcome {
 	if step := h.callers[c.Step]; step != nil && step.declared.lookup != nil {
-		return step.run(ctx, c, &step.reads, step.lookup)
+		return step.run(ctx, c, step.lookup)
 	}
 	return final.outcome("the handler declares no lookup")
 }

@@ -62,7 +62,7 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 func (l Loaded) Close() {
 	for _, h := range l.Handlers {
 		for _, c := range h.(*handler).callers {
-			if t, ok := c.pooled.(*http.Transport); ok && c.declared.TLS != (TLS{}) {
+			if t, ok := c.pool.(*http.Transport); ok && c.declared.TLS != (TLS{}) {
 				t.CloseIdleConnections()
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
@@ -61,7 +62,7 @@ func (h *caller) lookup(ctx context.Context, x *exchange) message.Outcome {
 	if r == nil {
 		return o
 	}
-	description := "lookup: " + statusText(r.status)
+	description := "lookup: " + httpcall.StatusText(r.status)
 	if r.status == http.StatusNotFound {
 		return permanent.outcome(description)
 	}

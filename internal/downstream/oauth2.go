@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
+
+	"oneeffect/internal/httpcall"
 )
 
 // OAuth2 configures the client credentials grant.
@@ -54,7 +56,7 @@ func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oau
 	}
 	s := &oauth2Source{
 		config:     &clientcredentials.Config{TokenURL: c.TokenURL, ClientID: c.ClientID, ClientSecret: c.ClientSecret, Scopes: c.Scopes, EndpointParams: url.Values{}},
-		client:     &http.Client{Transport: transport, CheckRedirect: noRedirect},
+		client:     &http.Client{Transport: transport, CheckRedirect: httpcall.NoRedirect},
 		refreshing: make(chan struct{}, 1),
 	}
 	for name, value := range c.Params {
@@ -65,8 +67,6 @@ func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oau
 	}
 	return s
 }
-
-func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 // current returns the cached token unless it has expired, and whether it is too
 // young to refresh.
@@ -107,7 +107,7 @@ func (s *oauth2Source) refresh(ctx context.Context) (string, error) {
 	started := time.Now()
 	t, err := s.config.Token(context.WithValue(ctx, oauth2.HTTPClient, s.client))
 	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // its text has the body, which may repeat the secret
-		return "", fmt.Errorf("%s: check auth.oauth2", strings.TrimSpace(statusText(rejected.Response.StatusCode)+" "+rejected.ErrorCode))
+		return "", fmt.Errorf("%s: check auth.oauth2", strings.TrimSpace(httpcall.StatusText(rejected.Response.StatusCode)+" "+rejected.ErrorCode))
 	}
 	if err != nil {
 		return "", withoutURL(err)

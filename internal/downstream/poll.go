@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
@@ -120,7 +121,7 @@ func (h *caller) declaredOrigin(u *url.URL) bool {
 }
 
 func (p *poll) running(r *response, description string) message.Outcome {
-	return message.Outcome{Effect: message.EffectAccepted, Description: description, After: max(retryAfter(r.header, time.Now()), p.interval)}
+	return message.Outcome{Effect: message.EffectAccepted, Description: description, After: max(httpcall.RetryAfter(r.header, time.Now()), p.interval)}
 }
 
 func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
@@ -138,7 +139,7 @@ func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
 	if r == nil {
 		return o
 	}
-	description := "poll: " + statusText(r.status)
+	description := "poll: " + httpcall.StatusText(r.status)
 	if r.status != http.StatusSeeOther && (!r.successful() || r.isHTML()) {
 		if !sameOrigin(u, h.origin) {
 			description += " from " + u.Host + ", which is not the request's origin and receives no credentials"

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
@@ -26,7 +27,7 @@ func (p *parser) health(s scalar) string {
 func (h *caller) probe(ctx context.Context, after message.FailureClass) error {
 	switch {
 	case h.declared.Health != "":
-		if o := h.run(ctx, message.Call{}, &h.reads, h.checkHealth); o.Effect != message.EffectApplied {
+		if o := h.run(ctx, message.Call{}, h.checkHealth); o.Effect != message.EffectApplied {
 			return errors.New(o.Description)
 		}
 		return nil
@@ -48,12 +49,12 @@ func (h *caller) checkHealth(ctx context.Context, x *exchange) message.Outcome {
 	case r.successful():
 		return applied.outcome("")
 	}
-	return again.outcome("health: " + statusText(r.status))
+	return again.outcome("health: " + httpcall.StatusText(r.status))
 }
 
 // connect opens and closes a connection to the origin, without sending a request.
 func (h *caller) connect(ctx context.Context) error {
-	t, ok := h.pooled.(*http.Transport)
+	t, ok := h.pool.(*http.Transport)
 	if !ok || t.DialTLSContext != nil {
 		return message.ErrNoProbe
 	}

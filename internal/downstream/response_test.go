@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
@@ -109,9 +110,9 @@ func TestClassify_TrustsOnlyATrackedDialError(t *testing.T) { // D3
 	refused := transport(func(*http.Request) (*http.Response, error) {
 		return nil, &net.OpError{Op: "dial", Err: errors.New("refused")}
 	})
-	tracked := transport(func(r *http.Request) (*http.Response, error) { return RoundTrip(refused, r) })
+	tracked := httpcall.New(refused, httpcall.Options{})
 	throttled := transport(func(*http.Request) (*http.Response, error) { return answer(429, ""), nil })
-	for want, via := range map[string]transport{"unknown connection retry free": refused, "not applied connection retry free": tracked, "not applied throttled retry free": throttled} {
+	for want, via := range map[string]http.RoundTripper{"unknown connection retry free": refused, "not applied connection retry free": tracked, "not applied throttled retry free": throttled} {
 		o := Classify((&http.Client{Transport: via}).Get("http://api?code=s3cret"))
 		if expect(t, o, want); strings.Contains(o.Words(), "s3cret") {
 			t.Errorf("the URL is repeated: %s", o.Words())

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 )
 
@@ -46,7 +47,7 @@ func (p *parser) rules(e responseEntry) (rules []rule) {
 func (d Request) match(ctx context.Context, r *response, in input, polls bool) (string, error) {
 	// A gateway's error page is not the body that the rules were written for:
 	// '.body.error == null' must not turn an empty 503 into a success.
-	gateway := (r.status >= 500 || failureClass(r.status) != "") && !r.structured()
+	gateway := (r.status >= 500 || httpcall.StatusClass(r.status) != "") && !r.structured()
 	for _, rule := range d.rules {
 		if polls && rule.name == ruleSuccess || gateway && rule.bodyOnly {
 			continue

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
@@ -70,6 +71,11 @@ func (s secrets) redact(text string) string {
 	all := slices.AppendSeq(slices.Concat(s.credentials, s.suspects), maps.Values(s.variables))
 	slices.SortFunc(all, func(a, b string) int { return len(b) - len(a) }) // one may contain another
 	return replaceSecrets(text, all, minMasked)
+}
+
+// describe returns what telemetry shows of a URL: its origin.
+func (s secrets) describe(u *url.URL) httpcall.Target {
+	return httpcall.Target{URL: s.redact(u.Scheme + "://" + u.Host), Host: s.redact(u.Hostname())}
 }
 
 func replaceSecrets(text string, values []string, shortest int) string {

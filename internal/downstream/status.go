@@ -1,11 +1,7 @@
 package downstream
 
 import (
-	"math"
 	"net/http"
-	"strconv"
-	"strings"
-	"time"
 
 	"oneeffect/internal/message"
 )
@@ -62,46 +58,4 @@ func (d Request) restrict(o message.Outcome) message.Outcome {
 		o.Retry, o.Free, o.Conflict = false, false, false
 	}
 	return o
-}
-
-// failureClass is empty unless the status concerns the downstream as a whole.
-func failureClass(status int) message.FailureClass {
-	switch status {
-	case http.StatusUnauthorized:
-		return message.FailureUnauthorized
-	case http.StatusTooManyRequests:
-		return message.FailureThrottled
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return message.FailureUnavailable
-	}
-	return ""
-}
-
-// longestAfter limits Retry-After. The task's deadline and key window also apply.
-const longestAfter = 30 * 24 * time.Hour
-
-// retryAfter reads Retry-After (RFC 9110 §10.2.3): seconds, or a date, which is
-// compared with the Date of the same response, so that our clock stays out of it.
-func retryAfter(header http.Header, now time.Time) time.Duration {
-	value := strings.TrimSpace(header.Get("Retry-After"))
-	if value == "" {
-		return 0
-	}
-	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
-		return time.Duration(min(seconds, uint64(longestAfter/time.Second))) * time.Second
-	}
-	if n, err := strconv.ParseFloat(value, 64); err == nil { // not standard, but some servers send it
-		if math.IsNaN(n) || n <= 0 {
-			return 0
-		}
-		return time.Duration(min(math.Ceil(n), longestAfter.Seconds())) * time.Second
-	}
-	until, err := http.ParseTime(value)
-	if err != nil {
-		return 0
-	}
-	if date, err := http.ParseTime(header.Get("Date")); err == nil {
-		now = date
-	}
-	return min(max(until.Sub(now), 0), longestAfter)
 }

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
@@ -33,7 +34,7 @@ func TestTLS_ClientCertificateAndPrivateCA(t *testing.T) {
 	writeFile(t, "cert", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	writeFile(t, "key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
 	fields := fmt.Sprintf(`request: {url: %q}, idempotency: {honoured: false}, `, server.URL)
-	trusting, other := load(t, fields+`tls: {ca: cert, cert: cert, key: key}`, Options{Transport: NewTransport()}), load(t, fields, Options{})
+	trusting, other := load(t, fields+`tls: {ca: cert, cert: cert, key: key}`, Options{Transport: httpcall.NewPool(0)}), load(t, fields, Options{})
 	expect(t, trusting.Call(t.Context(), task(`{}`)), "applied")
 	expect(t, other.Call(t.Context(), task(`{}`)), "not applied connection")
 	up, down := trusting.Probe(t.Context(), "", message.FailureConnection), other.Probe(t.Context(), "", message.FailureConnection)
@@ -61,7 +62,7 @@ func TestTransport_HonoursProxyVariables(t *testing.T) {
 		t.Setenv(name, "direct.test")
 	}
 	dialled := make(chan string, 1)
-	via := NewTransport()
+	via := httpcall.NewPool(0)
 	via.DialContext = func(_ context.Context, _, address string) (net.Conn, error) {
 		dialled <- address
 		return nil, errors.New("no network")
@@ -77,7 +78,7 @@ func TestTransport_HonoursProxyVariables(t *testing.T) {
 func TestTransport_RedialsSilentHTTP2Connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int64
-		via := NewTransport()
+		via := httpcall.NewPool(0)
 		via.Proxy, via.Protocols = nil, new(http.Protocols)
 		via.Protocols.SetUnencryptedHTTP2(true)
 		via.DialContext = func(context.Context, string, string) (net.Conn, error) {

@@ -57,7 +57,7 @@ func (d Request) Verify(ctx context.Context, o Options, c message.Call, concurre
 	}
 	v := Verification{Trials: make([]Trial, concurrent+sequential)}
 	send := func(i int) {
-		result := h.run(ctx, c, &h.calls, h.call)
+		result := h.run(ctx, c, h.call)
 		t := Trial{Concurrent: i < concurrent, Status: result.Status, Ref: cmp.Or(result.Ref, result.Operation)}
 		if result.Effect != message.EffectApplied && result.Effect != message.EffectAccepted {
 			t.Error = result.Words()

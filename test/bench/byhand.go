@@ -20,8 +20,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/internal/claim"
-	"oneeffect/internal/downstream"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/telemetry"
@@ -66,7 +66,7 @@ type byHand struct {
 func newByHand(s *site, slots int, guarded bool, t telemetry.Providers, attempts ...policy.Policy) (*byHand, error) {
 	d := horizon.Defaults()
 	h := &byHand{
-		slots: slots, guarded: guarded, http: downstream.NewTransport(), url: "http://" + s.server.Downstream + "/customers",
+		slots: slots, guarded: guarded, http: httpcall.NewPool(0), url: "http://" + s.server.Downstream + "/customers",
 		process: "bench/" + claim.Nonce(), lock: d.Tasks.Lock.Value,
 		lease: d.Worker.Lease.Value, renewal: d.Worker.Renewal.Value, keep: d.Worker.Keep.Value,
 		writing: d.Worker.StoreTimeout.Value, settling: d.Worker.SettleTimeout.Value,

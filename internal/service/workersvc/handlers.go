@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"oneeffect/internal/downstream"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 )
@@ -42,7 +43,7 @@ func (c *Config) loadYAML(deps process.Deps) (loaded downstream.Loaded, err erro
 	t := deps.Telemetry
 	options := downstream.Options{
 		Transport: deps.HTTPTransport, UserAgent: c.ID, Getenv: deps.Getenv, NewCredential: deps.Identity,
-		Propagator: t.Propagator, Tracer: t.Traces.Tracer("oneeffect/downstream"), Meter: t.Metrics.Meter("oneeffect/downstream"),
+		Propagator: t.Propagator, Tracer: t.Traces.Tracer(httpcall.Scope), Meter: t.Metrics.Meter(httpcall.Scope),
 	}
 	switch {
 	case c.HandlersYAML != nil:

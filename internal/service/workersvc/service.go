@@ -21,6 +21,7 @@ import (
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/downstream"
 	"oneeffect/internal/horizon"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
@@ -50,7 +51,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	}
 	s := &Service{cfg: cfg, deps: deps.WithDefaults()}
 	if deps.HTTPTransport == nil {
-		s.transport = downstream.NewTransportFor(cfg.Slots)
+		s.transport = httpcall.NewPool(cfg.Slots)
 		s.deps.HTTPTransport = s.transport
 	}
 	cfg.Handlers, cfg.Optional = withDefaults(cfg.Handlers), withDefaults(cfg.Optional)

@@ -1,0 +1,141 @@
+package httpcall
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"sync"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"oneeffect/internal/message"
+)
+
+// Step describes what a call belongs to.
+type Step struct {
+	Task       string // the execution's id, for spans
+	Name       string // equal for calls that share a circuit breaker
+	AtMostOnce bool
+}
+
+// Call is one invocation of a handler: a call, poll, lookup or health check.
+type Call struct {
+	step   Step
+	parent trace.SpanContext
+	onEnd  func()
+
+	mu       sync.Mutex
+	evidence evidence
+	last     result     // of the newest request that shows the downstream's health
+	urls     []*url.URL // of the newest requests
+	span     *span      // of the newest request; it ends with the call's effect
+	ended    bool
+}
+
+// maxURLs limits the URLs that a call retains for Redact.
+const maxURLs = 16
+
+type callKey struct{}
+
+// Begin starts a call, and returns the context for its requests. The caller must call End.
+func Begin(ctx context.Context, step Step) (context.Context, *Call) {
+	call := &Call{step: step, parent: trace.SpanContextFromContext(ctx)}
+	return context.WithValue(ctx, callKey{}, call), call
+}
+
+func callOf(ctx context.Context) *Call {
+	call, _ := ctx.Value(callKey{}).(*Call)
+	return call
+}
+
+// Judge corrects a handler's outcome by the requests that the call made. It turns "not
+// applied" into unknown if they contradict it (H2), without changing whether the task is
+// retried. It adds the last status for the circuit breaker and the backoff.
+func (c *Call) Judge(o message.Outcome) message.Outcome {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if doubt := c.evidence.doubt(); doubt != "" && o.Effect == message.EffectNotApplied {
+		o.Effect, o.NoCall = message.EffectUnknown, false
+		o.Description = "the effect is unknown, because " + doubt + ": " + o.Description
+		// The conflict may be with the earlier request, whose result a retry then fetches.
+		o.Retry = o.Retry || o.Conflict
+	}
+	// A class on a final outcome would let an open breaker retry it.
+	if o.Status = cmp.Or(o.Status, c.last.status); o.Retry && o.Status == c.last.status {
+		o.Class, o.After = cmp.Or(o.Class, c.last.class), max(o.After, c.last.after)
+	}
+	return o
+}
+
+// Unreachable returns the host and port to which the last request could not connect, or "".
+func (c *Call) Unreachable() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last.unreachable
+}
+
+// End finishes the call. The span of its last request receives the outcome.
+func (c *Call) End(o message.Outcome) {
+	if c.onEnd != nil {
+		c.onEnd()
+	}
+	c.mu.Lock()
+	last := c.span
+	c.span, c.ended = nil, true
+	c.mu.Unlock()
+	if last != nil {
+		last.describe(o)
+		last.end()
+	}
+}
+
+// holdSpan keeps s open until the next request or the call ends.
+func (c *Call) holdSpan(s *span) {
+	c.mu.Lock()
+	if !c.ended {
+		c.span, s = s, c.span
+	}
+	c.mu.Unlock()
+	if s != nil {
+		s.end()
+	}
+}
+
+// record is one request within one call.
+type record struct {
+	call  *Call
+	entry entry
+}
+
+// start adds a request, or returns false if the call must not repeat it. own is false if
+// another call may have made the request.
+func (c *Call) start(r *request, own bool) (*record, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// Two tasks may send the same request at once, and so may two uploads that only start alike.
+	if c.step.AtMostOnce && r.effectful && c.evidence.repeats(r.identity, own && r.exact) {
+		return nil, false
+	}
+	c.urls = append(c.urls[max(len(c.urls)-maxURLs+1, 0):], r.URL)
+	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, true
+}
+
+// finish adds the request's result. health is false if it may concern another downstream.
+func (r *record) finish(got result, health bool) {
+	r.call.mu.Lock()
+	defer r.call.mu.Unlock()
+	r.call.evidence.finish(r.entry, got)
+	if cancelled := got.status == 0 && got.class == ""; health && !cancelled {
+		r.call.last = got
+	}
+	r.entry.applied = got.mayBeApplied()
+}
+
+// bodyFailed notes that the handler could not read the response, and may try again.
+func (r *record) bodyFailed() {
+	r.call.mu.Lock()
+	defer r.call.mu.Unlock()
+	if r.entry.effectful && r.entry.applied {
+		r.call.evidence.lose(r.entry, "the response to a request broke off")
+	}
+}

@@ -1,0 +1,74 @@
+package httpcall
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+)
+
+// Client serves the Go handlers of one worker. Their SDKs may drop the call's context, so
+// it tracks the running calls. A request that names none of them is evidence in all.
+type Client struct {
+	transport *Transport
+
+	mu      sync.Mutex
+	running map[*Call]struct{}
+}
+
+// NewClient returns a client that sends through base.
+func NewClient(base http.RoundTripper) *Client {
+	return &Client{transport: New(base, Options{}), running: map[*Call]struct{}{}}
+}
+
+// SetTelemetry applies to later requests.
+func (c *Client) SetTelemetry(t *Telemetry) { c.transport.telemetry.Store(t) }
+
+// Begin is like the package's [Begin]. The call runs until its End.
+func (c *Client) Begin(ctx context.Context, step Step) (context.Context, *Call) {
+	ctx, call := Begin(ctx, step)
+	call.onEnd = func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.running, call)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running[call] = struct{}{}
+	return ctx, call
+}
+
+// HTTP returns a client that follows no redirects. A request whose context has no call
+// belongs to fallback, which may be nil.
+func (c *Client) HTTP(fallback *Call) *http.Client {
+	return &http.Client{Transport: clientTransport{c, fallback}, CheckRedirect: NoRedirect}
+}
+
+// NoRedirect is an http.Client's CheckRedirect that returns the redirect itself.
+func NoRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+
+// owners returns the first candidate that is running, or else all running calls.
+func (c *Client) owners(candidates ...*Call) owners {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, call := range candidates {
+		if _, ok := c.running[call]; ok {
+			return owners{calls: []*Call{call}, certain: true}
+		}
+	}
+	return owners{calls: slices.Collect(maps.Keys(c.running))}
+}
+
+type clientTransport struct {
+	client   *Client
+	fallback *Call
+}
+
+func (t clientTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return t.client.transport.send(r, t.client.owners(callOf(r.Context()), t.fallback))
+}
+
+func (t clientTransport) CloseIdleConnections() {
+	(&http.Client{Transport: t.client.transport.pooled}).CloseIdleConnections()
+}

@@ -1,0 +1,15 @@
+// Package httpcall sends, traces and records the HTTP requests of Go and YAML handlers.
+//
+// A [Call] is one invocation of a handler. A [Transport] adds each request to the call in
+// the request's context. A [Client] also finds the call of a request without that context.
+//
+// Invariants:
+//
+//	H1  net/http never resends a request that it has begun to write, unless the request
+//	    is a read without an idempotency key.
+//	H2  A call is not reported as "not applied" if one of its requests has no response, or
+//	    may have been applied and is not the one whose response the handler interprets.
+//	    Reads, token requests and requests that were never sent are no such evidence.
+//	H3  An at-most-once call does not repeat a request whose outcome is unknown.
+//	H4  Spans and recorded errors contain no path or query of a Go handler's URL.
+package httpcall

@@ -1,0 +1,95 @@
+package httpcall
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxUnknown limits the requests with an unknown outcome that a call remembers. Beyond it,
+// any request may be a repeat.
+const maxUnknown = 1000
+
+// evidence is what the requests of one call show about its effect.
+//
+// A handler may interpret one response: that of its last request, such as a 200 whose body
+// declines a payment. If its error can stem from another request, that response is evidence
+// too.
+type evidence struct {
+	started, active int           // requests of any kind
+	pending         []fingerprint // effectful requests that have no result yet
+	unknown         []fingerprint // effectful requests whose outcome is unknown
+	rejected        []fingerprint // up to two different effectful requests that failed cleanly
+	provisional     string        // becomes reason if another request starts
+	reason          string        // why the call may have had an effect
+}
+
+// entry is a request in the evidence.
+type entry struct {
+	identity  fingerprint
+	effectful bool
+	number    int
+	alone     bool // no other request was active when it started
+	applied   bool // its result shows that it may have been applied
+}
+
+func (e *evidence) start(identity fingerprint, effectful bool) entry {
+	e.reason = cmp.Or(e.reason, e.provisional)
+	e.started++
+	e.active++
+	if effectful {
+		e.pending = append(e.pending, identity)
+	}
+	return entry{identity: identity, effectful: effectful, number: e.started, alone: e.active == 1}
+}
+
+func (e *evidence) finish(n entry, got result) {
+	e.active--
+	if !n.effectful {
+		return
+	}
+	i := slices.Index(e.pending, n.identity)
+	e.pending = slices.Delete(e.pending, i, i+1)
+	switch {
+	case got.redirected():
+	case !got.mayBeApplied():
+		if len(e.rejected) < 2 && !slices.Contains(e.rejected, n.identity) {
+			e.rejected = append(e.rejected, n.identity)
+		}
+	case got.status == 0:
+		e.lose(n, "a request received no response")
+	default:
+		if got.status/100 != 2 {
+			e.remember(n)
+		}
+		e.provisional = "another request of the call received " + StatusText(got.status)
+		otherFailed := slices.ContainsFunc(e.rejected, func(f fingerprint) bool { return f != n.identity })
+		if !n.alone || n.number != e.started || otherFailed {
+			e.reason = cmp.Or(e.reason, e.provisional)
+		}
+	}
+}
+
+// lose records a request whose outcome the handler cannot know.
+func (e *evidence) lose(n entry, reason string) {
+	e.reason = cmp.Or(e.reason, reason)
+	e.remember(n)
+}
+
+func (e *evidence) remember(n entry) {
+	if len(e.unknown) < maxUnknown && !slices.Contains(e.unknown, n.identity) {
+		e.unknown = append(e.unknown, n.identity)
+	}
+}
+
+// repeats reports whether a request equals one whose outcome is unknown.
+func (e *evidence) repeats(identity fingerprint, includePending bool) bool {
+	return len(e.unknown) == maxUnknown || slices.Contains(e.unknown, identity) || includePending && slices.Contains(e.pending, identity)
+}
+
+// doubt returns why the call cannot be "not applied", or "".
+func (e *evidence) doubt() string {
+	if len(e.pending) > 0 {
+		return cmp.Or(e.reason, "a request was still running when the handler returned")
+	}
+	return e.reason
+}

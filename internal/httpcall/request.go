@@ -1,0 +1,107 @@
+package httpcall
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// maxInspected is how much of a request body identifies the request.
+const maxInspected = 64 << 10
+
+// fingerprint is equal for a request and its repeats. It omits the headers, in which SDKs
+// put retry counts, dates and signatures.
+type fingerprint [sha256.Size]byte
+
+// request is a copy of an outgoing request, with what the transport knows about it.
+type request struct {
+	*http.Request
+	effectful  bool // it may have an effect
+	resendable bool // net/http may resend it
+	identity   fingerprint
+	exact      bool // identity covers the whole body
+}
+
+// newRequest copies r. If it fails, it has closed r's body.
+func newRequest(ctx context.Context, r *http.Request, kind Kind) (*request, error) {
+	q := &request{Request: r.WithContext(ctx)}
+	if q.Header = r.Header.Clone(); q.Header == nil {
+		q.Header = http.Header{}
+	}
+	q.Method = cmp.Or(q.Method, http.MethodGet)
+	read := q.Method == http.MethodGet || q.Method == http.MethodHead
+	q.resendable = read && kind != Effects && q.Header["Idempotency-Key"] == nil && q.Header["X-Idempotency-Key"] == nil
+	if kind != Mixed || read {
+		q.effectful = kind == Effects
+		return q, nil
+	}
+	body, err := q.peekBody()
+	if err != nil {
+		q.closeBody()
+		return q, fmt.Errorf("read the request body: %w", err)
+	}
+	mediaType, params, _ := mime.ParseMediaType(q.Header.Get("Content-Type")) // an invalid type has no parameters
+	q.effectful = !requestsToken(q.URL, mediaType, body)
+	if boundary := params["boundary"]; boundary != "" { // it is random, and carries no data
+		body = bytes.ReplaceAll(body, []byte(boundary), nil)
+	}
+	q.identity = sha256.Sum256(fmt.Appendf(nil, "%s %s %d %s", q.Method, q.URL, q.ContentLength, body))
+	return q, nil
+}
+
+// peekBody returns the start of the body without consuming it. It does not use GetBody,
+// which in some SDKs returns the same reader as Body. It does not wait for a stream of
+// unknown length.
+func (r *request) peekBody() ([]byte, error) {
+	if r.exact = r.Body == nil || r.Body == http.NoBody; r.exact || r.ContentLength <= 0 {
+		return nil, nil
+	}
+	start, err := io.ReadAll(io.LimitReader(r.Body, maxInspected))
+	if err != nil {
+		return nil, err
+	}
+	if r.exact = len(start) < maxInspected; r.exact {
+		r.closeBody()
+		r.Body = io.NopCloser(bytes.NewReader(start)) // net/http writes this type together with the headers
+		return start, nil
+	}
+	r.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(start), r.Body), r.Body}
+	return start, nil
+}
+
+func (r *request) closeBody() {
+	if r.Body != nil {
+		_ = r.Body.Close() // nothing more is read from it
+	}
+}
+
+var oauthGrant = regexp.MustCompile(`^(client_credentials|refresh_token|authorization_code|password|urn:.+)$`)
+
+// requestsToken recognises an OAuth token request by its grant_type. The standard form is a
+// form body. Some servers accept JSON or a query, which count only at a token endpoint.
+func requestsToken(u *url.URL, mediaType string, body []byte) bool {
+	if mediaType == "application/x-www-form-urlencoded" {
+		if form, err := url.ParseQuery(string(body)); err == nil && oauthGrant.MatchString(form.Get("grant_type")) {
+			return true
+		}
+	}
+	if !strings.HasSuffix(strings.ToLower(strings.TrimRight(u.Path, "/")), "token") {
+		return false
+	}
+	var fields struct {
+		Grant string `json:"grant_type"`
+	}
+	return oauthGrant.MatchString(u.Query().Get("grant_type")) || json.Unmarshal(body, &fields) == nil && oauthGrant.MatchString(fields.Grant)
+}

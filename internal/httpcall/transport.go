@@ -1,0 +1,134 @@
+package httpcall
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync/atomic"
+
+	"go.opentelemetry.io/otel/trace"
+)
+
+// Kind states which requests of a transport may have an effect.
+type Kind int
+
+// The kinds.
+const (
+	Mixed   Kind = iota // all except GET, HEAD and OAuth token requests
+	Effects             // all, whatever their method
+	Reads               // none
+)
+
+// Options configure a [Transport].
+type Options struct {
+	Kind      Kind
+	Telemetry *Telemetry // nil: only the trace context is propagated
+	// Describe returns what telemetry shows of a URL. The default is its scheme and host.
+	Describe func(*url.URL) Target
+}
+
+// Transport is the http.RoundTripper of all handlers.
+type Transport struct {
+	pooled, unpooled http.RoundTripper
+	kind             Kind
+	describe         func(*url.URL) Target
+	telemetry        atomic.Pointer[Telemetry]
+}
+
+// New returns a transport that sends through base. An at-most-once call gets a connection
+// of its own if base is an *http.Transport: a pooled one may be dead, and the call's first
+// failure is final.
+func New(base http.RoundTripper, o Options) *Transport {
+	t := &Transport{pooled: base, unpooled: Unpooled(base), kind: o.Kind, describe: o.Describe}
+	if t.describe == nil {
+		t.describe = describeOrigin
+	}
+	if o.Telemetry == nil {
+		o.Telemetry = noTelemetry()
+	}
+	t.telemetry.Store(o.Telemetry)
+	return t
+}
+
+// RoundTrip sends r once, as part of the call in its context, if there is one.
+func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if call := callOf(r.Context()); call != nil {
+		return t.send(r, owners{calls: []*Call{call}, certain: true})
+	}
+	return t.send(r, owners{})
+}
+
+// owners are the calls that can have made a request.
+type owners struct {
+	calls   []*Call
+	certain bool // there is one call, and it made the request
+}
+
+// sameStep reports whether all owners call the same downstream.
+func (o owners) sameStep() bool {
+	return !slices.ContainsFunc(o.calls, func(c *Call) bool { return c.step.Name != o.calls[0].step.Name })
+}
+
+func (t *Transport) send(original *http.Request, by owners) (*http.Response, error) {
+	ctx, task := original.Context(), ""
+	if len(by.calls) == 1 {
+		if task = by.calls[0].step.Task; !trace.SpanContextFromContext(ctx).IsValid() {
+			ctx = trace.ContextWithSpanContext(ctx, by.calls[0].parent)
+		}
+	}
+	r, err := newRequest(ctx, original, t.kind)
+	if err != nil {
+		return nil, err
+	}
+	records, err := admit(r, by)
+	if err != nil {
+		r.closeBody()
+		return nil, err
+	}
+	base := t.pooled
+	if t.kind != Reads && slices.ContainsFunc(by.calls, func(c *Call) bool { return c.step.AtMostOnce }) {
+		base = t.unpooled
+	}
+	span := t.telemetry.Load().start(r, t.describe(r.URL), task)
+	resp, sent, err := sendOnce(base, r, func() {
+		for _, record := range records {
+			record.bodyFailed()
+		}
+	})
+	got := newResult(r, resp, sent, err)
+	span.stop(got)
+	for _, record := range records {
+		record.finish(got, by.sameStep())
+	}
+	if by.certain {
+		by.calls[0].holdSpan(span)
+	} else {
+		span.end()
+	}
+	if redirected := r.Response != nil; !sent && !redirected {
+		err = unsentError{err}
+	}
+	if err == nil {
+		resp.Request = original
+	}
+	return resp, err
+}
+
+var errRepeat = errors.New("request not sent: it repeats one whose outcome is unknown, and the handler is at-most-once: turn off retries in the handler and its SDK")
+
+// admit adds r to its owners, unless one of them must not repeat it (H3).
+func admit(r *request, by owners) ([]*record, error) {
+	records := make([]*record, 0, len(by.calls))
+	for _, call := range by.calls {
+		record, ok := call.start(r, by.certain)
+		if !ok {
+			for _, started := range records {
+				started.finish(result{}, false)
+			}
+			return nil, errRepeat
+		}
+		records = append(records, record)
+	}
+	return records, nil
+}

@@ -1,0 +1,134 @@
+package httpcall
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
+)
+
+var errBroken = errors.New("the connection broke after the request was sent")
+
+// sendOnce performs one round trip. If it fails, sent reports whether the request can have
+// reached the downstream. bodyFailed is called if the response body breaks off.
+func sendOnce(base http.RoundTripper, r *request, bodyFailed func()) (resp *http.Response, sent bool, err error) {
+	if err := r.Context().Err(); err != nil {
+		r.closeBody()
+		return nil, false, err
+	}
+	ctx, cancel := context.WithCancelCause(r.Context())
+	w := &wire{cancel: cancel, resendable: r.resendable}
+	_, w.standard = base.(*http.Transport)
+	resp, err = base.RoundTrip(r.WithContext(httptrace.WithClientTrace(ctx, w.hooks())))
+	switch {
+	case err != nil && w.stopped.Load():
+		return nil, true, errBroken
+	case err != nil:
+		defer cancel(nil)
+		return nil, w.sent(ctx, err), err
+	case resp.Body == nil, resp.Body == http.NoBody, resp.StatusCode == http.StatusSwitchingProtocols:
+		cancel(nil)
+	default:
+		resp.Body = &responseBody{ReadCloser: resp.Body, cancel: cancel, failed: bodyFailed}
+	}
+	return resp, true, nil
+}
+
+// wire follows net/http through one round trip, and stops a resend (H1).
+//
+// net/http resends a request with an Idempotency-Key header if a reused HTTP/1 connection
+// breaks, and any request after some HTTP/2 stream errors. It has no setting against that,
+// and removing GetBody does not cover a request without a body. Every resend asks for a
+// connection first, so the hooks stop it there. A request of which nothing was written may
+// still move to another connection.
+type wire struct {
+	cancel     context.CancelCauseFunc
+	resendable bool
+	standard   bool // the transport is an *http.Transport, not a wrapper
+
+	requested atomic.Bool // net/http looked for a connection
+	connected atomic.Bool // it has one
+	shared    atomic.Bool // that connection uses HTTP/2
+	written   atomic.Bool // it began to write a request
+	awaiting  atomic.Bool // another try would be a resend
+	stopped   atomic.Bool // it tried to resend
+}
+
+func (w *wire) hooks() *httptrace.ClientTrace {
+	return &httptrace.ClientTrace{
+		GetConn: func(string) {
+			w.requested.Store(true)
+			w.connected.Store(false)
+			w.stopResend()
+		},
+		GotConn: func(info httptrace.GotConnInfo) {
+			w.connected.Store(true)
+			w.shared.Store(isHTTP2(info.Conn))
+			// HTTP/2 checks the context before it writes. HTTP/1 does not.
+			if w.stopResend() && !w.shared.Load() {
+				_ = info.Conn.Close() // an error also leaves it unusable
+			}
+		},
+		WroteHeaderField: func(string, []string) {
+			w.written.Store(true)
+			w.awaiting.Store(!w.resendable)
+		},
+		GotFirstResponseByte: func() {
+			if !w.standard { // a wrapper may first fetch a token under the request's context
+				w.awaiting.Store(false)
+			}
+		},
+	}
+}
+
+func (w *wire) stopResend() bool {
+	if !w.awaiting.Load() {
+		return false
+	}
+	w.stopped.Store(true)
+	w.cancel(errBroken)
+	return true
+}
+
+// sent reports whether the request that failed with err can have left this process.
+func (w *wire) sent(ctx context.Context, err error) bool {
+	switch {
+	case w.written.Load():
+		return true
+	case w.connected.Load():
+		// Only net/http's HTTP/1 client is known to have stopped writing when it returns.
+		return !w.standard || w.shared.Load() || ctx.Err() != nil
+	case w.requested.Load():
+		return false
+	}
+	return !IsDialError(err) // from a transport that calls no hooks
+}
+
+func isHTTP2(conn net.Conn) bool {
+	secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState })
+	return ok && secure.ConnectionState().NegotiatedProtocol == "h2"
+}
+
+// responseBody releases the context of its round trip.
+type responseBody struct {
+	io.ReadCloser
+	cancel context.CancelCauseFunc
+	failed func()
+}
+
+func (b *responseBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		b.failed()
+	}
+	return n, err
+}
+
+func (b *responseBody) Close() error {
+	defer b.cancel(nil)
+	return b.ReadCloser.Close()
+}
