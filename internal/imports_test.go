@@ -161,6 +161,7 @@ var architecture = []row{
 	{pkg: "internal/evidence/probe", ring: "evidence"},
 	{pkg: "internal/preflight", ring: "evidence"},
 	{pkg: "test/sim", ring: "tests"},
+	{pkg: "test/paths", ring: "tests"},
 	{pkg: "test/model", ring: "tests"},
 	{pkg: "test/mutation", ring: "tests"},
 

@@ -1,0 +1,166 @@
+package paths
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"oneeffect"
+	"oneeffect/emulator/control"
+	"oneeffect/emulator/cosmos"
+	"oneeffect/emulator/inprocess"
+	"oneeffect/emulator/servicebus"
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/downstream"
+	"oneeffect/internal/embedded"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/standalone"
+)
+
+// This file holds every use of internal packages: what the commands do and no public API offers.
+
+// azure is an emulated namespace and account.
+type azure struct{ *embedded.Emulators }
+
+// startAzure starts the emulators and does what "taskctl setup" does.
+func startAzure(ctx context.Context, hub *control.Hub, namespace broker.Config) (azure, error) {
+	emulators, err := embedded.Start(hub, servicebus.Config{Namespace: namespace}, cosmos.Options{})
+	if err != nil {
+		return azure{}, err
+	}
+	conns, err := emulators.Setup(ctx, process.Defaults("setup"), "setup")
+	if err != nil {
+		return azure{}, err
+	}
+	return azure{emulators}, conns.Close(ctx, time.Minute)
+}
+
+// connection returns the connection fields of a process.
+func (a azure) connection(id string) oneeffect.Config {
+	var s process.Settings
+	deps := a.Connect(&s, id)
+	return oneeffect.Config{
+		ID: id, ServiceBusConnectionString: s.ConnectionString, CosmosEndpoint: s.Endpoint, CosmosKey: s.CosmosKey,
+		ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
+	}
+}
+
+// defaultTransport returns the transport of a worker that is not given one.
+func defaultTransport() *http.Transport { return downstream.NewTransport() }
+
+// newOrchestrator returns what the orchestrator command runs, and a transport to its API.
+func (a azure) newOrchestrator(id, notifyTopic string, log *slog.Logger) (run func(context.Context) error, api *inprocess.RoundTripper, err error) {
+	cfg := orchestratorsvc.Defaults()
+	deps := a.Connect(&cfg.Settings, id)
+	cfg.NotifyTopic, deps.Log = notifyTopic, log
+	service, err := orchestratorsvc.New(cfg, deps)
+	if err != nil {
+		return nil, nil, err
+	}
+	return service.Run, inprocess.Transport(service.Handler()), nil
+}
+
+// taskctl does what the "taskctl standalone" commands do.
+type taskctl struct {
+	ctx   context.Context
+	conns process.Connections
+}
+
+func (a azure) openTaskctl(ctx context.Context) (taskctl, error) {
+	s := process.Defaults("taskctl")
+	conns, err := s.Open(a.Connect(&s, "taskctl"), nil)
+	return taskctl{ctx, conns}, err
+}
+
+func (c taskctl) close() error { return c.conns.Close(c.ctx, time.Minute) }
+
+func claimID(order string) string { return standalone.ClaimID(existingQueue, orderType, order) }
+
+// letters returns the dead letters of an order.
+func (c taskctl) letters(order string) (letters []standalone.DeadLetter, err error) {
+	page, err := c.conns.ServiceBus.DeadLetters(existingQueue).Browse(c.ctx, 0, 1000)
+	if err != nil {
+		return nil, err
+	}
+	for _, dead := range page {
+		if orderOf(dead.Body) != order {
+			continue
+		}
+		l, err := standalone.Inspect(c.ctx, c.conns.Cosmos.Claims(), dead, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		letters = append(letters, l)
+	}
+	return letters, nil
+}
+
+// show combines "claim" and "list". A dead letter counts as FAILED.
+func (c taskctl) show(order string) (report, error) {
+	r := report{status: running, effect: none}
+	stored, err := c.conns.Cosmos.Claims().Record(claimID(order)).Read(c.ctx)
+	if err != nil && !errors.Is(err, message.ErrNotFound) {
+		return r, err
+	}
+	if cl := &stored.Claim; err == nil {
+		r.effect = cl.Effect()
+		if why := cl.WaitingFor(); why != nil {
+			r.waiting = why.Reason
+		}
+		if cl.Status == claim.Completed {
+			r.status, r.ref = completed, cl.Result.Ref
+			return r, nil
+		}
+	}
+	letters, err := c.letters(order)
+	if len(letters) > 0 {
+		l := letters[len(letters)-1]
+		r.status, r.reason, r.verdict = failed, l.Reason, string(l.Verdict)
+	}
+	return r, err
+}
+
+// act applies an action to the newest dead letter of an order, and then removes it.
+func (c taskctl) act(order string, action func(standalone.DeadLetter) error) error {
+	letters, err := c.letters(order)
+	if err != nil {
+		return err
+	}
+	if len(letters) == 0 {
+		return errors.New("no dead letter")
+	}
+	l := letters[len(letters)-1]
+	if err := action(l); err != nil {
+		return err
+	}
+	return c.conns.ServiceBus.DeadLetters(existingQueue).Remove(c.ctx, []int64{l.Sequence})
+}
+
+func (c taskctl) resubmit(m message.Dead) error {
+	sender, err := c.conns.ServiceBus.Sender(existingQueue)
+	if err != nil {
+		return err
+	}
+	return sender.Resubmit(c.ctx, m)
+}
+
+func (c taskctl) replay(order string, o replay) error {
+	return c.act(order, func(l standalone.DeadLetter) error {
+		m, err := l.Replay(standalone.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, Settle: orchestratorsvc.Defaults().ReplaySettle})
+		if err != nil {
+			return err
+		}
+		return c.resubmit(m)
+	})
+}
+
+func (c taskctl) resolve(order string, o resolution) (remaining []string, err error) {
+	return nil, c.act(order, func(l standalone.DeadLetter) error {
+		return l.Resolve(c.ctx, c.conns.Cosmos.Claims(), time.Minute, "taskctl", o.ResultRef, "test")
+	})
+}

@@ -1,0 +1,152 @@
+package paths
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/emulator/control"
+)
+
+// claimScenarios check duplicates, leases and takeovers.
+var claimScenarios = []scenario{
+	{
+		name:    "steps run in order and read earlier results",
+		handler: steps(charge, step{name: "ship", after: "charge"}, mail),
+		play: func(s *system) {
+			s.submit("a")
+			s.require(s.await("a").ref == "mail-a", "the result is not the last step's")
+			s.require(s.wantCalls("charge", 1)[0].reused, "the connection was not reused")
+			s.wantAfter("ship", "charge-a")
+		},
+		want: done("charge ship mail"),
+	},
+	{
+		name:    "duplicate of a completed task",
+		handler: steps(ship),
+		play: func(s *system) {
+			m := s.submitAndCopy("a")
+			s.await("a")
+			s.sendMessage(m)
+		},
+		want: done("ship"),
+	},
+	{
+		name:    "duplicate during the call",
+		handler: steps(ship),
+		play: func(s *system) {
+			s.api.script("ship", slow(15*time.Second))
+			m := s.submitAndCopy("a")
+			s.awaitCalls("ship", 1)
+			s.startWorker()
+			s.sendMessage(m)
+			s.sendMessage(m)
+		},
+		want: done("ship"),
+	},
+	{
+		name:    "same id with another payload",
+		handler: steps(ship),
+		play: func(s *system) {
+			m := s.submitAndCopy("a")
+			s.await("a")
+			m.Body = bytes.Replace(m.Body, []byte(`"order":"a"`), []byte(`"order":"a","gift":true`), 1)
+			s.sendMessage(m)
+			s.until("a dead letter", func() bool { return len(s.deadLetters()) > 0 })
+			reason := *s.deadLetters()[0].DeadLetterReason
+			s.require(reason == "IdempotencyKeyReused", "dead-lettered as %s", reason)
+		},
+		want: done("ship"),
+	},
+	{
+		name:    "call outlasts lease and lock",
+		handler: steps(step{name: "ship", timeout: 15 * time.Minute}),
+		play: func(s *system) {
+			s.api.script("ship", slow(6*time.Minute))
+			s.startWorker()
+			s.submit("a")
+		},
+		want: done("ship"),
+	},
+	{
+		name:    "takeover within the lease plus 7 seconds",
+		handler: steps(step{name: "charge", idempotent: true, timeout: 15 * time.Minute}),
+		play: func(s *system) {
+			s.api.script("charge", hang, ok)
+			s.submit("a")
+			s.awaitCalls("charge", 1)
+			crashed := time.Now()
+			s.crashWorker()
+			s.startWorker()
+			s.await("a")
+			took := s.wantCalls("charge", 2)[1].at.Sub(crashed)
+			s.require(took <= s.lease()+7*time.Second, "the takeover took %v", took)
+		},
+		want: done("charge"),
+	},
+	{
+		name:    "lost lease cuts off the call",
+		handler: steps(step{name: "ship", timeout: 15 * time.Minute}),
+		play: func(s *system) {
+			s.api.script("ship", hang)
+			s.submit("a")
+			s.awaitCalls("ship", 1)
+			restore := s.arm(control.Rule{Match: control.Match{Service: "cosmos", Client: s.worker.id}, Do: "silence"})
+			time.Sleep(s.lease())
+			s.require(s.wantCalls("ship", 1)[0].interrupted, "the call continues without a lease")
+			restore()
+		},
+		want: outcome{failed, "OutcomeUnknown", unknown, needsCheck, "ship"},
+	},
+	{
+		name:    "shutdown cuts off a long call",
+		handler: steps(step{name: "ship", timeout: 15 * time.Minute}),
+		play: func(s *system) {
+			s.api.script("ship", hang)
+			s.submit("a")
+			s.awaitCalls("ship", 1)
+			s.deploy(s.handler)
+		},
+		want: outcome{failed, "OutcomeUnknown", unknown, needsCheck, "ship"},
+	},
+	{
+		name:    "stored step is not repeated after a crash",
+		handler: steps(ship, mail),
+		play: func(s *system) {
+			s.api.script("mail", hang, ok)
+			s.submit("a")
+			s.awaitCalls("mail", 1)
+			s.crashWorker()
+			s.startWorker()
+		},
+		want: done("ship mail"),
+	},
+}
+
+// lease is the default lease, which is the queue's lock duration.
+func (s *system) lease() time.Duration {
+	if s.path.queue {
+		return existingLock
+	}
+	return taskLock
+}
+
+// submitAndCopy submits a task and returns a duplicate of its message.
+func (s *system) submitAndCopy(order string) *azservicebus.Message {
+	s.stopWorker()
+	s.submit(order)
+	s.until("the task's message", func() bool { return len(s.messages()) == 1 })
+	m := s.messages()[0].Message()
+	m.MessageID = nil // the broker must not detect the duplicate
+	s.startWorker()
+	return m
+}
+
+// wantAfter checks that a step's one request carried the id of an earlier result.
+func (s *system) wantAfter(route, id string) {
+	s.Helper()
+	sent := s.wantCalls(route, 1)[0].body
+	s.require(strings.Contains(sent, `"after":"`+id+`"`), "%s was sent %s, want the id %s", route, sent, id)
+}

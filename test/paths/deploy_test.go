@@ -1,0 +1,94 @@
+package paths
+
+import "time"
+
+var (
+	chargeV2 = step{name: "charge", idempotent: true, version: "2"}
+	mailV2   = step{name: "mail", idempotent: true, version: "2"}
+)
+
+// deployScenarios check what happens to unfinished tasks when their handler changes.
+var deployScenarios = []scenario{
+	{
+		name: "timeout, attempts and an appended step", handler: steps(charge, ship), want: done("charge ship mail"),
+		play: changeAfter("charge", applyThen(500), handler{attempts: 3, steps: []step{{name: "charge", idempotent: true, timeout: time.Minute}, ship, mail}}),
+	},
+	{
+		name: "step that was throttled", handler: steps(ship, mail), want: done("ship mail"),
+		play: changeAfter("mail", status(429), steps(ship, mailV2)),
+	},
+	{
+		name: "step that has not started", handler: steps(charge, mail), want: done("charge ship"),
+		play: changeAfter("charge", applyThen(500), steps(charge, ship)),
+	},
+
+	{name: "changed request", handler: steps(charge), play: waitsForPrevious("charge", steps(chargeV2)), want: done("charge")},
+	{name: "dropped key", handler: steps(charge), play: waitsForPrevious("charge", steps(step{name: "charge"})), want: done("charge")},
+	{name: "one call becomes steps", handler: steps(charge), play: waitsForPrevious("charge", steps(charge, mail)), want: done("charge")},
+	{
+		name: "renamed step", handler: steps(charge, mail), want: done("charge mail"),
+		play: waitsForPrevious("charge", steps(step{name: "pay", idempotent: true}, mail)),
+	},
+	{
+		name: "removed step", handler: steps(charge, ship, mail), want: done("charge ship mail"),
+		play: waitsForPrevious("mail", steps(ship, mail)),
+	},
+	{
+		name: "inserted step", handler: steps(charge, mail), want: done("charge mail"),
+		play: waitsForPrevious("mail", steps(charge, ship, mail)),
+	},
+	{
+		name: "changed until the deadline", handler: steps(charge),
+		play: func(s *system) {
+			changeAfter("charge", applyThen(500), steps(chargeV2))(s)
+			s.expectWaiting("a", time.Minute, "handler-changed")
+			s.downtime(s.deadline())
+		},
+		want:    outcome{failed, "OutcomeUnknown", unknown, needsCheck, "charge"},
+		onQueue: &outcome{failed, "OutcomeUnknown", unknown, tooOld, "charge"},
+	},
+
+	{
+		name: "task waits for its handler", needs: needs(awaitingHandler), want: done("ship"),
+		play: func(s *system) {
+			s.submit("a")
+			s.expectWaiting("a", time.Minute, "no-handler")
+			s.deploy(steps(ship))
+		},
+	},
+	{
+		name: "handler is deployed after its first task", want: done("ship"),
+		play: func(s *system) {
+			s.submit("a")
+			time.Sleep(time.Second)
+			s.deploy(steps(ship))
+			if s.path.queue {
+				s.expect("a", outcome{failed, "UnknownTaskType", none, inert, ""})
+				s.must(s.replay("a", replay{}))
+			}
+		},
+	},
+}
+
+// changeAfter deploys next while the task "a" waits to retry a route.
+func changeAfter(route string, first reply, next handler) func(*system) {
+	return func(s *system) {
+		replies(route, first, ok)(s)
+		s.awaitCalls(route, 1)
+		s.deploy(next)
+	}
+}
+
+// waitsForPrevious checks that next makes no call for a task whose last call may have been
+// applied, and then deploys the previous handler again.
+func waitsForPrevious(route string, next handler) func(*system) {
+	return func(s *system) {
+		previous := s.handler
+		changeAfter(route, applyThen(500), next)(s)
+		before := s.api.applied("a")
+		s.expectWaiting("a", 30*time.Second, "handler-changed")
+		s.wantCalls(route, 1)
+		s.require(s.api.applied("a") == before, "the new handler applied a step: %s", s.api.applied("a"))
+		s.deploy(previous)
+	}
+}

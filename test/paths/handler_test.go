@@ -1,0 +1,193 @@
+package paths
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"oneeffect"
+)
+
+// handler describes a task type once, for Go and for YAML. Zero fields select the defaults.
+type handler struct {
+	steps    []step // one step is declared as a single call, unless stepwise is set
+	stepwise bool
+
+	attempts, concurrency, perMinute int
+}
+
+type step struct {
+	name       string
+	idempotent bool
+	version    string // a change to the request: the URL's query, and in Go also WithVersion
+	timeout    time.Duration
+	after      string // an earlier step, whose id the request carries
+
+	lookup, health bool
+	polls, oauth2  bool   // YAML only
+	send           sender // Go only: replaces the single request
+}
+
+// sender is the body of a Go step.
+type sender func(ctx context.Context, t task, url string) (resource, error)
+
+type task = oneeffect.Task[payload]
+
+type payload struct {
+	Order string `json:"order"`
+	After string `json:"after,omitempty"`
+}
+
+type resource struct {
+	ID string `json:"id"`
+}
+
+func (r resource) ResultRef() string { return r.ID }
+
+func steps(s ...step) handler { return handler{steps: s} }
+
+func (h handler) single() bool { return len(h.steps) == 1 && !h.stepwise }
+
+func (s step) url() string {
+	if s.version == "" {
+		return apiURL + "/" + s.name
+	}
+	return apiURL + "/" + s.name + "?version=" + s.version
+}
+
+// yaml returns the handler's entry in handlers.yaml.
+func (h handler) yaml(taskType string) string {
+	lines := []string{"- type: " + taskType}
+	if h.attempts > 0 {
+		lines = append(lines, fmt.Sprintf("retry: { attempts: %d }", h.attempts))
+	}
+	var limits []string
+	if h.concurrency > 0 {
+		limits = append(limits, fmt.Sprintf("concurrency: %d", h.concurrency))
+	}
+	if h.perMinute > 0 {
+		limits = append(limits, fmt.Sprintf("rate: %d/m", h.perMinute))
+	}
+	if len(limits) > 0 {
+		lines = append(lines, "limits: { "+strings.Join(limits, ", ")+" }")
+	}
+	if h.single() {
+		lines = append(lines, h.steps[0].yaml()...)
+	} else {
+		lines = append(lines, "steps:")
+		for _, s := range h.steps {
+			lines = append(lines, "- name: "+s.name+"\n    "+strings.Join(s.yaml(), "\n    "))
+		}
+	}
+	return strings.Join(lines, "\n  ") + "\n"
+}
+
+func (s step) yaml() []string {
+	if s.send != nil {
+		panic("the scenario must declare that it needs severalRequests")
+	}
+	lines := []string{"request:", fmt.Sprintf("  url: %q", s.url())}
+	add := func(wanted bool, format string, args ...any) {
+		if wanted {
+			lines = append(lines, fmt.Sprintf(format, args...))
+		}
+	}
+	base := apiURL + "/" + s.name
+	add(s.timeout > 0, "  timeout: %v", s.timeout)
+	add(s.after != "", "  json: '{order: .payload.order, after: .steps.%s.value.id}'", s.after)
+	add(s.idempotent, "idempotency: { honoured: true, window: %v, replayedHeader: Idempotent-Replayed }", keyWindow)
+	add(!s.idempotent, "idempotency: { honoured: false }")
+	add(s.lookup, `lookup: { url: "%s/lookup?order={{ .payload.order }}", found: '.status == 200' }`, base)
+	add(s.health, "health: %s/health", base)
+	add(s.polls, `poll: { done: '.body.state == "done"', failed: '.body.state == "failed"' }`)
+	add(s.oauth2, "auth: { oauth2: { tokenUrl: %s/token, clientId: shop, clientSecret: not-a-secret } }", apiURL)
+	return append(lines, "result: /id")
+}
+
+// register declares the handler in Go.
+func (h handler) register(w *oneeffect.Worker, taskType string) {
+	var opts []oneeffect.Option
+	if h.attempts > 0 {
+		opts = append(opts, oneeffect.WithAttempts(h.attempts))
+	}
+	if h.concurrency > 0 {
+		opts = append(opts, oneeffect.WithConcurrency(h.concurrency))
+	}
+	if h.perMinute > 0 {
+		opts = append(opts, oneeffect.WithRate(h.perMinute, time.Minute))
+	}
+	if s := h.steps[0]; h.single() {
+		oneeffect.Handle(w, taskType, s.idempotency(), s.call(nil), append(opts, s.options(w)...)...)
+		return
+	}
+	declared, earlier := oneeffect.HandleSteps[payload](w, taskType, opts...), map[string]oneeffect.Step[payload, resource]{}
+	for _, s := range h.steps {
+		earlier[s.name] = oneeffect.AddStep(declared, s.name, s.idempotency(), s.call(earlier), s.options(w)...)
+	}
+}
+
+func (s step) idempotency() oneeffect.Idempotency {
+	if s.idempotent {
+		return oneeffect.Idempotent(keyWindow)
+	}
+	return oneeffect.AtMostOnce()
+}
+
+func (s step) call(earlier map[string]oneeffect.Step[payload, resource]) func(context.Context, task) (resource, error) {
+	if s.polls || s.oauth2 {
+		panic("the scenario must declare that it needs polling or accessTokens")
+	}
+	return func(ctx context.Context, t task) (resource, error) {
+		if s.send != nil {
+			return s.send(ctx, t, s.url())
+		}
+		if s.after != "" {
+			previous, err := earlier[s.after].Result(t)
+			if err != nil {
+				return resource{}, err
+			}
+			t.Payload.After = previous.ID
+		}
+		return oneeffect.PostJSON[resource](ctx, t, s.url(), t.Payload)
+	}
+}
+
+func (s step) options(w *oneeffect.Worker) (opts []oneeffect.Option) {
+	get := func(ctx context.Context, path string) (r resource, found bool, err error) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, apiURL+"/"+s.name+path, nil)
+		if err != nil {
+			return r, false, err
+		}
+		resp, err := w.HTTPClient().Do(req)
+		if err == nil && resp.StatusCode == http.StatusNotFound {
+			return r, false, resp.Body.Close()
+		}
+		if err := oneeffect.CheckResponse(resp, err); err != nil {
+			return r, false, err
+		}
+		defer resp.Body.Close()
+		err = json.NewDecoder(resp.Body).Decode(&r)
+		return r, true, err
+	}
+	if s.timeout > 0 {
+		opts = append(opts, oneeffect.WithTimeout(s.timeout))
+	}
+	if s.version != "" {
+		opts = append(opts, oneeffect.WithVersion(s.version))
+	}
+	if s.lookup {
+		opts = append(opts, oneeffect.WithLookup(func(ctx context.Context, t task) (resource, bool, error) {
+			return get(ctx, "/lookup?order="+t.Payload.Order)
+		}))
+	}
+	if s.health {
+		opts = append(opts, oneeffect.WithHealthCheck(func(ctx context.Context) error {
+			_, _, err := get(ctx, "/health")
+			return err
+		}))
+	}
+	return opts
+}

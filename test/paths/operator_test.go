@@ -1,0 +1,128 @@
+package paths
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/client"
+	"oneeffect/emulator/inprocess"
+)
+
+// operator is what a user can do on every path. A task is named by its order.
+type operator interface {
+	send(taskType, order string)
+	show(order string) report
+	replay(order string, o replay) error
+	resolve(order string, o resolution) (remaining []string, err error)
+	close()
+}
+
+// report is what the product tells an operator about a task.
+type report struct {
+	status, reason, effect, verdict string
+	waiting, ref                    string
+}
+
+type replay struct{ asserted, newKey bool }
+
+type resolution struct {
+	Reason    string          `json:"reason"`
+	ResultRef string          `json:"resultRef"`
+	Value     json.RawMessage `json:"value,omitempty"`
+	Step      string          `json:"step,omitempty"`
+	All       bool            `json:"all,omitempty"`
+}
+
+func body(order string) json.RawMessage { return fmt.Appendf(nil, `{"order":%q}`, order) }
+
+// queueOperator sends messages as another system would, and uses "taskctl standalone".
+type queueOperator struct {
+	taskctl
+	s *system
+}
+
+func newQueueOperator(s *system) queueOperator {
+	ctl, err := s.azure.openTaskctl(s.Context())
+	s.must(err)
+	return queueOperator{ctl, s}
+}
+
+func (o queueOperator) send(taskType, order string) {
+	o.s.sendMessage(&azservicebus.Message{Subject: &taskType, Body: body(order)})
+}
+
+func (o queueOperator) show(order string) report {
+	r, err := o.taskctl.show(order)
+	o.s.must(err)
+	return r
+}
+
+func (o queueOperator) close() { _ = o.taskctl.close() } // the broker may have closed an idle connection
+
+// apiOperator uses the orchestrator's HTTP API. An order is its execution's id.
+type apiOperator struct {
+	*client.Client
+	s         *system
+	transport *inprocess.RoundTripper
+}
+
+const orchestratorURL = "http://localhost"
+
+func newAPIOperator(s *system) apiOperator {
+	id, topic := s.nextID("orchestrator"), ""
+	if s.notify {
+		topic = notifyTopic
+	}
+	run, transport, err := s.azure.newOrchestrator(id, topic, s.logger(id))
+	s.must(err)
+	s.spawn(id, run)
+	c, err := client.New(orchestratorURL, client.Options{Transport: transport})
+	s.must(err)
+	return apiOperator{c, s, transport}
+}
+
+// orchestrator returns the API, for a scenario that needs one of its features.
+func (s *system) orchestrator() apiOperator { return s.operator.(apiOperator) }
+
+func (o apiOperator) send(taskType, order string) {
+	_, err := o.Submit(o.s.Context(), client.Submission{ExecutionID: order, Type: taskType, Payload: body(order)})
+	o.s.must(err)
+}
+
+func (o apiOperator) show(order string) report {
+	e, err := o.Get(o.s.Context(), order)
+	o.s.must(err)
+	return report{status: string(e.Status), reason: e.Failure.Reason, effect: e.Effect, verdict: e.Replay.Verdict, waiting: e.Waiting.Reason, ref: e.Result.Ref}
+}
+
+func (o apiOperator) replay(order string, r replay) error {
+	_, err := o.Replay(o.s.Context(), order, client.ReplayOptions{Reason: "test", AssertNothingApplied: r.asserted, NewKey: r.newKey})
+	return err
+}
+
+func (o apiOperator) resolve(order string, r resolution) ([]string, error) {
+	r.Reason = "test"
+	text, err := json.Marshal(r)
+	o.s.must(err)
+	req, err := http.NewRequestWithContext(o.s.Context(), http.MethodPost, orchestratorURL+"/v1/executions/"+order+"/resolve", bytes.NewReader(text))
+	o.s.must(err)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := o.transport.RoundTrip(req)
+	o.s.must(err)
+	defer resp.Body.Close()
+	text, err = io.ReadAll(resp.Body)
+	o.s.must(err)
+	if resp.StatusCode/100 != 2 {
+		return nil, fmt.Errorf("%s: %s", resp.Status, text)
+	}
+	var response struct{ RemainingSteps []string }
+	o.s.must(json.Unmarshal(text, &response))
+	return response.RemainingSteps, nil
+}
+
+func (o apiOperator) close() { o.transport.Close() }

@@ -1,0 +1,112 @@
+package paths
+
+import "time"
+
+// replaySettle is how long an asserted replay must wait after a failure.
+const replaySettle = 21 * time.Minute
+
+// replayScenarios check each verdict by following its advice, and by ignoring it.
+var replayScenarios = []scenario{
+	{
+		name: "none after the key window", handler: steps(charge), want: done("charge"),
+		play: func(s *system) {
+			replies("charge", status(400), ok)(s)
+			s.await("a")
+			s.downtime(2 * keyWindow)
+			s.expect("a", rejectedOnce)
+			s.must(s.replay("a", replay{}))
+		},
+	},
+	{
+		name: "partial after the key window", handler: steps(charge, ship, mail), want: done("charge ship mail"),
+		play: func(s *system) {
+			replies("ship", status(400), ok)(s)
+			s.await("a")
+			s.downtime(2 * keyWindow)
+			s.expect("a", outcome{failed, "DownstreamRejected", partial, safe, "charge"})
+			s.must(s.replay("a", replay{}))
+		},
+	},
+	{
+		name: "none after notAfter", handler: steps(charge),
+		play: func(s *system) {
+			replies("charge", status(400), ok)(s)
+			s.await("a")
+			s.downtime(notAfter + time.Minute)
+			s.rejected("a replay", s.replay("a", replay{}))
+		},
+		want: outcome{failed, "DownstreamRejected", none, tooOld, ""},
+	},
+	{
+		name: "stored rejection", handler: steps(charge), want: done("charge"),
+		play: func(s *system) {
+			replies("charge", status(402, "Idempotent-Replayed", "true"), ok)(s)
+			s.expect("a", outcome{failed, "DownstreamRejected", none, needsNewKey, ""})
+			s.must(s.replay("a", replay{newKey: true}))
+			s.await("a")
+			calls := s.wantCalls("charge", 2)
+			s.require(calls[0].key != calls[1].key, "the replay used the old key")
+		},
+	},
+	{
+		name: "unknown within the key window", handler: handler{steps: []step{charge}, attempts: 1}, want: done("charge"),
+		play: func(s *system) {
+			replies("charge", applyThen(500), ok)(s)
+			s.expect("a", outcome{failed, "AttemptsExhausted", unknown, safe, "charge"})
+			s.rejected("a new key", s.replay("a", replay{newKey: true}))
+			s.must(s.replay("a", replay{}))
+			s.await("a")
+			s.wantOneKey("charge", 2)
+		},
+	},
+	{
+		name: "unknown after the key window", handler: handler{steps: []step{charge}, attempts: 1},
+		play: func(s *system) {
+			replies("charge", applyThen(500), ok)(s)
+			s.await("a")
+			s.downtime(keyWindow)
+			s.rejected("a replay", s.replay("a", replay{}))
+		},
+		want: outcome{failed, "AttemptsExhausted", unknown, needsCheck, "charge"},
+	},
+	{
+		name: "safe replay is delivered after the key window", handler: handler{steps: []step{charge}, attempts: 1},
+		play: func(s *system) {
+			replies("charge", applyThen(500), ok)(s)
+			s.await("a")
+			s.stopWorker()
+			s.must(s.replay("a", replay{}))
+			s.downtime(keyWindow)
+		},
+		want: outcome{failed, "KeyWindowPassed", unknown, needsCheck, "charge"},
+	},
+	{name: "asserted", handler: steps(ship), play: assertedAfter(replaySettle), want: done("ship")},
+	{
+		name: "asserted after a long call", handler: steps(step{name: "ship", timeout: 10 * time.Minute}),
+		play: assertedAfter(replaySettle + 10*time.Minute), want: done("ship"),
+	},
+	{
+		name: "key window restarts while nothing was applied", handler: steps(charge), want: done("charge"),
+		play: func(s *system) {
+			replies("charge", status(429), applyThen(500), ok)(s)
+			s.awaitCalls("charge", 1)
+			s.downtime(keyWindow * 3 / 4)
+			s.awaitCalls("charge", 2)
+			s.downtime(keyWindow / 2)
+		},
+	},
+}
+
+// assertedAfter checks that a non-idempotent call is repeated only on an assertion, and only
+// once the first call can no longer arrive.
+func assertedAfter(wait time.Duration) func(*system) {
+	return func(s *system) {
+		replies("ship", loseRequest, ok)(s)
+		s.expect("a", outcome{failed, "OutcomeUnknown", unknown, needsCheck, ""})
+		s.downtime(wait - time.Minute)
+		s.rejected("an early assertion", s.replay("a", replay{asserted: true}))
+		time.Sleep(time.Minute + 2*time.Second)
+		s.rejected("a replay without an assertion", s.replay("a", replay{}))
+		s.must(s.replay("a", replay{asserted: true}))
+	}
+}

@@ -1,0 +1,295 @@
+package paths
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect"
+	"oneeffect/emulator/control"
+	"oneeffect/emulator/servicebus/broker"
+)
+
+const (
+	day      = 24 * time.Hour
+	notAfter = 21 * day
+
+	taskLock, existingLock = 5 * time.Minute, time.Minute
+
+	orderType = "order"
+	otherType = "other" // every worker has it, and its first task opens a connection
+
+	taskQueue     = "tasks"
+	existingQueue = "orders"
+	notifyTopic   = "notifications"
+)
+
+// namespace has the orchestrator's entities as infra/ deploys them, and an existing queue with
+// the defaults of Service Bus.
+func namespace() broker.Config {
+	const lock, ttl = taskLock, 14 * day
+	subscribed := func(topic, name string) broker.TopicConfig {
+		return broker.TopicConfig{Name: topic, TimeToLive: ttl, Subscriptions: []broker.SubscriptionConfig{
+			{Name: name, LockDuration: lock, TimeToLive: ttl, DeadLetterExpired: true},
+		}}
+	}
+	return broker.Config{
+		Queues: []broker.QueueConfig{
+			{Name: taskQueue, LockDuration: lock, TimeToLive: ttl, DeadLetterExpired: true, DetectDuplicates: true, DuplicateWindow: 5 * time.Minute},
+			{Name: existingQueue, LockDuration: existingLock},
+		},
+		Topics: []broker.TopicConfig{subscribed("task-events", "orchestrator"), subscribed(notifyTopic, "shop")},
+	}
+}
+
+// system is one deployment on one path. Its methods fail the test on any error.
+type system struct {
+	*testing.T
+	operator
+	path  path
+	api   *api
+	hub   *control.Hub
+	azure azure
+
+	handler handler // of the next worker; without steps, it has none for orderType
+	notify  bool    // the orchestrator publishes notifications
+	worker  *service
+	started []*service
+	bus     *azservicebus.Client
+	logs    logBuffer
+}
+
+// service is a worker or an orchestrator.
+type service struct {
+	id     string
+	cancel context.CancelFunc
+	exited chan struct{}
+}
+
+func newSystem(t *testing.T, p path, h handler, notify bool) *system {
+	s := &system{T: t, path: p, api: newAPI(), hub: control.New(), handler: h, notify: notify}
+	var err error
+	s.azure, err = startAzure(t.Context(), s.hub, namespace())
+	s.must(err)
+	s.connect()
+	return s
+}
+
+// connect starts the orchestrator, if the path has one, and opens the test's own clients.
+func (s *system) connect() {
+	cfg := s.azure.connection("producer")
+	var err error
+	s.bus, err = azservicebus.NewClientFromConnectionString(cfg.ServiceBusConnectionString, &azservicebus.ClientOptions{
+		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+			return cfg.ServiceBusDialer(ctx)
+		},
+	})
+	s.must(err)
+	if s.path.queue {
+		s.operator = newQueueOperator(s)
+	} else {
+		s.operator = newAPIOperator(s)
+	}
+}
+
+// disconnect stops every service and closes the clients.
+func (s *system) disconnect() {
+	for _, p := range s.started {
+		p.cancel()
+	}
+	for _, p := range s.started {
+		<-p.exited
+	}
+	s.operator.close()
+	_ = s.bus.Close(s.Context()) // the broker may have closed an idle connection
+}
+
+func (s *system) shutDown() {
+	s.disconnect()
+	s.must(s.api.server.Close())
+	s.must(s.azure.Close())
+	if s.Failed() {
+		s.Logf("requests:\n%s\nwarnings and errors of the services:\n%s", s.api.describe(), s.logs.text.String())
+	}
+}
+
+func (s *system) spawn(id string, run func(context.Context) error) *service {
+	ctx, cancel := context.WithCancel(s.Context())
+	p := &service{id: id, cancel: cancel, exited: make(chan struct{})}
+	s.started = append(s.started, p)
+	go func() {
+		defer close(p.exited)
+		if err := run(ctx); err != nil && !s.hub.Isolated(id) {
+			s.Errorf("%s: %v", id, err)
+		}
+	}()
+	return p
+}
+
+func (s *system) nextID(kind string) string { return fmt.Sprint(kind, "-", len(s.started)+1) }
+
+func (s *system) logger(id string) *slog.Logger {
+	return slog.New(slog.NewTextHandler(&s.logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("process", id)
+}
+
+// startWorker starts a worker with s.handler. It becomes s.worker.
+func (s *system) startWorker() {
+	id := s.nextID("worker")
+	cfg, transport := s.azure.connection(id), s.api.transport(id)
+	cfg.HTTPTransport, cfg.Logger = transport, s.logger(id)
+	if s.path.queue {
+		cfg.Queue, cfg.Format, cfg.Key = existingQueue, oneeffect.FormatJSON, ".body.order"
+	}
+	handlers := map[string]handler{otherType: steps(step{name: otherType, idempotent: true})}
+	if len(s.handler.steps) > 0 {
+		handlers[orderType] = s.handler
+	}
+	if s.path.yaml {
+		for taskType, h := range handlers {
+			cfg.HandlersYAML = append(cfg.HandlersYAML, h.yaml(taskType)...)
+		}
+	}
+	w := oneeffect.NewWorker(cfg)
+	if !s.path.yaml {
+		for taskType, h := range handlers {
+			h.register(w, taskType)
+		}
+	}
+	s.worker = s.spawn(id, func(ctx context.Context) error {
+		defer transport.CloseIdleConnections()
+		return w.Run(ctx)
+	})
+}
+
+// stopWorker sends SIGTERM, in effect, and waits for the exit.
+func (s *system) stopWorker() {
+	s.worker.cancel()
+	<-s.worker.exited
+}
+
+// crashWorker cuts the worker off from every service, so that it cannot clean up.
+func (s *system) crashWorker() {
+	s.hub.Isolate(s.worker.id)
+	s.api.cutOff(s.worker.id)
+	time.Sleep(time.Second) // go-amqp can block if it is cancelled as its connection fails
+	s.worker.cancel()
+}
+
+// deploy replaces the worker with one that has another handler.
+func (s *system) deploy(h handler) {
+	s.stopWorker()
+	s.handler = h
+	s.startWorker()
+}
+
+// downtime passes d with every service stopped, which costs no CPU time, and starts a worker.
+func (s *system) downtime(d time.Duration) {
+	s.disconnect()
+	time.Sleep(d)
+	s.connect()
+	s.startWorker()
+}
+
+// queue is the queue that the workers receive from.
+func (s *system) queue() string {
+	if s.path.queue {
+		return existingQueue
+	}
+	return taskQueue
+}
+
+func (s *system) sendMessage(m *azservicebus.Message) {
+	sender, err := s.bus.NewSender(s.queue(), nil)
+	s.must(err)
+	s.must(sender.SendMessage(s.Context(), m, nil))
+	s.must(sender.Close(s.Context()))
+}
+
+// messages returns the queue's active and scheduled messages.
+func (s *system) messages() []*azservicebus.ReceivedMessage { return s.peek(0) }
+
+func (s *system) deadLetters() []*azservicebus.ReceivedMessage {
+	return s.peek(azservicebus.SubQueueDeadLetter)
+}
+
+func (s *system) peek(sub azservicebus.SubQueue) []*azservicebus.ReceivedMessage {
+	receiver, err := s.bus.NewReceiverForQueue(s.queue(), &azservicebus.ReceiverOptions{SubQueue: sub})
+	s.must(err)
+	messages, err := receiver.PeekMessages(s.Context(), 250, nil)
+	s.must(err)
+	s.must(receiver.Close(s.Context()))
+	return messages
+}
+
+// arm injects a fault into the emulators until the returned function is called.
+func (s *system) arm(r control.Rule) (disarm func()) {
+	name, err := s.hub.Arm(r)
+	s.must(err)
+	return func() { s.must(s.hub.Disarm(name)) }
+}
+
+// until waits for a condition, for at most an hour. It is late by at most a quarter of the wait.
+func (s *system) until(what string, done func() bool) {
+	s.Helper()
+	for start := time.Now(); ; time.Sleep(max(time.Since(start)/4, 250*time.Millisecond)) {
+		if synctest.Wait(); done() {
+			return
+		}
+		if time.Since(start) > time.Hour {
+			s.Fatalf("waited an hour for %s", what)
+		}
+	}
+}
+
+// awaitCalls waits until a route has had n requests.
+func (s *system) awaitCalls(route string, n int) {
+	s.Helper()
+	s.until(fmt.Sprintf("%d requests for %s", n, route), func() bool { return len(s.api.calls(route)) >= n })
+}
+
+// wantCalls checks how many requests a route has had, and returns them.
+func (s *system) wantCalls(route string, n int) []request {
+	s.Helper()
+	calls := s.api.calls(route)
+	if len(calls) != n {
+		s.Fatalf("%s had %d requests, want %d", route, len(calls), n)
+	}
+	return calls
+}
+
+func (s *system) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *system) require(holds bool, format string, args ...any) {
+	s.Helper()
+	if !holds {
+		s.Fatalf(format, args...)
+	}
+}
+
+// logBuffer collects the first lines that several loggers write.
+type logBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *logBuffer) Write(line []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.text.Len() < 8<<10 {
+		b.text.Write(line)
+	}
+	return len(line), nil
+}

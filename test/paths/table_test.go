@@ -1,0 +1,218 @@
+package paths
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// path is one way of using oneeffect.
+type path struct {
+	name, title string
+	yaml, queue bool
+}
+
+var paths = []path{
+	{"go-orchestrator", "Go, orchestrator", false, false},
+	{"yaml-orchestrator", "YAML, orchestrator", true, false},
+	{"go-queue", "Go, existing queue", false, true},
+	{"yaml-queue", "YAML, existing queue", true, true},
+}
+
+func inGo(p path) bool             { return !p.yaml }
+func inYAML(p path) bool           { return p.yaml }
+func withOrchestrator(p path) bool { return !p.queue }
+
+// feature is something that not every path has. docs/guarantees.md shows the same table.
+type feature struct {
+	name      string
+	has       func(path) bool
+	otherwise string
+}
+
+var (
+	cancelling      = &feature{"Cancel", withOrchestrator, "A message has no execution to cancel"}
+	fanOut          = &feature{"Fan-out", withOrchestrator, "The producer sends one message per task"}
+	notifications   = &feature{"Notifications", withOrchestrator, "Set `-events-topic` for completion events"}
+	pausing         = &feature{"Pause", withOrchestrator, "Stop the worker"}
+	deadlines       = &feature{"Deadline of 24 hours", withOrchestrator, "A task waits until `notAfter`, and is then too old for a safe replay"}
+	awaitingHandler = &feature{"Waiting for a handler", withOrchestrator, "Dead-lettered at once as `UnknownTaskType`"}
+	polling         = &feature{"Poll", inYAML, "Poll in a later idempotent step that returns `RetryAfter`"}
+	accessTokens    = &feature{"Access tokens", inYAML, "The handler gets its own"}
+	severalRequests = &feature{"SDKs and several requests in a step", inGo, "Each request is a step"}
+
+	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, severalRequests}
+)
+
+// scenario is one row of the table.
+type scenario struct {
+	name    string
+	needs   []*feature // it runs on the paths that have all of them
+	handler handler
+	play    func(*system)
+	want    outcome  // of the task "a", once the queue is empty
+	onQueue *outcome // replaces want on an existing queue
+}
+
+func needs(f ...*feature) []*feature { return f }
+
+// outcome is what an operator is told about a task, and what the downstream really applied.
+type outcome struct{ status, reason, effect, verdict, applied string }
+
+const (
+	running, completed, failed, cancelled = "RUNNING", "COMPLETED", "FAILED", "CANCELLED"
+
+	none, partial, unknown, applied = "none", "partial", "unknown", "applied"
+
+	safe, inert                     = "safe", "inert"
+	needsCheck, needsNewKey, tooOld = "outcome unknown", "rejection stored", "horizon expired"
+)
+
+// done is the outcome of a task that completed with exactly these effects.
+func done(effects string) outcome { return outcome{completed, "", applied, "", effects} }
+
+// The steps of most scenarios.
+var (
+	charge = step{name: "charge", idempotent: true}
+	ship   = step{name: "ship"}
+	mail   = step{name: "mail", idempotent: true}
+)
+
+var table = map[string][]scenario{
+	"claim":  claimScenarios,
+	"event":  eventScenarios,
+	"deploy": deployScenarios,
+	"cancel": cancelScenarios,
+	"replay": replayScenarios,
+	"poll":   pollScenarios,
+	"lookup": lookupScenarios,
+}
+
+func TestScenarios(t *testing.T) {
+	for group, scenarios := range table {
+		for _, sc := range scenarios {
+			t.Run(group+"/"+sc.name, func(t *testing.T) {
+				t.Parallel()
+				for _, p := range paths {
+					if i := slices.IndexFunc(sc.needs, func(f *feature) bool { return !f.has(p) }); i >= 0 {
+						t.Logf("%s lacks %q. %s.", p.name, sc.needs[i].name, sc.needs[i].otherwise)
+						continue
+					}
+					t.Run(p.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { sc.run(t, p) }) })
+				}
+			})
+		}
+	}
+}
+
+func (sc scenario) run(t *testing.T, p path) {
+	s := newSystem(t, p, sc.handler, slices.Contains(sc.needs, notifications))
+	defer s.shutDown()
+	s.startWorker()
+	s.send(otherType, "first")
+	s.awaitCalls(otherType, 1)
+
+	sc.play(s)
+
+	if p.queue && sc.onQueue != nil {
+		sc.want = *sc.onQueue
+	}
+	s.await("a")
+	s.until("an empty queue", func() bool { return len(s.messages()) == 0 })
+	s.expect("a", sc.want)
+}
+
+// submit sends a task for each order.
+func (s *system) submit(orders ...string) {
+	for _, order := range orders {
+		s.send(orderType, order)
+	}
+}
+
+// orders returns n names that start with prefix.
+func orders(prefix string, n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprint(prefix, i))
+	}
+	return names
+}
+
+// await waits until a task is not running.
+func (s *system) await(order string) (r report) {
+	s.Helper()
+	s.until("the end of task "+order, func() bool {
+		r = s.show(order)
+		return r.status != running
+	})
+	return r
+}
+
+// outcome waits until a task is not running, and returns its outcome.
+func (s *system) outcome(order string) outcome {
+	s.Helper()
+	r := s.await(order)
+	return outcome{r.status, r.reason, r.effect, r.verdict, s.api.applied(order)}
+}
+
+func (s *system) expect(order string, want outcome) {
+	s.Helper()
+	if got := s.outcome(order); got != want {
+		s.Fatalf("task %s:\n got %+v\nwant %+v", order, got, want)
+	}
+}
+
+// expectWaiting checks that a task is still running after d, and why.
+func (s *system) expectWaiting(order string, d time.Duration, why string) {
+	s.Helper()
+	time.Sleep(d)
+	if r := s.show(order); r.status != running || r.waiting != why {
+		s.Fatalf("task %s: got %+v, want it to wait as %s", order, r, why)
+	}
+}
+
+// rejected checks that the product turned down an operator's action.
+func (s *system) rejected(action string, err error) {
+	s.Helper()
+	s.require(err != nil, "%s was accepted", action)
+}
+
+func TestGuarantees_ShowTheFeaturesOfEachPath(t *testing.T) {
+	want := "| Feature |"
+	for _, p := range paths {
+		want += " " + p.title + " |"
+	}
+	want += " Without it |\n|---|---|---|---|---|---|\n"
+	for _, f := range features {
+		want += "| " + f.name + " |"
+		for _, p := range paths {
+			want += map[bool]string{true: " yes |", false: " no |"}[f.has(p)]
+		}
+		want += " " + f.otherwise + " |\n"
+	}
+	page, err := os.ReadFile("../../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(page), "\n\n"+want+"\n") {
+		t.Errorf("docs/guarantees.md must contain this table:\n\n%s", want)
+	}
+}
+
+func TestScenarios_NeedOnlyDocumentedFeatures(t *testing.T) {
+	for group, scenarios := range table {
+		for _, sc := range scenarios {
+			if slices.ContainsFunc(sc.needs, func(f *feature) bool { return !slices.Contains(features, f) }) {
+				t.Errorf("%s/%s needs a feature that is not in the list of features", group, sc.name)
+			}
+			if !slices.ContainsFunc(paths, func(p path) bool {
+				return !slices.ContainsFunc(sc.needs, func(f *feature) bool { return !f.has(p) })
+			}) {
+				t.Errorf("%s/%s runs on no path", group, sc.name)
+			}
+		}
+	}
+}
