@@ -160,7 +160,21 @@ func (c taskctl) replay(order string, o replay) error {
 }
 
 func (c taskctl) resolve(order string, o resolution) (remaining []string, err error) {
-	return nil, c.act(order, func(l standalone.DeadLetter) error {
-		return l.Resolve(c.ctx, c.conns.Cosmos.Claims(), time.Minute, "taskctl", o.ResultRef, "test")
+	r := claim.ResolveRequest{Ref: o.ref, Step: o.step, All: o.all, By: "taskctl", Reason: "test", Now: time.Now().UTC()}
+	if o.value != "" {
+		r.Value = []byte(o.value)
+	}
+	err = c.act(order, func(l standalone.DeadLetter) error {
+		next, err := l.PlanResolve(r)
+		if err != nil {
+			return err
+		}
+		remaining = next.Unfinished()
+		m, err := l.Resolve(c.ctx, c.conns.Cosmos.Claims(), time.Minute, r)
+		if m == nil {
+			return err
+		}
+		return c.resubmit(*m)
 	})
+	return remaining, err
 }

@@ -1,11 +1,8 @@
 package paths
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
@@ -31,11 +28,8 @@ type report struct {
 type replay struct{ asserted, newKey bool }
 
 type resolution struct {
-	Reason    string          `json:"reason"`
-	ResultRef string          `json:"resultRef"`
-	Value     json.RawMessage `json:"value,omitempty"`
-	Step      string          `json:"step,omitempty"`
-	All       bool            `json:"all,omitempty"`
+	ref, value, step string
+	all              bool
 }
 
 func body(order string) json.RawMessage { return fmt.Appendf(nil, `{"order":%q}`, order) }
@@ -97,7 +91,11 @@ func (o apiOperator) send(taskType, order string) {
 func (o apiOperator) show(order string) report {
 	e, err := o.Get(o.s.Context(), order)
 	o.s.must(err)
-	return report{status: string(e.Status), reason: e.Failure.Reason, effect: e.Effect, verdict: e.Replay.Verdict, waiting: e.Waiting.Reason, ref: e.Result.Ref}
+	r := report{status: string(e.Status), effect: e.Effect, verdict: e.Replay.Verdict, waiting: e.Waiting.Reason, ref: e.Result.Ref}
+	if r.status == failed { // a resolved execution keeps its failure
+		r.reason = e.Failure.Reason
+	}
+	return r
 }
 
 func (o apiOperator) replay(order string, r replay) error {
@@ -106,23 +104,12 @@ func (o apiOperator) replay(order string, r replay) error {
 }
 
 func (o apiOperator) resolve(order string, r resolution) ([]string, error) {
-	r.Reason = "test"
-	text, err := json.Marshal(r)
-	o.s.must(err)
-	req, err := http.NewRequestWithContext(o.s.Context(), http.MethodPost, orchestratorURL+"/v1/executions/"+order+"/resolve", bytes.NewReader(text))
-	o.s.must(err)
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := o.transport.RoundTrip(req)
-	o.s.must(err)
-	defer resp.Body.Close()
-	text, err = io.ReadAll(resp.Body)
-	o.s.must(err)
-	if resp.StatusCode/100 != 2 {
-		return nil, fmt.Errorf("%s: %s", resp.Status, text)
+	options := client.ResolveOptions{Reason: "test", ResultRef: r.ref, Step: r.step, All: r.all}
+	if r.value != "" {
+		options.Value = json.RawMessage(r.value)
 	}
-	var response struct{ RemainingSteps []string }
-	o.s.must(json.Unmarshal(text, &response))
-	return response.RemainingSteps, nil
+	e, err := o.ResolveWith(o.s.Context(), order, options)
+	return e.RemainingSteps, err
 }
 
 func (o apiOperator) close() { o.transport.Close() }

@@ -3,6 +3,7 @@ package paths
 import (
 	"fmt"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -83,13 +84,19 @@ var (
 )
 
 var table = map[string][]scenario{
-	"claim":  claimScenarios,
-	"event":  eventScenarios,
-	"deploy": deployScenarios,
-	"cancel": cancelScenarios,
-	"replay": replayScenarios,
-	"poll":   pollScenarios,
-	"lookup": lookupScenarios,
+	"claim":   claimScenarios,
+	"event":   eventScenarios,
+	"deploy":  deployScenarios,
+	"cancel":  cancelScenarios,
+	"replay":  replayScenarios,
+	"resolve": resolveScenarios,
+	"poll":    pollScenarios,
+	"lookup":  lookupScenarios,
+}
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // as the worker command does
+	m.Run()
 }
 
 func TestScenarios(t *testing.T) {
