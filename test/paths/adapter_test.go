@@ -14,8 +14,8 @@ import (
 	"oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/downstream"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
@@ -51,7 +51,7 @@ func (a azure) connection(id string) oneeffect.Config {
 }
 
 // defaultTransport returns the transport of a worker that is not given one.
-func defaultTransport() *http.Transport { return downstream.NewTransport() }
+func defaultTransport() *http.Transport { return httpcall.NewPool(0) }
 
 // newOrchestrator returns what the orchestrator command runs, and a transport to its API.
 func (a azure) newOrchestrator(id, notifyTopic string, log *slog.Logger) (run func(context.Context) error, api *inprocess.RoundTripper, err error) {

@@ -86,6 +86,7 @@ var (
 var table = map[string][]scenario{
 	"claim":   claimScenarios,
 	"event":   eventScenarios,
+	"request": requestScenarios,
 	"deploy":  deployScenarios,
 	"cancel":  cancelScenarios,
 	"replay":  replayScenarios,
