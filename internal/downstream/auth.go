@@ -98,6 +98,8 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 	case a.OAuth2 != nil:
 		if u, err := url.Parse(a.OAuth2.TokenURL); err != nil || !isHTTP(u) {
 			p.errorf(at(n, "oauth2", "tokenUrl"), "auth.oauth2.tokenUrl is not of the form http(s)://host/path")
+		} else {
+			p.hideTokenURL(a.OAuth2.TokenURL, u)
 		}
 		if a.OAuth2.ClientID == "" {
 			p.errorf(at(n, "oauth2"), "auth.oauth2.clientId is missing")

@@ -2,6 +2,7 @@ package downstream
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -33,7 +34,7 @@ func (d Request) caller(o Options) (*caller, error) {
 	if err != nil {
 		return nil, withoutURL(err)
 	}
-	address := d.secrets.redact(origin.Scheme + "://" + origin.Host + strings.ReplaceAll(origin.EscapedPath(), "%7B%7D", "{}"))
+	address := d.secrets.redact(cmp.Or(d.secrets.address, shownURL(d.URL)))
 	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, userAgent: o.UserAgent}
 	if o.Transport == nil {
 		o.Transport = httpcall.Unpooled(httpcall.NewPool(0))

@@ -32,6 +32,9 @@ func Classify(raw *http.Response, err error) message.Outcome {
 	var hidden secrets
 	if raw.Request != nil && raw.Request.URL != nil {
 		hidden.addQuery(raw.Request.URL)
+		if path := raw.Request.URL.EscapedPath(); len(path) >= minMaskedInResult { // before the excerpt is cut within it
+			hidden.suspects = append(hidden.suspects, path)
+		}
 		for name := range raw.Request.Header {
 			if credentialName.MatchString(name) {
 				hidden = hidden.with(raw.Request.Header.Get(name))

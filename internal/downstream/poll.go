@@ -79,12 +79,11 @@ func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *u
 	if location := r.header.Get("Location"); location != "" && location != r.monitor() {
 		ref = location
 	}
-	u.Fragment, u.RawFragment = replaceSecrets(usableRef(ref), x.secrets.credentials, minMaskedInResult), ""
+	u.Fragment, u.RawFragment = x.secrets.redactResult(usableRef(ref)), ""
 	u.RawQuery = unsafeInURL.ReplaceAllStringFunc(u.RawQuery, percentEncode)
 	operation := u.String()
 	if h.declaredOrigin(u) {
-		host := completeHost.FindString(operation)
-		operation = host + x.secrets.conceal(operation[len(host):])
+		operation = x.secrets.concealOperation(u)
 	}
 	if len(operation) > message.MaxOperation {
 		return r.failed(final, fmt.Sprintf("%s: the poll URL is longer than %d bytes", description, message.MaxOperation))
@@ -126,10 +125,7 @@ func (p *poll) running(r *response, description string) message.Outcome {
 
 func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
 	d, p := &h.declared, h.declared.poll
-	u, err := url.Parse(x.Operation)
-	if err == nil && h.declaredOrigin(u) {
-		u, err = url.Parse(x.secrets.reveal(x.Operation))
-	}
+	u, err := x.secrets.revealOperation(x.Operation, h.declaredOrigin)
 	if err != nil || !isHTTP(u) {
 		return final.outcome("poll: the stored operation is not an HTTP URL")
 	}

@@ -32,7 +32,11 @@ func (h *caller) probe(ctx context.Context, after message.FailureClass) error {
 		}
 		return nil
 	case after == message.FailureConnection:
-		return h.connect(ctx)
+		err := h.connect(ctx)
+		if err == nil || errors.Is(err, message.ErrNoProbe) {
+			return err
+		}
+		return errors.New(h.declared.secrets.redact(err.Error()))
 	}
 	return message.ErrNoProbe
 }

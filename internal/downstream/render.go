@@ -86,11 +86,7 @@ func (d Request) renderGet(ctx context.Context, address *template, extra []heade
 
 func (d Request) masked(r outgoing, declared []header, authenticated bool) Rendered {
 	shown := Rendered{Step: d.Step, Method: r.method, Headers: map[string]string{}, Body: d.secrets.redact(string(r.body))}
-	// The host stays visible, so that an operator can confirm the target.
-	root := r.url.Scheme + "://" + r.url.Host
-	if shown.URL = d.secrets.redact(r.url.String()); !completeHost.MatchString(shown.URL + "/") {
-		shown.URL = root + "/" + shown.URL
-	}
+	shown.URL = d.secrets.redact(r.url.String())
 	for name := range r.header {
 		if value := r.header.Get(name); value != "" {
 			shown.Headers[name] = d.secrets.redact(value)

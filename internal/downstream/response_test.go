@@ -99,7 +99,7 @@ func TestResponse_EchoedSecretIsMasked(t *testing.T) {
 		for _, status := range []int{200, 400} {
 			body := fmt.Sprintf(`{"title":%q,"id":%q}`, secret, percentEncode(secret))
 			o := script(t, fields+", result: /id", respond(status, body)).Call(t.Context(), task(`{}`))
-			if text := fmt.Sprint(o, string(o.Value)); strings.Contains(text, "s3cret") || !strings.Contains(text, mask) {
+			if text := fmt.Sprint(o, string(o.Value)); strings.Contains(text, "s3cret") || !strings.Contains(text, mask) && !strings.Contains(text, "${S}") {
 				t.Errorf("%s: %s", fields, text)
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
@@ -29,6 +31,9 @@ type secrets struct {
 	credentials []string          // masked everywhere, results included
 	suspects    []string          // may be ordinary settings, so results keep them
 	variables   map[string]string // suspects by their ${NAME}
+	parts       []urlPart         // of the variables in URLs
+	hosts       []hostAlias
+	address     string // the call's URL, as diagnostics show it
 }
 
 func (p *parser) hideVariables(source string) {
@@ -63,67 +68,111 @@ func (s secrets) with(credential string) secrets {
 	return s
 }
 
-// redact masks all secrets in diagnostic text, in their usual encodings.
+// replacement is a value to hide, and the text that stands for it.
+type replacement struct{ value, with string }
+
+// longestFirst sorts values of which one may contain another.
+func longestFirst(all []replacement) []replacement {
+	slices.SortStableFunc(all, func(a, b replacement) int { return len(b.value) - len(a.value) })
+	return all
+}
+
+func masks(values ...[]string) (all []replacement) {
+	for _, value := range slices.Concat(values...) {
+		all = append(all, replacement{value, mask})
+	}
+	return all
+}
+
+// redact hides all secrets in diagnostic text. A variable in a URL is shown by its name.
 func (s secrets) redact(text string) string {
 	if text == "" {
 		return ""
 	}
-	all := slices.AppendSeq(slices.Concat(s.credentials, s.suspects), maps.Values(s.variables))
-	slices.SortFunc(all, func(a, b string) int { return len(b) - len(a) }) // one may contain another
-	return replaceSecrets(text, all, minMasked)
+	var all []replacement
+	for _, part := range s.parts {
+		all = append(all, replacement{part.value, part.shown})
+	}
+	return replaceSecrets(text, append(all, masks(s.credentials, s.suspects, slices.Collect(maps.Values(s.variables)))...), minMasked)
+}
+
+// redactResult hides only what is certain to be a secret, because a result is data.
+func (s secrets) redactResult(text string) string {
+	all := masks(s.credentials)
+	for _, part := range s.parts {
+		if part.inResults {
+			all = append(all, replacement{part.value, part.shown})
+		}
+	}
+	return replaceSecrets(text, all, minMaskedInResult)
 }
 
 // describe returns what telemetry shows of a URL: its origin.
 func (s secrets) describe(u *url.URL) httpcall.Target {
-	return httpcall.Target{URL: s.redact(u.Scheme + "://" + u.Host), Host: s.redact(u.Hostname())}
+	origin := s.redact(u.Scheme + "://" + u.Host)
+	return httpcall.Target{URL: origin, Host: strings.TrimSuffix(strings.TrimPrefix(origin, u.Scheme+"://"), ":"+u.Port())}
 }
 
-func replaceSecrets(text string, values []string, shortest int) string {
-	for _, value := range values {
-		if len(value) < shortest {
+// replaceSecrets replaces values in their usual encodings.
+func replaceSecrets(text string, all []replacement, shortest int) string {
+	for _, r := range longestFirst(all) {
+		if len(r.value) < shortest || !strings.Contains(text, longestRun(r.value)) {
 			continue
 		}
-		escaped := escapeJSON(value)
+		escaped := escapeJSON(r.value)
 		for _, form := range []string{
-			escaped, value, url.QueryEscape(value), percentEncode(value),
+			escaped, r.value, url.QueryEscape(r.value), percentEncode(r.value),
+			escapePath(r.value), unsafeInURL.ReplaceAllStringFunc(r.value, percentEncode),
 			strings.ReplaceAll(escaped, "/", `\/`), strings.ReplaceAll(escaped, "+", `\u002B`), // as PHP and .NET write JSON
 		} {
-			text = strings.ReplaceAll(text, form, mask)
+			if r.with != mask && len(r.value) < minMaskedInResult {
+				text = replaceWord(text, form, r.with) // a setting such as "east" is part of "least"
+			} else {
+				text = strings.ReplaceAll(text, form, r.with)
+			}
 		}
 	}
 	return text
+}
+
+// longestRun returns the longest run of ASCII letters and digits, which no encoding changes.
+func longestRun(value string) (longest string) {
+	for run := range strings.FieldsFuncSeq(value, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
+		if len(run) > len(longest) {
+			longest = run
+		}
+	}
+	return longest
+}
+
+// replaceWord replaces the occurrences of word that no letter precedes or follows.
+func replaceWord(text, word, with string) string {
+	pieces := strings.Split(text, word)
+	var b strings.Builder
+	for i, before := range pieces[:len(pieces)-1] {
+		previous, _ := utf8.DecodeLastRuneInString(before)
+		next, _ := utf8.DecodeRuneInString(pieces[i+1])
+		if b.WriteString(before); unicode.IsLetter(previous) || unicode.IsLetter(next) {
+			b.WriteString(word)
+		} else {
+			b.WriteString(with)
+		}
+	}
+	return b.String() + pieces[len(pieces)-1]
 }
 
 // clean masks an outcome and then shortens it, so that no part of a secret remains.
 func (s secrets) clean(o message.Outcome) message.Outcome {
 	o.Description, o.Detail = message.Line(s.redact(o.Description)), message.Line(s.redact(o.Detail))
 	o.Warning, o.Excerpt = message.Line(s.redact(o.Warning)), message.Clip(s.redact(o.Excerpt), message.MaxExcerpt)
-	if len(s.credentials) == 0 {
+	if len(s.credentials) == 0 && !slices.ContainsFunc(s.parts, func(p urlPart) bool { return p.inResults }) {
 		return o
 	}
-	o.Ref = replaceSecrets(o.Ref, s.credentials, minMaskedInResult)
-	if value := replaceSecrets(string(o.Value), s.credentials, minMaskedInResult); value != string(o.Value) {
+	o.Ref = s.redactResult(o.Ref)
+	if value := s.redactResult(string(o.Value)); value != string(o.Value) {
 		if o.Value = []byte(value); !o.Value.IsValid() {
 			o.Value = nil
 		}
 	}
 	return o
-}
-
-// conceal replaces variables' values by their names, in text that a claim stores.
-func (s secrets) conceal(text string) string {
-	for reference, value := range s.variables {
-		if len(value) >= minMaskedInResult {
-			text = strings.ReplaceAll(text, value, reference)
-		}
-	}
-	return text
-}
-
-// reveal reverses conceal, with the variables' current values.
-func (s secrets) reveal(text string) string {
-	for reference, value := range s.variables {
-		text = strings.ReplaceAll(text, reference, value)
-	}
-	return text
 }

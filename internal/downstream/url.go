@@ -42,6 +42,7 @@ func (p *parser) checkURL(line int, t *template) *template {
 	_, query, _ := strings.Cut(t.source, "?")
 	p.hideVariables(query)
 	p.secrets.addQuery(u)
+	p.hideURL(t.source, u, true)
 	if len(t.exprs) > 0 {
 		// One unescaped character makes net/url encode the path again from its decoded
 		// form, which would turn an escaped slash from the payload into a separator.

@@ -73,11 +73,15 @@ func (d Request) Verify(ctx context.Context, o Options, c message.Call, concurre
 	for i := range sequential {
 		send(concurrent + i)
 	}
-	v.Finding, v.Reason = conclude(v.Trials, sent)
+	v.Finding, v.Reason = conclude(v.Trials, func(id string) bool { return sent.contains(id) || d.secrets.redact(id) != id })
+	for i := range v.Trials {
+		v.Trials[i].Ref = d.secrets.redact(v.Trials[i].Ref)
+	}
 	return v, ctx.Err()
 }
 
-func conclude(trials []Trial, sent Rendered) (Finding, string) {
+// conclude compares the trials. inRequest reports whether an id is a value that was sent.
+func conclude(trials []Trial, inRequest func(id string) bool) (Finding, string) {
 	refs := map[string]int{}
 	var ref string
 	var successes, created, unknown int
@@ -110,7 +114,7 @@ func conclude(trials []Trial, sent Rendered) (Finding, string) {
 		return Deduplicates, fmt.Sprintf("one of %d successful responses was 201 Created, and none named another resource", successes)
 	case refs[ref] < successes:
 		return Inconclusive, "the responses do not identify a resource: set result to the field that holds its id"
-	case sent.contains(path.Base(ref)):
+	case inRequest(path.Base(ref)):
 		return Inconclusive, "the result repeats a value from the request: set result to an id that the API generates"
 	}
 	return Deduplicates, fmt.Sprintf("all %d successful responses named the same resource", successes)
