@@ -69,7 +69,7 @@ func New(o Options) (*Controller, error) {
 // be one of Options.Handlers.
 func (c *Controller) Admit(ctx context.Context, task message.Task, d message.Delivery) (message.Permit, message.Settlement) {
 	t := c.byName[task.Type]
-	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID}
+	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID, deadline: task.Deadline, brokerNow: d.BrokerNow}
 	h := p.enter(ctx, d)
 	if h.reason == "" {
 		h = p.probe(ctx)
@@ -78,11 +78,11 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d message.Del
 		return p, message.Settlement{}
 	}
 	p.Done()
-	now := d.BrokerNow()
-	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && !task.Deadline.IsZero() && now.After(task.Deadline) {
-		return p, message.Settlement{} // Before skips the call, so the task fails with its deadline
+	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && p.overdue(p.Deadline()) {
+		p.held = true // so the task fails with its deadline, without a call
+		return p, message.Settlement{}
 	}
-	s := message.Later(min(t.deferral(h, d.InVain), task.NotAfter.Sub(now)))
+	s := message.Later(min(t.deferral(h, d.InVain), task.NotAfter.Sub(d.BrokerNow())))
 	s.InVain, s.Reason, s.Description = d.InVain+1, h.reason, descriptions[h.reason]
 	c.instruments.deferred(ctx, t.name, h.reason)
 	return nil, s

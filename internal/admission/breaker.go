@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"time"
 
 	"oneeffect/internal/message"
@@ -35,6 +36,10 @@ type breaker struct {
 	due        time.Time // of the next trial
 	suspectDue time.Time // of the next trial by a suspect
 	trial      *permit   // the task that is testing the downstream, if any
+
+	riskedAt time.Time // when a task last applied an earlier step in order to test this one
+	testedAt time.Time // when a suspect was last the trial
+	outageAt time.Time // the start of an outage that only a poll has ended so far
 }
 
 func newBreaker(step message.Step, slots int) *breaker {
@@ -62,7 +67,32 @@ func (b *breaker) succeed() {
 		b.epoch++
 	}
 	b.failures, b.openedAt, b.trial = 0, time.Time{}, nil
+	b.riskedAt, b.outageAt = time.Time{}, time.Time{}
 	clear(b.suspects)
+}
+
+// succeedPoll closes the breaker. A poll does not prove that calls work, so the failures
+// stay counted, and the next one continues the outage.
+func (b *breaker) succeedPoll() {
+	if b.open() {
+		b.epoch++
+		b.outageAt, b.openedAt, b.trial = b.openedAt, time.Time{}, nil
+	}
+}
+
+// risk reports whether a task may apply an earlier step in order to test this one, and
+// records that it does. While tasks that already wait at this step test it, the interval
+// doubles with the outage.
+func (b *breaker) risk(now time.Time) bool {
+	interval := max(b.riskedAt.Sub(b.openedAt), minRisk)
+	if now.Sub(b.testedAt) > quiet {
+		interval = min(interval, maxRisk)
+	}
+	if !b.riskedAt.IsZero() && now.Sub(b.riskedAt) < interval {
+		return false
+	}
+	b.riskedAt = now
+	return true
 }
 
 // fail records a failure while the breaker is closed. A single task opens it only with
@@ -71,7 +101,7 @@ func (b *breaker) fail(now time.Time, task string, class message.FailureClass) {
 	b.failures++
 	b.suspects[task], b.cause = true, class
 	if b.failures >= b.threshold && (len(b.suspects) > 1 || class == message.FailureUnauthorized) {
-		b.openedAt = now
+		b.openedAt = cmp.Or(b.outageAt, now)
 		b.epoch++
 		b.postpone(now.Add(b.trialInterval(now)))
 	}
@@ -82,6 +112,7 @@ func (b *breaker) fail(now time.Time, task string, class message.FailureClass) {
 func (b *breaker) failTrial(now time.Time, task string) {
 	b.trial, b.suspectDue = nil, now.Add(b.trialInterval(now))
 	if b.suspects[task] {
+		b.testedAt = now
 		return
 	}
 	// Prefer untried tasks while there are any. Suspects return sooner, and would

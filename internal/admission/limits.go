@@ -29,8 +29,8 @@ const (
 type limiter struct {
 	limit   int
 	running int
-	rampAt  time.Time
-	starts  pacer // spaces tasks, so that they rarely wait for calls
+	rampAt  time.Time // no task starts before it
+	starts  pacer     // spaces tasks, so that they rarely wait for calls
 	calls   pacer
 	queue   []*permit
 	timer   *time.Timer // serves the queue when only time has to pass
@@ -58,13 +58,18 @@ func (l *limiter) concurrency(now time.Time) int {
 
 // start counts p as running, if the limits allow it.
 func (l *limiter) start(now time.Time, p *permit) bool {
-	if l.running >= l.concurrency(now) || l.starts.wait(now) > 0 {
+	if l.running >= l.concurrency(now) || l.startWait(now) > 0 {
 		return false
 	}
 	l.starts.take(now)
 	l.running++
 	p.counted = true
 	return true
+}
+
+// startWait returns how long the rate limit or a Retry-After keeps every task from starting.
+func (l *limiter) startWait(now time.Time) time.Duration {
+	return max(l.starts.wait(now), l.rampAt.Sub(now))
 }
 
 // pacer spaces events evenly.
@@ -81,6 +86,8 @@ func (p *pacer) take(now time.Time) {
 	}
 	p.next = p.next.Add(p.interval)
 }
+
+func (p *pacer) refund(d time.Duration) { p.next = p.next.Add(-d) }
 
 // acquire waits until the limits allow p to run, and reports whether they do. The caller
 // holds c.mu, which is released while waiting.
@@ -116,7 +123,7 @@ func (t *taskType) serveQueue() {
 		t.timer.Stop()
 		t.timer = nil
 	}
-	wait := t.starts.wait(now)
+	wait := t.startWait(now)
 	if wait == 0 && t.concurrency(now) < t.limit {
 		wait = rampStep - now.Sub(t.rampAt)%rampStep
 	}

@@ -22,6 +22,14 @@ type permit struct {
 	wake    context.CancelFunc // ends the wait in the queue
 	probes  []*breaker         // to probe before this task is risked
 	epoch   int                // of the breaker when the current call started
+
+	deadline  time.Time // in the task's message
+	brokerNow func() time.Time
+	held      bool // the task may make no request
+	risked    bool // it may apply earlier steps in order to test a later one
+
+	requests int       // made so far
+	unused   time.Time // the end of a reservation in the call pacer that no request followed
 }
 
 // enter waits for the limits and makes p the trial of any open breaker.
@@ -29,19 +37,21 @@ func (p *permit) enter(ctx context.Context, d message.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.seenAt = time.Now()
-	if h := p.hold(p.seenAt, p.task); h.reason != "" {
+	// A short Retry-After is waited out in the queue, so that tasks keep their order.
+	if h := p.hold(p.seenAt, p.task); h.reason != "" && (h.reason != ReasonThrottled || h.left > maxQueueWait/2) {
 		return h
 	}
-	if !p.acquire(ctx, p, d) {
-		return hold{reason: ReasonLimited}
-	}
+	acquired := p.acquire(ctx, p, d)
 	if h := p.hold(time.Now(), p.task); h.reason != "" {
 		return h
 	}
-	for _, b := range p.breakers {
+	if !acquired {
+		return hold{reason: ReasonLimited}
+	}
+	for i, b := range p.breakers {
 		if b.open() {
 			b.trial = p
-			if !b.step.Keyed && p.prober != nil {
+			if (!b.step.Keyed || i > 0 && !b.suspects[p.task]) && p.prober != nil {
 				p.probes = append(p.probes, b)
 			}
 		}
@@ -49,7 +59,8 @@ func (p *permit) enter(ctx context.Context, d message.Delivery) hold {
 	return hold{}
 }
 
-// probe checks the downstream before a non-idempotent trial, if the handler can.
+// probe checks the downstream before a trial that could leave a task half done or
+// dead-lettered, if the handler can.
 func (p *permit) probe(ctx context.Context) hold {
 	for _, b := range p.probes {
 		p.c.mu.Lock()
@@ -71,21 +82,57 @@ func (p *permit) probe(ctx context.Context) hold {
 	return hold{}
 }
 
-// Before paces a call, or returns how long the task must wait instead.
-func (p *permit) Before(ctx context.Context, step message.Step) time.Duration {
-	if p.calls.interval > 0 {
-		if wait := p.pace(ctx); wait > 0 {
-			return wait
-		}
-	}
+// Deadline returns the task's deadline, as a pause of its type has moved it.
+func (p *permit) Deadline() time.Time {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	b := p.breaker(step)
-	if h := p.suspended(time.Now()); h.reason != "" || b.open() && b.trial != p {
+	return p.pause.Deadline(p.deadline, p.brokerNow())
+}
+
+func (p *permit) overdue(deadline time.Time) bool {
+	return !p.deadline.IsZero() && p.brokerNow().After(deadline)
+}
+
+// Before paces a request, or returns how long the task must wait instead.
+func (p *permit) Before(ctx context.Context, step message.Step) time.Duration {
+	wait := p.check(step)
+	if wait > 0 || p.calls.interval == 0 {
+		return wait
+	}
+	if wait = p.pace(ctx); wait > 0 {
+		return wait
+	}
+	return p.check(step) // pacing took time
+}
+
+// check returns how long the task must wait before it may continue with step. The
+// breakers of later steps count too: a task does not start what it cannot finish.
+func (p *permit) check(step message.Step) time.Duration {
+	p.c.mu.Lock()
+	defer p.c.mu.Unlock()
+	now, pending := time.Now(), p.stepIndex(step)
+	p.endTrials(p.breakers[:pending])
+	if h := p.suspended(now); h.reason != "" || p.held {
 		return max(h.left, minDeferral)
 	}
-	p.epoch = b.epoch
+	for i, b := range p.breakers[pending:] {
+		if b.open() && (b.trial != p || i > 0 && !p.mayRisk(now, b)) {
+			return minDeferral
+		}
+	}
+	p.epoch = p.breakers[pending].epoch
 	return 0
+}
+
+// mayRisk reports whether the task may apply an earlier step in order to test b. The
+// caller holds c.mu.
+func (p *permit) mayRisk(now time.Time, b *breaker) bool {
+	if !p.risked && (p.overdue(p.pause.Deadline(p.deadline, p.brokerNow())) || !b.risk(now)) {
+		b.due = now.Add(b.probeInterval(now)) // or every waiting task would acquire its claim for nothing
+		return false
+	}
+	p.risked = true
+	return true
 }
 
 // pace waits for the rate limit, or returns a wait that is too long for that.
@@ -95,6 +142,7 @@ func (p *permit) pace(ctx context.Context) time.Duration {
 	wait := p.calls.wait(now)
 	if wait <= maxPace {
 		p.calls.take(now)
+		p.unused = p.calls.next
 	}
 	p.c.mu.Unlock()
 	if wait == 0 || wait > maxPace || message.Pause(ctx, wait) != nil {
@@ -106,13 +154,21 @@ func (p *permit) pace(ctx context.Context) time.Duration {
 // Observe feeds the outcome of a call to its breaker, and reports whether a failure
 // costs no attempt.
 func (p *permit) Observe(step message.Step, o message.Outcome) (free bool) {
+	return p.observe(step, o, false)
+}
+
+// ObservePoll feeds the outcome of a poll to the breaker of its step.
+func (p *permit) ObservePoll(step message.Step, o message.Outcome) { p.observe(step, o, true) }
+
+func (p *permit) observe(step message.Step, o message.Outcome, poll bool) (free bool) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	defer p.c.notify()
-	b, now := p.breaker(step), time.Now()
-	if o.Class != "" && o.After > 0 {
-		p.throttle(now, b, o.After)
+	b, now := p.breakers[p.stepIndex(step)], time.Now()
+	if !o.NoCall {
+		p.requests, p.unused = p.requests+1, time.Time{}
 	}
+	throttled := p.observeThrottle(now, b, o, step.Keyed || poll)
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		return o.Class != ""
@@ -121,13 +177,20 @@ func (p *permit) Observe(step message.Step, o message.Outcome) (free bool) {
 	case o.Class == "" && o.Effect != message.EffectUnknown: // a rejection, too, comes from a working downstream
 		if b.open() {
 			p.log(slog.LevelInfo, "circuit breaker closed", b, slog.Duration("after", now.Sub(b.openedAt)))
-			p.rampAt, p.heldAt = now, now
+			p.rampAt, p.heldAt = message.Latest(p.rampAt, now), now
 		}
-		b.succeed()
+		if poll {
+			b.succeedPoll()
+		} else {
+			b.succeed()
+		}
+		p.throttle.succeed(request{p.task, step.Name})
 		return false
 	case b.open():
 		b.cause = cmp.Or(o.Class, b.cause)
 		b.failTrial(now, p.task)
+	case throttled:
+		return true
 	case o.Class != "":
 		if b.fail(now, p.task, o.Class); b.open() {
 			p.log(slog.LevelWarn, "circuit breaker opened", b, slog.String("cause", string(o.Class)),
@@ -137,37 +200,51 @@ func (p *permit) Observe(step message.Step, o message.Outcome) (free bool) {
 	return (o.Class != "" || o.Retry) && b.excuses(o.Class)
 }
 
-// throttle stops the type for a Retry-After. One task cannot do so twice in a row.
-func (p *permit) throttle(now time.Time, b *breaker, after time.Duration) {
-	until := now.Add(min(after, maxThrottle))
-	if p.throttledBy == p.task || !until.After(p.throttledUntil) {
-		return
+// observeThrottle applies a Retry-After to the type. It reports whether the response is
+// a 429 that the breaker must ignore, because a delay already answers it.
+func (p *permit) observeThrottle(now time.Time, b *breaker, o message.Outcome, repeatable bool) bool {
+	asked := o.Class != "" && o.After > 0
+	if !asked && o.Class != message.FailureThrottled {
+		return false
 	}
-	if !now.Before(p.throttledUntil) {
-		p.throttledAt = now
-		p.log(slog.LevelWarn, "task type throttled", b, slog.Duration("delay", until.Sub(now)))
+	repeated := p.throttle.repeated(now, request{p.task, b.step.Name})
+	if asked && !repeated {
+		if p.throttle.stop(now, o.After, repeatable) {
+			p.log(slog.LevelWarn, "task type throttled", b, slog.Duration("delay", p.throttle.until.Sub(now)))
+		}
+		p.rampAt = message.Latest(p.rampAt, p.throttle.until)
 	}
-	p.throttledBy, p.throttledUntil, p.rampAt = p.task, until, until
+	return o.Class == message.FailureThrottled && repeatable && (asked || repeated)
 }
 
-// Done frees the task's place, and any trial that it did not use.
+// Done frees the task's place, and any trial and share of the rate that it did not use.
 func (p *permit) Done() {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	for _, b := range p.breakers {
-		if b.trial == p {
-			b.trial = nil
-		}
-	}
+	p.endTrials(p.breakers)
 	if p.counted {
 		p.running--
 		p.counted = false
+		p.starts.refund(p.calls.interval * time.Duration(len(p.breakers)-p.requests))
+	}
+	if !p.unused.IsZero() && p.unused.Equal(p.calls.next) { // a later reservation would overlap
+		p.calls.refund(p.calls.interval)
 	}
 	p.serveQueue()
 }
 
-func (p *permit) breaker(step message.Step) *breaker {
-	return p.breakers[max(slices.IndexFunc(p.breakers, func(b *breaker) bool { return b.step.Name == step.Name }), 0)]
+// endTrials lets other tasks test the given breakers. The caller holds c.mu.
+func (p *permit) endTrials(breakers []*breaker) {
+	for _, b := range breakers {
+		if b.trial == p {
+			b.trial = nil
+			p.c.notify()
+		}
+	}
+}
+
+func (p *permit) stepIndex(step message.Step) int {
+	return max(slices.IndexFunc(p.breakers, func(b *breaker) bool { return b.step.Name == step.Name }), 0)
 }
 
 func (p *permit) log(level slog.Level, text string, b *breaker, attrs ...slog.Attr) {

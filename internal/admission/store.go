@@ -82,7 +82,8 @@ func (c *Controller) readPauses(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.types {
-		switch paused := (message.TypeStates{Pauses: pauses}).Paused(t.name); {
+		t.pause = message.TypeStates{Pauses: pauses}.Pause(t.name)
+		switch paused := t.pause.Paused; {
 		case paused && t.pausedAt.IsZero():
 			t.pausedAt = time.Now()
 			c.options.Log.LogAttrs(ctx, slog.LevelInfo, "task type paused", slog.String("type", t.name))
@@ -132,8 +133,8 @@ func (c *Controller) reports(now time.Time) (reports []message.TypeReport) {
 				reports = append(reports, message.TypeReport{Type: t.name, Step: b.step.Name, State: message.TypeOpen, Cause: b.cause, Since: b.openedAt.UTC()})
 			}
 		}
-		if now.Before(t.throttledUntil) {
-			reports = append(reports, message.TypeReport{Type: t.name, State: message.TypeThrottled, Cause: message.FailureThrottled, Since: t.throttledAt.UTC()})
+		if now.Before(t.throttle.until) {
+			reports = append(reports, message.TypeReport{Type: t.name, State: message.TypeThrottled, Cause: message.FailureThrottled, Since: t.throttle.since.UTC()})
 		}
 		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0) {
 			reports = append(reports, message.TypeReport{Type: t.name, State: message.TypeDeferring})

@@ -30,8 +30,6 @@ const (
 	maxDeferral = 5 * time.Minute
 	// pausedSpacing limits how many paused tasks return each second.
 	pausedSpacing = 10 * time.Millisecond
-	// maxThrottle limits how long one Retry-After stops a whole type.
-	maxThrottle = 10 * time.Minute
 )
 
 // taskType is the admission state of one task type.
@@ -42,11 +40,11 @@ type taskType struct {
 	breakers []*breaker     // one for each step
 	limiter
 
+	pause      message.TypePause
 	pausedAt   time.Time // zero unless paused
 	nextReturn time.Time // when the last paused task is due again
 
-	throttledAt, throttledUntil time.Time
-	throttledBy                 string // the task that received the Retry-After
+	throttle throttle
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back
@@ -76,8 +74,8 @@ func (t *taskType) suspended(now time.Time) hold {
 		return hold{reason: ReasonStarting}
 	case !t.pausedAt.IsZero():
 		return hold{reason: ReasonPaused, since: t.pausedAt}
-	case now.Before(t.throttledUntil):
-		return hold{reason: ReasonThrottled, left: t.throttledUntil.Sub(now)}
+	case now.Before(t.throttle.until):
+		return hold{reason: ReasonThrottled, left: t.throttle.until.Sub(now)}
 	}
 	return hold{}
 }

@@ -125,7 +125,9 @@ func (w *world) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		w.effects[task]++
 		w.mu.Unlock()
 	}
-	out.WriteHeader(status)
+	if status != 0 { // 0: respond has written the response
+		out.WriteHeader(status)
+	}
 }
 
 // failFor makes the type "flaky" fail with a status until d has passed.

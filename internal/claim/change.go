@@ -21,6 +21,7 @@ func Keeping(step string, r message.StepResult) func(*Claim) {
 	return func(c *Claim) {
 		c.Steps = c.Steps.with(step, r)
 		c.CallStarted, c.Accepted, c.Lookups, c.CleanFence = false, nil, 0, c.Fence-1
+		c.Retries = 0
 	}
 }
 
@@ -72,6 +73,8 @@ func Releasing(r Release) func(*Claim) {
 		}
 		if c.Accepted != nil {
 			waiting.Reason = WaitPolling
+		} else {
+			c.Retries++
 		}
 		c.Released, c.NotBefore, c.Waiting = true, r.NotBefore, &waiting
 		c.Starts--

@@ -71,6 +71,8 @@ type Claim struct {
 	CancelRequested bool              `json:"cancelRequested,omitzero"` // no further call is authorised
 	Accepted        *Accepted         `json:"accepted,omitzero"`        // the pending step is being polled
 	Lookups         int               `json:"lookups,omitzero"`         // failed lookups of the pending step
+	Retries         int               `json:"retries,omitzero"`         // released attempts at the pending step; sets the backoff
+	Deadline        time.Time         `json:"deadline,omitzero"`        // replaces an earlier deadline of the task; broker time
 	KeyRun          int               `json:"keyRun,omitzero"`          // the run that chose a new idempotency key
 	KeySeconds      int               `json:"keySeconds,omitzero"`      // how long after FirstCallAt a call may be repeated
 	CallSeconds     int               `json:"callSeconds,omitzero"`     // the longest call timeout of any holder

@@ -47,6 +47,7 @@ type Lease struct {
 	calling  bool         // CallStarting authorised a non-idempotent call, and it was not withdrawn
 	calls    []CallRecord // of this attempt; saved with every write
 	warning  string
+	deadline time.Time
 	onCancel func()
 }
 
@@ -191,7 +192,14 @@ func (l *Lease) Record(call CallRecord, warning string) {
 	l.calls, l.warning = append(l.calls, call), cmp.Or(warning, l.warning)
 }
 
-// annotated returns the claim with what Record has noted.
+// Extend notes a later deadline for the next write to save.
+func (l *Lease) Extend(deadline time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.deadline = deadline
+}
+
+// annotated returns the claim with what Record and Extend have noted.
 func (l *Lease) annotated() Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -200,7 +208,7 @@ func (l *Lease) annotated() Claim {
 		c.Attempts = slices.Clone(c.Attempts)
 		c.Attempts[n-1].Calls = slices.Clip(l.calls)
 	}
-	c.Warning = cmp.Or(l.warning, c.Warning)
+	c.Warning, c.Deadline = cmp.Or(l.warning, c.Warning), cmp.Or(l.deadline, c.Deadline)
 	return c
 }
 

@@ -72,7 +72,7 @@ func reopen(old Claim, ask *Ask) Claim {
 	next := old
 	next.Status, next.Failure, next.Waiting = InProgress, nil, nil
 	next.Starts, next.Answered, next.Lookups, next.CallStarted = 0, 0, 0, false
-	next.CleanFence = old.Fence
+	next.CleanFence, next.Retries = old.Fence, 0
 	switch {
 	case ask.NewKey && old.NewKeyAllowed():
 		next.KeyRun, next.FirstCallAt = ask.Run, time.Time{}

@@ -1,10 +1,12 @@
 package cosmos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -37,8 +39,8 @@ func (d *Database) Types() *TypeStore {
 
 // Pauses returns the last pause or resume of each type, in one point read.
 func (s *TypeStore) Pauses(ctx context.Context) ([]message.TypePause, error) {
-	pauses, _, err := s.pauses.read(ctx)
-	return pauses, err
+	pauses, err := s.pauses.read(ctx)
+	return pauses.entries, err
 }
 
 // States returns the pauses and the workers' unexpired reports, in two point reads.
@@ -47,8 +49,8 @@ func (s *TypeStore) States(ctx context.Context) (message.TypeStates, error) {
 	if err != nil {
 		return message.TypeStates{}, err
 	}
-	reports, _, err := s.reports.read(ctx)
-	return message.TypeStates{Pauses: pauses, Reports: slices.DeleteFunc(reports, reportExpired)}, err
+	reports, err := s.reports.read(ctx)
+	return message.TypeStates{Pauses: pauses, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
 }
 
 // SetPause pauses or resumes a type. It is safe to repeat. A pause requires format
@@ -60,7 +62,11 @@ func (s *TypeStore) SetPause(ctx context.Context, p message.TypePause) error {
 		}
 	}
 	p.By, p.Reason = message.Line(p.By), message.Line(p.Reason)
-	return s.pauses.update(ctx, func(pauses []message.TypePause) []message.TypePause {
+	return s.pauses.update(ctx, func(pauses []message.TypePause, now time.Time) []message.TypePause {
+		before := message.TypeStates{Pauses: pauses}.Pause(p.Type)
+		if p.ResumedAt = before.ResumedAt; before.Paused && !p.Paused {
+			p.ResumedAt = cmp.Or(now, p.At)
+		}
 		full := len(pauses) >= maxListEntries
 		pauses = append(slices.DeleteFunc(pauses, func(old message.TypePause) bool { return old.Type == p.Type || full && !old.Paused }), p)
 		slices.SortFunc(pauses, func(a, b message.TypePause) int { return strings.Compare(a.Type, b.Type) })
@@ -71,7 +77,7 @@ func (s *TypeStore) SetPause(ctx context.Context, p message.TypePause) error {
 // Report replaces the reports of one worker. If the document is full, the oldest
 // reports of other workers are dropped.
 func (s *TypeStore) Report(ctx context.Context, worker string, reports []message.TypeReport) error {
-	return s.reports.update(ctx, func(all []message.TypeReport) []message.TypeReport {
+	return s.reports.update(ctx, func(all []message.TypeReport, _ time.Time) []message.TypeReport {
 		all = append(slices.DeleteFunc(all, func(r message.TypeReport) bool { return r.Worker == worker || reportExpired(r) }), reports...)
 		return all[max(len(all)-maxListEntries, 0):]
 	})
@@ -92,8 +98,14 @@ type listDocument[T any] struct {
 	TTL     int32  `json:"ttl"` // -1: never expires
 }
 
-// read returns an empty ETag if the document does not exist.
-func (l *listItem[T]) read(ctx context.Context) (entries []T, etag azcore.ETag, err error) {
+// storedList is a list as it was read. It is zero if the document does not exist.
+type storedList[T any] struct {
+	entries []T
+	etag    azcore.ETag
+	at      time.Time // of the response, by the clock of Cosmos DB
+}
+
+func (l *listItem[T]) read(ctx context.Context) (list storedList[T], err error) {
 	err = l.do(ctx, &operation{name: "read " + l.id}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(l.id), l.id, &azcosmos.ItemOptions{SessionToken: l.session.Load()})
 		if err != nil {
@@ -103,26 +115,27 @@ func (l *listItem[T]) read(ctx context.Context) (entries []T, etag azcore.ETag, 
 		if err := json.Unmarshal(response.Value, &document); err != nil {
 			return fmt.Errorf("%w: the item is invalid, correct or delete it: %w", message.ErrRefused, err)
 		}
-		entries, etag = document.Entries, response.ETag
+		list.entries, list.etag = document.Entries, response.ETag
+		list.at, _ = http.ParseTime(response.RawResponse.Header.Get("Date")) // zero without one
 		return nil
 	})
 	if errors.Is(err, message.ErrNotFound) {
-		return nil, "", nil
+		return list, nil
 	}
 	if err != nil {
 		l.session.Store(nil) // a restored database would reject the token for ever
 	}
-	return entries, etag, err
+	return list, err
 }
 
 // update applies change, again after each conflict, within the operation timeout.
-func (l *listItem[T]) update(ctx context.Context, change func([]T) []T) error {
+func (l *listItem[T]) update(ctx context.Context, change func(entries []T, now time.Time) []T) error {
 	ctx, cancel := message.Within(ctx, l.d.options.Timeout)
 	defer cancel()
 	for {
-		entries, etag, err := l.read(ctx)
+		list, err := l.read(ctx)
 		if err == nil {
-			err = l.write(ctx, change(entries), etag)
+			err = l.write(ctx, change(list.entries, list.at), list.etag)
 		}
 		if !errors.Is(err, message.ErrConflict) && !errors.Is(err, message.ErrExists) {
 			return err

@@ -27,7 +27,7 @@ func Statuses() []Status { return []Status{Running, Completed, Failed, Cancelled
 // How old a task may get: the first ends free waiting for a downstream, the
 // second ends everything.
 const (
-	DeadlineAfter = 24 * time.Hour
+	DeadlineAfter = message.DeadlineAfter
 	NotAfterAfter = 21 * 24 * time.Hour
 )
 

@@ -34,7 +34,7 @@ func hosting() []Relation {
 				if h.keyed {
 					c.atMost(h.call.plus(end), t.grace, "a shutdown can interrupt a call")
 				} else {
-					c.atMost(h.attempt.plus(end), t.grace, "a shutdown can dead-letter a non-idempotent task")
+					c.atMost(h.call.plus(end), t.grace, "a shutdown can dead-letter a non-idempotent task")
 				}
 			}
 		}},

@@ -127,12 +127,7 @@ var oracle = map[string]func(Settings) bool{
 		w := s.Worker
 		drain := w.Grace.Value - w.StoreTimeout.Value - w.SettleTimeout.Value - 5*time.Second
 		return stops(w.Process) && stops(s.Orchestrator.Process) && stops(s.Projector.Process) &&
-			everyHandler(s, func(h Handler) bool {
-				if h.Keyed {
-					return drain >= h.Call.Value
-				}
-				return drain >= attemptOf(s, h)
-			})
+			everyHandler(s, func(h Handler) bool { return drain >= h.Call.Value })
 	},
 	"H24": func(s Settings) bool {
 		k := s.Worker.Cooldown.Value

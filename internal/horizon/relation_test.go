@@ -105,7 +105,7 @@ var alone = map[string][]func(*Settings){
 	"H21": {func(s *Settings) { s.Orchestrator.Reconciler.Value = false; s.Orchestrator.Outage.Value = time.Hour }},
 	"H22": {func(s *Settings) { s.Projector.KeepReceipts.Value = 34 * day }, func(s *Settings) { s.Projector.WebhookRetry.Value = 60 * day }},
 	"H23": {
-		func(s *Settings) { s.Worker.Grace.Value = 64 * time.Second },
+		func(s *Settings) { s.Worker.Grace.Value = 44 * time.Second },
 		func(s *Settings) {
 			s.Handlers[0].Call.Value = 66 * time.Second
 			s.Orchestrator.UnknownReplayAge.Value = time.Hour

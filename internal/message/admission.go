@@ -14,14 +14,18 @@ type Admission interface {
 }
 
 // Permit accompanies one admitted delivery, which may make any number of calls,
-// including none. It is used by one goroutine. Polls and lookups are not reported.
+// including none. It is used by one goroutine. Lookups are not reported.
 type Permit interface {
-	// Before is asked before each call, and may block briefly to pace it. A positive
-	// wait skips the call and releases the claim for that long, at no cost in attempts.
+	// Deadline is the task's deadline, as a pause of its type has moved it.
+	Deadline() time.Time
+	// Before is asked before each call or poll, and may block briefly to pace it. A positive
+	// wait skips the request and releases the claim for that long, at no cost in attempts.
 	Before(ctx context.Context, step Step) (wait time.Duration)
 	// Observe receives the outcome of each call. If it returns true for a failed
 	// idempotent call, the call is retried at no cost in attempts.
 	Observe(step Step, o Outcome) (free bool)
+	// ObservePoll receives the outcome of each poll.
+	ObservePoll(step Step, o Outcome)
 	// Done is called exactly once, when the delivery makes no more calls.
 	Done()
 }

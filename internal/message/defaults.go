@@ -9,6 +9,9 @@ import (
 // DefaultTimeout limits a call whose handler declares no timeout.
 const DefaultTimeout = 20 * time.Second
 
+// DeadlineAfter is how long a task may wait for a downstream at no cost in attempts.
+const DeadlineAfter = 24 * time.Hour
+
 // WithDefaults returns d with defaults for its unset timeouts and retry settings.
 func (d Declaration) WithDefaults() Declaration {
 	d.Steps = slices.Clone(d.Steps)

@@ -39,6 +39,19 @@ type Delivery struct {
 	Lock          time.Duration // the entity's lock duration, as the receiver has observed it
 	Retries       int           // how often this delivery has been retried in place
 	Waiter        Waiter        // set by the receiver; may be nil
+
+	Shutdown <-chan struct{} // closed when the process is asked to stop; may be nil
+}
+
+// Stopping reports whether the process has been asked to stop. The handler's context
+// is cancelled later, at the end of the grace period.
+func (d Delivery) Stopping() bool {
+	select {
+	case <-d.Shutdown:
+		return true
+	default:
+		return false
+	}
 }
 
 // Waiter is the receiver's side of [Delivery.Wait] and [Delivery.Finishing].

@@ -22,6 +22,7 @@ type Task struct {
 	Asserted      bool           `json:"asserted,omitzero"`
 	NewKey        bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, if no call can have been applied
 	Orchestration string         `json:"orchestrationId,omitzero"` // the execution that this one is a part of; its events bring it back
+	Resent        bool           `json:"resent,omitzero"`          // the reconciler sent this copy, and the original may still exist
 	Unknown       jsontext.Value `json:",embed"`
 }
 

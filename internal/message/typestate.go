@@ -12,6 +12,25 @@ type TypePause struct {
 	By     string    `json:"by"`
 	Reason string    `json:"reason"`
 	At     time.Time `json:"at"`
+
+	ResumedAt time.Time `json:"resumedAt,omitzero"` // the end of the last pause, by the clock of Cosmos DB
+}
+
+// Deadline returns the deadline of a task of this type. None passes during a pause, and
+// a resume restarts it.
+func (p TypePause) Deadline(deadline, now time.Time) time.Time {
+	if p.Paused {
+		return Latest(deadline, now.Add(DeadlineAfter))
+	}
+	return Latest(deadline, p.ResumedAt.Add(DeadlineAfter))
+}
+
+// Latest returns the later of two times.
+func Latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }
 
 // The states of a TypeReport.
@@ -40,8 +59,14 @@ type TypeStates struct {
 }
 
 // Paused reports whether an operator has paused the type.
-func (s TypeStates) Paused(taskType string) bool {
-	return slices.ContainsFunc(s.Pauses, func(p TypePause) bool { return p.Type == taskType && p.Paused })
+func (s TypeStates) Paused(taskType string) bool { return s.Pause(taskType).Paused }
+
+// Pause returns the last pause or resume of the type, or the zero value.
+func (s TypeStates) Pause(taskType string) TypePause {
+	if i := slices.IndexFunc(s.Pauses, func(p TypePause) bool { return p.Type == taskType }); i >= 0 {
+		return s.Pauses[i]
+	}
+	return TypePause{}
 }
 
 // Defers reports whether tasks of the type may be waiting without a claim. Such a task

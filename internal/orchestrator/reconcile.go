@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 
@@ -198,7 +199,7 @@ func (r *reconciler) redispatch(ctx context.Context, stands execution.Stored) er
 	// A deferred task waits in the queue without a claim, and a resend would double it. The
 	// deadline limits how long a type that always defers can hide a task that was lost.
 	states, err := r.typeStates()
-	if err != nil || states.Paused(e.Type) || states.Defers(e.Type) && stands.At.Before(e.Deadline) {
+	if err != nil || states.Defers(e.Type) && stands.At.Before(states.Pause(e.Type).Deadline(e.Deadline, stands.At)) {
 		return err
 	}
 	var before *execution.Redispatch
@@ -225,8 +226,9 @@ func (r *reconciler) redispatch(ctx context.Context, stands execution.Stored) er
 	if err != nil {
 		return err
 	}
-	copied := execution.Entry{MessageID: message.CopyMessageID(e.ExecutionID, rand.Text()), Run: e.Run}
-	m, err := taskFor(e, copied, stands.ETag)
+	task := e.Task(e.Run, stands.ETag)
+	task.Resent = true
+	m, err := task.Message(message.CopyMessageID(e.ExecutionID, rand.Text()), time.Now())
 	if err != nil {
 		return err
 	}

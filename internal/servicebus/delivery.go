@@ -55,6 +55,7 @@ func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, received time.Time) 
 		Sequence:      value(m.SequenceNumber),
 		Taken:         received,
 		Received:      received,
+		Shutdown:      p.shutdown,
 	}}
 	if n, ok := m.ApplicationProperties[inVain].(int64); ok {
 		d.InVain = int(max(n, 0))

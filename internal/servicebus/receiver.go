@@ -89,6 +89,7 @@ func (r *Receiver) Run(ctx context.Context, handle Handle) error {
 		handed:    make(chan *delivery),
 		running:   make(chan struct{}, r.Slots),
 		sessions:  heldSessions{byID: make(map[string]*session)},
+		shutdown:  ctx.Done(),
 		stopping:  make(chan struct{}),
 		acceptors: make(chan struct{}, min(r.Slots-1, maxAcceptors)),
 	}
@@ -162,6 +163,7 @@ type pump struct {
 
 	standby  *link                           // has no credit; settles during shutdown
 	late     []*azservicebus.ReceivedMessage // received after Run's context was cancelled
+	shutdown <-chan struct{}                 // closed with Run's context
 	stopping chan struct{}                   // closed when no more messages can arrive
 
 	acceptors      chan struct{} // semaphore of additional session acceptors

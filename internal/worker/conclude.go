@@ -114,7 +114,10 @@ func (o outcome) summary() string {
 // retry releases the claim for another call after a backoff.
 func (w *Worker) retry(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.Verdict, error) {
 	current := lease.Claim()
-	wait := backoff(j, current.Fence-1, o.After)
+	wait := backoff(j, current.Retries+current.Starts-1, o.After)
+	if o.NoCall && o.After == 0 && j.delivery.Stopping() {
+		wait = 0 // nothing failed
+	}
 	if j.keyWindow > 0 && effectOf(&current, o) == claim.EffectUnknown {
 		// Make a last call while the key is valid, even if Retry-After asks for longer.
 		lead := j.keyMargin + j.declared.Timeout + w.BusyWait + w.Claims.Timeout
@@ -154,10 +157,10 @@ func release(ctx context.Context, lease *claim.Lease, j *job, wait time.Duration
 	return claim.Verdict{Kind: claim.Busy, Wait: wait, Claim: current}, nil
 }
 
-// backoff is the wait before the next call. It doubles with every earlier attempt,
-// free ones too, up to the declared maximum, and is at least Retry-After.
-func backoff(j *job, attempts int64, after time.Duration) time.Duration {
-	wait := j.declared.BackoffMin << min(attempts, 16)
+// backoff is the wait before the next call. It doubles with every earlier attempt at
+// the pending step, free ones too, up to the declared maximum, and is at least Retry-After.
+func backoff(j *job, attempts int, after time.Duration) time.Duration {
+	wait := j.declared.BackoffMin << min(max(attempts, 0), 16)
 	if wait > j.declared.BackoffMax || wait <= 0 {
 		wait = j.declared.BackoffMax
 	}

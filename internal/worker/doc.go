@@ -17,8 +17,12 @@
 //	    the lease is valid. A call of any length runs while the lease is renewed.
 //	W3  Waiting spends no delivery count and always ends. No retry is scheduled after
 //	    notAfter, except behind a valid lease, and consecutive failures back off.
+//	    A copy from the reconciler does not wait beside the message that it copies.
 //	W4  Once an accepted operation is saved, its call is not repeated. An error while
 //	    polling never counts as "not applied".
 //	W5  A lookup completes a step only if it finds the effect, and never leads to
 //	    another call.
+//	W6  A stopping worker starts no call. It releases the claim between steps.
+//	W7  A task that is held back at its deadline starts no step. One that has an effect
+//	    late gets a new deadline, and a pause uses up none.
 package worker

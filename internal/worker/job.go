@@ -47,7 +47,7 @@ func (w *Worker) newJob(d message.Delivery, in Input) *job {
 func (j *job) ask(ctx context.Context) claim.Ask {
 	return claim.Ask{
 		ID: j.task.ExecutionID, TaskType: j.task.Type, Fingerprint: j.fingerprint, Digits: message.Digits(j.task.Payload), Origin: j.origin,
-		Run: j.task.Run, Deadline: j.task.Deadline, NotAfter: j.task.NotAfter, Asserted: j.task.Asserted, NewKey: j.task.NewKey,
+		Run: j.task.Run, Deadline: j.runDeadline(), NotAfter: j.task.NotAfter, Asserted: j.task.Asserted, NewKey: j.task.NewKey,
 		NoHandler: j.handler == nil, Plan: claim.PlanOf(j.steps), Keyed: j.declared.Keyed, KeylessStep: j.declared.KeylessStep(),
 		KeyWindow: j.keyWindow, KeyMargin: j.keyMargin, Timeout: j.declared.Timeout,
 		Now: j.delivery.BrokerNow, Trace: traceOf(ctx),
@@ -63,7 +63,33 @@ func (j *job) deadline(c *claim.Claim) time.Time {
 	if j.task.Run < c.Run {
 		return j.task.NotAfter
 	}
-	return j.task.Deadline
+	return message.Latest(j.runDeadline(), c.Deadline)
+}
+
+// runDeadline is the task's deadline, as a pause of its type has moved it.
+func (j *job) runDeadline() time.Time {
+	if j.permit == nil {
+		return j.task.Deadline
+	}
+	return j.permit.Deadline()
+}
+
+// extendDeadline gives a task that has had an effect the time to finish, if it has spent
+// more than half of its time waiting (W7).
+func (j *job) extendDeadline(lease *claim.Lease) {
+	now, current := j.delivery.BrokerNow(), lease.Claim()
+	enqueued := cmp.Or(j.delivery.OriginalEnqueuedAt, now)
+	if deadline := j.deadline(&current); deadline.Before(j.task.NotAfter) && deadline.Sub(now) < min(now.Sub(enqueued), message.DeadlineAfter/2) {
+		lease.Extend(now.Add(min(message.DeadlineAfter, j.left())))
+	}
+}
+
+// superfluous reports whether the message is a copy from the reconciler that has just
+// arrived. It is not retried if it cannot run at once: the original is probably still
+// scheduled, and otherwise the reconciler sends another copy (W3).
+func (j *job) superfluous() bool {
+	d := j.delivery
+	return j.task.Resent && j.granted == 0 && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0
 }
 
 // keyExpired reports whether the downstream may forget the key before a call that

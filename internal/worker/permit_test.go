@@ -26,6 +26,8 @@ func (g *fakeGate) Admit(context.Context, message.Task, message.Delivery) (messa
 
 func (g *fakeGate) Before(context.Context, message.Step) time.Duration { return g.wait }
 func (g *fakeGate) Done()                                              { g.permits-- }
+func (g *fakeGate) Deadline() time.Time                                { return time.Now().Add(time.Hour) }
+func (g *fakeGate) ObservePoll(message.Step, message.Outcome)          {}
 func (g *fakeGate) Observe(_ message.Step, o message.Outcome) bool {
 	return o.Class == message.FailureTimeout
 }

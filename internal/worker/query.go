@@ -17,7 +17,7 @@ func (w *Worker) poll(ctx context.Context, lease *claim.Lease, j *job, step mess
 	case !ok || !step.Polls:
 		o = skipped("the downstream accepted the call, but this worker's handler declares no poll")
 	default:
-		o = w.invoke(ctx, lease, j, step, claim.KindPoll, poller.Poll)
+		o = w.sendPoll(ctx, lease, j, step, poller)
 	}
 	if o.Effect == message.EffectNotApplied && (o.Retry || o.NoCall) {
 		o.Effect = message.EffectUnknown
@@ -26,6 +26,18 @@ func (w *Worker) poll(ctx context.Context, lease *claim.Lease, j *job, step mess
 	o.StoredRejection = o.Effect == message.EffectNotApplied
 	o.Retry = o.Retry || o.Effect == message.EffectAccepted
 	o.Free = true
+	return o
+}
+
+// sendPoll makes the request, under the type's limits and the step's circuit breaker.
+func (w *Worker) sendPoll(ctx context.Context, lease *claim.Lease, j *job, step message.Step, poller message.Poller) outcome {
+	if o, held := j.heldBack(ctx, step); held {
+		return o
+	}
+	o := w.invoke(ctx, lease, j, step, claim.KindPoll, poller.Poll)
+	if j.permit != nil {
+		j.permit.ObservePoll(step, o.Outcome)
+	}
 	return o
 }
 

@@ -31,7 +31,11 @@ func (w *Worker) runSteps(ctx context.Context, lease *claim.Lease, j *job) (o ou
 		o = w.runStep(ctx, lease, j, step)
 		o.step = step
 		o = w.lookUp(ctx, lease, j, o)
-		if o.Effect != message.EffectApplied || i == len(j.steps)-1 {
+		last := i == len(j.steps)-1
+		if o.Effect == message.EffectAccepted && lease.Claim().Accepted == nil || o.Effect == message.EffectApplied && !last {
+			j.extendDeadline(lease)
+		}
+		if o.Effect != message.EffectApplied || last {
 			return o
 		}
 		if err := saveStep(ctx, lease, step, o); err != nil {
@@ -62,12 +66,8 @@ func (w *Worker) runStep(ctx context.Context, lease *claim.Lease, j *job, step m
 	case current.CallStarted: // acquired for a lookup only (W5)
 		return outcome{Outcome: message.Outcome{Effect: message.EffectUnknown, Description: "an earlier attempt started a non-idempotent call and recorded no result"}}
 	}
-	if j.permit != nil {
-		if wait := j.permit.Before(ctx, step); wait > 0 {
-			o := skipped("the downstream is unavailable or rate-limited")
-			o.After = wait
-			return o
-		}
+	if o, held := j.heldBack(ctx, step); held {
+		return o
 	}
 	if why := w.authorise(ctx, lease, j, step); why != "" {
 		return skipped(why)
@@ -76,13 +76,27 @@ func (w *Worker) runStep(ctx context.Context, lease *claim.Lease, j *job, step m
 	return w.classify(ctx, lease, j, step, o)
 }
 
+// heldBack waits for the rate limit, and reports whether the request must be skipped.
+func (j *job) heldBack(ctx context.Context, step message.Step) (o outcome, held bool) {
+	if j.permit == nil {
+		return o, false
+	}
+	wait := j.permit.Before(ctx, step)
+	if wait <= 0 {
+		return o, false
+	}
+	o = skipped("the task type is paused or rate-limited, or a downstream that the task needs is unavailable")
+	o.After = wait
+	return o, true
+}
+
 // authorise returns why the step must not be called now, or "" (W1, W2).
 func (w *Worker) authorise(ctx context.Context, lease *claim.Lease, j *job, step message.Step) string {
 	cover := w.cover(step)
 	if err := lease.Ensure(ctx, cover+w.Claims.Timeout); err != nil {
 		return "the lease could not be renewed: " + err.Error()
 	}
-	if why := interrupted(ctx, lease); why != "" {
+	if why := j.barred(ctx, lease); why != "" {
 		return why
 	}
 	if step.Keyed {
@@ -95,7 +109,7 @@ func (w *Worker) authorise(ctx context.Context, lease *claim.Lease, j *job, step
 		return "could not confirm that callStarted was saved to the claim: " + err.Error()
 	}
 	// The write took time, and may have found a cancel request.
-	why := interrupted(ctx, lease)
+	why := j.barred(ctx, lease)
 	if why == "" && lease.Left() < cover {
 		why = "the lease became too short for the call"
 	}
@@ -120,6 +134,16 @@ func interrupted(ctx context.Context, lease *claim.Lease) string {
 		return fmt.Sprint("the delivery was interrupted: ", context.Cause(ctx))
 	}
 	return ""
+}
+
+// barred returns why no call may start, or "". A stopping worker starts none, because
+// the end of its grace period could cut the call off (W6).
+func (j *job) barred(ctx context.Context, lease *claim.Lease) string {
+	why := interrupted(ctx, lease)
+	if why == "" && j.delivery.Stopping() {
+		return "the worker is stopping, so another worker continues the task"
+	}
+	return why
 }
 
 // classify applies the retry rules to the outcome of a call.

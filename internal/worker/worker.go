@@ -112,6 +112,9 @@ func (w *Worker) finish(ctx context.Context, job *job, o outcome, verdict claim.
 		err = w.publish(ctx, job, verdict) // 11
 	}
 	settlement := settlementFor(verdict, err, job.left(), job.delivery.InVain)
+	if err == nil && verdict.Kind == claim.Busy && job.superfluous() {
+		settlement = message.Done()
+	}
 	w.observeDelivery(ctx, verdict, settlement, err)
 	w.logDelivery(ctx, job, o, verdict, settlement, err)
 	return settlement
@@ -138,6 +141,9 @@ func (w *Worker) unhandled(ctx context.Context, j *job) message.Settlement {
 // postpone retries a task that this worker cannot run, until its notAfter (W3).
 func (w *Worker) postpone(ctx context.Context, j *job, reason, description string) message.Settlement {
 	s := again(unknownTypeDelay, j.left(), j.delivery.InVain)
+	if j.superfluous() {
+		s = message.Done()
+	}
 	s.Reason, s.Description = reason, description
 	if j.left() < 0 {
 		s = message.Reject(claim.TooOld, description)

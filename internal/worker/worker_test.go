@@ -103,7 +103,7 @@ func TestOnlyVerdictsThatEndSomethingAreTold(t *testing.T) { // D1
 
 func TestTheBackoffDoublesUpToItsMaximumAndObeysTheDownstream(t *testing.T) {
 	j := &job{declared: message.Declaration{BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}}
-	for grants, want := range map[int64]time.Duration{0: 2 * time.Second, 1: 4 * time.Second, 5: 64 * time.Second, 8: 5 * time.Minute, 1 << 40: 5 * time.Minute} {
+	for grants, want := range map[int]time.Duration{0: 2 * time.Second, 1: 4 * time.Second, 5: 64 * time.Second, 8: 5 * time.Minute, 1 << 40: 5 * time.Minute} {
 		for range 100 {
 			if got := backoff(j, grants, 0); got < want*3/4 || got > want*5/4 {
 				t.Fatalf("after %d grants: %v, want about %v", grants, got, want)

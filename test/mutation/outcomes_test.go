@@ -68,6 +68,37 @@ var ofOutcomes = []variant{
 		"worker.TestLookup_NeverRepeatsTheCall",
 	},
 	{
+		"W6", "a stopping worker starts the next step", "worker/steps.go",
+		`j.delivery.Stopping()`, `false`,
+		"worker.TestShutdown_ReleasesTheClaimBetweenSteps",
+	},
+	{
+		"W7", "a held-back task runs its first step at the deadline", "admission/permit.go",
+		`|| p.held {
+		return max(h.left, minDeferral)
+	}
+	for i, b := range p.breakers[pending:] {`, `{
+		return max(h.left, minDeferral)
+	}
+	for i, b := range p.breakers[pending : pending+1] {`,
+		"admission.TestDeadline_HeldBackTasksStartNoStep",
+	},
+	{
+		"W7", "a late start gets no time to finish", "worker/steps.go",
+		`j.extendDeadline(lease)`, ``,
+		"worker.TestDeadline_RestartsWhenAnOperationIsAcceptedLate",
+	},
+	{
+		"W7", "a pause uses up the deadline", "message/typestate.go",
+		`return Latest(deadline, p.ResumedAt.Add(DeadlineAfter))`, `return deadline`,
+		"admission.TestPause_UsesUpNoDeadline",
+	},
+	{
+		"W3", "a copy from the reconciler waits beside its original", "worker/job.go",
+		`j.task.Resent &&`, `false &&`,
+		"worker.TestResentCopy_DoesNotWaitBesideItsOriginal",
+	},
+	{
 		"C2", "results are read as Cosmos DB rewrote them", "cosmos/claim.go",
 		`stored.Claim.Restore()`, ``,
 		"worker.TestResults_AreStoredExactly",

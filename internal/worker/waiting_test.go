@@ -1,0 +1,93 @@
+package worker
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) { // W6
+	for _, second := range []string{"b", "-b"} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			b.steps("a", second)
+			shutdown, task := make(chan struct{}), taskOfRun(1)
+			b.answer = func(context.Context, message.Call) message.Outcome {
+				close(shutdown)
+				return succeeded
+			}
+			d := b.delivery(task, 1)
+			d.Shutdown = shutdown
+			if s := b.Handle(t.Context(), d); s.Action != message.CopyLater || s.Delay != time.Second || len(b.calls) != 1 {
+				t.Fatalf("%s in %v after calls %q, want a retry in 1s after one call", s.Action, s.Delay, b.made())
+			}
+			b.script(succeeded)
+			b.wantEnd(task, "", claim.EffectApplied, 2)
+		})
+	}
+}
+
+func TestBackoff_CountsOnlyThePendingStep(t *testing.T) { // W3
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.steps("a", "b")
+		b.declared.Steps[0].Polls = true
+		b.script(throttled, throttled, accepted, throttled)
+		b.replies = outcomes{pending, pending, pending, pending, succeeded}
+		var s message.Settlement
+		for task := taskOfRun(1); len(b.calls) < 4; time.Sleep(s.Delay) {
+			s = b.deliverCopy(t.Context(), task, s)
+		}
+		if limit := b.declared.BackoffMin * 5 / 4; s.Delay > limit {
+			t.Errorf("the first retry of the second step waits %v, want at most %v", s.Delay, limit)
+		}
+	})
+}
+
+func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) { // W7
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.declared.Polls = true
+		b.script(accepted)
+		b.replies = outcomes{pending, pending, succeeded}
+		task := taskOfRun(1)
+		time.Sleep(2 * time.Hour)
+		b.wantEnd(task, "", claim.EffectApplied, 1)
+	})
+}
+
+func TestResentCopy_DoesNotWaitBesideItsOriginal(t *testing.T) { // W3
+	for name, wait := range map[string]func(*bench){
+		"retrying":             func(b *bench) { b.script(throttled) },
+		"no handler":           func(b *bench) { b.Handlers = nil },
+		"no handler, format 1": func(b *bench) { b.Handlers, b.Upgraded = nil, func(context.Context) bool { return false } },
+	} {
+		inBubble(t, func(t *testing.T, b *bench) {
+			wait(b)
+			b.BusyWait = 0
+			task := taskOfRun(1)
+			for _, want := range []message.Action{message.CopyLater, message.Complete} {
+				d := b.delivery(task, 1)
+				d.OriginalID = d.MessageID
+				if s := b.Handle(t.Context(), d); s.Action != want {
+					t.Errorf("%s, resent %t: %s, want %s", name, task.Resent, s.Action, want)
+				}
+				task.Resent = true
+			}
+		})
+	}
+}
+
+func TestResentCopy_ReplacesALostOriginal(t *testing.T) { // W3
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.script(throttled, succeeded)
+		task := taskOfRun(1)
+		task.Resent = true
+		d := b.delivery(task, 1)
+		d.OriginalID = d.MessageID
+		if s := b.Handle(t.Context(), d); s.Action != message.CopyLater {
+			t.Fatalf("%s, want a scheduled retry", s.Action)
+		}
+		b.wantEnd(task, "", claim.EffectApplied, 2)
+	})
+}
