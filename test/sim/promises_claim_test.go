@@ -10,6 +10,7 @@ import (
 type claimSeen struct {
 	doc        *document
 	at         time.Time // of the newest version
+	changed    uint64    // the event of the newest version
 	firstAt    time.Time // since when firstCallAt is what it is
 	alive      time.Time // since when somebody has it, or will when its time has come
 	completed  bool
@@ -88,7 +89,7 @@ func (i *inspection) claimed(v version) {
 		s.fences[next.Fence] = next.Failure.Reason
 		i.hold("C10")
 	}
-	s.doc, s.at, s.givenUp = next, i.now.at, nil
+	s.doc, s.at, s.changed, s.givenUp = next, i.now.at, i.now.seq, nil
 }
 
 // lives is whether somebody has a claim or will have it at its time: one whose servers'

@@ -18,13 +18,14 @@ type eventsSeen struct {
 	tasks     map[string]int               // execution → messages in the queue of tasks
 	sent      map[string]bool              // keys of messages that were not scheduled
 	scheduled map[string]bool
+	resent    map[string]bool   // keys of the reconciler's copies
 	forged    map[string]bool   // keys of messages with another payload than their execution's
 	copied    map[string]uint64 // execution and client → its newest copy
 }
 
 func newEventsSeen() eventsSeen {
 	return eventsSeen{
-		delivered: map[string]uint64{}, seen: map[string]time.Time{}, told: map[string]map[string]uint64{}, failures: map[string]bool{},
+		resent: map[string]bool{}, delivered: map[string]uint64{}, seen: map[string]time.Time{}, told: map[string]map[string]uint64{}, failures: map[string]bool{},
 		tasks: map[string]int{}, sent: map[string]bool{}, scheduled: map[string]bool{}, forged: map[string]bool{}, copied: map[string]uint64{},
 	}
 }
@@ -75,6 +76,7 @@ func (i *inspection) sent(e *control.Event, id string) {
 		i.events.tasks[id]++
 		if strings.Contains(e.Key, "/copy/") && isOrchestrator(e.Client) {
 			i.hold("E5")
+			i.events.resent[e.Key] = true
 		}
 		if e.Kind == "enqueued" {
 			i.events.sent[e.Key] = true
@@ -141,7 +143,9 @@ func (i *inspection) settled(e *control.Event, id string) {
 		told := i.events.told[id][e.Client]
 		s := i.claimOf(id)
 		withdrawn := s.doc != nil && s.doc.Status == "CANCELLED"
-		if told < i.events.delivered[handle(e)] && !withdrawn {
+		// The reconciler's copy of a task that is leased or waiting is discarded (W3).
+		discarded := i.events.resent[e.Key] && (s.doc == nil || s.doc.Status == "IN_PROGRESS" || s.changed > i.events.delivered[handle(e)])
+		if told < i.events.delivered[handle(e)] && !withdrawn && !discarded {
 			i.broken("D1", "%s settles %s and has told nobody since its delivery", e.Client, e.Key)
 		}
 		if i.events.forged[e.Key] && i.events.copied[id+" "+e.Client] < i.events.delivered[handle(e)] {
