@@ -123,16 +123,20 @@ func (r *rootReads) object(o *gojq.Object) {
 	}
 }
 
-// index records .a, ."a" or .["a"].
 func (r *rootReads) index(i *gojq.Index) {
+	if name, ok := constantName(i); ok {
+		r.fields = append(r.fields, name)
+	}
+}
+
+// constantName returns the name in .a, ."a" or .["a"].
+func constantName(i *gojq.Index) (string, bool) {
 	name := i.Str
-	if s := i.Start; s != nil && s.Term != nil && s.Term.Type == gojq.TermTypeString && len(s.Term.SuffixList) == 0 {
+	if s := i.Start; !i.IsSlice && s != nil && s.Term != nil && s.Term.Type == gojq.TermTypeString && len(s.Term.SuffixList) == 0 {
 		name = s.Term.Str
 	}
-	switch {
-	case i.Name != "":
-		r.fields = append(r.fields, i.Name)
-	case name != nil && len(name.Queries) == 0:
-		r.fields = append(r.fields, name.Str)
+	if name != nil && len(name.Queries) == 0 {
+		return name.Str, true
 	}
+	return i.Name, i.Name != ""
 }

@@ -4,6 +4,11 @@
 // An expression is a pure function of its input, so that every attempt of a task
 // derives the same key and request. It cannot read the clock, the time zone or the
 // environment. Numbers keep their digits unless the expression computes with them.
+//
+// The limits of an evaluation are counted, never timed, so load cannot change a result.
+// gojq has no limits of its own. program.go makes it report each operation to a meter,
+// cost.go estimates the operation before it runs, and heap.go measures what is still in
+// use. need.go finds the parts of a large input that must be decoded at all.
 package jq
 
 import (
@@ -11,27 +16,17 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
+	"sync"
 
 	"github.com/itchyny/gojq"
 )
 
-// Limits of one evaluation. The instruction limit gives the same result on every
-// machine. The time limit covers expressions whose instructions are slow.
-const (
-	MaxInstructions = 5_000_000
-	MaxDuration     = 5 * time.Second
-	MaxOutput       = 4 << 20 // bytes
-	maxDepth        = 10_000
-)
-
-// ErrLimit is wrapped by the error of an evaluation that exceeded a limit.
-var ErrLimit = errors.New("expression limit exceeded")
-
 // Expr is a compiled expression. It is safe for concurrent use.
 type Expr struct {
-	source string
-	code   *gojq.Code
+	source   string
+	query    *gojq.Query
+	reads    *need
+	programs sync.Pool // of *program
 }
 
 // Compile parses and compiles an expression.
@@ -53,14 +48,16 @@ func compile(source string, strict bool) (*Expr, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid jq expression: %w", err)
 	}
+	e := &Expr{source: source, query: query, reads: needOf(query)}
 	if strict {
 		requirePaths(query)
 	}
-	code, err := gojq.Compile(query, gojq.WithFunction(requiredFunc, 1, 1, required))
+	p, err := newProgram(query)
 	if err != nil {
-		return nil, fmt.Errorf("invalid jq expression: %w", err)
+		return nil, err
 	}
-	return &Expr{source: source, code: code}, nil
+	e.programs.Put(p)
+	return e, nil
 }
 
 // Normalize returns source without comments and with standard spacing, or
@@ -78,60 +75,72 @@ func (e *Expr) String() string { return e.source }
 
 // Eval returns the expression's output, or nil if it has none. More than one output
 // is an error. Errors may quote the input, so keep them out of logs and spans.
+//
+// Eval waits while other evaluations use the memory that it needs. If ctx is done
+// first, the error wraps ErrInterrupted. Any other result depends only on the input.
 func (e *Expr) Eval(ctx context.Context, input Value) (output Value, err error) {
+	p, pooled := e.programs.Get().(*program)
+	if !pooled {
+		if p, err = newProgram(e.query); err != nil {
+			return nil, err
+		}
+	}
+	err = metered(ctx, func(m *meter) (err error) {
+		if m.input, err = m.resolve(input, e.reads); err == nil {
+			output, err = p.run(m)
+		}
+		return err
+	})
+	if p.patterns.reusable() {
+		e.programs.Put(p)
+	}
+	return output, err
+}
+
+func (p *program) run(m *meter) (output Value, err error) {
+	p.meter = m
+	p.runs++
 	defer func() {
-		if p := recover(); p != nil { // gojq panics on a Go type that is not a Value
-			output, err = nil, fmt.Errorf("evaluate jq expression: %v", p)
+		p.meter = nil
+		if cause := recover(); cause != nil { // gojq panics on a Go type that is not a Value
+			output, err = nil, fmt.Errorf("evaluate jq expression: %v", cause)
 		}
 	}()
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	outputs := e.code.RunWithContext(&budget{Context: ctx, started: time.Now()}, input)
+	m.machine = p.code.RunWithContext(m, m.input)
 	for n := 0; ; n++ {
-		next, ok := outputs.Next()
+		next, ok := m.machine.Next()
+		if m.err != nil { // the expression may have caught it
+			return nil, m.err
+		}
 		if !ok {
 			break
 		}
 		if err, failed := next.(error); failed {
-			return nil, err
+			return nil, detach(err)
 		}
 		if n > 0 {
 			return nil, errors.New("the expression has more than one output: wrap it in first(…), any(…) or […]")
 		}
 		output = next
 	}
-	if remaining(output, MaxOutput, maxDepth) < 0 {
+	encoded := expand(output).bytes
+	if remaining(output, MaxOutput, maxDepth) < 0 || encoded > maxEncoded {
 		return nil, fmt.Errorf("%w: the output is larger than %d bytes or nested too deeply", ErrLimit, MaxOutput)
+	}
+	if encoded > m.limit { // the caller is about to encode it
+		return nil, errMemory
 	}
 	return output, nil
 }
 
-// budget counts instructions: gojq calls Done before each one.
-type budget struct {
-	context.Context
-	started      time.Time
-	instructions int
-	err          error
-}
-
-func (b *budget) Done() <-chan struct{} {
-	b.instructions++
-	switch {
-	case b.instructions%64 != 0:
-	case b.instructions >= MaxInstructions:
-		b.err = fmt.Errorf("%w: more than %d instructions", ErrLimit, MaxInstructions)
-	case time.Since(b.started) > MaxDuration:
-		b.err = fmt.Errorf("%w: longer than %v", ErrLimit, MaxDuration)
-	default:
-		b.err = b.Context.Err()
+// detach returns an error of limited size that refers to no value of the evaluation.
+func detach(err error) error {
+	const maxQuoted = 64 << 10
+	if missing, ok := errors.AsType[MissingError](err); ok {
+		return missing
 	}
-	if b.err == nil {
-		return nil
+	if raised, ok := errors.AsType[gojq.ValueError](err); ok && expand(raised.Value()).bytes > maxQuoted {
+		return errors.New("error: " + gojq.Preview(raised.Value()))
 	}
-	done := make(chan struct{})
-	close(done)
-	return done
+	return fmt.Errorf("%.*s", maxQuoted, err.Error())
 }
-
-func (b *budget) Err() error { return b.err }

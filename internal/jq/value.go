@@ -13,7 +13,8 @@ import (
 )
 
 // Value is a JSON value: nil, bool, string, int, float64, *big.Int, json.Number,
-// []Value or map[string]Value. Convert other Go types, including int64, first.
+// []Value or map[string]Value. Convert other Go types, including int64, first. The
+// input of an expression, and its fields, may also be the result of Lazy.
 type Value = any
 
 // Decode parses one JSON value. Numbers become json.Number and keep their digits.

@@ -1,0 +1,208 @@
+package jq
+
+import (
+	"encoding/json"
+	"math/big"
+	"reflect"
+)
+
+// Approximate bytes that Go uses for values on a 64-bit machine.
+const (
+	slotBytes   = 16  // an element of an array
+	scalarBytes = 16  // a string or number, without its text
+	arrayBytes  = 64  // an empty array, and its entry in a heap
+	objectBytes = 336 // an object with up to 8 fields
+	fieldBytes  = 80  // each field of a larger object
+)
+
+func objectSize(fields int) int {
+	if fields == 0 {
+		return arrayBytes
+	}
+	return objectBytes + max(fields-8, 0)*fieldBytes
+}
+
+// heap adds up the memory of values, and counts shared memory once. The total depends
+// neither on addresses nor on the order of an object's fields.
+type heap struct {
+	bytes, steps int
+	counted      *heap           // memory to leave out
+	blocks       map[uintptr]int // sizes by last address, which all suffixes of a block share
+	pending      []Value         // a stack, because values can be nested very deeply
+	roots        []Value         // keeps the addresses in blocks from being reused
+}
+
+// claim counts a block of memory, and returns how many of its first bytes were new.
+func (h *heap) claim(start uintptr, size int) int {
+	last := start + uintptr(size) - 1
+	known := h.blocks[last]
+	if h.counted != nil {
+		known = max(known, h.counted.blocks[last])
+	}
+	if size <= known {
+		return 0
+	}
+	if h.blocks == nil {
+		h.blocks = map[uintptr]int{}
+	}
+	h.blocks[last] = size
+	h.bytes += size - known
+	return size - known
+}
+
+func (h *heap) add(v Value) {
+	before, base := len(h.blocks), len(h.pending)
+	for h.visit(v); len(h.pending) > base; {
+		next := h.pending[len(h.pending)-1]
+		h.pending = h.pending[:len(h.pending)-1]
+		switch next := next.(type) {
+		case []Value:
+			for _, element := range next {
+				h.visit(element)
+			}
+		case map[string]Value:
+			for name, field := range next {
+				h.text(name)
+				h.visit(field)
+			}
+		}
+	}
+	if h.counted == nil && len(h.blocks) > before {
+		h.roots = append(h.roots, v)
+	}
+}
+
+func (h *heap) visit(v Value) {
+	h.steps += 2
+	switch v := v.(type) {
+	case nil, bool:
+	case int, float64:
+		h.bytes += scalarBytes / 2
+	case string:
+		h.bytes += scalarBytes
+		h.text(v)
+	case json.Number:
+		h.bytes += scalarBytes
+		h.text(string(v))
+	case *big.Int:
+		h.bytes += arrayBytes
+		h.claim(reflect.ValueOf(v.Bits()).Pointer(), len(v.Bits())*8)
+	case []Value:
+		v = v[:cap(v)]
+		if n := h.claim(reflect.ValueOf(v).Pointer(), len(v)*int(valueType.Size())) / int(valueType.Size()); n > 0 {
+			h.bytes += arrayBytes
+			h.pending = append(h.pending, v[:n])
+		}
+	case map[string]Value:
+		if h.claim(reflect.ValueOf(v).Pointer(), 1) > 0 {
+			h.bytes += objectSize(len(v))
+			h.pending = append(h.pending, v)
+		}
+	default:
+		if internal := reflect.ValueOf(v); internal.Kind() == reflect.Slice { // the rest of an iteration
+			h.addInternal(internal)
+		}
+	}
+}
+
+var valueType = reflect.TypeFor[Value]()
+
+func (h *heap) text(s string) {
+	if len(s) <= arrayBytes { // cheaper to count again than to remember
+		h.bytes += len(s)
+		return
+	}
+	h.claim(uintptr(reflect.ValueOf(s).UnsafePointer()), len(s))
+}
+
+// tooMuch exceeds every limit. Estimates stop there, so that they cannot overflow.
+const tooMuch = 1 << 29
+
+func times(a, b int) int {
+	if a > 0 && b > tooMuch/a {
+		return tooMuch
+	}
+	return a * max(b, 0)
+}
+
+// extent is the size of a value as a tree, in which a shared value counts every time.
+type extent struct {
+	values int
+	bytes  int // at most, as JSON
+	steps  int // to read all of it
+}
+
+func expand(v Value) extent {
+	var e extent
+	if !e.add(v, maxDepth) {
+		return extent{tooMuch, tooMuch, tooMuch}
+	}
+	e.steps += 2*e.values + e.bytes/stepBytes
+	return e
+}
+
+func (e *extent) add(v Value, depth int) bool {
+	e.values++
+	e.bytes += 3 // quotes or brackets, and a comma
+	switch v := v.(type) {
+	case string:
+		e.bytes += escapedLen(v)
+	case []Value:
+		for _, element := range v {
+			if depth == 0 || !e.add(element, depth-1) {
+				return false
+			}
+		}
+	case map[string]Value:
+		e.steps += 8 * len(v) // gojq sorts the names
+		for name, field := range v {
+			if e.bytes += escapedLen(name) + 3; depth == 0 || !e.add(field, depth-1) {
+				return false
+			}
+		}
+	case nil, bool:
+		e.bytes += 3
+	default:
+		e.bytes += digits(v) - 2
+		e.steps = min(e.steps+numberSteps(v), tooMuch)
+	}
+	return e.bytes <= MaxMemory
+}
+
+func escapedLen(s string) int {
+	n := len(s)
+	for _, r := range s {
+		switch {
+		case r == '"' || r == '\\' || r == '\n':
+			n++
+		case r < ' ' || r == 0x7f || r == '\ufffd':
+			n += 5
+		}
+	}
+	return n
+}
+
+// digits is at least the length of a number as text, and 0 for any other value.
+func digits(v Value) int {
+	switch v := v.(type) {
+	case int:
+		n := 2
+		for ; v/10 != 0; v /= 10 {
+			n++
+		}
+		return n
+	case float64:
+		return 24
+	case json.Number:
+		return len(v)
+	case *big.Int:
+		return v.BitLen()/3 + 2
+	}
+	return 0
+}
+
+// numberSteps covers parsing, printing or multiplying a number of any length.
+func numberSteps(v Value) int {
+	n := digits(v) / 32
+	return times(n, n)
+}

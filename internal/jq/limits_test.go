@@ -1,0 +1,174 @@
+package jq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/itchyny/gojq"
+)
+
+func mustCompile(t *testing.T, source string) *Expr {
+	t.Helper()
+	e, err := Compile(source)
+	if err != nil {
+		t.Fatalf("%s: %v", source, err)
+	}
+	return e
+}
+
+// rows returns an object whose field items has n rows. format takes the row's number.
+func rows(n int, format string) Value {
+	var text []byte
+	for i := range n {
+		text = fmt.Appendf(text, ","+format, i)
+	}
+	v, _ := Lazy(fmt.Appendf(nil, `{"ok":true,"items":[%s]}`, text[1:]))
+	return v
+}
+
+// Each expression would use hundreds of megabytes or more. Everything that it allocates
+// before the error, including garbage, is an upper limit of its peak.
+func TestEval_RejectsLargeValuesBeforeAllocatingThem(t *testing.T) {
+	const (
+		mb     = `("x" * 1000000)`
+		list   = `([0] | until(length > 100000; . + .))`
+		shared = `(reduce range(60) as $i (1; [., .]))`
+		merged = `(reduce range(60) as $i ({}; {a: ., b: .}))`
+	)
+	for _, source := range []string{
+		`"x" * 1500000000`, `1e9 * "x"`, `try ("x" * 1e9) catch "caught"`, `{a: "x"} | .a *= 1e9`,
+		`"x" | until(false; . + .)`, `[1] | until(false; . + .)`, `"x" | until(false; "\(.)\(.)")`, `"\"" | until(false; tojson)`,
+		`"x" | until(false; @base64)`, `"'" | until(false; @sh)`, `[range(1e9)]`, `[range(1e9) | {a: .}]`, `def f: [f]; f`,
+		`[range(1000) | ` + mb + `]`, `[range(1000) | ` + mb + ` | .[:1]]`, `[range(1000) | ` + mb + ` | ltrimstr(.[1:])]`,
+		`[range(1000) | ` + list + ` | .[-1:]]`, list + ` as $l | def f: $l | map(f); f`, list + ` as $l | [range(1000) | $l | implode]`,
+		mb + ` as $s | [range(1000) | $s] | add`, mb + ` as $s | [range(1000)] | join($s)`, mb + ` as $s | [range(1000) | $s] | @csv`,
+		`"x" * 2e7 | explode`, `"x" * 2e7 | split("")`, `"x" * 2e7 | . / "x"`, `"x" * 2e7 | indices("x")`,
+		mb + ` | [match(""; "g")]`, mb + ` as $s | "x" * 1000 | gsub("x"; $s)`, `"x" | test("(abcdefghij){1000}" * 200)`, `"x" | test("x" * 1e6)`,
+		`null | setpath([5e8]; 1)`, `null | .[500000000] = 1`, `null | .a[5e8] |= 1`, `null | pick(.[5e8])`, `fromstream([[5e8], 1])`,
+		list + ` as $l | [range(1000) | []] | .[][100000] = 1`, list + ` as $l | [range(1000) | $l] | del(.[][0])`,
+		list + ` as $l | [$l, (range(1000) | [])] | transpose`, `"[" + "{\"\":0}," * 1e6 + "0]" | fromjson`, `0 | strftime("%1000Y" * 1e6)`,
+		shared + ` | tojson`, shared + ` | flatten`, shared + ` | . == .`, shared + ` | sort`, shared + ` | del(.[0][0])`, merged + ` | . * .`,
+		`reduce range(9000) as $i (1; [.]) | [path(..)]`, `reduce range(100000) as $i (1; [.]) | tojson`,
+		`2 | until(false; . * .)`, `("9" * 10000 | tonumber) as $n | [range($n; $n * 2)]`, list + ` | . - map(1)`, `jn(1e9; 1e9)`,
+	} {
+		e := mustCompile(t, source)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := e.Eval(t.Context(), nil)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, ErrLimit) || allocated > 8*MaxMemory {
+			t.Errorf("%s: error %v after allocating %d MiB, want ErrLimit", source, err, allocated>>20)
+		}
+	}
+}
+
+func TestEval_ShortensARaisedValue(t *testing.T) {
+	_, err := mustCompile(t, `reduce range(60) as $i (1; [., .]) | error`).Eval(t.Context(), nil)
+	if err == nil || len(err.Error()) > 100 {
+		t.Errorf("error %.200v, want a short one", err)
+	}
+}
+
+// Garbage does not count as memory, and an assignment is not charged for copies that
+// gojq does not make.
+func TestEval_AcceptsOrdinaryWorkOnLargeInputs(t *testing.T) {
+	lines, list := rows(9000, `{"sku":"s%010d"}`), rows(315_000, `{"id":%d}`)
+	for _, c := range []struct {
+		input        Value
+		source, want string
+	}{
+		{lines, `reduce .items[] as $l (""; . + $l.sku + "\n") | length`, "108000"},
+		{lines, `reduce .items[:3000][] as $l ([]; . + [$l]) | length`, "3000"},
+		{lines, `INDEX(.items[:2000][]; .sku) | length`, "2000"},
+		{lines, `.items[].sku |= ascii_upcase | .items[].n = 1 | del(.items[].sku) | .items | unique`, `[{"n":1}]`},
+		{lines, `.items | map({key: .sku, value: 1}) | from_entries | map_values(2) | add`, "18000"},
+		{lines, `.items | group_by(.sku[-1:]) | map(length) | max`, "900"},
+		{lines, `[.items[].sku | sub("^s0*"; "") | select(test("^1.$"))] | length`, "10"},
+		{lines, `.items[:1000] | map(.sku) | join(" ") | gsub(" "; ",") | split(",") | length`, "1000"},
+		{lines, `walk(.) | tojson | fromjson | [paths] | length`, "18002"},
+		{rows(75_000, `{"id":%d,"sku":"S1","qty":1,"price":9.5,"ok":true}`), `.items | map(.qty) | add`, "75000"},
+		{list, `.ok and .items != null and (.items | length) > 0`, "true"},
+		{nil, `"x" * 4000000 | length`, "4000000"},
+	} {
+		if v, err := mustCompile(t, c.source).Eval(t.Context(), c.input); err != nil || string(Encode(v)) != c.want {
+			t.Errorf("%s = %.100s, %v; want %s", c.source, Encode(v), err, c.want)
+		}
+	}
+	if _, err := mustCompile(t, `.items | unique`).Eval(t.Context(), list); !errors.Is(err, ErrLimit) {
+		t.Errorf("decoding 315,000 objects: error %v, want ErrLimit", err)
+	}
+}
+
+// slowContext lets an hour of virtual time pass whenever the evaluation checks it.
+type slowContext struct{ context.Context }
+
+func (slowContext) Err() error {
+	time.Sleep(time.Hour)
+	return nil
+}
+
+func TestEval_ResultDoesNotDependOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		started := time.Now()
+		v, err := mustCompile(t, `[range(1000)] | add`).Eval(slowContext{t.Context()}, nil)
+		if v != 499500 || err != nil || time.Since(started) < 2*time.Hour {
+			t.Errorf("got %v, %v after %v", v, err, time.Since(started))
+		}
+	})
+}
+
+func TestEval_CancellationIsNotALimit(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := mustCompile(t, `1`).Eval(ctx, nil); !errors.Is(err, ErrInterrupted) || errors.Is(err, ErrLimit) {
+		t.Errorf("error %v, want ErrInterrupted", err)
+	}
+}
+
+func TestEval_ConcurrentEvaluationsAgree(t *testing.T) {
+	e, input := mustCompile(t, `[.items[] | {sku, n: 1} | del(.n) | select(.sku | test("7$"))] | length`), rows(3000, `{"sku":"s%d"}`)
+	var group sync.WaitGroup
+	for range 20 {
+		group.Go(func() {
+			if v, err := e.Eval(t.Context(), input); v != 300 || err != nil {
+				t.Errorf("got %v, %v; want 300", v, err)
+			}
+		})
+	}
+	group.Wait()
+}
+
+// Neither partial decoding nor the meter may change a result: keys and requests depend on it.
+func TestEval_MatchesUnmodifiedGojq(t *testing.T) {
+	text := []byte(`{"a":{"b":[{"c":1,"d":[2,3]},{"c":null,"e":{"f":"g"}},[4],"s"],"k":"b","n":1.50},"k":"n","i":1,"dup":{"x":1},"dup":{"y":2},
+		"":[],"o":{},"t":"\ud800 \udc00\ud83d\ude00 é\u0000` + "\xff\xe2\x82" + `","` + "\xff" + `":-0e1,"pad":"` + strings.Repeat("x", decodedWhole) + `"}`)
+	decoded, err := Decode(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lazy, _ := Lazy(text)
+	sources := strings.Split(`. ¦ .a ¦ .a.b ¦ .a.b[0] ¦ .a.b[1].e ¦ .a.b[-1] ¦ .a.b[1:] ¦ .a.b[.i] ¦ .a[.k] ¦ .a[.k]? ¦ .a."\(.k)" ¦ .["a"].n ¦ .[""] ¦ .o ¦ .t ¦ .dup ¦ .dup.x ¦ `+
+		`.a[] ¦ .a.b[].c? ¦ .a.b[]?.d[0]? ¦ .gone // .a ¦ (.a, .o) ¦ {a} ¦ {"a"} ¦ {"\(.k)"} ¦ {(.k): .a.b} ¦ [.a.b[]] ¦ "\(.a)" ¦ -.a.n ¦ .a + .dup ¦ `+
+		`if .o then .a end ¦ if .gone then 1 elif .o then .a else 2 end ¦ if .gone then 1 end ¦ .a as {$b} | [$b, .o] ¦ .i as $i | {$i} ¦ `+
+		`reduce .a.b[] as $x (.dup; .z = $x) ¦ first(.a.b[]) ¦ .a.b[1:][0] = 7 ¦ path(.a.b[1:][0], .a[]) ¦ try .a.b.c catch . ¦ def length: .a; length ¦ ..`, " ¦ ")
+	filters := strings.Split(`. ¦ length ¦ keys ¦ type ¦ not ¦ first ¦ last ¦ any ¦ all ¦ .b ¦ .[0] ¦ .[] ¦ has("b") ¦ has(0) ¦ . == null ¦ . == {} ¦ select(.c) ¦ `+
+		`map(.c?) ¦ map(length) | length ¦ map(.) | .[0].d ¦ any(.c?) ¦ all(.[]; .d?) ¦ (.b, length) ¦ (.b[0], (.[] | type)) ¦ tojson ¦ @json "\(.)"`, " ¦ ")
+	for _, source := range sources {
+		for _, filter := range filters {
+			source := "[(" + source + ") | " + filter + "]"
+			query, _ := gojq.Parse(source)
+			want, _ := query.Run(decoded).Next()
+			got, err := mustCompile(t, source).Eval(t.Context(), lazy)
+			if _, failed := want.(error); failed != (err != nil) || !failed && string(Encode(got)) != string(Encode(want)) {
+				t.Errorf("%s = %.200s, %v; want %.200v", source, Encode(got), err, fmt.Sprint(want))
+			}
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package jq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/itchyny/gojq"
+)
+
+// Limits of one evaluation.
+const (
+	MaxInstructions = 10_000_000
+	MaxSteps        = 500_000_000 // within instructions: a step visits a value or copies 16 bytes
+	MaxMemory       = 48 << 20    // bytes in use, including the decoded input
+	MaxOutput       = 4 << 20     // bytes
+
+	maxEncoded = 3 * MaxOutput // the output with escapes and the longest form of each number
+	maxDepth   = 10_000
+)
+
+var (
+	// ErrLimit is wrapped by the error of an evaluation that exceeded a limit.
+	ErrLimit = errors.New("expression limit exceeded")
+	// ErrInterrupted is wrapped by the error of an evaluation whose context was done. It
+	// implies nothing about the input.
+	ErrInterrupted = errors.New("the evaluation was interrupted")
+
+	errInstructions = fmt.Errorf("%w: more than %d instructions", ErrLimit, MaxInstructions)
+	errSteps        = fmt.Errorf("%w: more than %d steps of copying, comparing or searching", ErrLimit, MaxSteps)
+	errMemory       = fmt.Errorf("%w: more than %d MiB of memory, or more than %d levels", ErrLimit, MaxMemory>>20, maxDepth)
+)
+
+// lanes limit the memory of all evaluations in the process. An evaluation starts in the
+// first lane and starts again in the next if it needs more, so it holds no memory while
+// it waits. A lane is never held around I/O, so waiting cannot stop virtual time.
+var lanes = []struct {
+	memory, steps int
+	running       chan struct{}
+}{
+	{512 << 10, MaxSteps / 100, make(chan struct{}, 16)},
+	{6 << 20, MaxSteps, make(chan struct{}, 2)},
+	{MaxMemory, MaxSteps, make(chan struct{}, 1)},
+}
+
+// metered calls evaluate in each lane until one is large enough.
+func metered(ctx context.Context, evaluate func(*meter) error) (err error) {
+	for _, lane := range lanes {
+		select {
+		case lane.running <- struct{}{}:
+		case <-ctx.Done():
+			return interrupted(ctx)
+		}
+		func() {
+			defer func() { <-lane.running }()
+			if err = interrupted(ctx); err == nil {
+				err = evaluate(&meter{Context: ctx, limit: lane.memory, stepsLeft: lane.steps})
+			}
+		}()
+		if !errors.Is(err, errMemory) && (!errors.Is(err, errSteps) || lane.steps == MaxSteps) {
+			break
+		}
+	}
+	return err
+}
+
+func interrupted(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrInterrupted, context.Cause(ctx))
+}
+
+// meter enforces the limits of one evaluation. It is the context that gojq receives.
+type meter struct {
+	context.Context
+	err          error
+	instructions int
+	stepsLeft    int
+
+	limit     int // bytes
+	fixed     int // bytes in use until the end: the input and regular expressions
+	live      int // other bytes in use at the last measurement
+	allocated int // estimated bytes since then
+
+	input    Value
+	machine  gojq.Iter
+	retained heap // the input, and every value of which a slice may exist
+}
+
+// instructionBytes is an allowance for the stack frames, variables and literals that
+// instructions allocate.
+const instructionBytes = 64
+
+// Done counts instructions: gojq calls it before each one.
+func (m *meter) Done() <-chan struct{} {
+	const batch = 64
+	switch m.instructions++; {
+	case m.err != nil || m.instructions%batch != 0:
+	case m.instructions >= MaxInstructions:
+		m.err = errInstructions
+	case m.charge(cost{memory: batch * instructionBytes}):
+		m.err = interrupted(m.Context)
+	}
+	if m.err == nil {
+		return nil
+	}
+	done := make(chan struct{})
+	close(done)
+	return done
+}
+
+func (m *meter) Err() error { return m.err }
+
+// charge reports whether an operation may run. Most of what an expression allocates is
+// garbage at once, so reaching the limit only triggers a measurement.
+func (m *meter) charge(c cost) bool {
+	m.allocated += c.memory
+	if m.allocated > max(m.limit-m.fixed-m.live, m.limit/8) {
+		if c.memory <= m.limit {
+			m.measure()
+		}
+		if m.allocated = c.memory; m.fixed+m.live+c.memory > m.limit {
+			m.err = errMemory
+		}
+	}
+	if m.stepsLeft -= c.steps + c.memory/stepBytes; m.stepsLeft < 0 && m.err == nil {
+		m.err = errSteps
+	}
+	return m.err == nil
+}
+
+func (m *meter) measure() {
+	m.retain(nil)
+	h := heap{counted: &m.retained}
+	h.addMachine(m.machine)
+	m.live = h.bytes
+	m.stepsLeft -= h.steps
+}
+
+// retain counts v as in use until the end. A slice of a string or array keeps all of
+// it in memory, which a measurement of the slice would miss.
+func (m *meter) retain(v Value) {
+	if m.retained.steps == 0 {
+		m.retained.add(m.input) // resolve has counted it
+	}
+	before := m.retained.bytes
+	m.retained.add(v)
+	m.fixed += m.retained.bytes - before
+}

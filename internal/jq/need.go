@@ -1,0 +1,203 @@
+package jq
+
+import (
+	"maps"
+	"reflect"
+	"strings"
+
+	"github.com/itchyny/gojq"
+)
+
+// need describes the parts of a value that an expression can observe. The zero need
+// covers a scalar, and only the type of an array or object. A nil need covers nothing.
+type need struct {
+	whole  bool
+	fields map[string]*need
+	items  *need // of every element and field; also implies the length and the names
+}
+
+var (
+	whole   = &need{whole: true}
+	surface = &need{}
+)
+
+func union(needs ...*need) (sum *need) {
+	for _, n := range needs {
+		switch {
+		case n == nil || n == sum:
+		case n.whole:
+			return whole
+		case sum == nil:
+			sum = n
+		default:
+			fields := map[string]*need{}
+			maps.Copy(fields, sum.fields)
+			for name, field := range n.fields {
+				fields[name] = union(fields[name], field)
+			}
+			sum = &need{fields: fields, items: union(sum.items, n.items)}
+		}
+	}
+	return sum
+}
+
+func (n *need) field(name string) *need { return union(n.fields[name], n.element()) }
+
+func (n *need) element() *need {
+	if n.whole {
+		return whole
+	}
+	return n.items
+}
+
+// needOf returns what a query needs of its input.
+func needOf(query *gojq.Query) *need {
+	shadows := false // a definition may replace a builtin
+	visit(reflect.ValueOf(query), func(*gojq.FuncDef) { shadows = true })
+	if shadows {
+		return whole
+	}
+	return whole.query(query)
+}
+
+// query returns what q needs of its input, if n is needed of its output. Like the
+// methods below, it returns whole for any syntax that it does not know.
+func (n *need) query(q *gojq.Query) *need {
+	switch {
+	case q == nil:
+		return surface
+	case q.Term != nil:
+		return n.term(q.Term)
+	case len(q.Patterns) > 0:
+		return union(whole.query(q.Left), n.query(q.Right))
+	}
+	operand := whole
+	switch q.Op {
+	case gojq.OpPipe:
+		return n.query(q.Right).query(q.Left)
+	case gojq.OpComma, gojq.OpAlt:
+		operand = n
+	case gojq.OpAnd, gojq.OpOr:
+		operand = surface
+	case gojq.OpEq, gojq.OpNe:
+		if q.Right.String() == "null" {
+			operand = surface
+		}
+	case gojq.OpAdd, gojq.OpSub, gojq.OpMul, gojq.OpDiv, gojq.OpMod, gojq.OpGt, gojq.OpLt, gojq.OpGe, gojq.OpLe:
+	default:
+		return whole
+	}
+	return union(operand.query(q.Left), operand.query(q.Right))
+}
+
+func (n *need) term(t *gojq.Term) *need {
+	var computed *need // by indexes, which are evaluated on the term's input
+	for i := len(t.SuffixList) - 1; i >= 0; i-- {
+		switch suffix := t.SuffixList[i]; {
+		case suffix.Iter:
+			n = &need{items: n}
+		case suffix.Index != nil:
+			var key *need
+			n, key = n.index(suffix.Index)
+			if key != nil && key != surface && i+1 < len(t.SuffixList) && t.SuffixList[i+1].Optional {
+				return whole // gojq evaluates the index in .a[f]? on .a
+			}
+			computed = union(computed, key)
+		}
+	}
+	return union(computed, n.primary(t))
+}
+
+func (n *need) primary(t *gojq.Term) *need {
+	switch t.Type {
+	case gojq.TermTypeIdentity:
+		return n
+	case gojq.TermTypeNull, gojq.TermTypeTrue, gojq.TermTypeFalse, gojq.TermTypeNumber:
+		return surface
+	case gojq.TermTypeIndex:
+		return union(n.index(t.Index))
+	case gojq.TermTypeQuery:
+		return n.query(t.Query)
+	case gojq.TermTypeUnary:
+		return whole.term(t.Unary.Term)
+	case gojq.TermTypeString:
+		return needOfString(t.Str)
+	case gojq.TermTypeArray:
+		return union(surface, n.element()).query(t.Array.Query)
+	case gojq.TermTypeObject:
+		return needOfObject(t.Object)
+	case gojq.TermTypeReduce:
+		return union(whole.query(t.Reduce.Query), whole.query(t.Reduce.Start))
+	case gojq.TermTypeIf:
+		sum := union(surface.query(t.If.Cond), n.query(t.If.Then), n.query(t.If.Else))
+		for _, branch := range t.If.Elif {
+			sum = union(sum, surface.query(branch.Cond), n.query(branch.Then))
+		}
+		if t.If.Else == nil {
+			return union(sum, n)
+		}
+		return sum
+	case gojq.TermTypeFunc:
+		return n.call(t.Func)
+	}
+	return whole
+}
+
+// index returns the need of the indexed value, and that of the index's own input.
+func (n *need) index(i *gojq.Index) (indexed, key *need) {
+	switch name, constant := constantName(i); {
+	case constant:
+		return &need{fields: map[string]*need{name: n}}, nil
+	case !i.IsSlice && i.Start != nil && i.Start.Term != nil && i.Start.Term.Type == gojq.TermTypeNumber:
+		return &need{items: n}, nil
+	}
+	return whole, union(needOfString(i.Str), whole.query(i.Start), whole.query(i.End))
+}
+
+func needOfString(s *gojq.String) *need {
+	sum := surface
+	if s != nil {
+		for _, part := range s.Queries {
+			sum = union(sum, whole.query(part))
+		}
+	}
+	return sum
+}
+
+func needOfObject(o *gojq.Object) *need {
+	sum := surface
+	for _, field := range o.KeyVals {
+		sum = union(sum, needOfString(field.KeyString), whole.query(field.KeyQuery), whole.query(field.Val))
+		if field.Val == nil { // {a} is short for {a: .a}
+			sum = union(sum, union(whole.index(&gojq.Index{Name: field.Key, Str: field.KeyString})))
+		}
+	}
+	return sum
+}
+
+func (n *need) call(f *gojq.Func) *need {
+	is := func(arity int, names string) bool {
+		return len(f.Args) == arity && strings.Contains(" "+names+" ", " "+f.Name+" ")
+	}
+	switch {
+	case strings.HasPrefix(f.Name, "$") || is(0, "type not empty"):
+		return surface
+	case is(0, "length keys any all"):
+		return &need{items: surface}
+	case is(0, "first last"):
+		return &need{items: n}
+	case is(1, "has"):
+		return union(&need{items: surface}, whole.query(f.Args[0]))
+	case is(1, "select"):
+		return union(n, surface.query(f.Args[0]))
+	case is(1, "first last"):
+		return n.query(f.Args[0])
+	case is(1, "map"):
+		return &need{items: union(surface, n.element()).query(f.Args[0])}
+	case is(1, "any all"):
+		return &need{items: surface.query(f.Args[0])}
+	case is(2, "any all"):
+		return surface.query(f.Args[1]).query(f.Args[0])
+	}
+	return whole
+}

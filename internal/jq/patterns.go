@@ -1,0 +1,108 @@
+package jq
+
+import (
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+)
+
+const maxPattern = 32 << 10 // bytes of a regular expression
+
+// patterns mirrors a program's cache of regular expressions, which gojq never empties.
+type patterns struct {
+	compiled map[string]*pattern
+	bytes    int
+}
+
+type pattern struct {
+	*regexp.Regexp
+	states    int
+	chargedTo int // the last run that used it
+}
+
+// stateBytes covers one state in this package's copy of a pattern and in gojq's two.
+const stateBytes = 512
+
+// reusable is false once patterns, which may come from payloads, have filled the cache.
+func (c *patterns) reusable() bool { return c.bytes < 1<<20 }
+
+// matchCost is that of _match(pattern; flags; onlyTest), which test, match, capture,
+// scan, splits and sub call.
+func (p *program) matchCost(v Value, args []Value) cost {
+	text, _ := v.(string)
+	source, _ := args[0].(string)
+	flags, _ := args[1].(string)
+	if len(source)+len(flags) > maxPattern {
+		p.meter.err = fmt.Errorf("%w: a regular expression is longer than %d bytes", ErrLimit, maxPattern)
+		return cost{}
+	}
+	re := p.pattern(source, flags)
+	if re == nil { // gojq or the meter reports why
+		return cost{memory: len(source) * stateBytes}
+	}
+	c := cost{steps: times(len(text)/4+1, re.states)}
+	if args[2] == true || !p.meter.charge(c) {
+		return c
+	}
+	groups, matches := re.NumSubexp()+1, 1
+	each := groups * (objectBytes + 2*arrayBytes)
+	if strings.Contains(flags, "g") {
+		matches += len(re.FindAllStringIndex(text, p.meter.limit/each))
+	}
+	// gojq counts the characters before each group, and may add an empty match after each match.
+	return c.plus(p.sliceCost(v)).plus(cost{times(matches, each), times(matches*groups, len(text)/stepBytes)})
+}
+
+// pattern charges each evaluation for a pattern once, whether it is cached or not.
+func (p *program) pattern(source, flags string) *pattern {
+	key := flags + "/" + source
+	if strings.Contains(flags, "i") {
+		source = "(?i)" + source
+	}
+	if strings.Contains(flags, "m") {
+		source = "(?s)" + source
+	}
+	re := p.patterns.compiled[key]
+	if re == nil {
+		tree, err := syntax.Parse(source, syntax.Perl)
+		if err != nil {
+			return nil
+		}
+		re = &pattern{states: states(tree) + 2}
+	}
+	size := times(re.states, stateBytes)
+	if m := p.meter; re.chargedTo != p.runs {
+		if !m.charge(cost{memory: size}) {
+			return nil
+		}
+		re.chargedTo, m.fixed = p.runs, m.fixed+size
+	}
+	if re.Regexp == nil {
+		compiled, err := regexp.Compile(source)
+		if err != nil {
+			return nil
+		}
+		if p.patterns.compiled == nil {
+			p.patterns.compiled = map[string]*pattern{}
+		}
+		re.Regexp, p.patterns.compiled[key] = compiled, re
+		p.patterns.bytes += size
+	}
+	return re
+}
+
+// states estimates the size of a compiled pattern.
+func states(re *syntax.Regexp) int {
+	n := 1 + len(re.Rune)/32
+	if re.Op == syntax.OpLiteral {
+		n = len(re.Rune)
+	}
+	for _, sub := range re.Sub {
+		n = min(n+states(sub), tooMuch)
+	}
+	if re.Op == syntax.OpRepeat {
+		return times(n, max(re.Min, re.Max, 1))
+	}
+	return n
+}

@@ -1,0 +1,142 @@
+package jq
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/itchyny/gojq"
+)
+
+// program is compiled code that asks a meter before each operation whose cost depends
+// on its operands. It runs one evaluation at a time.
+//
+// gojq has no hook for this, and rewriting the syntax tree would miss the operations
+// inside builtins such as gsub. So this file, and no other, uses gojq's unexported
+// fields. If a new version changes them, every Compile fails.
+type program struct {
+	code     *gojq.Code
+	meter    *meter
+	runs     int
+	patterns patterns
+}
+
+// native is the signature of the functions that gojq implements in Go.
+type native = func(Value, []Value) Value
+
+// machineState names the fields of a running program that hold memory.
+var machineState = []string{"stack", "paths", "scopes", "values", "forks", "args"}
+
+func newProgram(query *gojq.Query) (*program, error) {
+	code, err := gojq.Compile(query, gojq.WithFunction(requiredFunc, 1, 1, required))
+	if err != nil {
+		return nil, fmt.Errorf("invalid jq expression: %w", err)
+	}
+	p := &program{code: code}
+	return p, p.instrument()
+}
+
+// instrument wraps each native function. It replaces the other costly instructions by
+// a jump to the end of the code, where a call of the meter accompanies them.
+func (p *program) instrument() (err error) {
+	defer func() {
+		if recover() != nil {
+			err = errors.New("cannot limit jq expressions with this version of github.com/itchyny/gojq: use the version in oneeffect's go.mod")
+		}
+	}()
+	codes := field(reflect.ValueOf(p.code), "codes")
+	n := codes.Len()
+	for pc := range n {
+		original := codes.Index(pc).Interface()
+		operand := field(codes.Index(pc), "v")
+		detour := func(instructions ...any) {
+			codes.Index(pc).Set(reflect.ValueOf(instruction(original, "jump", codes.Len())))
+			for _, i := range append(instructions, instruction(original, "jump", pc+1)) {
+				codes.Set(reflect.Append(codes, reflect.ValueOf(i)))
+			}
+		}
+		probe := func(estimate estimator) any {
+			return instruction(original, "call", [3]any{p.guard(estimate, func(v Value, _ []Value) Value { return v }), 0, "_meter"})
+		}
+		switch opName(field(codes.Index(pc), "op")) {
+		case "call":
+			if f, ok := operand.Interface().([3]any); ok { // function, arity, name
+				operand.Set(reflect.ValueOf([3]any{p.guard(estimatorOf(f[2].(string)), f[0].(native)), f[1], f[2]}))
+			}
+		case "iter":
+			detour(probe(iterationCost), original)
+		case "pathend":
+			detour(original, probe(copyCost))
+		case "index":
+			if key := operand.Interface(); TypeOf(key) != "string" {
+				detour(probe(func(p *program, v Value, _ []Value) cost { return p.indexCost(v, key) }), original)
+			}
+		}
+	}
+	codes.Set(reflect.Append(codes, codes.Index(n-1))) // gojq expects the final return last
+	new(heap).addMachine(p.code.Run(nil))              // fails now if machineState is outdated
+	return nil
+}
+
+func (p *program) guard(estimate estimator, f native) native {
+	return func(v Value, args []Value) Value {
+		if !p.meter.charge(estimate(p, v, args)) {
+			return p.meter.err
+		}
+		return f(v, args)
+	}
+}
+
+// instruction returns a new instruction of the same Go type as like.
+func instruction(like any, name string, operand any) any {
+	i := reflect.New(reflect.TypeOf(like).Elem())
+	field(i, "v").Set(reflect.ValueOf(operand))
+	for op := field(i, "op"); opName(op) != name; { // String panics after the last opcode
+		op.SetInt(op.Int() + 1)
+	}
+	return i.Interface()
+}
+
+func opName(op reflect.Value) string { return op.Interface().(fmt.Stringer).String() }
+
+// field returns an unexported field of the struct at a pointer.
+func field(pointer reflect.Value, name string) reflect.Value {
+	return exported(pointer.Elem().FieldByName(name))
+}
+
+func exported(v reflect.Value) reflect.Value {
+	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem()
+}
+
+// addMachine counts the stacks and variables of a running program.
+func (h *heap) addMachine(machine gojq.Iter) {
+	for _, name := range machineState {
+		h.addInternal(field(reflect.ValueOf(machine), name))
+	}
+}
+
+// addInternal counts one of gojq's own data structures, and the values in it.
+func (h *heap) addInternal(v reflect.Value) {
+	h.steps++
+	switch v.Kind() {
+	case reflect.Interface:
+		h.add(*exported(v).Addr().Interface().(*Value))
+	case reflect.Pointer:
+		if !v.IsNil() {
+			h.addInternal(v.Elem())
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			h.addInternal(v.Field(i))
+		}
+	case reflect.Array:
+		for i := range v.Len() {
+			h.addInternal(v.Index(i))
+		}
+	case reflect.Slice:
+		size := int(v.Type().Elem().Size())
+		for i := range min(v.Len(), h.claim(v.Pointer(), v.Cap()*size)/size) {
+			h.addInternal(v.Index(i))
+		}
+	}
+}
