@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"go.yaml.in/yaml/v4"
@@ -30,6 +31,7 @@ type poll struct {
 	url          *template // builds the URL, or
 	link         *jq.Expr  // finds it in the response; otherwise a header has it
 	done, failed *jq.Expr
+	failedWith   []int // the error statuses that failed is tested on
 	result       string
 	interval     time.Duration
 }
@@ -45,6 +47,7 @@ func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
 		done: p.condition(e.Done), failed: p.condition(e.Failed),
 		result: p.pointer(at(item, "poll", "result"), e.Result), interval: time.Duration(e.Interval),
 	}
+	d.failedWith = p.failureStatuses(e.Failed.line, d.failed)
 	if t := p.template(e.URL, responseInputs); len(t.exprs) == 1 && t.fill("") == "" {
 		d.link = t.exprs[0]
 		if d.link != nil && responseInputs.Check(d.link) == nil && linkInputs.Check(d.link) != nil {
@@ -136,18 +139,21 @@ func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
 		return o
 	}
 	description := "poll: " + httpcall.StatusText(r.status)
-	if r.status != http.StatusSeeOther && (!r.successful() || r.isHTML()) {
+	readable := r.status == http.StatusSeeOther || r.successful() && !r.isHTML()
+	if readable || slices.Contains(p.failedWith, r.status) && !r.isHTML() {
+		r.addTo(in)
+		// Many APIs mark a failed operation as done, so failed is tested first.
+		if failed, err := r.test(ctx, p.failed, in); err != nil {
+			return r.unevaluated(description, "poll.failed", err)
+		} else if failed {
+			return r.failed(permanent, description+": the operation failed")
+		}
+	}
+	if !readable {
 		if !sameOrigin(u, h.origin) {
 			description += " from " + u.Host + ", which is not the request's origin and receives no credentials"
 		}
 		return r.failed(again, description)
-	}
-	r.addTo(in)
-	// Many APIs mark a failed operation as done, so failed is tested first.
-	if failed, err := r.test(ctx, p.failed, in); err != nil {
-		return r.unevaluated(description, "poll.failed", err)
-	} else if failed {
-		return r.failed(permanent, description+": the operation failed")
 	}
 	if done, err := r.test(ctx, p.done, in); err != nil {
 		return r.unevaluated(description, "poll.done", err)

@@ -1,9 +1,12 @@
 package downstream
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"oneeffect/internal/message"
 )
 
 const (
@@ -75,6 +78,34 @@ func TestLookup_Outcomes(t *testing.T) {
 		s := script(t, authenticated+`lookup: {url: "http://api?r={{.id}}", result: /0/id, found: '`+c.found+`'}`, c.reply)
 		if expect(t, s.Lookup(t.Context(), task(`{}`)), c.want); len(s.requests) != 1 || s.requests[0].Method+s.requests[0].RequestURI != "GET/?r=e1" {
 			t.Errorf("sent %+v", s.requests)
+		}
+	}
+}
+
+func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) { // worker/W4
+	for failed, want := range map[string][]int{
+		`.body.error`:                          nil,
+		`.body.status == 400`:                  nil,
+		`.status != 202 and .body.error`:       nil,
+		`.status == 204 or .body.error`:        nil,
+		`.status==409 or .body.error`:          {409},
+		`.status >= 400`:                       {400, 409, 422},
+		`.status > 400 and .body.error == "x"`: {409, 422},
+		`.status >= 400 and .body.error == 1`:  nil,
+		`.status >= 200 and .body.error`:       nil,
+		`.status >= 500`:                       nil,
+		`.status | IN(400, 404, 500)`:          {400, 404, 500},
+		`IN(.status; 401, 403, 429, 503)`:      {403},
+	} {
+		for _, status := range []int{302, 400, 401, 403, 404, 408, 409, 410, 422, 429, 500, 502, 503, 504} {
+			s := script(t, plainCall+`poll: {done: 'true', failed: '`+failed+`'}`, respond(status, `{"status":400,"error":"x"}`), respond(status, `<html>Blocked`))
+			call := task(`{}`)
+			call.Operation = "http://api/op"
+			for _, fails := range []bool{slices.Contains(want, status), false} {
+				if o := s.Poll(t.Context(), call); fails && summary(o) != "not applied" || !fails && (o.Effect != message.EffectUnknown || !o.Retry) {
+					t.Errorf("failed: %s, status %d: %s, want failed = %v", failed, status, summary(o), fails)
+				}
+			}
 		}
 	}
 }
