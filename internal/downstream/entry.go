@@ -3,13 +3,13 @@ package downstream
 import (
 	"cmp"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"go.yaml.in/yaml/v4"
-	"golang.org/x/net/http/httpguts"
 
 	"oneeffect/internal/message"
 )
@@ -167,9 +167,7 @@ func (p *parser) request(item *yaml.Node, e callEntry) Request {
 		poll:    p.poll(item, e.Poll),
 		lookup:  p.lookup(item, e.Lookup),
 	}
-	if !httpguts.ValidHeaderFieldName(d.Method) || d.Method != strings.ToUpper(d.Method) || d.Method == http.MethodConnect {
-		p.errorf(at(item, "request", "method"), "%q is not a method such as POST or PUT", d.Method)
-	}
+	p.checkMethod(at(item, "request", "method"), d.Method)
 	address := p.url(at(item, "request", "url"), e.Request.URL)
 	if d.URL = address.fill("{}"); len(address.exprs) > 0 {
 		d.url = address
@@ -184,6 +182,23 @@ func (p *parser) request(item *yaml.Node, e callEntry) Request {
 	p.secrets.address = shownURL(address.source)
 	d.plan, d.secrets = p.plan(e.Request, d, address), p.secrets
 	return d
+}
+
+var (
+	methodName = regexp.MustCompile(`^[A-Z][A-Z0-9]*([-_][A-Z0-9]+)*$`)
+	// knownMethods are those of HTTP itself, WebDAV, OData and caches.
+	knownMethods = strings.Fields(`GET HEAD POST PUT PATCH DELETE OPTIONS TRACE QUERY
+		COPY LOCK MKCOL MOVE PROPFIND PROPPATCH REPORT SEARCH UNLOCK LINK UNLINK MERGE PURGE`)
+)
+
+// checkMethod only warns about an unknown name, because an API may define its own.
+func (p *parser) checkMethod(line int, method string) {
+	switch {
+	case !methodName.MatchString(method) || method == http.MethodConnect:
+		p.errorf(line, "%q is not a method such as POST or PUT: write request.method in capitals, without spaces or punctuation", method)
+	case !slices.Contains(knownMethods, method):
+		p.warnf(line, "%q is not a standard method such as POST or PUT: check the spelling of request.method", method)
+	}
 }
 
 // checkBlanks reports expressions without a value, which would silently act as absent.

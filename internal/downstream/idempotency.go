@@ -76,8 +76,11 @@ func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 		if slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, d.Method) {
 			p.errorf(at(item, "request", "method"), "%s without a key may be sent twice by the HTTP client: declare another method", d.Method)
 		}
+		if e.Form == UUID { // for .key, as an id that lookup can find
+			d.Form = UUID
+		}
 		for _, name := range []string{"header", "bodyField", "scheme", "form", "window", "inProgress", "replayedHeader"} {
-			if f := field(field(item, "idempotency"), name); f != nil {
+			if f := field(field(item, "idempotency"), name); f != nil && (name != "form" || d.Form != UUID) {
 				p.errorf(f.Line, "idempotency.%s has no meaning with honoured: false", name)
 			}
 		}

@@ -149,3 +149,25 @@ func compareFields(t *testing.T, goType reflect.Type, s *jsonschema.Schema) {
 		}
 	}
 }
+
+func TestLoad_ValidatesMethodsAndPolledStatuses(t *testing.T) {
+	for fields, want := range map[string]string{
+		`method: PATCH}`: "", `method: PROPFIND}`: "",
+		`method: POST.}`: `error "POST." is not a method`, `method: "POST'"}`: "error is not a method", `method: "POST|PUT"}`: "error is not a method",
+		`method: "*"}`: "error is not a method", `method: 200}`: "error is not a method", `method: POST-}`: "error is not a method",
+		`method: PSOT}`: `warning "PSOT" is not a standard method`, `method: M-SEARCH}`: "warning is not a standard method",
+		`}, poll: {done: 'true', failed: '.status == 503'}`: "warning never tested on status 503",
+		`}, poll: {done: 'true', failed: '.status >= 500'}`: "warning name one",
+	} {
+		loaded, err := Load("f", strings.NewReader(`- {type: t, `+idempotent+`request: {url: "http://api", `+fields+`}`), Options{})
+		loaded.Close()
+		got := map[string]string{"warning": strings.Join(loaded.Warnings, "")}
+		if err != nil {
+			got["error"] = err.Error()
+		}
+		kind, text, _ := strings.Cut(want, " ")
+		if !strings.Contains(got[kind], text) || kind != "error" && err != nil || kind == "" && got["warning"] != "" {
+			t.Errorf("%s: got %q, want %q", fields, got, want)
+		}
+	}
+}
