@@ -2,6 +2,7 @@ package downstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -48,7 +49,6 @@ func (p *parser) body(e requestEntry, d *Request) {
 }
 
 func (d Request) renderBody(ctx context.Context, c message.Call, in input) (body []byte, err error) {
-	var v jq.Value
 	switch d.encoding {
 	case noBody:
 		return nil, nil
@@ -56,17 +56,31 @@ func (d Request) renderBody(ctx context.Context, c message.Call, in input) (body
 		if body, err = d.payload(c); err != nil || d.BodyField == "" {
 			return body, err
 		}
-		v, err = jq.Decode(body)
-	default:
-		if v, err = d.body.Eval(ctx, in); err == nil && v == nil {
-			err = fmt.Errorf("%s is null or has no output", d.body)
+		payload, ok := jq.Lazy(body)
+		if !ok {
+			return nil, errors.New("idempotency.bodyField: the payload is not JSON")
 		}
+		err = jq.Use(ctx, payload, func(v jq.Value) (err error) {
+			body, err = d.encodeBody(v, c.Key)
+			return err
+		})
+		return body, err
 	}
-	if err == nil && d.BodyField != "" {
-		v, err = withField(v, slices.Collect(jsontext.Pointer(d.BodyField).Tokens()), d.Form.write(c.Key))
-	}
+	v, err := d.body.Eval(ctx, in)
 	if err != nil {
 		return nil, err
+	}
+	if v == nil {
+		return nil, fmt.Errorf("%s is null or has no output", d.body)
+	}
+	return d.encodeBody(v, c.Key)
+}
+
+func (d Request) encodeBody(v jq.Value, key string) (_ []byte, err error) {
+	if d.BodyField != "" {
+		if v, err = withField(v, slices.Collect(jsontext.Pointer(d.BodyField).Tokens()), d.Form.write(key)); err != nil {
+			return nil, err
+		}
 	}
 	if d.encoding == formBody {
 		return encodeForm(v)

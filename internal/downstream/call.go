@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -22,6 +21,7 @@ type caller struct {
 	userAgent string
 	tokens    tokenSource // nil without authentication
 	checks    []payloadCheck
+	buffers   *bufferLimits
 
 	pool    http.RoundTripper   // the connections, with the step's tls settings
 	calls   *httpcall.Transport // for the call
@@ -35,7 +35,7 @@ func (d Request) caller(o Options) (*caller, error) {
 		return nil, withoutURL(err)
 	}
 	address := d.secrets.redact(cmp.Or(d.secrets.address, shownURL(d.URL)))
-	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, userAgent: o.UserAgent}
+	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, buffers: o.buffers, userAgent: o.UserAgent}
 	if o.Transport == nil {
 		o.Transport = httpcall.Unpooled(httpcall.NewPool(0))
 	}
@@ -62,7 +62,8 @@ func (d Request) caller(o Options) (*caller, error) {
 type exchange struct {
 	message.Call
 	secrets secrets // the declared ones, and the token that was sent
-	status  int     // of the response, or 0
+	buffers *reservation
+	status  int // of the response, or 0
 }
 
 // run gives an exchange its timeout, and removes secrets from its outcome.
@@ -70,7 +71,8 @@ func (h *caller) run(ctx context.Context, c message.Call, do func(context.Contex
 	ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, httpcall.ErrTimeout)
 	defer cancel()
 	ctx, call := httpcall.Begin(ctx, httpcall.Step{Task: c.Task, AtMostOnce: !h.declared.Keyed})
-	x := &exchange{Call: c, secrets: h.declared.secrets}
+	x := &exchange{Call: c, secrets: h.declared.secrets, buffers: h.buffers.open(ctx)}
+	defer x.buffers.release()
 	o := do(ctx, x)
 	o = x.secrets.clean(o)
 	o.Status = x.status
@@ -87,28 +89,16 @@ func (h *caller) call(ctx context.Context, x *exchange) (o message.Outcome) {
 	if d.hasExpressions() || h.checks != nil {
 		in = d.input(x.Call)
 	}
-	// Expressions have their own limits. A shutdown must not look like a bad payload.
-	request, err := h.prepare(context.WithoutCancel(ctx), x.Call, in)
+	request, err := h.prepare(ctx, x, in)
 	if err != nil {
-		o = permanent.outcome("nothing sent: cannot build the request from the payload")
-		o.NoCall, o.Detail = true, err.Error()
-		return o
+		return unprepared(err)
 	}
 	raw, o := h.send(ctx, x, h.calls, request, h.target)
 	if raw != nil {
 		defer raw.Body.Close()
-		o = h.classify(ctx, x, readResponse(raw, d.Result, d.rules != nil || d.poll != nil), request.url, in)
+		o = h.classify(ctx, x, readResponse(raw, d.Result, x.buffers.ifNeeded(d.rules != nil || d.poll != nil)), request.url, in)
 	}
 	return d.restrict(o)
-}
-
-func (h *caller) prepare(ctx context.Context, c message.Call, in input) (outgoing, error) {
-	for _, check := range h.checks {
-		if err := check.run(ctx, in); err != nil {
-			return outgoing{}, fmt.Errorf("%s: %w", check.name, err)
-		}
-	}
-	return h.build(ctx, c, in)
 }
 
 // send authenticates and sends one request. It returns the response, or nil and the
@@ -177,7 +167,7 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 		return nil, again.outcome(r.name + ": " + o.Description)
 	}
 	defer raw.Body.Close()
-	return readResponse(raw, r.result, true), o
+	return readResponse(raw, r.result, x.buffers), o
 }
 
 // readHeaders returns the declared headers of a GET. Only the request's own origin

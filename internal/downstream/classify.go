@@ -42,7 +42,7 @@ func Classify(raw *http.Response, err error) message.Outcome {
 		}
 	}
 	d := Request{Keyed: true, ReplayedHeader: "Idempotent-Replayed"}
-	r := readResponse(raw, "", false)
+	r := readResponse(raw, "", nil)
 	o := d.byStatus(r, httpcall.StatusText(r.status))
 	if redirected := raw.Request != nil && raw.Request.Response != nil; redirected && o.Effect == message.EffectNotApplied {
 		o.Effect = message.EffectUnknown // the status is not that of the original request

@@ -33,6 +33,7 @@ type Options struct {
 
 	taskType      string // for errors
 	oauth2Sources map[string]*oauth2Source
+	buffers       *bufferLimits
 }
 
 func (o Options) getenv(name string) string {
@@ -75,6 +76,9 @@ func (d Declared) Handler(o Options) (message.Handler, error) {
 		return nil, fmt.Errorf("prepare handler of %s: it is written in Go", d.Type)
 	}
 	o.taskType = d.Type
+	if o.buffers == nil {
+		o.buffers = newBufferLimits()
+	}
 	declaration, err := d.declaration()
 	h, errs := &handler{declaration, map[string]*caller{}}, []error{err}
 	if !httpguts.ValidHeaderFieldValue(o.UserAgent) {

@@ -31,7 +31,7 @@ func LoadFile(path string, o Options) (Loaded, error) {
 // Load creates the handlers that r declares. It reports all errors at once, each
 // with name and line.
 func Load(name string, r io.Reader, o Options) (Loaded, error) {
-	o.oauth2Sources = map[string]*oauth2Source{}
+	o.oauth2Sources, o.buffers = map[string]*oauth2Source{}, newBufferLimits()
 	if o.NewCredential != nil {
 		o.NewCredential = sync.OnceValues(o.NewCredential)
 	}

@@ -3,6 +3,7 @@ package downstream
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -31,7 +32,7 @@ func (d Request) input(c message.Call) input {
 		if result.Ref != "" {
 			step["ref"] = result.Ref
 		}
-		if value, err := jq.Decode(result.Value); err == nil {
+		if value, ok := jq.Lazy(result.Value); ok {
 			step["value"] = value
 		}
 		steps[name] = step
@@ -40,13 +41,13 @@ func (d Request) input(c message.Call) input {
 		"id": c.Task, "key": d.Form.write(cmp.Or(c.Key, message.Key(c.Task, c.Step))),
 		"firstCallAt": c.FirstCallAt.UTC().Format(time.RFC3339), "steps": steps,
 	}
-	if payload, err := jq.Decode(c.Payload); err == nil {
+	if payload, ok := jq.Lazy(c.Payload); ok {
 		in["payload"] = payload
 	}
 	return in
 }
 
-// hasExpressions is false for a call that need not decode its payload.
+// hasExpressions is false for a call that needs no input.
 func (d Request) hasExpressions() bool {
 	return d.url != nil || d.body != nil || d.rules != nil || d.poll != nil ||
 		slices.ContainsFunc(d.headers, func(h header) bool { return len(h.value.exprs) > 0 })
@@ -65,6 +66,38 @@ func baseHeader(userAgent string) http.Header {
 		"Accept":     {"application/json, application/problem+json;q=0.9, */*;q=0.1"},
 		"User-Agent": {userAgent},
 	}
+}
+
+// prepare checks the payload, builds the request and reserves memory for its body.
+func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, error) {
+	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
+	defer cancel()
+	for _, check := range h.checks {
+		if err := check.run(ctx, in); err != nil {
+			return outgoing{}, fmt.Errorf("%s: %w", check.name, err)
+		}
+	}
+	r, err := h.build(ctx, x.Call, in)
+	size := len(r.body)
+	if err != nil || size <= len(x.Payload)+unreserved || x.buffers.tryRequest(size) {
+		return r, err
+	}
+	// The body is garbage during the wait, and is built again.
+	if err := x.buffers.awaitRequest(ctx, size); err != nil {
+		return outgoing{}, err
+	}
+	return h.build(ctx, x.Call, in)
+}
+
+// unprepared is the outcome of an error from prepare. Only an error that every attempt
+// would repeat fails the task.
+func unprepared(err error) message.Outcome {
+	o := permanent.outcome("nothing sent: cannot build the request from the payload")
+	if errors.Is(err, jq.ErrInterrupted) || errors.Is(err, errNoMemory) {
+		o = notYet.outcome("nothing sent: the worker is stopping, or too busy to build the request in half of request.timeout")
+	}
+	o.NoCall, o.Detail = true, err.Error()
+	return o
 }
 
 // build returns the same request on every attempt. Its errors may quote the payload.

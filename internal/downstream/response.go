@@ -9,7 +9,6 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -39,14 +38,15 @@ type response struct {
 	digest string // of a body that is too large to hold
 }
 
-// readResponse decodes a body and searches it for the result pointer.
-func readResponse(raw *http.Response, pointer string, forExpressions bool) *response {
+// readResponse decodes a body and searches it for the result pointer. With a
+// reservation, it retains as much as expressions can see.
+func readResponse(raw *http.Response, pointer string, buffers *reservation) *response {
 	r := &response{status: raw.StatusCode, header: raw.Header}
 	if r.status == http.StatusSwitchingProtocols || raw.Body == nil || raw.Body == http.NoBody {
 		return r // after 101 the body is the connection, which outlives the call's context
 	}
 	limit := maxStored
-	if forExpressions {
+	if buffers != nil {
 		limit = maxEvaluated
 	}
 	rest, err := decompress(raw)
@@ -54,10 +54,10 @@ func readResponse(raw *http.Response, pointer string, forExpressions bool) *resp
 		r.err = fmt.Errorf("decompress the body: %w", err)
 		return r
 	}
-	r.body, r.err = io.ReadAll(io.LimitReader(rest, int64(limit)+1))
+	r.body, r.err = buffers.readAll(rest, limit+1)
 	if decoder := r.charset(len(r.body) <= limit); decoder != nil && r.err == nil {
 		rest = transform.NewReader(io.MultiReader(bytes.NewReader(r.body), rest), decoder)
-		r.body, r.err = io.ReadAll(io.LimitReader(rest, int64(limit)+1))
+		r.body, r.err = buffers.readAll(rest, limit+1)
 	}
 	if len(r.body) <= limit {
 		r.found = find(bytes.NewBuffer(r.body), pointer)
@@ -66,7 +66,7 @@ func readResponse(raw *http.Response, pointer string, forExpressions bool) *resp
 	r.err = fmt.Errorf("the body is larger than %d bytes", limit)
 	hash := sha256.New()
 	whole := io.TeeReader(io.MultiReader(bytes.NewReader(r.body), rest), hash)
-	r.found = find(io.LimitReader(whole, maxSearched), pointer)
+	r.found = findInStream(io.LimitReader(whole, maxSearched), pointer)
 	if n, err := io.Copy(io.Discard, io.LimitReader(whole, maxDigested)); err == nil && n < maxDigested {
 		r.digest = fmt.Sprintf("sha256:%x", hash.Sum(nil))
 	}
@@ -97,57 +97,6 @@ func (r *response) charset(complete bool) transform.Transformer {
 		declared = unicode.UTF8
 	}
 	return unicode.BOMOverride(declared.NewDecoder())
-}
-
-// find streams JSON up to a pointer (RFC 6901). It returns a string's text, any other
-// value as JSON, and "" for null or a missing value.
-func find(r io.Reader, pointer string) string {
-	if pointer == "" {
-		return ""
-	}
-	decoder := jsontext.NewDecoder(r, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	for name := range jsontext.Pointer(pointer).Tokens() {
-		if !enter(decoder, name) {
-			return ""
-		}
-	}
-	value, err := decoder.ReadValue()
-	if err != nil || value.Kind() == 'n' {
-		return ""
-	}
-	if value.Kind() == '"' {
-		text, _ := jsontext.AppendUnquote(nil, value) // replaces invalid UTF-8
-		return string(text)
-	}
-	text := string(value)
-	if _, err := decoder.ReadToken(); err != nil {
-		return "" // the body may have broken off within a number
-	}
-	return text
-}
-
-// enter advances to a field or element of the next value.
-func enter(decoder *jsontext.Decoder, name string) bool {
-	kind := decoder.PeekKind()
-	if kind != '{' && kind != '[' {
-		return false
-	}
-	_, err := decoder.ReadToken()
-	for i := 0; err == nil && decoder.PeekKind() != '}' && decoder.PeekKind() != ']'; i++ {
-		current := strconv.Itoa(i)
-		if kind == '{' {
-			token, err := decoder.ReadToken()
-			if err != nil {
-				return false
-			}
-			current = token.String()
-		}
-		if current == name {
-			return true
-		}
-		err = decoder.SkipValue()
-	}
-	return false
 }
 
 func (r *response) successful() bool { return r.status >= 200 && r.status <= 299 }

@@ -70,11 +70,7 @@ func (r *response) addTo(in input) {
 	if r.err != nil || len(r.body) == 0 {
 		return
 	}
-	body, err := jq.Decode(r.body)
-	if err != nil {
-		body = string(r.body)
-	}
-	in["body"] = body
+	in["body"], _ = jq.Lazy(r.body)
 }
 
 // test evaluates an optional condition.

@@ -86,15 +86,13 @@ func keyInputs(format string) jq.Inputs {
 }
 
 func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (string, error) {
-	payload, err := jq.Decode(m.Payload)
-	if err != nil {
-		return "", err
+	payload, ok := jq.Lazy(m.Payload)
+	if !ok {
+		return "", errors.New("the payload is not valid JSON")
 	}
 	body := payload
 	if !bytes.Equal(text, m.Payload) {
-		if body, err = jq.Decode(text); err != nil {
-			body = string(text)
-		}
+		body, _ = jq.Lazy(text)
 	}
 	for name, value := range m.Properties {
 		m.Properties[name] = propertyValue(value)
@@ -105,7 +103,7 @@ func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (
 			input[name] = value
 		}
 	}
-	// A shutdown must not look like a missing key. The evaluation has its own limits.
+	// A shutdown must not look like a missing key. The limits do not depend on time.
 	value, err := expression.Eval(context.WithoutCancel(ctx), input)
 	if err != nil || value == nil {
 		return "", err

@@ -1,0 +1,128 @@
+package downstream
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// list returns a JSON object of about size bytes, which takes 30 times as much decoded.
+func list(size int) string {
+	const row = `{"id":12345},`
+	return `{"ok":true,"items":[` + strings.Repeat(row, size/len(row)) + `{}],"id":"c7"}`
+}
+
+func allocatedBy(f func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func TestResponse_LargeBodyNeedsLittleMemory(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		rules, body, want string
+		most              uint64
+	}{
+		"one field":       {`success: .body.ok`, list(4e6), "applied c7", 16 * mib},
+		"too much":        {`rejected: '.body.items | unique | length > 0'`, list(4e6), "unknown retry", 96 * mib},
+		"too much, tried": {`rejected: 'try ("x" * 1e9 | false) catch true'`, `{}`, "unknown retry", mib},
+		"long string":     {``, `{"a":"` + strings.Repeat(`\u00e9\"\\x`, 2e6) + `","id":"c7"}`, "applied c7", mib},
+		"long result":     {``, `{"id":` + list(2e7) + `}`, "applied warning", 2 * mib},
+	} {
+		s := script(t, plainCall+`result: /id, response: {`+c.rules+`}`, respond(200, c.body))
+		if got := allocatedBy(func() { expect(t, s.Call(t.Context(), task(`{}`)), c.want) }); got > c.most {
+			t.Errorf("%s: allocated %d bytes, want at most %d", name, got, c.most)
+		}
+	}
+}
+
+// slowBody counts the bytes that its reader holds until Close, and ends after a delay.
+type slowBody struct {
+	io.Reader
+	read int64
+	held *atomic.Int64
+}
+
+func (b *slowBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	b.read += int64(n)
+	if b.held.Add(int64(n)); err != nil {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return n, err
+}
+
+func (b *slowBody) Close() error {
+	b.held.Add(-b.read)
+	return nil
+}
+
+func TestCall_LargeBodiesWaitForEachOther(t *testing.T) {
+	const slots, size = 32, 2_000_000
+	body := `{"ok":true,"a":"` + strings.Repeat("x", size) + `"}`
+	for name, request := range map[string]string{"responses": `1`, "requests": fmt.Sprintf(`"x" * %d`, size)} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var held atomic.Int64
+				h := load(t, idempotent+`request: {url: "http://api", json: '`+request+`'}, response: {success: .body.ok}`, Options{
+					Transport: transport(func(r *http.Request) (*http.Response, error) {
+						response := answer(200, `{"ok":true}`)
+						if name == "responses" {
+							response.Body = &slowBody{Reader: strings.NewReader(body), held: &held}
+							return response, nil
+						}
+						sent := &slowBody{Reader: r.Body, held: &held}
+						defer sent.Close()
+						_, err := io.Copy(io.Discard, sent)
+						return response, err
+					}),
+				})
+				var calls sync.WaitGroup
+				for range slots {
+					calls.Go(func() {
+						if o := h.Call(t.Context(), task(`{}`)); o.Effect != message.EffectApplied {
+							t.Errorf("outcome %s: %s", summary(o), o.Words())
+						}
+					})
+				}
+				synctest.Wait()
+				if got := held.Load(); got < size || got > slots*size/2 {
+					t.Errorf("the calls hold %d bytes of %d", got, slots*size)
+				}
+				calls.Wait()
+			})
+		})
+	}
+}
+
+func TestCall_InterruptedExpressionIsRetried(t *testing.T) {
+	for _, honoured := range []string{"true", "false"} {
+		s := script(t, `request: {url: "http://api", json: '{a: 1}'}, idempotency: {honoured: `+honoured+`}`)
+		ctx, cancel := context.WithDeadline(t.Context(), time.Now())
+		expect(t, s.Call(ctx, task(`{}`)), "not applied retry free nocall")
+		if cancel(); len(s.requests) > 0 {
+			t.Errorf("sent %d requests", len(s.requests))
+		}
+	}
+}
+
+func TestCall_ExpressionBeyondItsLimitFailsTheTask(t *testing.T) {
+	s := script(t, idempotent+`request: {url: "http://api", json: '"x" * .payload.n'}`)
+	o := s.Call(t.Context(), task(`{"n":1500000000}`))
+	if expect(t, o, "not applied nocall"); !strings.Contains(o.Words(), "48 MiB") {
+		t.Errorf("the outcome does not name the limit: %s", o.Words())
+	}
+}
