@@ -231,7 +231,7 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 		return d, err
 	}
 	d.Run, d.invalidPayload = e.Run, reasonOf(e) == message.InvalidPayload
-	d.unknownOutcome = e.Uncertain() || status.Replay.Verdict == string(orchestrator.OutcomeUnknown)
+	d.unknownOutcome = e.Uncertain() && status.Replay.Verdict == "" || status.Replay.Verdict == string(orchestrator.OutcomeUnknown)
 	switch {
 	case b.newKey && e.Status == execution.Running && !e.NewKey:
 		d.Result, d.Detail = refused, "the execution is RUNNING without a new key: repeat the command if this run fails"
@@ -259,7 +259,9 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 		return d, err
 	}
 	d.Result, d.Run, d.Detail = replayed, now.Run, "the previous run failed with "+reasonOf(e)
-	if !b.newKey && status.Replay.Verdict == string(orchestrator.RejectionStored) {
+	if now.Status == execution.Cancelled {
+		d.Result, d.Detail = refused, "its parent was cancelled during the replay, so it does not run"
+	} else if !b.newKey && status.Replay.Verdict == string(orchestrator.RejectionStored) {
 		d.Detail += "; the downstream stored its rejection, so expect another failure without --new-key"
 	}
 	return d, nil
@@ -272,7 +274,7 @@ func (b batch) preview(e execution.Execution, status client.Execution) (result, 
 		return left, "the execution is " + string(e.Status) + ", not FAILED"
 	case len(e.Tasks) > 0:
 		return left, "this is a parent execution: replay its failed children"
-	case verdict == orchestrator.HorizonExpired:
+	case verdict == orchestrator.HorizonExpired, verdict == orchestrator.Inert:
 		return left, status.Replay.Why
 	case b.newKey && !status.Replay.NewKeyAllowed:
 		return left, "a new key is not allowed, because an earlier call may have been applied"

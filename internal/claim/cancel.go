@@ -14,8 +14,12 @@ func Cancel(current *Claim, age time.Duration, l Look, owner string, t Terms) (n
 	}
 	old := *current
 	switch {
-	case old.Status == Completed, old.Status == Cancelled, old.Status == Failed && old.Run >= l.Run:
+	case old.Status == Completed, old.Status == Cancelled:
 		return old, false
+	case old.Status == Failed && old.Run >= l.Run:
+		// The claim stays FAILED, so that it can be resolved. Take rejects any later run.
+		old.CancelRequested = true
+		return old, !current.CancelRequested
 	case old.leased(age, t):
 		// Owner, fence and nonce are unchanged, so the holder can record its result.
 		// Its next write conflicts, and it finds the request when it reads back.

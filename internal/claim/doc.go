@@ -34,7 +34,8 @@
 //	C11  A claim is acquired only by a worker that declares, unchanged, every step that
 //	     was or may have been applied.
 //	C12  After a cancel, no call is authorised. The holder is not fenced, and may record
-//	     the result of the one call that was authorised before.
+//	     the result of the one call that was authorised before. A failed claim stays
+//	     failed, and no later run acquires it.
 //	C13  The effect is none or partial only if no call of the pending step was or can
 //	     still be applied.
 //	C14  A replay that is reported as safe acquires the claim and may call. The

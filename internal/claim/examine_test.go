@@ -126,7 +126,7 @@ func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) { // C12 C13 E8
 		"released by an old worker": {held(released), 0, claim.Cancelled, 2, claim.EffectUnknown, true},
 		"leased":                    {held(), live, claim.InProgress, 1, claim.EffectUnknown, true},
 		"replayed":                  {held(failed), 0, claim.Cancelled, 2, claim.EffectNone, true},
-		"failed in this run":        {held(failed, func(c *claim.Claim) { c.Run = 2 }), 0, claim.Failed, 1, claim.EffectNone, false},
+		"failed in this run":        {held(failed, func(c *claim.Claim) { c.Run = 2 }), 0, claim.Failed, 1, claim.EffectNone, true},
 		"completed":                 {held(completed), 0, claim.Completed, 1, claim.EffectApplied, false},
 	} {
 		next, write := claim.Cancel(test.current, test.age, look(), ours, terms)
@@ -136,7 +136,7 @@ func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) { // C12 C13 E8
 		if _, again := claim.Cancel(&next, 0, look(), ours, terms); again {
 			t.Errorf("%s: a repeated cancel writes again", name)
 		}
-		if _, v, _ := claim.Take(&next, expired, asking(ofRun(2)), ours, terms); v.Kind == claim.Granted || v.Kind == claim.Refused {
+		if _, v, _ := claim.Take(&next, expired, asking(ofRun(3)), ours, terms); v.Kind == claim.Granted || v.Kind == claim.Refused {
 			t.Errorf("%s: the next delivery is %s", name, v.Kind)
 		}
 	}

@@ -193,9 +193,11 @@ func patchFor(change execution.Change) (azcosmos.PatchOperations, error) {
 	}
 	if r := change.Reopened; r != nil {
 		p.set("/run", r.Run)
-		p.set("/deadline", r.Deadline)
-		p.set("/asserted", r.Asserted)
-		p.set("/newKey", r.NewKey)
+		if !r.Deadline.IsZero() {
+			p.set("/deadline", r.Deadline)
+			p.set("/asserted", r.Asserted)
+			p.set("/newKey", r.NewKey)
+		}
 		p.AppendRemove("/endedAt")
 		p.AppendRemove("/failure")
 	}
@@ -211,7 +213,18 @@ func (s *ExecutionStore) Reserve(ctx context.Context, entry execution.Entry) err
 	var p azcosmos.PatchOperations
 	p.SetCondition("FROM c WHERE NOT IS_DEFINED(c.reservations) OR c.reservations = " + strconv.Itoa(entry.Reservations))
 	p.AppendIncrement("/reservations", 1)
-	o := &operation{name: "reserve outbox entry " + entry.ID, write: true}
+	return s.patchEntry(ctx, "reserve", entry, p)
+}
+
+// MarkStopped records that every claim of a cancel is marked.
+func (s *ExecutionStore) MarkStopped(ctx context.Context, entry execution.Entry) error {
+	var p azcosmos.PatchOperations
+	p.AppendSet("/stopped", true)
+	return s.patchEntry(ctx, "update", entry, p)
+}
+
+func (s *ExecutionStore) patchEntry(ctx context.Context, verb string, entry execution.Entry, p azcosmos.PatchOperations) error {
+	o := &operation{name: verb + " outbox entry " + entry.ID, write: true}
 	return s.do(ctx, o, entry.ExecutionID, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.PatchItem(ctx, azcosmos.NewPartitionKeyString(entry.ExecutionID), entry.ID, p, nil)
 		return err

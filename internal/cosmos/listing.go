@@ -24,9 +24,26 @@ const (
 	emptyPages = 256 // of one question: the service may find nothing on a page and go on
 )
 
+// laneFilters mirror execution.Entry.Lane. Their paths are not indexed, so Cosmos DB
+// applies them to the outbox entries that the index has found.
+var laneFilters = [execution.Lanes]string{
+	execution.LaneTasks:         " AND NOT IS_DEFINED(c.notice)",
+	execution.LaneCancels:       " AND c.notice.status = 'CANCELLED' AND NOT IS_DEFINED(c.stopped)",
+	execution.LaneNotifications: " AND (c.notice.status != 'CANCELLED' OR IS_DEFINED(c.stopped))",
+}
+
 // Unsent lists outbox entries older than age by the store's clock.
 func (s *ExecutionStore) Unsent(ctx context.Context, age time.Duration, after execution.Cursor) ([]execution.Entry, execution.Cursor, error) {
-	return listed[execution.Entry](ctx, s.d, "list unsent outbox entries", queryUnsent, after, age, []azcosmos.QueryParameter{
+	return s.unsent(ctx, queryUnsent, age, after)
+}
+
+// UnsentIn is Unsent for one lane.
+func (s *ExecutionStore) UnsentIn(ctx context.Context, lane execution.Lane, age time.Duration, after execution.Cursor) ([]execution.Entry, execution.Cursor, error) {
+	return s.unsent(ctx, queryUnsent+laneFilters[lane], age, after)
+}
+
+func (s *ExecutionStore) unsent(ctx context.Context, query string, age time.Duration, after execution.Cursor) ([]execution.Entry, execution.Cursor, error) {
+	return listed[execution.Entry](ctx, s.d, "list unsent outbox entries", query, after, age, []azcosmos.QueryParameter{
 		{Name: "@kind", Value: execution.KindOutbox}, {Name: "@least", Value: age.Seconds()},
 	})
 }

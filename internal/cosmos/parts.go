@@ -18,7 +18,7 @@ import (
 // A patch is charged for the whole document, so joining n children into one parent costs
 // n². Only the first execution.GroupSize children are therefore joined into the parent.
 // Each further group has a small document with one write-once slot per child. A later
-// result, after a replay, is written to the parent and takes precedence.
+// state, after a replay, is written to the parent and takes precedence.
 //
 // The join that fills a group reads all groups with its own session token. The last such
 // join sees every result.
@@ -80,7 +80,7 @@ func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined
 	}
 	var p patching
 	part := "c.tasks[" + strconv.Itoa(j.Index) + "]"
-	p.SetCondition("FROM c WHERE " + part + ".executionId = '" + j.Part.ExecutionID + "' AND " + part + ".status = '" + string(execution.Running) + "'")
+	p.SetCondition("FROM c WHERE " + part + ".run <= " + strconv.Itoa(j.Part.Run) + " AND " + part + ".executionId = '" + j.Part.ExecutionID + "' AND " + part + ".status = '" + string(execution.Running) + "'")
 	p.join(j)
 	p.note(n)
 	if err := r.patch(ctx, name, id, p, r.decodeMain); err != nil {
@@ -149,7 +149,7 @@ func (r *executionRead) readPartGroups(ctx context.Context) error {
 }
 
 func (d *executionDocument) merge(i int, result partResult) {
-	if p := &d.Tasks[i]; p.Status == execution.Running {
+	if p := &d.Tasks[i]; p.Status == execution.Running && p.Run <= result.Run {
 		p.Status, p.Run, p.Ref, p.Digest, p.Reason = result.Status, result.Run, result.Ref, result.Digest, result.Reason
 	}
 	if result.Note == (execution.Note{}) {

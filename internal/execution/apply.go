@@ -18,8 +18,10 @@ func (e Execution) With(c Change) Execution {
 		e.Failure = c.Failure
 	}
 	if r := c.Reopened; r != nil {
-		e.Run, e.Deadline, e.Asserted, e.NewKey = r.Run, r.Deadline, r.Asserted, r.NewKey
-		e.EndedAt, e.Failure = time.Time{}, nil
+		e.Run, e.EndedAt, e.Failure = r.Run, time.Time{}, nil
+		if !r.Deadline.IsZero() {
+			e.Deadline, e.Asserted, e.NewKey = r.Deadline, r.Asserted, r.NewKey
+		}
 	}
 	if j := c.Joined; j != nil {
 		e.Tasks = slices.Clone(e.Tasks)

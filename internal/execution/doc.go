@@ -23,6 +23,8 @@
 //	    none, and must wait until the last call can no longer be running. Alternatively,
 //	    the execution is resolved as applied, without a call.
 //	E8  Only a RUNNING execution can be cancelled, and CANCELLED is final.
+//	E9  A parent that is not cancelled follows its children: RUNNING while one runs, also
+//	    after a replay, then COMPLETED if all are, and otherwise FAILED.
 //
 // Package orchestrator ensures that every execution finishes (E4 to E6).
 package execution

@@ -143,6 +143,8 @@ type Entry struct {
 
 	// Notice is set on an entry that stands for a final state instead of a task.
 	Notice *Notice `json:"notice,omitzero"`
+	// Stopped is set on the notice of a cancel whose claims are all marked.
+	Stopped bool `json:"stopped,omitzero"`
 }
 
 // OutboxEntry is the entry for one run of an execution.

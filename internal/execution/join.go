@@ -41,6 +41,9 @@ type Part struct {
 	Reason      string         `json:"reason,omitzero"`
 }
 
+// Unreported reports whether the parent has recorded nothing of the child since its creation.
+func (p Part) Unreported() bool { return p.Status == Running && p.Run == 1 }
+
 // NewOrchestration is an execution that is made of others (fan-out), and the outbox
 // entries of its parts. It carries no task and no ticket of its own.
 func NewOrchestration(id string, parts []Part, request string, now time.Time) (Execution, []Entry, error) {
@@ -85,8 +88,9 @@ func (e Execution) Begin(child string, now time.Time) (Execution, error) {
 	return Execution{}, fmt.Errorf("%w: %s is not a child of %s", message.ErrRefused, child, e.ExecutionID)
 }
 
-// Ended is a part as its execution's end shows it, and nothing while it runs.
-func (e Execution) Ended() (Part, bool) {
+// AsPart returns what a parent records of this child. It reports false during the first
+// run, which the parent knows of from its creation.
+func (e Execution) AsPart() (Part, bool) {
 	p := Part{ExecutionID: e.ExecutionID, Type: e.Type, Status: e.Status, Run: e.Run}
 	switch {
 	case e.Status == Completed && e.Result != nil:
@@ -95,13 +99,14 @@ func (e Execution) Ended() (Part, bool) {
 		p.Reason = e.Failure.Reason
 	case e.Status == Cancelled:
 		p.Reason = "Cancelled"
+	case e.Status == Running && e.Run > 1:
 	default:
 		return Part{}, false
 	}
 	return p, true
 }
 
-// Joined is a part as it has ended, at its place.
+// Joined is a child's new state, and its index in the parent.
 type Joined struct {
 	Index int
 	Part  Part
@@ -129,60 +134,84 @@ func noteOf(ended Part, now time.Time) Note {
 	return Note{At: now, What: "part " + strings.ToLower(string(ended.Status)), Run: ended.Run, Detail: ended.ExecutionID}
 }
 
-// Join decides what the end of a part does to its orchestration, which was looked
-// at: it stays RUNNING until all parts have ended, is COMPLETED once when all are,
-// and FAILED, with the failed ones named, when one is. A part that failed and was
-// replayed to its completion recovers it. Joining the same end again is a no-op,
-// unless the whole was not ended with its last part.
-func Join(stands Execution, ended Part, now time.Time) (Change, Decision, error) {
-	i := slices.IndexFunc(stands.Tasks, func(p Part) bool { return p.ExecutionID == ended.ExecutionID })
+// Join decides how a child's new state changes its parent (E9). A state that is already
+// recorded, or older than the recorded one, only concludes the parent.
+func Join(parent Execution, child Part, now time.Time) (Change, Decision, error) {
+	i := slices.IndexFunc(parent.Tasks, func(p Part) bool { return p.ExecutionID == child.ExecutionID })
 	if i < 0 {
-		return Change{}, Contradiction, fmt.Errorf("join %s into %s: %w", ended.ExecutionID, stands.ExecutionID, errNotAPart)
+		return Change{}, Contradiction, fmt.Errorf("join %s into %s: %w", child.ExecutionID, parent.ExecutionID, errNotAPart)
 	}
-	old := stands.Tasks[i]
-	ended.Type, ended.Payload, ended.Request = old.Type, old.Payload, old.Request
+	old := parent.Tasks[i]
+	child.Type, child.Payload, child.Request = old.Type, old.Payload, old.Request
 	switch {
-	case old.Status == Completed && ended.Status == Completed && old.Digest != ended.Digest:
-		return Change{}, Contradiction, fmt.Errorf("join %s into %s: the child already completed with a different result", ended.ExecutionID, stands.ExecutionID)
-	case old.Status == Completed, old.Status != Running && ended.Status != Completed && old.Run >= ended.Run:
-		change, d := Conclude(stands, now)
+	case old.Status == Completed && child.Status == Completed && old.Digest != child.Digest:
+		return Change{}, Contradiction, fmt.Errorf("join %s into %s: the child already completed with a different result", child.ExecutionID, parent.ExecutionID)
+	case !child.supersedes(old):
+		change, d := Conclude(parent, now)
 		return change, d, nil
 	}
-	parts := slices.Clone(stands.Tasks)
-	parts[i] = ended
-	joined := stands
-	joined.Tasks = parts
+	joined := parent
+	joined.Tasks = slices.Clone(parent.Tasks)
+	joined.Tasks[i] = child
 	change, d := Conclude(joined, now)
 	if d == NoOp {
-		change, d = Change{From: stands.Status, Status: stands.Status, EndedAt: stands.EndedAt}, Record
+		change, d = Change{From: parent.Status, Status: parent.Status, EndedAt: parent.EndedAt}, Record
+		if _, failed := sum(joined.Tasks); parent.Status == Failed {
+			change.Failure = childrenFailed(failed)
+		}
 	}
-	change.Joined = &Joined{i, ended}
-	if n := noteOf(ended, now); d == Transition {
+	change.Joined = &Joined{i, child}
+	if n := noteOf(child, now); change.Note != (Note{}) {
 		n.From, n.To = change.Note.From, change.Note.To
 		change.Note = n
-	} else if len(stands.History) < maxNotes+MaxParts {
+	} else if len(parent.History) < maxNotes+MaxParts {
 		change.Note = n // all parts have room, whatever else was noted
 	}
 	return change, d, nil
 }
 
-// Conclude ends an orchestration whose parts have all ended: a no-op while one runs,
-// where that was done before, and after a cancel.
-func Conclude(stands Execution, now time.Time) (Change, Decision) {
-	whole, failed := sum(stands.Tasks)
-	if len(stands.Tasks) == 0 || stands.Status == Cancelled || whole == stands.Status || whole == Running {
+// supersedes reports whether p is a later state of the child than old.
+func (p Part) supersedes(old Part) bool {
+	switch {
+	case old.Status == Completed:
+		return false
+	case p.Status == Completed:
+		return true
+	case p.Run != old.Run:
+		return p.Run > old.Run
+	}
+	return old.Status == Running && p.Status != Running
+}
+
+// Conclude gives a parent the status that its children imply (E9): RUNNING while one
+// runs, then COMPLETED if all are, and otherwise FAILED. A FAILED parent runs again under
+// its next run number. A cancelled parent never changes.
+func Conclude(parent Execution, now time.Time) (Change, Decision) {
+	status, failed := sum(parent.Tasks)
+	if len(parent.Tasks) == 0 || parent.Status == Cancelled || status == parent.Status {
 		return Change{}, NoOp
 	}
 	change := Change{
-		From: stands.Status, Status: whole, EndedAt: now,
-		Note: Note{At: now, What: strings.ToLower(string(whole)), From: stands.Status, To: whole, Run: stands.Run},
+		From: parent.Status, FromRun: parent.Run, Status: status, EndedAt: now,
+		Note: Note{At: now, What: strings.ToLower(string(status)), From: parent.Status, To: status, Run: parent.Run},
 	}
-	if whole == Completed {
-		change.Result = &Result{Ref: "/v1/executions/" + stands.ExecutionID, Digest: digestOf(stands.Tasks)}
-	} else {
-		change.Failure = &Failure{Reason: PartFailed, Description: "failed: " + strings.Join(failed, ", "), Outcome: "partial"}
+	switch status {
+	case Running:
+		change.EndedAt, change.Reopened = time.Time{}, &Reopened{Run: parent.Run + 1}
+		change.Note.Run++
+	case Completed:
+		change.Result = &Result{Ref: "/v1/executions/" + parent.ExecutionID, Digest: digestOf(parent.Tasks)}
+	default:
+		change.Failure = childrenFailed(failed)
+	}
+	if parent.Run > MaxRuns { // the history has a limit, but the status must still follow
+		change.Note = Note{}
 	}
 	return change, Transition
+}
+
+func childrenFailed(ids []string) *Failure {
+	return &Failure{Reason: PartFailed, Description: "failed: " + strings.Join(ids, ", "), Outcome: "partial"}
 }
 
 // sum is the state of an orchestration with these parts, and which have failed.

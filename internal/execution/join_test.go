@@ -227,3 +227,36 @@ func TestAnOrchestrationHasLimits(t *testing.T) {
 		t.Error("a part that is none is begun")
 	}
 }
+
+func TestJoin_ParentFollowsReplayedChild(t *testing.T) { // E9
+	for _, cancelled := range []bool{false, true} {
+		e := orchestration(t, 1)
+		if cancelled {
+			e.Status = execution.Cancelled
+		}
+		for _, step := range []struct {
+			child  execution.Part
+			status execution.Status
+			run    int
+		}{
+			{part(0, execution.Failed, 1), execution.Failed, 1},
+			{part(0, execution.Running, 2), execution.Running, 2},
+			{part(0, execution.Failed, 1), execution.Running, 2}, // late
+			{part(0, execution.Failed, 2), execution.Failed, 2},
+			{part(0, execution.Running, 2), execution.Failed, 2}, // late
+			{part(0, execution.Running, 3), execution.Running, 3},
+			{part(0, execution.Completed, 3), execution.Completed, 3},
+		} {
+			change, d, err := execution.Join(e, step.child, now)
+			if d != execution.NoOp {
+				e = e.With(change)
+			}
+			if cancelled {
+				step.status, step.run = execution.Cancelled, 1
+			}
+			if err != nil || e.Status != step.status || e.Run != step.run || (e.Failure != nil) != (e.Status == execution.Failed) {
+				t.Errorf("after %+v: %s in run %d, failure %v, %v", step, e.Status, e.Run, e.Failure, err)
+			}
+		}
+	}
+}

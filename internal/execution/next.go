@@ -27,7 +27,7 @@ type Change struct {
 // Reopened is what another run begins with.
 type Reopened struct {
 	Run      int
-	Deadline time.Time
+	Deadline time.Time // zero for a parent, which has no task: only its run changes
 	Asserted bool
 	NewKey   bool
 }

@@ -28,3 +28,35 @@ func NoticeEntry(id string, run int, n Notice) Entry {
 		MessageID: fmt.Sprintf("%s/is-%s/%d", id, state, run), Run: run, Notice: &n,
 	}
 }
+
+// NoticeEntry returns the outbox entry for the final state that the change reaches.
+func (c Change) NoticeEntry(id string) Entry {
+	run := c.Note.Run
+	if c.Joined != nil || run == 0 { // the note is a child's, or the history is full
+		run = c.FromRun
+	}
+	return NoticeEntry(id, run, Notice{Status: c.Status, EndedAt: c.EndedAt, Result: c.Result, Failure: c.Failure})
+}
+
+// Lane groups outbox entries by the service that they wait for. Lanes are relayed
+// independently, so that an outage of one delays no other.
+type Lane int
+
+// The lanes.
+const (
+	LaneTasks         Lane = iota // needs the task queue
+	LaneCancels                   // needs only Cosmos DB
+	LaneNotifications             // needs the notification topic
+	Lanes                         // the number of lanes
+)
+
+// Lane returns the entry's lane.
+func (e Entry) Lane() Lane {
+	switch {
+	case e.Notice == nil:
+		return LaneTasks
+	case e.Notice.Status == Cancelled && !e.Stopped:
+		return LaneCancels
+	}
+	return LaneNotifications
+}

@@ -35,8 +35,8 @@ type Store interface {
 	Change(ctx context.Context, id string, change Change, unchanged ETag) (ETag, error)
 	// Join writes the end of a part into its orchestration in one conditional patch, and
 	// shows what stands then: message.ErrConflict unless the part stands there, at its
-	// place, and as running. Large payloads are null. With more than GroupSize children, the
-	// result may be the zero value while one of them is running.
+	// place, as running, and at no later run. Large payloads are null. With more than GroupSize
+	// children, the result may be the zero value while one of them is running.
 	Join(ctx context.Context, id string, j Joined, n Note) (Stored, error)
 	// Reopen applies a replay and writes the outbox entry of its run in one
 	// transactional batch, or neither: message.ErrConflict if what stands has changed.
@@ -49,6 +49,10 @@ type Store interface {
 	// Unsent lists outbox entries older than age by the store's clock: some hundred at
 	// a time, in no order.
 	Unsent(ctx context.Context, age time.Duration, after Cursor) ([]Entry, Cursor, error)
+	// UnsentIn is Unsent for one lane.
+	UnsentIn(ctx context.Context, lane Lane, age time.Duration, after Cursor) ([]Entry, Cursor, error)
+	// MarkStopped sets Entry.Stopped, which also resets the entry's age.
+	MarkStopped(ctx context.Context, entry Entry) error
 	// Unchanged lists the ids of executions in a state, last written between least and
 	// most ago by the store's clock: some hundred at a time, in no order.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)

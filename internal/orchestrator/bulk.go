@@ -91,7 +91,7 @@ func (o *Orchestrator) bulkDiscard(w http.ResponseWriter, r *http.Request) {
 			if l.Status == execution.Running && l.ofCurrentRun() {
 				return "the execution is still RUNNING: wait for the reconciler, or cancel it"
 			}
-			if l.Verdict.NeedsCheck() && f.Verdict == "" && f.Reason == "" && f.Sequences == nil {
+			if l.needsCheck && f.Verdict == "" && f.Reason == "" && f.Sequences == nil {
 				return "a call may have succeeded: check the downstream, then resolve it, or select it by sequence number, verdict or failure reason"
 			}
 			return ""

@@ -2,12 +2,15 @@ package orchestrator
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 )
 
 // cancel stops a running execution (E8). It responds with 200 only after every affected
@@ -25,7 +28,7 @@ func (o *Orchestrator) cancel(w http.ResponseWriter, r *http.Request) {
 	var notice execution.Entry
 	op := o.cancelling(by, match)
 	op.apply = func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
-		notice = noticeFor(id, *change)
+		notice = change.NoticeEntry(id)
 		return o.Store.Reopen(ctx, id, *change, notice, current.ETag)
 	}
 	stored, written, err := o.operate(r.Context(), id, op)
@@ -40,8 +43,10 @@ func (o *Orchestrator) cancel(w http.ResponseWriter, r *http.Request) {
 		o.fail(w, r, problem{Unavailable, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed: repeat the cancel"})
 		return
 	}
-	if written {
-		o.tryNotice(ctx, stored.Execution, notice)
+	if written && o.publish != nil {
+		o.queueNotice(ctx, notice, subjectOf(stored.Execution))
+	} else if written {
+		_ = o.Store.Sent(ctx, notice) // otherwise the relay deletes it
 	}
 	o.respondChanged(w, r, stored)
 }
@@ -59,26 +64,121 @@ func (o *Orchestrator) cancelling(by execution.Operator, match tags) operation {
 // to repeat.
 func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) error {
 	if len(e.Tasks) > 0 {
-		return inParallel(len(e.Tasks), readConcurrency, func(i int) error {
-			return o.cancelPart(ctx, e, e.Tasks[i].ExecutionID, e.CancelledBy())
-		})
+		return o.cancelChildren(ctx, e, e.Tasks, e.CancelledBy())
 	}
-	// A scheduled message cannot be recalled, so the claim must outlast it.
-	desk := claim.Desk{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Terms: o.Claims.Terms}
-	desk.Keep += max(e.RunAt.Sub(e.CreatedAt), 0)
-	if _, err := desk.Cancel(ctx, look(e)); err != nil {
+	if err := o.stopClaim(ctx, e); err != nil {
 		return err
 	}
 	o.joinCancelled(ctx, e)
 	return nil
 }
 
+// stopClaim marks a task's claim, after which no worker starts a call for it.
+func (o *Orchestrator) stopClaim(ctx context.Context, e execution.Execution) error {
+	// A scheduled message cannot be recalled, so the claim must outlast it.
+	desk := claim.Desk{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Terms: o.Claims.Terms}
+	desk.Keep += max(e.RunAt.Sub(e.CreatedAt), 0)
+	_, err := desk.Cancel(ctx, look(e))
+	return err
+}
+
+// cancelPart cancels one child of a cancelled parent.
+func (o *Orchestrator) cancelPart(ctx context.Context, parent execution.Execution, id string, by execution.Operator) error {
+	return o.cancelChildren(ctx, parent, []execution.Part{{ExecutionID: id}}, by)
+}
+
+// cancelChildren marks the claims of all children before it updates their executions,
+// because only a claim stops a worker. An error for one child does not spare the others.
+func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Execution, parts []execution.Part, by execution.Operator) error {
+	children := make([]*execution.Execution, len(parts))
+	stopErr := inParallel(len(parts), dispatchConcurrency, func(i int) (err error) {
+		children[i], err = o.stopChild(ctx, parent, parts[i], by)
+		return err
+	})
+	return errors.Join(stopErr, inParallel(len(parts), readConcurrency, func(i int) error {
+		if children[i] == nil {
+			return nil
+		}
+		return o.recordCancel(ctx, *children[i], by)
+	}))
+}
+
+// stopChild marks a child's claim. That includes a FAILED child, so that no replay runs it,
+// even one that has already been accepted. It returns nil for a child that has completed,
+// and for an ID that belongs to another execution.
+func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution, part execution.Part, by execution.Operator) (*execution.Execution, error) {
+	if part.Status == execution.Completed {
+		return nil, nil
+	}
+	child, err := o.loadOrCreateCancelled(ctx, parent, part.ExecutionID, by)
+	if err != nil || child.Orchestration != parent.ExecutionID || child.Status == execution.Completed {
+		return nil, err
+	}
+	if err := o.stopClaim(ctx, child); err != nil {
+		return nil, err
+	}
+	if child.Run < part.Run {
+		return nil, fmt.Errorf("cancel %s: %w: read a stale version", part.ExecutionID, message.ErrTransient)
+	}
+	return &child, nil
+}
+
+// loadOrCreateCancelled returns a child's execution. A child that has not started is
+// created as CANCELLED, so that a concurrent fan-out finds it and sends no task.
+func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent execution.Execution, id string, by execution.Operator) (execution.Execution, error) {
+	for range maxRaces {
+		stored, err := o.Store.LoadLatest(ctx, id)
+		if !errors.Is(err, message.ErrNotFound) {
+			return stored.Execution, err
+		}
+		now := time.Now().UTC()
+		child, err := parent.Begin(id, now)
+		if err != nil {
+			return child, err
+		}
+		change, _, err := execution.Cancel(child, by, now)
+		if err != nil {
+			return child, err
+		}
+		child = child.With(change)
+		if _, err = o.Store.Create(ctx, child); !errors.Is(err, message.ErrExists) && !errors.Is(err, message.ErrUnknown) {
+			return child, err
+		}
+	}
+	return execution.Execution{}, fmt.Errorf("cancel %s: gave up after %d write conflicts: %w", id, maxRaces, message.ErrTransient)
+}
+
+// recordCancel cancels the execution of a child whose claim is marked. A child that has
+// finished keeps its status.
+func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Execution, by execution.Operator) error {
+	stored, _, err := o.operate(ctx, child.ExecutionID, o.cancelling(by, tags{}))
+	if _, finished := errors.AsType[problem](err); finished {
+		return nil
+	}
+	if err == nil {
+		o.joinCancelled(ctx, stored.Execution)
+	}
+	return err
+}
+
 // joinCancelled records a cancelled child in its parent. It uses the write that needs no
 // ETag, so that children cancelled together do not conflict.
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
-	if part, ended := e.Ended(); ended && e.Orchestration != "" {
+	if part, ok := e.AsPart(); ok && e.Orchestration != "" {
 		if err := o.joinUnseen(ctx, e.Orchestration, part); err != nil {
 			o.Log.LogAttrs(ctx, slog.LevelWarn, "parent execution not updated; the reconciler will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 		}
 	}
+}
+
+// parentCancelled reports whether e is a child of a cancelled parent.
+func (o *Orchestrator) parentCancelled(ctx context.Context, e execution.Execution) (bool, error) {
+	if e.Orchestration == "" {
+		return false, nil
+	}
+	parent, err := o.Store.LoadState(ctx, e.Orchestration)
+	if errors.Is(err, message.ErrNotFound) {
+		return false, nil // it has expired
+	}
+	return err == nil && parent.Execution.Status == execution.Cancelled, err
 }

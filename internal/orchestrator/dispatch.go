@@ -17,7 +17,8 @@ func taskFor(e execution.Execution, entry execution.Entry, ticket execution.ETag
 }
 
 // dispatch sends a task and forgets its outbox entry. In this order: an entry
-// forgotten first would be a task that a crash loses (E6).
+// forgotten first would be a task that a crash loses (E6). A child's later run is
+// sent only once its parent records it, and never after the parent's cancel.
 func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entry execution.Entry, ticket execution.ETag) error {
 	m, err := taskFor(e, entry, ticket)
 	if err != nil {
@@ -25,6 +26,15 @@ func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entr
 	}
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
+	if e.Orchestration != "" && entry.Run > 1 {
+		cancelled, err := o.reopenParent(ctx, e)
+		if err != nil {
+			return err
+		}
+		if cancelled {
+			return o.Store.Sent(ctx, entry)
+		}
+	}
 	if err := o.sendTask(ctx, e, m); err != nil {
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}

@@ -5,7 +5,7 @@
 //	event   ─▶ conditional transition ─▶ settle
 //	dead letter, age, failure ─▶ read the claim ─▶ transition, or resend
 //
-// This package applies the decisions of internal/execution (E1 to E3, E7, E8) and
+// This package applies the decisions of internal/execution (E1 to E3, E7 to E9) and
 // internal/claim. A crash at any step is repaired by the relay, which sends pending
 // outbox entries (E6), by redelivery of the event, or finally by the reconciler, which
 // reads the claim (E4, E5). Any number of replicas may run concurrently.
@@ -39,11 +39,14 @@
 //	O6  A bulk replay runs only executions whose verdict is safe.
 //	O7  A task with runAt is only ever sent as a scheduled message, and the claim that
 //	    cancels it outlasts that message.
+//	O8  No cancel or completion waits for the notification topic or the task queue. The
+//	    relay handles tasks, cancels and notifications independently of each other.
 //	E7  A replay is one batch of execution and outbox entry; a second one is a no-op.
 //	    A resolve writes the claim and then the execution, and can be repeated after an
 //	    interruption. The dead letters of a replayed, resolved or discarded run are
 //	    removed, after a restart too.
 //	E8  A cancel requires If-Match. It writes the execution with an outbox entry, and
 //	    succeeds only after marking the claim of the task or of every child. The relay
-//	    finishes an interrupted cancel.
+//	    finishes an interrupted cancel. No child of a cancelled parent runs again: its
+//	    replay is rejected, and its marked claim stops a replay that was already accepted.
 package orchestrator

@@ -106,7 +106,7 @@ func (o *Orchestrator) joinUnseen(ctx context.Context, id string, part execution
 	return err // there is no such orchestration, by the word of a write
 }
 
-// conclude ends an orchestration whose last part has ended.
+// conclude gives a parent the status that its children imply.
 func (o *Orchestrator) conclude(ctx context.Context, stands execution.Stored) error {
 	if stands.ETag == "" {
 		return nil // Store.Join saw a child that is still running
@@ -155,18 +155,22 @@ func (o *Orchestrator) whole(ctx context.Context, stands execution.Stored, id st
 		if d == execution.NoOp {
 			return nil
 		}
-		if j, parts := change.Joined, stands.Execution.Tasks; j != nil && len(parts) > execution.GroupSize && parts[j.Index].Status == execution.Running {
+		j, grouped := change.Joined, len(stands.Execution.Tasks) > execution.GroupSize
+		if j != nil && grouped && stands.Execution.Tasks[j.Index].Unreported() {
 			// The parent's ETag does not cover the groups: only Join finds out which child was last.
 			note := change.Note
 			note.From, note.To = "", ""
 			if stands, err = o.Store.Join(ctx, id, *j, note); err == nil {
 				return o.conclude(ctx, stands)
 			}
-		} else {
-			_, err = o.Store.Change(ctx, id, change, stands.ETag)
+		} else if _, err = o.Store.Change(ctx, id, change, stands.ETag); err == nil && grouped && d == execution.Record {
+			// A sibling may have finished in its group since the read, without seeing this write.
+			if stands, err = o.Store.LoadState(ctx, id); err == nil {
+				return o.conclude(ctx, stands)
+			}
 		}
 		if err == nil {
-			if d == execution.Transition {
+			if change.Finishes() {
 				o.Log.LogAttrs(ctx, slog.LevelInfo, "parent execution finished", slog.String("execution", id), slog.String("status", string(change.Status)))
 			}
 			return nil
@@ -192,6 +196,8 @@ func (o *Orchestrator) rejoin(ctx context.Context, stands execution.Stored) erro
 		}
 		stands, err := o.Store.LoadState(ctx, p.ExecutionID)
 		switch {
+		case errors.Is(err, message.ErrNotFound) && !p.Unreported():
+			continue // it has expired, and must not start again
 		case errors.Is(err, message.ErrNotFound):
 			parent, err := withPayloads()
 			if err == nil {
@@ -231,14 +237,30 @@ func (o *Orchestrator) joinEnded(ctx context.Context, id string) error {
 	return o.joinPart(ctx, stands.Execution)
 }
 
-// joinPart joins an execution into its orchestration, if it is a part of one and has
-// ended.
+// joinPart records a child in its parent, if it has finished or runs again.
 func (o *Orchestrator) joinPart(ctx context.Context, e execution.Execution) error {
-	ended, over := e.Ended()
-	if e.Orchestration == "" || !over {
+	part, changed := e.AsPart()
+	if e.Orchestration == "" || !changed {
 		return nil
 	}
-	return o.join(ctx, e.Orchestration, ended)
+	return o.join(ctx, e.Orchestration, part)
+}
+
+// reopenParent records a child's new run in its parent (E9), or cancels the child if the
+// parent is cancelled (E8).
+func (o *Orchestrator) reopenParent(ctx context.Context, child execution.Execution) (cancelled bool, err error) {
+	part, _ := child.AsPart()
+	var parent execution.Execution
+	err = o.whole(ctx, execution.Stored{}, child.Orchestration, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
+		if parent = e; e.Status == execution.Cancelled {
+			return execution.Change{}, execution.NoOp, nil
+		}
+		return execution.Join(e, part, now)
+	})
+	if err != nil || parent.Status != execution.Cancelled {
+		return false, err
+	}
+	return true, o.cancelPart(ctx, parent, child.ExecutionID, parent.CancelledBy())
 }
 
 // joinNow joins what an operator has ended, which no event will do. What fails is
@@ -247,46 +269,4 @@ func (o *Orchestrator) joinNow(ctx context.Context, e execution.Execution) {
 	if err := o.joinPart(ctx, e); err != nil {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "parent execution not updated; the reconciler will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
-}
-
-// cancelPart cancels a part as it stands. One that has not begun is made, cancelled:
-// whoever is about to begin it meets that, and sends nothing. An execution that had
-// its id before is another's, and is left alone.
-func (o *Orchestrator) cancelPart(ctx context.Context, e execution.Execution, id string, by execution.Operator) error {
-	cancel := o.cancelling(by, tags{})
-	cancel.next = func(stands execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
-		if stands.Orchestration != e.ExecutionID {
-			return execution.Change{}, execution.Refusal, errors.New("it is not a child of " + e.ExecutionID)
-		}
-		return execution.Cancel(stands, by, now)
-	}
-	for range maxRaces {
-		stands, _, err := o.operate(ctx, id, cancel)
-		if _, refused := errors.AsType[problem](err); refused {
-			return nil // it has ended
-		}
-		if err == nil {
-			return o.stopWork(ctx, stands.Execution)
-		}
-		if !errors.Is(err, message.ErrNotFound) {
-			return err
-		}
-		now := time.Now().UTC()
-		part, err := e.Begin(id, now)
-		if err != nil {
-			return err
-		}
-		change, _, err := execution.Cancel(part, by, now)
-		if err != nil {
-			return err
-		}
-		part = part.With(change)
-		if _, err = o.Store.Create(ctx, part); err == nil {
-			return o.stopWork(ctx, part)
-		}
-		if !errors.Is(err, message.ErrExists) && !errors.Is(err, message.ErrUnknown) {
-			return err
-		}
-	}
-	return fmt.Errorf("cancel %s: gave up after %d write conflicts: %w", id, maxRaces, message.ErrTransient)
 }

@@ -38,6 +38,8 @@ type Letter struct {
 	Claim         claim.Status     `json:"claim,omitzero"`
 	Verdict       Verdict          `json:"verdict"`
 	Why           string           `json:"why"`
+
+	needsCheck bool // an operator must check for an effect before a discard
 }
 
 // LetterPage is the response of GET /v1/dead-letters.
@@ -140,7 +142,7 @@ func letterOf(d DeadLetter) (Letter, *message.Task) {
 // addVerdict reads the dead letter's execution and claim.
 func (o *Orchestrator) addVerdict(ctx context.Context, l *Letter, task *message.Task) error {
 	if task == nil {
-		l.Verdict, l.Why = letterVerdict(nil, nil, nil, time.Now())
+		l.Verdict, l.Why = letterVerdict(nil, nil, nil, false, time.Now())
 		return nil
 	}
 	var e *execution.Execution
@@ -155,6 +157,11 @@ func (o *Orchestrator) addVerdict(ctx context.Context, l *Letter, task *message.
 	if c != nil {
 		l.Claim = c.Status
 	}
-	l.Verdict, l.Why = letterVerdict(task, e, c, storeTime(stored))
+	if err != nil {
+		return err
+	}
+	barred, err := o.barredByCancel(ctx, stored.Execution, c)
+	l.Verdict, l.Why = letterVerdict(task, e, c, barred, storeTime(stored))
+	l.needsCheck = l.Verdict.NeedsCheck() || barred && !e.Discarded() && l.ofCurrentRun() && effectOf(*e, c) == claim.EffectUnknown
 	return err
 }

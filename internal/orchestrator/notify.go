@@ -2,17 +2,26 @@ package orchestrator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
 
-// Notify publishes every final state at least once (O5). Call it after setting Store and
-// before the orchestrator is used.
+const (
+	maxQueuedNotices  = 4096 // further ones wait for the relay
+	noticeConcurrency = 128
+)
+
+// Notify publishes every final state at least once (O5), while Relay runs. Call it after
+// setting Store and before the orchestrator is used.
 func (o *Orchestrator) Notify(publish func(context.Context, message.Message) error) {
-	o.publish = publish
+	o.publish, o.notices = publish, make(chan queuedNotice, maxQueuedNotices)
 	o.Store = notifyingStore{o.Store, o}
 }
 
@@ -26,15 +35,12 @@ func (s notifyingStore) Change(ctx context.Context, id string, change execution.
 	if !change.Finishes() {
 		return s.Store.Change(ctx, id, change, unchanged)
 	}
-	entry := noticeFor(id, change)
+	entry := change.NoticeEntry(id)
 	etag, err := s.Reopen(ctx, id, change, entry, unchanged)
-	if err != nil {
-		return "", err
+	if err == nil {
+		s.o.queueNotice(ctx, entry, nil)
 	}
-	if stored, err := s.LoadState(ctx, id); err == nil { // otherwise the relay publishes it
-		s.o.tryNotice(ctx, stored.Execution, entry)
-	}
-	return etag, nil
+	return etag, err
 }
 
 // Create covers a child execution that is cancelled before it starts.
@@ -45,43 +51,104 @@ func (s notifyingStore) Create(ctx context.Context, e execution.Execution, entri
 	entry := execution.NoticeEntry(e.ExecutionID, e.Run, execution.Notice{Status: e.Status, EndedAt: e.EndedAt})
 	etag, err := s.Store.Create(ctx, e, append(entries, entry)...)
 	if err == nil {
-		s.o.tryNotice(ctx, e, entry)
+		s.o.queueNotice(ctx, entry, subjectOf(e))
 	}
 	return etag, err
 }
 
-func noticeFor(id string, c execution.Change) execution.Entry {
-	return execution.NoticeEntry(id, c.Note.Run, execution.Notice{Status: c.Status, EndedAt: c.EndedAt, Result: c.Result, Failure: c.Failure})
+// noticeSubject is what a notification needs from its execution.
+type noticeSubject struct {
+	taskType, parent string
+	run              int
+}
+
+func subjectOf(e execution.Execution) *noticeSubject {
+	return &noticeSubject{taskType: e.Type, parent: e.Orchestration, run: e.Run}
+}
+
+// queuedNotice is a stored notice that is published without waiting for the relay's next round.
+type queuedNotice struct {
+	entry       execution.Entry
+	subject     *noticeSubject // nil: read the execution
+	traceparent string
+	at          time.Time
+}
+
+// queueNotice never blocks (O8). The notice is in the outbox, so it is not lost if the
+// queue is full or the process exits.
+func (o *Orchestrator) queueNotice(ctx context.Context, entry execution.Entry, subject *noticeSubject) {
+	select {
+	case o.notices <- queuedNotice{entry, subject, traceparent(ctx), time.Now()}:
+	default:
+	}
+}
+
+// publishQueued publishes queued notices until ctx is cancelled.
+func (o *Orchestrator) publishQueued(ctx context.Context) {
+	var group errgroup.Group
+	group.SetLimit(noticeConcurrency)
+	for ctx.Err() == nil {
+		select {
+		case n := <-o.notices:
+			group.Go(func() error { o.tryNotice(withTraceparent(ctx, n.traceparent), n); return nil })
+		case <-ctx.Done():
+		}
+	}
+	_ = group.Wait() // tryNotice returns no error
 }
 
 // tryNotice publishes a notice now, or leaves it to the relay.
-func (o *Orchestrator) tryNotice(ctx context.Context, e execution.Execution, entry execution.Entry) {
-	if err := o.publishNotice(ctx, e, entry); err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "notification failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
+func (o *Orchestrator) tryNotice(ctx context.Context, n queuedNotice) {
+	if ctx.Err() != nil || time.Since(n.at) >= o.RelayAge {
+		return
+	}
+	var err error
+	if n.subject == nil {
+		var stored execution.Stored
+		stored, err = o.Store.LoadState(ctx, n.entry.ExecutionID)
+		n.subject = subjectOf(stored.Execution)
+	}
+	if err == nil {
+		err = o.publishNotice(ctx, n.entry, n.subject)
+	}
+	if err != nil && ctx.Err() == nil {
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "notification failed; the outbox relay will retry", slog.String("task", n.entry.ExecutionID), slog.Any("err", err))
 	}
 }
 
-// relayNotice finishes what an interrupted transition left undone.
+// relayNotice finishes what an interrupted transition left undone. A cancel's notice moves
+// to the lane of notifications once its claims are marked.
 func (o *Orchestrator) relayNotice(ctx context.Context, e execution.Execution, entry execution.Entry) error {
-	if entry.Notice.Status == execution.Cancelled {
-		if e.Status != execution.Cancelled {
-			return fmt.Errorf("finish cancelling %s: %w: read a stale version", e.ExecutionID, message.ErrTransient)
-		}
-		if err := o.stopWork(ctx, e); err != nil {
-			return err
-		}
+	if entry.Lane() != execution.LaneCancels {
+		return o.publishNotice(ctx, entry, subjectOf(e))
 	}
-	return o.publishNotice(ctx, e, entry)
+	if e.Status != execution.Cancelled {
+		return fmt.Errorf("finish cancelling %s: %w: read a stale version", e.ExecutionID, message.ErrTransient)
+	}
+	if err := o.stopWork(ctx, e); err != nil {
+		return err
+	}
+	if o.publish == nil {
+		return o.Store.Sent(ctx, entry)
+	}
+	err := o.Store.MarkStopped(ctx, entry)
+	if errors.Is(err, message.ErrNotFound) {
+		return nil // it was published in the meantime
+	}
+	if err == nil {
+		o.queueNotice(ctx, entry, subjectOf(e))
+	}
+	return err
 }
 
 // publishNotice publishes the notice, if notifications are on, and then deletes it.
-func (o *Orchestrator) publishNotice(ctx context.Context, e execution.Execution, entry execution.Entry) error {
+func (o *Orchestrator) publishNotice(ctx context.Context, entry execution.Entry, subject *noticeSubject) error {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
 	if o.publish != nil {
-		m, err := notification(e, entry).Message(entry.MessageID)
+		m, err := notification(entry, subject).Message(entry.MessageID)
 		if err == nil {
-			err = o.toBroker(ctx, func(ctx context.Context) error { return o.publish(ctx, m) })
+			err = o.publish(ctx, m)
 		}
 		if err != nil {
 			return fmt.Errorf("publish notification %s: %w", entry.MessageID, err)
@@ -90,14 +157,14 @@ func (o *Orchestrator) publishNotice(ctx context.Context, e execution.Execution,
 	return o.Store.Sent(ctx, entry)
 }
 
-func notification(e execution.Execution, entry execution.Entry) message.Finished {
+func notification(entry execution.Entry, subject *noticeSubject) message.Finished {
 	n := entry.Notice
 	f := message.Finished{
-		ExecutionID: e.ExecutionID, Type: e.Type, Orchestration: e.Orchestration,
+		ExecutionID: entry.ExecutionID, Type: subject.taskType, Orchestration: subject.parent,
 		Status: string(n.Status), Run: entry.Run, EndedAt: n.EndedAt,
 	}
-	if len(e.Tasks) > 0 {
-		f.Run = e.Run // the entry may have the run of the child that finished last
+	if f.Type == execution.TypeOrchestration {
+		f.Run = min(f.Run, subject.run) // an older orchestrator stores the run of the last child
 	}
 	if n.Result != nil {
 		f.ResultRef = n.Result.Ref

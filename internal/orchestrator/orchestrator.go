@@ -67,6 +67,7 @@ type Orchestrator struct {
 	MaxWaiters      int // 0: DefaultWaiters
 
 	publish     func(context.Context, message.Message) error // set by Notify
+	notices     chan queuedNotice                            // set by Notify
 	sendFailing atomic.Bool                                  // the last send timed out
 	requests    requestBudget
 	waiters     waiters

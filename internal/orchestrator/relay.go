@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,24 +35,31 @@ func concurrently[T any](items []T, do func(T)) {
 	_ = group.Wait() // do returns no error
 }
 
-// Relay sends what a crash or an outage left in the outbox, until ctx is cancelled.
+// Relay publishes notifications, and sends what a crash or an outage left in the outbox,
+// until ctx is cancelled. Each lane has its own loop (O8). One query per period finds the
+// lanes that have entries.
 func (o *Orchestrator) Relay(ctx context.Context) error {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { o.publishQueued(ctx) })
+	var ages outboxAges
+	var rounds [execution.Lanes]chan bool
+	for lane := range execution.Lanes {
+		rounds[lane] = make(chan bool, 1)
+		loops.Go(func() { o.relayLane(ctx, lane, rounds[lane], &ages) })
+	}
 	tick := time.NewTicker(o.RelayPeriod)
 	defer tick.Stop()
-	var from execution.Cursor
-	var failedAt time.Time
 	for {
-		var round relayRound
-		from = o.drainOutbox(ctx, from, &round)
-		if round.err != nil && ctx.Err() == nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "outbox relay failed", slog.Int("failed", round.failed), slog.Any("err", round.err))
+		entries, next, err := o.Store.Unsent(ctx, o.RelayAge, "")
+		if err != nil && ctx.Err() == nil {
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "outbox relay failed", slog.Int("failed", 0), slog.Any("err", fmt.Errorf("read the outbox: %w", err)))
 		}
-		if round.failed > 0 {
-			failedAt = time.Now()
-		}
-		// Reserved entries are hidden for RelayAge; that does not make the outbox empty.
-		if round.oldest > 0 || time.Since(failedAt) >= o.RelayAge {
-			o.Counters.waiting(ctx, round.oldest)
+		for lane := range execution.Lanes {
+			select {
+			case rounds[lane] <- next != "" || slices.ContainsFunc(entries, func(e execution.Entry) bool { return e.Lane() == lane }):
+			default: // the lane is still busy
+			}
 		}
 		select {
 		case <-tick.C:
@@ -61,8 +69,49 @@ func (o *Orchestrator) Relay(ctx context.Context) error {
 	}
 }
 
+// relayLane runs one round for each value from rounds, which is false if the lane is empty.
+func (o *Orchestrator) relayLane(ctx context.Context, lane execution.Lane, rounds <-chan bool, ages *outboxAges) {
+	var from execution.Cursor
+	var failedAt time.Time
+	for {
+		round := relayRound{lane: lane}
+		select {
+		case hasEntries := <-rounds:
+			if hasEntries {
+				from = o.drainOutbox(ctx, from, &round)
+			}
+		case <-ctx.Done():
+			return
+		}
+		if round.err != nil && ctx.Err() == nil {
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "outbox relay failed", slog.Int("failed", round.failed), slog.Any("err", round.err))
+		}
+		if round.failed > 0 {
+			failedAt = time.Now()
+		}
+		// Reserved entries are hidden for RelayAge; that does not make the outbox empty.
+		if round.oldest > 0 || time.Since(failedAt) >= o.RelayAge {
+			ages.report(ctx, o.Counters, lane, round.oldest)
+		}
+	}
+}
+
+// outboxAges holds the longest wait in each lane.
+type outboxAges struct {
+	mu     sync.Mutex
+	oldest [execution.Lanes]time.Duration
+}
+
+func (a *outboxAges) report(ctx context.Context, counters Counters, lane execution.Lane, oldest time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.oldest[lane] = oldest
+	counters.waiting(ctx, slices.Max(a.oldest[:]))
+}
+
 // relayRound collects the results of one round.
 type relayRound struct {
+	lane execution.Lane
 	read int // entries
 
 	mu           sync.Mutex
@@ -87,7 +136,7 @@ func (r *relayRound) add(waited time.Duration, err error) {
 // never be sent block no others.
 func (o *Orchestrator) drainOutbox(ctx context.Context, from execution.Cursor, round *relayRound) execution.Cursor {
 	for resumed := from != ""; ctx.Err() == nil; {
-		entries, next, err := o.Store.Unsent(ctx, o.RelayAge, from)
+		entries, next, err := o.Store.UnsentIn(ctx, round.lane, o.RelayAge, from)
 		if err != nil { // the cursor may have expired
 			round.err = cmp.Or(round.err, fmt.Errorf("read the outbox: %w", err))
 			return ""

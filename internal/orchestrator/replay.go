@@ -41,7 +41,6 @@ func (o *Orchestrator) replay(w http.ResponseWriter, r *http.Request) {
 // so a crash leaves either nothing or a task for the relay. The task belongs to the
 // execution's trace, not the operator's.
 func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.Operator, match tags, req replayRequest) (execution.Stored, error) {
-	entry := func(run int) execution.Entry { return execution.OutboxEntry(id, message.TaskMessageID(id, run), run) }
 	stored, written, err := o.operate(ctx, id, operation{
 		name: "replay", match: match,
 		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
@@ -49,18 +48,53 @@ func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.
 			if err != nil {
 				return execution.Change{}, 0, err
 			}
+			if cancelled, err := o.barredByCancel(ctx, current, c); err != nil {
+				return execution.Change{}, 0, err
+			} else if cancelled {
+				return execution.Change{}, execution.Refusal, errors.New(whyBarred(&current, c))
+			}
 			return o.decideReplay(current, c, by, req, now)
 		},
 		apply: func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
-			return o.Store.Reopen(ctx, id, *change, entry(change.Reopened.Run), current.ETag)
+			return o.Store.Reopen(ctx, id, *change, runEntry(id, change.Reopened.Run), current.ETag)
 		},
 	})
-	if e := stored.Execution; written {
-		if err := o.dispatch(withTraceparent(ctx, e.TraceParent), e, entry(e.Run), stored.ETag); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
-		}
+	if written {
+		stored = o.startRun(ctx, stored)
 	}
 	return stored, err
+}
+
+func runEntry(id string, run int) execution.Entry {
+	return execution.OutboxEntry(id, message.TaskMessageID(id, run), run)
+}
+
+// startRun dispatches a run that was just stored with its runEntry. It returns the
+// execution, which is CANCELLED if its parent was cancelled in the meantime.
+func (o *Orchestrator) startRun(ctx context.Context, stored execution.Stored) execution.Stored {
+	e := stored.Execution
+	if err := o.dispatch(withTraceparent(ctx, e.TraceParent), e, runEntry(e.ExecutionID, e.Run), stored.ETag); err != nil {
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
+	}
+	if e.Orchestration != "" {
+		if latest, err := o.Store.Load(ctx, e.ExecutionID); err == nil && latest.Execution.Status == execution.Cancelled {
+			return latest
+		}
+	}
+	return stored
+}
+
+// barredByCancel reports whether e is a FAILED child that its parent's cancel bars from
+// running again (E8). c is its claim, or nil. The claim has no mark yet while the cancel
+// is in progress, and none at all if an older orchestrator carried it out.
+func (o *Orchestrator) barredByCancel(ctx context.Context, e execution.Execution, c *claim.Claim) (bool, error) {
+	if e.Status != execution.Failed || e.Orchestration == "" {
+		return false, nil
+	}
+	if c != nil && c.CancelRequested {
+		return true, nil
+	}
+	return o.parentCancelled(ctx, e)
 }
 
 // decideReplay applies the execution's rules and then the claim's, so that the API does

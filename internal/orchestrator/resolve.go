@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"time"
 
@@ -86,18 +85,12 @@ func (r *resolving) run(ctx context.Context, id string, match tags) (execution.S
 	e := stored.Execution
 	r.clearing.add(e)
 	if written && e.Status == execution.Running {
-		if err := r.dispatch(withTraceparent(ctx, e.TraceParent), e, runEntry(id, e.Run), stored.ETag); err != nil {
-			r.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
-		}
+		return r.startRun(ctx, stored), nil
 	}
 	ctx, stop := r.followUp(ctx)
 	defer stop()
 	r.joinNow(ctx, e)
 	return stored, nil
-}
-
-func runEntry(id string, run int) execution.Entry {
-	return execution.OutboxEntry(id, message.TaskMessageID(id, run), run)
 }
 
 // decide rejects a resolve before its first write, unless both writes are possible.
@@ -137,14 +130,10 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 // decideRun decides on the run that continues after a resolved step.
 func (r *resolving) decideRun(ctx context.Context, e execution.Execution, resolved claim.Resolution, now time.Time) (execution.Change, execution.Decision, error) {
 	change, decision, refusal := execution.Continue(e, resolved.Step, execution.Operator{Name: resolved.By, Reason: resolved.Reason}, now)
-	if e.Orchestration != "" {
-		parent, err := r.Store.LoadLatest(ctx, e.Orchestration)
-		if err != nil && !errors.Is(err, message.ErrNotFound) {
-			return execution.Change{}, 0, err
-		}
-		if parent.Execution.Status == execution.Cancelled {
-			refusal = errors.New("its parent execution was cancelled")
-		}
+	if barred, err := r.barredByCancel(ctx, e, &r.claim); err != nil {
+		return execution.Change{}, 0, err
+	} else if barred {
+		return execution.Change{}, execution.Refusal, fmt.Errorf("the steps after %q never run, because its parent execution was cancelled: discard the execution, and record the applied step in the reason", resolved.Step)
 	}
 	if refusal != nil {
 		return execution.Change{}, execution.Refusal, fmt.Errorf("the steps after %q cannot run, because %w: apply them yourself and resolve with all, or discard the execution", resolved.Step, refusal)

@@ -30,8 +30,9 @@ var verdicts = []Verdict{Inert, PayloadConflict, AlreadyDone, HorizonExpired, Ou
 func (v Verdict) NeedsCheck() bool { return v == OutcomeUnknown || v == HorizonExpired }
 
 // letterVerdict returns a dead letter's verdict and its explanation. task, e and c are
-// nil if the message is unreadable or the record does not exist.
-func letterVerdict(task *message.Task, e *execution.Execution, c *claim.Claim, now time.Time) (Verdict, string) {
+// nil if the message is unreadable or the record does not exist. barred is the result of
+// barredByCancel.
+func letterVerdict(task *message.Task, e *execution.Execution, c *claim.Claim, barred bool, now time.Time) (Verdict, string) {
 	switch {
 	case task == nil:
 		return Inert, "the message is not a readable task"
@@ -42,7 +43,7 @@ func letterVerdict(task *message.Task, e *execution.Execution, c *claim.Claim, n
 	case c != nil && !c.Matches(task.Type, task.Payload):
 		return PayloadConflict, "the claim was created with another type or payload"
 	}
-	verdict, why := replayVerdict(e, c, now)
+	verdict, why := replayVerdict(e, c, barred, now)
 	switch {
 	case verdict == AlreadyDone:
 	case task.Run < e.Run:
@@ -60,7 +61,7 @@ func isTaskOf(task message.Task, request, digits string) bool {
 }
 
 // replayVerdict returns what a replay of the execution would do, and why.
-func replayVerdict(e *execution.Execution, c *claim.Claim, now time.Time) (Verdict, string) {
+func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time.Time) (Verdict, string) {
 	if c == nil {
 		c = &claim.Claim{}
 	}
@@ -73,6 +74,8 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, now time.Time) (Verdi
 		return AlreadyDone, "the execution is COMPLETED"
 	case c.Status == claim.Completed:
 		return AlreadyDone, "the claim is COMPLETED"
+	case barred:
+		return Inert, whyBarred(e, c)
 	case e.Status == execution.Cancelled || c.Status == claim.Cancelled:
 		return Inert, "the execution was cancelled"
 	case now.After(e.NotAfter):
@@ -89,6 +92,15 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, now time.Time) (Verdi
 		return RejectionStored, "the downstream has stored its rejection under the idempotency key: replay with newKey"
 	}
 	return Safe, whySafe(e.Failure)
+}
+
+// whyBarred explains why a failed child of a cancelled parent is not replayed.
+func whyBarred(e *execution.Execution, c *claim.Claim) string {
+	why := fmt.Sprintf("its parent %q was cancelled, so it never runs again", e.Orchestration)
+	if effectOf(*e, c) == claim.EffectUnknown {
+		why += "; a call may have succeeded: check the downstream, and resolve the execution if it did"
+	}
+	return why
 }
 
 func whySafe(f *execution.Failure) string {

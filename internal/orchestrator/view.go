@@ -99,12 +99,16 @@ func (o *Orchestrator) view(ctx context.Context, s execution.Stored) (View, erro
 			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
 		}
 	case execution.Failed:
+		barred, err := o.barredByCancel(ctx, e, c)
+		if err != nil {
+			return v, err
+		}
 		v.Replay = &ReplayView{}
-		v.Replay.Verdict, v.Replay.Why = replayVerdict(&e, c, now)
+		v.Replay.Verdict, v.Replay.Why = replayVerdict(&e, c, barred, now)
 		if v.Replay.Verdict == OutcomeUnknown {
 			v.Replay.NotBefore = e.EndedAt.Add(o.replayDelay(c))
 		}
-		v.Replay.NewKeyAllowed = c != nil && c.NewKeyAllowed() && v.Replay.Verdict != HorizonExpired
+		v.Replay.NewKeyAllowed = c != nil && c.NewKeyAllowed() && v.Replay.Verdict != HorizonExpired && !barred
 	}
 	return v, nil
 }

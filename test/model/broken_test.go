@@ -143,6 +143,12 @@ var variants = []variant{
 	{"a changed request goes unnoticed", ignorePlan, "the key moves", 1, secondEffect},
 	{"the holder ignores a cancel", func(r *rules) { r.obeysCancel = false }, "steps, the second keyless", 1, calledAfterCancel},
 	{"a takeover drops a cancel", misread(func(c *claim.Claim, _ claim.Ask) { c.CancelRequested = false }), "keyed", 2, calledAfterCancel},
+	{"a parent's cancel leaves a failed claim unmarked", func(r *rules) {
+		r.withdraw = func(current *claim.Claim, age time.Duration, l claim.Look, owner string, t claim.Terms) (claim.Claim, bool) {
+			next, write := claim.Cancel(current, age, l, owner, t)
+			return next, write && next.Status != claim.Failed
+		}
+	}, "keyed", 2, calledAfterCancel},
 	{"the last call decides the effect", func(r *rules) { r.effect = func(*claim.Claim) string { return claim.EffectNone } }, "keyed", 2, effectDenied},
 	{"every replay is offered as safe", func(r *rules) {
 		r.eligible = func(*claim.Claim, time.Time) claim.Eligibility { return claim.ReplaySafe }

@@ -26,7 +26,7 @@
 // a lock that ends; a copy, a settlement, a publication that is lost or half done;
 // a task sent twice; an event that comes twice; a dead letter that is seen or
 // removed; the reconciler's look, also an old one, also with a crash or a late
-// write after it; cancel, replay (also under a new key), resolve; a renewal during a
+// write after it; cancel (also of a parent), replay (also under a new key), resolve; a renewal during a
 // call; an accepted operation that fails; a poll or lookup that fails;
 // the ends of lease, notBefore, key window
 // and notAfter.

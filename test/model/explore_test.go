@@ -130,11 +130,11 @@ func (m *model) check(s *state) fault {
 	if m.checks(effectDenied) && (r.effect == claim.EffectNone && s.effects != [2]uint8{} || r.effect == claim.EffectPartial && !m.nothingUnknown(s)) {
 		return effectDenied
 	}
-	if m.checks(futileReplay) && r.status == claim.Failed && m.replayIsFutile(s.cur) {
+	if m.checks(futileReplay) && r.status == claim.Failed && !r.cancel && m.replayIsFutile(s.cur) {
 		return futileReplay
 	}
 	ended := r.status == claim.Completed || r.status == claim.Failed && r.run >= s.run
-	if s.exec != running || ended || s.purged || s.tooOld || s.outbox == s.run {
+	if s.exec != running || ended || s.stopped || s.purged || s.tooOld || s.outbox == s.run {
 		return noFault
 	}
 	for _, message := range s.msg {

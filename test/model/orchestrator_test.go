@@ -18,6 +18,10 @@ func (m *model) orchestrator(s state) {
 		t.outbox = 0
 		m.emit(t, "a task is sent from the outbox", noWorker)
 	}
+	if t := s; s.stopped && s.exec == running {
+		m.cancel(&t)
+		m.emit(t, "the child of a cancelled parent is cancelled", noWorker)
+	}
 	m.events(s)
 	m.reconcile(s)
 	for i, d := range s.msg {
@@ -118,18 +122,15 @@ func (m *model) found(t *state, a lookAnswer, of id) {
 
 // operator emits what people ask for. They assert nothing but the truth.
 func (m *model) operator(s state) {
+	if !s.stopped && s.exec == running {
+		m.fault(s, "an operator cancels the parent, which marks the claim first", noWorker, m.stop)
+	}
 	switch s.exec {
 	case running:
 		m.fault(s, "an operator cancels, and the claim is not looked at", noWorker, func(t *state) { m.cancel(t) })
 		m.fault(s, "an operator cancels", noWorker, func(t *state) {
 			m.cancel(t)
-			if a := m.withdraw(lookAsk{stands: t.cur, stale: t.stale, tooOld: t.tooOld, run: t.run}); a.write {
-				m.apply(t, a.next)
-			}
-			t.stopped = true
-			for w := range t.slot {
-				t.slot[w].authorised = t.slot[w].ctl != idle
-			}
+			m.stop(t)
 		})
 		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.Failed && s.effects[0]+s.effects[1] > 0 {
 			m.resolve(s, *r.claim(), s.run-1) // asked for before the replay
@@ -153,6 +154,17 @@ func (m *model) operator(s state) {
 	}
 }
 
+// stop marks the claim for a cancel.
+func (m *model) stop(t *state) {
+	if a := m.withdraw(lookAsk{stands: t.cur, stale: t.stale, tooOld: t.tooOld, run: t.run}); a.write {
+		m.apply(t, a.next)
+	}
+	t.stopped = true
+	for w := range t.slot {
+		t.slot[w].authorised = t.slot[w].ctl != idle
+	}
+}
+
 func (m *model) cancel(t *state) {
 	change, _ := m.transition(t, changeOf{what: byCancel})
 	t.change(change, 0)
@@ -167,6 +179,10 @@ func (m *model) replay(s state, asserted bool, what string) {
 		return
 	}
 	m.fault(s, what, noWorker, func(t *state) { t.change(change, 0) })
+	m.fault(s, what+", just after the parent's cancel", noWorker, func(t *state) {
+		m.stop(t)
+		t.change(change, 0)
+	})
 }
 
 // nothingUnknown: every effect there is has its result in the claim.

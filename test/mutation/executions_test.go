@@ -31,7 +31,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E1", "whoever joins the last part again ends nothing", "execution/join.go",
-		`		change, d := Conclude(stands, now)
+		`		change, d := Conclude(parent, now)
 		return change, d, nil`, `		return Change{}, NoOp, nil`,
 		"execution.TestWhatIsJoinedAgainEndsTheWholeIfNobodyHas",
 	},
@@ -48,14 +48,10 @@ var ofExecutions = []variant{
 		"orchestrator.TestAPartThatWasBegunAndNotSentIsSentByTheRelay",
 	},
 	{
-		"E8", "a part that had not begun runs although the whole is cancelled", "orchestrator/join.go",
+		"E8", "a part that had not begun runs although the whole is cancelled", "orchestrator/cancel.go",
 		`		if !errors.Is(err, message.ErrNotFound) {
-			return err
-		}
-		now`, `		if err != nil {
-			return nil
-		}
-		now`,
+			return stored.Execution, err`, `		if err == nil || errors.Is(err, message.ErrNotFound) {
+			return stored.Execution, nil`,
 		"orchestrator.TestACancelThatMeetsTheFanOutCancelsEveryPart",
 	},
 	{
@@ -64,8 +60,8 @@ var ofExecutions = []variant{
 		"orchestrator.TestTheReconcilerCancelsThePartsOfWhatWasCancelled",
 	},
 	{
-		"E8", "whoever had a part's id before is cancelled with the whole", "orchestrator/join.go",
-		`		if stands.Orchestration != e.ExecutionID {`, `		if stands.Orchestration != e.ExecutionID && stands.Orchestration != "" {`,
+		"E8", "whoever had a part's id before is cancelled with the whole", "orchestrator/cancel.go",
+		` || child.Orchestration != parent.ExecutionID`, ``,
 		"orchestrator.TestCancellingTheWholeLeavesWhoeverHadAPartsIDBefore",
 	},
 	{
@@ -150,7 +146,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E1", "a child's first result bypasses its group", "orchestrator/join.go",
-		`len(parts) > execution.GroupSize &&`, `len(parts) > execution.MaxParts &&`,
+		`Tasks) > execution.GroupSize`, `Tasks) > execution.MaxParts`,
 		"orchestrator.TestFanOut_GroupsJoinOnceUnderFaults",
 	},
 	{
@@ -255,8 +251,43 @@ var ofExecutions = []variant{
 	},
 	{
 		"E8", "the relay does not finish a cancel", "orchestrator/notify.go",
-		`entry.Notice.Status == execution.Cancelled`, `false`,
+		`entry.Lane() != execution.LaneCancels`, `true`,
 		"orchestrator.TestCancel_FailsUntilEveryClaimIsMarked",
+	},
+	{
+		"E8", "a child of a cancelled parent is replayed", "orchestrator/replay.go",
+		`return o.parentCancelled(ctx, e)`, `return false, nil`,
+		"orchestrator.TestReplay_RejectsChildOfCancelledParent",
+	},
+	{
+		"E8", "a parent's cancel skips its failed children", "orchestrator/cancel.go",
+		`child.Status == execution.Completed {`, `child.Status == execution.Completed || child.Status == execution.Failed {`,
+		"orchestrator.TestReplay_RacingWithParentCancelRunsNothing",
+	},
+	{
+		"E9", "a parent stays FAILED while its replayed child runs", "execution/join.go",
+		`|| status == parent.Status {`, `|| status == parent.Status || status == Running {`,
+		"orchestrator.TestParent_FollowsReplayedChild",
+	},
+	{
+		"E9", "a late failure overwrites a child's later run", "cosmos/parts.go",
+		`".run <= " + strconv.Itoa(j.Part.Run)`, `".run >= 1"`,
+		"orchestrator.TestParent_IgnoresFailureThatAReplayOvertook",
+	},
+	{
+		"E9", "a replayed child misses its sibling's result", "orchestrator/join.go",
+		`err == nil && grouped && d == execution.Record`, `false`,
+		"orchestrator.TestParent_FinishesWhenReplayedChildRacesWithSibling",
+	},
+	{
+		"O8", "a completion waits for its notification", "orchestrator/notify.go",
+		`s.o.queueNotice(ctx, entry, nil)`, `s.o.tryNotice(ctx, queuedNotice{entry: entry, at: time.Now()})`,
+		"orchestrator.TestNotify_FullTopicDelaysNoCancelOrCompletion",
+	},
+	{
+		"O8", "all lanes read the whole outbox", "orchestrator/relay.go",
+		`o.Store.UnsentIn(ctx, round.lane, o.RelayAge, from)`, `o.Store.Unsent(ctx, o.RelayAge, from)`,
+		"orchestrator.TestRelay_StuckLaneDelaysNoOther",
 	},
 	{
 		"O1", "a key makes an execution every time", "orchestrator/key.go",
