@@ -115,7 +115,7 @@ func (m *model) found(t *state, a lookAnswer, of id) {
 	case a.found == claim.FoundNobody:
 		if i := t.free(); i >= 0 && t.redispatch < m.maxRedispatch {
 			t.redispatch += m.oneDelivery
-			t.msg[i] = msg{place: queued, run: t.run, asserted: t.asserted}
+			t.msg[i] = msg{place: queued, run: t.run, asserted: t.asserted, resent: true}
 		}
 	}
 }

@@ -131,6 +131,7 @@ type msg struct {
 	run      uint8
 	asserted bool
 	count    uint8
+	resent   bool // by the reconciler
 }
 
 type place uint8
@@ -166,6 +167,9 @@ func (m msg) weight() int {
 	n := int(m.place)<<8 | int(m.run)<<4 | int(m.count)<<2
 	if m.asserted {
 		n |= 2
+	}
+	if m.resent {
+		n |= 1
 	}
 	return n
 }

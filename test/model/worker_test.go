@@ -171,6 +171,9 @@ func (m *model) verdict(t *state, w int, a takeAnswer, of id) {
 		slot.ctl, slot.op = settling, settleInert
 	case claim.Busy:
 		slot.ctl, slot.op = preparing, noOp
+		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && !slot.again {
+			slot.ctl, slot.op = settling, settleDone // the reconciler's copy does not wait
+		}
 	}
 	if slot.ctl == settling || slot.ctl == preparing {
 		slot.view = 0
