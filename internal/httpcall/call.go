@@ -114,6 +114,7 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 	defer c.mu.Unlock()
 	// Two tasks may send the same request at once, and so may two uploads that only start alike.
 	if c.step.AtMostOnce && r.effectful && c.evidence.repeats(r.identity, own && r.exact) {
+		c.evidence.refuse()
 		return nil, false
 	}
 	c.urls = append(c.urls[max(len(c.urls)-maxURLs+1, 0):], r.URL)

@@ -75,6 +75,12 @@ func (e *evidence) lose(n entry, reason string) {
 	e.remember(n)
 }
 
+// refuse records a repeat that was not sent. The handler's error then stems from the
+// refusal, and interprets no response.
+func (e *evidence) refuse() {
+	e.reason = cmp.Or(e.reason, "the handler tried to repeat a request that may have been applied")
+}
+
 func (e *evidence) remember(n entry) {
 	if len(e.unknown) < maxUnknown && !slices.Contains(e.unknown, n.identity) {
 		e.unknown = append(e.unknown, n.identity)

@@ -1,0 +1,86 @@
+package httpcall
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"strconv"
+	"testing"
+
+	"oneeffect/internal/message"
+)
+
+// byPath responds with the status at the end of the path, and fails for any other path.
+var byPath = roundTripFunc(func(r *http.Request) (*http.Response, error) {
+	status, err := strconv.Atoi(path.Base(r.URL.Path))
+	if err != nil {
+		return nil, errors.New("connection reset")
+	}
+	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
+})
+
+func TestJudge_OverrulesNotApplied(t *testing.T) { // H2
+	for _, test := range []struct {
+		paths []string
+		want  message.Effect
+	}{
+		{[]string{"200"}, message.EffectNotApplied},
+		{[]string{"429", "400"}, message.EffectNotApplied},
+		{[]string{"lost"}, message.EffectUnknown},
+		{[]string{"200", "400"}, message.EffectUnknown},
+	} {
+		ctx, call := Begin(t.Context(), Step{})
+		for _, p := range test.paths {
+			_, _ = do(ctx, New(byPath, Options{}), "POST", "http://api/"+p, "{}", "")
+		}
+		// Neither a class nor a retry may revive a final outcome.
+		if o := call.Judge(message.Outcome{Effect: message.EffectNotApplied}); o.Effect != test.want || o.Retry || o.Class != "" {
+			t.Errorf("%v: %+v, want %v", test.paths, o, test.want)
+		}
+		if o := call.Judge(message.Outcome{Effect: message.EffectApplied}); o.Effect != message.EffectApplied {
+			t.Errorf("%v: a success became %v", test.paths, o.Effect)
+		}
+	}
+}
+
+func TestCall_RefusesARepeatOnlyIfAtMostOnce(t *testing.T) { // H3
+	for _, atMostOnce := range []bool{false, true} {
+		ctx, _ := Begin(t.Context(), Step{AtMostOnce: atMostOnce})
+		via := New(byPath, Options{})
+		_, _ = do(ctx, via, "POST", "http://api/503", "{}", "")
+		if _, err := do(ctx, via, "POST", "http://api/503", "{}", ""); errors.Is(err, errRepeat) != atMostOnce {
+			t.Errorf("at most once %t: %v", atMostOnce, err)
+		}
+	}
+}
+
+func TestCall_RetainsALimitedRecord(t *testing.T) {
+	ctx, call := Begin(t.Context(), Step{AtMostOnce: true})
+	via := New(byPath, Options{})
+	var err error
+	for n := range maxUnknown + 1 {
+		_, err = do(ctx, via, "POST", "http://api/500", fmt.Sprint(n), "")
+	}
+	if !errors.Is(err, errRepeat) || len(call.evidence.unknown) != maxUnknown || len(call.urls) != maxURLs {
+		t.Errorf("error %v with %d fingerprints and %d URLs", err, len(call.evidence.unknown), len(call.urls))
+	}
+}
+
+func TestRedact_LeavesOnlyOrigins(t *testing.T) { // H4
+	ctx, call := Begin(t.Context(), Step{})
+	if _, err := do(ctx, New(byPath, Options{}), "POST", "https://api/s3cret/404?sig=s3cret", "", ""); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		`Post "https://api/s3cret/404?sig=s3cret": EOF`: `Post "https://api": EOF`,
+		`see http://user:s3cret@other:81?s3cret now`:    `see http://other:81 now`,
+		`Cannot POST /s3cret/404`:                       `Cannot POST /***`,
+		`{"path":"\/s3cret\/404"}`:                      `{"path":"/***"}`,
+		`card declined`:                                 `card declined`,
+	} {
+		if got := call.Redact(text); got != want {
+			t.Errorf("%s became %s, want %s", text, got, want)
+		}
+	}
+}
