@@ -186,7 +186,16 @@ func (h *handler) Lookup(ctx context.Context, c message.Call) message.Outcome {
 // invoke runs m as one call of the worker's HTTP client, and removes URLs from its outcome.
 func (h *handler) invoke(ctx context.Context, c message.Call, atMostOnce bool, m method) (o message.Outcome) {
 	ctx, requests := h.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: h.taskType + " " + c.Step, AtMostOnce: atMostOnce})
-	defer func() { requests.End(o) }()
+	defer func() {
+		requests.End(o)
+		switch p := recover(); p.(type) { // the worker logs a panic's text, with the original stack
+		case nil:
+		case error, string:
+			panic(requests.Redact(fmt.Sprint(p)))
+		default:
+			panic(p)
+		}
+	}()
 	o = m(ctx, c, requests)
 	o.Description, o.Detail, o.Excerpt = requests.Redact(o.Description), requests.Redact(o.Detail), requests.Redact(o.Excerpt)
 	return o

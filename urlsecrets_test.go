@@ -113,10 +113,14 @@ func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) { // httpcall/H4
 	const address = "https://api.example/hooks/" + urlSecret + "?h=" + urlSecret
 	post := func(ctx context.Context, t oneeffect.Task[int]) (int, error) {
 		n, err := oneeffect.PostJSON[int](ctx, t, address, 1)
+		if err == nil {
+			panic(fmt.Errorf("notify: unexpected success at %s", address))
+		}
 		return n, fmt.Errorf("notify: %w", err)
 	}
 	for name, api := range map[string]http.HandlerFunc{
 		"echo":        func(w http.ResponseWriter, r *http.Request) { echo(w, r, http.StatusInternalServerError) },
+		"panic":       func(http.ResponseWriter, *http.Request) {},
 		"no response": func(http.ResponseWriter, *http.Request) { time.Sleep(time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
