@@ -71,7 +71,7 @@ type Config struct {
 	MeterProvider  metric.MeterProvider
 
 	// HTTPTransport carries the calls of YAML handlers and of [Worker.HTTPClient]. It must
-	// not retry requests.
+	// not retry requests. A wrapper must pass on each request's context.
 	HTTPTransport http.RoundTripper
 	// ServiceBusDialer opens AMQP connections, for example over WebSockets.
 	ServiceBusDialer func(context.Context) (net.Conn, error)

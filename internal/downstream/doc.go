@@ -8,9 +8,9 @@
 //
 //	D1  A call sends at most one request. Redirects are not followed, and neither this
 //	    package nor net/http resends it.
-//	D2  A non-idempotent call carries no Idempotency-Key or X-Idempotency-Key header,
-//	    because net/http resends such requests. It uses a new connection, because a
-//	    pooled one may be dead and its first failure is final.
+//	D2  A non-idempotent call carries no Idempotency-Key or X-Idempotency-Key header.
+//	    It uses a new connection, because a pooled one may be dead and its first failure
+//	    is final.
 //	D3  An outcome is "not applied" only if the request was never sent or the response
 //	    rejects it. Any other call without a response has an unknown outcome.
 //	D4  A response is read up to a size limit and within the call's timeout. Unless a
