@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/client"
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/inprocess"
@@ -109,11 +110,18 @@ func (c taskctl) show(order string) (report, error) {
 	}
 	if cl := &stored.Claim; err == nil {
 		r.effect = cl.Effect()
+		for _, a := range cl.Attempts {
+			attempt := client.Attempt{At: a.At}
+			for _, call := range a.Calls {
+				attempt.Calls = append(attempt.Calls, client.Call{Step: call.Step, Status: call.Status, Excerpt: call.Excerpt})
+			}
+			r.attempts = append(r.attempts, attempt)
+		}
 		if why := cl.WaitingFor(); why != nil {
 			r.waiting = why.Reason
 		}
 		if cl.Status == claim.Completed {
-			r.status, r.ref = completed, cl.Result.Ref
+			r.status, r.ref, r.value = completed, cl.Result.Ref, string(cl.Result.Value)
 			return r, nil
 		}
 	}

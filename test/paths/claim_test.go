@@ -112,6 +112,17 @@ var claimScenarios = []scenario{
 		want: outcome{failed, "OutcomeUnknown", unknown, needsCheck, "ship"},
 	},
 	{
+		name:    "event cannot be published",
+		handler: steps(ship),
+		play: func(s *system) {
+			restore := s.arm(topicFull("task-events"))
+			s.submit("a")
+			time.Sleep(time.Minute)
+			restore()
+		},
+		want: done("ship"),
+	},
+	{
 		name:    "stored step is not repeated after a crash",
 		handler: steps(ship, mail),
 		play: func(s *system) {
@@ -123,6 +134,10 @@ var claimScenarios = []scenario{
 		},
 		want: done("ship mail"),
 	},
+}
+
+func topicFull(topic string) control.Rule {
+	return control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Entity: topic}, Do: "answer", Condition: "amqp:resource-limit-exceeded"}
 }
 
 // lease is the default lease, which is the queue's lock duration.

@@ -171,13 +171,14 @@ func (a *api) calls(route string) []request {
 	return slices.DeleteFunc(slices.Clone(a.requests), func(r request) bool { return r.route != route })
 }
 
-// applied lists the effects of an order, such as "charge ship". A second effect repeats a name.
+// applied lists the effects of an order and its children, such as "charge ship". A second
+// effect repeats a name.
 func (a *api) applied(order string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var steps []string
 	for _, e := range a.effects {
-		if e.order == order {
+		if e.order == order || strings.HasPrefix(e.order, order+":") {
 			steps = append(steps, e.step)
 		}
 	}
@@ -280,6 +281,15 @@ func applyThen(code int) reply {
 	return func(x *exchange) {
 		x.apply()
 		x.respond(code, "error")
+	}
+}
+
+// result applies the request, and responds with this JSON.
+func result(text string) reply {
+	return func(x *exchange) {
+		x.apply()
+		x.w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(x.w, text)
 	}
 }
 

@@ -13,10 +13,10 @@ import (
 
 // handler describes a task type once, for Go and for YAML. Zero fields select the defaults.
 type handler struct {
-	steps    []step // one step is declared as a single call, unless stepwise is set
-	stepwise bool
+	steps []step // one step is declared as a single call
 
 	attempts, concurrency, perMinute int
+	backoff                          time.Duration // constant
 }
 
 type step struct {
@@ -42,14 +42,16 @@ type payload struct {
 }
 
 type resource struct {
-	ID string `json:"id"`
+	ID     string      `json:"id"`
+	Amount json.Number `json:"amount,omitempty"`
+	Note   string      `json:"note,omitempty"`
 }
 
 func (r resource) ResultRef() string { return r.ID }
 
 func steps(s ...step) handler { return handler{steps: s} }
 
-func (h handler) single() bool { return len(h.steps) == 1 && !h.stepwise }
+func (h handler) single() bool { return len(h.steps) == 1 }
 
 func (s step) url() string {
 	if s.version == "" {
@@ -58,22 +60,25 @@ func (s step) url() string {
 	return apiURL + "/" + s.name + "?version=" + s.version
 }
 
+// fields are the entries of a YAML mapping.
+type fields []string
+
+func (f *fields) add(wanted bool, format string, args ...any) {
+	if wanted {
+		*f = append(*f, fmt.Sprintf(format, args...))
+	}
+}
+
 // yaml returns the handler's entry in handlers.yaml.
 func (h handler) yaml(taskType string) string {
-	lines := []string{"- type: " + taskType}
-	if h.attempts > 0 {
-		lines = append(lines, fmt.Sprintf("retry: { attempts: %d }", h.attempts))
-	}
-	var limits []string
-	if h.concurrency > 0 {
-		limits = append(limits, fmt.Sprintf("concurrency: %d", h.concurrency))
-	}
-	if h.perMinute > 0 {
-		limits = append(limits, fmt.Sprintf("rate: %d/m", h.perMinute))
-	}
-	if len(limits) > 0 {
-		lines = append(lines, "limits: { "+strings.Join(limits, ", ")+" }")
-	}
+	lines := fields{"- type: " + taskType}
+	var retry, limits fields
+	retry.add(h.attempts > 0, "attempts: %d", h.attempts)
+	retry.add(h.backoff > 0, "backoff: %[1]v..%[1]v", h.backoff)
+	limits.add(h.concurrency > 0, "concurrency: %d", h.concurrency)
+	limits.add(h.perMinute > 0, "rate: %d/m", h.perMinute)
+	lines.add(retry != nil, "retry: { %s }", strings.Join(retry, ", "))
+	lines.add(limits != nil, "limits: { %s }", strings.Join(limits, ", "))
 	if h.single() {
 		lines = append(lines, h.steps[0].yaml()...)
 	} else {
@@ -89,21 +94,16 @@ func (s step) yaml() []string {
 	if s.send != nil {
 		panic("the scenario must declare that it needs severalRequests")
 	}
-	lines := []string{"request:", fmt.Sprintf("  url: %q", s.url())}
-	add := func(wanted bool, format string, args ...any) {
-		if wanted {
-			lines = append(lines, fmt.Sprintf(format, args...))
-		}
-	}
+	lines := fields{"request:", fmt.Sprintf("  url: %q", s.url())}
 	base := apiURL + "/" + s.name
-	add(s.timeout > 0, "  timeout: %v", s.timeout)
-	add(s.after != "", "  json: '{order: .payload.order, after: .steps.%s.value.id}'", s.after)
-	add(s.idempotent, "idempotency: { honoured: true, window: %v, replayedHeader: Idempotent-Replayed }", keyWindow)
-	add(!s.idempotent, "idempotency: { honoured: false }")
-	add(s.lookup, `lookup: { url: "%s/lookup?order={{ .payload.order }}", found: '.status == 200' }`, base)
-	add(s.health, "health: %s/health", base)
-	add(s.polls, `poll: { done: '.body.state == "done"', failed: '.body.state == "failed"' }`)
-	add(s.oauth2, "auth: { oauth2: { tokenUrl: %s/token, clientId: shop, clientSecret: not-a-secret } }", apiURL)
+	lines.add(s.timeout > 0, "  timeout: %v", s.timeout)
+	lines.add(s.after != "", "  json: '{order: .payload.order, after: .steps.%s.value.id}'", s.after)
+	lines.add(s.idempotent, "idempotency: { honoured: true, window: %v, replayedHeader: Idempotent-Replayed }", keyWindow)
+	lines.add(!s.idempotent, "idempotency: { honoured: false }")
+	lines.add(s.lookup, `lookup: { url: "%s/lookup?order={{ .payload.order }}", found: '.status == 200' }`, base)
+	lines.add(s.health, "health: %s/health", base)
+	lines.add(s.polls, `poll: { done: '.body.state == "done"', failed: '.body.state == "failed"' }`)
+	lines.add(s.oauth2, "auth: { oauth2: { tokenUrl: %s/token, clientId: shop, clientSecret: not-a-secret } }", apiURL)
 	return append(lines, "result: /id")
 }
 
@@ -112,6 +112,9 @@ func (h handler) register(w *oneeffect.Worker, taskType string) {
 	var opts []oneeffect.Option
 	if h.attempts > 0 {
 		opts = append(opts, oneeffect.WithAttempts(h.attempts))
+	}
+	if h.backoff > 0 {
+		opts = append(opts, oneeffect.WithBackoff(h.backoff, h.backoff))
 	}
 	if h.concurrency > 0 {
 		opts = append(opts, oneeffect.WithConcurrency(h.concurrency))

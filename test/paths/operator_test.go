@@ -22,7 +22,8 @@ type operator interface {
 // report is what the product tells an operator about a task.
 type report struct {
 	status, reason, effect, verdict string
-	waiting, ref                    string
+	waiting, ref, value             string
+	attempts                        []client.Attempt
 }
 
 type replay struct{ asserted, newKey bool }
@@ -92,6 +93,7 @@ func (o apiOperator) show(order string) report {
 	e, err := o.Get(o.s.Context(), order)
 	o.s.must(err)
 	r := report{status: string(e.Status), effect: e.Effect, verdict: e.Replay.Verdict, waiting: e.Waiting.Reason, ref: e.Result.Ref}
+	r.value, r.attempts = string(e.Result.Value), e.Attempts
 	if r.status == failed { // a resolved execution keeps its failure
 		r.reason = e.Failure.Reason
 	}

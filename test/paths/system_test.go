@@ -29,7 +29,8 @@ const (
 
 	taskQueue     = "tasks"
 	existingQueue = "orders"
-	notifyTopic   = "notifications"
+
+	notifyTopic, notifySubscription = "notifications", "shop"
 )
 
 // namespace has the orchestrator's entities as infra/ deploys them, and an existing queue with
@@ -46,7 +47,7 @@ func namespace() broker.Config {
 			{Name: taskQueue, LockDuration: lock, TimeToLive: ttl, DeadLetterExpired: true, DetectDuplicates: true, DuplicateWindow: 5 * time.Minute},
 			{Name: existingQueue, LockDuration: existingLock},
 		},
-		Topics: []broker.TopicConfig{subscribed("task-events", "orchestrator"), subscribed(notifyTopic, "shop")},
+		Topics: []broker.TopicConfig{subscribed("task-events", "orchestrator"), subscribed(notifyTopic, notifySubscription)},
 	}
 }
 

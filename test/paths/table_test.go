@@ -56,7 +56,8 @@ type scenario struct {
 	handler handler
 	play    func(*system)
 	want    outcome  // of the task "a", once the queue is empty
-	onQueue *outcome // replaces want on an existing queue
+
+	onQueue, inGo *outcome // replace want on an existing queue, and with a Go handler
 }
 
 func needs(f ...*feature) []*feature { return f }
@@ -87,6 +88,9 @@ var table = map[string][]scenario{
 	"claim":   claimScenarios,
 	"event":   eventScenarios,
 	"request": requestScenarios,
+	"record":  recordScenarios,
+	"fanout":  fanOutScenarios,
+	"wait":    waitScenarios,
 	"deploy":  deployScenarios,
 	"cancel":  cancelScenarios,
 	"replay":  replayScenarios,
@@ -129,8 +133,11 @@ func (sc scenario) run(t *testing.T, p path) {
 	if p.queue && sc.onQueue != nil {
 		sc.want = *sc.onQueue
 	}
+	if !p.yaml && sc.inGo != nil {
+		sc.want = *sc.inGo
+	}
 	s.await("a")
-	s.until("an empty queue", func() bool { return len(s.messages()) == 0 })
+	s.drain()
 	s.expect("a", sc.want)
 }
 
@@ -157,6 +164,12 @@ func (s *system) await(order string) (r report) {
 		return r.status != running
 	})
 	return r
+}
+
+// drain waits until no message is left that could cause a call.
+func (s *system) drain() {
+	s.Helper()
+	s.until("an empty queue", func() bool { return len(s.messages()) == 0 })
 }
 
 // outcome waits until a task is not running, and returns its outcome.
