@@ -2,6 +2,8 @@ package paths
 
 import (
 	"bytes"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -99,6 +101,29 @@ var claimScenarios = []scenario{
 			restore()
 		},
 		want: outcome{failed, "OutcomeUnknown", unknown, needsCheck, "ship"},
+	},
+	{
+		name:    "stalled worker's write is rejected",
+		handler: steps(charge),
+		play: func(s *system) {
+			s.api.script("charge", result(`{"id":"stale"}`), result(`{"id":"current"}`))
+			completion := control.Match{Service: "cosmos", Client: s.worker.id, Body: map[string]any{"/status": completed}}
+			deliver := s.arm(control.Rule{Match: completion, Do: "hold", Late: true})
+			s.submit("a")
+			s.awaitCalls("charge", 1)
+			s.crashWorker()
+			s.startWorker()
+			s.await("a")
+			before := s.hub.Last()
+			deliver()
+			s.until("the rejection of the late write", func() bool {
+				return slices.ContainsFunc(s.hub.Events(before), func(e control.Event) bool {
+					return e.Client == completion.Client && e.Status == http.StatusPreconditionFailed
+				})
+			})
+			s.require(s.show("a").ref == "current", "the result is %q", s.show("a").ref)
+		},
+		want: done("charge"),
 	},
 	{
 		name:    "shutdown cuts off a long call",

@@ -21,7 +21,9 @@ var pollScenarios = []scenario{
 		name: "follows Retry-After", needs: needs(polling), handler: steps(polledShip), want: done("ship"),
 		play: func(s *system) {
 			startOperation(s, operation("running", "Retry-After", "90"), ok)
+			before := s.claimWrites()
 			s.await("a")
+			s.require(s.claimWrites()-before == 2, "a poll cost %d claim writes", s.claimWrites()-before)
 			polls := s.wantCalls("ship/poll", 2)
 			gap := polls[1].at.Sub(polls[0].at)
 			s.require(gap >= 90*time.Second && gap < 2*time.Minute, "the second poll came after %v", gap)
@@ -66,6 +68,16 @@ func startOperation(s *system, polls ...reply) {
 	s.api.script("ship/poll", polls...)
 	replies("ship", accept)(s)
 	s.awaitCalls("ship/poll", 1)
+}
+
+// claimWrites counts the successful writes to the claim of the task "a".
+func (s *system) claimWrites() (n int) {
+	for _, e := range s.hub.Events(0) {
+		if e.Entity == "claims" && (e.Key == "a" || e.Key == claimID("a")) && e.Operation != "read" && e.Status/100 == 2 {
+			n++
+		}
+	}
+	return n
 }
 
 // lookupScenarios check how an unknown outcome is settled by asking the downstream.

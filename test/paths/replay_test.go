@@ -60,6 +60,15 @@ var replayScenarios = []scenario{
 		},
 	},
 	{
+		name: "unknown with a stored rejection", handler: steps(charge),
+		play: func(s *system) {
+			replies("charge", applyThen(500), status(402, "Idempotent-Replayed", "true"))(s)
+			s.await("a")
+			s.rejected("a new key", s.replay("a", replay{newKey: true}))
+		},
+		want: outcome{failed, "DownstreamRejected", unknown, needsCheck, "charge"},
+	},
+	{
 		name: "unknown after the key window", handler: handler{steps: []step{charge}, attempts: 1},
 		play: func(s *system) {
 			replies("charge", applyThen(500), ok)(s)

@@ -55,7 +55,7 @@ type scenario struct {
 	needs   []*feature // it runs on the paths that have all of them
 	handler handler
 	play    func(*system)
-	want    outcome  // of the task "a", once the queue is empty
+	want    outcome // of the task "a", once the queue is empty
 
 	onQueue, inGo *outcome // replace want on an existing queue, and with a Go handler
 }
