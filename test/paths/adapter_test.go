@@ -1,10 +1,12 @@
 package paths
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"oneeffect"
@@ -82,27 +84,19 @@ func (c taskctl) close() error { return c.conns.Close(c.ctx, time.Minute) }
 
 func claimID(order string) string { return standalone.ClaimID(existingQueue, orderType, order) }
 
-// letters returns the dead letters of an order.
-func (c taskctl) letters(order string) (letters []standalone.DeadLetter, err error) {
+// letter returns the newest dead letter of an order.
+func (c taskctl) letter(order string) (standalone.DeadLetter, error) {
 	page, err := c.conns.ServiceBus.DeadLetters(existingQueue).Browse(c.ctx, 0, 1000)
-	if err != nil {
-		return nil, err
-	}
-	for _, dead := range page {
-		if orderOf(dead.Body) != order {
-			continue
+	for _, dead := range slices.Backward(page) {
+		if orderOf(dead.Body) == order {
+			return standalone.Inspect(c.ctx, c.conns.Cosmos.Claims(), dead, time.Now())
 		}
-		l, err := standalone.Inspect(c.ctx, c.conns.Cosmos.Claims(), dead, time.Now())
-		if err != nil {
-			return nil, err
-		}
-		letters = append(letters, l)
 	}
-	return letters, nil
+	return standalone.DeadLetter{}, cmp.Or(err, errors.New("the order has no dead letter"))
 }
 
-// show combines "claim" and "list". A dead letter counts as FAILED.
-func (c taskctl) show(order string) (report, error) {
+// claim returns what the claim of an order reports. Only a dead letter makes it FAILED.
+func (c taskctl) claim(order string) (report, error) {
 	r := report{status: running, effect: none}
 	stored, err := c.conns.Cosmos.Claims().Record(claimID(order)).Read(c.ctx)
 	if err != nil && !errors.Is(err, message.ErrNotFound) {
@@ -122,27 +116,23 @@ func (c taskctl) show(order string) (report, error) {
 		}
 		if cl.Status == claim.Completed {
 			r.status, r.ref, r.value = completed, cl.Result.Ref, string(cl.Result.Value)
-			return r, nil
 		}
 	}
-	letters, err := c.letters(order)
-	if len(letters) > 0 {
-		l := letters[len(letters)-1]
-		r.status, r.reason, r.verdict = failed, l.Reason, string(l.Verdict)
-	}
-	return r, err
+	return r, nil
+}
+
+// verdict returns the reason and the verdict of an order's newest dead letter.
+func (c taskctl) verdict(order string) (reason, verdict string, err error) {
+	l, err := c.letter(order)
+	return l.Reason, string(l.Verdict), err
 }
 
 // act applies an action to the newest dead letter of an order, and then removes it.
 func (c taskctl) act(order string, action func(standalone.DeadLetter) error) error {
-	letters, err := c.letters(order)
+	l, err := c.letter(order)
 	if err != nil {
 		return err
 	}
-	if len(letters) == 0 {
-		return errors.New("no dead letter")
-	}
-	l := letters[len(letters)-1]
 	if err := action(l); err != nil {
 		return err
 	}

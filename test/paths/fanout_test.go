@@ -107,11 +107,9 @@ func (s *system) failOneChild() {
 func (s *system) notified() int {
 	receiver, err := s.bus.NewReceiverForSubscription(notifyTopic, notifySubscription, nil)
 	s.must(err)
-	messages, err := receiver.PeekMessages(s.Context(), 250, nil)
-	s.must(err)
-	s.must(receiver.Close(s.Context()))
+	defer receiver.Close(s.Context())
 	ids := map[string]bool{}
-	for _, m := range messages {
+	for _, m := range s.peek(receiver) {
 		var event client.Notification
 		s.must(json.Unmarshal(m.Body, &event))
 		ids[event.Data.ExecutionID] = true

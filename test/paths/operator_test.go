@@ -3,6 +3,7 @@ package paths
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
@@ -52,8 +53,13 @@ func (o queueOperator) send(taskType, order string) {
 }
 
 func (o queueOperator) show(order string) report {
-	r, err := o.taskctl.show(order)
+	r, err := o.claim(order)
 	o.s.must(err)
+	if r.status != completed && slices.ContainsFunc(o.s.deadLetters(), func(m *azservicebus.ReceivedMessage) bool { return orderOf(m.Body) == order }) {
+		r.status = failed
+		r.reason, r.verdict, err = o.verdict(order)
+		o.s.must(err)
+	}
 	return r
 }
 

@@ -64,8 +64,11 @@ type system struct {
 	notify  bool    // the orchestrator publishes notifications
 	worker  *service
 	started []*service
-	bus     *azservicebus.Client
 	logs    logBuffer
+
+	bus          *azservicebus.Client
+	sender       *azservicebus.Sender
+	active, dead *azservicebus.Receiver
 }
 
 // service is a worker or an orchestrator.
@@ -93,6 +96,12 @@ func (s *system) connect() {
 			return cfg.ServiceBusDialer(ctx)
 		},
 	})
+	s.must(err)
+	s.sender, err = s.bus.NewSender(s.queue(), nil)
+	s.must(err)
+	s.active, err = s.bus.NewReceiverForQueue(s.queue(), nil)
+	s.must(err)
+	s.dead, err = s.bus.NewReceiverForQueue(s.queue(), &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter})
 	s.must(err)
 	if s.path.queue {
 		s.operator = newQueueOperator(s)
@@ -208,25 +217,17 @@ func (s *system) queue() string {
 }
 
 func (s *system) sendMessage(m *azservicebus.Message) {
-	sender, err := s.bus.NewSender(s.queue(), nil)
-	s.must(err)
-	s.must(sender.SendMessage(s.Context(), m, nil))
-	s.must(sender.Close(s.Context()))
+	s.must(s.sender.SendMessage(s.Context(), m, nil))
 }
 
 // messages returns the queue's active and scheduled messages.
-func (s *system) messages() []*azservicebus.ReceivedMessage { return s.peek(0) }
+func (s *system) messages() []*azservicebus.ReceivedMessage { return s.peek(s.active) }
 
-func (s *system) deadLetters() []*azservicebus.ReceivedMessage {
-	return s.peek(azservicebus.SubQueueDeadLetter)
-}
+func (s *system) deadLetters() []*azservicebus.ReceivedMessage { return s.peek(s.dead) }
 
-func (s *system) peek(sub azservicebus.SubQueue) []*azservicebus.ReceivedMessage {
-	receiver, err := s.bus.NewReceiverForQueue(s.queue(), &azservicebus.ReceiverOptions{SubQueue: sub})
+func (s *system) peek(r *azservicebus.Receiver) []*azservicebus.ReceivedMessage {
+	messages, err := r.PeekMessages(s.Context(), 250, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(int64(0))})
 	s.must(err)
-	messages, err := receiver.PeekMessages(s.Context(), 250, nil)
-	s.must(err)
-	s.must(receiver.Close(s.Context()))
 	return messages
 }
 
