@@ -48,6 +48,20 @@ var fanOutScenarios = []scenario{
 		want: outcome{cancelled, "", none, "", ""},
 	},
 	{
+		name: "resolve runs no step of a cancelled parent", needs: needs(fanOut, cancelling), handler: steps(ship, mail),
+		play: func(s *system) {
+			s.api.script("ship", only("a:0", loseResponse, ok))
+			s.api.script("mail", status(429))
+			s.fanOut(2)
+			s.expect("a:0", lostShipment)
+			s.cancel("a")
+			s.api.script("mail", ok)
+			_, err := s.resolve("a:0", resolution{ref: "parcel-7"})
+			s.rejected("the resolve", err)
+		},
+		want: outcome{cancelled, "", unknown, "", "ship ship"},
+	},
+	{
 		name: "cancel stops a replayed child", needs: needs(fanOut, cancelling), handler: steps(ship),
 		play: func(s *system) {
 			s.failOneChild()

@@ -43,6 +43,7 @@ type payload struct {
 
 type resource struct {
 	ID     string      `json:"id"`
+	State  string      `json:"state,omitempty"`
 	Amount json.Number `json:"amount,omitempty"`
 	Note   string      `json:"note,omitempty"`
 }
@@ -102,7 +103,7 @@ func (s step) yaml() []string {
 	lines.add(!s.idempotent, "idempotency: { honoured: false }")
 	lines.add(s.lookup, `lookup: { url: "%s/lookup?order={{ .payload.order }}", found: '.status == 200' }`, base)
 	lines.add(s.health, "health: %s/health", base)
-	lines.add(s.polls, `poll: { done: '.body.state == "done"', failed: '.body.state == "failed"' }`)
+	lines.add(s.polls, `poll: { done: '.body.state == "done"', failed: '.status == 422 or .body.state == "failed"' }`)
 	lines.add(s.oauth2, "auth: { oauth2: { tokenUrl: %s/token, clientId: shop, clientSecret: not-a-secret } }", apiURL)
 	return append(lines, "result: /id")
 }
@@ -159,22 +160,7 @@ func (s step) call(earlier map[string]oneeffect.Step[payload, resource]) func(co
 }
 
 func (s step) options(w *oneeffect.Worker) (opts []oneeffect.Option) {
-	get := func(ctx context.Context, path string) (r resource, found bool, err error) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, apiURL+"/"+s.name+path, nil)
-		if err != nil {
-			return r, false, err
-		}
-		resp, err := w.HTTPClient().Do(req)
-		if err == nil && resp.StatusCode == http.StatusNotFound {
-			return r, false, resp.Body.Close()
-		}
-		if err := oneeffect.CheckResponse(resp, err); err != nil {
-			return r, false, err
-		}
-		defer resp.Body.Close()
-		err = json.NewDecoder(resp.Body).Decode(&r)
-		return r, true, err
-	}
+	base := apiURL + "/" + s.name
 	if s.timeout > 0 {
 		opts = append(opts, oneeffect.WithTimeout(s.timeout))
 	}
@@ -183,14 +169,32 @@ func (s step) options(w *oneeffect.Worker) (opts []oneeffect.Option) {
 	}
 	if s.lookup {
 		opts = append(opts, oneeffect.WithLookup(func(ctx context.Context, t task) (resource, bool, error) {
-			return get(ctx, "/lookup?order="+t.Payload.Order)
+			return get(ctx, t.HTTPClient, base+"/lookup?order="+t.Payload.Order)
 		}))
 	}
 	if s.health {
 		opts = append(opts, oneeffect.WithHealthCheck(func(ctx context.Context) error {
-			_, _, err := get(ctx, "/health")
+			_, _, err := get(ctx, w.HTTPClient(), base+"/health")
 			return err
 		}))
 	}
 	return opts
+}
+
+// get reads a resource. A 404 is not an error.
+func get(ctx context.Context, c *http.Client, url string) (r resource, found bool, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return r, false, err
+	}
+	resp, err := c.Do(req)
+	if err == nil && resp.StatusCode == http.StatusNotFound {
+		return r, false, resp.Body.Close()
+	}
+	if err := oneeffect.CheckResponse(resp, err); err != nil {
+		return r, false, err
+	}
+	defer resp.Body.Close()
+	err = json.NewDecoder(resp.Body).Decode(&r)
+	return r, true, err
 }

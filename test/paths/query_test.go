@@ -1,6 +1,12 @@
 package paths
 
-import "time"
+import (
+	"context"
+	"errors"
+	"time"
+
+	"oneeffect"
+)
 
 var (
 	polledShip = step{name: "ship", polls: true}
@@ -52,6 +58,25 @@ var pollScenarios = []scenario{
 		},
 	},
 	{
+		name: "operation fails with an error status", needs: needs(polling), want: done("charge"),
+		handler: steps(step{name: "charge", idempotent: true, polls: true}),
+		play: func(s *system) {
+			s.api.script("charge/poll", status(422), ok)
+			replies("charge", acceptOnly, accept)(s)
+			s.expect("a", outcome{failed, "DownstreamRejected", none, needsNewKey, ""})
+			s.must(s.replay("a", replay{newKey: true}))
+		},
+	},
+	{
+		name: "later Go step polls instead", needs: needs(severalRequests), want: done("ship"),
+		handler: handler{attempts: 1, steps: []step{ship, {name: "await", idempotent: true, send: pollInGo}}},
+		play: func(s *system) {
+			startOperation(s, operation("running"), operation("running"), ok)
+			s.await("a")
+			s.wantCalls("ship/poll", 3)
+		},
+	},
+	{
 		name: "replay after the deadline resumes polling", needs: needs(polling, deadlines), handler: steps(polledShip), want: done("ship"),
 		play: func(s *system) {
 			startOperation(s, operation("running"))
@@ -68,6 +93,15 @@ func startOperation(s *system, polls ...reply) {
 	s.api.script("ship/poll", polls...)
 	replies("ship", accept)(s)
 	s.awaitCalls("ship/poll", 1)
+}
+
+// pollInGo is the substitute for poll that the table of features names.
+func pollInGo(ctx context.Context, t task, _ string) (resource, error) {
+	r, _, err := get(ctx, t.HTTPClient, apiURL+"/ship/poll?order="+t.Payload.Order)
+	if err == nil && r.State != "done" {
+		err = oneeffect.RetryAfter(time.Second, errors.New("the operation is running"))
+	}
+	return r, err
 }
 
 // claimWrites counts the successful writes to the claim of the task "a".

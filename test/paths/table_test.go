@@ -104,21 +104,42 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// TestScenarios runs every cell of the table or, with -short, each row on one of its paths.
 func TestScenarios(t *testing.T) {
 	for group, scenarios := range table {
-		for _, sc := range scenarios {
+		for i, sc := range scenarios {
 			t.Run(group+"/"+sc.name, func(t *testing.T) {
 				t.Parallel()
-				for _, p := range paths {
-					if i := slices.IndexFunc(sc.needs, func(f *feature) bool { return !f.has(p) }); i >= 0 {
-						t.Logf("%s lacks %q. %s.", p.name, sc.needs[i].name, sc.needs[i].otherwise)
-						continue
-					}
+				cells := sc.paths(t)
+				if testing.Short() {
+					cells = cells[i%len(cells):][:1]
+				}
+				for _, p := range cells {
 					t.Run(p.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { sc.run(t, p) }) })
 				}
 			})
 		}
 	}
+}
+
+// paths returns the paths that have the scenario's features, and logs why the others do not.
+func (sc scenario) paths(t *testing.T) []path {
+	having := slices.Clone(paths)
+	for _, f := range sc.needs {
+		if !slices.Contains(features, f) {
+			t.Fatalf("add %q to the list of features", f.name)
+		}
+		having = slices.DeleteFunc(having, func(p path) bool {
+			if !f.has(p) {
+				t.Logf("%s lacks %q. %s.", p.name, f.name, f.otherwise)
+			}
+			return !f.has(p)
+		})
+	}
+	if len(having) == 0 {
+		t.Fatal("no path has all of the scenario's features")
+	}
+	return having
 }
 
 func (sc scenario) run(t *testing.T, p path) {
@@ -220,20 +241,5 @@ func TestGuarantees_ShowTheFeaturesOfEachPath(t *testing.T) {
 	}
 	if !strings.Contains(string(page), "\n\n"+want+"\n") {
 		t.Errorf("docs/guarantees.md must contain this table:\n\n%s", want)
-	}
-}
-
-func TestScenarios_NeedOnlyDocumentedFeatures(t *testing.T) {
-	for group, scenarios := range table {
-		for _, sc := range scenarios {
-			if slices.ContainsFunc(sc.needs, func(f *feature) bool { return !slices.Contains(features, f) }) {
-				t.Errorf("%s/%s needs a feature that is not in the list of features", group, sc.name)
-			}
-			if !slices.ContainsFunc(paths, func(p path) bool {
-				return !slices.ContainsFunc(sc.needs, func(f *feature) bool { return !f.has(p) })
-			}) {
-				t.Errorf("%s/%s runs on no path", group, sc.name)
-			}
-		}
 	}
 }

@@ -51,6 +51,14 @@ var waitScenarios = []scenario{
 		},
 	},
 	{
+		name: "stopping worker finishes its call", handler: steps(ship, mail), want: done("ship mail"),
+		play: func(s *system) {
+			replies("ship", slow(15*time.Second))(s)
+			s.awaitCalls("ship", 1)
+			s.deploy(s.handler)
+		},
+	},
+	{
 		name: "pause leaves time to retry", needs: needs(pausing), handler: steps(charge), want: done("charge"),
 		play: func(s *system) {
 			s.api.script("charge", status(429), ok)
