@@ -36,7 +36,7 @@ test: ## run every test, with the race detector wherever code is concurrent
 test-short: ## run the quick tests
 	go test -short -vet=off -timeout=5m ./...
 
-compat: build ## test against the first release: stored data, rolling upgrade, flags, API and examples
+compat: build ## test against both releases: stored data, rolling upgrade, flags, API and examples
 	@go test -c -o bin/compat.test ./test/compat && cd test/compat && ../../bin/compat.test -compat -test.parallel=4 -test.timeout=15m
 
 check: ## run everything that CI runs (STEPS="test lint" selects steps)

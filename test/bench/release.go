@@ -29,10 +29,10 @@ type version struct{ name, worker, orchestrator, projector string }
 
 // versions returns the first release and the current build, in that order.
 func (b *bench) versions(ctx context.Context) ([2]version, error) {
-	dir, err := released.Build(ctx)
+	dir, err := released.Build(ctx, released.First)
 	old := func(name string) string { return filepath.Join(dir, "bin", name) }
 	return [2]version{
-		{released.Commit, old("worker"), old("orchestrator"), old("projector")},
+		{released.First, old("worker"), old("orchestrator"), old("projector")},
 		{"current", b.worker, b.orchestrator, b.binary("projector")},
 	}, err
 }
@@ -50,7 +50,7 @@ func (b *bench) compareVersions(name, unit string, goal measure.Goal, rounds int
 				return err
 			}
 		}
-		b.table.Row(name+": "+released.Commit, unit, measure.Goal{}, "").Add(rates[0])
+		b.table.Row(name+": "+released.First, unit, measure.Goal{}, "").Add(rates[0])
 		b.table.Row(name+": current", unit, measure.Goal{}, "").Add(rates[1])
 		b.table.Row(name+": speed-up", "", goal, "").Add(rates[1] / rates[0])
 	}
@@ -65,7 +65,7 @@ func (b *bench) measureModes(ctx context.Context) error {
 	if err := errors.Join(err1, err2, os.WriteFile(file, []byte(templated), 0o600)); err != nil {
 		return err
 	}
-	const old, plain = released.Commit + " worker", "YAML worker"
+	const old, plain = released.First + " worker", "YAML worker"
 	standalone := setup{
 		name: "standalone worker", than: old, goal: measure.AtLeast(95), program: b.worker, plain: true,
 		flags: []string{"-queue=tasks", "-format=json", "-key=.messageId", "-type=" + taskType},

@@ -8,15 +8,20 @@ import (
 	"testing"
 )
 
-func TestStoredData_FinishesAtFormat1(t *testing.T)    { testStoredData(t, false) }
-func TestStoredData_FinishesAfterUpgrade(t *testing.T) { testStoredData(t, true) }
+func TestStoredData_FinishesAtItsFormat(t *testing.T) {
+	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, false) })
+}
 
-// The release rounded the last number when it computed the fingerprint.
+func TestStoredData_FinishesAfterUpgrade(t *testing.T) {
+	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, true) })
+}
+
+// The first release rounded the last number when it computed the fingerprint.
 const keyed = `{"type":"pay","payload":{"name":"keyed","amounts":[10.50,1e2,1.000000000000000001]}}`
 
 // storeWithRelease leaves executions in every state in the data directory. It
 // returns the API responses for the finished ones.
-func storeWithRelease(s *system) (finished map[string]string) {
+func storeWithRelease(s *system, release version) (finished map[string]string) {
 	s.startEmulator(release)
 	s.taskctl(release, "setup")
 	api, worker := s.start(release, "orchestrator").HTTP, s.start(release, "worker")
@@ -41,10 +46,9 @@ func storeWithRelease(s *system) (finished map[string]string) {
 	return finished
 }
 
-func testStoredData(t *testing.T, upgrade bool) {
-	begin(t)
+func testStoredData(t *testing.T, release version, upgrade bool) {
 	s := newSystem(t)
-	finished := storeWithRelease(s)
+	finished := storeWithRelease(s, release)
 
 	s.fail(nil)
 	s.startEmulator(current)
@@ -69,11 +73,8 @@ func testStoredData(t *testing.T, upgrade bool) {
 	s.start(current, "worker")
 	s.await(api, "COMPLETED", "rejected", "unknown", "retrying", "steps", "fan", "queued", "outbox")
 	s.wantOneEffect("pay/completed", "pay/keyed", "pay/rejected", "pay/retrying", "reserve/steps", "pay/steps", "pay/fan-a", "pay/fan-b", "print/queued", "pay/outbox")
-	for name, want := range map[string]int{"print/cancelled": 0, "print/unknown": 1, "reserve/steps": 1, "pay/completed": 1} {
-		if got := s.called(name); got != want {
-			t.Errorf("%s: %d calls, want %d", name, got, want)
-		}
-	}
+	s.wantCalls(0, "print/cancelled")
+	s.wantCalls(1, "print/unknown", "reserve/steps", "pay/completed")
 	projector := s.start(current, "projector").HTTP
 	s.webhook(projector, "first", 3, "duplicate")
 	s.webhook(projector, "late", 2, "stale")
@@ -110,8 +111,9 @@ func wantSuperset(t *testing.T, path string, got, want any) {
 	}
 }
 
-func TestEvidence_ReleasedRecordsVerify(t *testing.T) {
-	begin(t)
+func TestEvidence_ReleasedRecordsVerify(t *testing.T) { eachRelease(t, testEvidence) }
+
+func testEvidence(t *testing.T, release version) {
 	dir := t.TempDir()
 	release.run(t, release.bin("local"), "evidence", "-dir="+dir)
 	records, err := filepath.Glob(filepath.Join(dir, "*", "records.jsonl"))

@@ -3,6 +3,8 @@ package compat
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"os/exec"
 	"path"
 	"strconv"
 	"strings"
@@ -14,27 +16,43 @@ import (
 // testWith runs go test in v with one file replaced.
 func testWith(t *testing.T, v version, file, text string, args ...string) {
 	t.Helper()
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {v.path(file): tempFile(t, "replaced.go", text)}})
+	goTest(t, v, overlay(t, map[string]string{v.path(file): tempFile(t, "replaced.go", text)}), args...)
+}
+
+// overlay returns the go command's flag that replaces files. "" deletes one.
+func overlay(t *testing.T, replace map[string]string) string {
+	t.Helper()
+	text, err := json.Marshal(map[string]map[string]string{"Replace": replace})
 	must(t, err)
-	out := v.run(t, "go", append([]string{"test", "-v", "-count=1", "-vet=off", "-overlay=" + tempFile(t, "overlay.json", string(overlay))}, args...)...)
+	return "-overlay=" + tempFile(t, "overlay.json", string(text))
+}
+
+func goTest(t *testing.T, v version, overlay string, args ...string) {
+	t.Helper()
+	out := v.run(t, "go", append([]string{"test", "-v", "-count=1", "-vet=off", overlay}, args...)...)
 	if !strings.Contains(out, "--- PASS") {
 		t.Errorf("no test ran:\n%s", out)
 	}
 }
 
-// The release has a test that runs the requests in its README, API guide and
-// operations guide, with its handlers.yaml and the README's own.go. Here that test
-// builds its binaries from the current source.
-func TestExamples_ReleasedDocsRunOnCurrentBinaries(t *testing.T) {
-	begin(t)
+// Each release has a test that runs the requests in its README and guides, with its
+// handlers.yaml and, in the first, the README's own.go. Here that test runs the
+// current binaries.
+func TestExamples_ReleasedDocsRunOnCurrentBinaries(t *testing.T) { eachRelease(t, testReleasedDocs) }
+
+func testReleasedDocs(t *testing.T, release version) {
 	const file = "cmd/orchestrator/docs_test.go"
 	text := release.read(t, file)
-	for old, replacement := range map[string]string{
-		`"go", "build", "-o", s.bin+"/",`: fmt.Sprintf(`"go", "build", "-C", %q, "-o", s.bin+"/", "oneeffect/cmd/orchestrator",`, current),
-		`"go", "build", "-overlay",`:      fmt.Sprintf(`"go", "build", "-C", %q, "-overlay",`, current),
-		`s.process(os.Args[0],`:           `s.process("orchestrator",`,
-		`"../worker/own.go"`:              strconv.Quote(current.path("cmd/worker/own.go")),
-	} {
+	const build = `"go", "build", "-o", s.bin+"/", "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/projector"`
+	edits := map[string]string{
+		build:                   fmt.Sprintf(`"ln", "-s", %q, %q, %q, %q, s.bin`, current.bin("emulator"), current.bin("worker"), current.bin("projector"), current.bin("orchestrator")),
+		`s.process(os.Args[0],`: `s.process("orchestrator",`,
+	}
+	if release == first {
+		edits[`"go", "build", "-overlay",`] = fmt.Sprintf(`"go", "build", "-C", %q, "-overlay",`, current)
+		edits[`"../worker/own.go"`] = strconv.Quote(current.path("cmd/worker/own.go"))
+	}
+	for old, replacement := range edits {
 		var err error
 		text, err = patch.Apply(text, old, replacement)
 		must(t, err)
@@ -42,8 +60,9 @@ func TestExamples_ReleasedDocsRunOnCurrentBinaries(t *testing.T) {
 	testWith(t, release, file, text, "-run=^TestTheExamplesOfThePagesArePlayed$", "./cmd/orchestrator")
 }
 
-func TestExamples_ReleasedEmulatorGuideRuns(t *testing.T) {
-	begin(t)
+func TestExamples_ReleasedEmulatorGuideRuns(t *testing.T) { eachRelease(t, testEmulatorGuide) }
+
+func testEmulatorGuide(t *testing.T, release version) {
 	const file = "emulator/docs_test.go"
 	text, err := patch.Apply(current.read(t, file), `"../docs/emulator.md"`, strconv.Quote(release.path("docs/emulator.md")))
 	must(t, err)
@@ -52,5 +71,43 @@ func TestExamples_ReleasedEmulatorGuideRuns(t *testing.T) {
 		text := release.read(t, example)
 		names := strings.Join(matches(`(?m)^func ((?:Test|Example)\w*)`, text), "|")
 		testWith(t, current, example, text, "-run=^("+names+")$", "./"+path.Dir(example))
+	}
+}
+
+// releasedExamples returns an overlay that puts the second release's example programs
+// in place of the current ones.
+func releasedExamples(t *testing.T) string {
+	t.Helper()
+	replace := map[string]string{}
+	for _, file := range current.glob(t, "examples/*/*.go") {
+		replace[current.path(file)] = ""
+	}
+	for _, file := range second.glob(t, "examples/*/*.go") {
+		replace[current.path(file)] = second.path(file)
+	}
+	return overlay(t, replace)
+}
+
+// The quickstart is also the module that "oneeffect init" creates.
+func TestExamples_ReleasedProgramsPassTheirTests(t *testing.T) {
+	begin(t)
+	goTest(t, current, releasedExamples(t), "./examples/balance", "./examples/orders", "./examples/quickstart", "./examples/steps")
+}
+
+func TestExamples_ReleasedRecipesAreValid(t *testing.T) {
+	begin(t)
+	for _, file := range second.glob(t, "examples/recipes/*.yaml") {
+		cmd := exec.CommandContext(t.Context(), current.bin("taskctl"), "handlers", "validate", second.path(file))
+		cmd.Env = os.Environ()
+		for _, name := range matches(`\b([A-Z]+(?:_[A-Z]+)+)\b`, second.read(t, file)) {
+			value := "a-value-for-this-test"
+			if strings.HasSuffix(name, "_URL") {
+				value = "https://api.example"
+			}
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v\n%s", file, err, out)
+		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // wantKept checks that everything list finds in the release still exists.
-func wantKept(t *testing.T, what string, list func(version) []string) {
+func wantKept(t *testing.T, release version, what string, list func(version) []string) {
 	t.Helper()
 	before, now := list(release), list(current)
 	if len(before) == 0 {
@@ -35,35 +35,41 @@ func matches(pattern, text string) (all []string) {
 	return all
 }
 
-func TestFlags_AreKept(t *testing.T) {
-	begin(t)
+func TestFlags_AreKept(t *testing.T) { eachRelease(t, testFlags) }
+
+func testFlags(t *testing.T, release version) {
 	commands := []string{"worker", "orchestrator", "projector", "emulator", "taskctl", "local up", "local demo", "local crash", "local soak", "local evidence"}
+	if release != first {
+		commands = append(commands, "oneeffect dev", "oneeffect init", "oneeffect send")
+	}
 	for i := 0; i < len(commands); i++ {
 		words := strings.Fields(commands[i] + " -h")
 		help := func(v version) string { return v.run(t, v.bin(words[0]), words[1:]...) }
 		names := func(v version) []string { return matches(`(?m)^ +((?:-\w, )?--?[a-z][\w-]*)`, help(v)) }
-		wantKept(t, commands[i], names)
+		wantKept(t, release, commands[i], names)
 		subcommands := func(v version) []string {
 			_, list, _ := strings.Cut(help(v), "Commands:\n")
 			return matches(`(?m)^  ([a-z-]+) +[A-Z]`, list)
 		}
 		for j, name := range subcommands(release) {
 			if j == 0 {
-				wantKept(t, commands[i], subcommands)
+				wantKept(t, release, commands[i], subcommands)
 			}
 			commands = append(commands, commands[i]+" "+name)
 		}
 	}
 }
 
-func TestMakeTargets_AreKept(t *testing.T) {
-	begin(t)
-	wantKept(t, "make targets", func(v version) []string { return matches(`(?m)^([a-z0-9-]+):`, v.read(t, "Makefile")) })
+func TestMakeTargets_AreKept(t *testing.T) { eachRelease(t, testMakeTargets) }
+
+func testMakeTargets(t *testing.T, release version) {
+	wantKept(t, release, "make targets", func(v version) []string { return matches(`(?m)^([a-z0-9-]+):`, v.read(t, "Makefile")) })
 }
 
-func TestRoutes_AreKept(t *testing.T) {
-	begin(t)
-	wantKept(t, "OpenAPI", func(v version) (all []string) {
+func TestRoutes_AreKept(t *testing.T) { eachRelease(t, testRoutes) }
+
+func testRoutes(t *testing.T, release version) {
+	wantKept(t, release, "OpenAPI", func(v version) (all []string) {
 		var api struct {
 			Paths      map[string]map[string]json.RawMessage
 			Components struct {
@@ -85,11 +91,15 @@ func TestRoutes_AreKept(t *testing.T) {
 	})
 }
 
-func TestGoAPI_IsKept(t *testing.T) {
-	begin(t)
-	wantKept(t, "Go API", func(v version) (all []string) {
-		list := v.run(t, "go", "list", "-buildvcs=false", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}}={{.Export}}{{end}}`, "./emulator/...", "./measure", "./internal/message")
-		for _, line := range matches(`(?m)^(oneeffect/.*=.+)$`, list) {
+func TestGoAPI_IsKept(t *testing.T) { eachRelease(t, testGoAPI) }
+
+func testGoAPI(t *testing.T, release version) {
+	args := []string{"list", "-buildvcs=false", "-export", "-f", `{{if ne .Name "main"}}{{.ImportPath}}={{.Export}}{{end}}`, "./emulator/...", "./measure", "./internal/message"}
+	if release != first {
+		args = append(args, ".", "./client", "./oneeffecttest")
+	}
+	wantKept(t, release, "Go API", func(v version) (all []string) {
+		for _, line := range matches(`(?m)^(oneeffect\b.*=.+)$`, v.run(t, "go", args...)) {
 			path, file, _ := strings.Cut(line, "=")
 			pkg, err := importer.ForCompiler(token.NewFileSet(), "gc", func(string) (io.ReadCloser, error) { return os.Open(file) }).Import(path)
 			must(t, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,14 +14,14 @@ import (
 	"oneeffect/test/released"
 )
 
-var enabled = flag.Bool("compat", false, "build the release and test against it; needs the current binaries in bin/")
+var enabled = flag.Bool("compat", false, "build the releases and test against them; needs the current binaries in bin/")
 
 // version is a source tree with its binaries in bin/.
 type version string
 
 var (
-	release, current version
-	passed, failed   atomic.Int64
+	first, second, current version
+	passed, failed         atomic.Int64
 )
 
 func (v version) path(name string) string { return filepath.Join(string(v), name) }
@@ -31,6 +32,16 @@ func (v version) read(t *testing.T, name string) string {
 	text, err := os.ReadFile(v.path(name))
 	must(t, err)
 	return string(text)
+}
+
+// glob returns the names of the matching files, and fails if there is none.
+func (v version) glob(t *testing.T, pattern string) []string {
+	t.Helper()
+	names, err := fs.Glob(os.DirFS(string(v)), pattern)
+	if err != nil || len(names) == 0 {
+		t.Fatalf("no file matches %s: %v", v.path(pattern), err)
+	}
+	return names
 }
 
 // run executes a command in the source tree and returns its output.
@@ -58,22 +69,42 @@ func TestMain(m *testing.M) {
 }
 
 func locate() error {
-	old, err := released.Build(context.Background())
-	if err != nil {
-		return err
+	for commit, v := range map[string]*version{released.First: &first, released.Second: &second} {
+		dir, err := released.Build(context.Background(), commit)
+		if err != nil {
+			return err
+		}
+		*v = version(dir)
 	}
 	root, err := filepath.Abs("../..")
-	release, current = version(old), version(root)
+	current = version(root)
 	return err
+}
+
+// eachRelease runs test as one subtest per release.
+func eachRelease(t *testing.T, test func(t *testing.T, release version)) {
+	t.Helper()
+	parallel(t)
+	for _, release := range []version{first, second} {
+		t.Run(filepath.Base(string(release)), func(t *testing.T) {
+			begin(t)
+			test(t, release)
+		})
+	}
+}
+
+func parallel(t *testing.T) {
+	t.Helper()
+	if !*enabled {
+		t.Skip("needs builds of the releases: make compat")
+	}
+	t.Parallel()
 }
 
 // begin counts the test for the summary line.
 func begin(t *testing.T) {
 	t.Helper()
-	if !*enabled {
-		t.Skip("needs a build of the release: make compat")
-	}
-	t.Parallel()
+	parallel(t)
 	t.Cleanup(func() {
 		if t.Failed() {
 			failed.Add(1)

@@ -8,7 +8,7 @@ import (
 )
 
 // mixedSystem starts both orchestrators on a database that the release has used.
-func mixedSystem(t *testing.T) (s *system, oldAPI, newAPI string) {
+func mixedSystem(t *testing.T, release version) (s *system, oldAPI, newAPI string) {
 	s = newSystem(t)
 	s.startEmulator(current)
 	s.taskctl(release, "setup")
@@ -17,9 +17,10 @@ func mixedSystem(t *testing.T) (s *system, oldAPI, newAPI string) {
 	return s, oldAPI, s.start(current, "orchestrator").HTTP
 }
 
-func TestRollingUpgrade_BothVersionsShareTheWork(t *testing.T) {
-	begin(t)
-	s, oldAPI, newAPI := mixedSystem(t)
+func TestRollingUpgrade_BothVersionsShareTheWork(t *testing.T) { eachRelease(t, testSharedWork) }
+
+func testSharedWork(t *testing.T, release version) {
+	s, oldAPI, newAPI := mixedSystem(t, release)
 	s.start(release, "worker")
 	s.start(current, "worker")
 	apis := []string{oldAPI, newAPI}
@@ -46,9 +47,10 @@ func TestRollingUpgrade_BothVersionsShareTheWork(t *testing.T) {
 	}
 }
 
-func TestRollingUpgrade_ReleaseFinishesWhatCurrentStarted(t *testing.T) {
-	begin(t)
-	s, oldAPI, newAPI := mixedSystem(t)
+func TestRollingUpgrade_ReleaseFinishesWhatCurrentStarted(t *testing.T) { eachRelease(t, testRollback) }
+
+func testRollback(t *testing.T, release version) {
+	s, oldAPI, newAPI := mixedSystem(t, release)
 	worker := s.start(current, "worker")
 	s.fail(map[string]int{"pay/steps": 503, "pay/large": 400, "pay/cancelled": 503})
 	large := strings.Replace(submission("large", "pay"), "é", strings.Repeat("x", 200_000), 1)
@@ -73,7 +75,7 @@ func TestRollingUpgrade_ReleaseFinishesWhatCurrentStarted(t *testing.T) {
 
 func TestRollingUpgrade_NewFeaturesWaitForUpgrade(t *testing.T) {
 	begin(t)
-	s, _, api := mixedSystem(t)
+	s, _, api := mixedSystem(t, first)
 	requests := [][2]string{
 		{"POST /v1/executions", `{"executionId":"number","type":"pay","payload":{"name":"number","id":1234567890123456789}}`},
 		{"POST /v1/executions", fmt.Sprintf(`{"executionId":"later","type":"pay","payload":{"name":"later"},"runAt":%q}`, time.Now().Add(time.Hour).Format(time.RFC3339))},

@@ -41,76 +41,42 @@ const handlers = `
     - { name: pay, request: { url: "${API}/pay", timeout: 10s }, idempotency: { honoured: true }, result: /id }
 `
 
+// polling declares handlers that the first release cannot load.
+const polling = `
+- type: report
+  retry: { backoff: 1s..2s }
+  steps:
+    - name: report
+      request: { url: "${API}/report", timeout: 10s }
+      idempotency: { honoured: false }
+      poll: { done: '.body.status == "done"' }
+    - { name: pay, request: { url: "${API}/pay", timeout: 10s }, idempotency: { honoured: true }, result: /id }
+`
+
 // system runs processes of either version against one data directory and one
 // downstream.
 type system struct {
 	t          *testing.T
 	data       string
+	handlers   string
 	downstream string
 	emulator   *measure.Server
 	running    []*measure.Server
 
 	mu      sync.Mutex
-	faults  map[string]int      // status to return, by "path/name"
+	faults  map[string]int      // a status to return, noResponse or pending, by "path/name"
 	calls   map[string][]string // key and body of each call, by "path/name"
 	effects map[string]int      // by "path/name"
 	applied map[string]bool     // by key
 }
 
 func newSystem(t *testing.T) *system {
-	s := &system{t: t, data: t.TempDir(), calls: map[string][]string{}, effects: map[string]int{}, applied: map[string]bool{}}
+	s := &system{t: t, data: t.TempDir(), handlers: handlers, calls: map[string][]string{}, effects: map[string]int{}, applied: map[string]bool{}}
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
 	t.Cleanup(s.stopAll)
 	s.downstream = server.URL
 	return s
-}
-
-// ServeHTTP is the downstream. It deduplicates by key.
-func (s *system) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var payload struct{ Name string }
-	body, err := io.ReadAll(r.Body)
-	if err != nil || json.Unmarshal(body, &payload) != nil || payload.Name == "" {
-		s.t.Errorf("the downstream received %q: %v", body, err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	name, key := r.URL.Path[1:]+"/"+payload.Name, r.Header.Get("Idempotency-Key")
-	s.calls[name] = append(s.calls[name], key+" "+string(body))
-	if status := s.faults[name]; status != 0 {
-		w.WriteHeader(status)
-		return
-	}
-	if key == "" || !s.applied[key] {
-		s.effects[name]++
-	}
-	s.applied[key] = true
-	w.Header().Set("Content-Type", "application/json")
-	fmt.Fprintf(w, `{"id":%q}`, name)
-}
-
-func (s *system) fail(faults map[string]int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.faults = faults
-}
-
-func (s *system) called(name string) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.calls[name])
-}
-
-// wantOneEffect also checks that both versions sent the same key and body.
-func (s *system) wantOneEffect(names ...string) {
-	s.t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, name := range names {
-		if s.effects[name] != 1 || len(slices.Compact(slices.Clone(s.calls[name]))) != 1 {
-			s.t.Errorf("%s: %d effects from calls %q, want 1 from identical calls", name, s.effects[name], s.calls[name])
-		}
-	}
 }
 
 func (s *system) launch(env []string, binary string, args ...string) *measure.Server {
@@ -134,23 +100,27 @@ func (s *system) stopAll() {
 	}
 }
 
-func (s *system) startEmulator(v version) {
-	s.emulator = s.launch(nil, v.bin("emulator"), "-data="+s.data, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0")
+func (s *system) startEmulator(v version, args ...string) {
+	s.emulator = s.launch(nil, v.bin("emulator"), append(args, "-data="+s.data, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0")...)
+}
+
+func (s *system) connectionString() string {
+	return "Endpoint=sb://" + s.emulator.AMQP + ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true"
 }
 
 func (s *system) environment(binary string) []string {
 	return []string{
-		"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://" + s.emulator.AMQP + ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true",
+		"SERVICEBUS_CONNECTION_STRING=" + s.connectionString(),
 		"COSMOS_KEY=" + cosmos.EmulatorKey,
 		"ONEEFFECT_" + strings.ToUpper(binary) + "_COSMOS_ENDPOINT=http://" + s.emulator.Cosmos,
-		"WEBHOOK_SECRET_LOCAL=" + webhookSecret, "API=" + s.downstream,
+		"WEBHOOK_SECRET_LOCAL=" + webhookSecret, "API=" + s.downstream, "CARRIER_URL=" + s.downstream,
 	}
 }
 
 func (s *system) start(v version, service string) *measure.Server {
 	s.t.Helper()
 	args := map[string][]string{
-		"worker":       {"-handlers=" + tempFile(s.t, "handlers.yaml", handlers)},
+		"worker":       {"-handlers=" + tempFile(s.t, "handlers.yaml", s.handlers)},
 		"orchestrator": {"-listen=127.0.0.1:0", "-follow-period=100ms", "-send-timeout=2s", "-relay-age=3s", "-relay-period=1s"},
 		"projector":    {"-listen=127.0.0.1:0"},
 	}[service]

@@ -1,5 +1,5 @@
-// Package released provides the source and binaries of the first release, for
-// compatibility tests and for benchmarks that compare against it.
+// Package released provides the source and binaries of the releases, for
+// compatibility tests and for benchmarks that compare against them.
 package released
 
 import (
@@ -10,19 +10,30 @@ import (
 	"path/filepath"
 )
 
-// Commit is the release that later versions stay compatible with.
-const Commit = "c56e1dc"
+// The commits of the releases that later versions stay compatible with.
+const (
+	First  = "c56e1dc"
+	Second = "c3542ac"
+)
 
-// Build returns a directory with the source of Commit and its binaries in bin/.
+// commands lists what Build compiles of each release.
+var commands = map[string]string{
+	First:  services,
+	Second: services + " ./cmd/oneeffect ./examples/orders ./examples/balance",
+}
+
+const services = "./emulator ./cmd/worker ./cmd/orchestrator ./cmd/projector ./cmd/taskctl ./cmd/local"
+
+// Build returns a directory with the source of a release and its binaries in bin/.
 // The result is cached in the user's cache directory. The first call must run
-// inside a git checkout that contains Commit.
-func Build(ctx context.Context) (dir string, err error) {
+// inside a git checkout that contains the commit.
+func Build(ctx context.Context, commit string) (dir string, err error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
 	cache = filepath.Join(cache, "oneeffect")
-	dir = filepath.Join(cache, Commit)
+	dir = filepath.Join(cache, commit)
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
@@ -36,9 +47,9 @@ func Build(ctx context.Context) (dir string, err error) {
 	defer os.RemoveAll(staging)
 	const script = `set -euo pipefail
 git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"
-go build -C "$2" -buildvcs=false -o bin/ ./emulator ./cmd/{worker,orchestrator,projector,taskctl,local}`
-	if out, err := exec.CommandContext(ctx, "bash", "-c", script, "build", Commit, staging).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build release %s (a shallow clone needs git fetch --unshallow): %w\n%s", Commit, err, out)
+go build -C "$2" -buildvcs=false -o bin/ $3`
+	if out, err := exec.CommandContext(ctx, "bash", "-c", script, "build", commit, staging, commands[commit]).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build release %s (a shallow clone needs git fetch --unshallow): %w\n%s", commit, err, out)
 	}
 	if err := os.Rename(staging, dir); err != nil && !os.IsExist(err) { // a concurrent build may finish first
 		return "", err
