@@ -284,11 +284,12 @@ func searchCost(v, part Value) cost {
 	return cost{times(length(v)+length(part), 2*slotBytes), times(length(v), expand(part).steps)}
 }
 
+// sliceCost is for a function whose result may share the memory of v.
 func (p *program) sliceCost(v Value) cost {
-	if _, isObject := v.(map[string]Value); !isObject && length(v) > 0 && (TypeOf(v) == "array" || length(v) > 4*instructionBytes) {
-		p.meter.retain(v)
+	if b := blockOf(v); b.size > 4*instructionBytes || b.size > 0 && TypeOf(v) == "array" {
+		p.meter.sliced = append(p.meter.sliced, b)
 	}
-	return scan(v)
+	return scan(v).plus(cost{memory: instructionBytes})
 }
 
 func (p *program) indexCost(v, key Value) cost {

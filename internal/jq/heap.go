@@ -1,9 +1,11 @@
 package jq
 
 import (
+	"cmp"
 	"encoding/json"
 	"math/big"
 	"reflect"
+	"slices"
 )
 
 // Approximate bytes that Go uses for values on a 64-bit machine.
@@ -29,7 +31,52 @@ type heap struct {
 	counted      *heap           // memory to leave out
 	blocks       map[uintptr]int // sizes by last address, which all suffixes of a block share
 	pending      []Value         // a stack, because values can be nested very deeply
-	roots        []Value         // keeps the addresses in blocks from being reused
+	sliced       []block         // sorted, and without overlaps
+}
+
+// block is the memory of a string or array. A slice of it keeps all of it in use.
+type block struct {
+	value Value
+	start uintptr
+	size  int
+	used  bool
+}
+
+func blockOf(v Value) block {
+	switch data := v.(type) {
+	case string:
+		return block{value: v, start: reflect.ValueOf(v).Pointer(), size: len(data)}
+	case []Value:
+		return block{value: v, start: reflect.ValueOf(v).Pointer(), size: cap(data) * int(valueType.Size())}
+	}
+	return block{}
+}
+
+// outermost sorts blocks and removes those that are slices of another.
+func outermost(blocks []block) (outer []block) {
+	slices.SortFunc(blocks, func(a, b block) int { return cmp.Or(cmp.Compare(a.start, b.start), b.size-a.size) })
+	for _, b := range blocks {
+		if len(outer) == 0 || outer[len(outer)-1].compare(b.start) != 0 {
+			b.used = false
+			outer = append(outer, b)
+		}
+	}
+	return outer
+}
+
+// compare returns 0 if the block contains the address.
+func (b block) compare(address uintptr) int {
+	return cmp.Compare(min(max(address, b.start), b.start+uintptr(b.size)-1), address)
+}
+
+// widen returns the value that v is a slice of, or else v.
+func (h *heap) widen(v Value) Value {
+	i, found := slices.BinarySearchFunc(h.sliced, blockOf(v).start, block.compare)
+	if !found {
+		return v
+	}
+	h.sliced[i].used = true
+	return h.sliced[i].value
 }
 
 // claim counts a block of memory, and returns how many of its first bytes were new.
@@ -51,7 +98,7 @@ func (h *heap) claim(start uintptr, size int) int {
 }
 
 func (h *heap) add(v Value) {
-	before, base := len(h.blocks), len(h.pending)
+	base := len(h.pending)
 	for h.visit(v); len(h.pending) > base; {
 		next := h.pending[len(h.pending)-1]
 		h.pending = h.pending[:len(h.pending)-1]
@@ -62,18 +109,16 @@ func (h *heap) add(v Value) {
 			}
 		case map[string]Value:
 			for name, field := range next {
-				h.text(name)
+				h.visit(name)
 				h.visit(field)
 			}
 		}
-	}
-	if h.counted == nil && len(h.blocks) > before {
-		h.roots = append(h.roots, v)
 	}
 }
 
 func (h *heap) visit(v Value) {
 	h.steps += 2
+	v = h.widen(v)
 	switch v := v.(type) {
 	case nil, bool:
 	case int, float64:
@@ -112,7 +157,7 @@ func (h *heap) text(s string) {
 		h.bytes += len(s)
 		return
 	}
-	h.claim(uintptr(reflect.ValueOf(s).UnsafePointer()), len(s))
+	h.claim(reflect.ValueOf(s).Pointer(), len(s))
 }
 
 // tooMuch exceeds every limit. Estimates stop there, so that they cannot overflow.

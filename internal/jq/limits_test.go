@@ -36,6 +36,9 @@ func rows(n int, format string) Value {
 // Each expression would use hundreds of megabytes or more. Everything that it allocates
 // before the error, including garbage, is an upper limit of its peak.
 func TestEval_RejectsLargeValuesBeforeAllocatingThem(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many expressions up to their limits")
+	}
 	const (
 		mb     = `("x" * 1000000)`
 		list   = `([0] | until(length > 100000; . + .))`
@@ -46,7 +49,7 @@ func TestEval_RejectsLargeValuesBeforeAllocatingThem(t *testing.T) {
 		`"x" * 1500000000`, `1e9 * "x"`, `try ("x" * 1e9) catch "caught"`, `{a: "x"} | .a *= 1e9`,
 		`"x" | until(false; . + .)`, `[1] | until(false; . + .)`, `"x" | until(false; "\(.)\(.)")`, `"\"" | until(false; tojson)`,
 		`"x" | until(false; @base64)`, `"'" | until(false; @sh)`, `[range(1e9)]`, `[range(1e9) | {a: .}]`, `def f: [f]; f`,
-		`[range(1000) | ` + mb + `]`, `[range(1000) | ` + mb + ` | .[:1]]`, `[range(1000) | ` + mb + ` | ltrimstr(.[1:])]`,
+		`[range(1000) | ` + mb + `]`, `[range(1000) | ` + mb + ` | .[:1]]`, `[range(1000) | {(` + mb + ` | .[1:3]): 1}]`, `[range(1000) | ` + mb + ` | ltrimstr(.[1:])]`,
 		`[range(1000) | ` + list + ` | .[-1:]]`, list + ` as $l | def f: $l | map(f); f`, list + ` as $l | [range(1000) | $l | implode]`,
 		mb + ` as $s | [range(1000) | $s] | add`, mb + ` as $s | [range(1000)] | join($s)`, mb + ` as $s | [range(1000) | $s] | @csv`,
 		`"x" * 2e7 | explode`, `"x" * 2e7 | split("")`, `"x" * 2e7 | . / "x"`, `"x" * 2e7 | indices("x")`,
@@ -86,6 +89,8 @@ func TestEval_AcceptsOrdinaryWorkOnLargeInputs(t *testing.T) {
 	}{
 		{lines, `reduce .items[] as $l (""; . + $l.sku + "\n") | length`, "108000"},
 		{lines, `reduce .items[:3000][] as $l ([]; . + [$l]) | length`, "3000"},
+		{lines, `reduce .items[] as $l ([]; (. + [$l])[-1000:]) | length`, "1000"},
+		{nil, `("x" * 2000 + "a") as $s | [$s + "b", $s + "c", $s] | map(.[-2:])`, `["ab","ac","xa"]`},
 		{lines, `INDEX(.items[:2000][]; .sku) | length`, "2000"},
 		{lines, `.items[].sku |= ascii_upcase | .items[].n = 1 | del(.items[].sku) | .items | unique`, `[{"n":1}]`},
 		{lines, `.items | map({key: .sku, value: 1}) | from_entries | map_values(2) | add`, "18000"},

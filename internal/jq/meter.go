@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/itchyny/gojq"
 )
@@ -83,9 +85,11 @@ type meter struct {
 	live      int // other bytes in use at the last measurement
 	allocated int // estimated bytes since then
 
-	input    Value
-	machine  gojq.Iter
-	retained heap // the input, and every value of which a slice may exist
+	input     Value
+	inputHeap heap // left out of measurements, because fixed includes it
+	machine   gojq.Iter
+	sliced    []block // the strings and arrays of which a slice may exist
+	text      strings.Builder
 }
 
 // instructionBytes is an allowance for the stack frames, variables and literals that
@@ -131,20 +135,28 @@ func (m *meter) charge(c cost) bool {
 }
 
 func (m *meter) measure() {
-	m.retain(nil)
-	h := heap{counted: &m.retained}
+	if m.inputHeap.steps == 0 {
+		m.inputHeap.add(m.input)
+	}
+	h := heap{counted: &m.inputHeap, sliced: outermost(m.sliced)}
 	h.addMachine(m.machine)
-	m.live = h.bytes
+	m.sliced = slices.DeleteFunc(h.sliced, func(b block) bool { return !b.used })
+	m.live, m.text = h.bytes, strings.Builder{}
 	m.stepsLeft -= h.steps
 }
 
-// retain counts v as in use until the end. A slice of a string or array keeps all of
-// it in memory, which a measurement of the slice would miss.
-func (m *meter) retain(v Value) {
-	if m.retained.steps == 0 {
-		m.retained.add(m.input) // resolve has counted it
+// concatenate returns left + right, or nil beyond a limit. It appends in place if left
+// is its previous result, so that folding a list into a text is not quadratic.
+func (m *meter) concatenate(left, right string) Value {
+	size := len(left) + len(right)
+	if size > m.text.Cap() || m.text.String() != left {
+		if size += size / 4; !m.charge(cost{memory: size}) {
+			return nil
+		}
+		m.text = strings.Builder{}
+		m.text.Grow(size)
+		m.text.WriteString(left)
 	}
-	before := m.retained.bytes
-	m.retained.add(v)
-	m.fixed += m.retained.bytes - before
+	m.text.WriteString(right)
+	return m.text.String()
 }

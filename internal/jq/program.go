@@ -61,7 +61,11 @@ func (p *program) instrument() (err error) {
 		switch opName(field(codes.Index(pc), "op")) {
 		case "call":
 			if f, ok := operand.Interface().([3]any); ok { // function, arity, name
-				operand.Set(reflect.ValueOf([3]any{p.guard(estimatorOf(f[2].(string)), f[0].(native)), f[1], f[2]}))
+				guarded := p.guard(estimatorOf(f[2].(string)), f[0].(native))
+				if f[2] == "_add" {
+					guarded = p.appending(guarded)
+				}
+				operand.Set(reflect.ValueOf([3]any{guarded, f[1], f[2]}))
 			}
 		case "iter":
 			detour(probe(iterationCost), original)
@@ -84,6 +88,17 @@ func (p *program) guard(estimate estimator, f native) native {
 			return p.meter.err
 		}
 		return f(v, args)
+	}
+}
+
+// appending passes the addition of a long string to the meter.
+func (p *program) appending(add native) native {
+	return func(v Value, args []Value) Value {
+		left, _ := args[0].(string)
+		if right, ok := args[1].(string); ok && len(left) > 1<<10 {
+			return p.meter.concatenate(left, right)
+		}
+		return add(v, args)
 	}
 }
 
