@@ -30,7 +30,10 @@ func NewPool(concurrency int) *http.Transport {
 		ForceAttemptHTTP2:      true,
 		// A timeout cancels only its HTTP/2 stream. Without pings, calls would keep
 		// using a connection that has gone silent.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second, WriteByteTimeout: 25 * time.Second},
+		HTTP2: &http.HTTP2Config{
+			SendPingTimeout: 15 * time.Second, PingTimeout: 10 * time.Second, WriteByteTimeout: 25 * time.Second,
+			MaxReceiveBufferPerStream: 512 << 10, // by default, every unread response may buffer 4 MiB
+		},
 	}
 }
 
