@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../handlers.schema.json
-# Square takes a key of at most 45 characters in the body. Source: CreatePaymentRequest in
-# https://github.com/square/square-php-sdk. It states no retention: the window is an assumption.
+# Square takes a key of at most 45 characters in the body. It states no retention: the window is an assumption.
+# Checked against CreatePaymentRequest in oas_sdk.json, in https://github.com/square/connect-api-specification
 # Tested against a local stand-in (make recipes), not against a real service.
 - type: square.payment
   request:
@@ -8,7 +8,7 @@
     json: '{source_id: .payload.source, amount_money: {amount: .payload.cents, currency: .payload.currency}}'
   auth: env:SQUARE_ACCESS_TOKEN
   idempotency: { honoured: true, bodyField: /idempotency_key, form: uuid, window: 1h }
-  response:
+  response: # PENDING matches neither rule, so the request is repeated under the same key
     success: '.body.payment.status | IN("APPROVED", "COMPLETED")'
     rejected: '.body.payment.status | IN("FAILED", "CANCELED")'
   result: /payment/id

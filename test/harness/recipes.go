@@ -80,7 +80,7 @@ func runRecipe(ctx context.Context, bin, file, logs string) error {
 	if err := r.startServices(ctx); err != nil {
 		return err
 	}
-	for _, f := range []recipeFault{noFault, rejection, lostResponse, killedWorker} {
+	for _, f := range api.faults() {
 		if err := r.play(ctx, f); err != nil {
 			return fmt.Errorf("%s: %w", f, err)
 		}

@@ -2,7 +2,9 @@ package harness
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 )
 
@@ -11,19 +13,20 @@ type recipeAPI struct {
 	taskType string
 	effects  int    // of one task
 	ref      string // of its result
+	failures string // the final states without an effect in its OpenAPI file
 	serve    func(standInRequest) (status int, body string)
 }
 
 // recipeAPIs is keyed by the recipe's file name.
 var recipeAPIs = map[string]recipeAPI{
-	"stripe":          {"stripe.customer", 1, "cus_1", serveStripe},
-	"square":          {"square.payment", 1, "pay-1", serveSquare},
-	"paypal":          {"paypal.capture", 1, "CAP1", servePayPal},
-	"adyen":           {"adyen.payment", 1, "PSP1", serveAdyen},
-	"api-management":  {"ticket.open", 1, "1234567890123456789", serveGateway},
-	"azure-operation": {"email.send", 1, "op-1", serveOperation},
-	"put-by-id":       {"profile.create", 1, "", serveProfiles},
-	"two-steps":       {"account.open", 2, "acc-1", serveAccounts},
+	"stripe":          {"stripe.customer", 1, "cus_1", "", serveStripe},
+	"square":          {"square.payment", 1, "pay-1", "FAILED CANCELED", serveSquare},
+	"paypal":          {"paypal.capture", 1, "CAP1", "DECLINED FAILED", servePayPal},
+	"adyen":           {"adyen.payment", 1, "PSP1", "Refused Cancelled Error", serveAdyen},
+	"api-management":  {"ticket.open", 1, "1234567890123456789", "", serveGateway},
+	"azure-operation": {"email.send", 1, "", "Failed Canceled", serveOperation},
+	"put-by-id":       {"profile.create", 1, "", "", serveProfiles},
+	"two-steps":       {"account.open", 2, "acc-1", "", serveAccounts},
 }
 
 const (
@@ -65,6 +68,9 @@ func serveStripe(r standInRequest) (int, string) {
 	if r.fault == rejection {
 		return http.StatusBadRequest, `{"error":{"code":"email_invalid"}}`
 	}
+	if r.inProgress() {
+		return http.StatusConflict, `{"error":{"type":"idempotency_error"}}`
+	}
 	if !r.apply(r.request.Header.Get("Idempotency-Key"), 255) {
 		r.response.Set("Idempotent-Replayed", "true")
 	}
@@ -79,7 +85,10 @@ func serveSquare(r standInRequest) (int, string) {
 	r.expect("POST /v2/payments", `{"amount_money":{"amount":1050,"currency":"EUR"},"idempotency_key":"`+body.Key+`","source_id":"card-1"}`)
 	r.expectHeader("Authorization", "Bearer "+recipeSecret)
 	if r.fault == rejection {
-		return http.StatusPaymentRequired, `{"payment":{"id":"pay-1","status":"FAILED"}}`
+		return http.StatusBadRequest, `{"errors":[{"category":"INVALID_REQUEST_ERROR","code":"BAD_REQUEST"}]}`
+	}
+	if state, ok := r.fault.failure(); ok {
+		return http.StatusOK, `{"payment":{"id":"pay-1","status":"` + state + `"}}`
 	}
 	r.apply(body.Key, 45)
 	return http.StatusOK, `{"payment":{"id":"pay-1","status":"COMPLETED"}}`
@@ -89,17 +98,31 @@ func servePayPal(r standInRequest) (int, string) {
 	r.expect("POST /v2/payments/authorizations/AUTH%2F1/capture", `{"amount":{"currency_code":"EUR","value":"10.50"},"final_capture":true}`)
 	r.expectHeader("Authorization", "Bearer "+recipeToken)
 	if r.fault == rejection {
-		return http.StatusCreated, `{"id":"CAP1","status":"DECLINED"}`
+		return http.StatusUnprocessableEntity, `{"name":"UNPROCESSABLE_ENTITY"}`
 	}
-	r.apply(r.request.Header.Get("PayPal-Request-Id"), 38)
+	if state, ok := r.fault.failure(); ok {
+		return http.StatusCreated, `{"id":"CAP1","status":"` + state + `"}`
+	}
+	if r.inProgress() {
+		return http.StatusConflict, `{"name":"RESOURCE_CONFLICT"}`
+	}
+	if !r.apply(r.request.Header.Get("PayPal-Request-Id"), 38) { // the state has changed since the capture
+		return http.StatusOK, `{"id":"CAP1","status":"PARTIALLY_REFUNDED"}`
+	}
 	return http.StatusCreated, `{"id":"CAP1","status":"COMPLETED"}`
 }
 
 func serveAdyen(r standInRequest) (int, string) {
-	r.expect("POST /v71/payments", `{"amount":{"currency":"EUR","value":1050},"merchantAccount":"Shop","paymentMethod":{"type":"scheme"},"reference":"EXECUTION","returnUrl":"https://example.com"}`)
+	r.expect("POST /v71/payments", `{"amount":{"currency":"EUR","value":1050},"merchantAccount":"Shop","paymentMethod":{"type":"scheme"},"reference":"`+recipeExecution(r.fault)[:80]+`","returnUrl":"https://example.com"}`)
 	r.expectHeader("X-API-Key", recipeSecret)
 	if r.fault == rejection {
-		return http.StatusOK, `{"pspReference":"PSP1","resultCode":"Refused"}`
+		return http.StatusUnprocessableEntity, `{"status":422,"errorType":"validation"}`
+	}
+	if state, ok := r.fault.failure(); ok {
+		return http.StatusOK, `{"pspReference":"PSP1","resultCode":"` + state + `"}`
+	}
+	if r.inProgress() {
+		return http.StatusUnprocessableEntity, `{"status":422,"errorCode":"704","errorType":"validation"}`
 	}
 	r.apply(r.request.Header.Get("Idempotency-Key"), 64)
 	return http.StatusOK, `{"pspReference":"PSP1","resultCode":"Authorised"}`
@@ -120,28 +143,36 @@ func serveGateway(r standInRequest) (int, string) {
 	return http.StatusCreated, ticket
 }
 
+var uuidPattern = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
+// serveOperation sends an email for every request: the API declares no deduplication.
 func serveOperation(r standInRequest) (int, string) {
-	const monitor = "/emails/operations/op-1?api-version=2023-03-31"
+	monitor := func() string { return "/emails/operations/" + r.ref + "?api-version=2023-03-31" }
+	operation := func(state string) string { return `{"id":"` + r.ref + `","status":"` + state + `"}` }
 	r.expectHeader("Authorization", "Bearer "+recipeToken)
+	failure, fails := r.fault.failure()
 	if r.request.Method == http.MethodGet {
-		r.expect("GET "+monitor, "")
+		r.expect("GET "+monitor(), "")
 		switch r.polls++; {
-		case r.fault == rejection:
-			return http.StatusOK, `{"id":"op-1","status":"Failed"}`
-		case r.fault == noFault && r.polls == 1:
-			return http.StatusOK, `{"status":"Running"}`
+		case fails:
+			return http.StatusOK, operation(failure)
+		case r.polls == 1 && r.fault != killedWorker:
+			return http.StatusOK, operation("Running")
 		}
-		return http.StatusOK, `{"id":"op-1","status":"Succeeded"}`
+		return http.StatusOK, operation("Succeeded")
 	}
 	r.expect("POST /emails:send?api-version=2023-03-31", `{"content":{"plainText":"Hello, A & B","subject":"Welcome"},"recipients":{"to":[{"address":"a+b@example.com"}]},"senderAddress":"shop@example.com"}`)
-	id, firstSent := r.request.Header.Get("Repeatability-Request-ID"), r.request.Header.Get("Repeatability-First-Sent")
-	if at, err := http.ParseTime(firstSent); err != nil || at.IsZero() || len(id) != 36 || r.polls > 0 {
-		return http.StatusBadRequest, `{"title":"invalid repeatability headers, or a call after polling began"}`
+	if r.ref = r.request.Header.Get("Operation-Id"); r.ref == "" {
+		r.ref = fmt.Sprintf("00000000-0000-4000-8000-%012d", r.effects)
 	}
-	r.apply(id+firstSent, 36+len(http.TimeFormat)) // a retry must repeat both
-	r.response.Set("Repeatability-Result", "accepted")
-	r.response.Set("Operation-Location", "http://"+r.request.Host+monitor)
-	return http.StatusAccepted, `{"status":"Running"}`
+	if r.fault == rejection || !uuidPattern.MatchString(r.ref) {
+		return http.StatusBadRequest, `{"error":{"code":"BadRequest","message":"invalid request"}}`
+	}
+	if !fails {
+		r.effects++
+	}
+	r.response.Set("Operation-Location", "http://"+r.request.Host+monitor())
+	return http.StatusAccepted, operation("NotStarted")
 }
 
 func serveProfiles(r standInRequest) (int, string) {

@@ -21,8 +21,23 @@ const (
 	killedWorker recipeFault = "killed-worker" // after the task's last effect, before its response
 )
 
-// recipeExecution returns an id that is too long to be a key at Square or PayPal.
-func recipeExecution(f recipeFault) string { return string(f) + "-" + strings.Repeat("0", 45) }
+// faults has one rejection for each state in which the API reports a final failure.
+func (api recipeAPI) faults() []recipeFault {
+	faults := []recipeFault{noFault, rejection}
+	for state := range strings.FieldsSeq(api.failures) {
+		faults = append(faults, rejection+"-"+recipeFault(state))
+	}
+	return append(faults, lostResponse, killedWorker)
+}
+
+// failure returns the state that the API is to report, if any.
+func (f recipeFault) failure() (state string, ok bool) {
+	return strings.CutPrefix(string(f), string(rejection)+"-")
+}
+
+// recipeExecution returns an id that is too long to be a key at Square or PayPal, or a
+// reference at Adyen.
+func recipeExecution(f recipeFault) string { return (string(f) + "-" + strings.Repeat("0", 90))[:90] }
 
 // standIn plays an API for one task at a time. It rejects any request that differs
 // from the expected one, and counts effects.
@@ -35,6 +50,8 @@ type standIn struct {
 	keys       map[string]bool
 	effects    int
 	polls      int
+	repeats    int
+	ref        string // of the result
 	violations []error
 }
 
@@ -46,7 +63,7 @@ func newStandIn(api recipeAPI) *standIn {
 func (s *standIn) begin(f recipeFault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fault, s.effects, s.polls = f, 0, 0
+	s.fault, s.effects, s.polls, s.repeats, s.ref = f, 0, 0, 0, s.api.ref
 }
 
 // standInRequest is one request, handled under the stand-in's lock.
@@ -120,18 +137,27 @@ func (r standInRequest) apply(key string, maxLength int) bool {
 	return true
 }
 
+// inProgress is true for the first repeat of a request whose response was lost.
+func (r standInRequest) inProgress() bool {
+	if r.fault != lostResponse || r.effects == 0 {
+		return false
+	}
+	r.repeats++
+	return r.repeats == 1
+}
+
 func (s *standIn) check(e execution.Execution) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case len(s.violations) > 0:
 		return errors.Join(s.violations...)
-	case s.fault == rejection:
+	case strings.HasPrefix(string(s.fault), string(rejection)):
 		if e.Failure == nil || e.Failure.Reason != claim.DownstreamRejected {
 			return fmt.Errorf("%s with failure %+v, want %s", e.Status, e.Failure, claim.DownstreamRejected)
 		}
-	case e.Result == nil || e.Result.Ref != s.api.ref || e.Result.Warning != "" || s.effects != s.api.effects:
-		return fmt.Errorf("%s with %d effects, result %+v and failure %+v, want %d effects and result %q", e.Status, s.effects, e.Result, e.Failure, s.api.effects, s.api.ref)
+	case e.Result == nil || e.Result.Ref != s.ref || e.Result.Warning != "" || s.effects != s.api.effects:
+		return fmt.Errorf("%s with %d effects, result %+v and failure %+v, want %d effects and result %q", e.Status, s.effects, e.Result, e.Failure, s.api.effects, s.ref)
 	}
 	return nil
 }
