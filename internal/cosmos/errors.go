@@ -51,6 +51,7 @@ func (r refusal) Error() string { return fmt.Sprintf("%d %s", r.status, http.Sta
 const (
 	writeForbidden     = "3"    // of 403: the account's write region moves
 	accountNotFound    = "1008" // of 403: likewise
+	partitionFull      = "1014" // of 403: the logical partition has reached its size limit
 	metadataDenied     = "5301" // of 403: the identity has no role that allows this
 	dataDenied         = "5302" // of 403: likewise
 	sessionUnavailable = "1002" // of 404: no replica is as new as the session

@@ -37,6 +37,7 @@ type operation struct {
 	claim           bool    // id is a task's
 	container, verb string  // as telemetry has them
 	status          int     // of the last answer; 0: there was none
+	substatus       string  // of the last answer
 	charge          float64 // request units of all answers
 	throttled       int64   // answers that were 429
 }
@@ -51,7 +52,7 @@ func (o *operation) attempted(response *http.Response, err error) error {
 	doubt := err != nil && !neverSent(err)
 	o.status = 0
 	if err == nil {
-		o.status = response.StatusCode
+		o.status, o.substatus = response.StatusCode, response.Header.Get(headerSubstatus)
 		units, _ := strconv.ParseFloat(response.Header.Get(headerCharge), 64) // none: nothing was charged
 		o.charge += units
 		if o.status == http.StatusTooManyRequests {

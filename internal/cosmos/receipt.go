@@ -72,9 +72,24 @@ func (s *ReceiptStore) CheckContainer(ctx context.Context) error {
 // Sync reads the item in a transactional batch. A batch runs on the primary replica,
 // so its session token covers every committed write, even if the item is missing.
 func (s *ReceiptStore) Sync(ctx context.Context, entity string) error {
-	err := s.do(ctx, &operation{name: "read current item of " + entity}, entity, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+	_, err := s.HasItem(ctx, entity)
+	return err
+}
+
+// HasItem reports whether the primary replica has the entity's item.
+func (s *ReceiptStore) HasItem(ctx context.Context, entity string) (bool, error) {
+	return s.has(ctx, &operation{name: "read current item of " + entity}, entity, itemID)
+}
+
+// HasReceipt reports whether the primary replica has the receipt of a key.
+func (s *ReceiptStore) HasReceipt(ctx context.Context, entity, key string) (bool, error) {
+	return s.has(ctx, &operation{name: fmt.Sprintf("read current receipt of %q", key)}, entity, receipt.ID(key))
+}
+
+func (s *ReceiptStore) has(ctx context.Context, o *operation, entity, id string) (bool, error) {
+	err := s.do(ctx, o, entity, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(entity))
-		batch.ReadItem(itemID, nil)
+		batch.ReadItem(id, nil)
 		answer, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
 		if err == nil && !answer.Success {
 			return refusedBy(answer.OperationResults)
@@ -82,9 +97,9 @@ func (s *ReceiptStore) Sync(ctx context.Context, entity string) error {
 		return err
 	})
 	if errors.Is(err, message.ErrNotFound) {
-		return nil
+		return false, nil
 	}
-	return err
+	return err == nil, err
 }
 
 // Check reads an item that nobody has: the store answers, and this process may read.
@@ -99,12 +114,17 @@ func (s *ReceiptStore) Check(ctx context.Context) error {
 // Item reads an entity's item, no older than this process has seen it.
 func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored, error) {
 	var stored receipt.Stored
+	var unreadable bool
 	o := &operation{name: "read item of " + entity}
 	err := s.read(ctx, o, entity, itemID, func(answer azcosmos.ItemResponse) (err error) {
 		stored.ETag = receipt.ETag(answer.ETag)
 		stored.Item, err = s.layout.decodeItem(answer.Value)
+		unreadable = err != nil
 		return versioned(answer.ETag, err)
 	})
+	if unreadable { // another program wrote it
+		return receipt.Stored{}, &receipt.Rejection{Reason: receipt.WriteRefused, Err: err}
+	}
 	if err != nil {
 		return receipt.Stored{}, err
 	}
@@ -138,7 +158,7 @@ func (s *ReceiptStore) read(ctx context.Context, o *operation, entity, id string
 
 // Begin writes a receipt and the first version of its item in one transactional batch.
 func (s *ReceiptStore) Begin(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
-	return s.write(ctx, entity, r, func(batch *azcosmos.TransactionalBatch) error {
+	return s.write(ctx, entity, r, false, func(batch *azcosmos.TransactionalBatch) error {
 		item, err := s.layout.encodeItem(entity, first)
 		batch.CreateItem(item, nil)
 		return err
@@ -147,7 +167,7 @@ func (s *ReceiptStore) Begin(ctx context.Context, entity string, r receipt.Recei
 
 // Apply writes a receipt, and an item under If-Match, in one transactional batch.
 func (s *ReceiptStore) Apply(ctx context.Context, entity string, r receipt.Receipt, next receipt.Item, unchanged receipt.ETag) (receipt.ETag, error) {
-	return s.write(ctx, entity, r, func(batch *azcosmos.TransactionalBatch) error {
+	return s.write(ctx, entity, r, true, func(batch *azcosmos.TransactionalBatch) error {
 		condition, err := ifMatch(string(unchanged))
 		if err != nil {
 			return err
@@ -160,19 +180,20 @@ func (s *ReceiptStore) Apply(ctx context.Context, entity string, r receipt.Recei
 
 // Reject writes a receipt alone.
 func (s *ReceiptStore) Reject(ctx context.Context, entity string, r receipt.Receipt) error {
-	_, err := s.write(ctx, entity, r, func(*azcosmos.TransactionalBatch) error { return nil })
+	_, err := s.write(ctx, entity, r, false, func(*azcosmos.TransactionalBatch) error { return nil })
 	return err
 }
 
 // write sends one batch: the receipt, so that a second one of its key refuses the
 // whole, and then what goes with it. It returns the ETag of what was written last.
-func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Receipt, with func(*azcosmos.TransactionalBatch) error) (receipt.ETag, error) {
+func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Receipt, replaces bool, with func(*azcosmos.TransactionalBatch) error) (receipt.ETag, error) {
 	o := &operation{name: fmt.Sprintf("write receipt of %q", r.Key), write: true, create: true}
 	document, err := s.layout.encodeReceipt(entity, r)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", o.name, err)
 	}
 	var etag azcore.ETag
+	var duplicate bool
 	err = s.do(ctx, o, entity, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(entity))
 		batch.CreateItem(document, nil)
@@ -184,6 +205,7 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 			return err
 		}
 		if !answer.Success {
+			duplicate = replaces && len(answer.OperationResults) > 1 && answer.OperationResults[1].StatusCode == http.StatusConflict
 			return pairRefusedBy(answer.OperationResults)
 		}
 		if n := len(answer.OperationResults); n > 0 {
@@ -191,10 +213,16 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 		}
 		return versioned(etag, nil)
 	})
-	if err != nil {
-		return "", err
+	switch {
+	case err == nil:
+		return receipt.ETag(etag), nil
+	case o.lost:
+	case duplicate: // a replace cannot conflict over its id
+		return "", receipt.ErrUniqueKey
+	case o.status == http.StatusBadRequest, o.status == http.StatusRequestEntityTooLarge, o.status == http.StatusForbidden && o.substatus == partitionFull:
+		return "", &receipt.Rejection{Reason: receipt.WriteRefused, Err: err}
 	}
-	return receipt.ETag(etag), nil
+	return "", err
 }
 
 // pairRefusedBy is refusedBy where a receipt comes first. That an item is there

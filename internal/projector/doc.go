@@ -9,7 +9,8 @@
 //	    This covers applied, duplicate and stale events.
 //	P2  An event that cannot be applied is dead-lettered with its reason and changes
 //	    nothing: an unreadable message, other content under a known key, a rejection
-//	    by the effect, or an item that is still missing after the wait of P3.
+//	    by the effect, a write that Cosmos DB refuses for its content, or an item
+//	    that is still missing after the wait of P3.
 //	P3  An event with an unknown result is retried; a webhook gets a 503. An event that
 //	    needs a missing item waits without using a delivery or a concurrency slot: 10
 //	    seconds on the first delivery, and as long as n failed deliveries on the n-th.
@@ -21,5 +22,6 @@
 //	    that is not read in full cannot be verified: the response is 413 if it is too
 //	    large, or 503 at the concurrency limit.
 //	P6  A webhook's response reports its outcome. Applied, duplicate and stale events get
-//	    200, because the sender need not retry. A conflict gets 409.
+//	    200, because the sender need not retry. A conflict gets 409, and a write
+//	    that Cosmos DB refuses for its content gets 422.
 package projector

@@ -22,8 +22,9 @@ type Projector struct {
 
 // Dead-letter reasons, in addition to message.InvalidMessage and a Rejection's own.
 const (
-	ReceiptConflict = "ReceiptConflict" // the key is known with other content
-	UnknownItem     = "UnknownItem"     // the event requires an item that was never created
+	ReceiptConflict = "ReceiptConflict"    // the key is known with other content
+	UnknownItem     = "UnknownItem"        // the event requires an item that was never created
+	WriteRefused    = receipt.WriteRefused // Cosmos DB will never accept the write
 )
 
 // Handle decodes and applies one delivery. The caller settles it afterwards (P1).

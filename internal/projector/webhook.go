@@ -89,7 +89,9 @@ func (h *Webhooks) record(w http.ResponseWriter, r *http.Request, change message
 	delivery := cut(r.Header.Get(HeaderDelivery))
 	d, err := h.Book.Record(ctx, event, receipt.Delivery{ID: delivery, Trace: traceOf(ctx)})
 	tell(ctx, h.Log, h.Counters, "webhook", event, d, err, slog.String("attempt", delivery))
-	switch {
+	switch _, refused := errors.AsType[*receipt.Rejection](err); {
+	case refused:
+		problem(w, http.StatusUnprocessableEntity, "Cosmos DB cannot store this change, so nothing was changed and sending it again will not help")
 	case err != nil:
 		later(w, "could not confirm the write to Cosmos DB: send it again with the same requestId")
 	case d.Class == receipt.Conflict:

@@ -61,6 +61,9 @@ type recording struct {
 	stands *Stored // the item, if it is known
 	synced bool    // confirm is deciding from current data
 	races  int
+
+	contested bool // the item was to be created, and the store reported a conflict
+	phantoms  int  // conflicts with a document that did not exist
 }
 
 func (r *recording) run(ctx context.Context) (Decision, error) {
@@ -90,6 +93,13 @@ func (r *recording) round(ctx context.Context) (Decision, error) {
 		if err == nil {
 			return Decision{Class: Recognise(found, r.event, r.w), Receipt: found}, found.check()
 		}
+		if errors.Is(err, message.ErrNotFound) && r.exists {
+			if err := r.checkConflict(ctx, &r.exists, func(ctx context.Context) (bool, error) {
+				return r.book.Store.HasReceipt(ctx, r.event.Entity, r.event.Key)
+			}); err != nil {
+				return Decision{}, err
+			}
+		}
 		if !errors.Is(err, message.ErrNotFound) || r.exists {
 			return Decision{}, fmt.Errorf("read its receipt: %w", err)
 		}
@@ -100,7 +110,31 @@ func (r *recording) round(ctx context.Context) (Decision, error) {
 			return Decision{}, err
 		}
 	}
+	if r.contested && r.stands.ETag == "" {
+		if err := r.checkConflict(ctx, &r.contested, func(ctx context.Context) (bool, error) {
+			return r.book.Store.HasItem(ctx, r.event.Entity)
+		}); err != nil {
+			return Decision{}, err
+		}
+	}
 	return r.write(ctx)
+}
+
+// checkConflict explains a conflict with a document that the next read did not find. If
+// the primary replica has the document, that read lagged. Otherwise the document has just
+// been deleted or, the second time, a unique key caused the conflict.
+func (r *recording) checkConflict(ctx context.Context, exists *bool, ask func(context.Context) (bool, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, r.book.Timeout)
+	defer cancel()
+	found, err := ask(ctx)
+	if err != nil || found {
+		return err
+	}
+	*exists = false
+	if r.phantoms++; r.phantoms > 1 {
+		return ErrUniqueKey
+	}
+	return nil
 }
 
 func (r *recording) receipt(ctx context.Context) (Receipt, error) {
@@ -148,6 +182,7 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 		class, err = Stale, r.book.Store.Reject(ctx, entity, receipt)
 	case stands == nil:
 		etag, err = r.book.Store.Begin(ctx, entity, receipt, next)
+		r.contested = errors.Is(err, message.ErrConflict)
 	default:
 		etag, err = r.book.Store.Apply(ctx, entity, receipt, next, etag)
 	}

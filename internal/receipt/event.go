@@ -31,6 +31,14 @@ type Rejection struct {
 	Err    error  // may quote the event or the state
 }
 
+// WriteRefused is the reason of a Rejection by Cosmos DB. Unlike an outage or a missing
+// role, it concerns one entity or event, and does not end by itself.
+const WriteRefused = "WriteRefused"
+
+// ErrUniqueKey is the Rejection of a write that violates a unique key of the container.
+var ErrUniqueKey error = &Rejection{Reason: WriteRefused, Err: errors.New(
+	"the write violates a unique key of the container: use a container without unique keys, because an entity's receipts share its partition")}
+
 // Error omits Err, so that it is safe to log.
 func (r *Rejection) Error() string { return "event rejected: " + r.Reason }
 

@@ -198,6 +198,16 @@ func (m *memory) Item(_ context.Context, entity string) (receipt.Stored, error) 
 	return s, nil
 }
 
+func (m *memory) HasItem(_ context.Context, entity string) (bool, error) {
+	_, ok := m.items[entity]
+	return ok, nil
+}
+
+func (m *memory) HasReceipt(_ context.Context, _, key string) (bool, error) {
+	_, ok := m.receipts[key]
+	return ok, nil
+}
+
 func (m *memory) Receipt(_ context.Context, _, key string) (receipt.Receipt, error) {
 	r, ok := m.receipts[key]
 	if !ok {

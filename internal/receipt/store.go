@@ -35,8 +35,12 @@ type Store interface {
 	// Sync makes later reads of an entity see every write committed so far.
 	Sync(ctx context.Context, entity string) error
 
+	// HasItem and HasReceipt ask the primary replica, which never lags.
+	HasItem(ctx context.Context, entity string) (bool, error)
+	HasReceipt(ctx context.Context, entity, key string) (bool, error)
+
 	// The writes. Each is message.ErrExists, and writes nothing, if the receipt
-	// stands already.
+	// stands already, and a Rejection if the store refuses its content.
 
 	// Begin writes a receipt and the first version of its item, or
 	// message.ErrConflict if there is one.
