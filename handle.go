@@ -85,7 +85,7 @@ func (s Step[P, R]) Result(t Task[P]) (result R, err error) {
 	case !done:
 		return result, Permanent(fmt.Errorf("step %s has no result yet: only later steps can read it", s.name))
 	case len(stored.Value) == 0:
-		return result, Permanent(fmt.Errorf("the result of step %s was not stored: it must encode to at most %d bytes of JSON", s.name, claim.MaxStepValue))
+		return result, Permanent(fmt.Errorf("the result of step %s was not stored: it must encode to at most %d bytes of JSON; if an operator resolved the step, resolve it again by name, with a value", s.name, claim.MaxStepValue))
 	}
 	if err := decode(stored.Value, &result); err != nil {
 		return result, Permanent(fmt.Errorf("decode the result of step %s: %w", s.name, err))

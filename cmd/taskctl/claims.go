@@ -99,6 +99,9 @@ func (a *app) showClaim(s claim.Stored) error {
 		}
 		rows = append(rows, []string{label, plain(fmt.Sprintf("%s, effect: %s: %s", c.Failure.Reason, c.Failure.Outcome, c.Failure.Description))})
 	}
+	for _, r := range c.Resolutions {
+		rows = append(rows, []string{"resolved", plain("step " + r.Step + by(r.By) + detail(r.Reason))})
+	}
 	rows = append(rows, []string{"etag", plain(string(s.ETag))})
 	for _, g := range c.Attempts {
 		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", g.Fence, clock(g.At), g.Owner, g.End))})

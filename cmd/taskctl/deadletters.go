@@ -17,7 +17,7 @@ import (
 
 // verdicts are those of the API: docs/api.md says what each means.
 var verdicts = []orchestrator.Verdict{
-	orchestrator.Safe, orchestrator.AlreadyDone, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
+	orchestrator.Safe, orchestrator.AlreadyDone, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HandlerChanged, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
 }
 
 // What is read of the dead-letter queue: a page of the API, and one command.

@@ -281,13 +281,22 @@ func (b batch) preview(e execution.Execution, status client.Execution) (result, 
 	case !b.newKey && verdict == orchestrator.RejectionStored:
 		return left, "the downstream stored its rejection: use --new-key"
 	case !b.asserted && (e.Uncertain() || verdict == orchestrator.OutcomeUnknown):
-		return left, "the call may have succeeded: check the downstream, then resolve or use --assert-not-applied"
+		return left, "the call" + ofStep(status.FailedStep) + " may have succeeded: check the downstream, then resolve or use --assert-not-applied"
+	case !b.asserted && verdict == orchestrator.HandlerChanged:
+		return would, status.Replay.Why
 	case time.Now().Before(status.Replay.NotBefore):
 		return left, "the last call may still take effect: replay after " + clock(status.Replay.NotBefore)
 	case b.asserted && verdict == orchestrator.Safe:
 		return would, "safe without --assert-not-applied, which is rejected soon after a failure: omit it"
 	}
 	return would, "failed with " + reasonOf(e)
+}
+
+func ofStep(name string) string {
+	if name == "" {
+		return ""
+	}
+	return " of step " + strconv.Quote(name)
 }
 
 func reasonOf(e execution.Execution) string {
@@ -401,7 +410,7 @@ func (r *report) summary(dryRun bool) string {
 func (b batch) advice(rejected []deed) string {
 	switch {
 	case !b.asserted && !b.newKey && slices.ContainsFunc(rejected, func(d deed) bool { return d.unknownOutcome }):
-		return "after an unknown outcome, check the downstream: if nothing was applied, run taskctl dead-letters replay EXECUTION --assert-not-applied; otherwise run taskctl resolve EXECUTION --result-ref REF"
+		return "after an unknown outcome, check the downstream for the failed step, which taskctl get shows: if it was not applied, run taskctl dead-letters replay EXECUTION --assert-not-applied; otherwise run taskctl resolve EXECUTION --result-ref REF"
 	case slices.ContainsFunc(rejected, func(d deed) bool { return d.notFound }):
 		return "pass a value from the EXECUTION column of taskctl dead-letters list, or use --sequence"
 	}

@@ -19,8 +19,9 @@ const defaultReplaySettle = 21 * time.Minute
 
 // standaloneCommand holds the flags of "taskctl standalone".
 type standaloneCommand struct {
-	app    *app
-	source standalone.Source
+	app      *app
+	source   standalone.Source
+	consumer string
 
 	from             int64
 	limit            int
@@ -38,9 +39,10 @@ func (a *app) standalone() *cobra.Command {
 	c := group("standalone", "Manage the dead letters and claims of a standalone worker", s.list(), s.replay(), s.resolve(), s.discard(), s.claim())
 	c.Long = `Manage the dead letters and claims of a worker on an existing queue or subscription.
 These commands connect to Service Bus and Cosmos DB directly. Pass the worker's own
---queue, or --topic and --subscription, and its --retry-queue if it has one.
+--queue, or --topic and --subscription, and its --retry-queue and --consumer if it has them.
 
 An ID is a value from the ID column of "list", or a claim id.`
+	c.PersistentFlags().StringVar(&s.consumer, "consumer", "", "the worker's -consumer, if it sets one")
 	c.PersistentFlags().StringVar(&s.source.Topic, "topic", "", "topic of the worker's subscription")
 	c.PersistentFlags().StringVar(&s.source.Subscription, "subscription", "", "subscription that the worker receives from")
 	c.PersistentFlags().StringVar(&s.source.RetryQueue, "retry-queue", "", "the worker's retry queue, which receives replays of a subscription's messages")
@@ -107,7 +109,12 @@ func (s *standaloneCommand) replay() *cobra.Command {
 			o.Reason = s.reason
 			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l *standaloneLetter) (func() error, error) {
 				m, err := l.Replay(o)
-				return func() error { return s.resubmit(c.Context(), clients, m) }, err
+				return func() error {
+					if err := l.FailAbandoned(c.Context(), clients.claims, s.app.StoreLimit, s.app.ID); err != nil {
+						return s.claimError(err)
+					}
+					return s.resubmit(c.Context(), clients, m)
+				}, err
 			})
 		},
 	})
@@ -142,7 +149,7 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 				return func() error {
 					m, err := l.Resolve(c.Context(), clients.claims, s.app.StoreLimit, r)
 					if m == nil {
-						return met(s.app.Endpoint, err)
+						return s.claimError(err)
 					}
 					return s.resubmit(c.Context(), clients, *m)
 				}, nil
@@ -151,6 +158,14 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 	})
 	flags.add(c)
 	return c
+}
+
+// claimError explains why a write to a dead letter's claim failed.
+func (s *standaloneCommand) claimError(err error) error {
+	if _, changed := errors.AsType[claim.ResolveError](err); changed {
+		return failed(err, "the claim changed while the command ran: check taskctl standalone list")
+	}
+	return met(s.app.Endpoint, err)
 }
 
 const useRetryQueue = "create a queue, start the worker with -retry-queue, and pass the same --retry-queue here"
@@ -171,8 +186,8 @@ func (s *standaloneCommand) discard() *cobra.Command {
 		Use: "discard [ID...]", Short: "Delete dead letters; their claims stay unchanged",
 		Long: `Permanently delete dead letters. Their claims stay unchanged.
 
-The verdicts "outcome unknown" and "horizon expired" are skipped unless you select
-them by ID, --verdict or --failure.`,
+The verdicts "outcome unknown", "handler changed" and "horizon expired" are skipped
+unless you select them by ID, --verdict or --failure.`,
 		Example: "  taskctl standalone discard --queue orders --all --verdict 'already done' --reason duplicates",
 		RunE: func(c *cobra.Command, ids []string) error {
 			if s.all && s.verdict == "" && s.failure == "" {
@@ -193,19 +208,19 @@ func skipUnlessSafe(v standalone.Verdict) string {
 }
 
 func skipUnknownOutcome(v standalone.Verdict) string {
-	if v != standalone.OutcomeUnknown && v != standalone.HorizonExpired {
+	if v != standalone.OutcomeUnknown && v != standalone.HorizonExpired && v != standalone.HandlerChanged {
 		return ""
 	}
 	return "a call may have succeeded: check the downstream, then resolve them, or select them by ID, --verdict or --failure"
 }
 
 func (s *standaloneCommand) claim() *cobra.Command {
-	var consumer, messageType string
+	var messageType string
 	c := &cobra.Command{
 		Use: "claim KEY", Short: "Show the claim of a message key", Args: cobra.ExactArgs(1),
 		Example: "  taskctl standalone claim --queue orders 1042\n  taskctl standalone claim --queue orders --message-type OrderPlaced 1042",
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := s.checkSource(); err != nil && consumer == "" {
+			if err := s.checkSource(); err != nil && s.consumer == "" {
 				return err
 			}
 			db, err := s.app.store()
@@ -213,7 +228,7 @@ func (s *standaloneCommand) claim() *cobra.Command {
 				return err
 			}
 			defer db.Close()
-			consumer = cmp.Or(consumer, s.source.Consumer())
+			consumer := cmp.Or(s.consumer, s.source.Consumer())
 			stored, err := db.Claims().Record(standalone.ClaimID(consumer, messageType, args[0])).Read(c.Context())
 			if errors.Is(err, message.ErrNotFound) && messageType != "" {
 				// The TYPE column of list shows the handler, also for a message without a type.
@@ -232,7 +247,6 @@ func (s *standaloneCommand) claim() *cobra.Command {
 			return s.app.showClaim(stored)
 		},
 	}
-	c.Flags().StringVar(&consumer, "consumer", "", "the worker's -consumer, if it sets one")
 	c.Flags().StringVar(&messageType, "message-type", "", "first type that the message itself lists, such as its Subject; not the handler's name")
 	return c
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
@@ -19,7 +20,7 @@ import (
 
 type standaloneClients struct {
 	bus    *servicebus.Client
-	claims claim.Store
+	claims *cosmos.ClaimStore
 }
 
 // standaloneLetter is a dead letter and what a command did with it.
@@ -86,19 +87,22 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		fmt.Fprintf(s.app.stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
 		page = page[:s.limit]
 	}
+	idOf := func(dead message.Dead) string { return prefix + strconv.FormatInt(dead.Sequence, 10) }
+	byClaim := slices.ContainsFunc(ids, func(id string) bool { return strings.Trim(strings.TrimPrefix(id, "retry:"), "0123456789") != "" })
+	page = slices.DeleteFunc(page, func(dead message.Dead) bool {
+		claimID, recorded := dead.Properties[message.PropertyClaim].(string)
+		named := slices.Contains(ids, idOf(dead)) || slices.Contains(ids, claimID) && recorded || byClaim && !recorded
+		return len(ids) > 0 && !named || excludes(s.failure, dead.Reason)
+	})
+	inspector := s.search(ctx, clients.claims, page)
 	skipped := map[standalone.Verdict]int{}
 	for _, dead := range page {
-		id := prefix + strconv.FormatInt(dead.Sequence, 10)
-		claimID, recorded := dead.Properties[message.PropertyClaim].(string)
-		named := slices.Contains(ids, id) || recorded && slices.Contains(ids, claimID)
-		if len(ids) > 0 && !named || s.failure != "" && s.failure != dead.Reason {
-			continue
-		}
-		l, err := standalone.Inspect(ctx, clients.claims, dead, time.Now())
+		id := idOf(dead)
+		l, err := inspector.Inspect(ctx, dead, time.Now())
 		if err != nil {
 			return nil, met(s.app.Endpoint, err)
 		}
-		if excludes(s.taskType, l.Type()) {
+		if excludes(s.taskType, l.Type()) || len(ids) > 0 && !slices.Contains(ids, id) && (l.ClaimID == "" || !slices.Contains(ids, l.ClaimID)) {
 			continue
 		}
 		if s.whySkipped(l.Verdict) == "" {
@@ -112,7 +116,23 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 			fmt.Fprintf(s.app.stderr, "%s: skipped %d with the verdict %q, because %s\n", entity, n, verdict, s.whySkipped(verdict))
 		}
 	}
+	if others := inspector.OtherConsumers; len(others) > 0 {
+		fmt.Fprintf(s.app.stderr, "warning: the verdicts assume the consumer %q, but %q have unfinished claims for these messages: if the worker sets -consumer, pass the same --consumer\n", inspector.Consumer, others)
+	}
 	return letters, nil
+}
+
+// searchLimit limits the scan for the claims of messages that Service Bus dead-lettered.
+const searchLimit = 30 * time.Second
+
+func (s *standaloneCommand) search(ctx context.Context, claims *cosmos.ClaimStore, page []message.Dead) *standalone.Inspector {
+	ctx, cancel := context.WithTimeout(ctx, searchLimit)
+	defer cancel()
+	inspector := &standalone.Inspector{Claims: claims, Consumer: cmp.Or(s.consumer, s.source.Consumer())}
+	if err := inspector.Search(ctx, claims, page); err != nil {
+		fmt.Fprintf(s.app.stderr, "warning: messages that Service Bus dead-lettered are shown as %q, because the search for their claims failed: %v\n", standalone.OutcomeUnknown, err)
+	}
+	return inspector
 }
 
 // whySkipped returns why dead letters with a verdict are not selected, or "".
@@ -219,8 +239,8 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		if v.Result == "" {
 			detail = cmp.Or(v.Description, v.Why)
 		}
-		if l.Claim != nil && l.Claim.Status == claim.Failed && l.Claim.AwaitsRun() == nil {
-			v.FailedStep, _ = l.Claim.FailedStep()
+		if l.Claim != nil && l.Claim.Status == claim.Failed {
+			v.FailedStep = l.Claim.StepToResolve()
 		}
 		if v.FailedStep != "" && v.Result == "" {
 			detail = "step " + v.FailedStep + ": " + detail

@@ -43,6 +43,21 @@ func (h *failsOnce) Call(_ context.Context, c message.Call) message.Outcome {
 	return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
 }
 
+// lostCharge is a task whose first step ends with an unknown outcome.
+type lostCharge struct{ shipped chan string }
+
+func (lostCharge) Declaration() message.Declaration {
+	return message.Declaration{Type: "order", Steps: []message.Step{{Name: "charge"}, {Name: "ship", Keyed: true, KeyWindow: time.Hour}}}
+}
+
+func (h lostCharge) Call(_ context.Context, c message.Call) message.Outcome {
+	if c.Step == "charge" {
+		return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+	}
+	h.shipped <- c.Results["charge"].Ref + " " + string(c.Results["charge"].Value)
+	return message.Outcome{Effect: message.EffectApplied}
+}
+
 func TestStandalone_DeadLetterCommands(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits in real time for the end of a dead-letter queue")
@@ -64,7 +79,8 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		append(s.env, "COSMOS_KEY="+cosmosemulator.EmulatorKey), io.Discard)
 	check(err)
 	handler := &failsOnce{}
-	cfg.Handlers = []message.Handler{handler}
+	order := lostCharge{make(chan string, 2)}
+	cfg.Handlers = []message.Handler{handler, order}
 	service, err := workersvc.New(cfg, process.Deps{})
 	check(err)
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -100,11 +116,21 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	}
 	check(topic.Send(ctx, message.Message{ID: "typo", Subject: "shpi", Body: []byte(`{}`)}))
 	await(7, "shop/subscriptions/shipping")
-	for _, step := range []struct {
+	type step struct {
 		command string
 		code    int
 		want    string
-	}{
+	}
+	run := func(steps []step) {
+		t.Helper()
+		for _, step := range steps {
+			got := taskctl(t, s.env, slices.Concat([]string{"standalone"}, source, strings.Fields(step.command))...)
+			if got.code != step.code || !strings.Contains(strings.Join(strings.Fields(got.out+got.errOut), " "), step.want) {
+				t.Fatalf("%s: got %+v, want exit %d and %q", step.command, got, step.code, step.want)
+			}
+		}
+	}
+	run([]step{
 		{"list", exitOK, "1 rejected ship DownstreamRejected safe no such address 2 lost ship OutcomeUnknown outcome unknown"},
 		{"list --type=shpi", exitOK, "DETAIL 7 - shpi UnknownTaskType inert"},
 		{"list --subscription=typo", exitFailed, "correct --topic and --subscription"},
@@ -144,14 +170,27 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		{"resolve 6 --reason=r --result-ref=x", exitFailed, "no FAILED claim"},
 		{"discard --all --reason=r", exitOK, "6 - - InvalidMessage discarded"},
 		{"list -o json", exitOK, `"deadLetters": []`},
-	} {
-		got := taskctl(t, s.env, slices.Concat([]string{"standalone"}, source, strings.Fields(step.command))...)
-		if got.code != step.code || !strings.Contains(strings.Join(strings.Fields(got.out+got.errOut), " "), step.want) {
-			t.Fatalf("%s: got %+v, want exit %d and %q", step.command, got, step.code, step.want)
-		}
-	}
+	})
 	await(2, "retry")
 	if n := handler.effects.Load(); n != 2 {
 		t.Errorf("%d replays took effect, want 2", n)
+	}
+
+	check(topic.Send(ctx, message.Message{ID: "order", Subject: "order", Body: []byte(`{"id":"order"}`)}))
+	await(8, "shop/subscriptions/shipping")
+	const resolve = "resolve 8 --reason=r --result-ref=ch_1 "
+	run([]step{
+		{"list", exitOK, "outcome unknown step charge: no response"},
+		{resolve + "--value={id", exitUsage, "--value is not JSON"},
+		{resolve + "--all --step=charge", exitUsage, "omit one"},
+		{resolve + "--step=ship", exitFailed, `failed at step "charge"`},
+		{resolve + "--retry-queue=", exitFailed, "cannot be sent to the topic"},
+		{resolve + "--retry-queue= --all --dry-run", exitOK, "would be resolved"},
+		{resolve + `--value={"id":1.50}`, exitOK, "resolved r; remaining steps: ship"},
+		{"list -o json", exitOK, `"deadLetters": []`},
+	})
+	await(3, "retry")
+	if got := <-order.shipped; got != `ch_1 {"id":1.50}` {
+		t.Errorf("the next step saw %s", got)
 	}
 }

@@ -34,6 +34,7 @@ const (
 	DeadlinePassed       = message.DeadlinePassed
 	IdempotencyKeyReused = message.IdempotencyKeyReused
 	DownstreamRejected   = message.DownstreamRejected
+	HandlerChanged       = message.HandlerChanged
 	StepResolved         = message.StepResolved
 )
 

@@ -32,12 +32,17 @@
 //	C10  Every decision that acquires, fails or reopens a claim is a conditional write.
 //	     Decisions without a write are monotone, so a stale read cannot make them wrong.
 //	C11  A claim is acquired only by a worker that declares, unchanged, every step that
-//	     was or may have been applied.
+//	     was or may have been applied. A resolved step needs only its name. A replay that
+//	     meets another handler fails at once.
 //	C12  After a cancel, no call is authorised. The holder is not fenced, and may record
 //	     the result of the one call that was authorised before. A failed claim stays
 //	     failed, and no later run acquires it.
 //	C13  The effect is none or partial only if no call of the pending step was or can
 //	     still be applied.
-//	C14  A replay that is reported as safe acquires the claim and may call. The
-//	     idempotency key changes only on request, when the effect is none or partial.
+//	C14  A replay that is reported as safe acquires the claim and may call, unless the
+//	     handler has changed (C11). The idempotency key changes only on request, when the
+//	     effect is none or partial.
+//	C15  A resolve stores the result of the failed step, once. It completes the claim only
+//	     if that step is the last, or the operator states that all were applied. A repeated
+//	     resolve never resolves another step.
 package claim

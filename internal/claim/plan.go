@@ -78,6 +78,15 @@ func (c *Claim) obstacle(ask *Ask) *Waiting {
 		" may have been applied, so a call could repeat the effect: run a worker with the previous handler"}
 }
 
+// HandlerWait limits how long a message of an existing queue waits for its previous
+// handler. Such a wait appears in no list, so it lasts only as long as a deployment may.
+const HandlerWait = time.Hour
+
+// handlerChanged is the failure of a task that waits for its previous handler no longer.
+func (c *Claim) handlerChanged(why *Waiting) Failure {
+	return Failure{Reason: HandlerChanged, Description: why.Description, Outcome: c.Effect()}
+}
+
 // changedStep finds a step that was or may have been applied, and that the asking
 // worker would not recognise.
 func (c *Claim) changedStep(ask *Ask) (name string, changed bool) {
@@ -87,6 +96,14 @@ func (c *Claim) changedStep(ask *Ask) (name string, changed bool) {
 			if is, declared := ask.Plan.step(done); !declared || planned && is.Digest != was.Digest && !c.Resolved(done) {
 				return done, true
 			}
+		}
+	}
+	if n := len(c.Resolutions); c.Plan == nil && n > 0 {
+		// Without a plan, the operator may have named a later step than the failed one.
+		resolved := c.Resolutions[n-1].Step
+		before := ask.Plan[:slices.IndexFunc(ask.Plan, func(s PlannedStep) bool { return s.Name == resolved })+1]
+		if skipped, ok := before.pending(c.Steps); ok {
+			return skipped.Name, true
 		}
 	}
 	was, planned := c.Plan.pending(c.Steps)

@@ -17,6 +17,7 @@ const (
 	ReplaySafe                       // a plain replay runs and cannot cause a second effect
 	ReplayNeedsNewKey                // a plain replay would only fetch the stored rejection
 	ReplayNeedsAssertion             // an operator must assert that nothing was applied
+	ReplayNeedsHandler               // a plain replay is harmless, but runs only on the previous handler
 )
 
 // defaultKeyLife is assumed for a claim that does not record its key window: the
@@ -33,10 +34,29 @@ func (c *Claim) Replay(now time.Time) Eligibility {
 		return ReplayNeedsAssertion
 	case c.inDoubt() && (!c.repeatable() || c.Failure.StoredRejection || !now.Before(c.KeyExpiresAt())):
 		return ReplayNeedsAssertion
+	case c.Failure.Reason == HandlerChanged:
+		return ReplayNeedsHandler
 	case c.Failure.StoredRejection:
 		return ReplayNeedsNewKey
 	}
 	return ReplaySafe
+}
+
+// PendingCall names the call at which the task stopped, for advice to an operator.
+func (c *Claim) PendingCall() string {
+	if step := c.StepToResolve(); step != "" {
+		return "the call of step " + strconv.Quote(step)
+	}
+	return "the downstream call"
+}
+
+// HandlerAdvice explains what an operator can do about ReplayNeedsHandler.
+func (c *Claim) HandlerAdvice() string {
+	const restore = "the handler has changed: deploy the previous one and replay, or "
+	if c.Effect() == EffectUnknown {
+		return restore + "check whether " + c.PendingCall() + " succeeded, then resolve it or assert that it was not applied"
+	}
+	return restore + "apply the remaining steps yourself and resolve all of them"
 }
 
 // repeatable reports whether the pending step is known to be idempotent.

@@ -79,7 +79,7 @@ func Resolve(current Claim, r ResolveRequest, owner string, t Terms) (next Claim
 	case r.All:
 		return completeByOperator(current, result, owner, t), true, nil
 	case current.AwaitsRun() != nil:
-		return current, false, cannotResolve("step %q of run %d is already resolved: replay the task to run its remaining steps", current.AwaitsRun().Step, r.Run)
+		return current, false, cannotResolve("step %q of run %d is already resolved: replay the task to run its remaining steps, or resolve with all if you have applied them", current.AwaitsRun().Step, r.Run)
 	}
 	step, known := current.FailedStep()
 	switch {
@@ -135,7 +135,7 @@ func storeResolved(current Claim, step string, r ResolveRequest, t Terms) Claim 
 	Keeping(step, message.StepResult{Ref: r.Ref, Value: r.Value})(&next)
 	// No call of the next step was applied, so its key window starts now.
 	next.CleanFence, next.FirstCallAt, next.TTL = next.Fence, r.Now, t.ttl()
-	next.Failure = &Failure{Reason: StepResolved, Outcome: EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the next run continues after it", step)}
+	next.Failure = &Failure{Reason: StepResolved, Outcome: EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
 	next.Resolutions = append(slices.Clip(next.Resolutions), Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next
 }
@@ -172,6 +172,16 @@ func (c *Claim) FailedStep() (name string, known bool) {
 		return c.KeylessStep, true
 	}
 	return "", !c.Keyed && c.KeylessStep == "" && (c.CallStarted || c.Starts > 0)
+}
+
+// StepToResolve names, for an operator, the step that a resolve of the claim's run applies
+// to. It is empty if the handler has no steps or the claim does not identify it.
+func (c *Claim) StepToResolve() string {
+	if resolved := c.AwaitsRun(); resolved != nil {
+		return resolved.Step
+	}
+	step, _ := c.FailedStep()
+	return step
 }
 
 // Unfinished returns the names of the planned steps that have no result, in order.

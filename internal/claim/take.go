@@ -80,7 +80,7 @@ const grain = time.Second
 // or nil if none exists. age is the time since its last write, measured by Cosmos DB.
 // If write is true, the verdict is valid only once next has conditionally replaced current.
 func Take(current *Claim, age time.Duration, ask Ask, owner string, t Terms) (next Claim, v Verdict, write bool) {
-	a := acquisition{ask: ask, owner: owner, now: ask.Now(), terms: t}
+	a := acquisition{ask: ask, owner: owner, now: ask.Now(), age: age, terms: t}
 	if current == nil {
 		if a.tooOld() {
 			return Claim{}, Verdict{Kind: Refused, Reason: TooOld}, false
@@ -117,6 +117,7 @@ type acquisition struct {
 	ask   Ask
 	owner string
 	now   time.Time
+	age   time.Duration
 	terms Terms
 }
 
@@ -143,7 +144,11 @@ func (a *acquisition) replay(old Claim) (Claim, Verdict, bool) {
 	if !a.ask.Asserted && old.inDoubt() && (!old.repeatable() || old.keyDropped(&a.ask)) {
 		return a.fail(old, unknown("an earlier run may have had an effect, and the replay does not assert that it had none"))
 	}
-	return a.resume(reopen(old, &a.ask))
+	next := reopen(old, &a.ask)
+	if why := next.obstacle(&a.ask); why != nil && why.Reason == WaitHandlerChanged {
+		return a.fail(next, next.handlerChanged(why)) // the operator is waiting for the result
+	}
+	return a.resume(next)
 }
 
 // resume decides on an unfinished claim that is due and that no worker holds.
@@ -183,6 +188,8 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, Verdict, bool) {
 		return a.fail(old, unknown(callStarted))
 	case overdue && why.Reason == WaitHandlerChanged:
 		return a.fail(old, unknown(why.Description))
+	case recorded != nil && recorded.Reason == WaitHandlerChanged && why.Reason == WaitHandlerChanged && a.ask.Origin != nil && a.age >= HandlerWait:
+		return a.fail(old, old.handlerChanged(why))
 	case recorded != nil && recorded.Reason == why.Reason:
 		return old, Verdict{Kind: Busy, Reason: why.Reason, Claim: old}, false
 	}

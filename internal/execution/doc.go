@@ -21,7 +21,8 @@
 //	    It is rejected if the execution is COMPLETED, CANCELLED or past notAfter. If the
 //	    failed run may have had an effect, a replay requires an assertion that it had
 //	    none, and must wait until the last call can no longer be running. Alternatively,
-//	    the execution is resolved as applied, without a call.
+//	    the failed step is resolved as applied, without a call, and another run does the
+//	    steps after it.
 //	E8  Only a RUNNING execution can be cancelled, and CANCELLED is final.
 //	E9  A parent that is not cancelled follows its children: RUNNING while one runs, also
 //	    after a replay, then COMPLETED if all are, and otherwise FAILED.

@@ -122,6 +122,19 @@ func Continue(current Execution, step string, o Operator, now time.Time) (Change
 	}, Transition, nil
 }
 
+// KeepFailed records a resolved step after which no run can start. The execution stays
+// FAILED, with a failure that no longer leaves the step's outcome open.
+func KeepFailed(current Execution, step string, f Failure, o Operator, now time.Time) (Change, Decision, error) {
+	note := o.note("resolved step "+step, "", "", current.Run, now)
+	switch {
+	case current.Status != Failed:
+		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", current.Status)
+	case current.Failure != nil && current.Failure.Reason == f.Reason:
+		return Change{}, NoOp, nil
+	}
+	return Change{From: Failed, FromRun: current.Run, Status: Failed, Failure: &f, Note: note}, Record, nil
+}
+
 // Resolve closes a failed execution as applied, from its claim, which an operator
 // has resolved: nothing is called.
 func Resolve(stands Execution, c message.Completed, o Operator, now time.Time) (Change, Decision, error) {

@@ -12,6 +12,7 @@ const (
 	KeyWindowPassed      = "KeyWindowPassed"      // the downstream may have forgotten the key
 	TooOld               = "TooOld"               // past notAfter: nobody runs it any more
 	IdempotencyKeyReused = "IdempotencyKeyReused" // one execution id, two payloads
+	HandlerChanged       = "HandlerChanged"       // the handler changed after a step was or may have been applied
 	StepResolved         = "StepResolved"         // an operator resolved a step, and the next run has not started
 	InvalidMessage       = "InvalidMessage"       // nobody can read it
 )

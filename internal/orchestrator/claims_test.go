@@ -151,6 +151,7 @@ func completed(c *claim.Claim) {
 }
 
 func failed(c *claim.Claim) {
+	c.Plan = claim.Plan{{}}
 	c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: "DownstreamRejected", Description: "no", Outcome: "none"}
 }
 func held(*claim.Claim)        {}

@@ -42,9 +42,9 @@
 //	O8  No cancel or completion waits for the notification topic or the task queue. The
 //	    relay handles tasks, cancels and notifications independently of each other.
 //	E7  A replay is one batch of execution and outbox entry; a second one is a no-op.
-//	    A resolve writes the claim and then the execution, and can be repeated after an
-//	    interruption. The dead letters of a replayed, resolved or discarded run are
-//	    removed, after a restart too.
+//	    A resolve writes the claim and then the execution, and the same request or the
+//	    reconciler finishes an interrupted one. The dead letters of a replayed, resolved or
+//	    discarded run are removed, after a restart too.
 //	E8  A cancel requires If-Match. It writes the execution with an outbox entry, and
 //	    succeeds only after marking the claim of the task or of every child. The relay
 //	    finishes an interrupted cancel. No child of a cancelled parent runs again: its

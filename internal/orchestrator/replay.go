@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
@@ -102,16 +103,26 @@ func (o *Orchestrator) barredByCancel(ctx context.Context, e execution.Execution
 func (o *Orchestrator) decideReplay(e execution.Execution, c *claim.Claim, by execution.Operator, req replayRequest, now time.Time) (execution.Change, execution.Decision, error) {
 	change, decision, err := execution.Replay(e, by, req.AssertNothingApplied, o.replayDelay(c), now)
 	switch {
+	case e.Uncertain() && decision == execution.Refusal:
+		err = atStep(c, err)
 	case decision != execution.Transition:
 	case req.NewKey && (c == nil || !c.NewKeyAllowed()):
 		return execution.Change{}, execution.Refusal, errors.New("an earlier call may have been applied, so a new key could repeat its effect: replay without newKey, or resolve the execution")
 	case !req.AssertNothingApplied && c != nil && c.Replay(now) == claim.ReplayNeedsAssertion:
-		return execution.Change{}, execution.Refusal, execution.NeedsAssertion(c.Failure.Reason)
+		return execution.Change{}, execution.Refusal, atStep(c, execution.NeedsAssertion(c.Failure.Reason))
 	case req.NewKey:
 		change.Reopened.NewKey = true
 		change.Note.What += ", under a new key"
 	}
 	return change, decision, err
+}
+
+// atStep adds the step that a refusal is about, if the claim names one.
+func atStep(c *claim.Claim, refusal error) error {
+	if c == nil || c.StepToResolve() == "" {
+		return refusal
+	}
+	return fmt.Errorf("at step %q, %w", c.StepToResolve(), refusal)
 }
 
 // replayDelay is how long after a failure the last call may still take effect.

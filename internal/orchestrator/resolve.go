@@ -42,7 +42,7 @@ func (b resolveRequest) parse(by execution.Operator) (claim.ResolveRequest, erro
 func (o *Orchestrator) resolve(w http.ResponseWriter, r *http.Request) {
 	var body resolveRequest
 	id, by, match, err := readOperation(r, &body, `{"reason":…, "resultRef":…, "value":…, "step":…, "all":…}`, &body.Reason, true)
-	op := resolving{Orchestrator: o, by: by}
+	op := resolving{Orchestrator: o}
 	if err == nil {
 		op.request, err = body.parse(by)
 	}
@@ -58,6 +58,8 @@ func (o *Orchestrator) resolve(w http.ResponseWriter, r *http.Request) {
 	switch earlier := op.claim.Repeats(op.request); {
 	case v.Status == execution.Running:
 		v.RemainingSteps = op.claim.Unfinished()
+	case op.noRun != nil:
+		v.warn(fmt.Sprintf("the step is resolved, but the remaining steps will not run, because %v: discard the execution or, if you apply them yourself, resolve with all", op.noRun))
 	case v.Status == execution.Failed && earlier != nil:
 		v.warn(fmt.Sprintf("nothing was changed, because step %q is already resolved with this result: to resolve a later step, name it", earlier.Step))
 	}
@@ -67,9 +69,9 @@ func (o *Orchestrator) resolve(w http.ResponseWriter, r *http.Request) {
 // resolving is one resolve.
 type resolving struct {
 	*Orchestrator
-	by      execution.Operator
 	request claim.ResolveRequest
 	claim   claim.Claim // as the resolve leaves it
+	noRun   error       // why the remaining steps cannot run
 }
 
 func (r *resolving) run(ctx context.Context, id string, match tags) (execution.Stored, error) {
@@ -93,14 +95,15 @@ func (r *resolving) run(ctx context.Context, id string, match tags) (execution.S
 	return stored, nil
 }
 
-// decide rejects a resolve before its first write, unless both writes are possible.
+// decide predicts the write to the claim, and returns the execution's change.
 func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
-	r.request.Run, r.request.Now = e.Run, now
+	r.request.Run, r.request.Now, r.noRun = e.Run, now, nil
 	result, err := claim.NewResult(r.request.Ref, r.request.Value, "")
 	if err != nil {
 		return execution.Change{}, 0, err
 	}
-	completion, decision, refusal := execution.Resolve(e, message.Completed{ExecutionID: e.ExecutionID, Run: e.Run, ResultRef: result.Ref, ResultDigest: result.Digest}, r.by, now)
+	by := execution.Operator{Name: r.request.By, Reason: r.request.Reason}
+	completion, decision, refusal := execution.Resolve(e, message.Completed{ExecutionID: e.ExecutionID, Run: e.Run, ResultRef: result.Ref, ResultDigest: result.Digest}, by, now)
 	if decision == execution.NoOp {
 		return completion, decision, nil
 	}
@@ -124,21 +127,24 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 	case next.AwaitsRun() == nil:
 		return execution.Change{}, 0, fmt.Errorf("resolve %s: %w: read a stale version at run %d", e.ExecutionID, message.ErrTransient, e.Run)
 	}
-	return r.decideRun(ctx, e, *next.AwaitsRun(), now)
+	return r.decideRun(ctx, e, &next, now)
 }
 
-// decideRun decides on the run that continues after a resolved step.
-func (r *resolving) decideRun(ctx context.Context, e execution.Execution, resolved claim.Resolution, now time.Time) (execution.Change, execution.Decision, error) {
-	change, decision, refusal := execution.Continue(e, resolved.Step, execution.Operator{Name: resolved.By, Reason: resolved.Reason}, now)
-	if barred, err := r.barredByCancel(ctx, e, &r.claim); err != nil {
+// decideRun decides on the run that continues after the step that c has resolved.
+func (r *resolving) decideRun(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (execution.Change, execution.Decision, error) {
+	resolved := c.AwaitsRun()
+	by := execution.Operator{Name: resolved.By, Reason: resolved.Reason}
+	change, decision, noRun := execution.Continue(e, resolved.Step, by, now)
+	if barred, err := r.barredByCancel(ctx, e, c); err != nil {
 		return execution.Change{}, 0, err
 	} else if barred {
-		return execution.Change{}, execution.Refusal, fmt.Errorf("the steps after %q never run, because its parent execution was cancelled: discard the execution, and record the applied step in the reason", resolved.Step)
+		noRun = errors.New("its parent was cancelled")
 	}
-	if refusal != nil {
-		return execution.Change{}, execution.Refusal, fmt.Errorf("the steps after %q cannot run, because %w: apply them yourself and resolve with all, or discard the execution", resolved.Step, refusal)
+	if r.noRun = noRun; noRun == nil {
+		return change, decision, nil
 	}
-	return change, decision, nil
+	f := execution.Failure{Reason: c.Failure.Reason, Description: c.Failure.Description, Outcome: c.Failure.Outcome, Fence: c.Fence}
+	return execution.KeepFailed(e, resolved.Step, f, by, now)
 }
 
 func (r *resolving) apply(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
@@ -155,6 +161,8 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 		return "", message.ErrConflict // another operator changed the claim: decide again
 	case change.Reopened != nil:
 		return r.Store.Reopen(ctx, id, *change, runEntry(id, change.Reopened.Run), current.ETag)
+	case c.Status != claim.Completed:
+		return r.Store.Change(ctx, id, *change, current.ETag)
 	}
 	// A claim that was completed after all has its own result (claim/C2).
 	change.Result = &execution.Result{Ref: c.Result.Ref, Digest: c.Result.Digest, Fence: c.Fence}
@@ -166,13 +174,12 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 func (o *Orchestrator) finishResolve(ctx context.Context, c *claim.Claim) error {
 	resolved := c.AwaitsRun()
 	result := c.Steps[resolved.Step]
-	op := resolving{
-		Orchestrator: o, by: execution.Operator{Name: resolved.By, Reason: resolved.Reason},
-		request: claim.ResolveRequest{Step: resolved.Step, Ref: result.Ref, Value: result.Value},
-	}
+	op := resolving{Orchestrator: o, request: claim.ResolveRequest{
+		Step: resolved.Step, Ref: result.Ref, Value: result.Value, By: resolved.By, Reason: resolved.Reason,
+	}}
 	_, err := op.run(ctx, c.ID, tags{})
 	if _, rejected := errors.AsType[problem](err); rejected {
-		return nil // no run is possible any more, so the execution stays FAILED
+		return nil // another operator has acted since the claim was read
 	}
 	return err
 }

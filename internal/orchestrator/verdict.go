@@ -20,14 +20,17 @@ const (
 	HorizonExpired  Verdict = "horizon expired"  // past notAfter, or out of runs
 	OutcomeUnknown  Verdict = "outcome unknown"  // a replay needs an assertion
 	RejectionStored Verdict = "rejection stored" // a replay needs a new key to make progress
+	HandlerChanged  Verdict = "handler changed"  // a replay runs only on the previous handler
 	Safe            Verdict = "safe"             // a replay runs, and causes no second effect
 )
 
-var verdicts = []Verdict{Inert, PayloadConflict, AlreadyDone, HorizonExpired, OutcomeUnknown, RejectionStored, Safe}
+var verdicts = []Verdict{Inert, PayloadConflict, AlreadyDone, HorizonExpired, OutcomeUnknown, RejectionStored, HandlerChanged, Safe}
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.
 // HorizonExpired counts because it replaces OutcomeUnknown as a dead letter ages.
-func (v Verdict) NeedsCheck() bool { return v == OutcomeUnknown || v == HorizonExpired }
+func (v Verdict) NeedsCheck() bool {
+	return v == OutcomeUnknown || v == HorizonExpired || v == HandlerChanged
+}
 
 // letterVerdict returns a dead letter's verdict and its explanation. task, e and c are
 // nil if the message is unreadable or the record does not exist. barred is the result of
@@ -83,11 +86,13 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time
 	case e.Run >= execution.MaxRuns:
 		return HorizonExpired, fmt.Sprintf("the execution has used all %d runs", execution.MaxRuns)
 	case e.Uncertain(), eligibility == claim.ReplayNeedsAssertion:
-		return OutcomeUnknown, "a call may have succeeded, and the downstream would not deduplicate another"
+		return OutcomeUnknown, c.PendingCall() + " may have succeeded, and the downstream would not deduplicate another"
 	case c.Status == claim.InProgress && c.CallStarted && (!c.Keyed || c.KeylessStep != ""):
 		return OutcomeUnknown, "a non-idempotent call was started"
 	case e.Status == execution.Running:
 		return Inert, fmt.Sprintf("run %d has not finished: the reconciler decides it from the claim", e.Run)
+	case eligibility == claim.ReplayNeedsHandler:
+		return HandlerChanged, c.HandlerAdvice()
 	case eligibility == claim.ReplayNeedsNewKey:
 		return RejectionStored, "the downstream has stored its rejection under the idempotency key: replay with newKey"
 	}

@@ -105,7 +105,7 @@ func (o *Orchestrator) view(ctx context.Context, s execution.Stored) (View, erro
 		}
 		v.Replay = &ReplayView{}
 		v.Replay.Verdict, v.Replay.Why = replayVerdict(&e, c, barred, now)
-		if v.Replay.Verdict == OutcomeUnknown {
+		if v.Replay.Verdict == OutcomeUnknown || v.Replay.Verdict == HandlerChanged && c.Effect() == claim.EffectUnknown {
 			v.Replay.NotBefore = e.EndedAt.Add(o.replayDelay(c))
 		}
 		v.Replay.NewKeyAllowed = c != nil && c.NewKeyAllowed() && v.Replay.Verdict != HorizonExpired && !barred
@@ -142,12 +142,8 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.warn(c.Warning)
 	r := c.Result
 	if v.Status == execution.Failed && c.Status == claim.Failed {
-		v.RemainingSteps = c.Unfinished()
-		if resolved := c.AwaitsRun(); resolved != nil {
-			v.FailedStep = resolved.Step
-		} else if v.FailedStep, _ = c.FailedStep(); len(v.RemainingSteps) > 0 {
-			v.RemainingSteps = v.RemainingSteps[1:]
-		}
+		v.FailedStep = c.StepToResolve()
+		v.RemainingSteps = slices.DeleteFunc(c.Unfinished(), func(step string) bool { return step == v.FailedStep })
 	}
 	if r == nil {
 		v.LastError = lastError(c)

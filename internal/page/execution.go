@@ -26,6 +26,12 @@ type executionPage struct {
 	Form      url.Values // what its form was sent with
 }
 
+// OffersAssertion reports whether the replay form lets the operator assert that the failed
+// call was not applied.
+func (p executionPage) OffersAssertion() bool {
+	return p.Execution.Uncertain() || p.Execution.Replay != nil && !p.Execution.Replay.NotBefore.IsZero()
+}
+
 // Kept is what was written in a form that was refused.
 func (p executionPage) Kept(action, field string) string {
 	if p.Refused != action {

@@ -95,7 +95,7 @@ func (p *Page) letters(w http.ResponseWriter, r *http.Request) {
 	filter, query, err := letterFilter(form)
 	data := lettersPage{frame: p.frame(r, "Dead letters", lettersPath), Done: form.Get("done"), Query: maps.Clone(form), Filter: filter}
 	data.Verdicts = []orchestrator.Verdict{
-		orchestrator.Safe, orchestrator.OutcomeUnknown, orchestrator.RejectionStored,
+		orchestrator.Safe, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HandlerChanged,
 		orchestrator.AlreadyDone, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
 	}
 	var list orchestrator.LetterPage

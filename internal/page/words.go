@@ -13,10 +13,12 @@ import (
 
 // confirmations has the success message of each action on an execution.
 var confirmations = map[string]string{
-	"cancel":  "Execution cancelled.",
-	"replay":  "A new run has started.",
-	"resolve": "Execution resolved as applied. No call was made.",
-	"discard": "Dead letter discarded.",
+	"cancel":          "Execution cancelled.",
+	"replay":          "A new run has started.",
+	"resolve":         "Execution resolved as applied. No call was made.",
+	"resolve-running": "Step resolved as applied. A new run does the remaining steps.",
+	"resolve-failed":  "Step resolved as applied. The remaining steps have not been applied.",
+	"discard":         "Dead letter discarded.",
 }
 
 // checkboxNames replaces the API's field names in its advice by the form's controls.

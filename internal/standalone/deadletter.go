@@ -1,7 +1,6 @@
 package standalone
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,50 +23,34 @@ const (
 	AlreadyDone     Verdict = "already done"
 	PayloadConflict Verdict = "payload conflict"
 	StoredRejection Verdict = "rejection stored"
+	HandlerChanged  Verdict = "handler changed"
 	OutcomeUnknown  Verdict = "outcome unknown"
 	HorizonExpired  Verdict = "horizon expired"
 )
 
 // Verdicts lists every verdict.
-var Verdicts = []Verdict{Safe, Inert, AlreadyDone, PayloadConflict, StoredRejection, OutcomeUnknown, HorizonExpired}
+var Verdicts = []Verdict{Safe, Inert, AlreadyDone, PayloadConflict, StoredRejection, HandlerChanged, OutcomeUnknown, HorizonExpired}
 
 // DeadLetter is a dead-lettered message with its claim, as read at one moment.
 type DeadLetter struct {
 	message.Dead
-	ClaimID string       // empty if the worker did not record one on the message
+	ClaimID string       // empty if the message names none and none was found
 	Claim   *claim.Claim // nil if none is stored
 	Verdict Verdict
 	Why     string
 
 	claimAge time.Duration // since the claim's last write, measured by Cosmos DB
 	since    time.Time     // the earlier of that write and the first enqueue
-}
 
-// Inspect reads a dead letter's claim and determines whether it can be replayed.
-func Inspect(ctx context.Context, claims claim.Store, dead message.Dead, now time.Time) (DeadLetter, error) {
-	l := DeadLetter{Dead: dead, since: dead.OriginalEnqueuedAt}
-	if id := property(dead.Properties, message.PropertyClaim); message.CheckExecutionID(id) == nil {
-		l.ClaimID = id
-		stored, err := claims.Record(id).Read(ctx)
-		if err != nil && !errors.Is(err, message.ErrNotFound) {
-			return l, err
-		}
-		if err == nil {
-			l.Claim, l.claimAge = &stored.Claim, stored.Age
-			if written := now.Add(-stored.Age); written.Before(l.since) {
-				l.since = written // a late duplicate is younger than its claim
-			}
-		}
-	}
-	l.Verdict, l.Why = l.judge(now)
-	return l, nil
+	abandoned    *claim.Look // set if Claim is FAILED only here, and not yet in Cosmos DB
+	unidentified bool        // the message may have a claim that could not be found
 }
 
 func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 	switch {
 	case l.Reason == message.IdempotencyKeyReused, l.Reason == projector.ReceiptConflict:
 		return PayloadConflict, "its key was first used with a different payload"
-	case l.Reason == ProjectionFailed, l.Reason == StateTooLarge:
+	case l.Reason == ProjectionFailed, l.Reason == StateTooLarge, l.Reason == projector.WriteRefused:
 		return Safe, "the projection wrote nothing"
 	case l.Claim != nil && l.Claim.Status == claim.Completed:
 		return AlreadyDone, "its claim is COMPLETED"
@@ -77,16 +60,22 @@ func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 		return HorizonExpired, "it is too old to rely on its claim"
 	case l.Reason == message.InvalidMessage, l.Reason == NoHandler:
 		return Inert, "a replay fails again unless the worker's configuration has changed"
+	case l.unidentified:
+		return OutcomeUnknown, "its claim could not be identified: replay it by ID without an assertion, and the worker checks the claim before any call"
+	case l.Claim != nil && l.Claim.Status == claim.InProgress && l.Claim.CallStarted:
+		return OutcomeUnknown, l.Claim.PendingCall() + " was started, and a worker may still be making it"
 	case !l.failed():
 		return Safe, "the worker checks its claim before any call"
 	}
 	switch l.Claim.Replay(now) {
 	case claim.ReplaySafe:
 		return Safe, "it failed with " + l.Claim.Failure.Reason
+	case claim.ReplayNeedsHandler:
+		return HandlerChanged, l.Claim.HandlerAdvice()
 	case claim.ReplayNeedsNewKey:
 		return StoredRejection, "the downstream has stored its rejection under the key"
 	}
-	return OutcomeUnknown, "the downstream call may have succeeded (" + l.Claim.Failure.Reason + ")"
+	return OutcomeUnknown, l.Claim.PendingCall() + " may have succeeded (" + l.Claim.Failure.Reason + ")"
 }
 
 // Type returns the claim's task type or, for a message without a handler, the message
@@ -152,6 +141,10 @@ func (l DeadLetter) checkReplay(o ReplayOptions) error {
 		return fmt.Errorf("%s: discard it", l.Why)
 	case l.Reason == message.InvalidMessage && len(l.Body) == 0:
 		return errors.New("its body is empty or an AMQP map or list, which a replay cannot copy: have the producer send it again")
+	case l.Verdict == OutcomeUnknown && l.unidentified && !o.NewKey:
+		return nil
+	case l.Verdict == OutcomeUnknown && l.Claim != nil && !l.failed():
+		return fmt.Errorf("%s: list the dead letters again when its lease has expired", l.Why)
 	case (l.Verdict == OutcomeUnknown || l.Verdict == HorizonExpired) && !o.Asserted:
 		return fmt.Errorf("%s: check the downstream, and if nothing was applied, replay with --assert-not-applied", l.Why)
 	case l.Verdict == StoredRejection && !o.NewKey:

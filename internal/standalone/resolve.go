@@ -57,7 +57,10 @@ func (l DeadLetter) Resolve(ctx context.Context, claims claim.Store, timeout tim
 			return nil, err
 		}
 	}
-	desk := &claim.Desk{Store: claims, Process: r.By, Timeout: timeout, Terms: claim.Terms{Keep: time.Duration(l.Claim.TTL) * time.Second}}
+	if err := l.FailAbandoned(ctx, claims, timeout, r.By); err != nil {
+		return nil, err
+	}
+	desk := &claim.Desk{Store: claims, Process: r.By, Timeout: timeout, Terms: l.terms()}
 	c, err := desk.Resolve(ctx, l.ClaimID, r)
 	if err != nil || c.Status == claim.Completed {
 		return nil, err

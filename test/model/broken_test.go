@@ -46,6 +46,16 @@ func misread(alter func(*claim.Claim, claim.Ask)) func(*rules) {
 	}
 }
 
+// misresolve makes Resolve decide on an altered claim or request.
+func misresolve(alter func(*claim.Claim, *claim.ResolveRequest)) func(*rules) {
+	return func(r *rules) {
+		r.resolve = func(current claim.Claim, req claim.ResolveRequest, owner string, t claim.Terms) (claim.Claim, bool, error) {
+			alter(&current, &req)
+			return claim.Resolve(current, req, owner, t)
+		}
+	}
+}
+
 var ignorePlan = misread(func(c *claim.Claim, ask claim.Ask) { c.Plan = ask.Plan })
 
 var variants = []variant{
@@ -153,6 +163,8 @@ var variants = []variant{
 	{"every replay is offered as safe", func(r *rules) {
 		r.eligible = func(*claim.Claim, time.Time) claim.Eligibility { return claim.ReplaySafe }
 	}, "keyed", 2, futileReplay},
+	{"a resolve completes the task at any step", misresolve(func(_ *claim.Claim, r *claim.ResolveRequest) { r.All = true }), "steps, the first keyless", 2, stepSkipped},
+	{"a repeated resolve is taken for a new one", misresolve(func(c *claim.Claim, _ *claim.ResolveRequest) { c.Resolutions = nil }), "steps, the first keyless", 3, stepSkipped},
 	{"the key window never restarts", func(r *rules) {
 		r.take = func(current *claim.Claim, age time.Duration, ask claim.Ask, owner string, t claim.Terms) (claim.Claim, claim.Verdict, bool) {
 			next, v, write := claim.Take(current, age, ask, owner, t)

@@ -7,7 +7,7 @@
 //	worker    take, announce, call, poll, look up, write, read back, publish, copy, settle
 //	outside   leases, locks and windows that end, writes and requests that come late
 //	rules     claim.Take, Examine, Cancel, Resolve, ReadBack, TakenBy and what a
-//	          lease writes; execution.Next, Replay, Cancel, Resolve: the product's own
+//	          lease writes; execution.Next, Replay, Cancel, Resolve, Continue: the product's own
 //	          functions, asked once for each distinct question
 //
 // What must hold in every state: no step has a second effect; no execution gets
@@ -15,7 +15,8 @@
 // no execution is FAILED while its claim is COMPLETED, but between the two writes
 // of an operator's resolve; a task that is not at its end is in a message or in
 // the outbox; no call is authorised after a cancel; no effect exists that the claim
-// rules out; a replay that is offered as safe runs.
+// rules out; a replay that is offered as safe runs; a COMPLETED claim has the effect
+// of every step, also after a resolve that is repeated or interrupted.
 // And from every state in which both workers are at rest, an end is
 // reached without any further fault, by either version of the handler alone.
 //

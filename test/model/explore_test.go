@@ -76,12 +76,14 @@ const (
 	calledAfterCancel
 	effectDenied
 	futileReplay
+	stepSkipped
 )
 
 var faults = [...]string{
 	"", "a second effect", "a second result", "a completed claim changed", "a grant without a larger fence",
 	"an execution is FAILED while its claim is COMPLETED", "the task is in no message and no outbox", "no end is reached any more",
 	"a call is authorised after a cancel", "an effect exists that the claim rules out", "a safe replay does not run",
+	"a task is COMPLETED without one of its steps",
 }
 
 func newModel(r rules, first, second message.Declaration) *model {
@@ -129,6 +131,9 @@ func (m *model) check(s *state) fault {
 	}
 	if m.checks(effectDenied) && (r.effect == claim.EffectNone && s.effects != [2]uint8{} || r.effect == claim.EffectPartial && !m.nothingUnknown(s)) {
 		return effectDenied
+	}
+	if m.checks(stepSkipped) && r.status == claim.Completed && slices.Contains(s.effects[:len(plans[r.plan])], 0) {
+		return stepSkipped
 	}
 	if m.checks(futileReplay) && r.status == claim.Failed && !r.cancel && m.replayIsFutile(s.cur) {
 		return futileReplay

@@ -27,6 +27,7 @@ var deploys = []deploy{
 	{"keyless", single(false), single(false)},
 	{"keyed and keyless", single(true), single(false)},
 	{"steps, the second keyless", steps(true, false), steps(true, false)},
+	{"steps, the first keyless", steps(false, true), steps(false, true)},
 	{"steps, another one keyless", steps(true, false), steps(false, true)},
 	{"steps, one keyless and none", steps(true, false), steps(true, true)},
 	{"steps, the keyless one taken away", steps(true, false), steps(true)},

@@ -85,6 +85,9 @@ func (m *model) reconcile(s state) {
 	case s.exec == failed && r.status == claim.Completed:
 		s.event(r)
 		m.emit(s, "the sweep finds a completed claim", noWorker)
+	case s.exec == failed && r.status == claim.Failed && r.resolved.run == s.run:
+		m.continueAfterResolve(&s)
+		m.emit(s, "the sweep finds a resolved step", noWorker)
 	}
 }
 
@@ -132,7 +135,7 @@ func (m *model) operator(s state) {
 			m.cancel(t)
 			m.stop(t)
 		})
-		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.Failed && s.effects[0]+s.effects[1] > 0 {
+		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.Failed && !m.nothingUnknown(&s) {
 			m.resolve(s, *r.claim(), s.run-1) // asked for before the replay
 		}
 	case failed:
@@ -148,7 +151,8 @@ func (m *model) operator(s state) {
 			}
 		}
 		r := m.records.list[s.cur]
-		if r.status == claim.Failed && s.effects[0]+s.effects[1] > 0 && !s.underWay() {
+		// The operator has found the failed step's effect, or repeats an earlier request.
+		if r.status == claim.Failed && (!m.nothingUnknown(&s) && !s.underWay() || r.resolved.run != 0) {
 			m.resolve(s, *r.claim(), s.run)
 		}
 	}
@@ -197,7 +201,7 @@ func (m *model) nothingUnknown(s *state) bool {
 }
 
 func (m *model) resolve(s state, stands claim.Claim, run uint8) {
-	next, write, err := m.rules.resolve(stands, claim.ResolveRequest{Run: int(run), All: true}, names[overruled], terms)
+	next, write, err := m.rules.resolve(stands, claim.ResolveRequest{Run: int(run), Ref: resolvedRef, Now: now}, names[overruled], terms)
 	if err != nil || !write {
 		return
 	}
@@ -213,10 +217,22 @@ func (m *model) resolve(s state, stands claim.Claim, run uint8) {
 	m.fault(s, "an operator resolves claim and execution", noWorker, func(t *state) {
 		m.apply(t, to)
 		t.resolved = true
+		if next.Status != claim.Completed {
+			m.continueAfterResolve(t)
+			return
+		}
 		digest := m.records.list[to].fence
 		change, decision, err := m.rules.settle(t.execution(), message.Completed{ResultDigest: digestOf(digest)}, execution.Operator{}, now)
 		if err == nil && decision == execution.Transition {
 			t.change(change, digest)
 		}
 	})
+}
+
+// continueAfterResolve starts the run for the steps after a resolved one, if the bounds
+// and notAfter allow it.
+func (m *model) continueAfterResolve(t *state) {
+	if change, decision, _ := execution.Continue(t.execution(), "", execution.Operator{}, now); decision == execution.Transition && t.run < maxRuns {
+		t.change(change, 0)
+	}
 }

@@ -35,9 +35,19 @@ type record struct {
 	keyRun   uint8
 	cancel   bool // CancelRequested
 	accepted bool
-	parked   bool   // it waits for another handler
+	parked   bool // it waits for another handler
+	resolved resolution
 	effect   string // what Claim.Effect reports
 }
+
+// resolution is the step that an operator resolved, and the run that had failed at it.
+type resolution struct {
+	step string
+	run  uint8
+}
+
+// resolvedRef is the result reference of every resolve, so a second one repeats the first.
+const resolvedRef = "found"
 
 // name is who could still recognise a nonce: nobody, a worker's present grant or
 // write, or the orchestrator.
@@ -125,6 +135,10 @@ func (r record) claim() *claim.Claim {
 			claim.Keeping(step, message.StepResult{})(c)
 		}
 	}
+	if r.resolved.run != 0 {
+		claim.Keeping(r.resolved.step, message.StepResult{Ref: resolvedRef})(c)
+		c.Resolutions = []claim.Resolution{{Run: int(r.resolved.run), Step: r.resolved.step}}
+	}
 	c.CallStarted, c.CleanFence = r.started, int64(r.fence-r.doubt)
 	c.Plan, c.KeyRun, c.CancelRequested = plans[r.plan], int(r.keyRun), r.cancel
 	if r.accepted {
@@ -156,6 +170,9 @@ func abstract(c claim.Claim) record {
 		if _, made := c.Steps[step]; made {
 			r.made |= 1 << i
 		}
+	}
+	for _, resolved := range c.Resolutions {
+		r.resolved = resolution{resolved.Step, uint8(resolved.Run)}
 	}
 	if c.Failure != nil {
 		r.reason, r.outcome = c.Failure.Reason, c.Failure.Outcome

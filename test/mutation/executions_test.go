@@ -194,9 +194,24 @@ var ofExecutions = []variant{
 		"execution.TestAnUncertainFailureIsNotReplayedTooSoon",
 	},
 	{
-		"E7", "an execution is resolved and its claim is not", "orchestrator/operate.go",
-		`closed, err := o.Claims.Resolve(ctx, id, stands.Execution.Run, result)`, `closed, err := claim.Claim{Run: stands.Execution.Run, Result: &result}, error(nil)`,
+		"E7", "an execution is resolved and its claim is not", "orchestrator/resolve.go",
+		`c, err := r.Claims.Resolve(ctx, id, r.request)`, `c, err := r.claim, error(nil)`,
 		"orchestrator.TestResolveClosesClaimAndExecutionWithoutACall",
+	},
+	{
+		"E7", "the reconciler ignores an interrupted resolve", "orchestrator/reconcile.go",
+		`if c != nil && c.AwaitsRun() != nil {`, `if false {`,
+		"orchestrator.TestResolve_InterruptedAfterTheClaimWrite",
+	},
+	{
+		"C15", "a resolve completes a task with remaining steps", "claim/resolve.go",
+		`len(current.Unfinished()) == 1`, `len(current.Unfinished()) >= 1`,
+		"orchestrator.TestResolve_LostResponseOfEitherWrite",
+	},
+	{
+		"C15", "a repeated resolve is not recognised", "claim/resolve.go",
+		`if earlier := current.Repeats(r); earlier != nil {`, `if earlier := current.Repeats(r); earlier != nil && r.Step != "" {`,
+		"orchestrator.TestResolve_InterruptedAfterTheClaimWrite",
 	},
 	{
 		"E8", "a cancel does not ask for the version that was seen", "orchestrator/cancel.go",

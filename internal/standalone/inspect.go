@@ -1,0 +1,167 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+	"oneeffect/internal/projector"
+)
+
+// Inspect is Inspector.Inspect without a search.
+func Inspect(ctx context.Context, claims claim.Store, dead message.Dead, now time.Time) (DeadLetter, error) {
+	return (&Inspector{Claims: claims}).Inspect(ctx, dead, now)
+}
+
+// Inspector reads the claims of dead letters. A worker records the claim's id on the
+// messages that it dead-letters. Service Bus does not, so those need a Search.
+type Inspector struct {
+	Claims   claim.Store
+	Consumer string // the worker's
+
+	// OtherConsumers lists those that have an unfinished claim for an inspected message
+	// that has none of Consumer.
+	OtherConsumers []string
+
+	found map[string][]string // claim ids by message id; nil unless a search has finished
+}
+
+// Finder searches all claims.
+type Finder interface {
+	// CreatedBy returns, by message id, the ids of the claims that these messages created.
+	CreatedBy(ctx context.Context, messageIDs []string) (map[string][]string, error)
+}
+
+// Search finds the claims of the dead letters that name none, if there are any. After an
+// error, Inspect reports their outcome as unknown.
+func (in *Inspector) Search(ctx context.Context, f Finder, letters []message.Dead) (err error) {
+	var ids []string
+	for _, dead := range letters {
+		if needsSearch(dead) {
+			ids = append(ids, storable(dead.OriginalID))
+		}
+	}
+	if in.found = nil; len(ids) > 0 {
+		in.found, err = f.CreatedBy(ctx, ids)
+	}
+	return err
+}
+
+// withoutClaim are the reasons of messages that a worker rejects without a claim.
+var withoutClaim = []string{message.InvalidMessage, NoHandler, ProjectionFailed, StateTooLarge, projector.ReceiptConflict, projector.UnknownItem, projector.WriteRefused}
+
+func needsSearch(dead message.Dead) bool {
+	return message.CheckExecutionID(property(dead.Properties, message.PropertyClaim)) != nil && !slices.Contains(withoutClaim, dead.Reason)
+}
+
+// Inspect reads a dead letter's claim and determines whether it can be replayed.
+func (in *Inspector) Inspect(ctx context.Context, dead message.Dead, now time.Time) (DeadLetter, error) {
+	l := DeadLetter{Dead: dead, since: dead.OriginalEnqueuedAt}
+	var stored *claim.Stored
+	var err error
+	if id := property(dead.Properties, message.PropertyClaim); message.CheckExecutionID(id) == nil {
+		l.ClaimID = id
+		stored, err = in.read(ctx, id)
+	} else if needsSearch(dead) {
+		stored, l.unidentified, err = in.identify(ctx, dead)
+	}
+	if err != nil {
+		return l, err
+	}
+	if stored != nil {
+		l.ClaimID, l.Claim, l.claimAge = stored.Claim.ID, &stored.Claim, stored.Age
+		if written := now.Add(-stored.Age); written.Before(l.since) {
+			l.since = written // a late duplicate is younger than its claim
+		}
+		l.noteAbandoned(now)
+	}
+	l.Verdict, l.Why = l.judge(now)
+	return l, nil
+}
+
+func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error) {
+	stored, err := in.Claims.Record(id).Read(ctx)
+	if errors.Is(err, message.ErrNotFound) {
+		return nil, nil
+	}
+	return &stored, err
+}
+
+// identify returns the claim that the message created, or nil if it created none.
+func (in *Inspector) identify(ctx context.Context, dead message.Dead) (own *claim.Stored, unidentified bool, err error) {
+	if in.found == nil {
+		return nil, true, nil
+	}
+	var others []string
+	for _, id := range in.found[storable(dead.OriginalID)] {
+		stored, err := in.read(ctx, id)
+		switch {
+		case err != nil:
+			return nil, false, err
+		case stored == nil, stored.Claim.Origin == nil, !hasPayloadOf(dead, &stored.Claim):
+		case stored.Claim.Origin.Consumer != in.Consumer:
+			if stored.Claim.Status != claim.Completed {
+				others = append(others, stored.Claim.Origin.Consumer)
+			}
+		case own != nil:
+			return nil, true, nil // the producer reuses message ids
+		default:
+			own = stored
+		}
+	}
+	if own == nil {
+		in.OtherConsumers = slices.Compact(slices.Sorted(slices.Values(append(in.OtherConsumers, others...))))
+	}
+	return own, false, nil
+}
+
+// hasPayloadOf reports whether the message, read in any format, has the claim's payload.
+func hasPayloadOf(dead message.Dead, c *claim.Claim) bool {
+	d := message.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
+	return slices.ContainsFunc(slices.Collect(maps.Values(formats)), func(f format) bool {
+		e, err := f.read(d, toUTF8(d.Body, d.ContentType))
+		if e.payload == nil {
+			e.payload = []byte("null")
+		}
+		return err == nil && c.Matches("", e.payload)
+	})
+}
+
+// takeoverMargin is how long after its lease a claim counts as abandoned. Failing it too
+// early would only fence its holder.
+const takeoverMargin = 5 * time.Second
+
+func (l DeadLetter) terms() claim.Terms {
+	return claim.Terms{ChallengerMargin: takeoverMargin, Keep: time.Duration(l.Claim.TTL) * time.Second}
+}
+
+// noteAbandoned treats a claim as FAILED if its worker is gone and its call cannot be
+// repeated. FailAbandoned stores that.
+func (l *DeadLetter) noteAbandoned(now time.Time) {
+	look := claim.Look{ID: l.ClaimID, Run: l.Claim.Run, DeadLetter: l.Reason, Now: now, NotAfter: now}
+	if look.DeadLetter == "" {
+		look.DeadLetter = "DeadLettered"
+	}
+	failed, _, write := claim.Examine(l.Claim, l.claimAge, look, "", l.terms())
+	if write && failed.Replay(now) == claim.ReplayNeedsAssertion {
+		l.Claim, l.abandoned = &failed, &look
+	}
+}
+
+// FailAbandoned marks the claim FAILED if its worker is gone and left a call with an
+// unknown outcome. Call it before sending a replay, whose assertion needs a failed run.
+func (l DeadLetter) FailAbandoned(ctx context.Context, claims claim.Store, timeout time.Duration, operator string) error {
+	if l.abandoned == nil {
+		return nil
+	}
+	desk := &claim.Desk{Store: claims, Process: operator, Timeout: timeout, Terms: l.terms()}
+	_, c, err := desk.Examine(ctx, *l.abandoned)
+	if err == nil && c.Fence != l.Claim.Fence {
+		return claim.ResolveError("a worker has acquired its claim since it was read: list the dead letters again")
+	}
+	return err
+}

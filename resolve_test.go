@@ -1,0 +1,188 @@
+package oneeffect_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"oneeffect"
+	"oneeffect/client"
+	"oneeffect/oneeffecttest"
+)
+
+// order is a task that charges without a key, then ships and mails. The charge's response
+// is always lost.
+type order struct {
+	*testing.T
+	sys *oneeffecttest.System
+	api *client.Client
+	id  string
+
+	mu       sync.Mutex
+	calls    []string
+	shipDown bool
+}
+
+func (o *order) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	o.sys.API().ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func (o *order) record(call string) (shipDown bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.calls = append(o.calls, call)
+	return o.shipDown
+}
+
+func (o *order) register(w *oneeffect.Worker) {
+	type task = oneeffect.Task[int]
+	steps := oneeffect.HandleSteps[int](w, "order", oneeffect.WithAttempts(1))
+	charge := oneeffect.AddStep(steps, "charge", oneeffect.AtMostOnce(), func(context.Context, task) (string, error) {
+		o.record("charge")
+		return "", errors.New("no response")
+	})
+	oneeffect.AddStep(steps, "ship", oneeffect.Idempotent(20*time.Minute), func(_ context.Context, t task) (string, error) {
+		paid, err := charge.Result(t)
+		if err == nil && o.record("ship "+paid+" "+strings.TrimPrefix(t.IdempotencyKey, o.id)) {
+			err = errors.New("no response")
+		}
+		return "parcel", err
+	})
+	oneeffect.AddStep(steps, "mail", idempotent, func(context.Context, task) (string, error) {
+		o.record("mail")
+		return "letter", nil
+	})
+}
+
+func withLostCharge(t *testing.T, shipDown bool, test func(o *order)) {
+	o := &order{shipDown: shipDown}
+	oneeffecttest.Run(t, oneeffecttest.Options{Register: o.register}, func(t *testing.T, sys *oneeffecttest.System) {
+		o.T, o.sys = t, sys
+		var err error
+		if o.api, err = client.New("http://localhost", client.Options{Transport: o}); err != nil {
+			t.Fatal(err)
+		}
+		o.id = sys.Submit("order", 1)
+		o.wantEnd(client.Failed, "unknown", "charge")
+		test(o)
+	})
+}
+
+func (o *order) resolve(r client.ResolveOptions, status client.Status, remaining ...string) client.Execution {
+	o.Helper()
+	r.Reason = "checked"
+	e, err := o.api.ResolveWith(o.Context(), o.id, r)
+	if err != nil || e.Status != status || !slices.Equal(e.RemainingSteps, remaining) {
+		o.Fatalf("resolve: %s with %q remaining, %v; want %s with %q", e.Status, e.RemainingSteps, err, status, remaining)
+	}
+	return e
+}
+
+func (o *order) wantRejected(r client.ResolveOptions, text string) {
+	o.Helper()
+	r.Reason = "checked"
+	if _, err := o.api.ResolveWith(o.Context(), o.id, r); err == nil || !strings.Contains(err.Error(), text) {
+		o.Errorf("resolve: %v, want an error with %q", err, text)
+	}
+}
+
+func (o *order) wantEnd(status client.Status, effect, failedStep string) client.Execution {
+	o.Helper()
+	o.sys.Wait(o.id)
+	e, err := o.api.Get(o.Context(), o.id)
+	if err != nil || e.Status != status || e.Effect != effect || e.FailedStep != failedStep {
+		o.Fatalf("got %s, effect %s, failed step %q, %v; want %s, %s, %q", e.Status, e.Effect, e.FailedStep, err, status, effect, failedStep)
+	}
+	return e
+}
+
+func (o *order) wantCalls(want ...string) {
+	o.Helper()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !slices.Equal(o.calls, want) {
+		o.Errorf("calls = %q, want %q", o.calls, want)
+	}
+}
+
+var chargeFound = client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`"paid"`)}
+
+const shipCall = "ship paid /ship"
+
+func TestResolve_RunsTheRemainingSteps(t *testing.T) { // C15 E7
+	withLostCharge(t, false, func(o *order) {
+		if e := o.wantEnd(client.Failed, "unknown", "charge"); !strings.Contains(e.Replay.Why, `step "charge"`) {
+			o.Errorf("the advice does not name the step: %s", e.Replay.Why)
+		}
+		time.Sleep(21 * time.Minute) // longer than the key window
+		o.resolve(chargeFound, client.Running, "ship", "mail")
+		if e := o.wantEnd(client.Completed, "applied", ""); e.Result.Ref != "letter" || e.Steps["charge"].ResultRef != "ch_1" || e.Run != 2 {
+			o.Errorf("got %+v", e)
+		}
+		o.resolve(chargeFound, client.Completed)
+		o.wantCalls("charge", shipCall, "mail")
+		time.Sleep(time.Minute)
+		if letters := o.sys.DeadLetters(); len(letters) > 0 {
+			o.Errorf("dead letters remain: %v", letters)
+		}
+	})
+}
+
+func TestResolve_RepeatNeverResolvesTheNextStep(t *testing.T) { // C15
+	withLostCharge(t, true, func(o *order) {
+		o.resolve(chargeFound, client.Running, "ship", "mail")
+		o.wantEnd(client.Failed, "unknown", "ship")
+		named := chargeFound
+		named.Step = "charge"
+		for _, repeat := range []client.ResolveOptions{chargeFound, named} {
+			if e := o.resolve(repeat, client.Failed, "mail"); e.Run != 2 || len(e.Warnings) != 1 {
+				o.Errorf("run %d with warnings %q, want run 2 and one warning", e.Run, e.Warnings)
+			}
+		}
+		o.wantRejected(client.ResolveOptions{ResultRef: "ch_1"}, "name the step")
+		o.wantRejected(client.ResolveOptions{ResultRef: "ch_2", Step: "charge"}, "already resolved")
+		o.wantRejected(client.ResolveOptions{ResultRef: "x", Step: "mail"}, `failed at step "ship"`)
+		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Step: "ship"}, client.Running, "mail")
+		o.wantEnd(client.Completed, "applied", "")
+		o.wantCalls("charge", shipCall, "mail")
+	})
+}
+
+func TestResolve_AllCompletesWithoutACall(t *testing.T) { // C15
+	withLostCharge(t, false, func(o *order) {
+		o.wantRejected(client.ResolveOptions{ResultRef: "x", All: true, Step: "charge"}, "omit one")
+		o.wantRejected(client.ResolveOptions{ResultRef: "x", Value: json.RawMessage(`"` + strings.Repeat("x", 16<<10) + `"`)}, "the limit is 16384")
+		for range 2 {
+			o.resolve(client.ResolveOptions{ResultRef: "by hand", Value: json.RawMessage(`{"n":1}`), All: true}, client.Completed)
+		}
+		time.Sleep(time.Minute)
+		if e := o.wantEnd(client.Completed, "applied", ""); string(e.Result.Value) != `{"n":1}` {
+			o.Errorf("value = %s", e.Result.Value)
+		}
+		o.wantCalls("charge")
+	})
+}
+
+func TestResolve_MissingValueCanBeAdded(t *testing.T) { // C15
+	withLostCharge(t, false, func(o *order) {
+		o.resolve(client.ResolveOptions{ResultRef: "ch_1"}, client.Running, "ship", "mail")
+		if e := o.wantEnd(client.Failed, "partial", "ship"); !strings.Contains(e.Failure.Description, "with a value") {
+			o.Errorf("the failure gives no fix: %s", e.Failure.Description)
+		}
+		o.wantRejected(chargeFound, "name the step")
+		named := chargeFound
+		named.Step = "charge"
+		o.resolve(named, client.Running, "ship", "mail")
+		o.wantEnd(client.Completed, "applied", "")
+		o.wantCalls("charge", shipCall, "mail")
+	})
+}

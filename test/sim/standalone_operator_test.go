@@ -1,0 +1,229 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/emulator/control"
+	cosmosemulator "oneeffect/emulator/cosmos"
+	brokeremulator "oneeffect/emulator/servicebus"
+	engine "oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/standalone"
+)
+
+// ordersWorker starts a worker with its own handlers on the queue "orders".
+func (w *world) ordersWorker(id, yaml string) (stop func()) {
+	w.t.Helper()
+	args, env, deps := w.commandLine(id)
+	cfg, err := workersvc.Parse(append(args, "-probes=", "-pause-poll=1m", "-format=json", "-key=.body.for", "-queue=orders"), env, io.Discard)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	cfg.HandlersYAML = []byte(yaml)
+	return w.run(workersvc.New(cfg, deps))
+}
+
+// resolveOrder resolves a dead letter of "orders", which stays, and sends what must be sent.
+func (w *world) resolveOrder(l standalone.DeadLetter, r claim.ResolveRequest) {
+	w.t.Helper()
+	r.By, r.Now = "operator", w.hub.Now()
+	m, err := l.Resolve(w.t.Context(), w.view.Claims(), time.Minute, r)
+	if err != nil || m == nil {
+		w.t.Fatalf("resolve: message %v, %v", m, err)
+	}
+	sender, err := w.bus.Sender("orders")
+	if err == nil {
+		err = sender.Resubmit(w.t.Context(), *m)
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.drain(ordersQueue)
+}
+
+// letterThenCustomer has a non-idempotent step, and one that needs its value.
+const letterThenCustomer = `
+- type: welcome
+  steps:
+    - name: letter
+      request: { url: "http://print.example/letters" }
+      idempotency: { honoured: false }
+    - name: customer
+      request: { url: "http://crm.example/customers", json: "{letter: .steps.letter.value.id}" }
+      idempotency: { honoured: true }
+`
+
+func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) { // C15
+	standaloneStory(t, func(t *testing.T, w *world) {
+		for _, name := range []string{"servicebus.auth", "servicebus.token-expiry"} { // the clients' clock does not jump
+			if err := w.hub.Switch(name, true); err != nil {
+				t.Fatal(err)
+			}
+		}
+		stop := w.ordersWorker("worker-1", letterThenCustomer)
+		w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, When: "after", Do: "drop", Times: 1})
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "welcome", "7"))
+		w.drain(ordersQueue)
+		stop()
+		w.hub.Jump(standalone.MaxAge + time.Hour)
+		// The resolved step's request may have changed.
+		w.ordersWorker("worker-2", strings.Replace(letterThenCustomer, `/letters"`, `/letters", json: "{to: .payload.for}"`, 1))
+
+		found := claim.ResolveRequest{Ref: "tray/7"}
+		first := w.wantDead("orders", standalone.HorizonExpired)[0]
+		w.resolveOrder(first, found)
+		w.resolveOrder(first, found) // as after an interruption
+		letters := w.inspectDead("orders")
+		w.wantLedger("/customers", 0, 0) // its request needs the value
+		for _, l := range letters {
+			if _, err := l.PlanResolve(found); err == nil || !strings.Contains(err.Error(), "already resolved") {
+				t.Errorf("repeated resolve: %v", err)
+			}
+		}
+		if _, err := letters[0].PlanResolve(claim.ResolveRequest{Ref: "tray/8"}); err == nil {
+			t.Error("the dead letter of the first step resolves the second")
+		}
+		w.resolveOrder(letters[1], claim.ResolveRequest{Step: "letter", Ref: "tray/7", Value: []byte(`{"id":7}`)})
+		w.wantLedger("/letters", 1, 1)
+		w.wantLedger("/customers", 1, 1)
+		if l := w.inspectDead("orders")[0]; l.Verdict != standalone.AlreadyDone {
+			t.Errorf("verdict %q: %s", l.Verdict, l.Why)
+		}
+	})
+}
+
+func customerHandler(field string, attempts int) string {
+	return fmt.Sprintf(`
+- type: create
+  request: { url: "http://crm.example/customers", json: "{%s: .payload.for}" }
+  idempotency: { honoured: true }
+  retry: { attempts: %d, backoff: 1m..1m }
+`, field, attempts)
+}
+
+func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
+	for _, rollback := range []bool{false, true} {
+		standaloneStory(t, func(t *testing.T, w *world) {
+			stop := w.ordersWorker("worker-1", customerHandler("nmae", 1))
+			w.failCalls(http.StatusInternalServerError, 1)
+			w.produce(ordersQueue, foreign(standalone.FormatJSON, "create", "7"))
+			w.drain(ordersQueue)
+			stop()
+			stop = w.ordersWorker("worker-2", customerHandler("name", 1))
+			start := time.Now()
+			w.resubmit(ordersQueue, w.wantDead("orders", standalone.Safe)[0], standalone.ReplayOptions{})
+			w.drain(ordersQueue)
+			l := w.wantDead("orders", standalone.HandlerChanged, standalone.HandlerChanged)[1]
+			if took := time.Since(start); took > 5*time.Second || l.Reason != message.HandlerChanged || l.Claim.Effect() != claim.EffectUnknown {
+				t.Errorf("%s with effect %s after %v", l.Reason, l.Claim.Effect(), took)
+			}
+			if rollback {
+				stop()
+				w.ordersWorker("worker-3", customerHandler("nmae", 1))
+			}
+			w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: !rollback})
+			w.drain(ordersQueue)
+			w.wantLedger("/customers", 2, 1)
+		})
+	}
+}
+
+func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) { // C11
+	standaloneStory(t, func(t *testing.T, w *world) {
+		stop := w.ordersWorker("worker-1", customerHandler("nmae", 8))
+		w.failCalls(http.StatusInternalServerError, 1)
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "create", "7"))
+		time.Sleep(10 * time.Second)
+		stop()
+		w.ordersWorker("worker-2", customerHandler("name", 8))
+		time.Sleep(2 * time.Minute)
+		w.wantDead("orders")
+		w.hub.Jump(claim.HandlerWait)
+		w.drain(ordersQueue)
+		w.wantDead("orders", standalone.HandlerChanged)
+		w.wantLedger("/customers", 1, 0)
+	})
+}
+
+// afterCrashInCall has Service Bus dead-letter a message whose worker died during its first
+// call, and then one that no worker has received. inspect returns the two.
+func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world, inspect func(consumer string) []standalone.DeadLetter)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldAt(t, control.New(), brisk, cosmosemulator.Options{}, func(c *brokeremulator.Config) {
+			queue.Name, queue.TimeToLive, queue.DeadLetterExpired = "orders", 5*time.Minute, true
+			c.Namespace.Queues = append(c.Namespace.Queues, queue)
+		})
+		defer w.end()
+		stop := w.ordersWorker("worker-1", letterThenCustomer)
+		w.arm(control.Rule{Name: "lost", Match: control.Match{Service: "downstream", Operation: "call"}, Do: "hold", Times: 1})
+		started := foreign(standalone.FormatJSON, "welcome", "7")
+		w.produce(ordersQueue, started)
+		time.Sleep(5 * time.Second)
+		w.hub.Isolate("worker-1")
+		stop()
+		other := foreign(standalone.FormatJSON, "welcome", "8")
+		other.MessageID = started.MessageID
+		w.produce(ordersQueue, other)
+		time.Sleep(10 * time.Minute)
+		w.ordersWorker("worker-2", letterThenCustomer)
+		time.Sleep(time.Minute)
+		test(w, func(consumer string) (letters []standalone.DeadLetter) {
+			in := standalone.Inspector{Claims: w.view.Claims(), Consumer: consumer}
+			dead, err := w.bus.DeadLetters("orders").Browse(t.Context(), 0, 10)
+			err = cmp.Or(err, in.Search(t.Context(), w.view.Claims(), dead))
+			for _, d := range dead {
+				l, inspectErr := in.Inspect(t.Context(), d, w.hub.Now())
+				letters, err = append(letters, l), cmp.Or(err, inspectErr)
+			}
+			if err != nil || len(letters) != 2 || consumer != "orders" && len(in.OtherConsumers) != 1 {
+				t.Fatalf("%d dead letters, other consumers %q, %v", len(letters), in.OtherConsumers, err)
+			}
+			return letters
+		})
+	})
+}
+
+func TestStandalone_BrokerDeadLetterOfAStartedCall(t *testing.T) {
+	for reason, queue := range map[string]engine.QueueConfig{"MaxDeliveryCountExceeded": {MaxDelivery: 1}, "TTLExpiredException": {}} {
+		for _, action := range []string{"resolve", "assert"} {
+			t.Run(reason+"/"+action, func(t *testing.T) {
+				afterCrashInCall(t, queue, func(w *world, inspect func(string) []standalone.DeadLetter) {
+					t, letters := w.t, inspect("orders")
+					l := letters[0]
+					if l.Reason != reason || l.Verdict != standalone.OutcomeUnknown || letters[1].Verdict != standalone.Safe {
+						t.Fatalf("%s is %q, and the message without a call is %q", l.Reason, l.Verdict, letters[1].Verdict)
+					}
+					if foreign := inspect("billing")[0]; foreign.Claim != nil {
+						t.Error("another consumer's claim was taken for the message's")
+					}
+					if unsearched := w.inspectDead("orders")[0]; unsearched.Verdict != standalone.OutcomeUnknown {
+						t.Errorf("without a search: %q", unsearched.Verdict)
+					}
+					if action == "resolve" {
+						w.resolveOrder(l, claim.ResolveRequest{Ref: "tray/7", Value: []byte(`{"id":7}`)})
+					} else {
+						if err := l.FailAbandoned(t.Context(), w.view.Claims(), time.Minute, "operator"); err != nil {
+							t.Fatal(err)
+						}
+						w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: true})
+						w.drain(ordersQueue)
+						w.wantLedger("/letters", 2, 1)
+					}
+					w.wantLedger("/customers", 1, 1)
+					if v := inspect("orders")[0].Verdict; v != standalone.AlreadyDone {
+						t.Errorf("afterwards: %q", v)
+					}
+				})
+			})
+		}
+	}
+}
