@@ -130,7 +130,7 @@ func TestAnOperationIsWrittenAsAWhole(t *testing.T) { // B6, B10, B15, B16
 				c.Close()
 			}, []string{"steps: state of s"}},
 			{"a change", func() { must(ns.UpdateQueue(QueueConfig{Name: "b", ForwardTo: "tasks"})) }, []string{
-				"b: altered 1, b: altered 2", "b: described",
+				"b: altered 1, b: altered 2, b: described",
 				"tasks: forgotten later, tasks: sighted f, tasks: added 5, b: removed 1", "tasks: sighted g, tasks: added 6, b: removed 2",
 			}},
 			{"a rule", func() { must(ns.CreateRule("events", "one", Rule{Name: "r"})) }, []string{"events/subscriptions/one: described"}},

@@ -108,9 +108,9 @@ func (n *Namespace) UpdateQueue(c QueueConfig) error {
 		return err
 	}
 	q.quota.resize(c.withDefaults().MaxSize)
-	q.reconfigure(c)
 	n.enter()
 	defer n.leave()
+	q.reconfigure(c)
 	n.describe(q)
 	return nil
 }
@@ -127,9 +127,9 @@ func (n *Namespace) UpdateTopic(c TopicConfig) error {
 		return err
 	}
 	t.inlet.quota.resize(c.inlet().withDefaults().MaxSize)
-	t.inlet.reconfigure(c.inlet())
 	n.enter()
 	defer n.leave()
+	t.inlet.reconfigure(c.inlet())
 	n.describe(t)
 	return nil
 }
@@ -149,9 +149,9 @@ func (n *Namespace) UpdateSubscription(topic string, c SubscriptionConfig) error
 	t.inlet.mu.Lock()
 	s.deadLetterUnevaluated = c.DeadLetterUnevaluated
 	t.inlet.mu.Unlock()
-	s.queue.reconfigure(config)
 	n.enter()
 	defer n.leave()
+	s.queue.reconfigure(config)
 	n.describeSubscription(t, s)
 	return nil
 }
@@ -277,9 +277,12 @@ func (n *Namespace) topicOf(q *Queue) *Topic {
 func newQuota(limit int64) *quota { return &quota{limit: cmp.Or(limit, MaxEntity)} }
 
 // reconfigure gives the queue another configuration. What is in the queue keeps the times it has; links to it end.
+// The caller has entered, so that the journal stores the new description together with its consequences.
 func (q *Queue) reconfigure(c QueueConfig) {
-	now := q.begin()
-	defer q.end()
+	q.source.catchUp()
+	now := q.beginInner()
+	defer q.endInner()
+	q.used = now
 	c = c.withDefaults()
 	k := &q.config // its name, its sessions and its duplicate detection are for life
 	k.LockDuration, k.MaxDelivery = c.LockDuration, c.MaxDelivery
