@@ -89,7 +89,12 @@ func (c taskctl) letter(order string) (standalone.DeadLetter, error) {
 	page, err := c.conns.ServiceBus.DeadLetters(existingQueue).Browse(c.ctx, 0, 1000)
 	for _, dead := range slices.Backward(page) {
 		if orderOf(dead.Body) == order {
-			return standalone.Inspect(c.ctx, c.conns.Cosmos.Claims(), dead, time.Now())
+			claims := c.conns.Cosmos.Claims()
+			inspector := &standalone.Inspector{Claims: claims, Consumer: existingQueue}
+			if err := inspector.Search(c.ctx, claims, page); err != nil {
+				return standalone.DeadLetter{}, err
+			}
+			return inspector.Inspect(c.ctx, dead, time.Now())
 		}
 	}
 	return standalone.DeadLetter{}, cmp.Or(err, errors.New("the order has no dead letter"))
@@ -150,6 +155,9 @@ func (c taskctl) resubmit(m message.Dead) error {
 func (c taskctl) replay(order string, o replay) error {
 	return c.act(order, func(l standalone.DeadLetter) error {
 		m, err := l.Replay(standalone.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, Settle: orchestratorsvc.Defaults().ReplaySettle})
+		if err == nil {
+			err = l.FailAbandoned(c.ctx, c.conns.Cosmos.Claims(), time.Minute, "taskctl")
+		}
 		if err != nil {
 			return err
 		}

@@ -38,14 +38,50 @@ var deployScenarios = []scenario{
 		play: waitsForPrevious("mail", steps(charge, ship, mail)),
 	},
 	{
-		name: "changed until the deadline", handler: steps(charge),
+		name: "previous handler returns too late", handler: steps(charge),
 		play: func(s *system) {
 			changeAfter("charge", applyThen(500), steps(chargeV2))(s)
 			s.expectWaiting("a", time.Minute, "handler-changed")
-			s.downtime(s.deadline())
+			if s.path.queue {
+				s.downtime(time.Hour)
+			} else {
+				s.downtime(s.deadline())
+			}
 		},
 		want:    outcome{failed, "OutcomeUnknown", unknown, needsCheck, "charge"},
-		onQueue: &outcome{failed, "OutcomeUnknown", unknown, tooOld, "charge"},
+		onQueue: &outcome{failed, "HandlerChanged", unknown, needsHandler, "charge"},
+	},
+	{
+		name: "safe replay meets a changed handler", handler: handler{steps: []step{charge}, attempts: 1}, want: done("charge"),
+		play: func(s *system) {
+			replies("charge", applyThen(500), ok)(s)
+			s.expect("a", outcome{failed, "AttemptsExhausted", unknown, safe, "charge"})
+			s.deploy(steps(chargeV2))
+			s.must(s.replay("a", replay{}))
+			time.Sleep(time.Second)
+			s.require(s.show("a").status == failed, "the replay waits")
+			s.expect("a", outcome{failed, "HandlerChanged", unknown, needsHandler, "charge"})
+			s.wantCalls("charge", 1)
+			s.deploy(steps(charge))
+			s.must(s.replay("a", replay{}))
+		},
+	},
+	{
+		name: "replay after correcting a rejected request", handler: steps(ship, mail), want: done("ship mail"),
+		play: func(s *system) {
+			replies("mail", status(400), ok)(s)
+			s.await("a")
+			s.deploy(steps(ship, mailV2))
+			s.must(s.replay("a", replay{}))
+		},
+	},
+	{
+		name: "resolved step may change", handler: steps(ship, mail), want: done("ship mail"),
+		play: func(s *system) {
+			s.loseShipment()
+			s.deploy(steps(step{name: "ship", version: "2"}, mail))
+			s.wantRemaining(resolution{ref: "parcel-7"}, "mail")
+		},
 	},
 
 	{

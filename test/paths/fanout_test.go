@@ -57,9 +57,10 @@ var fanOutScenarios = []scenario{
 			s.cancel("a")
 			s.api.script("mail", ok)
 			_, err := s.resolve("a:0", resolution{ref: "parcel-7"})
-			s.rejected("the resolve", err)
+			s.must(err)
+			s.expect("a:0", outcome{failed, "StepResolved", partial, inert, "ship"})
 		},
-		want: outcome{cancelled, "", unknown, "", "ship ship"},
+		want: outcome{cancelled, "", partial, "", "ship ship"},
 	},
 	{
 		name: "cancel stops a replayed child", needs: needs(fanOut, cancelling), handler: steps(ship),

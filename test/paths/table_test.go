@@ -71,6 +71,7 @@ const (
 	none, partial, unknown, applied = "none", "partial", "unknown", "applied"
 
 	safe, inert                     = "safe", "inert"
+	needsHandler                    = "handler changed"
 	needsCheck, needsNewKey, tooOld = "outcome unknown", "rejection stored", "horizon expired"
 )
 
@@ -94,6 +95,7 @@ var table = map[string][]scenario{
 	"deploy":  deployScenarios,
 	"cancel":  cancelScenarios,
 	"replay":  replayScenarios,
+	"broker":  brokerScenarios,
 	"resolve": resolveScenarios,
 	"poll":    pollScenarios,
 	"lookup":  lookupScenarios,

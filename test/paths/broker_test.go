@@ -1,0 +1,80 @@
+package paths
+
+import "time"
+
+const maxDeliveries = "MaxDeliveryCountExceeded"
+
+// brokerScenarios check the advice on messages that Service Bus dead-lettered, with no worker
+// to record why.
+var brokerScenarios = []scenario{
+	{
+		name: "after a non-idempotent call started, resolved", handler: steps(ship, mail), want: done("ship mail"),
+		play: func(s *system) {
+			s.crashDuring("ship")
+			s.exhaustDeliveries()
+			s.expectUnknown("ship")
+			s.rejected("a replay", s.replay("a", replay{}))
+			s.startWorker()
+			s.wantRemaining(resolution{ref: "parcel-7"}, "mail")
+		},
+	},
+	{
+		name: "after a non-idempotent call started, asserted", handler: steps(ship), want: done("ship"),
+		play: func(s *system) {
+			replies("ship", func(x *exchange) { x.wait(day) }, ok)(s)
+			s.awaitCalls("ship", 1)
+			s.crashWorker()
+			s.exhaustDeliveries()
+			s.expectUnknown("")
+			s.downtime(replaySettle + time.Minute)
+			s.must(s.replay("a", replay{asserted: true}))
+		},
+	},
+	{
+		name: "after an idempotent call started", handler: steps(charge), want: done("charge"),
+		play: func(s *system) {
+			s.crashDuring("charge")
+			s.exhaustDeliveries()
+			s.expect("a", outcome{failed, maxDeliveries, unknown, safe, "charge"})
+			s.startWorker()
+			s.must(s.replay("a", replay{}))
+		},
+	},
+	{
+		name: "before any call", handler: steps(ship), want: done("ship"),
+		play: func(s *system) {
+			s.stopWorker()
+			s.submit("a")
+			s.exhaustDeliveries()
+			s.expect("a", outcome{failed, maxDeliveries, none, safe, ""})
+			s.startWorker()
+			s.must(s.replay("a", replay{}))
+		},
+	},
+}
+
+// exhaustDeliveries spends the deliveries of the one queued message, as a crash loop would,
+// and waits until an orchestrator would reconcile its execution.
+func (s *system) exhaustDeliveries() {
+	s.disconnect()
+	time.Sleep(s.lease() + time.Minute)
+	s.connect()
+	for len(s.deadLetters()) == 0 {
+		messages, err := s.active.ReceiveMessages(s.Context(), 1, nil)
+		s.must(err)
+		s.must(s.active.AbandonMessage(s.Context(), messages[0], nil))
+	}
+	s.disconnect()
+	time.Sleep(15 * time.Minute)
+	s.connect()
+}
+
+// expectUnknown checks that the task "a" needs a check of the downstream.
+func (s *system) expectUnknown(applied string) {
+	s.Helper()
+	reason := "OutcomeUnknown"
+	if s.path.queue {
+		reason = maxDeliveries
+	}
+	s.expect("a", outcome{failed, reason, unknown, needsCheck, applied})
+}
