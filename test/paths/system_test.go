@@ -127,7 +127,7 @@ func (s *system) shutDown() {
 	s.must(s.api.server.Close())
 	s.must(s.azure.Close())
 	if s.Failed() {
-		s.Logf("requests:\n%s\nwarnings and errors of the services:\n%s", s.api.describe(), s.logs.text.String())
+		s.Logf("requests:\n%s\nwarnings and errors of the services:\n%s", s.api.describe(), s.logs.String())
 	}
 }
 
@@ -294,4 +294,10 @@ func (b *logBuffer) Write(line []byte) (int, error) {
 		b.text.Write(line)
 	}
 	return len(line), nil
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
 }
