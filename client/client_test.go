@@ -111,3 +111,25 @@ func TestList_FollowsPages(t *testing.T) {
 		t.Errorf("ids = %q, want ab", ids)
 	}
 }
+
+func TestFilter_WithEmptyValueFails(t *testing.T) {
+	oneeffecttest.Run(t, oneeffecttest.Options{Register: register}, func(t *testing.T, sys *oneeffecttest.System) {
+		c, err := client.New("http://127.0.0.1", client.Options{Transport: &transport{api: sys.API()}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		sys.Wait(sys.Submit("job", struct{}{}))
+		sys.Drain()
+		var all client.Filter
+		for _, f := range []client.Filter{all.WithType("").WithVerdict("safe"), all.WithReason(""), all.WithCause(""), all.WithVerdict("")} {
+			if r, err := c.DiscardDeadLetters(t.Context(), client.BulkRequest{Filter: f, Reason: "r"}); err == nil {
+				t.Errorf("%+v: got %+v, want an error", f, r)
+			}
+		}
+		for _, f := range []client.Filter{all, all.WithType("job").WithVerdict("safe")} {
+			if r, err := c.DiscardDeadLetters(t.Context(), client.BulkRequest{Filter: f, DryRun: true}); err != nil || r.Done != 1 {
+				t.Errorf("%+v: got %+v, %v", f, r, err)
+			}
+		}
+	})
+}

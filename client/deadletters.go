@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Filter selects dead letters. The zero value selects all.
+// Filter selects dead letters. A field that is empty matches any, so the zero value selects
+// all. For a value from a variable, use the With methods: a bulk action then fails if it is empty.
 type Filter struct {
 	Type       string    `json:"type,omitzero"`
 	Reason     string    `json:"reason,omitzero"`
@@ -16,6 +17,30 @@ type Filter struct {
 	Until      time.Time `json:"until,omitzero"`
 	Unreadable bool      `json:"unreadable,omitzero"`
 	Sequences  []int64   `json:"sequences,omitzero"`
+
+	empty string // a field that a With method was given no value for
+}
+
+// WithType sets Type, which must not be empty.
+func (f Filter) WithType(value string) Filter { f.Type = value; return f.require("Type", value) }
+
+// WithReason sets Reason, which must not be empty.
+func (f Filter) WithReason(value string) Filter { f.Reason = value; return f.require("Reason", value) }
+
+// WithCause sets Cause, which must not be empty.
+func (f Filter) WithCause(value string) Filter { f.Cause = value; return f.require("Cause", value) }
+
+// WithVerdict sets Verdict, which must not be empty.
+func (f Filter) WithVerdict(value string) Filter {
+	f.Verdict = value
+	return f.require("Verdict", value)
+}
+
+func (f Filter) require(field, value string) Filter {
+	if value == "" {
+		f.empty = field
+	}
+	return f
 }
 
 // BulkRequest acts on up to 1,000 dead letters. Reason is required unless DryRun is set.
@@ -58,6 +83,9 @@ func (c *Client) DiscardDeadLetters(ctx context.Context, r BulkRequest) (BulkRes
 }
 
 func (c *Client) bulk(ctx context.Context, verb string, r BulkRequest) (BulkResponse, error) {
+	if r.Filter.empty != "" {
+		return BulkResponse{}, errors.New("the filter's " + r.Filter.empty + " is empty: give it a value, or omit it to match any")
+	}
 	if r.Filter.Sequences != nil && len(r.Filter.Sequences) == 0 {
 		return BulkResponse{}, errors.New("empty list of sequence numbers: use nil to match all")
 	}

@@ -32,6 +32,10 @@ type Submission struct {
 	ExecutionID    string          `json:"executionId,omitzero"`
 	IdempotencyKey string          `json:"idempotencyKey,omitzero"`
 	RunAt          time.Time       `json:"runAt,omitzero"`
+
+	// PreviousKeys are up to 16 keys that this submission may have had before IdempotencyKey.
+	// If one has an execution, nothing is created. Only SubmitBatch accepts them.
+	PreviousKeys []string `json:"previousKeys,omitzero"`
 }
 
 func (s Submission) keyed() Submission {
@@ -127,6 +131,7 @@ type BatchResult struct {
 	ExecutionID string `json:"executionId,omitzero"`
 	Problem     *Error `json:"problem,omitzero"`
 	Warning     string `json:"warning,omitzero"`
+	PreviousKey string `json:"previousKey,omitzero"` // set if the execution exists under one of PreviousKeys
 }
 
 // Submit creates an execution, or returns the existing one with the same id or key.

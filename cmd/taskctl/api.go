@@ -218,7 +218,7 @@ var remedies = map[orchestrator.Problem]string{
 
 	orchestrator.InvalidExecution: "correct the submission; see taskctl submit --help",
 	orchestrator.BodyTooLarge:     "put the data elsewhere and submit a reference to it",
-	orchestrator.KeyReused:        "use a different --execution-id or --idempotency-key, or repeat the original submission unchanged",
+	orchestrator.KeyReused:        "repeat the original submission unchanged; use a different --execution-id or --idempotency-key only for a separate task, because both would run",
 	orchestrator.StoreRefused:     "check the orchestrator's log for the cause",
 	orchestrator.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
 }

@@ -25,14 +25,20 @@ func filterFlags(c *cobra.Command, f *client.Filter) {
 	c.PreRunE = checkAction
 }
 
-// checkAction validates the flags that all actions on dead letters share.
-func checkAction(c *cobra.Command, _ []string) error {
-	// An unset shell variable must not widen the selection.
-	for _, name := range []string{"type", "failure", "verdict"} {
-		if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
+// checkFilters rejects an empty filter in any command, so that an unset shell variable
+// does not widen a selection.
+func checkFilters(c *cobra.Command) error {
+	for _, name := range []string{"type", "failure", "verdict", "status", "since", "until"} {
+		flag := c.Flags().Lookup(name)
+		if flag != nil && flag.Changed && (flag.Value.String() == "" || flag.Value.String() == "[]") {
 			return usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
 		}
 	}
+	return nil
+}
+
+// checkAction validates the flags that all actions on dead letters share.
+func checkAction(c *cobra.Command, _ []string) error {
 	if strings.TrimSpace(c.Flag("reason").Value.String()) == "" && c.Flag("dry-run").Value.String() != "true" {
 		return usage(errors.New("--reason is required"), "pass --reason TEXT, or --dry-run for a preview")
 	}

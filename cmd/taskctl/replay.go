@@ -141,6 +141,9 @@ func (a *app) replay(ctx context.Context, b batch) error {
 			rest := b
 			rest.ids, rest.from = idsOf(all[i:]), c.sequence
 			r.Resume = rest.command()
+			if b.asserted && !b.dry && !r.Interrupted {
+				r.Resume = rest.commandAfterLostAssertion()
+			}
 			break
 		}
 		r.Deeds = append(r.Deeds, d)
@@ -422,7 +425,11 @@ func (b batch) command() string {
 	words := []string{"taskctl", "dead-letters", "replay"}
 	if b.all {
 		words = append(words, "--all", "--from", strconv.FormatInt(b.from, 10), "--through", strconv.FormatInt(b.through, 10))
-	} else {
+	}
+	var last []string // an id that starts with a hyphen would be read as a flag
+	if !b.all && slices.ContainsFunc(b.ids, func(id string) bool { return strings.HasPrefix(id, "-") }) {
+		last = append([]string{"--"}, b.ids...)
+	} else if !b.all {
 		words = append(words, b.ids...)
 	}
 	if b.asserted {
@@ -434,7 +441,25 @@ func (b batch) command() string {
 	if b.dry {
 		words = append(words, "--dry-run")
 	}
-	return strings.Join(append(words, "--reason", quoted(b.reason)), " ")
+	return strings.Join(slices.Concat(words, []string{"--reason", quoted(b.reason)}, last), " ")
+}
+
+// commandAfterLostAssertion continues a batch whose first replay got no response. That
+// replay may have run and failed again, and the assertion does not cover the new run.
+func (b batch) commandAfterLostAssertion() string {
+	check := "taskctl get -- " + b.ids[0]
+	if b.ids = b.ids[1:]; len(b.ids) == 0 {
+		return check
+	}
+	return b.command() + "; " + check
+}
+
+// shellWord quotes text only if a shell needs it.
+func shellWord(text string) string {
+	if strings.Trim(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:/-") == "" {
+		return text
+	}
+	return quoted(text)
 }
 
 // quoted is text as a shell takes it for one word.

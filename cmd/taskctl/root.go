@@ -48,7 +48,7 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 ` + exitHelp,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
-		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return cmp.Or(a.check(), a.checkQueue(c)) },
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return cmp.Or(a.check(), a.checkQueue(c), checkFilters(c)) },
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if c.HasSubCommands() && c.Flags().NArg() > 0 { // the flag belongs to the mistyped subcommand

@@ -196,7 +196,7 @@ func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, 
 		}
 		for entity, sequences := range remove {
 			if err := clients.bus.DeadLetters(entity).Remove(ctx, sequences); err != nil {
-				return errors.Join(stopped, failed(fmt.Errorf("remove the %s dead letters: %w", done, err), `run the command again, then discard what is "already done"`))
+				return errors.Join(stopped, failed(fmt.Errorf("remove the %s dead letters: %w", done, err), `do not repeat an assertion: once the tasks have finished, run taskctl standalone list and discard what is "already done"`))
 			}
 		}
 		return cmp.Or(s.print(letters, "RESULT"), stopped, rejected)

@@ -45,9 +45,13 @@ PAYLOAD is JSON, @FILE, or - for standard input. --tasks takes a list of
 --execution-id returns the existing execution.
 
 --file takes one such object per line, with optional executionId, idempotencyKey and
-runAt. A line without an id or key is identified by its text and --idempotency-key,
-so a rerun creates no duplicates, and identical lines are one execution, even in
-different files. To run such lines again, use a new --idempotency-key.`,
+runAt. A line without an id or key is identified by its values, the user and
+--idempotency-key. Spacing, field order and line order do not matter, so a rerun
+creates no duplicates, and equal lines are one execution, even in different files.
+To run such lines again, use a new --idempotency-key.
+
+Earlier versions of taskctl identified a line by its text. If one submitted the file,
+do not reformat or reorder the fields of the lines that it accepted.`,
 		Example: `  taskctl submit customer.create '{"name":"Ada"}' --execution-id 82f3
   taskctl submit --tasks @welcome.json --watch`,
 		ValidArgsFunction: func(c *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
@@ -131,7 +135,7 @@ func again(err error, key string) error {
 	if !ok || key == "" || refusalIn(err) && p.code != exitUnreachable {
 		return err
 	}
-	return &problem{p.code, err, "submit it again with --idempotency-key " + key + ", which creates it once; " + p.next}
+	return &problem{p.code, err, "submit it again with --idempotency-key " + shellWord(key) + ", which creates it once, and never without it; " + p.next}
 }
 
 func refusalIn(err error) bool {

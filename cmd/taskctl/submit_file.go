@@ -4,12 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +34,7 @@ type upload struct {
 	progress *progress
 	scope    string // part of the derived keys
 	runAt    time.Time
+	byText   int // lines that exist under the key of an earlier taskctl
 
 	source     io.Reader
 	read, size int64 // size is 0 for a pipe
@@ -62,8 +63,11 @@ func (a *app) submitFile(ctx context.Context, path string, stdin io.Reader, scop
 	}
 	err = u.run(ctx)
 	u.progress.clear()
+	if u.byText > 0 {
+		fmt.Fprintf(a.stderr, "warning: an earlier taskctl submitted %d of these lines and identified them by their text; remove them or keep their text, because a reformatted one may run again\n", u.byText)
+	}
 	if err == nil && u.Rejected > 0 {
-		err = failed(errors.New("some lines were rejected"), "fix those lines and run the command again; accepted lines are not submitted twice")
+		err = failed(errors.New("some lines were rejected"), "fix those lines and run the same command again, as the same user; a line with unchanged values is not submitted twice")
 	}
 	return errors.Join(err, a.print(u, nil, [][]string{{fmt.Sprintf("submit: %d created, %d existing, %d rejected", u.Created, u.Existing, u.Rejected)}}))
 }
@@ -75,8 +79,27 @@ func (u *upload) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// lineEnds turns CR into LF, and CRLF into LF and a space.
+type lineEnds struct {
+	io.Reader
+	afterCR bool
+}
+
+func (l *lineEnds) Read(p []byte) (int, error) {
+	n, err := l.Reader.Read(p)
+	for i, c := range p[:n] {
+		if c == '\r' {
+			p[i] = '\n'
+		} else if c == '\n' && l.afterCR {
+			p[i] = ' '
+		}
+		l.afterCR = c == '\r'
+	}
+	return n, err
+}
+
 func (u *upload) run(ctx context.Context) error {
-	r := bufio.NewReaderSize(transform.NewReader(u, unicode.BOMOverride(transform.Nop)), maxPayload)
+	r := bufio.NewReaderSize(&lineEnds{Reader: transform.NewReader(u, unicode.BOMOverride(transform.Nop))}, maxPayload)
 	for number := 1; ; number++ {
 		text, err := r.ReadSlice('\n')
 		if errors.Is(err, bufio.ErrBufferFull) {
@@ -88,7 +111,7 @@ func (u *upload) run(ctx context.Context) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return file(err)
 		}
-		if text = bytes.TrimSpace(text); len(text) > 0 {
+		if text = bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(text), []byte("\ufeff"))); len(text) > 0 {
 			u.add(number, text)
 		}
 		if err != nil {
@@ -103,14 +126,17 @@ func (u *upload) run(ctx context.Context) error {
 }
 
 func (u *upload) add(number int, text []byte) {
-	s := client.Submission{RunAt: u.runAt}
-	if err := json.Unmarshal(text, &s, json.RejectUnknownMembers(true)); err != nil {
+	var s client.Submission
+	err := json.Unmarshal(text, &s, json.RejectUnknownMembers(true))
+	if err == nil && s.ExecutionID == "" && s.IdempotencyKey == "" {
+		s.IdempotencyKey, s.PreviousKeys, err = rowKeys(u.scope, text, s)
+	}
+	if err != nil {
 		u.reject(number, err)
 		return
 	}
-	if s.ExecutionID == "" && s.IdempotencyKey == "" {
-		// The line number is left out, so that deleting a bad line changes no other key.
-		s.IdempotencyKey = fmt.Sprintf("line-%x", sha256.Sum256(fmt.Appendf(nil, "%q%s", u.scope, text)))
+	if s.RunAt.IsZero() {
+		s.RunAt = u.runAt
 	}
 	u.batch, u.lines, u.batchBytes = append(u.batch, s), append(u.lines, number), u.batchBytes+len(text)
 }
@@ -132,7 +158,11 @@ func (u *upload) flush(ctx context.Context) error {
 		if err != nil {
 			return u.app.apiError(err)
 		}
+		outdated := slices.ContainsFunc(results, rejectsPreviousKeys)
 		busy := u.record(results)
+		if outdated {
+			return failed(errors.New("the orchestrator is older than this taskctl, and cannot check whether these lines were submitted before"), "finish upgrading the orchestrator, then run the same command again")
+		}
 		if busy == nil {
 			break
 		}
@@ -160,6 +190,8 @@ func (u *upload) record(results []client.BatchResult) (busy error) {
 		case r.Problem != nil && errors.Is(r.Problem, client.ErrUnavailable):
 			u.batch[kept], u.lines[kept], busy = u.batch[i], u.lines[i], r.Problem
 			kept++
+		case rejectsPreviousKeys(r):
+			u.Rejected++
 		case r.Problem != nil:
 			u.reject(u.lines[i], r.Problem)
 		case r.Status == http.StatusCreated:
@@ -167,10 +199,17 @@ func (u *upload) record(results []client.BatchResult) (busy error) {
 		default:
 			u.Existing++
 		}
+		if r.PreviousKey != "" {
+			u.byText++
+		}
 		if r.Warning != "" {
 			u.report(u.lines[i], "warning: "+r.Warning)
 		}
 	}
 	u.batch, u.lines = u.batch[:kept], u.lines[:kept]
 	return busy
+}
+
+func rejectsPreviousKeys(r client.BatchResult) bool {
+	return r.Problem != nil && strings.Contains(r.Problem.Error(), `unknown field "previousKeys"`)
 }

@@ -78,9 +78,9 @@ func Replay(stands Execution, o Operator, asserted bool, settle time.Duration, n
 	case stands.Status != Failed:
 		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", stands.Status)
 	case stands.Run >= MaxRuns:
-		return Change{}, Refusal, fmt.Errorf("it has reached the limit of %d runs: submit a new execution", stands.Run)
+		return Change{}, Refusal, fmt.Errorf("it has reached the limit of %d runs: check its effect, and submit a new execution only for what was not applied", stands.Run)
 	case now.After(stands.NotAfter):
-		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s, so no worker would run it: submit a new execution", stands.NotAfter.Format(time.RFC3339))
+		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s, so no worker would run it: check its effect, and submit a new execution only for what was not applied", stands.NotAfter.Format(time.RFC3339))
 	case stands.Uncertain() && !asserted:
 		return Change{}, Refusal, NeedsAssertion(stands.Failure.Reason)
 	case (asserted || stands.Uncertain()) && now.Before(stands.EndedAt.Add(settle)):

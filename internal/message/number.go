@@ -47,6 +47,21 @@ func Digits(text []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
+// CanonicalExact is Canonical without rounding: two texts have the same form exactly if
+// their values are equal.
+func CanonicalExact(text []byte) ([]byte, error) {
+	if err := checkNumbers(text); err != nil {
+		return nil, err
+	}
+	return canonicalWith(text, func(literal string) string {
+		exact := exactNumber(literal)
+		if short := canonicalNumber(exact); exactNumber(short) == exact {
+			return short
+		}
+		return exact
+	})
+}
+
 // SameDigits reports whether two texts with equal fingerprints have equal numbers.
 // A record stored without digits matches by its fingerprint alone.
 func SameDigits(a, b string) bool { return a == b || a == "" || b == "" }

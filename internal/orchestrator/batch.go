@@ -1,9 +1,11 @@
 package orchestrator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -14,10 +16,11 @@ import (
 
 const (
 	maxBatch         = 1000
+	maxPreviousKeys  = 16
 	maxBatchBody     = 4 << 20
 	batchConcurrency = 64
 	batchTimeout     = 35 * time.Second // leaves one send timeout before the server's write timeout
-	batchItemForm    = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "runAt":…}`
+	batchItemForm    = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "previousKeys":[…], "runAt":…}`
 )
 
 // BatchResult is the outcome of one submission in a batch.
@@ -26,6 +29,7 @@ type BatchResult struct {
 	ExecutionID string           `json:"executionId,omitzero"`
 	Problem     *ProblemDocument `json:"problem,omitzero"`
 	Warning     string           `json:"warning,omitzero"`
+	PreviousKey string           `json:"previousKey,omitzero"` // the key under which the execution exists, if it is one of previousKeys
 }
 
 // batchItems are undecoded submissions, so that an invalid one fails alone.
@@ -91,7 +95,8 @@ func readBatch(r *http.Request) (items batchItems, key string, err error) {
 func (o *Orchestrator) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) BatchResult {
 	var item struct {
 		request
-		Key string `json:"idempotencyKey"`
+		Key          string   `json:"idempotencyKey"`
+		PreviousKeys []string `json:"previousKeys"`
 	}
 	failed := func(err error) BatchResult {
 		p := o.problemFor(ctx, "/v1/batches", err)
@@ -104,6 +109,10 @@ func (o *Orchestrator) submitItem(ctx context.Context, text jsontext.Value, batc
 		return failed(readProblem(&http.MaxBytesError{Limit: maxBody}))
 	case len(item.Key) > maxKey:
 		return failed(problem{InvalidRequest, fmt.Sprintf("idempotencyKey has %d bytes: use at most %d", len(item.Key), maxKey)})
+	case len(item.PreviousKeys) > maxPreviousKeys || slices.ContainsFunc(item.PreviousKeys, func(k string) bool { return k == "" || len(k) > maxKey }):
+		return failed(problem{InvalidRequest, fmt.Sprintf("previousKeys must have at most %d keys of 1 to %d bytes", maxPreviousKeys, maxKey)})
+	case len(item.PreviousKeys) > 0 && (item.Key == "" || item.ExecutionID != ""):
+		return failed(problem{InvalidRequest, "previousKeys requires idempotencyKey, and cannot be combined with executionId"})
 	case ctx.Err() != nil:
 		return failed(problem{Unavailable, "the batch timed out before this execution was submitted: submit it again"})
 	}
@@ -111,11 +120,15 @@ func (o *Orchestrator) submitItem(ctx context.Context, text jsontext.Value, batc
 		item.Key = batchKey + "\x00" + strconv.Itoa(index)
 	}
 	keyless := item.Key == "" && item.ExecutionID == ""
-	stored, status, err := o.submit(ctx, &item.request, item.Key)
+	previous, err := o.firstUsedKey(ctx, item.PreviousKeys)
 	if err != nil {
 		return failed(err)
 	}
-	result := BatchResult{Status: status, ExecutionID: stored.Execution.ExecutionID}
+	stored, status, err := o.submit(ctx, &item.request, cmp.Or(previous, item.Key))
+	if err != nil {
+		return failed(err)
+	}
+	result := BatchResult{Status: status, ExecutionID: stored.Execution.ExecutionID, PreviousKey: previous}
 	if keyless {
 		result.Warning = "repeating this batch would submit the task again: set executionId, idempotencyKey or the Idempotency-Key header"
 	}

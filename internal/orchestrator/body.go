@@ -88,6 +88,9 @@ func decodeBody(text []byte, into any, form string) error {
 
 // decodeProblem explains a mismatch in terms of JSON fields instead of Go types.
 func decodeProblem(err error, form string) problem {
+	if p, ok := errors.AsType[problem](err); ok { // from an UnmarshalJSON method
+		return p
+	}
 	cause := err.Error()
 	if mismatch, ok := errors.AsType[*json.SemanticError](err); ok {
 		switch name := mismatch.JSONPointer.LastToken(); {

@@ -148,3 +148,24 @@ func TestBulk_WarnsOfAnInvalidPayload(t *testing.T) {
 		b.post("/v1/dead-letters/replay", `{"reason":"x","filter":{}}`, 200, `"result":"done","detail":"the payload is invalid`)
 	})
 }
+
+func TestBulk_RejectsEmptyFilterValue(t *testing.T) { // O6
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.deadLettered("a", message.DownstreamRejected, "no")
+		for _, name := range []string{"type", "reason", "cause", "verdict", "since", "until", "unreadable", "sequences"} {
+			for _, action := range []string{"replay", "discard"} {
+				for _, value := range []string{`""`, `null`} {
+					b.post("/v1/dead-letters/"+action, fmt.Sprintf(`{"reason":"r","filter":{%q: %s}}`, name, value), 400, "is empty")
+				}
+			}
+			for _, path := range []string{"/v1/dead-letters", "/v1/dead-letters/groups"} {
+				if w := b.ask(http.MethodGet, path+"?"+name+"=", ""); w.Code != http.StatusBadRequest {
+					t.Errorf("GET %s?%s=: %d", path, name, w.Code)
+				}
+			}
+		}
+		b.post("/v1/dead-letters/discard", `{"reason":"r","filter":{"Type":"t"}}`, 400, "case-sensitive")
+		b.post("/v1/dead-letters/discard", `{"reason":"r","filter":{"sequences":[]}}`, 200, `"done":0`)
+		b.post("/v1/dead-letters/discard", `{"reason":"r","filter":{"unreadable":false}}`, 200, `"done":1`)
+	})
+}

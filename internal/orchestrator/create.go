@@ -98,7 +98,7 @@ func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, caus
 	case err != nil:
 		return execution.Stored{Execution: e}, 0, errors.Join(cause, err)
 	case !stored.Execution.SameRequest(e):
-		return stored, 0, problem{KeyReused, "this key or executionId was used for another request: choose a new one"}
+		return stored, 0, problem{KeyReused, "this key or executionId was used for another request, whose execution exists: use a new key only if this is a separate task"}
 	case errors.Is(cause, message.ErrUnknown) && stored.Execution.CreatedAt.Equal(e.CreatedAt):
 		return stored, http.StatusCreated, nil
 	}

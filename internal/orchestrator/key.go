@@ -66,3 +66,20 @@ func (o *Orchestrator) idForKey(ctx context.Context, key string) (string, error)
 	}
 	return derive(bare), err
 }
+
+// firstUsedKey returns the first of keys under which the caller has an execution, or "".
+func (o *Orchestrator) firstUsedKey(ctx context.Context, keys []string) (string, error) {
+	for _, key := range keys {
+		id, err := o.idForKey(ctx, key)
+		if err != nil {
+			return "", err
+		}
+		switch _, err := o.Store.LoadState(ctx, id); {
+		case err == nil:
+			return key, nil
+		case !errors.Is(err, message.ErrNotFound):
+			return "", err
+		}
+	}
+	return "", nil
+}

@@ -2,9 +2,13 @@ package orchestrator
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // LetterFilter selects dead letters. All given fields must match.
@@ -19,6 +23,26 @@ type LetterFilter struct {
 	Sequences  []int64   `json:"sequences,omitzero"` // an empty list matches nothing
 }
 
+// UnmarshalJSON rejects a field that is present but empty. It would otherwise be ignored,
+// and a caller's unset variable would select every dead letter.
+func (f *LetterFilter) UnmarshalJSON(text []byte) error {
+	var fields map[string]jsontext.Value
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if value := fields[name]; value.Kind() == 'n' || string(value) == `""` {
+			return emptyFilter(name)
+		}
+	}
+	type plain LetterFilter
+	return json.Unmarshal(text, (*plain)(f), json.RejectUnknownMembers(true))
+}
+
+func emptyFilter(name string) problem {
+	return problem{InvalidRequest, fmt.Sprintf("%+.64q is empty: give it a value, or omit it to match any", name)}
+}
+
 // letterParameters are the filters that need only the message.
 var letterParameters = []string{"type", "reason", "cause", "since", "until", "unreadable"}
 
@@ -27,6 +51,9 @@ func letterFilterOf(r *http.Request) (f LetterFilter, err error) {
 	for name, values := range query {
 		if len(values) > 1 {
 			return f, problem{InvalidRequest, name + " is repeated: give one value"}
+		}
+		if values[0] == "" {
+			return f, emptyFilter(name)
 		}
 	}
 	f = LetterFilter{Type: query.Get("type"), Reason: query.Get("reason"), Cause: query.Get("cause"), Verdict: Verdict(query.Get("verdict"))}

@@ -213,3 +213,24 @@ func TestRequestBytes_ExcessIsRejectedQuickly(t *testing.T) {
 		b.post("/v1/executions", large, 201, "")
 	})
 }
+
+func TestBatch_PreviousKeys(t *testing.T) { // O1
+	inBubble(t, func(t *testing.T, b *bench) {
+		submit := func(fields, want string) {
+			t.Helper()
+			b.post("/v1/batches", `{"executions":[{"type":"t",`+fields+`}]}`, 200, want)
+		}
+		submit(`"idempotencyKey":"old"`, `"status":201`)
+		submit(`"idempotencyKey":"new","previousKeys":["unused","old"]`, `"previousKey":"old"`)
+		submit(`"idempotencyKey":"new","previousKeys":["old"],"payload":1`, `"status":422`)
+		submit(`"previousKeys":["old"]`, "requires idempotencyKey")
+		submit(`"idempotencyKey":"new","previousKeys":[""]`, "1 to 256 bytes")
+		submit(`"idempotencyKey":"new","previousKeys":[`+strings.Repeat(`"k",`, 16)+`"k"]`, "at most 16")
+		b.arm(t, control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: 403, Times: 1})
+		submit(`"idempotencyKey":"new","previousKeys":["old"]`, `"status":500`)
+		if len(b.sent) != 1 {
+			t.Errorf("sent %d tasks, want 1", len(b.sent))
+		}
+		submit(`"idempotencyKey":"new","previousKeys":["unused"]`, `"status":201`)
+	})
+}
