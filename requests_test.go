@@ -211,7 +211,7 @@ func TestAtMostOnce_RefusesARepeatedUpload(t *testing.T) { // httpcall/H3
 			if err := errors.Join(form.WriteField("to", "Ada"), form.Close()); err != nil {
 				return 0, err
 			}
-			err = oneeffect.CheckResponse(t.HTTPClient.Post("https://api.example/502", form.FormDataContentType(), &body)) //nolint:bodyclose,noctx // as an SDK without contexts
+			err = oneeffect.CheckResponse(t.HTTPClient.Post("https://api.example/502", form.FormDataContentType(), &body)) //nolint:noctx // as an SDK without contexts
 		}
 		return 0, err
 	})
