@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
@@ -133,7 +134,7 @@ func TestWhatCannotBeMeantIsAMistakeBeforeAnythingIsAsked(t *testing.T) {
 // In Azure the token is the identity's, for the audience of the API, and goes nowhere
 // where it could be read on the way.
 func TestTheAPIIsGivenATokenForItsAudience(t *testing.T) {
-	const audience = "api://oneeffect"
+	audience := "api://" + rand.Text() // the SDK caches tokens by audience for the whole process
 	tokens := identity.New(time.Now)
 	endpoint := httptest.NewServer(tokens)
 	defer endpoint.Close()
