@@ -19,6 +19,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	process.TuneGC(os.Environ())
+	process.LimitGarbage()
 	if err := run(ctx, os.Args[1:], os.Environ(), os.Stdout, os.Stderr); err != nil && !errors.Is(err, process.ErrUsage) {
 		fmt.Fprintln(os.Stderr, "worker:", err)
 		os.Exit(1)

@@ -1,6 +1,10 @@
 package process
 
-import "runtime/debug"
+import (
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+)
 
 // gcPercent lets the heap grow to five times what lives in it before it is collected,
 // and not to twice. What lives is a few megabytes, so at twice a busy process is at
@@ -14,3 +18,20 @@ func TuneGC(env Environment) {
 		debug.SetGCPercent(gcPercent)
 	}
 }
+
+// LimitGarbage is for a process whose heap is large at times, and would then grow to five
+// times that. It sets a soft memory limit that follows the memory in use, and never
+// exceeds GOMEMLIMIT. A percentage that followed it would take effect too late.
+func LimitGarbage() { adjustLimit(debug.SetMemoryLimit(-1)) }
+
+// adjustLimit runs again after each collection.
+func adjustLimit(configured int64) {
+	inUse := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(inUse)
+	if limit := softLimit(int64(inUse[0].Value.Uint64()+inUse[1].Value.Uint64()), configured); limit != debug.SetMemoryLimit(-1) {
+		debug.SetMemoryLimit(limit)
+	}
+	runtime.AddCleanup(new([16]byte), adjustLimit, configured)
+}
+
+func softLimit(inUse, configured int64) int64 { return min(max(160<<20, inUse*7/4), configured) }
