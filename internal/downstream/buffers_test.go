@@ -108,7 +108,7 @@ func TestCall_LargeBodiesWaitForEachOther(t *testing.T) {
 	}
 }
 
-func TestCall_InterruptedExpressionIsRetried(t *testing.T) {
+func TestCall_InterruptedExpressionIsRetried(t *testing.T) { // D6
 	for _, honoured := range []string{"true", "false"} {
 		s := script(t, `request: {url: "http://api", json: '{a: 1}'}, idempotency: {honoured: `+honoured+`}`)
 		ctx, cancel := context.WithDeadline(t.Context(), time.Now())

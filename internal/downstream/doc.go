@@ -16,4 +16,8 @@
 //	D4  A response is read up to a size limit and within the call's timeout. Unless a
 //	    rule needs the body, an unreadable body does not change what the status means.
 //	D5  All errors in a handlers file are reported at once, each with its line.
+//	D6  Time and load never decide that a payload is invalid. A call that cannot be built
+//	    in time is retried.
+//	D7  poll.failed is tested on an error status only if it names that status or its range,
+//	    and never on an error of the poll request, such as 401, 429 or 503.
 package downstream

@@ -82,7 +82,7 @@ func TestLookup_Outcomes(t *testing.T) {
 	}
 }
 
-func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) { // worker/W4
+func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) { // D7
 	for failed, want := range map[string][]int{
 		`.body.error`:                          nil,
 		`.body.status == 400`:                  nil,

@@ -3,7 +3,7 @@ package mutation
 import "slices"
 
 // table is every broken variant: what is changed, and who notices.
-var table = slices.Concat(ofWork, ofHTTPCalls, ofOutcomes, ofExecutions, ofReceipts, ofEvidence, ofDisk)
+var table = slices.Concat(ofWork, ofHTTPCalls, ofYAMLHandlers, ofOutcomes, ofExecutions, ofReceipts, ofEvidence, ofDisk)
 
 // ofWork are the variants of what workers promise.
 var ofWork = []variant{
