@@ -118,6 +118,11 @@ func (q *DeadLetterQueue) giveBack(ctx context.Context, others []*azservicebus.R
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), DefaultSettleTimeout)
 	defer cancel()
 	_ = q.on(ctx, func(sdk *azservicebus.Receiver) error {
+		// One at a time until the link exists. In the SDK, concurrent first uses can each
+		// create a link, and all but the last leak with their goroutines.
+		for attached := false; !attached && len(others) > 0; others = others[1:] {
+			attached = sdk.AbandonMessage(ctx, others[0], nil) == nil
+		}
 		var group errgroup.Group
 		group.SetLimit(discardPage)
 		for _, m := range others {

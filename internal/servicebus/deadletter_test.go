@@ -141,3 +141,18 @@ func TestRemovingDeadLettersThatFailsGivesBackTheOthers(t *testing.T) {
 		}
 	})
 }
+
+// If several goroutines attached the link at once, all but one would wait on the SDK's
+// mutex. Virtual time would stop, and this test would hang.
+func TestDiscard_ReturnsTheOthersOverOneLink(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.bury("OutcomeUnknown", "a", "b", "c", "d", "e")
+		w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "attach"}, Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
+		dead := w.client.DeadLetters("tasks")
+		for _, id := range []string{"e", "d"} { // d is reachable only if it was returned
+			if n, err := dead.Discard(t.Context(), func(d message.Dead) bool { return d.MessageID == id }, 5); n != 1 || err != nil {
+				t.Errorf("discard %s: removed %d, %v; want 1", id, n, err)
+			}
+		}
+	})
+}
