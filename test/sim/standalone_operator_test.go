@@ -113,7 +113,7 @@ func customerHandler(field string, attempts int) string {
 func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 	for _, rollback := range []bool{false, true} {
 		standaloneStory(t, func(t *testing.T, w *world) {
-			stop := w.ordersWorker("worker-1", customerHandler("nmae", 1))
+			stop := w.ordersWorker("worker-1", customerHandler("title", 1))
 			w.failCalls(http.StatusInternalServerError, 1)
 			w.produce(ordersQueue, foreign(standalone.FormatJSON, "create", "7"))
 			w.drain(ordersQueue)
@@ -128,7 +128,7 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 			}
 			if rollback {
 				stop()
-				w.ordersWorker("worker-3", customerHandler("nmae", 1))
+				w.ordersWorker("worker-3", customerHandler("title", 1))
 			}
 			w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: !rollback})
 			w.drain(ordersQueue)
@@ -139,7 +139,7 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 
 func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) { // C11
 	standaloneStory(t, func(t *testing.T, w *world) {
-		stop := w.ordersWorker("worker-1", customerHandler("nmae", 8))
+		stop := w.ordersWorker("worker-1", customerHandler("title", 8))
 		w.failCalls(http.StatusInternalServerError, 1)
 		w.produce(ordersQueue, foreign(standalone.FormatJSON, "create", "7"))
 		time.Sleep(10 * time.Second)
