@@ -17,7 +17,7 @@ type operator interface {
 	show(order string) report
 	replay(order string, o replay) error
 	resolve(order string, o resolution) (remaining []string, err error)
-	close()
+	closeClients()
 }
 
 // report is what the product tells an operator about a task.
@@ -63,7 +63,7 @@ func (o queueOperator) show(order string) report {
 	return r
 }
 
-func (o queueOperator) close() { _ = o.taskctl.close() } // the broker may have closed an idle connection
+func (o queueOperator) closeClients() { _ = o.close() } // the broker may have closed an idle connection
 
 // apiOperator uses the orchestrator's HTTP API. An order is its execution's id.
 type apiOperator struct {
@@ -120,4 +120,4 @@ func (o apiOperator) resolve(order string, r resolution) ([]string, error) {
 	return e.RemainingSteps, err
 }
 
-func (o apiOperator) close() { o.transport.Close() }
+func (o apiOperator) closeClients() { o.transport.Close() }

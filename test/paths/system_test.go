@@ -118,7 +118,7 @@ func (s *system) disconnect() {
 	for _, p := range s.started {
 		<-p.exited
 	}
-	s.operator.close()
+	s.closeClients()
 	_ = s.bus.Close(s.Context()) // the broker may have closed an idle connection
 }
 
