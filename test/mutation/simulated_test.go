@@ -146,7 +146,7 @@ const panicked = "PANIC"
 // played builds the simulation with the variant in it, and plays until a history fails;
 // none is history 0.
 func (v variant) played(ctx context.Context, folder string) (caught, error) {
-	overlay, err := v.write(folder)
+	overlay, err := v.writeAll(folder)
 	if err != nil {
 		return caught{}, err
 	}
@@ -157,8 +157,11 @@ func (v variant) played(ctx context.Context, folder string) (caught, error) {
 		return caught{}, fmt.Errorf("build: %w\n%s", err, text)
 	}
 	defer os.Remove(binary)
-	command := exec.CommandContext(ctx, binary, "-test.v", "-test.run=^TestHistories$", "-test.timeout=20m", "-seeds="+strconv.Itoa(within), "-until", "-shorten=0",
-		"-keep="+folder, "-tally="+filepath.Join(folder, "tally"))
+	args := []string{"-test.run=^TestHistories$", "-tally=" + filepath.Join(folder, "tally")}
+	if check, ok := strings.CutPrefix(v.promises, advice); ok {
+		args = []string{"-test.run=^TestAdviceHistories$", "-check=" + check}
+	}
+	command := exec.CommandContext(ctx, binary, append(args, "-test.v", "-test.timeout=20m", "-seeds="+strconv.Itoa(within), "-until", "-shorten=0", "-keep="+folder)...)
 	command.Dir = "../sim"
 	command.Env = append(os.Environ(), "GOMAXPROCS=1")
 	text, err := command.CombinedOutput()
@@ -191,7 +194,7 @@ func tail(text string) string {
 // inHistories are the variants, found in the table by what they say.
 func inHistories(t *testing.T) []variant {
 	t.Helper()
-	all := slices.Clone(ownOfHistories)
+	all := slices.Concat(ownOfHistories, ofAdviceHistories)
 	for _, says := range byHistories {
 		i := slices.IndexFunc(table, func(v variant) bool { return v.says == says })
 		if i < 0 {
@@ -326,7 +329,7 @@ const enough = 25
 func TestTheGuaranteesNameVariantsThatAreTried(t *testing.T) {
 	known, shown := documented(t), 0
 	for _, v := range inHistories(t) {
-		if _, err := v.write(t.TempDir()); err != nil {
+		if _, err := v.writeAll(t.TempDir()); err != nil {
 			t.Error(err)
 		}
 		if _, says := known[v.says]; !says {

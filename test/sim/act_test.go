@@ -291,9 +291,15 @@ func (pl *player) orchestratorAPI() http.Handler {
 
 // ask makes one request of an orchestrator; 0 is no answer.
 func (pl *player) ask(method, path, body, etag string) int {
+	status, _ := pl.exchange(method, path, body, etag)
+	return status
+}
+
+// exchange is ask with the response's body.
+func (pl *player) exchange(method, path, body, etag string) (status int, response []byte) {
 	api := pl.orchestratorAPI()
 	if api == nil {
-		return 0
+		return 0, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 40*second)
 	defer cancel()
@@ -304,7 +310,7 @@ func (pl *player) ask(method, path, body, etag string) int {
 	}
 	w := httptest.NewRecorder()
 	api.ServeHTTP(w, r)
-	return w.Code
+	return w.Code, w.Body.Bytes()
 }
 
 // request asks for an execution, and again while nobody has answered.

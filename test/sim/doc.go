@@ -25,6 +25,9 @@
 // `make sim` plays them. A seed does not fix the scheduler, so one that failed is
 // played until it fails again: go test ./test/sim -run '^TestOneHistory$' -seed=N.
 //
+// Advice histories (advice_*) check the product from outside. An operator follows its
+// verdicts, and its reports are compared with the ledger of an unreliable downstream.
+//
 // A death in a bubble is an isolation: a cancelled context would run the clean-up
 // code that a killed process does not.
 package sim

@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
+	brokeremulator "oneeffect/emulator/servicebus"
 )
 
 // history is what happened in one run of a plan.
@@ -38,21 +39,47 @@ type said struct {
 	record  slog.Record
 }
 
-// play runs a plan to its end.
-func play(t *testing.T, p plan) (h *history) {
-	h = &history{plan: p, witness: newWitness(), faults: map[string]int{}, left: map[string]int{}, effects: map[string]map[string]int{}, gone: map[string]bool{}}
+// run plays a plan and checks its history.
+func (p plan) run(t *testing.T) *inspection {
+	if p.Advice != nil {
+		return playAdvice(t, p)
+	}
+	return inspect(play(t, p))
+}
+
+// again is the command that repeats a plan until it fails.
+func (p plan) again() string {
+	if p.Advice != nil {
+		return fmt.Sprintf("go test ./test/sim -run '^TestAdviceHistories$' -first=%d -seeds=1 -count=%d -failfast", p.Seed, *tries)
+	}
+	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d", p.Seed)
+}
+
+func newHistory(p plan) *history {
+	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, left: map[string]int{}, effects: map[string]map[string]int{}, gone: map[string]bool{}}
+}
+
+// inBubble calls f in virtual time, with a player in a new world.
+func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*brokeremulator.Config)) {
 	defer h.forgive()
-	defer failIfStalled(p.Seed, fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d", p.Seed))()
+	defer failIfStalled(h.plan.Seed, h.plan.again())()
 	synctest.Test(t, func(t *testing.T) {
-		hub := control.New()
-		h.hub = hub
+		h.hub = control.New()
 		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
 		pl := &player{
-			world: newWorldAt(t, hub, brisk, cosmosemulator.Options{Committed: h.committed, Partitions: 2}),
+			world: newWorldAt(t, h.hub, brisk, cosmosemulator.Options{Committed: h.committed, Partitions: 2}, change...),
 			h:     h, start: time.Now(), slots: map[string]*running{}, rules: map[string]string{}, clocks: map[string]*atomic.Int64{},
 		}
 		pl.calls, pl.loggers, pl.clock = h.witness, pl.logger, pl.clockOf
 		pl.problem = func(err error) { pl.wrong("a process ended: " + err.Error()) }
+		f(pl)
+	})
+}
+
+// play runs a plan to its end.
+func play(t *testing.T, p plan) *history {
+	h := newHistory(p)
+	h.inBubble(t, func(pl *player) {
 		split := time.AfterFunc(chaos/2, func() {
 			for _, container := range []string{"claims", "executions"} {
 				if err := pl.store.Split("oneeffect", container, 2); err != nil {

@@ -114,6 +114,7 @@ type plan struct {
 	Tasks                              map[string]string // execution → type
 	Payloads                           map[string]string // as submitted, by task
 	Stock                              []stockPlan
+	Advice                             *advicePlan // nil unless it is an advice history
 }
 
 // stockPlan is one event about stock, under its transport's id.

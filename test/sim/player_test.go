@@ -44,6 +44,7 @@ type player struct {
 	clocks map[string]*atomic.Int64 // of each process: how wrong its wall clock is
 	agenda []due
 	armed  int
+	launch func(*running) // starts the process r.id, and sets r.stop
 }
 
 // due is something that is to be done at a time.
@@ -104,6 +105,10 @@ func (pl *player) begin(r *running) {
 	if wrong.Drift != 0 {
 		pl.h.faults[drifts]++
 	}
+	pl.launch(r)
+}
+
+func (pl *player) startProcess(r *running) {
 	switch r.slot[0] {
 	case 'w':
 		r.stop = pl.workerWith(r.id, r.handlers, pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id), pl.withPauses)
@@ -116,13 +121,25 @@ func (pl *player) begin(r *running) {
 }
 
 func (pl *player) play() {
+	pl.launch = pl.startProcess
+	pl.startAll()
+	pl.playSteps(pl.do)
+	pl.quiesce()
+	pl.finish()
+}
+
+func (pl *player) startAll() {
 	pl.ctx, pl.over = context.WithCancel(context.Background())
 	for _, slot := range pl.h.plan.processes() {
 		pl.slots[slot] = &running{slot: slot, handlers: pl.h.plan.handlersOf(slot)}
 		pl.begin(pl.slots[slot])
 	}
+}
+
+// playSteps does each step of the plan at its time, and then ends all faults.
+func (pl *player) playSteps(do func(step)) {
 	for _, s := range pl.h.plan.Steps {
-		pl.at(s.At, func() { pl.do(s) })
+		pl.at(s.At, func() { do(s) })
 	}
 	for {
 		pl.mu.Lock()
@@ -143,9 +160,6 @@ func (pl *player) play() {
 	}
 	time.Sleep(time.Until(pl.start.Add(chaos)))
 	pl.peace()
-	pl.quiesce()
-	pl.h.lasted = time.Since(pl.start)
-	pl.finish()
 }
 
 // at puts something on the agenda. What would be later than the chaos is left to
@@ -239,6 +253,7 @@ func quiet(left map[string]int) bool {
 
 // finish takes down what is to be looked at, and ends everything.
 func (pl *player) finish() {
+	pl.h.lasted = time.Since(pl.start)
 	for task := range pl.h.plan.Tasks {
 		pl.h.effects[task] = pl.h.witness.effects(task)
 	}

@@ -191,7 +191,7 @@ func (i *inspection) report(t *testing.T) string {
 		}
 		fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Promise, v.Seq, v.Text)
 	}
-	fmt.Fprintf(&text, "again: go test ./test/sim -run '^TestOneHistory$' -v -seed=%d\n", i.h.plan.Seed)
+	fmt.Fprintf(&text, "again: %s\n", i.h.plan.again())
 	shorter, runs := i.shortened(t)
 	path, err := shorter.keep(*keepIn)
 	fmt.Fprintf(&text, "history: %s %v\n", path, errOrNothing(err))
@@ -226,7 +226,7 @@ func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
 					return shorter, runs
 				}
 				runs++
-				next := inspect(play(t, candidate))
+				next := candidate.run(t)
 				if broken = slices.ContainsFunc(next.violations, func(v violation) bool { return v.Promise == promise }); broken {
 					shorter = next
 					break

@@ -249,13 +249,16 @@ func (w *world) workerWith(id, file string, slots int, drain time.Duration, chan
 func (w *world) orchestrator() { w.orchestratorAs("orchestrator", true) }
 
 // orchestratorAs starts another one, which listens to events or not.
-func (w *world) orchestratorAs(id string, listens bool) (stop func()) {
+func (w *world) orchestratorAs(id string, listens bool, change ...func(*orchestratorsvc.Config)) (stop func()) {
 	cfg := orchestratorsvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
 	cfg.Slots, cfg.NoEvents, cfg.NoList, cfg.Clock = 4, !listens, true, w.clockOf(id)
 	cfg.Lock, cfg.Lease, cfg.Grace = w.pace.lock, w.pace.lease, w.pace.grace+settleTimeout+horizon.Closing
 	cfg.RelayAge, cfg.RelayPeriod = w.pace.relayAge, w.pace.relayPeriod
 	cfg.ReconcileAge, cfg.ReconcilePeriod = w.pace.reconcileAge, w.pace.reconcilePeriod
+	for _, f := range change {
+		f(&cfg)
+	}
 	service, err := orchestratorsvc.New(cfg, deps)
 	if err == nil {
 		w.api = service.Orchestrator

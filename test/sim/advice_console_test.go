@@ -1,0 +1,194 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"oneeffect/client"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
+)
+
+// apiConsole is the orchestrator's HTTP API.
+type apiConsole struct{ *adviceHistory }
+
+func (c apiConsole) post(path, body string) bool {
+	status, response := c.exchange(http.MethodPost, path, body, "")
+	if status == http.StatusBadRequest || status == http.StatusUnprocessableEntity {
+		c.wrong(fmt.Sprintf("POST %s %s: %s", path, body, response))
+	}
+	return status/100 == 2
+}
+
+func (c apiConsole) submit(id string) bool { return c.post("/v1/executions", c.h.plan.submission(id)) }
+
+func (c apiConsole) get(id string) (taskReport, bool) {
+	var e struct {
+		client.Execution
+		Deadline time.Time `json:"deadline"`
+	}
+	status, body := c.exchange(http.MethodGet, "/v1/executions/"+id, "", "")
+	if status != http.StatusOK {
+		return taskReport{}, false
+	}
+	if err := json.Unmarshal(body, &e); err != nil {
+		c.wrong(err.Error())
+	}
+	return taskReport{
+		id: id, status: string(e.Status), effect: e.Effect, run: e.Run, steps: slices.Sorted(maps.Keys(e.Steps)),
+		reason: e.Failure.Reason, verdict: e.Replay.Verdict, newKeyAllowed: e.Replay.NewKeyAllowed, notBefore: e.Replay.NotBefore,
+		deadline: e.Deadline, finishedAt: e.EndedAt, failedStep: e.FailedStep,
+	}, true
+}
+
+func (c apiConsole) replay(r taskReport, how replayChoice) bool {
+	return c.post("/v1/executions/"+r.id+"/replay", fmt.Sprintf(`{"reason":"advised","newKey":%t,"assertNothingApplied":%t}`, how.newKey, how.asserted))
+}
+
+func (c apiConsole) resolve(r taskReport, found resolution) bool {
+	return c.post("/v1/executions/"+r.id+"/resolve",
+		fmt.Sprintf(`{"reason":"in the ledger","resultRef":%q,"value":%s,"step":%q,"all":%t}`, found.ref, found.value(), found.step, found.all))
+}
+
+func (c apiConsole) replayAllSafe() bool {
+	var result client.BulkResponse
+	status, body := c.exchange(http.MethodPost, "/v1/dead-letters/replay", `{"reason":"advised","filter":{"verdict":"safe"}}`, "")
+	return status == http.StatusOK && json.Unmarshal(body, &result) == nil && result.Failed == 0
+}
+
+// queueConsole does what the commands of "taskctl standalone" do, with the same code.
+type queueConsole struct{ *adviceHistory }
+
+const consoleTimeout = 40 * time.Second
+
+func (c queueConsole) submit(id string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	sender, err := c.bus.Sender(message.Tasks)
+	m := message.Message{ID: claim.Nonce(), CorrelationID: id, Subject: c.h.plan.Tasks[id], Body: fmt.Appendf(nil, `{"for":%q}`, id)}
+	return err == nil && sender.Send(ctx, m) == nil
+}
+
+// list returns the dead letters of a task, or all of them.
+func (c queueConsole) list(ctx context.Context, id string) (letters []standalone.DeadLetter, err error) {
+	page, err := c.bus.DeadLetters(message.Tasks).Browse(ctx, 0, 1000)
+	if err != nil {
+		return nil, err
+	}
+	page = slices.DeleteFunc(page, func(dead message.Dead) bool { return id != "" && dead.CorrelationID != id })
+	inspector := standalone.Inspector{Claims: c.view.Claims(), Consumer: message.Tasks}
+	if err := inspector.Search(ctx, c.view.Claims(), page); err != nil {
+		return nil, err
+	}
+	for _, dead := range page {
+		l, err := inspector.Inspect(ctx, dead, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		letters = append(letters, l)
+	}
+	return letters, nil
+}
+
+// get reports the task's claim, and the verdict of its first dead letter.
+func (c queueConsole) get(id string) (taskReport, bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	r := taskReport{id: id, status: "RUNNING"}
+	letters, err := c.list(ctx, id)
+	if err != nil {
+		return r, false
+	}
+	var current *claim.Claim
+	if len(letters) > 0 {
+		current, r.reason, r.verdict = letters[0].Claim, letters[0].Reason, string(letters[0].Verdict)
+	} else if stored, err := c.view.Claims().Record(standalone.ClaimID(message.Tasks, c.h.plan.Tasks[id], id)).Read(ctx); err == nil {
+		current = &stored.Claim
+	}
+	if current == nil {
+		return r, r.verdict != ""
+	}
+	if current.Status != claim.InProgress {
+		r.status = string(current.Status)
+	}
+	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
+	r.failedStep = current.StepToResolve()
+	r.newKeyAllowed = current.NewKeyAllowed()
+	return r, true
+}
+
+// act applies an action to the selected dead letters, and then removes them.
+func (c queueConsole) act(id string, selected func(standalone.DeadLetter) bool, action func(context.Context, standalone.DeadLetter) error) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	letters, err := c.list(ctx, id)
+	if err != nil {
+		return false
+	}
+	var done []int64
+	for _, l := range letters {
+		if !selected(l) {
+			continue
+		}
+		if err = action(ctx, l); err != nil {
+			c.note("taskctl fails", l.CorrelationID, err.Error(), 0)
+			break
+		}
+		done = append(done, l.Sequence)
+	}
+	return (len(done) == 0 || c.bus.DeadLetters(message.Tasks).Remove(ctx, done) == nil) && err == nil
+}
+
+// firstLetter selects one dead letter, as an ID on the command line does.
+func firstLetter() func(standalone.DeadLetter) bool {
+	n := 0
+	return func(standalone.DeadLetter) bool { n++; return n == 1 }
+}
+
+func (c queueConsole) resubmit(ctx context.Context, m message.Dead) error {
+	sender, err := c.bus.Sender(message.Tasks)
+	if err != nil {
+		return err
+	}
+	return sender.Resubmit(ctx, m)
+}
+
+func (c queueConsole) replayWith(how replayChoice) func(context.Context, standalone.DeadLetter) error {
+	return func(ctx context.Context, l standalone.DeadLetter) error {
+		m, err := l.Replay(standalone.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, Settle: c.pace.replaySettle})
+		if err == nil {
+			err = l.FailAbandoned(ctx, c.view.Claims(), storeTimeout, "operator")
+		}
+		if err != nil {
+			return err
+		}
+		c.operator.replayed[l.CorrelationID] = time.Now() // the command prints what it replays
+		return c.resubmit(ctx, m)
+	}
+}
+
+func (c queueConsole) replay(r taskReport, how replayChoice) bool {
+	return c.act(r.id, firstLetter(), c.replayWith(how))
+}
+
+func (c queueConsole) resolve(r taskReport, found resolution) bool {
+	return c.act(r.id, firstLetter(), func(ctx context.Context, l standalone.DeadLetter) error {
+		remaining, err := l.Resolve(ctx, c.view.Claims(), storeTimeout, claim.ResolveRequest{
+			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, By: "operator", Reason: "in the ledger", Now: time.Now(),
+		})
+		if err != nil || remaining == nil {
+			return err
+		}
+		return c.resubmit(ctx, *remaining)
+	})
+}
+
+func (c queueConsole) replayAllSafe() bool {
+	return c.act("", func(l standalone.DeadLetter) bool { return l.Verdict == standalone.Safe }, c.replayWith(replayChoice{}))
+}

@@ -1,0 +1,199 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"oneeffect"
+)
+
+// vendorStep is one step of a task type, and the vendor's endpoint of the same name.
+type vendorStep struct {
+	name       string
+	idempotent bool
+	polled     bool // the vendor responds with 202 and an operation to poll
+	retried    bool // the handler repeats a failed request, as an SDK does
+	items      int  // the handler makes one request, with one effect, per item
+}
+
+var (
+	chargeStep = vendorStep{name: "charge", idempotent: true, items: 1}
+	shipStep   = vendorStep{name: "ship", idempotent: true, items: 1}
+	mailStep   = vendorStep{name: "mail", items: 1}
+	exportStep = vendorStep{name: "export", idempotent: true, polled: true, items: 1}
+	renderStep = vendorStep{name: "render", polled: true, items: 1}
+	refundStep = vendorStep{name: "refund", idempotent: true, retried: true, items: 1}
+	textStep   = vendorStep{name: "text", retried: true, items: 1}
+	basketStep = vendorStep{name: "basket", idempotent: true, items: 3}
+)
+
+// lateType has no handler until its deployment, late in a history.
+const lateType = "late"
+
+// adviceTypes are the steps of each task type.
+var adviceTypes = map[string][]vendorStep{
+	"payment": {chargeStep},
+	"letter":  {mailStep},
+	"order":   {chargeStep, shipStep},
+	"parcel":  {chargeStep, mailStep, shipStep},
+	"invite":  {mailStep, chargeStep},
+	lateType:  {chargeStep},
+	"report":  {exportStep, shipStep},
+	"poster":  {renderStep},
+	"return":  {refundStep, shipStep},
+	"alert":   {textStep},
+	"cart":    {basketStep, shipStep},
+}
+
+// Only YAML handlers can poll, and only Go handlers can make several requests in a step.
+var (
+	yamlTypes = []string{"payment", "letter", "order", "parcel", "invite", "report", "poster"}
+	goTypes   = []string{"payment", "letter", "order", "parcel", "invite", "return", "alert", "cart"}
+)
+
+const (
+	callTimeout  = 25 * time.Second
+	callAttempts = 3
+)
+
+func (s vendorStep) url() string { return "http://" + s.name + ".example/" }
+
+// yamlHandlers declares task types. Each later step passes on the id that the step before it returned.
+func yamlHandlers(types []string) []byte {
+	var file strings.Builder
+	for _, name := range types {
+		steps := adviceTypes[name]
+		fmt.Fprintf(&file, "- type: %s\n", name)
+		if len(steps) > 1 || steps[0].idempotent {
+			fmt.Fprintf(&file, "  retry: { attempts: %d, backoff: 2s..1m }\n", callAttempts)
+		}
+		if len(steps) == 1 {
+			file.WriteString(steps[0].yaml("  ", "null"))
+			continue
+		}
+		file.WriteString("  steps:\n")
+		after := "null"
+		for _, s := range steps {
+			fmt.Fprintf(&file, "    - name: %s\n%s", s.name, s.yaml("      ", after))
+			after = ".steps." + s.name + ".value.id"
+		}
+	}
+	return []byte(file.String())
+}
+
+func (s vendorStep) yaml(indent, after string) string {
+	fields := []string{fmt.Sprintf(`request: { url: %q, timeout: %v, json: '{for: .payload.for, after: %s}' }`, s.url(), callTimeout, after), "result: /id"}
+	if s.idempotent {
+		fields = append(fields, "idempotency: { honoured: true, window: 24h, replayedHeader: Idempotent-Replayed }")
+	} else {
+		fields = append(fields, "idempotency: { honoured: false }", "health: "+s.url()+"health")
+	}
+	if s.polled {
+		fields = append(fields, `poll: { done: '.body.status == "Succeeded"', failed: '.body.status == "Failed"' }`)
+	}
+	return indent + strings.Join(fields, "\n"+indent) + "\n"
+}
+
+// vendorRequest is a task's payload, and the body of its requests.
+type vendorRequest struct {
+	For   string `json:"for"`
+	After string `json:"after,omitzero"`
+	Item  int    `json:"item,omitzero"`
+}
+
+type vendorResult struct {
+	ID     string `json:"id"`
+	Status string `json:"status,omitzero"`
+}
+
+type goTask = oneeffect.Task[vendorRequest]
+
+// registerGoHandlers is yamlHandlers for the Go API.
+func registerGoHandlers(w *oneeffect.Worker, types []string) {
+	retry := []oneeffect.Option{oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute)}
+	for _, name := range types {
+		steps := adviceTypes[name]
+		if len(steps) == 1 {
+			idempotency, options := steps[0].declaration(w)
+			oneeffect.Handle(w, name, idempotency, steps[0].call, append(options, retry...)...)
+			continue
+		}
+		handler := oneeffect.HandleSteps[vendorRequest](w, name, retry...)
+		previous := func(goTask) (vendorResult, error) { return vendorResult{}, nil }
+		for _, s := range steps {
+			idempotency, options := s.declaration(w)
+			input := previous
+			previous = oneeffect.AddStep(handler, s.name, idempotency, func(ctx context.Context, t goTask) (vendorResult, error) {
+				before, err := input(t)
+				if err != nil {
+					return vendorResult{}, err
+				}
+				t.Payload.After = before.ID
+				return s.call(ctx, t)
+			}, options...).Result
+		}
+	}
+}
+
+func (s vendorStep) declaration(w *oneeffect.Worker) (oneeffect.Idempotency, []oneeffect.Option) {
+	if s.idempotent {
+		return oneeffect.Idempotent(keyWindow), nil
+	}
+	return oneeffect.AtMostOnce(), []oneeffect.Option{oneeffect.WithHealthCheck(func(ctx context.Context) error {
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url()+"health", nil)
+		if err != nil {
+			return err
+		}
+		response, err := w.HTTPClient().Do(request)
+		if err := oneeffect.CheckResponse(response, err); err != nil {
+			return err
+		}
+		return response.Body.Close()
+	})}
+}
+
+// call returns the first error of its items, as a user's loop would.
+func (s vendorStep) call(ctx context.Context, t goTask) (result vendorResult, err error) {
+	if s.retried {
+		return s.callLikeAnSDK(ctx, t)
+	}
+	for n := 0; n < s.items && err == nil; n++ {
+		item := t
+		if item.Payload.Item = n; n > 0 {
+			item.IdempotencyKey += fmt.Sprint("/", n)
+		}
+		result, err = oneeffect.PostJSON[vendorResult](ctx, item, s.url(), item.Payload)
+	}
+	return result, err
+}
+
+// callLikeAnSDK repeats a request twice after no response, 409 or 5xx, and reports only the last response.
+func (s vendorStep) callLikeAnSDK(ctx context.Context, t goTask) (result vendorResult, err error) {
+	body, err := json.Marshal(t.Payload)
+	if err != nil {
+		return result, err
+	}
+	for try := 1; ; try++ {
+		request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url(), strings.NewReader(string(body)))
+		if err != nil {
+			return result, err
+		}
+		if t.IdempotencyKey != "" {
+			request.Header.Set("Idempotency-Key", t.IdempotencyKey)
+		}
+		response, err := t.HTTPClient.Do(request)
+		again := err != nil || response.StatusCode == http.StatusConflict || response.StatusCode >= http.StatusInternalServerError
+		if err = oneeffect.CheckResponse(response, err); err == nil {
+			return result, errors.Join(json.NewDecoder(response.Body).Decode(&result), response.Body.Close())
+		}
+		if !again || try == 3 || ctx.Err() != nil {
+			return result, err
+		}
+		time.Sleep(time.Duration(try) * 500 * time.Millisecond)
+	}
+}

@@ -1,0 +1,184 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// taskReport is what the product reports about a task or a fan-out.
+type taskReport struct {
+	id                   string
+	status, effect       string
+	run                  int
+	steps                []string // those with a stored result
+	reason, verdict      string   // of a failure
+	failedStep           string   // empty for a handler without steps
+	newKeyAllowed        bool
+	notBefore            time.Time // of an assertion
+	deadline, finishedAt time.Time
+}
+
+// replayChoice is how an operator replays.
+type replayChoice struct{ newKey, asserted bool }
+
+// resolution is an operator's finding in the vendor's ledger.
+type resolution struct {
+	ref  string
+	step string // optional
+	all  bool   // the remaining steps were done by hand
+}
+
+// value is what the next step reads.
+func (r resolution) value() []byte { return fmt.Appendf(nil, `{"id":%q}`, r.ref) }
+
+// console is the product as an operator sees it. A method fails if it gets no success.
+type console interface {
+	submit(id string) (ok bool)
+	get(id string) (r taskReport, ok bool)
+	replay(r taskReport, how replayChoice) (ok bool)
+	resolve(r taskReport, found resolution) (ok bool)
+	replayAllSafe() (ok bool)
+}
+
+// What the operator does. Each is counted.
+const (
+	replaysSafe    = "operator: replays what is safe"
+	replaysAll     = "operator: replays in bulk"
+	takesNewKey    = "operator: takes a new key"
+	assertsNothing = "operator: asserts that nothing was applied"
+	resolvesStep   = "operator: resolves a step"
+	resolvesAgain  = "operator: repeats a resolve after a later failure"
+	resolvesAll    = "operator: does the rest by hand"
+)
+
+// advisedOperator follows the runbook. It decides from the product's reports, and reads
+// the vendor's ledger only before it resolves or asserts.
+type advisedOperator struct {
+	*adviceHistory
+	random    *rand.Rand
+	failures  map[string]*failureSeen
+	confirmed map[string]resolution // the latest resolve of each task
+	replayed  map[string]time.Time  // when a replay of each task was last requested
+	doubted   time.Time             // an action failed then, and may still take effect
+}
+
+// failureSeen is what the operator remembers about a task's latest failed run.
+type failureSeen struct {
+	run     int
+	since   time.Time
+	decided *resolution // not confirmed yet
+}
+
+// round looks at every task once, and reports whether any is unfinished.
+func (o *advisedOperator) round() (unfinished bool) {
+	if o.random.IntN(4) == 0 && !o.resolving() {
+		o.did(replaysAll, "", o.console.replayAllSafe())
+	}
+	for _, id := range o.unfinished() {
+		r, ok := o.look(id)
+		if ok && r.verdict != "" && o.random.IntN(4) > 0 {
+			o.follow(r)
+		}
+		unfinished = unfinished || !ok || r.status == "RUNNING" || r.status == "FAILED" && !o.cancelledWith(id)
+	}
+	return unfinished
+}
+
+// resolving reports whether a replay could repeat what the operator did by hand.
+func (o *advisedOperator) resolving() bool {
+	for _, f := range o.failures {
+		if f.decided != nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (o *advisedOperator) did(action, id string, ok bool) {
+	if !ok {
+		o.doubted = time.Now()
+		o.note(action, id, "failed", 0)
+		return
+	}
+	o.note(action, id, "", 0)
+	o.count(action)
+}
+
+// maxPlainReplays is how many runs the operator tries before it looks into a safe task.
+const maxPlainReplays = 4
+
+// follow acts on the verdict of a failed task.
+func (o *advisedOperator) follow(r taskReport) {
+	if r.status != "FAILED" { // a dead letter on an existing queue, whose claim has not failed
+		if r.verdict == "safe" || r.verdict == "inert" && o.deployed.Load() {
+			o.replay(replaysSafe, r, replayChoice{})
+		}
+		return
+	}
+	f := o.failures[r.id]
+	if f == nil || f.run < r.run {
+		f = &failureSeen{run: r.run, since: time.Now()}
+		o.failures[r.id] = f
+		if earlier, ok := o.confirmed[r.id]; ok && o.random.IntN(2) == 0 {
+			o.did(resolvesAgain, r.id, o.console.resolve(r, earlier)) // as a script does that missed the response
+			return
+		}
+	}
+	settled := time.Since(f.since) >= o.pace.replaySettle && !time.Now().Before(r.notBefore)
+	switch {
+	case f.decided != nil:
+		o.resolve(r, f, *f.decided)
+	case r.verdict == "rejection stored", r.verdict == "safe" && r.newKeyAllowed && o.random.IntN(2) == 0:
+		o.replay(takesNewKey, r, replayChoice{newKey: true})
+	case r.verdict == "safe" && (r.run < maxPlainReplays || r.effect != "unknown"):
+		o.replay(replaysSafe, r, replayChoice{})
+	case (r.verdict == "outcome unknown" || r.verdict == "safe") && settled:
+		o.investigate(r, f)
+	}
+}
+
+func (o *advisedOperator) replay(action string, r taskReport, how replayChoice) {
+	o.replayed[r.id] = time.Now()
+	o.did(action, r.id, o.console.replay(r, how))
+}
+
+// investigate looks up the failed step in the vendor's ledger.
+func (o *advisedOperator) investigate(r taskReport, f *failureSeen) {
+	steps := adviceTypes[o.h.plan.Tasks[r.id]]
+	steps = steps[max(slices.IndexFunc(steps, func(s vendorStep) bool { return s.name == r.failedStep }), 0):]
+	failed, missing := steps[0], len(o.vendor.missing(r.id, steps[0]))
+	found := resolution{ref: effectID(r.id, failed.name, failed.items-1)}
+	if o.random.IntN(2) == 0 {
+		found.step = r.failedStep
+	}
+	// Nothing is done by hand while a replay may be on its way.
+	idle := time.Since(o.replayed[r.id]) >= 2*o.pace.replaySettle && time.Since(o.doubted) >= o.pace.replaySettle
+	switch {
+	case idle && o.random.IntN(6) == 0:
+		for _, s := range steps {
+			o.vendor.finishByHand(r.id, s)
+		}
+		o.resolve(r, f, resolution{ref: "by hand", all: true})
+	case missing == 0:
+		o.resolve(r, f, found)
+	case missing == failed.items && r.verdict == "outcome unknown":
+		o.replay(assertsNothing, r, replayChoice{asserted: true})
+	case idle:
+		o.vendor.finishByHand(r.id, failed)
+		o.resolve(r, f, found)
+	}
+}
+
+func (o *advisedOperator) resolve(r taskReport, f *failureSeen, found resolution) {
+	o.resolved[r.id] = true
+	action, ok := resolvesStep, o.console.resolve(r, found)
+	if found.all {
+		action = resolvesAll
+	}
+	if f.decided = &found; ok {
+		f.decided, o.confirmed[r.id] = nil, found
+	}
+	o.did(action, r.id, ok)
+}

@@ -1,0 +1,360 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/httpcall"
+)
+
+// behaviour is what the vendor does with one request.
+type behaviour string
+
+// A gateway does these before the key is looked up, so they also meet a repeated request.
+const (
+	breaksBefore behaviour = "vendor: breaks the connection"
+	throttles    behaviour = "vendor: 429 with Retry-After"
+	unavailable  behaviour = "vendor: 503"
+	forbids      behaviour = "vendor: 403"
+)
+
+// These meet the first request under a key.
+const (
+	succeeds       behaviour = "vendor: succeeds"
+	succeedsSlowly behaviour = "vendor: succeeds slowly"
+	breaksAfter    behaviour = "vendor: applies and breaks the connection"
+	landsLate      behaviour = "vendor: breaks the connection and applies later"
+	hangs          behaviour = "vendor: applies and does not respond"
+	failsBefore    behaviour = "vendor: 500"
+	failsAfter     behaviour = "vendor: applies and responds 500"
+	storesFailure  behaviour = "vendor: applies and stores a 500"
+	storesDecline  behaviour = "vendor: stores a 402"
+	operationFails behaviour = "vendor: the operation fails"
+)
+
+// These follow from the vendor's state.
+const (
+	keyInUse behaviour = "vendor: 409 for a key in use"
+	repeats  behaviour = "vendor: repeats a stored response"
+	isDown   behaviour = "vendor: outage"
+)
+
+var gatewayBehaviours = []behaviour{breaksBefore, throttles, unavailable, forbids}
+
+// mishap is a behaviour with its duration: of the response, the operation or Retry-After.
+type mishap struct {
+	Does  behaviour
+	Takes time.Duration
+}
+
+// vendorOutage takes one endpoint down from the start of a history.
+type vendorOutage struct {
+	Step   string
+	Status int // 0: connections are refused
+	For    time.Duration
+}
+
+const keyWindow = 24 * time.Hour
+
+// ledgerEntry is one effect. The vendor is committed to it before it becomes visible.
+type ledgerEntry struct {
+	step    string
+	item    int
+	visible time.Time
+	byHand  bool
+}
+
+// arrival is one request for an effect.
+type arrival struct {
+	step string
+	at   time.Time
+}
+
+type vendorResponse struct {
+	status int // 0: the connection breaks
+	after  time.Duration
+	header http.Header
+	body   vendorResult
+}
+
+type storedResponse struct {
+	vendorResponse
+	at, inUseUntil time.Time
+}
+
+type vendorOperation struct {
+	result vendorResult
+	ends   time.Time
+}
+
+// vendor is the downstream of advice histories. It is a net/http server on in-memory
+// connections, so clients reuse connections and resend as they do on a network.
+type vendor struct {
+	hub      *control.Hub
+	count    func(string)
+	outage   vendorOutage
+	started  time.Time
+	server   http.Server
+	accepted chan net.Conn
+	closed   chan struct{}
+
+	mu         sync.Mutex
+	scripts    map[string][]mishap // what remains for each effect, by effectID
+	keys       map[string]storedResponse
+	operations []vendorOperation
+	ledger     map[string][]ledgerEntry // by task
+	arrivals   map[string][]arrival     // by task
+	responded  map[string]time.Time     // by task: the last response to a call or poll
+}
+
+func effectID(task, step string, item int) string { return fmt.Sprintf("%s.%s.%d", task, step, item) }
+
+func newVendor(hub *control.Hub, p *advicePlan, count func(string)) *vendor {
+	v := &vendor{
+		hub: hub, count: count, outage: p.Outage, started: time.Now(), accepted: make(chan net.Conn), closed: make(chan struct{}),
+		scripts: map[string][]mishap{}, keys: map[string]storedResponse{},
+		ledger: map[string][]ledgerEntry{}, arrivals: map[string][]arrival{}, responded: map[string]time.Time{},
+	}
+	for id, script := range p.Scripts {
+		v.scripts[id] = script
+	}
+	v.server.Handler = v
+	go func() { _ = v.server.Serve(v) }() // until server.Close
+	return v
+}
+
+// Accept, Addr and Close make the vendor its server's listener.
+func (v *vendor) Accept() (net.Conn, error) {
+	select {
+	case conn := <-v.accepted:
+		return conn, nil
+	case <-v.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (v *vendor) Addr() net.Addr { return &net.UnixAddr{Name: "vendor"} }
+
+func (v *vendor) Close() error {
+	close(v.closed)
+	return nil
+}
+
+// workerConn reports the calling worker as its remote address.
+type workerConn struct {
+	net.Conn
+	worker string
+}
+
+func (c workerConn) RemoteAddr() net.Addr { return &net.UnixAddr{Name: c.worker} }
+
+// transport returns the product's default transport, connected to the vendor.
+func (v *vendor) transport(worker string) *http.Transport {
+	t := httpcall.NewPool(4)
+	t.Proxy = nil
+	t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+		refused := &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+		if v.down(address) && v.outage.Status == 0 {
+			v.count(string(isDown))
+			return nil, refused
+		}
+		client, server := net.Pipe()
+		select {
+		case v.accepted <- workerConn{server, worker}:
+			return client, nil
+		case <-v.closed:
+			return nil, refused
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return t
+}
+
+func stepAt(host string) vendorStep {
+	name, _, _ := strings.Cut(host, ".")
+	for _, steps := range adviceTypes {
+		if i := slices.IndexFunc(steps, func(s vendorStep) bool { return s.name == name }); i >= 0 {
+			return steps[i]
+		}
+	}
+	panic("the vendor has no host " + host)
+}
+
+func (v *vendor) down(host string) bool {
+	return stepAt(host).name == v.outage.Step && time.Since(v.started) < v.outage.For
+}
+
+func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var request vendorRequest
+	body, err := io.ReadAll(r.Body)
+	if err != nil || v.hub.Isolated(r.RemoteAddr) || r.Method == http.MethodPost && json.Unmarshal(body, &request) != nil {
+		panic(http.ErrAbortHandler)
+	}
+	response := v.respond(r, request)
+	select {
+	case <-time.After(response.after):
+	case <-r.Context().Done():
+		return
+	}
+	if response.status == 0 {
+		panic(http.ErrAbortHandler)
+	}
+	for name, values := range response.header {
+		w.Header()[name] = values
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(response.status)
+	_ = json.NewEncoder(w).Encode(response.body) // the caller may have gone
+}
+
+func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendorResponse) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	step, key, did := stepAt(r.Host), r.Header.Get("Idempotency-Key"), succeeds
+	if r.Method == http.MethodPost {
+		v.arrivals[request.For] = append(v.arrivals[request.For], arrival{step.name, time.Now()})
+	}
+	var operation int
+	switch _, err := fmt.Sscanf(r.URL.Path, "/operations/%d", &operation); {
+	case v.down(r.Host):
+		did, response = isDown, vendorResponse{status: v.outage.Status}
+	case r.Method == http.MethodPost:
+		did, response = v.post(step, key, request)
+	case err == nil:
+		response = vendorResponse{status: http.StatusOK, body: v.operations[operation].result}
+		request.For, _, _ = strings.Cut(response.body.ID, ".")
+		if time.Now().Before(v.operations[operation].ends) {
+			response.body.Status = "Running"
+		}
+	default:
+		response.status = http.StatusOK // the health check
+	}
+	v.responded[request.For] = time.Now().Add(response.after)
+	v.count(string(did))
+	v.hub.Record(control.Event{
+		Service: "vendor", Kind: string(did), Client: r.RemoteAddr, CorrelationID: request.For, Key: key,
+		Method: r.Method, Path: step.name + r.URL.Path, Status: response.status, Effects: len(v.ledger[request.For]),
+	})
+	return response
+}
+
+// post handles a request for an effect with the next mishap of its script.
+func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behaviour, vendorResponse) {
+	id, next := effectID(request.For, step.name, request.Item), mishap{Does: succeeds, Takes: 10 * time.Second}
+	if len(v.scripts[id]) > 0 {
+		next = v.scripts[id][0]
+	}
+	stored, known := v.keys[key]
+	if known && time.Since(stored.at) < keyWindow && !slices.Contains(gatewayBehaviours, next.Does) {
+		if time.Now().Before(stored.inUseUntil) {
+			return keyInUse, vendorResponse{status: http.StatusConflict}
+		}
+		stored.header = http.Header{"Idempotent-Replayed": {"true"}, "Operation-Location": stored.header["Operation-Location"]}
+		return repeats, stored.vendorResponse
+	}
+	v.scripts[id] = v.scripts[id][min(1, len(v.scripts[id])):]
+	store := func(r vendorResponse, inUse time.Duration) vendorResponse {
+		if step.idempotent {
+			v.keys[key] = storedResponse{r, time.Now(), time.Now().Add(inUse)}
+		}
+		return r
+	}
+	apply := func() vendorResponse { return v.apply(step, request, next) }
+	var response vendorResponse
+	switch next.Does {
+	case breaksBefore:
+	case throttles:
+		response = vendorResponse{status: http.StatusTooManyRequests, header: http.Header{"Retry-After": {fmt.Sprint(int(next.Takes.Seconds()))}}}
+	case unavailable:
+		response.status = http.StatusServiceUnavailable
+	case forbids:
+		response.status = http.StatusForbidden
+	case failsBefore:
+		response.status = http.StatusInternalServerError
+	case storesDecline:
+		response = store(vendorResponse{status: http.StatusPaymentRequired}, 0)
+	case storesFailure:
+		apply()
+		response = store(vendorResponse{status: http.StatusInternalServerError}, 0)
+	case failsAfter:
+		store(apply(), 0)
+		response.status = http.StatusInternalServerError
+	case breaksAfter, landsLate:
+		store(apply(), next.Takes)
+	case hangs:
+		store(apply(), next.Takes)
+		response.after = 2 * callTimeout
+	case succeedsSlowly:
+		response = store(apply(), next.Takes)
+		response.after = next.Takes
+	default:
+		response = store(apply(), 0)
+	}
+	return next.Does, response
+}
+
+// apply writes the effect to the ledger, or starts its operation, and returns the response for a success.
+func (v *vendor) apply(step vendorStep, request vendorRequest, m mishap) vendorResponse {
+	result := vendorResult{ID: effectID(request.For, step.name, request.Item), Status: "Succeeded"}
+	entry := ledgerEntry{step: step.name, item: request.Item, visible: time.Now()}
+	if step.polled || m.Does == landsLate {
+		entry.visible = entry.visible.Add(m.Takes)
+	}
+	if m.Does == operationFails {
+		result.Status = "Failed"
+	} else {
+		v.ledger[request.For] = append(v.ledger[request.For], entry)
+	}
+	if !step.polled {
+		return vendorResponse{status: http.StatusCreated, body: result}
+	}
+	v.operations = append(v.operations, vendorOperation{result, entry.visible})
+	return vendorResponse{status: http.StatusAccepted, header: http.Header{"Operation-Location": {fmt.Sprint("/operations/", len(v.operations)-1)}}}
+}
+
+// entries returns a task's effects, including those that are not visible yet.
+func (v *vendor) entries(task string) []ledgerEntry {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clone(v.ledger[task])
+}
+
+func (v *vendor) requests(task string) []arrival {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clone(v.arrivals[task])
+}
+
+// missing returns the items of a step for which an operator finds no effect.
+func (v *vendor) missing(task string, step vendorStep) (items []int) {
+	entries := v.entries(task)
+	for item := range step.items {
+		if !slices.ContainsFunc(entries, func(e ledgerEntry) bool {
+			return e.step == step.name && e.item == item && !e.visible.After(time.Now())
+		}) {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// finishByHand applies the missing items of a step, as an operator does in the vendor's portal.
+func (v *vendor) finishByHand(task string, step vendorStep) {
+	items := v.missing(task, step)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, item := range items {
+		v.ledger[task] = append(v.ledger[task], ledgerEntry{step: step.name, item: item, visible: time.Now(), byHand: true})
+	}
+}
