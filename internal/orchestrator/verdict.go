@@ -86,7 +86,11 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time
 	case e.Run >= execution.MaxRuns:
 		return HorizonExpired, fmt.Sprintf("the execution has used all %d runs", execution.MaxRuns)
 	case e.Uncertain(), eligibility == claim.ReplayNeedsAssertion:
-		return OutcomeUnknown, c.PendingCall() + " may have succeeded, and the downstream would not deduplicate another"
+		call := "a call"
+		if c.StepToResolve() != "" {
+			call = c.PendingCall()
+		}
+		return OutcomeUnknown, call + " may have succeeded, and the downstream would not deduplicate another"
 	case c.Status == claim.InProgress && c.CallStarted && (!c.Keyed || c.KeylessStep != ""):
 		return OutcomeUnknown, "a non-idempotent call was started"
 	case e.Status == execution.Running:
