@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
@@ -159,15 +160,23 @@ func (a *adviceHistory) checkCancelled(task string) {
 	}
 }
 
-// checkMessages limits how many messages of a task are in the queue at once. A retry is
-// sent before its original is settled, and the reconciler may resend a task that waits in
-// a backlog. Each run and each send by the producer or operator may add one, as may each fault.
+// checkMessages limits how many messages of a task wait in the queue at once. Each run,
+// each send by the producer or operator, and each fault may add one. So may a copy from the
+// reconciler that acquires the claim before its original does, which takes a backlog or a
+// restart after the deadline.
 func (a *adviceHistory) checkMessages(task string) {
-	limit, peak, queued := 2, 0, map[string]int{}
+	limit, peak, queued := 1, 0, map[string]int{}
 	if !a.ExistingQueue {
-		limit += a.reports[task].run
+		limit += a.reports[task].run + 1
 	}
+	if !a.ExistingQueue && a.Morning > 0 {
+		limit++
+	}
+	var last time.Time
 	for _, e := range a.h.events {
+		if e.At.After(last) { // not within an instant: a retry is sent before its original is settled
+			last, peak = e.At, max(peak, queued[message.Tasks])
+		}
 		switch {
 		case e.Kind == "ended" && e.Reason != terminates, e.Kind == "cut off", e.Kind == "rule-reached" && e.Entity != notifyTopic:
 			limit++
@@ -176,7 +185,6 @@ func (a *adviceHistory) checkMessages(task string) {
 				limit++
 			}
 			settle(queued, e)
-			peak = max(peak, queued[message.Tasks])
 		}
 	}
 	a.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)

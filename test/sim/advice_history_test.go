@@ -137,6 +137,7 @@ func (a *adviceHistory) playWith(pl *player) {
 	for _, id := range a.executions() {
 		a.look(id)
 	}
+	synctest.Wait()
 	a.finish()
 	if err := a.vendor.server.Close(); err != nil {
 		a.wrong(err.Error())

@@ -162,8 +162,9 @@ func (c *choice) outageOverDeadline() {
 func (c *choice) pauseOverDeadline() {
 	a := c.plan.Advice
 	a.Morning, a.ResumeFirst = c.time(25*time.Hour, 60*time.Hour), c.IntN(2) == 0
-	waits := func(s vendorStep) []mishap { // none of these fails a task that was not paused
-		if s.idempotent && c.IntN(2) == 0 {
+	waits := func(s vendorStep) []mishap {
+		// A throttled loop has an unknown outcome, and a pause does not extend its key window.
+		if s.idempotent && s.items == 1 && c.IntN(2) == 0 {
 			return []mishap{{throttles, c.time(second, time.Minute)}}
 		}
 		return []mishap{{succeeds, c.time(second, 2*time.Minute)}}
