@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf16"
 
@@ -55,7 +56,11 @@ func rowKeys(scope string, text []byte, s client.Submission) (key string, previo
 	key = lineKey(scope, norm.NFC.Bytes(value))
 	forms := [][]byte{text}
 	for _, form := range [][]byte{compact, typeFirst} {
-		forms = append(forms, form, withSpaces(form), escapeNonASCII(form), escapeNonASCII(withSpaces(form)))
+		forms = append(forms, form, withSpaces(form),
+			escapeNonASCII(form, lowerHex), escapeNonASCII(withSpaces(form), lowerHex),
+			[]byte(goEscapes.Replace(string(form))),
+			escapeNonASCII([]byte(phpEscapes.Replace(string(form))), lowerHex),
+			escapeNonASCII([]byte(dotNetEscapes.Replace(string(form))), upperHex))
 	}
 	for _, form := range forms {
 		if k := lineKey(scope, form); k != key && !slices.Contains(previous, k) {
@@ -92,14 +97,23 @@ func withSpaces(compact []byte) []byte {
 	return text
 }
 
-func escapeNonASCII(text []byte) (escaped []byte) {
+// The ASCII characters that encoding/json, json_encode and System.Text.Json escape by default.
+var (
+	goEscapes     = strings.NewReplacer("<", `\u003c`, ">", `\u003e`, "&", `\u0026`)
+	phpEscapes    = strings.NewReplacer("/", `\/`)
+	dotNetEscapes = strings.NewReplacer(`\\`, `\\`, `\"`, `\u0022`, "<", `\u003C`, ">", `\u003E`, "&", `\u0026`, "'", `\u0027`, "+", `\u002B`, "`", `\u0060`)
+)
+
+const lowerHex, upperHex = `\u%04x`, `\u%04X`
+
+func escapeNonASCII(text []byte, format string) (escaped []byte) {
 	for _, r := range string(text) {
 		if r < 0x80 {
 			escaped = append(escaped, byte(r))
 			continue
 		}
 		for _, unit := range utf16.AppendRune(nil, r) {
-			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+			escaped = fmt.Appendf(escaped, format, unit)
 		}
 	}
 	return escaped

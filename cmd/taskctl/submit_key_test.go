@@ -81,6 +81,9 @@ func TestSubmit_FileIdentifiesLinesByValue(t *testing.T) {
 			`{"type": "job", "payload": {"old": 2, "city": "Z\u00fcrich, a: b"}}`: `{"type":"job","payload":{"old":2,"city":"Zürich, a: b"}}`,
 			`{"type":"job","payload":{"old":3,"city":"\ud83d\ude00"}}`:            `{"payload": {"old": 3, "city": "😀"}, "type": "job"}`,
 			`{"payload":{"old":4,"city":"Zürich"},"type":"job"}`:                  `{"payload": {"old": 4, "city": "Z\u00fcrich"}, "type": "job"}`,
+			`{"type":"job","payload":{"go":"\u003cü\u0026/"}}`:                    `{"type":"job","payload":{"go":"<ü&/"}}`,
+			`{"type":"job","payload":{"php":"<\u00fc&\/"}}`:                       `{"type":"job","payload":{"php":"<ü&/"}}`,
+			`{"type":"job","payload":{"net":"\u003C\u00FC\u0022/\\"}}`:            `{"type":"job","payload":{"net":"<ü\"/\\"}}`,
 		} {
 			underTextKey(before)
 			submitLines(t, server.URL, "0 created, 1 existing|an earlier taskctl submitted 1 of these lines", after)
