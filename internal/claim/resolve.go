@@ -112,8 +112,8 @@ func (c *Claim) Repeats(r ResolveRequest) *Resolution {
 	return nil
 }
 
-// resolveAgain decides on a step that an operator has resolved before. Its result never
-// changes, except that a missing value can be added while no call can have relied on it.
+// resolveAgain decides on a step that an operator has resolved before. Its reference
+// never changes. Its value can be corrected while no call that may be applied is pending.
 func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t Terms) (Claim, bool, error) {
 	stored := current.Steps[step]
 	was, err := NewResult(stored.Ref, stored.Value, "")
@@ -122,10 +122,10 @@ func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t
 		return current, false, err
 	case r.Step == "":
 		return current, false, cannotResolve("step %q was resolved with this result reference and another value: name the step that you mean", step)
-	case stored.Ref != r.Ref, stored.Value != nil:
+	case stored.Ref != r.Ref, r.Value == nil:
 		return current, false, cannotResolve("step %q is already resolved with another result", step)
 	case current.Status != Failed || current.Run != r.Run || current.Effect() != EffectPartial:
-		return current, false, cannotResolve("a value can be added to step %q only after a later step has failed without an effect", step)
+		return current, false, cannotResolve("the value of step %q can be corrected only after a later step has failed without an effect", step)
 	}
 	return storeResolved(current, step, r, t), true, nil
 }
@@ -154,6 +154,17 @@ func (c *Claim) AwaitsRun() *Resolution {
 		return &c.Resolutions[n-1]
 	}
 	return nil
+}
+
+// InputAdvice returns what to do if a step could not build its request after a resolve,
+// because the operator's value may be the cause. Otherwise it returns "".
+func (c *Claim) InputAdvice() string {
+	n := len(c.Resolutions)
+	if n == 0 || c.Failure == nil || c.Failure.Reason != message.InvalidPayload {
+		return ""
+	}
+	return fmt.Sprintf("%s could not be built, and a replay fails again: if it reads the result of step %q, resolve that step again by name, with the same reference and the right value",
+		c.PendingCall(), c.Resolutions[n-1].Step)
 }
 
 // Resolved reports whether an operator supplied the result of a step.

@@ -146,10 +146,17 @@ func Resolve(stands Execution, c message.Completed, o Operator, now time.Time) (
 	case stands.Status != Failed:
 		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", stands.Status)
 	}
-	note := o.note("resolved", Failed, Completed, c.Run, now)
+	return CompleteResolved(stands, c, o, now), Transition, nil
+}
+
+// CompleteResolved is the change of Resolve for an execution that need not be FAILED: a
+// replay may start a run between the two writes of a resolve. That run calls nothing,
+// because the claim is already COMPLETED.
+func CompleteResolved(current Execution, c message.Completed, o Operator, now time.Time) Change {
+	note := o.note("resolved", current.Status, Completed, c.Run, now)
 	note.Fence = c.Fence
 	return Change{
-		From: Failed, Status: Completed, EndedAt: now,
+		From: current.Status, Status: Completed, EndedAt: now,
 		Result: &Result{Ref: c.ResultRef, Digest: c.ResultDigest, Fence: c.Fence}, Note: note,
-	}, Transition, nil
+	}
 }

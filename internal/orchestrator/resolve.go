@@ -72,15 +72,22 @@ type resolving struct {
 	request claim.ResolveRequest
 	claim   claim.Claim // as the resolve leaves it
 	noRun   error       // why the remaining steps cannot run
+
+	completed bool // the claim is COMPLETED, so the execution must follow it
 }
 
 func (r *resolving) run(ctx context.Context, id string, match tags) (execution.Stored, error) {
-	stored, written, err := r.operate(ctx, id, operation{
+	op := operation{
 		name: "resolve", match: match, apply: r.apply,
 		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 			return r.decide(ctx, current, now)
 		},
-	})
+	}
+	stored, written, err := r.operate(ctx, id, op)
+	if _, rejected := errors.AsType[problem](err); rejected && r.completed {
+		op.match = tags{} // it held when the claim was written
+		stored, written, err = r.operate(ctx, id, op)
+	}
 	if err != nil {
 		return stored, err
 	}
@@ -103,7 +110,11 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 		return execution.Change{}, 0, err
 	}
 	by := execution.Operator{Name: r.request.By, Reason: r.request.Reason}
-	completion, decision, refusal := execution.Resolve(e, message.Completed{ExecutionID: e.ExecutionID, Run: e.Run, ResultRef: result.Ref, ResultDigest: result.Digest}, by, now)
+	done := message.Completed{ExecutionID: e.ExecutionID, Run: e.Run, ResultRef: result.Ref, ResultDigest: result.Digest}
+	if r.completed && e.Status == execution.Running {
+		return execution.CompleteResolved(e, done, by, now), execution.Transition, nil
+	}
+	completion, decision, refusal := execution.Resolve(e, done, by, now)
 	if decision == execution.NoOp {
 		return completion, decision, nil
 	}
@@ -164,6 +175,7 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 	case c.Status != claim.Completed:
 		return r.Store.Change(ctx, id, *change, current.ETag)
 	}
+	r.completed = true
 	// A claim that was completed after all has its own result (claim/C2).
 	change.Result = &execution.Result{Ref: c.Result.Ref, Digest: c.Result.Digest, Fence: c.Fence}
 	change.Note.Run, change.Note.Fence = c.Run, c.Fence

@@ -3,7 +3,10 @@ package orchestrator_test
 import (
 	"net/http"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -78,6 +81,53 @@ func TestResolve_LostResponseOfEitherWrite(t *testing.T) { // E7 C15
 			b.wantContinued(t, "82f3")
 		})
 	}
+}
+
+func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) { // E7
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.create(t, "82f3")
+		b.claims(t, "82f3", func(c *claim.Claim) {
+			c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: message.DownstreamRejected, Outcome: claim.EffectNone}
+		})
+		b.fails(t, "82f3", message.DownstreamRejected)
+		etag := string(b.load(t, "82f3").ETag)
+		b.arm(t, control.Rule{Name: "slow", Match: control.Match{Operation: "patch"}, Do: "hold", Times: 1})
+		var resolving sync.WaitGroup
+		resolving.Go(func() {
+			b.post("/v1/executions/82f3/resolve", `{"reason":"by hand","resultRef":"r","all":true}`, http.StatusOK, `"COMPLETED"`, "If-Match", etag)
+		})
+		synctest.Wait()
+		b.post("/v1/executions/82f3/replay", `{"reason":"again"}`, http.StatusOK, `"RUNNING"`)
+		if err := b.hub.Release("slow", control.Release{Action: "go"}); err != nil {
+			t.Fatal(err)
+		}
+		resolving.Wait()
+		if history := b.load(t, "82f3").Execution.History; history[len(history)-1].Detail != "by hand" {
+			t.Errorf("the history lacks the resolve: %+v", history)
+		}
+	})
+}
+
+func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) { // C15
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.create(t, "82f3")
+		b.claims(t, "82f3", func(c *claim.Claim) {
+			c.Plan, c.Keyed = claim.Plan{{Name: "charge"}, {Name: "ship"}}, true
+			c.Steps = claim.Steps{"charge": {Ref: "ch_1", Value: []byte(`"wrong"`)}}
+			c.Resolutions = []claim.Resolution{{Step: "charge"}}
+			c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: message.InvalidPayload, Outcome: claim.EffectPartial}
+		})
+		b.fails(t, "82f3", message.InvalidPayload)
+		if body := b.ask(http.MethodGet, "/v1/executions/82f3", "").Body.String(); !strings.Contains(body, "resolve that step again by name") {
+			t.Errorf("the execution does not name the fix: %s", body)
+		}
+		b.post("/v1/executions/82f3/resolve", `{"reason":"r","resultRef":"ch_1","step":"charge"}`, http.StatusConflict, "another result")
+		b.post("/v1/executions/82f3/resolve", `{"reason":"r","resultRef":"ch_1","step":"charge","value":{"id":1}}`, http.StatusOK, `"remainingSteps":["ship"]`)
+		b.wantContinued(t, "82f3")
+		if value := b.claim(t, "82f3").Steps["charge"].Value; string(value) != `{"id":1}` {
+			t.Errorf("the stored value is %s", value)
+		}
+	})
 }
 
 func TestResolve_ClaimWithoutAPlan(t *testing.T) { // C15

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -69,7 +70,7 @@ func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 	}
 	switch l.Claim.Replay(now) {
 	case claim.ReplaySafe:
-		return Safe, "it failed with " + l.Claim.Failure.Reason
+		return Safe, cmp.Or(l.Claim.InputAdvice(), "it failed with "+l.Claim.Failure.Reason)
 	case claim.ReplayNeedsHandler:
 		return HandlerChanged, l.Claim.HandlerAdvice()
 	case claim.ReplayNeedsNewKey:
