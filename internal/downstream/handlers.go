@@ -70,7 +70,9 @@ type parser struct {
 
 	warnings []string // of the current entry
 	earlier  []string // the steps before the current call
-	secrets  secrets  // of the current call
+
+	readsSteps bool    // an expression of the current call reads an earlier result
+	secrets    secrets // of the current call
 }
 
 func (p *parser) errorf(line int, format string, args ...any) {

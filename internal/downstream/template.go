@@ -90,6 +90,7 @@ func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func
 	default:
 		p.checkInputs(line, source, inputs, e)
 	}
+	p.readsSteps = p.readsSteps || mentions(source, "steps")
 	for _, match := range stepReference.FindAllStringSubmatch(source, -1) {
 		if !slices.Contains(p.earlier, match[1]) {
 			p.warnf(line, "%s does not name an earlier step: correct the name or reorder the steps", match[0])

@@ -12,7 +12,7 @@ import (
 var (
 	// secretInURL selects the variables that are also hidden in results. Other variables
 	// are often base URLs and account ids, which a result's readers need.
-	secretInURL = regexp.MustCompile(`(?i)(secret|token|password|hook|(api|access|auth).?key)(_|$)`)
+	secretInURL = regexp.MustCompile(`(?i)(secret|token|password|hook|(api|access|auth).?key)s?(ur[il])?(_|$)`)
 	tokenLike   = regexp.MustCompile(`\d.*[A-Za-z]|[A-Za-z].*\d|[A-Za-z].{15}`)
 	expression  = regexp.MustCompile(`(?s)\{\{.*?\}\}+`)
 	notInLabel  = regexp.MustCompile(`[^a-z0-9]`)
@@ -45,6 +45,14 @@ func (p *parser) hideURL(source string, u *url.URL, inResults bool) {
 			alias := notInLabel.ReplaceAllString(strings.ToLower(name), "-") + ".invalid"
 			s.hosts = append(s.hosts, hostAlias{u.Host, alias})
 		}
+	}
+}
+
+// keepURLsInResults is for a result that a later step reads. That step would otherwise
+// send a variable's name in place of its value.
+func (s *secrets) keepURLsInResults() {
+	for i := range s.parts {
+		s.parts[i].inResults = false
 	}
 }
 

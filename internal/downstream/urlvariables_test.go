@@ -92,3 +92,31 @@ func TestURLVariable_OrdinaryValuesStayInResultsAndWords(t *testing.T) {
 		t.Errorf("description = %s, want %s", got, want)
 	}
 }
+
+func TestURLVariable_SecretNamesAreHiddenInResults(t *testing.T) {
+	for _, name := range []string{"HOOK", "WEBHOOKS_URL", "HOOKURL", "SECRETS_URL"} {
+		h, _ := exchangeWith(t, `request: {url: "${`+name+`}"}`, env(name, "https://a.example/s3cret0123"), 201, `{"url":"https://a.example/s3cret0123"}`)
+		if o := h.Call(t.Context(), task(`{}`)); string(o.Value) != `{"url":"${`+name+`}"}` {
+			t.Errorf("%s: the result is %s", name, o.Value)
+		}
+	}
+}
+
+func TestURLVariable_LaterStepReadsTheValue(t *testing.T) {
+	const body = `{"url":"https://a.example/hooks/1"}`
+	for later, want := range map[string]string{`json: .steps.a.value`: body, `results: true`: body, `json: .payload`: `{"url":"${WEBHOOK_API}/1"}`} {
+		loaded, err := Load("f", strings.NewReader(`[{type: t, steps: [{name: a, `+idempotent+`request: {url: "${WEBHOOK_API}"}},
+			{name: b, `+idempotent+`request: {url: "https://b.example", `+later+`}}]}]`), Options{
+			Getenv:    env("WEBHOOK_API", "https://a.example/hooks"),
+			Transport: transport(func(*http.Request) (*http.Response, error) { return answer(201, body), nil }),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		call := task(`{}`)
+		call.Step = "a"
+		if o := loaded.Handlers[0].Call(t.Context(), call); string(o.Value) != want {
+			t.Errorf("%s: the first step's result is %s, want %s", later, o.Value, want)
+		}
+	}
+}
