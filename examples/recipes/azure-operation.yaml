@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../../handlers.schema.json
 # The email API of Azure Communication Services declares no way to repeat a request safely, so the call
 # is made at most once. The caller chooses the operation's id, which lets lookup find it after a lost response.
+# Replay a failed operation with --new-key, which gives it a new id.
 # Checked against stable/2023-03-31/CommunicationServicesEmail.json in https://github.com/Azure/azure-rest-api-specs
 # Tested against a local stand-in (make recipes), not against a real service.
 - type: email.send

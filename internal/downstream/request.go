@@ -38,7 +38,7 @@ func (d Request) input(c message.Call) input {
 		steps[name] = step
 	}
 	in := input{
-		"id": c.Task, "key": d.Form.write(cmp.Or(c.Key, message.Key(c.Task, c.Step))),
+		"id": c.Task, "key": d.Form.write(cmp.Or(c.Key, c.NewKey, message.Key(c.Task, c.Step))),
 		"firstCallAt": c.FirstCallAt.UTC().Format(time.RFC3339), "steps": steps,
 	}
 	if payload, ok := jq.Lazy(c.Payload); ok {

@@ -138,3 +138,11 @@ func TestRequest_BadPayloadFailsBeforeTheFirstCall(t *testing.T) {
 		}
 	}
 }
+
+func TestRequest_KeyOfANonIdempotentCallFollowsANewKey(t *testing.T) {
+	for newKey, want := range map[string]string{"": "e1", "e1/key/2": "e1/key/2"} {
+		if got := (Request{}).input(message.Call{Task: "e1", NewKey: newKey})["key"]; got != want {
+			t.Errorf(".key is %v, want %s", got, want)
+		}
+	}
+}

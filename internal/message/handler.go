@@ -187,6 +187,7 @@ type Call struct {
 	FirstCallAt time.Time
 	Operation   string // for Poll: Outcome.Operation of the accepted call
 	OriginalKey string // standalone mode: the key found in the message
+	NewKey      string // where Key is empty: the step's key after a replay under a new key
 }
 
 // StepResult is what a step brought.

@@ -59,6 +59,8 @@ func (j *job) call(current *claim.Claim, step message.Step) message.Call {
 	}
 	if step.Keyed {
 		c.Key = current.Key(step.Name)
+	} else if current.KeyRun != 0 {
+		c.NewKey = current.Key(step.Name)
 	}
 	if current.Accepted != nil {
 		c.Operation = current.Accepted.Operation

@@ -194,3 +194,17 @@ func TestDuplicates_SettleTogether(t *testing.T) { // C1 C2
 		}
 	})
 }
+
+func TestReplay_NewKeyReachesANonIdempotentStep(t *testing.T) { // C14
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.keyless()
+		b.script(rejected, succeeded)
+		b.wantEnd(taskOfRun(1), claim.DownstreamRejected, claim.EffectNone, 1)
+		replay := taskOfRun(2)
+		replay.NewKey = true
+		b.wantEnd(replay, "", claim.EffectApplied, 2)
+		if first, second := b.calls[0], b.calls[1]; first.NewKey != "" || second.NewKey != "82f3/key/2" || second.Key != "" {
+			t.Errorf("calls are %+v and %+v", first, second)
+		}
+	})
+}
