@@ -39,3 +39,13 @@ func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockedByType_ExplainsADeferredTask(t *testing.T) {
+	var o Orchestrator
+	o.typeCache.set("", time.Hour, message.TypeStates{Reports: []message.TypeReport{{Type: "t", State: message.TypeDeferring}}})
+	for taskType, want := range map[string]bool{"t": true, "other": false} {
+		if got := o.blockedByType(t.Context(), taskType, &Waiting{Reason: WaitQueued}); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
+			t.Errorf("%s: %+v", taskType, got)
+		}
+	}
+}

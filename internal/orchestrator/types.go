@@ -186,5 +186,8 @@ func (o *Orchestrator) blockedByType(ctx context.Context, taskType string, own *
 	if open := breakersOf(states, taskType); len(open) > 0 && due {
 		return &Waiting{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s: %v)", open[0].Worker, open[0].State, open[0].Cause)}
 	}
+	if own.Reason == WaitQueued && states.Defers(taskType) {
+		return &Waiting{Reason: WaitQueued, Description: own.Description + "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"}
+	}
 	return own
 }
