@@ -121,7 +121,7 @@ func (o *advisedOperator) follow(r taskReport) {
 	if f == nil || f.run < r.run {
 		f = &failureSeen{run: r.run, since: time.Now()}
 		o.failures[r.id] = f
-		if earlier, ok := o.confirmed[r.id]; ok && o.random.IntN(2) == 0 {
+		if earlier, ok := o.confirmed[r.id]; ok {
 			o.did(resolvesAgain, r.id, o.console.resolve(r, earlier)) // as a script does that missed the response
 			return
 		}
@@ -150,7 +150,7 @@ func (o *advisedOperator) investigate(r taskReport, f *failureSeen) {
 	steps = steps[max(slices.IndexFunc(steps, func(s vendorStep) bool { return s.name == r.failedStep }), 0):]
 	failed, missing := steps[0], len(o.vendor.missing(r.id, steps[0]))
 	found := resolution{ref: effectID(r.id, failed.name, failed.items-1)}
-	if o.random.IntN(2) == 0 {
+	if o.random.IntN(4) == 0 {
 		found.step = r.failedStep
 	}
 	// Nothing is done by hand while a replay may be on its way.

@@ -101,7 +101,13 @@ func oneOf[T any](c *choice, all ...T) T { return all[c.IntN(len(all))] }
 func (c *choice) mixedTrouble() {
 	a := c.plan.Advice
 	c.order("late", c.time(0, time.Minute), 0, []string{lateType}, c.anyMishaps)
-	for n := range 7 + c.IntN(4) {
+	c.order("twice", c.time(0, 2*time.Minute), 0, []string{"invite"}, func(s vendorStep) []mishap {
+		if s.idempotent {
+			return []mishap{{Does: storesDecline}} // fails the run that follows the resolve
+		}
+		return []mishap{{Does: failsAfter}}
+	})
+	for n := range 6 + c.IntN(4) {
 		id, at, children := fmt.Sprint("t", n), c.time(0, 10*time.Minute), 0
 		if !a.ExistingQueue && n < 2 {
 			children = 3 + c.IntN(4)
