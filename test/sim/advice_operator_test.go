@@ -179,6 +179,8 @@ func (o *advisedOperator) resolve(r taskReport, f *failureSeen, found resolution
 	}
 	if f.decided = &found; ok {
 		f.decided, o.confirmed[r.id] = nil, found
+	} else if !found.all && found.step == "" {
+		f.decided.step = r.failedStep // as the error advises if the dead letter is an earlier run's
 	}
 	o.did(action, r.id, ok)
 }
