@@ -24,7 +24,7 @@ func Lazy(data []byte) (v Value, isJSON bool) {
 	return lazyText(data), false
 }
 
-// Use decodes a result of Lazy within MaxMemory, and passes it to f, which must not
+// Use decodes a result of Lazy within MaxWithInput, and passes it to f, which must not
 // wait or retain it. Like Eval, it waits for the memory.
 func Use(ctx context.Context, lazy Value, f func(Value) error) error {
 	return metered(ctx, func(m *meter) error {
@@ -52,7 +52,7 @@ func (m *meter) resolve(v Value, n *need) (_ Value, err error) {
 		if len(v) <= decodedWhole {
 			n = whole
 		}
-		return m.decode(jsontext.NewDecoder(bytes.NewBuffer(v), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)), n)
+		return m.decode(decoder{jsontext.NewDecoder(bytes.NewBuffer(v), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)), v}, n)
 	case map[string]Value:
 		object := make(map[string]Value, len(v))
 		for name, field := range v {
@@ -74,8 +74,14 @@ func (m *meter) hold(bytes int) error {
 	return nil
 }
 
+type decoder struct {
+	*jsontext.Decoder
+	text []byte
+}
+
 // decode reads the next value. With whole, the result is that of Decode.
-func (m *meter) decode(d *jsontext.Decoder, n *need) (Value, error) {
+func (m *meter) decode(d decoder, n *need) (Value, error) {
+	m.values++
 	kind := d.PeekKind()
 	switch {
 	case kind == '{' && (n.element() != nil || len(n.fields) > 0):
@@ -108,13 +114,29 @@ func unquote(raw jsontext.Value) string {
 	return string(text)
 }
 
-func (m *meter) decodeArray(d *jsontext.Decoder, n *need) (Value, error) {
+// Only a list of very short elements can be too long to decode, and such elements repeat.
+// So beyond sharedAfter elements, those with the same short text share one value.
+const (
+	sharedAfter = 1024 // also the number of texts remembered
+	sharedText  = 16   // bytes
+)
+
+func (m *meter) decodeArray(d decoder, n *need) (Value, error) {
 	array := []Value{}
 	if _, err := d.ReadToken(); err != nil {
 		return nil, err
 	}
+	shared := map[string]Value{}
 	for d.PeekKind() != ']' {
+		start, held := d.InputOffset(), m.fixed
 		element, err := m.decode(d, n)
+		if text := d.text[start:d.InputOffset()]; len(array) >= sharedAfter && len(text) <= sharedText {
+			if same, ok := shared[string(text)]; ok {
+				element, m.fixed = same, held
+			} else if len(shared) < sharedAfter {
+				shared[string(text)] = element
+			}
+		}
 		if err == nil {
 			err = m.hold(slotBytes * 5 / 4) // append leaves room
 		}
@@ -129,7 +151,7 @@ func (m *meter) decodeArray(d *jsontext.Decoder, n *need) (Value, error) {
 	return array, m.hold(arrayBytes)
 }
 
-func (m *meter) decodeObject(d *jsontext.Decoder, n *need) (Value, error) {
+func (m *meter) decodeObject(d decoder, n *need) (Value, error) {
 	object := map[string]Value{}
 	if _, err := d.ReadToken(); err != nil {
 		return nil, err

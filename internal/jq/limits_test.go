@@ -106,8 +106,39 @@ func TestEval_AcceptsOrdinaryWorkOnLargeInputs(t *testing.T) {
 			t.Errorf("%s = %.100s, %v; want %s", c.source, Encode(v), err, c.want)
 		}
 	}
-	if _, err := mustCompile(t, `.items | unique`).Eval(t.Context(), list); !errors.Is(err, ErrLimit) {
-		t.Errorf("decoding 315,000 objects: error %v, want ErrLimit", err)
+	if _, err := mustCompile(t, `.items | unique`).Eval(t.Context(), rows(250_000, `{"a":{"b":%d}}`)); !errors.Is(err, ErrLimit) {
+		t.Errorf("decoding 500,000 objects: error %v, want ErrLimit", err)
+	}
+}
+
+func TestEval_ConditionsOnListsOfFourMiB(t *testing.T) {
+	if testing.Short() {
+		t.Skip("decodes many large inputs")
+	}
+	repeated := func(element string) Value {
+		v, _ := Lazy([]byte(`{"items":[` + strings.Repeat(element+",", 4<<20/(len(element)+1)) + element + `]}`))
+		return v
+	}
+	ids := rows(307_000, `{"id":%d}`)
+	for source, input := range map[string]Value{
+		`.items[-1].id == 306999`:                           ids,
+		`. as $b | $b.ok`:                                   ids,
+		`.items | map(select(.id >= 0)) | length == 307000`: ids,
+		`.items | all(.ok)`:                                 rows(179_000, `{"id":%d,"ok":true}`),
+		`.items | any(.a != 1) | not`:                       repeated(`{"a":1}`),
+		`.items | all(. == 100)`:                            repeated(`100`),
+		`.items | length > 2000000 and last == 0`:           repeated(`0`),
+	} {
+		if v, err := mustCompile(t, source).Eval(t.Context(), input); v != true || err != nil {
+			t.Errorf("%s = %v, %v", source, v, err)
+		}
+	}
+}
+
+func TestEval_UpdatesOneOfManyEqualElements(t *testing.T) {
+	input, _ := Lazy([]byte(`[` + strings.Repeat(`{"a":[1]},{"a":[2]},`, 2000) + `{}]`))
+	if v, err := mustCompile(t, `.[3000].a[0] += 10 | del(.[3001].a) | [.[].a[0]] | add`).Eval(t.Context(), input); v != 6008 || err != nil {
+		t.Errorf("got %v, %v; want 6008", v, err)
 	}
 }
 

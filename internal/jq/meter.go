@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -14,8 +15,14 @@ import (
 const (
 	MaxInstructions = 10_000_000
 	MaxSteps        = 500_000_000 // within instructions: a step visits a value or copies 16 bytes
-	MaxMemory       = 48 << 20    // bytes in use, including the decoded input
+	MaxMemory       = 48 << 20    // bytes in use, besides the decoded input
+	MaxWithInput    = 144 << 20   // bytes in use, including it
 	MaxOutput       = 4 << 20     // bytes
+
+	// Each decoded value adds to MaxInstructions and MaxMemory, so that a pass over a long
+	// list fits, while a runaway expression on a small input still ends early.
+	instructionsPerValue = 50
+	memoryPerValue       = 64
 
 	maxEncoded = 3 * MaxOutput // the output with escapes and the longest form of each number
 	maxDepth   = 10_000
@@ -28,9 +35,9 @@ var (
 	// implies nothing about the input.
 	ErrInterrupted = errors.New("the evaluation was interrupted")
 
-	errInstructions = fmt.Errorf("%w: more than %d instructions", ErrLimit, MaxInstructions)
+	errInstructions = fmt.Errorf("%w: more than %d instructions plus %d per input value", ErrLimit, MaxInstructions, instructionsPerValue)
 	errSteps        = fmt.Errorf("%w: more than %d steps of copying, comparing or searching", ErrLimit, MaxSteps)
-	errMemory       = fmt.Errorf("%w: more than %d MiB of memory, or more than %d levels", ErrLimit, MaxMemory>>20, maxDepth)
+	errMemory       = fmt.Errorf("%w: more than %d MiB of memory, %d MiB with the decoded input, or %d levels", ErrLimit, MaxMemory>>20, MaxWithInput>>20, maxDepth)
 )
 
 // lanes limit the memory of all evaluations in the process. An evaluation starts in the
@@ -42,7 +49,7 @@ var lanes = []struct {
 }{
 	{512 << 10, MaxSteps / 100, make(chan struct{}, 16)},
 	{6 << 20, MaxSteps, make(chan struct{}, 2)},
-	{MaxMemory, MaxSteps, make(chan struct{}, 1)},
+	{MaxWithInput, MaxSteps, make(chan struct{}, 1)},
 }
 
 // metered calls evaluate in each lane until one is large enough.
@@ -56,7 +63,10 @@ func metered(ctx context.Context, evaluate func(*meter) error) (err error) {
 		func() {
 			defer func() { <-lane.running }()
 			if err = interrupted(ctx); err == nil {
-				err = evaluate(&meter{Context: ctx, limit: lane.memory, stepsLeft: lane.steps})
+				m := &meter{Context: ctx, limit: lane.memory, stepsLeft: lane.steps}
+				if err = evaluate(m); m.fixed > MaxMemory/2 {
+					runtime.GC() // or the next large input would be decoded on top of this one
+				}
 			}
 		}()
 		if !errors.Is(err, errMemory) && (!errors.Is(err, errSteps) || lane.steps == MaxSteps) {
@@ -86,6 +96,7 @@ type meter struct {
 	allocated int // estimated bytes since then
 
 	input     Value
+	values    int  // decoded for input
 	inputHeap heap // left out of measurements, because fixed includes it
 	machine   gojq.Iter
 	sliced    []block // the strings and arrays of which a slice may exist
@@ -101,7 +112,7 @@ func (m *meter) Done() <-chan struct{} {
 	const batch = 64
 	switch m.instructions++; {
 	case m.err != nil || m.instructions%batch != 0:
-	case m.instructions >= MaxInstructions:
+	case m.instructions >= MaxInstructions+m.values*instructionsPerValue:
 		m.err = errInstructions
 	case m.charge(cost{memory: batch * instructionBytes}):
 		m.err = interrupted(m.Context)

@@ -34,4 +34,9 @@ func adjustLimit(configured int64) {
 	runtime.AddCleanup(new([16]byte), adjustLimit, configured)
 }
 
-func softLimit(inUse, configured int64) int64 { return min(max(160<<20, inUse*7/4), configured) }
+// softLimit stays at 208 MiB while up to 200 MiB are in use, which covers the largest jq
+// evaluation, so that the process fits in 256 MiB.
+func softLimit(inUse, configured int64) int64 {
+	grown := inUse * 7 / 4
+	return min(max(160<<20, min(grown, 208<<20), grown-144<<20), configured)
+}

@@ -24,7 +24,7 @@ func TestCollectionsAreRarerUnlessTheOperatorSaysHowOften(t *testing.T) {
 }
 
 func TestSoftLimit_FollowsTheHeapUpToGOMEMLIMIT(t *testing.T) {
-	for _, c := range []struct{ inUse, configured, want int64 }{{5, 460, 160}, {80, 460, 160}, {200, 460, 350}, {400, 460, 460}, {5, 57, 57}} {
+	for _, c := range []struct{ inUse, configured, want int64 }{{5, 460, 160}, {80, 460, 160}, {100, 460, 175}, {180, 460, 208}, {280, 460, 346}, {400, 460, 460}, {5, 57, 57}} {
 		if got := softLimit(c.inUse<<20, c.configured<<20); got != c.want<<20 {
 			t.Errorf("%+v MiB: the limit is %d MiB", c, got>>20)
 		}
