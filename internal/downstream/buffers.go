@@ -3,8 +3,8 @@ package downstream
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -19,7 +19,8 @@ const (
 var errNoMemory = errors.New("other calls were using the memory for large bodies")
 
 // bufferLimits makes calls with large bodies wait for each other, whatever the number
-// of slots.
+// of slots. A response waits for only half of its call's remaining time, and then exceeds
+// the limit: the effect has happened, and other calls must not make its outcome unknown.
 type bufferLimits struct {
 	requests *semaphore.Weighted
 	units    chan struct{} // reserved as a response arrives, so a slow one holds little
@@ -33,15 +34,19 @@ func newBufferLimits() *bufferLimits {
 // reservation is what one exchange holds of the limits.
 type reservation struct {
 	limits   *bufferLimits
+	deadline time.Time // of the exchange
 	done     <-chan struct{}
+	waitEnds <-chan time.Time // set by the first wait of the response
 	request  int64
 	units    int
 	overflow bool
+	exempt   bool // the response has waited long enough
 	read     int
 }
 
 func (l *bufferLimits) open(ctx context.Context) *reservation {
-	return &reservation{limits: l, done: ctx.Done()}
+	deadline, _ := ctx.Deadline()
+	return &reservation{limits: l, deadline: deadline, done: ctx.Done()}
 }
 
 func (r *reservation) release() {
@@ -96,28 +101,32 @@ type reservingReader struct {
 }
 
 func (r reservingReader) Read(p []byte) (int, error) {
-	if r.read >= (r.units+1)*unreserved && !r.overflow && !r.grow() {
-		return 0, fmt.Errorf("the body was not read in time: %w", errNoMemory)
+	if r.read >= (r.units+1)*unreserved && !r.overflow && !r.exempt {
+		r.grow()
 	}
 	n, err := r.body.Read(p[:min(len(p), unreserved)])
 	r.read += n
 	return n, err
 }
 
-func (r *reservation) grow() bool {
+func (r *reservation) grow() {
 	select {
 	case r.limits.units <- struct{}{}:
 		r.units++
-		return true
+		return
 	default:
+	}
+	if r.waitEnds == nil {
+		r.waitEnds = time.After(time.Until(r.deadline) / 2)
 	}
 	select {
 	case r.limits.units <- struct{}{}:
 		r.units++
 	case r.limits.overflow <- struct{}{}:
 		r.overflow = true
-	case <-r.done:
-		return false
+	case <-r.waitEnds:
+		r.exempt = true
+	case <-r.done: // reading fails, unless the body has arrived
+		r.exempt = true
 	}
-	return true
 }

@@ -1,6 +1,7 @@
 package downstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -37,7 +38,7 @@ func TestResponse_LargeBodyNeedsLittleMemory(t *testing.T) {
 		most              uint64
 	}{
 		"one field":       {`success: .body.ok`, list(4e6), "applied c7", 16 * mib},
-		"too much":        {`rejected: '.body.items | unique | length > 0'`, list(4e6), "unknown retry", 96 * mib},
+		"too much":        {`rejected: '.body | unique | length > 0'`, `[` + strings.Repeat(`{"a":{"b":{"c":1}}},`, 2e5) + `0]`, "unknown retry", 192 * mib},
 		"too much, tried": {`rejected: 'try ("x" * 1e9 | false) catch true'`, `{}`, "unknown retry", mib},
 		"long string":     {``, `{"a":"` + strings.Repeat(`\u00e9\"\\x`, 2e6) + `","id":"c7"}`, "applied c7", mib},
 		"long result":     {``, `{"id":` + list(2e7) + `}`, "applied warning", 2 * mib},
@@ -122,7 +123,60 @@ func TestCall_InterruptedExpressionIsRetried(t *testing.T) { // D6
 func TestCall_ExpressionBeyondItsLimitFailsTheTask(t *testing.T) {
 	s := script(t, idempotent+`request: {url: "http://api", json: '"x" * .payload.n'}`)
 	o := s.Call(t.Context(), task(`{"n":1500000000}`))
-	if expect(t, o, "not applied nocall"); !strings.Contains(o.Words(), "48 MiB") {
+	if expect(t, o, "not applied nocall"); !strings.Contains(o.Description, "48 MiB") || !strings.Contains(o.Description, "simplify") {
 		t.Errorf("the outcome does not name the limit: %s", o.Words())
 	}
+}
+
+func TestResponse_DescriptionNamesTheLimitAndTheFix(t *testing.T) {
+	for _, c := range []struct{ success, body, limit, fix string }{
+		{`'"x" * .body.n == ""'`, `{"n":1e9}`, "48 MiB", "simplify the expression"},
+		{`.body.ok`, list(5e6), "4194304 bytes", "request a smaller response"},
+	} {
+		o := script(t, plainCall+`response: {success: `+c.success+`}`, respond(200, c.body)).Call(t.Context(), task(`{}`))
+		if expect(t, o, "unknown retry"); !strings.Contains(o.Description, c.limit) || !strings.Contains(o.Description, c.fix) {
+			t.Errorf("%s: %s", c.success, o.Description)
+		}
+	}
+}
+
+// arrivingBody stalls where it would end, and fails once its request is cancelled.
+type arrivingBody struct {
+	io.Reader
+	err   func() error
+	stall time.Duration
+}
+
+func (b arrivingBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	if err != nil {
+		time.Sleep(b.stall)
+	}
+	return n, cmp.Or(b.err(), err)
+}
+
+func TestCall_StalledBodiesDoNotFailAnotherCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rest = `idempotency: {honoured: false}, response: {success: .body.ok}`
+		body := `{"ok":true,"a":"` + strings.Repeat("x", 3e6) + `"}`
+		loaded, err := Load("f", strings.NewReader(`[{type: slow, request: {url: "http://slow", timeout: 60s}, `+rest+`},
+			{type: fast, request: {url: "http://fast", timeout: 5s}, `+rest+`}]`), Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+			response, arriving := answer(201, ""), arrivingBody{Reader: strings.NewReader(body), err: r.Context().Err}
+			if r.URL.Host == "slow" {
+				arriving.stall = 14 * time.Second
+			}
+			response.Body = io.NopCloser(arriving)
+			return response, nil
+		})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var slow sync.WaitGroup
+		for range 7 {
+			slow.Go(func() { expect(t, loaded.Handlers[0].Call(t.Context(), task(`{}`)), "applied") })
+		}
+		synctest.Wait()
+		expect(t, loaded.Handlers[1].Call(t.Context(), task(`{}`)), "applied")
+		slow.Wait()
+	})
 }

@@ -158,9 +158,7 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 		transport = h.reads
 	}
 	if err := renderHeaders(ctx, h.declared.readHeaders(r, own, in), in, request.header); err != nil {
-		o := again.outcome(r.name + ": cannot build the request")
-		o.Detail = err.Error()
-		return nil, o
+		return nil, unbuilt(again.outcome(r.name+": cannot build the request"), err)
 	}
 	raw, o := h.send(ctx, x, transport, request, "GET")
 	if raw == nil {

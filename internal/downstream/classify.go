@@ -13,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/httpcall"
+	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
 
@@ -191,7 +192,15 @@ func (r *response) failed(m meaning, description string) message.Outcome {
 // unevaluated is the outcome of an expression that failed on a response.
 func (r *response) unevaluated(description, name string, err error) message.Outcome {
 	o := r.failed(again, description+": cannot evaluate "+name)
-	// gojq quotes a shortened value, in which a secret could no longer be recognised.
-	o.Detail, _, _ = strings.Cut(err.Error(), " (")
+	// Only the description is logged and stored with each attempt. A limit quotes no data.
+	if _, tooLarge := errors.AsType[bodyTooLarge](err); tooLarge {
+		o.Description += ": " + err.Error() + ": request a smaller response, or use only .status and .headers"
+	} else if errors.Is(err, jq.ErrLimit) {
+		_, limit, _ := strings.Cut(err.Error(), jq.ErrLimit.Error())
+		o.Description += fmt.Sprintf(": %v%s: simplify the expression, or request a smaller response", jq.ErrLimit, limit)
+	} else {
+		// gojq quotes a shortened value, in which a secret could no longer be recognised.
+		o.Detail, _, _ = strings.Cut(err.Error(), " (")
+	}
 	return o
 }

@@ -53,9 +53,7 @@ func (h *caller) lookup(ctx context.Context, x *exchange) message.Outcome {
 	l, in := h.declared.lookup, h.declared.input(x.Call)
 	u, err := l.url.renderURL(context.WithoutCancel(ctx), in, escapeLookup)
 	if err != nil {
-		o := final.outcome("lookup: cannot build the URL")
-		o.Detail = err.Error()
-		return o
+		return unbuilt(final.outcome("lookup: cannot build the URL"), err)
 	}
 	pointer := cmp.Or(l.result, h.declared.Result)
 	r, o := h.get(ctx, x, read{name: "lookup", url: u, headers: l.headers, result: pointer}, in)

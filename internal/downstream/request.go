@@ -96,7 +96,19 @@ func unprepared(err error) message.Outcome {
 	if errors.Is(err, jq.ErrInterrupted) || errors.Is(err, errNoMemory) {
 		o = notYet.outcome("nothing sent: the worker is stopping, or too busy to build the request in half of request.timeout")
 	}
-	o.NoCall, o.Detail = true, err.Error()
+	o.NoCall = true
+	return unbuilt(o, err)
+}
+
+// unbuilt adds the error of building a request. Only a limit goes into the description,
+// which is logged: the rest may quote the payload or a variable.
+func unbuilt(o message.Outcome, err error) message.Outcome {
+	o.Detail = err.Error()
+	if errors.Is(err, jq.ErrLimit) {
+		where, limit, _ := strings.Cut(o.Detail, jq.ErrLimit.Error())
+		o.Description += fmt.Sprintf(": %v%s: simplify the expression, or send a smaller payload", jq.ErrLimit, limit)
+		o.Detail = strings.TrimSuffix(where, ": ")
+	}
 	return o
 }
 

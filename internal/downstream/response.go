@@ -38,6 +38,13 @@ type response struct {
 	digest string // of a body that is too large to hold
 }
 
+// bodyTooLarge is the limit, in bytes, that a body exceeds.
+type bodyTooLarge int
+
+func (limit bodyTooLarge) Error() string {
+	return fmt.Sprintf("the body is larger than %d bytes", int(limit))
+}
+
 // readResponse decodes a body and searches it for the result pointer. With a
 // reservation, it retains as much as expressions can see.
 func readResponse(raw *http.Response, pointer string, buffers *reservation) *response {
@@ -63,7 +70,7 @@ func readResponse(raw *http.Response, pointer string, buffers *reservation) *res
 		r.found = find(bytes.NewBuffer(r.body), pointer)
 		return r
 	}
-	r.err = fmt.Errorf("the body is larger than %d bytes", limit)
+	r.err = bodyTooLarge(limit)
 	hash := sha256.New()
 	whole := io.TeeReader(io.MultiReader(bytes.NewReader(r.body), rest), hash)
 	r.found = findInStream(io.LimitReader(whole, maxSearched), pointer)

@@ -73,15 +73,6 @@ func Normalize(source string) string {
 // String returns the source of the expression.
 func (e *Expr) String() string { return e.source }
 
-// Reads reports whether the output may depend on the scalar at a path of the input.
-func (e *Expr) Reads(path ...string) bool {
-	n := e.reads
-	for ; n != nil && len(path) > 0; path = path[1:] {
-		n = n.field(path[0])
-	}
-	return n != nil
-}
-
 // Eval returns the expression's output, or nil if it has none. More than one output
 // is an error. Errors may quote the input, so keep them out of logs and spans.
 //

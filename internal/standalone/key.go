@@ -58,6 +58,9 @@ func (c *Consumer) key(ctx context.Context, d message.Delivery, text []byte, e e
 			// Suggest no default: it would make unrelated messages duplicates of each other.
 			return "", noKey(source + ": " + missing.Path + " is missing: correct the producer or -key")
 		}
+		if errors.Is(err, jq.ErrLimit) {
+			return "", noKey(source + ": " + err.Error() + ": simplify -key")
+		}
 	default:
 		key = e.key
 	}
