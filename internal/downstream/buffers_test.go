@@ -113,7 +113,10 @@ func TestCall_InterruptedExpressionIsRetried(t *testing.T) { // D6
 	for _, honoured := range []string{"true", "false"} {
 		s := script(t, `request: {url: "http://api", json: '{a: 1}'}, idempotency: {honoured: `+honoured+`}`)
 		ctx, cancel := context.WithDeadline(t.Context(), time.Now())
-		expect(t, s.Call(ctx, task(`{}`)), "not applied retry free nocall")
+		o := s.Call(ctx, task(`{}`))
+		if expect(t, o, "not applied retry free nocall"); !strings.Contains(o.Description, "raise the timeout") {
+			t.Errorf("the outcome names no fix: %s", o.Description)
+		}
 		if cancel(); len(s.requests) > 0 {
 			t.Errorf("sent %d requests", len(s.requests))
 		}

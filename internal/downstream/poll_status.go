@@ -27,6 +27,9 @@ var (
 // statusTest matches a comparison of .status with error statuses, after jq.Normalize.
 var statusTest = regexp.MustCompile(`(?:^|[ (])(?:\.status (==|>=|>) |\.status \| IN\(|IN\(\.status; )((?:[1-5]\d\d\b(?:, )?)+)`)
 
+// indirectStatusTest matches a use of .status that looks as if it covered error statuses.
+var indirectStatusTest = regexp.MustCompile(`(?:^|[ (])\.status (?:!= \d|as )`)
+
 // failureStatuses returns the error statuses that poll.failed is tested on: those that
 // it names, and the unambiguous ones in its ranges. A condition such as .body.error
 // names none, because it would also match an error of the poll request.
@@ -57,6 +60,9 @@ func (p *parser) failureStatuses(line int, failed *jq.Expr) (statuses []int) {
 				statuses = append(statuses, named)
 			}
 		}
+	}
+	if statuses == nil && indirectStatusTest.MatchString(jq.Normalize(failed.String())) {
+		p.warnf(line, "poll.failed is not tested on any error status: name them, as in '.status >= 400'")
 	}
 	return statuses
 }

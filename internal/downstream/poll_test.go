@@ -109,3 +109,17 @@ func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) { // D7
 		}
 	}
 }
+
+func TestPoll_FailedThatOnlySeemsToCoverErrorStatusesIsAWarning(t *testing.T) {
+	for failed, want := range map[string]int{
+		`.status != 200`: 1, `.status as $s | $s >= 400`: 1, `.status >= 400 and .status != 409`: 0, `.body.status != 1`: 0, `.body.error`: 0,
+	} {
+		declared, err := ReadHandlers(strings.NewReader(`[{type: t, `+idempotent+`request: {url: "https://api"}, poll: {done: 'true', failed: '`+failed+`'}}]`), env())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := declared[0].Warnings; strings.Count(strings.Join(got, " "), "any error status") != want {
+			t.Errorf("%s: warnings %q, want %d", failed, got, want)
+		}
+	}
+}

@@ -94,7 +94,7 @@ func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, 
 func unprepared(err error) message.Outcome {
 	o := permanent.outcome("nothing sent: cannot build the request from the payload")
 	if errors.Is(err, jq.ErrInterrupted) || errors.Is(err, errNoMemory) {
-		o = notYet.outcome("nothing sent: the worker is stopping, or too busy to build the request in half of request.timeout")
+		o = notYet.outcome("nothing sent: the worker is stopping, or could not build the request in half of request.timeout: if this repeats, simplify the expression or raise the timeout")
 	}
 	o.NoCall = true
 	return unbuilt(o, err)

@@ -37,6 +37,7 @@ var estimators = map[string]estimator{
 	"transpose":           transposeCost,
 	"explode":             func(_ *program, v Value, _ []Value) cost { return cost{memory: times(length(v), 24)} },
 	"fromjson":            parseCost,
+	"tonumber":            toNumberCost,
 	"tostring":            toStringCost,
 	"tojson":              formatCost(2),
 	"_range":              rangeCost,
@@ -213,6 +214,12 @@ func parseCost(_ *program, v Value, _ []Value) cost {
 	return cost{times(len(text), 3), len(text)}.
 		plus(cost{memory: times(strings.Count(text, "{"), objectBytes)}).
 		plus(cost{memory: times(values, 3*slotBytes)})
+}
+
+// toNumberCost is quadratic, like the parsing of a long integer.
+func toNumberCost(p *program, v Value, _ []Value) cost {
+	n := length(v) / 32
+	return copyCost(p, v, nil).plus(cost{steps: times(n, n)})
 }
 
 func toStringCost(p *program, v Value, _ []Value) cost {

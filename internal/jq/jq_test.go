@@ -51,7 +51,7 @@ func TestEval_Errors(t *testing.T) {
 }
 
 func TestEval_Limits(t *testing.T) {
-	for _, source := range []string{`def f: f; try f catch 1`, `"x" * 5000000`, `reduce range(60) as $i (1; [., .])`} {
+	for _, source := range []string{`def f: f; try f catch 1`, `"x" * 5000000`, `"9" * 1000000 | tonumber | type`, `reduce range(60) as $i (1; [., .])`} {
 		if _, err := evaluate(t, source, false); !errors.Is(err, ErrLimit) {
 			t.Errorf("%s: error %v, want ErrLimit", source, err)
 		}
