@@ -107,8 +107,8 @@ func (a *app) discard(ctx context.Context, id, reason string) error {
 }
 
 func (a *app) replayFiltered(c *cobra.Command, b batch, f client.Filter) error {
-	if len(b.ids) > 0 || slices.ContainsFunc([]string{"through", "assert-not-applied", "new-key"}, c.Flags().Changed) {
-		return usage(errors.New("filters cannot be combined with ids, --through, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
+	if len(b.ids) > 0 || slices.ContainsFunc([]string{"through", "run", "assert-not-applied", "new-key"}, c.Flags().Changed) {
+		return usage(errors.New("filters cannot be combined with ids, --through, --run, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
 	}
 	return a.bulk(c.Context(), client.BulkRequest{Filter: f, Reason: b.reason, DryRun: b.dry, From: b.from}, "replayed", (*client.Client).ReplayDeadLetters)
 }

@@ -23,6 +23,7 @@ type batch struct {
 	ids           []string
 	all           bool
 	from, through int64
+	run           int // the failed run that the command is about; 0 for the last
 	reason        string
 	asserted      bool
 	newKey        bool
@@ -39,11 +40,12 @@ letters whose verdict is safe.
 
 After an unknown outcome, check the downstream. If the effect is missing, name the
 execution and use --assert-not-applied. If it exists, use taskctl resolve.
+An assertion applies to the last failure: add --run to make it safe to repeat.
 
 --all covers the dead letters present at the start. After an interruption, repeat it
 with the --through value it printed, which excludes tasks that have failed again.`,
 		Example: `  taskctl dead-letters replay customer-9 --reason 'the CRM validation rule is fixed'
-  taskctl dead-letters replay letter-9 --assert-not-applied --reason 'the tray is empty'
+  taskctl dead-letters replay letter-9 --run 1 --assert-not-applied --reason 'the tray is empty'
   taskctl dead-letters replay --all --reason 'the customer system is back'`,
 		RunE: func(c *cobra.Command, args []string) error {
 			b.ids = args
@@ -61,6 +63,7 @@ with the --through value it printed, which excludes tasks that have failed again
 	c.Flags().Int64Var(&b.through, "through", 0, "with --all: sequence number of the last dead letter (default: the newest)")
 	c.Flags().StringVar(&b.reason, "reason", "", "reason to record in the history")
 	c.Flags().BoolVar(&b.asserted, "assert-not-applied", false, "assert that you checked the downstream and nothing was applied")
+	c.Flags().IntVar(&b.run, "run", 0, "with one execution id: replay it only if this run is its last")
 	c.Flags().BoolVar(&b.dry, "dry-run", false, "show what would be replayed without changing anything")
 	c.Flags().BoolVar(&b.newKey, "new-key", false, "use a new idempotency key, after the downstream stored its rejection")
 	filterFlags(c, &filter)
@@ -71,6 +74,8 @@ func (b batch) check() error {
 	switch {
 	case b.all == (len(b.ids) > 0):
 		return usage(errors.New("specify either execution ids or --all"), "taskctl dead-letters list shows the ids")
+	case b.run < 0, b.run > 0 && len(b.ids) != 1:
+		return usage(errors.New("--run requires a positive number and one execution id"), "taskctl get shows the run")
 	case b.all && b.asserted:
 		return usage(errors.New("--assert-not-applied applies to individual executions"), "pass execution ids instead of --all")
 	case !b.all && (b.from != 0 || b.through != 0):
@@ -190,7 +195,7 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 			if _, err := at(id, ""); err != nil {
 				return nil, nil, err
 			}
-			all = append(all, candidate{id: id})
+			all = append(all, candidate{id: id, run: b.run})
 		}
 		return all, r, nil
 	}
@@ -241,6 +246,9 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 		return d, nil
 	case c.run > 0 && e.Run > c.run, c.run == 0 && e.Status == execution.Running && e.Run > 1:
 		d.Result, d.Detail = before, "the execution is now "+string(e.Status)
+		return d, nil
+	case c.run > e.Run:
+		d.Result, d.Detail = refused, fmt.Sprintf("its last run is %d, not %d", e.Run, c.run)
 		return d, nil
 	case c.run > 0 && e.Status != execution.Failed: // since the batch was read
 		d.Result, d.Detail = left, "the execution is now "+string(e.Status)
@@ -431,6 +439,9 @@ func (b batch) command() string {
 		last = append([]string{"--"}, b.ids...)
 	} else if !b.all {
 		words = append(words, b.ids...)
+	}
+	if b.run > 0 {
+		words = append(words, "--run", strconv.Itoa(b.run))
 	}
 	if b.asserted {
 		words = append(words, "--assert-not-applied")

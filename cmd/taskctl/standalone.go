@@ -30,6 +30,9 @@ type standaloneCommand struct {
 	all, dryRun      bool
 	reason           string
 
+	// oneRun rejects a claim id that selects the dead letters of several runs.
+	oneRun bool
+
 	// skipByDefault, if set, returns why a bulk action leaves out a verdict, or "".
 	skipByDefault func(standalone.Verdict) string
 }
@@ -106,7 +109,7 @@ func (s *standaloneCommand) replay() *cobra.Command {
 			case o.Asserted && o.Settle < defaultReplaySettle:
 				fmt.Fprintf(s.app.stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
 			}
-			o.Reason = s.reason
+			o.Reason, s.oneRun = s.reason, o.Asserted || o.NewKey
 			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l *standaloneLetter) (func() error, error) {
 				m, err := l.Replay(o)
 				return func() error {

@@ -70,6 +70,9 @@ func (s *standaloneCommand) withLetters(ctx context.Context, ids []string, use f
 		if !slices.ContainsFunc(letters, func(l standaloneLetter) bool { return l.id == id || l.ClaimID == id }) {
 			return failed(fmt.Errorf("dead letter %q was not found, so nothing was changed", id), "taskctl standalone list shows the IDs; pass the same --from and --retry-queue")
 		}
+		if s.oneRun && slices.ContainsFunc(letters, func(l standaloneLetter) bool { return l.ClaimID == id && l.OfAnotherRun() }) {
+			return failed(fmt.Errorf("claim %q has a dead letter of another run than the last, so nothing was changed", id), "check the downstream for the last run, and pass its ID from taskctl standalone list")
+		}
 	}
 	return use(clients, letters)
 }
@@ -196,7 +199,7 @@ func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, 
 		}
 		for entity, sequences := range remove {
 			if err := clients.bus.DeadLetters(entity).Remove(ctx, sequences); err != nil {
-				return errors.Join(stopped, failed(fmt.Errorf("remove the %s dead letters: %w", done, err), `do not repeat an assertion: once the tasks have finished, run taskctl standalone list and discard what is "already done"`))
+				return errors.Join(stopped, failed(fmt.Errorf("remove the %s dead letters: %w", done, err), `once the tasks have finished, run taskctl standalone list and discard what is "already done"`))
 			}
 		}
 		return cmp.Or(s.print(letters, "RESULT"), stopped, rejected)

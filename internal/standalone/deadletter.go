@@ -104,6 +104,26 @@ type ReplayOptions struct {
 	Settle   time.Duration // how long after a failure its last call may still take effect
 }
 
+// run returns the run that the message requested.
+func (l DeadLetter) run() int {
+	run, _ := strconv.Atoi(property(l.Properties, propertyRun))
+	return max(run, 1)
+}
+
+// OfAnotherRun reports whether the claim has failed in another run than the dead letter's.
+// An interrupted replay leaves such a dead letter behind, so it accepts no assertion and
+// no new key: the operator may have meant them for the earlier failure.
+func (l DeadLetter) OfAnotherRun() bool { return l.failed() && l.run() != l.Claim.Run }
+
+func (l DeadLetter) anotherRunAdvice() string {
+	return fmt.Sprintf("it belongs to run %d, but the last failure is that of run %d: use the ID of that run's dead letter or, if there is none, replay this one without --assert-not-applied and --new-key to get it", l.run(), l.Claim.Run)
+}
+
+// needsOption reports whether the task can run only with an assertion or a new key.
+func (l DeadLetter) needsOption() bool {
+	return l.Verdict == OutcomeUnknown || l.Verdict == HorizonExpired || l.Verdict == StoredRejection
+}
+
 // Replay returns the message to send for a replay. The message reopens only the run
 // that Inspect saw, so sending it more than once starts one run.
 func (l DeadLetter) Replay(o ReplayOptions) (message.Dead, error) {
@@ -111,8 +131,15 @@ func (l DeadLetter) Replay(o ReplayOptions) (message.Dead, error) {
 		return message.Dead{}, err
 	}
 	m := l.resubmission(o.Reason)
-	if l.failed() {
+	switch {
+	case l.OfAnotherRun() && l.needsOption():
+		setRun(m, l.Claim.Run, ReplayOptions{}) // the worker dead-letters it as that run's, without a call
+	case l.failed():
 		setRun(m, l.Claim.Run+1, o)
+	case o.Asserted && l.Claim != nil: // a new run, so that a repeat cannot assert for its failure
+		setRun(m, max(l.run(), l.Claim.Run)+1, ReplayOptions{})
+	case o.Asserted:
+		setRun(m, l.run()+1, ReplayOptions{})
 	}
 	m.OriginalEnqueuedAt = l.since
 	if o.Asserted {
@@ -142,7 +169,9 @@ func (l DeadLetter) checkReplay(o ReplayOptions) error {
 		return fmt.Errorf("%s: discard it", l.Why)
 	case l.Reason == message.InvalidMessage && len(l.Body) == 0:
 		return errors.New("its body is empty or an AMQP map or list, which a replay cannot copy: have the producer send it again")
-	case l.Verdict == OutcomeUnknown && l.unidentified && !o.NewKey:
+	case l.OfAnotherRun() && (o.Asserted || o.NewKey):
+		return errors.New(l.anotherRunAdvice())
+	case l.OfAnotherRun(), l.Verdict == OutcomeUnknown && l.unidentified && !o.NewKey:
 		return nil
 	case l.Verdict == OutcomeUnknown && l.Claim != nil && !l.failed():
 		return fmt.Errorf("%s: list the dead letters again when its lease has expired", l.Why)

@@ -80,6 +80,9 @@ func (in *Inspector) Inspect(ctx context.Context, dead message.Dead, now time.Ti
 		l.noteAbandoned(now)
 	}
 	l.Verdict, l.Why = l.judge(now)
+	if l.OfAnotherRun() && l.needsOption() {
+		l.Why += "; " + l.anotherRunAdvice()
+	}
 	return l, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -38,9 +37,8 @@ func (l DeadLetter) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 // outdatedByResolve reports whether the dead letter may describe a step before the one
 // at which its claim has now failed.
 func (l DeadLetter) outdatedByResolve() bool {
-	run, _ := strconv.Atoi(property(l.Properties, propertyRun))
 	n := len(l.Claim.Resolutions)
-	return n > 0 && l.Claim.AwaitsRun() == nil && run <= l.Claim.Resolutions[n-1].Run
+	return n > 0 && l.Claim.AwaitsRun() == nil && l.run() <= l.Claim.Resolutions[n-1].Run
 }
 
 // Resolve stores the result of the failed step in the claim, without a call. If steps

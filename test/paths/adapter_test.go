@@ -153,16 +153,32 @@ func (c taskctl) resubmit(m message.Dead) error {
 }
 
 func (c taskctl) replay(order string, o replay) error {
-	return c.act(order, func(l standalone.DeadLetter) error {
-		m, err := l.Replay(standalone.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, Settle: orchestratorsvc.Defaults().ReplaySettle})
-		if err == nil {
-			err = l.FailAbandoned(c.ctx, c.conns.Cosmos.Claims(), time.Minute, "taskctl")
-		}
-		if err != nil {
-			return err
-		}
-		return c.resubmit(m)
-	})
+	return c.act(order, func(l standalone.DeadLetter) error { return c.sendReplay(l, o) })
+}
+
+func (c taskctl) sendReplay(l standalone.DeadLetter, o replay) error {
+	m, err := l.Replay(standalone.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, Settle: orchestratorsvc.Defaults().ReplaySettle})
+	if err == nil {
+		err = l.FailAbandoned(c.ctx, c.conns.Cosmos.Claims(), time.Minute, "taskctl")
+	}
+	if err != nil {
+		return err
+	}
+	return c.resubmit(m)
+}
+
+// interruptedReplay replays an order's newest dead letter and does not remove it.
+func (c taskctl) interruptedReplay(order string, o replay) error {
+	l, err := c.letter(order)
+	if err != nil {
+		return err
+	}
+	return c.sendReplay(l, o)
+}
+
+// discard removes an order's newest dead letter.
+func (c taskctl) discard(order string) error {
+	return c.act(order, func(standalone.DeadLetter) error { return nil })
 }
 
 func (c taskctl) resolve(order string, o resolution) (remaining []string, err error) {

@@ -2,8 +2,11 @@ package paths
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
@@ -109,6 +112,30 @@ func (o apiOperator) show(order string) report {
 func (o apiOperator) replay(order string, r replay) error {
 	_, err := o.Replay(o.s.Context(), order, client.ReplayOptions{Reason: "test", AssertNothingApplied: r.asserted, NewKey: r.newKey})
 	return err
+}
+
+// replayIfUnchanged returns a replay of the execution's current version.
+func (o apiOperator) replayIfUnchanged(order string, r replay) func() error {
+	do := func(method, path, etag, body string) (string, error) {
+		req, err := http.NewRequestWithContext(o.s.Context(), method, orchestratorURL+"/v1/executions/"+order+path, strings.NewReader(body))
+		o.s.must(err)
+		if etag != "" {
+			req.Header = http.Header{"If-Match": {etag}, "Content-Type": {"application/json"}}
+		}
+		resp, err := o.s.orchestrator().transport.RoundTrip(req) // a downtime replaces it
+		o.s.must(err)
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			return "", errors.New(resp.Status)
+		}
+		return resp.Header.Get("ETag"), nil
+	}
+	etag, err := do(http.MethodGet, "", "", "")
+	o.s.must(err)
+	return func() error {
+		_, err := do(http.MethodPost, "/replay", etag, fmt.Sprintf(`{"reason":"test","assertNothingApplied":%t,"newKey":%t}`, r.asserted, r.newKey))
+		return err
+	}
 }
 
 func (o apiOperator) resolve(order string, r resolution) ([]string, error) {

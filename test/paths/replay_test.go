@@ -89,6 +89,33 @@ var replayScenarios = []scenario{
 		},
 		want: outcome{failed, "KeyWindowPassed", unknown, needsCheck, "charge"},
 	},
+	{
+		name: "repeated assertion", handler: steps(ship),
+		play: func(s *system) {
+			replies("ship", loseRequest, loseResponse, ok)(s)
+			s.await("a")
+			s.downtime(replaySettle + time.Minute)
+			repeat := s.interruptReplay(replay{asserted: true})
+			s.rejected("an assertion about the earlier run", repeat())
+		},
+		want: outcome{failed, "OutcomeUnknown", unknown, needsCheck, "ship"},
+	},
+	{
+		name: "repeated request for a new key", handler: steps(charge), want: done("charge"),
+		play: func(s *system) {
+			stored := status(402, "Idempotent-Replayed", "true")
+			replies("charge", stored, stored, ok)(s)
+			s.await("a")
+			repeat := s.interruptReplay(replay{newKey: true})
+			s.rejected("a new key for the earlier run", repeat())
+			if s.path.queue { // the earlier run's dead letter returns as the last run's
+				s.must(s.replay("a", replay{}))
+				time.Sleep(time.Minute)
+			}
+			s.wantCalls("charge", 2)
+			s.must(s.replay("a", replay{newKey: true}))
+		},
+	},
 	{name: "asserted", handler: steps(ship), play: assertedAfter(replaySettle), want: done("ship")},
 	{
 		name: "asserted after a long call", handler: steps(step{name: "ship", timeout: 10 * time.Minute}),
@@ -118,4 +145,21 @@ func assertedAfter(wait time.Duration) func(*system) {
 		s.rejected("a replay without an assertion", s.replay("a", replay{}))
 		s.must(s.replay("a", replay{asserted: true}))
 	}
+}
+
+// interruptReplay replays the task "a" with a command whose result the operator misses. When
+// the new run has failed and its call has settled, it returns the same command.
+func (s *system) interruptReplay(o replay) (repeat func() error) {
+	if s.path.queue {
+		s.must(s.operator.(queueOperator).interruptedReplay("a", o))
+		time.Sleep(time.Minute)
+		s.must(s.operator.(queueOperator).discard("a")) // leaves the dead letter that the command names
+		repeat = func() error { return s.replay("a", o) }
+	} else {
+		repeat = s.orchestrator().replayIfUnchanged("a", o)
+		s.must(repeat())
+		s.await("a")
+	}
+	s.downtime(replaySettle + time.Minute)
+	return repeat
 }

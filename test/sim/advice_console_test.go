@@ -161,6 +161,9 @@ func (c queueConsole) resubmit(ctx context.Context, m message.Dead) error {
 
 func (c queueConsole) replayWith(how replayChoice) func(context.Context, standalone.DeadLetter) error {
 	return func(ctx context.Context, l standalone.DeadLetter) error {
+		if l.OfAnotherRun() {
+			how = replayChoice{} // as its advice says
+		}
 		m, err := l.Replay(standalone.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, Settle: c.pace.replaySettle})
 		if err == nil {
 			err = l.FailAbandoned(ctx, c.view.Claims(), storeTimeout, "operator")
