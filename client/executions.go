@@ -123,6 +123,9 @@ type Eligibility struct {
 	Why           string    `json:"why,omitzero"`
 	NotBefore     time.Time `json:"notBefore,omitzero"`
 	NewKeyAllowed bool      `json:"newKeyAllowed,omitzero"`
+
+	// NewKeyIfAsserted reports that NewKey is accepted together with AssertNothingApplied.
+	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
 }
 
 // BatchResult is the outcome of one submission of a batch.

@@ -25,6 +25,8 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 		stored   = `{"status":"FAILED","replay":{"verdict":"rejection stored","why":"replay with newKey"}}`
 		mixed    = `{"status":"FAILED","deadLetters":[{"executionId":"a","verdict":"safe"},{"verdict":"inert"},{"verdict":"outcome unknown"}]}`
 		letters  = `{"deadLetters":[{"sequence":1,"type":"a","reason":"X"},{"sequence":2,"type":"b","reason":"Y","description":"HTTP 400"}]}`
+
+		storedError = `{"status":"FAILED","replay":{"verdict":"outcome unknown","newKeyIfAsserted":true,"why":"replay with assertNothingApplied and newKey"}}`
 	)
 	for _, c := range []struct {
 		command, response string
@@ -35,6 +37,9 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 		{"dead-letters replay a --assert-not-applied --dry-run", strings.Replace(tooEarly, "2999", "1999", 1), exitOK, "1 would be replayed"},
 		{"dead-letters replay a --dry-run", tooEarly, exitOK, "may have succeeded"},
 		{"dead-letters replay a --dry-run", `{"status":"FAILED","replay":{"verdict":"horizon expired"}}`, exitOK, "0 would be replayed, 1 skipped (1 not eligible), 0 rejected"},
+		{"dead-letters replay a --assert-not-applied --new-key --dry-run", storedError, exitOK, "1 would be replayed"},
+		{"dead-letters replay a --new-key --dry-run", storedError, exitOK, "0 would be replayed"},
+		{"get a", storedError, exitOK, "replay with --assert-not-applied and --new-key"},
 		{"dead-letters replay a --reason=r", stored, exitOK, "expect another failure"},
 		{"dead-letters replay a --new-key --reason=r", `{"status":"RUNNING","run":2}`, exitFailed, "without a new key"},
 		{"dead-letters replay a --new-key --reason=r", `{"status":"RUNNING","run":2,"newKey":true}`, exitOK, "1 replayed before"},

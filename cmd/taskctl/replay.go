@@ -287,7 +287,7 @@ func (b batch) preview(e execution.Execution, status client.Execution) (result, 
 		return left, "this is a parent execution: replay its failed children"
 	case verdict == orchestrator.HorizonExpired, verdict == orchestrator.Inert:
 		return left, status.Replay.Why
-	case b.newKey && !status.Replay.NewKeyAllowed:
+	case b.newKey && !status.Replay.NewKeyAllowed && (!b.asserted || !status.Replay.NewKeyIfAsserted):
 		return left, "a new key is not allowed, because an earlier call may have been applied"
 	case !b.newKey && verdict == orchestrator.RejectionStored:
 		return left, "the downstream stored its rejection: use --new-key"
@@ -297,7 +297,7 @@ func (b batch) preview(e execution.Execution, status client.Execution) (result, 
 		return would, status.Replay.Why
 	case time.Now().Before(status.Replay.NotBefore):
 		return left, "the last call may still take effect: replay after " + clock(status.Replay.NotBefore)
-	case b.asserted && verdict == orchestrator.Safe:
+	case b.asserted && !b.newKey && verdict == orchestrator.Safe:
 		return would, "safe without --assert-not-applied, which is rejected soon after a failure: omit it"
 	}
 	return would, "failed with " + reasonOf(e)

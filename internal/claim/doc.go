@@ -41,7 +41,7 @@
 //	     still be applied.
 //	C14  A replay that is reported as safe acquires the claim and may call, unless the
 //	     handler has changed (C11). The idempotency key changes only on request, when the
-//	     effect is none or partial.
+//	     effect is none or partial, or an operator asserts that the step was not applied.
 //	C15  A resolve stores the result of the failed step, once. It completes the claim only
 //	     if that step is the last, or the operator states that all were applied. A repeated
 //	     resolve never resolves another step.

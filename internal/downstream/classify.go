@@ -109,9 +109,12 @@ func (d Request) byStatus(r *response, description string) message.Outcome {
 		return d.succeeded(r, description)
 	}
 	o := r.failed(m, description)
-	if m == permanent {
+	switch m {
+	case permanent:
 		o.Conflict = r.status == http.StatusConflict && !d.replayed(r)
 		o.StoredRejection = !o.Conflict && d.storedRejection(r)
+	case final:
+		o.StoredRejection = d.replayed(r)
 	}
 	return o
 }

@@ -65,6 +65,7 @@ func TestResponse_Outcomes(t *testing.T) {
 		"401":            {"", respond(401, ``), "not applied unauthorized retry free"},
 		"409":            {"", respond(409, ``), "not applied conflict"},
 		"stored 402":     {"", respond(402, ``, "Replayed", "true"), "not applied stored"},
+		"stored 500":     {"", respond(500, ``, "Replayed", "true"), "unknown stored"},
 		"500":            {"", respond(500, ``, "Replayed", "false"), "unknown retry"},
 		"504":            {"", respond(504, ``), "unknown unavailable retry"},
 		"success":        {rules, respond(409, `{"s":"ok","id":7}`, "X-Busy", "1"), "applied 7 value"},

@@ -86,6 +86,8 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time
 		return HorizonExpired, "past notAfter, " + e.NotAfter.Format(time.RFC3339)
 	case e.Run >= execution.MaxRuns:
 		return HorizonExpired, fmt.Sprintf("the execution has used all %d runs", execution.MaxRuns)
+	case eligibility == claim.ReplayNeedsAssertion && c.StoredError():
+		return OutcomeUnknown, whyStoredError(c)
 	case e.Uncertain(), eligibility == claim.ReplayNeedsAssertion:
 		call := "a call"
 		if c.StepToResolve() != "" {
@@ -111,6 +113,10 @@ func whyBarred(e *execution.Execution, c *claim.Claim) string {
 		why += "; a call may have succeeded: check the downstream, and resolve the execution if it did"
 	}
 	return why
+}
+
+func whyStoredError(c *claim.Claim) string {
+	return c.PendingCall() + " may have succeeded, and the downstream repeats its error under this key: check the downstream, then resolve it, or replay with assertNothingApplied and newKey"
 }
 
 func whySafe(f *execution.Failure) string {

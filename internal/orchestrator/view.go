@@ -45,6 +45,8 @@ type ReplayView struct {
 	Why           string    `json:"why"`
 	NotBefore     time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
 	NewKeyAllowed bool      `json:"newKeyAllowed"`
+
+	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
 }
 
 // storedView returns what the execution shows without reading anything else.
@@ -108,7 +110,9 @@ func (o *Orchestrator) view(ctx context.Context, s execution.Stored) (View, erro
 		if v.Replay.Verdict == OutcomeUnknown || v.Replay.Verdict == HandlerChanged && c.Effect() == claim.EffectUnknown {
 			v.Replay.NotBefore = e.EndedAt.Add(o.replayDelay(c))
 		}
-		v.Replay.NewKeyAllowed = c != nil && c.NewKeyAllowed() && v.Replay.Verdict != HorizonExpired && !barred
+		if c != nil && v.Replay.Verdict != HorizonExpired && !barred {
+			v.Replay.NewKeyAllowed, v.Replay.NewKeyIfAsserted = c.NewKeyAllowed(), c.NewKeyIfAsserted()
+		}
 	}
 	return v, nil
 }

@@ -76,6 +76,9 @@ func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 	case claim.ReplayNeedsNewKey:
 		return StoredRejection, "the downstream has stored its rejection under the key"
 	}
+	if l.Claim.StoredError() {
+		return OutcomeUnknown, l.Claim.PendingCall() + " may have succeeded, and the downstream repeats its error under this key, so an assertion also needs --new-key"
+	}
 	return OutcomeUnknown, l.Claim.PendingCall() + " may have succeeded (" + l.Claim.Failure.Reason + ")"
 }
 
@@ -179,8 +182,8 @@ func (l DeadLetter) checkReplay(o ReplayOptions) error {
 		return fmt.Errorf("%s: check the downstream, and if nothing was applied, replay with --assert-not-applied", l.Why)
 	case l.Verdict == StoredRejection && !o.NewKey:
 		return fmt.Errorf("%s: replay with --new-key", l.Why)
-	case o.NewKey && (!l.failed() || !l.Claim.NewKeyAllowed()):
-		return errors.New("--new-key requires a claim that proves that no call was applied")
+	case o.NewKey && (!l.failed() || !l.Claim.PermitsNewKey(o.Asserted)):
+		return errors.New("--new-key requires a claim that proves that no call was applied or, for an idempotent step, --assert-not-applied")
 	case o.Asserted && l.failed() && l.claimAge < l.Claim.ReplayDelay(o.Settle):
 		return fmt.Errorf("its last call may still take effect: check the downstream again in %v", l.Claim.ReplayDelay(o.Settle)-l.claimAge)
 	}

@@ -148,6 +148,11 @@ func (m *model) operator(s state) {
 			}
 			if m.nothingUnknown(&s) {
 				m.replay(s, true, "an operator replays, asserting that nothing was applied")
+				if m.declared[0].Keyed {
+					t := s
+					t.newKey = true
+					m.replay(t, true, "an operator replays under a new key, asserting that nothing was applied")
+				}
 			}
 		}
 		r := m.records.list[s.cur]

@@ -69,6 +69,21 @@ var replayScenarios = []scenario{
 		want: outcome{failed, "DownstreamRejected", unknown, needsCheck, "charge"},
 	},
 	{
+		name: "stored server error", handler: steps(charge, mail), want: done("charge mail"),
+		play: func(s *system) {
+			replies("charge", status(500), status(500, "Idempotent-Replayed", "true"), ok)(s)
+			s.expect("a", outcome{failed, "DownstreamRejected", unknown, needsCheck, ""})
+			s.rejected("an early assertion", s.replay("a", replay{asserted: true, newKey: true}))
+			s.downtime(replaySettle + time.Minute)
+			s.rejected("a replay", s.replay("a", replay{}))
+			s.rejected("a new key without an assertion", s.replay("a", replay{newKey: true}))
+			s.must(s.replay("a", replay{asserted: true, newKey: true}))
+			s.await("a")
+			calls := s.wantCalls("charge", 3)
+			s.require(calls[1].key != calls[2].key, "the replay used the old key")
+		},
+	},
+	{
 		name: "unknown after the key window", handler: handler{steps: []step{charge}, attempts: 1},
 		play: func(s *system) {
 			replies("charge", applyThen(500), ok)(s)

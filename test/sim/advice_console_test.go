@@ -43,7 +43,8 @@ func (c apiConsole) get(id string) (taskReport, bool) {
 	return taskReport{
 		id: id, status: string(e.Status), effect: e.Effect, run: e.Run, steps: slices.Sorted(maps.Keys(e.Steps)),
 		reason: e.Failure.Reason, verdict: e.Replay.Verdict, newKeyAllowed: e.Replay.NewKeyAllowed, notBefore: e.Replay.NotBefore,
-		deadline: e.Deadline, finishedAt: e.EndedAt, failedStep: e.FailedStep,
+		newKeyIfAsserted: e.Replay.NewKeyIfAsserted,
+		deadline:         e.Deadline, finishedAt: e.EndedAt, failedStep: e.FailedStep,
 	}, true
 }
 
@@ -119,7 +120,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
 	r.failedStep = current.StepToResolve()
-	r.newKeyAllowed = current.NewKeyAllowed()
+	r.newKeyAllowed, r.newKeyIfAsserted = current.NewKeyAllowed(), current.NewKeyIfAsserted()
 	return r, true
 }
 

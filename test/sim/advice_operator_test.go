@@ -16,6 +16,7 @@ type taskReport struct {
 	reason, verdict      string   // of a failure
 	failedStep           string   // empty for a handler without steps
 	newKeyAllowed        bool
+	newKeyIfAsserted     bool
 	notBefore            time.Time // of an assertion
 	deadline, finishedAt time.Time
 }
@@ -164,7 +165,7 @@ func (o *advisedOperator) investigate(r taskReport, f *failureSeen) {
 	case missing == 0:
 		o.resolve(r, f, found)
 	case missing == failed.items && r.verdict == "outcome unknown":
-		o.replay(assertsNothing, r, replayChoice{asserted: true})
+		o.replay(assertsNothing, r, replayChoice{asserted: true, newKey: r.newKeyIfAsserted && o.random.IntN(2) == 0})
 	case idle:
 		o.vendor.finishByHand(r.id, failed)
 		o.resolve(r, f, found)
