@@ -62,7 +62,7 @@ func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 	case l.Reason == message.InvalidMessage, l.Reason == NoHandler:
 		return Inert, "a replay fails again unless the worker's configuration has changed"
 	case l.unidentified:
-		return OutcomeUnknown, "its claim could not be identified: replay it by ID without an assertion, and the worker checks the claim before any call"
+		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
 	case l.Claim != nil && l.Claim.Status == claim.InProgress && l.Claim.CallStarted:
 		return OutcomeUnknown, l.Claim.PendingCall() + " was started, and a worker may still be making it"
 	case !l.failed():

@@ -27,7 +27,7 @@ type Inspector struct {
 	// that has none of Consumer.
 	OtherConsumers []string
 
-	found map[string][]string // claim ids by message id; nil unless a search has finished
+	found map[string][]string // claim ids by message id
 }
 
 // Finder searches all claims.
@@ -67,7 +67,8 @@ func (in *Inspector) Inspect(ctx context.Context, dead message.Dead, now time.Ti
 		l.ClaimID = id
 		stored, err = in.read(ctx, id)
 	} else if needsSearch(dead) {
-		stored, l.unidentified, err = in.identify(ctx, dead)
+		stored, err = in.identify(ctx, dead)
+		l.unidentified = stored == nil
 	}
 	if err != nil {
 		return l, err
@@ -94,24 +95,22 @@ func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error)
 	return &stored, err
 }
 
-// identify returns the claim that the message created, or nil if it created none.
-func (in *Inspector) identify(ctx context.Context, dead message.Dead) (own *claim.Stored, unidentified bool, err error) {
-	if in.found == nil {
-		return nil, true, nil
-	}
+// identify returns the claim that the message created, or nil. Nil does not prove that it
+// made no call: it may have no id, or have acquired the claim that a duplicate created.
+func (in *Inspector) identify(ctx context.Context, dead message.Dead) (own *claim.Stored, err error) {
 	var others []string
 	for _, id := range in.found[storable(dead.OriginalID)] {
 		stored, err := in.read(ctx, id)
 		switch {
 		case err != nil:
-			return nil, false, err
+			return nil, err
 		case stored == nil, stored.Claim.Origin == nil, !hasPayloadOf(dead, &stored.Claim):
 		case stored.Claim.Origin.Consumer != in.Consumer:
 			if stored.Claim.Status != claim.Completed {
 				others = append(others, stored.Claim.Origin.Consumer)
 			}
 		case own != nil:
-			return nil, true, nil // the producer reuses message ids
+			return nil, nil // the producer reuses message ids
 		default:
 			own = stored
 		}
@@ -119,7 +118,7 @@ func (in *Inspector) identify(ctx context.Context, dead message.Dead) (own *clai
 	if own == nil {
 		in.OtherConsumers = slices.Compact(slices.Sorted(slices.Values(append(in.OtherConsumers, others...))))
 	}
-	return own, false, nil
+	return own, nil
 }
 
 // hasPayloadOf reports whether the message, read in any format, has the claim's payload.

@@ -46,7 +46,11 @@ var brokerScenarios = []scenario{
 			s.stopWorker()
 			s.submit("a")
 			s.exhaustDeliveries()
-			s.expect("a", outcome{failed, maxDeliveries, none, safe, ""})
+			verdict := safe
+			if s.path.queue {
+				verdict = needsCheck // finding no claim by message id does not prove that there is none
+			}
+			s.expect("a", outcome{failed, maxDeliveries, none, verdict, ""})
 			s.startWorker()
 			s.must(s.replay("a", replay{}))
 		},

@@ -112,8 +112,8 @@ const maxPlainReplays = 4
 
 // follow acts on the verdict of a failed task.
 func (o *advisedOperator) follow(r taskReport) {
-	if r.status != "FAILED" { // a dead letter on an existing queue, whose claim has not failed
-		if r.verdict == "safe" || r.verdict == "inert" && o.deployed.Load() {
+	if r.status != "FAILED" { // a dead letter on an existing queue, whose claim has not failed or was not found
+		if r.verdict == "safe" || r.verdict == "outcome unknown" && r.run == 0 || r.verdict == "inert" && o.deployed.Load() {
 			o.replay(replaysSafe, r, replayChoice{})
 		}
 		return

@@ -199,11 +199,11 @@ func TestStandalone_BrokerDeadLetterOfAStartedCall(t *testing.T) {
 				afterCrashInCall(t, queue, func(w *world, inspect func(string) []standalone.DeadLetter) {
 					t, letters := w.t, inspect("orders")
 					l := letters[0]
-					if l.Reason != reason || l.Verdict != standalone.OutcomeUnknown || letters[1].Verdict != standalone.Safe {
-						t.Fatalf("%s is %q, and the message without a call is %q", l.Reason, l.Verdict, letters[1].Verdict)
+					if l.Reason != reason || l.Verdict != standalone.OutcomeUnknown || letters[1].Claim != nil {
+						t.Fatalf("%s is %q, and the message without a call has the claim %q", l.Reason, l.Verdict, letters[1].ClaimID)
 					}
-					if foreign := inspect("billing")[0]; foreign.Claim != nil {
-						t.Error("another consumer's claim was taken for the message's")
+					if foreign := inspect("billing")[0]; foreign.Claim != nil || foreign.Verdict != standalone.OutcomeUnknown {
+						t.Errorf("under another consumer: claim %q, verdict %q", foreign.ClaimID, foreign.Verdict)
 					}
 					if unsearched := w.inspectDead("orders")[0]; unsearched.Verdict != standalone.OutcomeUnknown {
 						t.Errorf("without a search: %q", unsearched.Verdict)
