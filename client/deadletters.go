@@ -71,7 +71,8 @@ type BulkResult struct {
 	Detail      string `json:"detail,omitzero"`
 }
 
-// ReplayDeadLetters replays the matching dead letters whose verdict is safe.
+// ReplayDeadLetters replays the matching dead letters whose verdict is safe. It includes
+// "handler changed" if the filter sets Sequences, Verdict or Reason.
 func (c *Client) ReplayDeadLetters(ctx context.Context, r BulkRequest) (BulkResponse, error) {
 	return c.bulk(ctx, "replay", r)
 }

@@ -36,7 +36,8 @@ func (a *app) deadLettersReplay() *cobra.Command {
 	c := &cobra.Command{
 		Use: "replay [EXECUTION...]", Short: "Replay failed executions", Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
 		Long: `Start a new run of the named executions. With --all or filters, replay the dead
-letters whose verdict is safe.
+letters whose verdict is safe. --failure HandlerChanged replays those too, once you
+have deployed the previous handler.
 
 After an unknown outcome, check the downstream. If the effect is missing, name the
 execution and use --assert-not-applied. If it exists, use taskctl resolve.

@@ -105,7 +105,7 @@ func (s *standaloneCommand) replay() *cobra.Command {
 			case s.all && o.Asserted:
 				return usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
 			case s.all && s.verdict == "":
-				s.skipByDefault = skipUnlessSafe
+				s.skipByDefault = s.skipUnlessSafe
 			case o.Asserted && o.Settle < defaultReplaySettle:
 				fmt.Fprintf(s.app.stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
 			}
@@ -203,11 +203,11 @@ unless you select them by ID, --verdict or --failure.`,
 	return c
 }
 
-func skipUnlessSafe(v standalone.Verdict) string {
-	if v == standalone.Safe {
+func (s *standaloneCommand) skipUnlessSafe(v standalone.Verdict) string {
+	if v == standalone.Safe || v == standalone.HandlerChanged && s.failure != "" {
 		return ""
 	}
-	return "only safe ones are replayed by default"
+	return "only safe ones are replayed by default: select others by ID or --verdict"
 }
 
 func skipUnknownOutcome(v standalone.Verdict) string {

@@ -193,4 +193,22 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	if got := <-order.shipped; got != `ch_1 {"id":1.50}` {
 		t.Errorf("the next step saw %s", got)
 	}
+
+	// Run 2 of the next order meets a changed handler, and the dead letter is that of run 1.
+	changed := standalone.ClaimID("shop/subscriptions/shipping", "order", "changed")
+	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
+	check(err)
+	_, err = db.Claims().Record(changed).Create(ctx, claim.Claim{
+		ID: changed, Status: claim.Failed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+		Failure: &claim.Failure{Reason: claim.HandlerChanged, Outcome: claim.EffectPartial},
+	})
+	check(err)
+	check(topic.Send(ctx, message.Message{ID: "changed", Subject: "order", Body: []byte(`{"id":"changed"}`)}))
+	await(9, "shop/subscriptions/shipping")
+	run([]step{
+		{"replay --all --dry-run", exitOK, `skipped 1 with the verdict "handler changed"`},
+		{"replay --failure=HandlerChanged --dry-run", exitOK, "HandlerChanged would be replayed"},
+		{"replay 9 --reason=r --assert-not-applied --replay-settle=0s", exitFailed, "it belongs to run 1"},
+		{"replay " + changed + " --reason=r --new-key", exitFailed, "another run than the last, so nothing was changed"},
+	})
 }

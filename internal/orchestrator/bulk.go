@@ -62,14 +62,18 @@ type bulkAction struct {
 	mustRemove bool // the action has failed if the message stays
 }
 
-// bulkReplay replays only what is safe, and only the version that was judged so (O6).
+// bulkReplay replays only what cannot repeat an effect, and only the version that was
+// judged so (O6). Selecting HandlerChanged says that the previous handler is back.
 func (o *Orchestrator) bulkReplay(w http.ResponseWriter, r *http.Request) {
 	o.bulk(w, r, bulkAction{
-		skip: func(l Letter, _ *LetterFilter) string {
-			if l.Verdict != Safe {
-				return l.Why
+		skip: func(l Letter, f *LetterFilter) string {
+			switch {
+			case l.Verdict == Safe, l.Verdict == HandlerChanged && f.explicit():
+				return ""
+			case l.Verdict == HandlerChanged:
+				return l.Why + "; to replay it, select it by sequence number, verdict or failure reason"
 			}
-			return ""
+			return l.Why
 		},
 		warn: func(l Letter) string {
 			if l.Reason == message.InvalidPayload {
@@ -91,7 +95,7 @@ func (o *Orchestrator) bulkDiscard(w http.ResponseWriter, r *http.Request) {
 			if l.Status == execution.Running && l.ofCurrentRun() {
 				return "the execution is still RUNNING: wait for the reconciler, or cancel it"
 			}
-			if l.needsCheck && f.Verdict == "" && f.Reason == "" && f.Sequences == nil {
+			if l.needsCheck && !f.explicit() {
 				return "a call may have succeeded: check the downstream, then resolve it, or select it by sequence number, verdict or failure reason"
 			}
 			return ""
@@ -107,6 +111,11 @@ func (o *Orchestrator) bulkDiscard(w http.ResponseWriter, r *http.Request) {
 			return nil
 		},
 	})
+}
+
+// explicit reports whether the filter names the dead letters or their kind of failure.
+func (f *LetterFilter) explicit() bool {
+	return f.Verdict != "" || f.Reason != "" || f.Sequences != nil
 }
 
 func (l Letter) version() tags { return tags{given: true, list: []string{string(l.ETag)}} }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -91,6 +92,26 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		b.post("/v1/executions/running/discard", `{"reason":"x"}`, 409, "not FAILED")
 		b.post("/v1/executions/none/discard", `{"reason":"x"}`, 404, "")
 		b.post("/v1/executions/unknown/discard", `{}`, 400, "reason is required")
+	})
+}
+
+func TestBulk_ReplaysAChangedHandlerOnlyIfSelected(t *testing.T) { // O6
+	inBubble(t, func(t *testing.T, b *bench) {
+		for _, id := range []string{"a", "b", "c"} {
+			b.deadLettered(id, message.HandlerChanged, "")
+			b.claims(t, id, func(c *claim.Claim) { failed(c); c.Failure.Reason = claim.HandlerChanged })
+		}
+		replay := func(f orchestrator.LetterFilter, dryRun bool, want [4]int) {
+			t.Helper()
+			b.wantBulk("replay", orchestrator.BulkRequest{Reason: "x", Filter: &f, DryRun: dryRun}, want)
+		}
+		replay(orchestrator.LetterFilter{Type: "t"}, false, [4]int{0, 3, 0, 3})
+		replay(orchestrator.LetterFilter{Verdict: orchestrator.HandlerChanged}, true, [4]int{3, 0, 0, 3})
+		replay(orchestrator.LetterFilter{Sequences: []int64{b.dead.all[0].Sequence}}, false, [4]int{1, 0, 0, 2})
+		replay(orchestrator.LetterFilter{Reason: message.HandlerChanged}, false, [4]int{2, 0, 0, 0})
+		if len(b.sent) != 3 {
+			t.Errorf("%d tasks sent, want 3", len(b.sent))
+		}
 	})
 }
 
