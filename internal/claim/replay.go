@@ -59,6 +59,14 @@ func (c *Claim) HandlerAdvice() string {
 	return restore + "apply the remaining steps yourself and resolve all of them"
 }
 
+// SafeAdvice returns what an operator must know before a safe replay, or "".
+func (c *Claim) SafeAdvice() string {
+	if c.Accepted != nil {
+		return "the downstream has accepted the operation, and a replay resumes polling; do not assert while it may still finish, because an assertion abandons it and calls again"
+	}
+	return c.inputAdvice()
+}
+
 // repeatable reports whether the pending step is known to be idempotent.
 func (c *Claim) repeatable() bool {
 	return c.Keyed || c.Plan != nil && !c.CallStarted && !c.announces()

@@ -156,9 +156,9 @@ func (c *Claim) AwaitsRun() *Resolution {
 	return nil
 }
 
-// InputAdvice returns what to do if a step could not build its request after a resolve,
+// inputAdvice returns what to do if a step could not build its request after a resolve,
 // because the operator's value may be the cause. Otherwise it returns "".
-func (c *Claim) InputAdvice() string {
+func (c *Claim) inputAdvice() string {
 	n := len(c.Resolutions)
 	if n == 0 || c.Failure == nil || c.Failure.Reason != message.InvalidPayload {
 		return ""

@@ -103,7 +103,7 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time
 	case eligibility == claim.ReplayNeedsNewKey:
 		return RejectionStored, "the downstream has stored its rejection under the idempotency key: replay with newKey"
 	}
-	return Safe, cmp.Or(c.InputAdvice(), whySafe(e.Failure))
+	return Safe, cmp.Or(c.SafeAdvice(), whySafe(e.Failure))
 }
 
 // whyBarred explains why a failed child of a cancelled parent is not replayed.

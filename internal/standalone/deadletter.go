@@ -70,7 +70,7 @@ func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 	}
 	switch l.Claim.Replay(now) {
 	case claim.ReplaySafe:
-		return Safe, cmp.Or(l.Claim.InputAdvice(), "it failed with "+l.Claim.Failure.Reason)
+		return Safe, cmp.Or(l.Claim.SafeAdvice(), "it failed with "+l.Claim.Failure.Reason)
 	case claim.ReplayNeedsHandler:
 		return HandlerChanged, l.Claim.HandlerAdvice()
 	case claim.ReplayNeedsNewKey:

@@ -126,10 +126,10 @@ func (c taskctl) claim(order string) (report, error) {
 	return r, nil
 }
 
-// verdict returns the reason and the verdict of an order's newest dead letter.
-func (c taskctl) verdict(order string) (reason, verdict string, err error) {
+// verdict returns the reason, the verdict and the advice of an order's newest dead letter.
+func (c taskctl) verdict(order string) (reason, verdict, why string, err error) {
 	l, err := c.letter(order)
-	return l.Reason, string(l.Verdict), err
+	return l.Reason, string(l.Verdict), l.Why, err
 }
 
 // act applies an action to the newest dead letter of an order, and then removes it.

@@ -83,6 +83,14 @@ var deployScenarios = []scenario{
 			s.wantRemaining(resolution{ref: "parcel-7"}, "mail")
 		},
 	},
+	{
+		name: "resolve does not run an appended step", handler: steps(ship), want: done("ship"),
+		play: func(s *system) {
+			s.loseShipment()
+			s.deploy(steps(ship, mail))
+			s.wantRemaining(resolution{ref: "parcel-7"}, "")
+		},
+	},
 
 	{
 		name: "task waits for its handler", needs: needs(awaitingHandler), want: done("ship"),

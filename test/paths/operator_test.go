@@ -26,7 +26,7 @@ type operator interface {
 // report is what the product tells an operator about a task.
 type report struct {
 	status, reason, effect, verdict string
-	waiting, ref, value             string
+	why, waiting, ref, value        string
 	attempts                        []client.Attempt
 }
 
@@ -60,7 +60,7 @@ func (o queueOperator) show(order string) report {
 	o.s.must(err)
 	if r.status != completed && slices.ContainsFunc(o.s.deadLetters(), func(m *azservicebus.ReceivedMessage) bool { return orderOf(m.Body) == order }) {
 		r.status = failed
-		r.reason, r.verdict, err = o.verdict(order)
+		r.reason, r.verdict, r.why, err = o.verdict(order)
 		o.s.must(err)
 	}
 	return r
@@ -102,7 +102,7 @@ func (o apiOperator) show(order string) report {
 	e, err := o.Get(o.s.Context(), order)
 	o.s.must(err)
 	r := report{status: string(e.Status), effect: e.Effect, verdict: e.Replay.Verdict, waiting: e.Waiting.Reason, ref: e.Result.Ref}
-	r.value, r.attempts = string(e.Result.Value), e.Attempts
+	r.value, r.attempts, r.why = string(e.Result.Value), e.Attempts, e.Replay.Why
 	if r.status == failed { // a resolved execution keeps its failure
 		r.reason = e.Failure.Reason
 	}

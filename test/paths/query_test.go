@@ -3,6 +3,7 @@ package paths
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"oneeffect"
@@ -82,6 +83,8 @@ var pollScenarios = []scenario{
 			startOperation(s, operation("running"))
 			s.downtime(s.deadline())
 			s.expect("a", outcome{failed, "DeadlinePassed", unknown, safe, "ship"})
+			why := s.show("a").why
+			s.require(strings.Contains(why, "an assertion abandons it"), "the advice is %q", why)
 			s.api.script("ship/poll", ok)
 			s.must(s.replay("a", replay{}))
 		},
