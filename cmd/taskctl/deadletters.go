@@ -92,6 +92,7 @@ func excludes(filter, value string) bool { return filter != "" && filter != valu
 // flagNames replaces the API's field names in its advice by the corresponding flags.
 var flagNames = strings.NewReplacer(
 	"assertNothingApplied set to true", "--assert-not-applied", "with newKey", "with --new-key", "without newKey", "without --new-key",
+	"assertNothingApplied and newKey", "--assert-not-applied and --new-key",
 	"by sequence number, verdict or failure reason", "with --sequence, --verdict or --failure",
 )
 

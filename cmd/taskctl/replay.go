@@ -298,7 +298,7 @@ func (b batch) preview(e execution.Execution, status client.Execution) (result, 
 		return would, status.Replay.Why
 	case time.Now().Before(status.Replay.NotBefore):
 		return left, "the last call may still take effect: replay after " + clock(status.Replay.NotBefore)
-	case b.asserted && !b.newKey && verdict == orchestrator.Safe:
+	case b.asserted && verdict == orchestrator.Safe:
 		return would, "safe without --assert-not-applied, which is rejected soon after a failure: omit it"
 	}
 	return would, "failed with " + reasonOf(e)

@@ -83,20 +83,17 @@ func (c *Claim) NewKeyAllowed() bool {
 	return c.Status == Failed && c.Accepted == nil && !c.inDoubt()
 }
 
-// NewKeyIfAsserted reports whether a replay may use a new idempotency key only together
-// with an assertion, because a call of the idempotent pending step may have been applied.
-func (c *Claim) NewKeyIfAsserted() bool {
-	return c.Status == Failed && c.inDoubt() && c.repeatable()
-}
-
-// PermitsNewKey reports whether a replay, asserted or not, may use a new key (C14).
-func (c *Claim) PermitsNewKey(asserted bool) bool {
-	return c.NewKeyAllowed() || asserted && c.NewKeyIfAsserted()
-}
-
 // StoredError reports whether the downstream repeats an error under a key whose call may
 // have been applied. Only an asserted replay under a new key can then run the step.
-func (c *Claim) StoredError() bool { return c.NewKeyIfAsserted() && c.Failure.StoredRejection }
+func (c *Claim) StoredError() bool {
+	return c.Status == Failed && c.Failure.StoredRejection && c.inDoubt()
+}
+
+// PermitsNewKey reports whether an operator may request a new key. An assertion suffices
+// only if the old key is useless, because that key also protects against a wrong assertion.
+func (c *Claim) PermitsNewKey(asserted bool) bool {
+	return c.NewKeyAllowed() || asserted && c.StoredError()
+}
 
 // shortCall is the longest call timeout that the default replay delay allows for.
 const shortCall = 55 * time.Second
@@ -117,8 +114,8 @@ func reopen(old Claim, ask *Ask) Claim {
 	next.Starts, next.Answered, next.Lookups, next.CallStarted = 0, 0, 0, false
 	next.CleanFence, next.Retries = old.Fence, 0
 	switch {
-	case ask.NewKey && old.PermitsNewKey(ask.Asserted):
-		next.KeyRun, next.FirstCallAt = ask.Run, time.Time{}
+	case ask.NewKey && (old.NewKeyAllowed() || ask.Asserted):
+		next.KeyRun, next.Accepted, next.FirstCallAt = ask.Run, nil, time.Time{}
 	case ask.Asserted:
 		next.Accepted, next.FirstCallAt = nil, time.Time{}
 	case old.inDoubt():

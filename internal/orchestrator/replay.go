@@ -109,7 +109,7 @@ func (o *Orchestrator) decideReplay(e execution.Execution, c *claim.Claim, by ex
 	case !req.AssertNothingApplied && c != nil && c.StoredError():
 		return execution.Change{}, execution.Refusal, errors.New(whyStoredError(c))
 	case req.NewKey && (c == nil || !c.PermitsNewKey(req.AssertNothingApplied)):
-		return execution.Change{}, execution.Refusal, errors.New("an earlier call may have been applied, so a new key could repeat its effect: replay without newKey, resolve the execution or, for an idempotent step that was not applied, add assertNothingApplied")
+		return execution.Change{}, execution.Refusal, errors.New("an earlier call may have been applied, so a new key could repeat its effect: replay without newKey, or resolve the execution")
 	case !req.AssertNothingApplied && c != nil && c.Replay(now) == claim.ReplayNeedsAssertion:
 		return execution.Change{}, execution.Refusal, atStep(c, execution.NeedsAssertion(c.Failure.Reason))
 	case req.NewKey:

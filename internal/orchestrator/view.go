@@ -111,7 +111,7 @@ func (o *Orchestrator) view(ctx context.Context, s execution.Stored) (View, erro
 			v.Replay.NotBefore = e.EndedAt.Add(o.replayDelay(c))
 		}
 		if c != nil && v.Replay.Verdict != HorizonExpired && !barred {
-			v.Replay.NewKeyAllowed, v.Replay.NewKeyIfAsserted = c.NewKeyAllowed(), c.NewKeyIfAsserted()
+			v.Replay.NewKeyAllowed, v.Replay.NewKeyIfAsserted = c.NewKeyAllowed(), c.StoredError()
 		}
 	}
 	return v, nil

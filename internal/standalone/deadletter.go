@@ -183,7 +183,7 @@ func (l DeadLetter) checkReplay(o ReplayOptions) error {
 	case l.Verdict == StoredRejection && !o.NewKey:
 		return fmt.Errorf("%s: replay with --new-key", l.Why)
 	case o.NewKey && (!l.failed() || !l.Claim.PermitsNewKey(o.Asserted)):
-		return errors.New("--new-key requires a claim that proves that no call was applied or, for an idempotent step, --assert-not-applied")
+		return errors.New("--new-key requires a claim that proves that no call was applied or, after a stored error, --assert-not-applied")
 	case o.Asserted && l.failed() && l.claimAge < l.Claim.ReplayDelay(o.Settle):
 		return fmt.Errorf("its last call may still take effect: check the downstream again in %v", l.Claim.ReplayDelay(o.Settle)-l.claimAge)
 	}

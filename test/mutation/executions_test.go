@@ -256,7 +256,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"O6", "a bulk replay includes unknown outcomes", "orchestrator/bulk.go",
-		`l.Verdict != Safe`, `l.Verdict == Inert`,
+		`case l.Verdict == Safe,`, `case l.Verdict != Inert,`,
 		"orchestrator.TestBulk_ReplaysOnlyWhatIsSafe",
 	},
 	{

@@ -49,7 +49,7 @@ var ofOutcomes = []variant{
 	},
 	{
 		"C14", "a new key is used although a call may have applied", "claim/replay.go",
-		`ask.NewKey && old.PermitsNewKey(ask.Asserted)`, `ask.NewKey`,
+		`ask.NewKey && (old.NewKeyAllowed() || ask.Asserted)`, `ask.NewKey`,
 		"worker.TestReplay_NewKeyOnlyIfNothingCanHaveApplied",
 	},
 	{

@@ -120,7 +120,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
 	r.failedStep = current.StepToResolve()
-	r.newKeyAllowed, r.newKeyIfAsserted = current.NewKeyAllowed(), current.NewKeyIfAsserted()
+	r.newKeyAllowed, r.newKeyIfAsserted = current.NewKeyAllowed(), current.StoredError()
 	return r, true
 }
 

@@ -165,7 +165,7 @@ func (o *advisedOperator) investigate(r taskReport, f *failureSeen) {
 	case missing == 0:
 		o.resolve(r, f, found)
 	case missing == failed.items && r.verdict == "outcome unknown":
-		o.replay(assertsNothing, r, replayChoice{asserted: true, newKey: r.newKeyIfAsserted && o.random.IntN(2) == 0})
+		o.replay(assertsNothing, r, replayChoice{asserted: true, newKey: r.newKeyIfAsserted})
 	case idle:
 		o.vendor.finishByHand(r.id, failed)
 		o.resolve(r, f, found)
