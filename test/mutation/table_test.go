@@ -211,7 +211,7 @@ var ofWork = []variant{
 	},
 	{
 		"W2", "the fence is in the key", "worker/call.go",
-		`current.Key(step.Name)`, `message.Key(fmt.Sprint(current.ID, "-", current.Fence), step.Name)`,
+		`c.Key = current.Key(step.Name)`, `c.Key = message.Key(fmt.Sprint(current.ID, "-", current.Fence), step.Name)`,
 		"worker.TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept",
 	},
 	{
