@@ -54,6 +54,7 @@ func TestEval_RejectsLargeValuesBeforeAllocatingThem(t *testing.T) {
 		mb + ` as $s | [range(1000) | $s] | add`, mb + ` as $s | [range(1000)] | join($s)`, mb + ` as $s | [range(1000) | $s] | @csv`,
 		`"x" * 2e7 | explode`, `"x" * 2e7 | split("")`, `"x" * 2e7 | . / "x"`, `"x" * 2e7 | indices("x")`,
 		mb + ` | [match(""; "g")]`, mb + ` as $s | "x" * 1000 | gsub("x"; $s)`, `"x" | test("(abcdefghij){1000}" * 200)`, `"x" | test("x" * 1e6)`,
+		`"a" * 20000 | test("(a?)" * 5000)`,
 		`null | setpath([5e8]; 1)`, `null | .[500000000] = 1`, `null | .a[5e8] |= 1`, `null | pick(.[5e8])`, `fromstream([[5e8], 1])`,
 		list + ` as $l | [range(1000) | []] | .[][100000] = 1`, list + ` as $l | [range(1000) | $l] | del(.[][0])`,
 		list + ` as $l | [$l, (range(1000) | [])] | transpose`, `"[" + "{\"\":0}," * 1e6 + "0]" | fromjson`, `0 | strftime("%1000Y" * 1e6)`,

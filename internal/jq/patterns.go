@@ -18,6 +18,7 @@ type patterns struct {
 type pattern struct {
 	*regexp.Regexp
 	states    int
+	groups    int
 	chargedTo int // the last run that used it
 }
 
@@ -69,9 +70,9 @@ func (p *program) pattern(source, flags string) *pattern {
 		if err != nil {
 			return nil
 		}
-		re = &pattern{states: states(tree) + 2}
+		re = &pattern{states: states(tree) + 2, groups: tree.MaxCap()}
 	}
-	size := times(re.states, stateBytes)
+	size := times(re.states, stateBytes+re.groups*16) // each state may hold the bounds of every group
 	if m := p.meter; re.chargedTo != p.runs {
 		if !m.charge(cost{memory: size}) {
 			return nil
