@@ -109,8 +109,13 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	var current *claim.Claim
 	if len(letters) > 0 {
 		current, r.reason, r.verdict = letters[0].Claim, letters[0].Reason, string(letters[0].Verdict)
-	} else if stored, err := c.view.Claims().Record(standalone.ClaimID(message.Tasks, c.h.plan.Tasks[id], id)).Read(ctx); err == nil {
-		current = &stored.Claim
+	}
+	if current == nil {
+		// A duplicate's dead letter may not find its claim, and does not reopen a completed task.
+		stored, err := c.view.Claims().Record(standalone.ClaimID(message.Tasks, c.h.plan.Tasks[id], id)).Read(ctx)
+		if err == nil && (len(letters) == 0 || stored.Claim.Status == claim.Completed) {
+			current = &stored.Claim
+		}
 	}
 	if current == nil {
 		return r, r.verdict != ""
