@@ -16,18 +16,17 @@ import (
 const noSpan = "ctx, trace.SpanFromContext(nil)"
 
 // instrumentation is every function that telemetry has on the way of a task that goes well, by file, with what it
-// returns where there is none. What stays is in their callers: four clock reads, the End of four empty spans,
-// and injecting an empty trace context into the call.
+// returns where there is none. What stays is in their callers: three clock reads and the End of three empty spans.
 var instrumentation = map[string]map[string]string{
 	"internal/servicebus/trace.go": {
 		"inject": "properties", "startSend": noSpan, "startProcess": noSpan, "startSettle": noSpan, "fail": "", "refused": "",
 	},
-	"internal/servicebus/meters.go":    {"took": "", "hasSent": "", "hasReceived": "", "hasProcessed": "", "hasSettled": ""},
-	"internal/cosmos/meters.go":        {"begin": "time.Time{}, false"},
-	"internal/cosmos/connection.go":    {"mayTrace": "false"},
-	"internal/downstream/telemetry.go": {"start": noSpan, "record": ""},
-	"internal/worker/telemetry.go":     {"began": "", "observeClaim": "", "observeDelivery": "", "traceOf": `""`},
-	"internal/telemetry/logs.go":       {"Logger": "log"},
+	"internal/servicebus/meters.go":  {"took": "", "hasSent": "", "hasReceived": "", "hasProcessed": "", "hasSettled": ""},
+	"internal/cosmos/meters.go":      {"begin": "time.Time{}, false"},
+	"internal/cosmos/connection.go":  {"mayTrace": "false"},
+	"internal/httpcall/telemetry.go": {"start": "new(span)", "stop": "", "describe": "", "end": ""},
+	"internal/worker/telemetry.go":   {"began": "", "observeClaim": "", "observeDelivery": "", "traceOf": `""`},
+	"internal/telemetry/logs.go":     {"Logger": "log"},
 }
 
 // uninstrumented builds the worker without its instrumentation, which is what telemetry that is off is compared with.

@@ -68,6 +68,7 @@ func TestService_UsesConfiguredNames(t *testing.T) {
 		want(t, h, http.MethodGet, "/readyz", "", 204, "")
 		want(t, h, http.MethodPost, "/v1/executions", `{"executionId":"a","type":"t"}`, 201, "")
 		want(t, h, http.MethodPost, "/v1/executions/a/cancel", "", 200, "")
+		synctest.Wait() // the notification is published in the background
 		var enqueued []string
 		for _, e := range hub.Events(0) {
 			if e.Kind == "enqueued" && e.Entity != "shop-results" {
