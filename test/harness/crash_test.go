@@ -97,7 +97,7 @@ func TestACellWhoseRuleNeverFiresFails(t *testing.T) {
 // key is new for every grant.
 var doubling = map[string][2]string{
 	"claim/take.go":  {"next := old.adopt(&a.ask)", "old.CallStarted = false; next := old.adopt(&a.ask)"},
-	"worker/call.go": {"current.Key(step.Name)", "current.Key(fmt.Sprint(step.Name, current.Fence))"},
+	"worker/call.go": {"c.Key = current.Key(step.Name)", "c.Key = current.Key(fmt.Sprint(step.Name, current.Fence))"},
 }
 
 // Either of its two mistakes is two effects, and the cells say so.
