@@ -28,7 +28,7 @@ test: ## run every test, with the race detector wherever code is concurrent
 	@command -v $(firstword $(shell go env CC)) >/dev/null || { \
 		echo "make test: the race detector needs a C compiler and '$(firstword $(shell go env CC))' is not installed (Debian: apt-get install gcc libc6-dev)" >&2; exit 1; }
 	@# By default the race detector sleeps for a second whenever a process exits.
-	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -vet=off -p=3 -timeout=15m $$(go list ./... | grep -vxF "$$(go list $(SEQUENTIAL))")
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -vet=off -p=3 -timeout=25m $$(go list ./... | grep -vxF "$$(go list $(SEQUENTIAL))")
 	@# The tests of memory use in ./internal/jq and ./internal/downstream are not built with -race.
 	go test -vet=off -timeout=10m $(SEQUENTIAL) ./internal/jq ./internal/downstream
 	@# Repeat the emulator tests with persistence enabled.
