@@ -108,7 +108,11 @@ func (p *pump) deliver(work context.Context, d *delivery) (settled bool) {
 	}
 	refused(span, s)
 	if err == nil {
-		action, err = p.settle(ctx, d, action, s)
+		scheduled := action == message.CopyLater
+		if action, err = p.settle(ctx, d, action, s); err != nil && scheduled {
+			// The original returns beside its retry. More of those would multiply.
+			p.sendFailed.Store(new(time.Now()))
+		}
 	}
 	fail(span, err)
 	if err == nil {

@@ -16,7 +16,8 @@ import (
 )
 
 // sendPause is how long retries stay in place after one could not be scheduled, so
-// that not every message spends a send timeout in its slot.
+// that not every message spends a send timeout in its slot. It also follows a retry whose
+// original could not be completed.
 const sendPause = 30 * time.Second
 
 // inVain is the property of a scheduled retry that counts consecutive unsuccessful

@@ -112,7 +112,8 @@ func (w *Worker) finish(ctx context.Context, job *job, o outcome, verdict claim.
 		err = w.publish(ctx, job, verdict) // 11
 	}
 	settlement := settlementFor(verdict, err, job.left(), job.delivery.InVain)
-	if err == nil && verdict.Kind == claim.Busy && job.superfluous() {
+	// After a handler change, only retries reach the one worker that may still fit.
+	if err == nil && verdict.Kind == claim.Busy && verdict.Reason != claim.WaitHandlerChanged && job.superfluous() {
 		settlement = message.Done()
 	}
 	w.observeDelivery(ctx, verdict, settlement, err)
