@@ -170,8 +170,9 @@ func (m *model) verdict(t *state, w int, a takeAnswer, of id) {
 	case claim.Refused:
 		slot.ctl, slot.op = settling, settleInert
 	case claim.Busy:
+		neverHeld := slot.ctl == taking && !slot.again
 		slot.ctl, slot.op = preparing, noOp
-		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && !slot.again {
+		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && neverHeld && !m.records.list[of].parked {
 			slot.ctl, slot.op = settling, settleDone // the reconciler's copy does not wait
 		}
 	}

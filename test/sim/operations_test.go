@@ -61,8 +61,8 @@ func (pl *player) operate(s step) {
 	case resumesType:
 		pl.note(s.Kind, "", "", 0) // it can take effect before it returns
 		pl.ask(http.MethodPost, "/v1/types/"+pausedType+"/resume", "", "")
-	case discards:
-		for _, filter := range []string{`{}`, `{"verdict":"outcome unknown"}`, `{"verdict":"horizon expired"}`} {
+	case discards: // a dead letter that may have had an effect must be selected by its verdict
+		for _, filter := range []string{`{}`, `{"verdict":"outcome unknown"}`, `{"verdict":"horizon expired"}`, `{"verdict":"handler changed"}`, `{"verdict":"inert"}`} {
 			pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, ""))
 		}
 	}

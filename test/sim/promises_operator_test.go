@@ -79,13 +79,15 @@ func (i *inspection) replayedSafely(e *control.Event) {
 	}
 }
 
-// replayRan checks, at the end, that such a replay called or completed the task.
+// replayRan checks, at the end, that such a replay called, completed the task, or failed
+// because the handler had changed.
 func (i *inspection) replayRan(id string, s *claimSeen) {
 	if s.mustRun == 0 {
 		return
 	}
 	i.hold("C14")
-	if !s.completed && !slices.Contains(s.calledIn, s.mustRun) {
+	changed := s.doc != nil && s.doc.Failure != nil && s.doc.Failure.Reason == "HandlerChanged" // C11 forbids the call
+	if !s.completed && !changed && !slices.Contains(s.calledIn, s.mustRun) {
 		i.broken("C14", "the safe replay of %s made no call: %s", id, s.doc.short())
 	}
 }
