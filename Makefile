@@ -13,7 +13,7 @@ endif
 GOLANGCI_LINT_VERSION := v2.15.0
 
 # These packages start no goroutines, so the race detector would only slow them down.
-SEQUENTIAL := ./docs ./internal ./internal/horizon ./test/model ./test/mutation
+SEQUENTIAL := ./docs ./internal ./internal/constraints ./test/model ./test/mutation
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
@@ -29,8 +29,8 @@ test: ## run every test, with the race detector wherever code is concurrent
 		echo "make test: the race detector needs a C compiler and '$(firstword $(shell go env CC))' is not installed (Debian: apt-get install gcc libc6-dev)" >&2; exit 1; }
 	@# By default the race detector sleeps for a second whenever a process exits.
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 go test -race -vet=off -p=3 -timeout=25m $$(go list ./... | grep -vxF "$$(go list $(SEQUENTIAL))")
-	@# The tests of memory use in ./internal/jq and ./internal/downstream are not built with -race.
-	go test -vet=off -timeout=10m $(SEQUENTIAL) ./internal/jq ./internal/downstream
+	@# The tests of memory use in ./internal/jq and ./internal/yamlhandler are not built with -race.
+	go test -vet=off -timeout=10m $(SEQUENTIAL) ./internal/jq ./internal/yamlhandler
 	@# Repeat the emulator tests with persistence enabled.
 	go test -vet=off -timeout=5m -skip='^TestEveryRulesBrokenVariantIsCaught$$' ./emulator/servicebus ./emulator/cosmos -kept
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/net/html/charset"
 
-	"oneeffect/internal/downstream"
+	"oneeffect/internal/yamlhandler"
 )
 
 // CheckResponse classifies the results of [http.Client.Do] by the rules of YAML handlers.
@@ -29,7 +29,7 @@ func CheckResponse(resp *http.Response, err error) error {
 	if err == nil && resp.StatusCode/100 == 2 {
 		return nil
 	}
-	o := downstream.Classify(resp, err)
+	o := yamlhandler.Classify(resp, err)
 	if err == nil {
 		err = errors.New(o.Description)
 	}
@@ -48,7 +48,7 @@ func FromStatus(status int, header http.Header, err error) error {
 	case status == 0:
 		return CheckResponse(nil, err)
 	}
-	o := downstream.Classify(&http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil)
+	o := yamlhandler.Classify(&http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil)
 	if err == nil {
 		err = errors.New(o.Description)
 	}

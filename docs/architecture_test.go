@@ -137,7 +137,7 @@ var product = []group{
 	{"commands", func(pkg string) bool { return strings.HasPrefix(pkg, "cmd/") }},
 	{"services", in("internal/worker", "internal/orchestrator", "internal/projector")},
 	{"state machines", in("internal/claim", "internal/execution", "internal/receipt")},
-	{"adapters", in("internal/servicebus", "internal/cosmos", "internal/downstream", "internal/httpcall")},
+	{"adapters", in("internal/servicebus", "internal/cosmos", "internal/yamlhandler", "internal/httpcall")},
 	{"messages", in("internal/message")},
 	{"wiring and support", func(pkg string) bool { return strings.HasPrefix(pkg, "internal/") }},
 }

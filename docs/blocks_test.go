@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/downstream"
+	"oneeffect/internal/yamlhandler"
 )
 
 // heldBy says which test builds or plays the blocks that are no business of this
@@ -59,7 +59,7 @@ func (b block) check(name, code string) error {
 		}
 		return nil
 	case "yaml":
-		_, err := downstream.ReadHandlers(strings.NewReader(b.text), func(string) string { return "https://crm.example" })
+		_, err := yamlhandler.ReadHandlers(strings.NewReader(b.text), func(string) string { return "https://crm.example" })
 		return err
 	case "sh":
 		shell := exec.Command("bash", "-n")

@@ -40,13 +40,13 @@ func TestFlags_InPagesExist(t *testing.T) {
 	}
 }
 
-// Validation errors and taskctl doctor tell the operator to change the settings that internal/horizon names.
+// Validation errors and taskctl doctor tell the operator to change the settings that internal/constraints names.
 func TestFlags_InValidationMessagesExist(t *testing.T) {
 	defined := definedFlags(t)
 	for _, text := range literals(t, filepath.Join(root, "internal", "horizon")) {
 		for _, name := range flagsIn(text) {
 			if !defined[name] {
-				t.Errorf("internal/horizon: %q: no program has the flag -%s", text, name)
+				t.Errorf("internal/constraints: %q: no program has the flag -%s", text, name)
 			}
 		}
 	}

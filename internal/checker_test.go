@@ -239,7 +239,7 @@ func TestTheCheckerFindsWhatItIsThereToFind(t *testing.T) {
 		},
 		"the leaf knows somebody": {"internal/message/a.go", `import "oneeffect/internal/claim"`, "message is the leaf"},
 		"an adapter reaches for an adapter": {
-			"internal/cosmos/a.go", `import "oneeffect/internal/downstream"`, "never another adapter",
+			"internal/cosmos/a.go", `import "oneeffect/internal/yamlhandler"`, "never another adapter",
 		},
 		"an adapter uses another's SDK": {
 			"internal/cosmos/a.go", `import "` + azure + `messaging/azservicebus"`, "internal/servicebus alone speaks to the broker",
@@ -270,7 +270,7 @@ func TestTheCheckerFindsWhatItIsThereToFind(t *testing.T) {
 		"a test of the emulator uses the SDK":      {"emulator/cosmos/a_test.go", `import "` + azure + `data/azcosmos"`, ""},
 		"the AMQP layer learns of Service Bus":     {"emulator/amqp/a.go", `import "oneeffect/emulator/servicebus"`, "stands alone"},
 		"a library that nobody argued for":         {"internal/worker/a_test.go", `import "github.com/stretchr/testify/assert"`, "docs/adr/dependencies.md"},
-		"a library whose name begins as another's": {"internal/downstream/a.go", `import "go.yaml.in/yaml/v4extra"`, "docs/adr/dependencies.md"},
+		"a library whose name begins as another's": {"internal/yamlhandler/a.go", `import "go.yaml.in/yaml/v4extra"`, "docs/adr/dependencies.md"},
 		"an import behind a build constraint":      {"internal/worker/a.go", "//go:build never\n\npackage x; import \"oneeffect/internal/cosmos\"", "the story knows"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -144,7 +144,7 @@ var architecture = []row{
 
 	{pkg: "internal/diagram", ring: "picture"},
 
-	{pkg: "internal/page", ring: "page"},
+	{pkg: "internal/dashboard", ring: "page"},
 
 	{pkg: "internal/worker", ring: "story"},
 	{pkg: "internal/orchestrator", ring: "story"},
@@ -152,11 +152,11 @@ var architecture = []row{
 
 	{pkg: "internal/servicebus", ring: "adapter"},
 	{pkg: "internal/cosmos", ring: "adapter"},
-	{pkg: "internal/downstream", ring: "adapter"},
+	{pkg: "internal/yamlhandler", ring: "adapter"},
 	{pkg: "internal/httpcall", ring: "adapter"},
 
 	{pkg: "internal/telemetry", ring: "support"},
-	{pkg: "internal/horizon", ring: "support"},
+	{pkg: "internal/constraints", ring: "support"},
 	{pkg: "internal/evidence", ring: "evidence"},
 	{pkg: "internal/evidence/probe", ring: "evidence"},
 	{pkg: "internal/preflight", ring: "evidence"},
@@ -165,7 +165,7 @@ var architecture = []row{
 	{pkg: "test/model", ring: "tests"},
 	{pkg: "test/mutation", ring: "tests"},
 
-	{pkg: "internal/access", ring: "access"},
+	{pkg: "internal/auth", ring: "access"},
 	{pkg: "internal/process", ring: "process"},
 	{pkg: "cmd/worker", ring: "command"},
 	{pkg: "cmd/orchestrator", ring: "command"},
@@ -245,7 +245,7 @@ var libraries = []struct {
 	{"go.opentelemetry.io/otel/sdk", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
 	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
 	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
-	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"service", "command", "process", "story", "internal/downstream"}, "HTTP is spoken by commands, the story and internal/downstream"},
+	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"service", "command", "process", "story", "internal/yamlhandler"}, "HTTP is spoken by commands, the story and internal/yamlhandler"},
 	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"internal/evidence"}, "only evidence holds what it reads to a schema, and tests hold answers to theirs"},
 	{"github.com/cloudevents/sdk-go/v2", nil, "the envelope is our own, and the SDK an oracle for its tests"},
 	{"go.opentelemetry.io/proto/otlp", nil, "only tests read what was exported"},
@@ -253,21 +253,21 @@ var libraries = []struct {
 	{"google.golang.org/protobuf", nil, "only tests read what was exported"},
 
 	{"github.com/go-json-experiment/json", []string{"library", "client", "extension", "service", "embedding", "leaf", "guard", "story", "page", "adapter", "evidence", "command", "worker's benchmark", "emulator", "emulator/control"}, "JSON is no business of this package"},
-	{"go.yaml.in/yaml/v4", []string{"command", "internal/downstream"}, "handlers are declared in YAML and nothing else is"},
-	{"golang.org/x/net/http", []string{"internal/downstream", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
+	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "handlers are declared in YAML and nothing else is"},
+	{"golang.org/x/net/http", []string{"internal/yamlhandler", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
 	{"golang.org/x/net/html/charset", []string{"library"}, "the library decodes responses for Go handlers"},
 	{"golang.org/x/text", []string{"adapter", "internal/standalone", "emulator/servicebus", "cmd/taskctl"}, "text is decoded where it enters"},
 	{"github.com/itchyny/gojq", []string{"internal/jq"}, "internal/jq sets the limits of every expression"},
-	{"github.com/coreos/go-oidc/v3", []string{"internal/access"}, "who asks is found out in one place"},
-	{"github.com/go-jose/go-jose/v4", []string{"internal/access"}, "who asks is found out in one place"},
-	{"golang.org/x/oauth2", []string{"internal/access", "internal/downstream"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
+	{"github.com/coreos/go-oidc/v3", []string{"internal/auth"}, "who asks is found out in one place"},
+	{"github.com/go-jose/go-jose/v4", []string{"internal/auth"}, "who asks is found out in one place"},
+	{"golang.org/x/oauth2", []string{"internal/auth", "internal/yamlhandler"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
 	{"github.com/spf13/cobra", []string{"cmd/taskctl"}, "the operator's command line alone has commands within commands"},
 	{"github.com/tmaxmax/go-sse", []string{"cmd/taskctl"}, "the operator's command line alone listens to what browsers are told"},
 	{"golang.org/x/sys/unix", []string{"cmd/taskctl"}, "the operator's command line alone asks how wide a terminal is"},
 	{"golang.org/x/sync", []string{"command", "embedding", "service", "process", "story", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},
 	{"github.com/coder/websocket", []string{"emulator/door"}, "AMQP over WebSocket enters by emulator/door alone"},
 	{"github.com/tidwall/jsonc", []string{"emulator", "internal/servicebus"}, "comments in JSON stand only in the emulator's configuration, which internal/servicebus reads for taskctl doctor"},
-	{"github.com/sosodev/duration", []string{"emulator", "internal/servicebus", "internal/downstream"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},
+	{"github.com/sosodev/duration", []string{"emulator", "internal/servicebus", "internal/yamlhandler"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},
 }
 
 func TestEveryPackageImportsOnlyWhatItsRingMay(t *testing.T) {

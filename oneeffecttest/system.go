@@ -21,8 +21,8 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/embedded"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/service/workersvc"
@@ -99,7 +99,7 @@ func run(t *testing.T, realTime bool, o Options, test func(*testing.T, *System))
 func start(t *testing.T, hub *control.Hub, realTime bool, o Options) *System {
 	t.Helper()
 	cfg := &o.Config
-	cfg.LockDuration = cmp.Or(cfg.LockDuration, horizon.ShortLock)
+	cfg.LockDuration = cmp.Or(cfg.LockDuration, constraints.ShortLock)
 	if realTime {
 		o.Timeout = cmp.Or(o.Timeout, 2*time.Minute)
 	}

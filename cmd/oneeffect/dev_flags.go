@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/embedded"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -69,7 +69,7 @@ func parseDev(args []string, stderr io.Writer) (f devFlags, err error) {
 			errs = append(errs, fmt.Errorf("-%s %s: use a loopback address such as 127.0.0.1:0, because the emulators' keys are public", name, *address))
 		}
 	}
-	if lock := f.entities.Lock; lock < 5*time.Second || lock > horizon.MaxLock {
+	if lock := f.entities.Lock; lock < 5*time.Second || lock > constraints.MaxLock {
 		errs = append(errs, fmt.Errorf("-lock %v: Service Bus allows 5s to 5m", lock))
 	}
 	if _, err := os.Stat("handlers.yaml"); err == nil && f.handlers == "" {

@@ -16,7 +16,7 @@ import (
 
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
-	"oneeffect/internal/access"
+	"oneeffect/internal/auth"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
@@ -78,7 +78,7 @@ func served(t *testing.T, test func(t *testing.T, p *pipes)) {
 			SendTimeout: time.Second, MaxMessage: 240 << 10, Log: log,
 		}
 		p := &pipes{dialled: make(chan net.Conn), closed: make(chan struct{})}
-		guard, err := access.New(access.Options{Address: p.Addr(), Log: log, Transport: http.DefaultTransport})
+		guard, err := auth.New(auth.Options{Address: p.Addr(), Log: log, Transport: http.DefaultTransport})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 )
@@ -58,7 +58,7 @@ func TestTheFlagsDefaultToWhatIsProposed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range horizon.Differences(s.Horizon(), horizon.Defaults()) {
+	for _, difference := range constraints.Differences(s.Horizon(), constraints.Defaults()) {
 		t.Error(difference)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -51,7 +51,7 @@ doctor checks a Service Bus emulator configuration file instead.`,
 
 // patient is what the doctor looks at.
 type patient struct {
-	settings  horizon.Settings
+	settings  constraints.Settings
 	unrelated []finding // what no relation is about
 	looked    []string
 }
@@ -75,10 +75,10 @@ type requiredEntity struct {
 	topic, name string // no topic: a queue
 	duplicates  bool   // whether it detects duplicates
 	sessions    bool   // whether it may require sessions
-	settings    *horizon.Entity
+	settings    *constraints.Entity
 }
 
-func (a *app) requiredEntities(s *horizon.Settings) []requiredEntity {
+func (a *app) requiredEntities(s *constraints.Settings) []requiredEntity {
 	return []requiredEntity{
 		{"", a.QueueName(), true, false, &s.Tasks},
 		{a.EventsTopicName(), a.EventsSubscriptionName(), false, false, &s.Events},
@@ -87,8 +87,8 @@ func (a *app) requiredEntities(s *horizon.Settings) []requiredEntity {
 }
 
 // deriveTiming adapts the default durations to the lock durations, as the services do.
-func deriveTiming(s horizon.Settings) horizon.Settings {
-	s.Worker = s.Worker.WithTiming(horizon.Timing{Lock: s.Tasks.Lock.Value}.Derive(s.Handlers))
+func deriveTiming(s constraints.Settings) constraints.Settings {
+	s.Worker = s.Worker.WithTiming(constraints.Timing{Lock: s.Tasks.Lock.Value}.Derive(s.Handlers))
 	s.Orchestrator.LockRenewal.Value = s.Events.Lock.Value / 3
 	s.Projector.LockRenewal.Value = s.Reservations.Lock.Value / 3
 	return s
@@ -107,7 +107,7 @@ func (a *app) examine(ctx context.Context) (patient, error) {
 	if err != nil {
 		return patient{}, usage(err, "correct --servicebus-namespace or SERVICEBUS_CONNECTION_STRING")
 	}
-	p := patient{settings: horizon.Defaults()}
+	p := patient{settings: constraints.Defaults()}
 	for _, want := range a.requiredEntities(&p.settings) {
 		var e servicebus.Entity
 		if want.topic == "" {
@@ -149,9 +149,9 @@ func (a *app) examineFile(path string) (patient, error) {
 	if err != nil {
 		return patient{}, usage(err, "correct "+path)
 	}
-	p := patient{settings: horizon.Defaults()}
-	p.settings.Official = horizon.Constant("the official emulator", true)
-	p.settings.Store = horizon.Store{}
+	p := patient{settings: constraints.Defaults()}
+	p.settings.Official = constraints.Constant("the official emulator", true)
+	p.settings.Store = constraints.Store{}
 	for _, want := range a.requiredEntities(&p.settings) {
 		name := strings.TrimPrefix(want.topic+"/"+want.name, "/")
 		if e, ok := declared[name]; ok {
@@ -188,15 +188,15 @@ func onOff(on bool) string {
 const standardMessage = 256 << 10
 
 // entity puts what was read of one into the settings.
-func (p *patient) entity(duplicates, sessions bool, into *horizon.Entity, e servicebus.Entity) {
+func (p *patient) entity(duplicates, sessions bool, into *constraints.Entity, e servicebus.Entity) {
 	p.looked = append(p.looked, e.Name)
-	*into = horizon.Entity{
-		Lock: horizon.Is(e.Name+" LockDuration", e.Lock), MaxDelivery: horizon.Is(e.Name+" MaxDeliveryCount", e.MaxDelivery),
-		TTL: horizon.Is(e.Name+" DefaultMessageTimeToLive", e.TTL), DeadLetter: horizon.Is(e.Name+" DeadLetteringOnMessageExpiration", e.DeadLetterExpired),
-		MaxMessage: horizon.Is(e.Name+" MaxMessageSizeInKilobytes", cmp.Or(e.MaxMessage, standardMessage)),
+	*into = constraints.Entity{
+		Lock: constraints.Is(e.Name+" LockDuration", e.Lock), MaxDelivery: constraints.Is(e.Name+" MaxDeliveryCount", e.MaxDelivery),
+		TTL: constraints.Is(e.Name+" DefaultMessageTimeToLive", e.TTL), DeadLetter: constraints.Is(e.Name+" DeadLetteringOnMessageExpiration", e.DeadLetterExpired),
+		MaxMessage: constraints.Is(e.Name+" MaxMessageSizeInKilobytes", cmp.Or(e.MaxMessage, standardMessage)),
 	}
 	if e.DetectsDuplicates {
-		into.DuplicateWindow = horizon.Is(e.Name+" DuplicateDetectionHistoryTimeWindow", e.DuplicateWindow)
+		into.DuplicateWindow = constraints.Is(e.Name+" DuplicateDetectionHistoryTimeWindow", e.DuplicateWindow)
 	}
 	if duplicates {
 		p.tell(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, true, "a task that the relay resends is delivered twice (cost only)")
@@ -219,12 +219,12 @@ func (p *patient) database(o cosmos.Observed) {
 		executions = forEver
 	}
 	skew := p.settings.Store.Skew
-	p.settings.Store = horizon.Store{
-		Skew: skew, KeepExecutions: horizon.Is("executions defaultTtl", executions),
-		ClaimTTL: horizon.Is("claims defaultTtl", expires("claims")), InventoryTTL: horizon.Is("inventory defaultTtl", expires("inventory")),
-		WebhookTTL:     horizon.Is("webhooks defaultTtl", expires("webhooks")),
-		MultipleWrites: horizon.Is("enableMultipleWriteLocations", o.ManyWriters),
-		Session:        horizon.Is("defaultConsistencyLevel Session (it is "+o.Consistency+")", o.Session),
+	p.settings.Store = constraints.Store{
+		Skew: skew, KeepExecutions: constraints.Is("executions defaultTtl", executions),
+		ClaimTTL: constraints.Is("claims defaultTtl", expires("claims")), InventoryTTL: constraints.Is("inventory defaultTtl", expires("inventory")),
+		WebhookTTL:     constraints.Is("webhooks defaultTtl", expires("webhooks")),
+		MultipleWrites: constraints.Is("enableMultipleWriteLocations", o.ManyWriters),
+		Session:        constraints.Is("defaultConsistencyLevel Session (it is "+o.Consistency+")", o.Session),
 	}
 	for _, w := range o.Warnings {
 		p.unrelated = append(p.unrelated, finding{Check: "containers", State: "warning", Says: w.Error()})
@@ -243,9 +243,9 @@ const forEver = 100 * 365 * 24 * time.Hour
 
 // diagnose holds the patient to every relation and prints what comes of it.
 func (a *app) diagnose(p patient) error {
-	violations, unchecked := horizon.Check(deriveTiming(p.settings))
+	violations, unchecked := constraints.Check(deriveTiming(p.settings))
 	findings := p.unrelated
-	for _, r := range horizon.Relations() {
+	for _, r := range constraints.Relations() {
 		f := finding{Check: r.Name, State: healthy, Says: r.Words}
 		for _, u := range unchecked {
 			if u.Relation == r.Name {

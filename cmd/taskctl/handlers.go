@@ -14,8 +14,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
-	"oneeffect/internal/downstream"
 	"oneeffect/internal/message"
+	"oneeffect/internal/yamlhandler"
 )
 
 func (a *app) handlers() *cobra.Command {
@@ -38,7 +38,7 @@ lines. The variables and secret files that it names must exist. No request is se
 			}
 			defer f.Close()
 			unused := func() (azcore.TokenCredential, error) { return nil, nil } // no call is made
-			loaded, err := downstream.Load(name, f, downstream.Options{Getenv: a.env.Get, NewCredential: unused})
+			loaded, err := yamlhandler.Load(name, f, yamlhandler.Options{Getenv: a.env.Get, NewCredential: unused})
 			if err != nil {
 				return failed(err, "correct these lines; docs/yaml-handlers.md describes every field")
 			}
@@ -61,7 +61,7 @@ lines. The variables and secret files that it names must exist. No request is se
 type sampleTask struct {
 	id, step, earlier string // flags
 
-	requests []downstream.Request
+	requests []yamlhandler.Request
 	task     message.Call
 }
 
@@ -76,11 +76,11 @@ func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payloa
 		return usage(err, "set --file to the path of the handlers file")
 	}
 	defer f.Close()
-	declared, err := downstream.ReadHandlers(f, a.env.Get)
+	declared, err := yamlhandler.ReadHandlers(f, a.env.Get)
 	if err != nil {
 		return failed(fmt.Errorf("%s: %w", path, err), "correct these lines")
 	}
-	i := slices.IndexFunc(declared, func(d downstream.Declared) bool { return d.Type == taskType && !d.Go })
+	i := slices.IndexFunc(declared, func(d yamlhandler.Declared) bool { return d.Type == taskType && !d.Go })
 	if i < 0 {
 		return usage(fmt.Errorf("%s has no HTTP handler of type %q", path, taskType), "taskctl handlers validate lists the types")
 	}
@@ -105,14 +105,14 @@ func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payloa
 	for name, result := range earlier {
 		s.task.Results[name] = message.StepResult{Ref: result.Ref, Value: result.Value}
 	}
-	s.requests = slices.DeleteFunc(declared[i].Requests, func(r downstream.Request) bool { return s.step != "" && r.Step != s.step })
+	s.requests = slices.DeleteFunc(declared[i].Requests, func(r yamlhandler.Request) bool { return s.step != "" && r.Step != s.step })
 	if len(s.requests) == 0 {
 		return usage(fmt.Errorf("%s has no step %q", taskType, s.step), "correct or omit --step")
 	}
 	return nil
 }
 
-func (s *sampleTask) call(r downstream.Request) message.Call {
+func (s *sampleTask) call(r yamlhandler.Request) message.Call {
 	c := s.task
 	c.Step, c.Key = r.Step, message.Key(c.Task, r.Step)
 	return c
@@ -134,7 +134,7 @@ poll goes there, without the call's headers and credentials.`,
 			if err := a.loadSample(c, &s, *path, args[0], args[1]); err != nil {
 				return err
 			}
-			var all []downstream.Rendered
+			var all []yamlhandler.Rendered
 			for _, request := range s.requests {
 				r, err := request.RenderAll(c.Context(), s.call(request))
 				if err != nil {
@@ -155,7 +155,7 @@ poll goes there, without the call's headers and credentials.`,
 	return c
 }
 
-func (a *app) printRendered(r downstream.Rendered) {
+func (a *app) printRendered(r yamlhandler.Rendered) {
 	if r.Step != "" {
 		fmt.Fprintln(a.stdout, "### step", r.Step)
 	}
@@ -170,7 +170,7 @@ func (a *app) printRendered(r downstream.Rendered) {
 	}
 }
 
-func (a *app) printRequest(r downstream.Rendered) {
+func (a *app) printRequest(r yamlhandler.Rendered) {
 	fmt.Fprintln(a.stdout, r.Method, r.URL)
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
 		fmt.Fprintf(a.stdout, "%s: %s\n", name, r.Headers[name])

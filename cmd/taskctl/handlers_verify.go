@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"oneeffect/internal/downstream"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
+	"oneeffect/internal/yamlhandler"
 )
 
 const maxVerifyRequests = 50
@@ -52,7 +52,7 @@ PAYLOAD is JSON, @FILE, or - for standard input.`,
 			if !confirmed && !a.confirmVerify(c) {
 				return usage(errors.New("not confirmed: nothing was sent"), "type yes at the prompt, or add --yes")
 			}
-			options := downstream.Options{UserAgent: "taskctl", Getenv: a.env.Get, NewCredential: process.Identity}
+			options := yamlhandler.Options{UserAgent: "taskctl", Getenv: a.env.Get, NewCredential: process.Identity}
 			v, err := request.Verify(c.Context(), options, s.call(request), concurrent, sequential)
 			if err != nil {
 				return failed(err, "")
@@ -85,7 +85,7 @@ func (a *app) confirmVerify(c *cobra.Command) bool {
 	}
 }
 
-func (a *app) printVerification(v downstream.Verification) error {
+func (a *app) printVerification(v yamlhandler.Verification) error {
 	rows := make([][]string, len(v.Trials))
 	for i, t := range v.Trials {
 		rows[i] = []string{"repeated", strconv.Itoa(t.Status), message.Line(cmp.Or(t.Error, t.Ref, "-"))}
@@ -100,9 +100,9 @@ func (a *app) printVerification(v downstream.Verification) error {
 		fmt.Fprintf(a.stdout, "%s: %s\n", v.Finding, v.Reason)
 	}
 	switch v.Finding {
-	case downstream.Duplicates:
+	case yamlhandler.Duplicates:
 		return failed(errors.New("honoured: true is unsafe for this call"), "delete the listed resources; correct the key's placement, or set honoured: false and add a lookup")
-	case downstream.Inconclusive:
+	case yamlhandler.Inconclusive:
 		return failed(errors.New("honoured: true is not verified"), "count the created resources in the API itself")
 	}
 	return nil

@@ -18,9 +18,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/dashboard"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/page"
 
 	"github.com/go-json-experiment/json"
 )
@@ -73,7 +73,7 @@ func (p *pipes) cut() {
 // and a watch of it; all in one bubble.
 type stage struct {
 	t       *testing.T
-	page    *page.Page
+	page    *dashboard.Page
 	network *pipes
 	before  func(w http.ResponseWriter, r *http.Request) (done bool) // nil: nothing stands before the page
 
@@ -94,7 +94,7 @@ func watchOne(t *testing.T, subscribers int, before func(w http.ResponseWriter, 
 	s := &stage{t: t, before: before, network: &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}, ended: make(chan error, 1)}
 	s.becomes(execution.Running, "created")
 	var err error
-	if s.page, err = page.New(page.Options{API: http.HandlerFunc(s.timeline), MaxSubscribers: subscribers, Log: slog.New(slog.DiscardHandler)}); err != nil {
+	if s.page, err = dashboard.New(dashboard.Options{API: http.HandlerFunc(s.timeline), MaxSubscribers: subscribers, Log: slog.New(slog.DiscardHandler)}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())

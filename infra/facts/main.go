@@ -2,7 +2,7 @@
 // its own and cannot ask.
 //
 //	facts                  entities and containers, as JSON
-//	facts -horizon FILE    the relations of internal/horizon over settings in JSON
+//	facts -horizon FILE    the relations of internal/constraints over settings in JSON
 //	                       from standard input, with the handlers of FILE: what is
 //	                       violated, and what could not be checked
 package main
@@ -16,15 +16,15 @@ import (
 	"os"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/downstream"
 	"oneeffect/internal/evidence/probe"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/yamlhandler"
 )
 
 func main() {
@@ -73,19 +73,19 @@ type probes struct{ Topic, Subscription, Database, Lock string }
 
 // complete adds to the settings of a deployment what the code fixes and what the
 // handlers declare.
-func complete(from io.Reader, handlers string) (horizon.Settings, error) {
+func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 	var deployment struct {
-		horizon.Settings
-		Timing horizon.Timing // the worker's explicit durations
+		constraints.Settings
+		Timing constraints.Timing // the worker's explicit durations
 	}
-	s := horizon.Defaults()
+	s := constraints.Defaults()
 	s.Handlers = nil
-	s.TaskLife = horizon.Constant("the task lifetime", execution.NotAfterAfter)
-	s.ExecutionID = horizon.Constant("the execution ID length", message.MaxExecutionID)
-	s.MessageIDSuffix = horizon.Constant("the MessageID suffix of a retry", len(message.CopyMessageID("", rand.Text())))
-	s.Orchestrator.Reconciler = horizon.Constant("the reconciler", true)
-	s.Orchestrator.ReconcileBudget = horizon.Constant("a round of the reconciler", orchestrator.ReconcileBudget)
-	s.Orchestrator.ReplayAge = horizon.Constant("the maximum replay age", execution.NotAfterAfter) // past notAfter it refuses
+	s.TaskLife = constraints.Constant("the task lifetime", execution.NotAfterAfter)
+	s.ExecutionID = constraints.Constant("the execution ID length", message.MaxExecutionID)
+	s.MessageIDSuffix = constraints.Constant("the MessageID suffix of a retry", len(message.CopyMessageID("", rand.Text())))
+	s.Orchestrator.Reconciler = constraints.Constant("the reconciler", true)
+	s.Orchestrator.ReconcileBudget = constraints.Constant("a round of the reconciler", orchestrator.ReconcileBudget)
+	s.Orchestrator.ReplayAge = constraints.Constant("the maximum replay age", execution.NotAfterAfter) // past notAfter it refuses
 	decoder := json.NewDecoder(from)
 	decoder.DisallowUnknownFields()
 	deployment.Settings = s
@@ -98,7 +98,7 @@ func complete(from io.Reader, handlers string) (horizon.Settings, error) {
 		return s, err
 	}
 	defer file.Close()
-	declared, err := downstream.ReadHandlers(file, anywhere)
+	declared, err := yamlhandler.ReadHandlers(file, anywhere)
 	if err != nil {
 		return s, fmt.Errorf("%s: %w", handlers, err)
 	}
@@ -106,7 +106,7 @@ func complete(from io.Reader, handlers string) (horizon.Settings, error) {
 		if d.Go {
 			continue // what it declares is in its own code: the worker holds it when it starts
 		}
-		h, err := d.Handler(downstream.Options{Transport: httpcall.NewPool(0), Getenv: anywhere})
+		h, err := d.Handler(yamlhandler.Options{Transport: httpcall.NewPool(0), Getenv: anywhere})
 		if err != nil {
 			return s, fmt.Errorf("%s: %w", handlers, err)
 		}
@@ -119,14 +119,14 @@ func complete(from io.Reader, handlers string) (horizon.Settings, error) {
 // anywhere answers for every variable: where downstreams are is no relation's matter.
 func anywhere(string) string { return "https://downstream.example" }
 
-func declaredHandler(d message.Declaration) horizon.Handler {
-	return horizon.Handler{
+func declaredHandler(d message.Declaration) constraints.Handler {
+	return constraints.Handler{
 		Type: d.Type, Keyed: d.Keyed,
-		Call: horizon.Is(d.Type+" request.timeout", d.Timeout), Calls: horizon.Constant(d.Type+" steps", len(d.Calls())),
-		KeyWindow:  horizon.Is(d.Type+" idempotency.window", d.KeyWindow),
-		Attempts:   horizon.Is(d.Type+" retry.attempts", d.Attempts),
-		BackoffMax: horizon.Is(d.Type+" retry.backoff", d.BackoffMax),
-		Result:     horizon.Constant("the maximum stored result size", claim.MaxValue),
+		Call: constraints.Is(d.Type+" request.timeout", d.Timeout), Calls: constraints.Constant(d.Type+" steps", len(d.Calls())),
+		KeyWindow:  constraints.Is(d.Type+" idempotency.window", d.KeyWindow),
+		Attempts:   constraints.Is(d.Type+" retry.attempts", d.Attempts),
+		BackoffMax: constraints.Is(d.Type+" retry.backoff", d.BackoffMax),
+		Result:     constraints.Constant("the maximum stored result size", claim.MaxValue),
 	}
 }
 
@@ -136,9 +136,9 @@ type verdict struct {
 	Unchecked  []string
 }
 
-func checked(s horizon.Settings) verdict {
+func checked(s constraints.Settings) verdict {
 	v := verdict{Violations: []string{}, Unchecked: []string{}}
-	violations, unchecked := horizon.Check(s)
+	violations, unchecked := constraints.Check(s)
 	for _, found := range violations {
 		v.Violations = append(v.Violations, found.Error())
 	}

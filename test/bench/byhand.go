@@ -20,7 +20,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/internal/claim"
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -61,10 +61,10 @@ type byHand struct {
 	settlements metric.Int64Counter
 }
 
-// newByHand connects with the options of internal/servicebus, internal/cosmos and internal/downstream. attempts are what
+// newByHand connects with the options of internal/servicebus, internal/cosmos and internal/yamlhandler. attempts are what
 // internal/cosmos does to each request beside that, as far as the loop has it too.
 func newByHand(s *site, slots int, guarded bool, t telemetry.Providers, attempts ...policy.Policy) (*byHand, error) {
-	d := horizon.Defaults()
+	d := constraints.Defaults()
 	h := &byHand{
 		slots: slots, guarded: guarded, http: httpcall.NewPool(0), url: "http://" + s.server.Downstream + "/customers",
 		process: "bench/" + claim.Nonce(), lock: d.Tasks.Lock.Value,

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 )
 
 func TestTheScalerDecidesAsKEDADoes(t *testing.T) {
@@ -44,14 +44,14 @@ func TestTheScalerDecidesAsKEDADoes(t *testing.T) {
 // The processes hold the other relations themselves; the scaler's nobody else does.
 func TestTheDrillsCooldownKeepsItsRelation(t *testing.T) { // HORIZON H24
 	for cooldown, broken := range map[time.Duration]bool{drillRule.cooldown: false, loadGrace - time.Second: true} {
-		s := horizon.Defaults()
-		s.Tasks.Lock = horizon.Is("lock", loadLock)
-		s.Worker.Lease, s.Worker.Grace = horizon.Is("lease", loadLease), horizon.Is("grace", loadGrace)
-		s.Worker.StoreTimeout, s.Worker.Cooldown = horizon.Is("store", 900*time.Millisecond), horizon.Is("cooldown", cooldown)
+		s := constraints.Defaults()
+		s.Tasks.Lock = constraints.Is("lock", loadLock)
+		s.Worker.Lease, s.Worker.Grace = constraints.Is("lease", loadLease), constraints.Is("grace", loadGrace)
+		s.Worker.StoreTimeout, s.Worker.Cooldown = constraints.Is("store", 900*time.Millisecond), constraints.Is("cooldown", cooldown)
 		for i := range s.Handlers {
-			s.Handlers[i].Call = horizon.Is("call", 3*time.Second)
+			s.Handlers[i].Call = constraints.Is("call", 3*time.Second)
 		}
-		violations, _ := horizon.Check(s)
+		violations, _ := constraints.Check(s)
 		found := false
 		for _, v := range violations {
 			found = found || v.Relation == "H24"

@@ -73,9 +73,9 @@ var ofOutcomes = []variant{
 		"worker.TestShutdown_ReleasesTheClaimBetweenSteps",
 	},
 	{
-		"W6", "a stopping worker sends a call once its token arrives", "downstream/call.go",
+		"W6", "a stopping worker sends a call once its token arrives", "yamlhandler/call.go",
 		`if x.Barred != nil {`, `if false {`,
-		"downstream.TestCall_BarredAfterItsWaitSendsNothing",
+		"yamlhandler.TestCall_BarredAfterItsWaitSendsNothing",
 	},
 	{
 		"W7", "a held-back task runs its first step at the deadline", "admission/permit.go",

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/downstream"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/yamlhandler"
 )
 
 // Variations of letter.print, written in Go around its YAML handler.
@@ -37,11 +37,11 @@ type letterHandler struct {
 
 // withLetters adds the variations to a worker.
 func (pl *player) withLetters(id string) func(*workersvc.Config) {
-	declared, err := downstream.ReadHandlers(strings.NewReader(printer), func(string) string { return "" })
+	declared, err := yamlhandler.ReadHandlers(strings.NewReader(printer), func(string) string { return "" })
 	if err != nil {
 		pl.t.Fatal(err)
 	}
-	h, err := declared[0].Handler(downstream.Options{Transport: pl.calls, UserAgent: id})
+	h, err := declared[0].Handler(yamlhandler.Options{Transport: pl.calls, UserAgent: id})
 	if err != nil {
 		pl.t.Fatal(err)
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/dashboard"
 	picture "oneeffect/internal/diagram"
 	"oneeffect/internal/message"
-	"oneeffect/internal/page"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -166,7 +166,7 @@ func TestTheTraceThatIsShownIsTheOneThatTelemetryHas(t *testing.T) {
 		if c := w.claim("82f3"); len(c.Attempts) != 2 || !strings.Contains(c.Attempts[0].Trace, id) || !strings.Contains(c.Attempts[1].Trace, id) {
 			t.Errorf("the grants: %+v, want both in trace %s", c.Attempts, id)
 		}
-		shown, err := page.New(page.Options{API: w.api.API(), MaxSubscribers: 1, Log: w.log("page")})
+		shown, err := dashboard.New(dashboard.Options{API: w.api.API(), MaxSubscribers: 1, Log: w.log("page")})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
@@ -21,7 +21,7 @@ const reservations = inventory.Topic + "/subscriptions/" + inventory.Subscriptio
 func (w *world) projector(id string) (stop func()) {
 	cfg := projectorsvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
-	cfg.Slots, cfg.Lock, cfg.Grace = 4, w.pace.lock, w.pace.grace+settleTimeout+horizon.Closing
+	cfg.Slots, cfg.Lock, cfg.Grace = 4, w.pace.lock, w.pace.grace+settleTimeout+constraints.Closing
 	return w.run(projectorsvc.New(cfg, deps))
 }
 

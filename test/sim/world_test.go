@@ -14,9 +14,9 @@ import (
 	downstreamemulator "oneeffect/emulator/downstream"
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/embedded"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/process"
@@ -235,9 +235,9 @@ func (w *world) workerWith(id, file string, slots int, drain time.Duration, chan
 	deps := w.connect(&cfg.Settings, id)
 	cfg.HandlersYAML, cfg.Slots, cfg.MaxAttempts, cfg.Clock = []byte(file), slots, maxAttempts, w.clockOf(id)
 	cfg.PausePoll = 0 // polling through virtual days is slow; a test of pauses turns it on
-	cfg.Timing = horizon.Timing{
+	cfg.Timing = constraints.Timing{
 		Lock: w.pace.lock, Lease: w.pace.lease, PublishTimeout: w.pace.publish, KeyMargin: 15 * time.Minute,
-		Grace: drain + storeTimeout + settleTimeout + horizon.Closing,
+		Grace: drain + storeTimeout + settleTimeout + constraints.Closing,
 	}
 	for _, f := range change {
 		f(&cfg)
@@ -253,7 +253,7 @@ func (w *world) orchestratorAs(id string, listens bool, change ...func(*orchestr
 	cfg := orchestratorsvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
 	cfg.Slots, cfg.NoEvents, cfg.NoList, cfg.Clock = 4, !listens, true, w.clockOf(id)
-	cfg.Lock, cfg.Lease, cfg.Grace = w.pace.lock, w.pace.lease, w.pace.grace+settleTimeout+horizon.Closing
+	cfg.Lock, cfg.Lease, cfg.Grace = w.pace.lock, w.pace.lease, w.pace.grace+settleTimeout+constraints.Closing
 	cfg.RelayAge, cfg.RelayPeriod = w.pace.relayAge, w.pace.relayPeriod
 	cfg.ReconcileAge, cfg.ReconcilePeriod = w.pace.reconcileAge, w.pace.reconcilePeriod
 	for _, f := range change {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// set is a setting as internal/horizon has it.
+// set is a setting as internal/constraints has it.
 type set struct {
 	Name  string
 	Value any
@@ -16,7 +16,7 @@ type set struct {
 
 type group map[string]any
 
-// horizons: the relations of internal/horizon hold on every target, and all of them
+// horizons: the relations of internal/constraints hold on every target, and all of them
 // can be checked.
 func (w *world) horizons() error {
 	for _, t := range w.targets {

@@ -9,10 +9,10 @@ import (
 	"io"
 	"time"
 
-	"oneeffect/internal/access"
+	"oneeffect/internal/auth"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/process"
@@ -21,7 +21,7 @@ import (
 // Config configures an orchestrator. Start from Defaults; Register describes the fields.
 type Config struct {
 	process.Settings
-	Access access.Settings
+	Access auth.Settings
 
 	Listen          string
 	NotifyTopic     string
@@ -52,7 +52,7 @@ const maxLock = 5 * time.Minute
 // Defaults returns the default configuration. It lacks only the connection settings.
 func Defaults() Config {
 	return Config{
-		Settings: process.Defaults("orchestrator"), Access: access.Settings{RolesClaim: "roles"},
+		Settings: process.Defaults("orchestrator"), Access: auth.Settings{RolesClaim: "roles"},
 		Listen: "127.0.0.1:8080", Slots: 8, MaxMessage: 240 << 10, MaxSubscribers: 200,
 		SettleTimeout: 10 * time.Second, SendTimeout: 20 * time.Second, Grace: 90 * time.Second,
 		Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, Keep: 30 * 24 * time.Hour,
@@ -122,7 +122,7 @@ func Parse(args []string, env process.Environment, stderr io.Writer) (Config, er
 	flags.SetOutput(stderr)
 	c.Register(flags)
 	err := c.Parse(flags, args, env, c.check)
-	c.Access.Secret = env.Get(access.SecretVariable)
+	c.Access.Secret = env.Get(auth.SecretVariable)
 	return c, err
 }
 
@@ -134,8 +134,8 @@ func (c *Config) check() error {
 	if c.Lease%time.Second != 0 {
 		errs = append(errs, fmt.Errorf("-lease %v: use whole seconds, the resolution of the Cosmos DB clock", c.Lease))
 	}
-	violations, _ := horizon.Check(c.Horizon())
-	return errors.Join(append(errs, horizon.Errors(violations))...)
+	violations, _ := constraints.Check(c.Horizon())
+	return errors.Join(append(errs, constraints.Errors(violations))...)
 }
 
 func positive[T int | time.Duration](settings []setting[T]) error {
@@ -151,38 +151,38 @@ func positive[T int | time.Duration](settings []setting[T]) error {
 func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, maxLock) }
 
 // Horizon returns the values that the configuration constraints apply to.
-func (c *Config) Horizon() horizon.Settings {
+func (c *Config) Horizon() constraints.Settings {
 	suffix := len(message.CopyMessageID("", rand.Text())) // the longest; a run or a fence has at most 19 digits
-	return horizon.Settings{
-		Events: horizon.Entity{Lock: horizon.Is("-lock", c.lock())},
-		Orchestrator: horizon.Orchestrator{
-			Process: horizon.Process{
-				StoreTimeout:  horizon.Is("-store-timeout", c.StoreLimit),
-				SettleTimeout: horizon.Is("-settle-timeout", c.SettleTimeout),
-				LockRenewal:   horizon.Constant("the lock renewal interval", c.lock()/3),
-				Grace:         horizon.Is("-grace", c.Grace),
+	return constraints.Settings{
+		Events: constraints.Entity{Lock: constraints.Is("-lock", c.lock())},
+		Orchestrator: constraints.Orchestrator{
+			Process: constraints.Process{
+				StoreTimeout:  constraints.Is("-store-timeout", c.StoreLimit),
+				SettleTimeout: constraints.Is("-settle-timeout", c.SettleTimeout),
+				LockRenewal:   constraints.Constant("the lock renewal interval", c.lock()/3),
+				Grace:         constraints.Is("-grace", c.Grace),
 			},
-			SendTimeout: horizon.Is("-send-timeout", c.SendTimeout),
-			RelayAge:    horizon.Is("-relay-age", c.RelayAge),
-			RelayPeriod: horizon.Is("-relay-period", c.RelayPeriod),
-			MaxMessage:  horizon.Is("-max-message", c.MaxMessage),
+			SendTimeout: constraints.Is("-send-timeout", c.SendTimeout),
+			RelayAge:    constraints.Is("-relay-age", c.RelayAge),
+			RelayPeriod: constraints.Is("-relay-period", c.RelayPeriod),
+			MaxMessage:  constraints.Is("-max-message", c.MaxMessage),
 
-			Reconciler:      horizon.Constant("the reconciler", true),
-			ReconcileAge:    horizon.Is("-reconcile-age", c.ReconcileAge),
-			ReconcilePeriod: horizon.Is("-reconcile-period", c.ReconcilePeriod),
-			ReconcileBudget: horizon.Constant("the reconciler round timeout", orchestrator.ReconcileBudget),
-			FirstRedispatch: horizon.Is("-reconcile-age", c.ReconcileAge),
+			Reconciler:      constraints.Constant("the reconciler", true),
+			ReconcileAge:    constraints.Is("-reconcile-age", c.ReconcileAge),
+			ReconcilePeriod: constraints.Is("-reconcile-period", c.ReconcilePeriod),
+			ReconcileBudget: constraints.Constant("the reconciler round timeout", orchestrator.ReconcileBudget),
+			FirstRedispatch: constraints.Is("-reconcile-age", c.ReconcileAge),
 
-			UnknownReplayAge: horizon.Is("-replay-settle", c.ReplaySettle),
+			UnknownReplayAge: constraints.Is("-replay-settle", c.ReplaySettle),
 		},
-		Worker: horizon.Worker{
-			Lease:            horizon.Is("-lease", c.Lease),
-			ChallengerMargin: horizon.Is("-challenger-margin", c.ChallengerMargin),
-			Keep:             horizon.Is("-keep", c.Keep),
+		Worker: constraints.Worker{
+			Lease:            constraints.Is("-lease", c.Lease),
+			ChallengerMargin: constraints.Is("-challenger-margin", c.ChallengerMargin),
+			Keep:             constraints.Is("-keep", c.Keep),
 		},
-		Store:           horizon.Store{Skew: horizon.Constant("Cosmos DB clock skew", c.StoreSkew())},
-		TaskLife:        horizon.Constant("the task lifetime", execution.NotAfterAfter),
-		ExecutionID:     horizon.Constant("the execution id length", message.MaxExecutionID),
-		MessageIDSuffix: horizon.Constant("the retry MessageID suffix length", suffix),
+		Store:           constraints.Store{Skew: constraints.Constant("Cosmos DB clock skew", c.StoreSkew())},
+		TaskLife:        constraints.Constant("the task lifetime", execution.NotAfterAfter),
+		ExecutionID:     constraints.Constant("the execution id length", message.MaxExecutionID),
+		MessageIDSuffix: constraints.Constant("the retry MessageID suffix length", suffix),
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"golang.org/x/sync/errgroup"
 
-	"oneeffect/internal/access"
+	"oneeffect/internal/auth"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
+	"oneeffect/internal/dashboard"
 	"oneeffect/internal/orchestrator"
-	"oneeffect/internal/page"
 	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
 )
@@ -34,11 +34,11 @@ type Service struct {
 	deps      process.Deps
 	conns     process.Connections
 	receiver  servicebus.Receiver
-	dashboard *page.Page
+	dashboard *dashboard.Page
 	missing   atomic.Pointer[error] // set by checkStartup
 
 	listener net.Listener // nil until Listen
-	guard    *access.Guard
+	guard    *auth.Guard
 }
 
 // New validates cfg and assembles a service. It opens no connection and no port.
@@ -56,7 +56,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	s := &Service{cfg: cfg, deps: deps, conns: conns, receiver: servicebus.Receiver{
 		Client: conns.ServiceBus, Topic: cfg.EventsTopicName(), Subscription: cfg.EventsSubscriptionName(),
 		Slots: cfg.Slots, LockDuration: cfg.lock(), SettleTimeout: cfg.SettleTimeout,
-		Grace: cfg.Grace - cfg.SettleTimeout - horizon.Closing, Throttle: throttle, Log: deps.Log,
+		Grace: cfg.Grace - cfg.SettleTimeout - constraints.Closing, Throttle: throttle, Log: deps.Log,
 		Attachment: &servicebus.Attachment{},
 	}}
 	if s.Orchestrator, err = s.newOrchestrator(); err == nil {
@@ -106,10 +106,10 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 	return o, nil
 }
 
-func (s *Service) newDashboard() (*page.Page, error) {
-	options := page.Options{API: s.Orchestrator.API(), MaxSubscribers: s.cfg.MaxSubscribers, Log: s.deps.Log}
+func (s *Service) newDashboard() (*dashboard.Page, error) {
+	options := dashboard.Options{API: s.Orchestrator.API(), MaxSubscribers: s.cfg.MaxSubscribers, Log: s.deps.Log}
 	if s.cfg.Access.Client != "" {
-		options.SignOut = access.SignOut
+		options.SignOut = auth.SignOut
 	}
 	if s.cfg.Evidence != "" {
 		shelf, err := openShelf(s.cfg.Evidence)
@@ -118,7 +118,7 @@ func (s *Service) newDashboard() (*page.Page, error) {
 		}
 		options.Evidence = shelf
 	}
-	return page.New(options)
+	return dashboard.New(options)
 }
 
 // Handler returns the API and dashboard for calls within the process. It does not
@@ -133,7 +133,7 @@ func (s *Service) Listen(ctx context.Context) (net.Addr, error) {
 		return nil, fmt.Errorf("listen: %w (choose another address with -listen)", err)
 	}
 	t := s.deps.Telemetry
-	s.guard, err = access.New(access.Options{
+	s.guard, err = auth.New(auth.Options{
 		Settings: s.cfg.Access, Address: listener.Addr(), Log: s.deps.Log,
 		Transport: otelhttp.NewTransport(http.DefaultTransport, otelhttp.WithTracerProvider(t.Traces), otelhttp.WithMeterProvider(t.Metrics)),
 	})
@@ -147,8 +147,8 @@ func (s *Service) Listen(ctx context.Context) (net.Addr, error) {
 // Run works until ctx is cancelled, then drains and closes the service.
 func (s *Service) Run(ctx context.Context) error {
 	o, log := s.Orchestrator, s.deps.Log
-	_, unchecked := horizon.Check(s.cfg.Horizon())
-	horizon.Log(ctx, log, unchecked)
+	_, unchecked := constraints.Check(s.cfg.Horizon())
+	constraints.Log(ctx, log, unchecked)
 	group, ctx := errgroup.WithContext(ctx)
 	context.AfterFunc(ctx, o.ReleaseWaiters)
 	for _, loop := range []func(context.Context) error{s.checkStartup, o.Relay, o.Reconcile, o.Clear, o.WatchPauses, s.dashboard.Live.Run} {
@@ -162,7 +162,7 @@ func (s *Service) Run(ctx context.Context) error {
 		group.Go(func() error { return process.Receive(ctx, s.receiver, o.Handle) })
 	}
 	if s.listener != nil {
-		handler := process.Watched(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(page.Ends))
+		handler := process.Watched(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(dashboard.Ends))
 		group.Go(func() error { return process.Serve(ctx, s.listener, handler, s.receiver.Grace) })
 		group.Go(func() error { return s.guard.Run(ctx) })
 	}

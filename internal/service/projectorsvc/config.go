@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/process"
 )
@@ -107,27 +107,27 @@ func (c *Config) check() error {
 			errs = append(errs, fmt.Errorf("-%s %v: it must be positive", d.flag, d.value))
 		}
 	}
-	violations, _ := horizon.Check(c.horizon())
-	return errors.Join(append(errs, horizon.Errors(violations))...)
+	violations, _ := constraints.Check(c.horizon())
+	return errors.Join(append(errs, constraints.Errors(violations))...)
 }
 
 // maxWebhookBody leaves room in a document for what the store adds.
 const maxWebhookBody = 1 << 20
 
 // horizon returns the settings that a projector can validate, named by their flags.
-func (c *Config) horizon() horizon.Settings {
-	return horizon.Settings{
-		Reservations: horizon.Entity{Lock: horizon.Is("-lock", c.Lock), TTL: horizon.Is("-reservation-ttl", c.MessageTTL)},
-		Projector: horizon.Projector{
-			Process: horizon.Process{
-				StoreTimeout:  horizon.Is("-store-timeout", c.StoreLimit),
-				SettleTimeout: horizon.Is("-settle-timeout", c.SettleTimeout),
-				LockRenewal:   horizon.Constant("the lock renewal interval", c.Lock/3),
-				Grace:         horizon.Is("-grace", c.Grace),
+func (c *Config) horizon() constraints.Settings {
+	return constraints.Settings{
+		Reservations: constraints.Entity{Lock: constraints.Is("-lock", c.Lock), TTL: constraints.Is("-reservation-ttl", c.MessageTTL)},
+		Projector: constraints.Projector{
+			Process: constraints.Process{
+				StoreTimeout:  constraints.Is("-store-timeout", c.StoreLimit),
+				SettleTimeout: constraints.Is("-settle-timeout", c.SettleTimeout),
+				LockRenewal:   constraints.Constant("the lock renewal interval", c.Lock/3),
+				Grace:         constraints.Is("-grace", c.Grace),
 			},
-			KeepReceipts: horizon.Is("-keep-receipts", c.KeepReceipts),
-			ReplayAge:    horizon.Is("-reservation-replay-age", c.ReplayAge),
-			WebhookRetry: horizon.Is("-webhook-retry", c.WebhookRetry),
+			KeepReceipts: constraints.Is("-keep-receipts", c.KeepReceipts),
+			ReplayAge:    constraints.Is("-reservation-replay-age", c.ReplayAge),
+			WebhookRetry: constraints.Is("-webhook-retry", c.WebhookRetry),
 		},
 	}
 }

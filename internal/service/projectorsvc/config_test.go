@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/process"
 )
 
@@ -51,7 +51,7 @@ func TestTheFlagsDefaultToWhatIsProposed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range horizon.Differences(s.horizon(), horizon.Defaults()) {
+	for _, difference := range constraints.Differences(s.horizon(), constraints.Defaults()) {
 		t.Error(difference)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -65,7 +65,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	s.projector = inventory.NewProjector(book(stock), counters, deps.Log)
 	s.receiver = servicebus.Receiver{
 		Client: s.conns.ServiceBus, Topic: cfg.Topic, Subscription: cfg.Subscription, Sessions: true, Slots: cfg.Slots,
-		LockDuration: cfg.Lock, SettleTimeout: cfg.SettleTimeout, Grace: cfg.Grace - cfg.SettleTimeout - horizon.Closing,
+		LockDuration: cfg.Lock, SettleTimeout: cfg.SettleTimeout, Grace: cfg.Grace - cfg.SettleTimeout - constraints.Closing,
 		Throttle: throttle, Log: deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	webhooks := &projector.Webhooks{
@@ -111,8 +111,8 @@ func (s *Service) Run(ctx context.Context) error { return s.Serve(ctx, nil) }
 // Serve is Run that also serves Handler on listener, unless it is nil.
 func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 	log := s.deps.Log
-	_, unchecked := horizon.Check(s.cfg.horizon())
-	horizon.Log(ctx, log, unchecked)
+	_, unchecked := constraints.Check(s.cfg.horizon())
+	constraints.Log(ctx, log, unchecked)
 	log.LogAttrs(ctx, slog.LevelInfo, "webhook sources", slog.Any("sources", slices.Sorted(maps.Keys(s.cfg.Secrets))))
 
 	group, ctx := errgroup.WithContext(ctx)

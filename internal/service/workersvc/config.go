@@ -9,7 +9,7 @@ import (
 
 	"oneeffect/internal/admission"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 )
@@ -17,7 +17,7 @@ import (
 // Config configures a worker. Start from Defaults.
 type Config struct {
 	process.Settings
-	horizon.Timing // zero durations are derived; a zero Lock is discovered
+	constraints.Timing // zero durations are derived; a zero Lock is discovered
 	Standalone
 
 	HandlersFile string            // path of handlers.yaml; empty: none

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/horizon"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 )
@@ -127,12 +127,12 @@ func TestConfig_DerivesTimingForEveryLock(t *testing.T) {
     - { name: customer, request: { url: "${CRM_URL}/customers" }, idempotency: { honoured: true, window: 1h } }
     - { name: letter, request: { url: "${PRINT_URL}/letters" }, idempotency: { honoured: false } }
 `
-	for lock := 5 * time.Second; lock <= horizon.MaxLock; lock += time.Second + (lock / 5).Truncate(time.Second) {
+	for lock := 5 * time.Second; lock <= constraints.MaxLock; lock += time.Second + (lock / 5).Truncate(time.Second) {
 		s, log, err := configure(t, withYAML(withSteps), "-lock="+lock.String())
 		if err != nil {
 			t.Fatalf("lock %v: %v", lock, err)
 		}
-		if lock >= horizon.ShortLock && (s.timing.Lease != lock || strings.Contains(log, "WARN")) {
+		if lock >= constraints.ShortLock && (s.timing.Lease != lock || strings.Contains(log, "WARN")) {
 			t.Errorf("lock %v: lease %v, log:\n%s", lock, s.timing.Lease, log)
 		}
 	}
@@ -157,7 +157,7 @@ func TestConfig_DefaultsMatchTheDeployment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range horizon.Differences(s.cfg.constraints(s.timing, declarations(s.worker.Handlers)), horizon.Defaults()) {
+	for _, difference := range constraints.Differences(s.cfg.constraints(s.timing, declarations(s.worker.Handlers)), constraints.Defaults()) {
 		t.Error(difference)
 	}
 	if !regexp.MustCompile(`not fully checked by this process: run taskctl doctor.*H12.*H28`).MatchString(log) || strings.Contains(log, "H4 ") {

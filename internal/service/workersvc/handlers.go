@@ -10,14 +10,14 @@ import (
 	"os"
 	"slices"
 
-	"oneeffect/internal/downstream"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
+	"oneeffect/internal/yamlhandler"
 )
 
 // loadHandlers returns the Go and YAML handlers by task type.
-func (c *Config) loadHandlers(loaded downstream.Loaded) (map[string]message.Handler, error) {
+func (c *Config) loadHandlers(loaded yamlhandler.Loaded) (map[string]message.Handler, error) {
 	fromYAML, err := c.yamlHandlers(loaded)
 	if err != nil {
 		return nil, err
@@ -39,17 +39,17 @@ func (c *Config) loadHandlers(loaded downstream.Loaded) (map[string]message.Hand
 }
 
 // loadYAML loads the handlers file, if there is one, and logs its warnings.
-func (c *Config) loadYAML(deps process.Deps) (loaded downstream.Loaded, err error) {
+func (c *Config) loadYAML(deps process.Deps) (loaded yamlhandler.Loaded, err error) {
 	t := deps.Telemetry
-	options := downstream.Options{
+	options := yamlhandler.Options{
 		Transport: deps.HTTPTransport, UserAgent: c.ID, Getenv: deps.Getenv, NewCredential: deps.Identity,
 		Propagator: t.Propagator, Tracer: t.Traces.Tracer(httpcall.Scope), Meter: t.Metrics.Meter(httpcall.Scope),
 	}
 	switch {
 	case c.HandlersYAML != nil:
-		loaded, err = downstream.Load(cmp.Or(c.HandlersFile, "handlers"), bytes.NewReader(c.HandlersYAML), options)
+		loaded, err = yamlhandler.Load(cmp.Or(c.HandlersFile, "handlers"), bytes.NewReader(c.HandlersYAML), options)
 	case c.HandlersFile != "":
-		loaded, err = downstream.LoadFile(c.HandlersFile, options)
+		loaded, err = yamlhandler.LoadFile(c.HandlersFile, options)
 	}
 	if e, ok := errors.AsType[*os.PathError](err); ok && e.Path == c.HandlersFile {
 		err = fmt.Errorf("handlers: %w (set the path with -handlers)", err)
@@ -61,7 +61,7 @@ func (c *Config) loadYAML(deps process.Deps) (loaded downstream.Loaded, err erro
 }
 
 // yamlHandlers returns the file's handlers, and the optional Go handlers that it enables.
-func (c *Config) yamlHandlers(loaded downstream.Loaded) ([]message.Handler, error) {
+func (c *Config) yamlHandlers(loaded yamlhandler.Loaded) ([]message.Handler, error) {
 	handlers := slices.Clone(loaded.Handlers)
 	for _, taskType := range loaded.GoTypes {
 		optional := ofType(c.Optional, taskType)

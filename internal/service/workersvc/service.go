@@ -18,14 +18,14 @@ import (
 
 	"oneeffect/internal/admission"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/downstream"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/worker"
+	"oneeffect/internal/yamlhandler"
 )
 
 // Service is a worker with its connections. It runs once.
@@ -33,11 +33,11 @@ type Service struct {
 	standaloneParts
 	cfg       Config
 	deps      process.Deps
-	timing    horizon.Timing // provisional until the lock duration is known
+	timing    constraints.Timing // provisional until the lock duration is known
 	lockKnown sync.Once
 	conns     process.Connections
 	transport *http.Transport // nil if the caller supplied one
-	yaml      downstream.Loaded
+	yaml      yamlhandler.Loaded
 	worker    *worker.Worker
 	admission *admission.Controller
 	receiver  servicebus.Receiver
@@ -152,8 +152,8 @@ func (s *Service) setLock(ctx context.Context, lock time.Duration) {
 	for _, warning := range warnings {
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "configuration warning", slog.String("constraint", warning.Error()))
 	}
-	_, unchecked := horizon.Check(s.cfg.constraints(t, handlers))
-	horizon.Log(ctx, s.deps.Log, unchecked)
+	_, unchecked := constraints.Check(s.cfg.constraints(t, handlers))
+	constraints.Log(ctx, s.deps.Log, unchecked)
 
 	w := s.worker
 	s.timing = t

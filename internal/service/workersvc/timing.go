@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/constraints"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/horizon"
 	"oneeffect/internal/message"
 )
 
 // timing derives and validates the durations for a lock duration. It returns warnings for
 // settings that are safe but wasteful, and an error for unsafe ones.
-func (c *Config) timing(lock time.Duration, handlers []horizon.Handler) (horizon.Timing, []horizon.Violation, error) {
+func (c *Config) timing(lock time.Duration, handlers []constraints.Handler) (constraints.Timing, []constraints.Violation, error) {
 	t := c.Timing
 	t.Lock, t.StoreTimeout = lock, cmp.Or(t.StoreTimeout, c.StoreLimit)
 	t = t.Derive(handlers)
@@ -29,20 +29,20 @@ func (c *Config) timing(lock time.Duration, handlers []horizon.Handler) (horizon
 
 // startupTiming validates the durations before any I/O. While the lock duration is not
 // known, it rejects only a configuration that fits neither a long nor a short lock.
-func (c *Config) startupTiming(handlers []horizon.Handler) (horizon.Timing, error) {
+func (c *Config) startupTiming(handlers []constraints.Handler) (constraints.Timing, error) {
 	t, _, err := c.timing(c.Lock, handlers)
 	if err != nil && c.Lock == 0 {
-		if short, _, err := c.timing(horizon.ShortLock, handlers); err == nil {
+		if short, _, err := c.timing(constraints.ShortLock, handlers); err == nil {
 			return short, nil
 		}
 	}
 	return t, err
 }
 
-func (c *Config) checkTiming(t horizon.Timing, handlers []horizon.Handler) ([]horizon.Violation, error) {
+func (c *Config) checkTiming(t constraints.Timing, handlers []constraints.Handler) ([]constraints.Violation, error) {
 	var errs []error
 	w := t.Worker()
-	for _, d := range []horizon.Duration{w.OwnerMargin, w.Renewal, w.StoreTimeout, w.BusyWait, w.PublishTimeout, w.SettleTimeout, w.KeyMargin} {
+	for _, d := range []constraints.Duration{w.OwnerMargin, w.Renewal, w.StoreTimeout, w.BusyWait, w.PublishTimeout, w.SettleTimeout, w.KeyMargin} {
 		if d.Value <= 0 {
 			errs = append(errs, fmt.Errorf("%s %v: must be positive", d.Name, d.Value))
 		}
@@ -50,16 +50,16 @@ func (c *Config) checkTiming(t horizon.Timing, handlers []horizon.Handler) ([]ho
 	if t.Lease < time.Second || t.Lease%time.Second != 0 {
 		errs = append(errs, fmt.Errorf("-lease %v: must be whole seconds, the resolution of Cosmos DB timestamps", t.Lease))
 	}
-	violations, _ := horizon.Check(c.constraints(t, handlers))
-	unsafe, warnings := horizon.Split(violations)
-	return warnings, errors.Join(append(errs, horizon.Errors(unsafe))...)
+	violations, _ := constraints.Check(c.constraints(t, handlers))
+	unsafe, warnings := constraints.Split(violations)
+	return warnings, errors.Join(append(errs, constraints.Errors(unsafe))...)
 }
 
 // suggest returns an error that lists one complete set of valid values, or nil if no
 // change of durations helps.
-func (c *Config) suggest(lock time.Duration, handlers []horizon.Handler) error {
-	for _, candidate := range []time.Duration{lock, horizon.MaxLock, time.Minute, horizon.ShortLock} {
-		t := horizon.Timing{Lock: candidate}.Derive(handlers)
+func (c *Config) suggest(lock time.Duration, handlers []constraints.Handler) error {
+	for _, candidate := range []time.Duration{lock, constraints.MaxLock, time.Minute, constraints.ShortLock} {
+		t := constraints.Timing{Lock: candidate}.Derive(handlers)
 		if _, err := c.checkTiming(t, handlers); err != nil {
 			continue
 		}
@@ -72,33 +72,33 @@ func (c *Config) suggest(lock time.Duration, handlers []horizon.Handler) error {
 }
 
 // constraints returns the settings that a worker can validate.
-func (c *Config) constraints(t horizon.Timing, handlers []horizon.Handler) horizon.Settings {
-	s := horizon.Settings{
-		Tasks:    horizon.Entity{Lock: horizon.Is("-lock", t.Lock)},
+func (c *Config) constraints(t constraints.Timing, handlers []constraints.Handler) constraints.Settings {
+	s := constraints.Settings{
+		Tasks:    constraints.Entity{Lock: constraints.Is("-lock", t.Lock)},
 		Worker:   t.Worker(),
 		Handlers: handlers,
-		Store:    horizon.Store{Skew: horizon.Constant("Cosmos DB clock skew", c.StoreSkew())},
-		TaskLife: horizon.Constant("the task lifetime", execution.NotAfterAfter),
+		Store:    constraints.Store{Skew: constraints.Constant("Cosmos DB clock skew", c.StoreSkew())},
+		TaskLife: constraints.Constant("the task lifetime", execution.NotAfterAfter),
 	}
-	s.Worker.MaxAttempts = horizon.Is("-max-attempts", c.MaxAttempts)
+	s.Worker.MaxAttempts = constraints.Is("-max-attempts", c.MaxAttempts)
 	if c.MaxDelivery != 0 {
-		s.Tasks.MaxDelivery = horizon.Is("-max-delivery", c.MaxDelivery)
+		s.Tasks.MaxDelivery = constraints.Is("-max-delivery", c.MaxDelivery)
 	}
 	return s
 }
 
 // declarations returns the handlers' durations and counts, sorted by task type.
-func declarations(handlers map[string]message.Handler) (all []horizon.Handler) {
+func declarations(handlers map[string]message.Handler) (all []constraints.Handler) {
 	for _, taskType := range slices.Sorted(maps.Keys(handlers)) {
 		d := handlers[taskType].Declaration()
-		all = append(all, horizon.Handler{
+		all = append(all, constraints.Handler{
 			Type: d.Type, Keyed: d.Keyed,
-			Call:       horizon.Is(d.Type+" request.timeout", d.Timeout),
-			Calls:      horizon.Constant(d.Type+" steps", len(d.Calls())),
-			KeyWindow:  horizon.Is(d.Type+" idempotency.window", d.KeyWindow),
-			Attempts:   horizon.Is(d.Type+" retry.attempts", d.Attempts),
-			BackoffMax: horizon.Is(d.Type+" retry.backoff", d.BackoffMax),
-			Result:     horizon.Constant("the stored result size", claim.MaxValue),
+			Call:       constraints.Is(d.Type+" request.timeout", d.Timeout),
+			Calls:      constraints.Constant(d.Type+" steps", len(d.Calls())),
+			KeyWindow:  constraints.Is(d.Type+" idempotency.window", d.KeyWindow),
+			Attempts:   constraints.Is(d.Type+" retry.attempts", d.Attempts),
+			BackoffMax: constraints.Is(d.Type+" retry.backoff", d.BackoffMax),
+			Result:     constraints.Constant("the stored result size", claim.MaxValue),
 		})
 	}
 	return all

@@ -1,0 +1,105 @@
+package auth
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+)
+
+// Settings say who may call. Their zero is an open API, which Check allows on
+// loopback only.
+type Settings struct {
+	Issuer     string // whose tokens are believed; empty: no tokens
+	Audience   string // whom they must be for
+	RolesClaim string
+
+	Client  string // this page's id at the issuer; empty: browsers do not sign in
+	Secret  string // its secret, if it has one
+	Scope   string // what a browser's token is asked for
+	PageURL string // where browsers find the page
+}
+
+// SecretVariable is the environment's name of the client's secret.
+const SecretVariable = "OIDC_CLIENT_SECRET"
+
+// Register defines the flags.
+func (s *Settings) Register(flags *flag.FlagSet) {
+	flags.StringVar(&s.Issuer, "oidc-issuer", "", "URL of the OpenID Connect issuer whose bearer tokens are accepted, such as https://login.microsoftonline.com/TENANT/v2.0; required unless -listen is a loopback address; if set, local requests also need a token")
+	flags.StringVar(&s.Audience, "oidc-audience", "", "required token audience; in Entra ID, the application's client ID")
+	flags.StringVar(&s.RolesClaim, "oidc-roles-claim", "roles", "token claim that lists the caller's roles: read, submit, operate")
+	flags.StringVar(&s.Client, "oidc-client", "", "OAuth client ID for dashboard sign-in; requires -oidc-scope and -page-url, and "+SecretVariable+" in the environment if the client has a secret")
+	flags.StringVar(&s.Scope, "oidc-scope", "", "scopes to request at dashboard sign-in, such as CLIENT/.default")
+	flags.StringVar(&s.PageURL, "page-url", "", "public URL of the dashboard, such as https://tasks.example.com; register its path /signed-in as a redirect URI with the issuer")
+}
+
+// Required reports whether callers must bring a token.
+func (s *Settings) Required() bool { return s.Issuer != "" || s.Audience != "" }
+
+// Check holds the settings against the address that the API is offered at.
+func (s *Settings) Check(listen string) error {
+	host, _, err := net.SplitHostPort(listen)
+	if err != nil {
+		return fmt.Errorf("-listen %q: expected host:port, such as 127.0.0.1:8080", listen)
+	}
+	if !s.Required() {
+		if !loopback(host) {
+			return fmt.Errorf("-listen %q is not a loopback address, so the API requires authentication: set -oidc-issuer and -oidc-audience, or listen on 127.0.0.1", listen)
+		}
+		if s.Client != "" {
+			return errors.New("-oidc-client requires -oidc-issuer and -oidc-audience")
+		}
+		return nil
+	}
+	var errs []error
+	if err := checkIssuer(s.Issuer); err != nil {
+		errs = append(errs, err)
+	}
+	if s.Audience == "" {
+		errs = append(errs, errors.New("-oidc-issuer requires -oidc-audience; otherwise tokens issued for other APIs would be accepted"))
+	}
+	if s.RolesClaim == "" {
+		errs = append(errs, errors.New("-oidc-roles-claim is empty: set it to the claim that lists the caller's roles, such as roles"))
+	}
+	return errors.Join(append(errs, s.checkClient())...)
+}
+
+// checkClient holds together what browsers sign in by.
+func (s *Settings) checkClient() error {
+	if s.Client == "" {
+		return nil
+	}
+	at, err := url.Parse(s.PageURL)
+	if err != nil || at.Host == "" || at.User != nil || at.RawQuery != "" || at.Fragment != "" || at.Path != "" && at.Path != "/" ||
+		at.Scheme != "https" && (at.Scheme != "http" || !loopback(at.Hostname())) {
+		return errors.New("-oidc-client requires -page-url: set it to the dashboard's https URL, without a path (http is allowed only on loopback)")
+	}
+	if s.Scope == "" {
+		return errors.New("-oidc-client requires -oidc-scope, so that tokens are issued for this API: set a scope such as CLIENT/.default")
+	}
+	return nil
+}
+
+func checkIssuer(issuer string) error {
+	if issuer == "" {
+		return errors.New("-oidc-audience requires -oidc-issuer: set it to the URL of the token issuer")
+	}
+	at, err := url.Parse(issuer)
+	if err != nil || at.Scheme != "https" || at.Host == "" || at.User != nil || at.RawQuery != "" || at.Fragment != "" {
+		// It is not quoted: a password may be in it.
+		return errors.New("-oidc-issuer must be an https URL without user, query or fragment: copy it exactly from a token's iss claim")
+	}
+	return nil
+}
+
+// loopback reports whether a host, without port, is this machine's own loopback by
+// its name or address.
+func loopback(host string) bool {
+	if host == "localhost" {
+		return true
+	}
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.Unmap().IsLoopback()
+}

@@ -1,0 +1,104 @@
+package dashboard
+
+import (
+	"errors"
+	"mime"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/orchestrator"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// maxForm bounds a form's bytes.
+const maxForm = 16 << 10
+
+// maxBulkForm also fits the sequence numbers of a full batch, or the value of a resolve.
+const maxBulkForm = 64 << 10
+
+// readForm parses a form, or writes a problem and returns false.
+func readForm(w http.ResponseWriter, r *http.Request) bool {
+	media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if err != nil || media != "application/x-www-form-urlencoded" {
+		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "this path accepts only dashboard forms; use the API under /v1")
+		return false
+	}
+	limit := int64(maxForm)
+	if path.Dir(r.URL.Path) == lettersPath || path.Base(r.URL.Path) == "resolve" {
+		limit = maxBulkForm
+	}
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
+	if err := r.ParseForm(); err != nil {
+		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "the form is malformed or too large")
+		return false
+	}
+	return true
+}
+
+func invalid(detail string) *problem {
+	return &problem{Status: http.StatusBadRequest, Title: "Invalid request", Detail: detail}
+}
+
+// addResolve adds the fields of the resolve form to a request.
+func addResolve(body map[string]any, form url.Values) *problem {
+	body["resultRef"] = form.Get("resultRef")
+	if form.Get("all") == "yes" {
+		body["all"] = true
+	} else if step := form.Get("step"); step != "" {
+		body["step"] = step
+	}
+	if value := jsontext.Value(strings.TrimSpace(form.Get("value"))); len(value) > 0 {
+		if !value.IsValid() {
+			return invalid(`the value is not JSON: enter it as in {"id": "ch_1"}, or leave it empty`)
+		}
+		body["value"] = value
+	}
+	return nil
+}
+
+// act does what a form asks for: the API does (P2).
+func (p *Page) act(w http.ResponseWriter, r *http.Request, escaped, action string) {
+	id, err := url.PathUnescape(escaped)
+	if err != nil {
+		p.fail(w, r, "/", invalid("the execution ID is not valid"))
+		return
+	}
+	if !readForm(w, r) {
+		return
+	}
+	form := r.PostForm
+	body := map[string]any{"reason": form.Get("reason")}
+	switch action {
+	case "replay":
+		body["assertNothingApplied"] = form.Get("assertNothingApplied") == "yes"
+		body["newKey"] = form.Get("newKey") == "yes"
+	case "resolve":
+		if problem := addResolve(body, form); problem != nil {
+			p.showExecution(w, r, id, problem.Status, refusal{action, form, problem})
+			return
+		}
+	}
+	header := http.Header{}
+	if seen := form.Get("etag"); seen != "" {
+		header.Set("If-Match", seen)
+	}
+	var changed execution.Execution
+	_, err = p.ask(r, http.MethodPost, of(id, "/"+action), header, body, &changed)
+	refused, isRefused := errors.AsType[*problem](err)
+	switch {
+	case err == nil && form.Get("back") == lettersPath:
+		http.Redirect(w, r, lettersPath+"?done="+url.QueryEscape(id), http.StatusSeeOther)
+	case err == nil && action == "resolve" && changed.Status != execution.Completed:
+		http.Redirect(w, r, "/executions/"+url.PathEscape(id)+"?done=resolve-"+strings.ToLower(string(changed.Status)), http.StatusSeeOther)
+	case err == nil:
+		http.Redirect(w, r, "/executions/"+url.PathEscape(id)+"?done="+action, http.StatusSeeOther)
+	case isRefused && !gone(err):
+		p.showExecution(w, r, id, refused.Status, refusal{action, form, refused})
+	default:
+		p.fail(w, r, "/", err)
+	}
+}

@@ -1,0 +1,69 @@
+package dashboard
+
+import (
+	"net/http"
+	"time"
+
+	"oneeffect/internal/orchestrator"
+
+	"github.com/go-json-experiment/json"
+)
+
+const (
+	bulkLimit   = 1000            // dead letters per request
+	bulkTimeout = 5 * time.Minute // replaces the server's write timeout
+)
+
+type bulkPage struct {
+	frame
+	Action   string
+	Request  orchestrator.BulkRequest
+	Response orchestrator.BulkResponse
+	Confirm  orchestrator.BulkRequest // exactly the messages that the preview would change
+	Unknown  int                      // how many of those may have had an effect
+	Next     string                   // the request that continues this one, as JSON
+}
+
+// bulk previews a replay or discard, and performs it once confirmed.
+func (p *Page) bulk(w http.ResponseWriter, r *http.Request, action string) {
+	if !readForm(w, r) {
+		return
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bulkTimeout)) // not every writer has a deadline
+	data := bulkPage{frame: p.frame(r, "Bulk "+action, lettersPath), Action: action, Next: r.PostForm.Get("next")}
+	if err := json.Unmarshal([]byte(r.PostForm.Get("request")), &data.Request); err != nil {
+		p.fail(w, r, lettersPath, invalid("the selection cannot be read; reload the page"))
+		return
+	}
+	data.Request.Reason, data.Request.Limit = r.PostForm.Get("reason"), bulkLimit
+	data.Request.DryRun = r.PostForm.Get("confirm") != "yes"
+	_, err := p.ask(r, http.MethodPost, "/v1/dead-letters/"+action, nil, data.Request, &data.Response)
+	if err == nil && data.Response.Next != nil && data.Next == "" {
+		data.Next, err = encodeRequest(*data.Response.Next)
+	}
+	if err != nil {
+		p.fail(w, r, lettersPath, err)
+		return
+	}
+	sequences := []int64{}
+	for _, result := range data.Response.Results {
+		if result.Result == "done" {
+			sequences = append(sequences, result.Sequence)
+			if result.Verdict.NeedsCheck() {
+				data.Unknown++
+			}
+		}
+	}
+	data.Confirm = orchestrator.BulkRequest{From: data.Request.From, Filter: &orchestrator.LetterFilter{Sequences: sequences}}
+	p.show(w, r, http.StatusOK, "bulk.html", data)
+}
+
+func encodeRequest(request orchestrator.BulkRequest) (string, error) {
+	text, err := json.Marshal(request)
+	return string(text), err
+}
+
+// selection is the form value that selects the dead letters matching f.
+func selection(f orchestrator.LetterFilter) (string, error) {
+	return encodeRequest(orchestrator.BulkRequest{Filter: &f})
+}

@@ -1,0 +1,124 @@
+package dashboard
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"time"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/orchestrator"
+)
+
+const (
+	lettersPath = "/dead-letters"
+	inputTime   = "2006-01-02T15:04" // the format of <input type="datetime-local">
+)
+
+type lettersPage struct {
+	frame
+	Query    url.Values
+	Filter   orchestrator.LetterFilter
+	Verdicts []orchestrator.Verdict
+	Groups   orchestrator.LetterGroups
+	Letters  []letter
+	Next     string
+	Done     string // the execution that was replayed
+}
+
+// Link is the address of a group's messages, within the current filter.
+func (p lettersPage) Link(group orchestrator.LetterFilter) string {
+	query := maps.Clone(p.Query)
+	query.Del("from")
+	query.Del("done")
+	query.Set("type", group.Type)
+	query.Set("reason", group.Reason)
+	query.Set("cause", group.Cause)
+	if group.Unreadable {
+		query.Set("unreadable", "true")
+	}
+	return lettersPath + "?" + query.Encode()
+}
+
+// Within narrows a group to the current filter.
+func (p lettersPage) Within(group orchestrator.LetterFilter) orchestrator.LetterFilter {
+	group.Verdict, group.Since, group.Until = p.Filter.Verdict, p.Filter.Since, p.Filter.Until
+	return group
+}
+
+type letter struct{ orchestrator.Letter }
+
+// Replays reports whether the row offers a replay.
+func (l letter) Replays() bool { return l.Verdict == orchestrator.Safe || l.Unknown() }
+
+// Unknown reports whether a replay needs the operator's assertion.
+func (l letter) Unknown() bool {
+	return l.Verdict == orchestrator.OutcomeUnknown && l.Status == execution.Failed
+}
+
+// Only selects this message alone.
+func (l letter) Only() orchestrator.LetterFilter {
+	return orchestrator.LetterFilter{Sequences: []int64{l.Sequence}}
+}
+
+// letterFilter converts the filter form to the API's filter and query.
+func letterFilter(form url.Values) (orchestrator.LetterFilter, url.Values, error) {
+	f := orchestrator.LetterFilter{
+		Type: form.Get("type"), Reason: form.Get("reason"), Cause: form.Get("cause"),
+		Verdict: orchestrator.Verdict(form.Get("verdict")), Unreadable: form.Get("unreadable") == "true",
+	}
+	query := url.Values{}
+	for _, name := range []string{"from", "limit", "type", "reason", "cause", "verdict"} {
+		if value := form.Get(name); value != "" {
+			query.Set(name, value)
+		}
+	}
+	if f.Unreadable {
+		query.Set("unreadable", "true")
+	}
+	for name, field := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
+		if form.Get(name) == "" {
+			continue
+		}
+		at, err := time.Parse(inputTime, form.Get(name))
+		if err != nil {
+			return f, nil, invalid(name + " must be a UTC time such as " + inputTime)
+		}
+		*field = at
+		query.Set(name, at.Format(time.RFC3339))
+	}
+	return f, query, nil
+}
+
+func (p *Page) letters(w http.ResponseWriter, r *http.Request) {
+	form := r.URL.Query()
+	filter, query, err := letterFilter(form)
+	data := lettersPage{frame: p.frame(r, "Dead letters", lettersPath), Done: form.Get("done"), Query: maps.Clone(form), Filter: filter}
+	data.Verdicts = []orchestrator.Verdict{
+		orchestrator.Safe, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HandlerChanged,
+		orchestrator.AlreadyDone, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
+	}
+	var list orchestrator.LetterPage
+	if err == nil {
+		_, err = p.ask(r, http.MethodGet, "/v1/dead-letters?"+query.Encode(), nil, nil, &list)
+	}
+	if err == nil {
+		for _, name := range []string{"from", "limit", "verdict"} {
+			query.Del(name)
+		}
+		_, err = p.ask(r, http.MethodGet, "/v1/dead-letters/groups?"+query.Encode(), nil, nil, &data.Groups)
+	}
+	if err != nil {
+		p.fail(w, r, lettersPath, err)
+		return
+	}
+	for _, l := range list.DeadLetters {
+		data.Letters = append(data.Letters, letter{l})
+	}
+	if next, err := url.Parse(list.Next); err == nil && list.Next != "" {
+		form.Set("from", next.Query().Get("from"))
+		form.Del("done")
+		data.Next = lettersPath + "?" + form.Encode()
+	}
+	p.show(w, r, http.StatusOK, "letters.html", data)
+}

@@ -1,0 +1,75 @@
+package dashboard_test
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"oneeffect/internal/message"
+)
+
+func TestIncidentViews(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
+		b.submit(`{"executionId":"b","type":"letter.print","payload":{}}`)
+		b.fails("a", message.DownstreamRejected)
+		b.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
+		b.fails("c", message.OutcomeUnknown)
+		b.dead = []message.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
+		for _, step := range []struct {
+			path string
+			form url.Values
+			want string
+		}{
+			{"/overview", nil, "2 failed, peak 2"},
+			{"/", nil, "queued"},
+			{"/executions/b", nil, "Waiting: queued"},
+			{"/dead-letters", nil, "2 in total"},
+			{"/dead-letters?reason=Garbled", nil, "1 in total"},
+			{"/dead-letters?since=yesterday", nil, "must be a UTC time"},
+			{"/dead-letters/discard", url.Values{"request": {`{"filter":{"reason":"Garbled"}}`}}, "sequences&#34;:[7]"},
+			{"/dead-letters/replay", url.Values{"request": {`{"filter":{}}`}}, "Preview: 0 to replay, 2 skipped"},
+			{"/dead-letters/replay", url.Values{"request": {`{"filter":{}}`}}, "Open a skipped execution"},
+			{"/dead-letters", nil, "message 7<"},
+			{"/executions/c", nil, "Earliest replay: "},
+			{"/executions/c/replay", url.Values{"reason": {"again"}}, "nothing was applied” selected"},
+			{"/dead-letters/discard", url.Values{"confirm": {"yes"}}, "selection cannot be read"},
+			{"/executions/a/discard", url.Values{"reason": {"obsolete"}}, "?done=discard"},
+			{"/executions/a", nil, "The dead letter was discarded"},
+		} {
+			method := http.MethodGet
+			if step.form != nil {
+				method = http.MethodPost
+			}
+			if w := b.ask(method, step.path, step.form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), step.want) {
+				t.Errorf("%s %s: want %q in\n%s", method, step.path, step.want, w.Body)
+			}
+		}
+	})
+}
+
+func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
+		b.fails("a", message.OutcomeUnknown)
+		stored, err := b.Store.Load(t.Context(), "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := stored.Execution.Task(1, stored.ETag).Message("a", stored.At)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.dead = []message.Dead{{Sequence: 1, Reason: message.OutcomeUnknown, Body: m.Body}}
+		for request, want := range map[string]string{
+			`{"filter":{}}`:                          "0 to discard, 1 skipped",
+			`{"filter":{"reason":"OutcomeUnknown"}}`: "may have succeeded for 1 of these",
+		} {
+			body := b.ask(http.MethodPost, "/dead-letters/discard", url.Values{"request": {request}}).Body.String()
+			if !strings.Contains(body, want) || !strings.Contains(body, "<td>outcome unknown</td>") {
+				t.Errorf("%s: want %q and the verdict in\n%s", request, want, body)
+			}
+		}
+	})
+}

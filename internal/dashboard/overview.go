@@ -1,0 +1,73 @@
+package dashboard
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/orchestrator"
+)
+
+const overviewPath = "/overview"
+
+type overviewPage struct {
+	frame
+	Overview orchestrator.Overview
+	Types    []orchestrator.TypeView
+	Statuses []execution.Status
+	Period   string
+	Periods  []string
+	Charts   []chart
+}
+
+// chart is a bar chart whose SVG coordinates are the bucket's index and count.
+type chart struct {
+	Title, Class string
+	Counts       []int
+	Total, Peak  int
+}
+
+func (c *chart) add(count int) {
+	c.Counts = append(c.Counts, count)
+	c.Total += count
+	c.Peak = max(c.Peak, count)
+}
+
+func (p *Page) overview(w http.ResponseWriter, r *http.Request) {
+	data := overviewPage{
+		frame: p.frame(r, "Overview", overviewPath), Statuses: execution.Statuses(),
+		Period: cmp.Or(r.URL.Query().Get("period"), "1h"), Periods: []string{"5m", "1h", "24h", "168h"},
+	}
+	var list struct {
+		Types []orchestrator.TypeView `json:"types"`
+	}
+	_, err := p.ask(r, http.MethodGet, "/v1/overview?period="+url.QueryEscape(data.Period), nil, nil, &data.Overview)
+	if err == nil {
+		_, err = p.ask(r, http.MethodGet, "/v1/types", nil, nil, &list)
+	}
+	if err != nil {
+		p.fail(w, r, overviewPath, err)
+		return
+	}
+	completed, failed := chart{Title: "Throughput", Class: "completed"}, chart{Title: "Failures", Class: "failed"}
+	for _, b := range data.Overview.Buckets {
+		completed.add(b.Completed)
+		failed.add(b.Failed)
+	}
+	data.Types, data.Charts = list.Types, []chart{completed, failed}
+	p.show(w, r, http.StatusOK, "overview.html", data)
+}
+
+// controlType pauses or resumes a task type.
+func (p *Page) controlType(w http.ResponseWriter, r *http.Request, action string) {
+	if !readForm(w, r) {
+		return
+	}
+	path := "/v1/types/" + url.PathEscape(r.PostForm.Get("type")) + "/" + action
+	if _, err := p.ask(r, http.MethodPost, path, nil, map[string]string{"reason": r.PostForm.Get("reason")}, &orchestrator.TypeView{}); err != nil {
+		p.fail(w, r, overviewPath, err)
+		return
+	}
+	http.Redirect(w, r, overviewPath, http.StatusSeeOther)
+}

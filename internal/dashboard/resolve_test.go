@@ -1,0 +1,66 @@
+package dashboard_test
+
+import (
+	"html"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+func TestResolveForm(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		for _, id := range []string{"step", "all"} {
+			b.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
+			b.fails(id, message.OutcomeUnknown)
+			if _, err := b.Claims.Store.Record(id).Create(t.Context(), claim.Claim{
+				ID: id, Status: claim.Failed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+				Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, test := range []struct{ method, path, form, want string }{
+			{http.MethodGet, "/executions/step", "", `value="charge"`},
+			{http.MethodGet, "/executions/step", "", "remaining steps: ship."},
+			{http.MethodPost, "/executions/step/resolve", "step=charge&value={id", "the value is not JSON"},
+			{http.MethodPost, "/executions/step/resolve", `step=charge&value={"id":4711}`, "?done=resolve-running"},
+			{http.MethodGet, "/executions/step?done=resolve-running", "", "A new run does the remaining steps"},
+			{http.MethodGet, "/executions/step", "", "4711"},
+			{http.MethodPost, "/executions/all/resolve", "step=charge&all=yes", "?done=resolve"},
+			{http.MethodGet, "/executions/all", "", "FAILED → COMPLETED"},
+		} {
+			var form url.Values
+			if test.form != "" {
+				form, _ = url.ParseQuery("reason=found&resultRef=ch_1&" + test.form)
+			}
+			if w := b.ask(test.method, test.path, form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), test.want) {
+				t.Errorf("%s %s %s: %d without %q", test.method, test.path, test.form, w.Code, test.want)
+			}
+		}
+	})
+}
+
+func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.submit(`{"executionId":"p","tasks":[{"type":"order","payload":{}},{"type":"order","payload":{}}]}`)
+		etag := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(b.ask(http.MethodGet, "/executions/p", nil).Body.String())[1]
+		b.fails("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded
+		if _, err := b.Claims.Store.Record("p:0").Create(t.Context(), claim.Claim{
+			ID: "p:0", Status: claim.Failed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+			Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if w := b.ask(http.MethodPost, "/executions/p/cancel", url.Values{"etag": {html.UnescapeString(etag)}}); w.Code != http.StatusSeeOther {
+			t.Fatalf("cancel: %d %s", w.Code, w.Body)
+		}
+		if page := b.ask(http.MethodGet, "/executions/p:0", nil).Body.String(); !strings.Contains(page, "stays FAILED without these steps: ship.") {
+			t.Error(page)
+		}
+	})
+}

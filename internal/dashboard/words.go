@@ -1,0 +1,66 @@
+package dashboard
+
+import (
+	"html/template"
+	"strings"
+	"time"
+
+	"oneeffect/internal/diagram"
+	"oneeffect/internal/execution"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// confirmations has the success message of each action on an execution.
+var confirmations = map[string]string{
+	"cancel":          "Execution cancelled.",
+	"replay":          "A new run has started.",
+	"resolve":         "Execution resolved as applied. No call was made.",
+	"resolve-running": "Step resolved as applied. A new run does the remaining steps.",
+	"resolve-failed":  "Step resolved as applied. The remaining steps have not been applied.",
+	"discard":         "Dead letter discarded.",
+}
+
+// checkboxNames replaces the API's field names in its advice by the form's controls.
+var checkboxNames = strings.NewReplacer(
+	"assertNothingApplied set to true", "“I checked, and nothing was applied” selected",
+	"with newKey", "with a new idempotency key", "without newKey", "without a new idempotency key",
+)
+
+// functions are what templates can call.
+var functions = template.FuncMap{
+	"request":   encodeRequest,
+	"selection": selection,
+	"advice":    checkboxNames.Replace,
+	"pretty": func(value jsontext.Value) string {
+		text, cut := pretty(value)
+		if cut {
+			text += "… (truncated)"
+		}
+		return text
+	},
+	"duration": func(millis int64) string {
+		if millis <= 0 {
+			return ""
+		}
+		return (time.Duration(millis) * time.Millisecond).String()
+	},
+	"stamp": func(t time.Time) string {
+		if t.IsZero() {
+			return ""
+		}
+		return t.UTC().Format("2006-01-02 15:04:05")
+	},
+	"machine": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
+	"class":   func(s execution.Status) string { return strings.ToLower(string(s)) },
+	"sentence": func(d diagram.Diagram, a diagram.Arrow) string {
+		text := diagram.Sentence(d, a)
+		if !a.At.IsZero() {
+			text = a.At.UTC().Format("15:04:05.000") + " " + text
+		}
+		return text
+	},
+	"done": func(action string) string {
+		return confirmations[action]
+	},
+}

@@ -1,0 +1,177 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"go.yaml.in/yaml/v4"
+	"golang.org/x/net/http/httpguts"
+
+	"oneeffect/internal/message"
+)
+
+// Auth is how a call authenticates. At most one method is set.
+type Auth struct {
+	Env    string  `yaml:"env"`   // the variable that holds a token
+	File   string  `yaml:"file"`  // the file that holds a token
+	Scope  string  `yaml:"entra"` // the scope of a Microsoft Entra ID token
+	Basic  *Basic  `yaml:"basic"`
+	OAuth2 *OAuth2 `yaml:"oauth2"`
+
+	Header string `yaml:"header"` // carries the bare token, instead of Authorization: Bearer
+}
+
+// Basic holds credentials for HTTP Basic authentication.
+type Basic struct {
+	Username string `yaml:"username"`
+	Password string `yaml:"password"`
+}
+
+func (a Auth) methods() (n int) {
+	for _, set := range []bool{a.Env != "", a.File != "", a.Scope != "", a.Basic != nil, a.OAuth2 != nil} {
+		if set {
+			n++
+		}
+	}
+	return n
+}
+
+func (a Auth) header() string { return http.CanonicalHeaderKey(cmp.Or(a.Header, "Authorization")) }
+
+// prefix is what precedes the token in its header.
+func (a Auth) prefix() string {
+	switch {
+	case a.Basic != nil:
+		return "Basic "
+	case a.Header != "":
+		return ""
+	}
+	return "Bearer "
+}
+
+// auth never quotes an invalid value, which may be the secret itself.
+func (p *parser) auth(n *yaml.Node) (a Auth) {
+	n = resolve(n)
+	switch kind, rest, _ := strings.Cut(n.Value, ":"); {
+	case n.Kind == yaml.MappingNode:
+		if !p.load(n, "auth", &a) {
+			return a
+		}
+	case n.Kind == yaml.SequenceNode:
+	case n.Value == "" || n.Value == "none" || n.ShortTag() == "!!null":
+		return a
+	case kind == "env":
+		a.Env = rest
+	case kind == "file":
+		a.File = rest
+	case kind == "entra":
+		a.Scope = rest
+	}
+	switch {
+	case a.methods() != 1:
+		p.errorf(n.Line, "auth must be none, env:NAME, file:PATH, entra:SCOPE, or a mapping with one of basic, oauth2, env, file and entra")
+	case !httpguts.ValidHeaderFieldName(a.header()) || slices.Contains(reservedHeaders, a.header()):
+		p.errorf(n.Line, "auth.header must be a header name such as X-API-Key")
+	case a.Env != "" && p.getenv(a.Env) == "":
+		name := cmp.Or(field(n, "env"), n)
+		if _, substituted := p.sources[position{name.Line, name.Column}]; substituted {
+			p.errorf(n.Line, "auth: env takes the name of a variable that is set: write env:NAME, not env:${NAME}")
+		} else {
+			p.errorf(n.Line, "auth: the variable %s is not set", a.Env)
+		}
+	case a.Basic != nil:
+		if *a.Basic == (Basic{}) || strings.Contains(a.Basic.Username, ":") {
+			p.errorf(n.Line, "auth.basic needs a username without a colon, a password, or both")
+		}
+		p.secrets = p.secrets.with(cmp.Or(a.Basic.Password, a.Basic.Username))
+		p.secrets.suspects = append(p.secrets.suspects, a.Basic.Username) // often an API key
+	case a.OAuth2 != nil:
+		if u, err := url.Parse(a.OAuth2.TokenURL); err != nil || !isHTTP(u) {
+			p.errorf(at(n, "oauth2", "tokenUrl"), "auth.oauth2.tokenUrl is not of the form http(s)://host/path")
+		} else {
+			p.hideTokenURL(a.OAuth2.TokenURL, u)
+		}
+		if a.OAuth2.ClientID == "" {
+			p.errorf(at(n, "oauth2"), "auth.oauth2.clientId is missing")
+		}
+		p.secrets = p.secrets.with(a.OAuth2.ClientSecret)
+	}
+	return a
+}
+
+// tokenSource supplies the secret of each request.
+type tokenSource interface {
+	token(context.Context) (string, error)
+	// invalidate reports that the downstream responded to a token with 401.
+	invalidate(token string)
+}
+
+// tokenFunc is a tokenSource that has no cache to invalidate.
+type tokenFunc func(context.Context) (string, error)
+
+func (f tokenFunc) token(ctx context.Context) (string, error) { return f(ctx) }
+func (tokenFunc) invalidate(string)                           {}
+
+func fixedToken(token string) tokenFunc {
+	return func(context.Context) (string, error) { return token, nil }
+}
+
+// tokenSource returns nil for a call without authentication. It fails if a secret
+// is missing, so that a worker does not start without it.
+func (d Request) tokenSource(o Options, transport http.RoundTripper) (tokenSource, error) {
+	switch a := d.Auth; {
+	case a.Env != "":
+		token, err := usableToken("the variable "+a.Env, o.getenv(a.Env))
+		return fixedToken(token), err
+	case a.Basic != nil:
+		return fixedToken(base64.StdEncoding.EncodeToString([]byte(a.Basic.Username + ":" + a.Basic.Password))), nil
+	case a.File != "":
+		_, err := readToken(a.File)
+		return tokenFunc(func(context.Context) (string, error) { return readToken(a.File) }), err
+	case a.OAuth2 != nil:
+		return o.oauth2Source(*a.OAuth2, d.TLS, transport), nil
+	case a.Scope != "":
+		credential, err := o.credential()
+		return tokenFunc(func(ctx context.Context) (string, error) {
+			token, err := credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{a.Scope}})
+			if err != nil {
+				return "", fmt.Errorf("get a token for %s: %w", a.Scope, err)
+			}
+			return token.Token, nil
+		}), err
+	}
+	return nil, nil
+}
+
+const maxToken = 64 << 10
+
+// readToken runs for every request, so that a rotated secret takes effect at once.
+func readToken(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", fmt.Errorf("auth: %w", err)
+	}
+	text, err := io.ReadAll(io.LimitReader(file, maxToken+1))
+	if err := errors.Join(err, file.Close()); err != nil {
+		return "", fmt.Errorf("auth: %w", err)
+	}
+	return usableToken("the file "+path, string(message.UTF8(text)))
+}
+
+func usableToken(source, token string) (string, error) {
+	token = strings.TrimSpace(token)
+	if token == "" || len(token) > maxToken || !httpguts.ValidHeaderFieldValue(token) {
+		return "", fmt.Errorf("auth: %s must hold a token on one line", source)
+	}
+	return token, nil
+}

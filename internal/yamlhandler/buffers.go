@@ -1,0 +1,132 @@
+package yamlhandler
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// Limits of the bodies that one worker's calls have in memory at the same time.
+const (
+	unreserved      = 128 << 10 // of each body, and the unit in which a response reserves more
+	requestBuffers  = 16 << 20
+	responseBuffers = 16 << 20
+)
+
+var errNoMemory = errors.New("other calls were using the memory for large bodies")
+
+// bufferLimits makes calls with large bodies wait for each other, whatever the number
+// of slots. A response waits for only half of its call's remaining time, and then exceeds
+// the limit: the effect has happened, and other calls must not make its outcome unknown.
+type bufferLimits struct {
+	requests *semaphore.Weighted
+	units    chan struct{} // reserved as a response arrives, so a slow one holds little
+	overflow chan struct{} // lets one response finish when partial ones hold all units
+}
+
+func newBufferLimits() *bufferLimits {
+	return &bufferLimits{semaphore.NewWeighted(requestBuffers), make(chan struct{}, responseBuffers/unreserved), make(chan struct{}, 1)}
+}
+
+// reservation is what one exchange holds of the limits.
+type reservation struct {
+	limits   *bufferLimits
+	deadline time.Time // of the exchange
+	done     <-chan struct{}
+	waitEnds <-chan time.Time // set by the first wait of the response
+	request  int64
+	units    int
+	overflow bool
+	exempt   bool // the response has waited long enough
+	read     int
+}
+
+func (l *bufferLimits) open(ctx context.Context) *reservation {
+	deadline, _ := ctx.Deadline()
+	return &reservation{limits: l, deadline: deadline, done: ctx.Done()}
+}
+
+func (r *reservation) release() {
+	if r.request > 0 {
+		r.limits.requests.Release(r.request)
+	}
+	for range r.units {
+		<-r.limits.units
+	}
+	if r.overflow {
+		<-r.limits.overflow
+	}
+}
+
+func (r *reservation) tryRequest(size int) bool {
+	n := int64(min(size, requestBuffers))
+	if !r.limits.requests.TryAcquire(n) {
+		return false
+	}
+	r.request = n
+	return true
+}
+
+func (r *reservation) awaitRequest(ctx context.Context, size int) error {
+	n := int64(min(size, requestBuffers))
+	if r.limits.requests.Acquire(ctx, n) != nil {
+		return errNoMemory
+	}
+	r.request = n
+	return nil
+}
+
+// ifNeeded returns nil for a response that no expression reads.
+func (r *reservation) ifNeeded(needed bool) *reservation {
+	if !needed {
+		return nil
+	}
+	return r
+}
+
+// readAll reads up to limit bytes. A nil reservation is for a limit below unreserved.
+func (r *reservation) readAll(body io.Reader, limit int) ([]byte, error) {
+	if body = io.LimitReader(body, int64(limit)); r != nil {
+		body = reservingReader{r, body}
+	}
+	return io.ReadAll(body)
+}
+
+type reservingReader struct {
+	*reservation
+	body io.Reader
+}
+
+func (r reservingReader) Read(p []byte) (int, error) {
+	if r.read >= (r.units+1)*unreserved && !r.overflow && !r.exempt {
+		r.grow()
+	}
+	n, err := r.body.Read(p[:min(len(p), unreserved)])
+	r.read += n
+	return n, err
+}
+
+func (r *reservation) grow() {
+	select {
+	case r.limits.units <- struct{}{}:
+		r.units++
+		return
+	default:
+	}
+	if r.waitEnds == nil {
+		r.waitEnds = time.After(time.Until(r.deadline) / 2)
+	}
+	select {
+	case r.limits.units <- struct{}{}:
+		r.units++
+	case r.limits.overflow <- struct{}{}:
+		r.overflow = true
+	case <-r.waitEnds:
+		r.exempt = true
+	case <-r.done: // reading fails, unless the body has arrived
+		r.exempt = true
+	}
+}

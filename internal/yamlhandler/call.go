@@ -1,0 +1,193 @@
+package yamlhandler
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"oneeffect/internal/httpcall"
+	"oneeffect/internal/message"
+)
+
+// caller sends the requests of one step.
+type caller struct {
+	declared  Request
+	origin    *url.URL // the declared URL; only its origin receives credentials
+	target    string   // the method and URL for logs, without query or payload values
+	userAgent string
+	tokens    tokenSource // nil without authentication
+	checks    []payloadCheck
+	buffers   *bufferLimits
+
+	pool    http.RoundTripper   // the connections, with the step's tls settings
+	calls   *httpcall.Transport // for the call
+	reads   *httpcall.Transport // for reads from the origin
+	foreign *httpcall.Transport // for reads from elsewhere: it has no client certificate
+}
+
+func (d Request) caller(o Options) (*caller, error) {
+	origin, err := url.Parse(d.URL)
+	if err != nil {
+		return nil, withoutURL(err)
+	}
+	address := d.secrets.redact(cmp.Or(d.secrets.address, shownURL(d.URL)))
+	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, buffers: o.buffers, userAgent: o.UserAgent}
+	if o.Transport == nil {
+		o.Transport = httpcall.Unpooled(httpcall.NewPool(0))
+	}
+	if h.pool, err = d.TLS.apply(o.Transport); err != nil {
+		return nil, err
+	}
+	anonymous, err := (TLS{CA: d.TLS.CA}).apply(httpcall.Unpooled(o.Transport))
+	if err != nil {
+		return nil, err
+	}
+	telemetry, err := httpcall.NewTelemetry(o.Tracer, o.Meter, o.Propagator)
+	if err != nil {
+		return nil, err
+	}
+	target := d.secrets.describeCall(origin, address)
+	h.calls = httpcall.New(h.pool, httpcall.Options{Kind: httpcall.Effects, Telemetry: telemetry, Describe: func(*url.URL) httpcall.Target { return target }})
+	reads := httpcall.Options{Kind: httpcall.Reads, Telemetry: telemetry, Describe: d.secrets.describe}
+	h.reads, h.foreign = httpcall.New(h.pool, reads), httpcall.New(anonymous, reads)
+	h.tokens, err = d.tokenSource(o, h.reads)
+	return h, err
+}
+
+// exchange is the state of one call, poll, lookup or health check.
+type exchange struct {
+	message.Call
+	secrets secrets // the declared ones, and the token that was sent
+	buffers *reservation
+	status  int // of the response, or 0
+}
+
+// run gives an exchange its timeout, and removes secrets from its outcome.
+func (h *caller) run(ctx context.Context, c message.Call, do func(context.Context, *exchange) message.Outcome) message.Outcome {
+	ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, httpcall.ErrTimeout)
+	defer cancel()
+	ctx, call := httpcall.Begin(ctx, httpcall.Step{Task: c.Task, AtMostOnce: !h.declared.Keyed})
+	x := &exchange{Call: c, secrets: h.declared.secrets, buffers: h.buffers.open(ctx)}
+	defer x.buffers.release()
+	o := do(ctx, x)
+	o = x.secrets.clean(o)
+	o.Status = x.status
+	call.End(o)
+	return o
+}
+
+func (h *caller) call(ctx context.Context, x *exchange) (o message.Outcome) {
+	d := &h.declared
+	if d.Keyed && x.Key == "" {
+		return permanent.outcome("nothing sent: the handler needs a key and the task has none")
+	}
+	if hidden := d.hiddenInput(x.Call); hidden != "" {
+		o = permanent.outcome("nothing sent: " + hidden + ", and replay")
+		o.NoCall = true
+		return o
+	}
+	var in input
+	if d.hasExpressions() || h.checks != nil {
+		in = d.input(x.Call)
+	}
+	request, err := h.prepare(ctx, x, in)
+	if err != nil {
+		return unprepared(err)
+	}
+	raw, o := h.send(ctx, x, h.calls, request, h.target)
+	if raw != nil {
+		defer raw.Body.Close()
+		o = h.classify(ctx, x, readResponse(raw, d.Result, x.buffers.ifNeeded(d.rules != nil || d.poll != nil)), request.url, in)
+	}
+	return d.restrict(o)
+}
+
+// send authenticates and sends one request. It returns the response, or nil and the
+// outcome of the failure.
+func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTripper, r outgoing, name string) (*http.Response, message.Outcome) {
+	token, err := h.authenticate(ctx, r)
+	if err != nil {
+		o := notYet.outcome("nothing sent: " + reason(ctx, err))
+		o.NoCall = true
+		if ctx.Err() == nil {
+			o.Class = message.FailureUnauthorized
+		}
+		return nil, o
+	}
+	if x.Barred != nil {
+		if why := x.Barred(); why != "" {
+			o := notYet.outcome("nothing sent: " + why)
+			o.NoCall = true
+			return nil, o
+		}
+	}
+	x.secrets = x.secrets.with(token)
+	request := (&http.Request{Method: r.method, URL: r.url, Header: r.header, Body: http.NoBody}).WithContext(ctx)
+	if len(r.body) > 0 {
+		request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
+	}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return nil, noResponse(ctx, name, err, httpcall.Unsent(err))
+	}
+	if x.status = response.StatusCode; x.status == http.StatusUnauthorized && token != "" {
+		h.tokens.invalidate(token)
+	}
+	return response, message.Outcome{}
+}
+
+func (h *caller) authenticate(ctx context.Context, r outgoing) (string, error) {
+	if h.tokens == nil || r.url != h.origin && !sameOrigin(r.url, h.origin) {
+		return "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
+	defer cancel()
+	token, err := h.tokens.token(ctx)
+	if err == nil {
+		r.header.Set(h.declared.Auth.header(), h.declared.Auth.prefix()+token)
+	}
+	return token, err
+}
+
+// read describes a GET that accompanies a call.
+type read struct {
+	name    string
+	url     *url.URL
+	headers []header // in addition to the call's
+	result  string
+}
+
+// get returns the response, or nil and an unknown outcome: a failed read says nothing
+// about the effect. Only the call's origin receives its headers and credentials.
+func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*response, message.Outcome) {
+	request, transport := outgoing{method: http.MethodGet, url: r.url, header: baseHeader(h.userAgent)}, h.foreign
+	own := sameOrigin(r.url, h.origin)
+	if own {
+		transport = h.reads
+	}
+	if err := renderHeaders(ctx, h.declared.readHeaders(r, own, in), in, request.header); err != nil {
+		return nil, unbuilt(again.outcome(r.name+": cannot build the request"), err)
+	}
+	raw, o := h.send(ctx, x, transport, request, "GET")
+	if raw == nil {
+		return nil, again.outcome(r.name + ": " + o.Description)
+	}
+	defer raw.Body.Close()
+	return readResponse(raw, r.result, x.buffers), o
+}
+
+// readHeaders returns the declared headers of a GET. Only the request's own origin
+// receives the request's headers.
+func (d Request) readHeaders(r read, ownOrigin bool, in input) (headers []header) {
+	for _, declared := range d.headers {
+		forWrite := strings.HasPrefix(declared.name, "Content-") || strings.HasPrefix(declared.name, "If-")
+		if ownOrigin && !forWrite && (in != nil || len(declared.value.exprs) == 0) {
+			headers = append(headers, declared)
+		}
+	}
+	return append(headers, r.headers...)
+}

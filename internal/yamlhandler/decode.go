@@ -1,0 +1,128 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// load decodes as much of n as is valid. path is the key of n, or empty for a handler.
+// It returns false if a whole mapping or list is unusable: validating n further would
+// only report its fields as missing.
+func (p *parser) load(n *yaml.Node, path string, into any) bool {
+	err := n.Load(into, yaml.WithKnownFields())
+	all, ok := errors.AsType[*yaml.LoadErrors](err)
+	if !ok {
+		if err != nil {
+			p.errorf(n.Line, "%v", err)
+		}
+		return err == nil
+	}
+	paths, usable := keyPaths{}, true
+	paths.add(n, path)
+	for _, one := range all.Errors {
+		text, expected := explain(one.Message, paths[position{one.Mark.Line, one.Mark.Column}])
+		p.errorf(one.Mark.Line, "%s", text)
+		usable = usable && expected != aMapping && expected != aList
+	}
+	return usable
+}
+
+// keyPaths maps the position of each value to its key, such as steps[0].request.
+type keyPaths map[position]string
+
+func (k keyPaths) add(n *yaml.Node, path string) {
+	where := position{n.Line, n.Column}
+	if _, seen := k[where]; seen { // aliases may form a cycle
+		return
+	}
+	k[where] = path
+	if n.Kind == yaml.AliasNode {
+		k.add(n.Alias, path)
+	}
+	for i, child := range n.Content {
+		switch {
+		case n.Kind == yaml.SequenceNode:
+			k.add(child, fmt.Sprintf("%s[%d]", path, i))
+		case i%2 == 0: // a key
+		case n.Content[i-1].Value == "<<":
+			k.add(child, path)
+		default:
+			k.add(child, strings.TrimPrefix(path+"."+n.Content[i-1].Value, "."))
+		}
+	}
+}
+
+// explain rewrites a decoder error in terms of the file, without Go types or YAML tags.
+// It drops the value that the decoder quotes, which may be a secret. expected is set
+// for a value of the wrong type.
+func explain(problem, path string) (text, expected string) {
+	if rest, ok := strings.CutPrefix(problem, "cannot construct "); ok && strings.Contains(rest, " into ") {
+		tag, _, _ := strings.Cut(rest, " ")
+		return wrongType(path, tag, rest[strings.LastIndex(rest, " into ")+len(" into "):])
+	}
+	problem, _, _ = strings.Cut(problem, " in type ")
+	if rest, ok := strings.CutSuffix(problem, " not found"); ok {
+		return "unknown " + rest + suggestField(problem), ""
+	}
+	if path == "" {
+		return problem, ""
+	}
+	return path + ": " + problem, ""
+}
+
+const (
+	aMapping = "a mapping"
+	aList    = "a list"
+)
+
+var tagNames = map[string]string{
+	"!!str": "text", "!!int": "a number", "!!float": "a decimal number", "!!bool": "a boolean", "!!seq": aList, "!!map": aMapping,
+}
+
+// fieldExamples has a valid value for each key. Any other key holds free text.
+var fieldExamples = map[string]string{
+	"type": "customer.create", "method": "POST", "result": "/id", "bodyField": "/requestId", "scheme": "natural", "form": "uuid",
+	"go": "true", "honoured": "false", "results": "true", "attempts": "8", "concurrency": "4", "inProgress": "409",
+	"clientId": `"${CLIENT_ID}"`, "clientSecret": `"${SECRET}"`, "username": `"${API_USER}"`, "password": `"${PASSWORD}"`,
+
+	"steps":       "[{ name: first, request: …, idempotency: … }]",
+	"request":     `{ url: "https://example.com/orders" }`,
+	"headers":     "{ Accept: application/json }",
+	"idempotency": "{ honoured: false }",
+	"retry":       "{ attempts: 8, backoff: 2s..5m }",
+	"limits":      "{ concurrency: 4, rate: 20/s }",
+	"tls":         "{ ca: ca.pem }",
+	"response":    "{ success: '.body.ok' }",
+	"poll":        "{ done: '.body.finished' }",
+	"lookup":      `{ url: "https://example.com/orders/{{ .id }}", found: '.status == 200' }`,
+	"basic":       `{ username: app, password: "${PASSWORD}" }`,
+	"oauth2":      `{ tokenUrl: "https://example.com/token", clientId: app, clientSecret: "${SECRET}" }`,
+	"scopes":      "[orders.read, orders.write]",
+	"params":      "{ audience: orders }",
+}
+
+func wrongType(path, tag, goType string) (text, expected string) {
+	expected = aMapping
+	switch goType {
+	case "bool":
+		expected = "true or false"
+	case "int":
+		expected = "a whole number"
+	case "string", "downstream.Scheme", "downstream.Form":
+		expected = "text"
+	default:
+		if strings.HasPrefix(goType, "[]") {
+			expected = aList
+		}
+	}
+	example := "- type: customer.create"
+	if path != "" {
+		key, _, _ := strings.Cut(path[strings.LastIndex(path, ".")+1:], "[")
+		example = key + ": " + cmp.Or(fieldExamples[key], `"text"`)
+	}
+	return fmt.Sprintf("%s must be %s, not %s (example: %s)", cmp.Or(path, "a handler"), expected, cmp.Or(tagNames[tag], "this value"), example), expected
+}

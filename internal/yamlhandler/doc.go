@@ -1,0 +1,23 @@
+// Package yamlhandler turns the entries of handlers.yaml into handlers that call HTTP
+// APIs, and classifies their responses.
+//
+//	handlers.yaml ──ReadHandlers──▶ Declared ──Handler──▶ message.Handler
+//	message.Call  ──templates──▶ request ──▶ response ──rules──▶ message.Outcome
+//
+// Invariants:
+//
+//	D1  A call sends at most one request. Redirects are not followed, and neither this
+//	    package nor net/http resends it.
+//	D2  A non-idempotent call carries no Idempotency-Key or X-Idempotency-Key header.
+//	    It uses a new connection, because a pooled one may be dead and its first failure
+//	    is final.
+//	D3  An outcome is "not applied" only if the request was never sent or the response
+//	    rejects it. Any other call without a response has an unknown outcome.
+//	D4  A response is read up to a size limit and within the call's timeout. Unless a
+//	    rule needs the body, an unreadable body does not change what the status means.
+//	D5  All errors in a handlers file are reported at once, each with its line.
+//	D6  Time and load never decide that a payload is invalid. A call that cannot be built
+//	    in time is retried.
+//	D7  poll.failed is tested on an error status only if it names that status or its range,
+//	    and never on an error of the poll request, such as 401, 429 or 503.
+package yamlhandler

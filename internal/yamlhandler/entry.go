@@ -1,0 +1,244 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"go.yaml.in/yaml/v4"
+
+	"oneeffect/internal/message"
+)
+
+const (
+	defaultMethod     = http.MethodPost
+	defaultTimeout    = 20 * time.Second
+	defaultHeader     = "Idempotency-Key"
+	defaultWindow     = 24 * time.Hour
+	defaultAttempts   = 8
+	defaultBackoffMin = 2 * time.Second
+	defaultBackoffMax = 5 * time.Minute
+)
+
+// entry is a handler as written in the file. handlers.schema.json has the same fields.
+type entry struct {
+	Type  string      `yaml:"type"`
+	Go    *bool       `yaml:"go"`      // a Go handler, or
+	Call  callEntry   `yaml:",inline"` // one call, or
+	Steps []callEntry `yaml:"steps"`   // several
+	Retry struct {
+		Attempts *int          `yaml:"attempts"`
+		Backoff  durationRange `yaml:"backoff"`
+	} `yaml:"retry"`
+	Limits struct {
+		Concurrency *int `yaml:"concurrency"`
+		Rate        rate `yaml:"rate"`
+	} `yaml:"limits"`
+}
+
+type callEntry struct {
+	Name        string           `yaml:"name"` // of a step
+	Request     requestEntry     `yaml:"request"`
+	Idempotency idempotencyEntry `yaml:"idempotency"`
+	Auth        yaml.Node        `yaml:"auth"` // text or an Auth
+	TLS         TLS              `yaml:"tls"`
+	Response    responseEntry    `yaml:"response"`
+	Result      string           `yaml:"result"`
+	Poll        *pollEntry       `yaml:"poll"`
+	Lookup      *lookupEntry     `yaml:"lookup"`
+	Health      scalar           `yaml:"health"`
+}
+
+type requestEntry struct {
+	Method  string            `yaml:"method"`
+	URL     scalar            `yaml:"url"`
+	Headers map[string]scalar `yaml:"headers"`
+	JSON    scalar            `yaml:"json"`
+	Form    scalar            `yaml:"form"`
+	Results bool              `yaml:"results"`
+	Timeout duration          `yaml:"timeout"`
+}
+
+// handler validates one entry. It continues after an error, to find the others.
+func (p *parser) handler(item *yaml.Node) Declared {
+	var e entry
+	if !p.load(item, "", &e) {
+		return Declared{}
+	}
+	p.earlier = nil
+	d := Declared{Type: e.Type, Go: e.Go != nil}
+	p.checkType(item, d.Type)
+	if d.Go {
+		p.checkGo(item, *e.Go)
+		return d
+	}
+	if merged := e.Steps != nil && !e.Call.Request.URL.present(); merged || field(item, "steps") != nil {
+		d.Requests = p.steps(item, e)
+	} else {
+		if name := field(item, "name"); name != nil {
+			p.errorf(name.Line, "name applies only to steps: remove it, or move the call into steps")
+		}
+		if e.Call.Request.Results {
+			p.errorf(at(item, "request", "results"), "request.results applies only to steps: remove it, or move the call into steps")
+		}
+		d.Requests = []Request{p.request(item, e.Call)}
+	}
+	p.retry(item, e, &d)
+	d.Limits.Rate = float64(e.Limits.Rate)
+	if n := e.Limits.Concurrency; n != nil {
+		if d.Limits.Concurrency = *n; *n < 1 {
+			p.errorf(at(item, "limits", "concurrency"), "concurrency is %d: set at least 1, or omit it for no limit", *n)
+		}
+	}
+	return d
+}
+
+func (p *parser) checkType(item *yaml.Node, taskType string) {
+	line := at(item, "type")
+	if err := message.CheckType(taskType); err != nil {
+		p.errorf(line, "%v", err)
+	} else if first, twice := p.types[taskType]; twice {
+		p.errorf(line, "type %s is already declared on line %d", taskType, first)
+	} else {
+		p.types[taskType] = line
+	}
+}
+
+func (p *parser) checkGo(item *yaml.Node, value bool) {
+	if !value {
+		p.errorf(at(item, "go"), "go must be true: omit it for an HTTP handler")
+	}
+	for i := 0; i+1 < len(item.Content); i += 2 {
+		if name := item.Content[i]; name.Value != "type" && name.Value != "go" {
+			p.errorf(name.Line, "%s cannot be combined with go: true: configure it in the Go handler", name.Value)
+		}
+	}
+}
+
+func (p *parser) steps(item *yaml.Node, e entry) []Request {
+	for _, name := range []string{"name", "request", "idempotency", "auth", "tls", "response", "result", "poll", "lookup", "health"} {
+		if f := field(item, name); f != nil {
+			p.errorf(f.Line, "%s belongs in each step", name)
+		}
+	}
+	nodes := slices.Repeat([]*yaml.Node{item}, len(e.Steps)) // merged steps have no lines of their own
+	if list := field(item, "steps"); list != nil {
+		nodes = resolve(list).Content
+	}
+	if len(nodes) != len(e.Steps) || len(e.Steps) == 0 {
+		p.errorf(at(item, "steps"), "steps must be a list of at least one call, each starting with \"- name: NAME\"")
+		return nil
+	}
+	requests := make([]Request, len(e.Steps))
+	for i, step := range e.Steps {
+		if err := message.CheckStep(step.Name); err != nil {
+			p.errorf(at(nodes[i], "name"), "%v", err)
+		}
+		if i == 0 && step.Request.Results {
+			p.errorf(at(nodes[i], "request", "results"), "there are no results before the first step")
+		}
+		requests[i] = p.request(nodes[i], step)
+		linkSteps(requests[:i], &requests[i], p.exprs)
+		p.earlier = append(p.earlier, step.Name)
+	}
+	if _, err := (Declared{Type: e.Type, Requests: requests}).declaration(); err != nil {
+		p.errorf(at(item, "steps"), "%v", err)
+	}
+	return requests
+}
+
+func (p *parser) request(item *yaml.Node, e callEntry) Request {
+	p.secrets, p.exprs = secrets{}, nil
+	d := Request{
+		Step:    e.Name,
+		Method:  cmp.Or(e.Request.Method, defaultMethod),
+		Results: e.Request.Results,
+		Timeout: cmp.Or(time.Duration(e.Request.Timeout), defaultTimeout),
+		Auth:    p.auth(&e.Auth),
+		TLS:     e.TLS,
+		Result:  p.pointer(at(item, "result"), e.Result),
+		Health:  p.health(e.Health),
+		line:    item.Line,
+		headers: p.headers(at(item, "request", "headers"), e.Request.Headers),
+		rules:   p.rules(e.Response),
+		poll:    p.poll(item, e.Poll),
+		lookup:  p.lookup(item, e.Lookup),
+	}
+	p.checkMethod(at(item, "request", "method"), d.Method)
+	address := p.url(at(item, "request", "url"), e.Request.URL)
+	if d.URL = address.fill("{}"); len(address.exprs) > 0 {
+		d.url = address
+	}
+	if (d.TLS.Cert == "") != (d.TLS.Key == "") {
+		p.errorf(at(item, "tls"), "tls needs both cert and key for a client certificate")
+	}
+	p.checkBlanks(item)
+	p.body(e.Request, &d)
+	p.idempotency(item, e.Idempotency, &d)
+	p.checkHeaders(item, d)
+	p.showAddress(address.source)
+	d.plan, d.secrets = p.plan(e.Request, d, address), p.secrets
+	return d
+}
+
+var (
+	methodName = regexp.MustCompile(`^[A-Z][A-Z0-9]*([-_][A-Z0-9]+)*$`)
+	// knownMethods are those of HTTP itself, WebDAV, OData and caches.
+	knownMethods = strings.Fields(`GET HEAD POST PUT PATCH DELETE OPTIONS TRACE QUERY
+		COPY LOCK MKCOL MOVE PROPFIND PROPPATCH REPORT SEARCH UNLOCK LINK UNLINK MERGE PURGE`)
+)
+
+// checkMethod only warns about an unknown name, because an API may define its own.
+func (p *parser) checkMethod(line int, method string) {
+	switch {
+	case !methodName.MatchString(method) || method == http.MethodConnect:
+		p.errorf(line, "%q is not a method such as POST or PUT: write request.method in capitals, without spaces or punctuation", method)
+	case !slices.Contains(knownMethods, method):
+		p.warnf(line, "%q is not a standard method such as POST or PUT: check the spelling of request.method", method)
+	}
+}
+
+// checkBlanks reports expressions without a value, which would silently act as absent.
+func (p *parser) checkBlanks(item *yaml.Node) {
+	for _, path := range []string{"request.json", "request.form", "response.success", "response.rejected", "response.retry", "poll.failed"} {
+		parent, name, _ := strings.Cut(path, ".")
+		if f := field(field(item, parent), name); f != nil && f.ShortTag() == "!!null" {
+			p.errorf(f.Line, "%s has no value: add a jq expression, or remove the field", path)
+		}
+	}
+}
+
+func (p *parser) pointer(line int, text string) string {
+	if !jsontext.Pointer(text).IsValid() {
+		p.errorf(line, "%q is not a JSON pointer such as /id", text)
+	}
+	return text
+}
+
+// retry reads the attempts of idempotent calls. The backoff also spaces requests for
+// a token. Polls and lookups have intervals of their own.
+func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
+	waits := func(r Request) bool { return r.Keyed || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0 }
+	if slices.ContainsFunc(d.Requests, waits) {
+		d.BackoffMin = cmp.Or(time.Duration(e.Retry.Backoff.from), defaultBackoffMin)
+		d.BackoffMax = cmp.Or(time.Duration(e.Retry.Backoff.to), defaultBackoffMax)
+	}
+	if !slices.ContainsFunc(d.Requests, func(r Request) bool { return r.Keyed }) {
+		d.Attempts = 1
+		if retry := field(item, "retry"); retry != nil {
+			p.errorf(retry.Line, "retry has no meaning without honoured: true: the first failure is final")
+		}
+		return
+	}
+	d.Attempts = defaultAttempts
+	if e.Retry.Attempts != nil {
+		d.Attempts = *e.Retry.Attempts
+	}
+	if d.Attempts < 1 {
+		p.errorf(at(item, "retry", "attempts"), "attempts is %d: set at least 1", d.Attempts)
+	}
+}

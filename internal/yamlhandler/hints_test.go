@@ -1,0 +1,118 @@
+package yamlhandler
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestReadHandlers_NamesTheLikelyCause(t *testing.T) {
+	for text, want := range map[string]string{
+		"\n":                              "the file is empty",
+		"- type: a\n\tresult: /id\n":      "line 2: indent with spaces",
+		"```yaml\n- type: a\n```\n":       "line 1: remove the Markdown",
+		"- type:\u00a0a\n  result: /id\n": "line 1: replace the non-breaking",
+		"- type: a\n  idempotency: { honored: true }\n":                                      "write honoured",
+		"- type: a\n  request: { url: 'http://h/' }\n  auth: { oauth2: { token_url: x } }\n": "write tokenUrl",
+	} {
+		if _, err := ReadHandlers(strings.NewReader(text), env()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: error = %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestReadHandlers_DoesNotBlameTheURLForAnUnsetVariable(t *testing.T) {
+	_, err := ReadHandlers(strings.NewReader("- type: a\n  request: { url: '${API}/{{ .id }}' }\n  idempotency: { honoured: true }\n"), env())
+	if want := "read handlers: line 2: the variable API is not set"; err == nil || err.Error() != want {
+		t.Errorf("error = %v, want %q", err, want)
+	}
+}
+
+func TestReadHandlers_ExplainsInvalidValues(t *testing.T) {
+	for text, want := range map[string]string{
+		"auth: { oauth2: { scopes: read } }":             "line 2: auth.oauth2.scopes must be a list, not text (example: scopes: [orders.read, orders.write])",
+		"auth: { oauth2: { scopes: [[a]] } }":            "line 2: auth.oauth2.scopes[0] must be text, not a list (example: scopes: [",
+		"request:\n    headers:\n      - A: b":           "line 4: request.headers must be a mapping, not a list (example: headers: { Accept:",
+		"steps:\n    name: a":                            "line 3: steps must be a list, not a mapping",
+		"steps:\n    - idempotency: true":                "line 3: steps[0].idempotency must be a mapping, not a boolean",
+		"retry: { backoff: [2s, 5m] }":                   "line 2: retry.backoff: a list is not a range of durations such as 2s..5m",
+		"retry: 3":                                       "line 2: retry must be a mapping, not a number (example: retry: { attempts: 8",
+		"retry: { attempts: a into b }":                  "line 2: retry.attempts must be a whole number, not text (example: attempts: 8)",
+		"idempotency: { form: [uuid] }":                  "line 2: idempotency.form must be text, not a list",
+		"idempotency: { scheme: {} }":                    "line 2: idempotency.scheme must be text, not a mapping",
+		"<<: { poll: true }":                             "line 2: poll must be a mapping",
+		"result: &r /id\n- tls: *r":                      "line 2: tls must be a mapping, not text",
+		"result: &r [*r]":                                "line 2: result must be text, not a list",
+		"request: { json: { a: 1 } }":                    "line 2: request.json: text is expected",
+		"request:\n    json: ‘{a: .id}’":                 "line 3: replace the curly quotes",
+		"request:\n    url: “http://h/”":                 "line 3: url starts with a curly quote",
+		"poll: { done: '.body == “ok”' }":                "line 2: invalid jq expression: character 10 is a curly quote",
+		"poll: { done: '\"${V}\"\u00a0== .body' }":       "line 2: invalid jq expression: character 7 is a non-breaking space",
+		"request: { url: 'http://h/{{ .a\u00a0+ 1 }}' }": "line 2: invalid jq expression: character 3 is a non-breaking space",
+	} {
+		_, err := ReadHandlers(strings.NewReader("- type: a\n  "+text), env("V", "a long value"))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: error = %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestReadHandlers_ReportsAWrongTypeOnce(t *testing.T) {
+	for _, text := range []string{"- a", "- {type: a, request: 'http://h/'}", "- {type: a, " + plainCall + "auth: {oauth2: x}}"} {
+		if _, errs := parse(strings.NewReader(text), env()); len(errs) != 1 {
+			t.Errorf("%q: errors = %q, want one", text, errs)
+		}
+	}
+}
+
+func TestReadHandlers_NamesTheLevelOfAMisplacedField(t *testing.T) {
+	for text, want := range map[string]string{
+		"request: { auth: env:V }": "auth: move it to the handler or step",
+		"url: http://h/":           "url: move it under request, or under poll, or under lookup",
+		"honoured: true":           "honoured: move it under idempotency",
+		"oauth2: {}":               "oauth2: move it under auth",
+		"auth: { clientId: a }":    "clientId: move it under auth.oauth2",
+		"auth: { ca: a }":          "ca: move it under tls",
+		"steps: [{ limits: {} }]":  "limits: move it to the handler",
+	} {
+		_, err := ReadHandlers(strings.NewReader("- type: a\n  "+text), env())
+		if err == nil || !strings.Contains(err.Error()+"\n", "line 2: unknown field "+want+"\n") {
+			t.Errorf("%q: error = %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestReadHandlers_RejectsReferencesThatCannotResolve(t *testing.T) {
+	for text, want := range map[string]string{
+		"auth: { oauth2: { clientSecret: env:hunter2 } }":             `clientSecret does not support the env: prefix: write "${NAME}"`,
+		"auth: { basic: { password: file:/hunter2 } }":                "password does not support the file: prefix",
+		"auth: { basic: { password: { env: hunter2 } } }":             `(example: password: "${PASSWORD}")`,
+		"request: { headers: { Authorization: Bearer env:hunter2 } }": "Authorization does not support the env: prefix",
+		"request: { headers: { X-API-Key: file:hunter2 } }":           "use auth: file:PATH",
+		"steps: [{ request: { url: env:API } }]":                      "url does not support the env: prefix",
+		"tls: { key: file:hunter2 }":                                  "remove the prefix",
+		"request: { json: '{n}' }":                                    "did you mean .payload.n?",
+		"request: { url: 'http://h/{{ .body.n }}' }":                  "did you mean .payload?",
+		"poll: { url: '{{ .payload.url }}' }":                         "can read only .status, .headers, .body",
+		"response: { success: '.ok' }":                                "did you mean .body.ok?",
+		"response: { success: '.${V}' }":                              "the input has only the fields .status",
+	} {
+		_, err := ReadHandlers(strings.NewReader("- type: a\n  "+text), env("V", "hunter2"))
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: error = %v, want %q and no secret", text, err, want)
+		}
+	}
+}
+
+func TestReadHandlers_AcceptsTextThatResemblesAReference(t *testing.T) {
+	declared, err := ReadHandlers(strings.NewReader(`
+- type: a
+  request: { url: "http://h/", headers: { X-Tags: env:prod, X-Tenant: env:TENANT } }
+  auth: { oauth2: { tokenUrl: "http://h/", clientId: a, clientSecret: "${V}", scopes: [file:read] } }
+  idempotency: { honoured: true }`), env("V", "env:SECRET"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := declared[0].Warnings; len(got) != 1 || !strings.Contains(got[0], "X-Tenant does not support") {
+		t.Errorf("warnings = %q, want one about X-Tenant", got)
+	}
+}

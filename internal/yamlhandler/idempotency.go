@@ -1,0 +1,140 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+	"golang.org/x/net/http/httpguts"
+
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+)
+
+// Form is how an idempotency key is written.
+type Form string
+
+// The forms of a key.
+const (
+	Bare   Form = "bare"
+	Quoted Form = "quoted" // an RFC 8941 string, as in the IETF draft of Idempotency-Key
+	UUID   Form = "uuid"   // derived from the key
+)
+
+// write must never change its results: retries depend on them.
+func (f Form) write(key string) string {
+	switch f {
+	case Quoted:
+		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
+	case UUID:
+		b := sha256.Sum256([]byte("oneeffect:" + key))
+		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // marked as version 4, which payment APIs ask for
+		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
+	}
+	return key
+}
+
+// Scheme is a way to deduplicate other than by one header or body field.
+type Scheme string
+
+// The schemes.
+const (
+	Repeatability Scheme = "repeatability" // OASIS Repeatable Requests 1.0
+	Natural       Scheme = "natural"       // the request itself is safe to repeat, and no key is added
+)
+
+const (
+	repeatabilityID        = "Repeatability-Request-Id"
+	repeatabilityFirstSent = "Repeatability-First-Sent"
+	repeatabilityResult    = "Repeatability-Result"
+)
+
+type idempotencyEntry struct {
+	Honoured       *bool    `yaml:"honoured"`
+	Header         string   `yaml:"header"`
+	BodyField      string   `yaml:"bodyField"`
+	Scheme         Scheme   `yaml:"scheme"`
+	Form           Form     `yaml:"form"`
+	Window         duration `yaml:"window"`
+	InProgress     int      `yaml:"inProgress"`
+	ReplayedHeader string   `yaml:"replayedHeader"`
+}
+
+func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
+	switch {
+	case e.Honoured == nil:
+		p.errorf(at(item, "idempotency"), "idempotency: { honoured: true or false } is missing: it decides whether a call may be retried")
+	case *e.Honoured:
+		p.idempotent(item, e, d)
+	default:
+		if slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, d.Method) {
+			p.errorf(at(item, "request", "method"), "%s without a key may be sent twice by the HTTP client: declare another method", d.Method)
+		}
+		if e.Form == UUID { // for .key, as an id that lookup can find
+			d.Form = UUID
+		}
+		for _, name := range []string{"header", "bodyField", "scheme", "form", "window", "inProgress", "replayedHeader"} {
+			if f := field(field(item, "idempotency"), name); f != nil && (name != "form" || d.Form != UUID) {
+				p.errorf(f.Line, "idempotency.%s has no meaning with honoured: false", name)
+			}
+		}
+	}
+}
+
+func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
+	line := func(name string) int { return at(item, "idempotency", name) }
+	d.Keyed, d.Header, d.Scheme, d.Form = true, e.Header, e.Scheme, cmp.Or(e.Form, Bare)
+	d.BodyField = p.pointer(line("bodyField"), e.BodyField)
+	d.Window = cmp.Or(time.Duration(e.Window), defaultWindow)
+	d.InProgress, d.ReplayedHeader = e.InProgress, e.ReplayedHeader
+	switch {
+	case e.Scheme != "" && e.Header+e.BodyField != "":
+		p.errorf(line("scheme"), "scheme decides where the key goes: remove header and bodyField")
+	case e.Scheme == Repeatability:
+		d.Header, d.Form = repeatabilityID, cmp.Or(e.Form, UUID)
+	case e.Scheme == Natural:
+	case e.Scheme != "":
+		p.errorf(line("scheme"), "scheme is %q: use %s or %s", e.Scheme, Repeatability, Natural)
+	case e.BodyField == "":
+		d.Header = cmp.Or(e.Header, defaultHeader)
+	case d.encoding == noBody:
+		p.errorf(line("bodyField"), "bodyField needs a request body, but json is empty")
+	}
+	if d.Header != "" && !httpguts.ValidHeaderFieldName(d.Header) {
+		p.errorf(line("header"), "%q is not a header name", d.Header)
+	}
+	if slices.Contains(slices.Concat(reservedHeaders, standardHeaders), http.CanonicalHeaderKey(d.Header)) {
+		p.errorf(line("header"), "%s is a reserved header and cannot carry the key: choose another idempotency.header", d.Header)
+	}
+	if d.ReplayedHeader != "" && !httpguts.ValidHeaderFieldName(d.ReplayedHeader) {
+		p.errorf(line("replayedHeader"), "%q is not a header name", d.ReplayedHeader)
+	}
+	if d.Form != Bare && d.Form != Quoted && d.Form != UUID {
+		p.errorf(line("form"), "form is %q: use %s, %s or %s", d.Form, Bare, Quoted, UUID)
+	}
+	if d.InProgress != 0 && (d.InProgress < 400 || d.InProgress > 499) {
+		p.errorf(line("inProgress"), "inProgress is %d: use a status from 400 to 499, usually 409", d.InProgress)
+	}
+}
+
+// plan digests what identifies a request to the downstream. It uses the templates
+// before variables are substituted, so that rotating a secret does not change it.
+// Claims store the result: a change to this function stalls unfinished tasks.
+func (p *parser) plan(e requestEntry, d Request, address *template) string {
+	parts := []string{
+		d.Method, address.source, jq.Normalize(p.source(e.JSON)), jq.Normalize(p.source(e.Form)), strconv.FormatBool(d.Results),
+		http.CanonicalHeaderKey(d.Header), d.BodyField, string(d.Scheme), string(d.Form),
+	}
+	for _, h := range d.headers {
+		if mayCarryKey := d.Scheme == Natural || mentions(h.value.source, "key"); mayCarryKey && len(h.value.exprs) > 0 {
+			parts = append(parts, h.name, h.value.source)
+		}
+	}
+	return message.PlanDigest(parts...)
+}

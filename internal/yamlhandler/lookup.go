@@ -1,0 +1,82 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+
+	"go.yaml.in/yaml/v4"
+
+	"oneeffect/internal/httpcall"
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+)
+
+type lookupEntry struct {
+	URL     scalar            `yaml:"url"`
+	Headers map[string]scalar `yaml:"headers"`
+	Found   scalar            `yaml:"found"`
+	Result  string            `yaml:"result"`
+}
+
+// lookup describes a GET that finds the effect of a call whose outcome is unknown.
+type lookup struct {
+	url     *template
+	headers []header
+	found   *jq.Expr
+	result  string
+}
+
+func (p *parser) lookup(item *yaml.Node, e *lookupEntry) *lookup {
+	if e == nil && field(item, "lookup") == nil {
+		return nil
+	}
+	if e = cmp.Or(e, &lookupEntry{}); !e.Found.present() {
+		p.errorf(at(item, "lookup"), "lookup.found is missing: add a test such as '.body.items | length > 0' or '.status == 200'")
+	}
+	return &lookup{
+		url: p.url(at(item, "lookup", "url"), e.URL), headers: p.headers(at(item, "lookup", "headers"), e.Headers),
+		found: p.condition(e.Found), result: p.pointer(at(item, "lookup", "result"), e.Result),
+	}
+}
+
+// escapeLookup also rejects an empty query value, which many APIs treat as no filter.
+func escapeLookup(before, value string) (string, error) {
+	if value == "" {
+		return "", errors.New("the value is empty, and could match another task's effect")
+	}
+	return escapeURL(before, value)
+}
+
+func (h *caller) lookup(ctx context.Context, x *exchange) message.Outcome {
+	if hidden := h.declared.hiddenInput(x.Call); hidden != "" {
+		return final.outcome("lookup: " + hidden)
+	}
+	l, in := h.declared.lookup, h.declared.input(x.Call)
+	u, err := l.url.renderURL(context.WithoutCancel(ctx), in, escapeLookup)
+	if err != nil {
+		return unbuilt(final.outcome("lookup: cannot build the URL"), err)
+	}
+	pointer := cmp.Or(l.result, h.declared.Result)
+	r, o := h.get(ctx, x, read{name: "lookup", url: u, headers: l.headers, result: pointer}, in)
+	if r == nil {
+		return o
+	}
+	description := "lookup: " + httpcall.StatusText(r.status)
+	if r.status == http.StatusNotFound {
+		return permanent.outcome(description)
+	}
+	if !r.successful() || r.isHTML() {
+		return r.failed(again, description)
+	}
+	r.addTo(in)
+	found, err := r.test(ctx, l.found, in)
+	if err != nil {
+		return r.unevaluated(description, "lookup.found", err)
+	}
+	if !found {
+		return permanent.outcome(description + ": not found")
+	}
+	return r.applied(description+": found", cmp.Or(r.found, r.header.Get("Location")), pointer)
+}

@@ -1,0 +1,205 @@
+package yamlhandler
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+
+	"oneeffect/internal/httpcall"
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+)
+
+type pollEntry struct {
+	URL      scalar   `yaml:"url"`
+	Done     scalar   `yaml:"done"`
+	Failed   scalar   `yaml:"failed"`
+	Result   string   `yaml:"result"`
+	Interval duration `yaml:"interval"`
+}
+
+// poll describes how to wait for a long-running operation.
+type poll struct {
+	url          *template // builds the URL, or
+	link         *jq.Expr  // finds it in the response; otherwise a header has it
+	done, failed *jq.Expr
+	failedWith   []int // the error statuses that failed is tested on
+	result       string
+	interval     time.Duration
+}
+
+func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
+	if e == nil && field(item, "poll") == nil {
+		return nil
+	}
+	if e = cmp.Or(e, &pollEntry{}); !e.Done.present() {
+		p.errorf(at(item, "poll"), `poll.done is missing: add a test such as '.body.status == "Succeeded"'`)
+	}
+	d := &poll{
+		done: p.condition(e.Done), failed: p.condition(e.Failed),
+		result: p.pointer(at(item, "poll", "result"), e.Result), interval: time.Duration(e.Interval),
+	}
+	d.failedWith = p.failureStatuses(e.Failed.line, d.failed)
+	if t := p.template(e.URL, responseInputs); len(t.exprs) == 1 && t.fill("") == "" {
+		d.link = t.exprs[0]
+		if d.link != nil && responseInputs.Check(d.link) == nil && linkInputs.Check(d.link) != nil {
+			p.errorf(e.URL.line, "a poll.url that is one expression can read only %s: start it with a scheme and host to use other inputs", linkInputs)
+		}
+	} else if e.URL.present() {
+		d.url = p.checkURL(e.URL.line, t)
+	}
+	return d
+}
+
+func (r *response) operationHeader() string {
+	return cmp.Or(r.header.Get("Operation-Location"), r.header.Get("Azure-AsyncOperation"))
+}
+
+func (r *response) monitor() string { return cmp.Or(r.operationHeader(), r.header.Get("Location")) }
+
+// startsOperation is true for a 202, and for any 2xx that names a status monitor.
+func (r *response) startsOperation() bool {
+	return r.status == http.StatusAccepted || r.successful() && r.operationHeader() != ""
+}
+
+// accepted returns the outcome of a call that started an operation. Its Operation is
+// the poll URL. The fragment holds the result's reference, if the response had one.
+func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *url.URL, in input, description string) message.Outcome {
+	p := h.declared.poll
+	u, err := p.locate(ctx, r, sent, in)
+	if err != nil {
+		return r.unevaluated(description, "poll.url", err)
+	}
+	ref := r.found
+	if location := r.header.Get("Location"); location != "" && location != r.monitor() {
+		ref = location
+	}
+	u.Fragment, u.RawFragment = x.secrets.redactRef(usableRef(ref)), ""
+	u.RawQuery = unsafeInURL.ReplaceAllStringFunc(u.RawQuery, percentEncode)
+	operation := u.String()
+	if h.declaredOrigin(u) {
+		operation = x.secrets.concealOperation(u)
+	}
+	var digest string
+	if operation != u.String() {
+		digest = digestURL(*u)
+	}
+	if len(operation)+len(digest) > message.MaxOperation {
+		return r.failed(final, fmt.Sprintf("%s: the poll URL is longer than %d bytes", description, message.MaxOperation))
+	}
+	o := p.running(r, description)
+	o.Operation, o.OperationDigest = operation, digest
+	return o
+}
+
+func (p *poll) locate(ctx context.Context, r *response, sent *url.URL, in input) (u *url.URL, err error) {
+	if p.url != nil {
+		return p.url.renderURL(ctx, in, escapeLookup)
+	}
+	link := r.monitor()
+	if p.link != nil { // it cannot see the payload, which must not choose a host
+		if link, err = evalText(ctx, p.link, input{"status": in["status"], "headers": in["headers"], "body": in["body"]}); err != nil {
+			return nil, err
+		}
+	}
+	if u, err = sent.Parse(link); link == "" || err != nil || !isHTTP(u) {
+		return nil, errors.New("the response has no HTTP URL to poll: set poll.url if it is not in Operation-Location, Azure-AsyncOperation or Location")
+	}
+	return u, nil
+}
+
+// declaredOrigin reports whether the handler, and not only a response, names u's origin.
+func (h *caller) declaredOrigin(u *url.URL) bool {
+	if t := h.declared.poll.url; t != nil {
+		if declared, err := url.Parse(t.fill("x")); err == nil && sameOrigin(u, declared) {
+			return true
+		}
+	}
+	return sameOrigin(u, h.origin)
+}
+
+func (p *poll) running(r *response, description string) message.Outcome {
+	return message.Outcome{Effect: message.EffectAccepted, Description: description, After: max(httpcall.RetryAfter(r.header, time.Now()), p.interval)}
+}
+
+// digestURL identifies a poll URL. It is too short to help in guessing a secret.
+func digestURL(u url.URL) string {
+	u.Fragment, u.RawFragment = "", ""
+	sum := sha256.Sum256([]byte(u.String()))
+	return hex.EncodeToString(sum[:4])
+}
+
+// changedVariables returns the variables of the stored poll URL, unless u, which was built
+// with their current values, is known to be the URL that the downstream gave.
+func changedVariables(c message.Call, u url.URL) string {
+	stored, _, _ := strings.Cut(c.Operation, "#")
+	if c.OperationDigest == digestURL(u) {
+		return ""
+	}
+	names := storedVariable.FindAllString(stored, -1)
+	if !strings.Contains(stored, u.Host) {
+		names = append(names, "the variable in its host")
+	}
+	return strings.Join(names, ", ")
+}
+
+var storedVariable = regexp.MustCompile(`\$\{[^}]*\}`)
+
+func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
+	d, p := &h.declared, h.declared.poll
+	u, err := x.secrets.revealOperation(x.Operation, h.declaredOrigin)
+	if err != nil || !isHTTP(u) {
+		return final.outcome("poll: the stored operation is not an HTTP URL")
+	}
+	if hidden := d.hiddenInput(x.Call); hidden != "" {
+		return again.outcome("poll: " + hidden)
+	}
+	in, pointer, acceptedRef := d.input(x.Call), cmp.Or(p.result, d.Result), u.Fragment
+	u.Fragment, u.RawFragment = "", ""
+	r, o := h.get(ctx, x, read{name: "poll", url: u, result: pointer}, in)
+	if r == nil {
+		return o
+	}
+	description := "poll: " + httpcall.StatusText(r.status)
+	readable := r.status == http.StatusSeeOther || r.successful() && !r.isHTML()
+	changed := changedVariables(x.Call, *u)
+	if changed != "" && !readable { // the error may concern a URL that the operation never had
+		description += fmt.Sprintf(" for a URL that depends on %s: restore the name and value that it had when the operation started", changed)
+	}
+	if readable || slices.Contains(p.failedWith, r.status) && !r.isHTML() && changed == "" {
+		r.addTo(in)
+		// Many APIs mark a failed operation as done, so failed is tested first.
+		if failed, err := r.test(ctx, p.failed, in); err != nil {
+			return r.unevaluated(description, "poll.failed", err)
+		} else if failed {
+			return r.failed(permanent, description+": the operation failed")
+		}
+	}
+	if !readable {
+		if !sameOrigin(u, h.origin) {
+			description += " from " + u.Host + ", which is not the request's origin and receives no credentials"
+		}
+		return r.failed(again, description)
+	}
+	if done, err := r.test(ctx, p.done, in); err != nil {
+		return r.unevaluated(description, "poll.done", err)
+	} else if !done {
+		return p.running(r, description+": the operation is running")
+	}
+	if p.result != "" {
+		return r.applied(description, r.found, pointer)
+	}
+	return r.applied(description, cmp.Or(r.found, r.header.Get("Location"), find(bytes.NewBuffer(r.body), "/resourceLocation"), acceptedRef), pointer)
+}

@@ -1,0 +1,104 @@
+package yamlhandler
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"oneeffect/internal/message"
+)
+
+// Rendered is a request with its secrets masked.
+type Rendered struct {
+	Step    string            `json:"step,omitzero"`
+	Method  string            `json:"method"`
+	URL     string            `json:"url"`
+	Headers map[string]string `json:"headers"`
+	Body    string            `json:"body"`
+
+	Poll   *Rendered `json:"poll,omitzero"` // its URL has placeholders for what the response supplies
+	Lookup *Rendered `json:"lookup,omitzero"`
+}
+
+// Render builds the request for a call without sending it or getting a token.
+func (d Request) Render(ctx context.Context, c message.Call) (Rendered, error) {
+	origin, err := url.Parse(d.URL)
+	if err != nil {
+		return Rendered{}, withoutURL(err)
+	}
+	r, err := (&caller{declared: d, origin: origin}).build(ctx, c, d.input(c))
+	if err != nil {
+		return Rendered{}, lineError{d.line, d.secrets.redact(err.Error())}
+	}
+	return d.masked(r, d.headers, true), nil
+}
+
+// RenderAll is like Render, and adds the poll and lookup requests.
+func (d Request) RenderAll(ctx context.Context, c message.Call) (Rendered, error) {
+	shown, err := d.Render(ctx, c)
+	if err != nil {
+		return Rendered{}, err
+	}
+	if d.poll != nil {
+		if shown.Poll, err = d.renderPoll(ctx, d.input(c)); err != nil {
+			return Rendered{}, lineError{d.line, d.secrets.redact("poll: " + err.Error())}
+		}
+	}
+	if d.lookup != nil {
+		if shown.Lookup, err = d.renderGet(ctx, d.lookup.url, d.lookup.headers, d.input(c)); err != nil {
+			return Rendered{}, lineError{d.line, d.secrets.redact("lookup: " + err.Error())}
+		}
+	}
+	return shown, nil
+}
+
+// fromResponse stands for a value that only the call's response can supply.
+const fromResponse = "FROM-RESPONSE"
+
+func (d Request) renderPoll(ctx context.Context, in input) (*Rendered, error) {
+	if t := d.poll.url; t != nil {
+		needsResponse := func(source string) bool { return mentions(source, "status|headers|body") }
+		return d.renderGet(ctx, t.without(needsResponse, fromResponse), nil, in)
+	}
+	// The response supplies the whole URL. Show the request for one on the call's origin.
+	root := strings.TrimRight(completeHost.FindString(d.URL+"/"), "/?")
+	return d.renderGet(ctx, &template{literals: []string{root + "/" + fromResponse}}, nil, in)
+}
+
+func (d Request) renderGet(ctx context.Context, address *template, extra []header, in input) (*Rendered, error) {
+	origin, err := url.Parse(d.URL)
+	if err != nil {
+		return nil, withoutURL(err)
+	}
+	r := outgoing{method: http.MethodGet, header: baseHeader("")}
+	if r.url, err = address.renderURL(ctx, in, escapeLookup); err != nil {
+		return nil, fmt.Errorf("url: %w", err)
+	}
+	own := sameOrigin(r.url, origin)
+	headers := d.readHeaders(read{headers: extra}, own, in)
+	if err := renderHeaders(ctx, headers, in, r.header); err != nil {
+		return nil, err
+	}
+	return new(d.masked(r, headers, own)), nil
+}
+
+func (d Request) masked(r outgoing, declared []header, authenticated bool) Rendered {
+	shown := Rendered{Step: d.Step, Method: r.method, Headers: map[string]string{}, Body: d.secrets.redact(string(r.body))}
+	shown.URL = d.secrets.redact(r.url.String())
+	for name := range r.header {
+		if value := r.header.Get(name); value != "" {
+			shown.Headers[name] = d.secrets.redact(value)
+		}
+	}
+	for _, h := range declared {
+		if credentialName.MatchString(h.name) {
+			shown.Headers[h.name] = mask
+		}
+	}
+	if authenticated && d.Auth.methods() > 0 {
+		shown.Headers[d.Auth.header()] = d.Auth.prefix() + mask
+	}
+	return shown
+}

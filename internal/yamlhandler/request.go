@@ -1,0 +1,187 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+)
+
+// input is what expressions see.
+type input = map[string]jq.Value
+
+// The fields of an input, before and after a response is added.
+var (
+	requestInputs  = jq.Inputs{Fields: []string{"payload", "id", "key", "firstCallAt", "steps"}, Data: "payload"}
+	responseInputs = jq.Inputs{Fields: append([]string{"status", "headers", "body"}, requestInputs.Fields...), Data: "body"}
+	linkInputs     = jq.Inputs{Fields: []string{"status", "headers", "body"}, Data: "body"} // see poll.locate
+)
+
+func (d Request) input(c message.Call) input {
+	steps := make(input, len(c.Results))
+	for name, result := range c.Results {
+		step := input{}
+		if result.Ref != "" {
+			step["ref"] = result.Ref
+		}
+		if value, ok := jq.Lazy(result.Value); ok {
+			step["value"] = value
+		}
+		steps[name] = step
+	}
+	in := input{
+		"id": c.Task, "key": d.Form.write(cmp.Or(c.Key, c.NewKey, message.Key(c.Task, c.Step))),
+		"firstCallAt": c.FirstCallAt.UTC().Format(time.RFC3339), "steps": steps,
+	}
+	if payload, ok := jq.Lazy(c.Payload); ok {
+		in["payload"] = payload
+	}
+	return in
+}
+
+// hasExpressions is false for a call that needs no input.
+func (d Request) hasExpressions() bool {
+	return d.url != nil || d.body != nil || d.rules != nil || d.poll != nil ||
+		slices.ContainsFunc(d.headers, func(h header) bool { return len(h.value.exprs) > 0 })
+}
+
+// outgoing is a request without its credentials and trace headers.
+type outgoing struct {
+	method string
+	url    *url.URL
+	header http.Header
+	body   []byte
+}
+
+func baseHeader(userAgent string) http.Header {
+	return http.Header{
+		"Accept":     {"application/json, application/problem+json;q=0.9, */*;q=0.1"},
+		"User-Agent": {userAgent},
+	}
+}
+
+// prepare checks the payload, builds the request and reserves memory for its body.
+func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, error) {
+	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
+	defer cancel()
+	for _, check := range h.checks {
+		if err := check.run(ctx, in); err != nil {
+			return outgoing{}, fmt.Errorf("%s: %w", check.name, err)
+		}
+	}
+	r, err := h.build(ctx, x.Call, in)
+	size := len(r.body)
+	if err != nil || size <= len(x.Payload)+unreserved || x.buffers.tryRequest(size) {
+		return r, err
+	}
+	// The body is garbage during the wait, and is built again.
+	if err := x.buffers.awaitRequest(ctx, size); err != nil {
+		return outgoing{}, err
+	}
+	return h.build(ctx, x.Call, in)
+}
+
+// unprepared is the outcome of an error from prepare. Only an error that every attempt
+// would repeat fails the task.
+func unprepared(err error) message.Outcome {
+	o := permanent.outcome("nothing sent: cannot build the request from the payload")
+	if errors.Is(err, jq.ErrInterrupted) || errors.Is(err, errNoMemory) {
+		o = notYet.outcome("nothing sent: the worker is stopping, or could not build the request in half of request.timeout: if this repeats, simplify the expression or raise the timeout")
+	}
+	o.NoCall = true
+	return unbuilt(o, err)
+}
+
+// unbuilt adds the error of building a request. Only a limit goes into the description,
+// which is logged: the rest may quote the payload or a variable.
+func unbuilt(o message.Outcome, err error) message.Outcome {
+	o.Detail = err.Error()
+	if errors.Is(err, jq.ErrLimit) {
+		where, limit, _ := strings.Cut(o.Detail, jq.ErrLimit.Error())
+		o.Description += fmt.Sprintf(": %v%s: simplify the expression, or send a smaller payload", jq.ErrLimit, limit)
+		o.Detail = strings.TrimSuffix(where, ": ")
+	}
+	return o
+}
+
+// build returns the same request on every attempt. Its errors may quote the payload.
+func (h *caller) build(ctx context.Context, c message.Call, in input) (r outgoing, err error) {
+	d := &h.declared
+	r = outgoing{method: d.Method, url: h.origin, header: baseHeader(h.userAgent)}
+	if d.url != nil {
+		if r.url, err = d.url.renderURL(ctx, in, escapeURL); err != nil {
+			return r, fmt.Errorf("url: %w", err)
+		}
+	}
+	if r.body, err = d.renderBody(ctx, c, in); err != nil {
+		return r, fmt.Errorf("body: %w", err)
+	}
+	switch d.encoding {
+	case formBody:
+		r.header.Set("Content-Type", "application/x-www-form-urlencoded")
+	case payloadBody, jsonBody:
+		r.header.Set("Content-Type", "application/json")
+	}
+	if d.Keyed && d.Header != "" {
+		r.header.Set(d.Header, d.Form.write(c.Key))
+	}
+	if d.Scheme == Repeatability {
+		r.header.Set(repeatabilityFirstSent, c.FirstCallAt.UTC().Format(http.TimeFormat))
+	}
+	return r, renderHeaders(ctx, d.headers, in, r.header)
+}
+
+// payloadCheck evaluates part of a later request, so that a payload which cannot
+// complete the task fails it before the first call.
+type payloadCheck struct {
+	name string
+	run  func(context.Context, input) error
+}
+
+// payloadChecks covers lookups and the steps after the first, except for the
+// expressions that need an earlier step's result.
+func (d Declared) payloadChecks() (checks []payloadCheck) {
+	add := func(name string, t *template, escape escaper) {
+		if t == nil || len(t.exprs) == 0 {
+			return
+		}
+		t = t.withoutSteps()
+		checks = append(checks, payloadCheck{name, func(ctx context.Context, in input) error {
+			_, err := t.render(ctx, in, escape)
+			return err
+		}})
+	}
+	for i, r := range d.Requests {
+		if r.lookup != nil {
+			add("lookup.url", r.lookup.url, escapeLookup)
+		}
+		if i == 0 {
+			continue
+		}
+		step := "step " + r.Step + ": "
+		add(step+"url", r.url, escapeURL)
+		for _, h := range r.headers {
+			add(step+"header "+h.name, h.value, escapeHeader)
+		}
+		if r.body == nil {
+			continue
+		}
+		for _, source := range jq.Fields(r.body.String()) {
+			if e, err := jq.CompileStrict(source); err == nil && !strings.Contains(source, "steps") {
+				checks = append(checks, payloadCheck{step + "body", func(ctx context.Context, in input) error {
+					_, err := e.Eval(ctx, in)
+					return err
+				}})
+			}
+		}
+	}
+	return checks
+}

@@ -1,0 +1,139 @@
+package yamlhandler
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/jq"
+	"oneeffect/internal/message"
+)
+
+// reader reports whether a later step can observe a part of a step's result, such as
+// "ref" or "value", "id".
+type reader func(path ...string) bool
+
+// linkSteps lets the earlier steps know which parts of their results a later one reads.
+// Those parts retain the values of variables, because the later step may send them.
+func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
+	all := later.Results
+	for i := range earlier {
+		step, s := earlier[i].Step, &earlier[i].secrets
+		in := resultInput{step: step, reads: func(path ...string) bool {
+			return all || slices.ContainsFunc(exprs, func(e *jq.Expr) bool { return e.MayRead(append([]string{"steps", step}, path...)...) })
+		}}
+		for _, r := range s.namedInResults() {
+			if !slices.Contains(in.names, r.with) {
+				in.names = append(in.names, r.with)
+			}
+		}
+		s.readers, later.inputs = append(s.readers, in.reads), append(later.inputs, in)
+	}
+}
+
+// namedInResults returns the secret variables that a result shows by their names.
+func (s secrets) namedInResults() (all []replacement) {
+	for _, part := range s.parts {
+		if part.inResults {
+			all = append(all, replacement{part.value, part.shown})
+		}
+	}
+	for _, reference := range s.credentialVariables {
+		all = append(all, replacement{s.variables[reference], reference})
+	}
+	return all
+}
+
+func (s secrets) readLater(path ...string) bool {
+	return slices.ContainsFunc(s.readers, func(reads reader) bool { return reads(path...) })
+}
+
+// redactRef hides only what is certain to be a secret, because a result is data.
+func (s secrets) redactRef(ref string) string {
+	all := masks(s.credentials)
+	if !s.readLater("ref") {
+		all = append(all, s.namedInResults()...)
+	}
+	return replaceSecrets(ref, all, minMaskedInResult)
+}
+
+// redactValue is redactRef for a result's value. It returns nil if no valid JSON remains.
+func (s secrets) redactValue(value jsontext.Value) jsontext.Value {
+	named, text := s.namedInResults(), string(value)
+	if len(s.readers) == 0 {
+		text = replaceSecrets(text, append(masks(s.credentials), named...), minMaskedInResult)
+	} else {
+		text = s.redactUnread(replaceSecrets(text, masks(s.credentials), minMaskedInResult), named)
+	}
+	if text == string(value) {
+		return value
+	}
+	if value = jsontext.Value(text); !value.IsValid() {
+		return nil
+	}
+	return value
+}
+
+// redactUnread replaces secrets in the strings of a JSON text that no later step reads.
+func (s secrets) redactUnread(text string, named []replacement) string {
+	if replaceSecrets(text, named, minMaskedInResult) == text {
+		return text
+	}
+	return mapStrings(text, func(path []string, raw string) string {
+		if s.readLater(path...) {
+			return raw
+		}
+		return replaceSecrets(raw, named, minMaskedInResult)
+	})
+}
+
+// mapStrings rewrites each string of a result's value. raw includes the punctuation before it.
+func mapStrings(text string, rewrite func(path []string, raw string) string) string {
+	var b strings.Builder
+	for d, start := jsontext.NewDecoder(strings.NewReader(text)), 0; ; {
+		token, err := d.ReadToken()
+		if err != nil { // the end, or masking a credential has made the text invalid
+			return b.String() + text[start:]
+		}
+		end := int(d.InputOffset())
+		raw := text[start:end]
+		if token.Kind() == '"' {
+			raw = rewrite(slices.AppendSeq([]string{"value"}, d.StackPointer().Tokens()), raw)
+		}
+		b.WriteString(raw)
+		start = end
+	}
+}
+
+// resultInput is an earlier result that a step reads, and that may show variables by name.
+type resultInput struct {
+	step  string
+	names []string
+	reads reader
+}
+
+// hiddenInput describes a part of a stored result that the step reads, and that has a
+// variable's name instead of its value. It returns "" unless the handler has changed since
+// that result was stored.
+func (d Request) hiddenInput(c message.Call) string {
+	for _, in := range d.inputs {
+		result := c.Results[in.step]
+		for _, name := range in.names {
+			hidden := strings.Contains(result.Ref, name) && in.reads("ref")
+			if bytes.Contains(result.Value, []byte(name)) {
+				mapStrings(string(result.Value), func(path []string, raw string) string {
+					hidden = hidden || strings.Contains(raw, name) && in.reads(path...)
+					return raw
+				})
+			}
+			if hidden && !bytes.Contains(c.Payload, []byte(name)) { // otherwise it may be the user's text
+				return fmt.Sprintf("the result of step %q was stored with the name %s in place of that secret, before this step read it: "+
+					"change this step to read only other fields and to take the value from the variable", in.step, name)
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,186 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"oneeffect/internal/jq"
+)
+
+// template is text with embedded {{ expressions }}.
+type template struct {
+	source   string   // as written, with standard spacing in expressions
+	literals []string // one before each expression, and one at the end
+	exprs    []*jq.Expr
+}
+
+// template finds the expressions before it substitutes variables, so that a
+// variable's value is never evaluated.
+func (p *parser) template(s scalar, inputs jq.Inputs) *template {
+	t := &template{}
+	for rest := p.source(s); ; {
+		literal, after, found := strings.Cut(rest, "{{")
+		t.source += literal
+		t.literals = append(t.literals, p.substitute(literal, func(value string) string { return value }))
+		if !found {
+			return t
+		}
+		end := p.expressionEnd(after)
+		if end < 0 {
+			p.errorf(s.line, "{{ has no closing }}")
+			return t
+		}
+		source := strings.TrimSpace(after[:end])
+		t.source += "{{" + jq.Normalize(source) + "}}"
+		t.exprs = append(t.exprs, p.compile(s.line, source, inputs, jq.CompileStrict))
+		rest = after[end+2:]
+	}
+}
+
+// expressionEnd returns the index of the first }} that ends a valid expression,
+// which may itself contain }}. If there is none, it returns the first }}, or -1.
+func (p *parser) expressionEnd(text string) int {
+	for i, tries := 0, 0; i < len(text) && tries < 16; i++ {
+		if strings.HasPrefix(text[i:], "}}") {
+			if _, err := jq.Compile(p.substitute(text[:i], escapeJSON)); err == nil {
+				return i
+			}
+			tries++
+		}
+	}
+	return strings.Index(text, "}}")
+}
+
+func (p *parser) substitute(text string, escape func(string) string) string {
+	return variable.ReplaceAllStringFunc(text, func(reference string) string {
+		name := variable.FindStringSubmatch(reference)[1]
+		if secretVariable.MatchString(name) {
+			p.hideVariables(reference)
+			if credentialName.MatchString(name) && !slices.Contains(p.secrets.credentialVariables, reference) {
+				p.secrets.credentialVariables = append(p.secrets.credentialVariables, reference)
+			}
+		}
+		return escape(p.getenv(name))
+	})
+}
+
+func escapeJSON(text string) string {
+	quoted := jq.Encode(text)
+	return string(quoted[1 : len(quoted)-1])
+}
+
+var stepReference = regexp.MustCompile(`\B\.steps\.(\w+)`)
+
+// compile returns nil after reporting an error.
+func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
+	e, err := compile(p.substitute(source, escapeJSON))
+	character, mistyped := errors.AsType[jq.CharacterError](err)
+	switch {
+	case mistyped && strings.ContainsRune(source, character.Char):
+		// Count the position in the expression as written, whatever the variables hold.
+		blanked := variable.ReplaceAllStringFunc(source, func(name string) string { return strings.Repeat("x", len(name)) })
+		_, asWritten := compile(blanked)
+		p.errorf(line, "%v, in: %s", cmp.Or(asWritten, err), source)
+	case err != nil && variable.MatchString(source): // the error could quote a variable's value
+		p.errorf(line, `invalid jq expression: %s (a variable that holds text needs quotes: "${NAME}")`, source)
+	case err != nil:
+		p.errorf(line, "%v, in: %s", err, source)
+	default:
+		p.checkInputs(line, source, inputs, e)
+	}
+	if e != nil {
+		p.exprs = append(p.exprs, e)
+	}
+	for _, match := range stepReference.FindAllStringSubmatch(source, -1) {
+		if !slices.Contains(p.earlier, match[1]) {
+			p.warnf(line, "%s does not name an earlier step: correct the name or reorder the steps", match[0])
+		}
+	}
+	return e
+}
+
+func (p *parser) checkInputs(line int, source string, inputs jq.Inputs, e *jq.Expr) {
+	switch err := inputs.Check(e); {
+	case err != nil && variable.MatchString(source): // the error could quote a variable's value
+		p.errorf(line, "%s: the input has only the fields %s", source, inputs)
+	case err != nil:
+		p.errorf(line, "%s: %v", source, err)
+	}
+}
+
+// condition compiles an optional test of a response.
+func (p *parser) condition(s scalar) *jq.Expr {
+	if !s.present() {
+		return nil
+	}
+	return p.compile(s.line, p.source(s), responseInputs, jq.Compile)
+}
+
+// mentions reports whether an expression has a path that starts with one of the
+// fields, which are separated by |.
+func mentions(source, fields string) bool {
+	return regexp.MustCompile(`\B\.(\[?")?(` + fields + `)\b`).MatchString(source)
+}
+
+// fill returns the text with a placeholder for each expression.
+func (t *template) fill(placeholder string) string { return strings.Join(t.literals, placeholder) }
+
+// escaper makes a value safe at the position that follows the text before it.
+type escaper func(before, value string) (string, error)
+
+func (t *template) render(ctx context.Context, in input, escape escaper) (string, error) {
+	text := t.literals[0]
+	for i, e := range t.exprs {
+		value, err := evalText(ctx, e, in)
+		if err == nil {
+			value, err = escape(text, value)
+		}
+		if err != nil {
+			return "", fmt.Errorf("{{ %s }}: %w", e, err)
+		}
+		text += value + t.literals[i+1]
+	}
+	if len(text) > maxRendered {
+		return "", fmt.Errorf("the text is longer than %d bytes", maxRendered)
+	}
+	return text, nil
+}
+
+// maxRendered limits a URL or a header value.
+const maxRendered = 16 << 10
+
+func evalText(ctx context.Context, e *jq.Expr, in input) (string, error) {
+	v, err := e.Eval(ctx, in)
+	if err != nil {
+		return "", err
+	}
+	text, ok := jq.Text(v)
+	if !ok {
+		return "", fmt.Errorf("the value is %s, but a string, number or boolean is required", jq.TypeOf(v))
+	}
+	return text, nil
+}
+
+// withoutSteps returns a copy in which the expressions that need an earlier step are
+// constants.
+func (t *template) withoutSteps() *template {
+	return t.without(func(source string) bool { return strings.Contains(source, "steps") }, "x")
+}
+
+// without returns a copy with a placeholder for each expression that unknown selects.
+func (t *template) without(unknown func(source string) bool, placeholder string) *template {
+	known := &template{literals: []string{t.literals[0]}}
+	for i, e := range t.exprs {
+		if unknown(e.String()) {
+			known.literals[len(known.exprs)] += placeholder + t.literals[i+1]
+		} else {
+			known.exprs, known.literals = append(known.exprs, e), append(known.literals, t.literals[i+1])
+		}
+	}
+	return known
+}

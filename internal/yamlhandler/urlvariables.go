@@ -1,0 +1,186 @@
+package yamlhandler
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	// secretInURL selects the variables that are also hidden in results. Other variables
+	// are often base URLs and account ids, which a result's readers need.
+	secretInURL = regexp.MustCompile(`(?i)(secret|token|password|hook|(api|access|auth).?key)s?(ur[il])?(_|$)`)
+	tokenLike   = regexp.MustCompile(`\d.*[A-Za-z]|[A-Za-z].*\d|[A-Za-z].{15}`)
+	expression  = regexp.MustCompile(`(?s)\{\{.*?\}\}+`)
+	notInLabel  = regexp.MustCompile(`[^a-z0-9]`)
+)
+
+// urlPart is the value of a variable in a URL, or a part of it that an error or a response
+// may repeat alone.
+type urlPart struct {
+	value     string
+	shown     string // replaces it in diagnostics
+	stored    string // replaces it in a stored poll URL, if set
+	inHost    bool
+	inResults bool // shown also replaces it in results
+}
+
+// hideURL records the variables of a declared URL. source is the URL as written, and u is
+// its value. A URL that only the worker requests, such as a token's, is not in any result.
+func (p *parser) hideURL(source string, u *url.URL, inResults bool) {
+	s := &p.secrets
+	// Where URLs share a host, the last one decides how it is shown: that of the call.
+	s.parts = slices.DeleteFunc(s.parts, func(part urlPart) bool {
+		return part.inHost && !part.inResults && strings.Contains(u.Scheme+"://"+u.Host, part.value)
+	})
+	for _, at := range variable.FindAllStringSubmatchIndex(source, -1) {
+		name := source[at[2]:at[3]]
+		value, secret := strings.TrimSpace(p.getenv(name)), inResults && secretInURL.MatchString(name)
+		inHost := !completeHost.MatchString(p.expandVariables(source[:at[0]]))
+		s.parts = append(splitVariable(name, value, inHost, secret), s.parts...)
+		if inHost && secret {
+			alias := notInLabel.ReplaceAllString(strings.ToLower(name), "-") + ".invalid"
+			s.hosts = append(s.hosts, hostAlias{u.Host, alias})
+		}
+	}
+}
+
+// hideTokenURL records the variables of auth.oauth2.tokenUrl, which is decoded after
+// substitution.
+func (p *parser) hideTokenURL(value string, u *url.URL) {
+	for _, source := range p.sources {
+		if p.expandVariables(source) == value {
+			p.hideURL(source, u, false)
+		}
+	}
+}
+
+func (p *parser) expandVariables(source string) string {
+	return variable.ReplaceAllStringFunc(source, func(reference string) string {
+		return p.getenv(variable.FindStringSubmatch(reference)[1])
+	})
+}
+
+// splitVariable returns the parts of a value that starts in a URL's host, or after it.
+func splitVariable(name, value string, inHost, secret bool) []urlPart {
+	reference := "${" + name + "}"
+	parts, rest := []urlPart{{value: value, shown: reference, inHost: inHost, inResults: secret}}, value
+	if inHost {
+		scheme, address := "", value
+		if i := strings.Index(value, "://"); i >= 0 {
+			scheme, address = value[:i+3], value[i+3:]
+		}
+		end := strings.IndexAny(address+"/", "/?")
+		host, hostname := address[:end], (&url.URL{Host: address[:end]}).Hostname()
+		for _, form := range []string{scheme + host, host, hostname, strings.ToLower(hostname)} {
+			if strings.ContainsAny(form, ".:") { // a bare name, such as "orders", is also a word
+				parts = append(parts, urlPart{value: form, shown: reference, inHost: true, inResults: secret})
+			}
+		}
+		parts, rest = append(parts, urlPart{value: "lookup " + hostname, shown: "lookup " + reference}), address[end:]
+	} else if secret {
+		parts[0].stored = reference
+	}
+	path, query, _ := strings.Cut(rest, "?")
+	for _, form := range []string{strings.TrimSuffix(value, "?"+query), rest, path, query} {
+		if len(form) >= minMaskedInResult && form != value {
+			parts = append(parts, urlPart{value: form, shown: reference})
+		}
+	}
+	for i, piece := range strings.FieldsFunc(rest, func(r rune) bool { return strings.ContainsRune("/?&=", r) }) {
+		if token := tokenLike.MatchString(piece); len(piece) >= minMaskedInResult && piece != value && (token || secret) {
+			part := urlPart{value: piece, shown: reference, inResults: secret && token}
+			if secret {
+				part.stored = fmt.Sprintf("${%s:%d}", name, i)
+			}
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
+// shownURL returns a URL as written, without its query and with {} for each expression.
+func shownURL(source string) string {
+	address, _, _ := strings.Cut(expression.ReplaceAllString(source, "{}"), "?")
+	return address
+}
+
+// showAddress records how diagnostics show the URL of the call.
+func (p *parser) showAddress(source string) {
+	p.secrets.address = shownURL(source)
+	host, _, _ := strings.Cut(withoutScheme(p.secrets.address), "/")
+	p.secrets.pathInHostVariable = strings.Contains(strings.TrimRight(withoutScheme(p.expandVariables(host)), "/"), "/")
+}
+
+func withoutScheme(address string) string {
+	if _, rest, ok := strings.Cut(address, "://"); ok {
+		return rest
+	}
+	return address
+}
+
+// shownHost returns the host and port of u, or the alias of a secret one.
+func (s secrets) shownHost(u *url.URL) string {
+	host := u.Host
+	for _, h := range s.hosts {
+		if sameOrigin(u, &url.URL{Scheme: u.Scheme, Host: h.host}) {
+			host = h.alias
+		}
+	}
+	return host
+}
+
+// hostAlias stands for a secret host in telemetry and in a stored poll URL. It is a valid name that never
+// resolves, so a worker that does not know it only fails to poll.
+type hostAlias struct{ host, alias string }
+
+// concealOperation returns a poll URL on a declared origin, with the names of secret
+// variables in place of their values. Other values stay, because a deployment may change
+// a setting while the operation runs.
+func (s secrets) concealOperation(u *url.URL) string {
+	rest := strings.TrimPrefix(u.String(), u.Scheme+"://"+u.Host)
+	for _, r := range s.storedForms() {
+		if len(r.value) >= minMaskedInResult {
+			rest = strings.ReplaceAll(strings.ReplaceAll(rest, r.value, r.with), escapePath(r.value), r.with)
+		}
+	}
+	return u.Scheme + "://" + s.shownHost(u) + rest
+}
+
+// revealOperation reverses concealOperation, with the variables' current values. A URL on
+// an origin that is not declared must not receive them.
+func (s secrets) revealOperation(operation string, declared func(*url.URL) bool) (*url.URL, error) {
+	u, err := url.Parse(operation)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(s.hosts, func(h hostAlias) bool { return h.alias == u.Host }); i >= 0 {
+		operation = strings.Replace(operation, u.Host, s.hosts[i].host, 1)
+		u.Host = s.hosts[i].host
+	}
+	if !declared(u) {
+		return u, nil
+	}
+	for _, r := range s.storedForms() {
+		operation = strings.ReplaceAll(operation, r.with, r.value)
+	}
+	return url.Parse(operation)
+}
+
+func (s secrets) storedForms() (forms []replacement) {
+	for reference, value := range s.variables {
+		forms = append(forms, replacement{value, reference})
+	}
+	slices.SortFunc(forms, func(a, b replacement) int { return cmp.Compare(a.with, b.with) })
+	for _, part := range s.parts {
+		if part.stored != "" {
+			forms = append(forms, replacement{part.value, part.stored})
+		}
+	}
+	return longestFirst(forms)
+}
+
+func escapePath(text string) string { return (&url.URL{Path: text}).EscapedPath() }
