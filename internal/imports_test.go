@@ -23,7 +23,7 @@ type ring struct {
 
 var rings = map[string]ring{
 	"leaf": {
-		not:  impure,
+		may: []string{"leaf"}, not: impure,
 		rule: "message is the leaf: it says what travels, knows nobody and does nothing",
 	},
 	"guard": {
@@ -35,7 +35,7 @@ var rings = map[string]ring{
 		rule: "a picture is drawn from what is given: it knows the guards' words, and does no I/O and no logging",
 	},
 	"story": {
-		may: []string{"picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
+		may: []string{"internal/worker", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
 		rule: "the story knows guards and messages only, and the picture that it shows of itself",
 	},
 	"page": {
@@ -137,6 +137,9 @@ var architecture = []row{
 	{pkg: "internal", ring: "tests"},
 	{pkg: "docs", ring: "tests"},
 	{pkg: "internal/message", ring: "leaf"},
+	{pkg: "internal/delivery", ring: "leaf"},
+	{pkg: "internal/handler", ring: "leaf"},
+	{pkg: "internal/backoff", ring: "leaf"},
 
 	{pkg: "internal/claim", ring: "guard"},
 	{pkg: "internal/execution", ring: "guard"},

@@ -28,7 +28,7 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 	want := clean.effects
 	failed, uncertain := 0, false
 	for _, c := range o.claims {
-		if c.Status == claim.Failed {
+		if c.Status == claim.StatusFailed {
 			failed++
 			uncertain = uncertain || c.Effect() == claim.EffectUnknown
 		}
@@ -44,7 +44,7 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 			finalAfterLoss
 	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Keyed && rejectedWithoutResponse(c) }):
 		return "an idempotent task was not retried after a lost response: " + o.failure(), finalAfterLoss
-	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Status == claim.Failed && c.Keyed }):
+	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Status == claim.StatusFailed && c.Keyed }):
 		return "an idempotent task failed after one fault: " + o.failure(),
 			"the handler does not accept the downstream's response to a repeated key, or it has too few attempts."
 	case failed == 0 && len(o.dead) > 0:
@@ -64,7 +64,7 @@ const finalAfterLoss = "the handler returns Permanent or RetryAfter after a time
 // rejectedWithoutResponse reports whether a handler ended its task although its last
 // request had no response.
 func rejectedWithoutResponse(c claim.Claim) bool {
-	if c.Status != claim.Failed || c.Failure.Reason != claim.DownstreamRejected || len(c.Attempts) == 0 {
+	if c.Status != claim.StatusFailed || c.Failure.Reason != claim.DownstreamRejected || len(c.Attempts) == 0 {
 		return false
 	}
 	calls := slices.DeleteFunc(slices.Clone(c.Attempts[len(c.Attempts)-1].Calls), func(r claim.CallRecord) bool { return r.Kind != "" })

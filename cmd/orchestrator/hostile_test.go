@@ -74,7 +74,7 @@ func served(t *testing.T, test func(t *testing.T, p *pipes)) {
 		log := slog.New(slog.DiscardHandler)
 		o := &orchestrator.Orchestrator{
 			Store: db.Executions(), Views: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
-			Claims:      &claim.Desk{Store: db.Claims(), Process: "o/1", Timeout: time.Second},
+			Claims:      &claim.Manager{Store: db.Claims(), Process: "o/1", Timeout: time.Second},
 			SendTimeout: time.Second, MaxMessage: 240 << 10, Log: log,
 		}
 		p := &pipes{dialled: make(chan net.Conn), closed: make(chan struct{})}

@@ -49,7 +49,7 @@ take over an expired lease after its -challenger-margin has passed.`,
 func standing(s claim.Stored) string {
 	lease := time.Duration(s.Claim.LeaseSeconds) * time.Second
 	switch {
-	case s.Claim.Status != claim.InProgress:
+	case s.Claim.Status != claim.StatusInProgress:
 		return "none"
 	case s.Claim.Released:
 		return "released"
@@ -63,9 +63,9 @@ func (a *app) showClaim(s claim.Stored) error {
 	c, paint := s.Claim, painter(a.stdout, a.env)
 	colour := yellow
 	switch c.Status {
-	case claim.Completed:
+	case claim.StatusCompleted:
 		colour = green
-	case claim.Failed:
+	case claim.StatusFailed:
 		colour = red
 	}
 	rows := [][]string{
@@ -83,13 +83,13 @@ func (a *app) showClaim(s claim.Stored) error {
 		{"starts", strconv.Itoa(c.Starts)},
 	}
 	// Idempotent calls never set CallStarted, and a recorded result makes it meaningless.
-	if c.Status == claim.InProgress && c.CallStarted {
+	if c.Status == claim.StatusInProgress && c.CallStarted {
 		rows = append(rows, []string{"call", "started, with no result recorded yet"})
 	}
 	if w := c.WaitingFor(); w != nil {
 		rows = append(rows, []string{"waiting", plain(w.Reason + detail(w.Description))})
 	}
-	if !c.NotBefore.IsZero() && c.Status == claim.InProgress {
+	if !c.NotBefore.IsZero() && c.Status == claim.StatusInProgress {
 		rows = append(rows, []string{"not before", clock(c.NotBefore)})
 	}
 	if c.Result != nil {
@@ -97,7 +97,7 @@ func (a *app) showClaim(s claim.Stored) error {
 	}
 	if c.Failure != nil {
 		label := "failure"
-		if c.Status != claim.Failed {
+		if c.Status != claim.StatusFailed {
 			label = "earlier failure"
 		}
 		rows = append(rows, []string{label, plain(fmt.Sprintf("%s, effect: %s: %s", c.Failure.Reason, c.Failure.Outcome, c.Failure.Description))})

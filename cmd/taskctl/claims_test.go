@@ -13,11 +13,11 @@ func TestShowClaim_ReportsTheEffectAndOnlyAPendingCall(t *testing.T) {
 		effect  string
 		pending bool
 	}{
-		{claim.Claim{Status: claim.Completed, Keyed: true}, "applied", false},
-		{claim.Claim{Status: claim.Completed, CallStarted: true}, "applied", false},
-		{claim.Claim{Status: claim.InProgress, Keyed: true, Fence: 1}, "unknown", false},
-		{claim.Claim{Status: claim.InProgress, Fence: 1}, "none", false},
-		{claim.Claim{Status: claim.InProgress, Fence: 1, CallStarted: true}, "unknown", true},
+		{claim.Claim{Status: claim.StatusCompleted, Keyed: true}, "applied", false},
+		{claim.Claim{Status: claim.StatusCompleted, CallStarted: true}, "applied", false},
+		{claim.Claim{Status: claim.StatusInProgress, Keyed: true, Fence: 1}, "unknown", false},
+		{claim.Claim{Status: claim.StatusInProgress, Fence: 1}, "none", false},
+		{claim.Claim{Status: claim.StatusInProgress, Fence: 1, CallStarted: true}, "unknown", true},
 	} {
 		var out strings.Builder
 		if err := (&app{stdout: &out}).showClaim(claim.Stored{Claim: c.claim}); err != nil {

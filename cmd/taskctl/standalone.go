@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 
@@ -146,8 +147,8 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 				if err != nil {
 					return nil, err
 				}
-				announce := next.Status == claim.Completed && s.app.EventsTopic != ""
-				if next.Status != claim.Completed && s.target() == "" {
+				announce := next.Status == claim.StatusCompleted && s.app.EventsTopic != ""
+				if next.Status != claim.StatusCompleted && s.target() == "" {
 					return nil, errors.New("steps remain, and the message cannot be sent to the topic, where other subscribers would receive it: " + useRetryQueue)
 				}
 				if announce && s.target() == "" {
@@ -188,7 +189,7 @@ const useRetryQueue = "create a queue, start the worker with -retry-queue, and p
 // target is the queue that receives resubmitted messages, or "" if there is none.
 func (s *standaloneCommand) target() string { return cmp.Or(s.source.Queue, s.source.RetryQueue) }
 
-func (s *standaloneCommand) resubmit(ctx context.Context, clients standaloneClients, m message.Dead) error {
+func (s *standaloneCommand) resubmit(ctx context.Context, clients standaloneClients, m delivery.Dead) error {
 	sender, err := clients.bus.Sender(s.target())
 	if err == nil {
 		err = sender.Resubmit(ctx, m)

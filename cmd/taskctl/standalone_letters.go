@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
@@ -90,10 +91,10 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		fmt.Fprintf(s.app.stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
 		page = page[:s.limit]
 	}
-	idOf := func(dead message.Dead) string { return prefix + strconv.FormatInt(dead.Sequence, 10) }
+	idOf := func(dead delivery.Dead) string { return prefix + strconv.FormatInt(dead.Sequence, 10) }
 	byClaim := slices.ContainsFunc(ids, func(id string) bool { return strings.Trim(strings.TrimPrefix(id, "retry:"), "0123456789") != "" })
-	page = slices.DeleteFunc(page, func(dead message.Dead) bool {
-		claimID, recorded := dead.Properties[message.PropertyClaim].(string)
+	page = slices.DeleteFunc(page, func(dead delivery.Dead) bool {
+		claimID, recorded := dead.Properties[delivery.PropertyClaim].(string)
 		named := slices.Contains(ids, idOf(dead)) || slices.Contains(ids, claimID) && recorded || byClaim && !recorded
 		return len(ids) > 0 && !named || excludes(s.failure, dead.Reason)
 	})
@@ -128,7 +129,7 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 // searchLimit limits the scan for the claims of messages that Service Bus dead-lettered.
 const searchLimit = 30 * time.Second
 
-func (s *standaloneCommand) search(ctx context.Context, claims *cosmos.ClaimStore, page []message.Dead) *standalone.Inspector {
+func (s *standaloneCommand) search(ctx context.Context, claims *cosmos.ClaimStore, page []delivery.Dead) *standalone.Inspector {
 	ctx, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
 	inspector := &standalone.Inspector{Claims: claims, Consumer: cmp.Or(s.consumer, s.source.Consumer())}
@@ -242,7 +243,7 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		if v.Result == "" {
 			detail = cmp.Or(v.Description, v.Why)
 		}
-		if l.Claim != nil && l.Claim.Status == claim.Failed {
+		if l.Claim != nil && l.Claim.Status == claim.StatusFailed {
 			v.FailedStep = l.Claim.StepToResolve()
 		}
 		if v.Result == "" && l.OfAnotherRun() { // its own description may concern another step

@@ -103,11 +103,11 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	check(err)
 	defer db.Close()
 	untyped := standalone.ClaimID("orders", "", "12")
-	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Status: claim.InProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1})
+	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1})
 	check(err)
 	polled := standalone.ClaimID("orders", "", "13")
 	_, err = db.Claims().Record(polled).Create(ctx, claim.Claim{
-		ID: polled, Status: claim.InProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+		ID: polled, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
 		Released: true, Waiting: &claim.Waiting{Reason: claim.WaitPolling, Description: "the operation is running", Fence: 1},
 	})
 	check(err)
@@ -217,7 +217,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
 	check(err)
 	_, err = db.Claims().Record(changed).Create(ctx, claim.Claim{
-		ID: changed, Status: claim.Failed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
 		Failure: &claim.Failure{Reason: claim.HandlerChanged, Outcome: claim.EffectPartial},
 	})
 	check(err)

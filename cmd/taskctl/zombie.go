@@ -95,8 +95,8 @@ func (a *app) raise(ctx context.Context, g ground) error {
 	}
 	defer os.RemoveAll(dir)
 	zombies := []*zombie{
-		{taskType: "customer.create", end: claim.Completed},
-		{taskType: "letter.print", end: claim.Failed},
+		{taskType: "customer.create", end: claim.StatusCompleted},
+		{taskType: "letter.print", end: claim.StatusFailed},
 	}
 	for _, z := range zombies { // one after the other: neither may take the other's task
 		z.app, z.ground, z.lock, z.dir = a, g, lock, filepath.Join(dir, z.taskType)

@@ -324,7 +324,7 @@ func (z *zombie) count(ctx context.Context) error {
 	}
 	z.report.Claim, z.report.Reason = string(stands.Claim.Status), whyFailed(stands.Claim)
 	z.report.saw("final state", "claim %s, fence %d, %d effects at the downstream", strings.TrimSpace(z.report.Claim+" "+z.report.Reason), stands.Claim.Fence, z.report.Effects)
-	if z.report.Claim == string(claim.Failed) && z.report.Reason != claim.OutcomeUnknown {
+	if z.report.Claim == string(claim.StatusFailed) && z.report.Reason != claim.OutcomeUnknown {
 		return errors.New("the claim failed for an unexpected reason: " + z.report.Reason)
 	}
 	return nil

@@ -240,7 +240,7 @@ func TestATaskThatKillsItsProcessIsDeadLettered(t *testing.T) { // C8 D1
 	if dead.Client != "survivor" {
 		t.Errorf("dead-lettered by %q", dead.Client)
 	}
-	if c := s.claim("poison"); c.Starts != attempts || c.Status != claim.Failed || c.Failure.Outcome != claim.EffectUnknown {
+	if c := s.claim("poison"); c.Starts != attempts || c.Status != claim.StatusFailed || c.Failure.Outcome != claim.EffectUnknown {
 		t.Errorf("claim: %d starts, %s, %+v", c.Starts, c.Status, c.Failure)
 	}
 	if n := s.count(func(e control.Event) bool { return e.Kind == "call" }); n != attempts {

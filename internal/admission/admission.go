@@ -19,7 +19,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/worker"
 )
 
 // Options configure a Controller.
@@ -67,7 +69,7 @@ func New(o Options) (*Controller, error) {
 
 // Admit returns a permit, or the settlement that defers the task. The task's type must
 // be one of Options.Handlers.
-func (c *Controller) Admit(ctx context.Context, task message.Task, d message.Delivery) (message.Permit, message.Settlement) {
+func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.Delivery) (worker.Permit, delivery.Settlement) {
 	t := c.byName[task.Type]
 	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID, deadline: task.Deadline, brokerNow: d.BrokerNow}
 	h := p.enter(ctx, d)
@@ -75,15 +77,15 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d message.Del
 		h = p.probe(ctx)
 	}
 	if h.reason == "" {
-		return p, message.Settlement{}
+		return p, delivery.Settlement{}
 	}
 	p.Done()
 	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && p.overdue(p.Deadline()) {
 		p.held = true // so the task fails with its deadline, without a call
-		return p, message.Settlement{}
+		return p, delivery.Settlement{}
 	}
-	s := message.Later(min(t.deferral(h, d.InVain), task.NotAfter.Sub(d.BrokerNow())))
-	s.InVain, s.Reason, s.Description = d.InVain+1, h.reason, descriptions[h.reason]
+	s := delivery.RetryAfter(min(t.deferral(h, d.ConsecutiveFailures), task.NotAfter.Sub(d.BrokerNow())))
+	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
 	c.instruments.deferred(ctx, t.name, h.reason)
 	return nil, s
 }

@@ -9,7 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/worker"
 )
 
 // stub is a handler with an idempotent and a non-idempotent step. It is never called.
@@ -38,9 +40,9 @@ func newController(t *testing.T, h *stub, store Store) *Controller {
 	return c
 }
 
-func admit(t *testing.T, c *Controller, id int) message.Permit {
+func admit(t *testing.T, c *Controller, id int) worker.Permit {
 	now := time.Now()
-	p, _ := c.Admit(t.Context(), message.Task{Type: "t", ExecutionID: fmt.Sprint(id), NotAfter: now.Add(time.Hour)}, message.Delivery{Taken: now, Received: now})
+	p, _ := c.Admit(t.Context(), message.Task{Type: "t", ExecutionID: fmt.Sprint(id), NotAfter: now.Add(time.Hour)}, delivery.Delivery{LockedAt: now, Received: now})
 	return p
 }
 
@@ -122,7 +124,7 @@ func TestBreaker_DefersBrieflyDuringATrial(t *testing.T) {
 		time.Sleep(time.Hour)
 		defer admit(t, c, 0).Done()
 		now := time.Now()
-		p, s := c.Admit(t.Context(), message.Task{Type: "t", ExecutionID: "1", NotAfter: now.Add(time.Hour)}, message.Delivery{Taken: now, Received: now})
+		p, s := c.Admit(t.Context(), message.Task{Type: "t", ExecutionID: "1", NotAfter: now.Add(time.Hour)}, delivery.Delivery{LockedAt: now, Received: now})
 		if p != nil || s.Reason != ReasonOpen || s.Delay > minDeferral {
 			t.Errorf("deferred for %v (%s), want at most %v", s.Delay, s.Reason, minDeferral)
 		}

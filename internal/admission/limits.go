@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -91,7 +92,7 @@ func (p *pacer) refund(d time.Duration) { p.next = p.next.Add(-d) }
 
 // acquire waits until the limits allow p to run, and reports whether they do. The caller
 // holds c.mu, which is released while waiting.
-func (t *taskType) acquire(ctx context.Context, p *permit, d message.Delivery) bool {
+func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) bool {
 	if len(t.queue) == 0 && t.start(time.Now(), p) {
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -33,7 +34,7 @@ type permit struct {
 }
 
 // enter waits for the limits and makes p the trial of any open breaker.
-func (p *permit) enter(ctx context.Context, d message.Delivery) hold {
+func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.seenAt = time.Now()

@@ -19,6 +19,7 @@ import (
 	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/emulator/servicebus"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/embedded"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -180,7 +181,7 @@ func (w *world) callsBetween(from, to time.Duration) (n int) {
 	return n
 }
 
-func (w *world) deadLetters() []message.Dead {
+func (w *world) deadLetters() []delivery.Dead {
 	dead, err := w.conns.ServiceBus.DeadLetters(message.Tasks).Browse(w.t.Context(), 0, 1000)
 	w.must(err)
 	return dead

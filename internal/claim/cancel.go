@@ -8,15 +8,15 @@ import (
 
 // Cancel decides how to stop the task of a cancelled execution (C12). Its arguments
 // and results are as for Examine.
-func Cancel(current *Claim, age time.Duration, l Look, owner string, t Terms) (next Claim, write bool) {
+func Cancel(current *Claim, age time.Duration, l Execution, owner string, t Policy) (next Claim, write bool) {
 	if current == nil {
 		return cancelled(l.unclaimed(owner, t), owner, t), true
 	}
 	old := *current
 	switch {
-	case old.Status == Completed, old.Status == Cancelled:
+	case old.Status == StatusCompleted, old.Status == StatusCancelled:
 		return old, false
-	case old.Status == Failed && old.Run >= l.Run:
+	case old.Status == StatusFailed && old.Run >= l.Run:
 		// The claim stays FAILED, so that it can be resolved. Take rejects any later run.
 		old.CancelRequested = true
 		return old, !current.CancelRequested
@@ -31,17 +31,17 @@ func Cancel(current *Claim, age time.Duration, l Look, owner string, t Terms) (n
 
 // cancelled finishes a claim that no worker holds. An earlier run's Failure stays,
 // as the record of its effect.
-func cancelled(old Claim, owner string, t Terms) Claim {
+func cancelled(old Claim, owner string, t Policy) Claim {
 	next := seize(old, owner, EndCancelled, t)
-	next.Status = Cancelled
+	next.Status = StatusCancelled
 	return next
 }
 
 // Cancel stops a task and returns its claim. A worker that holds the claim keeps its
 // lease and may record the result of one call. Repeating Cancel is harmless.
-func (d *Desk) Cancel(ctx context.Context, l Look) (Claim, error) {
+func (d *Manager) Cancel(ctx context.Context, l Execution) (Claim, error) {
 	current, err := d.overrule(ctx, l.ID, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
-		next, write := Cancel(current, age, l, owner, d.Terms)
+		next, write := Cancel(current, age, l, owner, d.Policy)
 		return next, write, nil
 	})
 	if err != nil {

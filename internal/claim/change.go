@@ -28,7 +28,7 @@ func Keeping(step string, r message.StepResult) func(*Claim) {
 // Completing stores the result.
 func Completing(r Result) func(*Claim) {
 	return func(c *Claim) {
-		c.Status, c.Result, c.Accepted = Completed, &r, nil
+		c.Status, c.Result, c.Accepted = StatusCompleted, &r, nil
 		c.ended(EndCompleted)
 	}
 }
@@ -36,7 +36,7 @@ func Completing(r Result) func(*Claim) {
 // Failing ends the run without a result.
 func Failing(f Failure) func(*Claim) {
 	return func(c *Claim) {
-		c.Status, c.Failure = Failed, &f
+		c.Status, c.Failure = StatusFailed, &f
 		if f.Outcome != EffectUnknown {
 			c.Accepted = nil // the operation itself failed
 		}
@@ -88,7 +88,7 @@ func Releasing(r Release) func(*Claim) {
 
 func (c *Claim) stopIfCancelled() {
 	if c.CancelRequested {
-		c.Status, c.Released, c.NotBefore, c.Waiting = Cancelled, false, time.Time{}, nil
+		c.Status, c.Released, c.NotBefore, c.Waiting = StatusCancelled, false, time.Time{}, nil
 		c.ended(EndCancelled)
 	}
 }
@@ -111,15 +111,15 @@ func ReadBack(current *Claim, owner string, fence int64, mine func(w string) boo
 	switch {
 	case current != nil && mine(current.W):
 		return Applied
-	case current != nil && current.Status == InProgress && current.Owner == owner && current.Fence == fence:
+	case current != nil && current.Status == StatusInProgress && current.Owner == owner && current.Fence == fence:
 		return NotYet
 	}
 	return Fenced
 }
 
-// TakenBy reports whether a record is the grant that a Take asked for. Its owner is
+// AcquiredBy reports whether a record is the grant that a Take asked for. Its owner is
 // new for that Take, so the record can be nobody else's, whatever became of the
 // response (C9).
-func TakenBy(current Claim, owner string) bool {
-	return current.Owner == owner && current.Status == InProgress && !current.Released
+func AcquiredBy(current Claim, owner string) bool {
+	return current.Owner == owner && current.Status == StatusInProgress && !current.Released
 }

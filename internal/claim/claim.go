@@ -19,10 +19,10 @@ type Status string
 
 // The states. All but InProgress are final for the run they end.
 const (
-	InProgress Status = "IN_PROGRESS"
-	Completed  Status = "COMPLETED"
-	Failed     Status = "FAILED"
-	Cancelled  Status = "CANCELLED"
+	StatusInProgress Status = "IN_PROGRESS"
+	StatusCompleted  Status = "COMPLETED"
+	StatusFailed     Status = "FAILED"
+	StatusCancelled  Status = "CANCELLED"
 )
 
 // Reasons of a failure or refusal: they travel, so message names them.
@@ -174,7 +174,7 @@ const (
 // next attempt is due at NotBefore, if that is set.
 func (c *Claim) WaitingFor() *Waiting {
 	switch {
-	case c.Status != InProgress || !c.Released:
+	case c.Status != StatusInProgress || !c.Released:
 		return nil
 	case c.Waiting != nil && c.Waiting.Fence == c.Fence:
 		return c.Waiting
@@ -216,7 +216,7 @@ func (c *Claim) ended(how string) {
 // could cause a second call.
 func (c *Claim) check() error {
 	switch {
-	case c.Status == InProgress, c.Status == Cancelled, c.Status == Completed && c.Result != nil, c.Status == Failed && c.Failure != nil:
+	case c.Status == StatusInProgress, c.Status == StatusCancelled, c.Status == StatusCompleted && c.Result != nil, c.Status == StatusFailed && c.Failure != nil:
 		return nil
 	}
 	return fmt.Errorf("%w: claim %s has status %q but lacks its fields: it was edited, or written by a later version", message.ErrRefused, c.ID, c.Status)
@@ -225,11 +225,11 @@ func (c *Claim) check() error {
 func (c *Claim) lease() time.Duration { return time.Duration(c.LeaseSeconds) * time.Second }
 
 // takeoverAge is the age beyond which another worker may take over.
-func (c *Claim) takeoverAge(t Terms) time.Duration { return c.lease() + t.ChallengerMargin }
+func (c *Claim) takeoverAge(t Policy) time.Duration { return c.lease() + t.ChallengerMargin }
 
 // leased reports whether a worker may still hold the claim, age after its last write.
-func (c *Claim) leased(age time.Duration, t Terms) bool {
-	return c.Status == InProgress && !c.Released && age <= c.takeoverAge(t)
+func (c *Claim) leased(age time.Duration, t Policy) bool {
+	return c.Status == StatusInProgress && !c.Released && age <= c.takeoverAge(t)
 }
 
 // Fingerprint identifies what is asked for: task type and canonical payload

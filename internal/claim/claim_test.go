@@ -171,8 +171,8 @@ func TestNoncesAreNotGivenTwice(t *testing.T) { // C9
 func TestALongLivedClaimIsSmall(t *testing.T) {
 	c := held()
 	for range 200 {
-		next, v, _ := claim.Take(c, time.Hour, asking(), strings.Repeat("w", 128), claim.Terms{Lease: 300 * time.Second, MaxAttempts: 1000})
-		if v.Kind != claim.Granted {
+		next, v, _ := claim.Acquire(c, time.Hour, asking(), strings.Repeat("w", 128), claim.Policy{Lease: 300 * time.Second, MaxAttempts: 1000})
+		if v.Kind != claim.Acquired {
 			t.Fatal(v.Kind)
 		}
 		c = &next

@@ -18,7 +18,7 @@ func (r Reading) since(earlier Reading) time.Duration {
 	return max(r.Monotonic.Sub(earlier.Monotonic), r.Wall.Sub(earlier.Wall))
 }
 
-func (d *Desk) read() Reading {
+func (d *Manager) read() Reading {
 	if d.Clock != nil {
 		return d.Clock()
 	}

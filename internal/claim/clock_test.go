@@ -76,12 +76,12 @@ func TestTrustSurvivesNoJumpOfTheWallClockAndGainsByNone(t *testing.T) { // C5 C
 				lease := w.grant(desk, task())
 				time.Sleep(time.Second)
 				c.set(jump)
-				if got := max(lease.Left(), 0); got != left {
+				if got := max(lease.Remaining(), 0); got != left {
 					t.Errorf("%v left, want %v", got, left)
 				}
 				time.Sleep(desk.OwnerMargin / 2)
 				if lost := lease.Context().Err() != nil; lost != (left == 0) {
-					t.Errorf("half a margin later: lost %t, %v left", lost, lease.Left())
+					t.Errorf("half a margin later: lost %t, %v left", lost, lease.Remaining())
 				}
 			})
 		})
@@ -125,7 +125,7 @@ func TestAJumpOfTheStoresClockCostsALeaseAndNoMore(t *testing.T) { // C4 C6
 // A store whose clock was set back shows a record from its future. Nobody waits for
 // that future (HORIZON H25).
 func TestAClockThatWasSetBackIsNotWaitedFor(t *testing.T) { // C6
-	_, v, write := claim.Take(held(), -24*time.Hour, asking(), "other", terms)
+	_, v, write := claim.Acquire(held(), -24*time.Hour, asking(), "other", terms)
 	if v.Kind != claim.Busy || write || v.Wait > 306*time.Second {
 		t.Errorf("%s for %v, want busy for a lease and its margins", v.Kind, v.Wait)
 	}

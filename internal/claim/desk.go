@@ -11,14 +11,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Desk manages claims for one process.
-type Desk struct {
+// Manager manages claims for one process.
+type Manager struct {
 	Store   Store
 	Process string        // pod / process nonce: the first two parts of every owner
 	Timeout time.Duration // bound of one operation of the store, its retries included (T_w)
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
 	Clock   Clock         // nil: this machine's
-	Terms
+	Policy
 	// Fenced is called, if set, for every write of ours that found a newer grant (C4).
 	Fenced func(ctx context.Context, id string)
 	// Renewed is called, if set, for every renewal that a lease has made by itself, or not.
@@ -31,10 +31,10 @@ type Desk struct {
 // maxRounds bounds one Take: lost races and lost responses together.
 const maxRounds = 8
 
-// Take asks for the work. Only a Granted verdict comes with a Lease, which the
+// Acquire asks for the work. Only a Granted verdict comes with a Lease, which the
 // caller closes. An error says that no verdict was reached, and nothing is held:
 // what may still be applied later is a lease that ends by itself.
-func (d *Desk) Take(ctx context.Context, ask Ask) (*Lease, Verdict, error) {
+func (d *Manager) Acquire(ctx context.Context, ask Request) (*Lease, State, error) {
 	if other := d.enter(ask.ID); other != nil {
 		verdict, err := d.duplicate(ctx, ask, other)
 		return nil, verdict, err
@@ -44,7 +44,7 @@ func (d *Desk) Take(ctx context.Context, ask Ask) (*Lease, Verdict, error) {
 		read: ask.ReadFirst || ask.Now().After(ask.NotAfter), // a create must not outlive notAfter
 	}
 	verdict, err := t.run(ctx)
-	if err != nil || verdict.Kind != Granted {
+	if err != nil || verdict.Kind != Acquired {
 		d.leave(ask.ID)
 		return nil, verdict, err
 	}
@@ -54,8 +54,8 @@ func (d *Desk) Take(ctx context.Context, ask Ask) (*Lease, Verdict, error) {
 // duplicate decides on a task that another delivery in this process is handling. It
 // never acquires the claim, but reports a finished one, so that duplicates of a
 // completed task settle together.
-func (d *Desk) duplicate(ctx context.Context, ask Ask, other <-chan struct{}) (Verdict, error) {
-	busy := Verdict{Kind: Busy, Wait: d.Lease + d.ChallengerMargin}
+func (d *Manager) duplicate(ctx context.Context, ask Request, other <-chan struct{}) (State, error) {
+	busy := State{Kind: Busy, Wait: d.Lease + d.ChallengerMargin}
 	select {
 	case <-other:
 		busy.Wait = grain
@@ -65,10 +65,10 @@ func (d *Desk) duplicate(ctx context.Context, ask Ask, other <-chan struct{}) (V
 	}
 	s, err := d.peek(ctx, d.Store.Record(ask.ID))
 	if err != nil {
-		return Verdict{}, fmt.Errorf("read claim %s: %w", ask.ID, err)
+		return State{}, fmt.Errorf("read claim %s: %w", ask.ID, err)
 	}
 	if s != nil {
-		if _, verdict, write := Take(&s.Claim, s.Age, ask, "", d.Terms); !write {
+		if _, verdict, write := Acquire(&s.Claim, s.Age, ask, "", d.Policy); !write {
 			return verdict, nil
 		}
 	}
@@ -76,7 +76,7 @@ func (d *Desk) duplicate(ctx context.Context, ask Ask, other <-chan struct{}) (V
 }
 
 // enter reserves an id and returns nil, or returns the channel of its current user.
-func (d *Desk) enter(id string) <-chan struct{} {
+func (d *Manager) enter(id string) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if other, used := d.running[id]; used {
@@ -89,7 +89,7 @@ func (d *Desk) enter(id string) <-chan struct{} {
 	return nil
 }
 
-func (d *Desk) leave(id string) {
+func (d *Manager) leave(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	close(d.running[id])
@@ -98,8 +98,8 @@ func (d *Desk) leave(id string) {
 
 // taking is one Take: read, decide, write on the condition, until one verdict holds.
 type taking struct {
-	desk   *Desk
-	ask    Ask
+	desk   *Manager
+	ask    Request
 	owner  string // new for this Take: a claim under it can only be ours (C9)
 	record Record
 
@@ -111,25 +111,25 @@ type taking struct {
 	etag    ETag    // … and its version
 }
 
-func (t *taking) run(ctx context.Context) (Verdict, error) {
+func (t *taking) run(ctx context.Context) (State, error) {
 	var last error
 	for round := range maxRounds {
 		if last != nil {
 			if err := pause(ctx, round); err != nil {
-				return Verdict{}, fmt.Errorf("acquire claim %s: %w", t.ask.ID, errors.Join(last, err))
+				return State{}, fmt.Errorf("acquire claim %s: %w", t.ask.ID, errors.Join(last, err))
 			}
 		}
 		if t.read {
 			if last = t.look(ctx, errors.Is(last, message.ErrExists)); last != nil {
 				if errors.Is(last, message.ErrRefused) {
-					return Verdict{}, fmt.Errorf("read claim %s: %w", t.ask.ID, last)
+					return State{}, fmt.Errorf("read claim %s: %w", t.ask.ID, last)
 				}
 				continue
 			}
 		}
-		if s := t.current; s != nil && TakenBy(s.Claim, t.owner) {
+		if s := t.current; s != nil && AcquiredBy(s.Claim, t.owner) {
 			t.held, t.etag = s.Claim, s.ETag
-			return Verdict{Kind: Granted, Claim: s.Claim}, nil // our own write, whose response was lost
+			return State{Kind: Acquired, Claim: s.Claim}, nil // our own write, whose response was lost
 		}
 		next, verdict, write := t.decide()
 		if !write {
@@ -138,24 +138,24 @@ func (t *taking) run(ctx context.Context) (Verdict, error) {
 		if t.current != nil && t.current.ETag == t.tried {
 			// The version that was just refused as changed: a lagging replica. What it
 			// hides is another worker's write, so the claim is busy; asking on would only spin.
-			return Verdict{Kind: Busy, Wait: grain, Claim: t.current.Claim}, nil
+			return State{Kind: Busy, Wait: grain, Claim: t.current.Claim}, nil
 		}
 		if last = t.write(ctx, next); last == nil {
 			return verdict, nil
 		}
 		if errors.Is(last, message.ErrRefused) {
-			return Verdict{}, fmt.Errorf("write claim %s: %w", t.ask.ID, last)
+			return State{}, fmt.Errorf("write claim %s: %w", t.ask.ID, last)
 		}
 		t.read = true
 	}
-	return Verdict{}, fmt.Errorf("acquire claim %s: gave up after %d attempts: %w", t.ask.ID, maxRounds, last)
+	return State{}, fmt.Errorf("acquire claim %s: gave up after %d attempts: %w", t.ask.ID, maxRounds, last)
 }
 
-func (t *taking) decide() (Claim, Verdict, bool) {
+func (t *taking) decide() (Claim, State, bool) {
 	if t.current == nil {
-		return Take(nil, 0, t.ask, t.owner, t.desk.Terms)
+		return Acquire(nil, 0, t.ask, t.owner, t.desk.Policy)
 	}
-	return Take(&t.current.Claim, t.current.Age, t.ask, t.owner, t.desk.Terms)
+	return Acquire(&t.current.Claim, t.current.Age, t.ask, t.owner, t.desk.Policy)
 }
 
 // look reads the record. After a create that found one, "not found" is a replica

@@ -20,10 +20,10 @@ func TestTheFirstGrantIsOneCreateAndNoRead(t *testing.T) { // C1, C3
 		d := w.desk("worker-1")
 		lease := w.grant(d, task())
 		w.wantRequests("worker-1", "create 201")
-		if c := lease.Claim(); c.Fence != 1 || c.Starts != 1 || c.Status != claim.InProgress {
+		if c := lease.Claim(); c.Fence != 1 || c.Starts != 1 || c.Status != claim.StatusInProgress {
 			t.Errorf("granted %+v", c)
 		}
-		if left := lease.Left(); left != trust {
+		if left := lease.Remaining(); left != trust {
 			t.Errorf("trusted for %v, want the lease less the owner's margin", left)
 		}
 		if c := lease.Claim(); !strings.HasPrefix(c.Owner, "worker-1/") || strings.Count(c.Owner, "/") != 2 || len(c.W) != 16 || strings.Contains(c.Owner, c.W) {
@@ -44,8 +44,8 @@ func TestARedeliveryReadsFirst(t *testing.T) {
 
 func TestPastNotAfterNothingIsCreated(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		v := w.answer(w.desk("worker-1"), task(func(a *claim.Ask) { a.NotAfter = time.Now().Add(-time.Second) }))
-		if v.Kind != claim.Refused || v.Reason != claim.TooOld {
+		v := w.answer(w.desk("worker-1"), task(func(a *claim.Request) { a.NotAfter = time.Now().Add(-time.Second) }))
+		if v.Kind != claim.Rejected || v.Reason != claim.TooOld {
 			t.Errorf("%s %s, want it refused as too old", v.Kind, v.Reason)
 		}
 		w.wantRequests("worker-1", "read 404")
@@ -97,8 +97,8 @@ func TestALeaseIsAsOldAsTheStoreSays(t *testing.T) { // C6
 		if lease.Claim().Fence != 2 {
 			t.Errorf("fence %d, want 2", lease.Claim().Fence)
 		}
-		if first.Left() != trust || first.Context().Err() != nil {
-			t.Errorf("the first owner has %v left by its own clock, and %v", first.Left(), context.Cause(first.Context()))
+		if first.Remaining() != trust || first.Context().Err() != nil {
+			t.Errorf("the first owner has %v left by its own clock, and %v", first.Remaining(), context.Cause(first.Context()))
 		}
 	})
 }
@@ -118,11 +118,11 @@ func TestAStoreWhoseClockWasSetBackShowsNoLeaseAsStale(t *testing.T) { // C6
 func TestAnotherPayloadIsRefusedAndNothingIsWritten(t *testing.T) { // C7
 	inWorld(t, func(t *testing.T, w *world) {
 		lease := w.grant(w.desk("worker-1"), task())
-		other := task(func(a *claim.Ask) { a.Fingerprint = "sha256:other" })
+		other := task(func(a *claim.Request) { a.Fingerprint = "sha256:other" })
 		check := func(when string) {
 			t.Helper()
 			before := w.stands()
-			if v := w.answer(w.desk("worker-2"), other); v.Kind != claim.Refused || v.Reason != claim.IdempotencyKeyReused {
+			if v := w.answer(w.desk("worker-2"), other); v.Kind != claim.Rejected || v.Reason != claim.IdempotencyKeyReused {
 				t.Errorf("%s: %s %s, want it refused", when, v.Kind, v.Reason)
 			}
 			w.wantVersion(before)
@@ -145,9 +145,9 @@ func TestACompletedClaimIsToldAgainAndNeverChanged(t *testing.T) { // C2, C10
 		}
 		lease.Close()
 		before := w.stands()
-		for i, ask := range []claim.Ask{task(), task(again), task(func(a *claim.Ask) { a.Run, a.Asserted = 2, true }), task(withoutKey)} {
+		for i, ask := range []claim.Request{task(), task(again), task(func(a *claim.Request) { a.Run, a.Asserted = 2, true }), task(withoutKey)} {
 			v := w.answer(w.desk(fmt.Sprintf("worker-%d", i+2)), ask)
-			if v.Kind != claim.Done || !reflect.DeepEqual(v.Claim.Result, before.Claim.Result) {
+			if v.Kind != claim.Completed || !reflect.DeepEqual(v.Claim.Result, before.Claim.Result) {
 				t.Errorf("ask %d: %s with %+v, want the stored result", i, v.Kind, v.Claim.Result)
 			}
 			time.Sleep(10 * time.Minute)
@@ -165,12 +165,12 @@ func TestAKeylessCallThatMayHaveBeenMadeIsFailedOnce(t *testing.T) { // C10
 		w.hub.Isolate("worker-1")
 		time.Sleep(10 * time.Minute)
 		v := w.answer(w.desk("worker-2"), task(withoutKey, again))
-		if v.Kind != claim.Over || v.Claim.Failure.Reason != claim.OutcomeUnknown || v.Claim.Fence != 2 {
+		if v.Kind != claim.Failed || v.Claim.Failure.Reason != claim.OutcomeUnknown || v.Claim.Fence != 2 {
 			t.Errorf("%s %+v", v.Kind, v.Claim)
 		}
 		w.wantRequests("worker-2", "read 200", "replace 200")
 		v = w.answer(w.desk("worker-3"), task(withoutKey, again))
-		if v.Kind != claim.Over || v.Claim.Fence != 2 {
+		if v.Kind != claim.Failed || v.Claim.Fence != 2 {
 			t.Errorf("the second look: %s, fence %d", v.Kind, v.Claim.Fence)
 		}
 		w.wantRequests("worker-3", "read 200")
@@ -179,20 +179,20 @@ func TestAKeylessCallThatMayHaveBeenMadeIsFailedOnce(t *testing.T) { // C10
 
 func TestOfManyWhoAskAtOnceOneIsGranted(t *testing.T) { // C1, C3
 	inWorld(t, func(t *testing.T, w *world) {
-		ask := func(says string, fence int64, change func(*claim.Ask)) {
+		ask := func(says string, fence int64, change func(*claim.Request)) {
 			var mu sync.Mutex
 			var granted []*claim.Lease
 			var all sync.WaitGroup
 			for i := range 12 {
 				d := w.desk(fmt.Sprintf("worker-%d", i))
 				all.Go(func() {
-					lease, v, err := d.Take(t.Context(), task(change))
+					lease, v, err := d.Acquire(t.Context(), task(change))
 					mu.Lock()
 					defer mu.Unlock()
 					switch {
 					case err != nil:
 						t.Errorf("%s: %v", says, err)
-					case v.Kind == claim.Granted:
+					case v.Kind == claim.Acquired:
 						granted = append(granted, lease)
 					case v.Kind != claim.Busy:
 						t.Errorf("%s: %s, want busy", says, v.Kind)
@@ -209,9 +209,9 @@ func TestOfManyWhoAskAtOnceOneIsGranted(t *testing.T) { // C1, C3
 			}
 			time.Sleep(306 * time.Second)
 		}
-		ask("at first", 1, func(*claim.Ask) {})
+		ask("at first", 1, func(*claim.Request) {})
 		ask("once stale", 2, again)
-		ask("once stale again", 3, func(*claim.Ask) {})
+		ask("once stale again", 3, func(*claim.Request) {})
 	})
 }
 
@@ -231,7 +231,7 @@ func TestTwoDeliveriesInOneProcessShareNothing(t *testing.T) { // C1
 			t.Errorf("an hour later by the store's clock: %s, want busy", v.Kind)
 		}
 		w.wantRequests("worker-1", "read 200")
-		if other := w.grant(d, task(func(a *claim.Ask) { a.ID = "91aa" })); other.Claim().Fence != 1 {
+		if other := w.grant(d, task(func(a *claim.Request) { a.ID = "91aa" })); other.Claim().Fence != 1 {
 			t.Errorf("another task: %+v", other.Claim())
 		}
 		first := lease.Claim().Owner
@@ -296,7 +296,7 @@ func TestALostRaceIsDecidedAnew(t *testing.T) { // C1
 			t.Fatal(err)
 		}
 		w.release(hold, "go")
-		if got := taking(); got.err != nil || got.verdict.Kind != claim.Done {
+		if got := taking(); got.err != nil || got.verdict.Kind != claim.Completed {
 			t.Errorf("%s, %v, want the result that is stored meanwhile", got.verdict.Kind, got.err)
 		}
 		w.wantRequests("worker-1", "read 200", "replace 412", "read 200")
@@ -306,11 +306,11 @@ func TestALostRaceIsDecidedAnew(t *testing.T) { // C1
 func TestAnAskThatIsCancelledSendsNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		d := w.desk("worker-1")
-		w.grant(d, task(func(a *claim.Ask) { a.ID = "91aa" })) // the client is at work
+		w.grant(d, task(func(a *claim.Request) { a.ID = "91aa" })) // the client is at work
 		w.forget()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		lease, v, err := d.Take(ctx, task())
+		lease, v, err := d.Acquire(ctx, task())
 		if lease != nil || v.Kind != 0 || !errors.Is(err, context.Canceled) {
 			t.Errorf("lease %t, %s, %v", lease != nil, v.Kind, err)
 		}

@@ -12,7 +12,7 @@ const (
 // change while the status is InProgress.
 func (c *Claim) Effect() string {
 	switch {
-	case c.Status == Completed:
+	case c.Status == StatusCompleted:
 		return EffectApplied
 	case c.Failure != nil:
 		return c.Failure.Outcome

@@ -9,10 +9,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Look is what the orchestrator knows of an execution when it looks at its claim:
+// Execution is what the orchestrator knows of an execution when it looks at its claim:
 // because a dead letter of its task was seen, or because it has been running for
 // long.
-type Look struct {
+type Execution struct {
 	ID          string
 	TaskType    string // of the execution, never of a dead letter
 	Fingerprint string
@@ -22,20 +22,20 @@ type Look struct {
 	Now         time.Time // by the store's clock
 }
 
-// Found is what an examination comes to.
-type Found int
+// Finding is what an examination comes to.
+type Finding int
 
 // The findings. Its zero is none of them.
 const (
-	_            Found = iota
-	FoundDone          // COMPLETED: the execution is to be completed from it
-	FoundOver          // FAILED of this run: the execution is to be failed from it
-	FoundAlive         // a worker holds the claim, or its retry is not yet due
-	FoundNobody        // no worker is running the task: send it again
-	FoundNothing       // it was cancelled: there is nothing to do
+	_              Finding = iota
+	FoundCompleted         // COMPLETED: the execution is to be completed from it
+	FoundFailed            // FAILED of this run: the execution is to be failed from it
+	FoundRunning           // a worker holds the claim, or its retry is not yet due
+	FoundAbandoned         // no worker is running the task: send it again
+	FoundCancelled         // it was cancelled: there is nothing to do
 )
 
-func (f Found) String() string {
+func (f Finding) String() string {
 	return [...]string{"undecided", "done", "over", "alive", "nobody", "nothing"}[f]
 }
 
@@ -43,48 +43,48 @@ func (f Found) String() string {
 // stored claim, or nil, and age the time since the last write. If write is true, the
 // finding is valid only once next has conditionally replaced current. That write
 // fences every worker.
-func Examine(current *Claim, age time.Duration, l Look, owner string, t Terms) (next Claim, f Found, write bool) {
+func Examine(current *Claim, age time.Duration, l Execution, owner string, t Policy) (next Claim, f Finding, write bool) {
 	old := l.unclaimed("", t)
 	if current != nil {
 		old = *current
 	}
 	switch {
-	case old.Status == Completed:
-		return old, FoundDone, false
-	case old.Status == Cancelled:
-		return old, FoundNothing, false
-	case old.Status == Failed && old.Run >= l.Run:
-		return old, FoundOver, false
-	case old.leased(age, t), old.Status == InProgress && old.Released && l.Now.Before(old.NotBefore):
-		return old, FoundAlive, false
+	case old.Status == StatusCompleted:
+		return old, FoundCompleted, false
+	case old.Status == StatusCancelled:
+		return old, FoundCancelled, false
+	case old.Status == StatusFailed && old.Run >= l.Run:
+		return old, FoundFailed, false
+	case old.leased(age, t), old.Status == StatusInProgress && old.Released && l.Now.Before(old.NotBefore):
+		return old, FoundRunning, false
 	case old.CancelRequested:
-		return cancelled(old, owner, t), FoundNothing, true
+		return cancelled(old, owner, t), FoundCancelled, true
 	}
 	failure, fails := abandoned(&old, l)
 	switch {
 	case !fails && current == nil:
-		return Claim{}, FoundNobody, false
+		return Claim{}, FoundAbandoned, false
 	case !fails:
-		return old, FoundNobody, false
+		return old, FoundAbandoned, false
 	}
 	next = seize(old, owner, EndFailed+failure.Reason, t)
-	next.Status, next.Run, next.Failure = Failed, l.Run, &failure
-	return next, FoundOver, true
+	next.Status, next.Run, next.Failure = StatusFailed, l.Run, &failure
+	return next, FoundFailed, true
 }
 
 // unclaimed stands in for the claim of a task that no worker has received.
-func (l Look) unclaimed(owner string, t Terms) Claim {
+func (l Execution) unclaimed(owner string, t Policy) Claim {
 	return Claim{
-		ID: l.ID, Status: InProgress, Released: true, Run: l.Run, TaskType: l.TaskType, Fingerprint: l.Fingerprint,
+		ID: l.ID, Status: StatusInProgress, Released: true, Run: l.Run, TaskType: l.TaskType, Fingerprint: l.Fingerprint,
 		LeaseSeconds: t.leaseSeconds(), FirstCallAt: l.Now, Attempts: []Attempt{{Fence: 1, Owner: owner, At: l.Now}}, Version: 1,
 	}
 }
 
 // abandoned returns why a claim that no worker holds must fail, if it must.
-func abandoned(c *Claim, l Look) (Failure, bool) {
+func abandoned(c *Claim, l Execution) (Failure, bool) {
 	tooOld := l.Now.After(l.NotAfter)
 	switch {
-	case c.Status == InProgress && c.CallStarted && (!c.canLookUp() || l.DeadLetter != "" || tooOld):
+	case c.Status == StatusInProgress && c.CallStarted && (!c.canLookUp() || l.DeadLetter != "" || tooOld):
 		return unknown(callStarted), true
 	case l.DeadLetter != "":
 		return Failure{Reason: l.DeadLetter, Description: "the task was dead-lettered and no worker is running it", Outcome: c.Effect()}, true
@@ -95,7 +95,7 @@ func abandoned(c *Claim, l Look) (Failure, bool) {
 }
 
 // Read looks at a claim and changes nothing; nil is none.
-func (d *Desk) Read(ctx context.Context, id string) (*Claim, error) {
+func (d *Manager) Read(ctx context.Context, id string) (*Claim, error) {
 	s, err := d.peek(ctx, d.Store.Record(id))
 	if err != nil {
 		return nil, fmt.Errorf("read claim %s: %w", id, err)
@@ -107,10 +107,10 @@ func (d *Desk) Read(ctx context.Context, id string) (*Claim, error) {
 }
 
 // Examine looks at a claim and carries out what is decided.
-func (d *Desk) Examine(ctx context.Context, l Look) (Found, Claim, error) {
-	var found Found
+func (d *Manager) Examine(ctx context.Context, l Execution) (Finding, Claim, error) {
+	var found Finding
 	current, err := d.overrule(ctx, l.ID, func(current *Claim, age time.Duration, owner string) (next Claim, write bool, err error) {
-		next, found, write = Examine(current, age, l, owner, d.Terms)
+		next, found, write = Examine(current, age, l, owner, d.Policy)
 		return next, write, nil
 	})
 	if err != nil {
@@ -122,7 +122,7 @@ func (d *Desk) Examine(ctx context.Context, l Look) (Found, Claim, error) {
 // overrule reads, decides and writes on the condition, until one decision holds.
 // No nonce is needed: whatever a lost response hides, the next look decides it anew,
 // and every decision here leaves what the next look leaves alone.
-func (d *Desk) overrule(ctx context.Context, id string, decide func(current *Claim, age time.Duration, owner string) (Claim, bool, error)) (Claim, error) {
+func (d *Manager) overrule(ctx context.Context, id string, decide func(current *Claim, age time.Duration, owner string) (Claim, bool, error)) (Claim, error) {
 	record, owner := d.Store.Record(id), d.Process+"/"+Nonce()
 	var last error
 	for round := range maxRounds {
@@ -162,7 +162,7 @@ func (d *Desk) overrule(ctx context.Context, id string, decide func(current *Cla
 }
 
 // peek reads a record; nil is none.
-func (d *Desk) peek(ctx context.Context, record Record) (*Stored, error) {
+func (d *Manager) peek(ctx context.Context, record Record) (*Stored, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	s, err := record.Read(ctx)
@@ -175,7 +175,7 @@ func (d *Desk) peek(ctx context.Context, record Record) (*Stored, error) {
 	return &s, s.Claim.check()
 }
 
-func (d *Desk) put(ctx context.Context, record Record, current *Stored, next Claim) error {
+func (d *Manager) put(ctx context.Context, record Record, current *Stored, next Claim) error {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
 	if current == nil {

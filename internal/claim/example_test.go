@@ -17,24 +17,24 @@ import (
 // A worker is granted a task and dies. Its redelivery finds the lease standing,
 // and later stale; whoever comes after the completion is told the result.
 func ExampleTake() {
-	terms := claim.Terms{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Keep: 30 * 24 * time.Hour}
+	terms := claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour}
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	ask := claim.Ask{
+	ask := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Keyed: true, KeyWindow: 24 * time.Hour,
 		NotAfter: now.Add(21 * 24 * time.Hour), Now: func() time.Time { return now },
 	}
 
-	stands, v, _ := claim.Take(nil, 0, ask, "worker-1", terms)
+	stands, v, _ := claim.Acquire(nil, 0, ask, "worker-1", terms)
 	fmt.Println(v.Kind, stands.Owner, stands.Fence)
 
-	_, v, _ = claim.Take(&stands, 2*time.Minute, ask, "worker-2", terms)
+	_, v, _ = claim.Acquire(&stands, 2*time.Minute, ask, "worker-2", terms)
 	fmt.Println(v.Kind, v.Wait)
 
-	stands, v, _ = claim.Take(&stands, 6*time.Minute, ask, "worker-2", terms)
+	stands, v, _ = claim.Acquire(&stands, 6*time.Minute, ask, "worker-2", terms)
 	fmt.Println(v.Kind, stands.Owner, stands.Fence)
 
-	stands.Status, stands.Result = claim.Completed, &claim.Result{Ref: "/customers/7"}
-	_, v, _ = claim.Take(&stands, time.Hour, ask, "worker-3", terms)
+	stands.Status, stands.Result = claim.StatusCompleted, &claim.Result{Ref: "/customers/7"}
+	_, v, _ = claim.Acquire(&stands, time.Hour, ask, "worker-3", terms)
 	fmt.Println(v.Kind, v.Claim.Result.Ref)
 	// Output:
 	// granted worker-1 1
@@ -69,7 +69,7 @@ func ExampleDesk() {
 	defer server.Close()
 	defer hub.Close()
 	ctx := context.Background()
-	process := func(name string) (*claim.Desk, func()) {
+	process := func(name string) (*claim.Manager, func()) {
 		db, err := cosmos.Open(cosmos.Options{Endpoint: "http://claims.example:8081/", Key: emulator.EmulatorKey, ApplicationID: name, Transport: server.Transport()})
 		if err != nil {
 			log.Fatal(err)
@@ -77,19 +77,19 @@ func ExampleDesk() {
 		if err := db.Setup(ctx); err != nil {
 			log.Fatal(err)
 		}
-		return &claim.Desk{
+		return &claim.Manager{
 			Store: db.Claims(), Process: name + "/" + claim.Nonce(), Timeout: 10 * time.Second,
-			Terms: claim.Terms{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Keep: 30 * 24 * time.Hour},
+			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
 		}, db.Close
 	}
-	ask := claim.Ask{
+	ask := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Keyed: true, KeyWindow: 24 * time.Hour,
 		NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 
 	first, end := process("worker-1")
 	defer end()
-	lease, v, err := first.Take(ctx, ask)
+	lease, v, err := first.Acquire(ctx, ask)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func ExampleDesk() {
 
 	second, end := process("worker-2")
 	defer end()
-	_, v, err = second.Take(ctx, ask)
+	_, v, err = second.Acquire(ctx, ask)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -80,7 +80,7 @@ func TestNoFaultGivesAClaimTwoOwners(t *testing.T) { // C1, C2, C3, C5, C9
 				for _, rule := range w.hub.Rules() {
 					w.disarm(rule.Rule.Name)
 				}
-				if c := w.stands().Claim; c.Status != claim.Completed || r.completed > 1 {
+				if c := w.stands().Claim; c.Status != claim.StatusCompleted || r.completed > 1 {
 					t.Errorf("completed %d times, and %+v stands", r.completed, c)
 				}
 			})
@@ -89,17 +89,17 @@ func TestNoFaultGivesAClaimTwoOwners(t *testing.T) { // C1, C2, C3, C5, C9
 }
 
 // worker wants the claim until it is completed.
-func (r *register) worker(ctx context.Context, d *claim.Desk, name string, random *rand.Rand) {
+func (r *register) worker(ctx context.Context, d *claim.Manager, name string, random *rand.Rand) {
 	for range 4000 {
-		lease, v, err := d.Take(ctx, task(again, func(a *claim.Ask) { a.KeyWindow = 10_000 * time.Hour }))
+		lease, v, err := d.Acquire(ctx, task(again, func(a *claim.Request) { a.KeyWindow = 10_000 * time.Hour }))
 		switch {
 		case err != nil:
 			time.Sleep(10 * time.Second)
-		case v.Kind == claim.Done:
+		case v.Kind == claim.Completed:
 			return
 		case v.Kind == claim.Busy:
 			time.Sleep(min(v.Wait, time.Duration(random.Int64N(int64(20*time.Second))))) // impatient: it may not be granted before its time
-		case v.Kind == claim.Granted:
+		case v.Kind == claim.Acquired:
 			r.work(ctx, lease, name, random)
 		default:
 			r.t.Errorf("%s: %s %+v", name, v.Kind, v.Claim)

@@ -27,7 +27,7 @@ var grants = []struct {
 }
 
 // prepared is a world in which a Take makes the write in question.
-func (w *world) prepared(old bool) claim.Ask {
+func (w *world) prepared(old bool) claim.Request {
 	w.t.Helper()
 	if !old {
 		return task()
@@ -65,7 +65,7 @@ func TestAGrantWhoseAnswerIsLostIsRecognisedByItsOwner(t *testing.T) { // C9
 					if sent[len(sent)-1] != "read 200" {
 						t.Errorf("sent %q, want it read back", sent)
 					}
-					if left, want := lease.Left(), trust-time.Since(asked); left != want {
+					if left, want := lease.Remaining(), trust-time.Since(asked); left != want {
 						t.Errorf("trusted for %v, want %v: counted from before the first write", left, want) // C5
 					}
 				})
@@ -115,14 +115,14 @@ func TestAGrantThatLandsLateIsNeverMistaken(t *testing.T) { // C9, C3
 						w.release(late, "go")
 					}
 					got := taking()
-					if got.err != nil || got.verdict.Kind != claim.Granted {
+					if got.err != nil || got.verdict.Kind != claim.Acquired {
 						t.Fatalf("%s, %v", got.verdict.Kind, got.err)
 					}
 					stands := w.stands().Claim
 					if c := got.lease.Claim(); c.Fence != g.fence || c.Starts != int(g.fence) || c.W != stands.W || c.Owner != stands.Owner {
 						t.Errorf("the lease holds %+v\nbut stored is %+v", c, stands)
 					}
-					if left, want := got.lease.Left(), trust-time.Since(asked); left != want {
+					if left, want := got.lease.Remaining(), trust-time.Since(asked); left != want {
 						t.Errorf("trusted for %v, want %v: which of the two was applied is not known to the millisecond", left, want) // C5
 					}
 				})
@@ -188,7 +188,7 @@ func TestAFailureWhoseAnswerIsLostIsWrittenOnce(t *testing.T) { // C9, C10
 		time.Sleep(25 * time.Hour) // past the key window
 		w.arm(control.Rule{Match: control.Match{Operation: "replace"}, When: "after", Do: "drop", Times: 1})
 		v := w.answer(w.desk("worker-2"), task(again))
-		if v.Kind != claim.Over || v.Claim.Failure.Reason != claim.KeyWindowPassed || v.Claim.Fence != 2 {
+		if v.Kind != claim.Failed || v.Claim.Failure.Reason != claim.KeyWindowPassed || v.Claim.Fence != 2 {
 			t.Errorf("%s %+v", v.Kind, v.Claim)
 		}
 		w.wantRequests("worker-2", "read 200", "replace 200", "read 200")
@@ -209,7 +209,7 @@ func TestATakeSurvivesAThrottledOrFailingStore(t *testing.T) { // C9
 						time.Sleep(700 * time.Millisecond)
 						w.disarm(rule)
 						got := taking()
-						if got.err != nil || got.verdict.Kind != claim.Granted || got.lease.Claim().Fence != g.fence || got.lease.Claim().Starts != int(g.fence) {
+						if got.err != nil || got.verdict.Kind != claim.Acquired || got.lease.Claim().Fence != g.fence || got.lease.Claim().Starts != int(g.fence) {
 							t.Errorf("%s, %v, %+v", got.verdict.Kind, got.err, got.verdict.Claim)
 						}
 					})
@@ -229,7 +229,7 @@ func TestAStoreThatStaysDownIsAnErrorInBoundedTime(t *testing.T) { // C9
 					rule := w.arm(fault)
 					d := w.desk("worker-1")
 					begun := time.Now()
-					lease, v, err := d.Take(t.Context(), ask)
+					lease, v, err := d.Acquire(t.Context(), ask)
 					if lease != nil || v.Kind != 0 || !errors.Is(err, message.ErrTransient) && !errors.Is(err, message.ErrUnknown) {
 						t.Errorf("lease %t, %s, %v, want an error that invites another try", lease != nil, v.Kind, err)
 					}
@@ -279,7 +279,7 @@ func TestAStoreThatRefusesIsAskedOnce(t *testing.T) {
 					ask := w.prepared(g.old)
 					ask.ReadFirst = true
 					w.arm(control.Rule{Match: control.Match{Operation: operation, Client: "worker-1"}, Do: "answer", Status: http.StatusForbidden})
-					lease, v, err := w.desk("worker-1").Take(t.Context(), ask)
+					lease, v, err := w.desk("worker-1").Acquire(t.Context(), ask)
 					if lease != nil || v.Kind != 0 || !errors.Is(err, message.ErrRefused) {
 						t.Errorf("lease %t, %s, %v, want it refused", lease != nil, v.Kind, err)
 					}

@@ -40,13 +40,13 @@ func TestNoHistoryBreaksAPromise(t *testing.T) {
 // step moves time and lets somebody write.
 func (h *history) step(n int) (what string, fromTake bool) {
 	h.now = h.now.Add(time.Duration(h.random.Int64N(int64(7 * time.Minute))))
-	if h.stands != nil && h.stands.Status == claim.InProgress && !h.stands.Released && h.random.IntN(2) == 0 {
+	if h.stands != nil && h.stands.Status == claim.StatusInProgress && !h.stands.Released && h.random.IntN(2) == 0 {
 		next := *h.stands
 		what := h.ownerWrites(&next)
 		h.write(next)
 		return what, false
 	}
-	ask := claim.Ask{
+	ask := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 1 + h.random.IntN(4),
 		Keyed: h.random.IntN(3) > 0, KeyWindow: keyWindow, KeyMargin: keyMargin,
 		NotAfter: begun.Add(20 * time.Hour), Asserted: h.random.IntN(4) == 0, Now: func() time.Time { return h.now },
@@ -55,7 +55,7 @@ func (h *history) step(n int) (what string, fromTake bool) {
 	if h.random.IntN(10) == 0 {
 		ask.Fingerprint = "sha256:other"
 	}
-	next, v, write := claim.Take(h.stands, h.now.Sub(h.at), ask, fmt.Sprintf("worker/%d", n), terms)
+	next, v, write := claim.Acquire(h.stands, h.now.Sub(h.at), ask, fmt.Sprintf("worker/%d", n), terms)
 	if write {
 		h.write(next)
 	}
@@ -68,10 +68,10 @@ func (h *history) write(next claim.Claim) { h.stands, h.at = &next, h.now }
 func (h *history) ownerWrites(c *claim.Claim) string {
 	switch h.random.IntN(12) {
 	case 0:
-		c.Status, c.Result = claim.Completed, &claim.Result{Ref: fmt.Sprint(h.random.Uint32())}
+		c.Status, c.Result = claim.StatusCompleted, &claim.Result{Ref: fmt.Sprint(h.random.Uint32())}
 		return "complete"
 	case 1:
-		c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: claim.DownstreamRejected, Outcome: []string{claim.EffectNone, claim.EffectUnknown}[h.random.IntN(2)]}
+		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: claim.DownstreamRejected, Outcome: []string{claim.EffectNone, claim.EffectUnknown}[h.random.IntN(2)]}
 		return "fail"
 	case 2, 3:
 		if c.CallStarted {
@@ -109,19 +109,19 @@ func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 		return "C9: the owner is new at every Take"
 	case after.Fence < before.Fence:
 		return "C3: a fence never falls"
-	case before.Status == claim.Completed && !reflect.DeepEqual(before, after):
+	case before.Status == claim.StatusCompleted && !reflect.DeepEqual(before, after):
 		return "C2: a completed claim changed"
 	case after.Fingerprint != before.Fingerprint || after.ID != before.ID:
 		return "C7: the fingerprint changed"
-	case after.Keyed && !before.Keyed && (before.Status != claim.Failed && before.CallStarted || before.Status == claim.Failed && !asserted && before.Failure.Outcome != claim.EffectNone):
+	case after.Keyed && !before.Keyed && (before.Status != claim.StatusFailed && before.CallStarted || before.Status == claim.StatusFailed && !asserted && before.Failure.Outcome != claim.EffectNone):
 		return "keyless became keyed while a call without a key may have had an effect"
 	case after.Run < before.Run:
 		return "a run never goes back"
-	case before.Status == claim.Failed && after.Status == claim.InProgress && after.Run <= before.Run:
+	case before.Status == claim.StatusFailed && after.Status == claim.StatusInProgress && after.Run <= before.Run:
 		return "a failed claim was granted to the same run"
-	case after.Status == claim.InProgress && after.Starts > terms.MaxAttempts:
+	case after.Status == claim.StatusInProgress && after.Starts > terms.MaxAttempts:
 		return "C8: more starts than are allowed"
-	case fromTake && before.Status == claim.InProgress && before.CallStarted && after.Status == claim.InProgress:
+	case fromTake && before.Status == claim.StatusInProgress && before.CallStarted && after.Status == claim.StatusInProgress:
 		return "a claim was granted whose keyless call had started"
 	}
 	return ""
@@ -132,8 +132,8 @@ func TestAttemptsKeepTheFirstAndTheNewest31(t *testing.T) {
 	lasting.MaxAttempts = 1000
 	c := held()
 	for fence := int64(2); fence <= 100; fence++ {
-		next, v, _ := claim.Take(c, time.Hour, asking(), fmt.Sprintf("worker/%d", fence), lasting)
-		if v.Kind != claim.Granted {
+		next, v, _ := claim.Acquire(c, time.Hour, asking(), fmt.Sprintf("worker/%d", fence), lasting)
+		if v.Kind != claim.Acquired {
 			t.Fatalf("fence %d: %s", fence, v.Kind)
 		}
 		c = &next
@@ -159,10 +159,10 @@ func TestAttemptsKeepTheFirstAndTheNewest31(t *testing.T) {
 func TestAnEarlierGrantsLeaseIsKeptIfItWasAnother(t *testing.T) {
 	shorter := terms
 	shorter.Lease = 10 * time.Second
-	second, _, _ := claim.Take(held(), time.Hour, asking(), "worker/2", terms)
-	third, _, _ := claim.Take(&second, time.Hour, asking(), "worker/3", shorter)
-	fourth, v, _ := claim.Take(&third, time.Hour, asking(), "worker/4", terms)
-	if v.Kind != claim.Granted {
+	second, _, _ := claim.Acquire(held(), time.Hour, asking(), "worker/2", terms)
+	third, _, _ := claim.Acquire(&second, time.Hour, asking(), "worker/3", shorter)
+	fourth, v, _ := claim.Acquire(&third, time.Hour, asking(), "worker/4", terms)
+	if v.Kind != claim.Acquired {
 		t.Fatal(v.Kind)
 	}
 	var kept []int

@@ -24,10 +24,10 @@ var (
 // Lease is a granted claim. Its writes take turns, so that none overtakes another:
 // renewals by themselves, everything else when asked.
 type Lease struct {
-	desk   *Desk
-	record Record
-	owner  string
-	fence  int64
+	manager *Manager
+	record  Record
+	owner   string
+	fence   int64
 
 	ctx  context.Context // ends with cause ErrLost
 	lose context.CancelCauseFunc
@@ -54,12 +54,12 @@ type Lease struct {
 // newLease keeps what ctx carries, so that renewals belong to its trace, but not its end.
 func newLease(ctx context.Context, t taking) *Lease {
 	l := &Lease{
-		desk: t.desk, record: t.record, owner: t.owner, fence: t.held.Fence,
+		manager: t.desk, record: t.record, owner: t.owner, fence: t.held.Fence,
 		turn: make(chan struct{}, 1), ending: make(chan struct{}), closed: make(chan struct{}),
 		claim: t.held, etag: t.etag, asked: t.sent,
 	}
 	l.ctx, l.lose = context.WithCancelCause(context.WithoutCancel(ctx))
-	next := l.nextLook(l.Left())
+	next := l.nextLook(l.Remaining())
 	l.mu.Lock()
 	l.alarm = time.AfterFunc(next, l.expire)
 	l.mu.Unlock()
@@ -69,7 +69,7 @@ func newLease(ctx context.Context, t taking) *Lease {
 }
 
 // period is how often a lease is renewed.
-func (l *Lease) period() time.Duration { return cmp.Or(l.desk.Renewal, l.desk.Lease/3) }
+func (l *Lease) period() time.Duration { return cmp.Or(l.manager.Renewal, l.manager.Lease/3) }
 
 // Context ends with cause ErrLost when the lease can no longer be trusted, and
 // when it is closed.
@@ -82,30 +82,30 @@ func (l *Lease) Claim() Claim {
 	return l.claim
 }
 
-// Left is how long the lease can still be trusted: the lease less the owner's
+// Remaining is how long the lease can still be trusted: the lease less the owner's
 // margin, counted from before the request was sent, and nothing once its context
 // has ended.
-func (l *Lease) Left() time.Duration {
+func (l *Lease) Remaining() time.Duration {
 	if l.ctx.Err() != nil {
 		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.desk.Lease - l.desk.OwnerMargin - l.elapsed(l.asked)
+	return l.manager.Lease - l.manager.OwnerMargin - l.elapsed(l.asked)
 }
 
-func (l *Lease) elapsed(since Reading) time.Duration { return l.desk.read().since(since) }
+func (l *Lease) elapsed(since Reading) time.Duration { return l.manager.read().since(since) }
 
 // nextLook is when the alarm looks again. Timers stand still while a machine
 // sleeps, so it does not rely on one for the whole of what is left: after a sleep,
 // and after a jump of the wall clock, the loss is found within half a margin.
 func (l *Lease) nextLook(left time.Duration) time.Duration {
-	return min(left, max(l.desk.OwnerMargin/2, time.Second))
+	return min(left, max(l.manager.OwnerMargin/2, time.Second))
 }
 
 // expire is the alarm: it looks again, since a renewal may just have succeeded.
 func (l *Lease) expire() {
-	left := l.Left()
+	left := l.Remaining()
 	if left <= 0 {
 		l.lose(ErrLost)
 		return
@@ -130,19 +130,19 @@ func (l *Lease) Close() {
 	<-l.turn
 	l.alarm.Stop()
 	l.renewal.Stop()
-	l.desk.leave(l.claim.ID)
+	l.manager.leave(l.claim.ID)
 }
 
 // Ensure returns when the lease can be trusted for at least need, renewing it if
 // it must.
 func (l *Lease) Ensure(ctx context.Context, need time.Duration) error {
-	if l.ctx.Err() == nil && l.Left() >= need {
+	if l.ctx.Err() == nil && l.Remaining() >= need {
 		return nil
 	}
 	if err := l.trusted(ctx, func(*Claim) {}); err != nil {
 		return fmt.Errorf("renew lease: %w", err)
 	}
-	if left := l.Left(); left < need {
+	if left := l.Remaining(); left < need {
 		return fmt.Errorf("%w: %v left, %v needed", ErrLost, left, need)
 	}
 	return nil
@@ -214,22 +214,22 @@ func (l *Lease) annotated() Claim {
 
 // Complete stores the result. It may be asked even when the lease is no longer
 // trusted: if anyone took over, the write fails.
-func (l *Lease) Complete(ctx context.Context, r Result) (Verdict, error) {
+func (l *Lease) Complete(ctx context.Context, r Result) (State, error) {
 	if err := l.write(ctx, Completing(r)); err != nil {
-		return Verdict{}, fmt.Errorf("mark claim COMPLETED: %w", err)
+		return State{}, fmt.Errorf("mark claim COMPLETED: %w", err)
 	}
-	return Verdict{Kind: Done, Claim: l.Claim()}, nil
+	return State{Kind: Completed, Claim: l.Claim()}, nil
 }
 
 // Fail ends the run without a result.
-func (l *Lease) Fail(ctx context.Context, f Failure) (Verdict, error) {
+func (l *Lease) Fail(ctx context.Context, f Failure) (State, error) {
 	if err := l.write(ctx, Failing(f)); err != nil {
-		return Verdict{}, fmt.Errorf("mark claim FAILED: %w", err)
+		return State{}, fmt.Errorf("mark claim FAILED: %w", err)
 	}
-	if c := l.Claim(); c.Status == Cancelled {
-		return Verdict{Kind: Withdrawn, Claim: c}, nil
+	if c := l.Claim(); c.Status == StatusCancelled {
+		return State{Kind: Cancelled, Claim: c}, nil
 	}
-	return Verdict{Kind: Over, Claim: l.Claim()}, nil
+	return State{Kind: Failed, Claim: l.Claim()}, nil
 }
 
 // Release gives up the claim after the handler has returned, and refunds the start
@@ -267,7 +267,7 @@ func (l *Lease) write(ctx context.Context, change func(*Claim)) error {
 	case <-l.turn:
 	default: // something else is being written
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, l.desk.Lease)
+		ctx, cancel = context.WithTimeout(ctx, l.manager.Lease)
 		defer cancel()
 		select {
 		case <-l.turn:
@@ -284,7 +284,7 @@ func (l *Lease) write(ctx context.Context, change func(*Claim)) error {
 // pass ends a turn. Any applied write is a renewal, so the next one is due a period
 // after it. A final state needs none, and trust that has ended gets none.
 func (l *Lease) pass() {
-	if l.claim.Status != InProgress || l.claim.Released || l.ctx.Err() != nil {
+	if l.claim.Status != StatusInProgress || l.claim.Released || l.ctx.Err() != nil {
 		l.renewal.Stop()
 	} else {
 		l.renewal.Reset(max(l.period()-l.elapsed(l.asked), l.period()/8))
@@ -301,7 +301,7 @@ func (l *Lease) renew() {
 		return
 	}
 	defer l.pass()
-	left := l.Left()
+	left := l.Remaining()
 	if left <= 0 {
 		return // another worker may hold the claim
 	}
@@ -309,8 +309,8 @@ func (l *Lease) renew() {
 	defer cancel()
 	// Its failure needs no report: without a renewal the lease ends, and says so.
 	err := l.apply(ctx, func(*Claim) {})
-	if l.desk.Renewed != nil {
-		l.desk.Renewed(ctx, err)
+	if l.manager.Renewed != nil {
+		l.manager.Renewed(ctx, err)
 	}
 }
 
@@ -336,7 +336,7 @@ func (s sendings) under(w string) (Reading, bool) {
 // (C9) until the record proves what became of it, or ctx ends, and no longer than a
 // lease. The first attempt, nearly always the only one, has a bound that is nearer.
 func (l *Lease) apply(ctx context.Context, change func(*Claim)) error {
-	ends := time.Now().Add(l.desk.Lease)
+	ends := time.Now().Add(l.manager.Lease)
 	var mine sendings
 	var last error
 	for round := 0; ; round++ {
@@ -362,7 +362,7 @@ func (l *Lease) apply(ctx context.Context, change func(*Claim)) error {
 		next := l.annotated()
 		change(&next)
 		next.W = Nonce()
-		sent := l.desk.read()
+		sent := l.manager.read()
 		mine = append(mine, sending{next.W, sent})
 		etag, err := l.replace(ctx, next)
 		if err == nil {
@@ -377,7 +377,7 @@ func (l *Lease) apply(ctx context.Context, change func(*Claim)) error {
 }
 
 func (l *Lease) replace(ctx context.Context, next Claim) (ETag, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.desk.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, l.manager.Timeout)
 	defer cancel()
 	return l.record.Replace(ctx, next, l.etag)
 }
@@ -386,7 +386,7 @@ func (l *Lease) replace(ctx context.Context, next Claim) (ETag, error) {
 // be, ErrFenced. Not settled and nil: it is not applied yet, send it again under
 // the version just read.
 func (l *Lease) readBack(ctx context.Context, mine sendings) (settled bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, l.desk.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, l.manager.Timeout)
 	defer cancel()
 	s, err := l.record.Read(ctx)
 	if err != nil && !errors.Is(err, message.ErrNotFound) {
@@ -406,8 +406,8 @@ func (l *Lease) readBack(ctx context.Context, mine sendings) (settled bool, err 
 		return false, nil
 	}
 	l.lose(ErrFenced)
-	if l.desk.Fenced != nil {
-		l.desk.Fenced(context.WithoutCancel(ctx), l.claim.ID)
+	if l.manager.Fenced != nil {
+		l.manager.Fenced(context.WithoutCancel(ctx), l.claim.ID)
 	}
 	return true, ErrFenced
 }

@@ -31,29 +31,29 @@ var writes = []struct {
 	{
 		"renew", nil,
 		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.Ensure(ctx, 240*time.Second) },
-		func(c claim.Claim) bool { return c.Status == claim.InProgress && !c.Released && !c.CallStarted },
+		func(c claim.Claim) bool { return c.Status == claim.StatusInProgress && !c.Released && !c.CallStarted },
 	},
 	{
 		"record that the call starts", map[string]any{"/callStarted": true},
 		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.CallStarting(ctx) },
-		func(c claim.Claim) bool { return c.Status == claim.InProgress && !c.Released && c.CallStarted },
+		func(c claim.Claim) bool { return c.Status == claim.StatusInProgress && !c.Released && c.CallStarted },
 	},
 	{
 		"record that no call was made", map[string]any{"/callStarted": false},
 		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.CallWithdrawn(ctx) },
-		func(c claim.Claim) bool { return c.Status == claim.InProgress && !c.Released && !c.CallStarted },
+		func(c claim.Claim) bool { return c.Status == claim.StatusInProgress && !c.Released && !c.CallStarted },
 	},
 	{
 		"complete", map[string]any{"/status": "COMPLETED"},
 		func(t *testing.T, ctx context.Context, l *claim.Lease) error {
 			v, err := l.Complete(ctx, done(t))
-			if err == nil && (v.Kind != claim.Done || v.Claim.Result.Ref != done(t).Ref || v.Claim.Result.Digest != done(t).Digest) {
+			if err == nil && (v.Kind != claim.Completed || v.Claim.Result.Ref != done(t).Ref || v.Claim.Result.Digest != done(t).Digest) {
 				t.Errorf("completed with %s %+v", v.Kind, v.Claim.Result)
 			}
 			return err
 		},
 		func(c claim.Claim) bool {
-			return c.Status == claim.Completed && c.Result.Ref == "/customers/7" && c.Failure == nil && c.Attempts[len(c.Attempts)-1].End == "completed"
+			return c.Status == claim.StatusCompleted && c.Result.Ref == "/customers/7" && c.Failure == nil && c.Attempts[len(c.Attempts)-1].End == "completed"
 		},
 	},
 	{
@@ -61,13 +61,13 @@ var writes = []struct {
 		func(t *testing.T, ctx context.Context, l *claim.Lease) error {
 			f := claim.Failure{Reason: claim.DownstreamRejected, Description: "422", Outcome: claim.EffectNone}
 			v, err := l.Fail(ctx, f)
-			if err == nil && (v.Kind != claim.Over || *v.Claim.Failure != f) {
+			if err == nil && (v.Kind != claim.Failed || *v.Claim.Failure != f) {
 				t.Errorf("failed with %s %+v", v.Kind, v.Claim.Failure)
 			}
 			return err
 		},
 		func(c claim.Claim) bool {
-			return c.Status == claim.Failed && c.Failure.Reason == claim.DownstreamRejected && c.Result == nil && c.Attempts[len(c.Attempts)-1].End == "failed: DownstreamRejected"
+			return c.Status == claim.StatusFailed && c.Failure.Reason == claim.DownstreamRejected && c.Result == nil && c.Attempts[len(c.Attempts)-1].End == "failed: DownstreamRejected"
 		},
 	},
 	{
@@ -76,7 +76,7 @@ var writes = []struct {
 			return l.Release(ctx, claim.Release{Counted: true})
 		},
 		func(c claim.Claim) bool {
-			return c.Status == claim.InProgress && c.Released && c.Starts == int(c.Fence)-1 && c.Answered == 1 && c.Attempts[len(c.Attempts)-1].End == "released"
+			return c.Status == claim.StatusInProgress && c.Released && c.Starts == int(c.Fence)-1 && c.Answered == 1 && c.Attempts[len(c.Attempts)-1].End == "released"
 		},
 	},
 }
@@ -112,7 +112,7 @@ func TestALeaseIsRenewedForAsLongAsItIsHeld(t *testing.T) { // C1, C5
 		w.forget()
 		time.Sleep(time.Hour + time.Second)
 		w.wantRequests("worker-1", slices.Repeat([]string{"replace 200"}, 36)...)
-		if left := lease.Left(); left != trust-time.Second || lease.Context().Err() != nil {
+		if left := lease.Remaining(); left != trust-time.Second || lease.Context().Err() != nil {
 			t.Errorf("%v left, %v", left, context.Cause(lease.Context()))
 		}
 		last := lease.Claim()
@@ -158,7 +158,7 @@ func TestAnyWriteIsARenewal(t *testing.T) {
 		if err := lease.CallStarting(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if left := lease.Left(); left != trust {
+		if left := lease.Remaining(); left != trust {
 			t.Errorf("%v left, want all of it", left)
 		}
 		w.forget()
@@ -338,7 +338,7 @@ func TestATaskThatKillsItsWorkersEnds(t *testing.T) { // C8
 			w.hub.Jump(10 * time.Minute)
 		}
 		v := w.answer(w.desk("worker-9"), task(again))
-		if v.Kind != claim.Over || v.Claim.Failure.Reason != claim.AttemptsExhausted || v.Claim.Starts != terms.MaxAttempts {
+		if v.Kind != claim.Failed || v.Claim.Failure.Reason != claim.AttemptsExhausted || v.Claim.Starts != terms.MaxAttempts {
 			t.Errorf("%s %+v, want it ended", v.Kind, v.Claim)
 		}
 	})

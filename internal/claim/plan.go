@@ -50,7 +50,7 @@ func (p Plan) step(name string) (PlannedStep, bool) {
 }
 
 // adopt returns the claim under the asking worker's handler.
-func (c *Claim) adopt(ask *Ask) Claim {
+func (c *Claim) adopt(ask *Request) Claim {
 	next := *c
 	if !c.inDoubt() {
 		next.CleanFence = c.Fence // the new plan might not prove it
@@ -62,7 +62,7 @@ func (c *Claim) adopt(ask *Ask) Claim {
 }
 
 // obstacle returns why the asking worker must not continue the task, or nil (C11).
-func (c *Claim) obstacle(ask *Ask) *Waiting {
+func (c *Claim) obstacle(ask *Request) *Waiting {
 	if ask.NoHandler {
 		return &Waiting{Reason: WaitNoHandler, Description: fmt.Sprintf("the worker that received the task has no handler for type %q: deploy one", ask.TaskType)}
 	}
@@ -92,7 +92,7 @@ func (c *Claim) handlerChanged(why *Waiting) Failure {
 
 // changedStep finds a step that was or may have been applied, and that the asking
 // worker would not recognise.
-func (c *Claim) changedStep(ask *Ask) (name string, changed bool) {
+func (c *Claim) changedStep(ask *Request) (name string, changed bool) {
 	if len(c.Steps) > 0 {
 		for _, done := range slices.Sorted(maps.Keys(c.Steps)) {
 			was, planned := c.Plan.step(done)
@@ -120,7 +120,7 @@ func (c *Claim) changedStep(ask *Ask) (name string, changed bool) {
 
 // keyDropped reports, for a claim without a plan, that a call may have been made with
 // a key and that the asking worker might repeat it without one.
-func (c *Claim) keyDropped(ask *Ask) bool {
+func (c *Claim) keyDropped(ask *Request) bool {
 	return c.Plan == nil && c.inDoubt() && !ask.NoHandler && !ask.Keyed && (c.Keyed || c.KeylessStep != ask.KeylessStep)
 }
 

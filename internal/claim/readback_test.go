@@ -39,7 +39,7 @@ func TestAWriteWhoseAnswerIsLostIsRecognisedByItsNonce(t *testing.T) { // C9
 					if c := w.stands().Claim; !write.stands(c) || c.W != lease.Claim().W {
 						t.Errorf("it left %+v", c)
 					}
-					if left, want := lease.Left(), trust-time.Since(sent); left != want {
+					if left, want := lease.Remaining(), trust-time.Since(sent); left != want {
 						t.Errorf("trusted for %v, want %v: since it was sent", left, want) // C5
 					}
 				})
@@ -107,7 +107,7 @@ func TestAWriteThatLandsLateIsNeverMistaken(t *testing.T) { // C9
 					if c := w.stands().Claim; !write.stands(c) || c.Fence != 1 || c.W != lease.Claim().W {
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 					}
-					if left, want := lease.Left(), trust-time.Since(sent); left != want {
+					if left, want := lease.Remaining(), trust-time.Since(sent); left != want {
 						t.Errorf("trusted for %v, want %v: since the one that was applied was sent", left, want) // C5
 					}
 					requests := w.requests("worker-1")
@@ -174,7 +174,7 @@ func TestAWriteWaitsForTheRenewalInFlight(t *testing.T) { // C9
 			t.Fatal(err)
 		}
 		w.wantRequests("worker-1", "replace 200", "replace 200")
-		if c := w.stands().Claim; c.Status != claim.Completed {
+		if c := w.stands().Claim; c.Status != claim.StatusCompleted {
 			t.Errorf("it left %+v", c)
 		}
 	})

@@ -12,8 +12,8 @@ import (
 // neither granted nor told.
 func TestNothingIsDecidedFromARecordThatThisVersionDoesNotWrite(t *testing.T) { // C2, C10
 	for what, spoil := range map[string]func(*claim.Claim){
-		"completed without a result": func(c *claim.Claim) { c.Status = claim.Completed },
-		"failed without a reason":    func(c *claim.Claim) { c.Status = claim.Failed },
+		"completed without a result": func(c *claim.Claim) { c.Status = claim.StatusCompleted },
+		"failed without a reason":    func(c *claim.Claim) { c.Status = claim.StatusFailed },
 		"a state of a later version": func(c *claim.Claim) { c.Status, c.Released = "SUSPENDED", true },
 		"no state":                   func(c *claim.Claim) { c.Status, c.Released = "", true },
 	} {
@@ -24,7 +24,7 @@ func TestNothingIsDecidedFromARecordThatThisVersionDoesNotWrite(t *testing.T) { 
 				if err != nil {
 					t.Fatal(err)
 				}
-				lease, v, err := w.desk("worker-1").Take(t.Context(), task(again))
+				lease, v, err := w.desk("worker-1").Acquire(t.Context(), task(again))
 				if lease != nil || v.Kind != 0 || !errors.Is(err, message.ErrRefused) {
 					t.Errorf("lease %t, %s, %v, want it refused", lease != nil, v.Kind, err)
 				}

@@ -30,7 +30,7 @@ func TestAClaimIsReleasedThoughARenewalFoundACallThatWasNeverProved(t *testing.T
 		if err := lease.Release(t.Context(), claim.Release{}); err != nil {
 			t.Fatalf("released: %v", err)
 		}
-		if c := w.stands().Claim; c.CallStarted || !c.Released || c.Status != claim.InProgress {
+		if c := w.stands().Claim; c.CallStarted || !c.Released || c.Status != claim.StatusInProgress {
 			t.Errorf("callStarted %t, released %t, %s, want it given back", c.CallStarted, c.Released, c.Status)
 		}
 	})

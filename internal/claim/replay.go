@@ -28,7 +28,7 @@ const defaultKeyLife = 24*time.Hour - 15*time.Minute - 20*time.Second
 // handler's plan has not changed. The caller checks the task's notAfter.
 func (c *Claim) Replay(now time.Time) Eligibility {
 	switch {
-	case c.Status != Failed:
+	case c.Status != StatusFailed:
 		return ReplayNotFailed
 	case c.Failure.Reason == OutcomeUnknown, c.Failure.Reason == KeyWindowPassed:
 		return ReplayNeedsAssertion
@@ -83,13 +83,13 @@ func (c *Claim) KeyExpiresAt() time.Time {
 // NewKeyAllowed reports whether a replay may use a new idempotency key: the claim
 // has failed, and no call of the pending step can have been applied.
 func (c *Claim) NewKeyAllowed() bool {
-	return c.Status == Failed && c.Accepted == nil && !c.inDoubt()
+	return c.Status == StatusFailed && c.Accepted == nil && !c.inDoubt()
 }
 
 // StoredError reports whether the downstream repeats an error under a key whose call may
 // have been applied. Only an asserted replay under a new key can then run the step.
 func (c *Claim) StoredError() bool {
-	return c.Status == Failed && c.Failure.StoredRejection && c.inDoubt()
+	return c.Status == StatusFailed && c.Failure.StoredRejection && c.inDoubt()
 }
 
 // PermitsNewKey reports whether an operator may request a new key. An assertion suffices
@@ -111,9 +111,9 @@ func (c *Claim) ReplayDelay(base time.Duration) time.Duration {
 }
 
 // reopen turns a failed claim into an unfinished one that no worker holds.
-func reopen(old Claim, ask *Ask) Claim {
+func reopen(old Claim, ask *Request) Claim {
 	next := old
-	next.Status, next.Failure, next.Waiting = InProgress, nil, nil
+	next.Status, next.Failure, next.Waiting = StatusInProgress, nil, nil
 	next.Starts, next.Answered, next.Lookups, next.CallStarted = 0, 0, 0, false
 	next.CleanFence, next.Retries = old.Fence, 0
 	switch {

@@ -22,7 +22,7 @@ func TestWhatAReplicaHasNotHeardOfIsNotGrantedTwice(t *testing.T) { // C1 C9
 		inWorld(t, func(t *testing.T, w *world) {
 			w.lagging(time.Hour)
 			w.grant(w.desk("worker-1"), task())
-			v := w.answer(w.desk("worker-2"), task(func(a *claim.Ask) { a.ReadFirst = !first }))
+			v := w.answer(w.desk("worker-2"), task(func(a *claim.Request) { a.ReadFirst = !first }))
 			if v.Kind != claim.Busy || v.Claim.Fence != 1 {
 				t.Errorf("%s, fence %d, want the claim that stands to be busy", v.Kind, v.Claim.Fence)
 			}
@@ -69,7 +69,7 @@ func TestAResultThatAReplicaHasNotHeardOfIsFound(t *testing.T) { // C2
 			time.Sleep(v.Wait)
 			v = w.answer(second, task(again))
 		}
-		if v.Kind != claim.Done || v.Claim.Result.Ref != "/customers/7" {
+		if v.Kind != claim.Completed || v.Claim.Result.Ref != "/customers/7" {
 			t.Errorf("%s %+v, want the result", v.Kind, v.Claim.Result)
 		}
 	})

@@ -63,7 +63,7 @@ func cannotResolve(format string, args ...any) error {
 // step, or with r.All, the claim is COMPLETED. Otherwise it stays FAILED with a partial
 // effect, so that a worker of any version runs the remaining steps in the next run.
 // A repeated request returns the claim unchanged.
-func Resolve(current Claim, r ResolveRequest, owner string, t Terms) (next Claim, write bool, err error) {
+func Resolve(current Claim, r ResolveRequest, owner string, t Policy) (next Claim, write bool, err error) {
 	result, err := NewResult(r.Ref, r.Value, "")
 	if err != nil {
 		return current, false, err
@@ -72,9 +72,9 @@ func Resolve(current Claim, r ResolveRequest, owner string, t Terms) (next Claim
 		return resolveAgain(current, earlier.Step, r, result, t)
 	}
 	switch {
-	case current.Status == Completed:
+	case current.Status == StatusCompleted:
 		return current, false, nil
-	case current.Status != Failed || current.Run != r.Run:
+	case current.Status != StatusFailed || current.Run != r.Run:
 		return current, false, cannotResolve("its claim is %s in run %d, want FAILED in run %d", current.Status, current.Run, r.Run)
 	case r.All:
 		return completeByOperator(current, result, owner, t), true, nil
@@ -118,7 +118,7 @@ func (c *Claim) Repeats(r ResolveRequest) *Resolution {
 
 // resolveAgain decides on a step that an operator has resolved before. Its reference
 // never changes. Its value can be corrected while no call that may be applied is pending.
-func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t Terms) (Claim, bool, error) {
+func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t Policy) (Claim, bool, error) {
 	stored := current.Steps[step]
 	was, err := NewResult(stored.Ref, stored.Value, "")
 	switch {
@@ -128,13 +128,13 @@ func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t
 		return current, false, cannotResolve("step %q was resolved with this result reference and another value: name the step that you mean", step)
 	case stored.Ref != r.Ref, r.Value == nil:
 		return current, false, cannotResolve("step %q is already resolved with another result", step)
-	case current.Status != Failed || current.Run != r.Run || current.Effect() != EffectPartial:
+	case current.Status != StatusFailed || current.Run != r.Run || current.Effect() != EffectPartial:
 		return current, false, cannotResolve("the value of step %q can be corrected only after a later step has failed without an effect", step)
 	}
 	return storeResolved(current, step, r, t), true, nil
 }
 
-func storeResolved(current Claim, step string, r ResolveRequest, t Terms) Claim {
+func storeResolved(current Claim, step string, r ResolveRequest, t Policy) Claim {
 	next := current
 	Keeping(step, message.StepResult{Ref: r.Ref, Value: r.Value})(&next)
 	// No call of the next step was applied, so its key window starts now.
@@ -144,9 +144,9 @@ func storeResolved(current Claim, step string, r ResolveRequest, t Terms) Claim 
 	return next
 }
 
-func completeByOperator(current Claim, r Result, owner string, t Terms) Claim {
+func completeByOperator(current Claim, r Result, owner string, t Policy) Claim {
 	next := current
-	next.Status, next.Result, next.Failure, next.Accepted = Completed, &r, nil, nil
+	next.Status, next.Result, next.Failure, next.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, t.ttl()
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
@@ -154,7 +154,7 @@ func completeByOperator(current Claim, r Result, owner string, t Terms) Claim {
 
 // AwaitsRun returns the resolve after which no worker has started the next run, or nil.
 func (c *Claim) AwaitsRun() *Resolution {
-	if n := len(c.Resolutions); n > 0 && c.Status == Failed && c.Resolutions[n-1].Run == c.Run {
+	if n := len(c.Resolutions); n > 0 && c.Status == StatusFailed && c.Resolutions[n-1].Run == c.Run {
 		return &c.Resolutions[n-1]
 	}
 	return nil
@@ -202,7 +202,7 @@ func (c *Claim) StepToResolve() string {
 // Unfinished returns the names of the planned steps that have no result, in order.
 func (c *Claim) Unfinished() (names []string) {
 	for _, step := range c.Plan {
-		if _, done := c.Steps[step.Name]; !done && step.Name != "" && c.Status != Completed {
+		if _, done := c.Steps[step.Name]; !done && step.Name != "" && c.Status != StatusCompleted {
 			names = append(names, step.Name)
 		}
 	}
@@ -210,12 +210,12 @@ func (c *Claim) Unfinished() (names []string) {
 }
 
 // Resolve stores the result of a failed run's step, and returns the claim.
-func (d *Desk) Resolve(ctx context.Context, id string, r ResolveRequest) (Claim, error) {
+func (d *Manager) Resolve(ctx context.Context, id string, r ResolveRequest) (Claim, error) {
 	return d.overrule(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
 		if current == nil {
 			return Claim{}, false, ErrNoClaim
 		}
-		return Resolve(*current, r, owner, d.Terms)
+		return Resolve(*current, r, owner, d.Policy)
 	})
 }
 

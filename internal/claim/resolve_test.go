@@ -9,17 +9,17 @@ import (
 
 // A claim without a plan cannot check the step that an operator names, so the worker does.
 func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
-	ask := asking(ofRun(2), func(a *claim.Ask) { a.Plan = claim.Plan{{Name: "charge"}, {Name: "ship"}} })
+	ask := asking(ofRun(2), func(a *claim.Request) { a.Plan = claim.Plan{{Name: "charge"}, {Name: "ship"}} })
 	failed := claim.Claim{
-		Status: claim.Failed, Run: 1, Fence: 1, Starts: 1, Keyed: true, Fingerprint: ask.Fingerprint,
+		Status: claim.StatusFailed, Run: 1, Fence: 1, Starts: 1, Keyed: true, Fingerprint: ask.Fingerprint,
 		Failure: &claim.Failure{Reason: claim.KeyWindowPassed, Outcome: claim.EffectUnknown},
 	}
-	for step, want := range map[string]claim.Kind{"charge": claim.Granted, "ship": claim.Over, "misspelt": claim.Over} {
+	for step, want := range map[string]claim.Kind{"charge": claim.Acquired, "ship": claim.Failed, "misspelt": claim.Failed} {
 		resolved, _, err := claim.Resolve(failed, claim.ResolveRequest{Run: 1, Step: step, Ref: "r", Now: ask.Now()}, "operator", terms)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, v, _ := claim.Take(&resolved, 0, ask, "worker", terms); v.Kind != want {
+		if _, v, _ := claim.Acquire(&resolved, 0, ask, "worker", terms); v.Kind != want {
 			t.Errorf("after a resolve of %s: %s, want %s", step, v.Kind, want)
 		}
 	}
@@ -28,7 +28,7 @@ func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
 // An operator who corrects a value may leave the failed step's name in a form or command.
 func TestResolve_EarlierReferenceDoesNotResolveAStepWithoutAnEffect(t *testing.T) { // C15
 	failed := claim.Claim{
-		Status: claim.Failed, Run: 2, Fence: 2, Starts: 1, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+		Status: claim.StatusFailed, Run: 2, Fence: 2, Starts: 1, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
 		Steps:       claim.Steps{"charge": {Ref: "ch_1"}},
 		Resolutions: []claim.Resolution{{Run: 1, Step: "charge"}},
 	}
@@ -37,9 +37,9 @@ func TestResolve_EarlierReferenceDoesNotResolveAStepWithoutAnEffect(t *testing.T
 		want              claim.Status // empty: rejected
 	}{
 		{claim.EffectPartial, "ship", "ch_1", ""},
-		{claim.EffectPartial, "charge", "ch_1", claim.Failed},
-		{claim.EffectPartial, "ship", "parcel_1", claim.Completed},
-		{claim.EffectUnknown, "ship", "ch_1", claim.Completed},
+		{claim.EffectPartial, "charge", "ch_1", claim.StatusFailed},
+		{claim.EffectPartial, "ship", "parcel_1", claim.StatusCompleted},
+		{claim.EffectUnknown, "ship", "ch_1", claim.StatusCompleted},
 	} {
 		failed.Failure = &claim.Failure{Reason: message.InvalidPayload, Outcome: test.effect}
 		next, write, err := claim.Resolve(failed, claim.ResolveRequest{Run: 2, Step: test.step, Ref: test.ref, Value: []byte(`{"id":1}`)}, "operator", terms)

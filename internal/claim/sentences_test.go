@@ -10,7 +10,7 @@ import (
 // held is a claim of run 1 that somebody has just been granted, keyed.
 func held(change ...func(*claim.Claim)) *claim.Claim {
 	c := &claim.Claim{
-		ID: "82f3", Status: claim.InProgress, Run: 1, Fence: 1, Owner: theirs, LeaseSeconds: 300, TaskType: "customer.create",
+		ID: "82f3", Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: theirs, LeaseSeconds: 300, TaskType: "customer.create",
 		Keyed: true, Fingerprint: "sha256:asked", FirstCallAt: begun, Starts: 1,
 		Attempts: []claim.Attempt{{Fence: 1, Owner: theirs, At: begun}}, TTL: 2592000, Version: 1,
 	}
@@ -21,12 +21,12 @@ func held(change ...func(*claim.Claim)) *claim.Claim {
 }
 
 func completed(c *claim.Claim) {
-	c.Status, c.Result = claim.Completed, &claim.Result{Ref: "/customers/7", Digest: "sha256:result"}
+	c.Status, c.Result = claim.StatusCompleted, &claim.Result{Ref: "/customers/7", Digest: "sha256:result"}
 }
 func failed(c *claim.Claim) {
-	c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: claim.DownstreamRejected, Outcome: claim.EffectNone}
+	c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: claim.DownstreamRejected, Outcome: claim.EffectNone}
 }
-func cancelled(c *claim.Claim)   { c.Status = claim.Cancelled }
+func cancelled(c *claim.Claim)   { c.Status = claim.StatusCancelled }
 func released(c *claim.Claim)    { c.Released = true }
 func keyless(c *claim.Claim)     { c.Keyed = false }
 func callStarted(c *claim.Claim) { c.CallStarted = true }
@@ -41,7 +41,7 @@ func firstCall(at time.Time) func(*claim.Claim) {
 }
 
 // asking is a keyed ask of run 1 that is well in time.
-func asking(change ...func(*claim.Ask)) claim.Ask {
+func asking(change ...func(*claim.Request)) claim.Request {
 	a := situation{run: 1, declaredKey: true, notAfter: future}.ask()
 	for _, f := range change {
 		f(&a)
@@ -49,12 +49,12 @@ func asking(change ...func(*claim.Ask)) claim.Ask {
 	return a
 }
 
-func tooLate(a *claim.Ask)       { a.NotAfter = asked.Add(-time.Second) }
-func atLastMoment(a *claim.Ask)  { a.NotAfter = asked }
-func withoutKey(a *claim.Ask)    { a.Keyed = false }
-func withAssertion(a *claim.Ask) { a.Asserted = true }
-func ofRun(n int) func(*claim.Ask) {
-	return func(a *claim.Ask) { a.Run = n }
+func tooLate(a *claim.Request)       { a.NotAfter = asked.Add(-time.Second) }
+func atLastMoment(a *claim.Request)  { a.NotAfter = asked }
+func withoutKey(a *claim.Request)    { a.Keyed = false }
+func withAssertion(a *claim.Request) { a.Asserted = true }
+func ofRun(n int) func(*claim.Request) {
+	return func(a *claim.Request) { a.Run = n }
 }
 
 func TestTake(t *testing.T) {
@@ -64,7 +64,7 @@ func TestTake(t *testing.T) {
 		says   string
 		stands *claim.Claim
 		age    time.Duration
-		ask    claim.Ask
+		ask    claim.Request
 		want   string // kind, and what else is said
 		fence  int64  // of the record as the verdict leaves it
 		writes bool
@@ -118,12 +118,12 @@ func TestTake(t *testing.T) {
 		{"a later run takes over what runs under an earlier one", held(), ended, asking(ofRun(3)), "granted", 2, true},
 	} {
 		t.Run(test.says, func(t *testing.T) {
-			next, v, write := claim.Take(test.stands, test.age, test.ask, ours, terms)
+			next, v, write := claim.Acquire(test.stands, test.age, test.ask, ours, terms)
 			got := v.Kind.String()
 			switch v.Kind {
-			case claim.Refused:
+			case claim.Rejected:
 				got += " " + v.Reason
-			case claim.Over:
+			case claim.Failed:
 				got += " " + v.Claim.Failure.Reason + " " + v.Claim.Failure.Outcome
 			}
 			if got != test.want || v.Claim.Fence != test.fence || write != test.writes {
@@ -139,14 +139,14 @@ func TestTake(t *testing.T) {
 func TestALaterRunBeginsAnew(t *testing.T) { // C8
 	ended := held(failed, started(8), callStarted, firstCall(begun))
 	ended.Answered = 5
-	next, _, _ := claim.Take(ended, 0, asking(ofRun(2)), ours, terms)
-	if next.Run != 2 || next.Starts != 1 || next.Answered != 0 || next.CallStarted || next.Failure != nil || next.Status != claim.InProgress {
+	next, _, _ := claim.Acquire(ended, 0, asking(ofRun(2)), ours, terms)
+	if next.Run != 2 || next.Starts != 1 || next.Answered != 0 || next.CallStarted || next.Failure != nil || next.Status != claim.StatusInProgress {
 		t.Errorf("re-opened as %+v", next)
 	}
 	if !next.FirstCallAt.Equal(begun) {
 		t.Errorf("firstCallAt became %v: the downstream has known the key since %v", next.FirstCallAt, begun)
 	}
-	next, _, _ = claim.Take(ended, 0, asking(ofRun(2), withAssertion), ours, terms)
+	next, _, _ = claim.Acquire(ended, 0, asking(ofRun(2), withAssertion), ours, terms)
 	if !next.FirstCallAt.Equal(asked) {
 		t.Errorf("firstCallAt is %v: nothing was applied, so the key is used first at %v", next.FirstCallAt, asked)
 	}
@@ -155,8 +155,8 @@ func TestALaterRunBeginsAnew(t *testing.T) { // C8
 func TestAMessageOfAnEarlierRunTakesOverTheLaterOne(t *testing.T) {
 	late := held()
 	late.Run = 3
-	next, v, _ := claim.Take(late, 306*time.Second, asking(ofRun(2)), ours, terms)
-	if v.Kind != claim.Granted || next.Run != 3 {
+	next, v, _ := claim.Acquire(late, 306*time.Second, asking(ofRun(2)), ours, terms)
+	if v.Kind != claim.Acquired || next.Run != 3 {
 		t.Errorf("%s, run %d, want run 3 granted", v.Kind, next.Run)
 	}
 }
@@ -164,8 +164,8 @@ func TestAMessageOfAnEarlierRunTakesOverTheLaterOne(t *testing.T) {
 func TestFirstCallAtIsKeptOverTakeovers(t *testing.T) {
 	c := held(firstCall(begun))
 	for fence := int64(2); fence < 6; fence++ {
-		next, v, _ := claim.Take(c, time.Hour, asking(withAssertion), ours, terms)
-		if v.Kind != claim.Granted || next.Fence != fence || !next.FirstCallAt.Equal(begun) {
+		next, v, _ := claim.Acquire(c, time.Hour, asking(withAssertion), ours, terms)
+		if v.Kind != claim.Acquired || next.Fence != fence || !next.FirstCallAt.Equal(begun) {
 			t.Fatalf("%s, fence %d, firstCallAt %v", v.Kind, next.Fence, next.FirstCallAt)
 		}
 		c = &next
@@ -176,11 +176,11 @@ func TestFirstCallAtIsKeptOverTakeovers(t *testing.T) {
 // versions of the program.
 func TestALeaseStandsForAsLongAsItsOwnTermsSay(t *testing.T) { // C1
 	long := held(func(c *claim.Claim) { c.LeaseSeconds = 600 })
-	if _, v, _ := claim.Take(long, 605*time.Second, asking(), ours, terms); v.Kind != claim.Busy {
+	if _, v, _ := claim.Acquire(long, 605*time.Second, asking(), ours, terms); v.Kind != claim.Busy {
 		t.Errorf("after its 600 s and our margin of 5 s: %s, want busy", v.Kind)
 	}
-	next, v, _ := claim.Take(long, 606*time.Second, asking(), ours, terms)
-	if v.Kind != claim.Granted || next.LeaseSeconds != 300 {
+	next, v, _ := claim.Acquire(long, 606*time.Second, asking(), ours, terms)
+	if v.Kind != claim.Acquired || next.LeaseSeconds != 300 {
 		t.Errorf("a second later: %s for %d s, want it granted on our terms", v.Kind, next.LeaseSeconds)
 	}
 }
@@ -211,7 +211,7 @@ func TestWindowPassed(t *testing.T) {
 
 func TestKindsHaveNames(t *testing.T) {
 	for kind, want := range map[claim.Kind]string{
-		0: "undecided", claim.Granted: "granted", claim.Done: "done", claim.Withdrawn: "withdrawn", claim.Busy: "busy", claim.Over: "over", claim.Refused: "refused",
+		0: "undecided", claim.Acquired: "granted", claim.Completed: "done", claim.Cancelled: "withdrawn", claim.Busy: "busy", claim.Failed: "over", claim.Rejected: "refused",
 	} {
 		if got := kind.String(); got != want {
 			t.Errorf("kind %d is %q, want %q", kind, got, want)

@@ -8,9 +8,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-var terms = claim.Terms{
+var terms = claim.Policy{
 	Lease: 300 * time.Second, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second,
-	MaxAttempts: 8, Keep: 30 * 24 * time.Hour,
+	MaxAttempts: 8, Retention: 30 * 24 * time.Hour,
 }
 
 const (
@@ -116,10 +116,10 @@ func (s situation) claim() *claim.Claim {
 		c.Fingerprint = "sha256:other"
 	}
 	switch s.stands {
-	case claim.Completed:
+	case claim.StatusCompleted:
 		c.Result = &claim.Result{Ref: "/customers/7", Digest: "sha256:result"}
 		c.Attempts[1].End = "completed"
-	case claim.Failed:
+	case claim.StatusFailed:
 		c.Failure = &claim.Failure{Reason: claim.DownstreamRejected, Description: "no", Outcome: claim.EffectNone}
 		if s.unknown {
 			c.Failure.Outcome = claim.EffectUnknown
@@ -129,8 +129,8 @@ func (s situation) claim() *claim.Claim {
 	return c
 }
 
-func (s situation) ask() claim.Ask {
-	return claim.Ask{
+func (s situation) ask() claim.Request {
+	return claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: s.run,
 		Keyed: s.declaredKey, KeyWindow: keyWindow, KeyMargin: keyMargin,
 		NotAfter: s.notAfter.time(), Asserted: s.asserted, Now: func() time.Time { return asked },
@@ -154,14 +154,14 @@ func (s situation) declaredStep() string {
 	return s.step.declared()
 }
 
-func (s situation) take() (claim.Claim, claim.Verdict, bool) {
-	return claim.Take(s.claim(), s.age.duration(), s.ask(), ours, terms)
+func (s situation) take() (claim.Claim, claim.State, bool) {
+	return claim.Acquire(s.claim(), s.age.duration(), s.ask(), ours, terms)
 }
 
 // everySituation is the product of all facts, without those that differ only in
 // facts of a record that does not stand.
 func everySituation(yield func(situation) bool) {
-	statuses := []claim.Status{"", claim.InProgress, claim.Completed, claim.Failed, claim.Cancelled}
+	statuses := []claim.Status{"", claim.StatusInProgress, claim.StatusCompleted, claim.StatusFailed, claim.StatusCancelled}
 	both := []bool{false, true}
 	for s := range product(statuses, func(s *situation, v claim.Status) { s.stands = v },
 		dimension(both, func(s *situation, v bool) { s.sameAsk = v }),
@@ -179,10 +179,10 @@ func everySituation(yield func(situation) bool) {
 		dimension(both, func(s *situation, v bool) { s.unknown = v }),
 		dimension([]keylessStep{noSteps, sameStep, anotherStep, sameStepLater}, func(s *situation, v keylessStep) { s.step = v }),
 	) {
-		if s.unknown && s.stands != claim.Failed {
+		if s.unknown && s.stands != claim.StatusFailed {
 			continue
 		}
-		if s.stands == "" && s != s.nothing() || s.step != noSteps && (s.stands == claim.Completed || s.stands == claim.Cancelled) {
+		if s.stands == "" && s != s.nothing() || s.step != noSteps && (s.stands == claim.StatusCompleted || s.stands == claim.StatusCancelled) {
 			continue
 		}
 		if !yield(s) {

@@ -6,8 +6,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Ask is one delivery's request for a claim. Its times are broker time.
-type Ask struct {
+// Request is one delivery's request for a claim. Its times are broker time.
+type Request struct {
 	ID          string
 	TaskType    string
 	Fingerprint string
@@ -36,17 +36,17 @@ type Ask struct {
 	Trace  string        // W3C traceparent of the delivery, if it is sampled
 }
 
-// Terms are the same for every claim of a process.
-type Terms struct {
+// Policy are the same for every claim of a process.
+type Policy struct {
 	Lease            time.Duration // whole seconds
 	OwnerMargin      time.Duration // the holder stops this long before its lease expires
 	ChallengerMargin time.Duration // another worker waits this long after it
 	MaxAttempts      int           // limit of Claim.Starts
-	Keep             time.Duration // retention of a claim after its last write
+	Retention        time.Duration // retention of a claim after its last write
 }
 
-// Verdict is the result of an Ask.
-type Verdict struct {
+// State is the result of an Ask.
+type State struct {
 	Kind   Kind
 	Wait   time.Duration // Busy: when to ask again
 	Reason string        // Refused: why. Busy: WaitNoHandler or WaitHandlerChanged, if this worker cannot run the task
@@ -59,12 +59,12 @@ type Kind int
 // The kinds. The zero value is none of them.
 const (
 	_         Kind = iota
-	Granted        // the caller holds the claim
-	Done           // COMPLETED: publish the stored result again
-	Withdrawn      // CANCELLED
+	Acquired       // the caller holds the claim
+	Completed      // COMPLETED: publish the stored result again
+	Cancelled      // CANCELLED
 	Busy           // the claim is leased, not yet due, or waiting for another handler
-	Over           // FAILED: publish the stored failure again
-	Refused        // the message is rejected; the execution is unaffected
+	Failed         // FAILED: publish the stored failure again
+	Rejected       // the message is rejected; the execution is unaffected
 )
 
 func (k Kind) String() string {
@@ -76,69 +76,69 @@ func (k Kind) String() string {
 // direction, and the wait of a Busy verdict in the other.
 const grain = time.Second
 
-// Take decides whether the caller may acquire the claim. current is the stored claim,
+// Acquire decides whether the caller may acquire the claim. current is the stored claim,
 // or nil if none exists. age is the time since its last write, measured by Cosmos DB.
 // If write is true, the verdict is valid only once next has conditionally replaced current.
-func Take(current *Claim, age time.Duration, ask Ask, owner string, t Terms) (next Claim, v Verdict, write bool) {
+func Acquire(current *Claim, age time.Duration, ask Request, owner string, t Policy) (next Claim, v State, write bool) {
 	a := acquisition{ask: ask, owner: owner, now: ask.Now(), age: age, terms: t}
 	if current == nil {
 		if a.tooOld() {
-			return Claim{}, Verdict{Kind: Refused, Reason: TooOld}, false
+			return Claim{}, State{Kind: Rejected, Reason: TooOld}, false
 		}
 		return a.create()
 	}
 	old := *current
 	switch {
 	case old.Fingerprint != ask.Fingerprint, !message.SameDigits(old.Digits, ask.Digits):
-		return old, Verdict{Kind: Refused, Reason: IdempotencyKeyReused, Claim: old}, false
-	case old.Status == Completed:
-		return old, Verdict{Kind: Done, Claim: old}, false
-	case old.Status == Cancelled:
-		return old, Verdict{Kind: Withdrawn, Claim: old}, false
-	case old.Status == Failed && ask.Run <= old.Run:
-		return old, Verdict{Kind: Over, Claim: old}, false
+		return old, State{Kind: Rejected, Reason: IdempotencyKeyReused, Claim: old}, false
+	case old.Status == StatusCompleted:
+		return old, State{Kind: Completed, Claim: old}, false
+	case old.Status == StatusCancelled:
+		return old, State{Kind: Cancelled, Claim: old}, false
+	case old.Status == StatusFailed && ask.Run <= old.Run:
+		return old, State{Kind: Failed, Claim: old}, false
 	case old.leased(age, t):
 		// A negative age means that the clock of Cosmos DB was set back. It does not
 		// make the lease longer.
-		return old, Verdict{Kind: Busy, Wait: old.takeoverAge(t) - max(age, 0) + grain, Claim: old}, false
+		return old, State{Kind: Busy, Wait: old.takeoverAge(t) - max(age, 0) + grain, Claim: old}, false
 	case old.CancelRequested:
 		next = cancelled(old, owner, t)
-		return next, Verdict{Kind: Withdrawn, Claim: next}, true
-	case old.Status == Failed:
+		return next, State{Kind: Cancelled, Claim: next}, true
+	case old.Status == StatusFailed:
 		return a.replay(old)
 	case old.Released && a.now.Before(old.NotBefore):
-		return old, Verdict{Kind: Busy, Wait: old.NotBefore.Sub(a.now), Claim: old}, false
+		return old, State{Kind: Busy, Wait: old.NotBefore.Sub(a.now), Claim: old}, false
 	}
 	return a.resume(old)
 }
 
 // acquisition holds the inputs of one Take. Its decisions return what Take returns.
 type acquisition struct {
-	ask   Ask
+	ask   Request
 	owner string
 	now   time.Time
 	age   time.Duration
-	terms Terms
+	terms Policy
 }
 
 func (a *acquisition) tooOld() bool { return a.now.After(a.ask.NotAfter) }
 
-func (a *acquisition) create() (Claim, Verdict, bool) {
+func (a *acquisition) create() (Claim, State, bool) {
 	c := Claim{
-		ID: a.ask.ID, Status: InProgress, Run: a.ask.Run, TaskType: a.ask.TaskType,
+		ID: a.ask.ID, Status: StatusInProgress, Run: a.ask.Run, TaskType: a.ask.TaskType,
 		Fingerprint: a.ask.Fingerprint, Digits: a.ask.Digits, Origin: a.ask.Origin, TTL: a.terms.ttl(), Version: 1,
 	}
 	if why := c.obstacle(&a.ask); why != nil {
 		c.Released, c.Waiting = true, why // fence 0: no worker has held it
-		return c, Verdict{Kind: Busy, Reason: why.Reason, Claim: c}, true
+		return c, State{Kind: Busy, Reason: why.Reason, Claim: c}, true
 	}
 	return a.grant(c.adopt(&a.ask))
 }
 
 // replay decides on a later run of a failed claim.
-func (a *acquisition) replay(old Claim) (Claim, Verdict, bool) {
+func (a *acquisition) replay(old Claim) (Claim, State, bool) {
 	if a.tooOld() {
-		return old, Verdict{Kind: Refused, Reason: TooOld, Claim: old}, false
+		return old, State{Kind: Rejected, Reason: TooOld, Claim: old}, false
 	}
 	old.Run = a.ask.Run
 	if !a.ask.Asserted && old.inDoubt() && (!old.repeatable() || old.keyDropped(&a.ask)) {
@@ -152,7 +152,7 @@ func (a *acquisition) replay(old Claim) (Claim, Verdict, bool) {
 }
 
 // resume decides on an unfinished claim that is due and that no worker holds.
-func (a *acquisition) resume(old Claim) (Claim, Verdict, bool) {
+func (a *acquisition) resume(old Claim) (Claim, State, bool) {
 	if why := old.obstacle(&a.ask); why != nil {
 		return a.park(old, why)
 	}
@@ -181,7 +181,7 @@ func unknown(description string) Failure {
 }
 
 // park leaves the claim to a worker with another handler, and records why.
-func (a *acquisition) park(old Claim, why *Waiting) (Claim, Verdict, bool) {
+func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 	overdue := a.tooOld() || a.ask.Run >= old.Run && a.now.After(a.ask.Deadline)
 	switch recorded := old.WaitingFor(); {
 	case old.CallStarted && !old.canLookUp():
@@ -193,16 +193,16 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, Verdict, bool) {
 	case recorded != nil && recorded.Reason == WaitHandlerChanged && why.Reason == WaitHandlerChanged && a.ask.Origin != nil && a.age >= HandlerWait:
 		return a.fail(old, old.handlerChanged(why))
 	case recorded != nil && recorded.Reason == why.Reason:
-		return old, Verdict{Kind: Busy, Reason: why.Reason, Claim: old}, false
+		return old, State{Kind: Busy, Reason: why.Reason, Claim: old}, false
 	}
 	next := seize(old, a.owner, EndExpired, a.terms)
 	why.Fence = next.Fence
 	next.Released, next.Waiting = true, why
-	return next, Verdict{Kind: Busy, Reason: why.Reason, Claim: next}, true
+	return next, State{Kind: Busy, Reason: why.Reason, Claim: next}, true
 }
 
 // grant starts a new attempt.
-func (a *acquisition) grant(old Claim) (Claim, Verdict, bool) {
+func (a *acquisition) grant(old Claim) (Claim, State, bool) {
 	next := seize(old, a.owner, EndExpired, a.terms)
 	next.CleanFence = min(next.CleanFence, old.Fence) // the new attempt has recorded nothing yet
 	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.terms.leaseSeconds() {
@@ -215,7 +215,7 @@ func (a *acquisition) grant(old Claim) (Claim, Verdict, bool) {
 	next.Starts++
 	next.LeaseSeconds = a.terms.leaseSeconds()
 	next.began(Attempt{Fence: next.Fence, Owner: next.Owner, At: a.now, Trace: a.ask.Trace, Busy: seconds(a.ask.Waited)})
-	return next, Verdict{Kind: Granted, Claim: next}, true
+	return next, State{Kind: Acquired, Claim: next}, true
 }
 
 // windowHalfSpent reports whether a key window that protects no effect should restart.
@@ -224,15 +224,15 @@ func (a *acquisition) windowHalfSpent(start time.Time) bool {
 	return start.IsZero() || a.ask.KeyWindow > 0 && a.now.Sub(start) >= (a.ask.KeyWindow-a.ask.KeyMargin)/2
 }
 
-func (a *acquisition) fail(old Claim, f Failure) (Claim, Verdict, bool) {
+func (a *acquisition) fail(old Claim, f Failure) (Claim, State, bool) {
 	next := seize(old, a.owner, EndFailed+f.Reason, a.terms)
-	next.Status, next.Failure = Failed, &f
-	return next, Verdict{Kind: Over, Claim: next}, true
+	next.Status, next.Failure = StatusFailed, &f
+	return next, State{Kind: Failed, Claim: next}, true
 }
 
 // seize fences every earlier holder, and preserves what is known about their calls.
 // end describes the newest attempt, if that has not recorded its own end.
-func seize(old Claim, owner, end string, t Terms) Claim {
+func seize(old Claim, owner, end string, t Policy) Claim {
 	next := old
 	next.ended(end)
 	next.Owner, next.Fence = owner, old.Fence+1
@@ -248,8 +248,8 @@ func WindowPassed(firstCall, now time.Time, window, margin time.Duration) bool {
 	return !now.Before(firstCall.Add(window - margin))
 }
 
-func (t Terms) leaseSeconds() int { return int(t.Lease / time.Second) }
-func (t Terms) ttl() int          { return int(t.Keep / time.Second) }
+func (t Policy) leaseSeconds() int { return int(t.Lease / time.Second) }
+func (t Policy) ttl() int          { return int(t.Retention / time.Second) }
 
 // seconds rounds up.
 func seconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }

@@ -20,7 +20,7 @@ func (s situation) windowPassed() bool {
 
 // doubtful: the stored claim does not rule out an unrecorded effect.
 func (s situation) doubtful() bool {
-	if s.stands == claim.Failed {
+	if s.stands == claim.StatusFailed {
 		return s.unknown
 	}
 	return s.recordedKey || s.callStarted || s.step != noSteps
@@ -28,7 +28,7 @@ func (s situation) doubtful() bool {
 
 // clean: the claim, an assertion or the handler's plan rules it out.
 func (s situation) clean() bool {
-	return !s.doubtful() || s.stands == claim.Failed && s.asserted || !s.declaredKey && s.step == sameStepLater
+	return !s.doubtful() || s.stands == claim.StatusFailed && s.asserted || !s.declaredKey && s.step == sameStepLater
 }
 
 // row is one line of the table of verdicts: the first that fits decides.
@@ -50,45 +50,47 @@ type answer struct {
 var verdicts = []row{
 	{
 		"nothing, message past notAfter: refused TooOld", func(s situation) bool { return s.stands == "" && s.tooOld() },
-		answer{claim.Refused, claim.TooOld, ""},
+		answer{claim.Rejected, claim.TooOld, ""},
 	},
 	{
 		"nothing: granted, fence 1", func(s situation) bool { return s.stands == "" },
-		answer{claim.Granted, "", "first"},
+		answer{claim.Acquired, "", "first"},
 	},
 	{
 		"another fingerprint: refused IdempotencyKeyReused", func(s situation) bool { return !s.sameAsk },
-		answer{claim.Refused, claim.IdempotencyKeyReused, ""},
+		answer{claim.Rejected, claim.IdempotencyKeyReused, ""},
 	},
 	{
-		"COMPLETED: done", func(s situation) bool { return s.stands == claim.Completed },
-		answer{claim.Done, "", ""},
+		"COMPLETED: done", func(s situation) bool { return s.stands == claim.StatusCompleted },
+		answer{claim.Completed, "", ""},
 	},
 	{
-		"CANCELLED: settle, no call", func(s situation) bool { return s.stands == claim.Cancelled },
-		answer{claim.Withdrawn, "", ""},
+		"CANCELLED: settle, no call", func(s situation) bool { return s.stands == claim.StatusCancelled },
+		answer{claim.Cancelled, "", ""},
 	},
 	{
-		"FAILED, message.run ≤ claim.run: failed", func(s situation) bool { return s.stands == claim.Failed && s.run <= 2 },
-		answer{claim.Over, "", ""},
+		"FAILED, message.run ≤ claim.run: failed", func(s situation) bool { return s.stands == claim.StatusFailed && s.run <= 2 },
+		answer{claim.Failed, "", ""},
 	},
 	{
-		"FAILED, message.run > claim.run, past notAfter: refused TooOld", func(s situation) bool { return s.stands == claim.Failed && s.tooOld() },
-		answer{claim.Refused, claim.TooOld, ""},
+		"FAILED, message.run > claim.run, past notAfter: refused TooOld", func(s situation) bool { return s.stands == claim.StatusFailed && s.tooOld() },
+		answer{claim.Rejected, claim.TooOld, ""},
 	},
 	{
 		"FAILED, message.run > claim.run, effect unknown and not asserted, keyless on either side: failed OutcomeUnknown of this run",
-		func(s situation) bool { return s.stands == claim.Failed && s.unknown && !s.asserted && !s.keyed() },
-		answer{claim.Over, claim.OutcomeUnknown, "fail again"},
+		func(s situation) bool {
+			return s.stands == claim.StatusFailed && s.unknown && !s.asserted && !s.keyed()
+		},
+		answer{claim.Failed, claim.OutcomeUnknown, "fail again"},
 	},
 	{
 		"FAILED, message.run > claim.run, effect unknown, window passed: failed KeyWindowPassed of this run",
-		func(s situation) bool { return s.stands == claim.Failed && !s.clean() && s.windowPassed() },
-		answer{claim.Over, claim.KeyWindowPassed, "fail again"},
+		func(s situation) bool { return s.stands == claim.StatusFailed && !s.clean() && s.windowPassed() },
+		answer{claim.Failed, claim.KeyWindowPassed, "fail again"},
 	},
 	{
-		"FAILED, message.run > claim.run: re-opened", func(s situation) bool { return s.stands == claim.Failed },
-		answer{claim.Granted, "", "re-open"},
+		"FAILED, message.run > claim.run: re-opened", func(s situation) bool { return s.stands == claim.StatusFailed },
+		answer{claim.Acquired, "", "re-open"},
 	},
 	{
 		"IN_PROGRESS, lease stands, not released: busy", func(s situation) bool { return !s.free() },
@@ -100,27 +102,27 @@ var verdicts = []row{
 	},
 	{
 		"callStarted, or recorded keyed and declared keyless: failed OutcomeUnknown", func(s situation) bool { return s.callStarted || s.recordedKey && !s.declaredKey },
-		answer{claim.Over, claim.OutcomeUnknown, "fail"},
+		answer{claim.Failed, claim.OutcomeUnknown, "fail"},
 	},
 	{
 		"declared keyless, with another keyless step than recorded: failed OutcomeUnknown", func(s situation) bool { return !s.declaredKey && s.step == anotherStep },
-		answer{claim.Over, claim.OutcomeUnknown, "fail"},
+		answer{claim.Failed, claim.OutcomeUnknown, "fail"},
 	},
 	{
 		"a call may have been applied, window passed: failed KeyWindowPassed", func(s situation) bool { return !s.clean() && s.windowPassed() },
-		answer{claim.Over, claim.KeyWindowPassed, "fail"},
+		answer{claim.Failed, claim.KeyWindowPassed, "fail"},
 	},
 	{
 		"past notAfter: failed TooOld", func(s situation) bool { return s.tooOld() },
-		answer{claim.Over, claim.TooOld, "fail"},
+		answer{claim.Failed, claim.TooOld, "fail"},
 	},
 	{
 		"starts ≥ maxAttempts: failed AttemptsExhausted", func(s situation) bool { return s.starts >= 8 },
-		answer{claim.Over, claim.AttemptsExhausted, "fail"},
+		answer{claim.Failed, claim.AttemptsExhausted, "fail"},
 	},
 	{
 		"otherwise: granted, fence + 1", func(situation) bool { return true },
-		answer{claim.Granted, "", "take over"},
+		answer{claim.Acquired, "", "take over"},
 	},
 }
 
@@ -128,7 +130,7 @@ var verdicts = []row{
 func (s situation) written(a answer) claim.Claim {
 	if a.writes == "first" {
 		return claim.Claim{
-			ID: "82f3", Status: claim.InProgress, Run: s.run, Fence: 1, Owner: ours, LeaseSeconds: 300, TaskType: "customer.create",
+			ID: "82f3", Status: claim.StatusInProgress, Run: s.run, Fence: 1, Owner: ours, LeaseSeconds: 300, TaskType: "customer.create",
 			Keyed: s.declaredKey, KeylessStep: s.declaredStep(), Fingerprint: "sha256:asked", FirstCallAt: asked, Starts: 1,
 			Attempts: []claim.Attempt{{Fence: 1, Owner: ours, At: asked}}, TTL: 2592000, Version: 1, Plan: s.plan(), KeySeconds: 85500,
 		}
@@ -148,7 +150,7 @@ func (s situation) written(a answer) claim.Claim {
 		return c
 	}
 	if a.writes == "fail" {
-		c.Status = claim.Failed
+		c.Status = claim.StatusFailed
 		if !s.doubtful() {
 			c.CleanFence = 5
 		}
@@ -168,7 +170,7 @@ func (s situation) written(a answer) claim.Claim {
 	c.Starts++
 	c.Attempts = append(c.Attempts, claim.Attempt{Fence: 5, Owner: ours, At: asked})
 	if a.writes == "re-open" {
-		c.Status, c.Failure = claim.InProgress, nil
+		c.Status, c.Failure = claim.StatusInProgress, nil
 		c.Starts, c.Answered, c.CallStarted = 1, 0, false
 	}
 	return c
@@ -193,11 +195,11 @@ func TestEverySituationGetsTheVerdictOfTheTable(t *testing.T) {
 }
 
 // differs says where a verdict differs from what a row wants.
-func (s situation) differs(want answer, next claim.Claim, v claim.Verdict, write bool) string {
+func (s situation) differs(want answer, next claim.Claim, v claim.State, write bool) string {
 	if v.Kind != want.kind || write != (want.writes != "") {
 		return fmt.Sprintf("%s, write %t, want %s, write %t", v.Kind, write, want.kind, want.writes != "")
 	}
-	if want.kind == claim.Refused && v.Reason != want.reason || want.kind != claim.Refused && v.Reason != "" {
+	if want.kind == claim.Rejected && v.Reason != want.reason || want.kind != claim.Rejected && v.Reason != "" {
 		return fmt.Sprintf("refused for %q, want %q", v.Reason, want.reason)
 	}
 	if s.stands == "" && want.writes == "" {
@@ -262,7 +264,7 @@ func TestTakeLeavesWhatStoodAsItWas(t *testing.T) {
 			continue
 		}
 		stood := s.claim()
-		next, _, write := claim.Take(stood, s.age.duration(), s.ask(), ours, terms)
+		next, _, write := claim.Acquire(stood, s.age.duration(), s.ask(), ours, terms)
 		if write {
 			for i := range next.Attempts {
 				next.Attempts[i].Owner = "somebody"

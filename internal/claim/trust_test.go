@@ -32,7 +32,7 @@ func TestTrustEndsBeforeAnyoneElseMayTakeTheClaim(t *testing.T) { // C5
 				if cause := context.Cause(lease.Context()); !errors.Is(cause, claim.ErrLost) || errors.Is(cause, claim.ErrFenced) {
 					t.Errorf("it ended with %v, want ErrLost", cause)
 				}
-				if left := lease.Left(); left != 0 {
+				if left := lease.Remaining(); left != 0 {
 					t.Errorf("%v left", left)
 				}
 				second := w.desk("worker-2")
@@ -62,7 +62,7 @@ func TestTrustIsCountedFromBeforeTheRequestWasSent(t *testing.T) { // C5
 						time.Sleep(100*time.Second + slow + time.Second) // one renewal
 						sent = sent.Add(100 * time.Second)
 					}
-					if left, want := lease.Left(), trust-time.Since(sent); left != want {
+					if left, want := lease.Remaining(), trust-time.Since(sent); left != want {
 						t.Errorf("%v left, want %v", left, want)
 					}
 					w.hub.Isolate("worker-1")
@@ -83,8 +83,8 @@ func TestAFailedRenewalIsMadeUpFor(t *testing.T) { // C5
 		time.Sleep(250 * time.Second)
 		w.disarm(rule)
 		time.Sleep(30 * time.Second)
-		if err := context.Cause(lease.Context()); err != nil || lease.Left() < 250*time.Second {
-			t.Errorf("%v left, %v, want it renewed", lease.Left(), err)
+		if err := context.Cause(lease.Context()); err != nil || lease.Remaining() < 250*time.Second {
+			t.Errorf("%v left, %v, want it renewed", lease.Remaining(), err)
 		}
 	})
 }
@@ -163,8 +163,8 @@ func TestEnsure(t *testing.T) { // C5
 			t.Errorf("as much as is left: %v", err)
 		}
 		w.wantRequests("worker-1")
-		if err := lease.Ensure(t.Context(), 241*time.Second); err != nil || lease.Left() != trust {
-			t.Errorf("a second more: %v, %v left, want it renewed", err, lease.Left())
+		if err := lease.Ensure(t.Context(), 241*time.Second); err != nil || lease.Remaining() != trust {
+			t.Errorf("a second more: %v, %v left, want it renewed", err, lease.Remaining())
 		}
 		w.wantRequests("worker-1", "replace 200")
 		if err := lease.Ensure(t.Context(), trust+1); !errors.Is(err, claim.ErrLost) {

@@ -66,15 +66,15 @@ func (w *world) open(name string) *cosmos.Database {
 const timeout = 10 * time.Second
 
 // desk is that of a process of its own.
-func (w *world) desk(name string) *claim.Desk {
+func (w *world) desk(name string) *claim.Manager {
 	w.t.Helper()
-	return &claim.Desk{Store: w.open(name).Claims(), Process: name + "/" + claim.Nonce(), Timeout: timeout, Terms: terms}
+	return &claim.Manager{Store: w.open(name).Claims(), Process: name + "/" + claim.Nonce(), Timeout: timeout, Policy: terms}
 }
 
 // task is what a first delivery of a keyed task asks for; broker and store have
 // the right time here.
-func task(change ...func(*claim.Ask)) claim.Ask {
-	a := claim.Ask{
+func task(change ...func(*claim.Request)) claim.Request {
+	a := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 1,
 		Keyed: true, KeyWindow: keyWindow, KeyMargin: keyMargin, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
@@ -84,13 +84,13 @@ func task(change ...func(*claim.Ask)) claim.Ask {
 	return a
 }
 
-func again(a *claim.Ask) { a.ReadFirst = true }
+func again(a *claim.Request) { a.ReadFirst = true }
 
 // grant takes a claim that must be granted. The lease is closed with the test.
-func (w *world) grant(d *claim.Desk, ask claim.Ask) *claim.Lease {
+func (w *world) grant(d *claim.Manager, ask claim.Request) *claim.Lease {
 	w.t.Helper()
-	lease, v, err := d.Take(w.t.Context(), ask)
-	if err != nil || v.Kind != claim.Granted {
+	lease, v, err := d.Acquire(w.t.Context(), ask)
+	if err != nil || v.Kind != claim.Acquired {
 		w.t.Fatalf("%s, %v, want it granted", v.Kind, err)
 	}
 	w.t.Cleanup(lease.Close)
@@ -98,9 +98,9 @@ func (w *world) grant(d *claim.Desk, ask claim.Ask) *claim.Lease {
 }
 
 // answer takes a claim that must not be granted.
-func (w *world) answer(d *claim.Desk, ask claim.Ask) claim.Verdict {
+func (w *world) answer(d *claim.Manager, ask claim.Request) claim.State {
 	w.t.Helper()
-	lease, v, err := d.Take(w.t.Context(), ask)
+	lease, v, err := d.Acquire(w.t.Context(), ask)
 	if err != nil || lease != nil {
 		w.t.Fatalf("%s, lease %t, %v, want another verdict", v.Kind, lease != nil, err)
 	}
@@ -185,14 +185,14 @@ func going[T any](f func() T) (result func() T) {
 // took is how a Take ended.
 type took struct {
 	lease   *claim.Lease
-	verdict claim.Verdict
+	verdict claim.State
 	err     error
 }
 
 // taking takes beside the test; what was granted is closed with the test.
-func (w *world) taking(ctx context.Context, d *claim.Desk, ask claim.Ask) (result func() took) {
+func (w *world) taking(ctx context.Context, d *claim.Manager, ask claim.Request) (result func() took) {
 	wait := going(func() took {
-		lease, v, err := d.Take(ctx, ask)
+		lease, v, err := d.Acquire(ctx, ask)
 		return took{lease, v, err}
 	})
 	return func() took {

@@ -101,7 +101,7 @@ func TestAFencedOwnerAsksTheStoreNoMore(t *testing.T) { // C4
 		if cause := context.Cause(zombie.Context()); !errors.Is(cause, claim.ErrFenced) {
 			t.Errorf("its context ended with %v, want ErrFenced", cause)
 		}
-		if left := zombie.Left(); left != 0 {
+		if left := zombie.Remaining(); left != 0 {
 			t.Errorf("%v left of a lease that somebody else holds", left)
 		}
 		time.Sleep(time.Hour)

@@ -45,7 +45,7 @@ func wantError(t *testing.T, err, want error) {
 func sample(id string) claim.Claim {
 	at := time.Date(2026, 11, 30, 17, 0, 0, 123456789, time.UTC)
 	return claim.Claim{
-		ID: id, Status: claim.InProgress, Run: 1, Fence: 1, Owner: "worker-1/5f3a/77aa", W: "91bd",
+		ID: id, Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: "worker-1/5f3a/77aa", W: "91bd",
 		LeaseSeconds: 300, TaskType: "customer.create", Keyed: true, Fingerprint: "sha256:00",
 		FirstCallAt: at, Starts: 1, Attempts: []claim.Attempt{{Fence: 1, Owner: "worker-1/5f3a/77aa", At: at}},
 		TTL: 2592000, Version: 1,

@@ -217,14 +217,14 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 		}
 	},
 	"a join": func(t *testing.T, w *world) func() error {
-		whole, entries, err := execution.NewOrchestration("e1", make([]execution.Part, 1), "sha256:00", time.Now().UTC())
+		whole, entries, err := execution.NewOrchestration("e1", make([]execution.Child, 1), "sha256:00", time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := w.db.Executions().Create(t.Context(), whole, entries...); err != nil {
 			t.Fatal(err)
 		}
-		joined, note, _ := execution.Unseen("e1", execution.Part{ExecutionID: "e1:0", Status: execution.Completed, Run: 1}, time.Now().UTC())
+		joined, note, _ := execution.Unseen("e1", execution.Child{ExecutionID: "e1:0", Status: execution.Completed, Run: 1}, time.Now().UTC())
 		return func() error {
 			_, err := w.db.Executions().Join(t.Context(), "e1", joined, note)
 			return err

@@ -188,7 +188,7 @@ func TestWhatStandsAfterAChangeIsWhatItSays(t *testing.T) { // E3 E7
 func TestAPartIsJoinedOnceWithoutALook(t *testing.T) { // E1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		whole, entries, err := execution.NewOrchestration("e1", make([]execution.Part, execution.GroupSize), "sha256:00", time.Now().UTC())
+		whole, entries, err := execution.NewOrchestration("e1", make([]execution.Child, execution.GroupSize), "sha256:00", time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -197,7 +197,7 @@ func TestAPartIsJoinedOnceWithoutALook(t *testing.T) { // E1
 		}
 		for _, i := range []int{execution.GroupSize - 1, 0} {
 			w.wire.forget()
-			end := execution.Part{ExecutionID: fmt.Sprintf("e1:%d", i), Status: execution.Completed, Run: 1, Ref: "/c/<1>", Digest: "sha256:1"}
+			end := execution.Child{ExecutionID: fmt.Sprintf("e1:%d", i), Status: execution.Completed, Run: 1, Ref: "/c/<1>", Digest: "sha256:1"}
 			joined, note, _ := execution.Unseen("e1", end, time.Now().UTC())
 			shown, err := w.db.Executions().Join(t.Context(), "e1", joined, note)
 			if err != nil {

@@ -86,7 +86,7 @@ func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined
 	if err := r.patch(ctx, name, id, p, r.decodeMain); err != nil {
 		return execution.Stored{}, err
 	}
-	running := slices.IndexFunc(r.doc.Tasks, func(p execution.Part) bool { return p.Status == execution.Running })
+	running := slices.IndexFunc(r.doc.Tasks, func(p execution.Child) bool { return p.Status == execution.Running })
 	if r.doc.PartGroups > 0 && 0 <= running && running < execution.GroupSize {
 		return execution.Stored{}, nil
 	}

@@ -48,7 +48,7 @@ func FuzzPayload_SurvivesTheStore(f *testing.F) {
 func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newUnmarkedWorld(t, "claims")
-		parts := make([]execution.Part, 12)
+		parts := make([]execution.Child, 12)
 		parts[11].Payload = fmt.Appendf(nil, `[10.50,%q]`, strings.Repeat("x", 20_000))
 		e, entries, err := execution.NewOrchestration("e1", parts, "sha256:00", time.Now().UTC())
 		if err == nil {
@@ -60,7 +60,7 @@ func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		joined, note, _ := execution.Unseen("e1", execution.Part{ExecutionID: "e1:11", Status: execution.Completed, Run: 1}, time.Now().UTC())
+		joined, note, _ := execution.Unseen("e1", execution.Child{ExecutionID: "e1:11", Status: execution.Completed, Run: 1}, time.Now().UTC())
 		if _, err := w.db.Executions().Join(t.Context(), "e1", joined, note); err != nil {
 			t.Fatal(err)
 		}

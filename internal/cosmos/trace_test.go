@@ -40,10 +40,10 @@ func TestAnOperationIsASpanAndMeasured(t *testing.T) { // K8
 	defer db.Close()
 	ctx, request := traces.Traces.Tracer("test").Start(t.Context(), "process tasks")
 	record := db.Claims().Record("82f3")
-	if _, err := record.Create(ctx, claim.Claim{ID: "82f3", Status: claim.InProgress, TTL: 60}); err != nil {
+	if _, err := record.Create(ctx, claim.Claim{ID: "82f3", Status: claim.StatusInProgress, TTL: 60}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := record.Create(ctx, claim.Claim{ID: "82f3", Status: claim.InProgress, TTL: 60}); err == nil {
+	if _, err := record.Create(ctx, claim.Claim{ID: "82f3", Status: claim.StatusInProgress, TTL: 60}); err == nil {
 		t.Fatal("created twice")
 	}
 	request.End()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -16,7 +17,7 @@ func TestIncidentViews(t *testing.T) {
 		b.fails("a", message.DownstreamRejected)
 		b.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
 		b.fails("c", message.OutcomeUnknown)
-		b.dead = []message.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
+		b.dead = []delivery.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
 		for _, step := range []struct {
 			path string
 			form url.Values
@@ -61,7 +62,7 @@ func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.dead = []message.Dead{{Sequence: 1, Reason: message.OutcomeUnknown, Body: m.Body}}
+		b.dead = []delivery.Dead{{Sequence: 1, Reason: message.OutcomeUnknown, Body: m.Body}}
 		for request, want := range map[string]string{
 			`{"filter":{}}`:                          "0 to discard, 1 skipped",
 			`{"filter":{"reason":"OutcomeUnknown"}}`: "may have succeeded for 1 of these",

@@ -19,6 +19,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/dashboard"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -33,15 +34,15 @@ type bench struct {
 	page *dashboard.Page
 	hub  *control.Hub
 	who  *orchestrator.Principal
-	dead []message.Dead
+	dead []delivery.Dead
 }
 
 // Browse and Discard are the dead letters.
-func (b *bench) Browse(_ context.Context, from int64, _ int) ([]message.Dead, error) {
-	return slices.DeleteFunc(slices.Clone(b.dead), func(d message.Dead) bool { return d.Sequence < from }), nil
+func (b *bench) Browse(_ context.Context, from int64, _ int) ([]delivery.Dead, error) {
+	return slices.DeleteFunc(slices.Clone(b.dead), func(d delivery.Dead) bool { return d.Sequence < from }), nil
 }
 
-func (b *bench) Discard(context.Context, func(message.Dead) bool, int) (int, error) { return 0, nil }
+func (b *bench) Discard(context.Context, func(delivery.Dead) bool, int) (int, error) { return 0, nil }
 
 func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 	t.Helper()
@@ -67,8 +68,8 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 			Store: db.Executions(), Views: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
 			ReplaySettle: 21 * time.Minute, FollowPeriod: time.Second, FollowWindow: time.Hour,
 			SendTimeout: 20 * time.Second, MaxMessage: 64 << 10,
-			Claims: &claim.Desk{Store: db.Claims(), Process: "orchestrator/" + claim.Nonce(), Timeout: 10 * time.Second,
-				Terms: claim.Terms{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, Keep: 30 * 24 * time.Hour}},
+			Claims: &claim.Manager{Store: db.Claims(), Process: "orchestrator/" + claim.Nonce(), Timeout: 10 * time.Second,
+				Policy: claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, Retention: 30 * 24 * time.Hour}},
 			Log: slog.New(slog.DiscardHandler),
 		}
 		b.DeadLetters = b
@@ -130,7 +131,7 @@ func (b *bench) fails(id, reason string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if s := b.Handle(b.t.Context(), message.Delivery{Body: m.Body, MessageID: m.ID, Count: 1}); s != message.Done() {
+	if s := b.Handle(b.t.Context(), delivery.Delivery{Body: m.Body, MessageID: m.ID, Count: 1}); s != delivery.Done() {
 		b.t.Fatalf("%+v", s)
 	}
 	time.Sleep(2 * time.Second)
@@ -223,7 +224,7 @@ func TestAReplayOfADeadLetterIsOfTheVersionThatWasSeen(t *testing.T) { // P2
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.dead = []message.Dead{{Sequence: 1, MessageID: m.ID, Body: m.Body, Reason: message.OutcomeUnknown}}
+		b.dead = []delivery.Dead{{Sequence: 1, MessageID: m.ID, Body: m.Body, Reason: message.OutcomeUnknown}}
 		time.Sleep(30 * time.Minute)
 		form := func() url.Values {
 			sent := url.Values{"reason": {"x"}, "assertNothingApplied": {"yes"}}
@@ -294,7 +295,7 @@ func TestEveryPageHasTheSamePolicyAndLoadsItsOwnFilesOnly(t *testing.T) { // P1
 		const hostile = `</script><script>alert(1)</script>\"'><img src=x onerror=alert(1)>`
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{"<script>":"` + hostile + `"}}`)
 		b.fails("82f3", message.DownstreamRejected)
-		b.dead = []message.Dead{{Sequence: 1, MessageID: hostile, Reason: hostile, Description: hostile, Body: []byte(hostile)}}
+		b.dead = []delivery.Dead{{Sequence: 1, MessageID: hostile, Reason: hostile, Description: hostile, Body: []byte(hostile)}}
 		for _, path := range []string{"/", "/overview", "/executions/82f3", "/dead-letters", "/executions/nobody", "/?q=%3Cscript%3Ealert(1)", "/executions/82f3?done=%3Cscript%3E", "/dead-letters?done=%3Cscript%3E"} {
 			w := b.ask(http.MethodGet, path, nil)
 			text := w.Body.String()

@@ -18,7 +18,7 @@ func TestResolveForm(t *testing.T) {
 			b.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
 			b.fails(id, message.OutcomeUnknown)
 			if _, err := b.Claims.Store.Record(id).Create(t.Context(), claim.Claim{
-				ID: id, Status: claim.Failed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+				ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
 				Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
 			}); err != nil {
 				t.Fatal(err)
@@ -51,7 +51,7 @@ func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
 		etag := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(b.ask(http.MethodGet, "/executions/p", nil).Body.String())[1]
 		b.fails("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded
 		if _, err := b.Claims.Store.Record("p:0").Create(t.Context(), claim.Claim{
-			ID: "p:0", Status: claim.Failed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+			ID: "p:0", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
 			Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
 		}); err != nil {
 			t.Fatal(err)

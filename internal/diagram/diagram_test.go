@@ -26,7 +26,7 @@ func drawn() diagram.Timeline {
 	return diagram.Timeline{
 		ExecutionID: "82f3", Type: "customer.create", Status: execution.Completed, Run: 1, TraceID: "0af7651916cd43dd8448eb211c80319c",
 		Claim: &diagram.Claim{
-			Status: claim.Completed, Run: 1, Fence: 2, Owner: "worker-2/b/2", LeaseSeconds: 300, Keyed: true, Starts: 2, ResultRef: "/customers/1",
+			Status: claim.StatusCompleted, Run: 1, Fence: 2, Owner: "worker-2/b/2", LeaseSeconds: 300, Keyed: true, Starts: 2, ResultRef: "/customers/1",
 		},
 		Dispatches: []diagram.Dispatch{{Run: 1, MessageID: "82f3", State: diagram.DispatchSent}},
 		Entries: []diagram.Moment{
@@ -108,32 +108,32 @@ func TestEveryEndHasItsArrows(t *testing.T) { // G1
 		entries []diagram.Moment
 		want    []string
 	}{
-		"the lease stands": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.InProgress, 10 }, []diagram.Moment{grant(1, "")},
+		"the lease stands": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.StatusInProgress, 10 }, []diagram.Moment{grant(1, "")},
 			[]string{"3 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
 		"granted after it was busy": {nil, []diagram.Moment{grant(1, claim.EndExpired), waited(2, "completed")},
 			[]string{"6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "0 Idempotency store>Idempotency store busy: the lease was held for another 7 s, and nothing ran busy",
 				"7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2", "0 Idempotency store>Idempotency store fenced: any write with fence 1 is rejected fenced inferred",
 				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 applied · /customers/1", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message"}},
-		"granted at its time": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.InProgress, 10 }, []diagram.Moment{grant(1, "released"), waited(2, "")},
+		"granted at its time": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.StatusInProgress, 10 }, []diagram.Moment{grant(1, "released"), waited(2, "")},
 			[]string{"0 Idempotency store>Idempotency store busy: the next attempt was due in 7 s busy", "5 worker-2>Idempotency store read 82f3 → released · IN_PROGRESS, fence 2",
 				"6 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
-		"the lease is stale": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.InProgress, 400 }, []diagram.Moment{grant(1, "")},
+		"the lease is stale": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.StatusInProgress, 400 }, []diagram.Moment{grant(1, "")},
 			[]string{"3 worker-1>worker-1 no update for 6 min, lease 5 min: the next delivery takes over crash inferred"}},
-		"a call without a key has begun": {func(c *diagram.Claim) { c.Status, c.Keyed, c.CallStarted = claim.InProgress, false, true }, []diagram.Moment{grant(1, "")},
+		"a call without a key has begun": {func(c *diagram.Claim) { c.Status, c.Keyed, c.CallStarted = claim.StatusInProgress, false, true }, []diagram.Moment{grant(1, "")},
 			[]string{"3 worker-1>Downstream system customer.create · call started", "4 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
-		"released, and waited for": {func(c *diagram.Claim) { c.Status, c.Released, c.NotBefore = claim.InProgress, true, after(30) }, []diagram.Moment{grant(1, "released")},
+		"released, and waited for": {func(c *diagram.Claim) { c.Status, c.Released, c.NotBefore = claim.StatusInProgress, true, after(30) }, []diagram.Moment{grant(1, "released")},
 			[]string{"3 worker-1>Idempotency store release 82f3 · for another attempt, not before 12:00:30"}},
-		"failed by its owner": {func(c *diagram.Claim) { c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: DownstreamRejected")},
+		"failed by its owner": {func(c *diagram.Claim) { c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: DownstreamRejected")},
 			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3", "4 Downstream system>worker-1 rejected: not applied failure", "5 worker-1>Idempotency store mark FAILED · DownstreamRejected failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
-		"failed, and nobody knows": {func(c *diagram.Claim) { keyless(c); c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: OutcomeUnknown")},
+		"failed, and nobody knows": {func(c *diagram.Claim) { keyless(c); c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: OutcomeUnknown")},
 			[]string{"3 worker-1>Downstream system customer.create · without a key", "4 Downstream system>worker-1 outcome unknown failure", "5 worker-1>Idempotency store mark FAILED · OutcomeUnknown failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
-		"failed before any call": {func(c *diagram.Claim) { c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: KeyWindowPassed")},
+		"failed before any call": {func(c *diagram.Claim) { c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: KeyWindowPassed")},
 			[]string{"2 worker-1>Idempotency store claim 82f3 · IN_PROGRESS · lease 5 min", "3 worker-1>Idempotency store mark FAILED · KeyWindowPassed failure", "4 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
-		"failed for another reason": {func(c *diagram.Claim) { c.Status, c.Fence = claim.Failed, 1 }, []diagram.Moment{grant(1, "failed: AttemptsExhausted")},
+		"failed for another reason": {func(c *diagram.Claim) { c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: AttemptsExhausted")},
 			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3, possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>Idempotency store mark FAILED · AttemptsExhausted failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
 		"failed by who came next": {func(c *diagram.Claim) {
 			keyless(c)
-			c.Status, c.Owner, c.CallStarted = claim.Failed, "worker-2/b/9", true
+			c.Status, c.Owner, c.CallStarted = claim.StatusFailed, "worker-2/b/9", true
 		}, []diagram.Moment{grant(1, "failed: OutcomeUnknown")},
 			[]string{"3 worker-1>Downstream system customer.create · without a key, possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>worker-1 stopped before recording a result crash inferred", "6 worker-2>Idempotency store read IN_PROGRESS, abandoned → FAILED · OutcomeUnknown failure"}},
 		"resolved by an operator": {nil, []diagram.Moment{grant(1, "completed"), {Source: diagram.FromClaim, Fence: 2, Owner: "orchestrator/x/y", End: "resolved"},

@@ -290,7 +290,7 @@ func (s *story) finder() who {
 // called draws the call of a grant. sure: its answer is on record.
 func (s *story) called(w who, sure bool) {
 	c := s.t.Claim
-	if !sure && c != nil && !c.Keyed && c.KeylessStep == "" && !c.CallStarted && len(c.Steps) == 0 && c.Status == claim.InProgress {
+	if !sure && c != nil && !c.Keyed && c.KeylessStep == "" && !c.CallStarted && len(c.Steps) == 0 && c.Status == claim.StatusInProgress {
 		return // a call without a key is announced in the claim before it is made
 	}
 	if !sure {

@@ -47,7 +47,7 @@ type Execution struct {
 	NotAfter      time.Time      `json:"notAfter"`
 	Asserted      bool           `json:"asserted,omitzero"`        // of this run: an operator asserts that the ones before had no effect
 	Orchestration string         `json:"orchestrationId,omitzero"` // the execution that this one is a part of
-	Tasks         []Part         `json:"tasks,omitzero"`           // of an orchestration: what it is made of
+	Tasks         []Child        `json:"tasks,omitzero"`           // of an orchestration: what it is made of
 	TraceParent   string         `json:"traceparent,omitzero"`     // of the request, for what a relay sends later
 	EndedAt       time.Time      `json:"endedAt,omitzero"`
 	Result        *Result        `json:"result,omitzero"`
@@ -137,7 +137,7 @@ type Entry struct {
 	Kind        string `json:"kind"` // KindOutbox
 	MessageID   string `json:"messageId"`
 	Run         int    `json:"run"`
-	Part        string `json:"part,omitzero"` // of an orchestration: the execution that is to be begun
+	Child       string `json:"part,omitzero"` // of an orchestration: the execution that is to be begun
 
 	Reservations int `json:"reservations,omitzero"` // how often a relay has reserved the entry
 

@@ -15,9 +15,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// MaxParts bounds an orchestration: one batch creates it, with an outbox entry for
+// MaxChildren bounds an orchestration: one batch creates it, with an outbox entry for
 // each part, and a batch takes a hundred operations.
-const MaxParts = 90
+const MaxChildren = 90
 
 // GroupSize is the number of children whose results share a document. With MaxParts, the
 // parent, its payloads, its outbox entries and eight further groups fill one batch.
@@ -26,10 +26,10 @@ const GroupSize = 10
 // maxOrchestrationID leaves room for what a part's id adds.
 const maxOrchestrationID = message.MaxExecutionID - len(":89")
 
-// Part is one task of an orchestration: an execution of its own, and what is known
+// Child is one task of an orchestration: an execution of its own, and what is known
 // of its end here. The join counts parts that have ended; nothing is ever counted
 // down.
-type Part struct {
+type Child struct {
 	ExecutionID string         `json:"executionId"`
 	Type        string         `json:"type"`
 	Payload     jsontext.Value `json:"payload"`
@@ -42,13 +42,13 @@ type Part struct {
 }
 
 // Unreported reports whether the parent has recorded nothing of the child since its creation.
-func (p Part) Unreported() bool { return p.Status == Running && p.Run == 1 }
+func (p Child) Unreported() bool { return p.Status == Running && p.Run == 1 }
 
 // NewOrchestration is an execution that is made of others (fan-out), and the outbox
 // entries of its parts. It carries no task and no ticket of its own.
-func NewOrchestration(id string, parts []Part, request string, now time.Time) (Execution, []Entry, error) {
-	if len(parts) == 0 || len(parts) > MaxParts {
-		return Execution{}, nil, fmt.Errorf("%d tasks: a fan-out must have 1 to %d", len(parts), MaxParts)
+func NewOrchestration(id string, parts []Child, request string, now time.Time) (Execution, []Entry, error) {
+	if len(parts) == 0 || len(parts) > MaxChildren {
+		return Execution{}, nil, fmt.Errorf("%d tasks: a fan-out must have 1 to %d", len(parts), MaxChildren)
 	}
 	if len(id) > maxOrchestrationID {
 		return Execution{}, nil, fmt.Errorf("executionId has %d characters: use at most %d for a fan-out", len(id), maxOrchestrationID)
@@ -57,17 +57,17 @@ func NewOrchestration(id string, parts []Part, request string, now time.Time) (E
 	entries := make([]Entry, len(parts))
 	for i, p := range parts {
 		child := id + ":" + strconv.Itoa(i)
-		e.Tasks = append(e.Tasks, Part{ExecutionID: child, Type: p.Type, Payload: p.Payload, Request: p.Request, Status: Running, Run: 1})
-		entries[i] = PartEntry(id, child)
+		e.Tasks = append(e.Tasks, Child{ExecutionID: child, Type: p.Type, Payload: p.Payload, Request: p.Request, Status: Running, Run: 1})
+		entries[i] = ChildEntry(id, child)
 	}
 	return e, entries, nil
 }
 
-// PartEntry is the outbox entry of a part that has not begun.
-func PartEntry(orchestration, part string) Entry {
+// ChildEntry is the outbox entry of a part that has not begun.
+func ChildEntry(orchestration, part string) Entry {
 	return Entry{
 		ID: KindOutbox + ":" + part, ExecutionID: orchestration, Kind: KindOutbox,
-		MessageID: message.TaskMessageID(part, 1), Run: 1, Part: part,
+		MessageID: message.TaskMessageID(part, 1), Run: 1, Child: part,
 	}
 }
 
@@ -88,10 +88,10 @@ func (e Execution) Begin(child string, now time.Time) (Execution, error) {
 	return Execution{}, fmt.Errorf("%w: %s is not a child of %s", message.ErrRefused, child, e.ExecutionID)
 }
 
-// AsPart returns what a parent records of this child. It reports false during the first
+// AsChild returns what a parent records of this child. It reports false during the first
 // run, which the parent knows of from its creation.
-func (e Execution) AsPart() (Part, bool) {
-	p := Part{ExecutionID: e.ExecutionID, Type: e.Type, Status: e.Status, Run: e.Run}
+func (e Execution) AsChild() (Child, bool) {
+	p := Child{ExecutionID: e.ExecutionID, Type: e.Type, Status: e.Status, Run: e.Run}
 	switch {
 	case e.Status == Completed && e.Result != nil:
 		p.Ref, p.Digest = e.Result.Ref, e.Result.Digest
@@ -101,7 +101,7 @@ func (e Execution) AsPart() (Part, bool) {
 		p.Reason = "Cancelled"
 	case e.Status == Running && e.Run > 1:
 	default:
-		return Part{}, false
+		return Child{}, false
 	}
 	return p, true
 }
@@ -109,11 +109,11 @@ func (e Execution) AsPart() (Part, bool) {
 // Joined is a child's new state, and its index in the parent.
 type Joined struct {
 	Index int
-	Part  Part
+	Part  Child
 }
 
-// PartFailed is the reason of an orchestration with a part that failed.
-const PartFailed = "PartFailed"
+// ChildFailed is the reason of an orchestration with a part that failed.
+const ChildFailed = "PartFailed"
 
 // errNotAPart: the end of an execution came to an orchestration that does not list it.
 var errNotAPart = errors.New("it is not a child of this execution")
@@ -121,23 +121,23 @@ var errNotAPart = errors.New("it is not a child of this execution")
 // Unseen is the join of a part whose orchestration nobody has looked at: to be
 // written on the condition that the part stands there, and as running. The place is
 // told by the part's id; ok is false for an id that tells none.
-func Unseen(orchestration string, ended Part, now time.Time) (j Joined, n Note, ok bool) {
+func Unseen(orchestration string, ended Child, now time.Time) (j Joined, n Note, ok bool) {
 	place, ok := strings.CutPrefix(ended.ExecutionID, orchestration+":")
 	i, err := strconv.Atoi(place)
-	if !ok || err != nil || i < 0 || i >= MaxParts || strconv.Itoa(i) != place {
+	if !ok || err != nil || i < 0 || i >= MaxChildren || strconv.Itoa(i) != place {
 		return Joined{}, Note{}, false
 	}
 	return Joined{i, ended}, noteOf(ended, now), true
 }
 
-func noteOf(ended Part, now time.Time) Note {
+func noteOf(ended Child, now time.Time) Note {
 	return Note{At: now, What: "part " + strings.ToLower(string(ended.Status)), Run: ended.Run, Detail: ended.ExecutionID}
 }
 
 // Join decides how a child's new state changes its parent (E9). A state that is already
 // recorded, or older than the recorded one, only concludes the parent.
-func Join(parent Execution, child Part, now time.Time) (Change, Decision, error) {
-	i := slices.IndexFunc(parent.Tasks, func(p Part) bool { return p.ExecutionID == child.ExecutionID })
+func Join(parent Execution, child Child, now time.Time) (Change, Decision, error) {
+	i := slices.IndexFunc(parent.Tasks, func(p Child) bool { return p.ExecutionID == child.ExecutionID })
 	if i < 0 {
 		return Change{}, Contradiction, fmt.Errorf("join %s into %s: %w", child.ExecutionID, parent.ExecutionID, errNotAPart)
 	}
@@ -164,14 +164,14 @@ func Join(parent Execution, child Part, now time.Time) (Change, Decision, error)
 	if n := noteOf(child, now); change.Note != (Note{}) {
 		n.From, n.To = change.Note.From, change.Note.To
 		change.Note = n
-	} else if len(parent.History) < maxNotes+MaxParts {
+	} else if len(parent.History) < maxNotes+MaxChildren {
 		change.Note = n // all parts have room, whatever else was noted
 	}
 	return change, d, nil
 }
 
 // supersedes reports whether p is a later state of the child than old.
-func (p Part) supersedes(old Part) bool {
+func (p Child) supersedes(old Child) bool {
 	switch {
 	case old.Status == Completed:
 		return false
@@ -211,11 +211,11 @@ func Conclude(parent Execution, now time.Time) (Change, Decision) {
 }
 
 func childrenFailed(ids []string) *Failure {
-	return &Failure{Reason: PartFailed, Description: "failed: " + strings.Join(ids, ", "), Outcome: "partial"}
+	return &Failure{Reason: ChildFailed, Description: "failed: " + strings.Join(ids, ", "), Outcome: "partial"}
 }
 
 // sum is the state of an orchestration with these parts, and which have failed.
-func sum(parts []Part) (Status, []string) {
+func sum(parts []Child) (Status, []string) {
 	var failed []string
 	for _, p := range parts {
 		switch p.Status {
@@ -233,7 +233,7 @@ func sum(parts []Part) (Status, []string) {
 }
 
 // digestOf is the digest of an orchestration's result: of its parts' digests, in order.
-func digestOf(parts []Part) string {
+func digestOf(parts []Child) string {
 	h := sha256.New()
 	for _, p := range parts {
 		fmt.Fprintf(h, "%s %s\n", p.ExecutionID, p.Digest)

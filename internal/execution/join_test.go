@@ -11,22 +11,22 @@ import (
 
 func orchestration(t *testing.T, n int) execution.Execution {
 	t.Helper()
-	parts := make([]execution.Part, n)
+	parts := make([]execution.Child, n)
 	for i := range parts {
-		parts[i] = execution.Part{Type: "letter.print", Payload: []byte(`{}`)}
+		parts[i] = execution.Child{Type: "letter.print", Payload: []byte(`{}`)}
 	}
 	e, entries, err := execution.NewOrchestration("82f3", parts, "sha256:req", created)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(entries) != n || entries[0].Part != "82f3:0" || entries[0].ExecutionID != "82f3" {
+	if len(entries) != n || entries[0].Child != "82f3:0" || entries[0].ExecutionID != "82f3" {
 		t.Fatalf("entries %+v", entries)
 	}
 	return e
 }
 
-func part(i int, status execution.Status, run int) execution.Part {
-	p := execution.Part{ExecutionID: fmt.Sprintf("82f3:%d", i), Status: status, Run: run}
+func part(i int, status execution.Status, run int) execution.Child {
+	p := execution.Child{ExecutionID: fmt.Sprintf("82f3:%d", i), Status: status, Run: run}
 	switch status {
 	case execution.Completed:
 		p.Ref, p.Digest = fmt.Sprintf("/letters/%d", i), fmt.Sprintf("sha256:%d", i)
@@ -81,7 +81,7 @@ func TestAnOrchestrationEndsWithItsLastPartOnce(t *testing.T) { // E1
 // failed with before changes nothing any more.
 func TestAReplayedPartRecoversItsOrchestration(t *testing.T) { // E3 E7
 	e := orchestration(t, 2)
-	for _, p := range []execution.Part{part(0, execution.Failed, 1), part(1, execution.Completed, 1)} {
+	for _, p := range []execution.Child{part(0, execution.Failed, 1), part(1, execution.Completed, 1)} {
 		change, _, err := execution.Join(e, p, now)
 		if err != nil {
 			t.Fatal(err)
@@ -98,7 +98,7 @@ func TestAReplayedPartRecoversItsOrchestration(t *testing.T) { // E3 E7
 		t.Fatalf("%s, %v, %+v", d, err, change)
 	}
 	e = e.With(change)
-	for _, late := range []execution.Part{part(0, execution.Failed, 1), part(0, execution.Failed, 9)} {
+	for _, late := range []execution.Child{part(0, execution.Failed, 1), part(0, execution.Failed, 9)} {
 		if _, d, err := execution.Join(e, late, now); d != execution.NoOp || err != nil {
 			t.Errorf("a failure after completion: %s, %v", d, err)
 		}
@@ -152,7 +152,7 @@ func TestOnlyAPartTellsItsPlace(t *testing.T) {
 	for id, want := range map[string]int{
 		"82f3:0": 0, "82f3:89": 89, "82f3:90": -1, "82f3:-1": -1, "82f3:+1": -1, "82f3:01": -1, "82f3:": -1, "82f3": -1, "82f4:1": -1, "82f3:1:1": -1,
 	} {
-		joined, _, ok := execution.Unseen("82f3", execution.Part{ExecutionID: id, Status: execution.Completed}, now)
+		joined, _, ok := execution.Unseen("82f3", execution.Child{ExecutionID: id, Status: execution.Completed}, now)
 		if ok != (want >= 0) || ok && joined.Index != want {
 			t.Errorf("%s: %d, %t", id, joined.Index, ok)
 		}
@@ -172,9 +172,9 @@ func TestWhatIsJoinedAgainEndsTheWholeIfNobodyHas(t *testing.T) { // E1 E4
 // A part that fails again and again leaves no endless history, and its end is joined
 // all the same.
 func TestTheHistoryIsBoundedAgainstPartsThatFailAgain(t *testing.T) {
-	e := orchestration(t, execution.MaxParts)
+	e := orchestration(t, execution.MaxChildren)
 	for run := 1; run <= 10; run++ {
-		for i := range execution.MaxParts {
+		for i := range execution.MaxChildren {
 			change, d, err := execution.Join(e, part(i, execution.Failed, run), now)
 			if err != nil || d == execution.NoOp {
 				t.Fatalf("run %d of part %d: %s, %v", run, i, d, err)
@@ -182,7 +182,7 @@ func TestTheHistoryIsBoundedAgainstPartsThatFailAgain(t *testing.T) {
 			e = e.With(change)
 		}
 	}
-	if len(e.History) > 64+execution.MaxParts || e.Tasks[89].Run != 10 || e.Status != execution.Failed {
+	if len(e.History) > 64+execution.MaxChildren || e.Tasks[89].Run != 10 || e.Status != execution.Failed {
 		t.Errorf("%d notes, %s, %+v", len(e.History), e.Status, e.Tasks[89])
 	}
 }
@@ -206,13 +206,13 @@ func TestNoEventEndsAnOrchestration(t *testing.T) { // E2
 
 func TestAnOrchestrationHasLimits(t *testing.T) {
 	for n, taken := range map[int]bool{0: false, 1: true, 90: true, 91: false} {
-		_, _, err := execution.NewOrchestration("82f3", make([]execution.Part, n), "", created)
+		_, _, err := execution.NewOrchestration("82f3", make([]execution.Child, n), "", created)
 		if (err == nil) != taken {
 			t.Errorf("%d parts: %v", n, err)
 		}
 	}
 	for length, taken := range map[int]bool{93: true, 94: false} {
-		e, _, err := execution.NewOrchestration(strings.Repeat("x", length), make([]execution.Part, 90), "", created)
+		e, _, err := execution.NewOrchestration(strings.Repeat("x", length), make([]execution.Child, 90), "", created)
 		if (err == nil) != taken {
 			t.Errorf("an id of %d characters: %v", length, err)
 		}
@@ -235,7 +235,7 @@ func TestJoin_ParentFollowsReplayedChild(t *testing.T) { // E9
 			e.Status = execution.Cancelled
 		}
 		for _, step := range []struct {
-			child  execution.Part
+			child  execution.Child
 			status execution.Status
 			run    int
 		}{

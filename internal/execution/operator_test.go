@@ -23,7 +23,7 @@ func TestWhatAnOperatorMayDoInEveryState(t *testing.T) { // E7 E8
 	first := stood(execution.Running)
 	first.Run = 1
 	orchestrated := stood(execution.Failed)
-	orchestrated.Tasks = []execution.Part{{ExecutionID: "82f3:0", Status: execution.Failed}}
+	orchestrated.Tasks = []execution.Child{{ExecutionID: "82f3:0", Status: execution.Failed}}
 	completed := message.Completed{ExecutionID: "82f3", Run: 2, Fence: 9, ResultRef: "/customers/7", ResultDigest: "sha256:first"}
 	type decisions struct{ cancel, replay, assert, resolve execution.Decision }
 	const move, nothing, refused = execution.Transition, execution.NoOp, execution.Refusal

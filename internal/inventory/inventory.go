@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"strconv"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
@@ -35,11 +36,11 @@ const StockOutOfRange = "StockOutOfRange"
 var ErrRange = errors.New("the stock would be out of range")
 
 // NewProjector returns the projector of stock events.
-func NewProjector(book *receipt.Book, counters *projector.Counters, log *slog.Logger) *projector.Projector {
+func NewProjector(book *receipt.Recorder, counters *projector.Counters, log *slog.Logger) *projector.Projector {
 	return &projector.Projector{Name: "inventory", Book: book, Decode: decode, Counters: counters, Log: log}
 }
 
-func decode(d message.Delivery) (receipt.Event, error) {
+func decode(d delivery.Delivery) (receipt.Event, error) {
 	m, err := ParseStockEvent(d.Body)
 	if err != nil {
 		return receipt.Event{}, err

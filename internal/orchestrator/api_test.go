@@ -78,9 +78,9 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 			SendLater:    func(ctx context.Context, m message.Message, _ time.Time) error { return b.send(ctx, m) },
 			ReplaySettle: 21 * time.Minute, FollowPeriod: time.Second, FollowWindow: time.Hour,
 			SendTimeout: 20 * time.Second, RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second, MaxMessage: 8 << 10,
-			Claims: &claim.Desk{
+			Claims: &claim.Manager{
 				Store: db.Claims(), Process: "orchestrator/" + claim.Nonce(), Timeout: 10 * time.Second,
-				Terms: claim.Terms{Lease: lease, ChallengerMargin: 5 * time.Second, Keep: 30 * 24 * time.Hour},
+				Policy: claim.Policy{Lease: lease, ChallengerMargin: 5 * time.Second, Retention: 30 * 24 * time.Hour},
 			},
 			DeadLetters:  &b.dead,
 			ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute,

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -71,7 +72,7 @@ func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) { // E4
 			b.bury(t, "restored", 5, "TTLExpiredException")
 		}
 		for len(b.dead.all) < 7000 {
-			b.dead.all = append(b.dead.all, message.Dead{Sequence: int64(len(b.dead.all) + 1), Reason: message.InvalidMessage})
+			b.dead.all = append(b.dead.all, delivery.Dead{Sequence: int64(len(b.dead.all) + 1), Reason: message.InvalidMessage})
 		}
 		b.bury(t, "deep", 1, "TTLExpiredException")
 		all := slices.Clone(b.dead.all)

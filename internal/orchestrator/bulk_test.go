@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -46,7 +47,7 @@ func (b *bench) wantBulk(action string, first orchestrator.BulkRequest, want [4]
 // lockedLetters is a queue whose messages another receiver has locked.
 type lockedLetters struct{ *deadLetters }
 
-func (lockedLetters) Discard(context.Context, func(message.Dead) bool, int) (int, error) {
+func (lockedLetters) Discard(context.Context, func(delivery.Dead) bool, int) (int, error) {
 	return 0, nil
 }
 
@@ -63,7 +64,7 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		b.deadLettered("unknown", message.OutcomeUnknown, "")
 		b.runs(t, "running", 1)
 		b.bury(t, "running", 1, "TTLExpiredException")
-		b.dead.all = append(b.dead.all, message.Dead{Sequence: 8, Body: []byte("\xff"), Reason: message.OutcomeUnknown})
+		b.dead.all = append(b.dead.all, delivery.Dead{Sequence: 8, Body: []byte("\xff"), Reason: message.OutcomeUnknown})
 		b.post("/v1/executions/dismissed/discard", `{"reason":"test order"}`, 200, `"discarded":true`)
 
 		groups := read[orchestrator.LetterGroups](t, b.ask(http.MethodGet, "/v1/dead-letters/groups", ""), http.StatusOK)
@@ -118,7 +119,7 @@ func TestBulk_ReplaysAChangedHandlerOnlyIfSelected(t *testing.T) { // O6
 func TestGroups_MergeCausesThatContainTaskData(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *bench) {
 		for i := range 250 {
-			b.dead.all = append(b.dead.all, message.Dead{Sequence: int64(i + 1), Description: fmt.Sprintf("no customer %c", 'a'+i%26)})
+			b.dead.all = append(b.dead.all, delivery.Dead{Sequence: int64(i + 1), Description: fmt.Sprintf("no customer %c", 'a'+i%26)})
 		}
 		groups := read[orchestrator.LetterGroups](t, b.ask(http.MethodGet, "/v1/dead-letters/groups", ""), http.StatusOK).Groups
 		if len(groups) != 1 || groups[0].Count != 250 {

@@ -76,20 +76,20 @@ func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) erro
 // stopClaim marks a task's claim, after which no worker starts a call for it.
 func (o *Orchestrator) stopClaim(ctx context.Context, e execution.Execution) error {
 	// A scheduled message cannot be recalled, so the claim must outlast it.
-	desk := claim.Desk{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Terms: o.Claims.Terms}
-	desk.Keep += max(e.RunAt.Sub(e.CreatedAt), 0)
+	desk := claim.Manager{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Policy: o.Claims.Policy}
+	desk.Retention += max(e.RunAt.Sub(e.CreatedAt), 0)
 	_, err := desk.Cancel(ctx, look(e))
 	return err
 }
 
 // cancelPart cancels one child of a cancelled parent.
 func (o *Orchestrator) cancelPart(ctx context.Context, parent execution.Execution, id string, by execution.Operator) error {
-	return o.cancelChildren(ctx, parent, []execution.Part{{ExecutionID: id}}, by)
+	return o.cancelChildren(ctx, parent, []execution.Child{{ExecutionID: id}}, by)
 }
 
 // cancelChildren marks the claims of all children before it updates their executions,
 // because only a claim stops a worker. An error for one child does not spare the others.
-func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Execution, parts []execution.Part, by execution.Operator) error {
+func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Execution, parts []execution.Child, by execution.Operator) error {
 	children := make([]*execution.Execution, len(parts))
 	stopErr := inParallel(len(parts), dispatchConcurrency, func(i int) (err error) {
 		children[i], err = o.stopChild(ctx, parent, parts[i], by)
@@ -106,7 +106,7 @@ func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Exec
 // stopChild marks a child's claim. That includes a FAILED child, so that no replay runs it,
 // even one that has already been accepted. It returns nil for a child that has completed,
 // and for an ID that belongs to another execution.
-func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution, part execution.Part, by execution.Operator) (*execution.Execution, error) {
+func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution, part execution.Child, by execution.Operator) (*execution.Execution, error) {
 	if part.Status == execution.Completed {
 		return nil, nil
 	}
@@ -164,7 +164,7 @@ func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Executi
 // joinCancelled records a cancelled child in its parent. It uses the write that needs no
 // ETag, so that children cancelled together do not conflict.
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
-	if part, ok := e.AsPart(); ok && e.Orchestration != "" {
+	if part, ok := e.AsChild(); ok && e.Orchestration != "" {
 		if err := o.joinUnseen(ctx, e.Orchestration, part); err != nil {
 			o.Log.LogAttrs(ctx, slog.LevelWarn, "parent execution not updated; the reconciler will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 		}

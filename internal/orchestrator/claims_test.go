@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 
@@ -20,7 +21,7 @@ const lease = 5 * time.Minute
 
 // deadLetters is a dead-letter queue that was looked into so often.
 type deadLetters struct {
-	all []message.Dead // changed by a test before anybody looks, and by Discard
+	all []delivery.Dead // changed by a test before anybody looks, and by Discard
 
 	fails error // what a look is answered with
 
@@ -28,14 +29,14 @@ type deadLetters struct {
 	browse int
 }
 
-func (d *deadLetters) Browse(_ context.Context, from int64, limit int) ([]message.Dead, error) {
+func (d *deadLetters) Browse(_ context.Context, from int64, limit int) ([]delivery.Dead, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.browse++
 	if d.fails != nil {
 		return nil, d.fails
 	}
-	var page []message.Dead
+	var page []delivery.Dead
 	for _, m := range d.all {
 		if m.Sequence >= from && len(page) < limit {
 			page = append(page, m)
@@ -44,7 +45,7 @@ func (d *deadLetters) Browse(_ context.Context, from int64, limit int) ([]messag
 	return page, nil
 }
 
-func (d *deadLetters) Discard(_ context.Context, meant func(message.Dead) bool, most int) (removed int, err error) {
+func (d *deadLetters) Discard(_ context.Context, meant func(delivery.Dead) bool, most int) (removed int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := len(d.all)
@@ -64,7 +65,7 @@ func (b *bench) buryTask(t *testing.T, task message.Task, reason string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.dead.all = append(b.dead.all, message.Dead{
+	b.dead.all = append(b.dead.all, delivery.Dead{
 		Sequence: int64(len(b.dead.all) + 1), MessageID: m.ID, CorrelationID: task.ExecutionID, Body: m.Body, Reason: reason,
 	})
 }
@@ -98,7 +99,7 @@ func (b *bench) runs(t *testing.T, id string, run int) execution.Stored {
 func (b *bench) fails(t *testing.T, id, reason string) {
 	t.Helper()
 	s := b.deliver(t, message.Event{Failed: &message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Outcome: "none"}}, 1)
-	if s.Action != message.Complete {
+	if s.Action != delivery.Complete {
 		t.Fatalf("the failure is settled by %s", s.Action)
 	}
 }
@@ -124,7 +125,7 @@ func (b *bench) claims(t *testing.T, id string, change func(*claim.Claim)) {
 		t.Fatal(err)
 	}
 	c := claim.Claim{
-		ID: id, Status: claim.InProgress, Run: 1, Fence: 3, Owner: "worker-1/1/1", W: "1", LeaseSeconds: int(lease.Seconds()),
+		ID: id, Status: claim.StatusInProgress, Run: 1, Fence: 3, Owner: "worker-1/1/1", W: "1", LeaseSeconds: int(lease.Seconds()),
 		TaskType: "t", Keyed: true, Fingerprint: fingerprint, FirstCallAt: time.Now().UTC(), Starts: 1, TTL: 30 * 24 * 60 * 60, Version: 1,
 	}
 	change(&c)
@@ -147,19 +148,19 @@ func (b *bench) claim(t *testing.T, id string) claim.Claim {
 
 // What the claims of the tables are like.
 func completed(c *claim.Claim) {
-	c.Status, c.Result = claim.Completed, &claim.Result{Ref: "/c/1", Digest: "sha256:one"}
+	c.Status, c.Result = claim.StatusCompleted, &claim.Result{Ref: "/c/1", Digest: "sha256:one"}
 }
 
 func failed(c *claim.Claim) {
 	c.Plan = claim.Plan{{}}
-	c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: "DownstreamRejected", Description: "no", Outcome: "none"}
+	c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: "DownstreamRejected", Description: "no", Outcome: "none"}
 }
 func held(*claim.Claim)        {}
 func keyless(c *claim.Claim)   { c.Keyed = false }
 func called(c *claim.Claim)    { c.Keyed, c.CallStarted = false, true }
 func released(c *claim.Claim)  { c.Released = true }
 func waits(c *claim.Claim)     { c.Released, c.NotBefore = true, time.Now().Add(24*time.Hour).UTC() }
-func cancelled(c *claim.Claim) { c.Status = claim.Cancelled }
+func cancelled(c *claim.Claim) { c.Status = claim.StatusCancelled }
 
 // reconcileFor runs the reconciler for a while.
 func (b *bench) reconcileFor(t *testing.T, d time.Duration) {

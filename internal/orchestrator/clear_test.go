@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -29,7 +30,7 @@ func TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved(t *testing.T) { // 
 				b.dies(1, same, "its run")
 				b.dies(1, `{"to":"Bob"}`, "another payload")
 				b.dies(2, same, "a later run")
-				b.dead.all = append(b.dead.all, message.Dead{Sequence: 9, Body: []byte("82f3"), Reason: "unreadable"})
+				b.dead.all = append(b.dead.all, delivery.Dead{Sequence: 9, Body: []byte("82f3"), Reason: "unreadable"})
 				b.bury(t, "4711", 1, "another execution")
 				ctx, cancel := context.WithCancel(t.Context())
 				ended := make(chan error, 1)

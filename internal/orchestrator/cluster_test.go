@@ -74,9 +74,9 @@ func (c *cluster) replica() *bench {
 			time.Sleep(2 * time.Duration(c.latency.Load()))
 			return b.send(ctx, m)
 		},
-		Claims: &claim.Desk{
+		Claims: &claim.Manager{
 			Store: db.Claims(), Process: "orchestrator/" + claim.Nonce(), Timeout: 10 * time.Second,
-			Terms: claim.Terms{Lease: lease, ChallengerMargin: 5 * time.Second, Keep: 30 * 24 * time.Hour},
+			Policy: claim.Policy{Lease: lease, ChallengerMargin: 5 * time.Second, Retention: 30 * 24 * time.Hour},
 		},
 		SendTimeout: 20 * time.Second, RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second, MaxMessage: 240 << 10,
 		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute, FollowPeriod: time.Second, FollowWindow: 24 * time.Hour,

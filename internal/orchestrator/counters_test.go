@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 
@@ -34,7 +35,7 @@ func TestWhatBecameOfEventsIsCountedAndTraced(t *testing.T) { // E1 E2 E3
 				t.Fatal(err)
 			}
 			ctx, span := tracer.Start(t.Context(), "process")
-			b.Handle(ctx, message.Delivery{MessageID: m.ID, Body: m.Body, Count: 1})
+			b.Handle(ctx, delivery.Delivery{MessageID: m.ID, Body: m.Body, Count: 1})
 			span.End()
 		}
 		var traced []string

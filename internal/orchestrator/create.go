@@ -132,7 +132,7 @@ func (o *Orchestrator) validate(ctx context.Context, req request) (execution.Exe
 	for i, entry := range entries {
 		sent := e
 		if len(e.Tasks) > 0 {
-			sent.ExecutionID, sent.Type, sent.Payload, sent.Orchestration = entry.Part, e.Tasks[i].Type, e.Tasks[i].Payload, e.ExecutionID
+			sent.ExecutionID, sent.Type, sent.Payload, sent.Orchestration = entry.Child, e.Tasks[i].Type, e.Tasks[i].Payload, e.ExecutionID
 		}
 		if err := o.sendable(sent, entry); err != nil {
 			return none, nil, err
@@ -186,7 +186,7 @@ func newOrchestration(id string, req request, now time.Time) (execution.Executio
 	if req.Type != "" || req.Payload != nil && req.Payload.Kind() != 'n' {
 		return execution.Execution{}, nil, errors.New("give either type and payload, or tasks")
 	}
-	parts := make([]execution.Part, len(req.Tasks))
+	parts := make([]execution.Child, len(req.Tasks))
 	for i, t := range req.Tasks {
 		var err error
 		if parts[i], err = t.part(); err != nil {
@@ -209,13 +209,13 @@ func newOrchestration(id string, req request, now time.Time) (execution.Executio
 func (t task) hasLargeInteger() bool { return message.HasLargeInteger(t.Payload) }
 
 // part validates a task and computes its fingerprint.
-func (t task) part() (execution.Part, error) {
+func (t task) part() (execution.Child, error) {
 	if t.Payload == nil {
 		t.Payload = jsontext.Value("{}")
 	}
 	if err := message.CheckType(t.Type); err != nil {
-		return execution.Part{}, err
+		return execution.Child{}, err
 	}
 	fingerprint, err := claim.Fingerprint(t.Type, t.Payload)
-	return execution.Part{Type: t.Type, Payload: t.Payload, Request: fingerprint}, err
+	return execution.Child{Type: t.Type, Payload: t.Payload, Request: fingerprint}, err
 }

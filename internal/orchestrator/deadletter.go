@@ -3,12 +3,12 @@ package orchestrator
 import (
 	"context"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // DeadLetter is a message that was given up: a hint that its execution may need a
 // look, and no more than that.
-type DeadLetter = message.Dead
+type DeadLetter = delivery.Dead
 
 // DeadLetters are those of the queue of tasks. Every error is one of message.Err….
 type DeadLetters interface {

@@ -59,7 +59,7 @@ func (o *Orchestrator) resendFor(ctx context.Context, entry execution.Entry, sta
 	switch {
 	case entry.Notice != nil:
 		return o.relayNotice(withTraceparent(ctx, e.TraceParent), e, entry)
-	case entry.Part != "":
+	case entry.Child != "":
 		return o.begin(withTraceparent(ctx, e.TraceParent), e, entry)
 	case e.Run < entry.Run:
 		return fmt.Errorf("relay run %d of %s: %w: read a stale version at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)

@@ -18,6 +18,7 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -98,16 +99,16 @@ func FuzzAPI(f *testing.F) {
 	b.Orchestrator = &orchestrator.Orchestrator{
 		Store: db.Executions(), Views: db.Executions(), Send: func(context.Context, message.Message) error { return nil }, DeadLetters: &b.dead,
 		Types: db.Types(), SendLater: func(context.Context, message.Message, time.Time) error { return nil },
-		Claims: &claim.Desk{
+		Claims: &claim.Manager{
 			Store: db.Claims(), Process: "orchestrator/1", Timeout: 10 * time.Second,
-			Terms: claim.Terms{Lease: lease, ChallengerMargin: 5 * time.Second, Keep: time.Hour},
+			Policy: claim.Policy{Lease: lease, ChallengerMargin: 5 * time.Second, Retention: time.Hour},
 		},
 		SendTimeout: time.Second, MaxMessage: 8 << 10, FollowPeriod: time.Hour, FollowWindow: time.Hour,
 		ReplaySettle: -time.Hour, // no replay has to wait
 		Changed:      func([]execution.Summary) { once() },
 		Log:          slog.New(slog.DiscardHandler),
 	}
-	b.dead.all = []message.Dead{{Sequence: 7, Body: []byte(`{}`)}}
+	b.dead.all = []delivery.Dead{{Sequence: 7, Body: []byte(`{}`)}}
 	go func() { ended <- b.Follow(ctx) }()
 	<-listed
 	for s := range seeds {

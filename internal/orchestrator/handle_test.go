@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -26,13 +27,13 @@ func completion(id, ticket, digest string) message.Event {
 }
 
 // deliver hands an event to the orchestrator, as its count-th delivery.
-func (b *bench) deliver(t *testing.T, e message.Event, count int) message.Settlement {
+func (b *bench) deliver(t *testing.T, e message.Event, count int) delivery.Settlement {
 	t.Helper()
 	m, err := e.Message(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b.Handle(t.Context(), message.Delivery{MessageID: m.ID, Body: m.Body, Count: count})
+	return b.Handle(t.Context(), delivery.Delivery{MessageID: m.ID, Body: m.Body, Count: count})
 }
 
 func (b *bench) arm(t *testing.T, r control.Rule) {
@@ -49,14 +50,14 @@ func TestAnEventIsSettledByWhatItDoes(t *testing.T) { // E1 E2
 		for _, step := range []struct {
 			what   string
 			event  message.Event
-			want   message.Action
+			want   delivery.Action
 			reason string
 		}{
-			{"the completion", completion("82f3", ticket, "sha256:one"), message.Complete, ""},
-			{"the same once more", completion("82f3", ticket, "sha256:one"), message.Complete, ""},
-			{"without a ticket", completion("82f3", "", "sha256:one"), message.Complete, ""},
-			{"another result", completion("82f3", ticket, "sha256:two"), message.DeadLetter, orchestrator.ResultChanged},
-			{"of nothing that stands", completion("none", ticket, "sha256:one"), message.DeadLetter, orchestrator.UnknownExecution},
+			{"the completion", completion("82f3", ticket, "sha256:one"), delivery.Complete, ""},
+			{"the same once more", completion("82f3", ticket, "sha256:one"), delivery.Complete, ""},
+			{"without a ticket", completion("82f3", "", "sha256:one"), delivery.Complete, ""},
+			{"another result", completion("82f3", ticket, "sha256:two"), delivery.DeadLetter, orchestrator.ResultChanged},
+			{"of nothing that stands", completion("none", ticket, "sha256:one"), delivery.DeadLetter, orchestrator.UnknownExecution},
 		} {
 			if s := b.deliver(t, step.event, 1); s.Action != step.want || s.Reason != step.reason {
 				t.Errorf("%s: %s %q, want %s %q", step.what, s.Action, s.Reason, step.want, step.reason)
@@ -65,7 +66,7 @@ func TestAnEventIsSettledByWhatItDoes(t *testing.T) { // E1 E2
 		if e := b.load(t, "82f3").Execution; e.Status != execution.Completed || e.Result.Digest != "sha256:one" || len(e.History) != 2 {
 			t.Errorf("%+v", e)
 		}
-		if s := b.Handle(t.Context(), message.Delivery{Body: []byte(`{}`), Count: 1}); s.Action != message.DeadLetter || s.Reason != message.InvalidMessage {
+		if s := b.Handle(t.Context(), delivery.Delivery{Body: []byte(`{}`), Count: 1}); s.Action != delivery.DeadLetter || s.Reason != message.InvalidMessage {
 			t.Errorf("a body that is no event: %s %q", s.Action, s.Reason)
 		}
 	})
@@ -78,7 +79,7 @@ func TestALostAnswerToATransitionIsOneTransition(t *testing.T) { // E1
 			inBubble(t, func(t *testing.T, b *bench) {
 				ticket := b.create(t, "82f3")
 				b.arm(t, control.Rule{Match: control.Match{Operation: "patch"}, When: when, Do: "drop", Times: 1})
-				if s := b.deliver(t, completion("82f3", ticket, "sha256:one"), 1); s.Action != message.Complete {
+				if s := b.deliver(t, completion("82f3", ticket, "sha256:one"), 1); s.Action != delivery.Complete {
 					t.Errorf("%s, want it completed", s.Action)
 				}
 				if e := b.load(t, "82f3").Execution; e.Status != execution.Completed || len(e.History) != 2 {
@@ -95,10 +96,10 @@ func TestAnEventIsNotThrownAwayForWhatAReplicaDoesNotKnowYet(t *testing.T) { // 
 		ticket := b.create(t, "82f3")
 		b.arm(t, control.Rule{Match: control.Match{Operation: "patch"}, Do: "drop", Times: 1})
 		b.arm(t, control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusNotFound, Times: 1})
-		if s := b.deliver(t, completion("82f3", ticket, "sha256:one"), 1); s.Action != message.CopyLater {
+		if s := b.deliver(t, completion("82f3", ticket, "sha256:one"), 1); s.Action != delivery.ScheduleRetry {
 			t.Errorf("%s %s, want it put off", s.Action, s.Reason)
 		}
-		if s := b.deliver(t, completion("82f3", ticket, "sha256:one"), 2); s.Action != message.Complete {
+		if s := b.deliver(t, completion("82f3", ticket, "sha256:one"), 2); s.Action != delivery.Complete {
 			t.Errorf("%s %s, want it completed", s.Action, s.Reason)
 		}
 	})
@@ -113,7 +114,7 @@ func TestTheDeliveriesOfAnEventOutlastAnOutageOfTheStore(t *testing.T) {
 		var waited, last time.Duration
 		for count := 1; count <= 10; count++ {
 			s := b.deliver(t, completion("82f3", ticket, "sha256:one"), count)
-			if s.Action != message.CopyLater || s.Delay < last*8/10 || s.Delay > 10*time.Minute {
+			if s.Action != delivery.ScheduleRetry || s.Delay < last*8/10 || s.Delay > 10*time.Minute {
 				t.Fatalf("delivery %d: %s after %v, want a longer wait than %v, and no more than ten minutes", count, s.Action, s.Delay, last)
 			}
 			waited, last = waited+s.Delay, s.Delay

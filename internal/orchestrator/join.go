@@ -19,7 +19,7 @@ func (o *Orchestrator) fanOut(ctx context.Context, e execution.Execution, entrie
 	defer cancel()
 	concurrently(entries, func(entry execution.Entry) {
 		if err := o.begin(ctx, e, entry); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "child execution dispatch failed; the outbox relay will retry", slog.String("task", entry.Part), slog.Any("err", err))
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "child execution dispatch failed; the outbox relay will retry", slog.String("task", entry.Child), slog.Any("err", err))
 		}
 	})
 }
@@ -31,13 +31,13 @@ func (o *Orchestrator) fanOut(ctx context.Context, e execution.Execution, entrie
 func (o *Orchestrator) begin(ctx context.Context, e execution.Execution, entry execution.Entry) error {
 	if e.Status != execution.Running {
 		if e.Status == execution.Cancelled {
-			if err := o.cancelPart(ctx, e, entry.Part, e.CancelledBy()); err != nil {
-				return fmt.Errorf("cancel %s: %w", entry.Part, err)
+			if err := o.cancelPart(ctx, e, entry.Child, e.CancelledBy()); err != nil {
+				return fmt.Errorf("cancel %s: %w", entry.Child, err)
 			}
 		}
 		return o.Store.Sent(ctx, entry)
 	}
-	part, err := e.Begin(entry.Part, time.Now().UTC())
+	part, err := e.Begin(entry.Child, time.Now().UTC())
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (o *Orchestrator) begin(ctx context.Context, e execution.Execution, entry e
 		return o.begun(ctx, e, entry)
 	}
 	if err != nil {
-		return fmt.Errorf("start child execution %s: %w", entry.Part, err)
+		return fmt.Errorf("start child execution %s: %w", entry.Child, err)
 	}
 	return o.dispatch(ctx, part, entry, ticket)
 }
@@ -55,13 +55,13 @@ func (o *Orchestrator) begin(ctx context.Context, e execution.Execution, entry e
 // knows that its task was sent (E6); of an execution that is another's, the part has
 // failed; and one that was cancelled before it began needs no task.
 func (o *Orchestrator) begun(ctx context.Context, e execution.Execution, entry execution.Entry) error {
-	stands, err := o.Store.Load(ctx, entry.Part)
+	stands, err := o.Store.Load(ctx, entry.Child)
 	if err != nil {
-		return fmt.Errorf("load %s: %w", entry.Part, err)
+		return fmt.Errorf("load %s: %w", entry.Child, err)
 	}
 	switch part := stands.Execution; {
 	case part.Orchestration != e.ExecutionID:
-		taken := execution.Part{ExecutionID: entry.Part, Status: execution.Failed, Run: 1, Reason: message.IdempotencyKeyReused}
+		taken := execution.Child{ExecutionID: entry.Child, Status: execution.Failed, Run: 1, Reason: message.IdempotencyKeyReused}
 		if err := o.join(ctx, e.ExecutionID, taken); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (o *Orchestrator) joinEvent(ctx context.Context, event message.Event, d exe
 	if d != execution.Transition {
 		return o.joinEnded(ctx, event.ExecutionID())
 	}
-	part := execution.Part{ExecutionID: event.ExecutionID(), Run: event.Run()}
+	part := execution.Child{ExecutionID: event.ExecutionID(), Run: event.Run()}
 	if c := event.Completed; c != nil {
 		part.Status, part.Ref, part.Digest = execution.Completed, c.ResultRef, c.ResultDigest
 	} else {
@@ -91,7 +91,7 @@ func (o *Orchestrator) joinEvent(ctx context.Context, event message.Event, d exe
 
 // joinUnseen joins without looking, which the first end of a part needs not. What
 // stands after it is what its answer shows; if it does not fit, look.
-func (o *Orchestrator) joinUnseen(ctx context.Context, id string, part execution.Part) error {
+func (o *Orchestrator) joinUnseen(ctx context.Context, id string, part execution.Child) error {
 	joined, note, ok := execution.Unseen(id, part, time.Now().UTC())
 	if !ok {
 		return o.join(ctx, id, part)
@@ -118,7 +118,7 @@ func (o *Orchestrator) conclude(ctx context.Context, stands execution.Stored) er
 }
 
 // join writes the end of a part into its orchestration, having looked.
-func (o *Orchestrator) join(ctx context.Context, id string, part execution.Part) error {
+func (o *Orchestrator) join(ctx context.Context, id string, part execution.Child) error {
 	return o.whole(ctx, execution.Stored{}, id, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		return execution.Join(e, part, now)
 	})
@@ -201,7 +201,7 @@ func (o *Orchestrator) rejoin(ctx context.Context, stands execution.Stored) erro
 		case errors.Is(err, message.ErrNotFound):
 			parent, err := withPayloads()
 			if err == nil {
-				err = o.begin(ctx, parent.Execution, execution.PartEntry(e.ExecutionID, p.ExecutionID))
+				err = o.begin(ctx, parent.Execution, execution.ChildEntry(e.ExecutionID, p.ExecutionID))
 			}
 			errs = append(errs, err)
 			continue
@@ -239,7 +239,7 @@ func (o *Orchestrator) joinEnded(ctx context.Context, id string) error {
 
 // joinPart records a child in its parent, if it has finished or runs again.
 func (o *Orchestrator) joinPart(ctx context.Context, e execution.Execution) error {
-	part, changed := e.AsPart()
+	part, changed := e.AsChild()
 	if e.Orchestration == "" || !changed {
 		return nil
 	}
@@ -249,7 +249,7 @@ func (o *Orchestrator) joinPart(ctx context.Context, e execution.Execution) erro
 // reopenParent records a child's new run in its parent (E9), or cancels the child if the
 // parent is cancelled (E8).
 func (o *Orchestrator) reopenParent(ctx context.Context, child execution.Execution) (cancelled bool, err error) {
-	part, _ := child.AsPart()
+	part, _ := child.AsChild()
 	var parent execution.Execution
 	err = o.whole(ctx, execution.Stored{}, child.Orchestration, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		if parent = e; e.Status == execution.Cancelled {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -29,7 +30,7 @@ func ending(t message.Task, reason string) message.Event {
 // one ends the whole.
 func TestRacingCompletionsEndAnOrchestrationOnce(t *testing.T) { // E1
 	inBubble(t, func(t *testing.T, b *bench) {
-		b.orchestrate(t, "82f3", execution.MaxParts)
+		b.orchestrate(t, "82f3", execution.MaxChildren)
 		b.relayFor(t, 2*time.Minute)
 		var delivering sync.WaitGroup
 		for _, task := range b.tasks(t) {
@@ -39,8 +40,8 @@ func TestRacingCompletionsEndAnOrchestrationOnce(t *testing.T) { // E1
 			}
 			delivering.Go(func() {
 				for count := 1; ; count++ { // as a broker does
-					s := b.Handle(t.Context(), message.Delivery{MessageID: m.ID, Body: m.Body, Count: count})
-					if s.Action == message.Complete {
+					s := b.Handle(t.Context(), delivery.Delivery{MessageID: m.ID, Body: m.Body, Count: count})
+					if s.Action == delivery.Complete {
 						return
 					}
 					time.Sleep(s.Delay)
@@ -77,7 +78,7 @@ func TestAFailedPartIsNamedAndItsReplayRecoversTheWhole(t *testing.T) { // E3 E7
 		}
 		b.deliver(t, ending(tasks["82f3:1"], ""), 1)
 		e := b.load(t, "82f3").Execution
-		if e.Status != execution.Failed || e.Failure.Reason != execution.PartFailed || e.Failure.Description != "failed: 82f3:0" {
+		if e.Status != execution.Failed || e.Failure.Reason != execution.ChildFailed || e.Failure.Description != "failed: 82f3:0" {
 			t.Fatalf("%s %+v", e.Status, e.Failure)
 		}
 		stands := b.load(t, "82f3:0")
@@ -110,13 +111,13 @@ func TestAJoinThatWasCutOffIsMadeByTheRedelivery(t *testing.T) { // E1 E4
 		task := b.tasks(t)["82f3:0"]
 		rule := control.Rule{Name: "join", Match: control.Match{Service: "cosmos", Operation: "patch", Key: "82f3"}, Do: "answer", Status: 403}
 		b.arm(t, rule)
-		if s := b.deliver(t, ending(task, ""), 1); s.Action == message.Complete {
+		if s := b.deliver(t, ending(task, ""), 1); s.Action == delivery.Complete {
 			t.Fatalf("%s, although it is not joined", s.Action)
 		}
 		if err := b.hub.Disarm("join"); err != nil {
 			t.Fatal(err)
 		}
-		if s := b.deliver(t, ending(task, ""), 2); s.Action != message.Complete {
+		if s := b.deliver(t, ending(task, ""), 2); s.Action != delivery.Complete {
 			t.Errorf("%s %s", s.Action, s.Reason)
 		}
 		if e := b.load(t, "82f3").Execution; e.Status != execution.Completed {
@@ -144,7 +145,7 @@ func TestTheReconcilerLooksAfterOrchestrations(t *testing.T) { // E4 E5
 		time.Sleep(b.ReconcileAge)
 		b.reconcileFor(t, 2*b.ReconcilePeriod)
 		e := b.load(t, "82f3").Execution
-		if i := slices.IndexFunc(e.Tasks, func(p execution.Part) bool { return p.Status == execution.Completed }); e.Status != execution.Running || i != 0 {
+		if i := slices.IndexFunc(e.Tasks, func(p execution.Child) bool { return p.Status == execution.Completed }); e.Status != execution.Running || i != 0 {
 			t.Errorf("%s, parts %+v: want the first joined", e.Status, e.Tasks)
 		}
 		if _, begun := b.tasks(t)["lost:0"]; !begun {
@@ -194,7 +195,7 @@ func TestWhatAnOperatorEndsIsJoinedAtOnce(t *testing.T) { // E7 E8
 func TestAnEndThatWasCutOffIsMadeGood(t *testing.T) { // E1 E4
 	for name, heal := range map[string]func(t *testing.T, b *bench, event message.Event){
 		"by the redelivery": func(t *testing.T, b *bench, event message.Event) {
-			if s := b.deliver(t, event, 2); s.Action != message.Complete {
+			if s := b.deliver(t, event, 2); s.Action != delivery.Complete {
 				t.Errorf("%s %s", s.Action, s.Reason)
 			}
 		},
@@ -209,7 +210,7 @@ func TestAnEndThatWasCutOffIsMadeGood(t *testing.T) { // E1 E4
 				event := ending(b.tasks(t)[part], "")
 				// Its second patch is the end of the whole.
 				b.arm(t, control.Rule{Name: "end", Match: control.Match{Operation: "patch", Key: "82f3"}, Nth: 2, Do: "answer", Status: 403})
-				if s := b.deliver(t, event, 1); s.Action == message.Complete {
+				if s := b.deliver(t, event, 1); s.Action == delivery.Complete {
 					t.Fatalf("%s, although the whole has not ended", s.Action)
 				}
 				if e := b.load(t, "82f3").Execution; e.Status != execution.Running || e.Tasks[0].Status != execution.Completed {
@@ -235,7 +236,7 @@ func TestALostAnswerToAJoinIsOneJoin(t *testing.T) { // E1
 				part := b.several(t, 1)[0]
 				event := ending(b.tasks(t)[part], "")
 				b.arm(t, control.Rule{Match: control.Match{Operation: "patch", Key: "82f3"}, When: when, Do: "drop", Times: 1})
-				if s := b.deliver(t, event, 1); s.Action != message.Complete {
+				if s := b.deliver(t, event, 1); s.Action != delivery.Complete {
 					t.Errorf("%s, want it completed", s.Action)
 				}
 				e := b.load(t, "82f3").Execution
@@ -260,10 +261,10 @@ func TestAJoinIsNotThrownAwayForWhatAReplicaDoesNotKnowYet(t *testing.T) { // E1
 		event := ending(b.tasks(t)[part], "")
 		b.arm(t, control.Rule{Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "drop", Times: 1})
 		b.arm(t, control.Rule{Match: control.Match{Operation: "read", Key: "82f3"}, Do: "answer", Status: http.StatusNotFound, Times: 1})
-		if s := b.deliver(t, event, 1); s.Action != message.CopyLater {
+		if s := b.deliver(t, event, 1); s.Action != delivery.ScheduleRetry {
 			t.Errorf("%s %s, want it put off", s.Action, s.Reason)
 		}
-		if s := b.deliver(t, event, 2); s.Action != message.Complete || b.load(t, "82f3").Execution.Status != execution.Completed {
+		if s := b.deliver(t, event, 2); s.Action != delivery.Complete || b.load(t, "82f3").Execution.Status != execution.Completed {
 			t.Errorf("%s %s, the whole is %s", s.Action, s.Reason, b.load(t, "82f3").Execution.Status)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -91,14 +92,14 @@ func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) { // O5 O8
 		b, topic := c.replica(), &fullEntity{}
 		b.Notify(topic.send)
 		c.start(b.Relay)
-		children, ticket := b.several(t, execution.MaxParts), b.create(t, "single")
+		children, ticket := b.several(t, execution.MaxChildren), b.create(t, "single")
 		start := time.Now()
 		b.cancel(t, "82f3")
-		if s := b.deliver(t, completion("single", ticket, "sha256:one"), 1); s.Action != message.Complete || time.Since(start) > time.Second {
+		if s := b.deliver(t, completion("single", ticket, "sha256:one"), 1); s.Action != delivery.Complete || time.Since(start) > time.Second {
 			t.Errorf("the completion is settled by %s after %v", s.Action, time.Since(start))
 		}
 		for _, id := range children {
-			if status := b.claim(t, id).Status; status != claim.Cancelled {
+			if status := b.claim(t, id).Status; status != claim.StatusCancelled {
 				t.Errorf("the claim of %s is %q", id, status)
 			}
 		}
@@ -145,7 +146,7 @@ func TestRelay_StuckLaneDelaysNoOther(t *testing.T) { // O8 E6 E8
 				time.Sleep(b.RelayAge + time.Second)
 				c.start(b.Relay)
 				time.Sleep(time.Second)
-				if status := b.claim(t, "interrupted").Status; status != claim.Cancelled {
+				if status := b.claim(t, "interrupted").Status; status != claim.StatusCancelled {
 					t.Errorf("the claim of the interrupted cancel is %q", status)
 				}
 				if n := sends(&topic.bench, &queue.bench); n != 1 {

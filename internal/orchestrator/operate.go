@@ -114,8 +114,8 @@ func (o *Orchestrator) change(ctx context.Context, current execution.Stored, cha
 }
 
 // look returns the facts about an execution that decisions on its claim need.
-func look(e execution.Execution) claim.Look {
-	return claim.Look{ID: e.ExecutionID, TaskType: e.Type, Fingerprint: e.Request, Run: e.Run, NotAfter: e.NotAfter, Now: time.Now().UTC()}
+func look(e execution.Execution) claim.Execution {
+	return claim.Execution{ID: e.ExecutionID, TaskType: e.Type, Fingerprint: e.Request, Run: e.Run, NotAfter: e.NotAfter, Now: time.Now().UTC()}
 }
 
 // discard dismisses the dead letters of a failed execution. The claim is not touched.

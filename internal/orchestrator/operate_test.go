@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 
@@ -43,7 +44,7 @@ func (b *bench) claimedOf(id string, change func(*claim.Claim)) {
 		b.t.Fatal(err)
 	}
 	c := claim.Claim{
-		ID: id, Status: claim.InProgress, Run: 1, Fence: 1, Owner: "worker-1/5f/77", W: "1", LeaseSeconds: 300, TaskType: "letter.print",
+		ID: id, Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: "worker-1/5f/77", W: "1", LeaseSeconds: 300, TaskType: "letter.print",
 		Fingerprint: print, Starts: 1, FirstCallAt: time.Now(), TTL: 3600, Version: 1,
 		Attempts: []claim.Attempt{{Fence: 1, Owner: "worker-1/5f/77", At: time.Now()}},
 	}
@@ -66,13 +67,13 @@ func (b *bench) failedOf(id, reason string) {
 		outcome = claim.EffectNone
 	}
 	b.claimedOf(id, func(c *claim.Claim) {
-		c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: reason, Description: "no paper", Outcome: outcome}
+		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: reason, Description: "no paper", Outcome: outcome}
 	})
 	event, err := message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Description: "no paper", Outcome: outcome}.Message(time.Now())
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if s := b.Handle(b.t.Context(), message.Delivery{Body: event.Body, Count: 1}); s.Action != message.Complete {
+	if s := b.Handle(b.t.Context(), delivery.Delivery{Body: event.Body, Count: 1}); s.Action != delivery.Complete {
 		b.t.Fatalf("%+v", s)
 	}
 }
@@ -106,7 +107,7 @@ func TestCancelTakesTheVersionThatWasSeen(t *testing.T) { // E8
 		if cancelled.Status != execution.Cancelled || w.Header().Get("ETag") != string(stands.ETag) || last.By != "anonymous" || last.Detail != "ordered twice" {
 			t.Errorf("answered %+v with ETag %s, stands %+v", cancelled, w.Header().Get("ETag"), stands)
 		}
-		if c := b.claim(t, "82f3"); c.Status != claim.Cancelled { // nobody can take the task any more
+		if c := b.claim(t, "82f3"); c.Status != claim.StatusCancelled { // nobody can take the task any more
 			t.Errorf("the claim is %s", c.Status)
 		}
 		again := b.ask(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag)
@@ -122,7 +123,7 @@ func TestACancelWhoseAnswerWasLostWithdrawsTheClaimToo(t *testing.T) { // E8
 		etag := b.submit()
 		b.arm(t, control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Times: 1})
 		cancelled := read[execution.Execution](t, b.ask(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag), http.StatusOK)
-		if c := b.claim(t, "82f3"); cancelled.Status != execution.Cancelled || c.Status != claim.Cancelled {
+		if c := b.claim(t, "82f3"); cancelled.Status != execution.Cancelled || c.Status != claim.StatusCancelled {
 			t.Errorf("the execution is %s, its claim %q", cancelled.Status, c.Status)
 		}
 	})
@@ -135,7 +136,7 @@ func TestCancelLeavesAClaimUnderWhichACallMayHaveBeenMade(t *testing.T) { // E8
 		if w := b.ask(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag); w.Code != http.StatusOK {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}
-		if e, c := b.stands().Execution, b.claim(t, "82f3"); e.Status != execution.Cancelled || c.Status != claim.InProgress || c.Fence != 1 || !c.CancelRequested {
+		if e, c := b.stands().Execution, b.claim(t, "82f3"); e.Status != execution.Cancelled || c.Status != claim.StatusInProgress || c.Fence != 1 || !c.CancelRequested {
 			t.Errorf("the execution is %s, its claim %+v", e.Status, c)
 		}
 	})
@@ -242,7 +243,7 @@ func TestResolveClosesClaimAndExecutionWithoutACall(t *testing.T) { // E7
 			return read[execution.Execution](t, b.ask(http.MethodPost, "/v1/executions/82f3/resolve", `{"reason":"it lies in the tray","resultRef":"tray/7"}`), http.StatusOK)
 		}
 		e, c := resolve(), b.claim(t, "82f3")
-		if e.Status != execution.Completed || e.Result == nil || e.Result.Ref != "tray/7" || c.Status != claim.Completed || c.Fence != 2 || e.Result.Fence != 2 || e.Result.Digest != c.Result.Digest {
+		if e.Status != execution.Completed || e.Result == nil || e.Result.Ref != "tray/7" || c.Status != claim.StatusCompleted || c.Fence != 2 || e.Result.Fence != 2 || e.Result.Digest != c.Result.Digest {
 			t.Errorf("execution %+v, claim %+v", e, c)
 		}
 		etag := b.stands().ETag
@@ -271,7 +272,7 @@ func TestAResolveThatWasCutOffGoesOn(t *testing.T) { // E7 E4
 						t.Fatal(err)
 					}
 					e := read[execution.Execution](t, b.ask(http.MethodPost, "/v1/executions/82f3/resolve", `{"reason":"it lies in the tray","resultRef":"tray/7"}`), http.StatusOK)
-					if c := b.claim(t, "82f3"); e.Status != execution.Completed || c.Status != claim.Completed || c.Fence != 2 || c.Result.Digest != e.Result.Digest {
+					if c := b.claim(t, "82f3"); e.Status != execution.Completed || c.Status != claim.StatusCompleted || c.Fence != 2 || c.Result.Digest != e.Result.Digest {
 						t.Errorf("execution %+v, claim %+v", e, c)
 					}
 				})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -24,9 +25,9 @@ type Orchestrator struct {
 	RelayPeriod time.Duration
 	MaxMessage  int // bytes of a task message that the queue takes
 
-	Claims          *claim.Desk   // on the workers' terms
-	DeadLetters     DeadLetters   // of the queue of tasks
-	ReconcileAge    time.Duration // an execution that runs for longer is looked at, and its task sent again (X)
+	Claims          *claim.Manager // on the workers' terms
+	DeadLetters     DeadLetters    // of the queue of tasks
+	ReconcileAge    time.Duration  // an execution that runs for longer is looked at, and its task sent again (X)
 	ReconcilePeriod time.Duration
 	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
 
@@ -98,11 +99,11 @@ const (
 )
 
 // Handle applies one completion or failure event to its execution.
-func (o *Orchestrator) Handle(ctx context.Context, d message.Delivery) message.Settlement {
+func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	event, err := message.ParseEvent(d.Body)
 	if err != nil {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
-		return message.Reject(message.InvalidMessage, err.Error())
+		return delivery.Reject(message.InvalidMessage, err.Error())
 	}
 	decision, err := o.transition(ctx, event, execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.Ticket())})
 	if err == nil {
@@ -123,13 +124,13 @@ func (o *Orchestrator) Handle(ctx context.Context, d message.Delivery) message.S
 	o.Log.LogAttrs(ctx, level, "handled", attrs...)
 	switch {
 	case errors.Is(err, message.ErrNotFound):
-		return message.Reject(UnknownExecution, "no execution has this id; it has expired, was lost in a restore, or belongs to another deployment")
+		return delivery.Reject(UnknownExecution, "no execution has this id; it has expired, was lost in a restore, or belongs to another deployment")
 	case err != nil:
-		return message.Hold(d.Count)
+		return delivery.Hold(d.Count)
 	case decision == execution.Contradiction:
-		return message.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")
+		return delivery.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")
 	}
-	return message.Done()
+	return delivery.Done()
 }
 
 // transition applies an event to what its caller takes to stand: under that

@@ -18,9 +18,9 @@ import (
 // has to begin its parts.
 func (b *bench) orchestrate(t *testing.T, id string, n int) {
 	t.Helper()
-	parts := make([]execution.Part, n)
+	parts := make([]execution.Child, n)
 	for i := range parts {
-		parts[i] = execution.Part{Type: "letter.print", Payload: []byte(fmt.Sprintf(`{"page":%d}`, i))}
+		parts[i] = execution.Child{Type: "letter.print", Payload: []byte(fmt.Sprintf(`{"page":%d}`, i))}
 	}
 	e, entries, err := execution.NewOrchestration(id, parts, "sha256:00", time.Now().UTC())
 	if err != nil {
@@ -178,7 +178,7 @@ func TestCancellingTheWholeCancelsItsPartsAndTheirClaims(t *testing.T) { // E8
 		b.cancel(t, "82f3") // once more goes on
 		for i, id := range ids {
 			p := b.load(t, "82f3").Execution.Tasks[i]
-			if s, c := b.load(t, id).Execution.Status, b.claim(t, id).Status; s != execution.Cancelled || p.Status != execution.Cancelled || c != claim.Cancelled {
+			if s, c := b.load(t, id).Execution.Status, b.claim(t, id).Status; s != execution.Cancelled || p.Status != execution.Cancelled || c != claim.StatusCancelled {
 				t.Errorf("%s is %s, in the whole %s, its claim %q", id, s, p.Status, c)
 			}
 		}
@@ -209,7 +209,7 @@ func TestACancelThatMeetsTheFanOutCancelsEveryPart(t *testing.T) { // E8 E6
 					if s := b.load(t, p.ExecutionID).Execution.Status; s != execution.Cancelled || p.Status != execution.Cancelled {
 						t.Errorf("part %d is %s, in the whole %s", i, s, p.Status)
 					}
-					if task, sent := b.tasks(t)[p.ExecutionID]; sent && b.claim(t, p.ExecutionID).Status != claim.Cancelled {
+					if task, sent := b.tasks(t)[p.ExecutionID]; sent && b.claim(t, p.ExecutionID).Status != claim.StatusCancelled {
 						t.Errorf("somebody may run %+v", task)
 					}
 				}
@@ -277,7 +277,7 @@ func TestTheReconcilerCancelsThePartsOfWhatWasCancelled(t *testing.T) { // E8 E5
 				t.Errorf("%s: %+v", id, last)
 			}
 		}
-		if c := b.claim(t, ids[0]); c.Status != claim.Cancelled {
+		if c := b.claim(t, ids[0]); c.Status != claim.StatusCancelled {
 			t.Errorf("the claim of %s is %s: somebody may run it", ids[0], c.Status)
 		}
 		if again := len(b.sent) - sent; again > 0 {

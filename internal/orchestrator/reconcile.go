@@ -91,13 +91,13 @@ func (r *reconciler) lookAtOldOne(ctx context.Context, id string) error {
 		return r.rejoin(ctx, stands)
 	}
 	found, err := r.look(ctx, stands, "")
-	if err != nil || found == claim.FoundDone || found == claim.FoundOver {
+	if err != nil || found == claim.FoundCompleted || found == claim.FoundFailed {
 		return err
 	}
 	if cancelled, err := r.cancelWithWhole(ctx, stands.Execution); err != nil || cancelled {
 		return err
 	}
-	if found != claim.FoundNobody {
+	if found != claim.FoundAbandoned {
 		return nil
 	}
 	return r.redispatch(ctx, stands)
@@ -126,19 +126,19 @@ func (r *reconciler) recover(ctx context.Context, id string) error {
 	if c != nil && c.AwaitsRun() != nil {
 		return r.finishResolve(ctx, c)
 	}
-	if err != nil || c != nil && c.Status != claim.Completed {
+	if err != nil || c != nil && c.Status != claim.StatusCompleted {
 		return err
 	}
 	if c == nil {
 		return r.rejoinFailed(ctx, id)
 	}
-	count(ctx, r.Counters.reconciled, attribute.String("oneeffect.hint", "failed"), attribute.String("oneeffect.found", claim.FoundDone.String()))
+	count(ctx, r.Counters.reconciled, attribute.String("oneeffect.hint", "failed"), attribute.String("oneeffect.found", claim.FoundCompleted.String()))
 	return r.end(ctx, completedBy(*c), execution.Stored{})
 }
 
 // look examines the claim of a running execution, and ends the execution if the
 // claim has ended, or ends by that.
-func (r *reconciler) look(ctx context.Context, stands execution.Stored, deadLetter string) (claim.Found, error) {
+func (r *reconciler) look(ctx context.Context, stands execution.Stored, deadLetter string) (claim.Finding, error) {
 	e := stands.Execution
 	if stands.At.IsZero() {
 		return 0, fmt.Errorf("load %s: %w: the Cosmos DB response has no Date header, which is needed to check notAfter: configure proxies to forward it", e.ExecutionID, message.ErrRefused)
@@ -156,9 +156,9 @@ func (r *reconciler) look(ctx context.Context, stands execution.Stored, deadLett
 	}
 	count(ctx, r.Counters.reconciled, attribute.String("oneeffect.hint", hint), attribute.String("oneeffect.found", found.String()))
 	switch found {
-	case claim.FoundDone:
+	case claim.FoundCompleted:
 		return found, r.end(ctx, completedBy(c), stands)
-	case claim.FoundOver:
+	case claim.FoundFailed:
 		return found, r.end(ctx, failedBy(c), stands)
 	}
 	return found, nil

@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 
@@ -37,22 +38,22 @@ func TestADeadLetterIsAHintToReadTheClaim(t *testing.T) { // E4
 		claim   claim.Status // afterwards
 		fence   int64
 	}{
-		{"completed", 0, 0, broken, completed, 0, execution.Completed, "", "", claim.Completed, 3},
-		{"failed", 0, 0, broken, failed, 0, execution.Failed, "DownstreamRejected", "none", claim.Failed, 3},
-		{"the lease stands", 0, 0, broken, held, lease, execution.Running, "", "", claim.InProgress, 3},
-		{"released, and its time is to come", 0, 0, broken, waits, time.Hour, execution.Running, "", "", claim.InProgress, 3},
-		{"none", 0, 0, "TTLExpiredException", nil, 0, execution.Failed, "TTLExpiredException", "none", claim.Failed, 1},
-		{"stale, keyed", 0, 0, broken, held, 2 * lease, execution.Failed, broken, "unknown", claim.Failed, 4},
-		{"stale, keyless, no call", 0, 0, broken, keyless, 2 * lease, execution.Failed, broken, "none", claim.Failed, 4},
-		{"stale, keyless, the call began", 0, 0, broken, called, 2 * lease, execution.Failed, message.OutcomeUnknown, "unknown", claim.Failed, 4},
-		{"released", 0, 0, broken, released, 0, execution.Failed, broken, "unknown", claim.Failed, 4},
-		{"failed of an earlier run", 2, 0, broken, failed, 0, execution.Failed, broken, "none", claim.Failed, 4},
-		{"by hand, without a reason", 0, 0, "", nil, 0, execution.Failed, "DeadLettered", "none", claim.Failed, 1},
-		{"of an earlier run", 2, 1, broken, failed, 0, execution.Running, "", "", claim.Failed, 3},
+		{"completed", 0, 0, broken, completed, 0, execution.Completed, "", "", claim.StatusCompleted, 3},
+		{"failed", 0, 0, broken, failed, 0, execution.Failed, "DownstreamRejected", "none", claim.StatusFailed, 3},
+		{"the lease stands", 0, 0, broken, held, lease, execution.Running, "", "", claim.StatusInProgress, 3},
+		{"released, and its time is to come", 0, 0, broken, waits, time.Hour, execution.Running, "", "", claim.StatusInProgress, 3},
+		{"none", 0, 0, "TTLExpiredException", nil, 0, execution.Failed, "TTLExpiredException", "none", claim.StatusFailed, 1},
+		{"stale, keyed", 0, 0, broken, held, 2 * lease, execution.Failed, broken, "unknown", claim.StatusFailed, 4},
+		{"stale, keyless, no call", 0, 0, broken, keyless, 2 * lease, execution.Failed, broken, "none", claim.StatusFailed, 4},
+		{"stale, keyless, the call began", 0, 0, broken, called, 2 * lease, execution.Failed, message.OutcomeUnknown, "unknown", claim.StatusFailed, 4},
+		{"released", 0, 0, broken, released, 0, execution.Failed, broken, "unknown", claim.StatusFailed, 4},
+		{"failed of an earlier run", 2, 0, broken, failed, 0, execution.Failed, broken, "none", claim.StatusFailed, 4},
+		{"by hand, without a reason", 0, 0, "", nil, 0, execution.Failed, "DeadLettered", "none", claim.StatusFailed, 1},
+		{"of an earlier run", 2, 1, broken, failed, 0, execution.Running, "", "", claim.StatusFailed, 3},
 		{"a key reused", 0, 0, message.IdempotencyKeyReused, nil, 0, execution.Running, "", "", "", 0},
 		{"invalid", 0, 0, message.InvalidMessage, nil, 0, execution.Running, "", "", "", 0},
 		{"too old", 0, 0, message.TooOld, nil, 0, execution.Running, "", "", "", 0},
-		{"too old, and completed", 0, 0, message.TooOld, completed, 0, execution.Running, "", "", claim.Completed, 3},
+		{"too old, and completed", 0, 0, message.TooOld, completed, 0, execution.Running, "", "", claim.StatusCompleted, 3},
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *bench) {
@@ -68,7 +69,7 @@ func TestADeadLetterIsAHintToReadTheClaim(t *testing.T) { // E4
 					t.Errorf("the execution is %s, %+v, want %s %s", e.Status, e.Failure, test.status, test.failure)
 				}
 				c := b.claim(t, "82f3")
-				if c.Status != test.claim || c.Fence != test.fence || c.Status == claim.Failed && e.Status == execution.Failed && c.Run != run {
+				if c.Status != test.claim || c.Fence != test.fence || c.Status == claim.StatusFailed && e.Status == execution.Failed && c.Run != run {
 					t.Errorf("the claim is %s, fence %d, of run %d, want %s, %d", c.Status, c.Fence, c.Run, test.claim, test.fence)
 				}
 				if len(b.sent) > 0 {
@@ -86,7 +87,7 @@ func TestADeadLetterOfNobodyKnowsWhatEndsNothing(t *testing.T) { // E4
 		b.runs(t, "82f3", 1)
 		b.runs(t, "done", 1)
 		b.claims(t, "done", completed)
-		b.dead.all = []message.Dead{
+		b.dead.all = []delivery.Dead{
 			{Sequence: 1, CorrelationID: "82f3", Body: []byte("no event"), Reason: "MaxDeliveryCountExceeded"}, // the innocent one's name, and nobody's message
 			{Sequence: 2, CorrelationID: "done", Body: nil, Reason: "TTLExpiredException"},
 			{Sequence: 3, CorrelationID: "not an id", Body: []byte("{}"), Reason: "TTLExpiredException"},
@@ -122,19 +123,19 @@ func TestAnOldExecutionIsEndedByItsClaimOrSentAgain(t *testing.T) { // E5
 		fence   int64
 		sent    int
 	}{
-		{"completed", 1, completed, 0, 0, execution.Completed, "", claim.Completed, 3, 0},
-		{"failed", 1, failed, 0, 0, execution.Failed, "DownstreamRejected", claim.Failed, 3, 0},
-		{"the lease stands", 1, held, 14 * time.Minute, 4 * time.Minute, execution.Running, "", claim.InProgress, 3, 0},
-		{"released, and its time is to come", 1, waits, 0, 0, execution.Running, "", claim.InProgress, 3, 0},
-		{"keyless, the call began", 1, called, 0, 0, execution.Failed, message.OutcomeUnknown, claim.Failed, 4, 0},
-		{"past notAfter, none", 1, nil, notAfter, 0, execution.Failed, message.TooOld, claim.Failed, 1, 0},
-		{"past notAfter, stale", 1, held, notAfter, 2 * lease, execution.Failed, message.TooOld, claim.Failed, 4, 0},
+		{"completed", 1, completed, 0, 0, execution.Completed, "", claim.StatusCompleted, 3, 0},
+		{"failed", 1, failed, 0, 0, execution.Failed, "DownstreamRejected", claim.StatusFailed, 3, 0},
+		{"the lease stands", 1, held, 14 * time.Minute, 4 * time.Minute, execution.Running, "", claim.StatusInProgress, 3, 0},
+		{"released, and its time is to come", 1, waits, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 0},
+		{"keyless, the call began", 1, called, 0, 0, execution.Failed, message.OutcomeUnknown, claim.StatusFailed, 4, 0},
+		{"past notAfter, none", 1, nil, notAfter, 0, execution.Failed, message.TooOld, claim.StatusFailed, 1, 0},
+		{"past notAfter, stale", 1, held, notAfter, 2 * lease, execution.Failed, message.TooOld, claim.StatusFailed, 4, 0},
 		{"none", 1, nil, 0, 0, execution.Running, "", "", 0, 1},
-		{"failed of an earlier run", 2, failed, 0, 0, execution.Running, "", claim.Failed, 3, 1},
-		{"released", 1, released, 0, 0, execution.Running, "", claim.InProgress, 3, 1},
-		{"stale, keyed", 1, held, 0, 0, execution.Running, "", claim.InProgress, 3, 1},
-		{"stale, keyless, no call", 1, keyless, 0, 0, execution.Running, "", claim.InProgress, 3, 1},
-		{"cancelled, which its execution must have been", 1, cancelled, 0, 0, execution.Running, "", claim.Cancelled, 3, 0},
+		{"failed of an earlier run", 2, failed, 0, 0, execution.Running, "", claim.StatusFailed, 3, 1},
+		{"released", 1, released, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
+		{"stale, keyed", 1, held, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
+		{"stale, keyless, no call", 1, keyless, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
+		{"cancelled, which its execution must have been", 1, cancelled, 0, 0, execution.Running, "", claim.StatusCancelled, 3, 0},
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *bench) {

@@ -20,7 +20,7 @@ import (
 func (b *bench) failChild(t *testing.T, id, reason, outcome string) {
 	t.Helper()
 	b.claims(t, id, func(c *claim.Claim) {
-		c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: reason, Outcome: outcome}
+		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: reason, Outcome: outcome}
 	})
 	event := ending(b.tasks(t)[id], reason)
 	event.Failed.Outcome = outcome
@@ -104,7 +104,7 @@ func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) { // E8 C12
 					}()
 					synctest.Wait()
 					b.cancel(t, "82f3")
-					if c := b.claim(t, "82f3:0"); c.Status != claim.Cancelled && !c.CancelRequested {
+					if c := b.claim(t, "82f3:0"); c.Status != claim.StatusCancelled && !c.CancelRequested {
 						t.Errorf("the cancel has returned, and a worker could acquire %+v", c)
 					}
 					if err := b.hub.Release("slow", control.Release{Action: "go"}); err != nil {
@@ -123,11 +123,11 @@ func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) { // E8 C12
 
 func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) { // E8
 	inBubble(t, func(t *testing.T, b *bench) {
-		children := b.several(t, execution.MaxParts)
+		children := b.several(t, execution.MaxChildren)
 		b.arm(t, control.Rule{Match: control.Match{Operation: "patch"}, Do: "answer", Status: 403})
 		b.post("/v1/executions/82f3/cancel", "", 503, "repeat the cancel", "If-Match", "*")
 		for _, id := range children {
-			if status := b.claim(t, id).Status; status != claim.Cancelled {
+			if status := b.claim(t, id).Status; status != claim.StatusCancelled {
 				t.Errorf("the claim of %s is %q", id, status)
 			}
 		}

@@ -125,7 +125,7 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 	if c == nil {
 		return execution.Change{}, execution.Refusal, cmp.Or[error](refusal, claim.ErrNoClaim)
 	}
-	next, write, err := claim.Resolve(*c, r.request, "", r.Claims.Terms)
+	next, write, err := claim.Resolve(*c, r.request, "", r.Claims.Policy)
 	r.claim = next
 	earlier := c.Repeats(r.request)
 	switch {
@@ -133,7 +133,7 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 		return execution.Change{}, execution.NoOp, nil
 	case refusal != nil || err != nil:
 		return execution.Change{}, execution.Refusal, cmp.Or(refusal, err)
-	case next.Status == claim.Completed:
+	case next.Status == claim.StatusCompleted:
 		return completion, decision, nil
 	case next.AwaitsRun() == nil:
 		return execution.Change{}, 0, fmt.Errorf("resolve %s: %w: read a stale version at run %d", e.ExecutionID, message.ErrTransient, e.Run)
@@ -168,11 +168,11 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 		return "", err
 	}
 	switch r.claim = c; {
-	case (c.Status == claim.Completed) != (change.Status == execution.Completed):
+	case (c.Status == claim.StatusCompleted) != (change.Status == execution.Completed):
 		return "", message.ErrConflict // another operator changed the claim: decide again
 	case change.Reopened != nil:
 		return r.Store.Reopen(ctx, id, *change, runEntry(id, change.Reopened.Run), current.ETag)
-	case c.Status != claim.Completed:
+	case c.Status != claim.StatusCompleted:
 		return r.Store.Change(ctx, id, *change, current.ETag)
 	}
 	r.completed = true

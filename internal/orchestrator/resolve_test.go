@@ -21,7 +21,7 @@ const chargeFound = `{"reason":"found","resultRef":"ch_1"}`
 // lostCharge is the claim of a task that failed in the first of two steps.
 func lostCharge(c *claim.Claim) {
 	c.Plan, c.Keyed, c.KeylessStep, c.CallStarted = claim.Plan{{Name: "charge"}, {Name: "ship"}}, false, "charge", true
-	c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown}
+	c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown}
 }
 
 func (b *bench) failsWith(t *testing.T, changes ...func(*claim.Claim)) {
@@ -87,7 +87,7 @@ func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) { // E
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.create(t, "82f3")
 		b.claims(t, "82f3", func(c *claim.Claim) {
-			c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: message.DownstreamRejected, Outcome: claim.EffectNone}
+			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.DownstreamRejected, Outcome: claim.EffectNone}
 		})
 		b.fails(t, "82f3", message.DownstreamRejected)
 		etag := string(b.load(t, "82f3").ETag)
@@ -115,7 +115,7 @@ func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) { // C15
 			c.Plan, c.Keyed = claim.Plan{{Name: "charge"}, {Name: "ship"}}, true
 			c.Steps = claim.Steps{"charge": {Ref: "ch_1", Value: []byte(`"wrong"`)}}
 			c.Resolutions = []claim.Resolution{{Step: "charge"}}
-			c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: message.InvalidPayload, Outcome: claim.EffectPartial}
+			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.InvalidPayload, Outcome: claim.EffectPartial}
 		})
 		b.fails(t, "82f3", message.InvalidPayload)
 		if body := b.ask(http.MethodGet, "/v1/executions/82f3", "").Body.String(); !strings.Contains(body, "resolve that step again by name") {
@@ -211,7 +211,7 @@ func TestVerdict_HandlerChanged(t *testing.T) { // O4 C11
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.create(t, "82f3")
 		b.claims(t, "82f3", func(c *claim.Claim) {
-			c.Status, c.Failure = claim.Failed, &claim.Failure{Reason: message.HandlerChanged, Outcome: claim.EffectUnknown}
+			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.HandlerChanged, Outcome: claim.EffectUnknown}
 		})
 		b.fails(t, "82f3", message.HandlerChanged)
 		if r := b.view("82f3").Replay; r.Verdict != orchestrator.HandlerChanged || r.NotBefore.IsZero() {

@@ -74,7 +74,7 @@ func (o *Orchestrator) readDetails(ctx context.Context, s execution.Summary) (Ro
 	if stored != nil {
 		c := &stored.Claim
 		d.Attempts, d.Warning = len(workerAttempts(c)), c.Warning
-		if call := lastError(c); call != nil && c.Status != claim.Completed {
+		if call := lastError(c); call != nil && c.Status != claim.StatusCompleted {
 			d.LastError = call.Error
 		}
 	}

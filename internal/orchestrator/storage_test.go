@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -86,7 +87,7 @@ func TestFanOut_GroupsJoinOnceUnderFaults(t *testing.T) { // E1
 			deliver := func(to *bench, event message.Event) {
 				delay := time.Duration(random.IntN(20)) * time.Millisecond
 				deliveries.Go(func() {
-					for time.Sleep(delay); to.deliver(t, event, 1).Action != message.Complete; {
+					for time.Sleep(delay); to.deliver(t, event, 1).Action != delivery.Complete; {
 						time.Sleep(time.Second)
 					}
 				})

@@ -158,7 +158,7 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 // event or an interrupted resolve. Failed executions are no backlog, since checking does
 // not reduce them, so it takes one page per period. Those older than their claims are skipped.
 func (r *reconciler) sweepFailed(ctx context.Context) (more bool, err error) {
-	ids, next, err := r.Store.Unchanged(ctx, execution.Failed, 0, 2*r.Claims.Keep, r.failed)
+	ids, next, err := r.Store.Unchanged(ctx, execution.Failed, 0, 2*r.Claims.Retention, r.failed)
 	r.failed = next
 	if err == nil {
 		_, err = r.checkEach(ctx, ids, r.recover)

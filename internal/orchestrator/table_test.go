@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -91,9 +92,9 @@ func (b *bench) applies(t *testing.T, id string, state execution.Status, kind in
 	if history := b.load(t, id).Execution.History; len(history) > len(before.History) {
 		got.note = history[len(history)-1].What
 	}
-	action := message.Complete
+	action := delivery.Complete
 	if want.reason != "" {
-		action = message.DeadLetter
+		action = delivery.DeadLetter
 	}
 	if got != want || settled.Action != action {
 		t.Errorf("%s of run %d under a ticket that is %s, to what is %s: %s %+v, want %s %+v", name, run, ticket, state, settled.Action, got, action, want)
@@ -154,8 +155,8 @@ func eventOf(t *testing.T, id string, kind int, digest string, run int) (message
 func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.runs(t, "82f3", 1)
-		handle := func(body string) message.Settlement {
-			return b.Handle(t.Context(), message.Delivery{Body: []byte(body), Count: 1})
+		handle := func(body string) delivery.Settlement {
+			return b.Handle(t.Context(), delivery.Delivery{Body: []byte(body), Count: 1})
 		}
 		const data = `"taskExecutionId":"82f3","run":1,"fence":1,"resultRef":"/c/1","resultDigest":"sha256:1"`
 		before := b.load(t, "82f3").ETag
@@ -165,7 +166,7 @@ func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 			"a later CloudEvents":      `{"specversion":"2.0","id":"x","source":"/w","type":"TaskCompleted","data":{` + data + `}}`,
 			"a member of another type": `{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted","data":{` + data + `,"executionEtag":{"of":"82f3"}}}`,
 		} {
-			if s := handle(body); s.Action != message.DeadLetter || s.Reason != message.InvalidMessage || s.Description == "" {
+			if s := handle(body); s.Action != delivery.DeadLetter || s.Reason != message.InvalidMessage || s.Description == "" {
 				t.Errorf("%s: %s %s", what, s.Action, s.Reason)
 			}
 		}
@@ -181,7 +182,7 @@ func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 
 		b.runs(t, "4711", 1)
 		s := handle(`{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted","priority":7,"data":{"taskExecutionId":"4711","run":1,"fence":1,"resultRef":"/c/1","resultDigest":"sha256:1","emissions":{"grams":3}}}`)
-		if e := b.load(t, "4711").Execution; s.Action != message.Complete || e.Status != execution.Completed {
+		if e := b.load(t, "4711").Execution; s.Action != delivery.Complete || e.Status != execution.Completed {
 			t.Errorf("one that says more: %s %s, the execution is %s", s.Action, s.Reason, e.Status)
 		}
 	})
@@ -191,12 +192,12 @@ func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 // and of a part whose orchestration it does not have. The part itself has ended.
 func TestACompletionForNobodyIsEvidence(t *testing.T) { // E1 E3
 	inBubble(t, func(t *testing.T, b *bench) {
-		if s := b.deliver(t, completion("nobody", `"00000000-0000-0000-0000-000000000000"`, "sha256:1"), 1); s.Action != message.DeadLetter || s.Reason != orchestrator.UnknownExecution {
+		if s := b.deliver(t, completion("nobody", `"00000000-0000-0000-0000-000000000000"`, "sha256:1"), 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
 			t.Errorf("of nobody: %s %s", s.Action, s.Reason)
 		}
 		event := completion("gone:0", b.create(t, "gone:0"), "sha256:1")
 		event.Completed.Orchestration = "gone"
-		if s := b.deliver(t, event, 1); s.Action != message.DeadLetter || s.Reason != orchestrator.UnknownExecution {
+		if s := b.deliver(t, event, 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
 			t.Errorf("of a part of nothing: %s %s", s.Action, s.Reason)
 		}
 		if s := b.load(t, "gone:0").Execution.Status; s != execution.Completed {

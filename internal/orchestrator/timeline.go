@@ -54,7 +54,7 @@ func (o *Orchestrator) waiting(ctx context.Context, e execution.Execution) ([]ex
 	}
 	whole, err := o.Views.Outbox(ctx, e.Orchestration)
 	for _, entry := range whole {
-		if entry.Part == e.ExecutionID {
+		if entry.Child == e.ExecutionID {
 			entries = append(entries, entry)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 
@@ -115,7 +116,7 @@ func (b *bench) dies(run int, payload, reason string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.dead.all = append(b.dead.all, message.Dead{Sequence: int64(len(b.dead.all) + 1), MessageID: m.ID, Body: m.Body, Reason: reason, EnqueuedAt: time.Now(), DeliveryCount: 10})
+	b.dead.all = append(b.dead.all, delivery.Dead{Sequence: int64(len(b.dead.all) + 1), MessageID: m.ID, Body: m.Body, Reason: reason, EnqueuedAt: time.Now(), DeliveryCount: 10})
 }
 
 // Each verdict, and that it says what a replay then does.
@@ -140,7 +141,7 @@ func TestADeadLetterIsToldWhatAReplayWouldComeTo(t *testing.T) { // E7 O4
 		"completed": {func(b *bench) { b.deliver(b.t, completion("82f3", "", "sha256:1"), 1) }, 1, same, "already done", 409},
 		"its claim is completed": {func(b *bench) {
 			b.claimed(func(c *claim.Claim) {
-				c.Status, c.Result = claim.Completed, &claim.Result{Ref: "x", Digest: "sha256:1"}
+				c.Status, c.Result = claim.StatusCompleted, &claim.Result{Ref: "x", Digest: "sha256:1"}
 			})
 		}, 1, same, "already done", 409},
 		"cancelled": {func(b *bench) {
@@ -184,7 +185,7 @@ func TestDeadLettersArePagedByTheirSequenceNumbers(t *testing.T) {
 		for range 5 {
 			b.dies(1, `{}`, "TTLExpiredException")
 		}
-		b.dead.all = append(b.dead.all, message.Dead{Sequence: 9, Body: []byte("\xff not a message")})
+		b.dead.all = append(b.dead.all, delivery.Dead{Sequence: 9, Body: []byte("\xff not a message")})
 		seen := 0
 		for next := "/v1/dead-letters?limit=2"; next != ""; {
 			p := read[letterPage](t, b.ask(http.MethodGet, next, ""), http.StatusOK)

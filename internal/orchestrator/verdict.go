@@ -76,11 +76,11 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time
 	switch {
 	case e.Status == execution.Completed:
 		return AlreadyDone, "the execution is COMPLETED"
-	case c.Status == claim.Completed:
+	case c.Status == claim.StatusCompleted:
 		return AlreadyDone, "the claim is COMPLETED"
 	case barred:
 		return Inert, whyBarred(e, c)
-	case e.Status == execution.Cancelled || c.Status == claim.Cancelled:
+	case e.Status == execution.Cancelled || c.Status == claim.StatusCancelled:
 		return Inert, "the execution was cancelled"
 	case now.After(e.NotAfter):
 		return HorizonExpired, "past notAfter, " + e.NotAfter.Format(time.RFC3339)
@@ -94,7 +94,7 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time
 			call = c.PendingCall()
 		}
 		return OutcomeUnknown, call + " may have succeeded, and the downstream would not deduplicate another"
-	case c.Status == claim.InProgress && c.CallStarted && (!c.Keyed || c.KeylessStep != ""):
+	case c.Status == claim.StatusInProgress && c.CallStarted && (!c.Keyed || c.KeylessStep != ""):
 		return OutcomeUnknown, "a non-idempotent call was started"
 	case e.Status == execution.Running:
 		return Inert, fmt.Sprintf("run %d has not finished: the reconciler decides it from the claim", e.Run)

@@ -145,7 +145,7 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Attempts, v.Steps = workerAttempts(c), c.Steps
 	v.warn(c.Warning)
 	r := c.Result
-	if v.Status == execution.Failed && c.Status == claim.Failed {
+	if v.Status == execution.Failed && c.Status == claim.StatusFailed {
 		v.FailedStep = c.StepToResolve()
 		v.RemainingSteps = slices.DeleteFunc(c.Unfinished(), func(step string) bool { return step == v.FailedStep })
 	}
@@ -163,7 +163,7 @@ func (v *View) addClaim(c *claim.Claim) {
 
 // workerAttempts omits the entries that record an operator's or the reconciler's write.
 func workerAttempts(c *claim.Claim) []claim.Attempt {
-	if c.Starts == 0 && c.Fence <= 1 && lastError(c) == nil && c.Status != claim.InProgress {
+	if c.Starts == 0 && c.Fence <= 1 && lastError(c) == nil && c.Status != claim.StatusInProgress {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(c.Attempts), func(a claim.Attempt) bool { return a.End == claim.EndResolved })
@@ -184,7 +184,7 @@ func effectOf(e execution.Execution, c *claim.Claim) string {
 	switch {
 	case e.Status == execution.Completed, e.CompletedAfterCancel():
 		return claim.EffectApplied
-	case e.Failure != nil && (c == nil || c.Status != claim.Completed):
+	case e.Failure != nil && (c == nil || c.Status != claim.StatusCompleted):
 		return e.Failure.Outcome
 	case c != nil:
 		return c.Effect()
@@ -221,7 +221,7 @@ func (o *Orchestrator) parentView(ctx context.Context, v View) (View, error) {
 	return v, nil
 }
 
-func (o *Orchestrator) childEffect(ctx context.Context, child execution.Part) (string, error) {
+func (o *Orchestrator) childEffect(ctx context.Context, child execution.Child) (string, error) {
 	switch {
 	case child.Status == execution.Completed:
 		return claim.EffectApplied, nil

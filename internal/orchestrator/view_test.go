@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -168,7 +169,7 @@ func TestHandle_EventWithoutExecutionSettlesAtOnce(t *testing.T) {
 		}
 		b.create(t, "82f3")
 		b.arm(t, control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusNotFound, Times: 1})
-		if s := b.deliver(t, completion("82f3", "", "sha256:one"), 1); s.Action != message.Complete {
+		if s := b.deliver(t, completion("82f3", "", "sha256:one"), 1); s.Action != delivery.Complete {
 			t.Errorf("after a stale read: %+v", s)
 		}
 	})

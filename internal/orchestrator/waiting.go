@@ -36,7 +36,7 @@ func (o *Orchestrator) waitingFor(ctx context.Context, e execution.Summary, stor
 		switch recorded := c.WaitingFor(); {
 		case recorded != nil:
 			waiting = &Waiting{Reason: recorded.Reason, Description: recorded.Description, Until: c.NotBefore}
-		case c.Status == claim.InProgress && stored.Age > time.Duration(c.LeaseSeconds)*time.Second:
+		case c.Status == claim.StatusInProgress && stored.Age > time.Duration(c.LeaseSeconds)*time.Second:
 			waiting.Description = "the worker's lease has expired, and no other worker has taken over yet"
 		default:
 			return nil

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
-	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -51,15 +51,15 @@ func (w *world) counted() (read func() map[string]int64) {
 func TestWhatBecameOfEventsIsCounted(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		read := w.counted()
-		w.deliver(count(t, 9, 100), 1, message.Complete)
-		w.deliver(reservation(t, "R-1001", 10), 1, message.Complete)
-		w.deliver(reservation(t, "R-1001", 10), 2, message.Complete)
-		w.deliver(reservation(t, "R-1000", 9), 1, message.Complete)
-		w.deliver(reservation(t, "R-1001", 11), 1, message.DeadLetter)
-		w.deliver(reservation(t, "R-1005", 14), 1, message.Complete)
-		w.deliver(reservation(t, "R-1006", 15, func(r *inventory.Reservation) { r.SKU, r.EventKey = "sku-43", "inventory:sku-43:1" }), 1, message.DeadLetter)
+		w.deliver(count(t, 9, 100), 1, delivery.Complete)
+		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
+		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete)
+		w.deliver(reservation(t, "R-1000", 9), 1, delivery.Complete)
+		w.deliver(reservation(t, "R-1001", 11), 1, delivery.DeadLetter)
+		w.deliver(reservation(t, "R-1005", 14), 1, delivery.Complete)
+		w.deliver(reservation(t, "R-1006", 15, func(r *inventory.Reservation) { r.SKU, r.EventKey = "sku-43", "inventory:sku-43:1" }), 1, delivery.DeadLetter)
 		w.arm(control.Rule{Match: control.Match{Operation: "batch"}, Do: "answer", Status: http.StatusPreconditionFailed, Times: 2})
-		w.deliver(reservation(t, "R-1006", 15), 1, message.Complete)
+		w.deliver(reservation(t, "R-1006", 15), 1, delivery.Complete)
 		w.post(attemptOf(paid, "A"))
 		w.post(attemptOf(paid, "B"))
 		want := map[string]int64{

@@ -8,21 +8,22 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 )
 
 func TestAMessageIsCompletedOnceItsReceiptStands(t *testing.T) { // P1
 	inWorld(t, func(t *testing.T, w *world) {
-		w.deliver(count(t, 9, 100), 1, message.Complete)
-		w.deliver(reservation(t, "R-1001", 10), 1, message.Complete)
+		w.deliver(count(t, 9, 100), 1, delivery.Complete)
+		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
 		w.wantStock(97, 10)
 		w.wantLog("class=RECEIPT_COMMITTED_EFFECT_APPLIED", "event=inventory:sku-42:reservation:R-1001", "message=delivery-1")
-		w.deliver(reservation(t, "R-1001", 10), 2, message.Complete)
+		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete)
 		w.wantLog("class=DUPLICATE_SUPPRESSED")
-		w.deliver(reservation(t, "R-1000", 9), 1, message.Complete)
+		w.deliver(reservation(t, "R-1000", 9), 1, delivery.Complete)
 		w.wantLog("level=WARN", "class=STALE_EVENT_REJECTED", "found=10", "delta=-3")
-		w.deliver(reservation(t, "R-1005", 14), 1, message.Complete)
+		w.deliver(reservation(t, "R-1005", 14), 1, delivery.Complete)
 		w.wantLog("level=WARN", "class=RECEIPT_COMMITTED_EFFECT_APPLIED", "gap=3")
 		w.wantStock(94, 14)
 	})
@@ -32,12 +33,12 @@ func TestAMessageIsCompletedOnceItsReceiptStands(t *testing.T) { // P1
 // its effect may be there already.
 func TestAMessageWhoseReceiptIsNotProvedIsNotCompleted(t *testing.T) { // P1 P3
 	inWorld(t, func(t *testing.T, w *world) {
-		w.deliver(count(t, 9, 100), 1, message.Complete)
+		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop"})
 		dark := w.arm(control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusServiceUnavailable})
-		w.deliver(reservation(t, "R-1001", 10), 1, message.CopyLater)
+		w.deliver(reservation(t, "R-1001", 10), 1, delivery.ScheduleRetry)
 		dark()
-		w.deliver(reservation(t, "R-1001", 10), 2, message.Complete) // by its answer, which is lost, and then by its receipt
+		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete) // by its answer, which is lost, and then by its receipt
 		lost()
 		w.wantStock(97, 10)
 	})
@@ -45,8 +46,8 @@ func TestAMessageWhoseReceiptIsNotProvedIsNotCompleted(t *testing.T) { // P1 P3
 
 func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
 	inWorld(t, func(t *testing.T, w *world) {
-		w.deliver(count(t, 9, 100), 1, message.Complete)
-		w.deliver(reservation(t, "R-1001", 10), 1, message.Complete)
+		w.deliver(count(t, 9, 100), 1, delivery.Complete)
+		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
 		w.writes()
 		for _, test := range []struct {
 			says   string
@@ -68,7 +69,7 @@ func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
 			{"other content under a known key", reservation(t, "R-1001", 10, func(r *inventory.Reservation) { r.Quantity = 4 }), 1, "ReceiptConflict", "nothing was changed"},
 			{"a sku that nobody began, again", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.SKU, r.EventKey = "sku-43", "inventory:sku-43:1" }), 2, "UnknownItem", `no stock is recorded for sku "sku-43"`},
 		} {
-			s := w.deliver(test.body, test.nth, message.DeadLetter)
+			s := w.deliver(test.body, test.nth, delivery.DeadLetter)
 			if s.Reason != test.reason || !strings.Contains(s.Description, test.words) {
 				t.Errorf("%s: %s, %s", test.says, s.Reason, s.Description)
 			}
@@ -81,7 +82,7 @@ func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
 		w.deliver(reservation(t, "R/10 02", 11, func(r *inventory.Reservation) {
 			r.SKU, r.EventKey = "a/b #?", "inventory:a/b #?:item/../1"
 			r.Version = 1
-		}), 1, message.Complete)
+		}), 1, delivery.Complete)
 	})
 }
 
@@ -91,16 +92,16 @@ func TestWhatIsNotKnownYetIsTriedAgainLater(t *testing.T) { // P3
 		var late sync.WaitGroup
 		late.Go(func() {
 			time.Sleep(8 * time.Second)
-			w.deliver(begins, 1, message.Complete)
+			w.deliver(begins, 1, delivery.Complete)
 		})
-		w.deliver(reservation(t, "R-1001", 10), 1, message.Complete) // whose sku is begun while it waits
+		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete) // whose sku is begun while it waits
 		late.Wait()
 		w.wantStock(97, 10)
 
 		down := w.arm(control.Rule{Do: "answer", Status: http.StatusServiceUnavailable})
 		var total time.Duration
 		for nth := range 10 {
-			s := w.deliver(reservation(t, "R-1002", 11), nth+1, message.CopyLater)
+			s := w.deliver(reservation(t, "R-1002", 11), nth+1, delivery.ScheduleRetry)
 			total += s.Delay
 		}
 		if total < 45*time.Minute || total > 70*time.Minute {
@@ -108,7 +109,7 @@ func TestWhatIsNotKnownYetIsTriedAgainLater(t *testing.T) { // P3
 		}
 		w.wantLog("level=WARN", "class=undecided")
 		down()
-		w.deliver(reservation(t, "R-1002", 11), 3, message.Complete)
+		w.deliver(reservation(t, "R-1002", 11), 3, delivery.Complete)
 		w.wantStock(94, 11)
 	})
 }
@@ -120,7 +121,7 @@ func TestTheBeginningOfASKUIsWaitedForWithinBounds(t *testing.T) { // P2 P3
 		for nth, least := range map[int]time.Duration{1: 9 * time.Second, 4: 130 * time.Second, 10: 45 * time.Minute} {
 			w.asked()
 			began := time.Now()
-			if s := w.deliver(reservation(t, "R-1001", 10), nth, message.DeadLetter); s.Reason != "UnknownItem" {
+			if s := w.deliver(reservation(t, "R-1001", 10), nth, delivery.DeadLetter); s.Reason != "UnknownItem" {
 				t.Errorf("delivery %d: %s", nth, s.Reason)
 			}
 			if took := time.Since(began); took < least || took > least*5/4 {
@@ -136,16 +137,16 @@ func TestTheBeginningOfASKUIsWaitedForWithinBounds(t *testing.T) { // P2 P3
 // One message under many transport ids, and many events under one.
 func TestATransportIDDecidesNothing(t *testing.T) { // P4
 	inWorld(t, func(t *testing.T, w *world) {
-		w.deliver(count(t, 9, 100), 1, message.Complete)
+		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		for _, id := range []string{"A", "B", "A", ""} {
-			s := w.projector.Handle(t.Context(), message.Delivery{MessageID: id, Body: reservation(t, "R-1001", 10), Count: 1})
-			if s.Action != message.Complete {
+			s := w.projector.Handle(t.Context(), delivery.Delivery{MessageID: id, Body: reservation(t, "R-1001", 10), Count: 1})
+			if s.Action != delivery.Complete {
 				t.Errorf("by %q: %s", id, s.Action)
 			}
 		}
 		w.wantStock(97, 10)
-		s := w.projector.Handle(t.Context(), message.Delivery{MessageID: "A", Body: reservation(t, "R-1002", 11), Count: 1})
-		if s.Action != message.Complete {
+		s := w.projector.Handle(t.Context(), delivery.Delivery{MessageID: "A", Body: reservation(t, "R-1002", 11), Count: 1})
+		if s.Action != delivery.Complete {
 			t.Errorf("another event by A: %s", s.Action)
 		}
 		w.wantStock(94, 11)
@@ -158,16 +159,16 @@ func TestATransportIDDecidesNothing(t *testing.T) { // P4
 
 func TestAStockThatWouldLeaveItsRangeIsDeadLettered(t *testing.T) { // P2
 	inWorld(t, func(t *testing.T, w *world) {
-		w.deliver(count(t, 1, 0), 1, message.Complete)
+		w.deliver(count(t, 1, 0), 1, delivery.Complete)
 		version := int64(1)
 		for range 1000 { // as many as fit
 			version++
 			body := reservation(t, "R", version, func(r *inventory.Reservation) {
 				r.EventKey, r.Quantity = r.EventKey+time.Duration(version).String(), inventory.MaxQuantity
 			})
-			w.deliver(body, 1, message.Complete)
+			w.deliver(body, 1, delivery.Complete)
 		}
-		if s := w.deliver(reservation(t, "R-1", version+1), 1, message.DeadLetter); s.Reason != "StockOutOfRange" {
+		if s := w.deliver(reservation(t, "R-1", version+1), 1, delivery.DeadLetter); s.Reason != "StockOutOfRange" {
 			t.Errorf("%s: %s", s.Reason, s.Description)
 		}
 		w.wantStock(-inventory.MaxStock, version)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 )
@@ -14,8 +15,8 @@ import (
 // Projector applies the messages of one projection.
 type Projector struct {
 	Name     string // the oneeffect.source attribute of its metrics
-	Book     *receipt.Book
-	Decode   func(message.Delivery) (receipt.Event, error) // used by Handle
+	Book     *receipt.Recorder
+	Decode   func(delivery.Delivery) (receipt.Event, error) // used by Handle
 	Counters *Counters
 	Log      *slog.Logger
 }
@@ -28,47 +29,47 @@ const (
 )
 
 // Handle decodes and applies one delivery. The caller settles it afterwards (P1).
-func (p *Projector) Handle(ctx context.Context, d message.Delivery) message.Settlement {
+func (p *Projector) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	event, err := p.Decode(d)
 	if err != nil {
 		p.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
-		return message.Reject(message.InvalidMessage, err.Error())
+		return delivery.Reject(message.InvalidMessage, err.Error())
 	}
 	return p.Apply(ctx, d, event)
 }
 
 // Apply records an event that was decoded from d.
-func (p *Projector) Apply(ctx context.Context, d message.Delivery, e receipt.Event) message.Settlement {
+func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Event) delivery.Settlement {
 	decision, err := p.Book.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: traceOf(ctx), Again: d.Count > 1})
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
 		// The event that creates the item may be behind this one. An outage may have
 		// delayed it as often as this one, so wait as long as those delays took.
-		wait := message.Hold(d.Retries + 1).Delay
+		wait := delivery.Hold(d.Retries + 1).Delay
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
-		return message.InPlace(wait)
+		return delivery.InPlace(wait)
 	}
 	tell(ctx, p.Log, p.Counters, p.Name, e, decision, err, slog.Int("delivery", d.Count), slog.String("message", d.MessageID), slog.Duration("took", time.Since(d.Received)))
 	return settlementFor(e, decision, err, d)
 }
 
 // settlementFor maps the result of recording an event to its message's settlement.
-func settlementFor(e receipt.Event, d receipt.Decision, err error, delivery message.Delivery) message.Settlement {
+func settlementFor(e receipt.Event, d receipt.Decision, err error, m delivery.Delivery) delivery.Settlement {
 	if rejection, ok := errors.AsType[*receipt.Rejection](err); ok {
-		s := message.Reject(rejection.Reason, message.Line(rejection.Err.Error()))
+		s := delivery.Reject(rejection.Reason, message.Line(rejection.Err.Error()))
 		s.Private = true
 		return s
 	}
 	switch {
 	case errors.Is(err, receipt.ErrNoItem):
-		return message.Reject(UnknownItem, err.Error())
+		return delivery.Reject(UnknownItem, err.Error())
 	case err != nil:
-		s := message.Hold(delivery.Count + delivery.InVain)
-		s.InVain = delivery.InVain + 1
+		s := delivery.Hold(m.Count + m.ConsecutiveFailures)
+		s.ConsecutiveFailures = m.ConsecutiveFailures + 1
 		return s
 	case d.Class == receipt.Conflict:
-		return message.Reject(ReceiptConflict, fmt.Sprintf("the event %q was already recorded with different content (version %d, %s); nothing was changed", e.Key, d.Receipt.Version, d.Receipt.Digest))
+		return delivery.Reject(ReceiptConflict, fmt.Sprintf("the event %q was already recorded with different content (version %d, %s); nothing was changed", e.Key, d.Receipt.Version, d.Receipt.Digest))
 	}
-	return message.Done()
+	return delivery.Done()
 }
 
 // tell logs and counts what became of an event, as one line. A gap is a warning:

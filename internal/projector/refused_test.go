@@ -8,8 +8,8 @@ import (
 
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
-	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 
@@ -21,9 +21,9 @@ func TestRefusedWrite_OnlyItsContentEndsAnEvent(t *testing.T) { // P2 P3 P6
 	for status, final := range map[int]bool{400: true, 413: true, 401: false, 403: false, 404: false, 408: false, 429: false, 503: false} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				action, reason, response := message.CopyLater, "", http.StatusServiceUnavailable
+				action, reason, response := delivery.ScheduleRetry, "", http.StatusServiceUnavailable
 				if final {
-					action, reason, response = message.DeadLetter, projector.WriteRefused, http.StatusUnprocessableEntity
+					action, reason, response = delivery.DeadLetter, projector.WriteRefused, http.StatusUnprocessableEntity
 				}
 				repair := w.arm(control.Rule{Match: control.Match{Operation: "batch"}, Do: "answer", Status: status})
 				if s := w.deliver(count(t, 9, 100), 1, action); s.Reason != reason {
@@ -33,7 +33,7 @@ func TestRefusedWrite_OnlyItsContentEndsAnEvent(t *testing.T) { // P2 P3 P6
 					t.Errorf("webhook: status %d, want %d", got.Status, response)
 				}
 				repair()
-				w.deliver(count(t, 9, 100), 1, message.Complete)
+				w.deliver(count(t, 9, 100), 1, delivery.Complete)
 				w.wantStock(100, 9)
 			})
 		})
@@ -81,9 +81,9 @@ func TestRefusedWrite_UserContainer(t *testing.T) { // P2
 			inWorld(t, func(t *testing.T, w *world) {
 				w.useContainer(test.uniqueKey, test.document)
 				for version := range test.applied {
-					w.deliver(count(t, version+1, 100), 1, message.Complete)
+					w.deliver(count(t, version+1, 100), 1, delivery.Complete)
 				}
-				if s := w.deliver(count(t, test.applied+1, 100), 1, message.DeadLetter); s.Reason != projector.WriteRefused || !strings.Contains(s.Description, test.want) {
+				if s := w.deliver(count(t, test.applied+1, 100), 1, delivery.DeadLetter); s.Reason != projector.WriteRefused || !strings.Contains(s.Description, test.want) {
 					t.Errorf("got %s: %s", s.Reason, s.Description)
 				}
 			})

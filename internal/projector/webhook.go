@@ -17,7 +17,7 @@ import (
 
 // Webhooks hears what others tell over HTTP.
 type Webhooks struct {
-	Book     *receipt.Book
+	Book     *receipt.Recorder
 	Secrets  map[string][][]byte // of each source; several while one is being replaced
 	MaxBody  int64               // bytes
 	Budget   time.Duration       // of one webhook, from its signature to its answer

@@ -12,8 +12,8 @@ import (
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
-	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 
@@ -64,8 +64,8 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 			t.Fatal(err)
 		}
 		log := slog.New(slog.NewTextHandler(w.log, nil))
-		book := func(s receipt.Store) *receipt.Book {
-			return &receipt.Book{Store: s, Timeout: timeout, Keep: 60 * 24 * time.Hour}
+		book := func(s receipt.Store) *receipt.Recorder {
+			return &receipt.Recorder{Store: s, Timeout: timeout, Keep: 60 * 24 * time.Hour}
 		}
 		w.projector = inventory.NewProjector(book(w.db.Receipts(inventory.Layout)), counters, log)
 		w.webhooks = &projector.Webhooks{
@@ -103,11 +103,11 @@ func count(t *testing.T, version, stock int64) []byte {
 }
 
 // deliver hands a body to the projector and holds what becomes of the message.
-func (w *world) deliver(body []byte, nth int, want message.Action) message.Settlement {
+func (w *world) deliver(body []byte, nth int, want delivery.Action) delivery.Settlement {
 	w.t.Helper()
-	d := message.Delivery{MessageID: fmt.Sprint("delivery-", nth), Body: body, Count: nth}
+	d := delivery.Delivery{MessageID: fmt.Sprint("delivery-", nth), Body: body, Count: nth}
 	s := w.projector.Handle(w.t.Context(), d)
-	for s == message.InPlace(s.Delay) { // as the receiver does
+	for s == delivery.InPlace(s.Delay) { // as the receiver does
 		time.Sleep(s.Delay)
 		d.Retries++
 		s = w.projector.Handle(w.t.Context(), d)

@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Book records events for one process.
-type Book struct {
+// Recorder records events for one process.
+type Recorder struct {
 	Store   Store
 	Timeout time.Duration // bound of one operation of the store, its retries included (T_w)
 	Keep    time.Duration // retention of a versioned event's receipt
@@ -39,7 +39,7 @@ const maxRounds = 12
 // Record applies an event, once. An error says that no decision was reached;
 // ErrNoItem and a Rejection, that none ever will be unless the item changes. What was
 // sent may still be applied, and the next delivery will find it.
-func (b *Book) Record(ctx context.Context, e Event, d Delivery) (Decision, error) {
+func (b *Recorder) Record(ctx context.Context, e Event, d Delivery) (Decision, error) {
 	turn, err := b.turns.take(ctx, e.Entity, e.Version)
 	if err != nil {
 		return Decision{}, fmt.Errorf("record %q: wait for earlier events: %w", e.Key, err)
@@ -51,7 +51,7 @@ func (b *Book) Record(ctx context.Context, e Event, d Delivery) (Decision, error
 
 // recording is one Record: look, decide, write on the condition, until a receipt stands.
 type recording struct {
-	book     *Book
+	book     *Recorder
 	event    Event
 	delivery Delivery
 	w        string // new for each recording: a receipt that bears it is ours (R6)

@@ -22,7 +22,7 @@ import (
 const key = "inventory:sku-42:reservation:R-1001"
 
 // begun is a world in which sku-42 has a stock of 100 at version 9.
-func begun(t *testing.T, test func(t *testing.T, w *world, b *receipt.Book)) {
+func begun(t *testing.T, test func(t *testing.T, w *world, b *receipt.Recorder)) {
 	t.Helper()
 	inWorld(t, func(t *testing.T, w *world) {
 		w.record(w.book("counter"), count(t, 9, 100), "count", receipt.Applied)
@@ -32,7 +32,7 @@ func begun(t *testing.T, test func(t *testing.T, w *world, b *receipt.Book)) {
 }
 
 func TestAnEventIsAppliedOnceUnderWhateverTransportID(t *testing.T) { // R1 R4
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
 		w.record(b, e, "delivery-A", receipt.Applied)
 		w.wantStock(97, 10, 2)
@@ -52,7 +52,7 @@ func TestAnEventIsAppliedOnceUnderWhateverTransportID(t *testing.T) { // R1 R4
 }
 
 func TestAnEventCostsOneReadAndOneBatch(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
 		w.forget()
 		w.record(b, e, "A", receipt.Applied)
@@ -75,7 +75,7 @@ func TestAnEventCostsOneReadAndOneBatch(t *testing.T) { // R9
 }
 
 func TestAStaleEventLeavesAReceiptAndNothingElse(t *testing.T) { // R2 R3
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		late := reservation(t, 9, named("R-1000"))
 		w.record(b, late, "B", receipt.Stale)
@@ -92,7 +92,7 @@ func TestAStaleEventLeavesAReceiptAndNothingElse(t *testing.T) { // R2 R3
 }
 
 func TestAnotherContentUnderAKnownKeyChangesNothing(t *testing.T) { // R5
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		_, before := w.look("sku-42")
 		for says, other := range map[string]receipt.Event{
@@ -117,7 +117,7 @@ func TestAnotherContentUnderAKnownKeyChangesNothing(t *testing.T) { // R5
 }
 
 func TestAGapIsInTheReceiptOfWhatCameAfterIt(t *testing.T) { // R8
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 13), "A", receipt.Applied)
 		if _, receipts := w.look("sku-42"); receipts[key].Gap != 3 || receipts[key].Found != 9 {
 			t.Errorf("the receipt is %+v, want a gap of 3 after version 9", receipts[key])
@@ -148,7 +148,7 @@ func TestALostAnswerIsReadBack(t *testing.T) { // R2 R6
 	for _, when := range []string{"before", "after"} {
 		for _, version := range []int64{9, 10} {
 			t.Run(fmt.Sprintf("%s it was applied, version %d", when, version), func(t *testing.T) {
-				begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+				begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 					w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, When: when, Do: "drop", Times: 1})
 					want, stock, state := receipt.Applied, int64(97), int64(10)
 					if version == 9 {
@@ -167,7 +167,7 @@ func TestALostAnswerIsReadBack(t *testing.T) { // R2 R6
 // The request is still on its way when its sender gives it up and looks. What
 // lands first decides, and neither is applied twice.
 func TestAWriteThatLandsLateIsNotASecondEffect(t *testing.T) { // R2 R4 R6
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Late: true, Nth: 1})
 		w.record(b, reservation(t, 10), "A", receipt.Applied) // by a second batch, after the bound of the first
 		w.wantStock(97, 10, 2)
@@ -182,7 +182,7 @@ func TestAWriteThatLandsLateIsNotASecondEffect(t *testing.T) { // R2 R4 R6
 // Whose receipt it is, its nonce tells, and nothing else: another process may have
 // recorded the same event while the answer was on its way.
 func TestAReceiptFoundAfterALostAnswerIsOnlyOursByItsNonce(t *testing.T) { // R6
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
 		other, e := w.book("projector-2"), reservation(t, 10)
 		wait := w.whenReached(rule, func() { w.record(other, e, "A", receipt.Applied) }, control.Release{Action: "drop"})
@@ -193,7 +193,7 @@ func TestAReceiptFoundAfterALostAnswerIsOnlyOursByItsNonce(t *testing.T) { // R6
 }
 
 func TestNothingIsSaidWhileNothingCanBeRead(t *testing.T) { // R6
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, When: "after", Do: "drop"})
 		dark := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1", Key: receipt.ID(key)}, Do: "answer", Status: http.StatusServiceUnavailable})
 		if d, err := b.Record(t.Context(), reservation(t, 10), receipt.Delivery{}); err == nil {
@@ -224,7 +224,7 @@ func TestALostRaceIsDecidedAgain(t *testing.T) { // R3 R7
 		{"behind a greater version", 12, receipt.Stale, 97, 12, 3},
 	} {
 		t.Run(test.says, func(t *testing.T) {
-			begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+			begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 				rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
 				other, e := w.book("projector-2"), reservation(t, test.other, named("R-7"))
 				wait := w.whenReached(rule, func() { w.record(other, e, "B", receipt.Applied) }, control.Release{Action: "go"})
@@ -252,7 +252,7 @@ func TestTwoWhoBeginAnItemAreOneBeginning(t *testing.T) { // R2 R7
 }
 
 func TestALaggingReplicaMisleadsNobody(t *testing.T) { // R7
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		// Whoever brings no session token is shown the past from now on.
 		if err := w.hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 			t.Fatal(err)
@@ -277,7 +277,7 @@ func TestALaggingReplicaMisleadsNobody(t *testing.T) { // R7
 }
 
 func TestAStoreThatAsksForLessIsAskedLessAndThenAnswers(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.arm(control.Rule{Match: control.Match{Client: "projector-1", Operation: "batch"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(20 * time.Millisecond), Times: 30})
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		w.wantStock(97, 10, 2)
@@ -287,7 +287,7 @@ func TestAStoreThatAsksForLessIsAskedLessAndThenAnswers(t *testing.T) { // R9
 func TestAStoreThatNeverAnswersEndsARecording(t *testing.T) { // R9
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, 449} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
-			begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+			begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 				w.arm(control.Rule{Match: control.Match{Client: "projector-1"}, Do: "answer", Status: status})
 				start := time.Now()
 				d, err := b.Record(t.Context(), reservation(t, 10), receipt.Delivery{})
@@ -306,7 +306,7 @@ func TestAStoreThatNeverAnswersEndsARecording(t *testing.T) { // R9
 // A document near the limit, by whatever hand: the batch is refused as a whole, at
 // once, and for what it is.
 func TestABatchThatIsTooLargeChangesNothing(t *testing.T) { // R2 R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		large := fmt.Sprintf(`{"id":"item","sku":"sku-42","stock":100,"version":9,"note":%q}`, strings.Repeat("x", 2<<20-400))
 		if _, err := w.raw.ReplaceItem(t.Context(), azcosmos.NewPartitionKeyString("sku-42"), "item", []byte(large), nil); err != nil {
 			t.Fatal(err)
@@ -324,7 +324,7 @@ func TestABatchThatIsTooLargeChangesNothing(t *testing.T) { // R2 R9
 
 // Members that a later version of this program adds to an item survive this one.
 func TestWhatLaterVersionsAddToAnItemIsKept(t *testing.T) {
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		later := `{"id":"item","sku":"sku-42","stock":100,"version":9,"warehouse":{"north":1}}`
 		if _, err := w.raw.ReplaceItem(t.Context(), azcosmos.NewPartitionKeyString("sku-42"), "item", []byte(later), nil); err != nil {
 			t.Fatal(err)
@@ -339,7 +339,7 @@ func TestWhatLaterVersionsAddToAnItemIsKept(t *testing.T) {
 
 // What a later version of this program may say of an event is not for this one to guess.
 func TestAReceiptThatSaysWhatThisVersionDoesNotKnowDecidesNothing(t *testing.T) {
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
 		w.record(b, e, "A", receipt.Applied)
 		var later azcosmos.PatchOperations
@@ -358,7 +358,7 @@ func TestAReceiptThatSaysWhatThisVersionDoesNotKnowDecidesNothing(t *testing.T) 
 
 // A receipt that has expired no longer tells a duplicate; its version still does.
 func TestAnEventThatOutlivesItsReceiptIsStaleAndNotApplied(t *testing.T) { // R3
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		w.hub.Jump(keep + time.Second)
 		w.record(b, reservation(t, 10), "B", receipt.Stale)
@@ -374,9 +374,9 @@ func TestAnEventThatOutlivesItsReceiptIsStaleAndNotApplied(t *testing.T) { // R3
 // A hot sku: everybody at once, in two processes. The broker gives no order, so
 // that some are stale; what is applied adds up, and nothing is applied twice.
 func TestAHotSKUInTwoProcesses(t *testing.T) { // R2 R3 R9
-	begun(t, func(t *testing.T, w *world, _ *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, _ *receipt.Recorder) {
 		const events = 60
-		books := []*receipt.Book{w.book("projector-1"), w.book("projector-2")}
+		books := []*receipt.Recorder{w.book("projector-1"), w.book("projector-2")}
 		var all sync.WaitGroup
 		var mu sync.Mutex
 		classes := map[receipt.Class]int{}
@@ -419,7 +419,7 @@ func (failing) Item(context.Context, string) (receipt.Stored, error) { panic("ou
 // A server that hears webhooks survives what its handlers do: whoever comes after
 // a recording that panicked must not wait for its turn for ever.
 func TestARecordingThatPanicsHandsItsTurnOn(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		whole := b.Store
 		b.Store = failing{whole}
 		func() {
@@ -442,7 +442,7 @@ func TestARecordingThatPanicsHandsItsTurnOn(t *testing.T) { // R9
 // In one process the events of one sku go one after the other: none loses a race,
 // and only the first reads.
 func TestEventsOfOneSKUTakeTurns(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Book) {
+	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1"}, Do: "hold", Nth: 1})
 		w.forget()
 		var all sync.WaitGroup

@@ -50,7 +50,7 @@ func ExampleBook() {
 	if err := db.Setup(ctx); err != nil {
 		log.Fatal(err)
 	}
-	book := &receipt.Book{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Keep: 60 * 24 * time.Hour}
+	book := &receipt.Recorder{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Keep: 60 * 24 * time.Hour}
 
 	reserved, err := inventory.FromStock(inventory.StockEvent{Reservation: &inventory.Reservation{
 		EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: 1, Quantity: 3,

@@ -149,7 +149,7 @@ func play(t *testing.T, store receipt.Store, look looking, sku string, order []t
 	t.Helper()
 	m := &model{stock: 100, version: 8, seen: map[string]telling{}, effects: map[string]int64{}}
 	begin := event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:" + sku + ":count:8", SKU: sku, Version: 8, Stock: 100}})
-	book := func() *receipt.Book { return &receipt.Book{Store: store, Timeout: timeout, Keep: keep} }
+	book := func() *receipt.Recorder { return &receipt.Recorder{Store: store, Timeout: timeout, Keep: keep} }
 	if d, err := book().Record(t.Context(), begin, receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
 		t.Fatalf("the beginning: %s, %v", d.Class, err)
 	}

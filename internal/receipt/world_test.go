@@ -93,9 +93,9 @@ func (w *world) sdk() *azcosmos.ContainerClient {
 }
 
 // book is that of a process of its own.
-func (w *world) book(name string) *receipt.Book {
+func (w *world) book(name string) *receipt.Recorder {
 	w.t.Helper()
-	return &receipt.Book{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Keep: keep}
+	return &receipt.Recorder{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Keep: keep}
 }
 
 // document is what may lie in the partition of a sku: an item or a receipt.
@@ -152,7 +152,7 @@ func (w *world) wantStock(stock, version int64, receipts int) {
 }
 
 // record records and holds the class.
-func (w *world) record(b *receipt.Book, e receipt.Event, delivery string, want receipt.Class) receipt.Decision {
+func (w *world) record(b *receipt.Recorder, e receipt.Event, delivery string, want receipt.Class) receipt.Decision {
 	w.t.Helper()
 	d, err := b.Record(w.t.Context(), e, receipt.Delivery{ID: delivery})
 	if err != nil || d.Class != want {

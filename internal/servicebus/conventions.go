@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // Every name by which telemetry knows messages stands in this file: the messaging
@@ -42,13 +42,13 @@ const (
 
 // settling is what a settlement is called, as an operation and as a disposition. A
 // delayed copy is a send and a completion.
-var settling = map[message.Action]struct {
+var settling = map[delivery.Action]struct {
 	operation   string
 	disposition attribute.KeyValue
 }{
-	message.Complete:   {opComplete, semconv.MessagingServiceBusDispositionStatusComplete},
-	message.Abandon:    {opAbandon, semconv.MessagingServiceBusDispositionStatusAbandon},
-	message.DeadLetter: {opDeadLetter, semconv.MessagingServiceBusDispositionStatusDeadLetter},
+	delivery.Complete:   {opComplete, semconv.MessagingServiceBusDispositionStatusComplete},
+	delivery.Abandon:    {opAbandon, semconv.MessagingServiceBusDispositionStatusAbandon},
+	delivery.DeadLetter: {opDeadLetter, semconv.MessagingServiceBusDispositionStatusDeadLetter},
 }
 
 // operation says which operation of which kind it is.
@@ -100,7 +100,7 @@ func about(id, correlation string) []attribute.KeyValue {
 }
 
 // delivered is what a span says of one delivery beside that.
-func (d *delivery) delivered() []attribute.KeyValue {
+func (d *lockedMessage) delivered() []attribute.KeyValue {
 	said := append(about(d.MessageID, d.CorrelationID), semconv.MessagingServiceBusMessageDeliveryCount(d.Count))
 	if at := d.sdk.EnqueuedTime; at != nil {
 		said = append(said, semconv.MessagingServiceBusMessageEnqueuedTime(int(at.Unix())))

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -45,17 +46,17 @@ func TestAHundredCopiesKeepTraceAndIdentityAndSpendNoDelivery(t *testing.T) { //
 	inBubble(t, func(t *testing.T, w *world) {
 		const copies = 100
 		origin := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
-		deliveries := make(chan message.Delivery, copies+1)
+		deliveries := make(chan delivery.Delivery, copies+1)
 		n := 0
-		stop := w.run(w.receiver(), func(ctx context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			if got := trace.SpanContextFromContext(ctx); got.TraceID() != origin.TraceID() || got.SpanID() != origin.SpanID() {
 				t.Errorf("copy %d is in the trace %v", n, got)
 			}
 			deliveries <- d
 			if n++; n > copies {
-				return message.Done()
+				return delivery.Done()
 			}
-			return message.Later(5 * time.Minute)
+			return delivery.RetryAfter(5 * time.Minute)
 		})
 		defer stop()
 		s, err := w.client.Sender("tasks")
@@ -89,7 +90,7 @@ func TestAHundredCopiesKeepTraceAndIdentityAndSpendNoDelivery(t *testing.T) { //
 // A copy is the message that it is of in everything but its id.
 func TestACopyHasAllThatItsOriginalHad(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Later(time.Minute) })
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.RetryAfter(time.Minute) })
 		sent := w.aTask("82f3")
 		contentType, subject := "text/x", message.TypeTask
 		w.sdkSend(&azservicebus.AMQPAnnotatedMessage{
@@ -123,15 +124,15 @@ func TestACopyHasAllThatItsOriginalHad(t *testing.T) { // S4
 func TestACopySaysHowManyDeliveriesWereInVain(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
 		told := []int{1, 2, 0, 1 << 30, 0}
-		deliveries := make(chan message.Delivery, len(told)+1)
+		deliveries := make(chan delivery.Delivery, len(told)+1)
 		n := 0
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			deliveries <- d
 			if n == len(told) {
-				return message.Done()
+				return delivery.Done()
 			}
-			s := message.Later(time.Minute)
-			s.InVain = told[n]
+			s := delivery.RetryAfter(time.Minute)
+			s.ConsecutiveFailures = told[n]
 			n++
 			return s
 		})
@@ -148,8 +149,8 @@ func TestACopySaysHowManyDeliveriesWereInVain(t *testing.T) { // S4
 			if i > 0 {
 				want = told[i-1]
 			}
-			if d := <-deliveries; d.InVain != want {
-				t.Errorf("delivery %d is told of %d in vain, want %d", i, d.InVain, want)
+			if d := <-deliveries; d.ConsecutiveFailures != want {
+				t.Errorf("delivery %d is told of %d in vain, want %d", i, d.ConsecutiveFailures, want)
 			}
 		}
 	})
@@ -161,13 +162,13 @@ func TestACopyIsNamedAfterTheTaskInItsBody(t *testing.T) { // S4
 	for correlation, given := range map[string]*string{"none": nil, "another's": new("of-another"), "no id of ours": new("a/b c")} {
 		t.Run(correlation, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				deliveries := make(chan message.Delivery, 2)
-				stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+				deliveries := make(chan delivery.Delivery, 2)
+				stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					deliveries <- d
 					if d.MessageID == "whatever" {
-						return message.Later(time.Minute)
+						return delivery.RetryAfter(time.Minute)
 					}
-					return message.Done()
+					return delivery.Done()
 				})
 				defer stop()
 				m := w.aTask("82f3")
@@ -190,7 +191,7 @@ func TestACopyIsNamedAfterTheTaskInItsBody(t *testing.T) { // S4
 func TestACrashBetweenCopyAndCompletionLeavesTwoMessages(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Do: "hold", Match: control.Match{Operation: "complete", Client: "worker-1"}})
-		handle := func(context.Context, message.Delivery) message.Settlement { return message.Later(time.Minute) }
+		handle := func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.RetryAfter(time.Minute) }
 		stop := w.run(w.receiver(), handle)
 		s, err := w.client.Sender("tasks")
 		if err != nil {
@@ -205,12 +206,12 @@ func TestACrashBetweenCopyAndCompletionLeavesTwoMessages(t *testing.T) { // S4
 
 		second := w.dial("worker-2")
 		defer func() { _ = second.Close(context.Background()) }()
-		got := make(chan message.Delivery, 2)
+		got := make(chan delivery.Delivery, 2)
 		r := w.receiver()
 		r.Client = second
-		stop = w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+		stop = w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- d
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		kept, original := <-got, <-got // the copy after a minute, the original after its lock
@@ -240,12 +241,12 @@ func TestABodyIsReadFromAllItsSections(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				bodies := make(chan string, 4)
-				stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+				stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					bodies <- string(d.Body)
 					if len(bodies) == 1 {
-						return message.Later(time.Minute) // a copy has all of it too
+						return delivery.RetryAfter(time.Minute) // a copy has all of it too
 					}
-					return message.Done()
+					return delivery.Done()
 				})
 				defer stop()
 				w.sdkSend(&azservicebus.AMQPAnnotatedMessage{Properties: &azservicebus.AMQPAnnotatedMessageProperties{MessageID: "82f3"}, Body: c.body})
@@ -284,15 +285,15 @@ func TestAMessageWhoseLockIsOverIsNotCopied(t *testing.T) { // S4
 			inBubble(t, func(t *testing.T, w *world) {
 				broken.Match = control.Match{Operation: "renew-lock"}
 				w.arm(broken)
-				deliveries := make(chan message.Delivery, 2)
+				deliveries := make(chan delivery.Delivery, 2)
 				r := w.receiver()
-				stop := w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+				stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					deliveries <- d
 					if d.Count > 1 {
-						return message.Done()
+						return delivery.Done()
 					}
 					time.Sleep(2 * r.LockDuration)
-					return message.Later(time.Minute)
+					return delivery.RetryAfter(time.Minute)
 				})
 				s, err := w.client.Sender("tasks")
 				if err != nil {

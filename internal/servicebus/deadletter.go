@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -39,10 +40,10 @@ func (c *Client) DeadLetters(queue string) *DeadLetterQueue {
 // on, at most limit; none is the end. Nothing is locked by that and nothing is
 // counted. An error says nothing of what there is: ErrTransient, unless somebody
 // must do something first.
-func (q *DeadLetterQueue) Browse(ctx context.Context, fromSequence int64, limit int) ([]message.Dead, error) {
+func (q *DeadLetterQueue) Browse(ctx context.Context, fromSequence int64, limit int) ([]delivery.Dead, error) {
 	ctx, cancel := context.WithTimeout(ctx, browseTimeout)
 	defer cancel()
-	var found []message.Dead
+	var found []delivery.Dead
 	err := q.on(ctx, func(sdk *azservicebus.Receiver) error {
 		for len(found) < limit {
 			page, err := sdk.PeekMessages(ctx, min(limit-len(found), browsePage), &azservicebus.PeekMessagesOptions{FromSequenceNumber: &fromSequence})
@@ -66,7 +67,7 @@ func (q *DeadLetterQueue) Browse(ctx context.Context, fromSequence int64, limit 
 // dead-letter queue gives its messages in their order and not by number, so at most
 // so many are received, and those that are not meant go back. Where it ends early,
 // it says how many it has removed; what stays must do no harm.
-func (q *DeadLetterQueue) Discard(ctx context.Context, meant func(message.Dead) bool, most int) (removed int, err error) {
+func (q *DeadLetterQueue) Discard(ctx context.Context, meant func(delivery.Dead) bool, most int) (removed int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
 	var others []*azservicebus.ReceivedMessage
@@ -157,9 +158,9 @@ func (q *DeadLetterQueue) on(ctx context.Context, use func(*azservicebus.Receive
 	return nil
 }
 
-func deadLetter(m *azservicebus.ReceivedMessage) message.Dead {
+func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
-	return message.Dead{
+	return delivery.Dead{
 		Metadata: metadataOf(m),
 		Sequence: value(m.SequenceNumber), MessageID: m.MessageID, CorrelationID: value(m.CorrelationID), Body: body,
 		Reason: value(m.DeadLetterReason), Description: value(m.DeadLetterErrorDescription),

@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 // bury sends tasks and has them dead-lettered, in their order.
 func (w *world) bury(reason string, ids ...string) {
 	w.t.Helper()
-	stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement {
-		return message.Reject(reason, "why "+reason)
+	stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
+		return delivery.Reject(reason, "why "+reason)
 	})
 	w.send("tasks", ids...)
 	for _, id := range ids {
@@ -26,7 +27,7 @@ func (w *world) bury(reason string, ids ...string) {
 	stop()
 }
 
-func idsOf(all []message.Dead) []string {
+func idsOf(all []delivery.Dead) []string {
 	var ids []string
 	for _, d := range all {
 		ids = append(ids, d.MessageID)
@@ -102,7 +103,7 @@ func TestADeadLetterIsTakenFromAmongOthers(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.bury("OutcomeUnknown", "a", "b", "c", "d")
 		dead := w.client.DeadLetters("tasks")
-		removed, err := dead.Discard(t.Context(), func(d message.Dead) bool { return d.CorrelationID == "c" || d.CorrelationID == "d" }, 3)
+		removed, err := dead.Discard(t.Context(), func(d delivery.Dead) bool { return d.CorrelationID == "c" || d.CorrelationID == "d" }, 3)
 		if err != nil || removed != 1 {
 			t.Errorf("removed %d, %v, want c alone: d is the fourth", removed, err)
 		}
@@ -110,10 +111,10 @@ func TestADeadLetterIsTakenFromAmongOthers(t *testing.T) {
 		if err != nil || !slices.Equal(idsOf(all), []string{"a", "b", "d"}) || all[0].DeliveryCount > 1 {
 			t.Errorf("left %v, %v", all, err)
 		}
-		if removed, err := dead.Discard(t.Context(), func(message.Dead) bool { return true }, 100); err != nil || removed != 3 {
+		if removed, err := dead.Discard(t.Context(), func(delivery.Dead) bool { return true }, 100); err != nil || removed != 3 {
 			t.Errorf("removed %d, %v, want what has gone back at once", removed, err)
 		}
-		if removed, err := dead.Discard(t.Context(), func(message.Dead) bool { return true }, 100); err != nil || removed != 0 {
+		if removed, err := dead.Discard(t.Context(), func(delivery.Dead) bool { return true }, 100); err != nil || removed != 0 {
 			t.Errorf("removed %d of nothing, %v", removed, err)
 		}
 	})
@@ -124,7 +125,7 @@ func TestRemovingDeadLettersThatFailsGivesBackTheOthers(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.bury("OutcomeUnknown", "a", "b", "c", "d")
 		dead := w.client.DeadLetters("tasks")
-		all := func(message.Dead) bool { return true }
+		all := func(delivery.Dead) bool { return true }
 		w.arm(control.Rule{Match: control.Match{Operation: "complete"}, Do: "answer", Condition: "com.microsoft:message-lock-lost", Nth: 2})
 		removed, err := dead.Discard(t.Context(), all, 100)
 		wantErr(t, err, message.ErrTransient)
@@ -150,7 +151,7 @@ func TestDiscard_ReturnsTheOthersOverOneLink(t *testing.T) {
 		w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "attach"}, Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 		dead := w.client.DeadLetters("tasks")
 		for _, id := range []string{"e", "d"} { // d is reachable only if it was returned
-			if n, err := dead.Discard(t.Context(), func(d message.Dead) bool { return d.MessageID == id }, 5); n != 1 || err != nil {
+			if n, err := dead.Discard(t.Context(), func(d delivery.Dead) bool { return d.MessageID == id }, 5); n != 1 || err != nil {
 				t.Errorf("discard %s: removed %d, %v; want 1", id, n, err)
 			}
 		}

@@ -9,12 +9,13 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
-// delivery is one message in our hands.
-type delivery struct {
-	message.Delivery
+// lockedMessage is one message in our hands.
+type lockedMessage struct {
+	delivery.Delivery
 	pump   *pump
 	sdk    *azservicebus.ReceivedMessage
 	link   *link   // nil where it came by a session
@@ -29,7 +30,7 @@ type delivery struct {
 // take makes a delivery of what the SDK received at a moment of our own clock.
 // The lock was taken a little earlier, so that broker time computed from it is
 // late by the time on the wire and never early.
-func (p *pump) take(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *delivery {
+func (p *pump) take(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
 	p.link.held.Add(1)
 	d := p.newDelivery(m, received)
 	d.link, d.deaths = p.link, p.link.deaths.Load()
@@ -38,27 +39,27 @@ func (p *pump) take(ctx context.Context, m *azservicebus.ReceivedMessage, receiv
 			d.LockAtMost = m.LockedUntil.Sub(*m.EnqueuedTime)
 		}
 		d.Lock = p.observeLock(ctx, d.LockAtMost, m.LockedUntil.Sub(received))
-		d.Taken = m.LockedUntil.Add(-d.Lock)
+		d.LockedAt = m.LockedUntil.Add(-d.Lock)
 	}
 	d.lock.extend(received.Add(d.Lock))
 	return d
 }
 
 // newDelivery is what a message itself tells.
-func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, received time.Time) *delivery {
-	d := &delivery{pump: p, sdk: m, Delivery: message.Delivery{
+func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, receivedAt time.Time) *lockedMessage {
+	d := &lockedMessage{pump: p, sdk: m, Delivery: delivery.Delivery{
 		Metadata:      metadataOf(m),
 		Lock:          p.LockDuration,
 		MessageID:     idOf(m),
 		CorrelationID: value(m.CorrelationID),
 		Count:         max(int(m.DeliveryCount), 1),
 		Sequence:      value(m.SequenceNumber),
-		Taken:         received,
-		Received:      received,
+		LockedAt:      receivedAt,
+		Received:      receivedAt,
 		Shutdown:      p.shutdown,
 	}}
 	if n, ok := m.ApplicationProperties[inVain].(int64); ok {
-		d.InVain = int(max(n, 0))
+		d.ConsecutiveFailures = int(max(n, 0))
 	}
 	if p.AnyBody {
 		d.Body, d.poison = anyBodyOf(m)
@@ -69,7 +70,7 @@ func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, received time.Time) 
 }
 
 // queued reports whether the message waited in the entity, which suggests that more do.
-func (d *delivery) queued() bool { return d.LockAtMost-d.Lock > backlogAge }
+func (d *lockedMessage) queued() bool { return d.LockAtMost-d.Lock > backlogAge }
 
 // bodyOf is the bytes that a message carries. AMQP lets them come in several
 // sections, cut anywhere; of values and sequences there are no bytes.
@@ -89,7 +90,7 @@ func bodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 
 // deliver works on one message and settles it, and says whether the broker has that.
 // A message that arrived while stopping goes back unread.
-func (p *pump) deliver(work context.Context, d *delivery) (settled bool) {
+func (p *pump) deliver(work context.Context, d *lockedMessage) (settled bool) {
 	ctx, span := p.startProcess(work, d)
 	defer span.End()
 	p.keep(ctx, d)
@@ -97,18 +98,18 @@ func (p *pump) deliver(work context.Context, d *delivery) (settled bool) {
 	defer d.reoccupy()
 
 	var err error
-	s, action, read := message.Retry(), message.Abandon, false
+	s, action, read := delivery.Redeliver(), delivery.Abandon, false
 	switch {
 	case p.isStopping():
 	case d.poison != nil:
-		s, action = message.Reject(message.InvalidMessage, d.poison.Error()), message.DeadLetter
+		s, action = delivery.Reject(message.InvalidMessage, d.poison.Error()), delivery.DeadLetter
 	default:
 		read = true
 		s, action, err = p.process(ctx, d)
 	}
 	refused(span, s)
 	if err == nil {
-		scheduled := action == message.CopyLater
+		scheduled := action == delivery.ScheduleRetry
 		if action, err = p.settle(ctx, d, action, s); err != nil && scheduled {
 			// The original returns beside its retry. More of those would multiply.
 			p.sendFailed.Store(new(time.Now()))
@@ -120,13 +121,13 @@ func (p *pump) deliver(work context.Context, d *delivery) (settled bool) {
 	}
 	p.hasSettled(ctx, action, s.Reason, err)
 	d.settled(ctx, p.Log, action, s, read, err)
-	return err == nil && action != message.Leave
+	return err == nil && action != delivery.Leave
 }
 
 // settled is the line about how a delivery ended. The one line about a delivery is
 // its reader's, who knows what it was about; here it is written where nobody has read
 // it, and where it did not end as was decided.
-func (d *delivery) settled(ctx context.Context, log *slog.Logger, a message.Action, s message.Settlement, read bool, err error) {
+func (d *lockedMessage) settled(ctx context.Context, log *slog.Logger, a delivery.Action, s delivery.Settlement, read bool, err error) {
 	level := slog.LevelInfo
 	switch {
 	case errors.Is(err, errUndecided):
@@ -144,9 +145,9 @@ func (d *delivery) settled(ctx context.Context, log *slog.Logger, a message.Acti
 		slog.Duration("took", time.Since(d.Received)),
 	)
 	switch s.Action {
-	case message.CopyLater:
+	case delivery.ScheduleRetry:
 		attributes = append(attributes, slog.Duration("delay", s.Delay))
-	case message.DeadLetter:
+	case delivery.DeadLetter:
 		attributes = append(attributes, slog.String("reason", s.Reason), slog.String("description", s.Public()))
 	}
 	if err != nil {
@@ -157,7 +158,7 @@ func (d *delivery) settled(ctx context.Context, log *slog.Logger, a message.Acti
 }
 
 // names are what a line about the delivery begins with.
-func (d *delivery) names() []slog.Attr {
+func (d *lockedMessage) names() []slog.Attr {
 	names := []slog.Attr{
 		slog.String("task", d.CorrelationID),
 		slog.String("message", d.MessageID),

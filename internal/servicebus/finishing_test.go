@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 func TestFinishing_FreesSlotUpToLimit(t *testing.T) { // S1
@@ -20,7 +20,7 @@ func TestFinishing_FreesSlotUpToLimit(t *testing.T) { // S1
 		var working journal
 		var started atomic.Int64
 		topic := make(chan struct{})
-		defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+		defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			started.Add(1)
 			end := working.begin(d.MessageID)
 			time.Sleep(time.Second)
@@ -28,7 +28,7 @@ func TestFinishing_FreesSlotUpToLimit(t *testing.T) { // S1
 			d.Finishing()
 			d.Finishing() // frees nothing more
 			<-topic
-			return message.Done()
+			return delivery.Done()
 		})()
 		time.Sleep(time.Minute)
 		if n := started.Load(); n != 2*slots {
@@ -52,18 +52,18 @@ func TestFinishing_RetryInPlaceNeedsSlotAgain(t *testing.T) { // S1
 		var working journal
 		var done sync.WaitGroup
 		done.Add(messages)
-		defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+		defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			end := working.begin(d.MessageID)
 			time.Sleep(time.Second)
 			end()
 			d.Finishing()
 			if d.Retries < 2 {
-				s := message.Later(time.Second)
+				s := delivery.RetryAfter(time.Second)
 				s.InPlace = true
 				return s
 			}
 			done.Done()
-			return message.Done()
+			return delivery.Done()
 		})()
 		done.Wait()
 		if n := working.peak(); n != slots {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 	"oneeffect/test/latency"
 )
 
@@ -37,9 +37,9 @@ func TestSessions_AreAcceptedConcurrently(t *testing.T) { // S11
 				w.sendTo(s, s+"-1", s+"-2")
 			}
 			began := time.Now()
-			defer w.runRemote(roundTrip, w.sessions(64), func(context.Context, message.Delivery) message.Settlement {
+			defer w.runRemote(roundTrip, w.sessions(64), func(context.Context, delivery.Delivery) delivery.Settlement {
 				handled.Done()
-				return message.Done()
+				return delivery.Done()
 			})()
 			handled.Wait()
 			// One connection needs 16 round trips for each session.
@@ -60,11 +60,11 @@ func TestSlots_ReceiveOverlapsSettlement(t *testing.T) { // S1
 		r := w.receiver()
 		r.Slots = 64
 		var handled atomic.Int64
-		defer w.runRemote(roundTrip, r, func(_ context.Context, d message.Delivery) message.Settlement {
+		defer w.runRemote(roundTrip, r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			spread := rand.New(rand.NewPCG(1, uint64(d.Sequence))).Int64N(int64(2 * roundTrip))
 			time.Sleep(work - roundTrip + time.Duration(spread))
 			handled.Add(1)
-			return message.Done()
+			return delivery.Done()
 		})()
 		time.Sleep(time.Second)
 		before := handled.Load()

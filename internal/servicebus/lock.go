@@ -42,7 +42,7 @@ func (l *lockEnd) over() bool {
 // the receipt, on this process's monotonic clock. LockedUntil is the broker's clock
 // and would put the difference between the two clocks into the schedule.
 // Where there is a session, that is what is locked.
-func (p *pump) keep(ctx context.Context, d *delivery) {
+func (p *pump) keep(ctx context.Context, d *lockedMessage) {
 	if d.session != nil {
 		return
 	}
@@ -82,7 +82,7 @@ func (l *lockEnd) release() {
 }
 
 // renew renews again and again. A lost lock ends the renewing and nothing else.
-func (p *pump) renew(ctx context.Context, d *delivery) {
+func (p *pump) renew(ctx context.Context, d *lockedMessage) {
 	names := d.names()
 	p.renewing(ctx, d.Received, d.Lock, func(ctx context.Context) error {
 		asked := time.Now()

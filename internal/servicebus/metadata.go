@@ -6,19 +6,19 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // metadataOf reads what a message carries in addition to its body.
-func metadataOf(m *azservicebus.ReceivedMessage) message.Metadata {
-	meta := message.Metadata{
+func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
+	meta := delivery.Metadata{
 		Subject: value(m.Subject), ContentType: value(m.ContentType), SessionID: value(m.SessionID),
 		Properties: m.ApplicationProperties, OriginalID: idOf(m), OriginalEnqueuedAt: value(m.EnqueuedTime),
 	}
-	if id, ok := m.ApplicationProperties[message.PropertyOriginalID].(string); ok {
+	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
 		meta.OriginalID = id
 	}
-	if text, ok := m.ApplicationProperties[message.PropertyOriginalEnqueuedAt].(string); ok {
+	if text, ok := m.ApplicationProperties[delivery.PropertyOriginalEnqueuedAt].(string); ok {
 		// The property can make a message older, never younger.
 		if at, err := time.Parse(time.RFC3339Nano, text); err == nil && at.Before(meta.OriginalEnqueuedAt) {
 			meta.OriginalEnqueuedAt = at
@@ -29,10 +29,10 @@ func metadataOf(m *azservicebus.ReceivedMessage) message.Metadata {
 
 // setOrigin records the original id and enqueue time in application properties. Both
 // are strings, the one type that every tool that resubmits messages preserves.
-func setOrigin(properties map[string]any, meta message.Metadata) {
-	properties[message.PropertyOriginalID] = meta.OriginalID
+func setOrigin(properties map[string]any, meta delivery.Metadata) {
+	properties[delivery.PropertyOriginalID] = meta.OriginalID
 	if !meta.OriginalEnqueuedAt.IsZero() {
-		properties[message.PropertyOriginalEnqueuedAt] = meta.OriginalEnqueuedAt.UTC().Format(time.RFC3339Nano)
+		properties[delivery.PropertyOriginalEnqueuedAt] = meta.OriginalEnqueuedAt.UTC().Format(time.RFC3339Nano)
 	}
 }
 

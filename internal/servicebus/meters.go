@@ -11,6 +11,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/semconv/v1.43.0/messagingconv"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -61,7 +62,7 @@ type station struct {
 	counts map[string][]metric.AddOption
 	times  map[string][]metric.RecordOption
 
-	settled map[message.Action][]metric.AddOption // as told
+	settled map[delivery.Action][]metric.AddOption // as told
 	entity  []metric.AddOption
 }
 
@@ -74,7 +75,7 @@ func (c *Client) newStation(entity string) *station {
 	s := &station{
 		at:    slices.Concat(destination(entity), c.peer),
 		spans: map[string]naming{}, counts: map[string][]metric.AddOption{}, times: map[string][]metric.RecordOption{},
-		settled: map[message.Action][]metric.AddOption{},
+		settled: map[delivery.Action][]metric.AddOption{},
 		entity:  []metric.AddOption{metric.WithAttributes(destination(entity)...)},
 	}
 	kinds := map[string]attribute.KeyValue{
@@ -93,7 +94,7 @@ func (c *Client) newStation(entity string) *station {
 		s.spans[name] = naming{name + " " + nameOf(entity), says}
 		s.counts[name], s.times[name] = s.measured(name)
 	}
-	for _, action := range []message.Action{message.Complete, message.Abandon, message.DeadLetter, message.CopyLater, message.Leave} {
+	for _, action := range []delivery.Action{delivery.Complete, delivery.Abandon, delivery.DeadLetter, delivery.ScheduleRetry, delivery.Leave} {
 		s.settled[action] = []metric.AddOption{s.settlement(action, false)}
 	}
 	return s
@@ -108,7 +109,7 @@ func (s *station) measured(operation string, extra ...attribute.KeyValue) ([]met
 	return []metric.AddOption{set}, []metric.RecordOption{set}
 }
 
-func (s *station) settlement(action message.Action, failed bool) metric.MeasurementOption {
+func (s *station) settlement(action delivery.Action, failed bool) metric.MeasurementOption {
 	return metric.WithAttributeSet(attribute.NewSet(
 		append(slices.Clone(s.at[:2]), semconv.MessagingServiceBusDispositionStatusKey.String(action.String()), keyFailed.Bool(failed))...))
 }
@@ -152,7 +153,7 @@ func (p *pump) hasProcessed(ctx context.Context, began time.Time) {
 }
 
 // hasSettled counts what became of a delivery.
-func (p *pump) hasSettled(ctx context.Context, action message.Action, reason string, err error) {
+func (p *pump) hasSettled(ctx context.Context, action delivery.Action, reason string, err error) {
 	i := &p.Client.instruments
 	if !i.settlements.Enabled(ctx) {
 		return
@@ -163,7 +164,7 @@ func (p *pump) hasSettled(ctx context.Context, action message.Action, reason str
 	default:
 		i.settlements.Add(ctx, 1, p.station.settlement(action, err != nil))
 	}
-	if action == message.DeadLetter && err == nil {
+	if action == delivery.DeadLetter && err == nil {
 		i.deadLetters.Add(ctx, 1, metric.WithAttributes(append(slices.Clone(p.station.at[:2]), keyReason.String(reason))...))
 	}
 }

@@ -8,7 +8,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // measured are a reader's series: what was counted, or how often something took how
@@ -52,15 +52,15 @@ func TestWhatABrokerIsAskedIsMeasured(t *testing.T) {
 			Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"),
 		})
 		var during map[string]int64
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			during = measured(t, reader)
 			switch d.CorrelationID {
 			case "82f3":
-				return message.Reject("InvalidMessage", "")
+				return delivery.Reject("InvalidMessage", "")
 			case "82f4":
-				return message.Settlement{}
+				return delivery.Settlement{}
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		for _, id := range []string{"82f3", "82f4", "82f5"} {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/telemetry"
 )
 
@@ -25,7 +25,7 @@ func off(t testing.TB) func() {
 		t.Fatal(err)
 	}
 	p := &pump{Receiver: Receiver{Client: c, Queue: "tasks"}, entity: "tasks", station: c.newStation("tasks"), slots: newSlots(1)}
-	d := &delivery{sdk: &azservicebus.ReceivedMessage{}, Delivery: message.Delivery{MessageID: "82f3", CorrelationID: "82f3", Count: 1}}
+	d := &lockedMessage{sdk: &azservicebus.ReceivedMessage{}, Delivery: delivery.Delivery{MessageID: "82f3", CorrelationID: "82f3", Count: 1}}
 	ctx, began := t.Context(), time.Now()
 	return func() {
 		work, span := p.startProcess(ctx, d)
@@ -37,11 +37,11 @@ func off(t testing.TB) func() {
 		c.took(sending, p.station, opSend, began, nil)
 		sent.End()
 		p.hasProcessed(work, began)
-		refused(span, message.Done())
+		refused(span, delivery.Done())
 		settling, settle := p.startSettle(work, d, opComplete)
 		c.took(settling, p.station, opComplete, began, nil)
 		settle.End()
-		p.hasSettled(work, message.Complete, "", nil)
+		p.hasSettled(work, delivery.Complete, "", nil)
 		span.End()
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -72,7 +73,7 @@ type Receiver struct {
 
 // Handle works on one delivery and says what becomes of the message. Its context
 // outlives Run's; it is cancelled with ErrStopping when the grace is over.
-type Handle func(ctx context.Context, d message.Delivery) message.Settlement
+type Handle func(ctx context.Context, d delivery.Delivery) delivery.Settlement
 
 // Run receives until ctx ends, then abandons what has not started, waits for the
 // handlers and returns nil. Any other return is a mistake in the configuration.
@@ -86,7 +87,7 @@ func (r *Receiver) Run(ctx context.Context, handle Handle) error {
 		station:   r.Client.newStation(r.entity()),
 		handle:    handle,
 		slots:     newSlots(r.Slots),
-		handed:    make(chan *delivery),
+		handed:    make(chan *lockedMessage),
 		running:   make(chan struct{}, r.Slots),
 		sessions:  heldSessions{byID: make(map[string]*session)},
 		shutdown:  ctx.Done(),
@@ -150,9 +151,9 @@ type pump struct {
 	station  *station
 	handle   Handle
 	slots    *slots
-	handed   chan *delivery // from receive to an idle goroutine
-	idle     atomic.Int32   // goroutines that wait on handed
-	running  chan struct{}  // semaphore of running handlers
+	handed   chan *lockedMessage // from receive to an idle goroutine
+	idle     atomic.Int32        // goroutines that wait on handed
+	running  chan struct{}       // semaphore of running handlers
 	link     *link
 	trouble  trouble
 	estimate lockEstimate
@@ -381,7 +382,7 @@ func (p *pump) dispatch(work context.Context, messages []*azservicebus.ReceivedM
 
 // deliverAll processes d and then further deliveries. Up to Slots goroutines stay idle
 // between messages, because a new one must grow a stack as deep as the SDKs need.
-func (p *pump) deliverAll(work context.Context, d *delivery) {
+func (p *pump) deliverAll(work context.Context, d *lockedMessage) {
 	for d != nil {
 		p.deliver(work, d)
 		d.link.held.Done()

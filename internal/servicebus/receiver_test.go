@@ -9,15 +9,16 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 func TestAMessageIsSentReceivedAndCompleted(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		got := make(chan message.Delivery, 1)
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		got := make(chan delivery.Delivery, 1)
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- d
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -25,7 +26,7 @@ func TestAMessageIsSentReceivedAndCompleted(t *testing.T) {
 		if d.MessageID != "82f3" || d.CorrelationID != "82f3" || string(d.Body) != `{"task":"82f3"}` || d.Count != 1 || d.Sequence != 1 {
 			t.Errorf("delivery is %+v", d)
 		}
-		if late := d.Received.Sub(d.Taken); late < 0 || late > time.Second {
+		if late := d.Received.Sub(d.LockedAt); late < 0 || late > time.Second {
 			t.Errorf("the lock was taken %v before the receipt", late)
 		}
 		if d.LockAtMost < lock || d.LockAtMost > lock+time.Second {
@@ -43,13 +44,13 @@ func TestAMessageIsSentReceivedAndCompleted(t *testing.T) {
 // came into the queue.
 func TestTheBoundOnALockIsNeverBelowIt(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		got := make(chan message.Delivery, 2)
-		handle := func(_ context.Context, d message.Delivery) message.Settlement {
+		got := make(chan delivery.Delivery, 2)
+		handle := func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- d
 			if d.MessageID == "old" {
-				return message.Later(10 * time.Minute)
+				return delivery.RetryAfter(10 * time.Minute)
 			}
-			return message.Done()
+			return delivery.Done()
 		}
 		w.send("tasks", "old")
 		time.Sleep(time.Hour)
@@ -66,9 +67,9 @@ func TestTheBoundOnALockIsNeverBelowIt(t *testing.T) {
 
 func TestALockIsRenewedForAsLongAsTheHandlerTakes(t *testing.T) { // S2, S3
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(12 * time.Minute)
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "long")
@@ -88,15 +89,15 @@ func TestALockIsRenewedForAsLongAsTheHandlerTakes(t *testing.T) { // S2, S3
 
 func TestALaterCopySpendsNoDeliveryCount(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
-		deliveries := make(chan message.Delivery, 8)
+		deliveries := make(chan delivery.Delivery, 8)
 		var at []time.Time
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			at = append(at, time.Now())
 			deliveries <- d
 			if len(at) < 4 {
-				return message.Later(10 * time.Minute)
+				return delivery.RetryAfter(10 * time.Minute)
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -136,12 +137,12 @@ func TestOnASubscriptionTheMessageItselfWaits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				at := make(chan time.Time, 2)
-				stop := w.run(w.subscriber(), func(_ context.Context, d message.Delivery) message.Settlement {
+				stop := w.run(w.subscriber(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					at <- time.Now()
 					if d.Count == 1 {
-						return message.Later(c.delay)
+						return delivery.RetryAfter(c.delay)
 					}
-					return message.Done()
+					return delivery.Done()
 				})
 				defer stop()
 				w.send("task-events", "82f3/completed")
@@ -159,11 +160,11 @@ func TestOnASubscriptionTheMessageItselfWaits(t *testing.T) {
 
 func TestAMessageIsAbandonedOrRejectedWithItsReason(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			if d.Count < 3 {
-				return message.Retry()
+				return delivery.Redeliver()
 			}
-			return message.Reject("InvalidMessage", "no such type")
+			return delivery.Reject("InvalidMessage", "no such type")
 		})
 		defer stop()
 		w.send("tasks", "bad")
@@ -182,14 +183,14 @@ func TestAMessageIsAbandonedOrRejectedWithItsReason(t *testing.T) {
 func TestLeaveAndNoDecisionBothWaitForTheLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		began := time.Now()
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			switch d.Count {
 			case 1:
-				return message.LetExpire()
+				return delivery.LetExpire()
 			case 2:
-				return message.Settlement{}
+				return delivery.Settlement{}
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -212,13 +213,13 @@ func TestNoMessageIsHeldWithoutASlot(t *testing.T) { // S1
 		r := w.receiver()
 		r.Slots = slots
 		finished := make(chan struct{})
-		stop := w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			time.Sleep(time.Minute)
 			if done.Add(1) == messages {
 				close(finished)
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		ids := make([]string, messages)
@@ -258,9 +259,9 @@ func TestALoneMessageDoesNotWaitForOthers(t *testing.T) {
 		got := make(chan time.Time, 1)
 		r := w.receiver()
 		r.Slots = 64
-		stop := w.run(r, func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement {
 			got <- time.Now()
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		synctest.Wait() // it waits for messages

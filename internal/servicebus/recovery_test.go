@@ -13,7 +13,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // soon is within what time a message that waits is delivered once the broker
@@ -75,7 +75,7 @@ func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
 				defer func() { _ = worker.Close(context.Background()) }()
 				r := w.receiver()
 				r.Client = worker
-				stop := w.run(r, func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+				stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 				defer stop()
 				w.send("tasks", "before")
 				w.settled("before")
@@ -123,12 +123,12 @@ func TestReceivingSurvivesARestartOfTheServer(t *testing.T) { // S6, S8
 				started, goOn := make(chan struct{}, 2), make(chan struct{})
 				r := w.receiver()
 				r.Slots = 2
-				stop := w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+				stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					if d.MessageID == "in-hand" && d.Count == 1 {
 						started <- struct{}{}
 						<-goOn
 					}
-					return message.Done()
+					return delivery.Done()
 				})
 				defer stop()
 				w.send("tasks", "in-hand")
@@ -170,7 +170,7 @@ func TestADeafLinkHoldsAMessageForNoLongerThanItsBound(t *testing.T) { // S8
 	} {
 		t.Run(when, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+				stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 				defer stop()
 				synctest.Wait()
 				w.arm(control.Rule{Do: "silence", When: when, Match: control.Match{Operation: "deliver"}, Times: 1})
@@ -193,7 +193,7 @@ func TestAnIdleDayIsQuietAndCheap(t *testing.T) { // S8
 		t.Skip("slow: make test runs it")
 	}
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 		defer stop()
 		w.send("tasks", "before")
 		w.settled("before")

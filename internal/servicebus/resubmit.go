@@ -8,17 +8,17 @@ import (
 	"maps"
 	"slices"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
 // Resubmit sends a dead letter's body and metadata under a new MessageId, which
 // passes duplicate detection. A zero OriginalEnqueuedAt makes it a new message by age.
-func (s *Sender) Resubmit(ctx context.Context, d message.Dead) error {
+func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	properties := map[string]any{}
 	maps.Copy(properties, d.Properties)
-	for _, name := range []string{"DeadLetterReason", "DeadLetterErrorDescription", inVain, message.PropertyClaim, message.PropertyOriginalEnqueuedAt} {
+	for _, name := range []string{"DeadLetterReason", "DeadLetterErrorDescription", inVain, delivery.PropertyClaim, delivery.PropertyOriginalEnqueuedAt} {
 		delete(properties, name)
 	}
 	setOrigin(properties, d.Metadata)
@@ -36,7 +36,7 @@ func (q *DeadLetterQueue) Remove(ctx context.Context, sequences []int64) error {
 	for left := len(sequences); left > 0; {
 		scan, stop := context.WithCancel(ctx)
 		found := 0
-		removed, err := q.Discard(scan, func(d message.Dead) bool {
+		removed, err := q.Discard(scan, func(d delivery.Dead) bool {
 			if found == left {
 				stop() // leave the rest of the queue alone
 			}

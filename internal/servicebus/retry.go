@@ -12,6 +12,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -27,39 +28,39 @@ const inVain = "oneeffect-in-vain"
 // process calls the handler until the message can be settled. It returns the handler's
 // last decision and the action that remains: CopyLater means that the retry is
 // scheduled and the original must be completed.
-func (p *pump) process(ctx context.Context, d *delivery) (message.Settlement, message.Action, error) {
+func (p *pump) process(ctx context.Context, d *lockedMessage) (delivery.Settlement, delivery.Action, error) {
 	current := d.Delivery
 	for {
 		s := p.call(ctx, d, current)
-		if s.Action != message.CopyLater {
+		if s.Action != delivery.ScheduleRetry {
 			return s, s.Action, nil
 		}
 		d.reoccupy()
 		switch {
 		case d.session == nil && d.lock.over(): // Service Bus redelivers it: a retry would be a duplicate
-			return s, message.Leave, errLockOver
+			return s, delivery.Leave, errLockOver
 		case s.InPlace:
 		case p.retryQueue() == "" && !p.RetryInPlace:
 			p.park(ctx, d, min(s.Delay, 2*d.Lock))
-			return s, message.Abandon, nil
+			return s, delivery.Abandon, nil
 		case p.retryQueue() != "" && d.session == nil && p.schedule(ctx, d, s):
-			return s, message.CopyLater, nil
+			return s, delivery.ScheduleRetry, nil
 		}
 		if !p.park(ctx, d, s.Delay) {
 			if d.session == nil && d.lock.over() {
-				return s, message.Leave, errLockOver
+				return s, delivery.Leave, errLockOver
 			}
-			return s, message.Abandon, nil
+			return s, delivery.Abandon, nil
 		}
-		current.Taken, current.Received = d.BrokerNow(), time.Now()
-		current.InVain = s.InVain
+		current.LockedAt, current.Received = d.BrokerNow(), time.Now()
+		current.ConsecutiveFailures = s.ConsecutiveFailures
 		current.Retries++
 	}
 }
 
 // call runs the handler once. At most Slots handlers run at a time, not counting those that
 // wait or are finishing, even when one resumes while all free slots are promised to the broker.
-func (p *pump) call(ctx context.Context, d *delivery, current message.Delivery) message.Settlement {
+func (p *pump) call(ctx context.Context, d *lockedMessage, current delivery.Delivery) delivery.Settlement {
 	p.running <- struct{}{}
 	defer func() {
 		if !d.finishing {
@@ -67,7 +68,7 @@ func (p *pump) call(ctx context.Context, d *delivery, current message.Delivery) 
 		}
 	}()
 	if current.Retries > 0 && p.isStopping() {
-		return message.Retry()
+		return delivery.Redeliver()
 	}
 	defer p.hasProcessed(ctx, time.Now())
 	current.Waiter = d
@@ -75,7 +76,7 @@ func (p *pump) call(ctx context.Context, d *delivery, current message.Delivery) 
 }
 
 // Wait implements [message.Waiter] for the running handler.
-func (d *delivery) Wait(ctx context.Context, delay time.Duration) bool {
+func (d *lockedMessage) Wait(ctx context.Context, delay time.Duration) bool {
 	p := d.pump
 	<-p.running
 	elapsed := p.park(ctx, d, delay)
@@ -85,7 +86,7 @@ func (d *delivery) Wait(ctx context.Context, delay time.Duration) bool {
 
 // park waits with the message locked and its slot free. It returns false early if ctx
 // is cancelled, the receiver stops or the lock is lost.
-func (p *pump) park(ctx context.Context, d *delivery, delay time.Duration) bool {
+func (p *pump) park(ctx context.Context, d *lockedMessage, delay time.Duration) bool {
 	p.slots.park(len(d.Body))
 	defer p.slots.unpark(len(d.Body))
 	var lost <-chan struct{}
@@ -114,7 +115,7 @@ func (p *pump) park(ctx context.Context, d *delivery, delay time.Duration) bool 
 func (p *pump) retryQueue() string { return cmp.Or(p.RetryQueue, p.Queue) }
 
 // schedule sends a scheduled retry and reports whether Service Bus has it.
-func (p *pump) schedule(ctx context.Context, d *delivery, s message.Settlement) bool {
+func (p *pump) schedule(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
 	if at := p.sendFailed.Load(); at != nil && time.Since(*at) < sendPause {
 		return false
 	}
@@ -146,7 +147,7 @@ func sendRemedy(err error) string {
 
 // copyLater schedules a retry, by the broker's clock, while the original is still
 // locked. The retry needs a new MessageId to pass duplicate detection.
-func (p *pump) copyLater(ctx context.Context, d *delivery, s message.Settlement) error {
+func (p *pump) copyLater(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
 	sender, err := p.Client.Sender(p.retryQueue())
 	if err != nil {
 		return err
@@ -157,8 +158,8 @@ func (p *pump) copyLater(ctx context.Context, d *delivery, s message.Settlement)
 	maps.Copy(properties, d.Properties)
 	setOrigin(properties, d.Metadata)
 	delete(properties, inVain)
-	if s.InVain > 0 {
-		properties[inVain] = int64(s.InVain)
+	if s.ConsecutiveFailures > 0 {
+		properties[inVain] = int64(s.ConsecutiveFailures)
 	}
 	err = sender.traced(context.WithoutCancel(ctx), &azservicebus.Message{
 		MessageID:             &id,
@@ -181,7 +182,7 @@ func (p *pump) copyLater(ctx context.Context, d *delivery, s message.Settlement)
 
 // copyID returns the MessageId of a retry. A task's retry is named after the execution
 // in its body, because the transport's ids may be missing or unrelated.
-func (d *delivery) copyID() string {
+func (d *lockedMessage) copyID() string {
 	task, err := message.ParseTask(d.Body)
 	if err != nil {
 		return "copy/" + rand.Text()

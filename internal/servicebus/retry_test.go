@@ -10,10 +10,11 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
-func complete(context.Context, message.Delivery) message.Settlement { return message.Done() }
+func complete(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() }
 
 // produce sends a message as another producer would.
 func (w *world) produce(entity string, m *azservicebus.Message) {
@@ -30,17 +31,17 @@ func (w *world) produce(entity string, m *azservicebus.Message) {
 func TestRetry_GoesToRetryQueueWithOriginalMetadata(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
 		sent := time.Now()
-		check := func(m message.Metadata) {
+		check := func(m delivery.Metadata) {
 			if m.OriginalID != "o-1" || !m.OriginalEnqueuedAt.Equal(sent) || m.Subject != "placed" || m.ContentType != "text/x" || m.SessionID != "s" || m.Properties["n"] != int32(7) {
 				t.Errorf("metadata is %+v", m)
 			}
 		}
-		handle := func(_ context.Context, d message.Delivery) message.Settlement {
+		handle := func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			check(d.Metadata)
-			if d.InVain == 2 {
-				return message.Settlement{Action: message.DeadLetter, Reason: "Failed", Claim: "c-1"}
+			if d.ConsecutiveFailures == 2 {
+				return delivery.Settlement{Action: delivery.DeadLetter, Reason: "Failed", Claim: "c-1"}
 			}
-			return message.Settlement{Action: message.CopyLater, Delay: time.Minute, InVain: d.InVain + 1}
+			return delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Minute, ConsecutiveFailures: d.ConsecutiveFailures + 1}
 		}
 		source, retries := w.subscriber(), w.receiver()
 		source.RetryQueue, source.AnyBody, retries.AnyBody = "tasks", true, true
@@ -52,7 +53,7 @@ func TestRetry_GoesToRetryQueueWithOriginalMetadata(t *testing.T) { // S4
 		})
 		w.await("dead-lettered", "", 0)
 		dead, err := w.client.DeadLetters("tasks").Browse(t.Context(), 0, 10)
-		if err != nil || len(dead) != 1 || dead[0].Properties[message.PropertyClaim] != "c-1" {
+		if err != nil || len(dead) != 1 || dead[0].Properties[delivery.PropertyClaim] != "c-1" {
 			t.Fatalf("dead letters: %+v, %v", dead, err)
 		}
 		check(dead[0].Metadata)
@@ -81,14 +82,14 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
 					w.arm(control.Rule{Do: "answer", Condition: c.condition, Match: control.Match{Operation: "send"}})
 				}
 				began := time.Now()
-				defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
-					if d.InVain != d.Retries || time.Since(d.BrokerNow()).Abs() > time.Second {
+				defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+					if d.ConsecutiveFailures != d.Retries || time.Since(d.BrokerNow()).Abs() > time.Second {
 						t.Errorf("delivery is %+v", d)
 					}
 					if d.MessageID == "healthy" || d.Retries == 12 {
-						return message.Done()
+						return delivery.Done()
 					}
-					return message.Settlement{Action: message.CopyLater, Delay: 6 * time.Minute, InVain: d.InVain + 1}
+					return delivery.Settlement{Action: delivery.ScheduleRetry, Delay: 6 * time.Minute, ConsecutiveFailures: d.ConsecutiveFailures + 1}
 				})()
 				if w.settled("healthy"); time.Since(began) > DefaultSendTimeout+time.Second {
 					t.Errorf("the healthy message waited %v", time.Since(began))
@@ -112,12 +113,12 @@ func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) { // S11
 		var j journal
 		r := w.receiver()
 		r.Queue, r.Sessions = "ordered", true
-		defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+		defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			if d.MessageID == "a1" && d.Retries < 2 {
-				return message.Later(3 * time.Minute)
+				return delivery.RetryAfter(3 * time.Minute)
 			}
-			return message.Done()
+			return delivery.Done()
 		})()
 		w.settled("a2")
 		j.want(t, "", "a1", "b1", "a1", "a1", "a2")
@@ -135,12 +136,12 @@ func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) { // S1
 		w.send("tasks", ids...)
 		var started atomic.Int32
 		var j journal
-		defer w.run(r, func(ctx context.Context, d message.Delivery) message.Settlement {
+		defer w.run(r, func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			started.Add(1)
 			d.Wait(ctx, time.Minute)
 			defer j.begin(d.MessageID)()
 			time.Sleep(10 * time.Millisecond)
-			return message.Done()
+			return delivery.Done()
 		})()
 		time.Sleep(30 * time.Second)
 		if n := int(started.Load()); n != maxParked+r.Slots {
@@ -168,12 +169,12 @@ func TestLock_FollowsShorterDuration(t *testing.T) { // S2
 				time.Sleep(c.age)
 				r := w.receiver()
 				r.Queue = "orders"
-				defer w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+				defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					if off := w.hub.Now().Sub(d.BrokerNow()); d.Lock != time.Minute || off.Abs() > time.Second {
 						t.Errorf("lock is %v, broker time is off by %v", d.Lock, off)
 					}
 					time.Sleep(4 * time.Minute)
-					return message.Done()
+					return delivery.Done()
 				})()
 				if e := w.settled("m"); e.Delivery != 1 {
 					t.Errorf("settled: %+v", e)

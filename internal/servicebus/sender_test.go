@@ -11,15 +11,16 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 func TestAMessageSentForLaterComesThen(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan time.Time, 1)
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
 			got <- time.Now()
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		s, err := w.client.Sender("tasks")
@@ -140,7 +141,7 @@ func TestAnAttemptWithoutAnswerIsNotForgotten(t *testing.T) {
 // a condition that the SDK takes for final.
 func TestSendingSurvivesAConnectionClosedForABreachOfTheProtocol(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		done := func(context.Context, message.Delivery) message.Settlement { return message.Done() }
+		done := func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() }
 		stop := w.run(w.receiver(), done)
 		defer func() { stop() }() // the last one
 		w.send("tasks", "one")

@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/Azure/go-amqp"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -205,7 +206,7 @@ func (p *pump) nextOf(ctx context.Context, s *session) (*azservicebus.ReceivedMe
 
 // takeOf is take of a message that is locked by its session's lock. Only the first
 // tells what that lasts at most: it was there when the lock was taken.
-func (p *pump) takeOf(ctx context.Context, m *azservicebus.ReceivedMessage, s *session) *delivery {
+func (p *pump) takeOf(ctx context.Context, m *azservicebus.ReceivedMessage, s *session) *lockedMessage {
 	d := p.newDelivery(m, time.Now())
 	if s.received == 1 {
 		if m.EnqueuedTime != nil {
@@ -215,7 +216,7 @@ func (p *pump) takeOf(ctx context.Context, m *azservicebus.ReceivedMessage, s *s
 		s.taken = s.locked.Add(-s.lock)
 	}
 	d.session, d.Lock = s, s.lock
-	d.Taken = s.taken.Add(d.Received.Sub(s.accepted))
+	d.LockedAt = s.taken.Add(d.Received.Sub(s.accepted))
 	return d
 }
 
@@ -269,7 +270,7 @@ type settler interface {
 
 // tellInSession settles once, before the SDK would begin to repair: a message whose
 // session is lost is somebody else's by now, and comes again first.
-func (p *pump) tellInSession(ctx context.Context, d *delivery, action message.Action, s message.Settlement) error {
+func (p *pump) tellInSession(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	if d.session.lost.Err() != nil {
 		return errLockLost
 	}
@@ -278,7 +279,7 @@ func (p *pump) tellInSession(ctx context.Context, d *delivery, action message.Ac
 
 // leave keeps a session as long as its lock would last by itself, so that what is
 // left to the lock does not come again at once.
-func (p *pump) leave(ctx context.Context, d *delivery) {
+func (p *pump) leave(ctx context.Context, d *lockedMessage) {
 	if d.session != nil {
 		p.park(ctx, d, d.Lock)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 const inventory = "reservations/subscriptions/inventory"
@@ -94,10 +94,10 @@ func numbered(session string, n int) (ids []string) {
 func TestEachSessionIsWorkedOnMessageByMessageAndSoManyAtOnce(t *testing.T) { // S1 S11
 	inBubble(t, func(t *testing.T, w *world) {
 		var j journal
-		stop := w.run(w.sessions(3), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.sessions(3), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			time.Sleep(time.Second) // whatever may run at once does
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		sessions := []string{"a", "b", "c", "d", "e"}
@@ -136,7 +136,7 @@ func TestEachSessionIsWorkedOnMessageByMessageAndSoManyAtOnce(t *testing.T) { //
 
 func TestASessionIsGivenBackWhenItIsEmpty(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.sessions(1), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 		defer stop()
 		w.sendTo("a", "a1")
 		w.settled("a1")
@@ -162,10 +162,10 @@ func TestASessionHasItsTurnAndNoMore(t *testing.T) { // S11
 		w.sendTo("hot", numbered("hot", 60)...)
 		w.sendTo("cold", "cold1")
 		began := time.Now()
-		stop := w.run(w.sessions(1), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.sessions(1), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			time.Sleep(2 * time.Second)
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.settled("cold1")
@@ -181,9 +181,9 @@ func TestASessionsLockIsRenewedWhileItsMessageIsWorkedOn(t *testing.T) { // S2 S
 	inBubble(t, func(t *testing.T, w *world) {
 		// One renewal may come to nothing.
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock"}, Do: "answer", Status: 500, Nth: 2})
-		stop := w.run(w.sessions(1), func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(time.Hour)
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.sendTo("a", "a1")
@@ -201,7 +201,7 @@ func TestALostSessionBeginsAgainWithTheMessageInHand(t *testing.T) { // S2 S3 S1
 		var j journal
 		var cancelled atomic.Bool
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock", Client: "worker-1"}, Do: "lose-lock", Nth: 1})
-		handle := func(ctx context.Context, d message.Delivery) message.Settlement {
+		handle := func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			if d.MessageID == "a1" && d.Count == 1 {
 				time.Sleep(lock)
@@ -210,7 +210,7 @@ func TestALostSessionBeginsAgainWithTheMessageInHand(t *testing.T) { // S2 S3 S1
 			if d.MessageID == "a2" {
 				time.Sleep(lock)
 			}
-			return message.Done()
+			return delivery.Done()
 		}
 		w.sendTo("a", "a1", "a2")
 		stop := w.run(w.sessions(1), handle)
@@ -239,12 +239,12 @@ func TestAMessageThatIsHeldHoldsItsSession(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		var j journal
 		w.sendTo("a", "a1", "a2")
-		stop := w.run(w.sessions(1), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.sessions(1), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			if d.MessageID == "a1" && d.Count < 3 {
-				return message.Later(9 * time.Minute)
+				return delivery.RetryAfter(9 * time.Minute)
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.settled("a2")
@@ -260,14 +260,14 @@ func TestAMessageThatIsHeldHoldsItsSession(t *testing.T) { // S11
 func TestAMessageThatIsHeldIsLetGoWithItsSession(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock", Client: "worker-1"}, Do: "lose-lock", Nth: 1})
-		handle := func(_ context.Context, d message.Delivery) message.Settlement {
+		handle := func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			switch {
 			case d.MessageID == "a1" && d.Count == 1:
-				return message.Later(9 * time.Minute)
+				return delivery.RetryAfter(9 * time.Minute)
 			case d.MessageID == "a1":
 				time.Sleep(8 * time.Minute)
 			}
-			return message.Done()
+			return delivery.Done()
 		}
 		w.sendTo("a", "a1")
 		stop := w.run(w.sessions(1), handle)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -33,9 +34,9 @@ func TestAMessageThatWasNotSettledComesAgainFirst(t *testing.T) { // S3 S11
 				rule.Nth = 1
 				w.arm(rule)
 				w.sendTo("a", "a1", "a2", "a3")
-				stop := w.run(w.sessions(2), func(_ context.Context, d message.Delivery) message.Settlement {
+				stop := w.run(w.sessions(2), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					defer j.begin(d.MessageID)()
-					return message.Done()
+					return delivery.Done()
 				})
 				defer stop()
 				w.settled("a3")
@@ -53,9 +54,9 @@ func TestAMessageThatWasNotSettledComesAgainFirst(t *testing.T) { // S3 S11
 func TestWhatIsLeftToItsLockKeepsItsSession(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		var given atomic.Int32
-		stop := w.run(w.sessions(1), func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement {
 			given.Add(1)
-			return message.Settlement{}
+			return delivery.Settlement{}
 		})
 		defer stop()
 		w.sendTo("a", "a1")
@@ -99,7 +100,7 @@ func TestReceivingBySessionSurvivesTenMinutesOf(t *testing.T) { // S6 S8 S11
 				defer func() { _ = r.Client.Close(context.Background()) }()
 				w.client = w.dial("sender")
 				defer func() { _ = w.client.Close(context.Background()) }()
-				stop := w.run(r, func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+				stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 				defer stop()
 				w.sendTo("a", "before")
 				w.settled("before")
@@ -139,13 +140,13 @@ func TestSessionsSurviveTheLossOfTheirConnection(t *testing.T) { // S6 S11
 		defer func() { _ = r.Client.Close(context.Background()) }()
 		w.sendTo("a", numbered("a", 5)...)
 		w.sendTo("b", numbered("b", 5)...)
-		stop := w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			time.Sleep(time.Second)
 			if d.MessageID == "a3" && d.Count == 1 && len(j.of("a")) == 3 {
 				w.cutAll()
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.settled("a5")
@@ -172,17 +173,17 @@ func TestTheEndOfReceivingBySessionIsBounded(t *testing.T) { // S5 S11
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				stop := w.run(w.sessions(2), func(ctx context.Context, _ message.Delivery) message.Settlement {
+				stop := w.run(w.sessions(2), func(ctx context.Context, _ delivery.Delivery) delivery.Settlement {
 					if c.works < 0 {
-						return message.Later(9 * time.Minute)
+						return delivery.RetryAfter(9 * time.Minute)
 					}
 					if message.Pause(ctx, c.works) != nil {
 						if !errors.Is(context.Cause(ctx), ErrStopping) {
 							t.Errorf("cancelled by %v", context.Cause(ctx))
 						}
-						return message.Retry()
+						return delivery.Redeliver()
 					}
-					return message.Done()
+					return delivery.Done()
 				})
 				if c.ends != "" {
 					w.sendTo("a", "a1")
@@ -208,7 +209,7 @@ func TestTheEndOfReceivingBySessionIsBounded(t *testing.T) { // S5 S11
 // Which kind a subscription is, is found out, and again when it is made anew.
 func TestWhetherASubscriptionRequiresSessionsIsFoundOut(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.sessions(1), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 		defer stop()
 		for i, way := range []string{"session by session", "message by message", "session by session"} {
 			if i > 0 {
@@ -237,8 +238,8 @@ func TestWhetherASubscriptionRequiresSessionsIsFoundOut(t *testing.T) { // S11
 func TestASessionsLockIsNotTakenForAShorterOne(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		var mu sync.Mutex
-		seen := map[string]message.Delivery{}
-		stop := w.run(w.sessions(1), func(_ context.Context, d message.Delivery) message.Settlement {
+		seen := map[string]delivery.Delivery{}
+		stop := w.run(w.sessions(1), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			mu.Lock()
 			defer mu.Unlock()
 			seen[d.MessageID] = d
@@ -246,7 +247,7 @@ func TestASessionsLockIsNotTakenForAShorterOne(t *testing.T) { // S11
 				t.Errorf("%s: the broker's time is taken to be %v off", d.MessageID, drift)
 			}
 			time.Sleep(10 * time.Second)
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.sendTo("a", "a1")

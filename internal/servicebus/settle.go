@@ -9,6 +9,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -22,19 +23,19 @@ var errLockOver = errors.New("the lock has expired: no retry is scheduled, becau
 
 // settle carries out an action and returns what was done. The lock is renewed until
 // then and no longer: a renewal that overtook the settlement would report a lost lock.
-func (p *pump) settle(ctx context.Context, d *delivery, action message.Action, s message.Settlement) (message.Action, error) {
+func (p *pump) settle(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) (delivery.Action, error) {
 	d.lock.release()
 	var err error
 	switch action {
-	case message.Complete, message.CopyLater:
+	case delivery.Complete, delivery.ScheduleRetry:
 		err = p.complete(ctx, d, s)
-	case message.Abandon, message.DeadLetter:
+	case delivery.Abandon, delivery.DeadLetter:
 		err = p.tell(ctx, d, action, s)
-	case message.Leave:
+	case delivery.Leave:
 		p.leave(ctx, d)
 	default:
 		p.leave(ctx, d)
-		return message.Leave, errUndecided
+		return delivery.Leave, errUndecided
 	}
 	if busy(err) {
 		p.slowDown(ctx, err)
@@ -47,7 +48,7 @@ const overlapAfter = 500 * time.Microsecond
 
 // complete completes a message. Its slot is free while the broker's response is awaited,
 // so that the round trip of the next receive overlaps with this one.
-func (p *pump) complete(ctx context.Context, d *delivery, s message.Settlement) error {
+func (p *pump) complete(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
 	if d.session == nil && !d.finishing {
 		free := time.AfterFunc(overlapAfter, func() { p.slots.park(len(d.Body)) })
 		defer func() {
@@ -56,7 +57,7 @@ func (p *pump) complete(ctx context.Context, d *delivery, s message.Settlement) 
 			}
 		}()
 	}
-	return p.tell(ctx, d, message.Complete, s)
+	return p.tell(ctx, d, delivery.Complete, s)
 }
 
 // longestFirst is less than the SDK waits before it tries to settle again.
@@ -70,7 +71,7 @@ const longestFirst = 2500 * time.Millisecond
 // it takes the old link's error for a fault of the connection it has now, cuts
 // that, and so three times over. So we leave the first way as soon as the link
 // is known to have died, or before the SDK's second attempt, and take the other.
-func (p *pump) tell(ctx context.Context, d *delivery, action message.Action, s message.Settlement) error {
+func (p *pump) tell(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	began, operation := time.Now(), settling[action].operation
 	ctx, span := p.startSettle(ctx, d, operation)
 	defer span.End()
@@ -80,7 +81,7 @@ func (p *pump) tell(ctx context.Context, d *delivery, action message.Action, s m
 	return err
 }
 
-func (p *pump) tellEitherWay(ctx context.Context, ends time.Time, d *delivery, action message.Action, s message.Settlement) error {
+func (p *pump) tellEitherWay(ctx context.Context, ends time.Time, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	if d.session != nil {
 		return p.tellInSession(ctx, d, action, s)
 	}
@@ -104,7 +105,7 @@ func (p *pump) tellEitherWay(ctx context.Context, ends time.Time, d *delivery, a
 
 // tellByToken settles by the lock token alone. Renewing the lock first makes the
 // SDK repair a dead link at once, which settling would do only after seconds.
-func (p *pump) tellByToken(ctx context.Context, l *link, d *delivery, action message.Action, s message.Settlement) error {
+func (p *pump) tellByToken(ctx context.Context, l *link, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	token := &azservicebus.ReceivedMessage{LockToken: d.sdk.LockToken}
 	if err := l.sdk.RenewMessageLock(ctx, token, nil); err != nil {
 		return translate("renew lock before "+action.String(), err)
@@ -112,20 +113,20 @@ func (p *pump) tellByToken(ctx context.Context, l *link, d *delivery, action mes
 	return d.tellWithin(ctx, p.SettleTimeout, l.sdk, token, action, s)
 }
 
-func (d *delivery) tellWithin(ctx context.Context, bound time.Duration, by settler, m *azservicebus.ReceivedMessage, action message.Action, s message.Settlement) error {
+func (d *lockedMessage) tellWithin(ctx context.Context, bound time.Duration, by settler, m *azservicebus.ReceivedMessage, action delivery.Action, s delivery.Settlement) error {
 	ctx, cancel := message.Within(ctx, bound)
 	defer cancel()
 	var err error
 	switch action {
-	case message.Complete:
+	case delivery.Complete:
 		err = by.CompleteMessage(ctx, m, nil)
-	case message.Abandon:
+	case delivery.Abandon:
 		err = by.AbandonMessage(ctx, m, nil)
-	case message.DeadLetter:
+	case delivery.DeadLetter:
 		reason, description := cut(s.Reason), cut(s.Description)
 		options := &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description}
 		if s.Claim != "" {
-			options.PropertiesToModify = map[string]any{message.PropertyClaim: s.Claim}
+			options.PropertiesToModify = map[string]any{delivery.PropertyClaim: s.Claim}
 			setOrigin(options.PropertiesToModify, d.Metadata)
 		}
 		err = by.DeadLetterMessage(ctx, m, options)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // beforeDetach calls a function once before the client writes an AMQP detach frame.
@@ -36,9 +36,9 @@ func TestShutdown_ReturnsMessagesInTransit(t *testing.T) { // S5
 		r := w.receiver()
 		r.Slots, r.Client, r.Grace = 8, w.dial("stops"), time.Hour
 		defer func() { _ = r.Client.Close(context.Background()) }()
-		stop := w.run(r, func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(2 * lock)
-			return message.Done()
+			return delivery.Done()
 		})
 		time.Sleep(time.Second)
 		late := numbered("late", 3)

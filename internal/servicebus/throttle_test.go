@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 func TestComplaintsHalveTheSlotsAndPeaceBringsThemBack(t *testing.T) { // S9
@@ -80,14 +80,14 @@ func TestFewerMessagesAreHeldWhileSomebodyComplains(t *testing.T) { // S9
 				var j journal
 				r := w.receiver()
 				r.Slots, r.Throttle = slots, NewThrottle()
-				stop := w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+				stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					if d.MessageID == "complained" && d.Count == 1 {
 						complain(w, r.Throttle)
-						return message.Done()
+						return delivery.Done()
 					}
 					defer j.begin(d.MessageID)()
 					time.Sleep(time.Second)
-					return message.Done()
+					return delivery.Done()
 				})
 				defer stop()
 				load := func(name string, n int) (atOnce int) {

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // inject returns the trace context as application properties, beside those that are
@@ -78,7 +78,7 @@ func (c *Client) startSend(ctx context.Context, s *station, id, correlation stri
 // startProcess opens the span of one delivery, a child of the span that sent the
 // message: every redelivery is in the trace of the request that began it all. It
 // also links to that span, which is where others look for what caused it.
-func (p *pump) startProcess(ctx context.Context, d *delivery) (context.Context, trace.Span) {
+func (p *pump) startProcess(ctx context.Context, d *lockedMessage) (context.Context, trace.Span) {
 	c := p.Client
 	ctx = c.extract(ctx, d.sdk.ApplicationProperties)
 	cause := trace.SpanContextFromContext(ctx)
@@ -94,7 +94,7 @@ func (p *pump) startProcess(ctx context.Context, d *delivery) (context.Context, 
 	return ctx, span
 }
 
-func (p *pump) startSettle(ctx context.Context, d *delivery, operation string) (context.Context, trace.Span) {
+func (p *pump) startSettle(ctx context.Context, d *lockedMessage, operation string) (context.Context, trace.Span) {
 	named := p.station.spans[operation]
 	ctx, span := p.Client.tracer.Start(ctx, named.span, client...)
 	if span.IsRecording() {
@@ -114,8 +114,8 @@ func fail(span trace.Span, err error) {
 }
 
 // refused says in the span of a delivery why its message is dead-lettered.
-func refused(span trace.Span, s message.Settlement) {
-	if s.Action == message.DeadLetter && span.IsRecording() {
+func refused(span trace.Span, s delivery.Settlement) {
+	if s.Action == delivery.DeadLetter && span.IsRecording() {
 		span.SetAttributes(keyReason.String(s.Reason))
 		span.SetStatus(otelcodes.Error, s.Reason+": "+s.Public())
 	}

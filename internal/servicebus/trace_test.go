@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -29,12 +30,12 @@ const parentText = "00-ab000000000000000000000000000001-cd00000000000001-01"
 func TestTheTraceContextTravelsWithTelemetryOff(t *testing.T) { // S7
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan trace.SpanContext, 2)
-		stop := w.run(w.receiver(), func(ctx context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- trace.SpanContextFromContext(ctx)
 			if d.MessageID == "82f3" {
-				return message.Later(0)
+				return delivery.RetryAfter(0)
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		s, err := w.client.Sender("tasks")
@@ -134,8 +135,8 @@ func (w *world) traced() func() map[string][]sdktrace.ReadOnlySpan {
 func TestOneTraceHoldsSendProcessAndSettle(t *testing.T) { // S10
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement {
-			return message.Reject("InvalidMessage", "no task")
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
+			return delivery.Reject("InvalidMessage", "no task")
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -185,11 +186,11 @@ func wantSpan(t *testing.T, s sdktrace.ReadOnlySpan, kind trace.SpanKind, common
 func TestADelayedCopyStaysInItsTrace(t *testing.T) { // S7, S10
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			if d.MessageID == "82f3" {
-				return message.Later(0)
+				return delivery.RetryAfter(0)
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -216,7 +217,7 @@ func TestADelayedCopyStaysInItsTrace(t *testing.T) { // S7, S10
 func TestWhatIsSettledInVainIsAFailedSpan(t *testing.T) { // S3
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Settlement{} })
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Settlement{} })
 		defer stop()
 		w.send("tasks", "82f3")
 		w.await("lock-expired", "82f3", 0)
@@ -235,8 +236,8 @@ func TestWhatIsSettledInVainIsAFailedSpan(t *testing.T) { // S3
 func TestAPrivateDescriptionIsInNoSpanAndNoLine(t *testing.T) { // S10
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement {
-			return message.Settlement{Action: message.DeadLetter, Reason: "DownstreamRejected", Description: "no customer Ada", Private: true}
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
+			return delivery.Settlement{Action: delivery.DeadLetter, Reason: "DownstreamRejected", Description: "no customer Ada", Private: true}
 		})
 		defer stop()
 		w.send("tasks", "82f3")

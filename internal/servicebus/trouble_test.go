@@ -8,19 +8,19 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 func TestStoppingLetsHandlersFinishWithinTheGrace(t *testing.T) { // S5
 	inBubble(t, func(t *testing.T, w *world) {
 		started := make(chan struct{})
-		stop := w.run(w.receiver(), func(ctx context.Context, _ message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(ctx context.Context, _ delivery.Delivery) delivery.Settlement {
 			close(started)
 			time.Sleep(5 * time.Second) // the grace is 10 s
 			if ctx.Err() != nil {
 				t.Errorf("the handler was disturbed: %v", context.Cause(ctx))
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -40,12 +40,12 @@ func TestAHandlerThatOutlivesTheGraceIsToldWhy(t *testing.T) { // S5
 	inBubble(t, func(t *testing.T, w *world) {
 		started, told := make(chan time.Time, 1), make(chan time.Time, 1)
 		var cause error
-		stop := w.run(w.receiver(), func(ctx context.Context, _ message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(ctx context.Context, _ delivery.Delivery) delivery.Settlement {
 			started <- time.Now()
 			<-ctx.Done()
 			told <- time.Now()
 			cause = context.Cause(ctx)
-			return message.Retry()
+			return delivery.Redeliver()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -69,12 +69,12 @@ func TestNothingIsReceivedWhileStopping(t *testing.T) { // S5
 		var handled atomic.Int64
 		r := w.receiver()
 		r.Slots = 4
-		stop := w.run(r, func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement {
 			if handled.Add(1) == 1 {
 				close(started)
 			}
 			time.Sleep(10 * time.Second)
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "first")
@@ -88,10 +88,10 @@ func TestNothingIsReceivedWhileStopping(t *testing.T) { // S5
 			t.Errorf("%d handled, want the 1 that had begun", n)
 		}
 		// They were not kept, and nothing was counted: the next process gets them at once.
-		got := make(chan message.Delivery, 2)
-		stop = w.run(r, func(_ context.Context, d message.Delivery) message.Settlement {
+		got := make(chan delivery.Delivery, 2)
+		stop = w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- d
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		for range 2 {
@@ -111,12 +111,12 @@ func TestALostLockDoesNotDisturbTheHandler(t *testing.T) { // S2, S3
 		first := make(chan error, 1)
 		r := w.receiver()
 		r.Slots = 2
-		stop := w.run(r, func(ctx context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(r, func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			if d.Count == 1 {
 				time.Sleep(8 * time.Minute)
 				first <- ctx.Err()
 			}
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -137,9 +137,9 @@ func TestALostLockDoesNotDisturbTheHandler(t *testing.T) { // S2, S3
 func TestOneFailedRenewalLosesNothing(t *testing.T) { // S2
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 1})
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(12 * time.Minute)
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
@@ -155,9 +155,9 @@ func TestOneFailedRenewalLosesNothing(t *testing.T) { // S2
 func TestReceivingGoesOnAfterALostConnection(t *testing.T) { // S6
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan string, 1)
-		stop := w.run(w.receiver(), func(_ context.Context, d message.Delivery) message.Settlement {
+		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- d.MessageID
-			return message.Done()
+			return delivery.Done()
 		})
 		defer stop()
 		for _, id := range []string{"one", "two", "three"} {
@@ -187,10 +187,10 @@ func TestAMessageInHandSurvivesItsConnection(t *testing.T) { // S3, S6
 				started, goOn := make(chan struct{}, 16), make(chan struct{})
 				r := w.receiver()
 				r.Slots = c.slots
-				stop := w.run(r, func(context.Context, message.Delivery) message.Settlement {
+				stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement {
 					started <- struct{}{}
 					<-goOn
-					return message.Done()
+					return delivery.Done()
 				})
 				defer stop()
 				w.send("tasks", "82f3")
@@ -220,7 +220,7 @@ func TestAMessageInHandSurvivesItsConnection(t *testing.T) { // S3, S6
 func TestALostAnswerToASettlementIsSurvived(t *testing.T) { // S3
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", When: "after", Match: control.Match{Operation: "complete"}, Times: 1})
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 		defer stop()
 		w.send("tasks", "one", "two")
 		w.settled("one")
@@ -237,7 +237,7 @@ func TestASettlementThatIsNeverAnsweredEndsAtItsBound(t *testing.T) { // S3
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "complete"}, Times: 2})
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 1})
-		stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 		defer stop()
 		w.send("tasks", "one")
 		began := time.Now()
@@ -256,7 +256,7 @@ func TestASilentLinkIsReplaced(t *testing.T) { // S6
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "deliver"}, Times: 1})
 		r := w.receiver()
 		r.Silence = time.Minute
-		stop := w.run(r, func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 		defer stop()
 		w.send("tasks", "82f3")
 		w.send("tasks", "next")
@@ -276,7 +276,7 @@ func TestADisabledOrMissingEntityIsWaitedFor(t *testing.T) { // S6
 			inBubble(t, func(t *testing.T, w *world) {
 				w.send("tasks", "82f3")
 				w.arm(control.Rule{Do: "answer", Condition: condition, Match: control.Match{Operation: "attach"}, Times: 5})
-				stop := w.run(w.receiver(), func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+				stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 				defer stop()
 				began := time.Now()
 				w.settled("82f3")
@@ -300,7 +300,7 @@ func TestAReceiverTellsWhetherItReceives(t *testing.T) { // S8
 		if r.Attachment.Check(t.Context()) == nil {
 			t.Error("it receives before it has begun")
 		}
-		stop := w.run(r, func(context.Context, message.Delivery) message.Settlement { return message.Done() })
+		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
 		w.send("tasks", "82f3")
 		w.settled("82f3")
 		if err := r.Attachment.Check(t.Context()); err != nil {

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
@@ -93,7 +94,7 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 }
 
 // Handle processes one delivery.
-func (c *Consumer) Handle(ctx context.Context, d message.Delivery) message.Settlement {
+func (c *Consumer) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	m, err := c.decode(ctx, d)
 	if err != nil {
 		s := c.reject(ctx, d, err)
@@ -114,7 +115,7 @@ func (c *Consumer) Handle(ctx context.Context, d message.Delivery) message.Settl
 		return c.reject(ctx, d, err)
 	}
 	s := c.Worker.Process(ctx, d, in)
-	if s.Action == message.DeadLetter {
+	if s.Action == delivery.DeadLetter {
 		s.Claim = in.Task.ExecutionID
 		switch s.Reason { // the worker's advice is about executions
 		case message.TooOld:
@@ -136,7 +137,7 @@ type decoded struct {
 
 var errNoHandler = errors.New("no handler")
 
-func (c *Consumer) decode(ctx context.Context, d message.Delivery) (decoded, error) {
+func (c *Consumer) decode(ctx context.Context, d delivery.Delivery) (decoded, error) {
 	text := toUTF8(d.Body, d.ContentType)
 	e, err := c.format.read(d, text)
 	if err != nil {
@@ -198,7 +199,7 @@ func handlerName(messageType string) string {
 	}), ".")
 }
 
-func (c *Consumer) input(d message.Delivery, m decoded) (worker.Input, error) {
+func (c *Consumer) input(d delivery.Delivery, m decoded) (worker.Input, error) {
 	fingerprint, err := claim.Fingerprint("", m.payload) // without the handler's name
 	run, _ := strconv.Atoi(property(d.Properties, propertyRun))
 	notAfter := d.OriginalEnqueuedAt.Add(MaxAge)
@@ -231,8 +232,8 @@ type privateError struct {
 const seeDeadLetter = ": see the dead letter"
 
 // reject dead-letters a message that reached neither a claim nor a receipt.
-func (c *Consumer) reject(ctx context.Context, d message.Delivery, err error) message.Settlement {
-	s := message.Reject(NoHandler, message.Line(err.Error()))
+func (c *Consumer) reject(ctx context.Context, d delivery.Delivery, err error) delivery.Settlement {
+	s := delivery.Reject(NoHandler, message.Line(err.Error()))
 	if !errors.Is(err, errNoHandler) {
 		s.Reason, s.Private = message.InvalidMessage, true // the cause may quote the body
 	}

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/worker"
 
@@ -21,8 +22,8 @@ import (
 
 type properties = map[string]any
 
-func delivery(body, contentType string, p properties) message.Delivery {
-	return message.Delivery{Body: []byte(body), MessageID: "copy/1", CorrelationID: "c1", Metadata: message.Metadata{
+func newDelivery(body, contentType string, p properties) delivery.Delivery {
+	return delivery.Delivery{Body: []byte(body), MessageID: "copy/1", CorrelationID: "c1", Metadata: delivery.Metadata{
 		Subject: "Placed", ContentType: contentType, SessionID: "s1", Properties: p, OriginalID: "m1",
 	}}
 }
@@ -53,32 +54,32 @@ func binary(prefix string) properties {
 
 var samples = []struct {
 	name, format              string
-	delivery                  message.Delivery
+	delivery                  delivery.Delivery
 	messageType, key, payload string
 }{
-	{"plain", FormatJSON, delivery(order, "", nil), "Placed", "m1", order},
-	{"BOM", FormatJSON, delivery("\ufeff"+order, "application/json; charset=utf-8", nil), "Placed", "m1", order},
-	{"UTF-16", FormatJSON, delivery("\xff\xfe[\x00]\x00", "", nil), "Placed", "m1", "[]"},
-	{"Latin-1", FormatJSON, delivery("\"\xe9\"", "application/json; charset=iso-8859-1", nil), "Placed", "m1", `"é"`},
-	{"bytes", FormatRaw, delivery("\xff\xfe\x00\x01", "", nil), "Placed", "m1", `"//4AAQ=="`},
-	{"empty", FormatRaw, delivery("", "", nil), "Placed", "m1", `""`},
-	{"structured", FormatCloudEvents, delivery(cloudEvent+`"data":`+order+`}`, "application/json", nil), "Placed", "/shop 7", order},
-	{"structured with properties", FormatCloudEvents, delivery(cloudEvent+`"data":1}`, "application/cloudevents+json; charset=utf-8", binary("cloudEvents_")), "Placed", "/shop 7", "1"},
-	{"JSON in base64", FormatCloudEvents, delivery(cloudEvent+`"datacontenttype":"application/json","data_base64":"e30="}`, "", nil), "Placed", "/shop 7", "{}"},
-	{"string data", FormatCloudEvents, delivery(cloudEvent+`"data":"{}"}`, "", nil), "Placed", "/shop 7", `"{}"`},
-	{"binary", FormatCloudEvents, delivery(order, "application/json", binary("cloudEvents_")), "Placed", "/shop 7", order},
-	{"binary with colons", FormatCloudEvents, delivery(order, "", binary("cloudEvents:")), "Placed", "/shop 7", order},
-	{"binary text", FormatCloudEvents, delivery("<a/>", "application/xml", binary("cloudEvents_")), "Placed", "/shop 7", `"<a/>"`},
-	{"binary bytes", FormatCloudEvents, delivery("12", "application/octet-stream", binary("cloudEvents_")), "Placed", "/shop 7", `"MTI="`},
-	{"binary without data", FormatCloudEvents, delivery("", "", binary("cloudEvents_")), "Placed", "/shop 7", "null"},
-	{"object", FormatEventGrid, delivery(gridEvent, "", nil), "Placed", "/t 7", order},
-	{"array of one", FormatEventGrid, delivery("\r\n[ "+gridEvent+" ]", "", nil), "Placed", "/t 7", order},
-	{"encoded twice", FormatEventGrid, delivery(strconv.Quote(gridEvent), "", nil), "Placed", "/t 7", order},
-	{"envelope", FormatMassTransit, delivery(massTransit, "application/vnd.masstransit+json", nil), "urn:message:Shop:Rush", "7", order},
-	{"PascalCase", FormatMassTransit, delivery(strings.ReplaceAll(massTransit, `"message`, `"Message`), "", nil), "urn:message:Shop:Rush", "7", order},
-	{"raw JSON", FormatMassTransit, delivery(order, "application/json", properties{"MessageId": "7", "MT-MessageType": "urn:message:Shop:Rush;urn:message:Shop:Placed"}), "urn:message:Shop:Rush", "7", order},
-	{"headers", FormatNServiceBus, delivery("\ufeff"+order, "", properties{nServiceBusID: "7", nServiceBusTypes: "Shop.Rush, Shop, Version=1.2.0.0, Culture=neutral, PublicKeyToken=null;Shop.Placed, Shop"}), "Shop.Rush", "7", order},
-	{"generic type", FormatNServiceBus, delivery(order, "", properties{nServiceBusID: "7", nServiceBusTypes: "Pair`2[[A, Shop, Version=1.0.0.0],[B, Shop]], Shop;Placed"}), "Pair`2[[A],[B]]", "7", order},
+	{"plain", FormatJSON, newDelivery(order, "", nil), "Placed", "m1", order},
+	{"BOM", FormatJSON, newDelivery("\ufeff"+order, "application/json; charset=utf-8", nil), "Placed", "m1", order},
+	{"UTF-16", FormatJSON, newDelivery("\xff\xfe[\x00]\x00", "", nil), "Placed", "m1", "[]"},
+	{"Latin-1", FormatJSON, newDelivery("\"\xe9\"", "application/json; charset=iso-8859-1", nil), "Placed", "m1", `"é"`},
+	{"bytes", FormatRaw, newDelivery("\xff\xfe\x00\x01", "", nil), "Placed", "m1", `"//4AAQ=="`},
+	{"empty", FormatRaw, newDelivery("", "", nil), "Placed", "m1", `""`},
+	{"structured", FormatCloudEvents, newDelivery(cloudEvent+`"data":`+order+`}`, "application/json", nil), "Placed", "/shop 7", order},
+	{"structured with properties", FormatCloudEvents, newDelivery(cloudEvent+`"data":1}`, "application/cloudevents+json; charset=utf-8", binary("cloudEvents_")), "Placed", "/shop 7", "1"},
+	{"JSON in base64", FormatCloudEvents, newDelivery(cloudEvent+`"datacontenttype":"application/json","data_base64":"e30="}`, "", nil), "Placed", "/shop 7", "{}"},
+	{"string data", FormatCloudEvents, newDelivery(cloudEvent+`"data":"{}"}`, "", nil), "Placed", "/shop 7", `"{}"`},
+	{"binary", FormatCloudEvents, newDelivery(order, "application/json", binary("cloudEvents_")), "Placed", "/shop 7", order},
+	{"binary with colons", FormatCloudEvents, newDelivery(order, "", binary("cloudEvents:")), "Placed", "/shop 7", order},
+	{"binary text", FormatCloudEvents, newDelivery("<a/>", "application/xml", binary("cloudEvents_")), "Placed", "/shop 7", `"<a/>"`},
+	{"binary bytes", FormatCloudEvents, newDelivery("12", "application/octet-stream", binary("cloudEvents_")), "Placed", "/shop 7", `"MTI="`},
+	{"binary without data", FormatCloudEvents, newDelivery("", "", binary("cloudEvents_")), "Placed", "/shop 7", "null"},
+	{"object", FormatEventGrid, newDelivery(gridEvent, "", nil), "Placed", "/t 7", order},
+	{"array of one", FormatEventGrid, newDelivery("\r\n[ "+gridEvent+" ]", "", nil), "Placed", "/t 7", order},
+	{"encoded twice", FormatEventGrid, newDelivery(strconv.Quote(gridEvent), "", nil), "Placed", "/t 7", order},
+	{"envelope", FormatMassTransit, newDelivery(massTransit, "application/vnd.masstransit+json", nil), "urn:message:Shop:Rush", "7", order},
+	{"PascalCase", FormatMassTransit, newDelivery(strings.ReplaceAll(massTransit, `"message`, `"Message`), "", nil), "urn:message:Shop:Rush", "7", order},
+	{"raw JSON", FormatMassTransit, newDelivery(order, "application/json", properties{"MessageId": "7", "MT-MessageType": "urn:message:Shop:Rush;urn:message:Shop:Placed"}), "urn:message:Shop:Rush", "7", order},
+	{"headers", FormatNServiceBus, newDelivery("\ufeff"+order, "", properties{nServiceBusID: "7", nServiceBusTypes: "Shop.Rush, Shop, Version=1.2.0.0, Culture=neutral, PublicKeyToken=null;Shop.Placed, Shop"}), "Shop.Rush", "7", order},
+	{"generic type", FormatNServiceBus, newDelivery(order, "", properties{nServiceBusID: "7", nServiceBusTypes: "Pair`2[[A, Shop, Version=1.0.0.0],[B, Shop]], Shop;Placed"}), "Pair`2[[A],[B]]", "7", order},
 }
 
 func TestDecode_Formats(t *testing.T) {
@@ -116,15 +117,15 @@ func TestHandle_DeadLettersWithTheCause(t *testing.T) {
 		{FormatMassTransit, "", `{"messageId":null,"message":{}}`, "messageId is missing"},
 		{FormatNServiceBus, "", order, "NServiceBus.MessageId is missing"},
 	} {
-		s := consumer(t, Options{Format: test.format, Key: test.key, Type: "ship"}, "ship").Handle(t.Context(), delivery(test.body, "application/json; charset=utf-8", nil))
-		if s.Action != message.DeadLetter || s.Reason != message.InvalidMessage || !s.Private || !strings.Contains(s.Description, test.want) {
+		s := consumer(t, Options{Format: test.format, Key: test.key, Type: "ship"}, "ship").Handle(t.Context(), newDelivery(test.body, "application/json; charset=utf-8", nil))
+		if s.Action != delivery.DeadLetter || s.Reason != message.InvalidMessage || !s.Private || !strings.Contains(s.Description, test.want) {
 			t.Errorf("%s %s: got %+v, want a dead letter about %q", test.format, test.body, s, test.want)
 		}
 	}
 }
 
 func TestKey_AnyTextOrNumber(t *testing.T) {
-	d := delivery(`{"text":"a/b #ü😀","big":12345678901234567891,"float":42.0,"long":1.000000000000000001,"zero":0}`, "",
+	d := newDelivery(`{"text":"a/b #ü😀","big":12345678901234567891,"float":42.0,"long":1.000000000000000001,"zero":0}`, "",
 		properties{"n": int64(1<<62 + 1), "guid": amqp.UUID{1}, "traceparent": "x", propertyRun: "2"})
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -141,15 +142,15 @@ func TestKey_AnyTextOrNumber(t *testing.T) {
 
 func TestKey_Function(t *testing.T) {
 	c := consumer(t, Options{Format: FormatRaw, KeyFunc: func(m Message) (string, error) { return string([]byte{m.Body[0]}), nil }}, "Placed")
-	if a, b := inputOf(t, c, delivery("\xfe", "", nil)), inputOf(t, c, delivery("\xff", "", nil)); a.Task.ExecutionID == b.Task.ExecutionID || !utf8.ValidString(a.Origin.Key) {
+	if a, b := inputOf(t, c, newDelivery("\xfe", "", nil)), inputOf(t, c, newDelivery("\xff", "", nil)); a.Task.ExecutionID == b.Task.ExecutionID || !utf8.ValidString(a.Origin.Key) {
 		t.Errorf("binary keys gave %+v and %+v", a, b)
 	}
-	if s := c.Handle(t.Context(), delivery("", "", nil)); s.Reason != message.InvalidMessage || !strings.Contains(s.Description, "panic") {
+	if s := c.Handle(t.Context(), newDelivery("", "", nil)); s.Reason != message.InvalidMessage || !strings.Contains(s.Description, "panic") {
 		t.Errorf("a panic gave %+v", s)
 	}
 }
 
-func inputOf(t *testing.T, c *Consumer, d message.Delivery) worker.Input {
+func inputOf(t *testing.T, c *Consumer, d delivery.Delivery) worker.Input {
 	t.Helper()
 	m, err := c.decode(t.Context(), d)
 	if err != nil {
@@ -179,13 +180,13 @@ func TestClaimID_IsStableAndScoped(t *testing.T) {
 
 func TestInput_IgnoresHandlersAndEnvelope(t *testing.T) {
 	o := Options{Format: FormatMassTransit, Consumer: "orders"}
-	first := inputOf(t, consumer(t, o, "Shop.Placed"), delivery(massTransit, "", nil))
+	first := inputOf(t, consumer(t, o, "Shop.Placed"), newDelivery(massTransit, "", nil))
 	if want := (claim.Origin{Consumer: "orders", Type: "urn:message:Shop:Rush", Key: "7", MessageID: "m1"}); *first.Origin != want {
 		t.Errorf("origin %+v, want %+v", *first.Origin, want)
 	}
 	renamed := o
 	renamed.Type = "ship"
-	resent := delivery(`{"sentTime":"2020-01-01T00:00:00Z",`+massTransit[1:], "", nil)
+	resent := newDelivery(`{"sentTime":"2020-01-01T00:00:00Z",`+massTransit[1:], "", nil)
 	for handler, c := range map[string]*Consumer{"Shop.Rush": consumer(t, o, "Shop.Placed", "Shop.Rush"), "ship": consumer(t, renamed, "ship")} {
 		if got := inputOf(t, c, resent); got.Task.Type != handler || got.Task.ExecutionID != first.Task.ExecutionID || got.Fingerprint != first.Fingerprint {
 			t.Errorf("%s: got %+v, want the id and fingerprint of %+v", handler, got, first)
@@ -195,7 +196,7 @@ func TestInput_IgnoresHandlersAndEnvelope(t *testing.T) {
 
 func TestHandle_FaultIsNotItsArgument(t *testing.T) {
 	fault := `{"messageId":"7","messageType":["urn:message:MassTransit:Fault[[Shop:Placed]]"],"message":{}}`
-	s := consumer(t, Options{Format: FormatMassTransit}, "Placed", "Shop.Placed").Handle(t.Context(), delivery(fault, "", nil))
+	s := consumer(t, Options{Format: FormatMassTransit}, "Placed", "Shop.Placed").Handle(t.Context(), newDelivery(fault, "", nil))
 	if s.Reason != NoHandler || !strings.Contains(s.Description, "named MassTransit.Fault.Shop.Placed") {
 		t.Errorf("got %+v", s)
 	}
@@ -240,7 +241,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(string(s.delivery.Body), s.delivery.ContentType, s.messageType)
 	}
 	f.Fuzz(func(t *testing.T, body, contentType, header string) {
-		d := delivery(body, contentType, properties{nServiceBusID: header, nServiceBusTypes: header})
+		d := newDelivery(body, contentType, properties{nServiceBusID: header, nServiceBusTypes: header})
 		for _, c := range consumers {
 			m, err := c.decode(t.Context(), d)
 			if string(d.Body) != body {
@@ -266,7 +267,7 @@ func TestHandle_LogsTheCauseWithoutThePayload(t *testing.T) {
 		var log strings.Builder
 		c := consumer(t, Options{Format: FormatJSON, Key: test.key}, "Placed")
 		c.Worker.Log = slog.New(slog.NewTextHandler(&log, nil))
-		c.Handle(t.Context(), delivery(test.body, "", nil))
+		c.Handle(t.Context(), newDelivery(test.body, "", nil))
 		if got := log.String(); !strings.Contains(got, test.want) || strings.Contains(got, "private") {
 			t.Errorf("%s: log = %s, want %q and no payload", test.body, got, test.want)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 )
@@ -34,7 +35,7 @@ var Verdicts = []Verdict{Safe, Inert, AlreadyDone, PayloadConflict, StoredReject
 
 // DeadLetter is a dead-lettered message with its claim, as read at one moment.
 type DeadLetter struct {
-	message.Dead
+	delivery.Dead
 	ClaimID string       // empty if the message names none and none was found
 	Claim   *claim.Claim // nil if none is stored
 	Verdict Verdict
@@ -43,8 +44,8 @@ type DeadLetter struct {
 	claimAge time.Duration // since the claim's last write, measured by Cosmos DB
 	since    time.Time     // the earlier of that write and the first enqueue
 
-	abandoned    *claim.Look // set if Claim is FAILED only here, and not yet in Cosmos DB
-	unidentified bool        // the message may have a claim that could not be found
+	abandoned    *claim.Execution // set if Claim is FAILED only here, and not yet in Cosmos DB
+	unidentified bool             // the message may have a claim that could not be found
 }
 
 func (l DeadLetter) judge(now time.Time) (Verdict, string) {
@@ -67,7 +68,7 @@ func (l DeadLetter) judgeClaim(now time.Time) (Verdict, string) {
 		return PayloadConflict, "its key was first used with a different payload"
 	case l.Reason == ProjectionFailed, l.Reason == StateTooLarge, l.Reason == projector.WriteRefused:
 		return Safe, "the projection wrote nothing"
-	case l.Claim != nil && l.Claim.Status == claim.Completed:
+	case l.Claim != nil && l.Claim.Status == claim.StatusCompleted:
 		return AlreadyDone, "its claim is COMPLETED"
 	case l.Claim == nil && l.ClaimID != "" && l.Reason != NoHandler:
 		return HorizonExpired, "no claim is stored for it, so it may already have run"
@@ -77,7 +78,7 @@ func (l DeadLetter) judgeClaim(now time.Time) (Verdict, string) {
 		return Inert, whyInert
 	case l.unidentified:
 		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
-	case l.Claim != nil && l.Claim.Status == claim.InProgress && l.Claim.CallStarted:
+	case l.Claim != nil && l.Claim.Status == claim.StatusInProgress && l.Claim.CallStarted:
 		return OutcomeUnknown, l.Claim.PendingCall() + " was started, and a worker may still be making it"
 	case !l.failed():
 		return Safe, "the worker checks its claim before any call"
@@ -110,7 +111,7 @@ func (l DeadLetter) Type() string {
 }
 
 func (l DeadLetter) failed() bool {
-	return l.Claim != nil && l.Claim.Status == claim.Failed && l.Claim.Failure != nil
+	return l.Claim != nil && l.Claim.Status == claim.StatusFailed && l.Claim.Failure != nil
 }
 
 // ReplayOptions are an operator's input to a replay.
@@ -143,9 +144,9 @@ func (l DeadLetter) needsOption() bool {
 
 // Replay returns the message to send for a replay. The message reopens only the run
 // that Inspect saw, so sending it more than once starts one run.
-func (l DeadLetter) Replay(o ReplayOptions) (message.Dead, error) {
+func (l DeadLetter) Replay(o ReplayOptions) (delivery.Dead, error) {
 	if err := l.checkReplay(o); err != nil {
-		return message.Dead{}, err
+		return delivery.Dead{}, err
 	}
 	m := l.resubmission(o.Reason)
 	switch {
@@ -166,7 +167,7 @@ func (l DeadLetter) Replay(o ReplayOptions) (message.Dead, error) {
 }
 
 // resubmission copies the message, so that its properties can be changed.
-func (l DeadLetter) resubmission(reason string) message.Dead {
+func (l DeadLetter) resubmission(reason string) delivery.Dead {
 	m := l.Dead
 	m.Properties = map[string]any{}
 	maps.Copy(m.Properties, l.Properties)
@@ -174,7 +175,7 @@ func (l DeadLetter) resubmission(reason string) message.Dead {
 	return m
 }
 
-func setRun(m message.Dead, run int, o ReplayOptions) {
+func setRun(m delivery.Dead, run int, o ReplayOptions) {
 	m.Properties[propertyRun] = strconv.Itoa(run)
 	m.Properties[propertyAsserted] = strconv.FormatBool(o.Asserted)
 	m.Properties[propertyNewKey] = strconv.FormatBool(o.NewKey)

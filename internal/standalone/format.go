@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
@@ -37,7 +38,7 @@ type envelope struct {
 
 type format struct {
 	// read gets the delivery and its body converted to UTF-8.
-	read       func(d message.Delivery, text []byte) (envelope, error)
+	read       func(d delivery.Delivery, text []byte) (envelope, error)
 	keySource  string // for errors; empty if the format has no default key
 	typeSource string
 	dotNet     bool // types are .NET class names
@@ -52,21 +53,21 @@ var formats = map[string]format{
 	FormatNServiceBus: {readNServiceBus, nServiceBusID, nServiceBusTypes, true},
 }
 
-func readJSON(d message.Delivery, text []byte) (envelope, error) {
+func readJSON(d delivery.Delivery, text []byte) (envelope, error) {
 	if err := message.CheckCanonical(text); err != nil {
 		return envelope{}, fmt.Errorf("the body is not JSON (use -format raw for other bytes): %w", err)
 	}
 	return envelope{payload: text, types: []string{d.Subject}}, nil
 }
 
-func readRaw(d message.Delivery, _ []byte) (envelope, error) {
+func readRaw(d delivery.Delivery, _ []byte) (envelope, error) {
 	payload, err := json.Marshal(d.Body) // base64, which decodes into a []byte
 	return envelope{payload: payload, types: []string{d.Subject}}, err
 }
 
 // readCloudEvent follows the AMQP binding, but also accepts a structured event whose
 // content type is missing or application/json.
-func readCloudEvent(d message.Delivery, text []byte) (envelope, error) {
+func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 	attribute := func(name string) string {
 		return cmp.Or(property(d.Properties, "cloudEvents_"+name), property(d.Properties, "cloudEvents:"+name))
 	}
@@ -115,7 +116,7 @@ func eventData(data []byte, contentType string) (jsontext.Value, error) {
 	return json.Marshal(data)
 }
 
-func readEventGrid(_ message.Delivery, text []byte) (envelope, error) {
+func readEventGrid(_ delivery.Delivery, text []byte) (envelope, error) {
 	var e struct {
 		Topic string         `json:"topic"`
 		ID    string         `json:"id"`
@@ -131,7 +132,7 @@ func readEventGrid(_ message.Delivery, text []byte) (envelope, error) {
 	return envelope{payload: e.Data, types: []string{e.Type}, key: scopedKey(e.Topic, e.ID)}, nil
 }
 
-func readMassTransit(d message.Delivery, text []byte) (envelope, error) {
+func readMassTransit(d delivery.Delivery, text []byte) (envelope, error) {
 	if types := property(d.Properties, "MT-MessageType"); types != "" && !strings.Contains(d.ContentType, "vnd.masstransit") {
 		// The raw JSON serializer writes headers instead of an envelope.
 		e, err := readJSON(d, text)
@@ -157,7 +158,7 @@ const (
 	nServiceBusTypes = "NServiceBus.EnclosedMessageTypes"
 )
 
-func readNServiceBus(d message.Delivery, text []byte) (envelope, error) {
+func readNServiceBus(d delivery.Delivery, text []byte) (envelope, error) {
 	e, err := readJSON(d, text)
 	e.types, e.key = strings.Split(property(d.Properties, nServiceBusTypes), ";"), property(d.Properties, nServiceBusID)
 	for i, name := range e.types {

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 )
 
 // Inspect is Inspector.Inspect without a search.
-func Inspect(ctx context.Context, claims claim.Store, dead message.Dead, now time.Time) (DeadLetter, error) {
+func Inspect(ctx context.Context, claims claim.Store, dead delivery.Dead, now time.Time) (DeadLetter, error) {
 	return (&Inspector{Claims: claims}).Inspect(ctx, dead, now)
 }
 
@@ -38,7 +39,7 @@ type Finder interface {
 
 // Search finds the claims of the dead letters that name none, if there are any. After an
 // error, Inspect reports their outcome as unknown.
-func (in *Inspector) Search(ctx context.Context, f Finder, letters []message.Dead) (err error) {
+func (in *Inspector) Search(ctx context.Context, f Finder, letters []delivery.Dead) (err error) {
 	var ids []string
 	for _, dead := range letters {
 		if needsSearch(dead) {
@@ -54,16 +55,16 @@ func (in *Inspector) Search(ctx context.Context, f Finder, letters []message.Dea
 // withoutClaim are the reasons of messages that a worker rejects without a claim.
 var withoutClaim = []string{message.InvalidMessage, NoHandler, ProjectionFailed, StateTooLarge, projector.ReceiptConflict, projector.UnknownItem, projector.WriteRefused}
 
-func needsSearch(dead message.Dead) bool {
-	return message.CheckExecutionID(property(dead.Properties, message.PropertyClaim)) != nil && !slices.Contains(withoutClaim, dead.Reason)
+func needsSearch(dead delivery.Dead) bool {
+	return message.CheckExecutionID(property(dead.Properties, delivery.PropertyClaim)) != nil && !slices.Contains(withoutClaim, dead.Reason)
 }
 
 // Inspect reads a dead letter's claim and determines whether it can be replayed.
-func (in *Inspector) Inspect(ctx context.Context, dead message.Dead, now time.Time) (DeadLetter, error) {
+func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.Time) (DeadLetter, error) {
 	l := DeadLetter{Dead: dead, since: dead.OriginalEnqueuedAt}
 	var stored *claim.Stored
 	var err error
-	if id := property(dead.Properties, message.PropertyClaim); message.CheckExecutionID(id) == nil {
+	if id := property(dead.Properties, delivery.PropertyClaim); message.CheckExecutionID(id) == nil {
 		l.ClaimID = id
 		stored, err = in.read(ctx, id)
 	} else if needsSearch(dead) {
@@ -97,7 +98,7 @@ func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error)
 
 // identify returns the claim that the message created, or nil. Nil does not prove that it
 // made no call: it may have no id, or have acquired the claim that a duplicate created.
-func (in *Inspector) identify(ctx context.Context, dead message.Dead) (own *claim.Stored, err error) {
+func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *claim.Stored, err error) {
 	var others []string
 	for _, id := range in.found[storable(dead.OriginalID)] {
 		stored, err := in.read(ctx, id)
@@ -106,7 +107,7 @@ func (in *Inspector) identify(ctx context.Context, dead message.Dead) (own *clai
 			return nil, err
 		case stored == nil, stored.Claim.Origin == nil, !hasPayloadOf(dead, &stored.Claim):
 		case stored.Claim.Origin.Consumer != in.Consumer:
-			if stored.Claim.Status != claim.Completed {
+			if stored.Claim.Status != claim.StatusCompleted {
 				others = append(others, stored.Claim.Origin.Consumer)
 			}
 		case own != nil:
@@ -122,8 +123,8 @@ func (in *Inspector) identify(ctx context.Context, dead message.Dead) (own *clai
 }
 
 // hasPayloadOf reports whether the message, read in any format, has the claim's payload.
-func hasPayloadOf(dead message.Dead, c *claim.Claim) bool {
-	d := message.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
+func hasPayloadOf(dead delivery.Dead, c *claim.Claim) bool {
+	d := delivery.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
 	return slices.ContainsFunc(slices.Collect(maps.Values(formats)), func(f format) bool {
 		e, err := f.read(d, toUTF8(d.Body, d.ContentType))
 		if e.payload == nil {
@@ -137,14 +138,14 @@ func hasPayloadOf(dead message.Dead, c *claim.Claim) bool {
 // early would only fence its holder.
 const takeoverMargin = 5 * time.Second
 
-func (l DeadLetter) terms() claim.Terms {
-	return claim.Terms{ChallengerMargin: takeoverMargin, Keep: time.Duration(l.Claim.TTL) * time.Second}
+func (l DeadLetter) terms() claim.Policy {
+	return claim.Policy{ChallengerMargin: takeoverMargin, Retention: time.Duration(l.Claim.TTL) * time.Second}
 }
 
 // noteAbandoned treats a claim as FAILED if its worker is gone and its call cannot be
 // repeated. FailAbandoned stores that.
 func (l *DeadLetter) noteAbandoned(now time.Time) {
-	look := claim.Look{ID: l.ClaimID, Run: l.Claim.Run, DeadLetter: l.Reason, Now: now, NotAfter: now}
+	look := claim.Execution{ID: l.ClaimID, Run: l.Claim.Run, DeadLetter: l.Reason, Now: now, NotAfter: now}
 	if look.DeadLetter == "" {
 		look.DeadLetter = "DeadLettered"
 	}
@@ -160,7 +161,7 @@ func (l DeadLetter) FailAbandoned(ctx context.Context, claims claim.Store, timeo
 	if l.abandoned == nil {
 		return nil
 	}
-	desk := &claim.Desk{Store: claims, Process: operator, Timeout: timeout, Terms: l.terms()}
+	desk := &claim.Manager{Store: claims, Process: operator, Timeout: timeout, Policy: l.terms()}
 	_, c, err := desk.Examine(ctx, *l.abandoned)
 	if err == nil && c.Fence != l.Claim.Fence {
 		return claim.ResolveError("a worker has acquired its claim since it was read: list the dead letters again")

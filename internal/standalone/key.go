@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 
@@ -29,7 +30,7 @@ type Message struct {
 	SessionID     string
 }
 
-func newMessage(d message.Delivery, payload []byte) Message {
+func newMessage(d delivery.Delivery, payload []byte) Message {
 	properties := maps.Clone(d.Properties)
 	maps.DeleteFunc(properties, func(name string, _ any) bool {
 		return strings.HasPrefix(name, "oneeffect-") || slices.Contains(volatileProperties, name)
@@ -45,7 +46,7 @@ var volatileProperties = []string{"traceparent", "tracestate", "Diagnostic-Id", 
 
 // key returns a message's key from the function, the expression or the format, in
 // that order of precedence. text is the body as UTF-8.
-func (c *Consumer) key(ctx context.Context, d message.Delivery, text []byte, e envelope) (key string, err error) {
+func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e envelope) (key string, err error) {
 	source := c.format.keySource
 	switch {
 	case c.options.KeyFunc != nil:

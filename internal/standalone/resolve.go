@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
@@ -22,11 +23,11 @@ func (l DeadLetter) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 		return claim.Claim{}, errors.New("it has no FAILED claim to resolve: replay or discard it")
 	}
 	r.Run = l.Claim.Run
-	next, _, err := claim.Resolve(*l.Claim, r, "", claim.Terms{})
+	next, _, err := claim.Resolve(*l.Claim, r, "", claim.Policy{})
 	switch {
 	case err != nil, l.Verdict == AlreadyDone:
 		return next, err
-	case next.Status == claim.Failed && next.AwaitsRun() == nil:
+	case next.Status == claim.StatusFailed && next.AwaitsRun() == nil:
 		return next, fmt.Errorf("step %q is already resolved with this result, and a later run has failed: to resolve a later step, name it with --step", next.Repeats(r).Step)
 	case r.Step == "" && !r.All && l.outdatedByResolve():
 		return next, errors.New("its run is already resolved, and a later run has failed: name the step with --step")
@@ -36,7 +37,7 @@ func (l DeadLetter) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 
 // Announcement returns a message for a task whose claim is COMPLETED. A worker answers it
 // with the completion event, and makes no call.
-func (l DeadLetter) Announcement(reason string) message.Dead { return l.resubmission(reason) }
+func (l DeadLetter) Announcement(reason string) delivery.Dead { return l.resubmission(reason) }
 
 // outdatedByResolve reports whether the dead letter may describe a step before the one
 // at which its claim has now failed.
@@ -48,13 +49,13 @@ func (l DeadLetter) outdatedByResolve() bool {
 // Resolve stores the result of the failed step in the claim, without a call. If steps
 // remain, it returns the message that runs them. Send that before removing the dead
 // letter: after an interruption, the same resolve or a replay then continues the task.
-func (l DeadLetter) Resolve(ctx context.Context, claims claim.Store, timeout time.Duration, r claim.ResolveRequest) (*message.Dead, error) {
+func (l DeadLetter) Resolve(ctx context.Context, claims claim.Store, timeout time.Duration, r claim.ResolveRequest) (*delivery.Dead, error) {
 	planned, err := l.PlanResolve(r)
 	if err != nil || l.Verdict == AlreadyDone {
 		return nil, err
 	}
 	r.Run, r.Reason = l.Claim.Run, message.Line(r.Reason)
-	if planned.Status == claim.Completed && r.Value == nil { // no history records the reason
+	if planned.Status == claim.StatusCompleted && r.Value == nil { // no history records the reason
 		if r.Value, err = json.Marshal(map[string]string{"resolved": r.Reason}); err != nil {
 			return nil, err
 		}
@@ -62,9 +63,9 @@ func (l DeadLetter) Resolve(ctx context.Context, claims claim.Store, timeout tim
 	if err := l.FailAbandoned(ctx, claims, timeout, r.By); err != nil {
 		return nil, err
 	}
-	desk := &claim.Desk{Store: claims, Process: r.By, Timeout: timeout, Terms: l.terms()}
+	desk := &claim.Manager{Store: claims, Process: r.By, Timeout: timeout, Policy: l.terms()}
 	c, err := desk.Resolve(ctx, l.ClaimID, r)
-	if err != nil || c.Status == claim.Completed {
+	if err != nil || c.Status == claim.StatusCompleted {
 		return nil, err
 	}
 	resolved := c.Repeats(r)

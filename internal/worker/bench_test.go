@@ -13,6 +13,7 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -96,9 +97,9 @@ func (b *bench) open(name string) *cosmos.Database {
 func (b *bench) another(name string) *Worker {
 	b.t.Helper()
 	return &Worker{
-		Claims: &claim.Desk{
+		Claims: &claim.Manager{
 			Store: b.open(name).Claims(), Process: name + "/" + claim.Nonce(), Timeout: storeTimeout,
-			Terms: claim.Terms{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Keep: 30 * 24 * time.Hour},
+			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
 		},
 		Handlers: map[string]message.Handler{"t": b},
 		Publish: func(_ context.Context, m message.Message) error {
@@ -114,7 +115,7 @@ func (b *bench) another(name string) *Worker {
 func (b *bench) keyless() { b.declared.Keyed, b.declared.KeyWindow, b.declared.Attempts = false, 0, 1 }
 
 // deliver hands the task to the worker, as the count-th delivery.
-func (b *bench) deliver(ctx context.Context, count int) message.Settlement {
+func (b *bench) deliver(ctx context.Context, count int) delivery.Settlement {
 	b.t.Helper()
 	task := message.Task{
 		ExecutionID: "82f3", Run: 1, Type: "t", Payload: jsontext.Value(`{}`),
@@ -123,35 +124,35 @@ func (b *bench) deliver(ctx context.Context, count int) message.Settlement {
 	return b.deliverTask(ctx, task, count)
 }
 
-func (b *bench) deliverTask(ctx context.Context, task message.Task, count int) message.Settlement {
+func (b *bench) deliverTask(ctx context.Context, task message.Task, count int) delivery.Settlement {
 	b.t.Helper()
 	return b.Handle(ctx, b.delivery(task, count))
 }
 
 // deliverCopy hands the task to the worker as the copy that a settlement has made of it.
-func (b *bench) deliverCopy(ctx context.Context, task message.Task, of message.Settlement) message.Settlement {
+func (b *bench) deliverCopy(ctx context.Context, task message.Task, of delivery.Settlement) delivery.Settlement {
 	b.t.Helper()
 	d := b.delivery(task, 1)
-	d.InVain = of.InVain
+	d.ConsecutiveFailures = of.ConsecutiveFailures
 	return b.Handle(ctx, d)
 }
 
-func (b *bench) delivery(task message.Task, count int) message.Delivery {
+func (b *bench) delivery(task message.Task, count int) delivery.Delivery {
 	b.t.Helper()
 	m, err := task.Message("82f3", time.Now())
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return message.Delivery{MessageID: m.ID, CorrelationID: m.CorrelationID, Body: m.Body, Count: count, Taken: time.Now(), Received: time.Now()}
+	return delivery.Delivery{MessageID: m.ID, CorrelationID: m.CorrelationID, Body: m.Body, Count: count, LockedAt: time.Now(), Received: time.Now()}
 }
 
 // takenBy has the desk of another process take the claim of the task.
-func (b *bench) takenBy(ctx context.Context, d *claim.Desk) (*claim.Lease, error) {
+func (b *bench) takenBy(ctx context.Context, d *claim.Manager) (*claim.Lease, error) {
 	fingerprint, err := claim.Fingerprint("t", jsontext.Value(`{}`))
 	if err != nil {
 		return nil, err
 	}
-	lease, v, err := d.Take(ctx, claim.Ask{
+	lease, v, err := d.Acquire(ctx, claim.Request{
 		ID: "82f3", TaskType: "t", Fingerprint: fingerprint, Run: 1, Plan: claim.Plan{{}}, Keyed: true, KeyWindow: 24 * time.Hour,
 		NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
 	})

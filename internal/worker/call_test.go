@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -30,7 +31,7 @@ func TestAKeylessCallIsMadeOnlyAfterTheClaimSaysSo(t *testing.T) { // W1
 			}
 			return message.Outcome{Effect: message.EffectApplied}
 		}
-		if s := b.deliver(t.Context(), 1); s.Action != message.Complete || len(b.calls) != 1 {
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete || len(b.calls) != 1 {
 			t.Errorf("%s after %d calls", s.Action, len(b.calls))
 		}
 	})
@@ -51,11 +52,11 @@ func TestALostAnswerToCallStartedCostsNoEffectAndNoSecondCall(t *testing.T) { //
 				fault.Match = starting
 				b.arm(fault)
 				s := b.deliver(t.Context(), 1)
-				for count := 2; s.Action == message.CopyLater && count < 5; count++ {
+				for count := 2; s.Action == delivery.ScheduleRetry && count < 5; count++ {
 					time.Sleep(s.Delay)
 					s = b.deliver(t.Context(), count)
 				}
-				if s.Action != message.Complete || len(b.calls) != 1 {
+				if s.Action != delivery.Complete || len(b.calls) != 1 {
 					t.Errorf("%s after %d calls, want complete after 1", s.Action, len(b.calls))
 				}
 			})
@@ -69,7 +70,7 @@ func TestACallThatCannotBeAnnouncedIsNotMade(t *testing.T) { // W1
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.keyless()
 		b.arm(control.Rule{Match: starting, Do: "answer", Status: http.StatusForbidden})
-		if s := b.deliver(t.Context(), 1); s.Action != message.CopyLater || len(b.calls) > 0 {
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.ScheduleRetry || len(b.calls) > 0 {
 			t.Errorf("%s after %d calls, want it put off and none", s.Action, len(b.calls))
 		}
 	})
@@ -92,7 +93,7 @@ func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
 					b.arm(control.Rule{Name: "withdrawal", Match: control.Match{Operation: "replace", Body: map[string]any{"/callStarted": false, "/released": false}}, Do: "drop"})
 				}
 				s := b.deliver(ctx, 1)
-				if s.Action != message.CopyLater || len(b.calls) > 0 {
+				if s.Action != delivery.ScheduleRetry || len(b.calls) > 0 {
 					t.Fatalf("%s %s after %d calls, want it put off and none", s.Action, s.Reason, len(b.calls))
 				}
 				if stands := b.stands(); stands.CallStarted || !stands.Released || stands.Starts != 0 {
@@ -104,7 +105,7 @@ func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
 					}
 				}
 				time.Sleep(s.Delay)
-				if s := b.deliver(t.Context(), 2); s.Action != message.Complete || len(b.calls) != 1 {
+				if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || len(b.calls) != 1 {
 					t.Errorf("%s after %d calls, want complete after 1", s.Action, len(b.calls))
 				}
 			})
@@ -129,10 +130,10 @@ func TestAReplayCallsAgainWithoutAKeyOnlyIfSomebodyVouches(t *testing.T) { // W1
 				ExecutionID: "82f3", Run: 2, Type: "t", Payload: jsontext.Value(`{}`), Asserted: asserted,
 				Deadline: time.Now().Add(time.Hour), NotAfter: time.Now().Add(time.Hour),
 			}, 1)
-			if asserted && (s.Action != message.Complete || len(b.calls) != 2) {
+			if asserted && (s.Action != delivery.Complete || len(b.calls) != 2) {
 				t.Errorf("asserted: %s %s after %d calls, want complete after 2", s.Action, s.Reason, len(b.calls))
 			}
-			if !asserted && (s.Action != message.DeadLetter || s.Reason != claim.OutcomeUnknown || len(b.calls) != 1 || b.stands().Run != 2) {
+			if !asserted && (s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown || len(b.calls) != 1 || b.stands().Run != 2) {
 				t.Errorf("not asserted: %s %s after %d calls, want it dead-lettered after 1", s.Action, s.Reason, len(b.calls))
 			}
 		})
@@ -155,7 +156,7 @@ func TestTheFirstFailureOfAKeylessHandlerIsFinal(t *testing.T) { // W1 D1
 				b.keyless()
 				b.answer = func(context.Context, message.Call) message.Outcome { return test.outcome }
 				s := b.deliver(t.Context(), 1)
-				if s.Action != message.DeadLetter || s.Reason != test.reason || len(b.calls) != 1 {
+				if s.Action != delivery.DeadLetter || s.Reason != test.reason || len(b.calls) != 1 {
 					t.Errorf("%s %s after %d calls, want it dead-lettered as %s after 1", s.Action, s.Reason, len(b.calls), test.reason)
 				}
 				if f := b.stands().Failure; f == nil || f.Outcome != test.effect {
@@ -173,7 +174,7 @@ func TestTheFirstFailureOfAKeylessHandlerIsFinal(t *testing.T) { // W1 D1
 func TestACallThatOutlastsTheKeyWindowIsNotMade(t *testing.T) { // W2
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.declared.KeyWindow = b.KeyMargin + b.declared.Timeout
-		if s := b.deliver(t.Context(), 1); s.Action != message.DeadLetter || s.Reason != claim.KeyWindowPassed || len(b.calls) > 0 {
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.DeadLetter || s.Reason != claim.KeyWindowPassed || len(b.calls) > 0 {
 			t.Errorf("%s %s after %d calls, want it dead-lettered as %s after none", s.Action, s.Reason, len(b.calls), claim.KeyWindowPassed)
 		}
 	})
@@ -188,11 +189,11 @@ func TestNoKeyedCallIsMadeThatTheDownstreamMayNotRecognise(t *testing.T) { // W2
 		}
 		begun := time.Now()
 		s := b.deliver(t.Context(), 1)
-		for count := 2; s.Action == message.CopyLater && count < 1000; count++ {
+		for count := 2; s.Action == delivery.ScheduleRetry && count < 1000; count++ {
 			time.Sleep(s.Delay)
 			s = b.deliver(t.Context(), count)
 		}
-		if s.Action != message.DeadLetter || s.Reason != claim.KeyWindowPassed {
+		if s.Action != delivery.DeadLetter || s.Reason != claim.KeyWindowPassed {
 			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.KeyWindowPassed)
 		}
 		if took := time.Since(begun); took < 30*time.Minute || took > time.Hour {
@@ -210,14 +211,14 @@ func TestRetryAfterIsObeyedWithinTheKeyWindow(t *testing.T) { // W2
 			return message.Outcome{Effect: message.EffectUnknown, Retry: true, Free: true, After: 2 * time.Hour}
 		}
 		s := b.deliver(t.Context(), 1)
-		if s.Action != message.CopyLater || s.Delay < 40*time.Minute || s.Delay > 45*time.Minute {
+		if s.Action != delivery.ScheduleRetry || s.Delay < 40*time.Minute || s.Delay > 45*time.Minute {
 			t.Fatalf("%s after %v, want it put off to the end of the window less its margin of a quarter of an hour", s.Action, s.Delay)
 		}
 		time.Sleep(s.Delay)
 		b.answer = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectApplied}
 		}
-		if s := b.deliver(t.Context(), 2); s.Action != message.Complete {
+		if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete {
 			t.Errorf("%s %s, want it completed by the last call", s.Action, s.Reason)
 		}
 	})

@@ -12,7 +12,7 @@ import (
 
 // conclude records the outcome in the claim and closes the lease. If the lease was
 // lost, the stored claim decides.
-func (w *Worker) conclude(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.Verdict, error) {
+func (w *Worker) conclude(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.State, error) {
 	defer lease.Close()
 	ctx, ends := context.WithoutCancel(ctx), time.Now().Add(w.Claims.Lease) // no write is tried for longer than a lease
 	verdict, err := w.record(ctx, lease, j, o)
@@ -26,7 +26,7 @@ func (w *Worker) conclude(ctx context.Context, lease *claim.Lease, j *job, o out
 	ctx, cancel := context.WithDeadline(ctx, ends)
 	defer cancel()
 	again, verdict, err := w.acquire(ctx, j, true)
-	if err != nil || verdict.Kind != claim.Granted {
+	if err != nil || verdict.Kind != claim.Acquired {
 		return verdict, err
 	}
 	defer again.Close()
@@ -34,7 +34,7 @@ func (w *Worker) conclude(ctx context.Context, lease *claim.Lease, j *job, o out
 }
 
 // record completes, fails or releases the claim.
-func (w *Worker) record(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.Verdict, error) {
+func (w *Worker) record(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.State, error) {
 	if o.Effect == message.EffectApplied {
 		return complete(ctx, lease, o)
 	}
@@ -42,7 +42,7 @@ func (w *Worker) record(ctx context.Context, lease *claim.Lease, j *job, o outco
 	switch reason := j.failureReason(&current, o); {
 	case o.running && o.step.Keyed:
 		// The handler still runs, so the lease is left to expire and the start stays counted.
-		return claim.Verdict{Kind: claim.Busy, Wait: lease.Left() + w.Claims.OwnerMargin + w.Claims.ChallengerMargin, Claim: current}, nil
+		return claim.State{Kind: claim.Busy, Wait: lease.Remaining() + w.Claims.OwnerMargin + w.Claims.ChallengerMargin, Claim: current}, nil
 	case reason == "" && (o.Effect == message.EffectAccepted || current.Accepted != nil):
 		return awaitOperation(ctx, lease, j, o)
 	case reason == "":
@@ -56,13 +56,13 @@ func (w *Worker) record(ctx context.Context, lease *claim.Lease, j *job, o outco
 	}
 }
 
-func complete(ctx context.Context, lease *claim.Lease, o outcome) (claim.Verdict, error) {
+func complete(ctx context.Context, lease *claim.Lease, o outcome) (claim.State, error) {
 	result, err := claim.NewResult(o.Ref, o.Value, o.Omitted)
 	if err != nil { // the value is not JSON, but the effect exists
 		result, err = claim.NewResult(o.Ref, nil, o.Omitted)
 	}
 	if err != nil {
-		return claim.Verdict{}, err
+		return claim.State{}, err
 	}
 	return lease.Complete(ctx, result)
 }
@@ -112,7 +112,7 @@ func (o outcome) summary() string {
 }
 
 // retry releases the claim for another call after a backoff.
-func (w *Worker) retry(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.Verdict, error) {
+func (w *Worker) retry(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.State, error) {
 	current := lease.Claim()
 	wait := backoff(j, current.Retries+current.Starts-1, o.After)
 	if o.NoCall && o.After == 0 && j.delivery.Stopping() {
@@ -130,7 +130,7 @@ func (w *Worker) retry(ctx context.Context, lease *claim.Lease, j *job, o outcom
 
 // awaitOperation saves the accepted operation and releases the claim, in one write.
 // Without Retry-After, polls slow down from one a second to one a minute.
-func awaitOperation(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.Verdict, error) {
+func awaitOperation(ctx context.Context, lease *claim.Lease, j *job, o outcome) (claim.State, error) {
 	now := j.delivery.BrokerNow()
 	accepted := *cmp.Or(lease.Claim().Accepted, &claim.Accepted{Step: o.step.Name, At: now})
 	r := claim.Release{Description: o.Description}
@@ -144,19 +144,19 @@ func awaitOperation(ctx context.Context, lease *claim.Lease, j *job, o outcome) 
 }
 
 // release gives up the claim for wait, within the task's deadline and notAfter.
-func release(ctx context.Context, lease *claim.Lease, j *job, wait time.Duration, r claim.Release) (claim.Verdict, error) {
+func release(ctx context.Context, lease *claim.Lease, j *job, wait time.Duration, r claim.Release) (claim.State, error) {
 	now, current := j.delivery.BrokerNow(), lease.Claim()
 	wait = min(wait, max(j.deadline(&current).Sub(now), j.declared.BackoffMax))
 	wait = min(wait, j.task.NotAfter.Sub(now))
 	wait = max(wait, time.Second)
 	r.NotBefore, r.Description = now.Add(wait), message.Clip(r.Description, maxSummary)
 	if err := lease.Release(ctx, r); err != nil {
-		return claim.Verdict{}, err
+		return claim.State{}, err
 	}
-	if current = lease.Claim(); current.Status == claim.Cancelled {
-		return claim.Verdict{Kind: claim.Withdrawn, Claim: current}, nil
+	if current = lease.Claim(); current.Status == claim.StatusCancelled {
+		return claim.State{Kind: claim.Cancelled, Claim: current}, nil
 	}
-	return claim.Verdict{Kind: claim.Busy, Wait: wait, Claim: current}, nil
+	return claim.State{Kind: claim.Busy, Wait: wait, Claim: current}, nil
 }
 
 // backoff is the wait before the next call. It doubles with every earlier attempt at

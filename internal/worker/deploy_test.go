@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -134,7 +135,7 @@ func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
 		}
 		b.Upgraded = nil
 		b.deliver(t.Context(), 1)
-		if s := b.deliver(t.Context(), 1); s.Action != message.CopyLater || b.writes(from) != 1 {
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.ScheduleRetry || b.writes(from) != 1 {
 			t.Errorf("%s after %d writes, want a retry after one", s.Action, b.writes(from))
 		}
 		b.wantWaiting(claim.WaitNoHandler)

@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -93,7 +94,7 @@ func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) { // C14
 			time.Sleep(test.after)
 			c := b.stands()
 			safe := c.Replay(time.Now()) == claim.ReplaySafe
-			if s := b.drain(taskOfRun(2)); safe != test.safe || (s.Action == message.Complete) != safe || (len(b.calls) > 1) != safe {
+			if s := b.drain(taskOfRun(2)); safe != test.safe || (s.Action == delivery.Complete) != safe || (len(b.calls) > 1) != safe {
 				t.Errorf("%+v: safe %t, then %s %s after %d calls", test, safe, s.Action, s.Reason, len(b.calls))
 			}
 		})
@@ -183,7 +184,7 @@ func TestDuplicates_SettleTogether(t *testing.T) { // C1 C2
 		var wg sync.WaitGroup
 		for range 32 {
 			wg.Go(func() {
-				if s := b.deliver(t.Context(), 1); s.Action != message.Complete {
+				if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 					t.Errorf("%s after %v", s.Action, s.Delay)
 				}
 			})

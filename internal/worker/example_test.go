@@ -11,6 +11,7 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/worker"
 )
@@ -48,9 +49,9 @@ func ExampleWorker_Handle() {
 		log.Fatal(err)
 	}
 	w := &worker.Worker{
-		Claims: &claim.Desk{
+		Claims: &claim.Manager{
 			Store: db.Claims(), Process: "worker-1/" + claim.Nonce(), Timeout: 10 * time.Second,
-			Terms: claim.Terms{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Keep: 30 * 24 * time.Hour},
+			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
 		},
 		Handlers: map[string]message.Handler{"customer.create": clerk{}},
 		Publish: func(_ context.Context, m message.Message) error {
@@ -71,7 +72,7 @@ func ExampleWorker_Handle() {
 	}
 	for count := range 2 {
 		fmt.Println("delivery", count+1)
-		s := w.Handle(ctx, message.Delivery{MessageID: m.ID, Body: m.Body, Count: count + 1, Taken: now, Received: now})
+		s := w.Handle(ctx, delivery.Delivery{MessageID: m.ID, Body: m.Body, Count: count + 1, LockedAt: now, Received: now})
 		fmt.Println(s.Action)
 	}
 	// Output:

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -21,10 +22,10 @@ func TestAnEventThatIsNotTakenIsToldByTheNextDelivery(t *testing.T) { // D1
 		what    string
 		outcome message.Outcome
 		event   string
-		end     message.Action
+		end     delivery.Action
 	}{
-		{"completion", message.Outcome{Effect: message.EffectApplied}, "82f3/completed", message.Complete},
-		{"failure", message.Outcome{Effect: message.EffectNotApplied, Description: "422"}, "82f3/failed/1", message.DeadLetter},
+		{"completion", message.Outcome{Effect: message.EffectApplied}, "82f3/completed", delivery.Complete},
+		{"failure", message.Outcome{Effect: message.EffectNotApplied, Description: "422"}, "82f3/failed/1", delivery.DeadLetter},
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *bench) {
@@ -33,7 +34,7 @@ func TestAnEventThatIsNotTakenIsToldByTheNextDelivery(t *testing.T) { // D1
 				b.Publish = func(context.Context, message.Message) error { return message.ErrUnknown }
 				begun := time.Now()
 				s := b.deliver(t.Context(), 1)
-				if took := time.Since(begun); s.Action != message.CopyLater || took > b.PublishTimeout+time.Second {
+				if took := time.Since(begun); s.Action != delivery.ScheduleRetry || took > b.PublishTimeout+time.Second {
 					t.Errorf("%s after %v, want it put off after the budget of %v", s.Action, took, b.PublishTimeout)
 				}
 				b.Publish = publish
@@ -66,12 +67,12 @@ func TestAStopGivesTheClaimBack(t *testing.T) { // C8 W3
 			t.Errorf("it took %v, want the call to end when the process stops", took)
 		}
 		c := b.stands()
-		if s.Action != message.CopyLater || !c.Released || c.Starts != 0 || c.Answered != 1 {
+		if s.Action != delivery.ScheduleRetry || !c.Released || c.Starts != 0 || c.Answered != 1 {
 			t.Errorf("%s; released %t, starts %d, answered %d, want it put off, given back, and one answer lost", s.Action, c.Released, c.Starts, c.Answered)
 		}
 		b.answer = answer
 		time.Sleep(s.Delay)
-		if s := b.deliver(t.Context(), 2); s.Action != message.Complete || b.calls[0].Key != b.calls[1].Key {
+		if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.calls[0].Key != b.calls[1].Key {
 			t.Errorf("%s, called with keys %q and %q", s.Action, b.calls[0].Key, b.calls[1].Key)
 		}
 	})
@@ -81,7 +82,7 @@ func TestAStopGivesTheClaimBack(t *testing.T) { // C8 W3
 // brought is not recorded, and the message waits for what the other one does.
 func TestACallEndsWithItsLeaseAndItsResultDoesNotCount(t *testing.T) { // C4 C5 W2
 	inBothWays(t, func(t *testing.T, b *bench) {
-		other := &claim.Desk{Store: b.Claims.Store, Process: "worker-2/77aa", Timeout: storeTimeout, Terms: b.Claims.Terms}
+		other := &claim.Manager{Store: b.Claims.Store, Process: "worker-2/77aa", Timeout: storeTimeout, Policy: b.Claims.Policy}
 		var theirs *claim.Lease
 		var err error
 		b.declared.Timeout = 4 * time.Minute
@@ -103,13 +104,13 @@ func TestACallEndsWithItsLeaseAndItsResultDoesNotCount(t *testing.T) { // C4 C5 
 		if took := time.Since(begun); took >= b.declared.Timeout {
 			t.Errorf("it took %v, want no longer than to the next renewal", took)
 		}
-		if s.Action != message.CopyLater || len(b.published) > 0 {
+		if s.Action != delivery.ScheduleRetry || len(b.published) > 0 {
 			t.Errorf("%s, published %v, want it put off and nothing told", s.Action, b.published)
 		}
 		if _, err := theirs.Complete(t.Context(), claim.Result{Ref: "/c/1", Digest: "sha256:theirs"}); err != nil {
 			t.Fatal(err)
 		}
-		if s := b.deliver(t.Context(), 2); s.Action != message.Complete || len(b.calls) != 1 {
+		if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || len(b.calls) != 1 {
 			t.Errorf("%s after %d calls, want complete after 1", s.Action, len(b.calls))
 		}
 		if len(b.published) != 1 || !strings.Contains(string(b.published[0].Body), "sha256:theirs") {
@@ -138,7 +139,7 @@ func TestWhoeverIsFencedAndGrantedTheClaimAgainGivesItBack(t *testing.T) { // C4
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Action != message.CopyLater || len(b.calls) != 1 || len(b.published) > 0 {
+		if s.Action != delivery.ScheduleRetry || len(b.calls) != 1 || len(b.published) > 0 {
 			t.Errorf("%s after %d calls, published %v, want it put off after 1 and nothing told", s.Action, len(b.calls), b.published)
 		}
 		if c := b.stands(); c.Fence != 3 || !c.Released || c.Answered != 0 || c.Starts != 1 {
@@ -161,7 +162,7 @@ func TestADeliveryWaitsForABusyClaimNoLongerThanItMay(t *testing.T) { // W3
 		defer time.AfterFunc(time.Hour, theirs.Close).Stop()
 		begun := time.Now()
 		s := b.deliver(t.Context(), 1)
-		if took := time.Since(begun); s.Action != message.CopyLater || took == 0 || took > b.BusyWait {
+		if took := time.Since(begun); s.Action != delivery.ScheduleRetry || took == 0 || took > b.BusyWait {
 			t.Errorf("%s after %v, want it to have waited for at most %v, and put off", s.Action, took, b.BusyWait)
 		}
 		if len(b.calls) > 0 {
@@ -177,11 +178,11 @@ func TestATaskThatNobodyCanJudgeEndsAtNotAfter(t *testing.T) { // W3
 		task := message.Task{ExecutionID: "82f3", Run: 1, Type: "t", Payload: jsontext.Value(`{}`), Deadline: time.Now().Add(time.Minute), NotAfter: time.Now().Add(time.Minute)}
 		s := b.deliverTask(t.Context(), task, 1)
 		deliveries := 1
-		for ; s.Action == message.CopyLater && deliveries < 100; deliveries++ {
+		for ; s.Action == delivery.ScheduleRetry && deliveries < 100; deliveries++ {
 			time.Sleep(s.Delay)
 			s = b.deliverTask(t.Context(), task, 1)
 		}
-		if s.Action != message.DeadLetter || s.Reason != claim.TooOld || !strings.Contains(s.Description, "403") || deliveries < 4 {
+		if s.Action != delivery.DeadLetter || s.Reason != claim.TooOld || !strings.Contains(s.Description, "403") || deliveries < 4 {
 			t.Errorf("%s %s %q after %d deliveries", s.Action, s.Reason, s.Description, deliveries)
 		}
 		if len(b.published) > 0 {
@@ -207,13 +208,13 @@ func TestWhatComesToNothingComesBackLaterEveryTime(t *testing.T) { // W3
 			inBubble(t, func(t *testing.T, b *bench) {
 				b.arm(control.Rule{Name: "out", Do: "answer", Status: http.StatusForbidden})
 				task := message.Task{ExecutionID: "82f3", Run: 1, Type: test.taskType, Payload: jsontext.Value(`{}`), Deadline: time.Now().Add(24 * time.Hour), NotAfter: time.Now().Add(24 * time.Hour)}
-				begun, copies, s := time.Now(), 0, message.Settlement{}
+				begun, copies, s := time.Now(), 0, delivery.Settlement{}
 				for last := time.Duration(0); time.Since(begun) < time.Hour; copies++ {
 					s = b.deliverCopy(t.Context(), task, s)
 					if copies == 0 && (s.Delay < test.first*3/4 || s.Delay > test.first*5/4) {
 						t.Errorf("the first copy comes after %v, want about %v", s.Delay, test.first)
 					}
-					if s.Action != message.CopyLater || s.Delay > 5*time.Minute || copies < 3 && s.Delay < last {
+					if s.Action != delivery.ScheduleRetry || s.Delay > 5*time.Minute || copies < 3 && s.Delay < last {
 						t.Fatalf("copy %d: %s after %v, the one before after %v", copies, s.Action, s.Delay, last)
 					}
 					last = s.Delay
@@ -229,8 +230,8 @@ func TestWhatComesToNothingComesBackLaterEveryTime(t *testing.T) { // W3
 				b.answer = func(context.Context, message.Call) message.Outcome {
 					return message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}
 				}
-				if s = b.deliverCopy(t.Context(), task, s); s.Action != message.CopyLater || s.InVain != 0 {
-					t.Errorf("%s, in vain %d times: want it put off, and nothing in vain", s.Action, s.InVain)
+				if s = b.deliverCopy(t.Context(), task, s); s.Action != delivery.ScheduleRetry || s.ConsecutiveFailures != 0 {
+					t.Errorf("%s, in vain %d times: want it put off, and nothing in vain", s.Action, s.ConsecutiveFailures)
 				}
 			})
 		})
@@ -258,15 +259,15 @@ func TestNoCopyComesAfterNotAfter(t *testing.T) { // W3 H25
 				b.answer = func(context.Context, message.Call) message.Outcome { return test.outcome }
 				// The deadline is over: only what is not free is waited for.
 				task := message.Task{ExecutionID: "82f3", Run: 1, Type: test.taskType, Payload: jsontext.Value(`{}`), Deadline: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(left)}
-				s := b.deliverCopy(t.Context(), task, message.Settlement{InVain: 20})
-				if s.Action != message.CopyLater || time.Now().Add(s.Delay).After(task.NotAfter) {
+				s := b.deliverCopy(t.Context(), task, delivery.Settlement{ConsecutiveFailures: 20})
+				if s.Action != delivery.ScheduleRetry || time.Now().Add(s.Delay).After(task.NotAfter) {
 					t.Fatalf("%s after %v, want a copy within %v", s.Action, s.Delay, time.Until(task.NotAfter))
 				}
-				for deliveries := 0; s.Action == message.CopyLater && deliveries < 5; deliveries++ {
+				for deliveries := 0; s.Action == delivery.ScheduleRetry && deliveries < 5; deliveries++ {
 					time.Sleep(s.Delay)
 					s = b.deliverCopy(t.Context(), task, s)
 				}
-				if late := time.Since(task.NotAfter); s.Action != message.DeadLetter || s.Reason != claim.TooOld || late > time.Minute {
+				if late := time.Since(task.NotAfter); s.Action != delivery.DeadLetter || s.Reason != claim.TooOld || late > time.Minute {
 					t.Errorf("%s %s, %v after notAfter", s.Action, s.Reason, late)
 				}
 			})
@@ -284,7 +285,7 @@ func TestARunIsNotEndedByTheDeadlineOfAnEarlierOne(t *testing.T) { // W3 E7
 		b.answer = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectNotApplied, Description: "422"}
 		}
-		if s := b.deliverTask(t.Context(), first, 1); s.Action != message.DeadLetter {
+		if s := b.deliverTask(t.Context(), first, 1); s.Action != delivery.DeadLetter {
 			t.Fatalf("%s, want run 1 failed", s.Action)
 		}
 		time.Sleep(time.Hour)
@@ -295,10 +296,10 @@ func TestARunIsNotEndedByTheDeadlineOfAnEarlierOne(t *testing.T) { // W3 E7
 		}
 		s := b.deliverTask(t.Context(), second, 1)
 		time.Sleep(s.Delay)
-		if s = b.deliverTask(t.Context(), first, 2); s.Action != message.CopyLater || s.Delay != 10*time.Minute {
+		if s = b.deliverTask(t.Context(), first, 2); s.Action != delivery.ScheduleRetry || s.Delay != 10*time.Minute {
 			t.Errorf("%s %s after %v, want run 2 put off for as long as was asked", s.Action, s.Reason, s.Delay)
 		}
-		if stands := b.stands(); stands.Status != claim.InProgress || stands.Run != 2 || !stands.Released {
+		if stands := b.stands(); stands.Status != claim.StatusInProgress || stands.Run != 2 || !stands.Released {
 			t.Errorf("the claim is %s of run %d, released %t", stands.Status, stands.Run, stands.Released)
 		}
 	})
@@ -324,14 +325,14 @@ func TestNothingIsTriedForEver(t *testing.T) { // C8 W3
 				task := message.Task{ExecutionID: "82f3", Run: 1, Type: "t", Payload: jsontext.Value(`{}`), Deadline: begun.Add(time.Hour), NotAfter: begun.Add(21 * 24 * time.Hour)}
 				s := b.deliverTask(t.Context(), task, 1)
 				for range 100 {
-					if s.Action != message.CopyLater {
+					if s.Action != delivery.ScheduleRetry {
 						break
 					}
 					time.Sleep(s.Delay)
 					s = b.deliverTask(t.Context(), task, 1)
 				}
 				took := time.Since(begun)
-				if s.Action != message.DeadLetter || s.Reason != test.reason || took < test.after || took > test.upTo {
+				if s.Action != delivery.DeadLetter || s.Reason != test.reason || took < test.after || took > test.upTo {
 					t.Errorf("%s %s after %v, want it dead-lettered as %s after %v to %v", s.Action, s.Reason, took, test.reason, test.after, test.upTo)
 				}
 				if len(b.calls) < test.calls || test.reason == claim.AttemptsExhausted && len(b.calls) != test.calls {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -43,12 +44,12 @@ func TestAHandlerThatPanicsEndsItsOwnCallAlone(t *testing.T) { // W1 W2 C8
 				b.answer = func(context.Context, message.Call) message.Outcome { panic(test.words) }
 				s := b.deliver(t.Context(), 1)
 				if !test.keyed {
-					if s.Action != message.DeadLetter || s.Reason != claim.OutcomeUnknown || !strings.Contains(s.Description, "no such customer") {
+					if s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown || !strings.Contains(s.Description, "no such customer") {
 						t.Errorf("%s %s %q, want it dead-lettered as %s with the panic", s.Action, s.Reason, s.Description, claim.OutcomeUnknown)
 					}
 					return
 				}
-				if stands := b.stands(); s.Action != message.CopyLater || !stands.Released || stands.Answered != 1 {
+				if stands := b.stands(); s.Action != delivery.ScheduleRetry || !stands.Released || stands.Answered != 1 {
 					t.Errorf("%s, released %t, answered %d, want it put off and counted", s.Action, stands.Released, stands.Answered)
 				}
 			})
@@ -84,10 +85,10 @@ func TestAHandlerThatNeverReturnsIsLeftBehind(t *testing.T) { // C8 W1
 				}
 				cancel()
 				stands := b.stands()
-				if keyed && (s.Action != message.CopyLater || stands.Released || stands.Starts != 1 || stands.Status != claim.InProgress) {
+				if keyed && (s.Action != delivery.ScheduleRetry || stands.Released || stands.Starts != 1 || stands.Status != claim.StatusInProgress) {
 					t.Errorf("%s, claim %+v, want it put off until the lease has ended", s.Action, stands)
 				}
-				if !keyed && (s.Action != message.DeadLetter || s.Reason != claim.OutcomeUnknown) {
+				if !keyed && (s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown) {
 					t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.OutcomeUnknown)
 				}
 				if keyed {
@@ -95,7 +96,7 @@ func TestAHandlerThatNeverReturnsIsLeftBehind(t *testing.T) { // C8 W1
 						return message.Outcome{Effect: message.EffectApplied}
 					}
 					time.Sleep(s.Delay)
-					if s := b.deliver(t.Context(), 2); s.Action != message.Complete || b.stands().Fence != 2 {
+					if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.stands().Fence != 2 {
 						t.Errorf("%s %s, fence %d: want the next delivery to take over", s.Action, s.Reason, b.stands().Fence)
 					}
 				}
@@ -113,14 +114,14 @@ func TestAResultOfMegabytesIsKeptAsItsDigest(t *testing.T) { // C2
 		b.answer = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1", Value: jsontext.Value(`"` + strings.Repeat("x", 5<<20) + `"`)}
 		}
-		if s := b.deliver(t.Context(), 1); s.Action != message.Complete {
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 			t.Fatalf("%s %s", s.Action, s.Description)
 		}
 		first := *b.stands().Result
 		if first.Value != nil || !strings.HasPrefix(first.Omitted, "sha256:") || first.Ref != "/c/1" {
 			t.Errorf("result %+.200v", first)
 		}
-		if s := b.deliver(t.Context(), 2); s.Action != message.Complete || len(b.published) != 2 {
+		if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || len(b.published) != 2 {
 			t.Errorf("%s, published %d", s.Action, len(b.published))
 		}
 		for _, m := range b.published {
@@ -146,7 +147,7 @@ func TestWhateverAHandlerSaysFitsIntoClaimAndEvent(t *testing.T) { // D1 C8
 					b.keyless()
 					b.answer = func(context.Context, message.Call) message.Outcome { return answer() }
 					s := b.deliver(t.Context(), 1)
-					if s.Action != message.DeadLetter || b.stands().Status != claim.Failed || len(b.published) != 1 {
+					if s.Action != delivery.DeadLetter || b.stands().Status != claim.StatusFailed || len(b.published) != 1 {
 						t.Fatalf("%s, claim %s, %d events, want it failed, told and dead-lettered", s.Action, b.stands().Status, len(b.published))
 					}
 					if got := b.stands().Failure.Description; len(got) > message.MaxDescription || strings.ContainsAny(got, "\r\n") {
@@ -173,7 +174,7 @@ func TestAResultThatCannotBeKeptIsStillAResult(t *testing.T) { // C2
 					}
 					o.Effect = message.EffectApplied
 					b.answer = func(context.Context, message.Call) message.Outcome { return o }
-					if s := b.deliver(t.Context(), 1); s.Action != message.Complete || len(b.calls) != max(1, len(steps)) {
+					if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete || len(b.calls) != max(1, len(steps)) {
 						t.Errorf("%s %s after %d calls, want it completed", s.Action, s.Description, len(b.calls))
 					}
 				})
@@ -210,8 +211,8 @@ func TestAMessageThatNobodyCanReadIsDescribedInALine(t *testing.T) {
 			"a deep mistake": `{"` + long + `":[1e400]}`,
 			"a long number":  `[` + strings.Repeat("9", 100_000) + `]`,
 		} {
-			s := b.Handle(t.Context(), message.Delivery{Body: []byte(body), Count: 1, Taken: time.Now(), Received: time.Now()})
-			if s.Action != message.DeadLetter || s.Reason != message.InvalidMessage || len(s.Description) > message.MaxDescription {
+			s := b.Handle(t.Context(), delivery.Delivery{Body: []byte(body), Count: 1, LockedAt: time.Now(), Received: time.Now()})
+			if s.Action != delivery.DeadLetter || s.Reason != message.InvalidMessage || len(s.Description) > message.MaxDescription {
 				t.Errorf("%s: %s %s with %d bytes", name, s.Action, s.Reason, len(s.Description))
 			}
 		}

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 // job is the state of one delivery.
 type job struct {
-	delivery    message.Delivery
+	delivery    delivery.Delivery
 	task        message.Task
 	fingerprint string
 	origin      *claim.Origin
@@ -22,13 +23,13 @@ type job struct {
 	steps     []message.Step
 	keyWindow time.Duration // the shortest of the idempotent steps; 0 if there is none
 	keyMargin time.Duration // Worker.KeyMargin plus the longest idempotent call
-	permit    message.Permit
+	permit    Permit
 
 	granted int64 // the fence of its attempt, or 0
 	fenced  int64 // the fence under which a write was rejected, or 0
 }
 
-func (w *Worker) newJob(d message.Delivery, in Input) *job {
+func (w *Worker) newJob(d delivery.Delivery, in Input) *job {
 	j := &job{delivery: d, task: in.Task, fingerprint: in.Fingerprint, origin: in.Origin, handler: w.Handlers[in.Task.Type]}
 	if j.handler == nil {
 		return j
@@ -44,8 +45,8 @@ func (w *Worker) newJob(d message.Delivery, in Input) *job {
 	return j
 }
 
-func (j *job) ask(ctx context.Context) claim.Ask {
-	return claim.Ask{
+func (j *job) ask(ctx context.Context) claim.Request {
+	return claim.Request{
 		ID: j.task.ExecutionID, TaskType: j.task.Type, Fingerprint: j.fingerprint, Digits: message.Digits(j.task.Payload), Origin: j.origin,
 		Run: j.task.Run, Deadline: j.runDeadline(), NotAfter: j.task.NotAfter, Asserted: j.task.Asserted, NewKey: j.task.NewKey,
 		NoHandler: j.handler == nil, Plan: claim.PlanOf(j.steps), Keyed: j.declared.Keyed, KeylessStep: j.declared.KeylessStep(),

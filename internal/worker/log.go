@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 // notTaken reports a message that this worker cannot run.
-func (w *Worker) notTaken(ctx context.Context, level slog.Level, d message.Delivery, s message.Settlement) {
+func (w *Worker) notTaken(ctx context.Context, level slog.Level, d delivery.Delivery, s delivery.Settlement) {
 	w.Log.LogAttrs(ctx, level, "message not processed",
 		slog.String("task", d.CorrelationID), slog.String("message", d.MessageID), slog.String("settlement", s.Action.String()),
 		slog.String("reason", s.Reason), slog.String("description", s.Description))
@@ -20,7 +21,7 @@ func (w *Worker) notTaken(ctx context.Context, level slog.Level, d message.Deliv
 
 // logDelivery logs one line per delivery. It is a warning, with the cause, if the
 // downstream, Cosmos DB or the topic failed, or if the handler has changed.
-func (w *Worker) logDelivery(ctx context.Context, j *job, o outcome, v claim.Verdict, s message.Settlement, err error) {
+func (w *Worker) logDelivery(ctx context.Context, j *job, o outcome, v claim.State, s delivery.Settlement, err error) {
 	level := slog.LevelInfo
 	failed := o.Effect != message.EffectApplied && o.Effect != message.EffectAccepted && o.Description != ""
 	parked := v.Reason == claim.WaitHandlerChanged
@@ -35,9 +36,9 @@ func (w *Worker) logDelivery(ctx context.Context, j *job, o outcome, v claim.Ver
 		slog.Int64("fence", cmp.Or(j.granted, v.Claim.Fence)), slog.String("verdict", v.Kind.String()), slog.String("settlement", s.Action.String()),
 	)
 	switch s.Action {
-	case message.CopyLater:
+	case delivery.ScheduleRetry:
 		attrs = append(attrs, slog.String("owner", v.Claim.Owner), slog.Duration("delay", s.Delay), slog.String("type", j.task.Type))
-	case message.DeadLetter:
+	case delivery.DeadLetter:
 		attrs = append(attrs, slog.String("reason", s.Reason), slog.String("type", j.task.Type))
 	}
 	attrs = append(attrs, slog.Duration("took", time.Since(j.delivery.Received)))

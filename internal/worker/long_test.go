@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -40,7 +41,7 @@ func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) { // C
 		withShortLease(b.Worker)
 		other := withShortLease(b.another("worker-2"))
 		b.declared.Timeout = time.Hour
-		cut, done := make(chan error), make(chan message.Settlement)
+		cut, done := make(chan error), make(chan delivery.Settlement)
 		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
 			<-ctx.Done()
 			cut <- context.Cause(ctx)
@@ -54,7 +55,7 @@ func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) { // C
 			t.Errorf("the call was cancelled after %v with %v", time.Since(killed), err)
 		}
 		b.script(succeeded)
-		if s := other.Handle(t.Context(), b.delivery(taskOfRun(1), 2)); s.Action != message.Complete || time.Since(killed) > 22*time.Second {
+		if s := other.Handle(t.Context(), b.delivery(taskOfRun(1), 2)); s.Action != delivery.Complete || time.Since(killed) > 22*time.Second {
 			t.Errorf("%s after %v", s.Action, time.Since(killed))
 		}
 		<-done

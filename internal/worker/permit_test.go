@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -16,12 +17,12 @@ type fakeGate struct {
 	permits int
 }
 
-func (g *fakeGate) Admit(context.Context, message.Task, message.Delivery) (message.Permit, message.Settlement) {
+func (g *fakeGate) Admit(context.Context, message.Task, delivery.Delivery) (Permit, delivery.Settlement) {
 	if g.closed {
-		return nil, message.Later(time.Minute)
+		return nil, delivery.RetryAfter(time.Minute)
 	}
 	g.permits++
-	return g, message.Settlement{}
+	return g, delivery.Settlement{}
 }
 
 func (g *fakeGate) Before(context.Context, message.Step) time.Duration { return g.wait }

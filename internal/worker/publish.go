@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -22,7 +23,7 @@ const (
 
 // publish sends the event of a completed or failed claim. Repeating it is harmless:
 // the id and the result come from the claim.
-func (w *Worker) publish(ctx context.Context, j *job, v claim.Verdict) error {
+func (w *Worker) publish(ctx context.Context, j *job, v claim.State) error {
 	event, tell := eventFor(j, v)
 	if !tell || w.Publish == nil {
 		return nil
@@ -31,7 +32,7 @@ func (w *Worker) publish(ctx context.Context, j *job, v claim.Verdict) error {
 	if err != nil {
 		return err
 	}
-	if v.Kind == claim.Done {
+	if v.Kind == claim.Completed {
 		j.delivery.Finishing()
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.PublishTimeout)
@@ -48,15 +49,15 @@ func (w *Worker) publish(ctx context.Context, j *job, v claim.Verdict) error {
 }
 
 // eventFor is the event that a verdict stands for, if any.
-func eventFor(j *job, v claim.Verdict) (message.Event, bool) {
+func eventFor(j *job, v claim.State) (message.Event, bool) {
 	c, t := v.Claim, j.task
 	switch v.Kind {
-	case claim.Done:
+	case claim.Completed:
 		return message.Event{Completed: &message.Completed{
 			ExecutionID: c.ID, Run: c.Run, Fence: c.Fence,
 			ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest, Warning: c.Warning, ExecutionETag: t.ExecutionETag, Orchestration: t.Orchestration, Fenced: j.fenced,
 		}}, true
-	case claim.Over:
+	case claim.Failed:
 		return message.Event{Failed: &message.Failed{
 			ExecutionID: c.ID, Run: c.Run, Fence: c.Fence,
 			Reason: c.Failure.Reason, Description: c.Failure.Description, Outcome: c.Failure.Outcome, ExecutionETag: t.ExecutionETag, Orchestration: t.Orchestration, Fenced: j.fenced,
@@ -68,11 +69,11 @@ func eventFor(j *job, v claim.Verdict) (message.Event, bool) {
 // settlementFor is the one place where verdicts and errors become what the
 // broker is asked to do. left is the time to notAfter, inVain how many deliveries before
 // this one came to nothing.
-func settlementFor(v claim.Verdict, err error, left time.Duration, inVain int) message.Settlement {
+func settlementFor(v claim.State, err error, left time.Duration, inVain int) delivery.Settlement {
 	if err != nil && left < 0 {
 		// A store or a topic that refuses for ever must not be asked for ever (W3). What
 		// became of the task stands in the claim, if anywhere, and is not said here (D1).
-		return message.Reject(claim.TooOld, "past notAfter; last error: "+err.Error())
+		return delivery.Reject(claim.TooOld, "past notAfter; last error: "+err.Error())
 	}
 	if err != nil {
 		// Nothing is known to be wrong with the task: another delivery finds out, and
@@ -80,32 +81,32 @@ func settlementFor(v claim.Verdict, err error, left time.Duration, inVain int) m
 		return again(retryDelay, left, inVain)
 	}
 	switch v.Kind {
-	case claim.Done, claim.Withdrawn:
-		return message.Done()
+	case claim.Completed, claim.Cancelled:
+		return delivery.Done()
 	case claim.Busy:
 		if v.Reason != "" { // the task waits for another worker
 			return again(retryDelay, left, inVain)
 		}
-		return by(message.Later(v.Wait), left)
-	case claim.Over:
-		s := message.Reject(v.Claim.Failure.Reason, v.Claim.Failure.Description)
+		return by(delivery.RetryAfter(v.Wait), left)
+	case claim.Failed:
+		s := delivery.Reject(v.Claim.Failure.Reason, v.Claim.Failure.Description)
 		s.Private = true // a claim keeps the downstream's detail
 		return s
-	case claim.Refused:
-		return message.Reject(v.Reason, refusals[v.Reason])
+	case claim.Rejected:
+		return delivery.Reject(v.Reason, refusals[v.Reason])
 	}
-	return message.Settlement{} // a verdict without a row is a bug: the message's lock expires, and the log says why
+	return delivery.Settlement{} // a verdict without a row is a bug: the message's lock expires, and the log says why
 }
 
 // again schedules a retry after a delivery that made no progress, with backoff.
-func again(first, left time.Duration, inVain int) message.Settlement {
-	s := message.Later(jitter(min(first<<min(inVain, 16), longestDelay)))
-	s.InVain = inVain + 1
+func again(first, left time.Duration, inVain int) delivery.Settlement {
+	s := delivery.RetryAfter(jitter(min(first<<min(inVain, 16), longestDelay)))
+	s.ConsecutiveFailures = inVain + 1
 	return by(s, left)
 }
 
 // by schedules a retry no later than notAfter, which is left from now.
-func by(s message.Settlement, left time.Duration) message.Settlement {
+func by(s delivery.Settlement, left time.Duration) delivery.Settlement {
 	if left >= 0 {
 		s.Delay = max(min(s.Delay, left), time.Second)
 	}

@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 type onFinishing struct {
-	message.Waiter
+	delivery.Waiter
 	do func()
 }
 
@@ -23,7 +24,7 @@ func TestPublish_FreesSlotOnlyAfterCompletedClaim(t *testing.T) {
 			d, freed := b.delivery(taskOfRun(1), 1), 0
 			d.Waiter = onFinishing{do: func() {
 				freed++
-				if status := b.stands().Status; status != claim.Completed || len(b.published) > 0 {
+				if status := b.stands().Status; status != claim.StatusCompleted || len(b.published) > 0 {
 					t.Errorf("slot freed with the claim %s and %d events published", status, len(b.published))
 				}
 			}}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -50,7 +51,7 @@ func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) { // W4
 		b.declared.Steps[0].Polls, b.replies = true, outcomes{succeeded}
 		b.script(accepted, succeeded)
 		b.Upgraded = func(context.Context) bool { return false }
-		if s := b.deliver(t.Context(), 1); len(b.calls) > 0 || s.Action != message.CopyLater || !strings.Contains(s.Description, "taskctl upgrade") {
+		if s := b.deliver(t.Context(), 1); len(b.calls) > 0 || s.Action != delivery.ScheduleRetry || !strings.Contains(s.Description, "taskctl upgrade") {
 			t.Errorf("%+v after %d calls", s, len(b.calls))
 		}
 		b.Upgraded = nil

@@ -7,6 +7,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -54,13 +55,13 @@ func taskOfRun(run int) message.Task {
 
 // drain delivers a task and its retries until it is settled for good. It replaces a
 // crashed worker.
-func (b *bench) drain(task message.Task) (s message.Settlement) {
+func (b *bench) drain(task message.Task) (s delivery.Settlement) {
 	b.t.Helper()
 	for range 500 {
 		if b.hub.Isolated("worker-1") {
 			b.Worker = b.another("worker-2")
 		}
-		if s = b.deliverCopy(b.t.Context(), task, s); s.Action != message.CopyLater {
+		if s = b.deliverCopy(b.t.Context(), task, s); s.Action != delivery.ScheduleRetry {
 			return s
 		}
 		time.Sleep(s.Delay)
@@ -90,8 +91,8 @@ func (b *bench) wantWaiting(reason string) {
 
 func (b *bench) cancel(run int) {
 	b.t.Helper()
-	orchestrator := &claim.Desk{Store: b.Claims.Store, Process: "orchestrator", Timeout: storeTimeout, Terms: b.Claims.Terms}
-	if _, err := orchestrator.Cancel(b.t.Context(), claim.Look{ID: "82f3", Run: run, Now: time.Now()}); err != nil {
+	orchestrator := &claim.Manager{Store: b.Claims.Store, Process: "orchestrator", Timeout: storeTimeout, Policy: b.Claims.Policy}
+	if _, err := orchestrator.Cancel(b.t.Context(), claim.Execution{ID: "82f3", Run: run, Now: time.Now()}); err != nil {
 		b.t.Error(err)
 	}
 }

@@ -110,7 +110,7 @@ func (w *Worker) authorise(ctx context.Context, lease *claim.Lease, j *job, step
 	}
 	// The write took time, and may have found a cancel request.
 	why := j.barred(ctx, lease)
-	if why == "" && lease.Left() < cover {
+	if why == "" && lease.Remaining() < cover {
 		why = "the lease became too short for the call"
 	}
 	if why != "" {

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -70,7 +71,7 @@ func TestStepsAreMadeInOrderEachUnderItsOwnKey(t *testing.T) { // W2
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.steps("customer", "account", "mail")
 		from := b.hub.Last()
-		if s := b.deliver(t.Context(), 1); s.Action != message.Complete {
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 			t.Fatalf("%s %s", s.Action, s.Description)
 		}
 		b.wantMade("customer 82f3/customer", "account 82f3/account", "mail 82f3/mail")
@@ -105,11 +106,11 @@ func TestAStepThatIsKeptIsNotMadeAgain(t *testing.T) { // W2 C8
 					return succeed(ctx, c)
 				}
 				s := b.deliver(t.Context(), 1)
-				if s.Action != message.CopyLater {
+				if s.Action != delivery.ScheduleRetry {
 					t.Fatalf("%s %s, want it put off", s.Action, s.Reason)
 				}
 				time.Sleep(s.Delay)
-				if s := b.deliver(t.Context(), 2); s.Action != message.Complete {
+				if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete {
 					t.Errorf("%s %s", s.Action, s.Reason)
 				}
 				b.wantMade("customer 82f3/customer", "account 82f3/account", "account 82f3/account")
@@ -123,15 +124,15 @@ func TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept(t *testing.T) { // W1 W2 
 	for _, test := range []struct {
 		steps  []string
 		dies   string // in which step
-		end    message.Action
+		end    delivery.Action
 		reason string
 		made   []string
 	}{
-		{[]string{"customer", "account"}, "customer", message.Complete, "", []string{"customer 82f3/customer", "customer 82f3/customer", "account 82f3/account"}},
-		{[]string{"customer", "account"}, "account", message.Complete, "", []string{"customer 82f3/customer", "account 82f3/account", "account 82f3/account"}},
-		{[]string{"customer", "-letter", "mail"}, "customer", message.Complete, "", []string{"customer 82f3/customer", "customer 82f3/customer", "letter ", "mail 82f3/mail"}},
-		{[]string{"customer", "-letter", "mail"}, "letter", message.DeadLetter, claim.OutcomeUnknown, []string{"customer 82f3/customer", "letter "}},
-		{[]string{"customer", "-letter", "mail"}, "mail", message.Complete, "", []string{"customer 82f3/customer", "letter ", "mail 82f3/mail", "mail 82f3/mail"}},
+		{[]string{"customer", "account"}, "customer", delivery.Complete, "", []string{"customer 82f3/customer", "customer 82f3/customer", "account 82f3/account"}},
+		{[]string{"customer", "account"}, "account", delivery.Complete, "", []string{"customer 82f3/customer", "account 82f3/account", "account 82f3/account"}},
+		{[]string{"customer", "-letter", "mail"}, "customer", delivery.Complete, "", []string{"customer 82f3/customer", "customer 82f3/customer", "letter ", "mail 82f3/mail"}},
+		{[]string{"customer", "-letter", "mail"}, "letter", delivery.DeadLetter, claim.OutcomeUnknown, []string{"customer 82f3/customer", "letter "}},
+		{[]string{"customer", "-letter", "mail"}, "mail", delivery.Complete, "", []string{"customer 82f3/customer", "letter ", "mail 82f3/mail", "mail 82f3/mail"}},
 	} {
 		t.Run(fmt.Sprintf("%v dies in %s", test.steps, test.dies), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, b *bench) {
@@ -169,7 +170,7 @@ func TestTheClaimSaysThatACallStartsAroundTheKeylessStepAlone(t *testing.T) { //
 			return succeed(ctx, c)
 		}
 		from := b.hub.Last()
-		if s := b.deliver(t.Context(), 1); s.Action != message.Complete {
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 			t.Fatalf("%s %s", s.Action, s.Reason)
 		}
 		if want := map[string]bool{"customer": false, "letter": true, "mail": false}; !reflect.DeepEqual(started, want) {
@@ -207,7 +208,7 @@ func TestSteps_FinalFailureReportsTheEffect(t *testing.T) { // W1 D1
 					return succeed(ctx, c)
 				}
 				s := b.deliver(t.Context(), 1)
-				if s.Action != message.DeadLetter || s.Reason != test.reason {
+				if s.Action != delivery.DeadLetter || s.Reason != test.reason {
 					t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, test.reason)
 				}
 				if f := b.stands().Failure; f == nil || f.Outcome != test.effect {
@@ -232,7 +233,7 @@ func TestALostAnswerToTheResultOfAStepCostsNoSecondCall(t *testing.T) { // W1 C9
 				b.steps("-letter", "mail")
 				fault.Match = kept
 				b.arm(fault)
-				if s := b.deliver(t.Context(), 1); s.Action != message.Complete {
+				if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 					t.Errorf("%s %s", s.Action, s.Description)
 				}
 				b.wantMade("letter ", "mail 82f3/mail")
@@ -246,11 +247,11 @@ func TestAResultOfAKeylessStepThatCannotBeKeptEndsTheTask(t *testing.T) { // W1 
 		b.steps("-letter", "mail")
 		b.arm(control.Rule{Match: control.Match{Operation: "replace", Body: map[string]any{"/steps/letter/resultRef": "/letter"}}, Do: "drop"})
 		s := b.deliver(t.Context(), 1)
-		for count := 2; s.Action == message.CopyLater && count < 9; count++ {
+		for count := 2; s.Action == delivery.ScheduleRetry && count < 9; count++ {
 			time.Sleep(s.Delay)
 			s = b.deliver(t.Context(), count)
 		}
-		if s.Action != message.DeadLetter || s.Reason != claim.OutcomeUnknown {
+		if s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown {
 			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.OutcomeUnknown)
 		}
 		b.wantMade("letter ")
@@ -274,7 +275,7 @@ func TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow(t *testing.T) { // W1
 				b.Worker = b.another("worker-2")
 				b.steps(now...)
 				time.Sleep(10 * time.Minute)
-				if s := b.deliver(t.Context(), 2); s.Action != message.Complete || b.stands().Result.Ref != "/letter" {
+				if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.stands().Result.Ref != "/letter" {
 					t.Errorf("%s %s, want it completed with the letter that is printed", s.Action, s.Reason)
 				}
 				letters := 0
@@ -300,7 +301,7 @@ func TestAStepsValueIsKeptForTheStepsAfterItUnlessItIsLarge(t *testing.T) { // C
 			b.answer = func(_ context.Context, c message.Call) message.Outcome {
 				return message.Outcome{Effect: message.EffectApplied, Ref: "/" + c.Step, Value: value}
 			}
-			if s := b.deliver(t.Context(), 1); s.Action != message.Complete {
+			if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 				t.Fatalf("%s %s", s.Action, s.Description)
 			}
 			told := b.calls[1].Results["customer"]

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -123,13 +124,13 @@ func (c Counters) panicked(ctx context.Context, taskType string) {
 // observeClaim records in the delivery's span and counts what came of asking for the claim.
 // A suppressed duplicate links to the work that it repeats, and a takeover to the
 // work that it takes over.
-func (w *Worker) observeClaim(ctx context.Context, v claim.Verdict, err error) {
+func (w *Worker) observeClaim(ctx context.Context, v claim.State, err error) {
 	outcome := "error"
 	if err == nil {
 		outcome = v.Kind.String()
 	}
 	before, known := earlier(v)
-	if v.Kind == claim.Granted && known && before.End == claim.EndExpired {
+	if v.Kind == claim.Acquired && known && before.End == claim.EndExpired {
 		outcome = "takeover"
 	}
 	w.Counters.count(ctx, w.Counters.claims, series{key: keyOutcome, value: outcome})
@@ -145,9 +146,9 @@ func (w *Worker) observeClaim(ctx context.Context, v claim.Verdict, err error) {
 
 // earlier is the attempt that a verdict refers to: of a grant the one before it, of
 // all others the last, which made the result or holds the claim.
-func earlier(v claim.Verdict) (claim.Attempt, bool) {
+func earlier(v claim.State) (claim.Attempt, bool) {
 	last := len(v.Claim.Attempts) - 1
-	if v.Kind == claim.Granted {
+	if v.Kind == claim.Acquired {
 		last--
 	}
 	if last < 0 {
@@ -157,7 +158,7 @@ func earlier(v claim.Verdict) (claim.Attempt, bool) {
 }
 
 // observeDelivery records in the delivery's span, and counts, how it ended.
-func (w *Worker) observeDelivery(ctx context.Context, v claim.Verdict, s message.Settlement, err error) {
+func (w *Worker) observeDelivery(ctx context.Context, v claim.State, s delivery.Settlement, err error) {
 	verdict := v.Kind.String()
 	if err != nil {
 		verdict = "error"
@@ -168,19 +169,19 @@ func (w *Worker) observeDelivery(ctx context.Context, v claim.Verdict, s message
 		return
 	}
 	span.SetAttributes(keyVerdict.String(verdict), keyFence.Int64(v.Claim.Fence), keySettlement.String(s.Action.String()))
-	if s.Action == message.CopyLater {
+	if s.Action == delivery.ScheduleRetry {
 		span.SetAttributes(keyWait.Float64(s.Delay.Seconds()))
 	}
 	if err != nil {
 		span.RecordError(err)
 		span.SetStatus(codes.Error, message.Line(err.Error()))
-	} else if v.Kind == claim.Over {
+	} else if v.Kind == claim.Failed {
 		span.SetAttributes(keyReason.String(v.Claim.Failure.Reason))
 	}
 }
 
 // observeNotTaken records the same of a delivery that got no further than its message.
-func (w *Worker) observeNotTaken(ctx context.Context, s message.Settlement) {
+func (w *Worker) observeNotTaken(ctx context.Context, s delivery.Settlement) {
 	w.Counters.count(ctx, w.Counters.deliveries, series{keyVerdict, "not taken", keySettlement, s.Action.String()})
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(keyVerdict.String("not taken"), keySettlement.String(s.Action.String()), keyReason.String(s.Reason))

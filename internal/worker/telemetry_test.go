@@ -15,6 +15,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -30,7 +31,7 @@ func TestASuppressedDeliveryLinksToTheOneThatDidTheWork(t *testing.T) {
 		}
 		for count := range 2 {
 			ctx, span := tracer.Start(t.Context(), "process tasks")
-			if s := b.deliver(ctx, count+1); s.Action != message.Complete {
+			if s := b.deliver(ctx, count+1); s.Action != delivery.Complete {
 				t.Fatalf("delivery %d: %s %s", count+1, s.Action, s.Description)
 			}
 			span.End()
@@ -68,7 +69,7 @@ func TestADetailIsInNoLogAndNoTrace(t *testing.T) {
 		}
 		for count := range 2 { // the second finds the claim over
 			ctx, span := tracer.Start(t.Context(), "process tasks")
-			if s := b.deliver(ctx, count+1); s.Action != message.DeadLetter || s.Description != "POST: 422: Not valid: no customer Ada" || !s.Private {
+			if s := b.deliver(ctx, count+1); s.Action != delivery.DeadLetter || s.Description != "POST: 422: Not valid: no customer Ada" || !s.Private {
 				t.Errorf("delivery %d: %+v", count+1, s)
 			}
 			span.End()
@@ -101,7 +102,7 @@ func TestAMessageThatIsNotTakenIsToldLikeOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, span := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test").Start(t.Context(), "process tasks")
-		b.Handle(ctx, message.Delivery{MessageID: "m1", CorrelationID: "82f3", Body: []byte("{"), Count: 1, Taken: time.Now(), Received: time.Now()})
+		b.Handle(ctx, delivery.Delivery{MessageID: "m1", CorrelationID: "82f3", Body: []byte("{"), Count: 1, LockedAt: time.Now(), Received: time.Now()})
 		span.End()
 		said := attribute.NewSet(spans.Ended()[0].Attributes()...)
 		settlement, _ := said.Value(keySettlement)

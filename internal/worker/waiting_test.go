@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -20,7 +21,7 @@ func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) { // W6
 			}
 			d := b.delivery(task, 1)
 			d.Shutdown = shutdown
-			if s := b.Handle(t.Context(), d); s.Action != message.CopyLater || s.Delay != time.Second || len(b.calls) != 1 {
+			if s := b.Handle(t.Context(), d); s.Action != delivery.ScheduleRetry || s.Delay != time.Second || len(b.calls) != 1 {
 				t.Fatalf("%s in %v after calls %q, want a retry in 1s after one call", s.Action, s.Delay, b.made())
 			}
 			b.script(succeeded)
@@ -35,7 +36,7 @@ func TestBackoff_CountsOnlyThePendingStep(t *testing.T) { // W3
 		b.declared.Steps[0].Polls = true
 		b.script(throttled, throttled, accepted, throttled)
 		b.replies = outcomes{pending, pending, pending, pending, succeeded}
-		var s message.Settlement
+		var s delivery.Settlement
 		for task := taskOfRun(1); len(b.calls) < 4; time.Sleep(s.Delay) {
 			s = b.deliverCopy(t.Context(), task, s)
 		}
@@ -66,7 +67,7 @@ func TestResentCopy_DoesNotWaitBesideItsOriginal(t *testing.T) { // W3
 			wait(b)
 			b.BusyWait = 0
 			task := taskOfRun(1)
-			for _, want := range []message.Action{message.CopyLater, message.Complete} {
+			for _, want := range []delivery.Action{delivery.ScheduleRetry, delivery.Complete} {
 				d := b.delivery(task, 1)
 				d.OriginalID = d.MessageID
 				if s := b.Handle(t.Context(), d); s.Action != want {
@@ -85,7 +86,7 @@ func TestResentCopy_ReplacesALostOriginal(t *testing.T) { // W3
 		task.Resent = true
 		d := b.delivery(task, 1)
 		d.OriginalID = d.MessageID
-		if s := b.Handle(t.Context(), d); s.Action != message.CopyLater {
+		if s := b.Handle(t.Context(), d); s.Action != delivery.ScheduleRetry {
 			t.Fatalf("%s, want a scheduled retry", s.Action)
 		}
 		b.wantEnd(task, "", claim.EffectApplied, 2)

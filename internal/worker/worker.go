@@ -8,17 +8,18 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 // Worker runs tasks. Set its fields before the first delivery.
 type Worker struct {
-	Claims   *claim.Desk
+	Claims   *claim.Manager
 	Handlers map[string]message.Handler                         // by task type
 	Publish  func(ctx context.Context, m message.Message) error // nil: no events are published
 
 	// Admission may defer a task before its claim is acquired; nil admits every task.
-	Admission message.Admission
+	Admission Admission
 	// Upgraded reports whether the database has format version 2; nil means it has.
 	Upgraded func(ctx context.Context) bool
 
@@ -50,14 +51,14 @@ func (w *Worker) Wait(ctx context.Context) error {
 }
 
 // Handle is one delivery of the sequence diagram; the numbers are its arrows.
-func (w *Worker) Handle(ctx context.Context, d message.Delivery) message.Settlement { // 1, 6
+func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement { // 1, 6
 	task, err := message.ParseTask(d.Body)
 	var fingerprint string
 	if err == nil {
 		fingerprint, err = claim.Fingerprint(task.Type, task.Payload)
 	}
 	if err != nil {
-		s := message.Reject(message.InvalidMessage, message.Line(err.Error()))
+		s := delivery.Reject(message.InvalidMessage, message.Line(err.Error()))
 		w.notTaken(ctx, slog.LevelWarn, d, s)
 		return s
 	}
@@ -72,7 +73,7 @@ type Input struct {
 }
 
 // Process is Handle for a message that the caller has decoded.
-func (w *Worker) Process(ctx context.Context, d message.Delivery, in Input) message.Settlement {
+func (w *Worker) Process(ctx context.Context, d delivery.Delivery, in Input) delivery.Settlement {
 	job := w.newJob(d, in)
 	job.began(ctx)
 	switch {
@@ -82,7 +83,7 @@ func (w *Worker) Process(ctx context.Context, d message.Delivery, in Input) mess
 		// A version 1 worker would miss the accepted operation and call again.
 		return w.postpone(ctx, job, "UpgradeRequired", fmt.Sprintf("the handler of %q declares poll, which requires database format 2: stop all older processes, then run taskctl upgrade", job.task.Type))
 	case w.Admission != nil && job.left() >= 0:
-		var deferral message.Settlement
+		var deferral delivery.Settlement
 		if job.permit, deferral = w.Admission.Admit(ctx, job.task, d); job.permit == nil {
 			w.notTaken(ctx, slog.LevelDebug, d, deferral)
 			if deferral.Delay > job.left() {
@@ -107,14 +108,14 @@ func (w *Worker) Process(ctx context.Context, d message.Delivery, in Input) mess
 }
 
 // finish publishes the claim's final state, if it has one, and chooses the settlement.
-func (w *Worker) finish(ctx context.Context, job *job, o outcome, verdict claim.Verdict, err error) message.Settlement {
+func (w *Worker) finish(ctx context.Context, job *job, o outcome, verdict claim.State, err error) delivery.Settlement {
 	if err == nil {
 		err = w.publish(ctx, job, verdict) // 11
 	}
-	settlement := settlementFor(verdict, err, job.left(), job.delivery.InVain)
+	settlement := settlementFor(verdict, err, job.left(), job.delivery.ConsecutiveFailures)
 	// After a handler change, only retries reach the one worker that may still fit.
 	if err == nil && verdict.Kind == claim.Busy && verdict.Reason != claim.WaitHandlerChanged && job.superfluous() {
-		settlement = message.Done()
+		settlement = delivery.Done()
 	}
 	w.observeDelivery(ctx, verdict, settlement, err)
 	w.logDelivery(ctx, job, o, verdict, settlement, err)
@@ -124,12 +125,12 @@ func (w *Worker) finish(ctx context.Context, job *job, o outcome, verdict claim.
 // unhandled leaves a task to a worker that has its handler, and records that in the
 // claim. It records nothing while version 1 workers may run: they would treat such a
 // claim as non-idempotent.
-func (w *Worker) unhandled(ctx context.Context, j *job) message.Settlement {
+func (w *Worker) unhandled(ctx context.Context, j *job) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: declare one, or wait for a worker that has it", j.task.Type)
 	if j.left() >= 0 && w.upgraded(ctx) {
 		ask := j.ask(ctx)
 		ask.ReadFirst = true
-		switch _, verdict, err := w.Claims.Take(ctx, ask); {
+		switch _, verdict, err := w.Claims.Acquire(ctx, ask); {
 		case err != nil:
 			description = message.Line(description + "; " + err.Error())
 		case verdict.Kind != claim.Busy:
@@ -140,14 +141,14 @@ func (w *Worker) unhandled(ctx context.Context, j *job) message.Settlement {
 }
 
 // postpone retries a task that this worker cannot run, until its notAfter (W3).
-func (w *Worker) postpone(ctx context.Context, j *job, reason, description string) message.Settlement {
-	s := again(unknownTypeDelay, j.left(), j.delivery.InVain)
+func (w *Worker) postpone(ctx context.Context, j *job, reason, description string) delivery.Settlement {
+	s := again(unknownTypeDelay, j.left(), j.delivery.ConsecutiveFailures)
 	if j.superfluous() {
-		s = message.Done()
+		s = delivery.Done()
 	}
 	s.Reason, s.Description = reason, description
 	if j.left() < 0 {
-		s = message.Reject(claim.TooOld, description)
+		s = delivery.Reject(claim.TooOld, description)
 	}
 	w.notTaken(ctx, slog.LevelWarn, j.delivery, s)
 	return s
@@ -160,11 +161,11 @@ const duplicateWait = 2 * time.Second
 
 // acquire requests the claim, and waits up to BusyWait for it: a redelivery arrives
 // shortly before the dead worker's lease expires. Set readFirst if a claim is likely to exist.
-func (w *Worker) acquire(ctx context.Context, j *job, readFirst bool) (*claim.Lease, claim.Verdict, error) {
+func (w *Worker) acquire(ctx context.Context, j *job, readFirst bool) (*claim.Lease, claim.State, error) {
 	ask := j.ask(ctx)
 	ask.ReadFirst, ask.Patience = readFirst, min(duplicateWait, w.BusyWait)
 	for waited := time.Duration(0); ; {
-		lease, verdict, err := w.Claims.Take(ctx, ask)
+		lease, verdict, err := w.Claims.Acquire(ctx, ask)
 		if err != nil || verdict.Kind != claim.Busy || verdict.Reason != "" || waited+verdict.Wait > w.BusyWait {
 			return lease, verdict, err
 		}

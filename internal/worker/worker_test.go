@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -16,24 +17,24 @@ import (
 func TestEveryVerdictHasASettlement(t *testing.T) { // D1 W3
 	failure := claim.Claim{Failure: &claim.Failure{Reason: claim.OutcomeUnknown, Description: "cut off"}}
 	for _, test := range []struct {
-		verdict claim.Verdict
+		verdict claim.State
 		err     error
-		want    message.Action
+		want    delivery.Action
 		reason  string
 	}{
-		{claim.Verdict{Kind: claim.Done}, nil, message.Complete, ""},
-		{claim.Verdict{Kind: claim.Withdrawn}, nil, message.Complete, ""},
-		{claim.Verdict{Kind: claim.Busy, Wait: time.Minute}, nil, message.CopyLater, ""},
-		{claim.Verdict{Kind: claim.Over, Claim: failure}, nil, message.DeadLetter, claim.OutcomeUnknown},
-		{claim.Verdict{Kind: claim.Refused, Reason: claim.TooOld}, nil, message.DeadLetter, claim.TooOld},
-		{claim.Verdict{Kind: claim.Refused, Reason: claim.IdempotencyKeyReused}, nil, message.DeadLetter, claim.IdempotencyKeyReused},
+		{claim.State{Kind: claim.Completed}, nil, delivery.Complete, ""},
+		{claim.State{Kind: claim.Cancelled}, nil, delivery.Complete, ""},
+		{claim.State{Kind: claim.Busy, Wait: time.Minute}, nil, delivery.ScheduleRetry, ""},
+		{claim.State{Kind: claim.Failed, Claim: failure}, nil, delivery.DeadLetter, claim.OutcomeUnknown},
+		{claim.State{Kind: claim.Rejected, Reason: claim.TooOld}, nil, delivery.DeadLetter, claim.TooOld},
+		{claim.State{Kind: claim.Rejected, Reason: claim.IdempotencyKeyReused}, nil, delivery.DeadLetter, claim.IdempotencyKeyReused},
 		// An error outweighs whatever verdict it came with: a completion that was not
 		// published must not be settled, a failure that was not told not dead-lettered.
-		{claim.Verdict{Kind: claim.Done}, errors.New("no topic"), message.CopyLater, ""},
-		{claim.Verdict{Kind: claim.Over, Claim: failure}, errors.New("no topic"), message.CopyLater, ""},
-		{claim.Verdict{}, errors.New("no store"), message.CopyLater, ""},
+		{claim.State{Kind: claim.Completed}, errors.New("no topic"), delivery.ScheduleRetry, ""},
+		{claim.State{Kind: claim.Failed, Claim: failure}, errors.New("no topic"), delivery.ScheduleRetry, ""},
+		{claim.State{}, errors.New("no store"), delivery.ScheduleRetry, ""},
 		// A verdict that nobody thought of decides nothing.
-		{claim.Verdict{}, nil, 0, ""},
+		{claim.State{}, nil, 0, ""},
 	} {
 		got := settlementFor(test.verdict, test.err, time.Hour, 0)
 		if got.Action != test.want || got.Reason != test.reason {
@@ -42,13 +43,13 @@ func TestEveryVerdictHasASettlement(t *testing.T) { // D1 W3
 		// Past notAfter nothing else changes; but whoever does not answer is asked no more.
 		late := settlementFor(test.verdict, test.err, -time.Hour, 0)
 		if test.err != nil {
-			if late.Action != message.DeadLetter || late.Reason != claim.TooOld {
+			if late.Action != delivery.DeadLetter || late.Reason != claim.TooOld {
 				t.Errorf("%v, %v past notAfter: %v %q, want it dead-lettered as %s", test.verdict.Kind, test.err, late.Action, late.Reason, claim.TooOld)
 			}
 		} else if late != got {
 			t.Errorf("%v past notAfter: %v, want %v", test.verdict.Kind, late, got)
 		}
-		if got.Action == message.DeadLetter && got.Description == "" {
+		if got.Action == delivery.DeadLetter && got.Description == "" {
 			t.Errorf("%v %s: dead-lettered without a word for people", test.verdict.Kind, got.Reason)
 		}
 	}
@@ -74,8 +75,8 @@ func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
 				}
 				return a
 			}}))}
-			j := &job{delivery: message.Delivery{Count: 2}, task: message.Task{ExecutionID: "82f3", Run: 1, Type: "t"}}
-			w.logDelivery(t.Context(), j, test.outcome, claim.Verdict{Kind: claim.Busy, Claim: claim.Claim{Fence: 7, Owner: "worker-1"}}, message.Later(time.Minute), test.err)
+			j := &job{delivery: delivery.Delivery{Count: 2}, task: message.Task{ExecutionID: "82f3", Run: 1, Type: "t"}}
+			w.logDelivery(t.Context(), j, test.outcome, claim.State{Kind: claim.Busy, Claim: claim.Claim{Fence: 7, Owner: "worker-1"}}, delivery.RetryAfter(time.Minute), test.err)
 			if got := strings.TrimSpace(out.String()); got != test.want {
 				t.Errorf("logged %s\nwant   %s", got, test.want)
 			}
@@ -86,15 +87,15 @@ func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
 func TestOnlyVerdictsThatEndSomethingAreTold(t *testing.T) { // D1
 	c := claim.Claim{ID: "82f3", Run: 3, Fence: 7, Result: &claim.Result{Ref: "/c/1", Digest: "sha256:00"}, Failure: &claim.Failure{Reason: "r", Outcome: "none"}}
 	task := message.Task{Run: 2, ExecutionETag: `"e"`}
-	for kind, told := range map[claim.Kind]bool{claim.Done: true, claim.Over: true, claim.Busy: false, claim.Withdrawn: false, claim.Refused: false} {
-		event, tell := eventFor(&job{task: task}, claim.Verdict{Kind: kind, Claim: c})
+	for kind, told := range map[claim.Kind]bool{claim.Completed: true, claim.Failed: true, claim.Busy: false, claim.Cancelled: false, claim.Rejected: false} {
+		event, tell := eventFor(&job{task: task}, claim.State{Kind: kind, Claim: c})
 		if tell != told {
 			t.Errorf("%v: told %v, want %v", kind, tell, told)
 		}
 		if tell && (event.ExecutionID() != "82f3" || event.Run() != 3 || event.Ticket() != `"e"`) {
 			t.Errorf("%v: %+v: an event is about the claim's run, under the task's ticket", kind, event)
 		}
-		again, _ := eventFor(&job{task: task, fenced: 6}, claim.Verdict{Kind: kind, Claim: c})
+		again, _ := eventFor(&job{task: task, fenced: 6}, claim.State{Kind: kind, Claim: c})
 		if tell && (event.Fenced() != 0 || again.Fenced() != 6) {
 			t.Errorf("%v: fenced is %d, after a refused write under fence 6 %d", kind, event.Fenced(), again.Fenced())
 		}

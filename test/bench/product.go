@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/servicebus"
@@ -117,10 +117,10 @@ func receiveUntil(ctx context.Context, receive func(context.Context) error, sett
 }
 
 // handle is the worker's, whose every task must end well.
-func (p *product) handle(ctx context.Context, d message.Delivery) message.Settlement {
+func (p *product) handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	s := p.worker(ctx, d)
 	// A round can end with a backlog, and a stopping worker starts no call (worker/W6).
-	if released := s.Action == message.CopyLater && d.Stopping(); s.Action != message.Complete && !released {
+	if released := s.Action == delivery.ScheduleRetry && d.Stopping(); s.Action != delivery.Complete && !released {
 		p.settled.fail(fmt.Errorf("task %s: %s %s %s", d.CorrelationID, s.Action, s.Reason, s.Description))
 	}
 	return s

@@ -95,7 +95,7 @@ func claimed(ctx context.Context, d *demonstration) (sight, error) {
 		return sight{}, err
 	}
 	c := s.Claim
-	if c.Status != claim.InProgress || c.Fence != 1 || !strings.HasPrefix(c.Owner, worker1+"/") {
+	if c.Status != claim.StatusInProgress || c.Fence != 1 || !strings.HasPrefix(c.Owner, worker1+"/") {
 		return sight{}, fmt.Errorf("the claim is %s, fence %d, owner %s", c.Status, c.Fence, c.Owner)
 	}
 	return saw(e, "Cosmos DB", "claim %s, fence %d, lease %d s", c.Status, c.Fence, c.LeaseSeconds), nil
@@ -152,10 +152,10 @@ func killed(ctx context.Context, d *demonstration) (sight, error) {
 	if d.stands, err = d.readClaim(ctx); err != nil {
 		return sight{}, err
 	}
-	if c := d.stands.Claim; c.Status != claim.InProgress || c.Fence != 1 {
+	if c := d.stands.Claim; c.Status != claim.StatusInProgress || c.Fence != 1 {
 		return sight{}, fmt.Errorf("the claim is %s, fence %d", c.Status, c.Fence)
 	}
-	return saw(gone, "Service Bus", "connection lost; SIGKILL; claim still %s, fence 1", claim.InProgress), nil
+	return saw(gone, "Service Bus", "connection lost; SIGKILL; claim still %s, fence 1", claim.StatusInProgress), nil
 }
 
 func redelivered(ctx context.Context, d *demonstration) (sight, error) {
@@ -220,7 +220,7 @@ func replayed(ctx context.Context, d *demonstration) (sight, error) {
 
 func recorded(ctx context.Context, d *demonstration) (sight, error) {
 	e, err := d.events.await(ctx, func(e event) bool {
-		return e.Entity == "claims" && e.Operation == "replace" && e.Client == worker2 && e.Status == http.StatusOK && e.BodyStatus == string(claim.Completed)
+		return e.Entity == "claims" && e.Operation == "replace" && e.Client == worker2 && e.Status == http.StatusOK && e.BodyStatus == string(claim.StatusCompleted)
 	})
 	if err != nil {
 		return sight{}, err
@@ -229,7 +229,7 @@ func recorded(ctx context.Context, d *demonstration) (sight, error) {
 	if err != nil {
 		return sight{}, err
 	}
-	if c := s.Claim; c.Status != claim.Completed || c.Fence != 2 || c.Result == nil {
+	if c := s.Claim; c.Status != claim.StatusCompleted || c.Fence != 2 || c.Result == nil {
 		return sight{}, fmt.Errorf("the claim is %s, fence %d", c.Status, c.Fence)
 	}
 	return saw(e, "Cosmos DB", "claim %s, fence %d, result %s", s.Claim.Status, s.Claim.Fence, s.Claim.Result.Ref), nil

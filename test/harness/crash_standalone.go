@@ -56,6 +56,6 @@ func (s *stage) standaloneOutcome(ctx context.Context) (outcome, error) {
 	effects, err := s.effects(ctx)
 	return outcome{
 		Effects: effects, Status: string(s.claim.Status), Runs: s.claim.Run,
-		Completions: written(claim.Completed), Failures: written(claim.Failed), DeadLetters: buried(s.events.seen, message.Tasks),
+		Completions: written(claim.StatusCompleted), Failures: written(claim.StatusFailed), DeadLetters: buried(s.events.seen, message.Tasks),
 	}, err
 }

@@ -145,9 +145,9 @@ func cells(matrix []crossing) []cell {
 // The operations at which processes are caught.
 var (
 	claims      = match{Service: "cosmos", Operation: "create", Entity: "claims"}
-	callStarts  = match{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": string(claim.InProgress), "/callStarted": true}}
-	renews      = match{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": string(claim.InProgress)}}
-	completes   = match{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": string(claim.Completed)}}
+	callStarts  = match{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": string(claim.StatusInProgress), "/callStarted": true}}
+	renews      = match{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": string(claim.StatusInProgress)}}
+	completes   = match{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": string(claim.StatusCompleted)}}
 	calls       = match{Service: "downstream", Operation: "call"}
 	publishes   = match{Service: "servicebus", Operation: "send", Entity: message.TaskEvents}
 	settles     = match{Service: "servicebus", Operation: "complete", Entity: message.Tasks}

@@ -181,7 +181,7 @@ func (d *demonstration) prepare(ctx context.Context) error {
 	var hold rule
 	hold.Name, hold.When, hold.Do = holdRule, "before", "hold"
 	hold.Match.Service, hold.Match.Operation, hold.Match.Entity, hold.Match.Client = "cosmos", "replace", "claims", worker1
-	hold.Match.Body = map[string]any{"/status": string(claim.Completed)}
+	hold.Match.Body = map[string]any{"/status": string(claim.StatusCompleted)}
 	if err := d.events.arm(ctx, hold); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (t *tally) busy() map[string]int {
 	defer t.mu.Unlock()
 	held := map[string]int{}
 	for _, j := range t.jobs {
-		if j.claim == claim.InProgress {
+		if j.claim == claim.StatusInProgress {
 			held[j.holder]++
 		}
 	}
@@ -214,7 +214,7 @@ func (t *tally) move(e event, j *job) {
 
 // own follows a claim. Reads have no status in their body, and so are none of it.
 func (t *tally) own(e event, j *job) {
-	if j.holder != "" && e.Client != j.holder && j.claim == claim.InProgress {
+	if j.holder != "" && e.Client != j.holder && j.claim == claim.StatusInProgress {
 		if at, dead := t.kills[j.holder]; dead {
 			t.takeovers = append(t.takeovers, takeover{job: j.id, from: j.holder, to: e.Client, took: e.At.Sub(at)})
 		}
@@ -257,7 +257,7 @@ func (s *sum) job(j *job) {
 	} else {
 		s.lettersInLedger += j.effects
 	}
-	dead := !j.keyed && j.over() && j.ends[0] == execution.Failed && j.claim == claim.Failed && j.reason != ""
+	dead := !j.keyed && j.over() && j.ends[0] == execution.Failed && j.claim == claim.StatusFailed && j.reason != ""
 	if dead {
 		s.dead[j.reason]++
 		if j.effects > 0 {
@@ -267,7 +267,7 @@ func (s *sum) job(j *job) {
 		s.tasks++
 		s.effects += j.effects
 	}
-	whole := j.over() && j.ends[0] == execution.Completed && j.claim == claim.Completed && j.reason == "" && j.effects > 0
+	whole := j.over() && j.ends[0] == execution.Completed && j.claim == claim.StatusCompleted && j.reason == "" && j.effects > 0
 	if !dead && !whole {
 		s.lost++
 		s.find("%s is lost: %s, %s, claim %s, execution %v, dead letter %q", j.id, plural(j.effects, "effect"), plural(j.open, "message"), j.claim, j.ends, j.reason)

@@ -38,7 +38,7 @@ func ended(id, status string) event {
 
 // whole is the life of a task as it should be.
 func whole(id string, effect event) []event {
-	return []event{queued(id, 1), owned(id, "w1", claim.InProgress), effect, owned(id, "w1", claim.Completed), done(id, 1), ended(id, "COMPLETED")}
+	return []event{queued(id, 1), owned(id, "w1", claim.StatusInProgress), effect, owned(id, "w1", claim.StatusCompleted), done(id, 1), ended(id, "COMPLETED")}
 }
 
 func TestATallySaysWhatIsNotAsItMustBe(t *testing.T) {
@@ -67,8 +67,8 @@ func TestATallySaysWhatIsNotAsItMustBe(t *testing.T) {
 		"a ledger with more":            {fine, append(inLedger[:2:2], entry{Path: "/customers", Key: "y", Effects: 1}), "the ledger has 1 effect under the key"},
 		"a ledger with less":            {fine, inLedger[1:], "the ledger has nothing under the key"},
 		"a ledger with another letter":  {fine, []entry{inLedger[0], {Path: "/letters", Effects: 2}}, "the ledger has 2 effects without a key"},
-		"a keyed task dead-lettered":    {append(whole("l", letterCall), queued("c", 1), owned("c", "w1", claim.Failed), dead("c", 1), ended("c", "FAILED")), inLedger[1:], "c is lost"},
-		"a letter whose claim is whole": {append(whole("c", customer), queued("l", 1), owned("l", "w1", claim.Completed), dead("l", 1), ended("l", "FAILED")), inLedger[:1], "l is lost"},
+		"a keyed task dead-lettered":    {append(whole("l", letterCall), queued("c", 1), owned("c", "w1", claim.StatusFailed), dead("c", 1), ended("c", "FAILED")), inLedger[1:], "c is lost"},
+		"a letter whose claim is whole": {append(whole("c", customer), queued("l", 1), owned("l", "w1", claim.StatusCompleted), dead("l", 1), ended("l", "FAILED")), inLedger[:1], "l is lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tally := newTally()
@@ -89,11 +89,11 @@ func TestDeadLettersCountApart(t *testing.T) {
 	for effects, doubled := range map[int]int{0: 0, 1: 0, 2: 1} {
 		tally := newTally()
 		tally.add("l", aTrace, false)
-		tally.take([]event{queued("l", 1), owned("l", "w1", claim.InProgress)})
+		tally.take([]event{queued("l", 1), owned("l", "w1", claim.StatusInProgress)})
 		for range effects {
 			tally.take([]event{letterCall})
 		}
-		tally.take([]event{owned("l", "w2", claim.Failed), ended("l", "FAILED")})
+		tally.take([]event{owned("l", "w2", claim.StatusFailed), ended("l", "FAILED")})
 		if tally.left() != 1 {
 			t.Errorf("%d are not over, want the one whose message lies there", tally.left())
 		}
@@ -112,11 +112,11 @@ func TestATakeoverIsOfAKilledOwnersClaim(t *testing.T) {
 		tally.add(id, id, true)
 	}
 	later := func(e event, by time.Duration) event { e.At = at.Add(by); return e }
-	tally.take([]event{owned("mine", "w1", claim.InProgress), owned("finished", "w1", claim.Completed), owned("released", "w2", claim.InProgress)})
+	tally.take([]event{owned("mine", "w1", claim.StatusInProgress), owned("finished", "w1", claim.StatusCompleted), owned("released", "w2", claim.StatusInProgress)})
 	tally.killed("w1", at)
 	tally.take([]event{
-		later(owned("mine", "w3", claim.InProgress), 7*time.Second), later(owned("mine", "w3", claim.Completed), 9*time.Second),
-		later(owned("finished", "w3", claim.Completed), 7*time.Second), later(owned("released", "w3", claim.InProgress), 7*time.Second),
+		later(owned("mine", "w3", claim.StatusInProgress), 7*time.Second), later(owned("mine", "w3", claim.StatusCompleted), 9*time.Second),
+		later(owned("finished", "w3", claim.StatusCompleted), 7*time.Second), later(owned("released", "w3", claim.StatusInProgress), 7*time.Second),
 	})
 	if got := tally.takeovers; len(got) != 1 || got[0] != (takeover{"mine", "w1", "w3", 7 * time.Second}) {
 		t.Errorf("%+v", got)

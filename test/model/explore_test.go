@@ -126,19 +126,19 @@ func (m *model) fault(s state, what string, who int, change func(t *state)) {
 // check looks at a state for what must never be.
 func (m *model) check(s *state) fault {
 	r := m.records.list[s.cur]
-	if s.exec == failed && r.status == claim.Completed && !s.resolved {
+	if s.exec == failed && r.status == claim.StatusCompleted && !s.resolved {
 		return failedOverCompleted
 	}
 	if m.checks(effectDenied) && (r.effect == claim.EffectNone && s.effects != [2]uint8{} || r.effect == claim.EffectPartial && !m.nothingUnknown(s)) {
 		return effectDenied
 	}
-	if m.checks(stepSkipped) && r.status == claim.Completed && slices.Contains(s.effects[:len(plans[r.plan])], 0) {
+	if m.checks(stepSkipped) && r.status == claim.StatusCompleted && slices.Contains(s.effects[:len(plans[r.plan])], 0) {
 		return stepSkipped
 	}
-	if m.checks(futileReplay) && r.status == claim.Failed && !r.cancel && m.replayIsFutile(s.cur) {
+	if m.checks(futileReplay) && r.status == claim.StatusFailed && !r.cancel && m.replayIsFutile(s.cur) {
 		return futileReplay
 	}
-	ended := r.status == claim.Completed || r.status == claim.Failed && r.run >= s.run
+	ended := r.status == claim.StatusCompleted || r.status == claim.StatusFailed && r.run >= s.run
 	if s.exec != running || ended || s.stopped || s.purged || s.tooOld || s.outbox == s.run {
 		return noFault
 	}
@@ -168,7 +168,7 @@ func (m *model) replayIsFutile(of id) bool {
 		}
 		a := m.take(takeAsk{stands: of, run: r.run + 1, worker: uint8(w)})
 		next := m.records.list[a.next]
-		futile = futile || a.kind != claim.Granted || next.started || next.passed && !next.accepted
+		futile = futile || a.kind != claim.Acquired || next.started || next.passed && !next.accepted
 	}
 	m.futile[of] = futile
 	return futile
@@ -398,9 +398,9 @@ func (m *model) over(s *state) bool {
 	}
 	switch s.exec {
 	case completed:
-		return r.status == claim.Completed && r.fence == s.digest
+		return r.status == claim.StatusCompleted && r.fence == s.digest
 	case failed:
-		return r.status == claim.Failed
+		return r.status == claim.StatusFailed
 	}
 	return true
 }

@@ -82,10 +82,10 @@ func (m *model) reconcile(s state) {
 				m.found(t, m.examine(lookAsk{stands: t.prev, stale: true, tooOld: t.tooOld, run: t.run}), t.prev)
 			})
 		}
-	case s.exec == failed && r.status == claim.Completed:
+	case s.exec == failed && r.status == claim.StatusCompleted:
 		s.event(r)
 		m.emit(s, "the sweep finds a completed claim", noWorker)
-	case s.exec == failed && r.status == claim.Failed && r.resolved.run == s.run:
+	case s.exec == failed && r.status == claim.StatusFailed && r.resolved.run == s.run:
 		m.continueAfterResolve(&s)
 		m.emit(s, "the sweep finds a resolved step", noWorker)
 	}
@@ -113,9 +113,9 @@ func (m *model) examined(s state, ask lookAsk, what string) {
 func (m *model) found(t *state, a lookAnswer, of id) {
 	switch {
 	case a.write: // decided from an old version: refused as changed
-	case a.found == claim.FoundDone, a.found == claim.FoundOver:
+	case a.found == claim.FoundCompleted, a.found == claim.FoundFailed:
 		t.event(m.records.list[of])
-	case a.found == claim.FoundNobody:
+	case a.found == claim.FoundAbandoned:
 		if i := t.free(); i >= 0 && t.redispatch < m.maxRedispatch {
 			t.redispatch += m.oneDelivery
 			t.msg[i] = msg{place: queued, run: t.run, asserted: t.asserted, resent: true}
@@ -135,7 +135,7 @@ func (m *model) operator(s state) {
 			m.cancel(t)
 			m.stop(t)
 		})
-		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.Failed && !m.nothingUnknown(&s) {
+		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.StatusFailed && !m.nothingUnknown(&s) {
 			m.resolve(s, *r.claim(), s.run-1) // asked for before the replay
 		}
 	case failed:
@@ -157,7 +157,7 @@ func (m *model) operator(s state) {
 		}
 		r := m.records.list[s.cur]
 		// The operator has found the failed step's effect, or repeats an earlier request.
-		if r.status == claim.Failed && (!m.nothingUnknown(&s) && !s.underWay() || r.resolved.run != 0) {
+		if r.status == claim.StatusFailed && (!m.nothingUnknown(&s) && !s.underWay() || r.resolved.run != 0) {
 			m.resolve(s, *r.claim(), s.run)
 		}
 	}
@@ -222,7 +222,7 @@ func (m *model) resolve(s state, stands claim.Claim, run uint8) {
 	m.fault(s, "an operator resolves claim and execution", noWorker, func(t *state) {
 		m.apply(t, to)
 		t.resolved = true
-		if next.Status != claim.Completed {
+		if next.Status != claim.StatusCompleted {
 			m.continueAfterResolve(t)
 			return
 		}

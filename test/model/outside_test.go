@@ -19,10 +19,10 @@ func (m *model) tell(s state, w int) {
 // event puts what a claim says on its way to the orchestrator.
 func (s *state) event(r record) {
 	switch {
-	case r.status == claim.Completed && s.doneEvent != 0 && s.doneEvent != r.fence,
-		r.status == claim.Completed && s.exec == completed && s.digest != r.fence:
+	case r.status == claim.StatusCompleted && s.doneEvent != 0 && s.doneEvent != r.fence,
+		r.status == claim.StatusCompleted && s.exec == completed && s.digest != r.fence:
 		s.broken = secondResult
-	case r.status == claim.Completed:
+	case r.status == claim.StatusCompleted:
 		s.doneEvent = r.fence
 	case r.reason == claim.OutcomeUnknown || r.reason == claim.KeyWindowPassed:
 		s.failEvent[r.run] = 2
@@ -91,7 +91,7 @@ func (m *model) settle(s state, w int) {
 // time emits what passes by itself.
 func (m *model) time(s state) {
 	cur := m.records.list[s.cur]
-	if cur.status == claim.InProgress && !cur.released && !s.stale && !m.trusted(&s, cur.owner) {
+	if cur.status == claim.StatusInProgress && !cur.released && !s.stale && !m.trusted(&s, cur.owner) {
 		t := s
 		t.stale = true
 		m.emit(t, "the lease ends", noWorker)
@@ -157,7 +157,7 @@ func (m *model) all(t *state, change func(record) record) {
 func (m *model) apply(t *state, next id) {
 	old, to := m.records.list[t.cur], m.records.list[next]
 	switch {
-	case old.status == claim.Completed:
+	case old.status == claim.StatusCompleted:
 		t.broken = changedResult
 	case to.owner != old.owner && to.fence <= old.fence || to.owner == old.owner && to.fence < old.fence:
 		t.broken = fenceFell

@@ -80,7 +80,7 @@ const (
 )
 
 var (
-	terms = claim.Terms{Lease: lease, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: maxStarts, Keep: 30 * 24 * time.Hour}
+	terms = claim.Policy{Lease: lease, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: maxStarts, Retention: 30 * 24 * time.Hour}
 	past  = now.Add(-time.Second)
 	later = now.Add(time.Hour)
 )
@@ -147,7 +147,7 @@ func (r record) claim() *claim.Claim {
 	if r.parked {
 		c.Waiting = &claim.Waiting{Reason: claim.WaitHandlerChanged, Fence: c.Fence}
 	}
-	if r.status == claim.Completed {
+	if r.status == claim.StatusCompleted {
 		c.Result = &claim.Result{Digest: digestOf(r.fence)}
 	}
 	if r.reason != "" {

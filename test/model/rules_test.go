@@ -11,10 +11,10 @@ import (
 // rules are the decisions under exploration: the product's own, or with one of
 // them broken.
 type rules struct {
-	take     func(stands *claim.Claim, age time.Duration, ask claim.Ask, owner string, t claim.Terms) (claim.Claim, claim.Verdict, bool)
-	examine  func(stands *claim.Claim, age time.Duration, l claim.Look, owner string, t claim.Terms) (claim.Claim, claim.Found, bool)
-	withdraw func(stands *claim.Claim, age time.Duration, l claim.Look, owner string, t claim.Terms) (claim.Claim, bool)
-	resolve  func(stands claim.Claim, r claim.ResolveRequest, owner string, t claim.Terms) (claim.Claim, bool, error)
+	take     func(stands *claim.Claim, age time.Duration, ask claim.Request, owner string, t claim.Policy) (claim.Claim, claim.State, bool)
+	examine  func(stands *claim.Claim, age time.Duration, l claim.Execution, owner string, t claim.Policy) (claim.Claim, claim.Finding, bool)
+	withdraw func(stands *claim.Claim, age time.Duration, l claim.Execution, owner string, t claim.Policy) (claim.Claim, bool)
+	resolve  func(stands claim.Claim, r claim.ResolveRequest, owner string, t claim.Policy) (claim.Claim, bool, error)
 	effect   func(*claim.Claim) string
 	eligible func(*claim.Claim, time.Time) claim.Eligibility
 	takenBy  func(stands claim.Claim, owner string) bool
@@ -36,8 +36,8 @@ type rules struct {
 }
 
 var product = rules{
-	take: claim.Take, examine: claim.Examine, withdraw: claim.Cancel, resolve: claim.Resolve,
-	takenBy: claim.TakenBy, readBack: claim.ReadBack,
+	take: claim.Acquire, examine: claim.Examine, withdraw: claim.Cancel, resolve: claim.Resolve,
+	takenBy: claim.AcquiredBy, readBack: claim.ReadBack,
 	next: execution.Next, cancel: execution.Cancel, replay: execution.Replay, settle: execution.Resolve,
 	announce: true, ownerPerTake: true, randomCopies: true, deadReads: true, vouchWaits: true,
 	obeysCancel: true, notFound: opFail, pollTimeout: exhaustedOutcome,
@@ -69,7 +69,7 @@ type (
 	}
 	lookAnswer struct {
 		next  id
-		found claim.Found
+		found claim.Finding
 		write bool
 	}
 	changeAsk struct {
@@ -110,13 +110,13 @@ func (m *model) take(a takeAsk) takeAnswer {
 		return known
 	}
 	d := m.declared[a.worker]
-	ask := claim.Ask{
+	ask := claim.Request{
 		ID: taskID, Fingerprint: fingerprint, Run: int(a.run), Keyed: d.Keyed, KeylessStep: d.KeylessStep(),
 		Plan: claim.PlanOf(d.Calls()), Deadline: notAfter(a.overdue), NewKey: a.newKey,
 		KeyWindow: window, NotAfter: notAfter(a.tooOld), Asserted: a.asserted, Now: func() time.Time { return now },
 	}
 	next, v, write := m.rules.take(m.records.list[a.stands].claim(), age(a.stale), ask, names[1+a.worker], terms)
-	answer := takeAnswer{kind: v.Kind, write: write, inert: v.Reason == claim.TooOld || v.Kind == claim.Over && v.Claim.Failure.Reason == claim.TooOld}
+	answer := takeAnswer{kind: v.Kind, write: write, inert: v.Reason == claim.TooOld || v.Kind == claim.Failed && v.Claim.Failure.Reason == claim.TooOld}
 	if write {
 		next.W = names[1+a.worker]
 		answer.next = m.records.id(abstract(next))
@@ -125,8 +125,8 @@ func (m *model) take(a takeAsk) takeAnswer {
 	return answer
 }
 
-func (m *model) look(a lookAsk) claim.Look {
-	l := claim.Look{ID: taskID, Fingerprint: fingerprint, Run: int(a.run), NotAfter: notAfter(a.tooOld), Now: now}
+func (m *model) look(a lookAsk) claim.Execution {
+	l := claim.Execution{ID: taskID, Fingerprint: fingerprint, Run: int(a.run), NotAfter: notAfter(a.tooOld), Now: now}
 	if a.dead {
 		l.DeadLetter = "MaxDeliveryCountExceeded"
 	}

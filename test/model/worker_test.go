@@ -109,7 +109,7 @@ func (m *model) taking(s state, w int) {
 	} else {
 		m.apply(&t, answer.next)
 		t.slot[w].authorised = false
-		if answer.kind == claim.Granted {
+		if answer.kind == claim.Acquired {
 			m.grant(&t, w, answer.next, true)
 		} else {
 			m.verdict(&t, w, answer, answer.next)
@@ -158,16 +158,16 @@ func (m *model) verdict(t *state, w int, a takeAnswer, of id) {
 	slot := &t.slot[w]
 	slot.view, slot.trust = of, false
 	switch a.kind {
-	case claim.Done:
+	case claim.Completed:
 		slot.ctl, slot.op = telling, settleDone
-	case claim.Over:
+	case claim.Failed:
 		slot.ctl, slot.op = telling, settleDead
 		if a.inert {
 			slot.op = settleInert
 		}
-	case claim.Withdrawn:
+	case claim.Cancelled:
 		slot.ctl, slot.op = settling, settleDone
-	case claim.Refused:
+	case claim.Rejected:
 		slot.ctl, slot.op = settling, settleInert
 	case claim.Busy:
 		neverHeld := slot.ctl == taking && !slot.again
@@ -289,8 +289,8 @@ func (m *model) written(t *state, w int) {
 	if slot.fresh {
 		slot.view = t.cur
 	}
-	if m.records.list[slot.view].status == claim.Cancelled {
-		m.verdict(t, w, takeAnswer{kind: claim.Withdrawn}, 0)
+	if m.records.list[slot.view].status == claim.StatusCancelled {
+		m.verdict(t, w, takeAnswer{kind: claim.Cancelled}, 0)
 		return
 	}
 	switch slot.op {
@@ -303,9 +303,9 @@ func (m *model) written(t *state, w int) {
 	case opRenew:
 		slot.ctl = held
 	case opComplete:
-		m.verdict(t, w, takeAnswer{kind: claim.Done}, slot.view)
+		m.verdict(t, w, takeAnswer{kind: claim.Completed}, slot.view)
 	case opFail:
-		m.verdict(t, w, takeAnswer{kind: claim.Over}, slot.view)
+		m.verdict(t, w, takeAnswer{kind: claim.Failed}, slot.view)
 	case opRelease, opCounted, opDoubtful, opAccept, opLookup:
 		m.verdict(t, w, takeAnswer{kind: claim.Busy}, 0)
 	}

@@ -76,8 +76,8 @@ var ofExecutions = []variant{
 	},
 	{
 		"E2", "a contradiction is settled without a trace", "orchestrator/orchestrator.go",
-		`		return message.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")`,
-		`		return message.Done()`,
+		`		return delivery.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")`,
+		`		return delivery.Done()`,
 		"orchestrator.TestAnEventIsSettledByWhatItDoes",
 	},
 	{
@@ -124,7 +124,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E4", "an execution fails although its claim may still be granted", "claim/examine.go",
-		`	return next, FoundOver, true`, `	return next, FoundOver, false`,
+		`	return next, FoundFailed, true`, `	return next, FoundFailed, false`,
 		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
 	},
 	{
@@ -146,12 +146,12 @@ var ofExecutions = []variant{
 	},
 	{
 		"E1", "a child's first result bypasses its group", "orchestrator/join.go",
-		`Tasks) > execution.GroupSize`, `Tasks) > execution.MaxParts`,
+		`Tasks) > execution.GroupSize`, `Tasks) > execution.MaxChildren`,
 		"orchestrator.TestFanOut_GroupsJoinOnceUnderFaults",
 	},
 	{
 		"E5", "what is alive is sent again too", "orchestrator/reconcile.go",
-		`	if found != claim.FoundNobody {
+		`	if found != claim.FoundAbandoned {
 		return nil
 	}
 	return r.redispatch(ctx, stands)`, `	return r.redispatch(ctx, stands)`,
@@ -220,7 +220,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E8", "a cancelled execution's claim is left to whoever comes", "orchestrator/cancel.go",
-		`desk.Cancel(ctx, look(e))`, `desk.Read(ctx, e.ID)`,
+		`manager.Cancel(ctx, look(e))`, `manager.Read(ctx, e.ID)`,
 		"orchestrator.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{

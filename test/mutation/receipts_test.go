@@ -81,7 +81,7 @@ var ofReceipts = []variant{
 	},
 	{
 		"P1 P3", "a message is completed although nothing is known", "projector/projector.go",
-		`message.Hold(delivery.Count + delivery.InVain)`, `message.Done()`,
+		`delivery.Hold(m.Count + m.ConsecutiveFailures)`, `delivery.Done()`,
 		"projector.TestAMessageWhoseReceiptIsNotProvedIsNotCompleted",
 	},
 	{

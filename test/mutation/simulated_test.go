@@ -100,8 +100,8 @@ var ownOfHistories = []variant{
 	},
 	{
 		promises: "C6", says: "a lease is stale by the challenger's own clock", file: "claim/desk.go",
-		good:   `return Take(&t.current.Claim, t.current.Age, t.ask,`,
-		broken: `return Take(&t.current.Claim, t.desk.read().Wall.Sub(t.current.Claim.Attempts[len(t.current.Claim.Attempts)-1].At), t.ask,`,
+		good:   `return Acquire(&t.current.Claim, t.current.Age, t.ask,`,
+		broken: `return Acquire(&t.current.Claim, t.manager.read().Wall.Sub(t.current.Claim.Attempts[len(t.current.Claim.Attempts)-1].At), t.ask,`,
 	},
 	{
 		promises: "W1", says: "a takeover forgets that a call was started", file: "claim/take.go",

@@ -19,12 +19,12 @@ var ofWork = []variant{
 	},
 	{
 		"C2", "a completed claim is granted again", "claim/take.go",
-		`case old.Status == Completed:`, `case old.Status == Completed && ask.Run > 1:`,
+		`case old.Status == StatusCompleted:`, `case old.Status == StatusCompleted && ask.Run > 1:`,
 		"claim.TestACompletedClaimIsToldAgainAndNeverChanged",
 	},
 	{
 		"C2", "a completed claim is renewed", "claim/lease.go",
-		`if l.claim.Status != InProgress || l.claim.Released || l.ctx.Err() != nil {`, `if l.ctx.Err() != nil {`,
+		`if l.claim.Status != StatusInProgress || l.claim.Released || l.ctx.Err() != nil {`, `if l.ctx.Err() != nil {`,
 		"claim.TestAFinalStateIsNotRenewed",
 	},
 	{
@@ -34,24 +34,24 @@ var ofWork = []variant{
 	},
 	{
 		"C4", "a zombie adopts the grant that it finds", "claim/change.go",
-		`current.Status == InProgress && current.Owner == owner && current.Fence == fence`, `current.Status == InProgress`,
+		`current.Status == StatusInProgress && current.Owner == owner && current.Fence == fence`, `current.Status == StatusInProgress`,
 		"claim.TestAZombieChangesNothing",
 	},
 	{
 		"C5", "trust is counted from when the answer came", "claim/lease.go",
-		`l.adopt(next, etag, sent)`, `l.adopt(next, etag, l.desk.read())`,
+		`l.adopt(next, etag, sent)`, `l.adopt(next, etag, l.manager.read())`,
 		"claim.TestTrustIsCountedFromBeforeTheRequestWasSent",
 	},
 	{
 		"C5", "an owner trusts its lease to the end", "claim/lease.go",
-		`return l.desk.Lease - l.desk.OwnerMargin - l.elapsed(l.asked)`, `return l.desk.Lease - l.elapsed(l.asked)`,
+		`return l.manager.Lease - l.manager.OwnerMargin - l.elapsed(l.asked)`, `return l.manager.Lease - l.elapsed(l.asked)`,
 		"claim.TestTrustEndsBeforeAnyoneElseMayTakeTheClaim",
 	},
 	{
 		"C5", "nothing renews a lease", "claim/lease.go",
 		`	err := l.apply(ctx, func(*Claim) {})
-	if l.desk`, `	err := ctx.Err()
-	if l.desk`,
+	if l.manager`, `	err := ctx.Err()
+	if l.manager`,
 		"claim.TestALeaseIsRenewedForAsLongAsItIsHeld",
 	},
 	{
@@ -126,7 +126,7 @@ var ofWork = []variant{
 	},
 	{
 		"C9", "a grant whose answer was lost is somebody's", "claim/desk.go",
-		`s != nil && TakenBy(s.Claim, t.owner)`, `s != nil && s.Claim.W == t.held.W && s.Claim.Status == InProgress`,
+		`s != nil && AcquiredBy(s.Claim, t.owner)`, `s != nil && s.Claim.W == t.held.W && s.Claim.Status == StatusInProgress`,
 		"claim.TestAGrantWhoseAnswerIsLostIsRecognisedByItsOwner",
 	},
 	{
@@ -136,12 +136,12 @@ var ofWork = []variant{
 	},
 	{
 		"C10", "a failure is told before it is written", "claim/take.go",
-		`Verdict{Kind: Over, Claim: next}, true`, `Verdict{Kind: Over, Claim: next}, false`,
+		`State{Kind: Failed, Claim: next}, true`, `State{Kind: Failed, Claim: next}, false`,
 		"claim.TestAKeylessCallThatMayHaveBeenMadeIsFailedOnce",
 	},
 	{
 		"D1", "a failure is told and dead-lettered, and no claim knows", "worker/conclude.go",
-		`return lease.Fail(ctx, f)`, `current.Failure = &f; return claim.Verdict{Kind: claim.Over, Claim: current}, nil`,
+		`return lease.Fail(ctx, f)`, `current.Failure = &f; return claim.State{Kind: claim.Failed, Claim: current}, nil`,
 		"worker.TestTheFirstFailureOfAKeylessHandlerIsFinal",
 	},
 	{
@@ -151,8 +151,8 @@ var ofWork = []variant{
 	},
 	{
 		"D1", "what says nothing about the execution is told", "worker/publish.go",
-		`	case claim.Over:
-		return message.Event{`, `	case claim.Over, claim.Refused:
+		`	case claim.Failed:
+		return message.Event{`, `	case claim.Failed, claim.Rejected:
 		return message.Event{`,
 		"worker.TestOnlyVerdictsThatEndSomethingAreTold",
 	},
@@ -231,7 +231,7 @@ var ofWork = []variant{
 	},
 	{
 		"W3", "waiting spends a delivery", "worker/publish.go",
-		`		return by(message.Later(v.Wait), left)`, `		return message.Retry()`,
+		`		return by(delivery.RetryAfter(v.Wait), left)`, `		return delivery.Redeliver()`,
 		"worker.TestEveryVerdictHasASettlement",
 	},
 	{

@@ -17,6 +17,7 @@ import (
 	"oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/embedded"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
@@ -119,7 +120,7 @@ func (c taskctl) claim(order string) (report, error) {
 		if why := cl.WaitingFor(); why != nil {
 			r.waiting = why.Reason
 		}
-		if cl.Status == claim.Completed {
+		if cl.Status == claim.StatusCompleted {
 			r.status, r.ref, r.value = completed, cl.Result.Ref, string(cl.Result.Value)
 		}
 	}
@@ -144,7 +145,7 @@ func (c taskctl) act(order string, action func(standalone.DeadLetter) error) err
 	return c.conns.ServiceBus.DeadLetters(existingQueue).Remove(c.ctx, []int64{l.Sequence})
 }
 
-func (c taskctl) resubmit(m message.Dead) error {
+func (c taskctl) resubmit(m delivery.Dead) error {
 	sender, err := c.conns.ServiceBus.Sender(existingQueue)
 	if err != nil {
 		return err

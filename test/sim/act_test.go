@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/inprocess"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -85,11 +86,11 @@ func (pl *player) goWrong(s step) {
 	case changes, disables:
 		pl.alter(s)
 	case purges:
-		pl.steal(s, tasks, message.Done())
+		pl.steal(s, tasks, delivery.Done())
 	case givesUp:
-		pl.steal(s, tasks, message.Reject("Broken", "by somebody else"))
+		pl.steal(s, tasks, delivery.Reject("Broken", "by somebody else"))
 	case buries:
-		pl.steal(s, events, message.Reject("Broken", "by somebody else"))
+		pl.steal(s, events, delivery.Reject("Broken", "by somebody else"))
 	default:
 		pl.armFor(s, s.Target)
 	}
@@ -214,7 +215,7 @@ func (pl *player) pause(r *running, d time.Duration) {
 }
 
 // steal has somebody else receive for a while.
-func (pl *player) steal(s step, from servicebus.Receiver, as message.Settlement) {
+func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement) {
 	last := pl.hub.Last()
 	stop := pl.consume(from, as)
 	pl.aside.Go(func() {

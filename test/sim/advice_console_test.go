@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
@@ -82,7 +83,7 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []standalone
 	if err != nil {
 		return nil, err
 	}
-	page = slices.DeleteFunc(page, func(dead message.Dead) bool { return id != "" && dead.CorrelationID != id })
+	page = slices.DeleteFunc(page, func(dead delivery.Dead) bool { return id != "" && dead.CorrelationID != id })
 	inspector := standalone.Inspector{Claims: c.view.Claims(), Consumer: message.Tasks}
 	if err := inspector.Search(ctx, c.view.Claims(), page); err != nil {
 		return nil, err
@@ -113,14 +114,14 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	if current == nil {
 		// A duplicate's dead letter may not find its claim, and does not reopen a completed task.
 		stored, err := c.view.Claims().Record(standalone.ClaimID(message.Tasks, c.h.plan.Tasks[id], id)).Read(ctx)
-		if err == nil && (len(letters) == 0 || stored.Claim.Status == claim.Completed) {
+		if err == nil && (len(letters) == 0 || stored.Claim.Status == claim.StatusCompleted) {
 			current = &stored.Claim
 		}
 	}
 	if current == nil {
 		return r, r.verdict != ""
 	}
-	if current.Status != claim.InProgress {
+	if current.Status != claim.StatusInProgress {
 		r.status = string(current.Status)
 	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
@@ -157,7 +158,7 @@ func firstLetter() func(standalone.DeadLetter) bool {
 	return func(standalone.DeadLetter) bool { n++; return n == 1 }
 }
 
-func (c queueConsole) resubmit(ctx context.Context, m message.Dead) error {
+func (c queueConsole) resubmit(ctx context.Context, m delivery.Dead) error {
 	sender, err := c.bus.Sender(message.Tasks)
 	if err != nil {
 		return err

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/message"
+	"oneeffect/internal/delivery"
 )
 
 // What goes wrong here is two things at once, each of them ordinary: chance would
@@ -62,7 +62,7 @@ func (pl *player) giveUpHeld(s step, op control.Op) {
 	r := pl.slots[slotOf(op.Client)]
 	pl.mu.Unlock()
 	pl.pause(r, s.For)
-	stop := pl.consume(tasks, message.Reject("Broken", "by somebody else"))
+	stop := pl.consume(tasks, delivery.Reject("Broken", "by somebody else"))
 	for range 3 { // workers receive too
 		pl.repeat(step{Kind: copies, Target: payload.For})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -16,12 +17,12 @@ import (
 
 // consume has the test itself receive, until stop: what it does to messages is what
 // people, other programs and the broker do to them.
-func (w *world) consume(from servicebus.Receiver, as message.Settlement) (stop func()) {
+func (w *world) consume(from servicebus.Receiver, as delivery.Settlement) (stop func()) {
 	from.Client, from.Slots, from.LockDuration, from.Log = w.bus, 1, lock, w.log("test")
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- from.Run(ctx, func(context.Context, message.Delivery) message.Settlement { return as })
+		ended <- from.Run(ctx, func(context.Context, delivery.Delivery) delivery.Settlement { return as })
 	}()
 	return func() {
 		cancel()
@@ -40,7 +41,7 @@ var (
 func (w *world) lose(id string) {
 	w.t.Helper()
 	from := w.hub.Last()
-	stop := w.consume(tasks, message.Done())
+	stop := w.consume(tasks, delivery.Done())
 	w.after(from, "the message is lost", func(e control.Event) bool {
 		return onBroker("settled", message.Tasks, id)(e) && e.Client == "test"
 	})
@@ -50,7 +51,7 @@ func (w *world) lose(id string) {
 // giveUp has the broker count the task's deliveries to their end.
 func (w *world) giveUp(id string) {
 	w.t.Helper()
-	stop := w.consume(tasks, message.Retry())
+	stop := w.consume(tasks, delivery.Redeliver())
 	dead := w.until("the broker gives the message up", onBroker("dead-lettered", message.Tasks, id))
 	if dead.Reason != "MaxDeliveryCountExceeded" {
 		w.t.Errorf("dead-lettered for %q", dead.Reason)
@@ -86,7 +87,7 @@ func TestATaskWhoseMessageIsLostIsSentAgainAndDoneOnce(t *testing.T) { // E5 C3
 		w.wantLedger("/customers", 2, 1) // asked twice with one key, done once
 		w.wantCount(1, "a transition", transitionOf("82f3"))
 		w.wantCompleted("82f3")
-		if c := w.claim("82f3"); c.Fence != 2 || c.Status != claim.Completed {
+		if c := w.claim("82f3"); c.Fence != 2 || c.Status != claim.StatusCompleted {
 			t.Errorf("the claim is %s, fence %d", c.Status, c.Fence)
 		}
 	})
@@ -150,7 +151,7 @@ func TestAKeylessCallThatNobodyCanTellOfFailsOnce(t *testing.T) { // E4 E5 W1
 				if s.Status != execution.Failed || s.Failure.Reason != message.OutcomeUnknown || s.Failure.Outcome != claim.EffectUnknown || len(s.History) != 2 {
 					t.Errorf("the execution is %s, %+v, %+v", s.Status, s.Failure, s.History)
 				}
-				if c := w.claim("82f3"); c.Status != claim.Failed || c.Fence != 2 {
+				if c := w.claim("82f3"); c.Status != claim.StatusFailed || c.Fence != 2 {
 					t.Errorf("the claim is %s, fence %d", c.Status, c.Fence)
 				}
 				w.wantCount(1, "a transition", transitionOf("82f3"))
@@ -223,7 +224,7 @@ func TestAReplayBesideAnOldRedeliveryIsOneEffect(t *testing.T) { // E7 E3 C10
 				if e := w.execution("82f3").Execution; e.Run != 2 || e.Result == nil {
 					t.Errorf("run %d, %+v", e.Run, e.Result)
 				}
-				if c := w.claim("82f3"); c.Run != 2 || c.Status != claim.Completed {
+				if c := w.claim("82f3"); c.Run != 2 || c.Status != claim.StatusCompleted {
 					t.Errorf("the claim is %s of run %d", c.Status, c.Run)
 				}
 			})
@@ -238,7 +239,7 @@ func TestADeadLetteredEventIsMadeGoodByTheClaim(t *testing.T) { // E4 E5
 		w.orchestratorAs("orchestrator-2", false)
 		w.worker("worker-1")
 		w.submit(customer)
-		stop := w.consume(events, message.Reject("Broken", "by a version that was wrong"))
+		stop := w.consume(events, delivery.Reject("Broken", "by a version that was wrong"))
 		w.until("the event is given up", onBroker("dead-lettered", subscription, "82f3/completed"))
 		stop()
 		w.until("the transition", transitionOf("82f3"))

@@ -67,7 +67,7 @@ func TestTheClaimPassesOnWhenItsOwnerDiesBeforeRecordingTheResult(t *testing.T) 
 		})
 		w.wantLedger("/customers", 2, 1) // asked twice with one key, done once
 		c := w.claim("82f3")
-		if c.Status != claim.Completed || c.Fence != 2 || !strings.HasPrefix(c.Owner, "worker-2/") || len(c.Attempts) != 2 {
+		if c.Status != claim.StatusCompleted || c.Fence != 2 || !strings.HasPrefix(c.Owner, "worker-2/") || len(c.Attempts) != 2 {
 			t.Errorf("claim: %s, fence %d, owner %s, %d attempts", c.Status, c.Fence, c.Owner, len(c.Attempts))
 		}
 		w.wantCount(1, "a completion applied", func(e control.Event) bool {

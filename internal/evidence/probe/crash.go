@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -33,7 +34,7 @@ func processName() string { return fmt.Sprintf("pid %d", os.Getpid()) }
 func (p *Probes) Deliver(ctx context.Context, o Order, stdout io.Writer) error {
 	p.token = o.Token
 	a := evidence.Attempt{Transport: "servicebus", ID: o.Delivery, Process: processName()}
-	die := func(d message.Delivery) {
+	die := func(d delivery.Delivery) {
 		if !o.Kill {
 			return
 		}
@@ -46,7 +47,7 @@ func (p *Probes) Deliver(ctx context.Context, o Order, stdout io.Writer) error {
 	if !o.Broken {
 		handler = func(log *slog.Logger) servicebus.Handle {
 			handle := p.projector(log)
-			return func(ctx context.Context, d message.Delivery) message.Settlement {
+			return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 				s := handle(ctx, d)
 				die(d)
 				return s

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
@@ -79,8 +80,8 @@ func (p *Probes) projector(log *slog.Logger) servicebus.Handle {
 	return inventory.NewProjector(p.book(p.Inventory), p.Counters, log).Handle
 }
 
-func (p *Probes) book(s receipt.Store) *receipt.Book {
-	return &receipt.Book{Store: s, Timeout: p.Timeout, Keep: keep}
+func (p *Probes) book(s receipt.Store) *receipt.Recorder {
+	return &receipt.Recorder{Store: s, Timeout: p.Timeout, Keep: keep}
 }
 
 // receive waits for the delivery of a message of this run, has it handled and settled,
@@ -99,17 +100,17 @@ func (p *Probes) receive(ctx context.Context, id string, handler func(*slog.Logg
 		Client: p.Bus, Topic: p.Topic, Subscription: p.Subscription, Slots: 1,
 		LockDuration: p.Lock, SettleTimeout: settleTimeout, Grace: p.Timeout, Log: log,
 	}
-	err := receiver.Run(ctx, func(ctx context.Context, d message.Delivery) message.Settlement {
+	err := receiver.Run(ctx, func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 		switch {
 		case d.CorrelationID != p.token:
-			return message.Done()
+			return delivery.Done()
 		case a.Count > 0:
-			return message.Retry() // the next one's
+			return delivery.Redeliver() // the next one's
 		}
 		defer stop()
 		if d.MessageID != id {
 			stray = fmt.Errorf("message %s was delivered, want %s", d.MessageID, id)
-			return message.Retry()
+			return delivery.Redeliver()
 		}
 		a.Count, a.Sequence = d.Count, d.Sequence
 		return handle(ctx, d)

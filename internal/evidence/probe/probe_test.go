@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
@@ -165,9 +166,9 @@ func TestTheBrokenVariantRepeatsItsEffectOnlyAfterADeathBetweenTheTwo(t *testing
 		if err != nil {
 			t.Fatal(err)
 		}
-		deliver := func(count int, between func(message.Delivery)) {
+		deliver := func(count int, between func(delivery.Delivery)) {
 			handle := p.Unguarded.handle(between)
-			if s := handle(t.Context(), message.Delivery{MessageID: "delivery-A", Body: m.Body, Count: count}); s.Action != message.Complete {
+			if s := handle(t.Context(), delivery.Delivery{MessageID: "delivery-A", Body: m.Body, Count: count}); s.Action != delivery.Complete {
 				t.Errorf("delivery %d: %+v", count, s)
 			}
 		}
@@ -181,16 +182,16 @@ func TestTheBrokenVariantRepeatsItsEffectOnlyAfterADeathBetweenTheTwo(t *testing
 		}
 		died := func() (died bool) {
 			defer func() { died = recover() != nil }()
-			deliver(1, func(message.Delivery) { panic("dead") })
+			deliver(1, func(delivery.Delivery) { panic("dead") })
 			return false
 		}()
 		if !died {
 			t.Fatal("there was no moment between effect and receipt")
 		}
 		stock(97, false)
-		deliver(2, func(message.Delivery) {})
+		deliver(2, func(delivery.Delivery) {})
 		stock(94, true)
-		deliver(3, func(message.Delivery) {})
+		deliver(3, func(delivery.Delivery) {})
 		stock(94, true)
 	})
 }

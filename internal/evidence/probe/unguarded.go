@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
@@ -112,20 +113,20 @@ func (u *Unguarded) clear(ctx context.Context, container, entity string, keys ..
 // handle is the broken variant of a consumer: it does know event keys, and looks for
 // the receipt; but it applies the effect first and writes the receipt after it, so that
 // there is a moment between the two. between is called in that moment.
-func (u *Unguarded) handle(between func(d message.Delivery)) servicebus.Handle {
-	return func(ctx context.Context, d message.Delivery) message.Settlement {
+func (u *Unguarded) handle(between func(d delivery.Delivery)) servicebus.Handle {
+	return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 		m, err := inventory.ParseStockEvent(d.Body)
 		if err != nil || m.Reservation == nil {
-			return message.Reject(message.InvalidMessage, "the faulty consumer handles only reservations")
+			return delivery.Reject(message.InvalidMessage, "the faulty consumer handles only reservations")
 		}
 		if err := u.apply(ctx, *m.Reservation, d, between); err != nil {
-			return message.Reject("BrokenVariant", err.Error())
+			return delivery.Reject("BrokenVariant", err.Error())
 		}
-		return message.Done()
+		return delivery.Done()
 	}
 }
 
-func (u *Unguarded) apply(ctx context.Context, r inventory.Reservation, d message.Delivery, between func(d message.Delivery)) error {
+func (u *Unguarded) apply(ctx context.Context, r inventory.Reservation, d delivery.Delivery, between func(d delivery.Delivery)) error {
 	partition := azcosmos.NewPartitionKeyString(r.SKU)
 	known := false
 	err := u.do(ctx, "read the receipt", stockContainer, func(ctx context.Context, c *azcosmos.ContainerClient) error {
@@ -164,7 +165,7 @@ func (u *Unguarded) apply(ctx context.Context, r inventory.Reservation, d messag
 }
 
 // write writes the receipt, too late.
-func (u *Unguarded) write(ctx context.Context, r inventory.Reservation, d message.Delivery) error {
+func (u *Unguarded) write(ctx context.Context, r inventory.Reservation, d delivery.Delivery) error {
 	e, err := inventory.FromStock(inventory.StockEvent{Reservation: &r})
 	if err != nil {
 		return err

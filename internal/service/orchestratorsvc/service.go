@@ -82,9 +82,9 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 	}
 	o := &orchestrator.Orchestrator{
 		Store: db.Executions(), Views: db.Executions(), Send: tasks.Send, DeadLetters: bus.DeadLetters(cfg.QueueName()),
-		Claims: &claim.Desk{
+		Claims: &claim.Manager{
 			Store: db.Claims(), Process: cfg.ID + "/" + claim.Nonce(), Timeout: cfg.StoreLimit, Clock: cfg.Clock,
-			Terms: claim.Terms{Lease: cfg.Lease, ChallengerMargin: cfg.ChallengerMargin, Keep: cfg.Keep},
+			Policy: claim.Policy{Lease: cfg.Lease, ChallengerMargin: cfg.ChallengerMargin, Retention: cfg.Keep},
 		},
 		SendTimeout: cfg.SendTimeout, RelayAge: cfg.RelayAge, RelayPeriod: cfg.RelayPeriod, MaxMessage: cfg.MaxMessage,
 		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod, ReconcileRU: cfg.ReconcileRU, TypeStates: db.Types().States,

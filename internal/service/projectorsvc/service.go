@@ -54,8 +54,8 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	if s.conns, err = cfg.Open(deps, throttle.Pull); err != nil {
 		return nil, err
 	}
-	book := func(store *cosmos.ReceiptStore) *receipt.Book {
-		return &receipt.Book{Store: store, Timeout: cfg.StoreLimit, Keep: cfg.KeepReceipts}
+	book := func(store *cosmos.ReceiptStore) *receipt.Recorder {
+		return &receipt.Recorder{Store: store, Timeout: cfg.StoreLimit, Keep: cfg.KeepReceipts}
 	}
 	stock, resources := s.conns.Cosmos.Receipts(inventory.Layout), s.conns.Cosmos.Webhooks()
 	s.stores = append(s.stores, stock)

@@ -20,6 +20,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -115,7 +116,7 @@ func (s *Service) newWorker(handlers map[string]message.Handler) (*worker.Worker
 		return nil, err
 	}
 	return &worker.Worker{
-		Claims: &claim.Desk{
+		Claims: &claim.Manager{
 			Store:   s.conns.Cosmos.Claims(),
 			Process: s.cfg.ID + "/" + claim.Nonce(),
 			Clock:   s.cfg.Clock,
@@ -158,15 +159,15 @@ func (s *Service) setLock(ctx context.Context, lock time.Duration) {
 	w := s.worker
 	s.timing = t
 	w.Claims.Timeout, w.Claims.Renewal = t.StoreTimeout, t.Renewal
-	w.Claims.Terms = claim.Terms{
+	w.Claims.Policy = claim.Policy{
 		Lease: t.Lease, OwnerMargin: t.OwnerMargin, ChallengerMargin: t.ChallengerMargin,
-		MaxAttempts: s.cfg.MaxAttempts, Keep: t.Keep,
+		MaxAttempts: s.cfg.MaxAttempts, Retention: t.Keep,
 	}
 	w.BusyWait, w.PublishTimeout, w.SettleTimeout, w.KeyMargin = t.BusyWait, t.PublishTimeout, t.SettleTimeout, t.KeyMargin
 }
 
 // handle is the receiver's callback. The first delivery reveals the lock duration.
-func (s *Service) handle(ctx context.Context, d message.Delivery) message.Settlement {
+func (s *Service) handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	s.lockKnown.Do(func() { s.setLock(ctx, d.Lock) })
 	if s.consumer != nil {
 		return s.consumer.Handle(ctx, d)

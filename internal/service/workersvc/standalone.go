@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/projector"
@@ -90,7 +91,7 @@ func (s *Service) wireStandalone() error {
 	s.stores, s.consumer.Projectors = map[string]*cosmos.ReceiptStore{}, map[string]*projector.Projector{}
 	for _, p := range s.cfg.Projections {
 		store := s.conns.Cosmos.Receipts(p.Layout())
-		book := &receipt.Book{Store: store, Timeout: s.timing.StoreTimeout, Keep: keepReceipts}
+		book := &receipt.Recorder{Store: store, Timeout: s.timing.StoreTimeout, Keep: keepReceipts}
 		s.stores[p.Container] = store
 		s.consumer.Projectors[p.Container] = &projector.Projector{Name: p.Container, Book: book, Counters: counters, Log: s.deps.Log}
 	}
@@ -112,7 +113,7 @@ func (s *Service) receive(ctx context.Context) error {
 	retries.Queue, retries.Topic, retries.Subscription, retries.RetryQueue = s.cfg.RetryQueue, "", "", ""
 	retries.Attachment, retries.Throttle = &s.retries, nil
 	slots := make(chan struct{}, s.cfg.Slots)
-	handle := func(ctx context.Context, d message.Delivery) message.Settlement {
+	handle := func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 		slots <- struct{}{}
 		defer func() { <-slots }()
 		d.Waiter = sharedSlot{d.Waiter, slots}
@@ -126,7 +127,7 @@ func (s *Service) receive(ctx context.Context) error {
 
 // sharedSlot frees a waiting handler's share of the limit that both receivers observe.
 type sharedSlot struct {
-	message.Waiter
+	delivery.Waiter
 	slots chan struct{}
 }
 

@@ -1,9 +1,11 @@
-package message
+package delivery
 
 import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"oneeffect/internal/message"
 )
 
 // Application properties that oneeffect adds to retries and dead letters.
@@ -27,18 +29,18 @@ type Metadata struct {
 // Delivery is one delivery of a message.
 type Delivery struct {
 	Metadata
-	MessageID     string
-	CorrelationID string
-	Body          []byte
-	Count         int           // 1 on the first delivery
-	InVain        int           // of how many deliveries in a row, before this one, nothing came; see Settlement
-	Sequence      int64         // the broker's number of this message
-	Taken         time.Time     // broker time when the lock was taken: LockedUntil less the lock's duration
-	Received      time.Time     // this process's clock at that moment, or a little later
-	LockAtMost    time.Duration // what the lock lasts at most, by two stamps of the broker's; zero if it gave none
-	Lock          time.Duration // the entity's lock duration, as the receiver has observed it
-	Retries       int           // how often this delivery has been retried in place
-	Waiter        Waiter        // set by the receiver; may be nil
+	MessageID           string
+	CorrelationID       string
+	Body                []byte
+	Count               int           // 1 on the first delivery
+	ConsecutiveFailures int           // of how many deliveries in a row, before this one, nothing came; see Settlement
+	Sequence            int64         // the broker's number of this message
+	LockedAt            time.Time     // broker time when the lock was taken: LockedUntil less the lock's duration
+	Received            time.Time     // this process's clock at that moment, or a little later
+	LockAtMost          time.Duration // what the lock lasts at most, by two stamps of the broker's; zero if it gave none
+	Lock                time.Duration // the entity's lock duration, as the receiver has observed it
+	Retries             int           // how often this delivery has been retried in place
+	Waiter              Waiter        // set by the receiver; may be nil
 
 	Shutdown <-chan struct{} // closed when the process is asked to stop; may be nil
 }
@@ -65,7 +67,7 @@ type Waiter interface {
 // or the lock is lost. Only the handler's own goroutine may call it.
 func (d Delivery) Wait(ctx context.Context, delay time.Duration) bool {
 	if d.Waiter == nil {
-		return Pause(ctx, delay) == nil
+		return message.Pause(ctx, delay) == nil
 	}
 	return d.Waiter.Wait(ctx, delay)
 }
@@ -82,20 +84,20 @@ func (d Delivery) Finishing() {
 // BrokerNow is what the broker's clock shows now, by our own clock's rate alone:
 // no worker's clock is compared with the broker's.
 func (d Delivery) BrokerNow() time.Time {
-	return d.Taken.Add(time.Since(d.Received))
+	return d.LockedAt.Add(time.Since(d.Received))
 }
 
 // Settlement says what becomes of a delivered message. Its zero value is none:
 // a handler that forgets to decide is found out, and the message's lock expires.
 type Settlement struct {
-	Action      Action
-	Delay       time.Duration // CopyLater: how long from now
-	InVain      int           // CopyLater: what the copy's deliveries are told under that name, so that waits can grow
-	InPlace     bool          // CopyLater: keep the message locked and call the handler again
-	Claim       string        // DeadLetter: if set, stored on the message with its original id and enqueue time
-	Reason      string        // DeadLetter: for machines
-	Description string        // DeadLetter: for people
-	Private     bool          // DeadLetter: the description may repeat the payload
+	Action              Action
+	Delay               time.Duration // CopyLater: how long from now
+	ConsecutiveFailures int           // CopyLater: what the copy's deliveries are told under that name, so that waits can grow
+	InPlace             bool          // CopyLater: keep the message locked and call the handler again
+	Claim               string        // DeadLetter: if set, stored on the message with its original id and enqueue time
+	Reason              string        // DeadLetter: for machines
+	Description         string        // DeadLetter: for people
+	Private             bool          // DeadLetter: the description may repeat the payload
 }
 
 // Public is the description as logs and traces may have it.
@@ -117,7 +119,7 @@ const (
 	Complete
 	Abandon
 	DeadLetter
-	CopyLater
+	ScheduleRetry
 	Leave
 )
 
@@ -129,7 +131,7 @@ func (a Action) String() string {
 		return "abandon"
 	case DeadLetter:
 		return "dead-letter"
-	case CopyLater:
+	case ScheduleRetry:
 		return "copy later"
 	case Leave:
 		return "leave"
@@ -140,18 +142,18 @@ func (a Action) String() string {
 // Done settles a message whose work needs nothing more of the broker.
 func Done() Settlement { return Settlement{Action: Complete} }
 
-// Retry gives the message back at once; the broker counts a delivery.
-func Retry() Settlement { return Settlement{Action: Abandon} }
+// Redeliver gives the message back at once; the broker counts a delivery.
+func Redeliver() Settlement { return Settlement{Action: Abandon} }
 
-// Later has a copy delivered after a delay, which spends no delivery count.
-func Later(delay time.Duration) Settlement {
-	return Settlement{Action: CopyLater, Delay: max(delay, time.Second)}
+// RetryAfter has a copy delivered after a delay, which spends no delivery count.
+func RetryAfter(delay time.Duration) Settlement {
+	return Settlement{Action: ScheduleRetry, Delay: max(delay, time.Second)}
 }
 
 // InPlace calls the handler again after a delay. Meanwhile the lock is renewed and the
 // concurrency slot is free. It spends no delivery count.
 func InPlace(delay time.Duration) Settlement {
-	s := Later(delay)
+	s := RetryAfter(delay)
 	s.InPlace = true
 	return s
 }
@@ -172,7 +174,7 @@ func Hold(count int) Settlement {
 	if count <= 6 { // 10 s doubled six times is past the longest
 		wait = firstHold << (max(count, 1) - 1)
 	}
-	return Later(wait - rand.N(wait/10)) // what failed together does not come back together
+	return RetryAfter(wait - rand.N(wait/10)) // what failed together does not come back together
 }
 
 // Reject moves the message to the dead-letter queue.

@@ -1,28 +1,29 @@
-package message_test
+package delivery_test
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
 func TestASettlementSaysWhatBecomesOfTheMessage(t *testing.T) {
 	for _, test := range []struct {
 		name string
-		got  message.Settlement
-		want message.Settlement
+		got  delivery.Settlement
+		want delivery.Settlement
 		text string // of the action
 	}{
-		{"the zero value is no settlement", message.Settlement{}, message.Settlement{}, "undecided"},
-		{"done completes", message.Done(), message.Settlement{Action: message.Complete}, "complete"},
-		{"retry gives back at once", message.Retry(), message.Settlement{Action: message.Abandon}, "abandon"},
-		{"later schedules a copy", message.Later(time.Minute), message.Settlement{Action: message.CopyLater, Delay: time.Minute}, "copy later"},
-		{"later is never at once: that would be a hot loop", message.Later(0), message.Settlement{Action: message.CopyLater, Delay: time.Second}, "copy later"},
-		{"nor in the past", message.Later(-time.Hour), message.Settlement{Action: message.CopyLater, Delay: time.Second}, "copy later"},
-		{"reject says why", message.Reject("TooOld", "past notAfter"), message.Settlement{Action: message.DeadLetter, Reason: "TooOld", Description: "past notAfter"}, "dead-letter"},
-		{"let expire asks nothing", message.LetExpire(), message.Settlement{Action: message.Leave}, "leave"},
+		{"the zero value is no settlement", delivery.Settlement{}, delivery.Settlement{}, "undecided"},
+		{"done completes", delivery.Done(), delivery.Settlement{Action: delivery.Complete}, "complete"},
+		{"retry gives back at once", delivery.Redeliver(), delivery.Settlement{Action: delivery.Abandon}, "abandon"},
+		{"later schedules a copy", delivery.RetryAfter(time.Minute), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Minute}, "copy later"},
+		{"later is never at once: that would be a hot loop", delivery.RetryAfter(0), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
+		{"nor in the past", delivery.RetryAfter(-time.Hour), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
+		{"reject says why", delivery.Reject("TooOld", "past notAfter"), delivery.Settlement{Action: delivery.DeadLetter, Reason: "TooOld", Description: "past notAfter"}, "dead-letter"},
+		{"let expire asks nothing", delivery.LetExpire(), delivery.Settlement{Action: delivery.Leave}, "leave"},
 	} {
 		if test.got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, test.got, test.want)
@@ -34,8 +35,8 @@ func TestASettlementSaysWhatBecomesOfTheMessage(t *testing.T) {
 }
 
 func TestTheZeroActionIsNoneOfTheActions(t *testing.T) {
-	actions := []message.Action{message.Complete, message.Abandon, message.DeadLetter, message.CopyLater, message.Leave}
-	seen := map[string]bool{message.Action(0).String(): true}
+	actions := []delivery.Action{delivery.Complete, delivery.Abandon, delivery.DeadLetter, delivery.ScheduleRetry, delivery.Leave}
+	seen := map[string]bool{delivery.Action(0).String(): true}
 	for _, a := range actions {
 		if a == 0 || seen[a.String()] {
 			t.Errorf("action %d %q is zero or shares its name", a, a)
@@ -48,7 +49,7 @@ func TestBrokerNowMovesAtOurOwnRateAndNeverComparesClocks(t *testing.T) { // C6
 	synctest.Test(t, func(t *testing.T) {
 		// The broker's clock is an hour behind ours.
 		taken := time.Now().Add(-time.Hour)
-		d := message.Delivery{Taken: taken, Received: time.Now()}
+		d := delivery.Delivery{LockedAt: taken, Received: time.Now()}
 		if got := d.BrokerNow(); !got.Equal(taken) {
 			t.Errorf("at receipt %v, want %v", got, taken)
 		}
@@ -74,7 +75,7 @@ func TestAHeldMessageWaitsTwiceAsLongEachTimeUpToABound(t *testing.T) {
 		-1: 10 * time.Second, 0: 10 * time.Second, 1: 10 * time.Second, 2: 20 * time.Second, 3: 40 * time.Second,
 		6: 320 * time.Second, 7: 10 * time.Minute, 64: 10 * time.Minute, 1 << 30: 10 * time.Minute,
 	} {
-		if s := message.Hold(count); s.Action != message.CopyLater || s.Delay > most || s.Delay < most*9/10 {
+		if s := delivery.Hold(count); s.Action != delivery.ScheduleRetry || s.Delay > most || s.Delay < most*9/10 {
 			t.Errorf("after %d: %s in %v, want within a tenth of %v", count, s.Action, s.Delay, most)
 		}
 	}

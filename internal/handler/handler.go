@@ -1,0 +1,98 @@
+// Package handler is the contract between the worker and any handler, whether it is
+// written in Go or declared in YAML. A handler is a list of steps. Each step makes one
+// downstream call and reports one of four outcomes.
+package handler
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// Handler runs the tasks of one type.
+type Handler struct {
+	Type   string
+	Steps  []Step // a handler that makes one call has one step, without a name
+	Retry  RetryPolicy
+	Limits message.Limits
+
+	// Probe, if set, checks a step's downstream without risking a task. It returns nil if
+	// the downstream has recovered from failures of the given class, and
+	// message.ErrNoProbe if it cannot check for that class.
+	Probe func(ctx context.Context, step string, after message.FailureClass) error
+}
+
+// RetryPolicy limits and spaces the calls of a run.
+type RetryPolicy struct {
+	Attempts               int // counted failures after which the task fails
+	BackoffMin, BackoffMax time.Duration
+}
+
+// Step is one downstream call. Its result is stored before the next step starts, and a
+// step with a stored result is never called again.
+type Step struct {
+	Name       string        // unique within the task; part of the idempotency key
+	Idempotent bool          // the downstream applies each key at most once
+	KeyWindow  time.Duration // how long the downstream retains a key
+	Timeout    time.Duration // of one request
+
+	// Digest identifies the request (message.PlanDigest), or is empty. A task that may have
+	// made this call continues only on a worker with the same Name, Idempotent and Digest.
+	Digest string
+
+	// Prompt promises that the functions below return as soon as their context is
+	// cancelled. Otherwise each runs in its own goroutine, so that it can be abandoned.
+	Prompt bool
+
+	Call Func
+
+	// Poll, if set, reads the state of an accepted operation once. It returns:
+	//
+	//   - Applied, with the result, if the operation succeeded;
+	//   - Accepted if it is still running;
+	//   - NotApplied and Final only if the downstream reports that it failed;
+	//   - Unknown with a retry after any error, to poll again until the deadline;
+	//   - Unknown and Final if polling can never succeed.
+	Poll Func
+
+	// Lookup, if set, checks whether the effect exists, without causing it. It returns
+	// Applied with the result, NotApplied if it found nothing, or Unknown after an error.
+	Lookup Func
+}
+
+// Func sends one request to the downstream. The cause of a cancelled context tells it
+// whether the lease was lost, the process is stopping or the timeout has passed.
+type Func func(ctx context.Context, c Call) Outcome
+
+// Call is the input of a Func.
+type Call = message.Call
+
+// Idempotent reports whether every step is idempotent.
+func (h *Handler) Idempotent() bool {
+	return !slices.ContainsFunc(h.Steps, func(s Step) bool { return !s.Idempotent })
+}
+
+// Polls reports whether any step can poll an accepted operation.
+func (h *Handler) Polls() bool {
+	return slices.ContainsFunc(h.Steps, func(s Step) bool { return s.Poll != nil })
+}
+
+// Timeout returns the longest timeout of any step.
+func (h *Handler) Timeout() (longest time.Duration) {
+	for _, s := range h.Steps {
+		longest = max(longest, s.Timeout)
+	}
+	return longest
+}
+
+// KeyWindow returns the shortest key window of the idempotent steps, or 0 if there are none.
+func (h *Handler) KeyWindow() (shortest time.Duration) {
+	for _, s := range h.Steps {
+		if s.Idempotent && (shortest == 0 || s.KeyWindow < shortest) {
+			shortest = s.KeyWindow
+		}
+	}
+	return shortest
+}

@@ -1,0 +1,124 @@
+package handler
+
+import (
+	"time"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/message"
+)
+
+// Outcome is what a handler knows after one request. It reports facts; journal.Decide
+// turns them into what happens next.
+type Outcome struct {
+	Kind Kind
+
+	Result    Result    // if Applied
+	Operation Operation // if Accepted
+	Retry     Retry     // if NotApplied or Unknown
+	Cause     Cause     // if NotApplied or Unknown
+
+	After time.Duration // Retry-After: the shortest wait before the next call or poll
+	Report
+}
+
+// Kind is one of the four outcomes.
+type Kind int
+
+// The zero value is no outcome, and is treated as Unknown.
+const (
+	_          Kind = iota
+	Applied         // the effect exists, from this call or an earlier one with the same key
+	NotApplied      // this call had no effect, and can no longer have one
+	Unknown         // this call may have had an effect, or may still have one
+	Accepted        // the downstream started an operation, whose result must be polled
+)
+
+func (k Kind) String() string { return message.Effect(k).String() }
+
+// Result is what an applied call returned.
+type Result struct {
+	Ref     string         // where the result can be found
+	Value   jsontext.Value // the response, if it is JSON and small
+	Omitted string         // sha256:… of a response that is too large to store
+}
+
+// Operation is what Poll needs to find an accepted operation.
+type Operation struct {
+	Ref string // such as a URL. From Poll, empty means unchanged
+
+	// Digest is stored with Ref. A handler that leaves secrets out of Ref uses it to
+	// check that it has restored them correctly.
+	Digest string
+}
+
+// Retry is the handler's advice on repeating a request that did not succeed.
+type Retry int
+
+// The kinds of advice.
+const (
+	Final   Retry = iota // a repeat would end the same way
+	Counted              // a repeat may succeed, and this failure costs an attempt
+	Free                 // the downstream only asks to wait, which costs no attempt
+)
+
+// Cause marks the failures that have rules of their own.
+type Cause int
+
+// The causes. The zero value is an ordinary failure.
+const (
+	_ Cause = iota
+
+	// NotSent, with NotApplied, means that no request was attempted, for example for lack
+	// of a token. Even a non-idempotent step may then be retried.
+	NotSent
+	// Stored means that the downstream repeats this response for every call with this key.
+	Stored
+	// Conflict is a rejection that may also mean "an earlier call is still running", such
+	// as an undeclared 409. It is retried if an earlier call may have been applied.
+	Conflict
+)
+
+// Report describes a request for operators and for the circuit breaker.
+type Report struct {
+	Status      int                  // HTTP status, or 0 without a response
+	Class       message.FailureClass // set if the failure concerns the downstream and not this task
+	Description string               // logged and traced, so it never quotes the payload
+	Warning     string               // a defect of an applied result; logged too
+	Detail      string               // may quote the payload, so it is stored but not logged
+	Excerpt     string               // the start of an error body; stored but not logged
+}
+
+// Text returns the description with its detail, for the claim, the event and the dead letter.
+func (r Report) Text() string {
+	return message.Outcome{Description: r.Description, Detail: r.Detail}.Words()
+}
+
+// Storable returns the outcome of a request for step in a form that fits a claim. It
+// drops what does not fit, because an effect must not be lost over its description.
+func (o Outcome) Storable(step Step) Outcome {
+	o.Description, o.Detail, o.Warning = message.Line(o.Description), message.Line(o.Detail), message.Line(o.Warning)
+	if !fits(o.Result.Ref, message.MaxRef) {
+		o.Result.Ref = ""
+	}
+	if !fits(o.Result.Omitted, message.MaxRef) {
+		o.Result.Omitted = ""
+	}
+	switch o.Kind {
+	case Applied, NotApplied:
+	case Accepted:
+		if step.Poll == nil || !fits(o.Operation.Ref+o.Operation.Digest, message.MaxOperation) {
+			o.Kind, o.Retry = Unknown, Final
+			o.Description = "the downstream accepted the call, but the handler declares no poll or returned an operation that cannot be stored"
+		}
+	default:
+		o.Kind = Unknown
+	}
+	if o.Cause == NotSent && o.Kind != NotApplied {
+		o.Cause = 0
+	}
+	return o
+}
+
+func fits(text string, limit int) bool { return len(text) <= limit && utf8.ValidString(text) }
