@@ -22,7 +22,7 @@ import (
 // package: its file, and words in it that would go with the test.
 var heldBy = map[string]map[string][2]string{
 	"go":      {"docs/emulator.md": {"emulator/docs_test.go", `document(t, "go")`}},
-	"console": {"docs/taskctl.md": {"cmd/taskctl/examples_test.go", "```console"}},
+	"console": {"docs/taskctl.md": {"internal/cli/examples_test.go", "```console"}},
 	"kusto":   {"docs/tracing.md": {"test/otel/docs_test.go", "kusto"}},
 }
 
@@ -192,7 +192,7 @@ func readRepository(t *testing.T) *repository {
 		r.words[filepath.Base(folder)] = append(literals(t, folder), shared...)
 	}
 	for binary, dir := range map[string]string{
-		"local": "test/harness", "bench": "test/bench", "otelcheck": "test/otel", "worker": "internal/service/workersvc",
+		"taskctl": "internal/cli", "local": "test/harness", "bench": "test/bench", "otelcheck": "test/otel", "worker": "internal/service/workersvc",
 		"orchestrator": "internal/service/orchestratorsvc", "projector": "internal/service/projectorsvc",
 	} {
 		r.words[binary] = append(literals(t, filepath.Join(root, dir)), shared...)

@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"oneeffect/client"
+	"oneeffect/internal/orchestrator"
+
+	"github.com/spf13/cobra"
+)
+
+func filterFlags(c *cobra.Command, f *client.Filter) {
+	c.Flags().StringVar(&f.Type, "type", "", "select only dead letters of this task type")
+	c.Flags().StringVar(&f.Reason, "failure", "", "select only dead letters with this reason, such as DownstreamRejected")
+	c.Flags().StringVar(&f.Verdict, "verdict", "", "select only dead letters with this replay verdict")
+	c.Flags().TimeVar(&f.Since, "since", time.Time{}, timeFormats, "select only messages enqueued since this RFC 3339 time")
+	c.Flags().TimeVar(&f.Until, "until", time.Time{}, timeFormats, "select only messages enqueued until this RFC 3339 time")
+	c.Flags().Int64SliceVar(&f.Sequences, "sequence", nil, "select only messages with these sequence numbers")
+	c.PreRunE = checkAction
+}
+
+// checkFilters rejects an empty filter in any command, so that an unset shell variable
+// does not widen a selection.
+func checkFilters(c *cobra.Command) error {
+	for _, name := range []string{"type", "failure", "verdict", "status", "since", "until"} {
+		flag := c.Flags().Lookup(name)
+		if flag != nil && flag.Changed && (flag.Value.String() == "" || flag.Value.String() == "[]") {
+			return usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
+		}
+	}
+	return nil
+}
+
+// checkAction validates the flags that all actions on dead letters share.
+func checkAction(c *cobra.Command, _ []string) error {
+	if strings.TrimSpace(c.Flag("reason").Value.String()) == "" && c.Flag("dry-run").Value.String() != "true" {
+		return usage(errors.New("--reason is required"), "pass --reason TEXT, or --dry-run for a preview")
+	}
+	return nil
+}
+
+// suggestSequence explains an unknown execution id that may be a sequence number.
+func suggestSequence(id string, err error) error {
+	if _, notNumber := strconv.ParseUint(id, 10, 63); notNumber == nil && refusedAs(err, orchestrator.NoSuchResource) {
+		return fmt.Errorf("%w; for a sequence number, use --sequence %s", err, id)
+	}
+	return err
+}
+
+func hasFilter(f client.Filter) bool {
+	return f.Type != "" || f.Reason != "" || f.Verdict != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.Unreadable || len(f.Sequences) > 0
+}
+
+func (a *app) deadLettersDiscard() *cobra.Command {
+	var r client.BulkRequest
+	var all bool
+	c := &cobra.Command{
+		Use: "discard [EXECUTION...]", Short: "Permanently remove dead letters; their executions stay FAILED",
+		Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
+		Long: `Permanently remove dead letters. Their executions stay FAILED.
+
+The verdicts "outcome unknown" and "horizon expired" are skipped unless you select
+them by execution id, --sequence, --verdict or --failure.`,
+		Example: `  taskctl dead-letters discard --type customer.create --dry-run`,
+		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case (all || hasFilter(r.Filter)) == (len(args) > 0):
+				return usage(errors.New("specify either execution ids, or filters or --all"), "taskctl dead-letters list shows the dead letters")
+			case len(args) == 0:
+				return a.bulk(c.Context(), r, "discarded", (*client.Client).DiscardDeadLetters)
+			case r.DryRun:
+				return usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
+			}
+			for i, id := range args {
+				if err := a.discard(c.Context(), id, r.Reason); err != nil {
+					return fmt.Errorf("discard %s (%d of %d): %w", plain(id), i+1, len(args), suggestSequence(id, err))
+				}
+			}
+			return nil
+		},
+	}
+	filterFlags(c, &r.Filter)
+	c.Flags().BoolVar(&r.Filter.Unreadable, "unreadable", false, "select only messages that cannot be parsed as a task")
+	c.Flags().BoolVar(&all, "all", false, "discard every dead letter, except those whose outcome may be unknown")
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be discarded")
+	c.Flags().StringVar(&r.Reason, "reason", "", "reason to record in the history")
+	return c
+}
+
+// discard removes the dead letters of one execution. JSON output is the execution.
+func (a *app) discard(ctx context.Context, id, reason string) error {
+	got, err := a.change(ctx, id, "discard", "", map[string]string{"reason": reason})
+	if err != nil {
+		return err
+	}
+	document, e, _, err := documentOf(got)
+	if err != nil {
+		return err
+	}
+	return a.print(document, nil, [][]string{{plain(id), "discarded", "the execution stays FAILED with " + plain(reasonOf(e))}})
+}
+
+func (a *app) replayFiltered(c *cobra.Command, b batch, f client.Filter) error {
+	if len(b.ids) > 0 || slices.ContainsFunc([]string{"through", "run", "assert-not-applied", "new-key"}, c.Flags().Changed) {
+		return usage(errors.New("filters cannot be combined with ids, --through, --run, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
+	}
+	return a.bulk(c.Context(), client.BulkRequest{Filter: f, Reason: b.reason, DryRun: b.dry, From: b.from}, "replayed", (*client.Client).ReplayDeadLetters)
+}
+
+// bulk applies an action page by page. It reports the completed pages even if a later one fails.
+func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act func(*client.Client, context.Context, client.BulkRequest) (client.BulkResponse, error)) error {
+	api, err := a.api()
+	if err != nil {
+		return err
+	}
+	if r.DryRun {
+		done = "would be " + done
+	}
+	total, line := client.BulkResponse{DryRun: r.DryRun}, a.progress()
+	for next := &r; next != nil && err == nil; {
+		line.say("%d %s", total.Done, done)
+		var page client.BulkResponse
+		page, err = act(api, ctx, *next)
+		total.Done += page.Done
+		total.Skipped += page.Skipped
+		total.Failed += page.Failed
+		total.Results, next = append(total.Results, page.Results...), page.Next
+	}
+	line.clear()
+	var rows [][]string
+	for _, l := range total.Results {
+		if l.Result == "done" {
+			l.Result = done
+		}
+		rows = append(rows, []string{strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Verdict), plain(l.Result), flagNames.Replace(plain(l.Detail))})
+	}
+	if err := a.print(total, []string{"SEQUENCE", "EXECUTION", "VERDICT", "RESULT", "DETAIL"}, rows); err != nil {
+		return err
+	}
+	if err != nil {
+		return a.apiError(err)
+	}
+	if len(total.Results) == 0 && hasFilter(r.Filter) {
+		fmt.Fprintln(a.stderr, "warning: no dead letter matches the filters; compare them with taskctl dead-letters list")
+	}
+	fmt.Fprintf(a.stderr, "dead-letters: %d %s, %d skipped, %d failed\n", total.Done, done, total.Skipped, total.Failed)
+	if total.Failed > 0 {
+		return failed(errors.New("some dead letters could not be processed"), "fix the listed causes and run the command again")
+	}
+	return nil
+}

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+
+	"github.com/spf13/cobra"
+)
+
+func (a *app) claims() *cobra.Command {
+	return group("claims", "Inspect the claims stored in Cosmos DB", a.claimsGet())
+}
+
+func (a *app) claimsGet() *cobra.Command {
+	return &cobra.Command{
+		Use: "get ID", Short: "Read the claim of an execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
+		Long: `Read the claim of an execution directly from Cosmos DB. Requires read access.
+
+The age is the time since the last write, measured by Cosmos DB. Another worker can
+take over an expired lease after its -challenger-margin has passed.`,
+		Example: `  taskctl claims get 82f3`,
+		RunE: func(c *cobra.Command, args []string) error {
+			if _, err := at(args[0], ""); err != nil {
+				return err
+			}
+			db, err := a.store()
+			if err != nil {
+				return err
+			}
+			defer db.Close()
+			stored, err := db.Claims().Record(args[0]).Read(c.Context())
+			if errors.Is(err, message.ErrNotFound) {
+				return failed(fmt.Errorf("no claim exists for %q", args[0]), "taskctl get "+args[0]+" shows whether the execution exists; its task may not have started yet")
+			}
+			if err != nil {
+				return met(a.Endpoint, err)
+			}
+			return a.showClaim(stored)
+		},
+	}
+}
+
+// standing says what the owner of a claim has of its lease.
+func standing(s claim.Stored) string {
+	lease := time.Duration(s.Claim.LeaseSeconds) * time.Second
+	switch {
+	case s.Claim.Status != claim.StatusInProgress:
+		return "none"
+	case s.Claim.Released:
+		return "released"
+	case s.Age > lease:
+		return fmt.Sprintf("%v, expired %v ago", lease, (s.Age - lease).Round(time.Second))
+	}
+	return fmt.Sprintf("%v, %v left", lease, (lease - s.Age).Round(time.Second))
+}
+
+func (a *app) showClaim(s claim.Stored) error {
+	c, paint := s.Claim, painter(a.stdout, a.env)
+	colour := yellow
+	switch c.Status {
+	case claim.StatusCompleted:
+		colour = green
+	case claim.StatusFailed:
+		colour = red
+	}
+	rows := [][]string{
+		{"claim", plain(c.ID)},
+		{"type", plain(c.TaskType)},
+		{"status", paint(colour, plain(string(c.Status)))},
+		{"run", strconv.Itoa(c.Run)},
+		{"fence", strconv.FormatInt(c.Fence, 10)},
+		{"owner", plain(c.Owner)},
+		{"age", s.Age.Round(time.Second).String()},
+		{"lease", standing(s)},
+		{"idempotent", strconv.FormatBool(c.Keyed)},
+		{"effect", plain(c.Effect())},
+		{"first call", clock(c.FirstCallAt)},
+		{"starts", strconv.Itoa(c.Starts)},
+	}
+	// Idempotent calls never set CallStarted, and a recorded result makes it meaningless.
+	if c.Status == claim.StatusInProgress && c.CallStarted {
+		rows = append(rows, []string{"call", "started, with no result recorded yet"})
+	}
+	if w := c.WaitingFor(); w != nil {
+		rows = append(rows, []string{"waiting", plain(w.Reason + detail(w.Description))})
+	}
+	if !c.NotBefore.IsZero() && c.Status == claim.StatusInProgress {
+		rows = append(rows, []string{"not before", clock(c.NotBefore)})
+	}
+	if c.Result != nil {
+		rows = append(rows, []string{"result", plain(c.Result.Ref)}, []string{"digest", plain(c.Result.Digest)})
+	}
+	if c.Failure != nil {
+		label := "failure"
+		if c.Status != claim.StatusFailed {
+			label = "earlier failure"
+		}
+		rows = append(rows, []string{label, plain(fmt.Sprintf("%s, effect: %s: %s", c.Failure.Reason, c.Failure.Outcome, c.Failure.Description))})
+	}
+	for _, r := range c.Resolutions {
+		rows = append(rows, []string{"resolved", plain("step " + r.Step + by(r.By) + detail(r.Reason))})
+	}
+	rows = append(rows, []string{"etag", plain(string(s.ETag))})
+	for _, g := range c.Attempts {
+		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", g.Fence, clock(g.At), g.Owner, g.End))})
+	}
+	return a.print(struct {
+		Claim      claim.Claim `json:"claim"`
+		ETag       claim.ETag  `json:"etag"`
+		AgeSeconds int64       `json:"ageSeconds"`
+	}{c, s.ETag, int64(s.Age / time.Second)}, nil, rows)
+}

@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"oneeffect/internal/claim"
+)
+
+func TestShowClaim_ReportsTheEffectAndOnlyAPendingCall(t *testing.T) {
+	for _, c := range []struct {
+		claim   claim.Claim
+		effect  string
+		pending bool
+	}{
+		{claim.Claim{Status: claim.StatusCompleted, Keyed: true}, "applied", false},
+		{claim.Claim{Status: claim.StatusCompleted, CallStarted: true}, "applied", false},
+		{claim.Claim{Status: claim.StatusInProgress, Keyed: true, Fence: 1}, "unknown", false},
+		{claim.Claim{Status: claim.StatusInProgress, Fence: 1}, "none", false},
+		{claim.Claim{Status: claim.StatusInProgress, Fence: 1, CallStarted: true}, "unknown", true},
+	} {
+		var out strings.Builder
+		if err := (&app{stdout: &out}).showClaim(claim.Stored{Claim: c.claim}); err != nil {
+			t.Fatal(err)
+		}
+		text := strings.Join(strings.Fields(out.String()), " ")
+		if !strings.Contains(text, "effect "+c.effect) || strings.Contains(text, "call started") != c.pending {
+			t.Errorf("want effect %s and pending call %v in: %s", c.effect, c.pending, text)
+		}
+	}
+}

@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/yamlhandler"
+)
+
+func (a *app) handlers() *cobra.Command {
+	var path string
+	c := group("handlers", "Validate, preview and verify YAML handlers", a.validateHandlers(&path), a.renderHandler(&path), a.verifyHandler(&path))
+	c.PersistentFlags().StringVarP(&path, "file", "f", "handlers.yaml", "path of the handlers file")
+	return c
+}
+
+func (a *app) validateHandlers(path *string) *cobra.Command {
+	return &cobra.Command{
+		Use: "validate [FILE]", Short: "Report all errors and warnings in a handlers file", Args: cobra.MaximumNArgs(1),
+		Long: `Load a handlers file as a worker does, and report all errors and warnings with their
+lines. The variables and secret files that it names must exist. No request is sent.`,
+		RunE: func(_ *cobra.Command, args []string) error {
+			name := append(args, *path)[0]
+			f, err := os.Open(name)
+			if err != nil {
+				return file(err)
+			}
+			defer f.Close()
+			unused := func() (azcore.TokenCredential, error) { return nil, nil } // no call is made
+			loaded, err := yamlhandler.Load(name, f, yamlhandler.Options{Getenv: a.env.Get, NewCredential: unused})
+			if err != nil {
+				return failed(err, "correct these lines; docs/yaml-handlers.md describes every field")
+			}
+			report := struct {
+				Types    []string `json:"types"`
+				Warnings []string `json:"warnings"`
+			}{loaded.GoTypes, loaded.Warnings}
+			for _, h := range loaded.Handlers {
+				report.Types = append(report.Types, h.Declaration().Type)
+			}
+			for _, warning := range loaded.Warnings {
+				fmt.Fprintln(a.stderr, "warning:", warning)
+			}
+			return a.print(report, nil, [][]string{{"valid: " + cmp.Or(strings.Join(report.Types, ", "), "no handlers")}})
+		},
+	}
+}
+
+// sampleTask is the task that render and verify build requests for.
+type sampleTask struct {
+	id, step, earlier string // flags
+
+	requests []yamlhandler.Request
+	task     message.Call
+}
+
+func (s *sampleTask) register(c *cobra.Command) {
+	c.Flags().StringVar(&s.step, "step", "", "name of one step of the handler")
+	c.Flags().StringVar(&s.earlier, "steps", "{}", `results of earlier steps, as JSON or @FILE: {"NAME":{"ref":"c7","value":{"id":"c7"}}}`)
+}
+
+func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payload string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return usage(err, "set --file to the path of the handlers file")
+	}
+	defer f.Close()
+	declared, err := yamlhandler.ReadHandlers(f, a.env.Get)
+	if err != nil {
+		return failed(fmt.Errorf("%s: %w", path, err), "correct these lines")
+	}
+	i := slices.IndexFunc(declared, func(d yamlhandler.Declared) bool { return d.Type == taskType && !d.Go })
+	if i < 0 {
+		return usage(fmt.Errorf("%s has no HTTP handler of type %q", path, taskType), "taskctl handlers validate lists the types")
+	}
+	for _, warning := range declared[i].Warnings {
+		fmt.Fprintf(a.stderr, "warning: %s: %s\n", path, warning)
+	}
+	s.task = message.Call{Task: s.id, Type: taskType, FirstCallAt: time.Now(), Results: map[string]message.StepResult{}}
+	if s.task.Payload, err = document(payload, c.InOrStdin()); err != nil {
+		return err
+	}
+	text, err := document(s.earlier, c.InOrStdin())
+	if err != nil {
+		return err
+	}
+	var earlier map[string]struct {
+		Ref   string         `json:"ref"`
+		Value jsontext.Value `json:"value"`
+	}
+	if json.Unmarshal(text, &earlier, json.RejectUnknownMembers(true)) != nil {
+		return usage(fmt.Errorf("--steps %s: not an object of step results", text), `write it as {"NAME":{"ref":"c7","value":{"id":"c7"}}}`)
+	}
+	for name, result := range earlier {
+		s.task.Results[name] = message.StepResult{Ref: result.Ref, Value: result.Value}
+	}
+	s.requests = slices.DeleteFunc(declared[i].Requests, func(r yamlhandler.Request) bool { return s.step != "" && r.Step != s.step })
+	if len(s.requests) == 0 {
+		return usage(fmt.Errorf("%s has no step %q", taskType, s.step), "correct or omit --step")
+	}
+	return nil
+}
+
+func (s *sampleTask) call(r yamlhandler.Request) message.Call {
+	c := s.task
+	c.Step, c.Key = r.Step, message.Key(c.Task, r.Step)
+	return c
+}
+
+const sampleHint = "correct the payload, or supply the results of earlier steps with --steps"
+
+func (a *app) renderHandler(path *string) *cobra.Command {
+	var s sampleTask
+	c := &cobra.Command{
+		Use: "render TYPE PAYLOAD", Short: "Print the requests for a payload, with secrets masked", Args: cobra.ExactArgs(2),
+		Long: `Print the requests that a handler would send, with secrets masked. Nothing is sent.
+PAYLOAD is JSON, @FILE, or - for standard input.
+
+Each call is followed by its poll and lookup requests. In a poll URL, FROM-RESPONSE
+stands for a value from the call's response. If the response names another origin, the
+poll goes there, without the call's headers and credentials.`,
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := a.loadSample(c, &s, *path, args[0], args[1]); err != nil {
+				return err
+			}
+			var all []yamlhandler.Rendered
+			for _, request := range s.requests {
+				r, err := request.RenderAll(c.Context(), s.call(request))
+				if err != nil {
+					return failed(fmt.Errorf("%s: %w", *path, err), sampleHint)
+				}
+				if all = append(all, r); a.output != asJSON {
+					a.printRendered(r)
+				}
+				if _, given := s.task.Results[r.Step]; !given {
+					s.task.Results[r.Step] = message.StepResult{Ref: "REF-OF-" + r.Step}
+				}
+			}
+			return a.print(all, nil, nil)
+		},
+	}
+	s.register(c)
+	c.Flags().StringVar(&s.id, "execution-id", "sample", "execution id from which the idempotency key is derived")
+	return c
+}
+
+func (a *app) printRendered(r yamlhandler.Rendered) {
+	if r.Step != "" {
+		fmt.Fprintln(a.stdout, "### step", r.Step)
+	}
+	a.printRequest(r)
+	if r.Poll != nil {
+		fmt.Fprintln(a.stdout, "### poll, if the response starts a long-running operation")
+		a.printRequest(*r.Poll)
+	}
+	if r.Lookup != nil {
+		fmt.Fprintln(a.stdout, "### lookup, if the call would fail with an unknown outcome")
+		a.printRequest(*r.Lookup)
+	}
+}
+
+func (a *app) printRequest(r yamlhandler.Rendered) {
+	fmt.Fprintln(a.stdout, r.Method, r.URL)
+	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
+		fmt.Fprintf(a.stdout, "%s: %s\n", name, r.Headers[name])
+	}
+	fmt.Fprintf(a.stdout, "\n%s\n", r.Body)
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
+)
+
+const (
+	smokePoll = 200 * time.Millisecond
+	demoHint  = "deploy the demo downstream (ONEEFFECT_DEMO=true, see docs/deploying.md) and pass its address in --downstream-url"
+)
+
+type smokeResult struct {
+	ExecutionID string `json:"executionId"`
+	Calls       int    `json:"calls"`
+	Effects     int    `json:"effects"`
+	Query       string `json:"query"`
+}
+
+func (a *app) smoke() *cobra.Command {
+	var downstream string
+	var timeout time.Duration
+	c := &cobra.Command{
+		Use: "smoke", Short: "Run one task end to end and check that it has one effect", Args: cobra.NoArgs,
+		Long: `Submit a customer.create task, wait for it to complete, and submit it again. Then check
+that the demo downstream recorded exactly one effect. The trace is always sampled, and
+smoke prints the Application Insights query that finds it.
+
+The workers' CRM_URL must be the demo downstream: the task creates a customer there.
+Requires the read and submit roles.`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if _, local := process.OnLoopback(a.orchestrator); !local && !c.Flags().Changed("downstream-url") {
+				return usage(errors.New("--downstream-url is required with a remote orchestrator"), demoHint)
+			}
+			r, err := a.runSmoke(c.Context(), strings.TrimRight(downstream, "/"), timeout)
+			if err != nil {
+				return err
+			}
+			err = a.print(r, []string{"EXECUTION", "CALLS", "EFFECTS"}, [][]string{{r.ExecutionID, strconv.Itoa(r.Calls), strconv.Itoa(r.Effects)}})
+			if err == nil && a.output != asJSON {
+				fmt.Fprintf(a.stdout, "\nApplication Insights query:\n%s\n\nsmoke: 2 submissions, %d effect\n", r.Query, r.Effects)
+			}
+			return err
+		},
+	}
+	c.Flags().StringVar(&downstream, "downstream-url", "http://127.0.0.1:8082", "address of the demo downstream")
+	c.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "maximum time to wait for the task to complete")
+	return c
+}
+
+func (a *app) runSmoke(ctx context.Context, downstream string, timeout time.Duration) (smokeResult, error) {
+	var ids [24]byte
+	_, _ = rand.Read(ids[:]) // never fails
+	trace := hex.EncodeToString(ids[:16])
+	r := smokeResult{
+		ExecutionID: "smoke-" + trace[:12],
+		Query:       fmt.Sprintf("union requests, dependencies, traces | where operation_Id == %q | order by timestamp asc", trace),
+	}
+	if err := a.readDemo(ctx, downstream+"/healthz", &r); err != nil {
+		return r, unreachable(err, demoHint)
+	}
+	submission := inquiry{
+		method: http.MethodPost, path: "/v1/executions",
+		header: map[string]string{"traceparent": fmt.Sprintf("00-%s-%x-01", trace, ids[16:])}, // 01: sampled
+		body:   order{ExecutionID: r.ExecutionID, Type: "customer.create", Payload: jsontext.Value(`{"name":"Smoke test"}`)},
+	}
+	for repeat := range 2 {
+		response, err := a.ask(ctx, submission)
+		if err != nil {
+			return r, err
+		}
+		if err := a.awaitSmoke(ctx, r.ExecutionID, timeout); err != nil {
+			return r, err
+		}
+		calls := r.Calls
+		if err := a.readDemo(ctx, downstream+"/ledger/"+r.ExecutionID, &r); err != nil {
+			return r, failed(err, "check that the workers' CRM_URL and --downstream-url are the same service")
+		}
+		if r.Effects != 1 || repeat == 1 && r.Calls != calls {
+			return r, failed(fmt.Errorf("submission %d (status %d) left %d effects from %d calls, want 1 effect and no call for the repeat",
+				repeat+1, response.status, r.Effects, r.Calls), "run taskctl timeline "+r.ExecutionID+" and taskctl preflight")
+		}
+	}
+	return r, nil
+}
+
+func (a *app) awaitSmoke(ctx context.Context, id string, timeout time.Duration) error {
+	wait, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		_, e, _, err := a.read(ctx, id)
+		if err != nil || e.Status == execution.Completed {
+			return err
+		}
+		if !e.EndedAt.IsZero() || message.Pause(wait, smokePoll) != nil {
+			return failed(fmt.Errorf("execution %s did not complete: it is %s", id, e.Status),
+				"run taskctl timeline "+id+", and check that a worker handles customer.create")
+		}
+	}
+}
+
+// readDemo reads a document of the demo downstream. It sends no token.
+func (a *app) readDemo(ctx context.Context, url string, into *smokeResult) error {
+	ctx, cancel := context.WithTimeout(ctx, requestBound)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := a.client.Do(request)
+	if err != nil {
+		return fmt.Errorf("read the demo downstream: %w", err)
+	}
+	defer response.Body.Close()
+	var ledger struct {
+		Calls   int `json:"calls"`
+		Effects int `json:"effects"`
+	}
+	if response.StatusCode != http.StatusOK || json.UnmarshalRead(io.LimitReader(response.Body, 1<<20), &ledger) != nil {
+		return fmt.Errorf("read the demo downstream: %s returned status %d without the expected JSON", url, response.StatusCode)
+	}
+	into.Calls, into.Effects = ledger.Calls, ledger.Effects
+	return nil
+}

@@ -1,0 +1,235 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	cosmosemulator "oneeffect/emulator/cosmos"
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/standalone"
+)
+
+// failsOnce is a non-idempotent handler. The first call for a payload fails: as not
+// applied if the payload contains "rejected", and otherwise with an unknown outcome.
+type failsOnce struct {
+	seen    sync.Map
+	effects atomic.Int32
+}
+
+func (*failsOnce) Declaration() message.Declaration { return message.Declaration{Type: "ship"} }
+
+func (h *failsOnce) Call(_ context.Context, c message.Call) message.Outcome {
+	if _, again := h.seen.LoadOrStore(string(c.Payload), true); again {
+		h.effects.Add(1)
+		return message.Outcome{Effect: message.EffectApplied}
+	}
+	if bytes.Contains(c.Payload, []byte("rejected")) {
+		return message.Outcome{Effect: message.EffectNotApplied, Description: "no such address"}
+	}
+	return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+}
+
+// lostCharge is a task whose first step ends with an unknown outcome.
+type lostCharge struct{ shipped chan string }
+
+func (lostCharge) Declaration() message.Declaration {
+	return message.Declaration{Type: "order", Steps: []message.Step{{Name: "charge"}, {Name: "ship", Keyed: true, KeyWindow: time.Hour}}}
+}
+
+func (h lostCharge) Call(_ context.Context, c message.Call) message.Outcome {
+	if c.Step == "charge" {
+		return message.Outcome{Effect: message.EffectUnknown, Description: "no response"}
+	}
+	h.shipped <- c.Results["charge"].Ref + " " + string(c.Results["charge"].Value)
+	return message.Outcome{Effect: message.EffectApplied}
+}
+
+func TestStandalone_DeadLetterCommands(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits in real time for the end of a dead-letter queue")
+	}
+	t.Parallel()
+	s := startSystem(t, func(c *broker.Config) {
+		c.Queues = append(c.Queues, broker.QueueConfig{Name: "retry"},
+			broker.QueueConfig{Name: "closed", Status: broker.SendDisabled}, broker.QueueConfig{Name: "ordered", RequiresSession: true})
+		c.Topics = append(c.Topics, broker.TopicConfig{Name: "shop", Subscriptions: []broker.SubscriptionConfig{{Name: "shipping"}}})
+	}, "")
+	s.setUp(t)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	source := []string{"--topic=shop", "--subscription=shipping", "--retry-queue=retry"}
+	cfg, err := workersvc.Parse(append(source, "-format=json", "-key=.body.id", "-handlers=", "-slots=1", "-cosmos-endpoint", s.env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT")),
+		append(s.env, "COSMOS_KEY="+cosmosemulator.EmulatorKey), io.Discard)
+	check(err)
+	handler := &failsOnce{}
+	order := lostCharge{make(chan string, 2)}
+	cfg.Handlers = []message.Handler{handler, order}
+	service, err := workersvc.New(cfg, process.Deps{})
+	check(err)
+	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	ended := make(chan error, 1)
+	go func() { ended <- service.Run(ctx) }()
+	defer func() { stop(); check(<-ended) }()
+	await := func(n int, entity string) {
+		t.Helper()
+		_, err := s.hub.WaitEvent(ctx, 0, func(e control.Event) bool {
+			if e.Kind == "settled" && e.Entity == entity && e.Disposition != "released" {
+				n--
+			}
+			return n == 0
+		})
+		check(err)
+	}
+
+	db, err := cfg.Store(nil)
+	check(err)
+	defer db.Close()
+	untyped := standalone.ClaimID("orders", "", "12")
+	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1})
+	check(err)
+	polled := standalone.ClaimID("orders", "", "13")
+	_, err = db.Claims().Record(polled).Create(ctx, claim.Claim{
+		ID: polled, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+		Released: true, Waiting: &claim.Waiting{Reason: claim.WaitPolling, Description: "the operation is running", Fence: 1},
+	})
+	check(err)
+
+	bus, err := servicebus.Dial(servicebus.Options{ConnectionString: cfg.ConnectionString})
+	check(err)
+	defer func() { check(bus.Close(ctx)) }()
+	topic, err := bus.Sender("shop")
+	check(err)
+	for i, body := range []string{`{"id":"rejected"}`, `{"id":"lost"}`, `{"id":"landed"}`, `{"id":"landed"}`, `{"id":"lost","other":1}`, `garbage`} {
+		check(topic.Send(ctx, message.Message{ID: strconv.Itoa(i), Subject: "ship", Body: []byte(body)}))
+		await(i+1, "shop/subscriptions/shipping")
+	}
+	check(topic.Send(ctx, message.Message{ID: "typo", Subject: "shpi", Body: []byte(`{}`)}))
+	await(7, "shop/subscriptions/shipping")
+	type step struct {
+		command string
+		code    int
+		want    string
+	}
+	run := func(steps []step) {
+		t.Helper()
+		for _, step := range steps {
+			got := taskctl(t, s.env, slices.Concat([]string{"standalone"}, source, strings.Fields(step.command))...)
+			if got.code != step.code || !strings.Contains(strings.Join(strings.Fields(got.out+got.errOut), " "), step.want) {
+				t.Fatalf("%s: got %+v, want exit %d and %q", step.command, got, step.code, step.want)
+			}
+		}
+	}
+	run([]step{
+		{"list", exitOK, "1 rejected ship DownstreamRejected safe no such address 2 lost ship OutcomeUnknown outcome unknown"},
+		{"list --type=shpi", exitOK, "DETAIL 7 - shpi UnknownTaskType inert"},
+		{"list --subscription=typo", exitFailed, "correct --topic and --subscription"},
+		{"list --retry-queue=typo", exitFailed, "correct --retry-queue"},
+		{"list --topic= --subscription= --queue=typo", exitFailed, `queue "typo" does not exist`},
+		{"discard --all --from=2 --limit=3 --reason=r", exitOK, `skipped 3 with the verdict "outcome unknown"`},
+		{"discard --type=ship --dry-run", exitOK, `skipped 3 with the verdict "outcome unknown"`},
+		{"discard --failure=OutcomeUnknown --dry-run", exitOK, "2 lost ship OutcomeUnknown would be discarded"},
+		{"discard 2 --dry-run", exitOK, "2 lost ship OutcomeUnknown would be discarded"},
+		{"replay 2 --dry-run --assert-not-applied --replay-settle=0s", exitOK, "doubles the effect"},
+		{"list --limit=2", exitOK, "continue with --from 3"},
+		{"replay --all --reason=r --retry-queue=", exitUsage, "cannot be sent to the topic"},
+		{"replay --all --reason=r --assert-not-applied", exitUsage, "cannot be combined"},
+		{"discard --reason=r", exitUsage, "either IDs or --all"},
+		{"list -o json", exitOK, `"body": "garbage"`},
+		{"replay --type=ship --dry-run", exitOK, "1 rejected ship DownstreamRejected would be replayed"},
+		{"replay --type=ship --reason=r --assert-not-applied", exitUsage, "cannot be combined"},
+		{"discard --type=other --reason=r", exitOK, "no dead letter matches"},
+		{"discard --all --failure= --reason=r", exitUsage, "--failure is empty"},
+		{"discard --all", exitUsage, "--reason is required"},
+		{"discard 1 99 --reason=r", exitFailed, "nothing was changed"},
+		{"discard --all --dry-run --reason=r", exitOK, "would be discarded"},
+		{"replay --all --reason=r --failure=InvalidMessage", exitOK, `skipped 1 with the verdict "inert", because only safe ones are replayed by default`},
+		{"replay --all --reason=r", exitOK, "1 rejected ship DownstreamRejected replayed"},
+		{"replay 2 --reason=r", exitFailed, "may have succeeded"},
+		{"replay 2 --reason=r --assert-not-applied", exitFailed, "may still take effect"},
+		{"replay 2 --reason=r --assert-not-applied --new-key", exitFailed, "proves that no call"},
+		{"resolve 5 --reason=r --result-ref=x", exitFailed, "different payload"},
+		{"replay 2 --reason=r --assert-not-applied --replay-settle=0s", exitOK, "replayed"},
+		{"resolve 3 --reason=r --result-ref=shipment/42", exitOK, "resolved"},
+		{"claim landed --message-type=ship", exitOK, "shipment/42"},
+		{"claim landed --message-type=other", exitFailed, "not the worker's -type"},
+		{"claim 13 --consumer=orders", exitOK, "waiting polling: the operation is running"},
+		{"claim 12 --consumer=orders --message-type=ship", exitOK, "omit --message-type"},
+		{"claim 12 --consumer=orders --message-type=other", exitFailed, "no claim exists"},
+		{"claim landed", exitFailed, "no claim exists"},
+		{"replay 4 --reason=r --assert-not-applied", exitFailed, "COMPLETED"},
+		{"resolve 6 --reason=r --result-ref=x", exitFailed, "no FAILED claim"},
+		{"discard --all --reason=r", exitOK, "6 - - InvalidMessage discarded"},
+		{"list -o json", exitOK, `"deadLetters": []`},
+	})
+	await(2, "retry")
+	if n := handler.effects.Load(); n != 2 {
+		t.Errorf("%d replays took effect, want 2", n)
+	}
+
+	check(topic.Send(ctx, message.Message{ID: "order", Subject: "order", Body: []byte(`{"id":"order"}`)}))
+	await(8, "shop/subscriptions/shipping")
+	const resolve = "resolve 8 --reason=r --result-ref=ch_1 "
+	run([]step{
+		{"list", exitOK, "outcome unknown step charge: no response"},
+		{resolve + "--value={id", exitUsage, "--value is not JSON"},
+		{resolve + "--all --step=charge", exitUsage, "omit one"},
+		{resolve + "--step=ship", exitFailed, `failed at step "charge"`},
+		{resolve + "--retry-queue=", exitFailed, "cannot be sent to the topic"},
+		{resolve + "--retry-queue= --all --dry-run", exitOK, "would be resolved"},
+		{resolve + `--value={"id":1.50} --retry-queue=closed`, exitUnreachable, "the step is resolved, but the remaining steps have not started"},
+		{resolve + `--value={"id":1.50}`, exitOK, "resolved r; remaining steps: ship"},
+		{"list -o json", exitOK, `"deadLetters": []`},
+	})
+	await(3, "retry")
+	if got := <-order.shipped; got != `ch_1 {"id":1.50}` {
+		t.Errorf("the next step saw %s", got)
+	}
+
+	// With an events topic, the message of a task that a resolve completes goes to a worker again.
+	check(topic.Send(ctx, message.Message{ID: "by-hand", Subject: "order", Body: []byte(`{"id":"by-hand"}`)}))
+	await(9, "shop/subscriptions/shipping")
+	run([]step{{"resolve 9 --all --reason=r --result-ref=ch_2 --events-topic=task-events", exitOK, "resolved"}})
+	await(4, "retry")
+	if len(order.shipped) > 0 {
+		t.Errorf("a completed task ran a step: %s", <-order.shipped)
+	}
+
+	// Run 2 of the next order meets a changed handler, and the dead letter is that of run 1.
+	changed := standalone.ClaimID("shop/subscriptions/shipping", "order", "changed")
+	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
+	check(err)
+	_, err = db.Claims().Record(changed).Create(ctx, claim.Claim{
+		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+		Failure: &claim.Failure{Reason: claim.HandlerChanged, Outcome: claim.EffectPartial},
+	})
+	check(err)
+	check(topic.Send(ctx, message.Message{ID: "changed", Subject: "order", Body: []byte(`{"id":"changed"}`)}))
+	await(10, "shop/subscriptions/shipping")
+	run([]step{
+		{"list", exitOK, "HandlerChanged (the last failure, in run 2)"},
+		{"replay --all --dry-run", exitOK, `skipped 1 with the verdict "handler changed"`},
+		{"replay 10 --reason=r --retry-queue=closed", exitUnreachable, "full or disabled"},
+		{"replay 10 --reason=r --retry-queue=ordered", exitFailed, "requires sessions only if"},
+		{"replay --failure=HandlerChanged --dry-run", exitOK, "HandlerChanged would be replayed"},
+		{"replay 10 --reason=r --assert-not-applied --replay-settle=0s", exitFailed, "it belongs to run 1"},
+		{"replay " + changed + " --reason=r --new-key", exitFailed, "another run than the last, so nothing was changed"},
+	})
+}

@@ -1,0 +1,194 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
+)
+
+// maxPayload is what the API takes of a request at most.
+const maxPayload = 1 << 20
+
+// order is the body of POST /v1/executions.
+type order struct {
+	ExecutionID string         `json:"executionId,omitzero"`
+	Type        string         `json:"type,omitzero"`
+	Payload     jsontext.Value `json:"payload,omitzero"`
+	Tasks       jsontext.Value `json:"tasks,omitzero"`
+	RunAt       time.Time      `json:"runAt,omitzero"`
+}
+
+func (a *app) submit() *cobra.Command {
+	var id, key, tasks, path string
+	var wait, watch bool
+	var runAt time.Time
+	c := &cobra.Command{
+		Use: "submit [TYPE [PAYLOAD]]", Short: "Create an execution", Args: cobra.MaximumNArgs(2),
+		Long: `Submit one task, a fan-out (--tasks) or a file of independent tasks (--file).
+
+PAYLOAD is JSON, @FILE, or - for standard input. --tasks takes a list of
+{"type":…,"payload":…} in the same ways. Repeating an --idempotency-key or
+--execution-id returns the existing execution.
+
+--file takes one such object per line, with optional executionId, idempotencyKey and
+runAt. A line without an id or key is identified by its values, the user and
+--idempotency-key. Spacing, field order and line order do not matter, so a rerun
+creates no duplicates, and equal lines are one execution, even in different files.
+To run such lines again, use a new --idempotency-key.
+
+Earlier versions of taskctl identified a line by its text. If one submitted the file,
+do not reformat or reorder the fields of the lines that it accepted.`,
+		Example: `  taskctl submit customer.create '{"name":"Ada"}' --execution-id 82f3
+  taskctl submit --tasks @welcome.json --watch`,
+		ValidArgsFunction: func(c *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveDefault
+			}
+			return a.completeTypes()(c, args, begun)
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			if path != "" {
+				if len(args) > 0 {
+					return usage(errors.New("--file takes no TYPE or PAYLOAD"), `write {"type":…,"payload":…} on each line`)
+				}
+				if key == "" && c.Flags().Changed("idempotency-key") {
+					fmt.Fprintln(a.stderr, "warning: --idempotency-key is empty, so lines that were submitted with a key run again")
+				}
+				return a.submitFile(c.Context(), path, c.InOrStdin(), key, runAt)
+			}
+			o, err := orderOf(args, tasks, c.InOrStdin())
+			if err != nil {
+				return err
+			}
+			o.ExecutionID, o.RunAt = id, runAt
+			if id == "" && key == "" {
+				key = rand.Text()
+				fmt.Fprintln(a.stderr, "warning: this submission has no key, so repeating the command creates another execution; set --execution-id or --idempotency-key")
+			}
+			q := inquiry{method: http.MethodPost, path: "/v1/executions", body: o}
+			if key != "" {
+				q.header = map[string]string{"Idempotency-Key": key}
+			}
+			got, err := a.ask(c.Context(), q)
+			if err != nil {
+				return again(err, key)
+			}
+			document, e, etag, err := documentOf(got)
+			if err != nil {
+				return err
+			}
+			if wait {
+				return a.awaitResult(c.Context(), e.ExecutionID)
+			}
+			if !watch {
+				return a.show(document, e, etag)
+			}
+			return a.follow(c.Context(), []string{e.ExecutionID}, watchFor)
+		},
+	}
+	c.Flags().StringVar(&id, "execution-id", "", "id of the execution; derived from the key by default")
+	c.Flags().StringVar(&key, "idempotency-key", "", "request key; submissions with the same key create one execution")
+	c.Flags().StringVar(&tasks, "tasks", "", "tasks of a fan-out, as a JSON array, @FILE or -")
+	c.Flags().BoolVar(&watch, "watch", false, "print events until the execution finishes")
+	c.Flags().BoolVar(&wait, "wait", false, "wait for the result; exit with 1 unless it is COMPLETED")
+	c.Flags().TimeVar(&runAt, "run-at", time.Time{}, timeFormats, "start time, such as 2030-01-31T09:00:00Z")
+	c.Flags().StringVar(&path, "file", "", "JSON Lines file of submissions, or - for standard input")
+	c.MarkFlagsMutuallyExclusive("file", "wait", "watch")
+	c.MarkFlagsMutuallyExclusive("file", "tasks")
+	c.MarkFlagsMutuallyExclusive("file", "execution-id")
+	return c
+}
+
+// awaitResult prints an execution once it has finished.
+func (a *app) awaitResult(ctx context.Context, id string) error {
+	api, err := a.api()
+	if err != nil {
+		return err
+	}
+	if _, err := api.Wait(ctx, id); err != nil {
+		return unreachable(fmt.Errorf("submitted, but stopped waiting: %w", a.apiError(err)), "taskctl watch -- "+id)
+	}
+	document, e, etag, err := a.read(ctx, id)
+	if err != nil {
+		return err
+	}
+	if err := a.show(document, e, etag); err != nil || e.Status == execution.Completed {
+		return err
+	}
+	return failed(fmt.Errorf("%s is %s", id, e.Status), "taskctl timeline -- "+id)
+}
+
+// again says under which key a request may be sent again whose answer is lost.
+func again(err error, key string) error {
+	p, ok := errors.AsType[*problem](err)
+	if !ok || key == "" || refusalIn(err) && p.code != exitUnreachable {
+		return err
+	}
+	return &problem{p.code, err, "submit it again with --idempotency-key " + shellWord(key) + ", which creates it once, and never without it; " + p.next}
+}
+
+func refusalIn(err error) bool {
+	_, ok := errors.AsType[*refusal](err)
+	return ok
+}
+
+// orderOf what the command line says.
+func orderOf(args []string, tasks string, stdin io.Reader) (order, error) {
+	const form = `specify TYPE and PAYLOAD, for example: taskctl submit customer.create '{"name":"Ada"}'; or --tasks`
+	if (tasks == "") == (len(args) == 0) {
+		return order{}, usage(errors.New("specify either a task type or --tasks"), form)
+	}
+	var o order
+	var err error
+	if tasks != "" {
+		o.Tasks, err = document(tasks, stdin)
+		return o, err
+	}
+	o.Type = args[0]
+	if len(args) == 2 {
+		o.Payload, err = document(args[1], stdin)
+	}
+	return o, err
+}
+
+// document reads JSON from where an argument says.
+func document(from string, stdin io.Reader) (jsontext.Value, error) {
+	text := []byte(from)
+	var err error
+	path, named := strings.CutPrefix(from, "@")
+	switch {
+	case from == "-":
+		text, err = io.ReadAll(io.LimitReader(stdin, maxPayload+1))
+	case named:
+		var f *os.File
+		if f, err = os.Open(path); err == nil {
+			defer f.Close()
+			text, err = io.ReadAll(io.LimitReader(f, maxPayload+1))
+		}
+	}
+	if err != nil {
+		return nil, file(err)
+	}
+	if len(text) > maxPayload {
+		return nil, usage(fmt.Errorf("input exceeds the API limit of %d bytes", maxPayload), "put the data elsewhere and submit a reference to it")
+	}
+	var v jsontext.Value
+	if err := json.Unmarshal(bytes.TrimSpace(message.UTF8(text)), &v); err != nil {
+		return nil, usage(fmt.Errorf("invalid JSON: %w", err), `provide JSON, quoted for the shell: '{"name":"Ada"}'`)
+	}
+	return v, nil
+}

@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"oneeffect"
+	"oneeffect/oneeffecttest"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+func TestSubmit_FilesAndOperations(t *testing.T) {
+	register := func(w *oneeffect.Worker) {
+		oneeffect.Handle(w, "job", oneeffect.Idempotent(24*time.Hour), func(_ context.Context, t oneeffect.Task[map[string]int]) (string, error) {
+			if t.Payload["n"] < 0 {
+				return "", oneeffect.Permanent(os.ErrInvalid)
+			}
+			return "ok", nil
+		})
+	}
+	oneeffecttest.RunRealTime(t, oneeffecttest.Options{Register: register}, func(t *testing.T, sys *oneeffecttest.System) {
+		server := httptest.NewServer(sys.API())
+		defer server.Close()
+		expect := func(code int, want string, args ...string) {
+			t.Helper()
+			got := taskctl(t, nil, append(args, "--orchestrator-url="+server.URL)...)
+			for part := range strings.SplitSeq(want, "|") {
+				if got.code != code || !strings.Contains(got.out+got.errOut, part) {
+					t.Fatalf("%q: got %+v, want exit %d and %q", args, got, code, part)
+				}
+			}
+		}
+		write := func(text string) string {
+			path := filepath.Join(t.TempDir(), "input")
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return path
+		}
+		const good = `{"type":"job","payload":{"n":1}}` + "\r\n\r\n" + `{"type":"job","payload":{"n":2}}`
+		expect(exitFailed, "2 created, 0 existing, 3 rejected|line 1:|line 2:|line 3: longer", "submit", "--file", write("\ufeff{\n{}\n"+strings.Repeat("x", 2*maxPayload)+"\n"+good))
+		wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(good)
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(exitOK, "0 created, 2 existing", "submit", "--file", write(wide))
+		expect(exitOK, "2 created", "submit", "--file", write(good), "--idempotency-key=again")
+		expect(exitOK, "applied|has no key", "submit", "job", "@"+write("\ufeff{}"), "--wait")
+		expect(exitOK, "run at", "submit", "job", "{}", "--execution-id=later", "--run-at", time.Now().Add(time.Hour).Format(time.RFC3339))
+		expect(exitOK, "scheduled", "get", "later")
+		expect(exitOK, "CANCELLED", "cancel", "later")
+		expect(exitFailed, "bad is FAILED", "submit", "job", `{"n":-1}`, "--execution-id=bad", "--wait")
+		expect(exitOK, "1 replayed", "dead-letters", "replay", "bad", "--new-key", "--reason=r")
+		expect(exitFailed, "under a new key", "submit", "job", `{"n":-1}`, "--execution-id=bad", "--wait")
+		expect(exitUsage, "specify either", "dead-letters", "discard", "--reason=r")
+		expect(exitUsage, "--type is empty", "dead-letters", "discard", "--all", "--type=", "--reason=r")
+		expect(exitOK, "0 discarded", "dead-letters", "discard", "--type=other", "--reason=r")
+		expect(exitOK, "discarded", "dead-letters", "discard", "bad", "--reason=r")
+	})
+}
+
+func TestSubmit_FileResumesAcrossBatches(t *testing.T) {
+	if testing.Short() {
+		t.Skip("submits over a thousand executions")
+	}
+	const extra = 5
+	var lines strings.Builder
+	for n := range batchLines + extra {
+		fmt.Fprintf(&lines, `{"type":"job","payload":%d}`+"\n", n)
+	}
+	path := filepath.Join(t.TempDir(), "tasks.jsonl")
+	if err := os.WriteFile(path, []byte(lines.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	register := func(w *oneeffect.Worker) {
+		oneeffect.Handle(w, "job", oneeffect.Idempotent(24*time.Hour), func(context.Context, oneeffect.Task[int]) (string, error) { return "ok", nil })
+	}
+	oneeffecttest.RunRealTime(t, oneeffecttest.Options{Register: register}, func(t *testing.T, sys *oneeffecttest.System) {
+		var batches atomic.Int32
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if batches.Add(1) == 2 { // the first run stops after one batch
+				w.WriteHeader(http.StatusInternalServerError)
+				return
+			}
+			sys.API().ServeHTTP(w, r)
+		}))
+		defer server.Close()
+		for i, want := range []struct{ code, created, existing int }{
+			{exitFailed, batchLines, 0},
+			{exitOK, extra, batchLines},
+			{exitOK, 0, batchLines + extra},
+		} {
+			got := taskctl(t, nil, "submit", "--file", path, "--orchestrator-url="+server.URL)
+			summary := fmt.Sprintf("submit: %d created, %d existing, 0 rejected", want.created, want.existing)
+			if got.code != want.code || !strings.Contains(got.out, summary) {
+				t.Fatalf("run %d: got %+v, want exit %d and %q", i+1, got, want.code, summary)
+			}
+		}
+	})
+}

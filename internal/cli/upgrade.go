@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"strconv"
+
+	"github.com/spf13/cobra"
+)
+
+func (a *app) upgrade() *cobra.Command {
+	return &cobra.Command{
+		Use: "upgrade", Short: "Raise the database to format version 2", Args: cobra.NoArgs,
+		Long: `Raise the database to format version 2. This enables scheduled tasks, pause,
+polling, 64-bit numbers in payloads, and cheaper storage of large payloads and fan-outs.
+
+Run it after the last worker and orchestrator of the previous release has stopped:
+they would mishandle those features. The upgrade cannot be undone.
+
+No stored task is rewritten, and running processes notice within 5 seconds. Repeating
+the command is safe. It needs write access to the claims container.`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			db, err := a.store()
+			if err != nil {
+				return err
+			}
+			defer db.Close()
+			v := struct {
+				Database string `json:"database"`
+				Version  int    `json:"formatVersion"`
+				Changed  bool   `json:"changed"`
+			}{Database: a.Database}
+			if v.Changed, err = db.Upgrade(c.Context()); err != nil {
+				return met(a.Endpoint, err)
+			}
+			if v.Version, err = db.Format(c.Context()); err != nil {
+				return met(a.Endpoint, err)
+			}
+			state := "already up to date"
+			if v.Changed {
+				state = "upgraded"
+			}
+			return a.print(v, []string{"DATABASE", "FORMAT VERSION", "STATE"}, [][]string{{v.Database, strconv.Itoa(v.Version), state}})
+		},
+	}
+}
