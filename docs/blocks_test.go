@@ -186,14 +186,14 @@ func readRepository(t *testing.T) *repository {
 		t.Fatal(err)
 	}
 	shared := literals(t, filepath.Join(root, "internal", "process"))
-	shared = append(shared, literals(t, filepath.Join(root, "internal", "access"))...)
+	shared = append(shared, literals(t, filepath.Join(root, "internal", "auth"))...)
 	shared = append(shared, literals(t, filepath.Join(root, "measure"))...)
 	for _, folder := range append(programs, filepath.Join(root, "emulator")) {
 		r.words[filepath.Base(folder)] = append(literals(t, folder), shared...)
 	}
 	for binary, dir := range map[string]string{
 		"taskctl": "internal/cli", "local": "test/harness", "bench": "test/bench", "otelcheck": "test/otel", "worker": "internal/service/workersvc",
-		"orchestrator": "internal/service/orchestratorsvc", "projector": "internal/service/projectorsvc",
+		"orchestrator": "internal/service/orchestratorsvc", "projector": "internal/service/projectorsvc", "oneeffect": "internal/devtool",
 	} {
 		r.words[binary] = append(literals(t, filepath.Join(root, dir)), shared...)
 	}

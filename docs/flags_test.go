@@ -43,7 +43,7 @@ func TestFlags_InPagesExist(t *testing.T) {
 // Validation errors and taskctl doctor tell the operator to change the settings that internal/constraints names.
 func TestFlags_InValidationMessagesExist(t *testing.T) {
 	defined := definedFlags(t)
-	for _, text := range literals(t, filepath.Join(root, "internal", "horizon")) {
+	for _, text := range literals(t, filepath.Join(root, "internal", "constraints")) {
 		for _, name := range flagsIn(text) {
 			if !defined[name] {
 				t.Errorf("internal/constraints: %q: no program has the flag -%s", text, name)

@@ -195,6 +195,7 @@ var architecture = []row{
 	{pkg: "examples/steps", ring: "example"},
 	{pkg: "internal/embedded", ring: "embedding"},
 	{pkg: "oneeffecttest", ring: "embedding"},
+	{pkg: "internal/devtool", ring: "embedding"},
 	{pkg: "cmd/oneeffect", ring: "embedding"},
 	{pkg: "cmd/internal/process", ring: "command"},
 	{pkg: "test/harness", ring: "command"},

@@ -17,21 +17,20 @@ import (
 )
 
 func main() {
-	err := harness.Run(untilStopped(), os.Args[1:], os.Stdout, os.Stderr)
+	err := harness.Run(signalContext(), os.Args[1:], os.Stdout, os.Stderr)
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "local:", err)
 		os.Exit(1)
 	}
 }
 
-// untilStopped ends with the first Ctrl-C or SIGTERM. Before it does, signals are what
-// they are by default again: the second one ends this process, which is still waiting
-// for its children, at once.
-func untilStopped() context.Context {
+// signalContext is cancelled by the first Ctrl-C or SIGTERM. It restores the default signal
+// handling first, so that a second signal kills this process while it waits for its children.
+func signalContext() context.Context {
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	go func() { // for as long as the process lives
+	go func() {
 		<-signals
 		signal.Stop(signals)
 		stop()

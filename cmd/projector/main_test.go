@@ -11,21 +11,21 @@ import (
 	"oneeffect/internal/process"
 )
 
-// environment is that of a projector whose broker and store are not there.
+// environment points at a Service Bus and a Cosmos DB that are not running.
 var environment = process.Environment{
 	"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://127.0.0.1:1;SharedAccessKeyName=n;SharedAccessKey=k;UseDevelopmentEmulator=true",
 	"COSMOS_KEY=a2V5",
 	"ONEEFFECT_PROJECTOR_COSMOS_ENDPOINT=http://127.0.0.1:1",
 }
 
-// running is a projector whose broker and store are not there, and its address.
-func running(t *testing.T) (address string, stop func() error) {
+// startProjector runs the command and returns the address that it printed.
+func startProjector(t *testing.T) (address string, stop func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	reader, writer := io.Pipe()
-	ended := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
-		ended <- run(ctx, []string{"-id=p", "-listen=127.0.0.1:0", "-store-timeout=200ms", "-settle-timeout=200ms"}, environment, writer, io.Discard)
+		done <- run(ctx, []string{"-id=p", "-listen=127.0.0.1:0", "-store-timeout=200ms", "-settle-timeout=200ms"}, environment, writer, io.Discard)
 		writer.Close()
 	}()
 	lines := bufio.NewScanner(reader)
@@ -34,33 +34,33 @@ func running(t *testing.T) (address string, stop func() error) {
 	}
 	return address, func() error {
 		cancel()
-		return <-ended
+		return <-done
 	}
 }
 
-func TestAProjectorWithoutItsStoreLivesAndIsNotReadyAndEndsWell(t *testing.T) {
-	address, stop := running(t)
+func TestRun_IsLiveButNotReadyWithoutCosmos(t *testing.T) {
+	address, stop := startProjector(t)
 	for path, want := range map[string]int{"/livez": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/webhooks/nobody": http.StatusMethodNotAllowed, "/": http.StatusNotFound} {
-		answer, err := http.Get("http://" + address + path)
+		resp, err := http.Get("http://" + address + path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer.Body.Close()
-		if answer.StatusCode != want {
-			t.Errorf("GET %s: %d, want %d", path, answer.StatusCode, want)
+		resp.Body.Close()
+		if resp.StatusCode != want {
+			t.Errorf("GET %s: %d, want %d", path, resp.StatusCode, want)
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()
 	if err := stop(); err != nil {
-		t.Errorf("its end: %v", err)
+		t.Errorf("stop: %v", err)
 	}
 }
 
-func TestAPortInUseIsNamedWithItsRemedy(t *testing.T) {
-	address, stop := running(t)
+func TestRun_NamesTheFlagForAPortInUse(t *testing.T) {
+	address, stop := startProjector(t)
 	err := run(t.Context(), []string{"-id=p", "-listen=" + address, "-store-timeout=200ms", "-settle-timeout=200ms"}, environment, io.Discard, io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "-listen") {
-		t.Errorf("second on %s: %v, want an error about -listen", address, err)
+		t.Errorf("second projector on %s: %v, want an error about -listen", address, err)
 	}
 	if err := stop(); err != nil {
 		t.Error(err)

@@ -1,4 +1,4 @@
-package main
+package devtool
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -26,9 +25,9 @@ var (
 )
 
 // initModule creates a module from the quickstart example. It never overwrites a file.
-func initModule(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+func (t Tool) initModule(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("oneeffect init DIR", flag.ContinueOnError)
-	flags.SetOutput(stderr)
+	flags.SetOutput(t.Stderr)
 	module := flags.String("module", "", "module path (default: example.com/ and the directory's name)")
 	source := flags.String("source", "", "where Go finds oneeffect: a directory, or HOST/REPO.git@TAG (default: the checkout or archive that this command came from)")
 	tidy := flags.Bool("tidy", true, `run "go mod tidy", which downloads the dependencies`)
@@ -42,7 +41,7 @@ func initModule(ctx context.Context, args []string, stdout, stderr io.Writer) er
 	if dir == "" || flags.NArg() > 0 {
 		return errors.New("init needs exactly one directory, for example: oneeffect init my-worker")
 	}
-	files, err := moduleFiles(dir, *module, *source)
+	files, err := t.moduleFiles(dir, *module, *source)
 	if err != nil {
 		return err
 	}
@@ -51,12 +50,12 @@ func initModule(ctx context.Context, args []string, stdout, stderr io.Writer) er
 	}
 	if *tidy {
 		cmd := exec.CommandContext(ctx, "go", "mod", "tidy")
-		cmd.Dir, cmd.Stderr = dir, stderr
+		cmd.Dir, cmd.Stderr = dir, t.Stderr
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf(`the files were written, but "go mod tidy" failed: %w: run it again in %s`, err, dir)
 		}
 	}
-	fmt.Fprintf(stdout, "Created %s. Run \"go test\" there; README.md shows how to start the worker.\n", dir)
+	fmt.Fprintf(t.Stdout, "Created %s. Run \"go test\" there; README.md shows how to start the worker.\n", dir)
 	return nil
 }
 
@@ -65,7 +64,7 @@ var (
 	notModuleName = regexp.MustCompile(`\W+`)
 )
 
-func moduleFiles(dir, module, source string) (map[string][]byte, error) {
+func (t Tool) moduleFiles(dir, module, source string) (map[string][]byte, error) {
 	absolute, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
@@ -75,7 +74,7 @@ func moduleFiles(dir, module, source string) (map[string][]byte, error) {
 	if !modulePath.MatchString(module) || module == libraryModule {
 		return nil, fmt.Errorf("-module %q: use a path of your own, such as example.com/worker", module)
 	}
-	requirement, err := requireLibrary(source)
+	requirement, err := requireLibrary(source, t.InstalledFrom)
 	if err != nil {
 		return nil, err
 	}

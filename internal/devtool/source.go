@@ -1,4 +1,4 @@
-package main
+package devtool
 
 import (
 	"errors"
@@ -13,21 +13,18 @@ import (
 	"oneeffect/internal/process"
 )
 
-// installedFrom is the checkout in which "make install" ran. The linker sets it.
-var installedFrom string
-
 // libraryModule is the module path of this build, which "make rename" may have changed.
 var libraryModule = strings.TrimSuffix(reflect.TypeFor[process.Settings]().PkgPath(), "/internal/process")
 
 var remoteSource = regexp.MustCompile(`^(?:https://)?(\w[\w./~-]*)@([\w.+-]+)$`)
 
 // requireLibrary returns the go.mod lines that make oneeffect available to a new module.
-func requireLibrary(source string) (string, error) {
+func requireLibrary(source, installedFrom string) (string, error) {
 	if source == "" {
 		if build, ok := debug.ReadBuildInfo(); ok && build.Main.Sum != "" { // go install MODULE@VERSION
 			return fmt.Sprintf("require %s %s\n", libraryModule, build.Main.Version), nil
 		}
-		if source = findSource(); source == "" {
+		if source = findSource(installedFrom); source == "" {
 			return "", errors.New("cannot find the oneeffect source: set -source to a checkout, an unpacked archive or HOST/REPO.git@TAG")
 		}
 	}
@@ -44,7 +41,7 @@ func requireLibrary(source string) (string, error) {
 
 // findSource returns the source tree of this binary, or "". In an archive and after
 // "make build", the binary is in that tree's bin directory.
-func findSource() string {
+func findSource(installedFrom string) string {
 	candidates := []string{installedFrom}
 	if binary, err := os.Executable(); err == nil {
 		if binary, err = filepath.EvalSymlinks(binary); err == nil {
@@ -61,6 +58,6 @@ func findSource() string {
 
 func isSource(dir string) bool {
 	text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
-	words := strings.Fields(string(text))
-	return err == nil && len(words) > 1 && words[1] == libraryModule
+	fields := strings.Fields(string(text))
+	return err == nil && len(fields) > 1 && fields[1] == libraryModule
 }

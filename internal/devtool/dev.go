@@ -1,4 +1,4 @@
-package main
+package devtool
 
 import (
 	"context"
@@ -47,12 +47,12 @@ type devSystem struct {
 }
 
 // dev runs the system until ctx is cancelled or a part of it fails.
-func dev(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) (err error) {
-	flags, err := parseDev(args, stderr)
+func (t Tool) dev(ctx context.Context, args []string) (err error) {
+	flags, err := parseDev(args, t.Stderr)
 	if err != nil {
 		return err
 	}
-	d := &devSystem{devFlags: flags, env: env, log: slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: flags.logLevel}))}
+	d := &devSystem{devFlags: flags, env: t.Env, log: slog.New(slog.NewTextHandler(t.Stderr, &slog.HandlerOptions{Level: flags.logLevel}))}
 	d.emulators, err = embedded.Start(control.New(), servicebus.Config{Namespace: d.entities.Config, Data: d.data, Log: d.log}, cosmos.Options{})
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func dev(ctx context.Context, args []string, env process.Environment, stdout, st
 			return err
 		}
 	}
-	if err := d.announce(stdout); err != nil {
+	if err := d.printInstructions(t.Stdout); err != nil {
 		return err
 	}
 	select {
@@ -211,7 +211,7 @@ func (d *devSystem) variables() process.Environment {
 
 const envHeader = "# Variables for your worker and for taskctl, from oneeffect dev\n"
 
-func (d *devSystem) announce(stdout io.Writer) error {
+func (d *devSystem) printInstructions(stdout io.Writer) error {
 	exports := envHeader
 	for _, variable := range d.variables() {
 		name, value, _ := strings.Cut(variable, "=")

@@ -1,4 +1,4 @@
-package main
+package devtool
 
 import (
 	"bufio"
@@ -19,6 +19,10 @@ import (
 
 var freePorts = strings.Fields("dev -api=127.0.0.1:0 -amqp=127.0.0.1:0 -cosmos=127.0.0.1:0 -downstream=127.0.0.1:0 -projector=127.0.0.1:0")
 
+func run(ctx context.Context, args []string, env process.Environment, stdout io.Writer) error {
+	return Tool{Env: env, Stdout: stdout, Stderr: io.Discard}.Run(ctx, args)
+}
+
 // startDev returns the variables that the command printed.
 func startDev(t testing.TB, args ...string) (env process.Environment, stop func()) {
 	t.Helper()
@@ -27,7 +31,7 @@ func startDev(t testing.TB, args ...string) (env process.Environment, stop func(
 	done := make(chan error, 1)
 	go func() {
 		defer writer.Close()
-		done <- run(ctx, slices.Concat(freePorts, args), nil, writer, io.Discard)
+		done <- run(ctx, slices.Concat(freePorts, args), nil, writer)
 	}()
 	for lines := bufio.NewScanner(reader); lines.Scan() && lines.Text() != "ready"; {
 		if variable, ok := strings.CutPrefix(lines.Text(), "export "); ok {
@@ -129,7 +133,7 @@ func TestRun_ExplainsBadArguments(t *testing.T) {
 		"init new -module=/a":                  "-module",
 		"init . -tidy=false -source=git.example/r.git@v1.0.0": "main.go already exists",
 	} {
-		if err := run(t.Context(), strings.Fields(args), nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+		if err := run(t.Context(), strings.Fields(args), nil, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error = %v, want %q", args, err, want)
 		}
 	}
@@ -146,7 +150,7 @@ func TestInit_WritesAModule(t *testing.T) {
 	}
 	for source, want := range map[string]string{"../..": filepath.ToSlash(root), "https://git.example/r.git@v1.0.0": "=> git.example/r.git v1.0.0"} {
 		dir := filepath.Join(t.TempDir(), "my worker")
-		if err := run(t.Context(), []string{"init", "-tidy=false", dir, "-source", source}, nil, io.Discard, io.Discard); err != nil {
+		if err := run(t.Context(), []string{"init", "-tidy=false", dir, "-source", source}, nil, io.Discard); err != nil {
 			t.Fatal(err)
 		}
 		text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
@@ -158,6 +162,21 @@ func TestInit_WritesAModule(t *testing.T) {
 				t.Errorf("%s is missing", name)
 			}
 		}
+	}
+}
+
+func TestInit_DefaultsToTheInstalledCheckout(t *testing.T) {
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	tool := Tool{Stdout: io.Discard, Stderr: io.Discard, InstalledFrom: root}
+	if err := tool.Run(t.Context(), []string{"init", "-tidy=false", "."}); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile("go.mod"); err != nil || !strings.Contains(string(text), filepath.ToSlash(root)) {
+		t.Errorf("go.mod = %s, %v", text, err)
 	}
 }
 
@@ -176,7 +195,7 @@ func TestDev_SampleUsesADeclaredType(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	reader, writer := io.Pipe()
-	go func() { writer.CloseWithError(run(ctx, freePorts, nil, writer, io.Discard)) }()
+	go func() { writer.CloseWithError(run(ctx, freePorts, nil, writer)) }()
 	var sample string
 	lines := bufio.NewScanner(reader)
 	for lines.Scan() {

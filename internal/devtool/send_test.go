@@ -1,4 +1,4 @@
-package main
+package devtool
 
 import (
 	"io"
@@ -16,10 +16,10 @@ func TestSend_FillsAQueueOfDev(t *testing.T) {
 		t.Errorf("projector URL = %q, want the actual address", url)
 	}
 	valid := strings.Fields("send -subject=ship orders {} text")
-	if err := run(t.Context(), valid, env, io.Discard, io.Discard); err != nil {
+	if err := run(t.Context(), valid, env, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	if err := run(t.Context(), valid, nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "does not name an emulator") {
+	if err := run(t.Context(), valid, nil, io.Discard); err == nil || !strings.Contains(err.Error(), "does not name an emulator") {
 		t.Errorf("without variables: error = %v", err)
 	}
 	for args, want := range map[string]string{
@@ -27,7 +27,7 @@ func TestSend_FillsAQueueOfDev(t *testing.T) {
 		"send orders {} -subject=ship": "flags first",
 		"send missing {}":              `queue or topic "missing" does not exist: correct the name, or create it with -queue`,
 	} {
-		if err := run(t.Context(), strings.Fields(args), env, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+		if err := run(t.Context(), strings.Fields(args), env, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error = %v, want %q", args, err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package devtool
 
 import (
 	"cmp"
@@ -7,13 +7,11 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"oneeffect/internal/message"
-	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
 )
 
@@ -24,9 +22,9 @@ const (
 
 // send stands in for the producer of an existing queue. It accepts only an emulator's
 // connection string, so that a test message cannot reach production.
-func send(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) error {
+func (t Tool) send(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet(sendUsage, flag.ContinueOnError)
-	flags.SetOutput(stderr)
+	flags.SetOutput(t.Stderr)
 	id := flags.String("id", "", "MessageId of every message; by default each gets a random one")
 	subject := flags.String("subject", "", "Subject of every message, which selects the handler in the json and raw formats")
 	session := flags.String("session", "", "SessionId of every message")
@@ -36,7 +34,7 @@ func send(ctx context.Context, args []string, env process.Environment, stdout, s
 	if flags.NArg() < 2 || slices.ContainsFunc(flags.Args(), func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		return errors.New("pass flags first, then the entity and at least one body (" + sendUsage + ")")
 	}
-	connection := env.Get("SERVICEBUS_CONNECTION_STRING")
+	connection := t.Env.Get("SERVICEBUS_CONNECTION_STRING")
 	if !strings.Contains(connection, "UseDevelopmentEmulator=true") {
 		return errors.New(`SERVICEBUS_CONNECTION_STRING does not name an emulator: set the variables that "oneeffect dev" prints`)
 	}
@@ -59,7 +57,7 @@ func send(ctx context.Context, args []string, env process.Environment, stdout, s
 		case err != nil:
 			return fmt.Errorf(`%w: check that "oneeffect dev" is running with this -queue or -subscription`, err)
 		}
-		fmt.Fprintln(stdout, "sent", m.ID)
+		fmt.Fprintln(t.Stdout, "sent", m.ID)
 	}
 	return nil
 }
