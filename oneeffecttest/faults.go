@@ -87,7 +87,7 @@ func operation(e control.Event) (m control.Match, ok bool) {
 func (s *System) crash([]Message) {
 	s.hub.Isolate(victim)
 	if s.realTime { // skip the wait for the lock and the lease
-		s.hub.Jump(constraints.Timing{Lock: s.options.Config.LockDuration}.Derive(nil).Takeover() + 2*constraints.Grain)
+		s.hub.Jump(constraints.Timing{Lock: s.options.Config.LockDuration}.Derive(nil).Takeover() + 2*constraints.ClockResolution)
 	}
 	s.startWorker()
 }

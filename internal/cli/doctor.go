@@ -245,22 +245,22 @@ const forEver = 100 * 365 * 24 * time.Hour
 func (a *app) diagnose(p patient) error {
 	violations, unchecked := constraints.Check(deriveTiming(p.settings))
 	findings := p.unrelated
-	for _, r := range constraints.Relations() {
-		f := finding{Check: r.Name, State: healthy, Says: r.Words}
+	for _, r := range constraints.All() {
+		f := finding{Check: r.ID, State: healthy, Says: r.Rule}
 		for _, u := range unchecked {
-			if u.Relation == r.Name {
-				f = finding{Check: r.Name, State: unknown, Says: u.String()}
+			if u.ID == r.ID {
+				f = finding{Check: r.ID, State: unknown, Says: u.String()}
 			}
 		}
 		findings = append(findings, f)
 		for _, v := range violations {
-			if v.Relation != r.Name {
+			if v.ID != r.ID {
 				continue
 			}
 			if findings[len(findings)-1].State != ill {
 				findings = findings[:len(findings)-1]
 			}
-			findings = append(findings, finding{r.Name, ill, fmt.Sprintf("%s %s %s; otherwise %s", v.Left, v.Must, v.Right, v.Else), v.Remedy})
+			findings = append(findings, finding{r.ID, ill, fmt.Sprintf("%s %s %s; otherwise %s", v.Left, v.Must, v.Right, v.Consequence), v.Remedy})
 		}
 	}
 	paint := painter(a.stdout, a.env)

@@ -4,8 +4,8 @@ import "time"
 
 // dispatches are the relations of those who send again: relay, reconciler and
 // the senders of reservations.
-func dispatches() []Relation {
-	return []Relation{
+func dispatches() []Constraint {
+	return []Constraint{
 		{"H17", "The relay skips sends in progress and resends within the duplicate detection window.", func(c *check, t terms) {
 			c.below(t.send, t.relayAge, "the relay repeats a send that is in progress")
 			c.below(t.relayAge.plus(t.relayPeriod.times(number(2))), t.window, "a repeated send is delivered twice")

@@ -14,7 +14,7 @@ func ExampleCheck() {
 	s.Worker.Keep = constraints.Is("-keep", 7*24*time.Hour)
 	violations, _ := constraints.Check(s)
 	for _, v := range violations {
-		fmt.Println(v.Relation+":", v.Else)
+		fmt.Println(v.ID+":", v.Consequence)
 		fmt.Println("remedy:", v.Remedy)
 	}
 	// Output:

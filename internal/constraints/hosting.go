@@ -17,8 +17,8 @@ const (
 
 // hosting are the relations with what a process runs on, and the limits of what
 // it sends and stores.
-func hosting() []Relation {
-	return []Relation{
+func hosting() []Constraint {
+	return []Constraint{
 		{"H23", "After SIGTERM there is time to finish a call, write its claim and settle its message.", func(c *check, t terms) {
 			closing := lasting(Closing)
 			for _, p := range t.processes {

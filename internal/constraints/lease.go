@@ -6,8 +6,8 @@ import (
 )
 
 // leases are the relations within one attempt: lock, lease, call and settlement.
-func leases() []Relation {
-	return []Relation{
+func leases() []Constraint {
+	return []Constraint{
 		{"H1", "The lock duration is within Service Bus limits, and a lock is renewed three times per duration.", func(c *check, t terms) {
 			const refused = "Service Bus rejects the entity"
 			for _, e := range t.entities {
@@ -20,7 +20,7 @@ func leases() []Relation {
 		}},
 		{"H2", "A takeover allows for the error of the Cosmos DB clock.", func(c *check, t terms) {
 			skew := setting("skew", "clock skew within Cosmos DB", "", t.Store.Skew)
-			c.atLeast(t.challengerMargin, lasting(Grain).plus(skew), "a valid lease can appear expired")
+			c.atLeast(t.challengerMargin, lasting(ClockResolution).plus(skew), "a valid lease can appear expired")
 		}},
 		{"H3", "A worker stops before its lease expires, despite clock drift and scheduling delays.", func(c *check, t terms) {
 			drift := t.lease
@@ -43,7 +43,7 @@ func leases() []Relation {
 		}},
 		{"H7", "A redelivered message can wait for a crashed worker's lease within one lock duration.", func(c *check, t terms) {
 			c.advise()
-			late := t.lease.plus(t.challengerMargin).plus(lasting(Grain)).plus(t.store).less(t.lock)
+			late := t.lease.plus(t.challengerMargin).plus(lasting(ClockResolution)).plus(t.store).less(t.lock)
 			c.atLeast(t.busy, late, "a takeover needs a scheduled retry")
 			c.below(t.busy.plus(t.store).plus(t.settle), t.lock, "the wait depends on a lock renewal")
 		}},

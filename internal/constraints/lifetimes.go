@@ -5,9 +5,9 @@ import "time"
 const day = 24 * time.Hour
 
 // lifetimes are the relations between what is remembered and what may still come.
-func lifetimes() []Relation {
+func lifetimes() []Constraint {
 	const second = ", which risks a second effect"
-	return []Relation{
+	return []Constraint{
 		{"H10", "A task exhausts its attempts before its message exhausts its deliveries.", func(c *check, t terms) {
 			c.advise()
 			c.atMost(t.attempts, t.maxDelivery.less(number(2)), "MaxDeliveryCountExceeded hides the real failure")

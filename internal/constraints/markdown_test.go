@@ -58,14 +58,14 @@ func (c clause) documented() string {
 func markdown() string {
 	var out strings.Builder
 	all := clauses(Defaults())
-	for _, r := range Relations() {
+	for _, r := range All() {
 		var formulas []string
 		for _, c := range all {
-			if c.relation == r.Name {
+			if c.relation == r.ID {
 				formulas = append(formulas, c.documented())
 			}
 		}
-		fmt.Fprintf(&out, "- **%s.** %s\n  - %s\n", r.Name, r.Words, strings.Join(distinct(formulas), "\n  - "))
+		fmt.Fprintf(&out, "- **%s.** %s\n  - %s\n", r.ID, r.Rule, strings.Join(distinct(formulas), "\n  - "))
 	}
 	out.WriteString("\nPer-item TTL is a container TTL of −1. The task lifetime ends at `notAfter`. Two durations are derived:\n\n")
 	for _, s := range symbols(all) {

@@ -9,31 +9,31 @@ import (
 	"strings"
 )
 
-// Relation is one row of the table.
-type Relation struct {
-	Name  string // H1 …
-	Words string // what must hold
+// Constraint is one row of the table.
+type Constraint struct {
+	ID    string // H1 …
+	Rule  string // what must hold
 	check func(*check, terms)
 }
 
-// Relations are the whole table, in its order.
-func Relations() []Relation {
+// All are the whole table, in its order.
+func All() []Constraint {
 	return slices.Concat(leases(), lifetimes(), dispatches(), hosting())
 }
 
 // Violation is a relation that does not hold.
 type Violation struct {
-	Relation string // H1 …
-	Left     string // its sides: settings by name, with their numbers
-	Must     string // "must be at most", …
-	Right    string
-	Else     string // what goes wrong
-	Remedy   string // which settings to change, and which way
-	Advisory bool   // the settings are safe, but cost time or dead letters
+	ID          string // H1 …
+	Left        string // its sides: settings by name, with their numbers
+	Must        string // "must be at most", …
+	Right       string
+	Consequence string // what goes wrong
+	Remedy      string // which settings to change, and which way
+	Advisory    bool   // the settings are safe, but cost time or dead letters
 }
 
 func (v Violation) Error() string {
-	text := fmt.Sprintf("%s: %s %s %s; otherwise %s", v.Relation, v.Left, v.Must, v.Right, v.Else)
+	text := fmt.Sprintf("%s: %s %s %s; otherwise %s", v.ID, v.Left, v.Must, v.Right, v.Consequence)
 	if v.Remedy != "" {
 		text += ": " + v.Remedy
 	}
@@ -63,20 +63,20 @@ func Split(violations []Violation) (unsafe, advisory []Violation) {
 
 // Unchecked is a part of a relation that nothing can be said about.
 type Unchecked struct {
-	Relation string
-	Formula  string
-	Missing  []string // the symbols of what is not known
+	ID      string
+	Formula string
+	Missing []string // the symbols of what is not known
 }
 
 func (u Unchecked) String() string {
-	return fmt.Sprintf("%s: %s (unknown: %s)", u.Relation, u.Formula, strings.Join(u.Missing, ", "))
+	return fmt.Sprintf("%s: %s (unknown: %s)", u.ID, u.Formula, strings.Join(u.Missing, ", "))
 }
 
 // Log says which relations nothing is known about here, and at debug level why.
 func Log(ctx context.Context, log *slog.Logger, unchecked []Unchecked) {
 	var names []string
 	for _, u := range unchecked {
-		names = append(names, u.Relation)
+		names = append(names, u.ID)
 		log.LogAttrs(ctx, slog.LevelDebug, "configuration constraint not checked", slog.String("relation", u.String()))
 	}
 	if len(names) > 0 {
@@ -90,17 +90,17 @@ func Check(s Settings) (violations []Violation, unchecked []Unchecked) {
 		switch {
 		case !c.applies:
 		case len(c.missing) > 0:
-			u := Unchecked{Relation: c.relation, Formula: c.formula(), Missing: c.missing}
+			u := Unchecked{ID: c.relation, Formula: c.formula(), Missing: c.missing}
 			same := func(other Unchecked) bool {
-				return other.Relation == u.Relation && other.Formula == u.Formula && slices.Equal(other.Missing, u.Missing)
+				return other.ID == u.ID && other.Formula == u.Formula && slices.Equal(other.Missing, u.Missing)
 			}
 			if !slices.ContainsFunc(unchecked, same) { // as with two handlers
 				unchecked = append(unchecked, u)
 			}
 		case !c.holds():
 			violations = append(violations, Violation{
-				Relation: c.relation, Left: c.left.side(), Must: c.op.must(), Right: c.right.side(),
-				Else: c.otherwise, Remedy: c.remedy(func(l lever) string { return l.name }), Advisory: c.advisory,
+				ID: c.relation, Left: c.left.side(), Must: c.op.must(), Right: c.right.side(),
+				Consequence: c.otherwise, Remedy: c.remedy(func(l lever) string { return l.name }), Advisory: c.advisory,
 			})
 		}
 	}
@@ -111,8 +111,8 @@ func Check(s Settings) (violations []Violation, unchecked []Unchecked) {
 func clauses(s Settings) []clause {
 	t := termsOf(s)
 	var all []clause
-	for _, r := range Relations() {
-		c := check{relation: r.Name, applies: true}
+	for _, r := range All() {
+		c := check{relation: r.ID, applies: true}
 		r.check(&c, t)
 		all = append(all, c.clauses...)
 	}

@@ -14,7 +14,7 @@ import (
 func broken(violations []Violation) []string {
 	var names []string
 	for _, v := range violations {
-		names = append(names, v.Relation)
+		names = append(names, v.ID)
 	}
 	return distinct(names)
 }
@@ -58,12 +58,12 @@ func TestTheDefaultsHoldAndNothingOfThemIsUnknown(t *testing.T) {
 }
 
 func TestTheTableHasEveryRelationOnceInItsOrder(t *testing.T) {
-	for i, r := range Relations() {
-		if want := fmt.Sprintf("H%d", i+1); r.Name != want || oracle[want] == nil {
-			t.Errorf("row %d is %s, want %s, and an oracle for it", i, r.Name, want)
+	for i, r := range All() {
+		if want := fmt.Sprintf("H%d", i+1); r.ID != want || oracle[want] == nil {
+			t.Errorf("row %d is %s, want %s, and an oracle for it", i, r.ID, want)
 		}
 	}
-	if n := len(Relations()); n != len(oracle) || n != 28 {
+	if n := len(All()); n != len(oracle) || n != 28 {
 		t.Errorf("%d relations, %d oracles, want 28", n, len(oracle))
 	}
 }
@@ -139,23 +139,23 @@ func officially(s *Settings) {
 }
 
 func TestEveryRelationIsBrokenAloneByASettingOfItsOwn(t *testing.T) {
-	for _, r := range Relations() {
-		if len(alone[r.Name]) == 0 {
-			t.Errorf("%s: nothing breaks it", r.Name)
+	for _, r := range All() {
+		if len(alone[r.ID]) == 0 {
+			t.Errorf("%s: nothing breaks it", r.ID)
 		}
-		for i, mutate := range alone[r.Name] {
+		for i, mutate := range alone[r.ID] {
 			s := Defaults()
 			mutate(&s)
 			violations, unchecked := Check(s)
-			want := []string{r.Name}
-			if r.Name == "H6" { // where one renewal does not fit, two do not either
+			want := []string{r.ID}
+			if r.ID == "H6" { // where one renewal does not fit, two do not either
 				want = []string{"H4", "H6"}
 			}
 			if got := broken(violations); !slices.Equal(got, want) {
-				t.Errorf("%s, change %d: broken are %v: %v", r.Name, i, got, violations)
+				t.Errorf("%s, change %d: broken are %v: %v", r.ID, i, got, violations)
 			}
 			if len(unchecked) > 0 {
-				t.Errorf("%s, change %d: not checked: %v", r.Name, i, unchecked)
+				t.Errorf("%s, change %d: not checked: %v", r.ID, i, unchecked)
 			}
 		}
 	}
@@ -278,9 +278,9 @@ func TestWhatIsNotKnownIsReportedAsNotChecked(t *testing.T) { // R2
 	if len(violations) > 0 {
 		t.Errorf("broken by nothing: %v", violations)
 	}
-	for _, r := range Relations() {
-		if !slices.ContainsFunc(unchecked, func(u Unchecked) bool { return u.Relation == r.Name }) {
-			t.Errorf("%s passes with nothing known", r.Name)
+	for _, r := range All() {
+		if !slices.ContainsFunc(unchecked, func(u Unchecked) bool { return u.ID == r.ID }) {
+			t.Errorf("%s passes with nothing known", r.ID)
 		}
 	}
 	for name, mutations := range alone { // the violation is known only while all of it is
@@ -299,7 +299,7 @@ func TestWhatIsNotKnownIsReportedAsNotChecked(t *testing.T) { // R2
 			v.FieldByName("Name").SetString("")
 			defer v.FieldByName("Name").SetString(setting)
 			_, unchecked := Check(s)
-			if !slices.ContainsFunc(unchecked, func(u Unchecked) bool { return u.Relation == name }) {
+			if !slices.ContainsFunc(unchecked, func(u Unchecked) bool { return u.ID == name }) {
 				t.Errorf("%s is not reported as unchecked without %s", name, setting)
 			}
 		})

@@ -172,6 +172,6 @@ const (
 	Stall = 250 * time.Millisecond
 	// Closing is what a process needs to close its connections and flush its telemetry.
 	Closing = 5 * time.Second
-	// Grain is the resolution of the store's clock.
-	Grain = time.Second
+	// ClockResolution is the resolution of the store's clock.
+	ClockResolution = time.Second
 )

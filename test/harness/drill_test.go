@@ -54,7 +54,7 @@ func TestTheDrillsCooldownKeepsItsRelation(t *testing.T) { // HORIZON H24
 		violations, _ := constraints.Check(s)
 		found := false
 		for _, v := range violations {
-			found = found || v.Relation == "H24"
+			found = found || v.ID == "H24"
 		}
 		if found != broken {
 			t.Errorf("a cooldown of %v: broken %v, want %v: %v", cooldown, found, broken, violations)

@@ -107,15 +107,15 @@ func (c *Config) check() error {
 			errs = append(errs, fmt.Errorf("-%s %v: it must be positive", d.flag, d.value))
 		}
 	}
-	violations, _ := constraints.Check(c.horizon())
+	violations, _ := constraints.Check(c.constraints())
 	return errors.Join(append(errs, constraints.Errors(violations))...)
 }
 
 // maxWebhookBody leaves room in a document for what the store adds.
 const maxWebhookBody = 1 << 20
 
-// horizon returns the settings that a projector can validate, named by their flags.
-func (c *Config) horizon() constraints.Settings {
+// constraints returns the settings that a projector can validate, named by their flags.
+func (c *Config) constraints() constraints.Settings {
 	return constraints.Settings{
 		Reservations: constraints.Entity{Lock: constraints.Is("-lock", c.Lock), TTL: constraints.Is("-reservation-ttl", c.MessageTTL)},
 		Projector: constraints.Projector{

@@ -51,7 +51,7 @@ func TestTheFlagsDefaultToWhatIsProposed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range constraints.Differences(s.horizon(), constraints.Defaults()) {
+	for _, difference := range constraints.Differences(s.constraints(), constraints.Defaults()) {
 		t.Error(difference)
 	}
 }

@@ -111,7 +111,7 @@ func (s *Service) Run(ctx context.Context) error { return s.Serve(ctx, nil) }
 // Serve is Run that also serves Handler on listener, unless it is nil.
 func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 	log := s.deps.Log
-	_, unchecked := constraints.Check(s.cfg.horizon())
+	_, unchecked := constraints.Check(s.cfg.constraints())
 	constraints.Log(ctx, log, unchecked)
 	log.LogAttrs(ctx, slog.LevelInfo, "webhook sources", slog.Any("sources", slices.Sorted(maps.Keys(s.cfg.Secrets))))
 
