@@ -36,8 +36,8 @@ const StockOutOfRange = "StockOutOfRange"
 var ErrRange = errors.New("the stock would be out of range")
 
 // NewProjector returns the projector of stock events.
-func NewProjector(book *receipt.Recorder, counters *projector.Counters, log *slog.Logger) *projector.Projector {
-	return &projector.Projector{Name: "inventory", Book: book, Decode: decode, Counters: counters, Log: log}
+func NewProjector(recorder *receipt.Recorder, counters *projector.Counters, log *slog.Logger) *projector.Projector {
+	return &projector.Projector{Name: "inventory", Recorder: recorder, Decode: decode, Counters: counters, Log: log}
 }
 
 func decode(d delivery.Delivery) (receipt.Event, error) {

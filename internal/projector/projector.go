@@ -15,7 +15,7 @@ import (
 // Projector applies the messages of one projection.
 type Projector struct {
 	Name     string // the oneeffect.source attribute of its metrics
-	Book     *receipt.Recorder
+	Recorder *receipt.Recorder
 	Decode   func(delivery.Delivery) (receipt.Event, error) // used by Handle
 	Counters *Counters
 	Log      *slog.Logger
@@ -40,7 +40,7 @@ func (p *Projector) Handle(ctx context.Context, d delivery.Delivery) delivery.Se
 
 // Apply records an event that was decoded from d.
 func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Event) delivery.Settlement {
-	decision, err := p.Book.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: traceOf(ctx), Again: d.Count > 1})
+	decision, err := p.Recorder.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: traceOf(ctx), Redelivered: d.Count > 1})
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
 		// The event that creates the item may be behind this one. An outage may have
 		// delayed it as often as this one, so wait as long as those delays took.

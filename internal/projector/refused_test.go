@@ -63,7 +63,7 @@ func (w *world) useContainer(uniqueKey, document string) {
 	items, err := db.NewContainer("own")
 	must(items, err)
 	must(items.CreateItem(w.t.Context(), azcosmos.NewPartitionKeyString("sku-42"), []byte(document), nil))
-	w.projector.Book.Store = w.db.Receipts(receipt.Layout{Container: "own", KeyField: "sku", StateField: inventory.Layout.StateField, Custom: true})
+	w.projector.Recorder.Store = w.db.Receipts(receipt.Layout{Container: "own", KeyField: "sku", StateField: inventory.Layout.StateField, Custom: true})
 }
 
 func TestRefusedWrite_UserContainer(t *testing.T) { // P2

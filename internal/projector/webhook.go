@@ -17,10 +17,10 @@ import (
 
 // Webhooks hears what others tell over HTTP.
 type Webhooks struct {
-	Book     *receipt.Recorder
+	Recorder *receipt.Recorder
 	Secrets  map[string][][]byte // of each source; several while one is being replaced
 	MaxBody  int64               // bytes
-	Budget   time.Duration       // of one webhook, from its signature to its answer
+	Timeout  time.Duration       // of one webhook, from its signature to its answer
 	Slots    chan struct{}       // as many as may be heard at once
 	Counters *Counters
 	Log      *slog.Logger
@@ -84,10 +84,10 @@ func (h *Webhooks) hear(w http.ResponseWriter, r *http.Request) {
 // record applies the change and answers. The sender may be gone by then; what was
 // begun is finished all the same.
 func (h *Webhooks) record(w http.ResponseWriter, r *http.Request, change message.Change, event receipt.Event) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), h.Budget)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), h.Timeout)
 	defer cancel()
 	delivery := cut(r.Header.Get(HeaderDelivery))
-	d, err := h.Book.Record(ctx, event, receipt.Delivery{ID: delivery, Trace: traceOf(ctx)})
+	d, err := h.Recorder.Record(ctx, event, receipt.Delivery{ID: delivery, Trace: traceOf(ctx)})
 	tell(ctx, h.Log, h.Counters, "webhook", event, d, err, slog.String("attempt", delivery))
 	switch _, refused := errors.AsType[*receipt.Rejection](err); {
 	case refused:

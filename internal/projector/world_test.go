@@ -65,12 +65,12 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 		}
 		log := slog.New(slog.NewTextHandler(w.log, nil))
 		book := func(s receipt.Store) *receipt.Recorder {
-			return &receipt.Recorder{Store: s, Timeout: timeout, Keep: 60 * 24 * time.Hour}
+			return &receipt.Recorder{Store: s, Timeout: timeout, Retention: 60 * 24 * time.Hour}
 		}
 		w.projector = inventory.NewProjector(book(w.db.Receipts(inventory.Layout)), counters, log)
 		w.webhooks = &projector.Webhooks{
-			Book: book(w.db.Webhooks()), Secrets: map[string][][]byte{"billing": {secret}, "shop": {[]byte("an old secret of shop"), []byte("a new secret of shop")}},
-			MaxBody: 4 << 10, Budget: 30 * time.Second, Slots: make(chan struct{}, 2), Counters: counters, Log: log,
+			Recorder: book(w.db.Webhooks()), Secrets: map[string][][]byte{"billing": {secret}, "shop": {[]byte("an old secret of shop"), []byte("a new secret of shop")}},
+			MaxBody: 4 << 10, Timeout: 30 * time.Second, Slots: make(chan struct{}, 2), Counters: counters, Log: log,
 		}
 		test(t, w)
 	})

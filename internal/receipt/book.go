@@ -12,18 +12,18 @@ import (
 
 // Recorder records events for one process.
 type Recorder struct {
-	Store   Store
-	Timeout time.Duration // bound of one operation of the store, its retries included (T_w)
-	Keep    time.Duration // retention of a versioned event's receipt
+	Store     Store
+	Timeout   time.Duration // bound of one operation of the store, its retries included (T_w)
+	Retention time.Duration // retention of a versioned event's receipt
 
 	turns turns
 }
 
 // Delivery is the way by which an event came.
 type Delivery struct {
-	ID    string // the transport's, for people
-	Trace string // its W3C traceparent, for people too; empty: nobody keeps it
-	Again bool   // it has been delivered before: its receipt may stand
+	ID          string // the transport's, for people
+	Trace       string // its W3C traceparent, for people too; empty: nobody keeps it
+	Redelivered bool   // it has been delivered before: its receipt may stand
 }
 
 // Decision is what became of an event.
@@ -44,7 +44,7 @@ func (b *Recorder) Record(ctx context.Context, e Event, d Delivery) (Decision, e
 	if err != nil {
 		return Decision{}, fmt.Errorf("record %q: wait for earlier events: %w", e.Key, err)
 	}
-	r := &recording{book: b, event: e, delivery: d, w: nonce(), look: d.Again, stands: turn.known}
+	r := &recording{book: b, event: e, delivery: d, w: nonce(), look: d.Redelivered, stands: turn.known}
 	defer func() { turn.pass(r.stands) }() // also if the store panics: others wait for it
 	return r.run(ctx)
 }
@@ -91,7 +91,7 @@ func (r *recording) round(ctx context.Context) (Decision, error) {
 	if r.look {
 		found, err := r.receipt(ctx)
 		if err == nil {
-			return Decision{Class: Recognise(found, r.event, r.w), Receipt: found}, found.check()
+			return Decision{Class: Classify(found, r.event, r.w), Receipt: found}, found.check()
 		}
 		if errors.Is(err, message.ErrNotFound) && r.exists {
 			if err := r.checkConflict(ctx, &r.exists, func(ctx context.Context) (bool, error) {
@@ -170,7 +170,7 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 		return Decision{}, err
 	}
 	receipt.W, receipt.Delivery, receipt.Trace = r.w, r.delivery.ID, r.delivery.Trace
-	receipt.TTL = int(r.book.Keep / time.Second)
+	receipt.TTL = int(r.book.Retention / time.Second)
 	if r.event.Version == Unversioned {
 		receipt.TTL = -1 // only the receipt prevents a second application
 	}

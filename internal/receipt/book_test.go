@@ -43,7 +43,7 @@ func TestAnEventIsAppliedOnceUnderWhateverTransportID(t *testing.T) { // R1 R4
 			}
 			w.wantStock(97, 10, 2)
 		}
-		d, err := b.Record(t.Context(), e, receipt.Delivery{ID: "delivery-D", Again: true})
+		d, err := b.Record(t.Context(), e, receipt.Delivery{ID: "delivery-D", Redelivered: true})
 		if err != nil || d.Class != receipt.Duplicate {
 			t.Errorf("a redelivery: %s, %v", d.Class, err)
 		}
@@ -59,7 +59,7 @@ func TestAnEventCostsOneReadAndOneBatch(t *testing.T) { // R9
 		w.wantRequests("projector-1", "read 200", "batch 200")
 
 		w.forget() // a redelivery, told by the broker
-		if _, err := b.Record(t.Context(), e, receipt.Delivery{Again: true}); err != nil {
+		if _, err := b.Record(t.Context(), e, receipt.Delivery{Redelivered: true}); err != nil {
 			t.Error(err)
 		}
 		w.wantRequests("projector-1", "read 200")
@@ -103,7 +103,7 @@ func TestAnotherContentUnderAKnownKeyChangesNothing(t *testing.T) { // R5
 			"another type of it": event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: key, SKU: "sku-42", Version: 12, Stock: 1}}),
 		} {
 			for _, again := range []bool{false, true} {
-				d, err := b.Record(t.Context(), other, receipt.Delivery{Again: again})
+				d, err := b.Record(t.Context(), other, receipt.Delivery{Redelivered: again})
 				if err != nil || d.Class != receipt.Conflict || d.Receipt.Version != 10 {
 					t.Errorf("%s (again: %t): %s of version %d, %v", says, again, d.Class, d.Receipt.Version, err)
 				}
@@ -348,7 +348,7 @@ func TestAReceiptThatSaysWhatThisVersionDoesNotKnowDecidesNothing(t *testing.T) 
 			t.Fatal(err)
 		}
 		for _, again := range []bool{false, true} {
-			if d, err := b.Record(t.Context(), e, receipt.Delivery{Again: again}); !errors.Is(err, message.ErrRefused) {
+			if d, err := b.Record(t.Context(), e, receipt.Delivery{Redelivered: again}); !errors.Is(err, message.ErrRefused) {
 				t.Errorf("again %t: %s, %v, want ErrRefused", again, d.Class, err)
 			}
 		}

@@ -131,7 +131,7 @@ func TestAReceiptThatStandsSaysWhoseItIs(t *testing.T) { // R4 R5 R6
 		{"another version", mine, reservation(t, 11), "another", receipt.Conflict},
 		{"another member", mine, reservation(t, 10, func(r *inventory.Reservation) { r.Unknown = jsontext.Value(`{"warehouse":"north"}`) }), "another", receipt.Conflict},
 	} {
-		if got := receipt.Recognise(test.stands, test.event, test.w); got != test.want {
+		if got := receipt.Classify(test.stands, test.event, test.w); got != test.want {
 			t.Errorf("%s: %s, want %s", test.says, got, test.want)
 		}
 	}

@@ -36,7 +36,7 @@ func ExampleDecide() {
 
 // One event is delivered twice, under two transport ids: it has one receipt, and the
 // stock goes down once.
-func ExampleBook() {
+func ExampleRecorder() {
 	hub := control.New()
 	server := emulator.New(hub, emulator.Options{})
 	defer server.Close()
@@ -50,7 +50,7 @@ func ExampleBook() {
 	if err := db.Setup(ctx); err != nil {
 		log.Fatal(err)
 	}
-	book := &receipt.Recorder{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Keep: 60 * 24 * time.Hour}
+	book := &receipt.Recorder{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Retention: 60 * 24 * time.Hour}
 
 	reserved, err := inventory.FromStock(inventory.StockEvent{Reservation: &inventory.Reservation{
 		EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: 1, Quantity: 3,
@@ -58,7 +58,7 @@ func ExampleBook() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	for _, delivery := range []receipt.Delivery{{ID: "message-1"}, {ID: "message-2", Again: true}} {
+	for _, delivery := range []receipt.Delivery{{ID: "message-1"}, {ID: "message-2", Redelivered: true}} {
 		d, err := book.Record(ctx, reserved, delivery)
 		if err != nil {
 			log.Fatal(err)

@@ -149,13 +149,13 @@ func play(t *testing.T, store receipt.Store, look looking, sku string, order []t
 	t.Helper()
 	m := &model{stock: 100, version: 8, seen: map[string]telling{}, effects: map[string]int64{}}
 	begin := event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:" + sku + ":count:8", SKU: sku, Version: 8, Stock: 100}})
-	book := func() *receipt.Recorder { return &receipt.Recorder{Store: store, Timeout: timeout, Keep: keep} }
+	book := func() *receipt.Recorder { return &receipt.Recorder{Store: store, Timeout: timeout, Retention: keep} }
 	if d, err := book().Record(t.Context(), begin, receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
 		t.Fatalf("the beginning: %s, %v", d.Class, err)
 	}
 	for i, d := range order {
 		want := m.deliver(d)
-		got, err := book().Record(t.Context(), d.event(t, sku), receipt.Delivery{ID: fmt.Sprint("delivery-", i), Again: i%3 == 2})
+		got, err := book().Record(t.Context(), d.event(t, sku), receipt.Delivery{ID: fmt.Sprint("delivery-", i), Redelivered: i%3 == 2})
 		if err != nil || string(got.Class) != want {
 			t.Fatalf("%v: delivery %d is %s, %v; the model says %s", order, i, got.Class, err, want)
 		}

@@ -107,9 +107,9 @@ func Decide(stands *Item, e Event) (next Item, r Receipt, err error) {
 	return next, r, nil
 }
 
-// Recognise says what a receipt that stands means for a recording of an event
+// Classify says what a receipt that stands means for a recording of an event
 // under the nonce w.
-func Recognise(stands Receipt, e Event, w string) Class {
+func Classify(stands Receipt, e Event, w string) Class {
 	switch {
 	case stands.Digest != e.Digest || stands.Key != e.Key:
 		return Conflict

@@ -95,7 +95,7 @@ func (w *world) sdk() *azcosmos.ContainerClient {
 // book is that of a process of its own.
 func (w *world) book(name string) *receipt.Recorder {
 	w.t.Helper()
-	return &receipt.Recorder{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Keep: keep}
+	return &receipt.Recorder{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Retention: keep}
 }
 
 // document is what may lie in the partition of a sku: an item or a receipt.

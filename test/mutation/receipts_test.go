@@ -125,8 +125,8 @@ var ofReceipts = []variant{
 	},
 	{
 		"P4", "the message's id is in the key", "projector/projector.go",
-		`		decision, err := p.Book.Record(`, `		e.Key += d.MessageID
-		decision, err := p.Book.Record(`,
+		`		decision, err := p.Recorder.Record(`, `		e.Key += d.MessageID
+		decision, err := p.Recorder.Record(`,
 		"projector.TestATransportIDDecidesNothing",
 	},
 	{

@@ -81,7 +81,7 @@ func (p *Probes) projector(log *slog.Logger) servicebus.Handle {
 }
 
 func (p *Probes) book(s receipt.Store) *receipt.Recorder {
-	return &receipt.Recorder{Store: s, Timeout: p.Timeout, Keep: keep}
+	return &receipt.Recorder{Store: s, Timeout: p.Timeout, Retention: keep}
 }
 
 // receive waits for the delivery of a message of this run, has it handled and settled,

@@ -42,8 +42,8 @@ func (p *Probes) serve(ctx context.Context) (h *hooks, stop func(), err error) {
 	h = &hooks{url: "http://" + listener.Addr().String() + "/webhooks/" + evidence.Source4401, secret: []byte(rand.Text()), client: http.Client{Timeout: webhookBudget + patience}}
 	server := http.Server{
 		Handler: (&projector.Webhooks{
-			Book: p.book(p.Webhooks), Secrets: map[string][][]byte{evidence.Source4401: {h.secret}}, MaxBody: webhookBody,
-			Budget: webhookBudget, Slots: make(chan struct{}, 1), Counters: p.Counters, Log: slog.New(&witness{Handler: p.Log.Handler()}),
+			Recorder: p.book(p.Webhooks), Secrets: map[string][][]byte{evidence.Source4401: {h.secret}}, MaxBody: webhookBody,
+			Timeout: webhookBudget, Slots: make(chan struct{}, 1), Counters: p.Counters, Log: slog.New(&witness{Handler: p.Log.Handler()}),
 		}).Handler(),
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: webhookBudget, WriteTimeout: webhookBudget + patience,
 	}

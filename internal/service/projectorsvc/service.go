@@ -55,7 +55,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		return nil, err
 	}
 	book := func(store *cosmos.ReceiptStore) *receipt.Recorder {
-		return &receipt.Recorder{Store: store, Timeout: cfg.StoreLimit, Keep: cfg.KeepReceipts}
+		return &receipt.Recorder{Store: store, Timeout: cfg.StoreLimit, Retention: cfg.KeepReceipts}
 	}
 	stock, resources := s.conns.Cosmos.Receipts(inventory.Layout), s.conns.Cosmos.Webhooks()
 	s.stores = append(s.stores, stock)
@@ -69,7 +69,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		Throttle: throttle, Log: deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	webhooks := &projector.Webhooks{
-		Book: book(resources), Secrets: cfg.Secrets, MaxBody: cfg.WebhookBody, Budget: webhookBudget,
+		Recorder: book(resources), Secrets: cfg.Secrets, MaxBody: cfg.WebhookBody, Timeout: webhookBudget,
 		Slots: make(chan struct{}, cfg.WebhookSlots), Counters: counters, Log: deps.Log,
 	}
 	s.mux.Handle("/webhooks/", process.Watched(deps.Telemetry, "projector", webhooks.Handler()))

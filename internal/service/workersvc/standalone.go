@@ -91,9 +91,9 @@ func (s *Service) wireStandalone() error {
 	s.stores, s.consumer.Projectors = map[string]*cosmos.ReceiptStore{}, map[string]*projector.Projector{}
 	for _, p := range s.cfg.Projections {
 		store := s.conns.Cosmos.Receipts(p.Layout())
-		book := &receipt.Recorder{Store: store, Timeout: s.timing.StoreTimeout, Keep: keepReceipts}
+		book := &receipt.Recorder{Store: store, Timeout: s.timing.StoreTimeout, Retention: keepReceipts}
 		s.stores[p.Container] = store
-		s.consumer.Projectors[p.Container] = &projector.Projector{Name: p.Container, Book: book, Counters: counters, Log: s.deps.Log}
+		s.consumer.Projectors[p.Container] = &projector.Projector{Name: p.Container, Recorder: book, Counters: counters, Log: s.deps.Log}
 	}
 	return err
 }
