@@ -15,6 +15,14 @@ const (
 	PropertyClaim              = "oneeffect-claim"
 )
 
+// Application properties that a replay adds to a message of an existing queue.
+const (
+	PropertyRun          = "oneeffect-run"
+	PropertyAsserted     = "oneeffect-asserted"
+	PropertyNewKey       = "oneeffect-new-key"
+	PropertyReplayReason = "oneeffect-replay-reason"
+)
+
 // Metadata is what a message carries in addition to its body. A scheduled retry has
 // the metadata of its original.
 type Metadata struct {

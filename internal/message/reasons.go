@@ -16,3 +16,11 @@ const (
 	StepResolved         = "StepResolved"         // an operator resolved a step, and the next run has not started
 	InvalidMessage       = "InvalidMessage"       // nobody can read it
 )
+
+// Dead-letter reasons that occur only on an existing queue or in a projection.
+const (
+	UnknownTaskType  = "UnknownTaskType"  // the message's type has no handler
+	ProjectionFailed = "ProjectionFailed" // its function returned an error or panicked
+	StateTooLarge    = "StateTooLarge"    // its new state exceeds a limit
+	ReceiptConflict  = "ReceiptConflict"  // the event's key was recorded with other content
+)

@@ -21,12 +21,8 @@ type Projector struct {
 	Log      *slog.Logger
 }
 
-// Dead-letter reasons, in addition to message.InvalidMessage and a Rejection's own.
-const (
-	ReceiptConflict = "ReceiptConflict"    // the key is known with other content
-	UnknownItem     = "UnknownItem"        // the event requires an item that was never created
-	WriteRefused    = receipt.WriteRefused // Cosmos DB will never accept the write
-)
+// UnknownItem is the dead-letter reason of an event whose item was never created.
+const UnknownItem = "UnknownItem"
 
 // Handle decodes and applies one delivery. The caller settles it afterwards (P1).
 func (p *Projector) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
@@ -67,7 +63,7 @@ func settlementFor(e receipt.Event, d receipt.Decision, err error, m delivery.De
 		s.ConsecutiveFailures = m.ConsecutiveFailures + 1
 		return s
 	case d.Class == receipt.Conflict:
-		return delivery.Reject(ReceiptConflict, fmt.Sprintf("the event %q was already recorded with different content (version %d, %s); nothing was changed", e.Key, d.Receipt.Version, d.Receipt.Digest))
+		return delivery.Reject(message.ReceiptConflict, fmt.Sprintf("the event %q was already recorded with different content (version %d, %s); nothing was changed", e.Key, d.Receipt.Version, d.Receipt.Digest))
 	}
 	return delivery.Done()
 }

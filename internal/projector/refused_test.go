@@ -10,7 +10,6 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
-	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
@@ -23,7 +22,7 @@ func TestRefusedWrite_OnlyItsContentEndsAnEvent(t *testing.T) { // P2 P3 P6
 			inWorld(t, func(t *testing.T, w *world) {
 				action, reason, response := delivery.ScheduleRetry, "", http.StatusServiceUnavailable
 				if final {
-					action, reason, response = delivery.DeadLetter, projector.WriteRefused, http.StatusUnprocessableEntity
+					action, reason, response = delivery.DeadLetter, receipt.WriteRefused, http.StatusUnprocessableEntity
 				}
 				repair := w.arm(control.Rule{Match: control.Match{Operation: "batch"}, Do: "answer", Status: status})
 				if s := w.deliver(count(t, 9, 100), 1, action); s.Reason != reason {
@@ -83,7 +82,7 @@ func TestRefusedWrite_UserContainer(t *testing.T) { // P2
 				for version := range test.applied {
 					w.deliver(count(t, version+1, 100), 1, delivery.Complete)
 				}
-				if s := w.deliver(count(t, test.applied+1, 100), 1, delivery.DeadLetter); s.Reason != projector.WriteRefused || !strings.Contains(s.Description, test.want) {
+				if s := w.deliver(count(t, test.applied+1, 100), 1, delivery.DeadLetter); s.Reason != receipt.WriteRefused || !strings.Contains(s.Description, test.want) {
 					t.Errorf("got %s: %s", s.Reason, s.Description)
 				}
 			})

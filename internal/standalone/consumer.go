@@ -28,17 +28,6 @@ import (
 // validation requires claims to be retained for longer.
 const MaxAge = execution.NotAfterAfter
 
-// NoHandler is the dead-letter reason of a message whose type has no handler.
-const NoHandler = "UnknownTaskType"
-
-// Application properties of a replayed message.
-const (
-	propertyRun      = "oneeffect-run"
-	propertyAsserted = "oneeffect-asserted"
-	propertyNewKey   = "oneeffect-new-key"
-	propertyReason   = "oneeffect-replay-reason"
-)
-
 // Consumer decodes deliveries and routes them to a handler or a projection.
 type Consumer struct {
 	// Set these before the first call to Handle.
@@ -201,14 +190,14 @@ func handlerName(messageType string) string {
 
 func (c *Consumer) input(d delivery.Delivery, m decoded) (worker.Input, error) {
 	fingerprint, err := claim.Fingerprint("", m.payload) // without the handler's name
-	run, _ := strconv.Atoi(property(d.Properties, propertyRun))
+	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
 	notAfter := d.OriginalEnqueuedAt.Add(MaxAge)
 	return worker.Input{
 		Task: message.Task{
 			ExecutionID: ClaimID(c.options.Consumer, m.messageType, m.key), Type: m.route, Payload: m.payload,
 			// An earlier deadline would fail a queue's old backlog at the first 429.
 			Deadline: notAfter, NotAfter: notAfter,
-			Run: max(run, 1), Asserted: property(d.Properties, propertyAsserted) == "true", NewKey: property(d.Properties, propertyNewKey) == "true",
+			Run: max(run, 1), Asserted: property(d.Properties, delivery.PropertyAsserted) == "true", NewKey: property(d.Properties, delivery.PropertyNewKey) == "true",
 		},
 		Fingerprint: fingerprint,
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(m.key), MessageID: storable(d.OriginalID)},
@@ -233,7 +222,7 @@ const seeDeadLetter = ": see the dead letter"
 
 // reject dead-letters a message that reached neither a claim nor a receipt.
 func (c *Consumer) reject(ctx context.Context, d delivery.Delivery, err error) delivery.Settlement {
-	s := delivery.Reject(NoHandler, message.Line(err.Error()))
+	s := delivery.Reject(message.UnknownTaskType, message.Line(err.Error()))
 	if !errors.Is(err, errNoHandler) {
 		s.Reason, s.Private = message.InvalidMessage, true // the cause may quote the body
 	}

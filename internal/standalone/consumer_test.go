@@ -126,7 +126,7 @@ func TestHandle_DeadLettersWithTheCause(t *testing.T) {
 
 func TestKey_AnyTextOrNumber(t *testing.T) {
 	d := newDelivery(`{"text":"a/b #ü😀","big":12345678901234567891,"float":42.0,"long":1.000000000000000001,"zero":0}`, "",
-		properties{"n": int64(1<<62 + 1), "guid": amqp.UUID{1}, "traceparent": "x", propertyRun: "2"})
+		properties{"n": int64(1<<62 + 1), "guid": amqp.UUID{1}, "traceparent": "x", delivery.PropertyRun: "2"})
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	for expression, want := range map[string]string{
@@ -197,7 +197,7 @@ func TestInput_IgnoresHandlersAndEnvelope(t *testing.T) {
 func TestHandle_FaultIsNotItsArgument(t *testing.T) {
 	fault := `{"messageId":"7","messageType":["urn:message:MassTransit:Fault[[Shop:Placed]]"],"message":{}}`
 	s := consumer(t, Options{Format: FormatMassTransit}, "Placed", "Shop.Placed").Handle(t.Context(), newDelivery(fault, "", nil))
-	if s.Reason != NoHandler || !strings.Contains(s.Description, "named MassTransit.Fault.Shop.Placed") {
+	if s.Reason != message.UnknownTaskType || !strings.Contains(s.Description, "named MassTransit.Fault.Shop.Placed") {
 		t.Errorf("got %+v", s)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/projector"
+	"oneeffect/internal/receipt"
 )
 
 // Verdict is a dead letter's replay eligibility.
@@ -51,7 +51,7 @@ type DeadLetter struct {
 func (l DeadLetter) judge(now time.Time) (Verdict, string) {
 	verdict, why := l.judgeClaim(now)
 	switch {
-	case l.Reason != NoHandler || verdict != Safe:
+	case l.Reason != message.UnknownTaskType || verdict != Safe:
 		return verdict, why
 	case l.Claim != nil && l.Claim.Effect() != claim.EffectNone:
 		return HandlerChanged, "the task has started, and the worker had no handler for it: deploy the handler and replay"
@@ -64,13 +64,13 @@ const whyInert = "a replay fails again unless the worker's configuration has cha
 // judgeClaim returns the verdict for a worker that has the task's handler.
 func (l DeadLetter) judgeClaim(now time.Time) (Verdict, string) {
 	switch {
-	case l.Reason == message.IdempotencyKeyReused, l.Reason == projector.ReceiptConflict:
+	case l.Reason == message.IdempotencyKeyReused, l.Reason == message.ReceiptConflict:
 		return PayloadConflict, "its key was first used with a different payload"
-	case l.Reason == ProjectionFailed, l.Reason == StateTooLarge, l.Reason == projector.WriteRefused:
+	case l.Reason == message.ProjectionFailed, l.Reason == message.StateTooLarge, l.Reason == receipt.WriteRefused:
 		return Safe, "the projection wrote nothing"
 	case l.Claim != nil && l.Claim.Status == claim.StatusCompleted:
 		return AlreadyDone, "its claim is COMPLETED"
-	case l.Claim == nil && l.ClaimID != "" && l.Reason != NoHandler:
+	case l.Claim == nil && l.ClaimID != "" && l.Reason != message.UnknownTaskType:
 		return HorizonExpired, "no claim is stored for it, so it may already have run"
 	case now.After(l.since.Add(MaxAge)), l.Reason == message.TooOld:
 		return HorizonExpired, "it is too old to rely on its claim"
@@ -104,7 +104,7 @@ func (l DeadLetter) Type() string {
 		return l.Claim.TaskType
 	}
 	var messageType string
-	if rest, ok := strings.CutPrefix(l.Description, "no handler for type "); ok && l.Reason == NoHandler {
+	if rest, ok := strings.CutPrefix(l.Description, "no handler for type "); ok && l.Reason == message.UnknownTaskType {
 		_, _ = fmt.Sscanf(rest, "%q", &messageType) // stays empty if the description was truncated
 	}
 	return messageType
@@ -124,7 +124,7 @@ type ReplayOptions struct {
 
 // run returns the run that the message requested.
 func (l DeadLetter) run() int {
-	run, _ := strconv.Atoi(property(l.Properties, propertyRun))
+	run, _ := strconv.Atoi(property(l.Properties, delivery.PropertyRun))
 	return max(run, 1)
 }
 
@@ -171,14 +171,14 @@ func (l DeadLetter) resubmission(reason string) delivery.Dead {
 	m := l.Dead
 	m.Properties = map[string]any{}
 	maps.Copy(m.Properties, l.Properties)
-	m.Properties[propertyReason] = message.Line(reason)
+	m.Properties[delivery.PropertyReplayReason] = message.Line(reason)
 	return m
 }
 
 func setRun(m delivery.Dead, run int, o ReplayOptions) {
-	m.Properties[propertyRun] = strconv.Itoa(run)
-	m.Properties[propertyAsserted] = strconv.FormatBool(o.Asserted)
-	m.Properties[propertyNewKey] = strconv.FormatBool(o.NewKey)
+	m.Properties[delivery.PropertyRun] = strconv.Itoa(run)
+	m.Properties[delivery.PropertyAsserted] = strconv.FormatBool(o.Asserted)
+	m.Properties[delivery.PropertyNewKey] = strconv.FormatBool(o.NewKey)
 }
 
 func (l DeadLetter) checkReplay(o ReplayOptions) error {

@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
+	"oneeffect/internal/receipt"
 )
 
 // Inspect is Inspector.Inspect without a search.
@@ -53,7 +54,7 @@ func (in *Inspector) Search(ctx context.Context, f Finder, letters []delivery.De
 }
 
 // withoutClaim are the reasons of messages that a worker rejects without a claim.
-var withoutClaim = []string{message.InvalidMessage, NoHandler, ProjectionFailed, StateTooLarge, projector.ReceiptConflict, projector.UnknownItem, projector.WriteRefused}
+var withoutClaim = []string{message.InvalidMessage, message.UnknownTaskType, message.ProjectionFailed, message.StateTooLarge, message.ReceiptConflict, projector.UnknownItem, receipt.WriteRefused}
 
 func needsSearch(dead delivery.Dead) bool {
 	return message.CheckExecutionID(property(dead.Properties, delivery.PropertyClaim)) != nil && !slices.Contains(withoutClaim, dead.Reason)

@@ -14,12 +14,6 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Dead-letter reasons of a projection.
-const (
-	ProjectionFailed = "ProjectionFailed" // its function returned an error or panicked
-	StateTooLarge    = "StateTooLarge"
-)
-
 // MaxState limits a projection's state, in bytes of JSON.
 const MaxState = 512 << 10
 
@@ -94,11 +88,11 @@ func checked(effect receipt.Effect) receipt.Effect {
 		}
 		switch {
 		case err != nil:
-			return nil, &receipt.Rejection{Reason: ProjectionFailed, Err: err}
+			return nil, &receipt.Rejection{Reason: message.ProjectionFailed, Err: err}
 		case len(next) > MaxState:
-			return nil, &receipt.Rejection{Reason: StateTooLarge, Err: fmt.Errorf("the new state has %d bytes; the limit is %d", len(next), MaxState)}
+			return nil, &receipt.Rejection{Reason: message.StateTooLarge, Err: fmt.Errorf("the new state has %d bytes; the limit is %d", len(next), MaxState)}
 		case message.TooDeep(next):
-			return nil, &receipt.Rejection{Reason: StateTooLarge, Err: fmt.Errorf("the new state is nested more than %d levels", message.MaxDepth)}
+			return nil, &receipt.Rejection{Reason: message.StateTooLarge, Err: fmt.Errorf("the new state is nested more than %d levels", message.MaxDepth)}
 		}
 		return next, nil
 	}
