@@ -2,7 +2,7 @@
 // its own and cannot ask.
 //
 //	facts                  entities and containers, as JSON
-//	facts -horizon FILE    the relations of internal/constraints over settings in JSON
+//	facts -horizon FILE    the constraints of internal/constraints over settings in JSON
 //	                       from standard input, with the handlers of FILE: what is
 //	                       violated, and what could not be checked
 package main
@@ -116,7 +116,7 @@ func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 	return s, nil
 }
 
-// anywhere answers for every variable: where downstreams are is no relation's matter.
+// anywhere answers for every variable: where downstreams are affects no constraint.
 func anywhere(string) string { return "https://downstream.example" }
 
 func declaredHandler(d message.Declaration) constraints.Handler {
@@ -130,7 +130,7 @@ func declaredHandler(d message.Declaration) constraints.Handler {
 	}
 }
 
-// verdict is what the relations say.
+// verdict is the result of the check.
 type verdict struct {
 	Violations []string
 	Unchecked  []string

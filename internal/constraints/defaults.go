@@ -2,9 +2,8 @@ package constraints
 
 import "time"
 
-// Defaults are the proposals: what the commands' flags default to, what
-// deployments are told, and two handlers as handlers.yaml declares them. Change one
-// with a reason, and let Check say what it moves.
+// Defaults returns the default flag values, the values in the deployment templates, and two
+// handlers as handlers.yaml declares them.
 func Defaults() Settings {
 	return Settings{
 		Tasks:           defaultEntity("tasks"),

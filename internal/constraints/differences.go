@@ -5,16 +5,15 @@ import (
 	"reflect"
 )
 
-// Differences are the settings that both know and that are not the same in both:
-// a process's flags against the entities that they tell it of, or defaults in two
-// places.
+// Differences describes each setting that is known in both a and b but has different
+// values. Tests use it to keep the copies of the defaults equal.
 func Differences(a, b Settings) []string {
 	var found []string
 	compare(reflect.ValueOf(a), reflect.ValueOf(b), &found)
 	return found
 }
 
-// compare walks down to the settings, which alone have a Name and a Value.
+// compare recurses until it finds a Setting, the only struct with a Value field.
 func compare(a, b reflect.Value, found *[]string) {
 	switch {
 	case a.Kind() == reflect.Slice:
@@ -27,9 +26,9 @@ func compare(a, b reflect.Value, found *[]string) {
 			compare(a.Field(i), b.Field(i), found)
 		}
 	default:
-		one, other := a.FieldByName("Name").String(), b.FieldByName("Name").String()
-		if x, y := a.FieldByName("Value"), b.FieldByName("Value"); one != "" && other != "" && !x.Equal(y) {
-			*found = append(*found, fmt.Sprintf("%s is %v, and %s is %v", one, x, other, y))
+		nameA, nameB := a.FieldByName("Name").String(), b.FieldByName("Name").String()
+		if x, y := a.FieldByName("Value"), b.FieldByName("Value"); nameA != "" && nameB != "" && !x.Equal(y) {
+			*found = append(*found, fmt.Sprintf("%s is %v, and %s is %v", nameA, x, nameB, y))
 		}
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"oneeffect/emulator/servicebus"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the generated section of docs/configuration.md anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate the constraints in docs/configuration.md")
 
-// The section of docs/configuration.md that is generated stands between these lines.
+// These markers enclose the generated section of docs/configuration.md.
 const (
 	document = "../../docs/configuration.md"
-	begin    = "<!-- begin: horizon, made by: go test ./internal/constraints -run Document -rewrite -->\n"
-	end      = "<!-- end: horizon -->\n"
+	begin    = "<!-- begin: constraints, made by: go test ./internal/constraints -run Document -rewrite -->\n"
+	end      = "<!-- end: constraints -->\n"
 )
 
-func TestTheDocumentHasTheTableAsItIs(t *testing.T) {
+func TestDocument_IsUpToDate(t *testing.T) {
 	read, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestTheDocumentHasTheTableAsItIs(t *testing.T) {
 			}
 			return
 		}
-		t.Errorf("the table in %s is not the one in internal/constraints: go test ./internal/constraints -run Document -rewrite", document)
+		t.Errorf("the table in %s is out of date: go test ./internal/constraints -run Document -rewrite", document)
 	}
 }
 
@@ -45,9 +45,9 @@ func TestDocument_NamesEverySymbol(t *testing.T) {
 	text := markdown()
 	for _, c := range clauses(Defaults()) {
 		for _, s := range slices.Concat(c.left.symbols, c.right.symbols) {
-			alreadyWords := strings.Contains(s.sign, " ") || s.sign == "preStop" || s.sign == "DeadLetteringOnMessageExpiration"
-			if symbolNames[s.sign] == "" && !alreadyWords {
-				t.Errorf("%s of %s has no entry in symbolNames", s.sign, c.formula())
+			alreadyWords := strings.Contains(s.name, " ") || s.name == "preStop" || s.name == "DeadLetteringOnMessageExpiration"
+			if symbolNames[s.name] == "" && !alreadyWords {
+				t.Errorf("%s of %s has no entry in symbolNames", s.name, c.formula())
 			}
 		}
 		if !strings.Contains(text, c.documented()) {
@@ -59,9 +59,8 @@ func TestDocument_NamesEverySymbol(t *testing.T) {
 	}
 }
 
-// entitiesOfFile are the entities of a configuration of the official emulator, as
-// settings whose names say where they stand.
-func entitiesOfFile(t *testing.T, path string) Settings {
+// readEmulatorConfig returns the entities in a configuration file of Microsoft's emulator.
+func readEmulatorConfig(t *testing.T, path string) Settings {
 	t.Helper()
 	file, err := os.Open(path)
 	if err != nil {
@@ -87,7 +86,7 @@ func entitiesOfFile(t *testing.T, path string) Settings {
 	}
 	for _, topic := range read.Namespace.Topics {
 		if topic.DetectDuplicates {
-			t.Errorf("config.json %s detects duplicates: an event that is published again must arrive", topic.Name)
+			t.Errorf("config.json %s detects duplicates: a republished event must arrive", topic.Name)
 		}
 		for _, sub := range topic.Subscriptions {
 			at := "config.json " + topic.Name + "/" + sub.Name
@@ -101,20 +100,19 @@ func entitiesOfFile(t *testing.T, path string) Settings {
 				s.Events = e
 			case "reservations":
 				s.Reservations = e
-			case "evidence": // of the probes alone: no relation speaks of it
+			case "evidence": // used only by the probes, so no constraint applies
 			default:
-				t.Errorf("config.json has a topic %s, which nobody knows", topic.Name)
+				t.Errorf("config.json has an unexpected topic %s", topic.Name)
 			}
 		}
 	}
 	return s
 }
 
-// The official emulator's configuration, with everything else as by default: every
-// relation holds within that emulator's limits, and the entities are those that
-// deployments get, but for times to live, which are an hour there at most.
-func TestTheEmulatorsConfigurationFitsTheDefaults(t *testing.T) {
-	file := entitiesOfFile(t, "../../emulator/config.json")
+// The emulator's entities must satisfy every constraint and equal the deployed ones. Only the
+// TTLs differ, because Microsoft's emulator allows at most an hour.
+func TestEmulatorConfig_MatchesDefaults(t *testing.T) {
+	file := readEmulatorConfig(t, "../../emulator/config.json")
 	s := Defaults()
 	s.Official, s.Tasks, s.Events, s.Reservations = file.Official, file.Tasks, file.Events, file.Reservations
 	violations, unchecked := Check(s)
@@ -122,30 +120,29 @@ func TestTheEmulatorsConfigurationFitsTheDefaults(t *testing.T) {
 		t.Error(v)
 	}
 	for _, u := range unchecked {
-		if !strings.Contains(u.Formula, "M_max") { // it has no such member
+		if !strings.Contains(u.Formula, "M_max") { // the file has no such field
 			t.Error(u)
 		}
 	}
-	proposed := Defaults()
-	proposed.Official = file.Official
-	for _, difference := range Differences(file, proposed) {
+	defaults := Defaults()
+	defaults.Official = file.Official
+	for _, difference := range Differences(file, defaults) {
 		if !strings.Contains(difference, "DefaultMessageTimeToLive is 1h0m0s") {
 			t.Error(difference)
 		}
 	}
 }
 
-// The check of the configuration can fail.
-func TestAConfigurationThatDoesNotFitIsFoundOut(t *testing.T) {
-	file := entitiesOfFile(t, "../../emulator/config.json")
+func TestEmulatorConfig_MismatchIsDetected(t *testing.T) {
+	file := readEmulatorConfig(t, "../../emulator/config.json")
 	file.Worker = Defaults().Worker
 	file.Tasks.MaxDelivery.Value = 9
 	file.Tasks.Lock.Value = 6 * time.Minute
 	file.Events.TTL.Value = 2 * time.Hour
 	file.Reservations.DeadLetter.Value = false
 	violations, _ := Check(file)
-	if got, want := broken(violations), []string{"H1", "H10", "H12", "H18"}; !slices.Equal(got, want) {
-		t.Errorf("broken are %v, want %v: %v", got, want, violations)
+	if got, want := violatedIDs(violations), []string{"H1", "H10", "H12", "H18"}; !slices.Equal(got, want) {
+		t.Errorf("violated = %v, want %v: %v", got, want, violations)
 	}
 	if got := Differences(file, Defaults()); len(got) < 4 || !strings.Contains(strings.Join(got, "\n"), "config.json tasks MaxDeliveryCount is 9, and tasks MaxDeliveryCount is 10") {
 		t.Errorf("differences %q", got)

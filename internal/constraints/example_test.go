@@ -7,8 +7,7 @@ import (
 	"oneeffect/internal/constraints"
 )
 
-// A claim that is forgotten while messages of its task can still live: by itself each
-// of the two numbers is fine.
+// The claim would expire before its message, although each value is valid alone.
 func ExampleCheck() {
 	s := constraints.Defaults()
 	s.Worker.Keep = constraints.Is("-keep", 7*24*time.Hour)

@@ -27,7 +27,7 @@ var symbolNames = map[string]string{
 	"X_1": "age at the first resend", "T_x": "reconciler round timeout", "Y": "tolerated outage",
 	"T_term": "`terminationGracePeriodSeconds`", "K": "autoscaler cooldown",
 	"skew": "Cosmos DB clock skew", "id": "ID length", "suffix": "MessageID suffix length", "Session": "session consistency or stronger",
-	"ρ": fmt.Sprintf("clock drift (%d ppm)", Drift), "T_sched": "scheduling delay (" + short(Stall) + ")",
+	"ρ": fmt.Sprintf("clock drift (%d ppm)", maxDriftPPM), "T_sched": "scheduling delay (" + formatDuration(maxStall) + ")",
 }
 
 var (
@@ -45,9 +45,9 @@ func inWords(formula string) string {
 	})
 }
 
-// documented is the clause as the documentation shows it.
+// documented returns the clause as the documentation shows it.
 func (c clause) documented() string {
-	text := c.when + inWords(strings.TrimPrefix(c.formula(), c.when))
+	text := c.condition + inWords(strings.TrimPrefix(c.formula(), c.condition))
 	if c.advisory {
 		text += " (advisory)"
 	}
@@ -61,7 +61,7 @@ func markdown() string {
 	for _, r := range All() {
 		var formulas []string
 		for _, c := range all {
-			if c.relation == r.ID {
+			if c.id == r.ID {
 				formulas = append(formulas, c.documented())
 			}
 		}
@@ -69,20 +69,20 @@ func markdown() string {
 	}
 	out.WriteString("\nPer-item TTL is a container TTL of −1. The task lifetime ends at `notAfter`. Two durations are derived:\n\n")
 	for _, s := range symbols(all) {
-		if s.sign == "T_h" || s.sign == "S" {
+		if s.name == "T_h" || s.name == "S" {
 			_, formula, _ := strings.Cut(s.meaning, ": ")
-			fmt.Fprintf(&out, "- %s = %s\n", symbolNames[s.sign], inWords(formula))
+			fmt.Fprintf(&out, "- %s = %s\n", symbolNames[s.name], inWords(formula))
 		}
 	}
 	return out.String()
 }
 
-// symbols lists those of the clauses, in the order of their first use.
+// symbols returns the symbols of the clauses in order of first use.
 func symbols(all []clause) []symbol {
 	var found []symbol
 	for _, c := range all {
 		for _, s := range slices.Concat(c.left.symbols, c.right.symbols) {
-			known := slices.ContainsFunc(found, func(f symbol) bool { return f.sign == s.sign })
+			known := slices.ContainsFunc(found, func(f symbol) bool { return f.name == s.name })
 			if s.meaning != "" && !known {
 				found = append(found, s)
 			}

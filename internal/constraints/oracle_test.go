@@ -2,8 +2,7 @@ package constraints
 
 import "time"
 
-// The relations once more, in plain arithmetic and without any of the machinery
-// that the table is made of. Where the two differ, one of them is wrong.
+// The oracle restates every constraint in plain arithmetic, independently of expr.
 
 func attemptOf(s Settings, h Handler) time.Duration {
 	w := s.Worker.StoreTimeout.Value
@@ -14,7 +13,7 @@ func takeoverOf(s Settings) time.Duration {
 	return max(s.Tasks.Lock.Value, s.Worker.Lease.Value+s.Worker.ChallengerMargin.Value)
 }
 
-func storyOf(s Settings, h Handler) time.Duration {
+func retryPeriodOf(s Settings, h Handler) time.Duration {
 	w := s.Worker
 	one := attemptOf(s, h) + w.PublishTimeout.Value + takeoverOf(s) + w.BusyWait.Value + h.BackoffMax.Value
 	return time.Duration(w.MaxAttempts.Value) * one
@@ -69,7 +68,7 @@ var oracle = map[string]func(Settings) bool{
 			(!s.Official.Value || everyEntity(s, func(e Entity) bool { return e.MaxDelivery.Value <= 10 }))
 	},
 	"H11": func(s Settings) bool {
-		return everyHandler(s, func(h Handler) bool { return s.Worker.Keep.Value >= s.TaskLife.Value+storyOf(s, h)+24*time.Hour })
+		return everyHandler(s, func(h Handler) bool { return s.Worker.Keep.Value >= s.TaskLife.Value+retryPeriodOf(s, h)+24*time.Hour })
 	},
 	"H12": func(s Settings) bool {
 		return s.Tasks.TTL.Value <= s.TaskLife.Value && everyEntity(s, func(e Entity) bool { return e.DeadLetter.Value })
@@ -138,7 +137,7 @@ var oracle = map[string]func(Settings) bool{
 	},
 	"H26": func(s Settings) bool {
 		return everyHandler(s, func(h Handler) bool {
-			return !h.Keyed || time.Duration(h.Attempts.Value)*(h.Call.Value+h.BackoffMax.Value) <= storyOf(s, h)
+			return !h.Keyed || time.Duration(h.Attempts.Value)*(h.Call.Value+h.BackoffMax.Value) <= retryPeriodOf(s, h)
 		})
 	},
 	"H27": func(s Settings) bool {

@@ -2,8 +2,8 @@ package constraints
 
 import "time"
 
-// Setting is a value and what its owner calls it: a flag, a member of a file, a
-// parameter of a template. Without a name it is not known.
+// Setting is a value with the name that the operator knows it by: a flag, a field of a
+// file or a template parameter. A setting without a name is unknown.
 type Setting[T any] struct {
 	Name     string
 	Value    T
@@ -13,27 +13,27 @@ type Setting[T any] struct {
 // The kinds of settings.
 type (
 	Duration = Setting[time.Duration]
-	Count    = Setting[int] // of things or of bytes
+	Count    = Setting[int] // also used for bytes
 	Switch   = Setting[bool]
 )
 
-// Is a setting that its owner can change.
+// Is returns a setting that the operator can change.
 func Is[T any](name string, value T) Setting[T] {
 	return Setting[T]{Name: name, Value: value}
 }
 
-// Constant is known and cannot be changed by whoever runs the system, so no remedy
-// asks for it.
+// Constant returns a setting that the operator cannot change, so no remedy names it.
 func Constant[T any](name string, value T) Setting[T] {
 	return Setting[T]{Name: name, Value: value, constant: true}
 }
 
-// Settings are what is known of one deployment.
+// Settings holds the known values of one deployment. infra/check sends them as JSON, so the
+// field names are an interface.
 type Settings struct {
 	Tasks        Entity // the queue
 	Events       Entity // the topic task-events and its subscription
 	Reservations Entity // the topic reservations and its subscription
-	Official     Switch // they are the official emulator's, with its narrower limits
+	Official     Switch // the namespace is Microsoft's emulator, which has narrower limits
 
 	Worker       Worker
 	Handlers     []Handler
@@ -42,91 +42,91 @@ type Settings struct {
 	Store        Store
 
 	TaskLife        Duration // from creation to notAfter
-	ExecutionID     Count    // its longest, in characters
-	MessageIDSuffix Count    // the longest that is put behind an execution's id
+	ExecutionID     Count    // maximum length in characters
+	MessageIDSuffix Count    // maximum length appended to an execution ID
 }
 
-// Entity is a queue, or a topic and its subscription taken together.
+// Entity is a queue, or a topic and its subscription combined.
 type Entity struct {
 	Lock            Duration
 	MaxDelivery     Count
-	TTL             Duration // the shorter one of topic and subscription
-	DeadLetter      Switch   // what expires becomes a dead letter
+	TTL             Duration // the shorter of the topic's and the subscription's
+	DeadLetter      Switch   // expired messages are dead-lettered
 	DuplicateWindow Duration
 	MaxMessage      Count // bytes
 }
 
-// Process is what every process is told.
+// Process holds the settings that every service has.
 type Process struct {
-	StoreTimeout  Duration // one operation of the store, with its retries
+	StoreTimeout  Duration // one Cosmos DB operation, with its retries
 	SettleTimeout Duration
-	LockRenewal   Duration // between two renewals of a message's lock
-	Grace         Duration // from SIGTERM to the end
+	LockRenewal   Duration // interval
+	Grace         Duration // from SIGTERM to exit
 	PreStop       Duration // before SIGTERM
 	Termination   Duration // until SIGKILL
-	ContainerApps Switch   // it runs there
+	ContainerApps Switch   // the service runs on Azure Container Apps
 }
 
-// Worker is what a worker is told.
+// Worker holds the worker's settings.
 type Worker struct {
 	Process
 	Lease            Duration
-	Renewal          Duration // between two renewals of a lease
-	OwnerMargin      Duration // an owner stops trusting so long before the end
-	ChallengerMargin Duration // another waits so long after it
+	Renewal          Duration // interval
+	OwnerMargin      Duration // the owner stops this long before its lease expires
+	ChallengerMargin Duration // another worker waits this long after the lease expires
 	BusyWait         Duration
-	Buffered         Duration // how long a message may wait here for a free slot
+	Buffered         Duration // how long a message may wait for a free handler
 	PublishTimeout   Duration
-	KeyMargin        Duration // a key window is taken to end so much earlier
-	Keep             Duration // of a claim, from its last write
-	MaxAttempts      Count    // starts of one task
-	Cooldown         Duration // of the scaler, before it takes workers away
+	KeyMargin        Duration // subtracted from the key window
+	Keep             Duration // claim retention, from the last write
+	MaxAttempts      Count    // per task
+	Cooldown         Duration // the autoscaler's delay before it removes workers
 }
 
-// Handler is what a handler declares.
+// Handler holds a handler's declared limits.
 type Handler struct {
 	Type       string
 	Keyed      bool
-	Call       Duration // one call; with several steps, the longest
+	Call       Duration // call timeout; with several steps, the longest
 	Calls      Count    // one for each step
 	KeyWindow  Duration
-	Attempts   Count    // calls that may end unknown
-	BackoffMax Duration // the longest wait between two of them
-	Result     Count    // bytes of a reply that are kept
+	Attempts   Count    // calls that may have an unknown outcome
+	BackoffMax Duration // the longest wait between two calls
+	Result     Count    // bytes of a response that are stored
 }
 
-// Orchestrator is what an orchestrator is told.
+// Orchestrator holds the orchestrator's settings.
 type Orchestrator struct {
 	Process
 	SendTimeout      Duration
-	RelayAge         Duration // younger outbox entries are their creator's business
+	RelayAge         Duration // the relay leaves younger outbox entries to their creator
 	RelayPeriod      Duration
 	MaxMessage       Count    // bytes of a task message
-	Reconciler       Switch   // it reads the claims of old executions
-	ReconcileAge     Duration // from which on it does
+	Reconciler       Switch   // the reconciler is enabled
+	ReconcileAge     Duration // the age at which it reads an execution's claim
 	ReconcilePeriod  Duration
-	ReconcileBudget  Duration // of one round
-	FirstRedispatch  Duration // the age at which a task is sent again; doubling from there
+	ReconcileBudget  Duration // timeout of one round
+	FirstRedispatch  Duration // the age at which a task is first resent; it then doubles
 	ReplayAge        Duration // the oldest dead letter that may be replayed
-	UnknownReplayAge Duration // the youngest, where the outcome is unknown
-	Outage           Duration // of the store, that events must outlast
+	UnknownReplayAge Duration // the minimum age for replaying an unknown outcome
+	Outage           Duration // the Cosmos DB outage that events must survive
 }
 
-// Projector is what a projector is told.
+// Projector holds the projector's settings.
 type Projector struct {
 	Process
 	KeepReceipts Duration
 	ReplayAge    Duration // the oldest dead-lettered reservation that may be replayed
-	WebhookRetry Duration // how long a sender of webhooks tries
+	WebhookRetry Duration // how long a webhook sender retries
 }
 
-// Store is what is known of the database.
+// Store holds the Cosmos DB settings.
 type Store struct {
 	Skew           Duration // between the clocks of gateway and replicas
 	KeepExecutions Duration
-	ClaimTTL       Switch // every claim says how long it lives
-	InventoryTTL   Switch // every receipt does
+	ClaimTTL       Switch // the container has per-item TTL enabled
+	InventoryTTL   Switch
 	WebhookTTL     Switch
-	MultipleWrites Switch // of several regions
+	MultipleWrites Switch // the account has several write regions
 	Session        Switch // consistency is Session or stronger
 }

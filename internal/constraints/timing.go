@@ -105,12 +105,21 @@ func (t Timing) Worker() Worker {
 // Flags returns the durations as worker arguments.
 func (t Timing) Flags() string {
 	w := t.Worker()
-	flags := "-lock=" + short(t.Lock)
+	flags := "-lock=" + formatDuration(t.Lock)
 	for _, d := range []Duration{
 		w.Lease, w.Renewal, w.OwnerMargin, w.ChallengerMargin, w.BusyWait,
 		w.StoreTimeout, w.PublishTimeout, w.SettleTimeout, w.KeyMargin, w.Keep, w.Grace,
 	} {
-		flags += fmt.Sprintf(" %s=%s", d.Name, short(d.Value))
+		flags += fmt.Sprintf(" %s=%s", d.Name, formatDuration(d.Value))
 	}
 	return flags
+}
+
+// WithTiming returns w with the durations of t. It keeps the attempt limit and the settings
+// that belong to the hosting platform.
+func (w Worker) WithTiming(t Timing) Worker {
+	timed := t.Worker()
+	timed.PreStop, timed.Termination, timed.ContainerApps = w.PreStop, w.Termination, w.ContainerApps
+	timed.MaxAttempts, timed.Cooldown = w.MaxAttempts, w.Cooldown
+	return timed
 }

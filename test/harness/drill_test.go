@@ -42,7 +42,7 @@ func TestTheScalerDecidesAsKEDADoes(t *testing.T) {
 }
 
 // The processes hold the other relations themselves; the scaler's nobody else does.
-func TestTheDrillsCooldownKeepsItsRelation(t *testing.T) { // HORIZON H24
+func TestDrill_CooldownSatisfiesItsConstraint(t *testing.T) { // constraints/H24
 	for cooldown, broken := range map[time.Duration]bool{drillRule.cooldown: false, loadGrace - time.Second: true} {
 		s := constraints.Defaults()
 		s.Tasks.Lock = constraints.Is("lock", loadLock)

@@ -22,9 +22,9 @@ type Code struct {
 	Flags map[string]map[string]string // by process: a flag's default, by name
 	Facts Facts
 
-	// Horizon says which relations are violated by settings, and which cannot be
-	// checked with them.
-	Horizon func(settings any) (Verdict, error)
+	// CheckConstraints reports which constraints the settings violate, and which cannot
+	// be checked.
+	CheckConstraints func(settings any) (Verdict, error)
 }
 
 // Facts are what infra/facts tells.
@@ -70,7 +70,7 @@ func Ask(ctx context.Context, root, folder string) (Code, error) {
 		return code, fmt.Errorf("facts: %w", err)
 	}
 	var answers sync.Map // by question: most that is asked was asked before
-	code.Horizon = func(settings any) (Verdict, error) {
+	code.CheckConstraints = func(settings any) (Verdict, error) {
 		var verdict Verdict
 		asked, err := json.Marshal(settings)
 		if err != nil {

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// broken are the names of the relations that do not hold.
-func broken(violations []Violation) []string {
+// violatedIDs returns the IDs of the violated constraints.
+func violatedIDs(violations []Violation) []string {
 	var names []string
 	for _, v := range violations {
 		names = append(names, v.ID)
@@ -19,8 +19,8 @@ func broken(violations []Violation) []string {
 	return distinct(names)
 }
 
-// everySetting visits all settings, by name.
-func everySetting(s *Settings, visit func(name string, value reflect.Value)) {
+// eachSetting calls visit for every setting in s.
+func eachSetting(s *Settings, visit func(name string, value reflect.Value)) {
 	var walk func(v reflect.Value)
 	walk = func(v reflect.Value) {
 		switch {
@@ -39,7 +39,7 @@ func everySetting(s *Settings, visit func(name string, value reflect.Value)) {
 	walk(reflect.ValueOf(s).Elem())
 }
 
-func TestTheDefaultsHoldAndNothingOfThemIsUnknown(t *testing.T) {
+func TestDefaults_SatisfyEveryConstraint(t *testing.T) {
 	violations, unchecked := Check(Defaults())
 	for _, v := range violations {
 		t.Error(v)
@@ -49,7 +49,7 @@ func TestTheDefaultsHoldAndNothingOfThemIsUnknown(t *testing.T) {
 	}
 	names := map[string]bool{}
 	s := Defaults()
-	everySetting(&s, func(name string, _ reflect.Value) {
+	eachSetting(&s, func(name string, _ reflect.Value) {
 		if names[name] {
 			t.Errorf("two settings are called %q", name)
 		}
@@ -57,19 +57,19 @@ func TestTheDefaultsHoldAndNothingOfThemIsUnknown(t *testing.T) {
 	})
 }
 
-func TestTheTableHasEveryRelationOnceInItsOrder(t *testing.T) {
+func TestAll_ListsEachConstraintOnceInOrder(t *testing.T) {
 	for i, r := range All() {
 		if want := fmt.Sprintf("H%d", i+1); r.ID != want || oracle[want] == nil {
 			t.Errorf("row %d is %s, want %s, and an oracle for it", i, r.ID, want)
 		}
 	}
 	if n := len(All()); n != len(oracle) || n != 28 {
-		t.Errorf("%d relations, %d oracles, want 28", n, len(oracle))
+		t.Errorf("%d constraints, %d oracles, want 28", n, len(oracle))
 	}
 }
 
-// alone has, for every relation, changes of the defaults that break it and no other.
-var alone = map[string][]func(*Settings){
+// violators lists, for each constraint, changes to the defaults that violate only that one.
+var violators = map[string][]func(*Settings){
 	"H1": {
 		func(s *Settings) {
 			s.Events.Lock.Value, s.Orchestrator.LockRenewal.Value = 301*time.Second, time.Second
@@ -87,7 +87,7 @@ var alone = map[string][]func(*Settings){
 	"H7":  {func(s *Settings) { s.Worker.BusyWait.Value = 15 * time.Second }, func(s *Settings) { s.Worker.BusyWait.Value = 280 * time.Second }},
 	"H8":  {func(s *Settings) { s.Worker.Buffered.Value = 281 * time.Second }},
 	"H9":  {func(s *Settings) { s.Worker.PublishTimeout.Value = 141 * time.Second }},
-	"H10": {func(s *Settings) { s.Worker.MaxAttempts.Value = 9 }, func(s *Settings) { officially(s); s.Events.MaxDelivery.Value = 11 }},
+	"H10": {func(s *Settings) { s.Worker.MaxAttempts.Value = 9 }, func(s *Settings) { useMicrosoftEmulator(s); s.Events.MaxDelivery.Value = 11 }},
 	"H11": {func(s *Settings) { s.Worker.Keep.Value = 22 * day }},
 	"H12": {func(s *Settings) { s.Tasks.TTL.Value = 22 * day }, func(s *Settings) { s.Events.DeadLetter.Value = false }},
 	"H13": {func(s *Settings) { s.Handlers[0].KeyWindow.Value = 20 * time.Minute }},
@@ -97,8 +97,8 @@ var alone = map[string][]func(*Settings){
 	"H17": {func(s *Settings) { s.Orchestrator.SendTimeout.Value = 30 * time.Second }, func(s *Settings) { s.Orchestrator.RelayPeriod.Value = 135 * time.Second }},
 	"H18": {
 		func(s *Settings) { s.Tasks.DuplicateWindow.Value = 8 * day },
-		func(s *Settings) { officially(s); s.Tasks.DuplicateWindow.Value = 6 * time.Minute },
-		func(s *Settings) { officially(s); s.Events.TTL.Value = 2 * time.Hour },
+		func(s *Settings) { useMicrosoftEmulator(s); s.Tasks.DuplicateWindow.Value = 6 * time.Minute },
+		func(s *Settings) { useMicrosoftEmulator(s); s.Events.TTL.Value = 2 * time.Hour },
 	},
 	"H19": {func(s *Settings) { s.Orchestrator.ReconcileAge.Value = 6 * time.Minute }, func(s *Settings) { s.Orchestrator.ReconcilePeriod.Value = 16 * time.Minute }},
 	"H20": {func(s *Settings) { s.Events.TTL.Value = 16 * time.Minute }},
@@ -130,29 +130,29 @@ var alone = map[string][]func(*Settings){
 	},
 }
 
-// officially has the entities of the official emulator, within its limits.
-func officially(s *Settings) {
+// useMicrosoftEmulator selects Microsoft's emulator and fits the entities to its limits.
+func useMicrosoftEmulator(s *Settings) {
 	s.Official.Value = true
 	for _, e := range []*Entity{&s.Tasks, &s.Events, &s.Reservations} {
 		e.TTL.Value = time.Hour
 	}
 }
 
-func TestEveryRelationIsBrokenAloneByASettingOfItsOwn(t *testing.T) {
+func TestCheck_EachConstraintCanFailAlone(t *testing.T) {
 	for _, r := range All() {
-		if len(alone[r.ID]) == 0 {
-			t.Errorf("%s: nothing breaks it", r.ID)
+		if len(violators[r.ID]) == 0 {
+			t.Errorf("%s: no entry in violators", r.ID)
 		}
-		for i, mutate := range alone[r.ID] {
+		for i, mutate := range violators[r.ID] {
 			s := Defaults()
 			mutate(&s)
 			violations, unchecked := Check(s)
 			want := []string{r.ID}
-			if r.ID == "H6" { // where one renewal does not fit, two do not either
+			if r.ID == "H6" { // if one renewal does not fit, neither do two
 				want = []string{"H4", "H6"}
 			}
-			if got := broken(violations); !slices.Equal(got, want) {
-				t.Errorf("%s, change %d: broken are %v: %v", r.ID, i, got, violations)
+			if got := violatedIDs(violations); !slices.Equal(got, want) {
+				t.Errorf("%s, change %d: violated = %v: %v", r.ID, i, got, violations)
 			}
 			if len(unchecked) > 0 {
 				t.Errorf("%s, change %d: not checked: %v", r.ID, i, unchecked)
@@ -161,20 +161,19 @@ func TestEveryRelationIsBrokenAloneByASettingOfItsOwn(t *testing.T) {
 	}
 }
 
-// bases are settings that hold, and together make every clause apply.
-func bases() []Settings {
-	official, unreconciled, eager := Defaults(), Defaults(), Defaults()
-	officially(&official)
+// validSettings returns valid settings that together make every clause apply.
+func validSettings() []Settings {
+	official, unreconciled, fastRenewal := Defaults(), Defaults(), Defaults()
+	useMicrosoftEmulator(&official)
 	unreconciled.Orchestrator.Reconciler.Value = false
-	for _, p := range []*Process{&eager.Worker.Process, &eager.Orchestrator.Process, &eager.Projector.Process} {
+	for _, p := range []*Process{&fastRenewal.Worker.Process, &fastRenewal.Orchestrator.Process, &fastRenewal.Projector.Process} {
 		p.LockRenewal.Value = time.Second
 	}
-	return []Settings{Defaults(), official, unreconciled, eager}
+	return []Settings{Defaults(), official, unreconciled, fastRenewal}
 }
 
-// border finds, between a number with which a relation holds and one with which
-// it does not, the two neighbours where that changes.
-func border(holds func(int64) bool, good, bad int64) (int64, int64) {
+// findBoundary bisects between good and bad for the adjacent values at which holds changes.
+func findBoundary(holds func(int64) bool, good, bad int64) (int64, int64) {
 	for good-bad > 1 || bad-good > 1 {
 		middle := good + (bad-good)/2
 		if holds(middle) {
@@ -186,14 +185,13 @@ func border(holds func(int64) bool, good, bad int64) (int64, int64) {
 	return good, bad
 }
 
-// Every relation is driven over its border by every setting that can, up and down.
-// Where it is by the oracle, the last number that holds and the first that does
-// not are neighbours, and Check must say the same of both.
-func TestEveryRelationHoldsUpToItsBorderAndNotBeyond(t *testing.T) {
+// Each setting is raised and lowered until the oracle rejects it. Check must agree with the
+// oracle on the last valid value and on the first invalid one.
+func TestCheck_IsExactAtEveryBoundary(t *testing.T) {
 	crossed := map[string]bool{} // by formula
-	for _, base := range bases() {
+	for _, base := range validSettings() {
 		for name, holds := range oracle {
-			everySetting(&base, func(setting string, v reflect.Value) {
+			eachSetting(&base, func(setting string, v reflect.Value) {
 				value := v.FieldByName("Value")
 				if value.Kind() == reflect.Bool {
 					return
@@ -212,19 +210,19 @@ func TestEveryRelationHoldsUpToItsBorderAndNotBeyond(t *testing.T) {
 					if with(bad) {
 						continue
 					}
-					last, first := border(with, before, bad)
+					last, first := findBoundary(with, before, bad)
 					value.SetInt(last)
-					if violations, _ := Check(base); slices.Contains(broken(violations), name) {
+					if violations, _ := Check(base); slices.Contains(violatedIDs(violations), name) {
 						t.Errorf("%s does not hold with %s = %d, and should", name, setting, last)
 					}
 					value.SetInt(first)
-					still := true
+					satisfied := true
 					for _, c := range clauses(base) {
 						if c.applies && !c.holds() {
-							crossed[c.formula()], still = true, still && c.relation != name
+							crossed[c.formula()], satisfied = true, satisfied && c.id != name
 						}
 					}
-					if still {
+					if satisfied {
 						t.Errorf("%s holds with %s = %d, and should not", name, setting, first)
 					}
 				}
@@ -233,18 +231,18 @@ func TestEveryRelationHoldsUpToItsBorderAndNotBeyond(t *testing.T) {
 	}
 	for _, c := range clauses(Defaults()) {
 		if c.op != equal && !crossed[c.formula()] {
-			t.Errorf("%s: no setting leads over the border of %s", c.relation, c.formula())
+			t.Errorf("%s: no setting crosses the boundary of %s", c.id, c.formula())
 		}
 	}
 }
 
-func TestAnySettingsAreJudgedAsByTheOracle(t *testing.T) { // R1, R3
+func TestCheck_MatchesOracleOnRandomSettings(t *testing.T) { // R1, R3
 	const seed = 28
 	random := rand.New(rand.NewPCG(seed, seed))
 	seen := map[string]int{}
 	for range 300 {
 		s := Defaults()
-		everySetting(&s, func(_ string, v reflect.Value) {
+		eachSetting(&s, func(_ string, v reflect.Value) {
 			switch value := v.FieldByName("Value"); {
 			case random.IntN(6) > 0:
 			case value.Kind() == reflect.Bool:
@@ -255,10 +253,10 @@ func TestAnySettingsAreJudgedAsByTheOracle(t *testing.T) { // R1, R3
 			}
 		})
 		violations, _ := Check(s)
-		got := broken(violations)
+		got := violatedIDs(violations)
 		for name, holds := range oracle {
 			if slices.Contains(got, name) == holds(s) {
-				t.Fatalf("%s: violated %v, holds by the oracle %v, with %+v", name, !holds(s), holds(s), s)
+				t.Fatalf("%s: violated %v, oracle says %v, with %+v", name, !holds(s), holds(s), s)
 			}
 			if !holds(s) {
 				seen[name]++
@@ -272,26 +270,25 @@ func TestAnySettingsAreJudgedAsByTheOracle(t *testing.T) { // R1, R3
 	}
 }
 
-// A setting that is not known breaks nothing and passes nothing.
-func TestWhatIsNotKnownIsReportedAsNotChecked(t *testing.T) { // R2
+func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) { // R2
 	violations, unchecked := Check(Settings{})
 	if len(violations) > 0 {
-		t.Errorf("broken by nothing: %v", violations)
+		t.Errorf("violations without any settings: %v", violations)
 	}
 	for _, r := range All() {
 		if !slices.ContainsFunc(unchecked, func(u Unchecked) bool { return u.ID == r.ID }) {
 			t.Errorf("%s passes with nothing known", r.ID)
 		}
 	}
-	for name, mutations := range alone { // the violation is known only while all of it is
+	for name, mutations := range violators { // one unknown value makes the clause unchecked
 		if name == "H12" || name == "H28" {
-			continue // several settings break them, each by itself
+			continue // each of several settings violates them independently
 		}
 		s := Defaults()
 		mutations[0](&s)
 		violations, _ := Check(s)
 		tried := 0
-		everySetting(&s, func(setting string, v reflect.Value) {
+		eachSetting(&s, func(setting string, v reflect.Value) {
 			if setting == "" || !strings.Contains(" "+violations[0].Left+" "+violations[0].Right, " "+setting+" ") {
 				return
 			}
@@ -309,7 +306,7 @@ func TestWhatIsNotKnownIsReportedAsNotChecked(t *testing.T) { // R2
 	}
 }
 
-func TestAViolationSaysNumbersReasonAndRemedyInTheOwnersWords(t *testing.T) { // R1
+func TestViolation_GivesValuesConsequenceAndRemedy(t *testing.T) { // R1
 	s := Defaults()
 	s.Worker.Renewal = Is("-renewal", 141*time.Second)
 	s.Worker.StoreTimeout = Is("-store-timeout", 10*time.Second)
@@ -332,19 +329,18 @@ func TestAViolationSaysNumbersReasonAndRemedyInTheOwnersWords(t *testing.T) { //
 	}
 }
 
-// What a remedy names can be changed, and changing it helps.
-func TestEveryRemedyHelps(t *testing.T) {
-	for name, mutations := range alone {
+func TestViolation_RemedyFixesIt(t *testing.T) {
+	for name, mutations := range violators {
 		for i, mutate := range mutations {
 			s := Defaults()
 			mutate(&s)
 			violations, _ := Check(s)
 			v := violations[0]
-			if v.Remedy == "" && name != "H1" && name != "H8" && name != "H14" && name != "H27" { // constants alone are at fault there
+			if v.Remedy == "" && name != "H1" && name != "H8" && name != "H14" && name != "H27" { // only constants are involved
 				t.Errorf("%s, change %d: no remedy", name, i)
 			}
-			helped := v.Remedy == ""
-			everySetting(&s, func(setting string, field reflect.Value) {
+			fixed := v.Remedy == ""
+			eachSetting(&s, func(setting string, field reflect.Value) {
 				if setting == "" || !strings.Contains(v.Remedy, setting) {
 					return
 				}
@@ -352,7 +348,7 @@ func TestEveryRemedyHelps(t *testing.T) {
 				if value.Kind() == reflect.Bool {
 					value.SetBool(!value.Bool())
 					left, _ := Check(s)
-					helped = helped || !slices.Contains(broken(left), name)
+					fixed = fixed || !slices.Contains(violatedIDs(left), name)
 					value.SetBool(!value.Bool())
 					return
 				}
@@ -361,10 +357,10 @@ func TestEveryRemedyHelps(t *testing.T) {
 				for _, n := range []int64{0, before / 2, before * 9 / 10, before*11/10 + 1, before * 2, before * 24} {
 					value.SetInt(n)
 					left, _ := Check(s)
-					helped = helped || !slices.Contains(broken(left), name)
+					fixed = fixed || !slices.Contains(violatedIDs(left), name)
 				}
 			})
-			if !helped {
+			if !fixed {
 				t.Errorf("%s, change %d: nothing that %q names helps", name, i, v.Remedy)
 			}
 		}

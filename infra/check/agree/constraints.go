@@ -16,15 +16,14 @@ type set struct {
 
 type group map[string]any
 
-// horizons: the relations of internal/constraints hold on every target, and all of them
-// can be checked.
-func (w *world) horizons() error {
+// constraints checks that every target satisfies internal/constraints, with none unchecked.
+func (w *world) constraints() error {
 	for _, t := range w.targets {
-		settings, err := w.horizonOf(t)
+		settings, err := w.constraintSettings(t)
 		if err != nil {
 			return err
 		}
-		verdict, err := w.code.Horizon(settings)
+		verdict, err := w.code.CheckConstraints(settings)
 		if err != nil {
 			return err
 		}
@@ -38,7 +37,7 @@ func (w *world) horizons() error {
 	return nil
 }
 
-func (w *world) horizonOf(t *target) (group, error) {
+func (w *world) constraintSettings(t *target) (group, error) {
 	entities, file, err := w.entitiesOf(t)
 	if err != nil {
 		return nil, err
@@ -123,7 +122,7 @@ func with(a, b group) group {
 	return a
 }
 
-// timing returns the worker's durations as the fields of horizon.Timing.
+// timing returns the worker's durations as the fields of constraints.Timing.
 func (w *world) timing(worker *process, queue entity) group {
 	lock, _ := iso(queue["lockDuration"]) // processes reports an invalid one
 	g := group{"lock": lock}
