@@ -140,6 +140,7 @@ var architecture = []row{
 	{pkg: "internal/delivery", ring: "leaf"},
 	{pkg: "internal/handler", ring: "leaf"},
 	{pkg: "internal/backoff", ring: "leaf"},
+	{pkg: "internal/concurrency", ring: "leaf"},
 
 	{pkg: "internal/claim", ring: "guard"},
 	{pkg: "internal/execution", ring: "guard"},

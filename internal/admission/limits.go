@@ -104,7 +104,7 @@ func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) 
 	t.queue = append(t.queue, p)
 	t.serveQueue()
 	t.c.mu.Unlock()
-	d.Wait(ctx, maxQueueWait)
+	d.Slot.Wait(ctx, maxQueueWait)
 	t.c.mu.Lock()
 	if i := slices.Index(t.queue, p); i >= 0 {
 		t.queue = slices.Delete(t.queue, i, i+1)

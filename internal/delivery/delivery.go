@@ -1,11 +1,10 @@
 package delivery
 
 import (
-	"context"
 	"math/rand/v2"
 	"time"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/concurrency"
 )
 
 // Application properties that oneeffect adds to retries and dead letters.
@@ -48,9 +47,9 @@ type Delivery struct {
 	LockAtMost          time.Duration // what the lock lasts at most, by two stamps of the broker's; zero if it gave none
 	Lock                time.Duration // the entity's lock duration, as the receiver has observed it
 	Retries             int           // how often this delivery has been retried in place
-	Waiter              Waiter        // set by the receiver; may be nil
 
-	Shutdown <-chan struct{} // closed when the process is asked to stop; may be nil
+	Slot     *concurrency.Slot // lets the handler free its concurrency slot; may be nil
+	Shutdown <-chan struct{}   // closed when the process is asked to stop; may be nil
 }
 
 // Stopping reports whether the process has been asked to stop. The handler's context
@@ -61,31 +60,6 @@ func (d Delivery) Stopping() bool {
 		return true
 	default:
 		return false
-	}
-}
-
-// Waiter is the receiver's side of [Delivery.Wait] and [Delivery.Finishing].
-type Waiter interface {
-	Wait(ctx context.Context, delay time.Duration) bool
-	Finishing()
-}
-
-// Wait pauses the handler while the message stays locked and its concurrency slot is
-// free for other messages. It returns false early if ctx is cancelled, the receiver stops
-// or the lock is lost. Only the handler's own goroutine may call it.
-func (d Delivery) Wait(ctx context.Context, delay time.Duration) bool {
-	if d.Waiter == nil {
-		return message.Pause(ctx, delay) == nil
-	}
-	return d.Waiter.Wait(ctx, delay)
-}
-
-// Finishing reports that the handler's work is recorded and only a send to Service Bus
-// remains. The receiver may then give the concurrency slot to another message. Only the
-// handler's own goroutine may call it, and it must not call Wait afterwards.
-func (d Delivery) Finishing() {
-	if d.Waiter != nil {
-		d.Waiter.Finishing()
 	}
 }
 

@@ -53,7 +53,7 @@ func (p *pump) acceptAll(ctx, work context.Context) error {
 	for p.reserve(ctx, 1) == 1 {
 		s, err := p.accept(ctx, sdk)
 		if err != nil {
-			p.slots.give(1)
+			p.slots.Free(1)
 			if errors.Is(err, errNoSession) {
 				return nil
 			}

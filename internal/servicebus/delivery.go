@@ -9,6 +9,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -16,15 +17,14 @@ import (
 // lockedMessage is one message in our hands.
 type lockedMessage struct {
 	delivery.Delivery
-	pump   *pump
+	slot   concurrency.Slot
 	sdk    *azservicebus.ReceivedMessage
 	link   *link   // nil where it came by a session
 	deaths int64   // of the link, when the message came by it
 	lock   lockEnd // not used where it came by a session
 	poison error   // why nobody can read the body, if so
 
-	session   *session // nil where it came by a link
-	finishing bool     // its slot is free, see Finishing
+	session *session // nil where it came by a link
 }
 
 // take makes a delivery of what the SDK received at a moment of our own clock.
@@ -41,13 +41,13 @@ func (p *pump) take(ctx context.Context, m *azservicebus.ReceivedMessage, receiv
 		d.Lock = p.observeLock(ctx, d.LockAtMost, m.LockedUntil.Sub(received))
 		d.LockedAt = m.LockedUntil.Add(-d.Lock)
 	}
-	d.lock.extend(received.Add(d.Lock))
+	d.slot.Lock.Since, d.slot.Lock.Duration = received, d.Lock
 	return d
 }
 
 // newDelivery is what a message itself tells.
 func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, receivedAt time.Time) *lockedMessage {
-	d := &lockedMessage{pump: p, sdk: m, Delivery: delivery.Delivery{
+	d := &lockedMessage{sdk: m, Delivery: delivery.Delivery{
 		Metadata:      metadataOf(m),
 		Lock:          p.LockDuration,
 		MessageID:     idOf(m),
@@ -66,6 +66,8 @@ func (p *pump) newDelivery(m *azservicebus.ReceivedMessage, receivedAt time.Time
 	} else {
 		d.Body, d.poison = bodyOf(m)
 	}
+	d.slot = concurrency.Slot{Limiter: p.slots, Size: len(d.Body), Stopping: p.stopping}
+	d.Slot = &d.slot
 	return d
 }
 
@@ -95,7 +97,7 @@ func (p *pump) deliver(work context.Context, d *lockedMessage) (settled bool) {
 	defer span.End()
 	p.keep(ctx, d)
 	defer d.lock.release()
-	defer d.reoccupy()
+	defer d.slot.Reoccupy()
 
 	var err error
 	s, action, read := delivery.Redeliver(), delivery.Abandon, false

@@ -25,8 +25,8 @@ func TestFinishing_FreesSlotUpToLimit(t *testing.T) { // S1
 			end := working.begin(d.MessageID)
 			time.Sleep(time.Second)
 			end()
-			d.Finishing()
-			d.Finishing() // frees nothing more
+			d.Slot.Release()
+			d.Slot.Release() // frees nothing more
 			<-topic
 			return delivery.Done()
 		})()
@@ -56,7 +56,7 @@ func TestFinishing_RetryInPlaceNeedsSlotAgain(t *testing.T) { // S1
 			end := working.begin(d.MessageID)
 			time.Sleep(time.Second)
 			end()
-			d.Finishing()
+			d.Slot.Release()
 			if d.Retries < 2 {
 				s := delivery.RetryAfter(time.Second)
 				s.InPlace = true

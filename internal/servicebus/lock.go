@@ -17,24 +17,10 @@ import (
 // and what keeps it from ending.
 type lockEnd struct {
 	mu       sync.Mutex
-	ends     time.Time // zero: it was lost
 	first    *time.Timer
 	released bool
 	stop     context.CancelFunc // of the renewing; nil: it has not begun
 	stopped  chan struct{}      // closed when it has ended
-}
-
-func (l *lockEnd) extend(ends time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ends = ends
-}
-
-// over says that the message is no longer ours, as far as anybody can know here.
-func (l *lockEnd) over() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !time.Now().Before(l.ends)
 }
 
 // keep renews a message's lock until it is released. Most messages are settled
@@ -93,11 +79,11 @@ func (p *pump) renew(ctx context.Context, d *lockedMessage) {
 		}
 		err := translate("renew lock", l.sdk.RenewMessageLock(ctx, m, nil))
 		if err == nil {
-			d.lock.extend(asked.Add(d.Lock))
+			d.slot.Lock.Renewed(asked)
 		}
 		return err
 	}, func(err error) {
-		d.lock.extend(time.Time{})
+		d.slot.Lock.Lose()
 		p.Client.instruments.locksLost.Add(ctx, 1, p.station.entity...)
 		p.Log.LogAttrs(ctx, slog.LevelWarn, "lock lost, handler continues", append(names, slog.Any("err", err))...)
 	}, names...)

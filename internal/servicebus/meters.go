@@ -176,10 +176,10 @@ func (p *pump) watchSlots() (stop func(), err error) {
 		options[state] = metric.WithAttributes(append(slices.Clone(p.station.at[:2]), keyState.String(state))...)
 	}
 	watching, err := p.Client.meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		used, allowed := p.slots.now()
+		used, allowed := p.slots.Usage()
 		o.ObserveInt64(p.Client.instruments.slots, int64(used), options["used"])
 		o.ObserveInt64(p.Client.instruments.slots, int64(allowed), options["allowed"])
-		o.ObserveInt64(p.Client.instruments.slots, int64(p.slots.most), options["configured"])
+		o.ObserveInt64(p.Client.instruments.slots, int64(p.Slots), options["configured"])
 		return nil
 	}, p.Client.instruments.slots)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/telemetry"
 )
@@ -24,7 +25,7 @@ func off(t testing.TB) func() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &pump{Receiver: Receiver{Client: c, Queue: "tasks"}, entity: "tasks", station: c.newStation("tasks"), slots: newSlots(1)}
+	p := &pump{Receiver: Receiver{Client: c, Queue: "tasks"}, entity: "tasks", station: c.newStation("tasks"), slots: concurrency.NewLimiter(1, nil)}
 	d := &lockedMessage{sdk: &azservicebus.ReceivedMessage{}, Delivery: delivery.Delivery{MessageID: "82f3", CorrelationID: "82f3", Count: 1}}
 	ctx, began := t.Context(), time.Now()
 	return func() {

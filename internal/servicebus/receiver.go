@@ -14,6 +14,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -65,6 +66,9 @@ type Receiver struct {
 	// handshake each time. Zero means DefaultSilence.
 	Silence time.Duration
 
+	// Running, if set, limits the running handlers of several receivers together.
+	Running concurrency.Semaphore
+
 	Throttle *Throttle    // by which others slow this receiver down; may be nil
 	Log      *slog.Logger // nil means the client's
 
@@ -75,24 +79,32 @@ type Receiver struct {
 // outlives Run's; it is cancelled with ErrStopping when the grace is over.
 type Handle func(ctx context.Context, d delivery.Delivery) delivery.Settlement
 
+// NewHandler creates the handler for an entity with the given lock duration.
+type NewHandler func(ctx context.Context, lock time.Duration) Handle
+
 // Run receives until ctx ends, then abandons what has not started, waits for the
 // handlers and returns nil. Any other return is a mistake in the configuration.
 func (r *Receiver) Run(ctx context.Context, handle Handle) error {
+	return r.RunWith(ctx, func(context.Context, time.Duration) Handle { return handle })
+}
+
+// RunWith is Run for a handler that depends on the lock duration. It calls newHandler
+// once, when the first message has revealed that duration.
+func (r *Receiver) RunWith(ctx context.Context, newHandler NewHandler) error {
 	if err := r.check(); err != nil {
 		return fmt.Errorf("receive from %s: %w", r.entity(), err)
 	}
 	p := &pump{
-		Receiver:  *r,
-		entity:    r.entity(),
-		station:   r.Client.newStation(r.entity()),
-		handle:    handle,
-		slots:     newSlots(r.Slots),
-		handed:    make(chan *lockedMessage),
-		running:   make(chan struct{}, r.Slots),
-		sessions:  heldSessions{byID: make(map[string]*session)},
-		shutdown:  ctx.Done(),
-		stopping:  make(chan struct{}),
-		acceptors: make(chan struct{}, min(r.Slots-1, maxAcceptors)),
+		Receiver:   *r,
+		entity:     r.entity(),
+		station:    r.Client.newStation(r.entity()),
+		newHandler: newHandler,
+		slots:      concurrency.NewLimiter(r.Slots, r.Running),
+		handed:     make(chan *lockedMessage),
+		sessions:   heldSessions{byID: make(map[string]*session)},
+		shutdown:   ctx.Done(),
+		stopping:   make(chan struct{}),
+		acceptors:  make(chan struct{}, min(r.Slots-1, maxAcceptors)),
 	}
 	p.SettleTimeout = cmp.Or(r.SettleTimeout, DefaultSettleTimeout)
 	p.Silence = cmp.Or(r.Silence, DefaultSilence)
@@ -149,16 +161,18 @@ type pump struct {
 	Receiver // defaults filled in
 	entity   string
 	station  *station
-	handle   Handle
-	slots    *slots
+	slots    *concurrency.Limiter
 	handed   chan *lockedMessage // from receive to an idle goroutine
 	idle     atomic.Int32        // goroutines that wait on handed
-	running  chan struct{}       // semaphore of running handlers
 	link     *link
 	trouble  trouble
 	estimate lockEstimate
 	topUps   int // receive calls that may still be cut short
 	attached atomic.Bool
+
+	newHandler  NewHandler
+	handlerOnce sync.Once
+	handle      Handle
 
 	sendFailed atomic.Pointer[time.Time] // when a retry last could not be scheduled; nil after a success
 
@@ -243,7 +257,7 @@ func (p *pump) receive(ctx, work context.Context) {
 			return
 		}
 		started, err := p.begin(ctx, work, free)
-		p.slots.give(free - started)
+		p.slots.Free(free - started)
 		switch {
 		case err == nil:
 			p.trouble.failures, p.other = 0, false
@@ -263,16 +277,16 @@ func (p *pump) receive(ctx, work context.Context) {
 // occupied: 0 when ctx is cancelled. The gate does not hold back a receiver that is not
 // attached, so that it becomes ready.
 func (p *pump) reserve(ctx context.Context, most int) int {
-	free := p.slots.take(ctx)
+	free := p.slots.Acquire(ctx)
 	if free > most {
-		p.slots.give(free - most)
+		p.slots.Free(free - most)
 		free = most
 	}
 	if free > 0 && p.Gate != nil && p.attached.Load() {
 		p.Gate(ctx)
 	}
 	if ctx.Err() != nil {
-		p.slots.give(free)
+		p.slots.Free(free)
 		return 0
 	}
 	return free
@@ -344,7 +358,7 @@ func (p *pump) recover(ctx, work context.Context, err error) bool {
 	if errors.Is(err, errSilent) {
 		p.Log.LogAttrs(ctx, slog.LevelDebug, "silent link replaced", slog.Duration("silence", p.Silence))
 		late := p.sweep(work, p.link)
-		p.slots.occupy(len(late))
+		p.slots.Occupy(len(late))
 		p.dispatch(work, late)
 		if err = p.replace(work); err == nil {
 			return true
@@ -386,7 +400,7 @@ func (p *pump) deliverAll(work context.Context, d *lockedMessage) {
 	for d != nil {
 		p.deliver(work, d)
 		d.link.held.Done()
-		p.slots.give(1)
+		p.slots.Free(1)
 		d = nil
 		if int(p.idle.Add(1)) <= p.Slots {
 			d = <-p.handed

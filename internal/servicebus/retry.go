@@ -35,19 +35,19 @@ func (p *pump) process(ctx context.Context, d *lockedMessage) (delivery.Settleme
 		if s.Action != delivery.ScheduleRetry {
 			return s, s.Action, nil
 		}
-		d.reoccupy()
+		d.slot.Reoccupy()
 		switch {
-		case d.session == nil && d.lock.over(): // Service Bus redelivers it: a retry would be a duplicate
+		case d.slot.LockExpired(): // Service Bus redelivers it: a retry would be a duplicate
 			return s, delivery.Leave, errLockOver
 		case s.InPlace:
 		case p.retryQueue() == "" && !p.RetryInPlace:
-			p.park(ctx, d, min(s.Delay, 2*d.Lock))
+			d.slot.Park(ctx, min(s.Delay, 2*d.Lock))
 			return s, delivery.Abandon, nil
 		case p.retryQueue() != "" && d.session == nil && p.schedule(ctx, d, s):
 			return s, delivery.ScheduleRetry, nil
 		}
-		if !p.park(ctx, d, s.Delay) {
-			if d.session == nil && d.lock.over() {
+		if !d.slot.Park(ctx, s.Delay) {
+			if d.slot.LockExpired() {
 				return s, delivery.Leave, errLockOver
 			}
 			return s, delivery.Abandon, nil
@@ -58,56 +58,16 @@ func (p *pump) process(ctx context.Context, d *lockedMessage) (delivery.Settleme
 	}
 }
 
-// call runs the handler once. At most Slots handlers run at a time, not counting those that
-// wait or are finishing, even when one resumes while all free slots are promised to the broker.
+// call runs the handler once. No code of the receiver runs on its behalf until it returns.
 func (p *pump) call(ctx context.Context, d *lockedMessage, current delivery.Delivery) delivery.Settlement {
-	p.running <- struct{}{}
-	defer func() {
-		if !d.finishing {
-			<-p.running
-		}
-	}()
+	p.handlerOnce.Do(func() { p.handle = p.newHandler(ctx, d.Lock) })
+	d.slot.Enter()
+	defer d.slot.Exit()
 	if current.Retries > 0 && p.isStopping() {
 		return delivery.Redeliver()
 	}
 	defer p.hasProcessed(ctx, time.Now())
-	current.Waiter = d
 	return p.handle(ctx, current)
-}
-
-// Wait implements [message.Waiter] for the running handler.
-func (d *lockedMessage) Wait(ctx context.Context, delay time.Duration) bool {
-	p := d.pump
-	<-p.running
-	elapsed := p.park(ctx, d, delay)
-	p.running <- struct{}{}
-	return elapsed && !p.isStopping()
-}
-
-// park waits with the message locked and its slot free. It returns false early if ctx
-// is cancelled, the receiver stops or the lock is lost.
-func (p *pump) park(ctx context.Context, d *lockedMessage, delay time.Duration) bool {
-	p.slots.park(len(d.Body))
-	defer p.slots.unpark(len(d.Body))
-	var lost <-chan struct{}
-	if d.session != nil {
-		lost = d.session.lost.Done()
-	}
-	for end := time.Now().Add(delay); d.session != nil || !d.lock.over(); {
-		left := time.Until(end)
-		if left <= 0 {
-			return true
-		}
-		select {
-		case <-time.After(min(left, d.Lock)):
-			continue
-		case <-p.stopping:
-		case <-ctx.Done():
-		case <-lost:
-		}
-		break
-	}
-	return false
 }
 
 // retryQueue is the queue that scheduled retries go to, if any. It is never the topic,

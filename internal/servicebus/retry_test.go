@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -132,20 +133,20 @@ func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) { // S1
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Slots = 4
-		ids := numbered("m", maxParked+20)
+		ids := numbered("m", concurrency.MaxParked+20)
 		w.send("tasks", ids...)
 		var started atomic.Int32
 		var j journal
 		defer w.run(r, func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			started.Add(1)
-			d.Wait(ctx, time.Minute)
+			d.Slot.Wait(ctx, time.Minute)
 			defer j.begin(d.MessageID)()
 			time.Sleep(10 * time.Millisecond)
 			return delivery.Done()
 		})()
 		time.Sleep(30 * time.Second)
-		if n := int(started.Load()); n != maxParked+r.Slots {
-			t.Errorf("%d messages held, want %d", n, maxParked+r.Slots)
+		if n := int(started.Load()); n != concurrency.MaxParked+r.Slots {
+			t.Errorf("%d messages held, want %d", n, concurrency.MaxParked+r.Slots)
 		}
 		w.settled(ids[len(ids)-1])
 		if n := j.peak(); n != r.Slots {

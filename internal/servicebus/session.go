@@ -138,7 +138,7 @@ func (p *pump) accept(ctx context.Context, client *azservicebus.Client) (*sessio
 
 // workOn works on the messages of a session, in their order, and gives it back.
 func (p *pump) workOn(ctx, work context.Context, s *session) {
-	defer p.slots.give(1)
+	defer p.slots.Free(1)
 	defer p.sessions.add(s)()
 	err := p.serve(ctx, work, s)
 	s.lose()
@@ -164,7 +164,10 @@ func (p *pump) serve(ctx, work context.Context, s *session) error {
 	defer renewer.Wait()
 	renewing, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	for ctx.Err() == nil && s.lost.Err() == nil && time.Since(s.accepted) < sessionTurn && (s.received == 0 || p.slots.within()) {
+	for ctx.Err() == nil && s.lost.Err() == nil && time.Since(s.accepted) < sessionTurn {
+		if used, limit := p.slots.Usage(); s.received > 0 && used > limit {
+			break
+		}
 		m, err := p.nextOf(ctx, s)
 		if m == nil {
 			return err
@@ -216,6 +219,7 @@ func (p *pump) takeOf(ctx context.Context, m *azservicebus.ReceivedMessage, s *s
 		s.taken = s.locked.Add(-s.lock)
 	}
 	d.session, d.Lock = s, s.lock
+	d.slot.SessionLost, d.slot.Lock.Duration = s.lost.Done(), s.lock
 	d.LockedAt = s.taken.Add(d.Received.Sub(s.accepted))
 	return d
 }
@@ -281,6 +285,6 @@ func (p *pump) tellInSession(ctx context.Context, d *lockedMessage, action deliv
 // left to the lock does not come again at once.
 func (p *pump) leave(ctx context.Context, d *lockedMessage) {
 	if d.session != nil {
-		p.park(ctx, d, d.Lock)
+		d.slot.Park(ctx, d.Lock)
 	}
 }

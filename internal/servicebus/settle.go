@@ -49,11 +49,11 @@ const overlapAfter = 500 * time.Microsecond
 // complete completes a message. Its slot is free while the broker's response is awaited,
 // so that the round trip of the next receive overlaps with this one.
 func (p *pump) complete(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
-	if d.session == nil && !d.finishing {
-		free := time.AfterFunc(overlapAfter, func() { p.slots.park(len(d.Body)) })
+	if d.session == nil && !d.slot.Released() {
+		free := time.AfterFunc(overlapAfter, func() { p.slots.Park(len(d.Body)) })
 		defer func() {
 			if !free.Stop() {
-				p.slots.unpark(len(d.Body))
+				p.slots.Unpark(len(d.Body))
 			}
 		}()
 	}

@@ -58,7 +58,7 @@ func (p *pump) stopReceiving(work context.Context) {
 		p.late = append(p.late, p.sweep(work, l)...)
 	}
 	close(p.stopping)
-	p.slots.occupy(len(p.late))
+	p.slots.Occupy(len(p.late))
 	p.dispatch(work, p.late)
 }
 

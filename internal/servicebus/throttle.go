@@ -63,20 +63,20 @@ func (c *Client) reportBusy(ctx context.Context, err error) {
 // slowDown halves how much is worked on at once, and says why: as a warning when
 // it was everything before.
 func (p *pump) slowDown(ctx context.Context, why error) {
-	before, after := p.slots.throttle()
+	before, after := p.slots.Throttle()
 	if after == before {
 		return
 	}
 	level := slog.LevelDebug
-	if before == p.slots.most {
+	if before == p.Slots {
 		level = slog.LevelWarn
 	}
-	p.Log.LogAttrs(ctx, level, "throttled", slog.Int("slots", after), slog.Int("of", p.slots.most), slog.Any("err", why))
+	p.Log.LogAttrs(ctx, level, "throttled", slog.Int("slots", after), slog.Int("of", p.Slots), slog.Any("err", why))
 }
 
 // calm counts a delivery that nobody complained about.
 func (p *pump) calm(ctx context.Context) {
-	if bound, grown := p.slots.calm(); grown && bound == p.slots.most {
-		p.Log.LogAttrs(ctx, slog.LevelInfo, "no longer throttled", slog.Int("slots", bound))
+	if p.slots.RecordSuccess() {
+		p.Log.LogAttrs(ctx, slog.LevelInfo, "no longer throttled", slog.Int("slots", p.Slots))
 	}
 }

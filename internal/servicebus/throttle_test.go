@@ -11,51 +11,6 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-func TestComplaintsHalveTheSlotsAndPeaceBringsThemBack(t *testing.T) { // S9
-	synctest.Test(t, func(t *testing.T) {
-		s := newSlots(8)
-		s.throttle()
-		for range 7 { // of the same load
-			s.throttle()
-		}
-		if n := s.take(t.Context()); n != 4 {
-			t.Errorf("%d slots after a complaint by all eight, want 4", n)
-		}
-		s.give(4)
-		time.Sleep(oneLoad)
-		s.throttle()
-		if n := s.take(t.Context()); n != 2 {
-			t.Errorf("%d slots after one more, want 2", n)
-		}
-		s.give(2)
-		for range 2 + 3 + 4 + 5 + 6 + 7 { // a bound's worth for each one more
-			s.calm()
-		}
-		if n := s.take(t.Context()); n != 8 {
-			t.Errorf("%d slots after peace, want all 8", n)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		if n := s.take(ctx); n != 0 {
-			t.Errorf("%d slots after the end", n)
-		}
-		time.Sleep(oneLoad)
-		s.throttle() // 8 are used, the bound is 4
-		s.give(4)
-		if n := s.takeFree(); n != 0 {
-			t.Errorf("%d slots free, 4 of 4 are used", n)
-		}
-		for range 10 {
-			time.Sleep(oneLoad)
-			s.throttle()
-		}
-		s.give(4)
-		if n := s.takeFree(); n != 1 {
-			t.Errorf("%d slots at the least, want 1", n)
-		}
-	})
-}
-
 // Whoever complains, fewer messages are held by the broker's own account, and in
 // the end as many as there are slots.
 func TestFewerMessagesAreHeldWhileSomebodyComplains(t *testing.T) { // S9

@@ -33,7 +33,7 @@ func (w *Worker) publish(ctx context.Context, j *job, v claim.State) error {
 		return err
 	}
 	if v.Kind == claim.Completed {
-		j.delivery.Finishing()
+		j.delivery.Slot.Release()
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.PublishTimeout)
 	defer cancel()

@@ -169,7 +169,7 @@ func (w *Worker) acquire(ctx context.Context, j *job, readFirst bool) (*claim.Le
 		if err != nil || verdict.Kind != claim.Busy || verdict.Reason != "" || waited+verdict.Wait > w.BusyWait {
 			return lease, verdict, err
 		}
-		if !j.delivery.Wait(ctx, verdict.Wait) {
+		if !j.delivery.Slot.Wait(ctx, verdict.Wait) {
 			return nil, verdict, nil // busy: a scheduled retry takes over
 		}
 		waited += max(verdict.Wait, time.Millisecond)

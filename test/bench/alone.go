@@ -20,7 +20,7 @@ func (b *bench) timeAlone(ctx context.Context, s *site, p *product) (err error) 
 	ctx, fail := context.WithCancelCause(ctx) // ends with the receiver too, which nobody could wait for then
 	ended := make(chan error, 1)
 	go func() { // waited for below
-		err := p.receiver.Run(running, p.handle)
+		err := p.receiver.RunWith(running, p.newHandler)
 		fail(err)
 		ended <- err
 	}()

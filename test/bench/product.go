@@ -49,7 +49,7 @@ const handlers = `
 // product is the worker service, in this process.
 type product struct {
 	receiver servicebus.Receiver
-	worker   servicebus.Handle
+	worker   servicebus.NewHandler
 	settled  *tally
 	release  func(context.Context) error
 	traces   func(context.Context) error // ends the tracing
@@ -92,7 +92,7 @@ func (b *bench) withWorker(ctx context.Context, name string, do func(*site, *pro
 // run does n tasks and says how long the last settlement was in coming. The
 // receiver has ended when it returns.
 func (p *product) run(ctx context.Context, n int) (time.Duration, error) {
-	return receiveUntil(ctx, func(ctx context.Context) error { return p.receiver.Run(ctx, p.handle) }, p.settled, n)
+	return receiveUntil(ctx, func(ctx context.Context) error { return p.receiver.RunWith(ctx, p.newHandler) }, p.settled, n)
 }
 
 func (p *product) more() int { return p.settled.more() }
@@ -116,14 +116,17 @@ func receiveUntil(ctx context.Context, receive func(context.Context) error, sett
 	return took, errors.Join(<-ended, settled.failure())
 }
 
-// handle is the worker's, whose every task must end well.
-func (p *product) handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-	s := p.worker(ctx, d)
-	// A round can end with a backlog, and a stopping worker starts no call (worker/W6).
-	if released := s.Action == delivery.ScheduleRetry && d.Stopping(); s.Action != delivery.Complete && !released {
-		p.settled.fail(fmt.Errorf("task %s: %s %s %s", d.CorrelationID, s.Action, s.Reason, s.Description))
+// newHandler returns the worker's handler, with a check that every task succeeds.
+func (p *product) newHandler(ctx context.Context, lock time.Duration) servicebus.Handle {
+	handle := p.worker(ctx, lock)
+	return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
+		s := handle(ctx, d)
+		// A round can end with a backlog, and a stopping worker starts no call (worker/W6).
+		if released := s.Action == delivery.ScheduleRetry && d.Stopping(); s.Action != delivery.Complete && !released {
+			p.settled.fail(fmt.Errorf("task %s: %s %s %s", d.CorrelationID, s.Action, s.Reason, s.Description))
+		}
+		return s
 	}
-	return s
 }
 
 func (p *product) close(ctx context.Context) error {

@@ -87,7 +87,7 @@ var ownOfHistories = []variant{
 	{
 		promises: "D1", says: "messages are settled before their event is published", file: "worker/worker.go",
 		good: `		err = w.publish(ctx, job, verdict) // 11`,
-		broken: `		job.delivery.Waiter = nil // only the handler's own goroutine may use it
+		broken: `		job.delivery.Slot = nil // only the handler's own goroutine may use it
 		go func() {
 			time.Sleep(20 * time.Second)
 			_ = w.publish(context.WithoutCancel(ctx), job, verdict)

@@ -52,7 +52,7 @@ func configure(t *testing.T, change func(*Config), args ...string) (*Service, st
 			t.Error(err)
 		}
 	}()
-	s.setLock(t.Context(), cfg.Lock)
+	s.handlerFor(t.Context(), cfg.Lock)
 	return s, log.String(), nil
 }
 
@@ -157,7 +157,7 @@ func TestConfig_DefaultsMatchTheDeployment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range constraints.Differences(s.cfg.constraints(s.timing, declarations(s.worker.Handlers)), constraints.Defaults()) {
+	for _, difference := range constraints.Differences(s.cfg.constraints(s.timing, declarations(s.handlers)), constraints.Defaults()) {
 		t.Error(difference)
 	}
 	if !regexp.MustCompile(`not fully checked by this process: run taskctl doctor.*H12.*H28`).MatchString(log) || strings.Contains(log, "H4 ") {
@@ -239,7 +239,7 @@ func TestHandlers_OptionalOnesRunOnlyIfListed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := slices.Collect(maps.Keys(s.worker.Handlers)); !slices.Equal(got, []string{"t"}) {
+	if got := slices.Collect(maps.Keys(s.handlers)); !slices.Equal(got, []string{"t"}) {
 		t.Errorf("handlers = %v, want only t", got)
 	}
 	for _, change := range []func(*Config){optional(), optional(other), optional(ordinary, ordinary)} {
@@ -253,7 +253,7 @@ func TestHandlers_UnsetOptionsGetDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := s.worker.Handlers["t"].Declaration()
+	d := s.handlers["t"].Declaration()
 	if d.Timeout != 20*time.Second || d.Attempts != 8 || d.BackoffMin != 2*time.Second || d.BackoffMax != 5*time.Minute || strings.Contains(log, "WARN") {
 		t.Errorf("declaration = %+v, log:\n%s", d, log)
 	}

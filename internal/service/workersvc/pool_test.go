@@ -47,7 +47,7 @@ func TestNew_PoolsOneDownstreamConnectionPerConcurrentCall(t *testing.T) {
 		var calls sync.WaitGroup
 		for range concurrency {
 			calls.Go(func() {
-				if o := s.worker.Handlers["t"].Call(t.Context(), message.Call{Key: "k", Payload: []byte("{}")}); o.Effect != message.EffectApplied {
+				if o := s.handlers["t"].Call(t.Context(), message.Call{Key: "k", Payload: []byte("{}")}); o.Effect != message.EffectApplied {
 					t.Error(o.Description)
 				}
 			})

@@ -3,6 +3,7 @@
 package workersvc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,6 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/delivery"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -34,14 +34,21 @@ type Service struct {
 	standaloneParts
 	cfg       Config
 	deps      process.Deps
-	timing    constraints.Timing // provisional until the lock duration is known
-	lockKnown sync.Once
 	conns     process.Connections
 	transport *http.Transport // nil if the caller supplied one
 	yaml      yamlhandler.Loaded
-	worker    *worker.Worker
+	handlers  map[string]message.Handler
+	publish   func(context.Context, message.Message) error // nil: no events are published
+	counters  worker.Counters
 	admission *admission.Controller
 	receiver  servicebus.Receiver
+
+	// The worker is built once, when the lock duration is known. Until then it is nil, and
+	// timing holds the durations that New validated.
+	build  sync.Once
+	timing constraints.Timing
+	worker *worker.Worker
+	handle servicebus.Handle
 }
 
 // New validates the configuration, loads the handlers and creates the clients. It does
@@ -71,77 +78,62 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	if cfg.OnHandlers != nil {
 		cfg.OnHandlers(slices.Sorted(maps.Keys(handlers)))
 	}
-	s.timing = timing
+	s.timing, s.handlers = timing, handlers
 	cfg.StoreLimit, cfg.Concurrency = timing.StoreTimeout, cfg.Slots
 	throttle := servicebus.NewThrottle()
 	if s.conns, err = cfg.Open(s.deps, throttle.Pull); err != nil {
 		return nil, err
 	}
-	if s.admission, err = s.newAdmission(handlers); err != nil {
-		return nil, errors.Join(err, s.close(context.Background()))
-	}
-	s.receiver = servicebus.Receiver{
-		Client: s.conns.ServiceBus, Queue: cfg.QueueName(), Slots: cfg.Slots,
-		LockDuration: cfg.Lock, SettleTimeout: timing.SettleTimeout, Grace: timing.Drain(),
-		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
-	}
-	if s.worker, err = s.newWorker(handlers); err != nil {
-		return nil, errors.Join(err, s.close(context.Background()))
-	}
-	if err := s.wireStandalone(); err != nil {
+	if err := s.wire(throttle); err != nil {
 		return nil, errors.Join(err, s.close(context.Background()))
 	}
 	return s, nil
 }
 
-func (s *Service) newAdmission(handlers map[string]message.Handler) (*admission.Controller, error) {
-	options := admission.Options{
-		Handlers: handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID,
-		Log: s.deps.Log, Meter: s.deps.Telemetry.Metrics.Meter("oneeffect/worker"),
-	}
+// wire creates everything that does not depend on the lock duration.
+func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
+	meter := s.deps.Telemetry.Metrics.Meter("oneeffect/worker")
+	options := admission.Options{Handlers: s.handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
 	if s.cfg.PausePoll > 0 {
 		options.Store = s.conns.Cosmos.Types()
 	}
-	return admission.New(options)
-}
-
-// newWorker wires everything except the durations, which setLock adds.
-func (s *Service) newWorker(handlers map[string]message.Handler) (*worker.Worker, error) {
+	if s.admission, err = admission.New(options); err != nil {
+		return err
+	}
+	if s.counters, err = worker.NewCounters(meter); err != nil {
+		return err
+	}
 	events, err := s.conns.ServiceBus.Sender(s.cfg.EventsTopicName())
 	if err != nil {
-		return nil, err
+		return err
 	}
-	counters, err := worker.NewCounters(s.deps.Telemetry.Metrics.Meter("oneeffect/worker"))
-	if err != nil {
-		return nil, err
+	s.publish = events.Send
+	s.receiver = servicebus.Receiver{
+		Client: s.conns.ServiceBus, Queue: s.cfg.QueueName(), Slots: s.cfg.Slots,
+		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
+		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
-	return &worker.Worker{
-		Claims: &claim.Manager{
-			Store:   s.conns.Cosmos.Claims(),
-			Process: s.cfg.ID + "/" + claim.Nonce(),
-			Clock:   s.cfg.Clock,
-			Fenced: func(ctx context.Context, id string) {
-				counters.Fenced(ctx)
-				s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "fenced", slog.String("task", id))
-			},
-			Renewed: counters.Renewed,
-		},
-		Handlers:  handlers,
-		Publish:   events.Send,
-		Admission: s.admission,
-		Upgraded: func(ctx context.Context) bool {
-			version, err := s.conns.Cosmos.Format(ctx)
-			return err == nil && version >= cosmos.Format2
-		},
-		Log:      s.deps.Log,
-		Counters: counters,
-	}, nil
+	return s.wireStandalone()
 }
 
-// setLock derives the worker's durations from the lock duration. It is called once, before
-// the first message is handled.
-func (s *Service) setLock(ctx context.Context, lock time.Duration) {
-	handlers := declarations(s.worker.Handlers)
+// handlerFor returns the function that handles deliveries. The first call builds the
+// worker for the given lock duration: that of -lock, or the one a receiver has observed.
+func (s *Service) handlerFor(ctx context.Context, lock time.Duration) servicebus.Handle {
+	s.build.Do(func() {
+		s.timing = s.timingFor(ctx, lock)
+		s.worker = s.newWorker(s.timing)
+		s.handle = s.worker.Handle
+		if s.consumer != nil {
+			s.consumer.Worker = s.worker
+			s.handle = s.consumer.Handle
+		}
+	})
+	return s.handle
+}
+
+// timingFor derives the worker's durations from the lock duration, and logs them.
+func (s *Service) timingFor(ctx context.Context, lock time.Duration) constraints.Timing {
+	handlers := declarations(s.handlers)
 	t, warnings, err := s.cfg.timing(lock, handlers)
 	if err != nil {
 		// The durations that New validated are safe with any lock. Exiting here would
@@ -155,24 +147,38 @@ func (s *Service) setLock(ctx context.Context, lock time.Duration) {
 	}
 	_, unchecked := constraints.Check(s.cfg.constraints(t, handlers))
 	constraints.Log(ctx, s.deps.Log, unchecked)
-
-	w := s.worker
-	s.timing = t
-	w.Claims.Timeout, w.Claims.Renewal = t.StoreTimeout, t.Renewal
-	w.Claims.Policy = claim.Policy{
-		Lease: t.Lease, OwnerMargin: t.OwnerMargin, ChallengerMargin: t.ChallengerMargin,
-		MaxAttempts: s.cfg.MaxAttempts, Retention: t.Keep,
-	}
-	w.BusyWait, w.PublishTimeout, w.SettleTimeout, w.KeyMargin = t.BusyWait, t.PublishTimeout, t.SettleTimeout, t.KeyMargin
+	return t
 }
 
-// handle is the receiver's callback. The first delivery reveals the lock duration.
-func (s *Service) handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-	s.lockKnown.Do(func() { s.setLock(ctx, d.Lock) })
-	if s.consumer != nil {
-		return s.consumer.Handle(ctx, d)
+func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
+	return &worker.Worker{
+		Claims: &claim.Manager{
+			Store:   s.conns.Cosmos.Claims(),
+			Process: s.cfg.ID + "/" + claim.Nonce(),
+			Clock:   s.cfg.Clock,
+			Timeout: t.StoreTimeout,
+			Renewal: t.Renewal,
+			Policy: claim.Policy{
+				Lease: t.Lease, OwnerMargin: t.OwnerMargin, ChallengerMargin: t.ChallengerMargin,
+				MaxAttempts: s.cfg.MaxAttempts, Retention: t.Keep,
+			},
+			Fenced: func(ctx context.Context, id string) {
+				s.counters.Fenced(ctx)
+				s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "fenced", slog.String("task", id))
+			},
+			Renewed: s.counters.Renewed,
+		},
+		Handlers:  s.handlers,
+		Publish:   s.publish,
+		Admission: s.admission,
+		Upgraded: func(ctx context.Context) bool {
+			version, err := s.conns.Cosmos.Format(ctx)
+			return err == nil && version >= cosmos.Format2
+		},
+		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, SettleTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
+		Log:      s.deps.Log,
+		Counters: s.counters,
 	}
-	return s.worker.Handle(ctx, d)
 }
 
 // Run handles messages until ctx is cancelled, then drains and closes the connections.
@@ -207,7 +213,9 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 	}
 	group.Go(func() error { return s.cfg.Profile(running, s.deps.Log) })
 	group.Go(func() error { return s.receive(running) })
-	err = group.Wait()
+	if err = group.Wait(); s.worker == nil {
+		return err
+	}
 	rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timing.SettleTimeout)
 	defer cancel()
 	return errors.Join(err, s.worker.Wait(rest))
@@ -217,7 +225,7 @@ func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err
 // start before its dependencies.
 func (s *Service) start(ctx context.Context) error {
 	if s.cfg.Lock != 0 {
-		s.lockKnown.Do(func() { s.setLock(ctx, s.cfg.Lock) })
+		s.handlerFor(ctx, s.cfg.Lock)
 	}
 	err := s.checkClaims(ctx) // also gives an empty database its format version
 	if errors.Is(err, cosmos.ErrNoClock) {

@@ -10,10 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
-	"oneeffect/internal/process"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 	"oneeffect/internal/servicebus"
@@ -71,7 +70,7 @@ type standaloneParts struct {
 // version rule alone rejects a duplicate.
 const keepReceipts = 60 * 24 * time.Hour
 
-// wireStandalone adapts the finished receiver and worker.
+// wireStandalone adapts the receiver, and creates the projectors.
 func (s *Service) wireStandalone() error {
 	if s.consumer == nil {
 		return nil
@@ -80,9 +79,8 @@ func (s *Service) wireStandalone() error {
 	r.Queue, r.Topic, r.Subscription, r.RetryQueue = s.cfg.Queue, s.cfg.Topic, s.cfg.Subscription, s.cfg.RetryQueue
 	r.Sessions, r.AnyBody, r.RetryInPlace = true, true, true
 	if s.cfg.EventsTopic == "" {
-		s.worker.Publish = nil
+		s.publish = nil
 	}
-	s.consumer.Worker = s.worker
 	if len(s.cfg.Projections) == 0 {
 		return nil
 	}
@@ -107,34 +105,17 @@ func (s *Service) receive(ctx context.Context) error {
 		return err
 	}
 	if s.cfg.RetryQueue == "" {
-		return process.Receive(ctx, s.receiver, s.handle)
+		return s.receiver.RunWith(ctx, s.handlerFor)
 	}
-	retries := s.receiver
+	source := s.receiver
+	source.Running = make(concurrency.Semaphore, s.cfg.Slots) // -slots limits both receivers together
+	retries := source
 	retries.Queue, retries.Topic, retries.Subscription, retries.RetryQueue = s.cfg.RetryQueue, "", "", ""
 	retries.Attachment, retries.Throttle = &s.retries, nil
-	slots := make(chan struct{}, s.cfg.Slots)
-	handle := func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-		slots <- struct{}{}
-		defer func() { <-slots }()
-		d.Waiter = sharedSlot{d.Waiter, slots}
-		return s.handle(ctx, d)
-	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return process.Receive(ctx, s.receiver, handle) })
-	group.Go(func() error { return process.Receive(ctx, retries, handle) })
+	group.Go(func() error { return source.RunWith(ctx, s.handlerFor) })
+	group.Go(func() error { return retries.RunWith(ctx, s.handlerFor) })
 	return group.Wait()
-}
-
-// sharedSlot frees a waiting handler's share of the limit that both receivers observe.
-type sharedSlot struct {
-	delivery.Waiter
-	slots chan struct{}
-}
-
-func (s sharedSlot) Wait(ctx context.Context, delay time.Duration) bool {
-	<-s.slots
-	defer func() { s.slots <- struct{}{} }()
-	return s.Waiter.Wait(ctx, delay)
 }
 
 // awaitContainers waits until the projections' containers exist or ctx is cancelled.
@@ -172,7 +153,7 @@ func (s *Service) checkStandalone(ctx context.Context) (err error) {
 
 // checkClaims checks the claims container. A worker with only projections needs none.
 func (s *Service) checkClaims(ctx context.Context) error {
-	if len(s.worker.Handlers) == 0 {
+	if len(s.handlers) == 0 {
 		return nil
 	}
 	return s.conns.Cosmos.Claims().CheckClock(ctx)

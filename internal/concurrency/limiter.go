@@ -1,0 +1,165 @@
+// Package concurrency limits how many messages a process holds and handles at once.
+//
+// A receiver acquires slots from a [Limiter] before it requests messages, and passes each
+// message's [Slot] to the handler. The handler frees its own slot while it waits, or when
+// its work is recorded.
+package concurrency
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Parked messages are held without a slot. These limits apply in addition to the slots.
+const (
+	MaxParked      = 1000
+	maxParkedBytes = 32 << 20
+)
+
+// throttleWindow is how long further throttling is attributed to the same load: the work
+// that was already running when the limit was halved.
+const throttleWindow = time.Second
+
+// Semaphore counts running handlers. Limiters that share one run no more handlers
+// together than its capacity.
+type Semaphore chan struct{}
+
+// Limiter counts the slots of one receiver. Throttling halves the limit, which then grows
+// by one after each limit's worth of successful deliveries.
+type Limiter struct {
+	configured int
+	// running is needed in addition to used, because a waiting handler may resume while all
+	// free slots are reserved for messages that have been requested.
+	running Semaphore
+	freed   chan struct{} // signalled when used decreases
+
+	mu          sync.Mutex
+	limit       int // from 1 to configured
+	used        int
+	parked      int
+	parkedBytes int
+	finishing   int // messages whose handler has called Slot.Release
+	successes   int // since the last throttling or increase of the limit
+	halvedAt    time.Time
+}
+
+// NewLimiter returns a limiter with n slots. If shared is nil, it has its own semaphore.
+func NewLimiter(n int, shared Semaphore) *Limiter {
+	if shared == nil {
+		shared = make(Semaphore, n)
+	}
+	return &Limiter{configured: n, limit: n, running: shared, freed: make(chan struct{}, 1)}
+}
+
+// Acquire waits for a free slot, then occupies all free slots and returns their number.
+// It returns 0 when ctx is cancelled.
+func (l *Limiter) Acquire(ctx context.Context) int {
+	for ctx.Err() == nil {
+		if n := l.tryAcquire(); n > 0 {
+			return n
+		}
+		select {
+		case <-l.freed:
+		case <-ctx.Done():
+		}
+	}
+	return 0
+}
+
+func (l *Limiter) tryAcquire() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.parkedBytes >= maxParkedBytes {
+		return 0
+	}
+	n := max(min(l.limit, MaxParked+l.configured-l.parked)-l.used, 0)
+	l.used += n
+	return n
+}
+
+// Occupy acquires n slots even if they are not free, for messages that have already arrived.
+func (l *Limiter) Occupy(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used += n
+}
+
+// Free returns n slots.
+func (l *Limiter) Free(n int) {
+	l.Occupy(-n)
+	select {
+	case l.freed <- struct{}{}:
+	default: // already signalled
+	}
+}
+
+// Park frees the slot of a message that is still held. size is the length of its body.
+func (l *Limiter) Park(size int) {
+	l.mu.Lock()
+	l.parked, l.parkedBytes = l.parked+1, l.parkedBytes+size
+	l.mu.Unlock()
+	l.Free(1)
+}
+
+// Unpark reverses Park, even if no slot is free.
+func (l *Limiter) Unpark(size int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.parked, l.parkedBytes, l.used = l.parked-1, l.parkedBytes-size, l.used+1
+}
+
+// startFinishing frees the slot of a message whose work is recorded, unless there are as
+// many of those as slots. A slow topic therefore still slows the receiver down.
+func (l *Limiter) startFinishing() bool {
+	l.mu.Lock()
+	ok := l.finishing < l.limit
+	if ok {
+		l.finishing++
+	}
+	l.mu.Unlock()
+	if ok {
+		l.Free(1)
+	}
+	return ok
+}
+
+// stopFinishing reverses startFinishing, even if no slot is free.
+func (l *Limiter) stopFinishing() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.finishing, l.used = l.finishing-1, l.used+1
+}
+
+// Usage returns the number of occupied slots and the current limit.
+func (l *Limiter) Usage() (used, limit int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.used, l.limit
+}
+
+// Throttle halves the limit, and returns it before and after. Occupied slots stay occupied.
+func (l *Limiter) Throttle() (before, after int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.successes = 0
+	before = l.limit
+	if l.limit > 1 && time.Since(l.halvedAt) >= throttleWindow {
+		l.limit, l.halvedAt = l.limit/2, time.Now()
+	}
+	return before, l.limit
+}
+
+// RecordSuccess counts a settled delivery, and reports whether that restored the
+// configured limit.
+func (l *Limiter) RecordSuccess() (restored bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.limit == l.configured {
+		return false
+	}
+	if l.successes++; l.successes >= l.limit {
+		l.limit, l.successes = l.limit+1, 0
+	}
+	return l.limit == l.configured
+}
