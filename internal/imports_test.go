@@ -83,8 +83,20 @@ var rings = map[string]ring{
 		rule: "an example uses only public packages",
 	},
 	"embedding": {
-		may:  []string{"embedding", "emulator", "emulator layer", "example", "library", "client", "service", "process", "extension", "story", "picture", "adapter", "guard", "leaf", "support"},
+		may:  []string{"embedding", "embedded emulators", "emulator", "emulator layer", "example", "library", "client", "service", "process", "extension", "story", "picture", "adapter", "guard", "leaf", "support"},
 		rule: "the test kit and the dev command run the services on embedded emulators",
+	},
+	"embedded emulators": {
+		may:  []string{"emulator", "emulator layer"},
+		rule: "the embedded emulators import no product code, so that the tests of any package can use them",
+	},
+	"fixture": {
+		may:  []string{"embedded emulators", "emulator", "emulator layer", "internal/cosmos"},
+		rule: "the fixture imports only the emulators and internal/cosmos, so that in-package tests can use it without an import cycle",
+	},
+	"fixture services": {
+		may:  []string{"fixture", "internal/embedded/connect", "service", "process", "adapter", "leaf"},
+		rule: "the fixture starts the services through their constructors, as the commands do",
 	},
 	"test support": {
 		rule: "a test helper does not depend on the product",
@@ -194,7 +206,10 @@ var architecture = []row{
 	{pkg: "examples/orders", ring: "example"},
 	{pkg: "examples/quickstart", ring: "example"},
 	{pkg: "examples/steps", ring: "example"},
-	{pkg: "internal/embedded", ring: "embedding"},
+	{pkg: "internal/embedded", ring: "embedded emulators"},
+	{pkg: "internal/embedded/connect", ring: "embedding"},
+	{pkg: "test/fixture", ring: "fixture"},
+	{pkg: "test/fixture/services", ring: "fixture services"},
 	{pkg: "oneeffecttest", ring: "embedding"},
 	{pkg: "internal/devtool", ring: "embedding"},
 	{pkg: "cmd/oneeffect", ring: "embedding"},
@@ -240,11 +255,11 @@ var libraries = []struct {
 	by   []string
 	rule string
 }{
-	{azure + "messaging/azservicebus", []string{"internal/servicebus", "internal/preflight", "oneeffecttest", "benchmark", "worker's benchmark"}, "internal/servicebus alone speaks to the broker, and what measures or probes it"},
+	{azure + "messaging/azservicebus", []string{"internal/servicebus", "internal/preflight", "oneeffecttest", "fixture", "benchmark", "worker's benchmark"}, "internal/servicebus alone speaks to the broker, and what measures or probes it"},
 	{"github.com/Azure/go-amqp", []string{"internal/servicebus"}, "internal/servicebus alone sees the broker's errors, and the emulator has a codec of its own"},
-	{azure + "data/azcosmos", []string{"internal/cosmos", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "internal/cosmos alone speaks to the store, what measures or probes it, and the broken variant among the probes, which does what internal/cosmos has no method for"},
+	{azure + "data/azcosmos", []string{"internal/cosmos", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker's benchmark"}, "internal/cosmos alone speaks to the store, what measures or probes it, and the broken variant among the probes, which does what internal/cosmos has no method for"},
 	{azure + "azidentity", []string{"command", "process", "adapter"}, "credentials are made in commands and adapters"},
-	{azure + "azcore", []string{"library", "oneeffecttest", "service", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
+	{azure + "azcore", []string{"library", "oneeffecttest", "service", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
 	{azure + "azcore/tracing", []string{"command", "process", "adapter", "internal/telemetry"}, "the tracing bridge is telemetry's"},
 
 	{"go.opentelemetry.io/otel", []string{"library", "service", "command", "process", "story", "adapter", "internal/telemetry", "worker's benchmark"}, "guards and messages are not traced, those who use them are"},

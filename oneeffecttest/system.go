@@ -23,6 +23,7 @@ import (
 	"oneeffect/emulator/servicebus"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/service/workersvc"
@@ -114,7 +115,7 @@ func start(t *testing.T, hub *control.Hub, realTime bool, o Options) *System {
 	var err error
 	s.emulators, err = embedded.Start(hub, servicebus.Config{Namespace: s.declareEntities()}, cosmos.Options{Committed: s.documents.committed})
 	s.must(err)
-	s.conns, err = s.emulators.Setup(s.ctx, s.settings(), "test")
+	s.conns, err = connect.Setup(s.ctx, s.emulators, s.settings(), "test")
 	s.must(err)
 	s.bus, err = azservicebus.NewClientFromConnectionString(embedded.ConnectionString("bus.example"), &azservicebus.ClientOptions{
 		ApplicationID: "test",
@@ -139,7 +140,7 @@ func (s *System) API() http.Handler {
 	if s.api == nil {
 		cfg := orchestratorsvc.Defaults()
 		cfg.Settings, cfg.NoList = s.settings(), true
-		deps := s.emulators.Connect(&cfg.Settings, "orchestrator")
+		deps := connect.To(s.emulators, &cfg.Settings, "orchestrator")
 		deps.Log = s.logger(cfg.ID)
 		service, err := orchestratorsvc.New(cfg, deps)
 		s.must(err)
@@ -155,7 +156,7 @@ func (s *System) startWorker() {
 	id := fmt.Sprint("worker-", len(s.workers)+1)
 	s.workers = append(s.workers, id)
 	var at process.Settings
-	deps := s.emulators.Connect(&at, id)
+	deps := connect.To(s.emulators, &at, id)
 	cfg := s.options.Config
 	cfg.ID, cfg.ServiceBusConnectionString, cfg.CosmosEndpoint, cfg.CosmosKey = id, at.ConnectionString, at.Endpoint, at.CosmosKey
 	cfg.ServiceBusDialer, cfg.CosmosTransport, cfg.HTTPTransport = deps.Dial, deps.CosmosTransport, s.downstream.transport(id)

@@ -26,7 +26,7 @@ func TestOutage_OneHour(t *testing.T) {
 		w.failFor(time.Hour, http.StatusBadGateway)
 		w.submit("flaky", "f", *outageTasks)
 		deferrals, resent, seen := map[string]int{}, 0, w.emulators.Hub.Last()
-		stopCounting := w.run(func(ctx context.Context) error {
+		stopCounting := w.emulators.Go(func(ctx context.Context) error {
 			for {
 				e, err := w.emulators.Hub.WaitEvent(ctx, seen, func(control.Event) bool { return true })
 				switch seen++; {

@@ -1,7 +1,6 @@
 package admission_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,14 +8,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"oneeffect/emulator/control"
-	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/emulator/servicebus"
 	"oneeffect/internal/delivery"
@@ -25,13 +21,15 @@ import (
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/service/workersvc"
+	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/services"
 )
 
 // world is an orchestrator, workers and a downstream on the emulators, in virtual time.
 // The type "healthy" always succeeds; respond decides about the type "flaky".
 type world struct {
 	t         *testing.T
-	emulators *embedded.Emulators
+	emulators *fixture.Fixture
 	conns     process.Connections
 	api       http.Handler
 	metrics   *sdkmetric.ManualReader // of the last worker
@@ -44,27 +42,12 @@ type world struct {
 }
 
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
-	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, began: time.Now(), effects: map[string]int{}}
-		entities := embedded.Entities{Lock: 5 * time.Minute}
-		entities.AddQueue(message.Tasks, true)
-		entities.AddSubscription(message.TaskEvents, message.Orchestrator)
-		var err error
-		w.emulators, err = embedded.Start(control.New(), servicebus.Config{Namespace: entities.Config}, cosmos.Options{})
-		w.must(err)
-		t.Cleanup(func() { w.must(w.emulators.Close()) })
-		w.conns, err = w.emulators.Setup(t.Context(), process.Defaults("test"), "test")
-		w.must(err)
-		t.Cleanup(func() { _ = w.conns.Close(t.Context(), time.Second) })
-
-		cfg := orchestratorsvc.Defaults()
-		cfg.NoList = true
-		deps := w.emulators.Connect(&cfg.Settings, "orchestrator")
-		orchestrator, err := orchestratorsvc.New(cfg, deps)
-		w.must(err)
-		w.api = orchestrator.Handler()
-		w.run(orchestrator.Run)
-		test(t, w)
+	entities := embedded.Entities{Lock: 5 * time.Minute}
+	entities.AddQueue(message.Tasks, true)
+	entities.AddSubscription(message.TaskEvents, message.Orchestrator)
+	fixture.Run(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: entities.Config}}, func(t *testing.T, f *fixture.Fixture) {
+		orchestrator, _ := services.StartOrchestrator(f, "orchestrator", func(cfg *orchestratorsvc.Config, _ *process.Deps) { cfg.NoList = true })
+		test(t, &world{t: t, emulators: f, conns: services.Open(f, "test"), api: orchestrator.Handler(), began: time.Now(), effects: map[string]int{}})
 	})
 }
 
@@ -75,22 +58,6 @@ func (w *world) must(err error) {
 	}
 }
 
-func (w *world) run(service func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(w.t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := service(ctx); err != nil {
-			w.t.Error(err)
-		}
-	})
-	stop = func() {
-		cancel()
-		running.Wait()
-	}
-	w.t.Cleanup(stop)
-	return stop
-}
-
 const (
 	healthy       = "- type: healthy\n  request: {url: http://api.example/healthy}\n  idempotency: {honoured: true}\n"
 	idempotent    = "- type: flaky\n  request: {url: http://api.example/flaky}\n  idempotency: {honoured: true}\n"
@@ -99,14 +66,12 @@ const (
 
 // worker starts a worker with default settings.
 func (w *world) worker(handlers string) (stop func()) {
-	cfg := workersvc.Defaults()
-	cfg.HandlersYAML = []byte(handlers)
-	deps := w.emulators.Connect(&cfg.Settings, "worker")
 	w.metrics = sdkmetric.NewManualReader()
-	deps.HTTPTransport, deps.Telemetry.Metrics = inprocess.Transport(w), sdkmetric.NewMeterProvider(sdkmetric.WithReader(w.metrics))
-	worker, err := workersvc.New(cfg, deps)
-	w.must(err)
-	return w.run(worker.Run)
+	_, stop = services.StartWorker(w.emulators, "worker", func(cfg *workersvc.Config, deps *process.Deps) {
+		cfg.HandlersYAML = []byte(handlers)
+		deps.HTTPTransport, deps.Telemetry.Metrics = inprocess.Transport(w), sdkmetric.NewMeterProvider(sdkmetric.WithReader(w.metrics))
+	})
+	return stop
 }
 
 // ServeHTTP is the downstream. It does not deduplicate, so a repeated call is noticed.

@@ -7,11 +7,9 @@ import (
 	"log"
 	"time"
 
-	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture"
 )
 
 // A worker is granted a task and dies. Its redelivery finds the lease standing,
@@ -64,31 +62,21 @@ func ExampleFingerprint() {
 // Two processes, one store. The first does the task and is gone before it could say
 // so; the second is told the result, and does nothing.
 func ExampleDesk() {
-	hub := control.New()
-	server := emulator.New(hub, emulator.Options{})
-	defer server.Close()
-	defer hub.Close()
+	f := fixture.ForExample(fixture.Options{})
+	defer f.Close()
 	ctx := context.Background()
-	process := func(name string) (*claim.Manager, func()) {
-		db, err := cosmos.Open(cosmos.Options{Endpoint: "http://claims.example:8081/", Key: emulator.EmulatorKey, ApplicationID: name, Transport: server.Transport()})
-		if err != nil {
-			log.Fatal(err)
-		}
-		if err := db.Setup(ctx); err != nil {
-			log.Fatal(err)
-		}
+	process := func(name string) *claim.Manager {
 		return &claim.Manager{
-			Store: db.Claims(), Process: name + "/" + claim.Nonce(), Timeout: 10 * time.Second,
+			Store: f.OpenCosmos(name).Claims(), Process: name + "/" + claim.Nonce(), Timeout: 10 * time.Second,
 			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
-		}, db.Close
+		}
 	}
 	ask := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Keyed: true, KeyWindow: 24 * time.Hour,
 		NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 
-	first, end := process("worker-1")
-	defer end()
+	first := process("worker-1")
 	lease, v, err := first.Acquire(ctx, ask)
 	if err != nil {
 		log.Fatal(err)
@@ -103,8 +91,7 @@ func ExampleDesk() {
 	}
 	lease.Close()
 
-	second, end := process("worker-2")
-	defer end()
+	second := process("worker-2")
 	_, v, err = second.Acquire(ctx, ask)
 	if err != nil {
 		log.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,52 +13,30 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture"
 )
 
 // world is a database account with its control, all in one bubble.
 type world struct {
-	t      *testing.T
-	hub    *control.Hub
-	server *emulator.Server
-	mark   uint64 // events before it do not count
+	*fixture.Fixture
+	t    *testing.T
+	hub  *control.Hub
+	mark uint64 // events before it do not count
 }
 
 // inWorld runs a test in a bubble of its own, with a database that is set up.
 // The bubble finds every goroutine that does not end.
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		hub := control.New()
-		w := &world{t: t, hub: hub, server: emulator.New(hub, emulator.Options{Partitions: 4})}
-		t.Cleanup(func() {
-			hub.Close()
-			if err := w.server.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		if err := w.open("setup").Setup(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		test(t, w)
+	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}}, func(t *testing.T, f *fixture.Fixture) {
+		test(t, &world{Fixture: f, t: t, hub: f.Hub})
 	})
 }
 
-// endpoints numbers the accounts: clients of one process share what they know of
-// an endpoint, and bubbles must not share anything.
-var endpoints atomic.Int64
-
-// open makes a client of the account, known to rules and events by name.
+// open returns a client that fault rules and events refer to by name.
 func (w *world) open(name string) *cosmos.Database {
 	w.t.Helper()
-	db, err := cosmos.Open(cosmos.Options{
-		Endpoint: fmt.Sprintf("http://claim-%d.test:8081/", endpoints.Add(1)), Key: emulator.EmulatorKey,
-		ApplicationID: name, Transport: w.server.Transport(), Timeout: timeout,
-	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(db.Close)
-	return db
+	return w.OpenCosmos(name, func(o *cosmos.Options) { o.Timeout = timeout })
 }
 
 // timeout bounds one operation of the store (T_w).
@@ -121,35 +98,18 @@ func (w *world) stands() claim.Stored {
 func (w *world) arm(r control.Rule) (name string) {
 	w.t.Helper()
 	r.Match.Service, r.Match.Entity = "cosmos", "claims"
-	name, err := w.hub.Arm(r)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return name
+	return w.Arm(r)
 }
 
-func (w *world) disarm(name string) {
-	w.t.Helper()
-	if err := w.hub.Disarm(name); err != nil {
-		w.t.Fatal(err)
-	}
-}
+func (w *world) disarm(rule string) { w.Disarm(rule) }
 
-// reached waits until a rule has fired.
-func (w *world) reached(rule string) {
-	w.t.Helper()
-	if _, err := w.hub.WaitReached(w.t.Context(), rule); err != nil {
-		w.t.Fatal(err)
-	}
-}
+func (w *world) reached(rule string) { w.WaitReached(rule) }
 
 // release lets go of what a rule holds, and waits until all that follows from it
 // without time passing has happened.
 func (w *world) release(rule, action string) {
 	w.t.Helper()
-	if err := w.hub.Release(rule, control.Release{Action: action}); err != nil {
-		w.t.Fatal(err)
-	}
+	w.Release(rule, action)
 	synctest.Wait()
 }
 

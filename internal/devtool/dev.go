@@ -19,6 +19,7 @@ import (
 	"oneeffect/emulator/downstream"
 	"oneeffect/emulator/servicebus"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/service/projectorsvc"
@@ -126,13 +127,13 @@ func addressError(err error, flag string) error {
 func (d *devSystem) url(flag string) string { return "http://" + *d.addresses[flag] }
 
 func (d *devSystem) connect(s *process.Settings, id string) process.Deps {
-	deps := d.emulators.Connect(s, id)
+	deps := connect.To(d.emulators, s, id)
 	deps.Log = d.log.With("process", id)
 	return deps
 }
 
 func (d *devSystem) setup(ctx context.Context) error {
-	conns, err := d.emulators.Setup(ctx, process.Defaults("dev"), "dev")
+	conns, err := connect.Setup(ctx, d.emulators, process.Defaults("dev"), "dev")
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,8 @@
-// Package embedded runs the Service Bus and Cosmos DB emulators inside a process and
-// connects services to them without a network. The simulation, the test kit and
-// "oneeffect dev" share it. It works in a testing/synctest bubble.
+// Package embedded runs the Service Bus and Cosmos DB emulators inside a process, for the
+// test fixture, the test kit and "oneeffect dev". It works in a testing/synctest bubble.
 package embedded
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -12,7 +10,6 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus"
-	"oneeffect/internal/process"
 )
 
 // Emulators are one namespace and one account, with a common clock, event log and fault
@@ -21,8 +18,7 @@ type Emulators struct {
 	Hub        *control.Hub
 	ServiceBus *servicebus.Server
 	Cosmos     *cosmos.Server
-
-	endpoint string
+	Endpoint   string // of the account
 }
 
 // accounts makes endpoints unique, because the Cosmos DB SDK caches metadata by endpoint
@@ -35,7 +31,7 @@ func Start(hub *control.Hub, namespace servicebus.Config, account cosmos.Options
 	if err != nil {
 		return nil, err
 	}
-	e := &Emulators{Hub: hub, ServiceBus: broker, endpoint: fmt.Sprintf("http://cosmos-%d.example:8081", accounts.Add(1))}
+	e := &Emulators{Hub: hub, ServiceBus: broker, Endpoint: fmt.Sprintf("http://cosmos-%d.example:8081", accounts.Add(1))}
 	if namespace.Data == "" {
 		e.Cosmos = cosmos.New(hub, account)
 	} else if e.Cosmos, err = cosmos.Open(hub, account, namespace.Data); err != nil {
@@ -47,26 +43,6 @@ func Start(hub *control.Hub, namespace servicebus.Config, account cosmos.Options
 // ConnectionString returns the connection string of a Service Bus emulator at an address.
 func ConnectionString(address string) string {
 	return fmt.Sprintf("Endpoint=sb://%s;SharedAccessKeyName=%s;SharedAccessKey=%s;UseDevelopmentEmulator=true", address, servicebus.DefaultKeyName, servicebus.DefaultKey)
-}
-
-// Connect points settings at the emulators and returns the transports that reach them.
-// Fault rules and events refer to the service as id.
-func (e *Emulators) Connect(s *process.Settings, id string) process.Deps {
-	s.ID, s.ConnectionString, s.Endpoint, s.CosmosKey = id, ConnectionString("bus.example"), e.endpoint, cosmos.EmulatorKey
-	return process.Deps{Dial: e.ServiceBus.Dial, CosmosTransport: e.Cosmos.Transport()}
-}
-
-// Setup creates the database and containers that settings name, and returns open clients.
-func (e *Emulators) Setup(ctx context.Context, s process.Settings, id string) (process.Connections, error) {
-	deps := e.Connect(&s, id)
-	conns, err := s.Open(deps, nil)
-	if err != nil {
-		return process.Connections{}, err
-	}
-	if err := conns.Cosmos.Setup(ctx); err != nil {
-		return process.Connections{}, errors.Join(err, conns.Close(ctx, s.StoreLimit))
-	}
-	return conns, nil
 }
 
 // Close stops the emulators. Stop the services first.

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -15,6 +13,7 @@ import (
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -23,9 +22,9 @@ import (
 // the test's.
 type bench struct {
 	*Worker
-	t      *testing.T
-	hub    *control.Hub
-	server *emulator.Server
+	t       *testing.T
+	hub     *control.Hub
+	fixture *fixture.Fixture
 
 	declared  message.Declaration
 	answer    func(ctx context.Context, c message.Call) message.Outcome
@@ -42,27 +41,15 @@ func (b *bench) Call(ctx context.Context, c message.Call) message.Outcome {
 	return b.answer(ctx, c)
 }
 
-// endpoints numbers the accounts, since clients of one process share what they
-// know of an endpoint, and bubbles must not share anything.
-var endpoints atomic.Int64
-
 const storeTimeout = 10 * time.Second
 
 // inBubble gives a test a worker whose handler is keyed and succeeds, until the
 // test says otherwise.
 func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		hub := control.New()
-		server := emulator.New(hub, emulator.Options{Partitions: 4})
-		defer func() {
-			hub.Close()
-			if err := server.Close(); err != nil {
-				t.Error(err)
-			}
-		}()
+	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}}, func(t *testing.T, f *fixture.Fixture) {
 		b := &bench{
-			t: t, hub: hub, server: server,
+			t: t, hub: f.Hub, fixture: f,
 			declared: message.Declaration{
 				Type: "t", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second,
 				Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
@@ -70,9 +57,6 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 			answer: func(context.Context, message.Call) message.Outcome {
 				return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
 			},
-		}
-		if err := b.open("setup").Setup(t.Context()); err != nil {
-			t.Fatal(err)
 		}
 		b.Worker = b.another("worker-1")
 		test(t, b)
@@ -82,15 +66,7 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 // open makes a client of the store, known to rules and events by name.
 func (b *bench) open(name string) *cosmos.Database {
 	b.t.Helper()
-	db, err := cosmos.Open(cosmos.Options{
-		Endpoint: fmt.Sprintf("http://worker-%d.test/", endpoints.Add(1)), Key: emulator.EmulatorKey,
-		ApplicationID: name, Transport: b.server.Transport(), Timeout: storeTimeout,
-	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.t.Cleanup(db.Close)
-	return db
+	return b.fixture.OpenCosmos(name, func(o *cosmos.Options) { o.Timeout = storeTimeout })
 }
 
 // another is the worker of a process of its own.
@@ -208,7 +184,5 @@ func (b *bench) stands() claim.Claim {
 func (b *bench) arm(r control.Rule) {
 	b.t.Helper()
 	r.Match.Service, r.Match.Entity = "cosmos", "claims"
-	if _, err := b.hub.Arm(r); err != nil {
-		b.t.Fatal(err)
-	}
+	b.fixture.Arm(r)
 }

@@ -7,13 +7,11 @@ import (
 	"log/slog"
 	"time"
 
-	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/cosmos"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/worker"
+	"oneeffect/test/fixture"
 )
 
 // clerk is a handler that says what it is asked to do.
@@ -35,22 +33,12 @@ func (clerk) Call(_ context.Context, c message.Call) message.Outcome {
 // called then. The same event is told again, under the same id, and the message is
 // settled as the first time.
 func ExampleWorker_Handle() {
-	hub := control.New()
-	server := emulator.New(hub, emulator.Options{})
-	defer server.Close()
-	defer hub.Close()
+	f := fixture.ForExample(fixture.Options{})
+	defer f.Close()
 	ctx := context.Background()
-	db, err := cosmos.Open(cosmos.Options{Endpoint: "http://worker.example:8081/", Key: emulator.EmulatorKey, ApplicationID: "worker-1", Transport: server.Transport()})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	if err := db.Setup(ctx); err != nil {
-		log.Fatal(err)
-	}
 	w := &worker.Worker{
 		Claims: &claim.Manager{
-			Store: db.Claims(), Process: "worker-1/" + claim.Nonce(), Timeout: 10 * time.Second,
+			Store: f.OpenCosmos("worker-1").Claims(), Process: "worker-1/" + claim.Nonce(), Timeout: 10 * time.Second,
 			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
 		},
 		Handlers: map[string]message.Handler{"customer.create": clerk{}},

@@ -19,6 +19,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -37,7 +38,7 @@ func startAzure(ctx context.Context, hub *control.Hub, namespace broker.Config) 
 	if err != nil {
 		return azure{}, err
 	}
-	conns, err := emulators.Setup(ctx, process.Defaults("setup"), "setup")
+	conns, err := connect.Setup(ctx, emulators, process.Defaults("setup"), "setup")
 	if err != nil {
 		return azure{}, err
 	}
@@ -47,7 +48,7 @@ func startAzure(ctx context.Context, hub *control.Hub, namespace broker.Config) 
 // connection returns the connection fields of a process.
 func (a azure) connection(id string) oneeffect.Config {
 	var s process.Settings
-	deps := a.Connect(&s, id)
+	deps := connect.To(a.Emulators, &s, id)
 	return oneeffect.Config{
 		ID: id, ServiceBusConnectionString: s.ConnectionString, CosmosEndpoint: s.Endpoint, CosmosKey: s.CosmosKey,
 		ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
@@ -60,7 +61,7 @@ func defaultTransport() *http.Transport { return httpcall.NewPool(0) }
 // newOrchestrator returns what the orchestrator command runs, and a transport to its API.
 func (a azure) newOrchestrator(id, notifyTopic string, log *slog.Logger) (run func(context.Context) error, api *inprocess.RoundTripper, err error) {
 	cfg := orchestratorsvc.Defaults()
-	deps := a.Connect(&cfg.Settings, id)
+	deps := connect.To(a.Emulators, &cfg.Settings, id)
 	cfg.NotifyTopic, deps.Log = notifyTopic, log
 	service, err := orchestratorsvc.New(cfg, deps)
 	if err != nil {
@@ -77,7 +78,7 @@ type taskctl struct {
 
 func (a azure) openTaskctl(ctx context.Context) (taskctl, error) {
 	s := process.Defaults("taskctl")
-	conns, err := s.Open(a.Connect(&s, "taskctl"), nil)
+	conns, err := s.Open(connect.To(a.Emulators, &s, "taskctl"), nil)
 	return taskctl{ctx, conns}, err
 }
 

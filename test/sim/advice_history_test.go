@@ -21,6 +21,7 @@ import (
 	"oneeffect"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
@@ -284,7 +285,7 @@ func (a *adviceHistory) recoverFromTrouble() {
 	if a.Morning > 0 {
 		a.closeConnections(a.view, a.bus)
 		time.Sleep(time.Until(a.start.Add(a.Morning)))
-		conns, err := a.azure.Setup(a.t.Context(), process.Defaults("test"), "test")
+		conns, err := connect.Setup(a.t.Context(), a.azure, process.Defaults("test"), "test")
 		if err != nil {
 			a.t.Fatal(err)
 		}

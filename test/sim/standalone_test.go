@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/standalone"
@@ -202,7 +203,7 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 		w.produce(ordersQueue, plainOrder("backlog"))
 		w.closeConnections(w.view, w.bus) // a month of keep-alives would be slow
 		time.Sleep(31 * 24 * time.Hour)
-		conns, err := w.azure.Setup(t.Context(), process.Defaults("test"), "test")
+		conns, err := connect.Setup(t.Context(), w.azure, process.Defaults("test"), "test")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/process"
@@ -152,7 +153,7 @@ func newWorldAt(t *testing.T, hub *control.Hub, p pace, account cosmosemulator.O
 	w := &world{t: t, azure: azure, hub: hub, broker: azure.ServiceBus, store: azure.Cosmos, pace: p}
 	w.outside = downstreamemulator.New(w.hub)
 	w.calls = w.outside.Transport()
-	conns, err := azure.Setup(t.Context(), process.Defaults("test"), "test")
+	conns, err := connect.Setup(t.Context(), azure, process.Defaults("test"), "test")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +180,7 @@ func (w *world) end() {
 
 // connect points a service's settings at this world and returns its dependencies.
 func (w *world) connect(s *process.Settings, id string) process.Deps {
-	deps := w.azure.Connect(s, id)
+	deps := connect.To(w.azure, s, id)
 	deps.Log, deps.HTTPTransport, deps.Telemetry.Traces = w.log(id), w.calls, w.traces
 	return deps
 }

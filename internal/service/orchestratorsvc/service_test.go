@@ -13,6 +13,7 @@ import (
 	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/service/orchestratorsvc"
 )
 
@@ -34,10 +35,10 @@ func start(t *testing.T, change func(*orchestratorsvc.Config)) (*control.Hub, ht
 	must(t, err)
 	cfg := orchestratorsvc.Defaults()
 	cfg.Queue, cfg.EventsTopic, cfg.EventsSubscription, cfg.NotifyTopic = "shop-tasks", "shop-events", "shop", "shop-results"
-	setup, err := emulators.Setup(t.Context(), cfg.Settings, "setup")
+	setup, err := connect.Setup(t.Context(), emulators, cfg.Settings, "setup")
 	must(t, err)
 	must(t, setup.Close(t.Context(), time.Minute))
-	deps := emulators.Connect(&cfg.Settings, "orchestrator")
+	deps := connect.To(emulators, &cfg.Settings, "orchestrator")
 	change(&cfg)
 	service, err := orchestratorsvc.New(cfg, deps)
 	must(t, err)
