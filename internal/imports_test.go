@@ -38,8 +38,12 @@ var rings = map[string]ring{
 		may: []string{"internal/worker", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
 		rule: "the story knows guards and messages only, and the picture that it shows of itself",
 	},
-	"page": {
+	"api": {
 		may: []string{"story", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
+		rule: "the API translates HTTP into the orchestrator's commands, and uses no adapter",
+	},
+	"page": {
+		may: []string{"api", "story", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
 		rule: "the page shows the orchestrator's answers and its pictures, and reaches nothing else",
 	},
 	"adapter": {
@@ -59,7 +63,7 @@ var rings = map[string]ring{
 		rule: "what all processes do alike is to read settings, to connect, to serve and to receive: it knows adapters, support and messages, never the story",
 	},
 	"access": {
-		may:  []string{"story"},
+		may:  []string{"api"},
 		rule: "access finds out who asks, and tells the story, which says what they may",
 	},
 	"extension": {
@@ -67,7 +71,7 @@ var rings = map[string]ring{
 		rule: "message formats and the sample projection build on the worker and projector, never on an adapter",
 	},
 	"service": {
-		may:  []string{"access", "process", "extension", "story", "page", "adapter", "guard", "leaf", "support"},
+		may:  []string{"api", "access", "process", "extension", "story", "page", "adapter", "guard", "leaf", "support"},
 		rule: "a service wires product packages and never the emulator",
 	},
 	"library": {
@@ -102,7 +106,7 @@ var rings = map[string]ring{
 		rule: "a test helper does not depend on the product",
 	},
 	"command": {
-		may:  []string{"service", "extension", "client", "internal/cli", "test/harness", "cmd/internal/process", "access", "process", "story", "picture", "page", "adapter", "guard", "leaf", "support", "evidence"},
+		may:  []string{"service", "extension", "client", "internal/cli", "test/harness", "cmd/internal/process", "api", "access", "process", "story", "picture", "page", "adapter", "guard", "leaf", "support", "evidence"},
 		rule: "a command wires what stands in internal/ and never the emulator, which it starts as a process or reaches over the wire",
 	},
 	"worker's benchmark": {
@@ -164,6 +168,7 @@ var architecture = []row{
 
 	{pkg: "internal/worker", ring: "story"},
 	{pkg: "internal/orchestrator", ring: "story"},
+	{pkg: "internal/api", ring: "api"},
 	{pkg: "internal/projector", ring: "story"},
 
 	{pkg: "internal/servicebus", ring: "adapter"},
@@ -262,18 +267,18 @@ var libraries = []struct {
 	{azure + "azcore", []string{"library", "oneeffecttest", "service", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
 	{azure + "azcore/tracing", []string{"command", "process", "adapter", "internal/telemetry"}, "the tracing bridge is telemetry's"},
 
-	{"go.opentelemetry.io/otel", []string{"library", "service", "command", "process", "story", "adapter", "internal/telemetry", "worker's benchmark"}, "guards and messages are not traced, those who use them are"},
+	{"go.opentelemetry.io/otel", []string{"api", "library", "service", "command", "process", "story", "adapter", "internal/telemetry", "worker's benchmark"}, "guards and messages are not traced, those who use them are"},
 	{"go.opentelemetry.io/otel/sdk", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
 	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
 	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
-	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"service", "command", "process", "story", "internal/yamlhandler"}, "HTTP is spoken by commands, the story and internal/yamlhandler"},
+	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"api", "service", "command", "process", "story", "internal/yamlhandler"}, "HTTP is spoken by commands, the story and internal/yamlhandler"},
 	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"internal/evidence"}, "only evidence holds what it reads to a schema, and tests hold answers to theirs"},
 	{"github.com/cloudevents/sdk-go/v2", nil, "the envelope is our own, and the SDK an oracle for its tests"},
 	{"go.opentelemetry.io/proto/otlp", nil, "only tests read what was exported"},
 	{"google.golang.org/grpc", nil, "only tests receive what was exported"},
 	{"google.golang.org/protobuf", nil, "only tests read what was exported"},
 
-	{"github.com/go-json-experiment/json", []string{"library", "client", "extension", "service", "embedding", "leaf", "guard", "story", "page", "adapter", "evidence", "command", "worker's benchmark", "emulator", "emulator/control"}, "JSON is no business of this package"},
+	{"github.com/go-json-experiment/json", []string{"library", "client", "extension", "service", "embedding", "leaf", "guard", "story", "api", "page", "adapter", "evidence", "command", "worker's benchmark", "emulator", "emulator/control"}, "JSON is no business of this package"},
 	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "handlers are declared in YAML and nothing else is"},
 	{"golang.org/x/net/http", []string{"internal/yamlhandler", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
 	{"golang.org/x/net/html/charset", []string{"library"}, "the library decodes responses for Go handlers"},
@@ -285,7 +290,7 @@ var libraries = []struct {
 	{"github.com/spf13/cobra", []string{"internal/cli"}, "the operator's command line alone has commands within commands"},
 	{"github.com/tmaxmax/go-sse", []string{"internal/cli"}, "the operator's command line alone listens to what browsers are told"},
 	{"golang.org/x/sys/unix", []string{"internal/cli"}, "the operator's command line alone asks how wide a terminal is"},
-	{"golang.org/x/sync", []string{"command", "embedding", "service", "process", "story", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},
+	{"golang.org/x/sync", []string{"command", "embedding", "service", "process", "story", "api", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},
 	{"github.com/coder/websocket", []string{"emulator/door"}, "AMQP over WebSocket enters by emulator/door alone"},
 	{"github.com/tidwall/jsonc", []string{"emulator", "internal/servicebus"}, "comments in JSON stand only in the emulator's configuration, which internal/servicebus reads for taskctl doctor"},
 	{"github.com/sosodev/duration", []string{"emulator", "internal/servicebus", "internal/yamlhandler"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},

@@ -225,7 +225,7 @@ func TestOffLoopbackItStartsWithAnIssuerOnlyAndAsksForTokens(t *testing.T) {
 // What the guard answers is described, for every operation: that nobody knows who asks,
 // that who asks may not, and that an open API was called by another name.
 func TestTheGuardsAnswersAreDescribed(t *testing.T) {
-	text, err := os.ReadFile("../../internal/orchestrator/openapi.json")
+	text, err := os.ReadFile("../../internal/api/openapi.json")
 	if err != nil {
 		t.Fatal(err)
 	}

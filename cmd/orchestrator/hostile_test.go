@@ -16,6 +16,7 @@ import (
 
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/api"
 	"oneeffect/internal/auth"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
@@ -73,7 +74,7 @@ func served(t *testing.T, test func(t *testing.T, p *pipes)) {
 		}
 		log := slog.New(slog.DiscardHandler)
 		o := &orchestrator.Orchestrator{
-			Store: db.Executions(), Views: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
+			Store: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
 			Claims:      &claim.Manager{Store: db.Claims(), Process: "o/1", Timeout: time.Second},
 			SendTimeout: time.Second, MaxMessage: 240 << 10, Log: log,
 		}
@@ -84,7 +85,9 @@ func served(t *testing.T, test func(t *testing.T, p *pipes)) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		go func() { ended <- process.Serve(ctx, p, guard.Handler(o.API()), 10*time.Second) }()
+		go func() {
+			ended <- process.Serve(ctx, p, guard.Handler(api.New(o, api.Options{Views: db.Executions()}).Handler()), 10*time.Second)
+		}()
 		test(t, p)
 		stop()
 		began := time.Now()

@@ -3,7 +3,7 @@
 //	no issuer   an open API on loopback: everybody is anonymous and may do everything
 //	an issuer   a bearer token in the header Authorization, or nothing but /livez and /readyz
 //
-// Which role a request takes is package orchestrator's to say (orchestrator.Needs);
+// Which role a request takes is package orchestrator's to say (api.Needs);
 // who has it is a claim in the token, and this package's to find out.
 //
 //	A1  A token is accepted only if it is signed with an issuer's key and an asymmetric
@@ -36,7 +36,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 )
 
 // Options are what a Guard is told.
@@ -98,7 +98,7 @@ func (g *Guard) Handler(next http.Handler) http.Handler {
 			g.refuse(w, r, err)
 			return
 		}
-		admitted := r.WithContext(orchestrator.WithPrincipal(r.Context(), who))
+		admitted := r.WithContext(api.WithPrincipal(r.Context(), who))
 		admitted.Header = r.Header.Clone()
 		admitted.Header.Del("Authorization")
 		admitted.Header.Del("Cookie")
@@ -107,15 +107,15 @@ func (g *Guard) Handler(next http.Handler) http.Handler {
 }
 
 // admit says as whom a request may go on.
-func (g *Guard) admit(r *http.Request) (orchestrator.Principal, error) {
-	need := orchestrator.Needs(r)
+func (g *Guard) admit(r *http.Request) (api.Principal, error) {
+	need := api.Needs(r)
 	switch {
 	case need == "" && r.URL.Path == "/readyz" && !g.keys.known():
-		return orchestrator.Principal{}, errNoKeys
+		return api.Principal{}, errNoKeys
 	case need == "":
-		return orchestrator.Principal{}, nil
-	case need == orchestrator.Read && g.onLoopback && r.URL.Path == "/openapi.json":
-		return orchestrator.Principal{Name: orchestrator.Anonymous, Roles: []orchestrator.Role{need}}, nil
+		return api.Principal{}, nil
+	case need == api.Read && g.onLoopback && r.URL.Path == "/openapi.json":
+		return api.Principal{Name: api.Anonymous, Roles: []api.Role{need}}, nil
 	}
 	who, err := g.authenticate(r)
 	if err == nil && !who.May(need) {
@@ -131,8 +131,8 @@ func (g *Guard) open(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !loopbackHost(r.Host) {
 			w.Header().Set("Cache-Control", "no-store")
-			g.log(r, orchestrator.Misdirected, "the Host header is not a loopback name")
-			orchestrator.WriteProblem(w, orchestrator.Misdirected, "this API accepts only local requests: call it as localhost, 127.0.0.1 or [::1]")
+			g.log(r, api.Misdirected, "the Host header is not a loopback name")
+			api.WriteProblem(w, api.Misdirected, "this API accepts only local requests: call it as localhost, 127.0.0.1 or [::1]")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -154,7 +154,7 @@ func loopbackHost(host string) bool {
 }
 
 // missing is the refusal of somebody who is known and may not.
-type missing struct{ role orchestrator.Role }
+type missing struct{ role api.Role }
 
 func (m *missing) Error() string {
 	return fmt.Sprintf("this request requires the role %s, which the token does not have", m.role)
@@ -165,15 +165,15 @@ const realm = `Bearer realm="oneeffect"`
 
 // refuse answers by the cause. Its words are ours throughout: none is from the token.
 func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	problem, h := orchestrator.Unauthenticated, w.Header()
+	problem, h := api.Unauthenticated, w.Header()
 	h.Set("Cache-Control", "no-store")
 	lacks, isMissing := errors.AsType[*missing](err)
 	switch {
 	case errors.Is(err, errNoKeys):
-		problem = orchestrator.Unavailable
+		problem = api.Unavailable
 		h.Set("Retry-After", strconv.Itoa(int(pause/time.Second)))
 	case isMissing:
-		problem = orchestrator.NotPermitted
+		problem = api.NotPermitted
 		h.Set("WWW-Authenticate", realm+`, error="insufficient_scope", scope="`+string(lacks.role)+`"`)
 	case errors.Is(err, errNoToken):
 		h.Set("WWW-Authenticate", realm)
@@ -183,12 +183,12 @@ func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		h.Set("WWW-Authenticate", realm+`, error="invalid_token"`)
 	}
 	g.log(r, problem, err.Error())
-	orchestrator.WriteProblem(w, problem, err.Error())
+	api.WriteProblem(w, problem, err.Error())
 }
 
 // log says that a request was refused. The query is left out: whoever sends a token
 // there, where it does not belong, would find it in the log.
-func (g *Guard) log(r *http.Request, p orchestrator.Problem, reason string) {
+func (g *Guard) log(r *http.Request, p api.Problem, reason string) {
 	g.o.Log.LogAttrs(r.Context(), slog.LevelInfo, "request refused", slog.String("method", r.Method),
 		slog.String("path", r.URL.Path), slog.Int("status", p.Status()), slog.String("reason", reason))
 }

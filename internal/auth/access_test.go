@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 
 	"github.com/go-jose/go-jose/v4"
 )
@@ -42,7 +42,7 @@ func TestAGoodTokenSaysWhoAsksAndGoesNoFurther(t *testing.T) { // A1 A4
 		w := b.bring(token)
 		var got struct {
 			Name, Authorization string
-			Roles               []orchestrator.Role
+			Roles               []api.Role
 		}
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != http.StatusOK {
 			t.Errorf("%s: %d %s", name, w.Code, w.Body)
@@ -159,10 +159,10 @@ func TestATokenStandsInTheAuthorizationHeaderAloneOrNowhere(t *testing.T) {
 
 func TestARoleIsNeededAndNoneImpliesAnother(t *testing.T) {
 	b := served(t)
-	routes := map[orchestrator.Role][2]string{
-		orchestrator.Read:    {http.MethodGet, "/v1/executions/82f3"},
-		orchestrator.Submit:  {http.MethodPost, "/v1/executions"},
-		orchestrator.Operate: {http.MethodPost, "/v1/executions/82f3/replay"},
+	routes := map[api.Role][2]string{
+		api.Read:    {http.MethodGet, "/v1/executions/82f3"},
+		api.Submit:  {http.MethodPost, "/v1/executions"},
+		api.Operate: {http.MethodPost, "/v1/executions/82f3/replay"},
 	}
 	for has := range routes {
 		token := b.ec.token(t, b.url, map[string]any{"roles": []string{string(has)}})

@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 
 	"github.com/go-jose/go-jose/v4"
 )
@@ -265,7 +265,7 @@ func served(t *testing.T) *bench {
 
 // who tells as whom a request came through, and with which header.
 var who = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-	p := orchestrator.PrincipalOf(r.Context())
+	p := api.PrincipalOf(r.Context())
 	_ = json.NewEncoder(w).Encode(map[string]any{"name": p.Name, "roles": p.Roles, "authorization": r.Header.Get("Authorization")})
 })
 

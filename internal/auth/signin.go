@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 
 	"golang.org/x/oauth2"
 )
@@ -173,7 +173,7 @@ func (g *Guard) flow(w http.ResponseWriter, r *http.Request) (done bool) {
 	case r.URL.Path == SignedIn && r.Method == http.MethodGet:
 		g.signedIn(w, r)
 	case r.URL.Path == SignOut && r.Method == http.MethodPost:
-		orchestrator.OwnOrigin(http.HandlerFunc(g.signOut)).ServeHTTP(w, r)
+		api.OwnOrigin(http.HandlerFunc(g.signOut)).ServeHTTP(w, r)
 	default:
 		return false
 	}

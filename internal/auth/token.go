@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 )
@@ -47,22 +47,22 @@ var (
 )
 
 // authenticate says who asks, by their token.
-func (g *Guard) authenticate(r *http.Request) (orchestrator.Principal, error) {
+func (g *Guard) authenticate(r *http.Request) (api.Principal, error) {
 	headers := r.Header["Authorization"]
 	if kept, err := r.Cookie(tokenCookie); err == nil && len(headers) == 0 && g.o.Client != "" {
 		headers = []string{"Bearer " + kept.Value}
 	}
 	raw, err := bearer(headers)
 	if err != nil {
-		return orchestrator.Principal{}, err
+		return api.Principal{}, err
 	}
 	who, _, err := g.believe(r.Context(), raw)
 	return who, err
 }
 
 // believe says whose a token is, and until when it is good.
-func (g *Guard) believe(ctx context.Context, raw string) (orchestrator.Principal, time.Time, error) {
-	nobody := orchestrator.Principal{}
+func (g *Guard) believe(ctx context.Context, raw string) (api.Principal, time.Time, error) {
+	nobody := api.Principal{}
 	seen := &witness{keys: g.keys}
 	token, err := oidc.NewVerifier(g.o.Issuer, seen, &oidc.Config{
 		ClientID: g.o.Audience, SupportedSigningAlgs: algorithms(),
@@ -85,7 +85,7 @@ func (g *Guard) believe(ctx context.Context, raw string) (orchestrator.Principal
 	if err != nil {
 		return nobody, time.Time{}, err
 	}
-	return orchestrator.Principal{Name: token.Subject, Roles: roles}, token.Expiry, nil
+	return api.Principal{Name: token.Subject, Roles: roles}, token.Expiry, nil
 }
 
 // bearer is the token in a request's Authorization headers.
@@ -174,7 +174,7 @@ func usable(subject string) bool {
 
 // rolesOf are the roles in a claim, those that are not ours left out. No claim is no
 // role: who has none may be known to the issuer, and to nobody here.
-func rolesOf(claim json.RawMessage) ([]orchestrator.Role, error) {
+func rolesOf(claim json.RawMessage) ([]api.Role, error) {
 	if claim == nil {
 		return nil, nil
 	}
@@ -182,10 +182,10 @@ func rolesOf(claim json.RawMessage) ([]orchestrator.Role, error) {
 	if named == nil {
 		return nil, errRoles
 	}
-	var roles []orchestrator.Role
+	var roles []api.Role
 	for _, name := range named {
-		switch role := orchestrator.Role(name); role {
-		case orchestrator.Read, orchestrator.Submit, orchestrator.Operate:
+		switch role := api.Role(name); role {
+		case api.Read, api.Submit, api.Operate:
 			roles = append(roles, role)
 		}
 	}

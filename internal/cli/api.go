@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/process"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
@@ -192,9 +192,9 @@ func refusalOf(w answer) *refusal {
 }
 
 // kind is the end of its type: docs/api.md lists them.
-func (r *refusal) kind() orchestrator.Problem {
+func (r *refusal) kind() api.Problem {
 	kind, _ := strings.CutPrefix(r.Type, "urn:oneeffect:problem:")
-	return orchestrator.Problem(kind)
+	return api.Problem(kind)
 }
 
 func (r *refusal) Error() string {
@@ -205,22 +205,22 @@ func (r *refusal) Error() string {
 }
 
 // remedies say what to do about a kind of problem.
-var remedies = map[orchestrator.Problem]string{
-	orchestrator.InvalidRequest:  "correct the request; see docs/api.md",
-	orchestrator.Unauthenticated: "sign in: set --orchestrator-audience and AZURE_TOKEN_CREDENTIALS, or a token in " + tokenVariable,
-	orchestrator.NotPermitted:    "ask your administrator for the named role: read, submit or operate",
-	orchestrator.Misdirected:     "use a loopback address: --orchestrator-url http://127.0.0.1:8080",
+var remedies = map[api.Problem]string{
+	api.InvalidRequest:  "correct the request; see docs/api.md",
+	api.Unauthenticated: "sign in: set --orchestrator-audience and AZURE_TOKEN_CREDENTIALS, or a token in " + tokenVariable,
+	api.NotPermitted:    "ask your administrator for the named role: read, submit or operate",
+	api.Misdirected:     "use a loopback address: --orchestrator-url http://127.0.0.1:8080",
 
-	orchestrator.NoSuchResource:  "taskctl list shows the existing executions",
-	orchestrator.NotPossible:     "taskctl timeline shows its history",
-	orchestrator.UpgradeRequired: "stop all processes of the previous release, then run taskctl upgrade",
-	orchestrator.Changed:         "taskctl get shows the current state",
+	api.NoSuchResource:  "taskctl list shows the existing executions",
+	api.NotPossible:     "taskctl timeline shows its history",
+	api.UpgradeRequired: "stop all processes of the previous release, then run taskctl upgrade",
+	api.Changed:         "taskctl get shows the current state",
 
-	orchestrator.InvalidExecution: "correct the submission; see taskctl submit --help",
-	orchestrator.BodyTooLarge:     "put the data elsewhere and submit a reference to it",
-	orchestrator.KeyReused:        "repeat the original submission unchanged; use a different --execution-id or --idempotency-key only for a separate task, because both would run",
-	orchestrator.StoreRefused:     "check the orchestrator's log for the cause",
-	orchestrator.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
+	api.InvalidExecution: "correct the submission; see taskctl submit --help",
+	api.BodyTooLarge:     "put the data elsewhere and submit a reference to it",
+	api.KeyReused:        "repeat the original submission unchanged; use a different --execution-id or --idempotency-key only for a separate task, because both would run",
+	api.StoreRefused:     "check the orchestrator's log for the cause",
+	api.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
 }
 
 // told is the refusal with what to do next.
@@ -242,7 +242,7 @@ func (r *refusal) told(endpoint string) error {
 }
 
 // refusedAs reports whether an error is a refusal of a kind.
-func refusedAs(err error, kind orchestrator.Problem) bool {
+func refusedAs(err error, kind api.Problem) bool {
 	r, ok := errors.AsType[*refusal](err)
 	return ok && r.kind() == kind
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"oneeffect/client"
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 
 	"github.com/spf13/cobra"
 )
@@ -47,7 +47,7 @@ func checkAction(c *cobra.Command, _ []string) error {
 
 // suggestSequence explains an unknown execution id that may be a sequence number.
 func suggestSequence(id string, err error) error {
-	if _, notNumber := strconv.ParseUint(id, 10, 63); notNumber == nil && refusedAs(err, orchestrator.NoSuchResource) {
+	if _, notNumber := strconv.ParseUint(id, 10, 63); notNumber == nil && refusedAs(err, api.NoSuchResource) {
 		return fmt.Errorf("%w; for a sequence number, use --sequence %s", err, id)
 	}
 	return err

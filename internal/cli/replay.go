@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"oneeffect/client"
+	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -320,10 +321,10 @@ func reasonOf(e execution.Execution) string {
 
 // refusal is what the API said no to: the others go on. Any other error ends the batch.
 func (d deed) refusal(err error) (deed, error) {
-	if p, ok := errors.AsType[*problem](err); !ok || !refusalIn(err) || p.code != exitFailed || refusedAs(err, orchestrator.NotPermitted) {
+	if p, ok := errors.AsType[*problem](err); !ok || !refusalIn(err) || p.code != exitFailed || refusedAs(err, api.NotPermitted) {
 		return d, err
 	}
-	d.notFound = refusedAs(err, orchestrator.NoSuchResource)
+	d.notFound = refusedAs(err, api.NoSuchResource)
 	d.Result, d.Detail = refused, flagNames.Replace(suggestSequence(d.ExecutionID, err).Error())
 	return d, nil
 }

@@ -8,8 +8,8 @@ import (
 	"path"
 	"strings"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/orchestrator"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -24,7 +24,7 @@ const maxBulkForm = 64 << 10
 func readForm(w http.ResponseWriter, r *http.Request) bool {
 	media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil || media != "application/x-www-form-urlencoded" {
-		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "this path accepts only dashboard forms; use the API under /v1")
+		api.WriteProblem(w, api.InvalidRequest, "this path accepts only dashboard forms; use the API under /v1")
 		return false
 	}
 	limit := int64(maxForm)
@@ -33,7 +33,7 @@ func readForm(w http.ResponseWriter, r *http.Request) bool {
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	if err := r.ParseForm(); err != nil {
-		orchestrator.WriteProblem(w, orchestrator.InvalidRequest, "the form is malformed or too large")
+		api.WriteProblem(w, api.InvalidRequest, "the form is malformed or too large")
 		return false
 	}
 	return true

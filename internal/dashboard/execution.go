@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/orchestrator"
 
@@ -14,7 +15,7 @@ import (
 // executionPage is the page of one execution.
 type executionPage struct {
 	frame
-	Execution orchestrator.View
+	Execution api.View
 	ETag      string
 	Line      diagram.Timeline
 	Diagram   diagram.Diagram

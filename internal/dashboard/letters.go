@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
 )
@@ -98,7 +99,7 @@ func (p *Page) letters(w http.ResponseWriter, r *http.Request) {
 		orchestrator.Safe, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HandlerChanged,
 		orchestrator.AlreadyDone, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
 	}
-	var list orchestrator.LetterPage
+	var list api.LetterPage
 	if err == nil {
 		_, err = p.ask(r, http.MethodGet, "/v1/dead-letters?"+query.Encode(), nil, nil, &list)
 	}

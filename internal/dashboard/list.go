@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 )
 
 // listPage is the front page.
 type listPage struct {
 	frame
-	Executions []orchestrator.Row
+	Executions []api.Row
 	Order      string
 	AsOf       time.Time
 	Next       string
@@ -54,10 +54,10 @@ func (p *Page) list(w http.ResponseWriter, r *http.Request) {
 	}
 	data.Filtered = asked.Has("status") || asked.Has("type") || asked.Has("q")
 	var answered struct {
-		Executions []orchestrator.Row `json:"executions"`
-		Order      string             `json:"order"`
-		AsOf       time.Time          `json:"asOf"`
-		Next       string             `json:"next"`
+		Executions []api.Row `json:"executions"`
+		Order      string    `json:"order"`
+		AsOf       time.Time `json:"asOf"`
+		Next       string    `json:"next"`
 	}
 	if _, err := p.ask(r, http.MethodGet, "/v1/executions?"+asked.Encode(), nil, nil, &answered); err != nil {
 		p.fail(w, r, "/", err)

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/orchestrator"
 
 	"github.com/go-json-experiment/json"
 )
@@ -179,7 +179,7 @@ func (l *Live) serve(w http.ResponseWriter, r *http.Request) {
 	browser, ok := l.join(seen)
 	if !ok {
 		w.Header().Set("Retry-After", "30")
-		orchestrator.WriteProblem(w, orchestrator.Unavailable, "too many live subscribers; retry later or raise -max-subscribers")
+		api.WriteProblem(w, api.Unavailable, "too many live subscribers; retry later or raise -max-subscribers")
 		return
 	}
 	defer func() {

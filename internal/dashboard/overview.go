@@ -5,16 +5,16 @@ import (
 	"net/http"
 	"net/url"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/orchestrator"
 )
 
 const overviewPath = "/overview"
 
 type overviewPage struct {
 	frame
-	Overview orchestrator.Overview
-	Types    []orchestrator.TypeView
+	Overview api.Overview
+	Types    []api.TypeView
 	Statuses []execution.Status
 	Period   string
 	Periods  []string
@@ -40,7 +40,7 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) {
 		Period: cmp.Or(r.URL.Query().Get("period"), "1h"), Periods: []string{"5m", "1h", "24h", "168h"},
 	}
 	var list struct {
-		Types []orchestrator.TypeView `json:"types"`
+		Types []api.TypeView `json:"types"`
 	}
 	_, err := p.ask(r, http.MethodGet, "/v1/overview?period="+url.QueryEscape(data.Period), nil, nil, &data.Overview)
 	if err == nil {
@@ -65,7 +65,7 @@ func (p *Page) controlType(w http.ResponseWriter, r *http.Request, action string
 		return
 	}
 	path := "/v1/types/" + url.PathEscape(r.PostForm.Get("type")) + "/" + action
-	if _, err := p.ask(r, http.MethodPost, path, nil, map[string]string{"reason": r.PostForm.Get("reason")}, &orchestrator.TypeView{}); err != nil {
+	if _, err := p.ask(r, http.MethodPost, path, nil, map[string]string{"reason": r.PostForm.Get("reason")}, &api.TypeView{}); err != nil {
 		p.fail(w, r, overviewPath, err)
 		return
 	}

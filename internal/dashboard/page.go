@@ -36,7 +36,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 )
 
 //go:embed templates/*.html
@@ -96,7 +96,7 @@ func digest(files fs.FS) (string, error) {
 }
 
 // Handler is the API with the page before it.
-func (p *Page) Handler() http.Handler { return orchestrator.OwnOrigin(http.HandlerFunc(p.route)) }
+func (p *Page) Handler() http.Handler { return api.OwnOrigin(http.HandlerFunc(p.route)) }
 
 // route finds the page of a path. What is no page's is the API's, and so is / to
 // whoever does not ask for HTML.
@@ -179,9 +179,9 @@ type frame struct {
 }
 
 func (p *Page) frame(r *http.Request, title, here string) frame {
-	who := orchestrator.PrincipalOf(r.Context())
-	f := frame{Title: title, Assets: "/assets/" + p.version, Operates: who.May(orchestrator.Operate), Evidence: p.o.Evidence != nil, Here: here, Now: time.Now().UTC()}
-	if who.Name != orchestrator.Anonymous {
+	who := api.PrincipalOf(r.Context())
+	f := frame{Title: title, Assets: "/assets/" + p.version, Operates: who.May(api.Operate), Evidence: p.o.Evidence != nil, Here: here, Now: time.Now().UTC()}
+	if who.Name != api.Anonymous {
 		f.Who, f.SignOut = who.Name, p.o.SignOut
 	}
 	return f
@@ -192,7 +192,7 @@ func (p *Page) show(w http.ResponseWriter, r *http.Request, status int, name str
 	var page strings.Builder
 	if err := p.templates.ExecuteTemplate(&page, name, data); err != nil {
 		p.o.Log.LogAttrs(r.Context(), slog.LevelError, "cannot render dashboard page", slog.String("page", name), slog.Any("err", err))
-		orchestrator.WriteProblem(w, orchestrator.StoreRefused, "the page cannot be rendered; see the orchestrator's log")
+		api.WriteProblem(w, api.StoreRefused, "the page cannot be rendered; see the orchestrator's log")
 		return
 	}
 	secure(w.Header())

@@ -16,6 +16,7 @@ import (
 
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/dashboard"
@@ -30,10 +31,11 @@ import (
 // bench is the page in front of an orchestrator on a real store.
 type bench struct {
 	*orchestrator.Orchestrator
+	*api.Server
 	t    *testing.T
 	page *dashboard.Page
 	hub  *control.Hub
-	who  *orchestrator.Principal
+	who  *api.Principal
 	dead []delivery.Dead
 }
 
@@ -65,15 +67,16 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 		}
 		b := &bench{t: t, hub: hub}
 		b.Orchestrator = &orchestrator.Orchestrator{
-			Store: db.Executions(), Views: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
-			ReplaySettle: 21 * time.Minute, FollowPeriod: time.Second, FollowWindow: time.Hour,
-			SendTimeout: 20 * time.Second, MaxMessage: 64 << 10,
+			Store: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
+			ReplaySettle: 21 * time.Minute,
+			SendTimeout:  20 * time.Second, MaxMessage: 64 << 10,
 			Claims: &claim.Manager{Store: db.Claims(), Process: "orchestrator/" + claim.Nonce(), Timeout: 10 * time.Second,
 				Policy: claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, Retention: 30 * 24 * time.Hour}},
 			Log: slog.New(slog.DiscardHandler),
 		}
 		b.DeadLetters = b
-		if b.page, err = dashboard.New(dashboard.Options{API: b.API(), MaxSubscribers: 3, Log: b.Log}); err != nil {
+		b.Server = api.New(b.Orchestrator, api.Options{Views: db.Executions(), FollowPeriod: time.Second, FollowWindow: time.Hour})
+		if b.page, err = dashboard.New(dashboard.Options{API: b.Handler(), MaxSubscribers: 3, Log: b.Log}); err != nil {
 			t.Fatal(err)
 		}
 		b.Changed, b.Watched = b.page.Live.Publish, b.page.Live.Watched
@@ -104,7 +107,7 @@ func (b *bench) ask(method, path string, form url.Values, header ...string) *htt
 		r.Header.Set(header[i], header[i+1])
 	}
 	if b.who != nil {
-		r = r.WithContext(orchestrator.WithPrincipal(r.Context(), *b.who))
+		r = r.WithContext(api.WithPrincipal(r.Context(), *b.who))
 	}
 	w := httptest.NewRecorder()
 	b.page.Handler().ServeHTTP(w, r)
@@ -258,7 +261,7 @@ func TestAPageOfAnotherOriginChangesNothing(t *testing.T) { // P2
 		for _, header := range [][]string{{"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "null"}} {
 			for _, path := range []string{"/executions/82f3/cancel", "/v1/executions/82f3/cancel"} {
 				w := b.ask(http.MethodPost, path, url.Values{"etag": {"*"}}, header...)
-				if w.Code != http.StatusForbidden || w.Header().Get("Content-Type") != "application/problem+json" || !strings.Contains(w.Body.String(), "urn:oneeffect:problem:"+string(orchestrator.CrossOrigin)) {
+				if w.Code != http.StatusForbidden || w.Header().Get("Content-Type") != "application/problem+json" || !strings.Contains(w.Body.String(), "urn:oneeffect:problem:"+string(api.CrossOrigin)) {
 					t.Errorf("%s, %q: %d %s", path, header, w.Code, w.Body)
 				}
 			}
@@ -282,7 +285,7 @@ func TestAPageOfAnotherOriginChangesNothing(t *testing.T) { // P2
 func TestWhoMayNotOperateIsShownNoForm(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
-		b.who = &orchestrator.Principal{Name: "ada", Roles: []orchestrator.Role{orchestrator.Read}}
+		b.who = &api.Principal{Name: "ada", Roles: []api.Role{api.Read}}
 		w := b.ask(http.MethodGet, "/executions/82f3", nil)
 		if w.Code != http.StatusOK || strings.Contains(w.Body.String(), "/cancel") || !strings.Contains(w.Body.String(), "ada") {
 			t.Errorf("%d %s", w.Code, w.Body)

@@ -5,18 +5,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
 
-const (
-	maxBulk     = 1000
-	bulkTimeout = 2 * time.Minute
-	bulkForm    = `{"reason":…, "filter":{"type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
-)
+// MaxBulk is the most dead letters that one bulk command handles.
+const MaxBulk = 1000
 
 // BulkRequest is the body of a bulk replay or discard.
 type BulkRequest struct {
@@ -62,10 +58,10 @@ type bulkAction struct {
 	mustRemove bool // the action has failed if the message stays
 }
 
-// bulkReplay replays only what cannot repeat an effect, and only the version that was
+// BulkReplay replays only what cannot repeat an effect, and only the version that was
 // judged so (O6). Selecting HandlerChanged says that the previous handler is back.
-func (o *Orchestrator) bulkReplay(w http.ResponseWriter, r *http.Request) {
-	o.bulk(w, r, bulkAction{
+func (o *Orchestrator) BulkReplay(ctx context.Context, req BulkRequest, by execution.Operator, describe func(error) string) (BulkResponse, error) {
+	return o.bulk(ctx, req, by, describe, bulkAction{
 		skip: func(l Letter, f *LetterFilter) string {
 			switch {
 			case l.Verdict == Safe, l.Verdict == HandlerChanged && f.explicit():
@@ -82,14 +78,15 @@ func (o *Orchestrator) bulkReplay(w http.ResponseWriter, r *http.Request) {
 			return ""
 		},
 		apply: func(ctx context.Context, l Letter, by execution.Operator) error {
-			_, err := o.startReplay(ctx, l.ExecutionID, by, l.version(), replayRequest{})
+			_, err := o.startReplay(ctx, l.ExecutionID, by, l.version(), ReplayOptions{})
 			return err
 		},
 	})
 }
 
-func (o *Orchestrator) bulkDiscard(w http.ResponseWriter, r *http.Request) {
-	o.bulk(w, r, bulkAction{
+// BulkDiscard discards the selected dead letters.
+func (o *Orchestrator) BulkDiscard(ctx context.Context, req BulkRequest, by execution.Operator, describe func(error) string) (BulkResponse, error) {
+	return o.bulk(ctx, req, by, describe, bulkAction{
 		mustRemove: true,
 		skip: func(l Letter, f *LetterFilter) string {
 			if l.Status == execution.Running && l.ofCurrentRun() {
@@ -118,41 +115,21 @@ func (f *LetterFilter) explicit() bool {
 	return f.Verdict != "" || f.Reason != "" || f.Sequences != nil
 }
 
-func (l Letter) version() tags { return tags{given: true, list: []string{string(l.ETag)}} }
+func (l Letter) version() Precondition {
+	return func(etag execution.ETag) bool { return etag == l.ETag }
+}
 
 func (l Letter) ofCurrentRun() bool { return l.Run == l.CurrentRun && l.Verdict != PayloadConflict }
 
-func readBulk(r *http.Request) (req BulkRequest, by execution.Operator, err error) {
-	switch err = readBody(r, &req, bulkForm, true); {
-	case err != nil:
-	case req.Filter == nil:
-		err = problem{InvalidRequest, `filter is required: use {} to select every dead letter`}
-	case req.Limit < 0 || req.Limit > maxBulk || req.From < 0:
-		err = problem{InvalidRequest, fmt.Sprintf("limit must be 1 to %d, and from must not be negative", maxBulk)}
-	default:
-		by, err = operator(r, req.Reason, !req.DryRun)
-		err = cmp.Or(err, req.Filter.check())
-	}
-	return req, by, err
-}
-
-func (o *Orchestrator) bulk(w http.ResponseWriter, r *http.Request, action bulkAction) {
-	req, by, err := readBulk(r)
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	allowTime(w, bulkTimeout)
-	ctx, cancel := context.WithTimeout(r.Context(), bulkTimeout)
-	defer cancel()
-	letters, next, err := o.selectLetters(ctx, *req.Filter, req.From, cmp.Or(req.Limit, maxBulk))
+// bulk applies an action. describe turns the error for one dead letter into the detail of its result.
+func (o *Orchestrator) bulk(ctx context.Context, req BulkRequest, by execution.Operator, describe func(error) string, action bulkAction) (BulkResponse, error) {
+	letters, next, err := o.SelectLetters(ctx, *req.Filter, req.From, cmp.Or(req.Limit, MaxBulk))
 	if err == nil && next > 0 && req.Filter.Until.IsZero() {
 		// Later pages must not pick up tasks that this one replays and that fail again.
 		req.Filter.Until = time.Now().UTC()
 	}
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return BulkResponse{}, err
 	}
 	response := BulkResponse{DryRun: req.DryRun, Results: make([]BulkResult, len(letters))}
 	_ = inParallel(len(letters), readConcurrency, func(i int) error { // errors are results
@@ -165,7 +142,7 @@ func (o *Orchestrator) bulk(w http.ResponseWriter, r *http.Request, action bulkA
 			result.Result, result.Detail = BulkSkipped, why
 		} else if !req.DryRun {
 			if err := action.apply(ctx, l, by); err != nil {
-				result.Result, result.Detail = BulkFailed, o.problemFor(ctx, r.URL.Path, err).detail
+				result.Result, result.Detail = BulkFailed, describe(err)
 			}
 		}
 		response.Results[i] = result
@@ -182,7 +159,7 @@ func (o *Orchestrator) bulk(w http.ResponseWriter, r *http.Request, action bulkA
 	if next > 0 {
 		req.From, response.Next = next, &req
 	}
-	o.writeJSON(w, r, http.StatusOK, response)
+	return response, nil
 }
 
 // removeDone removes the dead letters that were acted on, and notes any that stay.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -13,45 +12,34 @@ import (
 	"oneeffect/internal/message"
 )
 
-// cancel stops a running execution (E8). It responds with 200 only after every affected
-// claim is marked. If it is interrupted, the notice in the outbox makes the relay finish.
-func (o *Orchestrator) cancel(w http.ResponseWriter, r *http.Request) {
-	var body reasonBody
-	id, by, match, err := readOperation(r, &body, reasonForm, &body.Reason, false)
-	if err == nil && !match.given {
-		err = problem{PreconditionRequired, "cancel requires If-Match: send the execution's ETag, or * for any version"}
-	}
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
+// Cancel stops a running execution (E8). It succeeds only after every affected claim is
+// marked. If it is interrupted, the notice in the outbox makes the relay finish.
+func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Operator, match Precondition) (execution.Stored, error) {
 	var notice execution.Entry
 	op := o.cancelling(by, match)
 	op.apply = func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
 		notice = change.NoticeEntry(id)
 		return o.Store.Reopen(ctx, id, *change, notice, current.ETag)
 	}
-	stored, written, err := o.operate(r.Context(), id, op)
+	stored, written, err := o.operate(ctx, id, op)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return stored, err
 	}
-	ctx, stop := o.followUp(r.Context())
+	ctx, stop := o.followUp(ctx)
 	defer stop()
 	if err := o.stopWork(ctx, stored.Execution); err != nil {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
-		o.fail(w, r, problem{Unavailable, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed: repeat the cancel"})
-		return
+		return stored, Rejection{Incomplete, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed: repeat the cancel"}
 	}
 	if written && o.publish != nil {
 		o.queueNotice(ctx, notice, subjectOf(stored.Execution))
 	} else if written {
 		_ = o.Store.Sent(ctx, notice) // otherwise the relay deletes it
 	}
-	o.respondChanged(w, r, stored)
+	return stored, nil
 }
 
-func (o *Orchestrator) cancelling(by execution.Operator, match tags) operation {
+func (o *Orchestrator) cancelling(by execution.Operator, match Precondition) operation {
 	return operation{
 		name: "cancel", match: match, apply: o.change,
 		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
@@ -151,8 +139,8 @@ func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent executi
 // recordCancel cancels the execution of a child whose claim is marked. A child that has
 // finished keeps its status.
 func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Execution, by execution.Operator) error {
-	stored, _, err := o.operate(ctx, child.ExecutionID, o.cancelling(by, tags{}))
-	if _, finished := errors.AsType[problem](err); finished {
+	stored, _, err := o.operate(ctx, child.ExecutionID, o.cancelling(by, nil))
+	if _, finished := errors.AsType[Rejection](err); finished {
 		return nil
 	}
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 
 	"oneeffect/emulator/control"
 	emulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/execution"
@@ -68,7 +69,7 @@ func (c *cluster) replica() *bench {
 	c.must(db.Setup(c.t.Context()))
 	b := &bench{t: c.t, hub: c.hub}
 	b.Orchestrator = &orchestrator.Orchestrator{
-		Store: db.Executions(), Views: db.Executions(), DeadLetters: &b.dead, Log: slog.New(slog.DiscardHandler),
+		Store: db.Executions(), DeadLetters: &b.dead, Log: slog.New(slog.DiscardHandler),
 		SendLater: func(ctx context.Context, m message.Message, _ time.Time) error { return b.Send(ctx, m) },
 		Send: func(ctx context.Context, m message.Message) error {
 			time.Sleep(2 * time.Duration(c.latency.Load()))
@@ -79,8 +80,9 @@ func (c *cluster) replica() *bench {
 			Policy: claim.Policy{Lease: lease, ChallengerMargin: 5 * time.Second, Retention: 30 * 24 * time.Hour},
 		},
 		SendTimeout: 20 * time.Second, RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second, MaxMessage: 240 << 10,
-		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute, FollowPeriod: time.Second, FollowWindow: 24 * time.Hour,
+		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute,
 	}
+	b.Server = api.New(b.Orchestrator, api.Options{Views: db.Executions(), FollowPeriod: time.Second, FollowWindow: 24 * time.Hour})
 	return b
 }
 

@@ -3,15 +3,11 @@ package orchestrator
 import (
 	"context"
 	"errors"
-	"net/http"
-	"strings"
 	"time"
 
-	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
-	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/internal/execution"
@@ -100,9 +96,9 @@ func (c Counters) waiting(ctx context.Context, oldest time.Duration) {
 	}
 }
 
-// about says in a request's span which execution it was about. A request that did not
+// Annotate says in a request's span which execution it was about. A request that did not
 // begin it, as one that is repeated, or a replay, links to the one that did.
-func about(ctx context.Context, e execution.Execution) {
+func Annotate(ctx context.Context, e execution.Execution) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(keyTask.String(e.ExecutionID), keyRun.Int(e.Run), keyStatus.String(string(e.Status)))
 		linkTo(span, e)
@@ -122,27 +118,6 @@ func linkTo(span trace.Span, e execution.Execution) {
 	if origin.IsValid() && origin.SpanID() != span.SpanContext().SpanID() {
 		span.AddLink(trace.Link{SpanContext: origin})
 	}
-}
-
-// routed names a request's span, and its measurement, by the route that took it.
-func routed(mux *http.ServeMux) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mux.ServeHTTP(w, r)
-		if r.Pattern == "" {
-			return
-		}
-		_, path, found := strings.Cut(r.Pattern, " ")
-		if !found {
-			path = r.Pattern
-		}
-		if labels, ok := otelhttp.LabelerFromContext(r.Context()); ok {
-			labels.Add(semconv.HTTPRoute(path))
-		}
-		if span := trace.SpanFromContext(r.Context()); span.IsRecording() {
-			span.SetName(r.Method + " " + path)
-			span.SetAttributes(semconv.HTTPRoute(path))
-		}
-	})
 }
 
 func count(ctx context.Context, in metric.Int64Counter, attributes ...attribute.KeyValue) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -21,63 +20,37 @@ import (
 // besidePayload is an upper limit on the size of a task message without its payload.
 const besidePayload = 2 << 10
 
-const requestForm = `{"type":…, "payload":…} or {"tasks":[…]}, with optional "executionId" and "runAt"`
-
-// request is the body of POST /v1/executions: one task, or a fan-out of several.
-type request struct {
-	task
-	Tasks       []task `json:"tasks,omitzero"`
-	ExecutionID string `json:"executionId,omitzero"`
-	RunAt       string `json:"runAt,omitzero"`
+// Submission requests one task, or a fan-out of several.
+type Submission struct {
+	ExecutionID string
+	Task
+	Tasks []Task
+	RunAt time.Time // zero: now
+	By    string    // the caller, for the history
 }
 
-type task struct {
+// Task is the type and payload of one submitted task.
+type Task struct {
 	Type    string         `json:"type,omitzero"`
 	Payload jsontext.Value `json:"payload,omitzero"`
 }
 
-func (o *Orchestrator) create(w http.ResponseWriter, r *http.Request) {
-	var req request
-	key, err := idempotencyKey(r)
-	if err == nil {
-		err = readBody(r, &req, requestForm, true)
-	}
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	stored, status, err := o.submit(r.Context(), &req, key)
-	if id := stored.Execution.ExecutionID; id != "" {
-		w.Header().Set("Location", "/v1/executions/"+id)
-	}
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	o.respond(w, r, status, storedView(stored), stored.ETag)
-}
-
-// submit stores an execution and dispatches it. It fills in req.ExecutionID. After an
-// error, the result still names the execution if one may exist.
-func (o *Orchestrator) submit(ctx context.Context, req *request, key string) (stored execution.Stored, status int, err error) {
-	if req.ExecutionID == "" {
-		if req.ExecutionID, err = o.idForKey(ctx, key); err != nil {
-			return stored, 0, err
-		}
-	}
-	e, entries, err := o.validate(ctx, *req)
+// Submit stores an execution and dispatches it. created is false if an earlier submission
+// stored it (O1). After an error, the result still names the execution if one may exist.
+func (o *Orchestrator) Submit(ctx context.Context, req Submission) (stored execution.Stored, created bool, err error) {
+	e, entries, err := o.validate(ctx, req)
 	if err == nil && o.Format != nil {
 		_, err = o.Format(ctx)
 	}
 	if err != nil {
-		return stored, 0, err
+		return stored, false, err
 	}
 	etag, err := o.Store.Create(ctx, e, entries...)
 	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrUnknown) {
 		return o.existing(ctx, e, err)
 	}
 	if err != nil {
-		return stored, 0, err
+		return stored, false, err
 	}
 	if len(e.Tasks) > 0 {
 		o.fanOut(ctx, e, entries)
@@ -85,50 +58,46 @@ func (o *Orchestrator) submit(ctx context.Context, req *request, key string) (st
 		// The execution and its outbox entry are stored, so the relay sends it (O2, E6).
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
-	return execution.Stored{Execution: e, ETag: etag}, http.StatusCreated, nil
+	return execution.Stored{Execution: e, ETag: etag}, true, nil
 }
 
 // existing decides a request from the stored execution (O1). If that is our own write,
 // whose response was lost, the relay sends its task.
-func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, cause error) (execution.Stored, int, error) {
+func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, cause error) (execution.Stored, bool, error) {
 	stored, err := o.Store.Load(ctx, e.ExecutionID)
 	switch {
 	case errors.Is(err, message.ErrNotFound): // not applied, or not at this replica yet
-		return execution.Stored{Execution: e}, 0, errors.Join(cause, message.ErrTransient)
+		return execution.Stored{Execution: e}, false, errors.Join(cause, message.ErrTransient)
 	case err != nil:
-		return execution.Stored{Execution: e}, 0, errors.Join(cause, err)
+		return execution.Stored{Execution: e}, false, errors.Join(cause, err)
 	case !stored.Execution.SameRequest(e):
-		return stored, 0, problem{KeyReused, "this key or executionId was used for another request, whose execution exists: use a new key only if this is a separate task"}
+		return stored, false, Rejection{IDReused, "this key or executionId was used for another request, whose execution exists: use a new key only if this is a separate task"}
 	case errors.Is(cause, message.ErrUnknown) && stored.Execution.CreatedAt.Equal(e.CreatedAt):
-		return stored, http.StatusCreated, nil
+		return stored, true, nil
 	}
-	return stored, http.StatusOK, nil
+	return stored, false, nil
 }
 
 // validate turns a request into an execution, with an outbox entry for each task.
-func (o *Orchestrator) validate(ctx context.Context, req request) (execution.Execution, []execution.Entry, error) {
+func (o *Orchestrator) validate(ctx context.Context, req Submission) (execution.Execution, []execution.Entry, error) {
 	var none execution.Execution
-	runAt, err := parseTime("runAt", req.RunAt)
-	if err != nil {
-		return none, nil, err
-	}
 	e, entries, err := newExecution(req, time.Now().UTC())
 	if err == nil {
-		err = e.Schedule(runAt)
+		err = e.Schedule(req.RunAt)
 	}
 	if err != nil {
-		return none, nil, problem{InvalidExecution, err.Error()}
+		return none, nil, Rejection{InvalidTask, err.Error()}
 	}
 	switch {
 	case !e.RunAt.IsZero():
-		err = o.requireUpgrade(ctx, "runAt")
-	case req.hasLargeInteger() || slices.ContainsFunc(req.Tasks, task.hasLargeInteger):
-		err = o.requireUpgrade(ctx, "an integer beyond 2^53")
+		err = o.CheckUpgrade(ctx, "runAt")
+	case req.hasLargeInteger() || slices.ContainsFunc(req.Tasks, Task.hasLargeInteger):
+		err = o.CheckUpgrade(ctx, "an integer beyond 2^53")
 	}
 	if err != nil {
 		return none, nil, err
 	}
-	e.TraceParent, e.History[0].By = traceparent(ctx), PrincipalOf(ctx).Name
+	e.TraceParent, e.History[0].By = traceparent(ctx), req.By
 	for i, entry := range entries {
 		sent := e
 		if len(e.Tasks) > 0 {
@@ -144,25 +113,25 @@ func (o *Orchestrator) validate(ctx context.Context, req request) (execution.Exe
 // sendable rejects a task that Cosmos DB or Service Bus would not accept.
 func (o *Orchestrator) sendable(e execution.Execution, entry execution.Entry) error {
 	if message.TooDeep(e.Payload) {
-		return problem{InvalidExecution, fmt.Sprintf("the payload is nested more than %d levels deep, which Cosmos DB rejects: flatten it, or store the data elsewhere and send a reference", message.MaxDepth)}
+		return Rejection{InvalidTask, fmt.Sprintf("the payload is nested more than %d levels deep, which Cosmos DB rejects: flatten it, or store the data elsewhere and send a reference", message.MaxDepth)}
 	}
 	if len(e.Payload)+besidePayload <= o.MaxMessage {
 		return nil
 	}
 	m, err := taskFor(e, entry, execution.ETag(make([]byte, 64))) // as long as a real ETag, and longer
 	if err != nil {
-		return problem{InvalidExecution, err.Error()}
+		return Rejection{InvalidTask, err.Error()}
 	}
 	if len(m.Body) > o.MaxMessage {
-		return problem{BodyTooLarge, fmt.Sprintf("the task message would have %d bytes, and the limit is %d (-max-message): store the data elsewhere and send a reference", len(m.Body), o.MaxMessage)}
+		return Rejection{TaskTooLarge, fmt.Sprintf("the task message would have %d bytes, and the limit is %d (-max-message): store the data elsewhere and send a reference", len(m.Body), o.MaxMessage)}
 	}
 	return nil
 }
 
-func newExecution(req request, now time.Time) (execution.Execution, []execution.Entry, error) {
+func newExecution(req Submission, now time.Time) (execution.Execution, []execution.Entry, error) {
 	id := req.ExecutionID
-	if err := message.CheckExecutionID(id); err != nil {
-		return execution.Execution{}, nil, fmt.Errorf("%s; to deduplicate by arbitrary text, send it as Idempotency-Key instead", idError(err))
+	if err := CheckID(id); err != nil {
+		return execution.Execution{}, nil, fmt.Errorf("%w; to deduplicate by arbitrary text, send it as Idempotency-Key instead", err)
 	}
 	if len(req.Tasks) > 0 || req.Tasks != nil && req.Type == "" {
 		return newOrchestration(id, req, now)
@@ -177,12 +146,15 @@ func newExecution(req request, now time.Time) (execution.Execution, []execution.
 	return e, []execution.Entry{entry}, nil
 }
 
-// idError describes an invalid ID by the field's name in the API, not in a message.
-func idError(err error) string {
-	return strings.Replace(err.Error(), "taskExecutionId", "executionId", 1)
+// CheckID validates an execution ID. Its error names the field as a submission does.
+func CheckID(id string) error {
+	if err := message.CheckExecutionID(id); err != nil {
+		return errors.New(strings.Replace(err.Error(), "taskExecutionId", "executionId", 1))
+	}
+	return nil
 }
 
-func newOrchestration(id string, req request, now time.Time) (execution.Execution, []execution.Entry, error) {
+func newOrchestration(id string, req Submission, now time.Time) (execution.Execution, []execution.Entry, error) {
 	if req.Type != "" || req.Payload != nil && req.Payload.Kind() != 'n' {
 		return execution.Execution{}, nil, errors.New("give either type and payload, or tasks")
 	}
@@ -206,10 +178,10 @@ func newOrchestration(id string, req request, now time.Time) (execution.Executio
 	return e, entries, err
 }
 
-func (t task) hasLargeInteger() bool { return message.HasLargeInteger(t.Payload) }
+func (t Task) hasLargeInteger() bool { return message.HasLargeInteger(t.Payload) }
 
 // part validates a task and computes its fingerprint.
-func (t task) part() (execution.Child, error) {
+func (t Task) part() (execution.Child, error) {
 	if t.Payload == nil {
 		t.Payload = jsontext.Value("{}")
 	}

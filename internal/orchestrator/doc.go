@@ -30,8 +30,6 @@
 //	    same execution afterwards, and 422 for a different payload. The principal is part
 //	    of the key.
 //	O2  The API returns 201 only after the execution and its outbox entry are stored.
-//	O3  The newest page of the list has every execution seen on the change feed, newest
-//	    first, and reports the age of that data. Its links lead to older executions.
 //	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
 //	    replay.
 //	O5  With notifications on, every final state is published at least once: it is

@@ -3,7 +3,6 @@ package orchestrator
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -32,49 +31,25 @@ func (f *LetterFilter) UnmarshalJSON(text []byte) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if value := fields[name]; value.Kind() == 'n' || string(value) == `""` {
-			return emptyFilter(name)
+			return EmptyFilter(name)
 		}
 	}
 	type plain LetterFilter
 	return json.Unmarshal(text, (*plain)(f), json.RejectUnknownMembers(true))
 }
 
-func emptyFilter(name string) problem {
-	return problem{InvalidRequest, fmt.Sprintf("%+.64q is empty: give it a value, or omit it to match any", name)}
+// EmptyFilter rejects a filter field that is present but empty.
+func EmptyFilter(name string) error {
+	return Rejection{InvalidArgument, fmt.Sprintf("%+.64q is empty: give it a value, or omit it to match any", name)}
 }
 
-// letterParameters are the filters that need only the message.
-var letterParameters = []string{"type", "reason", "cause", "since", "until", "unreadable"}
-
-func letterFilterOf(r *http.Request) (f LetterFilter, err error) {
-	query := r.URL.Query()
-	for name, values := range query {
-		if len(values) > 1 {
-			return f, problem{InvalidRequest, name + " is repeated: give one value"}
-		}
-		if values[0] == "" {
-			return f, emptyFilter(name)
-		}
-	}
-	f = LetterFilter{Type: query.Get("type"), Reason: query.Get("reason"), Cause: query.Get("cause"), Verdict: Verdict(query.Get("verdict"))}
-	if f.Since, err = parseTime("since", query.Get("since")); err != nil {
-		return f, err
-	}
-	if f.Until, err = parseTime("until", query.Get("until")); err != nil {
-		return f, err
-	}
-	if f.Unreadable, err = boolean(r, "unreadable"); err != nil {
-		return f, err
-	}
-	return f, f.check()
-}
-
-func (f *LetterFilter) check() error {
+// Check validates the filter.
+func (f *LetterFilter) Check() error {
 	switch {
 	case f.Verdict != "" && !slices.Contains(verdicts, f.Verdict):
-		return problem{InvalidRequest, fmt.Sprintf("unknown verdict %+.64q: use one of %q", f.Verdict, verdicts)}
-	case len(f.Sequences) > maxBulk:
-		return problem{InvalidRequest, fmt.Sprintf("the filter has %d sequences: give at most %d", len(f.Sequences), maxBulk)}
+		return Rejection{InvalidArgument, fmt.Sprintf("unknown verdict %+.64q: use one of %q", f.Verdict, verdicts)}
+	case len(f.Sequences) > MaxBulk:
+		return Rejection{InvalidArgument, fmt.Sprintf("the filter has %d sequences: give at most %d", len(f.Sequences), MaxBulk)}
 	}
 	return nil
 }

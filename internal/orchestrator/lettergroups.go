@@ -2,9 +2,9 @@ package orchestrator
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,16 +33,11 @@ type LetterGroups struct {
 	Truncated bool          `json:"truncated"` // only the head of the queue was counted
 }
 
-// letterGroups summarises the dead-letter queue. It reads nothing from Cosmos DB.
-func (o *Orchestrator) letterGroups(w http.ResponseWriter, r *http.Request) {
-	filter, err := letterFilterOf(r)
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
+// GroupLetters summarises the dead-letter queue. It reads nothing from Cosmos DB.
+func (o *Orchestrator) GroupLetters(ctx context.Context, filter LetterFilter) (LetterGroups, error) {
 	var summary LetterGroups
 	byKind := map[[2]string][]LetterGroup{}
-	next, err := o.scanLetters(r.Context(), maxPeeked, func(d DeadLetter) {
+	next, err := o.scanLetters(ctx, maxPeeked, func(d DeadLetter) {
 		if l, task := letterOf(d); filter.matchesMessage(&l) {
 			one := LetterGroup{Filter: filter, Count: 1, Oldest: l.EnqueuedAt, Newest: l.EnqueuedAt, Example: l.Description}
 			one.Filter.Type, one.Filter.Reason, one.Filter.Cause, one.Filter.Unreadable = l.Type, l.Reason, l.Cause, task == nil
@@ -52,8 +47,7 @@ func (o *Orchestrator) letterGroups(w http.ResponseWriter, r *http.Request) {
 		}
 	})
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return summary, err
 	}
 	summary.Truncated = next != math.MaxInt64
 	for _, groups := range byKind {
@@ -62,7 +56,7 @@ func (o *Orchestrator) letterGroups(w http.ResponseWriter, r *http.Request) {
 	slices.SortFunc(summary.Groups, func(a, b LetterGroup) int {
 		return cmp.Or(b.Count-a.Count, cmp.Compare(a.Filter.Type, b.Filter.Type), cmp.Compare(a.Filter.Reason, b.Filter.Reason), cmp.Compare(a.Filter.Cause, b.Filter.Cause))
 	})
-	o.writeJSON(w, r, http.StatusOK, summary)
+	return summary, nil
 }
 
 func addToGroups(groups []LetterGroup, one LetterGroup) []LetterGroup {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"net/http"
-	"strconv"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -13,11 +11,12 @@ import (
 	"oneeffect/internal/message"
 )
 
+// MaxLettersPage is the most dead letters that one peek returns.
+const MaxLettersPage = 100
+
 const (
-	lettersPage    = 20
-	maxLettersPage = 100
-	maxPeeked      = 10_000 // dead letters per request
-	maxExamined    = 1000   // verdicts per request; each costs two reads
+	maxPeeked   = 10_000 // dead letters per request
+	maxExamined = 1000   // verdicts per request; each costs two reads
 )
 
 // Letter is a dead letter as the API returns it, without its body.
@@ -42,46 +41,15 @@ type Letter struct {
 	needsCheck bool // an operator must check for an effect before a discard
 }
 
-// LetterPage is the response of GET /v1/dead-letters.
-type LetterPage struct {
-	DeadLetters []Letter `json:"deadLetters"`
-	Next        string   `json:"next,omitzero"`
-}
-
-// deadLetters lists dead letters in sequence order. It locks and changes nothing (O4).
-func (o *Orchestrator) deadLetters(w http.ResponseWriter, r *http.Request) {
-	from, err := number(r, "from", 0, math.MaxInt64, 0)
-	limit, err2 := number(r, "limit", 1, maxLettersPage, lettersPage)
-	filter, err3 := letterFilterOf(r)
-	if err := errors.Join(err, err2, err3); err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	letters, next, err := o.selectLetters(r.Context(), filter, from, int(limit))
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	page := LetterPage{DeadLetters: letters}
-	if next > 0 {
-		query := r.URL.Query()
-		query.Set("from", strconv.FormatInt(next, 10))
-		query.Set("limit", strconv.FormatInt(limit, 10))
-		page.Next = "/v1/dead-letters?" + query.Encode()
-		w.Header().Set("Link", "<"+page.Next+`>; rel="next"`)
-	}
-	o.writeJSON(w, r, http.StatusOK, page)
-}
-
-// selectLetters returns up to limit matching dead letters with their verdicts. next is
+// SelectLetters returns up to limit matching dead letters with their verdicts. next is
 // where to continue, or 0 at the end of the queue.
-func (o *Orchestrator) selectLetters(ctx context.Context, f LetterFilter, from int64, limit int) (selected []Letter, next int64, err error) {
+func (o *Orchestrator) SelectLetters(ctx context.Context, f LetterFilter, from int64, limit int) (selected []Letter, next int64, err error) {
 	for peeked, examined := 0, 0; peeked < maxPeeked && examined < maxExamined && len(selected) < limit; {
-		page, err := o.DeadLetters.Browse(ctx, from, maxLettersPage)
+		page, err := o.DeadLetters.Browse(ctx, from, MaxLettersPage)
 		if err != nil {
-			return nil, 0, brokerError{err}
+			return nil, 0, BrokerError{err}
 		}
-		last := len(page) < maxLettersPage
+		last := len(page) < MaxLettersPage
 		for len(page) > 0 && len(selected) < limit {
 			var letters []Letter
 			var tasks []*message.Task
@@ -110,16 +78,16 @@ func (o *Orchestrator) selectLetters(ctx context.Context, f LetterFilter, from i
 // scanLetters peeks at the first limit dead letters. It returns the first sequence number
 // that it has not covered, which is math.MaxInt64 at the end of the queue.
 func (o *Orchestrator) scanLetters(ctx context.Context, limit int, visit func(DeadLetter)) (next int64, err error) {
-	for seen := 0; seen < limit; seen += maxLettersPage {
-		page, err := o.DeadLetters.Browse(ctx, next, maxLettersPage)
+	for seen := 0; seen < limit; seen += MaxLettersPage {
+		page, err := o.DeadLetters.Browse(ctx, next, MaxLettersPage)
 		if err != nil {
-			return 0, brokerError{err}
+			return 0, BrokerError{err}
 		}
 		for _, d := range page {
 			visit(d)
 			next = d.Sequence + 1
 		}
-		if len(page) < maxLettersPage {
+		if len(page) < MaxLettersPage {
 			return math.MaxInt64, nil
 		}
 	}
@@ -153,7 +121,7 @@ func (o *Orchestrator) addVerdict(ctx context.Context, l *Letter, task *message.
 	case !errors.Is(err, message.ErrNotFound):
 		return err
 	}
-	c, err := o.readClaim(ctx, task.ExecutionID)
+	c, err := o.ReadClaim(ctx, task.ExecutionID)
 	if c != nil {
 		l.Claim = c.Status
 	}
@@ -161,7 +129,7 @@ func (o *Orchestrator) addVerdict(ctx context.Context, l *Letter, task *message.
 		return err
 	}
 	barred, err := o.barredByCancel(ctx, stored.Execution, c)
-	l.Verdict, l.Why = letterVerdict(task, e, c, barred, storeTime(stored))
-	l.needsCheck = l.Verdict.NeedsCheck() || barred && !e.Discarded() && l.ofCurrentRun() && effectOf(*e, c) == claim.EffectUnknown
+	l.Verdict, l.Why = letterVerdict(task, e, c, barred, StoreTime(stored))
+	l.needsCheck = l.Verdict.NeedsCheck() || barred && !e.Discarded() && l.ofCurrentRun() && EffectOf(*e, c) == claim.EffectUnknown
 	return err
 }

@@ -5,59 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"time"
-	"unicode/utf8"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
 
-// Limits on the text that an operator adds to the history.
-const (
-	maxReason    = 500
-	maxResultRef = 2048
-)
-
-type reasonBody struct {
-	Reason string `json:"reason"`
-}
-
-const reasonForm = `{"reason":…}`
-
-// readOperation reads what all operator actions share: the execution ID, the operator and
-// If-Match. reason points into body.
-func readOperation(r *http.Request, body any, form string, reason *string, required bool) (id string, by execution.Operator, match tags, err error) {
-	if id, err = executionID(r); err != nil {
-		return
-	}
-	if match, err = tagsOf(r, "If-Match"); err != nil {
-		return
-	}
-	if err = readBody(r, body, form, required); err != nil {
-		return
-	}
-	by, err = operator(r, *reason, required)
-	return
-}
-
-// operator returns the caller and the validated reason.
-func operator(r *http.Request, reason string, required bool) (execution.Operator, error) {
-	if required && reason == "" {
-		return execution.Operator{}, problem{InvalidRequest, "reason is required: it is recorded with the action"}
-	}
-	if utf8.RuneCountInString(reason) > maxReason {
-		return execution.Operator{}, problem{InvalidRequest, fmt.Sprintf("the reason has more than %d characters", maxReason)}
-	}
-	return execution.Operator{Name: PrincipalOf(r.Context()).Name, Reason: reason}, nil
-}
+// A Precondition reports whether a command may change this version of an execution. nil
+// accepts any version.
+type Precondition func(execution.ETag) bool
 
 // operation is one operator action. next decides from the stored execution, and apply
 // writes the decision.
 type operation struct {
 	name  string
-	match tags // If-Match
+	match Precondition
 	next  func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error)
 	apply func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error)
 }
@@ -70,15 +33,15 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 		if err != nil {
 			return current, false, err
 		}
-		change, decision, err := op.next(current.Execution, storeTime(current))
+		change, decision, err := op.next(current.Execution, StoreTime(current))
 		if decision == execution.NoOp {
 			return current, false, nil // a repeated request succeeds under its old ETag
 		}
-		if op.match.given && !op.match.strong(string(current.ETag)) {
-			return current, false, problem{Changed, "the execution has changed: it is " + string(current.Execution.Status) + " now; get it again and use its new ETag"}
+		if op.match != nil && !op.match(current.ETag) {
+			return current, false, Rejection{StaleVersion, "the execution has changed: it is " + string(current.Execution.Status) + " now; get it again and use its new ETag"}
 		}
 		if decision == execution.Refusal {
-			return current, false, problem{NotPossible, fmt.Sprintf("cannot %s execution %q: %v", op.name, id, err)}
+			return current, false, Rejection{WrongState, fmt.Sprintf("cannot %s execution %q: %v", op.name, id, err)}
 		}
 		if err != nil {
 			return current, false, err
@@ -88,7 +51,7 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 		if err == nil {
 			o.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", op.name), slog.String("task", id),
 				slog.String("by", change.Note.By), slog.String("reason", change.Note.Detail))
-			o.waiters.wake(id)
+			o.wake(id)
 			return execution.Stored{Execution: current.Execution.With(change), ETag: etag, At: current.At}, true, nil
 		}
 		if !lookAgain(err) && !errors.Is(err, message.ErrExists) {
@@ -118,28 +81,28 @@ func look(e execution.Execution) claim.Execution {
 	return claim.Execution{ID: e.ExecutionID, TaskType: e.Type, Fingerprint: e.Request, Run: e.Run, NotAfter: e.NotAfter, Now: time.Now().UTC()}
 }
 
-// discard dismisses the dead letters of a failed execution. The claim is not touched.
-func (o *Orchestrator) discard(w http.ResponseWriter, r *http.Request) {
-	var body reasonBody
-	id, by, match, err := readOperation(r, &body, reasonForm, &body.Reason, true)
-	if err != nil {
-		o.fail(w, r, err)
-		return
+// Discard dismisses the dead letters of a failed execution. The claim is not touched.
+func (o *Orchestrator) Discard(ctx context.Context, id string, by execution.Operator, match Precondition) (execution.Stored, error) {
+	stored, _, err := o.operate(ctx, id, o.discarding(by, match))
+	if err == nil {
+		o.clearing.add(stored.Execution)
 	}
-	stored, _, err := o.operate(r.Context(), id, o.discarding(by, match))
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	o.clearing.add(stored.Execution)
-	o.respondChanged(w, r, stored)
+	return stored, err
 }
 
-func (o *Orchestrator) discarding(by execution.Operator, match tags) operation {
+func (o *Orchestrator) discarding(by execution.Operator, match Precondition) operation {
 	return operation{
 		name: "discard", match: match, apply: o.change,
 		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 			return execution.Discard(current, by, now)
 		},
 	}
+}
+
+// StoreTime is the Cosmos DB time of a read, or else this process's.
+func StoreTime(s execution.Stored) time.Time {
+	if s.At.IsZero() {
+		return time.Now().UTC()
+	}
+	return s.At.UTC()
 }

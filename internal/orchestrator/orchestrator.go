@@ -17,7 +17,6 @@ import (
 // Orchestrator holds the dependencies and settings that orchestratorsvc fills in.
 type Orchestrator struct {
 	Store execution.Store
-	Views Views
 	Send  func(ctx context.Context, m message.Message) error // to the queue of tasks
 
 	SendTimeout time.Duration // bound of one dispatch (T_send)
@@ -40,49 +39,35 @@ type Orchestrator struct {
 	Counters Counters // zero: nothing is counted
 
 	ReplaySettle time.Duration // no sooner after a failure of unknown outcome is another run begun
-	FollowPeriod time.Duration // how often the change feed is read when nothing changes
-	FollowWindow time.Duration // how far back the index of the newest executions begins
 
-	// Watched reports whether Changed has subscribers, in which case the change feed does
-	// not back off. It may be nil.
-	Watched func() bool
+	SendLater func(ctx context.Context, m message.Message, at time.Time) error // schedules a task
 
-	// Changed is told of executions that have changed, once the index is as new as the
-	// store; an empty page, when it has become so: any may have. It must not wait. nil:
-	// nobody is told.
-	Changed func(page []execution.Summary)
-
-	SendLater  func(ctx context.Context, m message.Message, at time.Time) error // schedules a task
-	Types      TypeStore
-	MessageTTL time.Duration // of the task queue, for warnings about paused types
+	// Wake is called with the ID of an execution that an event or an operator may have
+	// finished. It must not block, and may be nil.
+	Wake func(id string)
 
 	// Format records the version of an empty database before its first execution. It may be nil.
 	Format func(context.Context) (int, error)
 
 	// RequireUpgrade rejects a feature unless the database is at format 2. nil allows all.
 	RequireUpgrade func(ctx context.Context, feature string) error
-	// Missing names a queue or container that does not exist, for readiness. It may be nil.
-	Missing func() error
-
-	MaxRequestBytes int // 0: DefaultRequestBytes
-	MaxWaiters      int // 0: DefaultWaiters
 
 	publish     func(context.Context, message.Message) error // set by Notify
 	notices     chan queuedNotice                            // set by Notify
 	sendFailing atomic.Bool                                  // the last send timed out
-	requests    requestBudget
-	waiters     waiters
-	rowDetails  cache[RowDetails]
-	olderRows   cache[[]Row]
-	expiries    cache[[]Expiry]
-	typeCache   cache[message.TypeStates]
 
-	index    index
 	seen     seen
 	clearing clearing
 }
 
-func (o *Orchestrator) requireUpgrade(ctx context.Context, feature string) error {
+func (o *Orchestrator) wake(id string) {
+	if o.Wake != nil {
+		o.Wake(id)
+	}
+}
+
+// CheckUpgrade returns message.ErrUpgradeRequired if the database format lacks a feature.
+func (o *Orchestrator) CheckUpgrade(ctx context.Context, feature string) error {
 	if o.RequireUpgrade == nil {
 		return nil
 	}
@@ -109,7 +94,7 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 	if err == nil {
 		err = o.joinEvent(ctx, event, decision)
 	}
-	o.waiters.wake(event.ExecutionID())
+	o.wake(event.ExecutionID())
 	o.Counters.event(ctx, event, decision, err)
 	level, attrs := slog.LevelInfo, []slog.Attr{
 		slog.String("task", event.ExecutionID()), slog.String("event", event.Type()), slog.Int("delivery", d.Count),

@@ -186,3 +186,16 @@ func outboxAge(entry execution.Entry, stored execution.Stored) time.Duration {
 	}
 	return 0
 }
+
+// readConcurrency limits the parallel Cosmos DB operations of one command.
+const readConcurrency = 16
+
+// inParallel calls do for 0 to n-1, at most limit at a time, and returns the first error.
+func inParallel(n, limit int, do func(i int) error) error {
+	var group errgroup.Group
+	group.SetLimit(limit)
+	for i := range n {
+		group.Go(func() error { return do(i) })
+	}
+	return group.Wait()
+}

@@ -2,7 +2,9 @@ package orchestrator_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -129,6 +131,36 @@ func TestWhatCannotBeSentKeepsNothingElseWaiting(t *testing.T) { // E6
 		b.relayFor(t, 2*time.Minute)
 		if len(b.sent) != 1 || b.sent[0].ID != last {
 			t.Errorf("sent %v, want the task of %s", b.sent, last)
+		}
+	})
+}
+
+func TestTheRelaySendsWhatTheQueueDidNotTake(t *testing.T) { // E6
+	inBubble(t, func(t *testing.T, b *bench) {
+		b.failSends(errors.New("no queue today"))
+		if w := b.ask(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"t"}`); w.Code != http.StatusCreated {
+			t.Fatalf("%d: %s", w.Code, w.Body)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		relayed := make(chan error, 1)
+		go func() { relayed <- b.Relay(ctx) }()
+		time.Sleep(2 * time.Minute)
+		b.failSends(nil)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		cancel()
+		if err := <-relayed; err != nil {
+			t.Error(err)
+		}
+		if len(b.sent) != 1 || b.sent[0].ID != "82f3" {
+			t.Fatalf("sent %v, want the task once", b.sent)
+		}
+		task, err := message.ParseTask(b.sent[0].Body)
+		if etag := b.load(t, "82f3").ETag; err != nil || task.ExecutionETag != string(etag) {
+			t.Errorf("ticket %q, the execution's ETag is %q (%v)", task.ExecutionETag, etag, err)
+		}
+		if left := b.unsent(t); len(left) > 0 {
+			t.Errorf("outbox: %v", left)
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -13,39 +12,34 @@ import (
 	"oneeffect/internal/message"
 )
 
-type replayRequest struct {
-	Reason               string `json:"reason"`
-	AssertNothingApplied bool   `json:"assertNothingApplied"`
-	NewKey               bool   `json:"newKey"`
+// ReplayOptions are what an operator may add to a replay.
+type ReplayOptions struct {
+	AssertNothingApplied bool
+	NewKey               bool
 }
 
-func (o *Orchestrator) replay(w http.ResponseWriter, r *http.Request) {
-	var body replayRequest
-	id, by, match, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "newKey":…}`, &body.Reason, true)
-	if err == nil && body.NewKey {
-		err = o.requireUpgrade(r.Context(), "newKey")
+// Replay starts another run of a failed execution, and schedules the removal of its dead letters.
+func (o *Orchestrator) Replay(ctx context.Context, id string, by execution.Operator, match Precondition, options ReplayOptions) (execution.Stored, error) {
+	if options.NewKey {
+		if err := o.CheckUpgrade(ctx, "newKey"); err != nil {
+			return execution.Stored{}, err
+		}
 	}
-	if err != nil {
-		o.fail(w, r, err)
-		return
+	stored, err := o.startReplay(ctx, id, by, match, options)
+	if err == nil {
+		o.clearing.add(stored.Execution)
 	}
-	stored, err := o.startReplay(r.Context(), id, by, match, body)
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	o.clearing.add(stored.Execution)
-	o.respondChanged(w, r, stored)
+	return stored, err
 }
 
 // startReplay starts another run (E7). The execution and its outbox entry are one batch,
 // so a crash leaves either nothing or a task for the relay. The task belongs to the
 // execution's trace, not the operator's.
-func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.Operator, match tags, req replayRequest) (execution.Stored, error) {
+func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.Operator, match Precondition, req ReplayOptions) (execution.Stored, error) {
 	stored, written, err := o.operate(ctx, id, operation{
 		name: "replay", match: match,
 		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
-			c, err := o.readClaim(ctx, id)
+			c, err := o.ReadClaim(ctx, id)
 			if err != nil {
 				return execution.Change{}, 0, err
 			}
@@ -100,7 +94,7 @@ func (o *Orchestrator) barredByCancel(ctx context.Context, e execution.Execution
 
 // decideReplay applies the execution's rules and then the claim's, so that the API does
 // not start a run that a worker would refuse. c is nil if there is no claim.
-func (o *Orchestrator) decideReplay(e execution.Execution, c *claim.Claim, by execution.Operator, req replayRequest, now time.Time) (execution.Change, execution.Decision, error) {
+func (o *Orchestrator) decideReplay(e execution.Execution, c *claim.Claim, by execution.Operator, req ReplayOptions, now time.Time) (execution.Change, execution.Decision, error) {
 	change, decision, err := execution.Replay(e, by, req.AssertNothingApplied, o.replayDelay(c), now)
 	switch {
 	case e.Uncertain() && decision == execution.Refusal:
@@ -133,4 +127,31 @@ func (o *Orchestrator) replayDelay(c *claim.Claim) time.Duration {
 		return o.ReplaySettle
 	}
 	return c.ReplayDelay(o.ReplaySettle)
+}
+
+// ReplayAdvice describes what a replay requires.
+type ReplayAdvice struct {
+	Verdict       Verdict   `json:"verdict"`
+	Why           string    `json:"why"`
+	NotBefore     time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
+	NewKeyAllowed bool      `json:"newKeyAllowed"`
+
+	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
+}
+
+// AdviseReplay predicts a replay of a FAILED execution. c is its claim, or nil.
+func (o *Orchestrator) AdviseReplay(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (*ReplayAdvice, error) {
+	barred, err := o.barredByCancel(ctx, e, c)
+	if err != nil {
+		return nil, err
+	}
+	a := &ReplayAdvice{}
+	a.Verdict, a.Why = replayVerdict(&e, c, barred, now)
+	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && c.Effect() == claim.EffectUnknown {
+		a.NotBefore = e.EndedAt.Add(o.replayDelay(c))
+	}
+	if c != nil && a.Verdict != HorizonExpired && !barred {
+		a.NewKeyAllowed, a.NewKeyIfAsserted = c.NewKeyAllowed(), c.StoredError()
+	}
+	return a, nil
 }

@@ -5,65 +5,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
 
-type resolveRequest struct {
-	Reason    string         `json:"reason"`
-	ResultRef string         `json:"resultRef"`
-	Value     jsontext.Value `json:"value"`
-	All       bool           `json:"all"`
-	Step      string         `json:"step"`
+// Resolution is the result of Resolve.
+type Resolution struct {
+	execution.Stored
+	Claim claim.Claim // as the resolve left it
+	NoRun error       // why the remaining steps cannot run, or nil
 }
 
-func (b resolveRequest) parse(by execution.Operator) (claim.ResolveRequest, error) {
-	req := claim.ResolveRequest{Step: b.Step, All: b.All, Ref: b.ResultRef, By: by.Name, Reason: by.Reason}
-	if b.Value.Kind() != 'n' {
-		req.Value = b.Value
-	}
-	if req.Ref == "" || len(req.Ref) > maxResultRef {
-		return req, problem{InvalidRequest, fmt.Sprintf("the resultRef has %d bytes: use 1 to %d to identify the effect, such as its URL", len(req.Ref), maxResultRef)}
-	}
-	if err := req.Validate(); err != nil {
-		return req, problem{InvalidRequest, err.Error()}
-	}
-	return req, nil
-}
-
-// resolve stores the result of the step at which an execution failed (E7). It writes the
+// Resolve stores the result of the step at which an execution failed (E7). It writes the
 // claim first. After a crash, the same request or the reconciler updates the execution.
-func (o *Orchestrator) resolve(w http.ResponseWriter, r *http.Request) {
-	var body resolveRequest
-	id, by, match, err := readOperation(r, &body, `{"reason":…, "resultRef":…, "value":…, "step":…, "all":…}`, &body.Reason, true)
-	op := resolving{Orchestrator: o}
-	if err == nil {
-		op.request, err = body.parse(by)
-	}
-	var stored execution.Stored
-	if err == nil {
-		stored, err = op.run(r.Context(), id, match)
-	}
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	v := o.changedView(r.Context(), stored)
-	switch earlier := op.claim.Repeats(op.request); {
-	case v.Status == execution.Running:
-		v.RemainingSteps = op.claim.Unfinished()
-	case op.noRun != nil:
-		v.warn(fmt.Sprintf("the step is resolved, but the remaining steps will not run, because %v: discard the execution or, if you apply them yourself, resolve with all", op.noRun))
-	case v.Status == execution.Failed && earlier != nil:
-		v.warn(fmt.Sprintf("nothing was changed, because step %q is already resolved with this result: to resolve a later step, name it", earlier.Step))
-	}
-	o.respond(w, r, http.StatusOK, v, stored.ETag)
+func (o *Orchestrator) Resolve(ctx context.Context, id string, req claim.ResolveRequest, match Precondition) (Resolution, error) {
+	op := resolving{Orchestrator: o, request: req}
+	stored, err := op.run(ctx, id, match)
+	return Resolution{Stored: stored, Claim: op.claim, NoRun: op.noRun}, err
 }
 
 // resolving is one resolve.
@@ -76,7 +37,7 @@ type resolving struct {
 	completed bool // the claim is COMPLETED, so the execution must follow it
 }
 
-func (r *resolving) run(ctx context.Context, id string, match tags) (execution.Stored, error) {
+func (r *resolving) run(ctx context.Context, id string, match Precondition) (execution.Stored, error) {
 	op := operation{
 		name: "resolve", match: match, apply: r.apply,
 		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
@@ -84,8 +45,8 @@ func (r *resolving) run(ctx context.Context, id string, match tags) (execution.S
 		},
 	}
 	stored, written, err := r.operate(ctx, id, op)
-	if _, rejected := errors.AsType[problem](err); rejected && r.completed {
-		op.match = tags{} // it held when the claim was written
+	if _, rejected := errors.AsType[Rejection](err); rejected && r.completed {
+		op.match = nil // it held when the claim was written
 		stored, written, err = r.operate(ctx, id, op)
 	}
 	if err != nil {
@@ -118,7 +79,7 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 	if decision == execution.NoOp {
 		return completion, decision, nil
 	}
-	c, err := r.readClaim(ctx, e.ExecutionID)
+	c, err := r.ReadClaim(ctx, e.ExecutionID)
 	if err != nil {
 		return execution.Change{}, 0, err
 	}
@@ -162,7 +123,7 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 	id := current.Execution.ExecutionID
 	c, err := r.Claims.Resolve(ctx, id, r.request)
 	if _, rejected := errors.AsType[claim.ResolveError](err); rejected {
-		return "", problem{NotPossible, fmt.Sprintf("cannot resolve execution %q: %v", id, err)}
+		return "", Rejection{WrongState, fmt.Sprintf("cannot resolve execution %q: %v", id, err)}
 	}
 	if err != nil {
 		return "", err
@@ -189,8 +150,8 @@ func (o *Orchestrator) finishResolve(ctx context.Context, c *claim.Claim) error 
 	op := resolving{Orchestrator: o, request: claim.ResolveRequest{
 		Step: resolved.Step, Ref: result.Ref, Value: result.Value, By: resolved.By, Reason: resolved.Reason,
 	}}
-	_, err := op.run(ctx, c.ID, tags{})
-	if _, rejected := errors.AsType[problem](err); rejected {
+	_, err := op.run(ctx, c.ID, nil)
+	if _, rejected := errors.AsType[Rejection](err); rejected {
 		return nil // another operator has acted since the claim was read
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -174,7 +175,7 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
 				id := prepare(t, b)
 				path := "/v1/executions/" + id + "/resolve"
 				for range 2 {
-					v := read[orchestrator.View](t, b.post(path, chargeFound, http.StatusOK, why), http.StatusOK)
+					v := read[api.View](t, b.post(path, chargeFound, http.StatusOK, why), http.StatusOK)
 					if v.Status != execution.Failed || v.Effect != claim.EffectPartial || !slices.Equal(v.RemainingSteps, []string{"ship"}) {
 						t.Errorf("%s, effect %s, remaining %q", v.Status, v.Effect, v.RemainingSteps)
 					}
@@ -196,7 +197,7 @@ func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) { // O4
 			b.claims(t, "82f3", called)
 			b.bury(t, "82f3", 1, reason)
 			for _, status := range []execution.Status{execution.Running, execution.Failed} {
-				page := read[orchestrator.LetterPage](t, b.ask(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
+				page := read[api.LetterPage](t, b.ask(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
 				if l := page.DeadLetters[0]; l.Status != status || l.Verdict != orchestrator.OutcomeUnknown {
 					t.Errorf("%s: %s with verdict %q, want %s and an unknown outcome", reason, l.Status, l.Verdict, status)
 				}

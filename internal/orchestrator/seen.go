@@ -81,3 +81,8 @@ func (s *seen) among(id string, moments []diagram.Moment) []diagram.Moment {
 	}
 	return moments
 }
+
+// AddSeen inserts, by time, the events that this process received for an execution and that changed nothing.
+func (o *Orchestrator) AddSeen(id string, moments []diagram.Moment) []diagram.Moment {
+	return o.seen.among(id, moments)
+}

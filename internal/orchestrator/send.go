@@ -16,6 +16,11 @@ const outageWait = 3 * time.Second
 
 type requestStartKey struct{}
 
+// WithRequestStart marks ctx as that of a request that starts now, to which outageWait applies.
+func WithRequestStart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, requestStartKey{}, time.Now())
+}
+
 // sendTask sends the task of an execution, as a scheduled message if it has a RunAt. The
 // broker's clock therefore decides when it starts, however often it is sent. If ctx belongs
 // to an HTTP request, outageWait applies.

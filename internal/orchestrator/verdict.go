@@ -109,7 +109,7 @@ func replayVerdict(e *execution.Execution, c *claim.Claim, barred bool, now time
 // whyBarred explains why a failed child of a cancelled parent is not replayed.
 func whyBarred(e *execution.Execution, c *claim.Claim) string {
 	why := fmt.Sprintf("its parent %q was cancelled, so it never runs again", e.Orchestration)
-	if effectOf(*e, c) == claim.EffectUnknown {
+	if EffectOf(*e, c) == claim.EffectUnknown {
 		why += "; a call may have succeeded: check the downstream, and resolve the execution if it did"
 	}
 	return why

@@ -76,7 +76,7 @@ func testRoutes(t *testing.T, release version) {
 				Schemas map[string]struct{ Properties map[string]json.RawMessage }
 			}
 		}
-		must(t, json.Unmarshal([]byte(v.read(t, "internal/orchestrator/openapi.json")), &api))
+		must(t, json.Unmarshal([]byte(v.read(t, v.glob(t, "internal/*/openapi.json")[0])), &api))
 		for path, methods := range api.Paths {
 			for method := range methods {
 				all = append(all, method+" "+path)

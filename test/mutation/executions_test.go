@@ -196,7 +196,7 @@ var ofExecutions = []variant{
 	{
 		"E7", "an execution is resolved and its claim is not", "orchestrator/resolve.go",
 		`c, err := r.Claims.Resolve(ctx, id, r.request)`, `c, err := r.claim, error(nil)`,
-		"orchestrator.TestResolveClosesClaimAndExecutionWithoutACall",
+		"api.TestResolveClosesClaimAndExecutionWithoutACall",
 	},
 	{
 		"E7", "the reconciler ignores an interrupted resolve", "orchestrator/reconcile.go",
@@ -214,14 +214,14 @@ var ofExecutions = []variant{
 		"orchestrator.TestResolve_InterruptedAfterTheClaimWrite",
 	},
 	{
-		"E8", "a cancel does not ask for the version that was seen", "orchestrator/cancel.go",
-		`!match.given`, `false`,
-		"orchestrator.TestCancelTakesTheVersionThatWasSeen",
+		"E8", "a cancel does not ask for the version that was seen", "api/commands.go",
+		`match == nil`, `false`,
+		"api.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{
 		"E8", "a cancelled execution's claim is left to whoever comes", "orchestrator/cancel.go",
 		`manager.Cancel(ctx, look(e))`, `manager.Read(ctx, e.ID)`,
-		"orchestrator.TestCancelTakesTheVersionThatWasSeen",
+		"api.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{
 		"E8", "a cancelled part runs on in its orchestration", "orchestrator/cancel.go",
@@ -240,14 +240,14 @@ var ofExecutions = []variant{
 		"execution.TestEveryEventInEveryState",
 	},
 	{
-		"O3", "the list is in the order of changes", "orchestrator/index.go",
+		"O3", "the list is in the order of changes", "api/index.go",
 		`return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`, `return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`,
-		"orchestrator.TestTheNewestExecutionsAreListedFirstAsTheyStand",
+		"api.TestTheNewestExecutionsAreListedFirstAsTheyStand",
 	},
 	{
 		"O4", "a dead letter whose outcome is unknown is said to be safe", "orchestrator/verdict.go",
 		`case e.Uncertain(), eligibility == claim.ReplayNeedsAssertion:`, `case false:`,
-		"orchestrator.TestADeadLetterIsToldWhatAReplayWouldComeTo",
+		"api.TestADeadLetterIsToldWhatAReplayWouldComeTo",
 	},
 	{
 		"O5", "a final state is written without a notice", "orchestrator/notify.go",
@@ -257,17 +257,17 @@ var ofExecutions = []variant{
 	{
 		"O6", "a bulk replay includes unknown outcomes", "orchestrator/bulk.go",
 		`case l.Verdict == Safe,`, `case l.Verdict != Inert,`,
-		"orchestrator.TestBulk_ReplaysOnlyWhatIsSafe",
+		"api.TestBulk_ReplaysOnlyWhatIsSafe",
 	},
 	{
 		"O7", "a scheduled task is sent at once", "orchestrator/send.go",
 		`!e.RunAt.IsZero()`, `false`,
-		"orchestrator.TestSchedule_EverySendIsScheduled",
+		"api.TestSchedule_EverySendIsScheduled",
 	},
 	{
 		"E8", "the relay does not finish a cancel", "orchestrator/notify.go",
 		`entry.Lane() != execution.LaneCancels`, `true`,
-		"orchestrator.TestCancel_FailsUntilEveryClaimIsMarked",
+		"api.TestCancel_FailsUntilEveryClaimIsMarked",
 	},
 	{
 		"E8", "a child of a cancelled parent is replayed", "orchestrator/replay.go",
@@ -305,18 +305,18 @@ var ofExecutions = []variant{
 		"orchestrator.TestRelay_StuckLaneDelaysNoOther",
 	},
 	{
-		"O1", "a key makes an execution every time", "orchestrator/key.go",
+		"O1", "a key makes an execution every time", "api/key.go",
 		`EncodeToString(digest[:])`, `EncodeToString(digest[:1]) + rand.Text()`,
-		"orchestrator.TestAKeyMakesOneExecution",
+		"api.TestAKeyMakesOneExecution",
 	},
 	{
 		"O1", "another request under a key is answered with the first", "orchestrator/create.go",
 		`!stored.Execution.SameRequest(e)`, `false`,
-		"orchestrator.TestAKeyMakesOneExecution",
+		"api.TestAKeyMakesOneExecution",
 	},
 	{
 		"O2", "a creation that did not happen is answered as done", "orchestrator/create.go",
-		`0, errors.Join(cause, message.ErrTransient)`, `http.StatusCreated, nil`,
-		"orchestrator.TestALostAnswerToTheCreationIsAnsweredFromWhatStands",
+		`false, errors.Join(cause, message.ErrTransient)`, `true, nil`,
+		"api.TestALostAnswerToTheCreationIsAnsweredFromWhatStands",
 	},
 }

@@ -44,8 +44,8 @@ var ofAdviceHistories = []variant{
 	},
 	{
 		promises: advice + "CANCEL", says: "a cancel waits for its notification", file: "orchestrator/cancel.go",
-		good:   `ctx, stop := o.followUp(r.Context())`,
-		broken: `o.tryNotice(r.Context(), queuedNotice{entry: notice, at: time.Now()}); ctx, stop := o.followUp(r.Context())`,
+		good:   `ctx, stop := o.followUp(ctx)`,
+		broken: `o.tryNotice(ctx, queuedNotice{entry: notice, at: time.Now()}); ctx, stop := o.followUp(ctx)`,
 	},
 	{
 		promises: advice + "STALL", says: "a full notification topic delays completions", file: "orchestrator/notify.go",

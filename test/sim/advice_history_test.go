@@ -153,7 +153,7 @@ const workerGrace = 65 * time.Second
 func (a *adviceHistory) startProcess(r *running) {
 	if isOrchestrator(r.id) {
 		r.stop = a.orchestratorAs(r.id, true, func(c *orchestratorsvc.Config) { c.NotifyTopic, c.Slots = notifyTopic, 1 })
-		r.api = a.api.API()
+		r.api = a.api.Handler()
 		return
 	}
 	var at process.Settings

@@ -20,7 +20,7 @@ func (w *world) operate(path, body, want string) {
 	w.t.Helper()
 	response, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, path, strings.NewReader(body))
 	r.Header.Set("If-Match", "*")
-	if w.api.API().ServeHTTP(response, r); response.Code != http.StatusOK || !strings.Contains(response.Body.String(), want) {
+	if w.api.Handler().ServeHTTP(response, r); response.Code != http.StatusOK || !strings.Contains(response.Body.String(), want) {
 		w.t.Fatalf("POST %s: %d %.400s, want %s", path, response.Code, response.Body, want)
 	}
 }

@@ -60,7 +60,7 @@ func diverted(w *world) *tracetest.SpanRecorder {
 func (w *world) drawn() picture.Diagram {
 	w.t.Helper()
 	var line picture.Timeline
-	if err := json.Unmarshal([]byte(w.looked(w.api.API(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
+	if err := json.Unmarshal([]byte(w.looked(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
 		w.t.Fatal(err)
 	}
 	return picture.Of(line)
@@ -166,7 +166,7 @@ func TestTheTraceThatIsShownIsTheOneThatTelemetryHas(t *testing.T) {
 		if c := w.claim("82f3"); len(c.Attempts) != 2 || !strings.Contains(c.Attempts[0].Trace, id) || !strings.Contains(c.Attempts[1].Trace, id) {
 			t.Errorf("the grants: %+v, want both in trace %s", c.Attempts, id)
 		}
-		shown, err := dashboard.New(dashboard.Options{API: w.api.API(), MaxSubscribers: 1, Log: w.log("page")})
+		shown, err := dashboard.New(dashboard.Options{API: w.api.Handler(), MaxSubscribers: 1, Log: w.log("page")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -174,7 +174,7 @@ func TestTheTraceThatIsShownIsTheOneThatTelemetryHas(t *testing.T) {
 			t.Errorf("the page does not show trace %s:\n%s", id, text)
 		}
 		var line picture.Timeline
-		if err := json.Unmarshal([]byte(w.looked(w.api.API(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
+		if err := json.Unmarshal([]byte(w.looked(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
 			t.Fatal(err)
 		}
 		if text := picture.Text(picture.Of(line), 0); !strings.Contains(text, "\ntrace "+id+"\n") {

@@ -114,7 +114,7 @@ func (pl *player) startProcess(r *running) {
 		r.stop = pl.workerWith(r.id, r.handlers, pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id), pl.withPauses)
 	case 'o':
 		r.stop = pl.orchestratorAs(r.id, true)
-		r.api = pl.api.API()
+		r.api = pl.api.Handler()
 	case 'p':
 		r.stop = pl.projector(r.id)
 	}

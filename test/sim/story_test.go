@@ -35,7 +35,7 @@ func (w *world) submit(body string) *http.Response {
 func (w *world) submitIn(ctx context.Context, body string) *http.Response {
 	w.t.Helper()
 	recorder := httptest.NewRecorder()
-	w.api.API().ServeHTTP(recorder, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/executions", strings.NewReader(body)))
+	w.api.Handler().ServeHTTP(recorder, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/executions", strings.NewReader(body)))
 	response := recorder.Result()
 	if response.StatusCode != http.StatusCreated {
 		answer, _ := io.ReadAll(response.Body)

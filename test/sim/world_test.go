@@ -13,13 +13,13 @@ import (
 	cosmosemulator "oneeffect/emulator/cosmos"
 	downstreamemulator "oneeffect/emulator/downstream"
 	brokeremulator "oneeffect/emulator/servicebus"
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/embedded"
 	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/service/workersvc"
@@ -109,7 +109,7 @@ type world struct {
 	stops  []func() // what ends the processes
 	ended  bool
 	traces trace.TracerProvider // of all processes started from now on; nil: none
-	api    *orchestrator.Orchestrator
+	api    *api.Server
 
 	pace    pace
 	calls   http.RoundTripper                 // to the downstream
@@ -262,8 +262,8 @@ func (w *world) orchestratorAs(id string, listens bool, change ...func(*orchestr
 	}
 	service, err := orchestratorsvc.New(cfg, deps)
 	if err == nil {
-		w.api = service.Orchestrator
-		w.api.ReplaySettle = w.pace.replaySettle // may be zero, which the flag may not
+		w.api = service.API
+		service.Orchestrator.ReplaySettle = w.pace.replaySettle // may be zero, which the flag may not
 	}
 	return w.run(service, err)
 }

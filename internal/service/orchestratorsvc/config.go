@@ -9,6 +9,7 @@ import (
 	"io"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/auth"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
@@ -59,7 +60,7 @@ func Defaults() Config {
 		RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second,
 		ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute, ReconcileRU: orchestrator.DefaultReconcileRU,
 		FollowPeriod: time.Second, FollowWindow: 24 * time.Hour, ReplaySettle: 21 * time.Minute,
-		MaxWaiters: orchestrator.DefaultWaiters, MaxRequestBytes: orchestrator.DefaultRequestBytes, MessageTTL: 14 * 24 * time.Hour,
+		MaxWaiters: api.DefaultWaiters, MaxRequestBytes: api.DefaultRequestBytes, MessageTTL: 14 * 24 * time.Hour,
 	}
 }
 

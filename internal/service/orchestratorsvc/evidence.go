@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/api"
 )
 
 // shelf serves the runs in a folder of evidence, those of the crash matrix among
@@ -55,7 +55,7 @@ func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.Set("Content-Type", "text/plain; charset=utf-8")
 		s.files.ServeHTTP(w, r)
 	default:
-		orchestrator.WriteProblem(w, orchestrator.NoSuchResource, "no such evidence: the runs are at /evidence/")
+		api.WriteProblem(w, api.NoSuchResource, "no such evidence: the runs are at /evidence/")
 	}
 }
 
@@ -63,11 +63,11 @@ func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *shelf) page(w http.ResponseWriter, run string) {
 	text, err := fs.ReadFile(s.runs, path.Join(run, "index.html"))
 	if errors.Is(err, fs.ErrNotExist) {
-		orchestrator.WriteProblem(w, orchestrator.NoSuchResource, "no such run: the runs are listed at /evidence/")
+		api.WriteProblem(w, api.NoSuchResource, "no such run: the runs are listed at /evidence/")
 		return
 	}
 	if err != nil {
-		orchestrator.WriteProblem(w, orchestrator.Unavailable, "the evidence directory cannot be read")
+		api.WriteProblem(w, api.Unavailable, "the evidence directory cannot be read")
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -86,7 +86,7 @@ type evidenceRun struct {
 func (s *shelf) list(w http.ResponseWriter) {
 	entries, err := fs.ReadDir(s.runs, ".")
 	if err != nil {
-		orchestrator.WriteProblem(w, orchestrator.Unavailable, "the evidence directory cannot be read")
+		api.WriteProblem(w, api.Unavailable, "the evidence directory cannot be read")
 		return
 	}
 	var runs []evidenceRun

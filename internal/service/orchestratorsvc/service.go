@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"oneeffect/internal/api"
+
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"golang.org/x/sync/errgroup"
 
@@ -27,8 +29,9 @@ const apiConcurrency = 128
 
 // Service is an assembled orchestrator.
 type Service struct {
-	// Orchestrator may be adjusted until Run is called.
+	// Orchestrator and API may be adjusted until Run is called.
 	Orchestrator *orchestrator.Orchestrator
+	API          *api.Server
 
 	cfg       Config
 	deps      process.Deps
@@ -60,13 +63,14 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		Attachment: &servicebus.Attachment{},
 	}}
 	if s.Orchestrator, err = s.newOrchestrator(); err == nil {
+		s.API = s.newAPI()
 		s.dashboard, err = s.newDashboard()
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close(context.Background()))
 	}
-	s.Orchestrator.Changed = s.dashboard.Live.Publish
-	s.Orchestrator.Watched = s.dashboard.Live.Watched
+	s.API.Changed = s.dashboard.Live.Publish
+	s.API.Watched = s.dashboard.Live.Watched
 	return s, nil
 }
 
@@ -81,16 +85,14 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 		return nil, err
 	}
 	o := &orchestrator.Orchestrator{
-		Store: db.Executions(), Views: db.Executions(), Send: tasks.Send, DeadLetters: bus.DeadLetters(cfg.QueueName()),
+		Store: db.Executions(), Send: tasks.Send, DeadLetters: bus.DeadLetters(cfg.QueueName()),
 		Claims: &claim.Manager{
 			Store: db.Claims(), Process: cfg.ID + "/" + claim.Nonce(), Timeout: cfg.StoreLimit, Clock: cfg.Clock,
 			Policy: claim.Policy{Lease: cfg.Lease, ChallengerMargin: cfg.ChallengerMargin, Retention: cfg.Keep},
 		},
 		SendTimeout: cfg.SendTimeout, RelayAge: cfg.RelayAge, RelayPeriod: cfg.RelayPeriod, MaxMessage: cfg.MaxMessage,
 		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod, ReconcileRU: cfg.ReconcileRU, TypeStates: db.Types().States,
-		ReplaySettle: cfg.ReplaySettle, FollowPeriod: cfg.FollowPeriod, FollowWindow: cfg.FollowWindow,
-		SendLater: tasks.SendLater, Types: db.Types(), Format: db.Format, RequireUpgrade: db.RequireFormat2, Missing: s.missingResource,
-		MaxWaiters: cfg.MaxWaiters, MaxRequestBytes: cfg.MaxRequestBytes, MessageTTL: cfg.MessageTTL,
+		ReplaySettle: cfg.ReplaySettle, SendLater: tasks.SendLater, Format: db.Format, RequireUpgrade: db.RequireFormat2,
 		Log: s.deps.Log, Counters: counters,
 	}
 	if cfg.NotifyTopic != "" {
@@ -106,8 +108,16 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 	return o, nil
 }
 
+func (s *Service) newAPI() *api.Server {
+	cfg, db := s.cfg, s.conns.Cosmos
+	return api.New(s.Orchestrator, api.Options{
+		Views: db.Executions(), Types: db.Types(), FollowPeriod: cfg.FollowPeriod, FollowWindow: cfg.FollowWindow,
+		MaxWaiters: cfg.MaxWaiters, MaxRequestBytes: cfg.MaxRequestBytes, MessageTTL: cfg.MessageTTL, Missing: s.missingResource,
+	})
+}
+
 func (s *Service) newDashboard() (*dashboard.Page, error) {
-	options := dashboard.Options{API: s.Orchestrator.API(), MaxSubscribers: s.cfg.MaxSubscribers, Log: s.deps.Log}
+	options := dashboard.Options{API: s.API.Handler(), MaxSubscribers: s.cfg.MaxSubscribers, Log: s.deps.Log}
 	if s.cfg.Access.Client != "" {
 		options.SignOut = auth.SignOut
 	}
@@ -150,13 +160,13 @@ func (s *Service) Run(ctx context.Context) error {
 	_, unchecked := constraints.Check(s.cfg.Horizon())
 	constraints.Log(ctx, log, unchecked)
 	group, ctx := errgroup.WithContext(ctx)
-	context.AfterFunc(ctx, o.ReleaseWaiters)
-	for _, loop := range []func(context.Context) error{s.checkStartup, o.Relay, o.Reconcile, o.Clear, o.WatchPauses, s.dashboard.Live.Run} {
+	context.AfterFunc(ctx, s.API.ReleaseWaiters)
+	for _, loop := range []func(context.Context) error{s.checkStartup, o.Relay, o.Reconcile, o.Clear, s.API.WatchPauses, s.dashboard.Live.Run} {
 		group.Go(func() error { return loop(ctx) })
 	}
 	group.Go(func() error { return s.cfg.Profile(ctx, log) })
 	if !s.cfg.NoList {
-		group.Go(func() error { return o.Follow(ctx) })
+		group.Go(func() error { return s.API.Follow(ctx) })
 	}
 	if !s.cfg.NoEvents {
 		group.Go(func() error { return process.Receive(ctx, s.receiver, o.Handle) })

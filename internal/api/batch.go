@@ -1,0 +1,146 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	maxBatch         = 1000
+	maxPreviousKeys  = 16
+	maxBatchBody     = 4 << 20
+	batchConcurrency = 64
+	batchTimeout     = 35 * time.Second // leaves one send timeout before the server's write timeout
+	batchItemForm    = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "previousKeys":[…], "runAt":…}`
+)
+
+// BatchResult is the outcome of one submission in a batch.
+type BatchResult struct {
+	Status      int              `json:"status"` // as for a single submission
+	ExecutionID string           `json:"executionId,omitzero"`
+	Problem     *ProblemDocument `json:"problem,omitzero"`
+	Warning     string           `json:"warning,omitzero"`
+	PreviousKey string           `json:"previousKey,omitzero"` // the key under which the execution exists, if it is one of previousKeys
+}
+
+// batchItems are undecoded submissions, so that an invalid one fails alone.
+type batchItems []jsontext.Value
+
+// UnmarshalJSONFrom stops at maxBatch items: millions of tiny ones would exhaust memory.
+func (b *batchItems) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	if d.PeekKind() != '[' {
+		return json.UnmarshalDecode(d, (*[]jsontext.Value)(b)) // null, or an error
+	}
+	_, err := d.ReadToken()
+	for err == nil && d.PeekKind() != ']' {
+		var item jsontext.Value
+		if item, err = d.ReadValue(); len(*b) <= maxBatch {
+			*b = append(*b, item.Clone())
+		}
+	}
+	if err == nil {
+		_, err = d.ReadToken()
+	}
+	return err
+}
+
+// batch submits independent executions concurrently, and returns their results in order.
+func (o *Server) batch(w http.ResponseWriter, r *http.Request) {
+	items, key, err := readBatch(r)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), batchTimeout)
+	defer cancel()
+	results := make([]BatchResult, len(items))
+	_ = inParallel(len(items), batchConcurrency, func(i int) error { // errors are results
+		results[i] = o.submitItem(ctx, items[i], key, i)
+		return nil
+	})
+	o.writeJSON(w, r, http.StatusOK, map[string][]BatchResult{"results": results})
+}
+
+func readBatch(r *http.Request) (items batchItems, key string, err error) {
+	if key, err = idempotencyKey(r); err != nil {
+		return nil, "", err
+	}
+	text, err := readText(r)
+	if err != nil {
+		return nil, "", err
+	}
+	var body struct {
+		Executions batchItems `json:"executions"`
+	}
+	// Each item is validated strictly when it is decoded.
+	err = json.Unmarshal(text, &body, json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true), jsonAnyText)
+	if err != nil {
+		return nil, "", decodeProblem(err, `{"executions":[…]}`)
+	}
+	if len(body.Executions) == 0 || len(body.Executions) > maxBatch {
+		return nil, "", problem{InvalidRequest, fmt.Sprintf("a batch must have 1 to %d executions: split a larger one", maxBatch)}
+	}
+	return body.Executions, unquoteKey(key), nil
+}
+
+func (o *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) BatchResult {
+	var item struct {
+		request
+		Key          string   `json:"idempotencyKey"`
+		PreviousKeys []string `json:"previousKeys"`
+	}
+	failed := func(err error) BatchResult {
+		p := o.problemFor(ctx, "/v1/batches", err)
+		return BatchResult{Status: p.kind.Status(), ExecutionID: item.ExecutionID, Problem: new(p.document())}
+	}
+	switch err := decodeBody(text, &item, batchItemForm); {
+	case err != nil:
+		return failed(err)
+	case len(text) > maxBody:
+		return failed(readProblem(&http.MaxBytesError{Limit: maxBody}))
+	case len(item.Key) > maxKey:
+		return failed(problem{InvalidRequest, fmt.Sprintf("idempotencyKey has %d bytes: use at most %d", len(item.Key), maxKey)})
+	case len(item.PreviousKeys) > maxPreviousKeys || slices.ContainsFunc(item.PreviousKeys, func(k string) bool { return k == "" || len(k) > maxKey }):
+		return failed(problem{InvalidRequest, fmt.Sprintf("previousKeys must have at most %d keys of 1 to %d bytes", maxPreviousKeys, maxKey)})
+	case len(item.PreviousKeys) > 0 && (item.Key == "" || item.ExecutionID != ""):
+		return failed(problem{InvalidRequest, "previousKeys requires idempotencyKey, and cannot be combined with executionId"})
+	case ctx.Err() != nil:
+		return failed(problem{Unavailable, "the batch timed out before this execution was submitted: submit it again"})
+	}
+	if item.Key == "" && batchKey != "" {
+		item.Key = batchKey + "\x00" + strconv.Itoa(index)
+	}
+	keyless := item.Key == "" && item.ExecutionID == ""
+	previous, err := o.firstUsedKey(ctx, item.PreviousKeys)
+	if err != nil {
+		return failed(err)
+	}
+	stored, status, err := o.submit(ctx, &item.request, cmp.Or(previous, item.Key))
+	if err != nil {
+		return failed(err)
+	}
+	result := BatchResult{Status: status, ExecutionID: stored.Execution.ExecutionID, PreviousKey: previous}
+	if keyless {
+		result.Warning = "repeating this batch would submit the task again: set executionId, idempotencyKey or the Idempotency-Key header"
+	}
+	return result
+}
+
+// inParallel calls do for 0 to n-1, at most limit at a time, and returns the first error.
+func inParallel(n, limit int, do func(i int) error) error {
+	var group errgroup.Group
+	group.SetLimit(limit)
+	for i := range n {
+		group.Go(func() error { return do(i) })
+	}
+	return group.Wait()
+}

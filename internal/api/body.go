@@ -1,0 +1,111 @@
+package api
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"mime"
+	"net/http"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/message"
+)
+
+// jsonBody rejects a body that is declared as anything but JSON in a known charset.
+func jsonBody(r *http.Request) error {
+	if r.Method != http.MethodPost {
+		return nil
+	}
+	if coding := r.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
+		return problem{NotJSON, "the body is encoded as " + strconv.QuoteToASCII(coding) + ": send it uncompressed"}
+	}
+	switch charsetOf(r) {
+	case "", "utf-8", "utf8", "us-ascii", "utf-16", "iso-8859-1":
+		if declared := r.Header.Get("Content-Type"); declared == "" || message.IsJSON(declared) {
+			return nil
+		}
+	}
+	return problem{NotJSON, "the body is " + strconv.QuoteToASCII(r.Header.Get("Content-Type")) + ": send application/json in UTF-8"}
+}
+
+func charsetOf(r *http.Request) string {
+	_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // malformed: no charset
+	return strings.ToLower(parameters["charset"])
+}
+
+// timeout is implemented by the errors of a connection.
+type timeout interface {
+	error
+	Timeout() bool
+}
+
+// readBody decodes a request body. form shows the expected fields, for error messages.
+func readBody(r *http.Request, into any, form string, required bool) error {
+	text, err := readText(r)
+	if err != nil || len(text) == 0 && !required {
+		return err
+	}
+	return decodeBody(text, into, form)
+}
+
+// readText returns the request body as UTF-8.
+func readText(r *http.Request) ([]byte, error) {
+	var buffer bytes.Buffer
+	buffer.Grow(int(max(r.ContentLength, 0)) + bytes.MinRead) // limitBody has checked the length
+	if _, err := buffer.ReadFrom(r.Body); err != nil {
+		return nil, readProblem(err)
+	}
+	body := message.UTF8(buffer.Bytes())
+	if !utf8.Valid(body) && charsetOf(r) == "iso-8859-1" {
+		body = nil
+		for _, b := range buffer.Bytes() {
+			body = utf8.AppendRune(body, rune(b))
+		}
+	}
+	return body, nil
+}
+
+func readProblem(err error) problem {
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return problem{BodyTooLarge, fmt.Sprintf("the body has more than %d bytes: split the request, or store the data elsewhere and send a reference", tooLarge.Limit)}
+	}
+	if late, ok := errors.AsType[timeout](err); ok && late.Timeout() { // the server's ReadTimeout
+		return problem{SlowBody, "the body did not arrive in time: send the request again"}
+	}
+	return problem{InvalidRequest, "the body is incomplete: send the request again"}
+}
+
+func decodeBody(text []byte, into any, form string) error {
+	if err := message.Decode(text, into, json.RejectUnknownMembers(true)); err != nil {
+		return decodeProblem(err, form)
+	}
+	return nil
+}
+
+// decodeProblem explains a mismatch in terms of JSON fields instead of Go types.
+func decodeProblem(err error, form string) problem {
+	if p, ok := asProblem(err); ok { // from an UnmarshalJSON method
+		return p
+	}
+	cause := err.Error()
+	if mismatch, ok := errors.AsType[*json.SemanticError](err); ok {
+		switch name := mismatch.JSONPointer.LastToken(); {
+		case errors.Is(err, json.ErrUnknownName):
+			cause = fmt.Sprintf("unknown field %.64q", name)
+			for known := range strings.SplitSeq(form, `"`) {
+				if known != name && strings.EqualFold(known, strings.ReplaceAll(name, "_", "")) {
+					return problem{InvalidRequest, fmt.Sprintf("%s: field names are case-sensitive, write %q", cause, known)}
+				}
+			}
+		case mismatch.JSONPointer == "":
+			cause = "it is not a JSON object"
+		default:
+			cause = fmt.Sprintf("the value at %q has the wrong type or format", mismatch.JSONPointer)
+		}
+	}
+	return problem{InvalidRequest, fmt.Sprintf("the body is not %s: %s", form, cause)}
+}

@@ -1,0 +1,95 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+const (
+	expiryNotice = 24 * time.Hour // how long before an expiry the warnings start
+	expirySample = 50             // the oldest tasks whose claims are read
+	expiryTTL    = 30 * time.Second
+)
+
+// Expiry is the earliest time at which a limit affects a task of a paused type.
+type Expiry struct {
+	Limit       string    `json:"limit"` // a key of expiryEffects
+	At          time.Time `json:"at"`
+	ExecutionID string    `json:"executionId"`
+}
+
+var expiryEffects = map[string]string{
+	"keyWindow":  "the idempotency key of execution %q expires at %s: resume before then, or it fails with an unknown outcome",
+	"messageTTL": "the message of execution %q may expire from %s: resume before then, or it is dead-lettered",
+	"notAfter":   "execution %q reaches its notAfter at %s: resume before then, or it never runs",
+}
+
+func (e Expiry) near() bool { return time.Until(e.At) < expiryNotice }
+
+func (e Expiry) warning() string {
+	return fmt.Sprintf(expiryEffects[e.Limit], e.ExecutionID, e.At.Format(time.RFC3339))
+}
+
+func (o *Server) expiriesOf(ctx context.Context, p message.TypePause) ([]Expiry, error) {
+	return o.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]Expiry, error) { return o.readExpiries(ctx, p.Type) })
+}
+
+// readExpiries examines the oldest running tasks of a type, among those in the index and
+// one page of an indexed query.
+func (o *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry, error) {
+	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{taskType}}
+	page, err := o.older(ctx, filter, continuation{Below: nextSecond(time.Now())}, maxListPage)
+	if err != nil || len(page.Executions) == 0 {
+		return nil, err
+	}
+	rows := page.Executions
+	if page.Next != "" {
+		recent, _, _, _ := o.index.page(filter, "", position{}, maxIndexed)
+		rows = append(rows, rowsOf(recent)...)
+	}
+	slices.SortFunc(rows, func(a, b Row) int { return dueAt(a.Summary).Compare(dueAt(b.Summary)) })
+	rows = slices.CompactFunc(rows, func(a, b Row) bool { return a.ExecutionID == b.ExecutionID })
+	oldest := rows[0].Summary
+	expiries := []Expiry{{"notAfter", dueAt(oldest).Add(execution.NotAfterAfter), oldest.ExecutionID}}
+	if o.MessageTTL > 0 {
+		expiries = append(expiries, Expiry{"messageTTL", dueAt(oldest).Add(o.MessageTTL), oldest.ExecutionID})
+	}
+	keys := make([]Expiry, min(len(rows), expirySample))
+	err = inParallel(len(keys), readConcurrency, func(i int) error {
+		c, err := o.Orchestrator.ReadClaim(ctx, rows[i].ExecutionID)
+		if c != nil && (c.Keyed || c.KeylessStep != "") && c.Effect() == claim.EffectUnknown && c.Accepted == nil {
+			keys[i] = Expiry{"keyWindow", c.KeyExpiresAt(), c.ID}
+		}
+		return err
+	})
+	byTime := func(a, b Expiry) int { return a.At.Compare(b.At) }
+	if keys = slices.DeleteFunc(keys, func(e Expiry) bool { return e.Limit == "" }); len(keys) > 0 {
+		expiries = append(expiries, slices.MinFunc(keys, byTime))
+	}
+	slices.SortFunc(expiries, byTime)
+	return expiries, err
+}
+
+// WatchPauses logs a warning every ReconcilePeriod for each limit that a paused task is
+// about to reach, until ctx is cancelled.
+func (o *Server) WatchPauses(ctx context.Context) error {
+	for message.Pause(ctx, o.Orchestrator.ReconcilePeriod) == nil {
+		states, err := o.readTypeStates(ctx)
+		if err != nil {
+			continue // the relay and the reconciler report a Cosmos DB outage
+		}
+		for _, p := range states.Pauses {
+			for _, warning := range o.typeView(ctx, p, states).Warnings {
+				o.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "paused tasks are about to expire", slog.String("type", p.Type), slog.String("detail", warning))
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,39 @@
+package api
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+func TestEntries_StartWithCreationDespiteClockSkew(t *testing.T) {
+	now := time.Now()
+	got := entries([]execution.Note{{What: "created", At: now}}, []claim.Attempt{{Fence: 1, At: now.Add(-time.Millisecond)}})
+	if len(got) != 2 || got[0].What != "created" {
+		t.Errorf("entries = %+v", got)
+	}
+}
+
+func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
+	var o Server
+	o.typeCache.set("", time.Hour, message.TypeStates{Reports: []message.TypeReport{{Type: "t", State: message.TypeOpen}}})
+	for due, want := range map[time.Duration]string{time.Hour: "retrying", -time.Second: WaitBreakerOpen} {
+		if got := o.blockedByType(t.Context(), "t", &Waiting{Reason: "retrying", Until: time.Now().Add(due)}); got.Reason != want {
+			t.Errorf("due in %v: %+v, want %s", due, got, want)
+		}
+	}
+}
+
+func TestBlockedByType_ExplainsADeferredTask(t *testing.T) {
+	var o Server
+	o.typeCache.set("", time.Hour, message.TypeStates{Reports: []message.TypeReport{{Type: "t", State: message.TypeDeferring}}})
+	for taskType, want := range map[string]bool{"t": true, "other": false} {
+		if got := o.blockedByType(t.Context(), taskType, &Waiting{Reason: WaitQueued}); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
+			t.Errorf("%s: %+v", taskType, got)
+		}
+	}
+}

@@ -1,0 +1,224 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+const (
+	followPage    = 500
+	followBackoff = 30 * time.Second // the longest wait after failures
+
+	// After idleAfter periods without a change or a reader, the interval between sweeps
+	// doubles, up to maxIdle periods.
+	idleAfter = 4
+	maxIdle   = 32
+
+	// Limits of the history that is loaded at startup.
+	historyEnough  = 1000 // executions; a longer window is not tried
+	historyLimit   = 5000 // executions; a window with more is abandoned
+	historyTimeout = 3 * time.Second
+)
+
+// Follow maintains the index of the newest executions until ctx is cancelled.
+func (o *Server) Follow(ctx context.Context) error {
+	var feed *feedReader
+	for failures, idle := 0, 0; ctx.Err() == nil; {
+		var changed bool
+		var err error
+		if feed == nil {
+			feed, err = o.loadIndex(ctx)
+		} else {
+			changed, err = o.updateIndex(ctx, feed)
+		}
+		if err != nil && ctx.Err() == nil {
+			if failures++; failures == 1 {
+				o.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "change feed read failed; the execution list is stale", slog.Any("err", err))
+			}
+			if errors.Is(err, message.ErrRefused) {
+				feed = nil // the position may no longer be valid
+			}
+			_ = message.Pause(ctx, backoff(o.FollowPeriod, failures)) // the loop checks ctx
+			continue
+		}
+		if failures > 0 && err == nil {
+			o.Orchestrator.Log.LogAttrs(ctx, slog.LevelInfo, "change feed read recovered", slog.Int("failures", failures))
+		}
+		if failures, idle = 0, idle+1; changed {
+			idle = 0
+		}
+		if o.awaitSweep(ctx, idle) {
+			idle = 0
+		}
+	}
+	o.index.idle.resume()
+	return nil
+}
+
+// backoff doubles a wait with every failure, and adds jitter.
+func backoff(first time.Duration, failures int) time.Duration {
+	wait := min(first<<min(failures, 16), followBackoff)
+	return wait - rand.N(wait/4+1)
+}
+
+// feedReader is a position in the change feed.
+type feedReader struct {
+	since time.Time
+	after string
+}
+
+// sweep reads every partition up to the present. It stops early if visit returns false.
+func (f *feedReader) sweep(ctx context.Context, views Views, visit func([]execution.Summary) bool) (complete bool, err error) {
+	for {
+		page, next, end, err := views.Changed(ctx, f.since, f.after, followPage)
+		if err != nil {
+			return false, fmt.Errorf("read the change feed: %w", err)
+		}
+		f.after = next
+		if !visit(page) || end {
+			return end, nil
+		}
+	}
+}
+
+func (o *Server) updateIndex(ctx context.Context, feed *feedReader) (changed bool, err error) {
+	defer o.index.idle.resume()
+	_, err = feed.sweep(ctx, o.Views, func(page []execution.Summary) bool {
+		if len(page) > 0 {
+			changed = true
+			o.index.apply(page)
+			if o.Changed != nil {
+				o.Changed(page)
+			}
+		}
+		return true
+	})
+	if err == nil {
+		o.index.caughtUp(time.Now().UTC())
+	}
+	return changed, err
+}
+
+// loadIndex fills the index at a cost that does not depend on the amount of history. The
+// feed can only be read forwards, so it tries longer and longer windows, up to
+// FollowWindow, and keeps the last one that was within the limits.
+func (o *Server) loadIndex(ctx context.Context) (*feedReader, error) {
+	best, err := o.loadWindow(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	recent := best.feed.since
+	history, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	for window := time.Duration(0); window < o.FollowWindow && best.read < historyEnough; {
+		window = min(max(5*window, 30*time.Second), o.FollowWindow)
+		longer, err := o.loadWindow(history, window)
+		if err != nil || longer == nil {
+			break // queries find what is older than the index
+		}
+		best = longer
+	}
+	if history.Err() == nil && o.backfill(ctx, &best.index) {
+		best.feed = &feedReader{since: recent} // a query may have missed a change that the feed has passed
+	}
+	o.index.replace(&best.index, time.Now().UTC())
+	if o.Changed != nil {
+		o.Changed(nil)
+	}
+	return best.feed, nil
+}
+
+type loadedWindow struct {
+	index index
+	feed  *feedReader
+	read  int
+}
+
+// loadWindow indexes the executions created within a window. It returns nil if there are
+// too many, except for the zero window, which has no shorter alternative.
+func (o *Server) loadWindow(ctx context.Context, window time.Duration) (*loadedWindow, error) {
+	floor := time.Now().Add(-window)
+	skew := min(max(window/4, 5*time.Second), 5*time.Minute) // createdAt and the feed use different clocks
+	w := &loadedWindow{feed: &feedReader{since: floor.Add(-skew)}}
+	w.index.floor = floor.UTC().Truncate(time.Second)
+	complete, err := w.feed.sweep(ctx, o.Views, func(page []execution.Summary) bool {
+		w.index.apply(page)
+		w.read += len(page)
+		return window == 0 || w.read <= historyLimit
+	})
+	if !complete {
+		return nil, err
+	}
+	return w, nil
+}
+
+// awaitSweep waits for the next sweep, after a number of sweeps without changes. It
+// reports whether a reader cut the wait short.
+func (o *Server) awaitSweep(ctx context.Context, idle int) (wanted bool) {
+	if message.Pause(ctx, o.FollowPeriod) != nil || idle <= idleAfter {
+		return false
+	}
+	wake := o.index.idle.suspend()
+	for range min(1<<min(idle-idleAfter, 16), maxIdle) - 1 {
+		if o.Watched != nil && o.Watched() {
+			return true
+		}
+		select {
+		case <-wake:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-time.After(o.FollowPeriod):
+		}
+	}
+	return false
+}
+
+// idleFeed lets a reader of the index interrupt the backoff and wait for a fresh sweep.
+type idleFeed struct {
+	mu          sync.Mutex
+	wake, swept chan struct{} // nil unless Follow is backing off
+}
+
+func (f *idleFeed) suspend() (wake <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.wake, f.swept = make(chan struct{}, 1), make(chan struct{})
+	return f.wake
+}
+
+func (f *idleFeed) resume() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.swept != nil {
+		close(f.swept)
+	}
+	f.wake, f.swept = nil, nil
+}
+
+// refresh returns at once unless Follow is backing off, and within a second otherwise.
+func (f *idleFeed) refresh(ctx context.Context) {
+	f.mu.Lock()
+	wake, swept := f.wake, f.swept
+	f.mu.Unlock()
+	if swept == nil {
+		return
+	}
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+	select {
+	case <-swept:
+	case <-ctx.Done():
+	case <-time.After(time.Second):
+	}
+}

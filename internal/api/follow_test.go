@@ -1,0 +1,153 @@
+package api_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"oneeffect/internal/execution"
+)
+
+// listAll follows every link, and counts the executions on sorted pages and on all pages.
+func (b *bench) listAll() (sorted, all int) {
+	for next := "/v1/executions?limit=200"; next != ""; {
+		p := b.page(next)
+		if all += len(p.Executions); p.Order == "newest first" {
+			sorted += len(p.Executions)
+		}
+		next = p.Next
+	}
+	return sorted, all
+}
+
+func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) { // O3
+	for _, test := range []struct{ partitions, split int }{{50, 2}, {1, 9}} {
+		inCluster(t, test.partitions, func(t *testing.T, c *cluster) {
+			writer, reader := c.replica(), c.replica()
+			c.addLatency()
+			const total = 1000 // 100 per second
+			c.start(func(context.Context) error {
+				for i := range total {
+					c.seed(writer, fmt.Sprint(i, "-"), 1)
+					time.Sleep(5 * time.Millisecond)
+				}
+				return nil
+			})
+			wantFresh := func() {
+				t.Helper()
+				if p := reader.page("/v1/executions"); time.Since(p.AsOf) > 2*time.Second || time.Since(p.Executions[0].CreatedAt) > 2*time.Second {
+					t.Errorf("%+v: the list is %v old", test, time.Since(p.AsOf))
+				}
+			}
+			time.Sleep(time.Second)
+			c.start(reader.Follow)
+			time.Sleep(3 * time.Second)
+			wantFresh()
+			c.must(c.server.Split("oneeffect", "executions", test.split))
+			time.Sleep(4 * time.Second)
+			wantFresh()
+			time.Sleep(5 * time.Second)
+			if sorted, all := reader.listAll(); sorted != total || all != total {
+				t.Errorf("%+v: %d sorted of %d listed, want %d", test, sorted, all, total)
+			}
+		})
+	}
+}
+
+func TestFollow_BacksOffUntilThereIsAReader(t *testing.T) {
+	inCluster(t, 50, func(t *testing.T, c *cluster) {
+		b := c.replica()
+		var watched atomic.Bool
+		var changes atomic.Int64
+		b.Watched, b.Changed = watched.Load, func(page []execution.Summary) { changes.Add(int64(len(page))) }
+		c.start(b.Follow)
+		time.Sleep(time.Minute)
+		if _, requests := c.cost(func() { time.Sleep(128 * time.Second) }); requests > 200 {
+			t.Errorf("%d requests in 128 idle seconds", requests)
+		}
+		c.seed(b, "listed", 1)
+		if got := ids(b.page("/v1/executions")); got != "listed0" {
+			t.Errorf("the first list after idling has %q", got)
+		}
+		time.Sleep(45 * time.Second)
+		watched.Store(true)
+		c.seed(b, "watched", 1)
+		if time.Sleep(2 * time.Second); changes.Load() != 2 {
+			t.Errorf("a subscriber got %d of 2 changes", changes.Load())
+		}
+	})
+}
+
+// steadyFeed has one execution per interval, however far back it is read.
+type steadyFeed struct {
+	million
+	interval time.Duration
+	idle     time.Duration // since the last one
+	position time.Time
+	served   int
+}
+
+func (f *steadyFeed) Changed(_ context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error) {
+	if after == "" {
+		f.position = since
+	}
+	for ; len(page) < limit && time.Since(f.position) > f.idle; f.position = f.position.Add(f.interval) {
+		page = append(page, execution.Summary{ExecutionID: fmt.Sprint(f.position.UnixNano()), CreatedAt: f.position})
+	}
+	f.served += len(page)
+	return page, "next", len(page) < limit, nil
+}
+
+func TestFollow_StartupCostDoesNotGrowWithHistory(t *testing.T) {
+	for _, feed := range []*steadyFeed{{interval: time.Second}, {interval: 10 * time.Millisecond}, {interval: time.Millisecond, idle: time.Hour}} {
+		inCluster(t, 1, func(t *testing.T, c *cluster) {
+			b := c.replica()
+			b.Views = feed
+			b.follow()()
+			if feed.served < 1000 || feed.served > 7000 {
+				t.Errorf("one execution every %v: startup read %d", feed.interval, feed.served)
+			}
+		})
+	}
+}
+
+func TestFollow_ListsTheNewestAfterABurst(t *testing.T) { // O3
+	if testing.Short() {
+		t.Skip("slow: make test runs it")
+	}
+	inCluster(t, 4, func(t *testing.T, c *cluster) {
+		const seconds, perSecond = 9, 700
+		writer := c.replica()
+		for second := range seconds {
+			c.seed(writer, fmt.Sprint(second, "-"), perSecond)
+			time.Sleep(time.Second)
+		}
+		c.seed(writer, "last", 1)
+		for _, idle := range []time.Duration{time.Second, 10 * time.Minute} {
+			time.Sleep(idle)
+			reader := c.replica()
+			stop := reader.follow()
+			if got := ids(reader.page("/v1/executions?limit=2")); got != "last0 8-99" {
+				t.Errorf("%v after the burst, the first page has %q", idle, got)
+			}
+			if sorted, all := reader.listAll(); sorted != perSecond+1 || all != seconds*perSecond+1 {
+				t.Errorf("%v after the burst, %d of %d are sorted", idle, sorted, all)
+			}
+			stop()
+		}
+	})
+}
+
+func TestList_FiltersByTypeAndTimeUseTheIndex(t *testing.T) {
+	inCluster(t, 4, func(t *testing.T, c *cluster) {
+		b := c.replica()
+		c.seed(b, "e", 200)
+		for below, filter := range map[time.Time]execution.Filter{time.Now().Add(time.Hour): {Types: []string{"u", "v"}}, time.Now().Add(-time.Hour): {}} {
+			if units, _ := c.cost(func() { _, _, err := b.Views.Older(t.Context(), below, filter, "", 50); c.must(err) }); units > 3 {
+				t.Errorf("%+v: an empty page costs %.0f RU", filter, units)
+			}
+		}
+	})
+}

@@ -1,0 +1,85 @@
+package api
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"oneeffect/internal/message"
+)
+
+// maxKey limits the length of an idempotency key.
+const maxKey = 256
+
+// idempotencyKey returns the request's Idempotency-Key header, or "".
+func idempotencyKey(r *http.Request) (string, error) {
+	keys := r.Header.Values("Idempotency-Key")
+	switch {
+	case len(keys) == 0:
+		return "", nil
+	case len(keys) > 1:
+		return "", problem{InvalidRequest, "the request has several Idempotency-Key headers: send one"}
+	case keys[0] == "" || len(keys[0]) > maxKey:
+		return "", problem{InvalidRequest, fmt.Sprintf("the Idempotency-Key has %d characters: use 1 to %d", len(keys[0]), maxKey)}
+	}
+	return keys[0], nil
+}
+
+var keyEscapes = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
+
+// unquoteKey returns the value of a key that is written as a quoted string.
+func unquoteKey(key string) string {
+	if len(key) < 3 || key[0] != '"' || key[len(key)-1] != '"' {
+		return key
+	}
+	return keyEscapes.Replace(key[1 : len(key)-1])
+}
+
+// idForKey derives an execution ID from the caller and the key, so that one create
+// decides between repeated requests (O1). Without a key the ID is random.
+//
+// Under database format 1 the quotes around a key are part of it. An execution that was
+// stored that way keeps its ID.
+func (o *Server) idForKey(ctx context.Context, key string) (string, error) {
+	if key == "" {
+		return rand.Text(), nil
+	}
+	derive := func(key string) string {
+		digest := sha256.Sum256([]byte(PrincipalOf(ctx).Name + "\x00" + key))
+		return base64.RawURLEncoding.EncodeToString(digest[:])
+	}
+	literal, bare := derive(key), unquoteKey(key)
+	if bare == key {
+		return literal, nil
+	}
+	if _, err := o.Orchestrator.Store.LoadLatest(ctx, literal); !errors.Is(err, message.ErrNotFound) {
+		return literal, err
+	}
+	err := o.Orchestrator.CheckUpgrade(ctx, "quoted keys")
+	if errors.Is(err, message.ErrUpgradeRequired) {
+		return literal, nil
+	}
+	return derive(bare), err
+}
+
+// firstUsedKey returns the first of keys under which the caller has an execution, or "".
+func (o *Server) firstUsedKey(ctx context.Context, keys []string) (string, error) {
+	for _, key := range keys {
+		id, err := o.idForKey(ctx, key)
+		if err != nil {
+			return "", err
+		}
+		switch _, err := o.Orchestrator.Store.LoadState(ctx, id); {
+		case err == nil:
+			return key, nil
+		case !errors.Is(err, message.ErrNotFound):
+			return "", err
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,122 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"oneeffect/internal/execution"
+)
+
+// DefaultWaiters limits the concurrent long polls of one process.
+const DefaultWaiters = 500
+
+// A waiter is woken by transitions in this process, and polls for those of other replicas.
+const (
+	maxWait       = time.Minute
+	firstWaitPoll = 100 * time.Millisecond
+	lastWaitPoll  = time.Second
+)
+
+type waiters struct {
+	mu       sync.Mutex
+	byID     map[string][]chan struct{}
+	count    int
+	released bool
+}
+
+// add registers a waiter. Its channel is closed when the process shuts down.
+func (w *waiters) add(id string, limit int) (wake chan struct{}, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.count >= limit {
+		return nil, false
+	}
+	w.count++
+	wake = make(chan struct{}, 1)
+	if w.released {
+		close(wake)
+		return wake, true
+	}
+	if w.byID == nil {
+		w.byID = map[string][]chan struct{}{}
+	}
+	w.byID[id] = append(w.byID[id], wake)
+	return wake, true
+}
+
+func (w *waiters) remove(id string, wake chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.count--
+	if rest := slices.DeleteFunc(w.byID[id], func(c chan struct{}) bool { return c == wake }); len(rest) > 0 {
+		w.byID[id] = rest
+	} else {
+		delete(w.byID, id)
+	}
+}
+
+func (w *waiters) wake(id string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, wake := range w.byID[id] {
+		select {
+		case wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// ReleaseWaiters makes every long poll return at once, so that none delays a shutdown.
+func (o *Server) ReleaseWaiters() {
+	w := &o.waiters
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, channels := range w.byID {
+		for _, wake := range channels {
+			close(wake)
+		}
+	}
+	w.byID, w.released = nil, true
+}
+
+// await returns the execution once it has finished, or as it is after the wait.
+func (o *Server) await(ctx context.Context, id string, wait time.Duration) (execution.Stored, error) {
+	if wait == 0 {
+		return o.Orchestrator.Store.LoadLatest(ctx, id)
+	}
+	limit, deadline := cmp.Or(o.MaxWaiters, DefaultWaiters), time.Now().Add(wait)
+	wake, admitted := o.waiters.add(id, limit)
+	if admitted {
+		defer o.waiters.remove(id, wake)
+	}
+	stored, err := o.Orchestrator.Store.LoadLatest(ctx, id)
+	if err != nil || stored.Execution.Status != execution.Running {
+		return stored, err
+	}
+	if !admitted {
+		return stored, problem{Unavailable, fmt.Sprintf("%d requests are already waiting (-max-waiters): retry, or omit wait", limit)}
+	}
+	for poll, open := firstWaitPoll, true; open && time.Now().Before(deadline); poll = min(2*poll, lastWaitPoll) {
+		select {
+		case _, open = <-wake:
+		case <-time.After(min(poll, time.Until(deadline))):
+		case <-ctx.Done():
+			return execution.Stored{}, problem{Unavailable, "the request was cancelled"}
+		}
+		// Polls skip the payload, which may be large.
+		if state, err := o.Orchestrator.Store.LoadState(ctx, id); err == nil && state.Execution.Status != execution.Running {
+			break
+		}
+	}
+	return o.Orchestrator.Store.LoadLatest(ctx, id)
+}
+
+// allowTime extends the server's write timeout for a request that is expected to take d.
+func allowTime(w http.ResponseWriter, d time.Duration) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(d + time.Minute)) // in-process callers have no deadline
+}

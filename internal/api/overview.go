@@ -1,0 +1,145 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"oneeffect/internal/execution"
+)
+
+const (
+	overviewBuckets = 60
+	maxPeriod       = 7 * 24 * time.Hour
+	olderRunningTTL = 10 * time.Second
+)
+
+// Overview is the response of GET /v1/overview. Its figures cover the executions created
+// between From and To.
+type Overview struct {
+	From          time.Time    `json:"from"`
+	To            time.Time    `json:"to"`
+	AsOf          time.Time    `json:"asOf"`      // when the change feed was last read to its end
+	Truncated     bool         `json:"truncated"` // the index covers less than the requested period
+	Counts        Counts       `json:"counts"`
+	Types         []TypeCounts `json:"types"`
+	BucketSeconds int          `json:"bucketSeconds"`
+	Buckets       []Bucket     `json:"buckets"`
+	OldestWaiting *Row         `json:"oldestWaiting,omitzero"` // may be older than From
+}
+
+// Counts are numbers of executions by status.
+type Counts map[execution.Status]int
+
+// TypeCounts are the counts of one task type.
+type TypeCounts struct {
+	Type   string `json:"type"`
+	Counts Counts `json:"counts"`
+}
+
+// Bucket counts the executions that were created, or reached their current status, in one
+// interval.
+type Bucket struct {
+	Start     time.Time `json:"start"`
+	Created   int       `json:"created"`
+	Completed int       `json:"completed"`
+	Failed    int       `json:"failed"`
+}
+
+func newCounts() Counts {
+	counts := Counts{}
+	for _, status := range execution.Statuses() {
+		counts[status] = 0
+	}
+	return counts
+}
+
+// overview summarises the in-memory index.
+func (o *Server) overview(w http.ResponseWriter, r *http.Request) {
+	period, err := duration(r, "period", time.Minute, maxPeriod, time.Hour)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	o.index.idle.refresh(r.Context())
+	all, floor, asOf, ok := o.index.page(execution.Filter{}, "", position{}, maxIndexed)
+	if !ok {
+		o.fail(w, r, errIndexLoading)
+		return
+	}
+	now := time.Now().UTC()
+	v := Overview{From: now.Add(-period), To: now, AsOf: asOf, Counts: newCounts()}
+	if floor.After(v.From) {
+		v.From, v.Truncated = floor, true
+	}
+	v.tally(all)
+	if v.OldestWaiting, err = o.oldestWaiting(r.Context(), all, floor); err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	o.writeJSON(w, r, http.StatusOK, v)
+}
+
+func (v *Overview) tally(all []execution.Summary) {
+	width := max((v.To.Sub(v.From) / overviewBuckets).Round(time.Second), time.Second)
+	first := v.From.Truncate(width)
+	v.BucketSeconds, v.Buckets = int(width/time.Second), make([]Bucket, max(v.To.Sub(first), 0)/width+1)
+	for i := range v.Buckets {
+		v.Buckets[i].Start = first.Add(time.Duration(i) * width)
+	}
+	bucket := func(t time.Time) *Bucket { // clamped, because clocks differ
+		return &v.Buckets[min(max(int(t.Sub(first)/width), 0), len(v.Buckets)-1)]
+	}
+	byType := map[string]Counts{}
+	for _, s := range all {
+		if s.CreatedAt.Before(v.From) {
+			continue
+		}
+		if byType[s.Type] == nil {
+			byType[s.Type] = newCounts()
+		}
+		v.Counts[s.Status]++
+		byType[s.Type][s.Status]++
+		bucket(s.CreatedAt).Created++
+		switch s.Status {
+		case execution.Completed:
+			bucket(s.EndedAt).Completed++
+		case execution.Failed:
+			bucket(s.EndedAt).Failed++
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byType)) {
+		v.Types = append(v.Types, TypeCounts{name, byType[name]})
+	}
+}
+
+// olderRunning returns one page of the running executions that are older than the index.
+// The query uses the status index.
+func (o *Server) olderRunning(ctx context.Context, floor time.Time) ([]Row, error) {
+	return o.olderRows.get("", olderRunningTTL, func() ([]Row, error) {
+		page, err := o.older(ctx, execution.Filter{Statuses: []execution.Status{execution.Running}}, continuation{Below: floor}, maxListPage)
+		return page.Executions, err
+	})
+}
+
+// oldestWaiting returns the running task that has been due the longest, or nil.
+func (o *Server) oldestWaiting(ctx context.Context, candidates []execution.Summary, floor time.Time) (*Row, error) {
+	older, err := o.olderRunning(ctx, floor)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range older {
+		candidates = append(candidates, row.Summary)
+	}
+	now := time.Now()
+	candidates = slices.DeleteFunc(candidates, func(s execution.Summary) bool {
+		return s.Status != execution.Running || s.Type == execution.TypeOrchestration || s.RunAt.After(now)
+	})
+	if len(candidates) == 0 {
+		return nil, nil
+	}
+	rows := []Row{{Summary: slices.MinFunc(candidates, func(a, b execution.Summary) int { return dueAt(a).Compare(dueAt(b)) })}}
+	return &rows[0], o.addDetails(ctx, rows)
+}

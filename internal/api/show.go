@@ -1,0 +1,62 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"oneeffect/internal/orchestrator"
+
+	"oneeffect/internal/execution"
+)
+
+func (o *Server) show(w http.ResponseWriter, r *http.Request) {
+	known, err := tagsOf(r, "If-None-Match")
+	id, err2 := executionID(r)
+	wait, err3 := duration(r, "wait", 0, maxWait, 0)
+	if err := errors.Join(err, err2, err3); err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	if wait > 0 {
+		allowTime(w, wait)
+	}
+	stored, err := o.await(r.Context(), id, wait)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	if known.weak(string(stored.ETag)) {
+		w.Header().Set("ETag", string(stored.ETag))
+		w.WriteHeader(http.StatusNotModified)
+		return
+	}
+	v, err := o.view(r.Context(), stored)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	o.respond(w, r, http.StatusOK, v, stored.ETag)
+}
+
+// respondChanged returns the execution after an operator action.
+func (o *Server) respondChanged(w http.ResponseWriter, r *http.Request, s execution.Stored) {
+	o.respond(w, r, http.StatusOK, o.changedView(r.Context(), s), s.ETag)
+}
+
+// changedView is the view after an operator action. The action has succeeded, so an
+// unreadable claim is only a warning.
+func (o *Server) changedView(ctx context.Context, s execution.Stored) View {
+	v, err := o.view(ctx, s)
+	if err != nil {
+		v.warn("the claim could not be read: get the execution again for its effect and attempts")
+	}
+	return v
+}
+
+func (o *Server) respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) {
+	w.Header().Set("ETag", string(etag))
+	w.Header().Set("Cache-Control", "no-store") // the ETag does not cover the claim
+	orchestrator.Annotate(r.Context(), v.Execution)
+	o.writeJSON(w, r, status, &v)
+}

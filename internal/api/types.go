@@ -1,0 +1,197 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// TypeStore holds the pauses and the workers' circuit breaker reports.
+type TypeStore interface {
+	States(ctx context.Context) (message.TypeStates, error)
+	SetPause(ctx context.Context, p message.TypePause) error
+}
+
+// typeStatesTTL is how long the states are cached for explaining why a task waits.
+const typeStatesTTL = 2 * time.Second
+
+// TypeView is the state of a task type.
+type TypeView struct {
+	Type   string    `json:"type"`
+	Paused bool      `json:"paused"`
+	By     string    `json:"by,omitzero"` // of the last pause or resume
+	Reason string    `json:"reason,omitzero"`
+	At     time.Time `json:"at,omitzero"`
+
+	Breakers []message.TypeReport `json:"breakers,omitempty"`
+	Expiries []Expiry             `json:"expiries,omitempty"` // of a paused type
+	Warnings []string             `json:"warnings,omitempty"`
+}
+
+// listTypes lists the types of recent executions, and all that are paused or reported.
+func (o *Server) listTypes(w http.ResponseWriter, r *http.Request) {
+	states, err := o.readTypeStates(r.Context())
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	o.index.idle.refresh(r.Context())
+	recent, _, _, _ := o.index.page(execution.Filter{}, "", position{}, maxIndexed)
+	known := map[string]message.TypePause{}
+	for _, s := range recent {
+		known[s.Type] = message.TypePause{Type: s.Type}
+	}
+	delete(known, execution.TypeOrchestration)
+	for _, report := range states.Reports {
+		known[report.Type] = message.TypePause{Type: report.Type}
+	}
+	for _, pause := range states.Pauses {
+		if _, used := known[pause.Type]; used || pause.Paused {
+			known[pause.Type] = pause
+		}
+	}
+	var views []TypeView
+	stalled := o.stalledTypes(r.Context(), recent)
+	for _, name := range slices.Sorted(maps.Keys(known)) {
+		v := o.typeView(r.Context(), known[name], states)
+		if warning, ok := stalled[name]; ok && !v.Paused {
+			v.Warnings = append(v.Warnings, warning)
+		}
+		views = append(views, v)
+	}
+	o.writeJSON(w, r, http.StatusOK, map[string][]TypeView{"types": views})
+}
+
+// Limits on the claims that one list of types reads.
+const (
+	stalledSamplePerType = 3
+	stalledSample        = 60
+)
+
+// stalledTypes returns a warning for each type whose oldest due tasks are retrying or
+// have no matching handler. recent is ordered newest first.
+func (o *Server) stalledTypes(ctx context.Context, recent []execution.Summary) map[string]string {
+	var sample []Row
+	sampled, now := map[string]int{}, time.Now()
+	for _, s := range slices.Backward(recent) {
+		if s.Status == execution.Running && !s.RunAt.After(now) && sampled[s.Type] < stalledSamplePerType && len(sample) < stalledSample {
+			sampled[s.Type]++
+			sample = append(sample, Row{Summary: s})
+		}
+	}
+	_ = o.addDetails(ctx, sample) // an unreadable claim must not hide the pauses and breakers
+	warnings := map[string]string{}
+	for _, row := range slices.Backward(sample) {
+		if w := row.Waiting; w != nil && (w.Reason == claim.WaitRetrying || w.Reason == claim.WaitNoHandler || w.Reason == claim.WaitHandlerChanged) {
+			warnings[row.Type] = fmt.Sprintf("execution %q is waiting (%s): %s", row.ExecutionID, w.Reason, cmp.Or(w.Description, row.LastError, "no error was recorded"))
+		}
+	}
+	return warnings
+}
+
+func (o *Server) readTypeStates(ctx context.Context) (message.TypeStates, error) {
+	if o.Types == nil {
+		return message.TypeStates{}, nil
+	}
+	return o.Types.States(ctx)
+}
+
+func (o *Server) typeView(ctx context.Context, p message.TypePause, states message.TypeStates) TypeView {
+	v := TypeView{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type)}
+	if !p.Paused {
+		return v
+	}
+	var err error
+	if v.Expiries, err = o.expiriesOf(ctx, p); err != nil {
+		v.Warnings = append(v.Warnings, "could not read the waiting tasks from Cosmos DB to check when they expire")
+	}
+	for _, e := range v.Expiries {
+		if e.near() {
+			v.Warnings = append(v.Warnings, e.warning())
+		}
+	}
+	if recent, _, _, _ := o.index.page(execution.Filter{Types: []string{p.Type}}, "", position{}, 1); len(recent)+len(v.Expiries)+len(v.Breakers) == 0 {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("found no recent execution of type %q: check the spelling", p.Type))
+	}
+	return v
+}
+
+func breakersOf(states message.TypeStates, taskType string) []message.TypeReport {
+	return slices.DeleteFunc(slices.Clone(states.Reports), func(r message.TypeReport) bool {
+		return r.Type != taskType || r.State == message.TypeDeferring
+	})
+}
+
+func (o *Server) pauseType(w http.ResponseWriter, r *http.Request)  { o.setPause(w, r, true) }
+func (o *Server) resumeType(w http.ResponseWriter, r *http.Request) { o.setPause(w, r, false) }
+
+func (o *Server) setPause(w http.ResponseWriter, r *http.Request, paused bool) {
+	ctx := r.Context()
+	p, err := readPause(r, paused)
+	if err == nil {
+		err = o.Types.SetPause(ctx, p)
+	}
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	states, err := o.Types.States(ctx) // only for display
+	if err == nil {
+		o.typeCache.set("", typeStatesTTL, states)
+	}
+	v, name := o.typeView(ctx, p, states), "resume"
+	if paused {
+		name = "pause"
+		v.Warnings = append(v.Warnings, "a pause does not extend idempotency key windows, the message TTL or notAfter")
+	}
+	o.Orchestrator.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", name), slog.String("type", p.Type), slog.String("by", p.By), slog.String("reason", p.Reason))
+	o.writeJSON(w, r, http.StatusOK, v)
+}
+
+func readPause(r *http.Request, paused bool) (message.TypePause, error) {
+	p := message.TypePause{Type: r.PathValue("type"), Paused: paused, At: time.Now().UTC()}
+	if err := message.CheckType(p.Type); err != nil {
+		return p, problem{InvalidRequest, err.Error()}
+	}
+	var body reasonBody
+	if err := readBody(r, &body, reasonForm, false); err != nil {
+		return p, err
+	}
+	by, err := operator(r, body.Reason, paused)
+	p.By, p.Reason = by.Name, by.Reason
+	return p, err
+}
+
+// blockedByType returns a pause or an open breaker as the reason for waiting, or else own.
+func (o *Server) blockedByType(ctx context.Context, taskType string, own *Waiting) *Waiting {
+	states, err := o.typeCache.get("", typeStatesTTL, func() (message.TypeStates, error) { return o.readTypeStates(ctx) })
+	if err != nil {
+		return own // still true, if less specific
+	}
+	for _, p := range states.Pauses {
+		if p.Type == taskType && p.Paused {
+			return &Waiting{Reason: WaitPaused, Description: fmt.Sprintf("paused by %s: %s", p.By, p.Reason)}
+		}
+	}
+	due := own.Reason == WaitQueued || !own.Until.IsZero() && own.Until.Before(time.Now())
+	if open := breakersOf(states, taskType); len(open) > 0 && due {
+		why := fmt.Sprintf("%s: %v", open[0].State, open[0].Cause)
+		if open[0].State == message.TypeThrottled {
+			why = "throttled: the downstream's Retry-After has not elapsed"
+		}
+		return &Waiting{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s)", open[0].Worker, why)}
+	}
+	if own.Reason == WaitQueued && states.Defers(taskType) {
+		return &Waiting{Reason: WaitQueued, Description: own.Description + "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"}
+	}
+	return own
+}

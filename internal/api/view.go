@@ -1,0 +1,186 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"oneeffect/internal/orchestrator"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// readConcurrency limits the parallel Cosmos DB operations of one request.
+const readConcurrency = 16
+
+// View is an execution as the API returns it: the stored record, and what its claim adds.
+type View struct {
+	execution.Execution
+	Result    *ResultView                `json:"result,omitzero"`
+	Effect    string                     `json:"effect,omitzero"` // none, partial, unknown or applied
+	Waiting   *Waiting                   `json:"waiting,omitzero"`
+	Attempts  []claim.Attempt            `json:"attempts,omitempty"`
+	LastError *claim.CallRecord          `json:"lastError,omitzero"`
+	Steps     claim.Steps                `json:"steps,omitempty"`
+	Warnings  []string                   `json:"warnings,omitempty"`
+	Replay    *orchestrator.ReplayAdvice `json:"replay,omitzero"` // of a FAILED task
+	Discarded bool                       `json:"discarded,omitzero"`
+
+	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
+	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve
+}
+
+// ResultView is a result with its value.
+type ResultView struct {
+	execution.Result
+	Value   jsontext.Value `json:"value,omitzero"`
+	Omitted string         `json:"omitted,omitzero"` // the digest of a value that could not be stored
+}
+
+// storedView returns what the execution shows without reading anything else.
+func storedView(s execution.Stored) View {
+	e := s.Execution
+	v := View{Execution: e, Discarded: e.Discarded()}
+	if e.Result != nil {
+		v.Result, v.Effect = &ResultView{Result: *e.Result}, claim.EffectApplied
+		v.warn(e.Result.Warning)
+	}
+	if e.Status == execution.Running && e.RunAt.After(orchestrator.StoreTime(s)) {
+		v.Waiting = scheduledFor(e.RunAt)
+	}
+	return v
+}
+
+func (v *View) warn(warning string) {
+	if warning != "" && !slices.Contains(v.Warnings, warning) {
+		v.Warnings = append(v.Warnings, warning)
+	}
+}
+
+// view reads the claim and adds it. After an error it returns the stored view.
+func (o *Server) view(ctx context.Context, s execution.Stored) (View, error) {
+	v, e, now := storedView(s), s.Execution, orchestrator.StoreTime(s)
+	if len(e.Tasks) > 0 {
+		return o.parentView(ctx, v)
+	}
+	stored, err := o.claimBehind(ctx, e, now)
+	if err != nil {
+		return v, err
+	}
+	var c *claim.Claim
+	if stored != nil {
+		c = &stored.Claim
+		v.addClaim(c)
+	}
+	v.Effect = orchestrator.EffectOf(e, c)
+	switch e.Status {
+	case execution.Running:
+		v.Waiting = o.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)
+	case execution.Completed:
+		if c == nil || c.Result == nil {
+			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
+		}
+	case execution.Failed:
+		v.Replay, err = o.Orchestrator.AdviseReplay(ctx, e, c, now)
+	}
+	return v, err
+}
+
+// claimBehind reads an execution's claim. Another process wrote it, so just after a
+// completion a replica may not have the result yet; the read is then repeated.
+func (o *Server) claimBehind(ctx context.Context, e execution.Execution, now time.Time) (*claim.Stored, error) {
+	justCompleted := e.Status == execution.Completed && now.Sub(e.EndedAt) < 10*time.Second
+	for delay := 25 * time.Millisecond; ; delay *= 2 {
+		c, err := o.Orchestrator.StoredClaim(ctx, e.ExecutionID)
+		if err != nil || !justCompleted || c != nil && c.Claim.Result != nil || delay > 200*time.Millisecond {
+			return c, err
+		}
+		if err := message.Pause(ctx, delay); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (v *View) addClaim(c *claim.Claim) {
+	v.Attempts, v.Steps = workerAttempts(c), c.Steps
+	v.warn(c.Warning)
+	r := c.Result
+	if v.Status == execution.Failed && c.Status == claim.StatusFailed {
+		v.FailedStep = c.StepToResolve()
+		v.RemainingSteps = slices.DeleteFunc(c.Unfinished(), func(step string) bool { return step == v.FailedStep })
+	}
+	if r == nil {
+		v.LastError = lastError(c)
+		return
+	}
+	if v.Status == execution.Cancelled { // the call in flight succeeded
+		v.Result = &ResultView{Result: execution.Result{Ref: r.Ref, Digest: r.Digest, Fence: c.Fence}}
+	}
+	if v.Result != nil && v.Result.Digest == r.Digest {
+		v.Result.Value, v.Result.Omitted = r.Value, r.Omitted
+	}
+}
+
+// workerAttempts omits the entries that record an operator's or the reconciler's write.
+func workerAttempts(c *claim.Claim) []claim.Attempt {
+	if c.Starts == 0 && c.Fence <= 1 && lastError(c) == nil && c.Status != claim.StatusInProgress {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Attempts), func(a claim.Attempt) bool { return a.End == claim.EndResolved })
+}
+
+func lastError(c *claim.Claim) *claim.CallRecord {
+	for _, attempt := range slices.Backward(c.Attempts) {
+		for _, call := range slices.Backward(attempt.Calls) {
+			if call.Error != "" {
+				return &call
+			}
+		}
+	}
+	return nil
+}
+
+// parentView combines the effects of a failed or cancelled parent's children.
+func (o *Server) parentView(ctx context.Context, v View) (View, error) {
+	if v.Status != execution.Failed && v.Status != execution.Cancelled {
+		return v, nil
+	}
+	effects := make([]string, len(v.Tasks))
+	err := inParallel(len(effects), readConcurrency, func(i int) (err error) {
+		effects[i], err = o.childEffect(ctx, v.Tasks[i])
+		return err
+	})
+	switch {
+	case err != nil:
+		return v, err
+	case slices.Contains(effects, claim.EffectUnknown):
+		v.Effect = claim.EffectUnknown
+	case len(slices.Compact(effects)) == 1:
+		v.Effect = effects[0]
+	default:
+		v.Effect = claim.EffectPartial
+	}
+	if v.Failure != nil && v.Effect != claim.EffectApplied {
+		v.Failure = new(*v.Failure)
+		v.Failure.Outcome = v.Effect
+	}
+	return v, nil
+}
+
+func (o *Server) childEffect(ctx context.Context, child execution.Child) (string, error) {
+	switch {
+	case child.Status == execution.Completed:
+		return claim.EffectApplied, nil
+	case child.Reason == message.IdempotencyKeyReused: // the claim is another execution's
+		return claim.EffectNone, nil
+	}
+	c, err := o.Orchestrator.ReadClaim(ctx, child.ExecutionID)
+	if c == nil {
+		return claim.EffectUnknown, err
+	}
+	return c.Effect(), nil
+}

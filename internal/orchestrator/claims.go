@@ -1,0 +1,43 @@
+package orchestrator
+
+import (
+	"context"
+	"errors"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// StoredClaim returns an execution's claim with its age, or nil if it has none.
+func (o *Orchestrator) StoredClaim(ctx context.Context, id string) (*claim.Stored, error) {
+	held, err := o.Claims.Store.Record(id).Read(ctx)
+	if errors.Is(err, message.ErrNotFound) {
+		return nil, nil
+	}
+	return &held, err
+}
+
+// ReadClaim returns an execution's claim, or nil if it has none.
+func (o *Orchestrator) ReadClaim(ctx context.Context, id string) (*claim.Claim, error) {
+	stored, err := o.StoredClaim(ctx, id)
+	if err != nil || stored == nil {
+		return nil, err
+	}
+	return &stored.Claim, nil
+}
+
+// EffectOf returns what is known about the effect of e. c is its claim, or nil.
+func EffectOf(e execution.Execution, c *claim.Claim) string {
+	switch {
+	case e.Status == execution.Completed, e.CompletedAfterCancel():
+		return claim.EffectApplied
+	case e.Failure != nil && (c == nil || c.Status != claim.StatusCompleted):
+		return e.Failure.Outcome
+	case c != nil:
+		return c.Effect()
+	case e.Status == execution.Running && e.Run == 1:
+		return claim.EffectNone
+	}
+	return claim.EffectUnknown // the claim has expired
+}
