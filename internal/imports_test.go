@@ -157,6 +157,8 @@ var architecture = []row{
 	{pkg: "internal/handler", ring: "leaf"},
 	{pkg: "internal/backoff", ring: "leaf"},
 	{pkg: "internal/concurrency", ring: "leaf"},
+	{pkg: "internal/requestunits", ring: "leaf"},
+	{pkg: "internal/typestate", ring: "leaf"},
 
 	{pkg: "internal/claim", ring: "guard"},
 	{pkg: "internal/execution", ring: "guard"},

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 	"oneeffect/internal/worker"
 )
 
@@ -146,9 +147,9 @@ func TestThrottle_IsLimitedAndNotRenewedByOneTask(t *testing.T) {
 
 type flakyStore struct{ up atomic.Bool }
 
-func (*flakyStore) Report(context.Context, string, []message.TypeReport) error { return nil }
+func (*flakyStore) Report(context.Context, string, []typestate.Report) error { return nil }
 
-func (s *flakyStore) Pauses(context.Context) ([]message.TypePause, error) {
+func (s *flakyStore) Pauses(context.Context) ([]typestate.Pause, error) {
 	if !s.up.Load() {
 		return nil, message.ErrTransient
 	}

@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // send queues a task without an execution.
@@ -152,13 +153,13 @@ func TestPause_UsesUpNoDeadline(t *testing.T) { // worker/W7
 		w.worker(idempotent)
 		w.send("started", "started", time.Minute)
 		time.Sleep(time.Second)
-		w.must(types.SetPause(t.Context(), message.TypePause{Type: "flaky", Paused: true}))
+		w.must(types.SetPause(t.Context(), typestate.Pause{Type: "flaky", Paused: true}))
 		time.Sleep(10 * time.Second)
 		for i := range 20 {
 			w.send(fmt.Sprint("f-", i), fmt.Sprint("f-", i), time.Minute)
 		}
 		time.Sleep(10 * time.Minute)
-		w.must(types.SetPause(t.Context(), message.TypePause{Type: "flaky"}))
+		w.must(types.SetPause(t.Context(), typestate.Pause{Type: "flaky"}))
 		w.wantEffects(20*time.Minute, 21)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 var outageTasks = flag.Int("outage-tasks", 300, "tasks of the failing type in TestOutage_OneHour")
@@ -72,7 +73,7 @@ func TestOutage_IdempotentTasksWait(t *testing.T) {
 				w.wantEffects(29*time.Minute, 0)
 				states, err := w.conns.Cosmos.Types().States(t.Context())
 				w.must(err)
-				if open := int(w.metric("oneeffect.breaker.open")); open != c.open || len(states.Reports) != open || open == 1 && states.Reports[0].State != message.TypeOpen {
+				if open := int(w.metric("oneeffect.breaker.open")); open != c.open || len(states.Reports) != open || open == 1 && states.Reports[0].State != typestate.Open {
 					t.Errorf("%d breakers are open, want %d; reports are %+v", open, c.open, states.Reports)
 				}
 				w.wantEffects(9*time.Minute, c.tasks)
@@ -208,7 +209,7 @@ func TestPause_SurvivesRestartAndResumesQuickly(t *testing.T) {
 		types := w.conns.Cosmos.Types()
 		stop := w.worker(healthy + idempotent)
 		time.Sleep(time.Second)
-		w.must(types.SetPause(t.Context(), message.TypePause{Type: "flaky", Paused: true}))
+		w.must(types.SetPause(t.Context(), typestate.Pause{Type: "flaky", Paused: true}))
 		time.Sleep(5 * time.Second)
 		w.submit("flaky", "f", 20)
 		w.submit("healthy", "h", 50)
@@ -228,7 +229,7 @@ func TestPause_SurvivesRestartAndResumesQuickly(t *testing.T) {
 		if reads < 10 || reads > 17 {
 			t.Errorf("the pauses were read %d times in 46 s", reads)
 		}
-		w.must(types.SetPause(t.Context(), message.TypePause{Type: "flaky"}))
+		w.must(types.SetPause(t.Context(), typestate.Pause{Type: "flaky"}))
 		w.wantEffects(10*time.Second, 70)
 	})
 }

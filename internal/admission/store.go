@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // DefaultPoll lets a pause take effect within 10 seconds even if one read fails.
@@ -27,9 +28,9 @@ const (
 
 // Store shares the state of task types between processes.
 type Store interface {
-	Pauses(ctx context.Context) ([]message.TypePause, error)
+	Pauses(ctx context.Context) ([]typestate.Pause, error)
 	// Report replaces the reports of one worker.
-	Report(ctx context.Context, worker string, reports []message.TypeReport) error
+	Report(ctx context.Context, worker string, reports []typestate.Report) error
 }
 
 // Start reads the pauses. Until stop is called, it then polls them, reports held-back
@@ -82,7 +83,7 @@ func (c *Controller) readPauses(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.types {
-		t.pause = message.TypeStates{Pauses: pauses}.Pause(t.name)
+		t.pause = typestate.States{Pauses: pauses}.Pause(t.name)
 		switch paused := t.pause.Paused; {
 		case paused && t.pausedAt.IsZero():
 			t.pausedAt = time.Now()
@@ -103,7 +104,7 @@ func (c *Controller) readPauses(ctx context.Context) error {
 // reporter returns a function that stores the reports if they have changed or need a
 // refresh. A healthy worker writes nothing.
 func (c *Controller) reporter() func(context.Context) error {
-	var stored []message.TypeReport
+	var stored []typestate.Report
 	var storedAt time.Time
 	return func(ctx context.Context) error {
 		now := time.Now()
@@ -123,21 +124,21 @@ func (c *Controller) reporter() func(context.Context) error {
 	}
 }
 
-func (c *Controller) reports(now time.Time) (reports []message.TypeReport) {
+func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.types {
 		before := len(reports)
 		for _, b := range t.breakers {
 			if t.reportsOpen(now, b) {
-				reports = append(reports, message.TypeReport{Type: t.name, Step: b.step.Name, State: message.TypeOpen, Cause: b.cause, Since: b.openedAt.UTC()})
+				reports = append(reports, typestate.Report{Type: t.name, Step: b.step.Name, State: typestate.Open, Cause: b.cause, Since: b.openedAt.UTC()})
 			}
 		}
 		if now.Before(t.throttle.until) {
-			reports = append(reports, message.TypeReport{Type: t.name, State: message.TypeThrottled, Cause: message.FailureThrottled, Since: t.throttle.since.UTC()})
+			reports = append(reports, typestate.Report{Type: t.name, State: typestate.Throttled, Cause: message.FailureThrottled, Since: t.throttle.since.UTC()})
 		}
 		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0) {
-			reports = append(reports, message.TypeReport{Type: t.name, State: message.TypeDeferring})
+			reports = append(reports, typestate.Report{Type: t.name, State: typestate.Deferring})
 		}
 	}
 	return reports

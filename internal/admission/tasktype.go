@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // The reasons for which a task is deferred.
@@ -40,7 +41,7 @@ type taskType struct {
 	breakers []*breaker     // one for each step
 	limiter
 
-	pause      message.TypePause
+	pause      typestate.Pause
 	pausedAt   time.Time // zero unless paused
 	nextReturn time.Time // when the last paused task is due again
 

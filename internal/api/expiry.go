@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 const (
@@ -37,7 +38,7 @@ func (e Expiry) warning() string {
 	return fmt.Sprintf(expiryEffects[e.Limit], e.ExecutionID, e.At.Format(time.RFC3339))
 }
 
-func (o *Server) expiriesOf(ctx context.Context, p message.TypePause) ([]Expiry, error) {
+func (o *Server) expiriesOf(ctx context.Context, p typestate.Pause) ([]Expiry, error) {
 	return o.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]Expiry, error) { return o.readExpiries(ctx, p.Type) })
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 func TestEntries_StartWithCreationDespiteClockSkew(t *testing.T) {
@@ -20,7 +20,7 @@ func TestEntries_StartWithCreationDespiteClockSkew(t *testing.T) {
 
 func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
 	var o Server
-	o.typeCache.set("", time.Hour, message.TypeStates{Reports: []message.TypeReport{{Type: "t", State: message.TypeOpen}}})
+	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Open}}})
 	for due, want := range map[time.Duration]string{time.Hour: "retrying", -time.Second: WaitBreakerOpen} {
 		if got := o.blockedByType(t.Context(), "t", &Waiting{Reason: "retrying", Until: time.Now().Add(due)}); got.Reason != want {
 			t.Errorf("due in %v: %+v, want %s", due, got, want)
@@ -30,7 +30,7 @@ func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
 
 func TestBlockedByType_ExplainsADeferredTask(t *testing.T) {
 	var o Server
-	o.typeCache.set("", time.Hour, message.TypeStates{Reports: []message.TypeReport{{Type: "t", State: message.TypeDeferring}}})
+	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Deferring}}})
 	for taskType, want := range map[string]bool{"t": true, "other": false} {
 		if got := o.blockedByType(t.Context(), taskType, &Waiting{Reason: WaitQueued}); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
 			t.Errorf("%s: %+v", taskType, got)

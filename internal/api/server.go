@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"oneeffect/internal/execution"
-	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/typestate"
 )
 
 // Options are the dependencies and limits of a Server.
@@ -43,7 +43,7 @@ type Server struct {
 	rowDetails cache[RowDetails]
 	olderRows  cache[[]Row]
 	expiries   cache[[]Expiry]
-	typeCache  cache[message.TypeStates]
+	typeCache  cache[typestate.States]
 }
 
 // New returns the API of o. It sets o.Wake, so call it before o is used.

@@ -16,6 +16,7 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // post sends a request, and checks the status and a text in the response.
@@ -84,7 +85,7 @@ func TestSubmit_QuotedKey(t *testing.T) { // O1
 
 type format1Types struct{ api.TypeStore }
 
-func (format1Types) SetPause(context.Context, message.TypePause) error {
+func (format1Types) SetPause(context.Context, typestate.Pause) error {
 	return message.ErrUpgradeRequired
 }
 

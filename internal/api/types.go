@@ -13,12 +13,13 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // TypeStore holds the pauses and the workers' circuit breaker reports.
 type TypeStore interface {
-	States(ctx context.Context) (message.TypeStates, error)
-	SetPause(ctx context.Context, p message.TypePause) error
+	States(ctx context.Context) (typestate.States, error)
+	SetPause(ctx context.Context, p typestate.Pause) error
 }
 
 // typeStatesTTL is how long the states are cached for explaining why a task waits.
@@ -32,9 +33,9 @@ type TypeView struct {
 	Reason string    `json:"reason,omitzero"`
 	At     time.Time `json:"at,omitzero"`
 
-	Breakers []message.TypeReport `json:"breakers,omitempty"`
-	Expiries []Expiry             `json:"expiries,omitempty"` // of a paused type
-	Warnings []string             `json:"warnings,omitempty"`
+	Breakers []typestate.Report `json:"breakers,omitempty"`
+	Expiries []Expiry           `json:"expiries,omitempty"` // of a paused type
+	Warnings []string           `json:"warnings,omitempty"`
 }
 
 // listTypes lists the types of recent executions, and all that are paused or reported.
@@ -46,13 +47,13 @@ func (o *Server) listTypes(w http.ResponseWriter, r *http.Request) {
 	}
 	o.index.idle.refresh(r.Context())
 	recent, _, _, _ := o.index.page(execution.Filter{}, "", position{}, maxIndexed)
-	known := map[string]message.TypePause{}
+	known := map[string]typestate.Pause{}
 	for _, s := range recent {
-		known[s.Type] = message.TypePause{Type: s.Type}
+		known[s.Type] = typestate.Pause{Type: s.Type}
 	}
 	delete(known, execution.TypeOrchestration)
 	for _, report := range states.Reports {
-		known[report.Type] = message.TypePause{Type: report.Type}
+		known[report.Type] = typestate.Pause{Type: report.Type}
 	}
 	for _, pause := range states.Pauses {
 		if _, used := known[pause.Type]; used || pause.Paused {
@@ -98,14 +99,14 @@ func (o *Server) stalledTypes(ctx context.Context, recent []execution.Summary) m
 	return warnings
 }
 
-func (o *Server) readTypeStates(ctx context.Context) (message.TypeStates, error) {
+func (o *Server) readTypeStates(ctx context.Context) (typestate.States, error) {
 	if o.Types == nil {
-		return message.TypeStates{}, nil
+		return typestate.States{}, nil
 	}
 	return o.Types.States(ctx)
 }
 
-func (o *Server) typeView(ctx context.Context, p message.TypePause, states message.TypeStates) TypeView {
+func (o *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) TypeView {
 	v := TypeView{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type)}
 	if !p.Paused {
 		return v
@@ -125,9 +126,9 @@ func (o *Server) typeView(ctx context.Context, p message.TypePause, states messa
 	return v
 }
 
-func breakersOf(states message.TypeStates, taskType string) []message.TypeReport {
-	return slices.DeleteFunc(slices.Clone(states.Reports), func(r message.TypeReport) bool {
-		return r.Type != taskType || r.State == message.TypeDeferring
+func breakersOf(states typestate.States, taskType string) []typestate.Report {
+	return slices.DeleteFunc(slices.Clone(states.Reports), func(r typestate.Report) bool {
+		return r.Type != taskType || r.State == typestate.Deferring
 	})
 }
 
@@ -157,8 +158,8 @@ func (o *Server) setPause(w http.ResponseWriter, r *http.Request, paused bool) {
 	o.writeJSON(w, r, http.StatusOK, v)
 }
 
-func readPause(r *http.Request, paused bool) (message.TypePause, error) {
-	p := message.TypePause{Type: r.PathValue("type"), Paused: paused, At: time.Now().UTC()}
+func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
+	p := typestate.Pause{Type: r.PathValue("type"), Paused: paused, At: time.Now().UTC()}
 	if err := message.CheckType(p.Type); err != nil {
 		return p, problem{InvalidRequest, err.Error()}
 	}
@@ -173,7 +174,7 @@ func readPause(r *http.Request, paused bool) (message.TypePause, error) {
 
 // blockedByType returns a pause or an open breaker as the reason for waiting, or else own.
 func (o *Server) blockedByType(ctx context.Context, taskType string, own *Waiting) *Waiting {
-	states, err := o.typeCache.get("", typeStatesTTL, func() (message.TypeStates, error) { return o.readTypeStates(ctx) })
+	states, err := o.typeCache.get("", typeStatesTTL, func() (typestate.States, error) { return o.readTypeStates(ctx) })
 	if err != nil {
 		return own // still true, if less specific
 	}
@@ -185,7 +186,7 @@ func (o *Server) blockedByType(ctx context.Context, taskType string, own *Waitin
 	due := own.Reason == WaitQueued || !own.Until.IsZero() && own.Until.Before(time.Now())
 	if open := breakersOf(states, taskType); len(open) > 0 && due {
 		why := fmt.Sprintf("%s: %v", open[0].State, open[0].Cause)
-		if open[0].State == message.TypeThrottled {
+		if open[0].State == typestate.Throttled {
 			why = "throttled: the downstream's Retry-After has not elapsed"
 		}
 		return &Waiting{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s)", open[0].Worker, why)}

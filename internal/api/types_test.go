@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 func TestTypes_PauseWarnsBeforeLimitsExpire(t *testing.T) {
@@ -63,8 +64,8 @@ func TestTypes_ShowOpenBreakers(t *testing.T) {
 		b.submit()
 		b.create(t, "held")
 		defer b.follow()()
-		report := message.TypeReport{Worker: "w", Type: "t", State: message.TypeOpen, Cause: message.FailureConnection, ExpiresAt: time.Now().Add(time.Hour)}
-		if err := b.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []message.TypeReport{report}); err != nil {
+		report := typestate.Report{Worker: "w", Type: "t", State: typestate.Open, Cause: message.FailureConnection, ExpiresAt: time.Now().Add(time.Hour)}
+		if err := b.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []typestate.Report{report}); err != nil {
 			t.Fatal(err)
 		}
 		got := b.view("held").Waiting.Reason

@@ -12,6 +12,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/requestunits"
 )
 
 const (
@@ -135,7 +136,7 @@ func (d *Database) do(ctx context.Context, o *operation, send func(context.Conte
 	if rolledBack, ok := errors.AsType[refusal](err); ok && o.rolledBack(rolledBack) && d.options.Throttled != nil {
 		d.options.Throttled()
 	}
-	if cost := message.CostOf(ctx); cost != nil {
+	if cost := requestunits.FromContext(ctx); cost != nil {
 		cost.Add(o.charge)
 	}
 	if measured {

@@ -17,6 +17,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // maxListEntries keeps a list document below the item size limit.
@@ -25,65 +26,65 @@ const maxListEntries = 500
 // TypeStore keeps the state of task types in two documents of the claims container, so
 // that reading all of it takes no query.
 type TypeStore struct {
-	pauses  listItem[message.TypePause]
-	reports listItem[message.TypeReport]
+	pauses  listItem[typestate.Pause]
+	reports listItem[typestate.Report]
 }
 
 // Types returns a new TypeStore. Keep it: it reads its own writes.
 func (d *Database) Types() *TypeStore {
 	return &TypeStore{
-		pauses:  listItem[message.TypePause]{d: d, id: "~paused"},
-		reports: listItem[message.TypeReport]{d: d, id: "~breakers"},
+		pauses:  listItem[typestate.Pause]{d: d, id: "~paused"},
+		reports: listItem[typestate.Report]{d: d, id: "~breakers"},
 	}
 }
 
 // Pauses returns the last pause or resume of each type, in one point read.
-func (s *TypeStore) Pauses(ctx context.Context) ([]message.TypePause, error) {
+func (s *TypeStore) Pauses(ctx context.Context) ([]typestate.Pause, error) {
 	pauses, err := s.pauses.read(ctx)
 	return pauses.entries, err
 }
 
 // States returns the pauses and the workers' unexpired reports, in two point reads.
-func (s *TypeStore) States(ctx context.Context) (message.TypeStates, error) {
+func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 	pauses, err := s.Pauses(ctx)
 	if err != nil {
-		return message.TypeStates{}, err
+		return typestate.States{}, err
 	}
 	reports, err := s.reports.read(ctx)
-	return message.TypeStates{Pauses: pauses, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
+	return typestate.States{Pauses: pauses, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
 }
 
 // SetPause pauses or resumes a type. It is safe to repeat. A pause requires format
 // version 2, because older workers would ignore it.
-func (s *TypeStore) SetPause(ctx context.Context, p message.TypePause) error {
+func (s *TypeStore) SetPause(ctx context.Context, p typestate.Pause) error {
 	if p.Paused {
 		if err := s.pauses.d.RequireFormat2(ctx, "pause"); err != nil {
 			return err
 		}
 	}
 	p.By, p.Reason = message.Line(p.By), message.Line(p.Reason)
-	return s.pauses.update(ctx, func(pauses []message.TypePause, now time.Time) []message.TypePause {
-		before := message.TypeStates{Pauses: pauses}.Pause(p.Type)
+	return s.pauses.update(ctx, func(pauses []typestate.Pause, now time.Time) []typestate.Pause {
+		before := typestate.States{Pauses: pauses}.Pause(p.Type)
 		if p.ResumedAt = before.ResumedAt; before.Paused && !p.Paused {
 			p.ResumedAt = cmp.Or(now, p.At)
 		}
 		full := len(pauses) >= maxListEntries
-		pauses = append(slices.DeleteFunc(pauses, func(old message.TypePause) bool { return old.Type == p.Type || full && !old.Paused }), p)
-		slices.SortFunc(pauses, func(a, b message.TypePause) int { return strings.Compare(a.Type, b.Type) })
+		pauses = append(slices.DeleteFunc(pauses, func(old typestate.Pause) bool { return old.Type == p.Type || full && !old.Paused }), p)
+		slices.SortFunc(pauses, func(a, b typestate.Pause) int { return strings.Compare(a.Type, b.Type) })
 		return pauses
 	})
 }
 
 // Report replaces the reports of one worker. If the document is full, the oldest
 // reports of other workers are dropped.
-func (s *TypeStore) Report(ctx context.Context, worker string, reports []message.TypeReport) error {
-	return s.reports.update(ctx, func(all []message.TypeReport, _ time.Time) []message.TypeReport {
-		all = append(slices.DeleteFunc(all, func(r message.TypeReport) bool { return r.Worker == worker || reportExpired(r) }), reports...)
+func (s *TypeStore) Report(ctx context.Context, worker string, reports []typestate.Report) error {
+	return s.reports.update(ctx, func(all []typestate.Report, _ time.Time) []typestate.Report {
+		all = append(slices.DeleteFunc(all, func(r typestate.Report) bool { return r.Worker == worker || reportExpired(r) }), reports...)
 		return all[max(len(all)-maxListEntries, 0):]
 	})
 }
 
-func reportExpired(r message.TypeReport) bool { return time.Now().After(r.ExpiresAt) }
+func reportExpired(r typestate.Report) bool { return time.Now().After(r.ExpiresAt) }
 
 // listItem is a document that holds a list and is updated optimistically.
 type listItem[T any] struct {

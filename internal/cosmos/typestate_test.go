@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 func TestTypeStore_KeepsConcurrentUpdatesAndExpiresReports(t *testing.T) {
@@ -18,10 +19,10 @@ func TestTypeStore_KeepsConcurrentUpdatesAndExpiresReports(t *testing.T) {
 		for i := range 8 {
 			writers.Go(func() {
 				store, name := w.db.Types(), fmt.Sprint("t", i)
-				report := message.TypeReport{Worker: name, Type: name, State: message.TypeOpen, ExpiresAt: time.Now().Add(time.Minute)}
+				report := typestate.Report{Worker: name, Type: name, State: typestate.Open, ExpiresAt: time.Now().Add(time.Minute)}
 				if err := errors.Join(
-					store.SetPause(t.Context(), message.TypePause{Type: name, Paused: true}),
-					store.Report(t.Context(), name, []message.TypeReport{report}),
+					store.SetPause(t.Context(), typestate.Pause{Type: name, Paused: true}),
+					store.Report(t.Context(), name, []typestate.Report{report}),
 				); err != nil {
 					t.Error(err)
 				}
@@ -29,7 +30,7 @@ func TestTypeStore_KeepsConcurrentUpdatesAndExpiresReports(t *testing.T) {
 		}
 		writers.Wait()
 		store := w.db.Types()
-		if err := errors.Join(store.SetPause(t.Context(), message.TypePause{Type: "t0", By: "operator"}), store.Report(t.Context(), "t0", nil)); err != nil {
+		if err := errors.Join(store.SetPause(t.Context(), typestate.Pause{Type: "t0", By: "operator"}), store.Report(t.Context(), "t0", nil)); err != nil {
 			t.Fatal(err)
 		}
 		s, err := store.States(t.Context())
@@ -45,7 +46,7 @@ func TestTypeStore_KeepsConcurrentUpdatesAndExpiresReports(t *testing.T) {
 
 func TestTypeStore_PauseRequiresFormat2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		err := newUnmarkedWorld(t, "claims").db.Types().SetPause(t.Context(), message.TypePause{Type: "a", Paused: true})
+		err := newUnmarkedWorld(t, "claims").db.Types().SetPause(t.Context(), typestate.Pause{Type: "a", Paused: true})
 		if !errors.Is(err, message.ErrUpgradeRequired) {
 			t.Errorf("error is %v", err)
 		}

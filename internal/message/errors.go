@@ -20,4 +20,7 @@ var (
 	ErrRefused = errors.New("refused")
 	// ErrPoison: the message itself can never be processed.
 	ErrPoison = errors.New("poison message")
+	// ErrUpgradeRequired rejects a feature that processes of the first release would
+	// mishandle, for as long as they may share the database.
+	ErrUpgradeRequired = errors.New(`the database is at format version 1: replace all processes of the previous release, then run "taskctl upgrade"`)
 )

@@ -109,11 +109,11 @@ func TestAnEventTravelsAsACloudEventAndComesBack(t *testing.T) {
 func TestAnEventSaysWhatItIsAbout(t *testing.T) {
 	completed := message.Event{Completed: &message.Completed{ExecutionID: "c", Run: 3, ExecutionETag: "ticket c"}}
 	failed := message.Event{Failed: &message.Failed{ExecutionID: "f", Run: 4, ExecutionETag: "ticket f"}}
-	if completed.ExecutionID() != "c" || completed.Run() != 3 || completed.Ticket() != "ticket c" || completed.Type() != message.TypeCompleted {
-		t.Errorf("a completion is read as %s, run %d, ticket %s, type %s", completed.ExecutionID(), completed.Run(), completed.Ticket(), completed.Type())
+	if completed.ExecutionID() != "c" || completed.Run() != 3 || completed.ExecutionETag() != "ticket c" || completed.Type() != message.TypeCompleted {
+		t.Errorf("a completion is read as %s, run %d, ticket %s, type %s", completed.ExecutionID(), completed.Run(), completed.ExecutionETag(), completed.Type())
 	}
-	if failed.ExecutionID() != "f" || failed.Run() != 4 || failed.Ticket() != "ticket f" || failed.Type() != message.TypeFailed {
-		t.Errorf("a failure is read as %s, run %d, ticket %s, type %s", failed.ExecutionID(), failed.Run(), failed.Ticket(), failed.Type())
+	if failed.ExecutionID() != "f" || failed.Run() != 4 || failed.ExecutionETag() != "ticket f" || failed.Type() != message.TypeFailed {
+		t.Errorf("a failure is read as %s, run %d, ticket %s, type %s", failed.ExecutionID(), failed.Run(), failed.ExecutionETag(), failed.Type())
 	}
 }
 

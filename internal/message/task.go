@@ -128,8 +128,8 @@ func (e Event) Run() int {
 	return e.Failed.Run
 }
 
-// Ticket is the execution's ETag as the task carried it.
-func (e Event) Ticket() string {
+// ExecutionETag is the execution's ETag as the task carried it.
+func (e Event) ExecutionETag() string {
 	if e.Completed != nil {
 		return e.Completed.ExecutionETag
 	}

@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 func TestRelay_ReplicasShareABacklog(t *testing.T) { // E6
@@ -95,17 +96,17 @@ func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) { // E4
 func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) { // E5
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {
-		states      message.TypeStates
+		states      typestate.States
 		runAt       time.Duration
 		resentLater int
 	}{
 		"scheduled": {runAt: day - 15*time.Minute, resentLater: 1},
-		"deferred":  {states: message.TypeStates{Reports: []message.TypeReport{{Type: "t"}}}, resentLater: 1},
-		"paused":    {states: message.TypeStates{Pauses: []message.TypePause{{Type: "t", Paused: true}}}},
+		"deferred":  {states: typestate.States{Reports: []typestate.Report{{Type: "t"}}}, resentLater: 1},
+		"paused":    {states: typestate.States{Pauses: []typestate.Pause{{Type: "t", Paused: true}}}},
 	} {
 		inCluster(t, 4, func(t *testing.T, c *cluster) {
 			b := c.replica()
-			b.TypeStates = func(context.Context) (message.TypeStates, error) { return test.states, nil }
+			b.TypeStates = func(context.Context) (typestate.States, error) { return test.states, nil }
 			e := execution.New("e", "t", []byte("{}"), "sha256:00", time.Now().UTC())
 			e.RunAt = e.CreatedAt.Add(test.runAt)
 			_, err := b.Store.Create(t.Context(), e)

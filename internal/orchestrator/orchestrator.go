@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // Orchestrator holds the dependencies and settings that orchestratorsvc fills in.
@@ -31,7 +32,7 @@ type Orchestrator struct {
 	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
 
 	// TypeStates reports the task types that workers defer. It may be nil.
-	TypeStates func(context.Context) (message.TypeStates, error)
+	TypeStates func(context.Context) (typestate.States, error)
 
 	Attached func(context.Context) error // nil error: events are received; nil: nobody asks
 
@@ -90,7 +91,7 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
 		return delivery.Reject(message.InvalidMessage, err.Error())
 	}
-	decision, err := o.transition(ctx, event, execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.Ticket())})
+	decision, err := o.transition(ctx, event, execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.ExecutionETag())})
 	if err == nil {
 		err = o.joinEvent(ctx, event, decision)
 	}

@@ -12,6 +12,8 @@ import (
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/requestunits"
+	"oneeffect/internal/typestate"
 )
 
 // ReconcileBudget limits the time for reconciling one execution.
@@ -36,7 +38,7 @@ const (
 // than ReconcileRU in total, and starts again a ReconcilePeriod later.
 func (o *Orchestrator) Reconcile(ctx context.Context) error {
 	r := &reconciler{Orchestrator: o, checked: map[int64]bool{}}
-	ctx = message.WithCost(ctx, &r.cost)
+	ctx = requestunits.NewContext(ctx, &r.cost)
 	type sweep struct {
 		name string
 		page func(context.Context) (more bool, err error)
@@ -74,7 +76,7 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 // reconciler is the state of one Reconcile.
 type reconciler struct {
 	*Orchestrator
-	cost   message.Cost
+	cost   requestunits.Counter
 	paidAt time.Time // when the budget will have covered everything spent so far
 
 	letters      int64          // the next dead letter
@@ -82,7 +84,7 @@ type reconciler struct {
 	checked      map[int64]bool // dead letters, by sequence number
 
 	running, failed execution.Cursor
-	typeStates      func() (message.TypeStates, error) // reads once per page
+	typeStates      func() (typestate.States, error) // reads once per page
 }
 
 // debt returns how long to wait to stay within the budget. One second's worth may be
@@ -144,9 +146,9 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r.typeStates = readOnce(func() (message.TypeStates, error) {
+	r.typeStates = readOnce(func() (typestate.States, error) {
 		if r.TypeStates == nil {
-			return message.TypeStates{}, nil
+			return typestate.States{}, nil
 		}
 		return r.TypeStates(ctx)
 	})

@@ -92,7 +92,7 @@ func TestOnlyVerdictsThatEndSomethingAreTold(t *testing.T) { // D1
 		if tell != told {
 			t.Errorf("%v: told %v, want %v", kind, tell, told)
 		}
-		if tell && (event.ExecutionID() != "82f3" || event.Run() != 3 || event.Ticket() != `"e"`) {
+		if tell && (event.ExecutionID() != "82f3" || event.Run() != 3 || event.ExecutionETag() != `"e"`) {
 			t.Errorf("%v: %+v: an event is about the claim's run, under the task's ticket", kind, event)
 		}
 		again, _ := eventFor(&job{task: task, fenced: 6}, claim.State{Kind: kind, Claim: c})

@@ -1,0 +1,72 @@
+// Package typestate describes task types that are held back: paused by an operator, or
+// deferred by a worker. Workers and the orchestrator share these records through Cosmos DB.
+package typestate
+
+import (
+	"slices"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// Pause is an operator's last decision to pause or resume a task type.
+type Pause struct {
+	Type   string    `json:"type"`
+	Paused bool      `json:"paused"`
+	By     string    `json:"by"`
+	Reason string    `json:"reason"`
+	At     time.Time `json:"at"`
+
+	ResumedAt time.Time `json:"resumedAt,omitzero"` // the end of the last pause, by the clock of Cosmos DB
+}
+
+// Deadline returns the deadline of a task of this type. None passes during a pause, and
+// a resume restarts it.
+func (p Pause) Deadline(deadline, now time.Time) time.Time {
+	if p.Paused {
+		return message.Latest(deadline, now.Add(message.DeadlineAfter))
+	}
+	return message.Latest(deadline, p.ResumedAt.Add(message.DeadlineAfter))
+}
+
+// The states of a Report.
+const (
+	Open      = "open"      // a circuit breaker is open
+	Throttled = "throttled" // the downstream's Retry-After has not elapsed
+	Deferring = "deferring" // tasks were held back recently and may still be waiting
+)
+
+// Report is one worker's report that it holds back tasks of a type. Workers do not
+// report healthy types.
+type Report struct {
+	Worker    string               `json:"worker"`
+	Type      string               `json:"type"`
+	Step      string               `json:"step,omitzero"`
+	State     string               `json:"state"`
+	Cause     message.FailureClass `json:"cause,omitzero"`
+	Since     time.Time            `json:"since,omitzero"`
+	ExpiresAt time.Time            `json:"expiresAt"` // the report is ignored afterwards: its worker has gone
+}
+
+// States is the state of all task types that are, or were, held back.
+type States struct {
+	Pauses  []Pause
+	Reports []Report
+}
+
+// Paused reports whether an operator has paused the type.
+func (s States) Paused(taskType string) bool { return s.Pause(taskType).Paused }
+
+// Pause returns the last pause or resume of the type, or the zero value.
+func (s States) Pause(taskType string) Pause {
+	if i := slices.IndexFunc(s.Pauses, func(p Pause) bool { return p.Type == taskType }); i >= 0 {
+		return s.Pauses[i]
+	}
+	return Pause{}
+}
+
+// Defers reports whether tasks of the type may be waiting without a claim. Such a task
+// is not lost and must not be sent again.
+func (s States) Defers(taskType string) bool {
+	return s.Paused(taskType) || slices.ContainsFunc(s.Reports, func(r Report) bool { return r.Type == taskType })
+}
