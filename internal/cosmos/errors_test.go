@@ -254,7 +254,7 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 	},
 	"a first item": func(t *testing.T, w *world) func() error {
 		return func() error {
-			_, err := w.db.Receipts(inventory.Layout).Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{Version: 10})
+			_, err := w.db.Receipts(inventory.Layout).Insert(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{Version: 10})
 			return err
 		}
 	},

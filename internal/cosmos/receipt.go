@@ -156,8 +156,8 @@ func (s *ReceiptStore) read(ctx context.Context, o *operation, entity, id string
 	})
 }
 
-// Begin writes a receipt and the first version of its item in one transactional batch.
-func (s *ReceiptStore) Begin(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
+// Insert writes a receipt and the first version of its item in one transactional batch.
+func (s *ReceiptStore) Insert(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
 	return s.write(ctx, entity, r, false, func(batch *azcosmos.TransactionalBatch) error {
 		item, err := s.layout.encodeItem(entity, first)
 		batch.CreateItem(item, nil)

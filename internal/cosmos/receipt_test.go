@@ -30,7 +30,7 @@ func sold(outcome receipt.Outcome) receipt.Receipt {
 // begin makes an item with a receipt of its own.
 func begin(t *testing.T, s *cosmos.ReceiptStore, entity string, i receipt.Item) receipt.ETag {
 	t.Helper()
-	etag, err := s.Begin(t.Context(), entity, receipt.Receipt{Key: "begin " + entity, Outcome: receipt.OutcomeApplied, TTL: 60}, i)
+	etag, err := s.Insert(t.Context(), entity, receipt.Receipt{Key: "begin " + entity, Outcome: receipt.OutcomeApplied, TTL: 60}, i)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestARefusedPairLeavesNothing(t *testing.T) { // R1 R2 R5
 
 		_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next, `"another"`)
 		wantError(t, err, message.ErrConflict)
-		_, err = store.Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next)
+		_, err = store.Insert(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next)
 		wantError(t, err, message.ErrConflict) // the item is there; its receipt is not
 		_, err = store.Apply(t.Context(), "sku-43", sold(receipt.OutcomeApplied), next, etag)
 		wantError(t, err, message.ErrConflict) // the item has gone

@@ -145,7 +145,7 @@ func TestThrottledAttemptsAndRefusedBatchesAreCounted(t *testing.T) { // K8
 			w.arm(control.Rule{
 				Match: control.Match{Service: "cosmos", Entity: "inventory", Operation: "batch"}, Do: "answer", Status: status, Times: times, RetryAfter: control.Duration(time.Second),
 			})
-			_, err := db.Receipts(inventory.Layout).Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10})
+			_, err := db.Receipts(inventory.Layout).Insert(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10})
 			return err
 		}
 		wantError(t, pair(http.StatusRequestEntityTooLarge, 1), message.ErrRefused)
@@ -191,7 +191,7 @@ func TestABatchThatWasRolledBackCountsAsWhatItWasRolledBackFor(t *testing.T) { /
 			if _, err := db.Executions().Create(t.Context(), e, entry); err == nil {
 				t.Error("an execution was created by a batch that was rolled back")
 			}
-			if _, err := db.Receipts(inventory.Layout).Begin(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10}); err == nil {
+			if _, err := db.Receipts(inventory.Layout).Insert(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10}); err == nil {
 				t.Error("a pair was written by a batch that was rolled back")
 			}
 			if told != test.told {

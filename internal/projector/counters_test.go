@@ -15,9 +15,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-// counted has the world count from now on. It returns what a reader sees: counters
-// by their name, source and class.
-func (w *world) counted() (read func() map[string]int64) {
+// collectMetrics starts counting. read returns the counters by name, source and class.
+func (w *world) collectMetrics() (read func() map[string]int64) {
 	w.t.Helper()
 	reader := metric.NewManualReader()
 	counters, err := projector.NewCounters(metric.NewMeterProvider(metric.WithReader(reader)).Meter("test"))
@@ -48,9 +47,9 @@ func (w *world) counted() (read func() map[string]int64) {
 	}
 }
 
-func TestWhatBecameOfEventsIsCounted(t *testing.T) {
+func TestCounters_CountEventsByClass(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		read := w.counted()
+		read := w.collectMetrics()
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
 		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete)

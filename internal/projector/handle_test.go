@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestAMessageIsCompletedOnceItsReceiptStands(t *testing.T) { // P1
+func TestHandle_CompletesAfterReceiptIsStored(t *testing.T) { // P1
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
@@ -29,32 +29,31 @@ func TestAMessageIsCompletedOnceItsReceiptStands(t *testing.T) { // P1
 	})
 }
 
-// While no receipt can be proved to stand, the message is not completed, although
-// its effect may be there already.
-func TestAMessageWhoseReceiptIsNotProvedIsNotCompleted(t *testing.T) { // P1 P3
+// The effect may already be applied, but the message is retried until that is confirmed.
+func TestHandle_RetriesUnconfirmedWrite(t *testing.T) { // P1 P3
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop"})
-		dark := w.arm(control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusServiceUnavailable})
+		unreadable := w.arm(control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusServiceUnavailable})
 		w.deliver(reservation(t, "R-1001", 10), 1, delivery.ScheduleRetry)
-		dark()
-		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete) // by its answer, which is lost, and then by its receipt
+		unreadable()
+		w.deliver(reservation(t, "R-1001", 10), 2, delivery.Complete) // the response is lost, so the receipt is read back
 		lost()
 		w.wantStock(97, 10)
 	})
 }
 
-func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
+func TestHandle_DeadLettersWithReason(t *testing.T) { // P2
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
 		w.writes()
 		for _, test := range []struct {
-			says   string
+			name   string
 			body   []byte
 			nth    int
 			reason string
-			words  string
+			text   string
 		}{
 			{"no JSON", []byte("hello"), 1, message.InvalidMessage, "not a CloudEvents event"},
 			{"another type", []byte(`{"specversion":"1.0","id":"1","source":"s","type":"ReservationCancelled","data":{}}`), 1, message.InvalidMessage, "ReservationCancelled"},
@@ -67,18 +66,18 @@ func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
 			{"a key named item", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.EventKey = "item" }), 1, message.InvalidMessage, `eventKey is "item"`},
 			{"a sku with a line break", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.SKU, r.EventKey = "a\n", "inventory:a\n:1" }), 1, message.InvalidMessage, "sku contains"},
 			{"other content under a known key", reservation(t, "R-1001", 10, func(r *inventory.Reservation) { r.Quantity = 4 }), 1, "ReceiptConflict", "nothing was changed"},
-			{"a sku that nobody began, again", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.SKU, r.EventKey = "sku-43", "inventory:sku-43:1" }), 2, "UnknownItem", `no stock is recorded for sku "sku-43"`},
+			{"a missing item, redelivered", reservation(t, "R-2", 11, func(r *inventory.Reservation) { r.SKU, r.EventKey = "sku-43", "inventory:sku-43:1" }), 2, "UnknownItem", `no stock is recorded for sku "sku-43"`},
 		} {
 			s := w.deliver(test.body, test.nth, delivery.DeadLetter)
-			if s.Reason != test.reason || !strings.Contains(s.Description, test.words) {
-				t.Errorf("%s: %s, %s", test.says, s.Reason, s.Description)
+			if s.Reason != test.reason || !strings.Contains(s.Description, test.text) {
+				t.Errorf("%s: %s, %s", test.name, s.Reason, s.Description)
 			}
 			if n := w.writes(); n != 0 {
-				t.Errorf("%s: %d writes", test.says, n)
+				t.Errorf("%s: %d writes", test.name, n)
 			}
 		}
 		w.wantStock(97, 10)
-		// What is odd and legal is taken.
+		// Unusual but valid characters are accepted.
 		w.deliver(reservation(t, "R/10 02", 11, func(r *inventory.Reservation) {
 			r.SKU, r.EventKey = "a/b #?", "inventory:a/b #?:item/../1"
 			r.Version = 1
@@ -86,15 +85,15 @@ func TestWhatCannotTakeEffectIsDeadLetteredWithItsReason(t *testing.T) { // P2
 	})
 }
 
-func TestWhatIsNotKnownYetIsTriedAgainLater(t *testing.T) { // P3
+func TestHandle_RetriesMissingItemAndOutage(t *testing.T) { // P3
 	inWorld(t, func(t *testing.T, w *world) {
-		begins := count(t, 9, 100)
+		creation := count(t, 9, 100)
 		var late sync.WaitGroup
 		late.Go(func() {
 			time.Sleep(8 * time.Second)
-			w.deliver(begins, 1, delivery.Complete)
+			w.deliver(creation, 1, delivery.Complete)
 		})
-		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete) // whose sku is begun while it waits
+		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete) // the item is created while it waits
 		late.Wait()
 		w.wantStock(97, 10)
 
@@ -114,28 +113,27 @@ func TestWhatIsNotKnownYetIsTriedAgainLater(t *testing.T) { // P3
 	})
 }
 
-// How long a sku's beginning is waited for grows with how often its message has
-// come, and ends.
-func TestTheBeginningOfASKUIsWaitedForWithinBounds(t *testing.T) { // P2 P3
+// The wait for a missing item grows with the delivery count.
+func TestHandle_WaitForMissingItemIsLimited(t *testing.T) { // P2 P3
 	inWorld(t, func(t *testing.T, w *world) {
 		for nth, least := range map[int]time.Duration{1: 9 * time.Second, 4: 130 * time.Second, 10: 45 * time.Minute} {
-			w.asked()
-			began := time.Now()
+			w.requests()
+			start := time.Now()
 			if s := w.deliver(reservation(t, "R-1001", 10), nth, delivery.DeadLetter); s.Reason != "UnknownItem" {
 				t.Errorf("delivery %d: %s", nth, s.Reason)
 			}
-			if took := time.Since(began); took < least || took > least*5/4 {
+			if took := time.Since(start); took < least || took > least*5/4 {
 				t.Errorf("delivery %d waited for %v, want %v or a little more", nth, took, least)
 			}
-			if n := w.asked(); n > 3*(nth+1) { // receipt and item at each look, and the account now and then
-				t.Errorf("delivery %d asked the store %d times", nth, n)
+			if n := w.requests(); n > 3*(nth+1) { // receipt and item on each try, and sometimes the account
+				t.Errorf("delivery %d made %d Cosmos DB requests", nth, n)
 			}
 		}
 	})
 }
 
 // One message under many transport ids, and many events under one.
-func TestATransportIDDecidesNothing(t *testing.T) { // P4
+func TestHandle_IgnoresMessageID(t *testing.T) { // P4
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		for _, id := range []string{"A", "B", "A", ""} {
@@ -157,7 +155,7 @@ func TestATransportIDDecidesNothing(t *testing.T) { // P4
 	})
 }
 
-func TestAStockThatWouldLeaveItsRangeIsDeadLettered(t *testing.T) { // P2
+func TestHandle_DeadLettersStockOutOfRange(t *testing.T) { // P2
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 1, 0), 1, delivery.Complete)
 		version := int64(1)

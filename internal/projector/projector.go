@@ -44,7 +44,7 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
 		return delivery.InPlace(wait)
 	}
-	tell(ctx, p.Log, p.Counters, p.Name, e, decision, err, slog.Int("delivery", d.Count), slog.String("message", d.MessageID), slog.Duration("took", time.Since(d.Received)))
+	report(ctx, p.Log, p.Counters, p.Name, e, decision, err, slog.Int("delivery", d.Count), slog.String("message", d.MessageID), slog.Duration("took", time.Since(d.Received)))
 	return settlementFor(e, decision, err, d)
 }
 
@@ -68,9 +68,9 @@ func settlementFor(e receipt.Event, d receipt.Decision, err error, m delivery.De
 	return delivery.Done()
 }
 
-// tell logs and counts what became of an event, as one line. A gap is a warning:
-// what was skipped will be stale when it comes, and somebody may want to know now.
-func tell(ctx context.Context, log *slog.Logger, c *Counters, source string, e receipt.Event, d receipt.Decision, err error, attrs ...slog.Attr) {
+// report logs, traces and counts the result of an event. A gap is a warning, because the
+// skipped versions will be stale when they arrive.
+func report(ctx context.Context, log *slog.Logger, c *Counters, source string, e receipt.Event, d receipt.Decision, err error, attrs ...slog.Attr) {
 	level := slog.LevelInfo
 	attrs = append(attrs, slog.String("event", e.Key), slog.Int64("version", e.Version))
 	class := string(d.Class)
@@ -79,12 +79,12 @@ func tell(ctx context.Context, log *slog.Logger, c *Counters, source string, e r
 		level, class = slog.LevelWarn, "undecided"
 		attrs = append(attrs, slog.Any("err", err))
 	case d.Class == receipt.Conflict:
-		level = slog.LevelError // somebody must look: two events share a name
+		level = slog.LevelError // two different events share a key
 	case d.Receipt.Gap > 0 && d.Class == receipt.Applied, d.Class == receipt.Stale:
 		level = slog.LevelWarn
 		attrs = append(attrs, slog.Int64("found", d.Receipt.Found), slog.Int64("gap", d.Receipt.Gap), slog.Int64("delta", d.Receipt.Delta))
 	}
 	log.LogAttrs(ctx, level, "handled", append(attrs, slog.String("class", class), slog.Int("races", d.Races))...)
-	mark(ctx, e, class, d, err)
+	annotateSpan(ctx, e, class, d, err)
 	c.count(ctx, source, class, d)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-func TestRefusedWrite_OnlyItsContentEndsAnEvent(t *testing.T) { // P2 P3 P6
+func TestRefusedWrite_OnlyInvalidContentIsFinal(t *testing.T) { // P2 P3 P6
 	for status, final := range map[int]bool{400: true, 413: true, 401: false, 403: false, 404: false, 408: false, 429: false, 503: false} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

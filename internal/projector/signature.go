@@ -9,21 +9,20 @@ import (
 	"time"
 )
 
-// The headers of a webhook. A sender signs each attempt anew, with the time of
-// that attempt; the delivery is its own name for the attempt.
+// The headers of a webhook. A sender signs each attempt with the time of that attempt.
 const (
-	HeaderTimestamp = "Webhook-Timestamp" // seconds since 1970
-	HeaderSignature = "Webhook-Signature" // v1=<hex>, several separated by blanks
-	HeaderDelivery  = "Webhook-Delivery"
+	HeaderTimestamp = "Webhook-Timestamp" // Unix time in seconds
+	HeaderSignature = "Webhook-Signature" // v1=<hex>, or several separated by spaces
+	HeaderDelivery  = "Webhook-Delivery"  // the sender's ID for the attempt
 )
 
-// window is how far a signed time may be from now, to either side.
+// window is how far a signed timestamp may be from now, in either direction.
 const window = 5 * time.Minute
 
-// maxSignatures bounds what one request makes us compare.
+// maxSignatures limits the HMAC comparisons that one request can cause.
 const maxSignatures = 4
 
-// Sign is the signature of a body at a time: HMAC-SHA256 over the decimal seconds,
+// Sign returns a webhook's signature: HMAC-SHA256 over the timestamp in decimal seconds,
 // a full stop, and the body as it is sent.
 func Sign(secret []byte, at time.Time, body []byte) string {
 	return "v1=" + hex.EncodeToString(sum(secret, strconv.FormatInt(at.Unix(), 10), body))
@@ -37,17 +36,17 @@ func sum(secret []byte, timestamp string, body []byte) []byte {
 	return mac.Sum(nil)
 }
 
-// nobody's secret is what a source that does not exist is compared with, so that
-// it takes as long as one that does.
-var nobody = [][]byte{make([]byte, sha256.Size)}
+// dummySecrets is used for an unknown source, so that the response time does not reveal
+// which sources exist.
+var dummySecrets = [][]byte{make([]byte, sha256.Size)}
 
-// signed says whether one of the secrets made one of the signatures, at a time
-// within the window. Neither how many there are nor how much of them fits shows in
-// the time that it takes.
-func signed(secrets [][]byte, timestamp, signatures string, body []byte, now time.Time) bool {
+// verify reports whether the timestamp is within the window and one of the signatures was
+// made with one of the secrets. Its duration reveals neither which secret matched nor how
+// much of a signature did.
+func verify(secrets [][]byte, timestamp, signatures string, body []byte, now time.Time) bool {
 	known := len(secrets) > 0
 	if !known {
-		secrets = nobody
+		secrets = dummySecrets
 	}
 	seconds, err := strconv.ParseInt(timestamp, 10, 64)
 	if err != nil || strconv.FormatInt(seconds, 10) != timestamp {
@@ -56,7 +55,7 @@ func signed(secrets [][]byte, timestamp, signatures string, body []byte, now tim
 	if at := time.Unix(seconds, 0); at.Before(now.Add(-window)) || at.After(now.Add(window)) {
 		return false
 	}
-	fits := false
+	match := false
 	for i, signature := range strings.Fields(signatures) {
 		if i == maxSignatures {
 			break
@@ -67,8 +66,8 @@ func signed(secrets [][]byte, timestamp, signatures string, body []byte, now tim
 			continue
 		}
 		for _, secret := range secrets {
-			fits = hmac.Equal(given, sum(secret, timestamp, body)) || fits
+			match = hmac.Equal(given, sum(secret, timestamp, body)) || match
 		}
 	}
-	return fits && known
+	return match && known
 }

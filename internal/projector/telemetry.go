@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// What spans and measurements of a projector say. docs/tracing.md lists them.
+// Attributes of spans and metrics. docs/tracing.md lists them.
 const (
 	keyEvent   = attribute.Key("oneeffect.event")
 	keyClass   = attribute.Key("oneeffect.class")
@@ -23,9 +23,9 @@ const (
 	keyVersion = attribute.Key("oneeffect.version")
 )
 
-// mark says in the delivery's span what became of its event. One that is suppressed
-// links to the delivery that wrote the receipt.
-func mark(ctx context.Context, e receipt.Event, class string, d receipt.Decision, err error) {
+// annotateSpan adds the event's result to the delivery's span. The span of a suppressed
+// event links to the delivery that wrote the receipt.
+func annotateSpan(ctx context.Context, e receipt.Event, class string, d receipt.Decision, err error) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return
@@ -46,8 +46,8 @@ func mark(ctx context.Context, e receipt.Event, class string, d receipt.Decision
 	}
 }
 
-// traceOf is the delivery's span as a receipt keeps it, for links. Of a trace that
-// nobody keeps there is nothing to link to.
+// traceOf returns the traceparent to store in a receipt, or "" if the trace is not
+// sampled and so cannot be linked to.
 func traceOf(ctx context.Context) string {
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ""
@@ -57,12 +57,12 @@ func traceOf(ctx context.Context) string {
 	return carrier["traceparent"]
 }
 
-// Counters are what a projector counts.
+// Counters are the projector's metrics.
 type Counters struct {
 	events, races, gaps metric.Int64Counter
 }
 
-// NewCounters makes them.
+// NewCounters creates the projector's metrics.
 func NewCounters(meter metric.Meter) (*Counters, error) {
 	var c Counters
 	var errs [3]error

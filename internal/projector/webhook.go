@@ -15,25 +15,25 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Webhooks hears what others tell over HTTP.
+// Webhooks applies the changes that other systems send over HTTP.
 type Webhooks struct {
 	Recorder *receipt.Recorder
-	Secrets  map[string][][]byte // of each source; several while one is being replaced
+	Secrets  map[string][][]byte // by source; several during a rotation
 	MaxBody  int64               // bytes
-	Timeout  time.Duration       // of one webhook, from its signature to its answer
-	Slots    chan struct{}       // as many as may be heard at once
+	Timeout  time.Duration       // for recording one webhook
+	Slots    chan struct{}       // its capacity limits concurrent webhooks
 	Counters *Counters
 	Log      *slog.Logger
 }
 
-// answer is what a sender is told when there is nothing more for it to do.
-type answer struct {
+// response is the body of a 200, after which the sender need not retry.
+type response struct {
 	Result    string        `json:"result"` // applied, duplicate or stale
 	Class     receipt.Class `json:"class"`
 	RequestID string        `json:"requestId"`
 	Resource  string        `json:"resource"`
 	Version   int64         `json:"version"`
-	Found     int64         `json:"found"` // the resource's version when the request was decided on; 0: it was new
+	Found     int64         `json:"found"` // the resource's version before the request, or 0 if it was new
 }
 
 var results = map[receipt.Class]string{receipt.Applied: "applied", receipt.Duplicate: "duplicate", receipt.Stale: "stale"}
@@ -41,16 +41,16 @@ var results = map[receipt.Class]string{receipt.Applied: "applied", receipt.Dupli
 // Handler serves POST /webhooks/{source}.
 func (h *Webhooks) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /webhooks/{source}", h.hear)
+	mux.HandleFunc("POST /webhooks/{source}", h.serve)
 	return mux
 }
 
-func (h *Webhooks) hear(w http.ResponseWriter, r *http.Request) {
+func (h *Webhooks) serve(w http.ResponseWriter, r *http.Request) {
 	select {
 	case h.Slots <- struct{}{}:
 		defer func() { <-h.Slots }()
 	default:
-		later(w, "too many concurrent webhooks: retry later")
+		unavailable(w, "too many concurrent webhooks: retry later")
 		return
 	}
 	source := r.PathValue("source")
@@ -63,8 +63,8 @@ func (h *Webhooks) hear(w http.ResponseWriter, r *http.Request) {
 		problem(w, http.StatusBadRequest, "the body is incomplete: send the request again")
 		return
 	}
-	if !signed(h.Secrets[source], r.Header.Get(HeaderTimestamp), r.Header.Get(HeaderSignature), body, time.Now()) {
-		h.Log.LogAttrs(r.Context(), slog.LevelWarn, "webhook authentication failed", slog.String("source", cut(source)), slog.String("reason", "signature"))
+	if !verify(h.Secrets[source], r.Header.Get(HeaderTimestamp), r.Header.Get(HeaderSignature), body, time.Now()) {
+		h.Log.LogAttrs(r.Context(), slog.LevelWarn, "webhook authentication failed", slog.String("source", sanitize(source)), slog.String("reason", "signature"))
 		problem(w, http.StatusUnauthorized, "unknown source, invalid signature, or timestamp not within five minutes: sign each attempt with the current time")
 		return
 	}
@@ -81,36 +81,35 @@ func (h *Webhooks) hear(w http.ResponseWriter, r *http.Request) {
 	h.record(w, r, change, event)
 }
 
-// record applies the change and answers. The sender may be gone by then; what was
-// begun is finished all the same.
+// record applies the change and responds. It finishes even if the sender disconnects.
 func (h *Webhooks) record(w http.ResponseWriter, r *http.Request, change message.Change, event receipt.Event) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), h.Timeout)
 	defer cancel()
-	delivery := cut(r.Header.Get(HeaderDelivery))
+	delivery := sanitize(r.Header.Get(HeaderDelivery))
 	d, err := h.Recorder.Record(ctx, event, receipt.Delivery{ID: delivery, Trace: traceOf(ctx)})
-	tell(ctx, h.Log, h.Counters, "webhook", event, d, err, slog.String("attempt", delivery))
+	report(ctx, h.Log, h.Counters, "webhook", event, d, err, slog.String("attempt", delivery))
 	switch _, refused := errors.AsType[*receipt.Rejection](err); {
 	case refused:
 		problem(w, http.StatusUnprocessableEntity, "Cosmos DB cannot store this change, so nothing was changed and sending it again will not help")
 	case err != nil:
-		later(w, "could not confirm the write to Cosmos DB: send it again with the same requestId")
+		unavailable(w, "could not confirm the write to Cosmos DB: send it again with the same requestId")
 	case d.Class == receipt.Conflict:
 		problem(w, http.StatusConflict, "this requestId was used for other content; nothing was changed")
 	default:
-		write(w, http.StatusOK, "application/json", answer{
+		write(w, http.StatusOK, "application/json", response{
 			Result: results[d.Class], Class: d.Class, RequestID: change.RequestID,
 			Resource: change.Resource, Version: d.Receipt.Version, Found: d.Receipt.Found,
 		})
 	}
 }
 
-// maxDelivery bounds what a sender may have us keep and log as names.
-const maxDelivery = 128
+// maxName limits the length of a sender-supplied name that is stored or logged.
+const maxName = 128
 
-// cut keeps what is printable, and not too much of it.
-func cut(name string) string {
-	kept := make([]byte, 0, min(len(name), maxDelivery))
-	for i := 0; i < len(name) && len(kept) < maxDelivery; i++ {
+// sanitize returns the first maxName printable ASCII characters of name.
+func sanitize(name string) string {
+	kept := make([]byte, 0, min(len(name), maxName))
+	for i := 0; i < len(name) && len(kept) < maxName; i++ {
 		if ' ' <= name[i] && name[i] <= '~' {
 			kept = append(kept, name[i])
 		}
@@ -118,15 +117,15 @@ func cut(name string) string {
 	return string(kept)
 }
 
-// retryAfter is the moment after which a repetition may fare better, in seconds.
+// retryAfter is the Retry-After of a 503, in seconds.
 const retryAfter = "2"
 
-func later(w http.ResponseWriter, detail string) {
+func unavailable(w http.ResponseWriter, detail string) {
 	w.Header().Set("Retry-After", retryAfter)
 	problem(w, http.StatusServiceUnavailable, detail)
 }
 
-// problem answers with a problem document (RFC 9457).
+// problem responds with a problem document (RFC 9457).
 func problem(w http.ResponseWriter, status int, detail string) {
 	write(w, status, "application/problem+json", struct {
 		Title  string `json:"title"`

@@ -29,7 +29,7 @@ type attempt struct {
 	ctx                 context.Context // of the request; nil: the test's
 }
 
-// attemptOf is an attempt as it should be, now.
+// attemptOf returns a valid attempt, signed now.
 func attemptOf(body, delivery string) attempt {
 	now := time.Now()
 	return attempt{
@@ -40,8 +40,8 @@ func attemptOf(body, delivery string) attempt {
 
 const paid = `{"requestId":"req-4401","resource":"invoice-7","version":3,"state":{"paid":true}}`
 
-// told is what a sender reads.
-type told struct {
+// response is what a sender receives.
+type response struct {
 	Status  int
 	Type    string
 	Retry   string
@@ -52,7 +52,7 @@ type told struct {
 	Detail  string `json:"detail"`
 }
 
-func (w *world) post(a attempt) told {
+func (w *world) post(a attempt) response {
 	w.t.Helper()
 	method, path := a.method, a.path
 	if method == "" {
@@ -73,12 +73,12 @@ func (w *world) post(a attempt) told {
 	}
 	recorder := httptest.NewRecorder()
 	w.webhooks.Handler().ServeHTTP(recorder, r)
-	answer := recorder.Result()
-	body, err := io.ReadAll(answer.Body)
+	result := recorder.Result()
+	body, err := io.ReadAll(result.Body)
 	if err != nil {
 		w.t.Error(err)
 	}
-	got := told{Status: answer.StatusCode, Type: answer.Header.Get("Content-Type"), Retry: answer.Header.Get("Retry-After")}
+	got := response{Status: result.StatusCode, Type: result.Header.Get("Content-Type"), Retry: result.Header.Get("Retry-After")}
 	if strings.HasSuffix(got.Type, "json") {
 		if err := json.Unmarshal(body, &got); err != nil {
 			w.t.Errorf("%s: %v", body, err)
@@ -87,7 +87,7 @@ func (w *world) post(a attempt) told {
 	return got
 }
 
-// wantInvoice holds what is known of invoice-7.
+// wantInvoice checks the state and version of invoice-7.
 func (w *world) wantInvoice(state string, version int64) {
 	w.t.Helper()
 	s, err := w.db.Webhooks().Item(w.t.Context(), "billing:invoice-7")
@@ -96,9 +96,9 @@ func (w *world) wantInvoice(state string, version int64) {
 	}
 }
 
-func TestARetriedWebhookIsAppliedOnceAndSaysSo(t *testing.T) { // P4 P6
+func TestWebhook_RetryIsReportedAsDuplicate(t *testing.T) { // P4 P6
 	inWorld(t, func(t *testing.T, w *world) {
-		for i, want := range []told{
+		for i, want := range []response{
 			{Status: 200, Result: "applied", Class: "RECEIPT_COMMITTED_EFFECT_APPLIED", Version: 3},
 			{Status: 200, Result: "duplicate", Class: "DUPLICATE_SUPPRESSED", Version: 3},
 			{Status: 200, Result: "duplicate", Class: "DUPLICATE_SUPPRESSED", Version: 3},
@@ -118,7 +118,7 @@ func TestARetriedWebhookIsAppliedOnceAndSaysSo(t *testing.T) { // P4 P6
 	})
 }
 
-func TestALowerVersionIsRefusedUnderANewRequestID(t *testing.T) { // P6
+func TestWebhook_LowerVersionIsStale(t *testing.T) { // P6
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "A"))
 		for request, version := range map[string]string{"req-4402": "2", "req-4403": "3"} {
@@ -136,7 +136,7 @@ func TestALowerVersionIsRefusedUnderANewRequestID(t *testing.T) { // P6
 	})
 }
 
-func TestARequestIDWithOtherContentIsAConflict(t *testing.T) { // P6
+func TestWebhook_ReusedRequestIDIsConflict(t *testing.T) { // P6
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "A"))
 		w.writes()
@@ -150,7 +150,7 @@ func TestARequestIDWithOtherContentIsAConflict(t *testing.T) { // P6
 		}
 		w.wantLog("level=ERROR", "class=RECEIPT_CONFLICT")
 		w.wantInvoice(`{"paid":true}`, 3)
-		// Another source, another resource: nobody's request but their own.
+		// A request ID is scoped to its source and resource.
 		a := attemptOf(strings.Replace(paid, "invoice-7", "invoice-8", 1), "A")
 		if got := w.post(a); got.Result != "applied" {
 			t.Errorf("the same request about another resource: %+v", got)
@@ -163,7 +163,7 @@ func TestARequestIDWithOtherContentIsAConflict(t *testing.T) { // P6
 	})
 }
 
-func TestAWebhookThatIsNotSignedIsNotHeard(t *testing.T) { // P5
+func TestWebhook_RequiresValidSignature(t *testing.T) { // P5
 	inWorld(t, func(t *testing.T, w *world) {
 		at := func(d time.Duration) func(*attempt) {
 			return func(a *attempt) {
@@ -171,8 +171,8 @@ func TestAWebhookThatIsNotSignedIsNotHeard(t *testing.T) { // P5
 				a.timestamp, a.signature = strconv.FormatInt(then.Unix(), 10), projector.Sign(secret, then, []byte(a.body))
 			}
 		}
-		w.asked()
-		for says, change := range map[string]func(*attempt){
+		w.requests()
+		for name, change := range map[string]func(*attempt){
 			"no signature": func(a *attempt) { a.signature = "" },
 			"no timestamp": func(a *attempt) { a.timestamp = "" },
 			"another secret": func(a *attempt) {
@@ -194,43 +194,43 @@ func TestAWebhookThatIsNotSignedIsNotHeard(t *testing.T) { // P5
 			"a time with a sign":               func(a *attempt) { a.timestamp = "+" + a.timestamp },
 			"an old signature":                 at(-5*time.Minute - time.Second),
 			"a signature of the future":        at(5*time.Minute + time.Second),
-			"a source that nobody knows":       func(a *attempt) { a.source = "nobody" },
+			"an unknown source":                func(a *attempt) { a.source = "nobody" },
 			"another source's secret":          func(a *attempt) { a.source = "shop" },
 			"a body that is no JSON, unsigned": func(a *attempt) { a.body, a.signature = "hello", "v1=00" },
 			"the fifth signature of a list":    func(a *attempt) { a.signature = strings.Repeat("v1=00 ", 4) + a.signature },
-			"nobody's secret, which is zeros": func(a *attempt) {
+			"the dummy secret of an unknown source": func(a *attempt) {
 				a.source, a.signature = "nobody", projector.Sign(make([]byte, 32), time.Now(), []byte(a.body))
 			},
 		} {
 			a := attemptOf(paid, "A")
 			change(&a)
 			if got := w.post(a); got.Status != http.StatusUnauthorized || got.Type != "application/problem+json" {
-				t.Errorf("%s: %+v, want 401", says, got)
+				t.Errorf("%s: %+v, want 401", name, got)
 			}
 		}
-		if n := w.asked(); n != 0 {
-			t.Errorf("the store was asked %d times", n)
+		if n := w.requests(); n != 0 {
+			t.Errorf("made %d Cosmos DB requests, want none", n)
 		}
-		for says, change := range map[string]func(*attempt){
+		for name, change := range map[string]func(*attempt){
 			"almost old":       at(-5*time.Minute + time.Second),
 			"almost too early": at(5*time.Minute - time.Second),
 			"one of a list":    func(a *attempt) { a.signature = "v1=00 v2=x " + a.signature },
-			"the old secret of a source that is changing it": func(a *attempt) {
+			"the old secret during a rotation": func(a *attempt) {
 				a.source, a.signature = "shop", projector.Sign([]byte("an old secret of shop"), time.Now(), []byte(a.body))
 			},
 		} {
 			a := attemptOf(paid, "A")
 			change(&a)
 			if got := w.post(a); got.Status != http.StatusOK {
-				t.Errorf("%s: %+v, want 200", says, got)
+				t.Errorf("%s: %+v, want 200", name, got)
 			}
 		}
 	})
 }
 
-func TestAWebhookThatCannotBeReadIsAnsweredWithItsCause(t *testing.T) { // P5
+func TestWebhook_RejectsUnreadableRequest(t *testing.T) { // P5
 	inWorld(t, func(t *testing.T, w *world) {
-		w.asked()
+		w.requests()
 		for body, want := range map[string]int{
 			"":                                       http.StatusBadRequest,
 			"hello":                                  http.StatusBadRequest,
@@ -247,31 +247,30 @@ func TestAWebhookThatCannotBeReadIsAnsweredWithItsCause(t *testing.T) { // P5
 				t.Errorf("%s %s: %d", a.method, a.path, got.Status)
 			}
 		}
-		if n := w.asked(); n != 0 {
-			t.Errorf("the store was asked %d times", n)
+		if n := w.requests(); n != 0 {
+			t.Errorf("made %d Cosmos DB requests, want none", n)
 		}
 	})
 }
 
-func TestASenderIsToldToComeAgainWhileNothingIsKnown(t *testing.T) { // P3
+func TestWebhook_Responds503DuringOutage(t *testing.T) { // P3
 	inWorld(t, func(t *testing.T, w *world) {
 		down := w.arm(control.Rule{Do: "answer", Status: http.StatusServiceUnavailable})
 		start := time.Now()
 		if got := w.post(attemptOf(paid, "A")); got.Status != http.StatusServiceUnavailable || got.Retry == "" {
-			t.Errorf("a store that does not answer: %+v", got)
+			t.Errorf("during the outage: %+v", got)
 		}
 		if took := time.Since(start); took > 31*time.Second {
 			t.Errorf("the sender waited %v", took)
 		}
 		down()
 		if got := w.post(attemptOf(paid, "B")); got.Result != "applied" {
-			t.Errorf("and then: %+v", got)
+			t.Errorf("after the outage: %+v", got)
 		}
 	})
 }
 
-// What was begun is finished, whoever still waits for it.
-func TestAWebhookWhoseSenderHasGoneIsFinished(t *testing.T) {
+func TestWebhook_FinishesAfterSenderDisconnects(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Match: control.Match{Operation: "batch"}, Do: "delay", Delay: control.Duration(5 * time.Second)})
 		ctx, gone := context.WithCancel(t.Context())
@@ -285,8 +284,7 @@ func TestAWebhookWhoseSenderHasGoneIsFinished(t *testing.T) {
 	})
 }
 
-// A sender's name for its attempt is kept for people: what they can read, and not too much.
-func TestTheNameOfAnAttemptIsCut(t *testing.T) { // P4
+func TestWebhook_SanitizesDeliveryID(t *testing.T) { // P4
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "d\n\x00é-"+strings.Repeat("x", 200)))
 		r, err := w.db.Webhooks().Receipt(t.Context(), "billing:invoice-7", "webhook:billing:invoice-7:req-4401")
@@ -296,20 +294,20 @@ func TestTheNameOfAnAttemptIsCut(t *testing.T) { // P4
 	})
 }
 
-func TestNoMoreWebhooksAreHeardThanThereAreSlots(t *testing.T) { // P3
+func TestWebhook_LimitsConcurrency(t *testing.T) { // P3
 	inWorld(t, func(t *testing.T, w *world) {
 		rule, err := w.hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "hold"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		answers := make(chan told, 2)
+		responses := make(chan response, 2)
 		for _, request := range []string{"req-1", "req-2"} {
 			a := attemptOf(strings.Replace(strings.Replace(paid, "req-4401", request, 1), "invoice-7", request, 1), "A")
-			go func() { answers <- w.post(a) }()
+			go func() { responses <- w.post(a) }()
 		}
 		synctest.Wait()
 		if got := w.post(attemptOf(paid, "A")); got.Status != http.StatusServiceUnavailable || got.Retry == "" {
-			t.Errorf("a third of two: %+v", got)
+			t.Errorf("over the limit: %+v", got)
 		}
 		if err := w.hub.Release(rule, control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
@@ -318,7 +316,7 @@ func TestNoMoreWebhooksAreHeardThanThereAreSlots(t *testing.T) { // P3
 			t.Fatal(err)
 		}
 		for range 2 {
-			if got := <-answers; got.Result != "applied" {
+			if got := <-responses; got.Result != "applied" {
 				t.Errorf("%+v", got)
 			}
 		}
@@ -327,7 +325,7 @@ func TestNoMoreWebhooksAreHeardThanThereAreSlots(t *testing.T) { // P3
 
 // From a shell:
 // printf '1700000000.{"a":1}' | openssl dgst -sha256 -hmac 0123456789abcdef0123456789abcdef
-func TestASignatureIsTheOneThatOpenSSLMakes(t *testing.T) {
+func TestSign_MatchesOpenSSL(t *testing.T) {
 	const want = "v1=f05f2539e3ae1c49aec5f8cfdad75ef6b06480b133973ffbb7ec9e18827af177"
 	if got := projector.Sign(secret, time.Unix(1700000000, 0), []byte(`{"a":1}`)); got != want {
 		t.Errorf("%s, want %s", got, want)
@@ -337,7 +335,7 @@ func TestASignatureIsTheOneThatOpenSSLMakes(t *testing.T) {
 func TestWebhook_ExplainsInvalidBody(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const versions = "from 1 to 9007199254740991"
-		w.asked()
+		w.requests()
 		for _, test := range []struct{ from, to, want string }{
 			{"requestId", "RequestId", `case-sensitive: write "requestId", not "RequestId"`},
 			{":3", ":638712864000000000", versions},
@@ -350,7 +348,7 @@ func TestWebhook_ExplainsInvalidBody(t *testing.T) {
 				t.Errorf("%.30s: got %+v, want 400 with %q", test.to, got, test.want)
 			}
 		}
-		if n := w.asked(); n != 0 {
+		if n := w.requests(); n != 0 {
 			t.Errorf("invalid webhooks caused %d Cosmos DB requests", n)
 		}
 	})

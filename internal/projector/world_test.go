@@ -64,12 +64,12 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 			t.Fatal(err)
 		}
 		log := slog.New(slog.NewTextHandler(w.log, nil))
-		book := func(s receipt.Store) *receipt.Recorder {
+		recorder := func(s receipt.Store) *receipt.Recorder {
 			return &receipt.Recorder{Store: s, Timeout: timeout, Retention: 60 * 24 * time.Hour}
 		}
-		w.projector = inventory.NewProjector(book(w.db.Receipts(inventory.Layout)), counters, log)
+		w.projector = inventory.NewProjector(recorder(w.db.Receipts(inventory.Layout)), counters, log)
 		w.webhooks = &projector.Webhooks{
-			Recorder: book(w.db.Webhooks()), Secrets: map[string][][]byte{"billing": {secret}, "shop": {[]byte("an old secret of shop"), []byte("a new secret of shop")}},
+			Recorder: recorder(w.db.Webhooks()), Secrets: map[string][][]byte{"billing": {secret}, "shop": {[]byte("an old secret of shop"), []byte("a new secret of shop")}},
 			MaxBody: 4 << 10, Timeout: 30 * time.Second, Slots: make(chan struct{}, 2), Counters: counters, Log: log,
 		}
 		test(t, w)
@@ -78,7 +78,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 
 var secret = []byte("0123456789abcdef0123456789abcdef")
 
-// reservation is a message that takes 3 of sku-42.
+// reservation returns a message that reserves 3 of sku-42.
 func reservation(t *testing.T, id string, version int64, change ...func(*inventory.Reservation)) []byte {
 	t.Helper()
 	r := inventory.Reservation{EventKey: "inventory:sku-42:reservation:" + id, SKU: "sku-42", ReservationID: id, Version: version, Quantity: 3}
@@ -102,7 +102,7 @@ func count(t *testing.T, version, stock int64) []byte {
 	return m.Body
 }
 
-// deliver hands a body to the projector and holds what becomes of the message.
+// deliver handles a message and checks its settlement.
 func (w *world) deliver(body []byte, nth int, want delivery.Action) delivery.Settlement {
 	w.t.Helper()
 	d := delivery.Delivery{MessageID: fmt.Sprint("delivery-", nth), Body: body, Count: nth}
@@ -118,7 +118,7 @@ func (w *world) deliver(body []byte, nth int, want delivery.Action) delivery.Set
 	return s
 }
 
-// wantStock holds sku-42.
+// wantStock checks the stock and version of sku-42.
 func (w *world) wantStock(stock, version int64) {
 	w.t.Helper()
 	s, err := w.db.Receipts(inventory.Layout).Item(w.t.Context(), "sku-42")
@@ -132,8 +132,8 @@ func (w *world) writes() int {
 	return w.counts(func(e control.Event) bool { return e.Operation == "batch" && e.Status == 200 })
 }
 
-// asked counts everything that the store was asked since the last count.
-func (w *world) asked() int { return w.counts(func(control.Event) bool { return true }) }
+// requests counts everything that the store was asked since the last count.
+func (w *world) requests() int { return w.counts(func(control.Event) bool { return true }) }
 
 // counts counts requests of the store, and begins anew.
 func (w *world) counts(which func(control.Event) bool) (n int) {
@@ -164,7 +164,7 @@ func (w *world) wantLog(texts ...string) {
 	w.t.Helper()
 	for _, text := range texts {
 		if !strings.Contains(w.log.String(), text) {
-			w.t.Errorf("the log does not say %s:\n%s", text, w.log)
+			w.t.Errorf("the log does not contain %s:\n%s", text, w.log)
 		}
 	}
 	w.log.Reset()

@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// reservation is an event about sku-42 that takes 3 from its stock.
+// reservation returns an event that reserves 3 of sku-42.
 func reservation(t *testing.T, version int64, change ...func(*inventory.Reservation)) receipt.Event {
 	t.Helper()
 	r := inventory.Reservation{EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: version, Quantity: 3}
@@ -47,30 +47,30 @@ func event(t *testing.T, m inventory.StockEvent) receipt.Event {
 	return e
 }
 
-func TestAnEventChangesAnItemOnlyIfItsVersionIsGreater(t *testing.T) { // R2 R3 R8
-	begun := &receipt.Item{State: inventory.State(100), Version: 9}
+func TestDecide_AppliesOnlyGreaterVersion(t *testing.T) { // R2 R3 R8
+	item := &receipt.Item{State: inventory.State(100), Version: 9}
 	for _, test := range []struct {
-		says    string
-		stands  *receipt.Item
+		name    string
+		current *receipt.Item
 		event   receipt.Event
 		outcome receipt.Outcome
 		stock   int64
 		version int64
 		gap     int64
 	}{
-		{"the next version", begun, reservation(t, 10), receipt.OutcomeApplied, 97, 10, 0},
-		{"a version after a gap", begun, reservation(t, 13), receipt.OutcomeApplied, 97, 13, 3},
-		{"the same version under another key", begun, reservation(t, 9), receipt.OutcomeStale, 100, 9, 0},
-		{"a lower version", begun, reservation(t, 8), receipt.OutcomeStale, 100, 9, 0},
-		{"version 1, long after the beginning", begun, reservation(t, 1), receipt.OutcomeStale, 100, 9, 0},
-		{"the last version of all", begun, reservation(t, message.MaxVersion), receipt.OutcomeApplied, 97, message.MaxVersion, message.MaxVersion - 10},
+		{"the next version", item, reservation(t, 10), receipt.OutcomeApplied, 97, 10, 0},
+		{"a version after a gap", item, reservation(t, 13), receipt.OutcomeApplied, 97, 13, 3},
+		{"the same version under another key", item, reservation(t, 9), receipt.OutcomeStale, 100, 9, 0},
+		{"a lower version", item, reservation(t, 8), receipt.OutcomeStale, 100, 9, 0},
+		{"version 1 of an existing item", item, reservation(t, 1), receipt.OutcomeStale, 100, 9, 0},
+		{"the maximum version", item, reservation(t, message.MaxVersion), receipt.OutcomeApplied, 97, message.MaxVersion, message.MaxVersion - 10},
 		{"version 1 of a sku that is not known", nil, reservation(t, 1), receipt.OutcomeApplied, -3, 1, 0},
 		{"a count of a sku that is not known", nil, count(t, 9, 100), receipt.OutcomeApplied, 100, 9, 0},
-		{"a count at the next version", begun, count(t, 10, 40), receipt.OutcomeApplied, 40, 10, 0},
-		{"a count that comes late", begun, count(t, 9, 40), receipt.OutcomeStale, 100, 9, 0},
+		{"a count at the next version", item, count(t, 10, 40), receipt.OutcomeApplied, 40, 10, 0},
+		{"a count that comes late", item, count(t, 9, 40), receipt.OutcomeStale, 100, 9, 0},
 	} {
-		t.Run(test.says, func(t *testing.T) {
-			next, r, err := receipt.Decide(test.stands, test.event)
+		t.Run(test.name, func(t *testing.T) {
+			next, r, err := receipt.Decide(test.current, test.event)
 			if err != nil || r.Outcome != test.outcome || inventory.Stock(next) != test.stock || next.Version != test.version || r.Gap != test.gap {
 				t.Errorf("%s, stock %d at version %d, gap %d, %v; want %s, %d at %d, gap %d", r.Outcome, inventory.Stock(next), next.Version, r.Gap, err, test.outcome, test.stock, test.version, test.gap)
 			}
@@ -79,12 +79,12 @@ func TestAnEventChangesAnItemOnlyIfItsVersionIsGreater(t *testing.T) { // R2 R3 
 			}
 		})
 	}
-	if inventory.Stock(*begun) != 100 || begun.Version != 9 {
-		t.Errorf("a decision changed what it was made from: %+v", *begun)
+	if inventory.Stock(*item) != 100 || item.Version != 9 {
+		t.Errorf("Decide modified its argument: %+v", *item)
 	}
 }
 
-func TestAReservationBeginsAnItemOnlyWithTheFirstVersion(t *testing.T) { // R8
+func TestDecide_ReservationCreatesItemOnlyAtVersion1(t *testing.T) { // R8
 	for _, version := range []int64{2, 10, message.MaxVersion} {
 		if _, _, err := receipt.Decide(nil, reservation(t, version)); !errors.Is(err, receipt.ErrNoItem) {
 			t.Errorf("version %d of a sku that is not known: %v, want ErrNoItem", version, err)
@@ -92,7 +92,7 @@ func TestAReservationBeginsAnItemOnlyWithTheFirstVersion(t *testing.T) { // R8
 	}
 }
 
-func TestAStockDoesNotLeaveItsRange(t *testing.T) {
+func TestDecide_StockStaysInRange(t *testing.T) {
 	low := &receipt.Item{State: inventory.State(-inventory.MaxStock + 2), Version: 9}
 	if _, _, err := receipt.Decide(low, reservation(t, 10)); !errors.Is(err, inventory.ErrRange) {
 		t.Errorf("3 from %d: %v, want ErrRange", inventory.Stock(*low), err)
@@ -101,13 +101,13 @@ func TestAStockDoesNotLeaveItsRange(t *testing.T) {
 	if next, _, err := receipt.Decide(low, reservation(t, 10)); err != nil || inventory.Stock(next) != -inventory.MaxStock {
 		t.Errorf("3 from %d: %d, %v", inventory.Stock(*low), inventory.Stock(next), err)
 	}
-	// Stale is said first: what changes nothing cannot leave the range either.
+	// The version is checked first, so a stale event cannot fail the range check.
 	if _, r, err := receipt.Decide(low, reservation(t, 9)); err != nil || r.Outcome != receipt.OutcomeStale {
 		t.Errorf("a stale event: %s, %v", r.Outcome, err)
 	}
 }
 
-func TestAReceiptThatStandsSaysWhoseItIs(t *testing.T) { // R4 R5 R6
+func TestClassify_ByDigestAndNonce(t *testing.T) { // R4 R5 R6
 	e := reservation(t, 10)
 	_, mine, err := receipt.Decide(&receipt.Item{State: inventory.State(100), Version: 9}, e)
 	if err != nil {
@@ -117,11 +117,11 @@ func TestAReceiptThatStandsSaysWhoseItIs(t *testing.T) { // R4 R5 R6
 	stale := mine
 	stale.Outcome = receipt.OutcomeStale
 	for _, test := range []struct {
-		says   string
-		stands receipt.Receipt
-		event  receipt.Event
-		w      string
-		want   receipt.Class
+		name    string
+		current receipt.Receipt
+		event   receipt.Event
+		w       string
+		want    receipt.Class
 	}{
 		{"my own, applied", mine, e, "mine", receipt.Applied},
 		{"my own, stale", stale, e, "mine", receipt.Stale},
@@ -129,16 +129,15 @@ func TestAReceiptThatStandsSaysWhoseItIs(t *testing.T) { // R4 R5 R6
 		{"another delivery's that was stale", stale, e, "another", receipt.Duplicate},
 		{"another quantity", mine, reservation(t, 10, func(r *inventory.Reservation) { r.Quantity = 4 }), "another", receipt.Conflict},
 		{"another version", mine, reservation(t, 11), "another", receipt.Conflict},
-		{"another member", mine, reservation(t, 10, func(r *inventory.Reservation) { r.Unknown = jsontext.Value(`{"warehouse":"north"}`) }), "another", receipt.Conflict},
+		{"another field", mine, reservation(t, 10, func(r *inventory.Reservation) { r.Unknown = jsontext.Value(`{"warehouse":"north"}`) }), "another", receipt.Conflict},
 	} {
-		if got := receipt.Classify(test.stands, test.event, test.w); got != test.want {
-			t.Errorf("%s: %s, want %s", test.says, got, test.want)
+		if got := receipt.Classify(test.current, test.event, test.w); got != test.want {
+			t.Errorf("%s: %s, want %s", test.name, got, test.want)
 		}
 	}
 }
 
-// The digest is over what is said, not over how it is written.
-func TestTheSameContentHasTheSameDigest(t *testing.T) { // R4 R5
+func TestDigest_IgnoresJSONFormatting(t *testing.T) { // R4 R5
 	read := func(data string) receipt.Event {
 		t.Helper()
 		m, err := inventory.ParseStockEvent([]byte(`{"specversion":"1.0","id":"x","source":"s","type":"ReservationAccepted","data":` + data + `}`))
@@ -158,7 +157,7 @@ func TestTheSameContentHasTheSameDigest(t *testing.T) { // R4 R5
 	}
 }
 
-func TestAReceiptsIDIsOfItsKeyAloneAndNoOtherDocuments(t *testing.T) { // R1
+func TestID_IsUniqueAndValid(t *testing.T) { // R1
 	seen := map[string]string{}
 	for _, key := range []string{"item", "inventory:a/b:1", "inventory:a:1", "inventory:a:1 ", "INVENTORY:A:1", "r:", "../item", "#?"} {
 		id := receipt.ID(key)
@@ -174,7 +173,7 @@ func TestAReceiptsIDIsOfItsKeyAloneAndNoOtherDocuments(t *testing.T) { // R1
 	}
 }
 
-func TestNoTwoRequestsOfSourcesShareAKeyOrAnEntity(t *testing.T) { // R1
+func TestFromWebhook_KeysAndEntitiesAreUnique(t *testing.T) { // R1
 	keys, entities := map[string]string{}, map[string]string{}
 	for _, source := range []string{"a", "a-b"} {
 		for _, resource := range []string{"r", "b", "r/req-1", "a b"} {

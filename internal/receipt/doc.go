@@ -7,7 +7,7 @@
 //	           └─ nothing: a receipt of this key already exists ─▶ DUPLICATE_SUPPRESSED, RECEIPT_CONFLICT
 //
 // An entity's item and receipts share a partition, so they can be written in one
-// transaction. Decide and Recognise are pure decisions; Book carries them out.
+// transaction. Decide and Classify are pure decisions; Recorder carries them out.
 //
 //	R1   An event has one receipt, stored under its key. The receipt is "applied" or
 //	     "stale" and never changes.

@@ -25,10 +25,10 @@ func add(key string, amount int64) receipt.Event {
 
 func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) { // R10
 	inWorld(t, func(t *testing.T, w *world) {
-		b := w.book("projector-1")
+		b := w.recorder("projector-1")
 		w.record(b, add("a", 5), "A", receipt.Applied)
 		w.record(b, add("b", 2), "B", receipt.Applied)
-		w.hub.Jump(10 * keep)
+		w.hub.Jump(10 * retention)
 		w.record(b, add("a", 5), "C", receipt.Duplicate)
 		w.wantStock(7, 0, 2)
 	})
@@ -39,10 +39,10 @@ func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) { // R11
 		if err := w.hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
-		w.record(w.book("projector-1"), add("deposit", 5), "A", receipt.Applied)
-		w.record(w.book("projector-2"), add("withdrawal", -4), "B", receipt.Applied)   // its replica lacks the deposit
-		w.record(w.book("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // the state no longer allows it
-		_, err := w.book("projector-4").Record(t.Context(), add("overdraft", -4), receipt.Delivery{})
+		w.record(w.recorder("projector-1"), add("deposit", 5), "A", receipt.Applied)
+		w.record(w.recorder("projector-2"), add("withdrawal", -4), "B", receipt.Applied)   // its replica lacks the deposit
+		w.record(w.recorder("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // the state no longer allows it
+		_, err := w.recorder("projector-4").Record(t.Context(), add("overdraft", -4), receipt.Delivery{})
 		if r, ok := errors.AsType[*receipt.Rejection](err); !ok || r.Reason != "Negative" {
 			t.Errorf("got %v, want a rejection", err)
 		}

@@ -67,9 +67,8 @@ func WithContent[T any](e Event, content T) (Event, error) {
 	return e, nil
 }
 
-// FromWebhook is the event of a change that a source told. Neither a source nor a
-// resource contains a colon, so that no two requests share a key, and no two
-// sources an entity.
+// FromWebhook converts a webhook's change to an event. Neither a source nor a resource
+// contains a colon, so keys are unique across requests and entities across sources.
 func FromWebhook(source string, c message.Change) (Event, error) {
 	entity := source + ":" + c.Resource
 	return WithContent(Event{

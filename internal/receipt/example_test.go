@@ -13,8 +13,7 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// A reservation is applied; a later one comes first, so that the one between them
-// is stale, and leaves its trace.
+// Version 12 overtakes version 11, which is then stale. Both receipts record that.
 func ExampleDecide() {
 	take := func(id string, version, quantity int64) receipt.Event {
 		e, _ := inventory.FromStock(inventory.StockEvent{Reservation: &inventory.Reservation{
@@ -50,7 +49,7 @@ func ExampleRecorder() {
 	if err := db.Setup(ctx); err != nil {
 		log.Fatal(err)
 	}
-	book := &receipt.Recorder{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Retention: 60 * 24 * time.Hour}
+	recorder := &receipt.Recorder{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Retention: 60 * 24 * time.Hour}
 
 	reserved, err := inventory.FromStock(inventory.StockEvent{Reservation: &inventory.Reservation{
 		EventKey: "inventory:sku-42:reservation:R-1001", SKU: "sku-42", ReservationID: "R-1001", Version: 1, Quantity: 3,
@@ -59,7 +58,7 @@ func ExampleRecorder() {
 		log.Fatal(err)
 	}
 	for _, delivery := range []receipt.Delivery{{ID: "message-1"}, {ID: "message-2", Redelivered: true}} {
-		d, err := book.Record(ctx, reserved, delivery)
+		d, err := recorder.Record(ctx, reserved, delivery)
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -13,33 +13,30 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// telling is one delivery of what somebody told. Two that are equal are the same
-// event, delivered twice.
-type telling struct {
+// arrival is one delivery of a reservation. Two equal arrivals are the same event.
+type arrival struct {
 	id       string // of the reservation, in its key
 	version  int64
 	quantity int64
 }
 
-func (d telling) String() string { return fmt.Sprintf("%s@%d-%d", d.id, d.version, d.quantity) }
+func (d arrival) String() string { return fmt.Sprintf("%s@%d-%d", d.id, d.version, d.quantity) }
 
-func (d telling) event(t *testing.T, sku string) receipt.Event {
+func (d arrival) event(t *testing.T, sku string) receipt.Event {
 	return event(t, inventory.StockEvent{Reservation: &inventory.Reservation{
 		EventKey: "inventory:" + sku + ":reservation:" + d.id, SKU: sku, ReservationID: d.id, Version: d.version, Quantity: d.quantity,
 	}})
 }
 
-// model is the expected behaviour of one projection, written without a
-// line of this program: a stable key is looked up first (its third and fourth
-// sections), receipt and effect are one step (the fifth), and then only a greater
-// version may change the state (the sixth).
+// model is the expected behaviour, written without product code: the key is looked up
+// first, receipt and effect are one step, and only a greater version changes the state.
 type model struct {
 	stock, version int64
-	seen           map[string]telling // accepted logical events by key
+	seen           map[string]arrival // accepted logical events by key
 	effects        map[string]int64   // those that changed the stock
 }
 
-func (m *model) deliver(d telling) string {
+func (m *model) deliver(d arrival) string {
 	if before, known := m.seen[d.id]; known {
 		if before == d {
 			return "DUPLICATE_SUPPRESSED"
@@ -55,37 +52,36 @@ func (m *model) deliver(d telling) string {
 	return "STALE_EVENT_REJECTED"
 }
 
-// sets are what is delivered, in all orders: events, their repetitions, new ids
-// for old versions, versions that were passed, other content under a known key.
-var sets = [][]telling{
+// sets are delivered in every order. They contain duplicates, new IDs for old versions,
+// skipped versions, and other content under a known key.
+var sets = [][]arrival{
 	{{"R-1", 10, 3}, {"R-1", 10, 3}, {"R-2", 11, 5}, {"R-3", 12, 2}, {"R-4", 9, 7}, {"R-5", 11, 1}, {"R-5", 11, 1}},
 	{{"R-1", 10, 3}, {"R-1", 10, 3}, {"R-1", 10, 4}, {"R-2", 10, 3}, {"R-3", 10, 4}, {"R-4", 11, 1}, {"R-4", 12, 1}},
 	{{"R-1", 10, 3}, {"R-1", 11, 3}, {"R-2", 11, 5}, {"R-2", 11, 5}, {"R-3", 13, 1}, {"R-4", 8, 1}, {"R-4", 8, 1}},
 	{{"R-1", 8, 1}, {"R-2", 9, 1}, {"R-3", 10, 1}, {"R-4", 10, 2}, {"R-5", 15, 1}, {"R-5", 15, 1}, {"R-5", 16, 1}},
 }
 
-// small are the same for the store itself, which takes longer.
-var small = [][]telling{
+// small are shorter sets for the emulator, which is slower.
+var small = [][]arrival{
 	{{"R-1", 10, 3}, {"R-1", 10, 3}, {"R-2", 11, 5}, {"R-3", 12, 2}, {"R-4", 9, 7}},
 	{{"R-1", 10, 3}, {"R-1", 10, 4}, {"R-2", 10, 3}, {"R-2", 10, 3}, {"R-3", 11, 1}},
 	{{"R-1", 8, 1}, {"R-2", 13, 1}, {"R-2", 13, 1}, {"R-2", 14, 1}, {"R-3", 13, 2}},
 }
 
-// losing is a store that loses the answer of one write: before it was applied, or
-// after.
-type losing struct {
+// lossyStore loses the response to one write, before or after applying it.
+type lossyStore struct {
 	receipt.Store
 	nth     int // of the writes, from 1; 0: none
 	applied bool
 	writes  int
 }
 
-func (l *losing) lost() bool {
+func (l *lossyStore) lost() bool {
 	l.writes++
 	return l.writes == l.nth
 }
 
-func (l *losing) Apply(ctx context.Context, entity string, r receipt.Receipt, next receipt.Item, unchanged receipt.ETag) (receipt.ETag, error) {
+func (l *lossyStore) Apply(ctx context.Context, entity string, r receipt.Receipt, next receipt.Item, unchanged receipt.ETag) (receipt.ETag, error) {
 	if !l.lost() {
 		return l.Store.Apply(ctx, entity, r, next, unchanged)
 	}
@@ -95,7 +91,7 @@ func (l *losing) Apply(ctx context.Context, entity string, r receipt.Receipt, ne
 	return "", message.ErrUnknown
 }
 
-func (l *losing) Reject(ctx context.Context, entity string, r receipt.Receipt) error {
+func (l *lossyStore) Reject(ctx context.Context, entity string, r receipt.Receipt) error {
 	if !l.lost() {
 		return l.Store.Reject(ctx, entity, r)
 	}
@@ -105,32 +101,31 @@ func (l *losing) Reject(ctx context.Context, entity string, r receipt.Receipt) e
 	return message.ErrUnknown
 }
 
-// Every order of every set: what is said of each delivery, and what stands in the
-// end, is what the model says.
-func TestEveryOrderOfEventsRepetitionsAndVersionsEndsAsTheModelSays(t *testing.T) { // R1 R2 R3 R4 R5
+func TestRecord_EveryOrderMatchesModel(t *testing.T) { // R1 R2 R3 R4 R5
 	synctest.Test(t, func(t *testing.T) {
 		store := &memory{items: map[string]receipt.Stored{}, receipts: map[string]receipt.Receipt{}}
-		playAll(t, sets, 7560, store, store.look)
+		playAll(t, sets, 7560, store, store.documents)
 	})
 }
 
-// The same with the store itself, for what a store in memory may be wrong about.
-func TestEveryOrderEndsTheSameInTheStore(t *testing.T) { // R1 R2 R3 R4 R5
+// This catches what the in-memory store gets wrong about Cosmos DB.
+func TestRecord_EveryOrderMatchesModelInCosmos(t *testing.T) { // R1 R2 R3 R4 R5
 	inWorld(t, func(t *testing.T, w *world) {
-		playAll(t, small, 180, w.open("projector").Receipts(inventory.Layout), w.look)
+		playAll(t, small, 180, w.open("projector").Receipts(inventory.Layout), w.documents)
 	})
 }
 
-type looking func(sku string) (item *document, receipts map[string]document)
+type documentsFunc func(sku string) (item *document, receipts map[string]document)
 
-// playAll plays all cases, so many. In each, one write at most loses its answer.
-func playAll(t *testing.T, sets [][]telling, all int, store receipt.Store, look looking) {
+// playAll plays every order of the sets, and checks that there are all cases. In each, at
+// most one write loses its response.
+func playAll(t *testing.T, sets [][]arrival, all int, store receipt.Store, documents documentsFunc) {
 	t.Helper()
 	cases, deliveries, seen := 0, 0, map[string]int{}
 	for _, set := range sets {
 		for order := range orders(set) {
-			answers := &losing{Store: store, nth: cases % (len(set) + 1), applied: cases%2 == 0}
-			for _, class := range play(t, answers, look, fmt.Sprint("sku-", cases), order) {
+			lossy := &lossyStore{Store: store, nth: cases % (len(set) + 1), applied: cases%2 == 0}
+			for _, class := range play(t, lossy, documents, fmt.Sprint("sku-", cases), order) {
 				seen[class]++
 			}
 			deliveries += len(order)
@@ -143,27 +138,29 @@ func playAll(t *testing.T, sets [][]telling, all int, store receipt.Store, look 
 	}
 }
 
-// play delivers one order about a sku of its own, each delivery by a process that
-// knows nothing of the one before, and holds it to the model.
-func play(t *testing.T, store receipt.Store, look looking, sku string, order []telling) (classes []string) {
+// play delivers one order for a new SKU and checks it against the model. Each delivery
+// uses a new Recorder, like a separate process.
+func play(t *testing.T, store receipt.Store, documents documentsFunc, sku string, order []arrival) (classes []string) {
 	t.Helper()
-	m := &model{stock: 100, version: 8, seen: map[string]telling{}, effects: map[string]int64{}}
+	m := &model{stock: 100, version: 8, seen: map[string]arrival{}, effects: map[string]int64{}}
 	begin := event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:" + sku + ":count:8", SKU: sku, Version: 8, Stock: 100}})
-	book := func() *receipt.Recorder { return &receipt.Recorder{Store: store, Timeout: timeout, Retention: keep} }
-	if d, err := book().Record(t.Context(), begin, receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
-		t.Fatalf("the beginning: %s, %v", d.Class, err)
+	recorder := func() *receipt.Recorder {
+		return &receipt.Recorder{Store: store, Timeout: timeout, Retention: retention}
+	}
+	if d, err := recorder().Record(t.Context(), begin, receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
+		t.Fatalf("create the item: %s, %v", d.Class, err)
 	}
 	for i, d := range order {
 		want := m.deliver(d)
-		got, err := book().Record(t.Context(), d.event(t, sku), receipt.Delivery{ID: fmt.Sprint("delivery-", i), Redelivered: i%3 == 2})
+		got, err := recorder().Record(t.Context(), d.event(t, sku), receipt.Delivery{ID: fmt.Sprint("delivery-", i), Redelivered: i%3 == 2})
 		if err != nil || string(got.Class) != want {
-			t.Fatalf("%v: delivery %d is %s, %v; the model says %s", order, i, got.Class, err, want)
+			t.Fatalf("%v: delivery %d is %s, %v; want %s", order, i, got.Class, err, want)
 		}
 		classes = append(classes, want)
 	}
-	item, receipts := look(sku)
+	item, receipts := documents(sku)
 	if item == nil || *item.Stock != m.stock || item.Version != m.version {
-		t.Fatalf("%v: %+v stands, the model has stock %d at version %d", order, item, m.stock, m.version)
+		t.Fatalf("%v: stored %+v, want stock %d at version %d", order, item, m.stock, m.version)
 	}
 	delete(receipts, begin.Key)
 	effects := map[string]int64{}
@@ -174,7 +171,7 @@ func play(t *testing.T, store receipt.Store, look looking, sku string, order []t
 	}
 	for id, delta := range m.effects {
 		if key := "inventory:" + sku + ":reservation:" + id; effects[key] != delta {
-			t.Fatalf("%v: the receipt of %s says %d, the model %d", order, id, effects[key], delta)
+			t.Fatalf("%v: the receipt of %s has delta %d, want %d", order, id, effects[key], delta)
 		}
 	}
 	if len(effects) != len(m.effects) || len(receipts) != len(m.seen) {
@@ -183,7 +180,7 @@ func play(t *testing.T, store receipt.Store, look looking, sku string, order []t
 	return classes
 }
 
-// memory is a store that has only what the contract says.
+// memory implements the contract of receipt.Store and nothing more.
 type memory struct {
 	items    map[string]receipt.Stored // by entity
 	receipts map[string]receipt.Receipt
@@ -218,7 +215,7 @@ func (m *memory) Receipt(_ context.Context, _, key string) (receipt.Receipt, err
 
 func (*memory) Sync(context.Context, string) error { return nil }
 
-func (m *memory) Begin(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
+func (m *memory) Insert(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
 	if _, ok := m.items[entity]; ok {
 		return "", message.ErrConflict
 	}
@@ -250,8 +247,8 @@ func (m *memory) Reject(_ context.Context, _ string, r receipt.Receipt) error {
 	return nil
 }
 
-// look hands out what was recorded about a sku, and forgets it.
-func (m *memory) look(sku string) (*document, map[string]document) {
+// documents returns a SKU's item and receipts, and deletes the receipts.
+func (m *memory) documents(sku string) (*document, map[string]document) {
 	found := map[string]document{}
 	for key, r := range m.receipts {
 		found[key] = document{Outcome: string(r.Outcome), Key: key, Delta: r.Delta}
@@ -261,16 +258,15 @@ func (m *memory) look(sku string) (*document, map[string]document) {
 	return &document{Stock: new(inventory.Stock(i)), Version: i.Version}, found
 }
 
-// orders yields every order of a set; of those that differ only in which of two
-// equal ones comes first, one.
-func orders(set []telling) iter.Seq[[]telling] {
-	return func(yield func([]telling) bool) {
-		var extend func(done, rest []telling) bool
-		extend = func(done, rest []telling) bool {
+// orders yields every distinct permutation of a set.
+func orders(set []arrival) iter.Seq[[]arrival] {
+	return func(yield func([]arrival) bool) {
+		var extend func(done, rest []arrival) bool
+		extend = func(done, rest []arrival) bool {
 			if len(rest) == 0 {
 				return yield(done)
 			}
-			var tried []telling
+			var tried []arrival
 			for i, d := range rest {
 				if slices.Contains(tried, d) {
 					continue

@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Class is what became of one delivery of an event.
+// Class is the result of one delivery of an event.
 type Class string
 
 // The classes.
@@ -23,7 +23,7 @@ const (
 	Conflict  Class = "RECEIPT_CONFLICT"
 )
 
-// Outcome is what a receipt says.
+// Outcome is the result that a receipt stores.
 type Outcome string
 
 // The outcomes.
@@ -32,10 +32,10 @@ const (
 	OutcomeStale   Outcome = "stale"
 )
 
-// Event is something that is to take effect once.
+// Event is a change that must take effect once.
 type Event struct {
-	Key     string // names it, however often and by whatever way it comes
-	Entity  string // what it is about
+	Key     string // the event's identity, the same in every delivery
+	Entity  string // the partition key of the item that it changes
 	Version int64  // of the entity, or Unversioned
 	Digest  string // sha256:… over its canonical content
 	Digits  string // message.Digits of the content, if Digest rounds a number
@@ -46,54 +46,54 @@ type Event struct {
 // Unversioned is the version of an event without a version rule. It is never stale.
 const Unversioned = 0
 
-// Item is what an entity is known to be.
+// Item is the current state of an entity.
 type Item struct {
 	State   jsontext.Value
 	Version int64
-	Unknown jsontext.Value // members of later versions, kept
+	Unknown jsontext.Value // fields written by later versions, preserved
 }
 
-// Receipt says what became of an event. Delivery is for people: it is the
-// transport's name for the delivery that wrote it, and decides nothing.
+// Receipt is the stored result of an event. Delivery and Trace identify the delivery that
+// wrote it. They are for diagnosis and affect no decision.
 type Receipt struct {
 	Key      string         `json:"key"`
 	Digest   string         `json:"digest"`
 	Digits   string         `json:"digits,omitzero"`
 	Outcome  Outcome        `json:"outcome"`
 	Version  int64          `json:"version"`
-	Found    int64          `json:"found"`          // the item's version before it, 0: there was none
-	Gap      int64          `json:"gap,omitzero"`   // versions that were skipped between the two
+	Found    int64          `json:"found"`          // the item's previous version, or 0 if there was no item
+	Gap      int64          `json:"gap,omitzero"`   // versions skipped between Found and Version
 	Delta    int64          `json:"delta,omitzero"` // Event.Delta
 	W        string         `json:"w"`              // nonce of the recording that wrote it
 	Delivery string         `json:"delivery,omitzero"`
-	Trace    string         `json:"trace,omitzero"` // W3C traceparent of that delivery, if it is kept
+	Trace    string         `json:"trace,omitzero"` // W3C traceparent, if sampled
 	TTL      int            `json:"ttl"`            // seconds
 	Schema   int            `json:"v"`
 	Unknown  jsontext.Value `json:",embed"`
 }
 
-// ID is the id of the receipt of an event. A key may contain what an id must not,
-// and an item is called "item"; no digest is.
+// ID returns the document ID of an event's receipt. The key is hashed because it may
+// contain characters that an ID must not, or equal the item's ID, "item".
 func ID(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return "r:" + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// Decide says what an event does to what stands (nil: nothing). A receipt that is
-// stale goes alone; one that is applied goes with the item. What is told here of an
-// event holds once its receipt is written, and not before (R1).
-func Decide(stands *Item, e Event) (next Item, r Receipt, err error) {
+// Decide computes an event's receipt and the next item. current is nil if there is no
+// item. A stale receipt is written alone, an applied one with the item. The decision is
+// final only once the receipt is stored (R1).
+func Decide(current *Item, e Event) (next Item, r Receipt, err error) {
 	r = Receipt{Key: e.Key, Digest: e.Digest, Outcome: OutcomeStale, Version: e.Version, Schema: 1}
 	r.Delta, r.Digits = e.Delta, e.Digits
-	if stands == nil {
-		stands = &Item{}
+	if current == nil {
+		current = &Item{}
 	}
-	r.Found = stands.Version
-	if e.Version != Unversioned && e.Version <= stands.Version {
-		return *stands, r, nil
+	r.Found = current.Version
+	if e.Version != Unversioned && e.Version <= current.Version {
+		return *current, r, nil
 	}
-	next = *stands
-	if next.State, err = e.Effect(stands.State); err != nil {
+	next = *current
+	if next.State, err = e.Effect(current.State); err != nil {
 		return Item{}, Receipt{}, err
 	}
 	r.Outcome = OutcomeApplied
@@ -101,29 +101,28 @@ func Decide(stands *Item, e Event) (next Item, r Receipt, err error) {
 		return next, r, nil
 	}
 	next.Version = e.Version
-	if stands.Version > 0 {
-		r.Gap = e.Version - stands.Version - 1
+	if current.Version > 0 {
+		r.Gap = e.Version - current.Version - 1
 	}
 	return next, r, nil
 }
 
-// Classify says what a receipt that stands means for a recording of an event
-// under the nonce w.
-func Classify(stands Receipt, e Event, w string) Class {
+// Classify returns what a stored receipt means for the recording of e whose nonce is w.
+func Classify(current Receipt, e Event, w string) Class {
 	switch {
-	case stands.Digest != e.Digest || stands.Key != e.Key:
+	case current.Digest != e.Digest || current.Key != e.Key:
 		return Conflict
-	case stands.Digits != "" && stands.Digits != e.Digits:
+	case current.Digits != "" && current.Digits != e.Digits:
 		return Conflict
-	case stands.W != w:
+	case current.W != w:
 		return Duplicate
-	case stands.Outcome == OutcomeApplied:
+	case current.Outcome == OutcomeApplied:
 		return Applied
 	}
 	return Stale
 }
 
-// check refuses a receipt that this version does not write.
+// check rejects a receipt whose outcome this version does not know.
 func (r Receipt) check() error {
 	if r.Outcome == OutcomeApplied || r.Outcome == OutcomeStale {
 		return nil
@@ -131,7 +130,7 @@ func (r Receipt) check() error {
 	return fmt.Errorf("%w: the receipt of %q has unknown outcome %q: a later version may have written it", message.ErrRefused, r.Key, r.Outcome)
 }
 
-// nonce is 64 random bits: enough to tell apart those who write one receipt.
+// nonce returns 64 random bits, enough to distinguish the writers of one receipt.
 func nonce() string {
 	var b [8]byte
 	rand.Read(b[:]) // never fails (crypto/rand)

@@ -2,10 +2,10 @@ package receipt
 
 import "context"
 
-// ETag names one version of an item; only a store makes one.
+// ETag identifies one version of an item.
 type ETag string
 
-// Stored is an item as one answer of the store showed it.
+// Stored is an item with the ETag that it was read or written with.
 type Stored struct {
 	Item Item
 	ETag ETag
@@ -21,11 +21,9 @@ type Layout struct {
 	Custom bool
 }
 
-// Store is what the guard asks of a database: an item and its receipts, in one
-// partition for each entity. Every call is one operation whose error is one of
-// message.Err…; a call without an answer is message.ErrUnknown.
-//
-// There is no way to write an item alone (R2).
+// Store holds each entity's item and receipts in one partition. Every call is one
+// operation, and its error wraps one of message.Err…, which is message.ErrUnknown if no
+// response arrived.
 type Store interface {
 	// Item reads an item, or message.ErrNotFound.
 	Item(ctx context.Context, entity string) (Stored, error)
@@ -35,19 +33,19 @@ type Store interface {
 	// Sync makes later reads of an entity see every write committed so far.
 	Sync(ctx context.Context, entity string) error
 
-	// HasItem and HasReceipt ask the primary replica, which never lags.
+	// HasItem and HasReceipt query the primary replica, which never lags.
 	HasItem(ctx context.Context, entity string) (bool, error)
 	HasReceipt(ctx context.Context, entity, key string) (bool, error)
 
-	// The writes. Each is message.ErrExists, and writes nothing, if the receipt
-	// stands already, and a Rejection if the store refuses its content.
+	// Each write fails with message.ErrExists, and writes nothing, if the receipt exists.
+	// It fails with a Rejection if the store refuses its content.
 
-	// Begin writes a receipt and the first version of its item, or
-	// message.ErrConflict if there is one.
-	Begin(ctx context.Context, entity string, r Receipt, first Item) (ETag, error)
-	// Apply writes a receipt, and an item over the version that the ETag names, or
-	// message.ErrConflict.
+	// Insert writes a receipt and the first version of its item, or returns
+	// message.ErrConflict if the item exists.
+	Insert(ctx context.Context, entity string, r Receipt, first Item) (ETag, error)
+	// Apply writes a receipt and replaces the item, or returns message.ErrConflict if the
+	// item's ETag has changed.
 	Apply(ctx context.Context, entity string, r Receipt, next Item, unchanged ETag) (ETag, error)
-	// Reject writes a receipt that goes alone.
+	// Reject writes a stale receipt and leaves the item unchanged.
 	Reject(ctx context.Context, entity string, r Receipt) error
 }

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	timeout = 10 * time.Second // of one operation of the store (T_w)
-	keep    = 60 * 24 * time.Hour
+	timeout   = 10 * time.Second // of one operation of the store (T_w)
+	retention = 60 * 24 * time.Hour
 )
 
 // world is a database account with its control, all in one bubble.
@@ -92,13 +92,13 @@ func (w *world) sdk() *azcosmos.ContainerClient {
 	return items
 }
 
-// book is that of a process of its own.
-func (w *world) book(name string) *receipt.Recorder {
+// recorder is that of a process of its own.
+func (w *world) recorder(name string) *receipt.Recorder {
 	w.t.Helper()
-	return &receipt.Recorder{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Retention: keep}
+	return &receipt.Recorder{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Retention: retention}
 }
 
-// document is what may lie in the partition of a sku: an item or a receipt.
+// document is an item or a receipt.
 type document struct {
 	ID      string `json:"id"`
 	SKU     string `json:"sku"`
@@ -113,8 +113,8 @@ type document struct {
 	W       string `json:"w"`
 }
 
-// look reads everything in the partition of a sku, past this program's own code.
-func (w *world) look(sku string) (item *document, receipts map[string]document) {
+// documents reads a SKU's partition through the SDK, bypassing product code.
+func (w *world) documents(sku string) (item *document, receipts map[string]document) {
 	w.t.Helper()
 	receipts = map[string]document{}
 	pager := w.raw.NewQueryItemsPager("SELECT * FROM c", azcosmos.NewPartitionKeyString(sku), nil)
@@ -138,11 +138,10 @@ func (w *world) look(sku string) (item *document, receipts map[string]document) 
 	return item, receipts
 }
 
-// wantStock holds what stands: the stock and version of sku-42, and how many
-// receipts it has.
+// wantStock checks the stock, version and number of receipts of sku-42.
 func (w *world) wantStock(stock, version int64, receipts int) {
 	w.t.Helper()
-	item, found := w.look("sku-42")
+	item, found := w.documents("sku-42")
 	switch {
 	case item == nil:
 		w.t.Errorf("there is no item, want stock %d at version %d", stock, version)
@@ -151,12 +150,12 @@ func (w *world) wantStock(stock, version int64, receipts int) {
 	}
 }
 
-// record records and holds the class.
+// record records an event and checks its class.
 func (w *world) record(b *receipt.Recorder, e receipt.Event, delivery string, want receipt.Class) receipt.Decision {
 	w.t.Helper()
 	d, err := b.Record(w.t.Context(), e, receipt.Delivery{ID: delivery})
 	if err != nil || d.Class != want {
-		w.t.Errorf("%s by %s: %s, %v, want %s", e.Key, delivery, d.Class, err, want) // not fatal: others than the test's goroutine record too
+		w.t.Errorf("%s by %s: %s, %v, want %s", e.Key, delivery, d.Class, err, want) // not fatal: this also runs in other goroutines
 	}
 	return d
 }
@@ -172,8 +171,7 @@ func (w *world) arm(r control.Rule) (name string) {
 	return name
 }
 
-// whenReached lets go of what a rule holds as soon as it holds something, after
-// doing something else.
+// whenReached waits until a rule holds a request, calls do, and releases the request.
 func (w *world) whenReached(rule string, do func(), how control.Release) (wait func()) {
 	var done sync.WaitGroup
 	done.Go(func() {
@@ -189,8 +187,8 @@ func (w *world) whenReached(rule string, do func(), how control.Release) (wait f
 	return done.Wait
 }
 
-// forget starts the counting of requests anew.
-func (w *world) forget() { w.mark = w.hub.Last() }
+// resetRequests starts the counting of requests anew.
+func (w *world) resetRequests() { w.mark = w.hub.Last() }
 
 // requests are a client's on the inventory, in the order in which they were
 // answered: "batch 200".

@@ -100,7 +100,7 @@ func verifyRun(t *testing.T, taskctl, dir string) {
 func withoutVersionRule(t *testing.T, good string) (bin string) {
 	t.Helper()
 	bin = buildBroken(t, "./cmd/taskctl", map[string][2]string{
-		"receipt/receipt.go": {"e.Version <= stands.Version", "false"},
+		"receipt/receipt.go": {"e.Version <= current.Version", "false"},
 	})
 	for _, program := range []string{"emulator", "local"} { // a symbolic link would be followed to where it leads
 		if err := os.Link(filepath.Join(good, program), filepath.Join(bin, program)); err != nil {

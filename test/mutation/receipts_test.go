@@ -6,95 +6,95 @@ var ofReceipts = []variant{
 	{
 		"R1", "two events share a receipt", "receipt/receipt.go",
 		`sum := sha256.Sum256([]byte(key))`, `sum := sha256.Sum256([]byte(key[:min(len(key), 13)]))`,
-		"receipt.TestAReceiptsIDIsOfItsKeyAloneAndNoOtherDocuments",
+		"receipt.TestID_IsUniqueAndValid",
 	},
 	{
-		"R2", "the effect first, and then the receipt", "receipt/book.go",
-		`		etag, err = r.book.Store.Apply(ctx, entity, receipt, next, etag)
+		"R2", "the effect first, and then the receipt", "receipt/recorder.go",
+		`		etag, err = r.Store.Apply(ctx, entity, receipt, next, etag)
 `, `		effect := receipt
 		effect.Key += r.w
-		if etag, err = r.book.Store.Apply(ctx, entity, effect, next, etag); err == nil {
-			err = r.book.Store.Reject(ctx, entity, receipt)
+		if etag, err = r.Store.Apply(ctx, entity, effect, next, etag); err == nil {
+			err = r.Store.Reject(ctx, entity, receipt)
 		}
 `,
-		"receipt.TestALostAnswerIsReadBack",
+		"receipt.TestRecord_ReadsReceiptAfterLostResponse",
 	},
 	{
 		"R3", "an equal version passes", "receipt/receipt.go",
-		`e.Version <= stands.Version {`, `e.Version < stands.Version {`,
-		"receipt.TestAnEventChangesAnItemOnlyIfItsVersionIsGreater",
+		`e.Version <= current.Version {`, `e.Version < current.Version {`,
+		"receipt.TestDecide_AppliesOnlyGreaterVersion",
 	},
 	{
-		"R4", "an event is known by its transport id too", "receipt/book.go",
+		"R4", "an event is known by its transport id too", "receipt/recorder.go",
 		`receipt.W, receipt.Delivery, receipt.Trace = r.w, r.delivery.ID, r.delivery.Trace`, `receipt.W, receipt.Delivery, receipt.Trace, receipt.Key = r.w, r.delivery.ID, r.delivery.Trace, receipt.Key+r.delivery.ID`,
-		"receipt.TestAnEventIsAppliedOnceUnderWhateverTransportID",
+		"receipt.TestRecord_AppliesOnceUnderAnyTransportID",
 	},
 	{
 		"R5", "other content is taken for a duplicate", "receipt/receipt.go",
-		`case stands.Digest != e.Digest || stands.Key != e.Key:`, `case stands.Key != e.Key:`,
-		"receipt.TestAnotherContentUnderAKnownKeyChangesNothing",
+		`case current.Digest != e.Digest || current.Key != e.Key:`, `case current.Key != e.Key:`,
+		"receipt.TestRecord_ConflictChangesNothing",
 	},
 	{
 		"R6", "any receipt that is found is one's own", "receipt/receipt.go",
-		`case stands.W != w:`, `case stands.W == "":`,
-		"receipt.TestAReceiptFoundAfterALostAnswerIsOnlyOursByItsNonce",
+		`case current.W != w:`, `case current.W == "":`,
+		"receipt.TestRecord_IdentifiesOwnReceiptByNonce",
 	},
 	{
-		"R7", "a refusal is not looked into", "receipt/book.go",
-		`r.look, r.exists = true, true`, `r.look, r.exists = false, true`,
-		"receipt.TestALaggingReplicaMisleadsNobody",
+		"R7", "a refusal is not looked into", "receipt/recorder.go",
+		`r.readReceipt, r.receiptExists = true, true`, `r.readReceipt, r.receiptExists = false, true`,
+		"receipt.TestRecord_CorrectWithLaggingReplica",
 	},
 	{
 		"R8", "any reservation begins an item", "inventory/inventory.go",
 		`r.Version != 1`, `r.Version < 1`,
-		"receipt.TestAReservationBeginsAnItemOnlyWithTheFirstVersion",
+		"receipt.TestDecide_ReservationCreatesItemOnlyAtVersion1",
 	},
 	{
 		"R8", "a gap leaves no trace", "receipt/receipt.go",
-		`r.Gap = e.Version - stands.Version - 1`, `r.Gap = 0`,
-		"receipt.TestAGapIsInTheReceiptOfWhatCameAfterIt",
+		`r.Gap = e.Version - current.Version - 1`, `r.Gap = 0`,
+		"receipt.TestRecord_StoresGapInNextReceipt",
 	},
 	{
-		"R9", "whoever has waited longest is next, whatever its version", "receipt/turns.go",
+		"R9", "whoever has waited longest is next, whatever its version", "receipt/locks.go",
 		`return cmp.Compare(a.version, b.version)`, `return cmp.Compare(a.version, a.version)`,
-		"receipt.TestEventsOfOneSKUTakeTurns",
+		"receipt.TestRecord_SerialisesEntityByVersion",
 	},
 	{
-		"R9", "a turn hands nothing on", "receipt/book.go",
-		`turn.pass(r.stands)`, `turn.pass(nil)`,
-		"receipt.TestEventsOfOneSKUTakeTurns",
+		"R9", "a turn hands nothing on", "receipt/recorder.go",
+		`unlock(e.Entity, r.current)`, `unlock(e.Entity, nil)`,
+		"receipt.TestRecord_SerialisesEntityByVersion",
 	},
 	{
-		"R10", "the receipt of an unversioned event expires", "receipt/book.go",
+		"R10", "the receipt of an unversioned event expires", "receipt/recorder.go",
 		`r.event.Version == Unversioned`, `r.event.Version < Unversioned`,
 		"receipt.TestRecord_UnversionedReceiptNeverExpires",
 	},
 	{
-		"R11", "a rejection is decided from a lagging replica", "receipt/book.go",
-		`r.book.Store.Sync(bounded, r.event.Entity)`, `bounded.Err()`,
+		"R11", "a rejection is decided from a lagging replica", "receipt/recorder.go",
+		`r.Store.Sync(bounded, r.event.Entity)`, `bounded.Err()`,
 		"receipt.TestRecord_RejectsOnlyFromCurrentData",
 	},
 	{
-		"R11", "a duplicate is rejected by the state that it produced", "receipt/book.go",
-		`r.look, r.synced = true, true`, `r.synced = true`,
+		"R11", "a duplicate is rejected by the state that it produced", "receipt/recorder.go",
+		`r.readReceipt, r.synced = true, true`, `r.synced = true`,
 		"receipt.TestRecord_RejectsOnlyFromCurrentData",
 	},
 	{
 		"P1 P3", "a message is completed although nothing is known", "projector/projector.go",
 		`delivery.Hold(m.Count + m.ConsecutiveFailures)`, `delivery.Done()`,
-		"projector.TestAMessageWhoseReceiptIsNotProvedIsNotCompleted",
+		"projector.TestHandle_RetriesUnconfirmedWrite",
 	},
 	{
 		"P2", "a conflict is completed", "projector/projector.go",
 		`case d.Class == receipt.Conflict:
 		return`, `case d.Class == "":
 		return`,
-		"projector.TestWhatCannotTakeEffectIsDeadLetteredWithItsReason",
+		"projector.TestHandle_DeadLettersWithReason",
 	},
 	{
 		"P3", "nobody waits for the beginning of a sku", "projector/projector.go",
 		`d.Retries < d.Count`, `d.Retries < 0`,
-		"projector.TestWhatIsNotKnownYetIsTriedAgainLater",
+		"projector.TestHandle_RetriesMissingItemAndOutage",
 	},
 	{
 		"P3", "the beginning of a sku is waited for no longer after an outage", "projector/projector.go",
@@ -103,7 +103,7 @@ var ofReceipts = []variant{
 	},
 	{
 		"R3", "broker order is taken for the version rule", "receipt/receipt.go",
-		`e.Version <= stands.Version {`, `e.Version == stands.Version {`,
+		`e.Version <= current.Version {`, `e.Version == current.Version {`,
 		"../test/sim.TestSessionsMakeStaleEventsRareAndTheVersionRuleNoLessNeeded",
 	},
 	{
@@ -127,21 +127,21 @@ var ofReceipts = []variant{
 		"P4", "the message's id is in the key", "projector/projector.go",
 		`		decision, err := p.Recorder.Record(`, `		e.Key += d.MessageID
 		decision, err := p.Recorder.Record(`,
-		"projector.TestATransportIDDecidesNothing",
+		"projector.TestHandle_IgnoresMessageID",
 	},
 	{
 		"P5", "a signature of the future is good", "projector/signature.go",
 		`at.Before(now.Add(-window)) || at.After(now.Add(window))`, `at.Before(now.Add(-window))`,
-		"projector.TestAWebhookThatIsNotSignedIsNotHeard",
+		"projector.TestWebhook_RequiresValidSignature",
 	},
 	{
 		"P5", "a source that does not exist has a secret", "projector/signature.go",
-		`return fits && known`, `return fits`,
-		"projector.TestAWebhookThatIsNotSignedIsNotHeard",
+		`return match && known`, `return match`,
+		"projector.TestWebhook_RequiresValidSignature",
 	},
 	{
 		"P6", "a conflict is told as success", "projector/webhook.go",
 		`case d.Class == receipt.Conflict:`, `case d.Class == "":`,
-		"projector.TestARequestIDWithOtherContentIsAConflict",
+		"projector.TestWebhook_ReusedRequestIDIsConflict",
 	},
 }

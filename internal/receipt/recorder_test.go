@@ -21,25 +21,25 @@ import (
 
 const key = "inventory:sku-42:reservation:R-1001"
 
-// begun is a world in which sku-42 has a stock of 100 at version 9.
-func begun(t *testing.T, test func(t *testing.T, w *world, b *receipt.Recorder)) {
+// withStock runs a test in which sku-42 has a stock of 100 at version 9.
+func withStock(t *testing.T, test func(t *testing.T, w *world, b *receipt.Recorder)) {
 	t.Helper()
 	inWorld(t, func(t *testing.T, w *world) {
-		w.record(w.book("counter"), count(t, 9, 100), "count", receipt.Applied)
+		w.record(w.recorder("counter"), count(t, 9, 100), "count", receipt.Applied)
 		w.wantStock(100, 9, 1)
-		test(t, w, w.book("projector-1"))
+		test(t, w, w.recorder("projector-1"))
 	})
 }
 
-func TestAnEventIsAppliedOnceUnderWhateverTransportID(t *testing.T) { // R1 R4
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_AppliesOnceUnderAnyTransportID(t *testing.T) { // R1 R4
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
 		w.record(b, e, "delivery-A", receipt.Applied)
 		w.wantStock(97, 10, 2)
 		for _, again := range []struct{ delivery, by string }{{"delivery-B", "projector-1"}, {"delivery-A", "projector-1"}, {"delivery-C", "projector-2"}} {
-			d := w.record(w.book(again.by), e, again.delivery, receipt.Duplicate)
+			d := w.record(w.recorder(again.by), e, again.delivery, receipt.Duplicate)
 			if d.Receipt.Delivery != "delivery-A" || d.Receipt.Outcome != receipt.OutcomeApplied {
-				t.Errorf("%s is told of the receipt of %s, %s", again.delivery, d.Receipt.Delivery, d.Receipt.Outcome)
+				t.Errorf("%s got the receipt of %s, %s", again.delivery, d.Receipt.Delivery, d.Receipt.Outcome)
 			}
 			w.wantStock(97, 10, 2)
 		}
@@ -51,37 +51,37 @@ func TestAnEventIsAppliedOnceUnderWhateverTransportID(t *testing.T) { // R1 R4
 	})
 }
 
-func TestAnEventCostsOneReadAndOneBatch(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_CostsOneReadAndOneBatch(t *testing.T) { // R9
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
-		w.forget()
+		w.resetRequests()
 		w.record(b, e, "A", receipt.Applied)
 		w.wantRequests("projector-1", "read 200", "batch 200")
 
-		w.forget() // a redelivery, told by the broker
+		w.resetRequests() // a redelivery that the broker flags
 		if _, err := b.Record(t.Context(), e, receipt.Delivery{Redelivered: true}); err != nil {
 			t.Error(err)
 		}
 		w.wantRequests("projector-1", "read 200")
 
-		w.forget() // a repetition that nobody told
+		w.resetRequests() // a duplicate that is not flagged
 		w.record(b, e, "B", receipt.Duplicate)
 		w.wantRequests("projector-1", "read 200", "batch 207", "read 200")
 
-		w.forget()
+		w.resetRequests()
 		w.record(b, reservation(t, 9, named("R-999")), "C", receipt.Stale)
 		w.wantRequests("projector-1", "read 200", "batch 200")
 	})
 }
 
-func TestAStaleEventLeavesAReceiptAndNothingElse(t *testing.T) { // R2 R3
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_StaleEventWritesOnlyReceipt(t *testing.T) { // R2 R3
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		late := reservation(t, 9, named("R-1000"))
 		w.record(b, late, "B", receipt.Stale)
 		w.record(b, reservation(t, 10, named("R-1002")), "C", receipt.Stale) // an equal version is not greater
 		w.wantStock(97, 10, 4)
-		_, receipts := w.look("sku-42")
+		_, receipts := w.documents("sku-42")
 		r := receipts[late.Key]
 		if r.Outcome != "stale" || r.Version != 9 || r.Found != 10 || r.Delta != -3 || r.TTL != 60*24*3600 || r.SKU != "sku-42" || r.ID != receipt.ID(late.Key) {
 			t.Errorf("the receipt is %+v", r)
@@ -91,49 +91,49 @@ func TestAStaleEventLeavesAReceiptAndNothingElse(t *testing.T) { // R2 R3
 	})
 }
 
-func TestAnotherContentUnderAKnownKeyChangesNothing(t *testing.T) { // R5
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_ConflictChangesNothing(t *testing.T) { // R5
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
-		_, before := w.look("sku-42")
-		for says, other := range map[string]receipt.Event{
+		_, before := w.documents("sku-42")
+		for name, other := range map[string]receipt.Event{
 			"a greater version":  reservation(t, 11),
 			"a lower version":    reservation(t, 9),
 			"another quantity":   reservation(t, 10, func(r *inventory.Reservation) { r.Quantity = 50 }),
-			"more at once":       reservation(t, 12, func(r *inventory.Reservation) { r.Quantity = 50 }),
-			"another type of it": event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: key, SKU: "sku-42", Version: 12, Stock: 1}}),
+			"several fields":     reservation(t, 12, func(r *inventory.Reservation) { r.Quantity = 50 }),
+			"another event type": event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: key, SKU: "sku-42", Version: 12, Stock: 1}}),
 		} {
 			for _, again := range []bool{false, true} {
 				d, err := b.Record(t.Context(), other, receipt.Delivery{Redelivered: again})
 				if err != nil || d.Class != receipt.Conflict || d.Receipt.Version != 10 {
-					t.Errorf("%s (again: %t): %s of version %d, %v", says, again, d.Class, d.Receipt.Version, err)
+					t.Errorf("%s (redelivered: %t): %s of version %d, %v", name, again, d.Class, d.Receipt.Version, err)
 				}
 			}
 		}
 		w.wantStock(97, 10, 2)
-		if _, after := w.look("sku-42"); after[key] != before[key] {
+		if _, after := w.documents("sku-42"); after[key] != before[key] {
 			t.Errorf("the receipt was %+v and is %+v", before[key], after[key])
 		}
 	})
 }
 
-func TestAGapIsInTheReceiptOfWhatCameAfterIt(t *testing.T) { // R8
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_StoresGapInNextReceipt(t *testing.T) { // R8
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 13), "A", receipt.Applied)
-		if _, receipts := w.look("sku-42"); receipts[key].Gap != 3 || receipts[key].Found != 9 {
+		if _, receipts := w.documents("sku-42"); receipts[key].Gap != 3 || receipts[key].Found != 9 {
 			t.Errorf("the receipt is %+v, want a gap of 3 after version 9", receipts[key])
 		}
-		w.record(b, count(t, 14, 80), "B", receipt.Applied) // the way back
+		w.record(b, count(t, 14, 80), "B", receipt.Applied) // a count corrects the stock
 		w.wantStock(80, 14, 3)
 	})
 }
 
-func TestAnUnknownSKUIsNotBegunByALaterVersion(t *testing.T) { // R8
+func TestRecord_LaterVersionDoesNotCreateItem(t *testing.T) { // R8
 	inWorld(t, func(t *testing.T, w *world) {
-		b := w.book("projector-1")
+		b := w.recorder("projector-1")
 		if _, err := b.Record(t.Context(), reservation(t, 2), receipt.Delivery{}); !errors.Is(err, receipt.ErrNoItem) {
-			t.Errorf("version 2 of nothing: %v, want ErrNoItem", err)
+			t.Errorf("version 2 without an item: %v, want ErrNoItem", err)
 		}
-		if item, receipts := w.look("sku-42"); item != nil || len(receipts) != 0 {
+		if item, receipts := w.documents("sku-42"); item != nil || len(receipts) != 0 {
 			t.Errorf("there is %v and %v, want nothing", item, receipts)
 		}
 		w.record(b, reservation(t, 1), "A", receipt.Applied)
@@ -143,12 +143,11 @@ func TestAnUnknownSKUIsNotBegunByALaterVersion(t *testing.T) { // R8
 	})
 }
 
-// What becomes of a batch whose answer is lost is told by its receipt.
-func TestALostAnswerIsReadBack(t *testing.T) { // R2 R6
+func TestRecord_ReadsReceiptAfterLostResponse(t *testing.T) { // R2 R6
 	for _, when := range []string{"before", "after"} {
 		for _, version := range []int64{9, 10} {
 			t.Run(fmt.Sprintf("%s it was applied, version %d", when, version), func(t *testing.T) {
-				begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+				withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 					w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, When: when, Do: "drop", Times: 1})
 					want, stock, state := receipt.Applied, int64(97), int64(10)
 					if version == 9 {
@@ -164,12 +163,12 @@ func TestALostAnswerIsReadBack(t *testing.T) { // R2 R6
 	}
 }
 
-// The request is still on its way when its sender gives it up and looks. What
-// lands first decides, and neither is applied twice.
-func TestAWriteThatLandsLateIsNotASecondEffect(t *testing.T) { // R2 R4 R6
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+// The first batch is still in flight when it times out and is retried. Whichever arrives
+// first is applied, and the other is not.
+func TestRecord_LateWriteIsNotSecondEffect(t *testing.T) { // R2 R4 R6
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Late: true, Nth: 1})
-		w.record(b, reservation(t, 10), "A", receipt.Applied) // by a second batch, after the bound of the first
+		w.record(b, reservation(t, 10), "A", receipt.Applied) // by a second batch, after the first times out
 		w.wantStock(97, 10, 2)
 		if err := w.hub.Release(rule, control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
@@ -179,12 +178,11 @@ func TestAWriteThatLandsLateIsNotASecondEffect(t *testing.T) { // R2 R4 R6
 	})
 }
 
-// Whose receipt it is, its nonce tells, and nothing else: another process may have
-// recorded the same event while the answer was on its way.
-func TestAReceiptFoundAfterALostAnswerIsOnlyOursByItsNonce(t *testing.T) { // R6
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+// Another process may have recorded the same event while the response was lost.
+func TestRecord_IdentifiesOwnReceiptByNonce(t *testing.T) { // R6
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
-		other, e := w.book("projector-2"), reservation(t, 10)
+		other, e := w.recorder("projector-2"), reservation(t, 10)
 		wait := w.whenReached(rule, func() { w.record(other, e, "A", receipt.Applied) }, control.Release{Action: "drop"})
 		w.record(b, e, "A", receipt.Duplicate) // the transport id is the same, too
 		wait()
@@ -192,15 +190,15 @@ func TestAReceiptFoundAfterALostAnswerIsOnlyOursByItsNonce(t *testing.T) { // R6
 	})
 }
 
-func TestNothingIsSaidWhileNothingCanBeRead(t *testing.T) { // R6
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_NoResultUntilReceiptIsRead(t *testing.T) { // R6
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, When: "after", Do: "drop"})
-		dark := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1", Key: receipt.ID(key)}, Do: "answer", Status: http.StatusServiceUnavailable})
+		unreadable := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1", Key: receipt.ID(key)}, Do: "answer", Status: http.StatusServiceUnavailable})
 		if d, err := b.Record(t.Context(), reservation(t, 10), receipt.Delivery{}); err == nil {
-			t.Errorf("it is said to be %s", d.Class)
+			t.Errorf("got %s, want an error", d.Class)
 		}
 		w.wantStock(97, 10, 2) // it was applied all the same
-		for _, rule := range []string{lost, dark} {
+		for _, rule := range []string{lost, unreadable} {
 			if err := w.hub.Disarm(rule); err != nil {
 				t.Fatal(err)
 			}
@@ -210,9 +208,9 @@ func TestNothingIsSaidWhileNothingCanBeRead(t *testing.T) { // R6
 	})
 }
 
-func TestALostRaceIsDecidedAgain(t *testing.T) { // R3 R7
+func TestRecord_DecidesAgainAfterWriteConflict(t *testing.T) { // R3 R7
 	for _, test := range []struct {
-		says     string
+		name     string
 		other    int64
 		want     receipt.Class
 		stock    int64
@@ -223,10 +221,10 @@ func TestALostRaceIsDecidedAgain(t *testing.T) { // R3 R7
 		{"behind an equal version", 11, receipt.Stale, 97, 11, 3},
 		{"behind a greater version", 12, receipt.Stale, 97, 12, 3},
 	} {
-		t.Run(test.says, func(t *testing.T) {
-			begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+		t.Run(test.name, func(t *testing.T) {
+			withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 				rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
-				other, e := w.book("projector-2"), reservation(t, test.other, named("R-7"))
+				other, e := w.recorder("projector-2"), reservation(t, test.other, named("R-7"))
 				wait := w.whenReached(rule, func() { w.record(other, e, "B", receipt.Applied) }, control.Release{Action: "go"})
 				d := w.record(b, reservation(t, 11), "A", test.want)
 				wait()
@@ -239,21 +237,21 @@ func TestALostRaceIsDecidedAgain(t *testing.T) { // R3 R7
 	}
 }
 
-func TestTwoWhoBeginAnItemAreOneBeginning(t *testing.T) { // R2 R7
+func TestRecord_ConcurrentCreatesMakeOneItem(t *testing.T) { // R2 R7
 	inWorld(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
-		other, e := w.book("projector-2"), count(t, 9, 100)
+		other, e := w.recorder("projector-2"), count(t, 9, 100)
 		wait := w.whenReached(rule, func() { w.record(other, e, "B", receipt.Applied) }, control.Release{Action: "go"})
-		w.record(w.book("projector-1"), count(t, 10, 50), "A", receipt.Applied)
+		w.record(w.recorder("projector-1"), count(t, 10, 50), "A", receipt.Applied)
 		wait()
 		w.wantStock(50, 10, 2)
 		w.wantRequests("projector-1", "read 404", "batch 207", "read 200", "batch 200")
 	})
 }
 
-func TestALaggingReplicaMisleadsNobody(t *testing.T) { // R7
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
-		// Whoever brings no session token is shown the past from now on.
+func TestRecord_CorrectWithLaggingReplica(t *testing.T) { // R7
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+		// From now on, a client without a session token reads old data.
 		if err := w.hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
@@ -266,28 +264,28 @@ func TestALaggingReplicaMisleadsNobody(t *testing.T) { // R7
 			"another-1": {reservation(t, 10), receipt.Duplicate, []string{"read 200", "batch 207", "read 200"}},
 			"another-2": {reservation(t, 10, named("R-7")), receipt.Stale, []string{"read 200", "batch 207", "read 200", "batch 200"}},
 		} {
-			w.record(w.book(process), test.event, "B", test.want)
+			w.record(w.recorder(process), test.event, "B", test.want)
 			w.wantRequests(process, test.sends...)
 		}
-		w.record(w.book("another-3"), reservation(t, 11, named("R-8")), "D", receipt.Applied)
+		w.record(w.recorder("another-3"), reservation(t, 11, named("R-8")), "D", receipt.Applied)
 		w.wantRequests("another-3", "read 200", "batch 207", "read 200", "batch 200")
 		w.hub.EndLag("inventory")
 		w.wantStock(94, 11, 4)
 	})
 }
 
-func TestAStoreThatAsksForLessIsAskedLessAndThenAnswers(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_RetriesThrottledWrites(t *testing.T) { // R9
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.arm(control.Rule{Match: control.Match{Client: "projector-1", Operation: "batch"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(20 * time.Millisecond), Times: 30})
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		w.wantStock(97, 10, 2)
 	})
 }
 
-func TestAStoreThatNeverAnswersEndsARecording(t *testing.T) { // R9
+func TestRecord_GivesUpDuringOutage(t *testing.T) { // R9
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, 449} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
-			begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+			withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 				w.arm(control.Rule{Match: control.Match{Client: "projector-1"}, Do: "answer", Status: status})
 				start := time.Now()
 				d, err := b.Record(t.Context(), reservation(t, 10), receipt.Delivery{})
@@ -303,43 +301,41 @@ func TestAStoreThatNeverAnswersEndsARecording(t *testing.T) { // R9
 	}
 }
 
-// A document near the limit, by whatever hand: the batch is refused as a whole, at
-// once, and for what it is.
-func TestABatchThatIsTooLargeChangesNothing(t *testing.T) { // R2 R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+// The item is near the size limit, so Cosmos DB rejects the whole batch. That is not
+// retried.
+func TestRecord_OversizedBatchChangesNothing(t *testing.T) { // R2 R9
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		large := fmt.Sprintf(`{"id":"item","sku":"sku-42","stock":100,"version":9,"note":%q}`, strings.Repeat("x", 2<<20-400))
 		if _, err := w.raw.ReplaceItem(t.Context(), azcosmos.NewPartitionKeyString("sku-42"), "item", []byte(large), nil); err != nil {
 			t.Fatal(err)
 		}
-		w.forget()
+		w.resetRequests()
 		_, err := b.Record(t.Context(), reservation(t, 10), receipt.Delivery{})
 		if !errors.Is(err, message.ErrRefused) {
 			t.Errorf("%v, want ErrRefused", err)
 		}
 		w.wantRequests("projector-1", "read 200", "batch 413")
 		w.wantStock(100, 9, 1)
-		w.record(b, reservation(t, 9), "A", receipt.Stale) // its receipt goes alone, and fits
+		w.record(b, reservation(t, 9), "A", receipt.Stale) // a stale receipt is written alone, and fits
 	})
 }
 
-// Members that a later version of this program adds to an item survive this one.
-func TestWhatLaterVersionsAddToAnItemIsKept(t *testing.T) {
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_PreservesUnknownItemFields(t *testing.T) {
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		later := `{"id":"item","sku":"sku-42","stock":100,"version":9,"warehouse":{"north":1}}`
 		if _, err := w.raw.ReplaceItem(t.Context(), azcosmos.NewPartitionKeyString("sku-42"), "item", []byte(later), nil); err != nil {
 			t.Fatal(err)
 		}
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
-		answer, err := w.raw.ReadItem(t.Context(), azcosmos.NewPartitionKeyString("sku-42"), "item", nil)
-		if err != nil || !strings.Contains(string(answer.Value), `"warehouse":{"north":1}`) || !strings.Contains(string(answer.Value), `"stock":97`) {
-			t.Errorf("the item is %s, %v", answer.Value, err)
+		response, err := w.raw.ReadItem(t.Context(), azcosmos.NewPartitionKeyString("sku-42"), "item", nil)
+		if err != nil || !strings.Contains(string(response.Value), `"warehouse":{"north":1}`) || !strings.Contains(string(response.Value), `"stock":97`) {
+			t.Errorf("the item is %s, %v", response.Value, err)
 		}
 	})
 }
 
-// What a later version of this program may say of an event is not for this one to guess.
-func TestAReceiptThatSaysWhatThisVersionDoesNotKnowDecidesNothing(t *testing.T) {
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_RejectsUnknownReceiptOutcome(t *testing.T) {
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
 		w.record(b, e, "A", receipt.Applied)
 		var later azcosmos.PatchOperations
@@ -349,40 +345,39 @@ func TestAReceiptThatSaysWhatThisVersionDoesNotKnowDecidesNothing(t *testing.T) 
 		}
 		for _, again := range []bool{false, true} {
 			if d, err := b.Record(t.Context(), e, receipt.Delivery{Redelivered: again}); !errors.Is(err, message.ErrRefused) {
-				t.Errorf("again %t: %s, %v, want ErrRefused", again, d.Class, err)
+				t.Errorf("redelivered %t: %s, %v, want ErrRefused", again, d.Class, err)
 			}
 		}
 		w.wantStock(97, 10, 2)
 	})
 }
 
-// A receipt that has expired no longer tells a duplicate; its version still does.
-func TestAnEventThatOutlivesItsReceiptIsStaleAndNotApplied(t *testing.T) { // R3
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+func TestRecord_DuplicateIsStaleAfterReceiptExpires(t *testing.T) { // R3
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
-		w.hub.Jump(keep + time.Second)
+		w.hub.Jump(retention + time.Second)
 		w.record(b, reservation(t, 10), "B", receipt.Stale)
-		item, _ := w.look("sku-42")
+		item, _ := w.documents("sku-42")
 		if *item.Stock != 97 || item.Version != 10 {
 			t.Errorf("stock %d at version %d, want 97 at 10", *item.Stock, item.Version)
 		}
-		w.record(w.book("counter"), count(t, 9, 100), "again", receipt.Stale)
+		w.record(w.recorder("counter"), count(t, 9, 100), "again", receipt.Stale)
 		w.wantStock(97, 10, 2)
 	})
 }
 
-// A hot sku: everybody at once, in two processes. The broker gives no order, so
-// that some are stale; what is applied adds up, and nothing is applied twice.
-func TestAHotSKUInTwoProcesses(t *testing.T) { // R2 R3 R9
-	begun(t, func(t *testing.T, w *world, _ *receipt.Recorder) {
+// Events arrive in no order, so some are stale. The applied ones add up, and none is
+// applied twice.
+func TestRecord_HotEntityInTwoProcesses(t *testing.T) { // R2 R3 R9
+	withStock(t, func(t *testing.T, w *world, _ *receipt.Recorder) {
 		const events = 60
-		books := []*receipt.Recorder{w.book("projector-1"), w.book("projector-2")}
+		recorders := []*receipt.Recorder{w.recorder("projector-1"), w.recorder("projector-2")}
 		var all sync.WaitGroup
 		var mu sync.Mutex
 		classes := map[receipt.Class]int{}
 		for i := range events {
 			e := reservation(t, int64(10+i), named(fmt.Sprint("R-", i)))
-			for _, b := range books { // each event is delivered in both
+			for _, b := range recorders { // each event is delivered in both
 				all.Go(func() {
 					d, err := b.Record(t.Context(), e, receipt.Delivery{})
 					if err != nil {
@@ -395,7 +390,7 @@ func TestAHotSKUInTwoProcesses(t *testing.T) { // R2 R3 R9
 			}
 		}
 		all.Wait()
-		item, receipts := w.look("sku-42")
+		item, receipts := w.documents("sku-42")
 		applied := 0
 		for _, r := range receipts {
 			if r.Outcome == "applied" && r.Delta != 0 {
@@ -411,17 +406,16 @@ func TestAHotSKUInTwoProcesses(t *testing.T) { // R2 R3 R9
 	})
 }
 
-// failing is a store that panics when an item is read.
-type failing struct{ receipt.Store }
+// panickingStore panics when an item is read.
+type panickingStore struct{ receipt.Store }
 
-func (failing) Item(context.Context, string) (receipt.Stored, error) { panic("out of order") }
+func (panickingStore) Item(context.Context, string) (receipt.Stored, error) { panic("out of order") }
 
-// A server that hears webhooks survives what its handlers do: whoever comes after
-// a recording that panicked must not wait for its turn for ever.
-func TestARecordingThatPanicsHandsItsTurnOn(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
-		whole := b.Store
-		b.Store = failing{whole}
+// An HTTP server recovers from a handler's panic, so the process continues to record.
+func TestRecord_ReleasesLockAfterPanic(t *testing.T) { // R9
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+		healthy := b.Store
+		b.Store = panickingStore{healthy}
 		func() {
 			defer func() {
 				if recover() == nil {
@@ -430,36 +424,35 @@ func TestARecordingThatPanicsHandsItsTurnOn(t *testing.T) { // R9
 			}()
 			_, _ = b.Record(t.Context(), reservation(t, 10), receipt.Delivery{})
 		}()
-		b.Store = whole
+		b.Store = healthy
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if d, err := b.Record(ctx, reservation(t, 10), receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
-			t.Errorf("the one after it: %s, %v", d.Class, err)
+			t.Errorf("the next recording: %s, %v", d.Class, err)
 		}
 	})
 }
 
-// In one process the events of one sku go one after the other: none loses a race,
-// and only the first reads.
-func TestEventsOfOneSKUTakeTurns(t *testing.T) { // R9
-	begun(t, func(t *testing.T, w *world, b *receipt.Recorder) {
+// Within a process no write conflicts, and only the first recording reads the item.
+func TestRecord_SerialisesEntityByVersion(t *testing.T) { // R9
+	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1"}, Do: "hold", Nth: 1})
-		w.forget()
+		w.resetRequests()
 		var all sync.WaitGroup
-		for _, i := range []int{0, 4, 2, 3, 1} { // what waits goes by version, so that nothing is stale
+		for _, i := range []int{0, 4, 2, 3, 1} { // waiters go in version order, so none is stale
 			e := reservation(t, int64(10+i), named(fmt.Sprint("R-", i)))
 			all.Go(func() {
 				if d, err := b.Record(t.Context(), e, receipt.Delivery{}); err != nil || d.Races != 0 {
 					t.Errorf("%s: %d races, %v", e.Key, d.Races, err)
 				}
 			})
-			synctest.Wait() // each waits before the next comes
+			synctest.Wait() // each is queued before the next starts
 		}
 		w.record(b, event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:other:1", SKU: "other", Version: 1}}), "other", receipt.Applied) // another sku does not wait
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(errors.New("no time"))
 		if _, err := b.Record(ctx, reservation(t, 50, named("R-50")), receipt.Delivery{}); err == nil || !strings.Contains(err.Error(), "no time") {
-			t.Errorf("who waits no longer: %v", err)
+			t.Errorf("cancelled waiter: %v", err)
 		}
 		if err := w.hub.Release(rule, control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)

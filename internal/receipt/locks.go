@@ -1,0 +1,85 @@
+package receipt
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+)
+
+// entityLocks serialises the recordings of each entity within a process (R9).
+//
+// The waiter with the lowest version goes next. A broker without sessions delivers a
+// burst of events about one entity at once, and one that is overtaken here would be
+// stale for no reason.
+type entityLocks struct {
+	mu      sync.Mutex
+	waiters map[string][]*waiter // has an entry exactly while the entity is locked
+}
+
+type waiter struct {
+	version int64
+	granted chan *Stored // buffered, so that unlock never blocks
+}
+
+// lock waits for an entity's lock. It returns the item as the previous holder left it,
+// or nil. That saves a read, and the ETag check catches an outdated item.
+func (l *entityLocks) lock(ctx context.Context, entity string, version int64) (*Stored, error) {
+	w := l.enqueue(entity, version)
+	if w == nil {
+		return nil, nil
+	}
+	select {
+	case item := <-w.granted:
+		return item, nil
+	case <-ctx.Done():
+	}
+	l.mu.Lock()
+	waiting := l.remove(entity, w)
+	l.mu.Unlock()
+	if !waiting { // the lock was granted meanwhile
+		l.unlock(entity, <-w.granted)
+	}
+	return nil, context.Cause(ctx)
+}
+
+// enqueue adds a waiter, or acquires the lock and returns nil if it is free.
+func (l *entityLocks) enqueue(entity string, version int64) *waiter {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	waiters, locked := l.waiters[entity]
+	if !locked {
+		if l.waiters == nil {
+			l.waiters = map[string][]*waiter{}
+		}
+		l.waiters[entity] = nil
+		return nil
+	}
+	w := &waiter{version: version, granted: make(chan *Stored, 1)}
+	l.waiters[entity] = append(waiters, w)
+	return w
+}
+
+// unlock passes the lock and the item to the next waiter. An entity without waiters is
+// deleted, so memory does not grow with the number of entities.
+func (l *entityLocks) unlock(entity string, item *Stored) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	waiters := l.waiters[entity]
+	if len(waiters) == 0 {
+		delete(l.waiters, entity)
+		return
+	}
+	next := slices.MinFunc(waiters, func(a, b *waiter) int { return cmp.Compare(a.version, b.version) })
+	l.remove(entity, next)
+	next.granted <- item
+}
+
+// remove reports whether w was still waiting. The caller holds mu.
+func (l *entityLocks) remove(entity string, w *waiter) bool {
+	i := slices.Index(l.waiters[entity], w)
+	if i >= 0 {
+		l.waiters[entity] = slices.Delete(l.waiters[entity], i, i+1)
+	}
+	return i >= 0
+}
