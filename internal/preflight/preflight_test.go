@@ -3,85 +3,44 @@ package preflight_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
-	cosmosemulator "oneeffect/emulator/cosmos"
-	"oneeffect/emulator/inprocess"
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
 	"oneeffect/internal/preflight"
 	"oneeffect/internal/servicebus"
+	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-const connectionString = "Endpoint=sb://bus.example;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true"
-
-// endpoints numbers the accounts: the SDK remembers what it knows of each for all
-// clients of a process.
-var endpoints atomic.Int64
-
 // world is both emulators, with the product's containers, and a queue "probes".
 type world struct {
+	*fixture.Fixture
 	t       *testing.T
-	hub     *control.Hub
 	options preflight.Options
 }
 
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		hub := control.New()
-		store := cosmosemulator.New(hub, cosmosemulator.Options{})
-		bus, err := brokeremulator.New(hub, brokeremulator.Config{Namespace: broker.Config{Queues: []broker.QueueConfig{{
-			Name: "probes", LockDuration: preflight.LockFor, MaxDelivery: preflight.MaxDelivery, TimeToLive: time.Hour,
-			DeadLetterExpired: true, DetectDuplicates: true, DuplicateWindow: 20 * time.Second,
-		}}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		management := inprocess.Transport(bus.Admin())
-		t.Cleanup(func() {
-			management.Close()
-			hub.Close()
-			if err := store.Close(); err != nil {
-				t.Error(err)
-			}
-			if err := bus.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		w := &world{t: t, hub: hub, options: preflight.Options{
-			Store: cosmos.Options{
-				Endpoint: fmt.Sprintf("http://preflight-%d.test:8081/", endpoints.Add(1)), Key: cosmosemulator.EmulatorKey,
-				ApplicationID: "preflight", Transport: store.Transport(),
-			},
-			Broker: servicebus.Options{
-				ConnectionString: connectionString, ApplicationID: "preflight", Management: management,
-				NewConn: func(ctx context.Context) (net.Conn, error) { return bus.Dial(ctx) },
-			},
-		}}
-		db, err := cosmos.Open(w.options.Store)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
-		if err := db.Setup(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		test(t, w)
+	namespace := brokeremulator.Config{Namespace: broker.Config{Queues: []broker.QueueConfig{{
+		Name: "probes", LockDuration: preflight.LockFor, MaxDelivery: preflight.MaxDelivery, TimeToLive: time.Hour,
+		DeadLetterExpired: true, DetectDuplicates: true, DuplicateWindow: 20 * time.Second,
+	}}}}
+	fixture.Run(t, fixture.Options{ServiceBus: namespace}, func(t *testing.T, f *fixture.Fixture) {
+		test(t, &world{Fixture: f, t: t, options: preflight.Options{
+			Store:  f.CosmosOptions("preflight"),
+			Broker: servicebus.Options{ConnectionString: fixture.ConnectionString, ApplicationID: "preflight", Management: f.Management(), NewConn: f.Dial},
+		}})
 	})
 }
 
@@ -128,7 +87,7 @@ func TestEmulatorsThatKeepTheRulesPass(t *testing.T) { // F1 F2 F3
 		}
 		synctest.Wait()
 		items := 0
-		for _, e := range w.hub.Events(0) {
+		for _, e := range w.Hub.Events(0) {
 			switch {
 			case e.Service == "cosmos" && e.Status == http.StatusCreated && e.Operation == "create" && e.Entity == "inventory":
 				items++
@@ -179,7 +138,7 @@ func (w *world) wantNothingLeft(runs int) {
 
 // nonces are what the runs put into every name: each message's ends with it.
 func (w *world) nonces() (all []string) {
-	for _, e := range w.hub.Events(0) {
+	for _, e := range w.Hub.Events(0) {
 		if id, ok := strings.CutPrefix(e.Key, "preflight-"); ok && e.Kind == "enqueued" {
 			all = append(all, id[strings.LastIndex(id, "-")+1:])
 		}
@@ -257,16 +216,16 @@ func TestEveryBrokenRuleFailsItsProbe(t *testing.T) { // F1
 	} {
 		t.Run(off, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				if err := w.hub.Switch(off, true); err != nil {
+				if err := w.Hub.Switch(off, true); err != nil {
 					t.Fatal(err)
 				}
 				switch off {
 				case "cosmos.session-read": // there must be a past to be shown
-					if err := w.hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
+					if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 						t.Fatal(err)
 					}
 				case "cosmos.one-clock": // and another clock
-					w.hub.Jump(time.Hour)
+					w.Hub.Jump(time.Hour)
 				}
 				verdicts := w.run()
 				if v, asked := verdicts[want]; v.Holds || !asked {
@@ -281,7 +240,7 @@ func TestEveryBrokenRuleFailsItsProbe(t *testing.T) { // F1
 // If-Match is ignored: every probe that is about it says so.
 func TestEveryProbeOfAConditionNoticesThatItIsIgnored(t *testing.T) { // F1
 	inWorld(t, func(t *testing.T, w *world) {
-		if err := w.hub.Switch("cosmos.if-match", true); err != nil {
+		if err := w.Hub.Switch("cosmos.if-match", true); err != nil {
 			t.Fatal(err)
 		}
 		if got, want := fail(w.run()), []string{"batch-if-match", "conditional-patch", "if-match"}; !slices.Equal(got, want) {
@@ -298,7 +257,7 @@ func TestAnEndpointThatCannotBeAskedFailsEveryProbeOfIt(t *testing.T) { // F1 F2
 		failed int
 	}{
 		"no right to manage": {func(w *world) {
-			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "admin-create"}, Do: "answer", Status: http.StatusUnauthorized})
+			w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "admin-create"}, Do: "answer", Status: http.StatusUnauthorized})
 		}, "without permission to manage the namespace, specify an existing queue for the probes", 11},
 		"the product's own queue": {func(w *world) { w.options.Queue = "tasks" }, "is used by oneeffect itself", 11},
 		"a queue that somebody uses": {func(w *world) {
@@ -307,16 +266,16 @@ func TestAnEndpointThatCannotBeAskedFailsEveryProbeOfIt(t *testing.T) { // F1 F2
 		}, "queue probes is not empty", 11},
 		"a queue that is not there": {func(w *world) { w.options.Queue = "nowhere" }, "could not be found", 11},
 		"a broker that takes no dead letters": {func(w *world) {
-			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "dead-letter"}, Do: "silence"})
+			w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "dead-letter"}, Do: "silence"})
 		}, "inconclusive:", 2},
 		"a store that refuses": {func(w *world) {
-			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
+			w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
 		}, "inconclusive:", 10},
 		"no queries": {func(w *world) {
-			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "query"}, Do: "answer", Status: http.StatusBadRequest})
+			w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "query"}, Do: "answer", Status: http.StatusBadRequest})
 		}, "inconclusive:", 1},
 		"no change feed": {func(w *world) {
-			w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "change-feed"}, Do: "answer", Status: http.StatusBadRequest})
+			w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "change-feed"}, Do: "answer", Status: http.StatusBadRequest})
 		}, "inconclusive:", 1},
 		"a renamed task queue": {func(w *world) { w.options.Queue, w.options.TaskQueue = "probes", "Probes" }, "is used by oneeffect itself", 11},
 	} {
@@ -327,7 +286,7 @@ func TestAnEndpointThatCannotBeAskedFailsEveryProbeOfIt(t *testing.T) { // F1 F2
 				if got := fail(verdicts); len(got) != test.failed {
 					t.Errorf("%v fail, want %d", got, test.failed)
 				}
-				for _, e := range w.hub.Events(0) {
+				for _, e := range w.Hub.Events(0) {
 					if e.Key == "somebody's" && e.Kind != "enqueued" {
 						t.Errorf("somebody's message is %s", e.Kind)
 					}
@@ -358,13 +317,6 @@ func (w *world) send(queue, id string) {
 	}
 }
 
-func (w *world) arm(r control.Rule) {
-	w.t.Helper()
-	if _, err := w.hub.Arm(r); err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func TestRun_PrefersItsOwnContainer(t *testing.T) { // F2
 	inWorld(t, func(t *testing.T, w *world) {
 		options := w.options.Store
@@ -377,7 +329,7 @@ func TestRun_PrefersItsOwnContainer(t *testing.T) { // F2
 		if err := db.Setup(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
+		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
 		if failed := fail(w.run()); len(failed) > 0 {
 			t.Errorf("%v fail without access to inventory", failed)
 		}
@@ -387,7 +339,7 @@ func TestRun_PrefersItsOwnContainer(t *testing.T) { // F2
 func TestRun_RejectedPeeksFail(t *testing.T) { // F1
 	inWorld(t, func(t *testing.T, w *world) {
 		time.AfterFunc(time.Second, func() { // after the check that the queue is empty
-			w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: http.StatusUnauthorized})
+			w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: http.StatusUnauthorized})
 		})
 		if got, want := fail(w.run()), []string{"dead-letter-peek", "peek"}; !slices.Equal(got, want) {
 			t.Errorf("%v fail, want %v", got, want)

@@ -4,54 +4,32 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
 	"slices"
 	"time"
 
 	"oneeffect"
 	"oneeffect/client"
-	"oneeffect/emulator/control"
-	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/inprocess"
-	"oneeffect/emulator/servicebus"
-	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
-	"oneeffect/internal/embedded"
-	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture/services"
 )
 
 // This file holds every use of internal packages: what the commands do and no public API offers.
 
-// azure is an emulated namespace and account.
-type azure struct{ *embedded.Emulators }
-
-// startAzure starts the emulators and does what "taskctl setup" does.
-func startAzure(ctx context.Context, hub *control.Hub, namespace broker.Config) (azure, error) {
-	emulators, err := embedded.Start(hub, servicebus.Config{Namespace: namespace}, cosmos.Options{})
-	if err != nil {
-		return azure{}, err
-	}
-	conns, err := connect.Setup(ctx, emulators, process.Defaults("setup"), "setup")
-	if err != nil {
-		return azure{}, err
-	}
-	return azure{emulators}, conns.Close(ctx, time.Minute)
-}
-
 // connection returns the connection fields of a process.
-func (a azure) connection(id string) oneeffect.Config {
-	var s process.Settings
-	deps := connect.To(a.Emulators, &s, id)
+func (s *system) connection(id string) oneeffect.Config {
+	var at process.Settings
+	deps := services.Connect(s.fixture, &at, id)
 	return oneeffect.Config{
-		ID: id, ServiceBusConnectionString: s.ConnectionString, CosmosEndpoint: s.Endpoint, CosmosKey: s.CosmosKey,
-		ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
+		ID: id, ServiceBusConnectionString: at.ConnectionString, CosmosEndpoint: at.Endpoint, CosmosKey: at.CosmosKey,
+		ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport, Logger: deps.Log,
 	}
 }
 
@@ -59,15 +37,13 @@ func (a azure) connection(id string) oneeffect.Config {
 func defaultTransport() *http.Transport { return httpcall.NewPool(0) }
 
 // newOrchestrator returns what the orchestrator command runs, and a transport to its API.
-func (a azure) newOrchestrator(id, notifyTopic string, log *slog.Logger) (run func(context.Context) error, api *inprocess.RoundTripper, err error) {
+func (s *system) newOrchestrator(id, notifyTopic string) (run func(context.Context) error, api *inprocess.RoundTripper) {
 	cfg := orchestratorsvc.Defaults()
-	deps := connect.To(a.Emulators, &cfg.Settings, id)
-	cfg.NotifyTopic, deps.Log = notifyTopic, log
+	deps := services.Connect(s.fixture, &cfg.Settings, id)
+	cfg.NotifyTopic = notifyTopic
 	service, err := orchestratorsvc.New(cfg, deps)
-	if err != nil {
-		return nil, nil, err
-	}
-	return service.Run, inprocess.Transport(service.Handler()), nil
+	s.must(err)
+	return service.Run, inprocess.Transport(service.Handler())
 }
 
 // taskctl does what the "taskctl standalone" commands do.
@@ -76,10 +52,8 @@ type taskctl struct {
 	conns process.Connections
 }
 
-func (a azure) openTaskctl(ctx context.Context) (taskctl, error) {
-	s := process.Defaults("taskctl")
-	conns, err := s.Open(connect.To(a.Emulators, &s, "taskctl"), nil)
-	return taskctl{ctx, conns}, err
+func (s *system) openTaskctl() taskctl {
+	return taskctl{s.Context(), services.Open(s.fixture, "taskctl")}
 }
 
 func (c taskctl) close() error { return c.conns.Close(c.ctx, time.Minute) }

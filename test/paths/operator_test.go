@@ -46,9 +46,7 @@ type queueOperator struct {
 }
 
 func newQueueOperator(s *system) queueOperator {
-	ctl, err := s.azure.openTaskctl(s.Context())
-	s.must(err)
-	return queueOperator{ctl, s}
+	return queueOperator{s.openTaskctl(), s}
 }
 
 func (o queueOperator) send(taskType, order string) {
@@ -82,8 +80,7 @@ func newAPIOperator(s *system) apiOperator {
 	if s.notify {
 		topic = notifyTopic
 	}
-	run, transport, err := s.azure.newOrchestrator(id, topic, s.logger(id))
-	s.must(err)
+	run, transport := s.newOrchestrator(id, topic)
 	s.spawn(id, run)
 	c, err := client.New(orchestratorURL, client.Options{Transport: transport})
 	s.must(err)

@@ -3,10 +3,6 @@ package paths
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"net"
-	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +11,9 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
+	"oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/test/fixture"
 )
 
 const (
@@ -55,16 +53,15 @@ func namespace() broker.Config {
 type system struct {
 	*testing.T
 	operator
-	path  path
-	api   *api
-	hub   *control.Hub
-	azure azure
+	path    path
+	api     *api
+	hub     *control.Hub
+	fixture *fixture.Fixture
 
 	handler handler // of the next worker; without steps, it has none for orderType
 	notify  bool    // the orchestrator publishes notifications
 	worker  *service
 	started []*service
-	logs    logBuffer
 
 	bus          *azservicebus.Client
 	sender       *azservicebus.Sender
@@ -79,24 +76,16 @@ type service struct {
 }
 
 func newSystem(t *testing.T, p path, h handler, notify bool) *system {
-	s := &system{T: t, path: p, api: newAPI(), hub: control.New(), handler: h, notify: notify}
-	var err error
-	s.azure, err = startAzure(t.Context(), s.hub, namespace())
-	s.must(err)
+	f := fixture.New(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: namespace()}})
+	s := &system{T: t, path: p, api: newAPI(), hub: f.Hub, fixture: f, handler: h, notify: notify}
 	s.connect()
 	return s
 }
 
 // connect starts the orchestrator, if the path has one, and opens the test's own clients.
 func (s *system) connect() {
-	cfg := s.azure.connection("producer")
+	s.bus = s.fixture.ServiceBusSDK("producer")
 	var err error
-	s.bus, err = azservicebus.NewClientFromConnectionString(cfg.ServiceBusConnectionString, &azservicebus.ClientOptions{
-		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-			return cfg.ServiceBusDialer(ctx)
-		},
-	})
-	s.must(err)
 	s.sender, err = s.bus.NewSender(s.queue(), nil)
 	s.must(err)
 	s.active, err = s.bus.NewReceiverForQueue(s.queue(), nil)
@@ -125,9 +114,8 @@ func (s *system) disconnect() {
 func (s *system) shutDown() {
 	s.disconnect()
 	s.must(s.api.server.Close())
-	s.must(s.azure.Close())
 	if s.Failed() {
-		s.Logf("requests:\n%s\nwarnings and errors of the services:\n%s", s.api.describe(), s.logs.String())
+		s.Logf("requests:\n%s", s.api.describe())
 	}
 }
 
@@ -146,15 +134,11 @@ func (s *system) spawn(id string, run func(context.Context) error) *service {
 
 func (s *system) nextID(kind string) string { return fmt.Sprint(kind, "-", len(s.started)+1) }
 
-func (s *system) logger(id string) *slog.Logger {
-	return slog.New(slog.NewTextHandler(&s.logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("process", id)
-}
-
 // startWorker starts a worker with s.handler. It becomes s.worker.
 func (s *system) startWorker() {
 	id := s.nextID("worker")
-	cfg, transport := s.azure.connection(id), s.api.transport(id)
-	cfg.HTTPTransport, cfg.Logger = transport, s.logger(id)
+	cfg, transport := s.connection(id), s.api.transport(id)
+	cfg.HTTPTransport = transport
 	if s.path.queue {
 		cfg.Queue, cfg.Format, cfg.Key = existingQueue, oneeffect.FormatJSON, ".body.order"
 	}
@@ -233,9 +217,8 @@ func (s *system) peek(r *azservicebus.Receiver) []*azservicebus.ReceivedMessage 
 
 // arm injects a fault into the emulators until the returned function is called.
 func (s *system) arm(r control.Rule) (disarm func()) {
-	name, err := s.hub.Arm(r)
-	s.must(err)
-	return func() { s.must(s.hub.Disarm(name)) }
+	name := s.fixture.Arm(r)
+	return func() { s.fixture.Disarm(name) }
 }
 
 // until waits for a condition, for at most an hour. It is late by at most a quarter of the wait.
@@ -279,25 +262,4 @@ func (s *system) require(holds bool, format string, args ...any) {
 	if !holds {
 		s.Fatalf(format, args...)
 	}
-}
-
-// logBuffer collects the first lines that several loggers write.
-type logBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *logBuffer) Write(line []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.text.Len() < 8<<10 {
-		b.text.Write(line)
-	}
-	return len(line), nil
-}
-
-func (b *logBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
 }

@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
+	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/admin"
@@ -233,9 +234,9 @@ func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement
 // while, so that nobody may attach.
 func (pl *player) alter(s step) {
 	set := func(status admin.EntityStatus) {
-		transport := inprocess.Transport(pl.broker.Admin())
+		transport := inprocess.Transport(pl.ServiceBus.Admin())
 		defer transport.Close()
-		client, err := admin.NewClientFromConnectionString(connection, &admin.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: transport}})
+		client, err := admin.NewClientFromConnectionString(fixture.ConnectionString, &admin.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: transport}})
 		if err == nil {
 			err = setStatus(client, s.Entity, status)
 		}

@@ -84,8 +84,8 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []standalone
 		return nil, err
 	}
 	page = slices.DeleteFunc(page, func(dead delivery.Dead) bool { return id != "" && dead.CorrelationID != id })
-	inspector := standalone.Inspector{Claims: c.view.Claims(), Consumer: message.Tasks}
-	if err := inspector.Search(ctx, c.view.Claims(), page); err != nil {
+	inspector := standalone.Inspector{Claims: c.db.Claims(), Consumer: message.Tasks}
+	if err := inspector.Search(ctx, c.db.Claims(), page); err != nil {
 		return nil, err
 	}
 	for _, dead := range page {
@@ -113,7 +113,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	}
 	if current == nil {
 		// A duplicate's dead letter may not find its claim, and does not reopen a completed task.
-		stored, err := c.view.Claims().Record(standalone.ClaimID(message.Tasks, c.h.plan.Tasks[id], id)).Read(ctx)
+		stored, err := c.db.Claims().Record(standalone.ClaimID(message.Tasks, c.h.plan.Tasks[id], id)).Read(ctx)
 		if err == nil && (len(letters) == 0 || stored.Claim.Status == claim.StatusCompleted) {
 			current = &stored.Claim
 		}
@@ -173,7 +173,7 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, standal
 		}
 		m, err := l.Replay(standalone.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, Settle: c.pace.replaySettle})
 		if err == nil {
-			err = l.FailAbandoned(ctx, c.view.Claims(), storeTimeout, "operator")
+			err = l.FailAbandoned(ctx, c.db.Claims(), storeTimeout, "operator")
 		}
 		if err != nil {
 			return err
@@ -189,7 +189,7 @@ func (c queueConsole) replay(r taskReport, how replayChoice) bool {
 
 func (c queueConsole) resolve(r taskReport, found resolution) bool {
 	return c.act(r.id, firstLetter(), func(ctx context.Context, l standalone.DeadLetter) error {
-		remaining, err := l.Resolve(ctx, c.view.Claims(), storeTimeout, claim.ResolveRequest{
+		remaining, err := l.Resolve(ctx, c.db.Claims(), storeTimeout, claim.ResolveRequest{
 			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, By: "operator", Reason: "in the ledger", Now: time.Now(),
 		})
 		if err != nil || remaining == nil {

@@ -21,7 +21,6 @@ import (
 	"oneeffect"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
-	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
@@ -283,13 +282,7 @@ func (a *adviceHistory) recoverFromTrouble() {
 	}
 	a.aside.Wait()
 	if a.Morning > 0 {
-		a.closeConnections(a.view, a.bus)
-		time.Sleep(time.Until(a.start.Add(a.Morning)))
-		conns, err := connect.Setup(a.t.Context(), a.azure, process.Defaults("test"), "test")
-		if err != nil {
-			a.t.Fatal(err)
-		}
-		a.view, a.bus = conns.Cosmos, conns.ServiceBus
+		a.sleepDisconnected(time.Until(a.start.Add(a.Morning)))
 	}
 	a.deployed.Store(true)
 	restart := func(slots []string) {

@@ -74,7 +74,7 @@ func TestABudgetOfEventsThatIsExceededIsFound(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			story(t, func(t *testing.T, w *world) {
-				spent := w.spendOnEvents(func() { w.arm(test.rule) })
+				spent := w.spendOnEvents(func() { w.Arm(test.rule) })
 				if found := differences(spent, eventBudget); !slices.Equal(found, test.want) {
 					t.Errorf("found %q, want %q", found, test.want)
 				}

@@ -122,7 +122,7 @@ func TestABudgetThatIsExceededIsFound(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			story(t, func(t *testing.T, w *world) {
-				spent := w.spend(test.taskType, func() { w.arm(test.rule) })
+				spent := w.spend(test.taskType, func() { w.Arm(test.rule) })
 				if found := differences(spent, budget(test.replacements, test.calls)); !slices.Equal(found, test.want) {
 					t.Errorf("found %q, want %q", found, test.want)
 				}

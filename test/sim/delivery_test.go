@@ -35,7 +35,7 @@ func TestALostSettlementIsMadeGoodByTheClaim(t *testing.T) { // S3 C2 E1
 				story(t, func(t *testing.T, w *world) {
 					w.orchestrator()
 					w.worker("worker-1")
-					w.arm(control.Rule{Name: "settlement", When: when, Do: "silence", Times: 2, Match: control.Match{
+					w.Arm(control.Rule{Name: "settlement", When: when, Do: "silence", Times: 2, Match: control.Match{
 						Service: "servicebus", Operation: "complete", Entity: message.Tasks, Client: "worker-1",
 					}})
 					w.submit(k.request)
@@ -60,7 +60,7 @@ func TestOneProcessDoesNotRunATaskTwiceAtOnce(t *testing.T) { // C1 W3
 			story(t, func(t *testing.T, w *world) {
 				w.orchestrator()
 				w.worker("worker-1")
-				w.arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second)})
+				w.Arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second)})
 				w.submit(k.request)
 				call := w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
 				copied, err := w.taskOf("82f3").Message(message.CopyMessageID("82f3", "another"), time.Now())
@@ -90,8 +90,8 @@ func TestACopyBesideItsUnsettledOriginalIsOneTask(t *testing.T) { // S4 C2 E1
 	story(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
-		w.arm(control.Rule{Name: "away", Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable, Times: 1})
-		w.arm(control.Rule{Name: "settlement", Do: "hold", Match: control.Match{Service: "servicebus", Operation: "complete", Entity: message.Tasks, Client: "worker-1"}})
+		w.Arm(control.Rule{Name: "away", Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable, Times: 1})
+		w.Arm(control.Rule{Name: "settlement", Do: "hold", Match: control.Match{Service: "servicebus", Operation: "complete", Entity: message.Tasks, Client: "worker-1"}})
 		w.submit(customer)
 		w.until("worker 1 settles the original", reached("settlement"))
 		w.hub.Isolate("worker-1")
@@ -168,7 +168,7 @@ func TestATaskThatKillsItsWorkersEndsAfterItsStarts(t *testing.T) { // C8 D1
 		const attempts = 8 // of the wiring
 		for n := range attempts {
 			id := string(rune('a' + n))
-			w.arm(control.Rule{Name: "call-of-" + id, Match: control.Match{Service: "downstream", Client: id}, Do: "hold"})
+			w.Arm(control.Rule{Name: "call-of-" + id, Match: control.Match{Service: "downstream", Client: id}, Do: "hold"})
 			w.worker(id)
 			w.until("the call of "+id, reached("call-of-"+id))
 			w.hub.Isolate(id)

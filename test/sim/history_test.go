@@ -13,6 +13,7 @@ import (
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
 	brokeremulator "oneeffect/emulator/servicebus"
+	"oneeffect/test/fixture"
 )
 
 // history is what happened in one run of a plan.
@@ -64,14 +65,14 @@ func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*broker
 	defer h.forgive()
 	defer failIfStalled(h.plan.Seed, h.plan.again())()
 	synctest.Test(t, func(t *testing.T) {
-		h.hub = control.New()
 		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
 		pl := &player{
-			world: newWorldAt(t, h.hub, brisk, cosmosemulator.Options{Committed: h.committed, Partitions: 2}, change...),
+			world: newWorldAt(t, brisk, fixture.Options{Cosmos: cosmosemulator.Options{Committed: h.committed, Partitions: 2}}, change...),
 			h:     h, start: time.Now(), slots: map[string]*running{}, rules: map[string]string{}, clocks: map[string]*atomic.Int64{},
 		}
+		h.hub = pl.hub
 		pl.calls, pl.loggers, pl.clock = h.witness, pl.logger, pl.clockOf
-		pl.problem = func(err error) { pl.wrong("a process ended: " + err.Error()) }
+		pl.onError = func(err error) { pl.wrong("a process ended: " + err.Error()) }
 		f(pl)
 	})
 }
@@ -82,7 +83,7 @@ func play(t *testing.T, p plan) *history {
 	h.inBubble(t, func(pl *player) {
 		split := time.AfterFunc(chaos/2, func() {
 			for _, container := range []string{"claims", "executions"} {
-				if err := pl.store.Split("oneeffect", container, 2); err != nil {
+				if err := pl.Cosmos.Split("oneeffect", container, 2); err != nil {
 					pl.wrong(err.Error())
 				}
 			}

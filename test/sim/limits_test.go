@@ -88,10 +88,10 @@ func TestAnOutageOfTheDownstreamIsWaitedOut(t *testing.T) { // W3 C8
 	story(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
-		w.arm(control.Rule{Name: "outage", Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable})
+		w.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable})
 		w.submit(customer)
 		time.Sleep(time.Hour)
-		w.disarm("outage")
+		w.Disarm("outage")
 		w.until("the transition", transitionOf("82f3"))
 		w.wantCompleted("82f3")
 		w.wantCount(0, "a dead letter", func(e control.Event) bool { return e.Kind == "dead-lettered" })
@@ -108,7 +108,7 @@ func TestAnOutageEndsATaskWithoutAKeyAtItsFirstFailure(t *testing.T) { // D1 W1
 	story(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
-		w.arm(control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable})
+		w.Arm(control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable})
 		w.submit(`{"executionId":"82f4","type":"letter.print","payload":{}}`)
 		dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, "82f4"))
 		if dead.Reason != claim.OutcomeUnknown {

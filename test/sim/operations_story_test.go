@@ -50,7 +50,7 @@ func TestIncident_PauseRepairReplayDiscard(t *testing.T) { // O6
 		pauses := func(c *workersvc.Config) { c.PausePoll = admission.DefaultPoll }
 		w.orchestrator()
 		stop := w.workerWith("worker-1", handlers, 4, w.pace.grace, pauses)
-		w.arm(control.Rule{Name: "broken", Match: control.Match{Service: "downstream", Entity: "/customers"}, Do: "answer", Status: 400})
+		w.Arm(control.Rule{Name: "broken", Match: control.Match{Service: "downstream", Entity: "/customers"}, Do: "answer", Status: 400})
 		var items []string
 		for i := range 60 {
 			items = append(items, fmt.Sprintf(`{"executionId":"c%d","type":"customer.create"},{"executionId":"l%d","type":"letter.print","payload":{"fail":500}}`, i, i))
@@ -69,14 +69,14 @@ func TestIncident_PauseRepairReplayDiscard(t *testing.T) { // O6
 		if c := w.claim("c0"); len(c.Attempts) != 1 {
 			t.Errorf("a paused task was attempted: %+v", c.Attempts)
 		}
-		w.disarm("broken")
+		w.Disarm("broken")
 		w.operate("/v1/types/customer.create/resume", "", "")
 		before := w.claim("l0")
 		w.operate("/v1/dead-letters/discard", `{"reason":"sent by post","filter":{}}`, `"done":1,"skipped":60,"failed":0`)
 		w.operate("/v1/dead-letters/discard", `{"reason":"sent by post","filter":{"verdict":"outcome unknown"}}`, `"done":60,"skipped":0,"failed":0`)
 		time.Sleep(10 * time.Minute)
 
-		effects := effectsAt(w.outside)
+		effects := effectsAt(w.Downstream)
 		for i := range 60 {
 			if n := effects[fmt.Sprint("/customers c", i)]; n != 1 {
 				t.Errorf("c%d had %d effects", i, n)

@@ -40,7 +40,7 @@ func diverted(w *world) *tracetest.SpanRecorder {
 	w.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 	w.orchestrator()
 	w.worker("worker-1")
-	w.arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
+	w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
 	ctx, request := w.traces.Tracer("sim").Start(w.t.Context(), "POST /v1/executions")
 	w.submitIn(ctx, customer)
 	request.End()
@@ -102,8 +102,8 @@ func TestEverythingThatWentWrongIsInThePictureOfARun(t *testing.T) {
 func shutOut(w *world) {
 	w.orchestrator()
 	w.workerWith("worker-1", handlers, 1, w.pace.grace)
-	w.arm(control.Rule{Name: "slow", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(20 * time.Second), Times: 1})
-	w.arm(control.Rule{Name: "cut-off", Match: control.Match{Service: "cosmos", Operation: "replace", Entity: "claims", Client: "worker-1"}, Do: "drop"})
+	w.Arm(control.Rule{Name: "slow", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(20 * time.Second), Times: 1})
+	w.Arm(control.Rule{Name: "cut-off", Match: control.Match{Service: "cosmos", Operation: "replace", Entity: "claims", Client: "worker-1"}, Do: "drop"})
 	w.submit(customer)
 	w.until("worker 1 calls", reached("slow"))
 	time.Sleep(lease + 7*time.Second)
@@ -112,7 +112,7 @@ func shutOut(w *world) {
 	w.send(message.Tasks, copied, err)
 	first := w.until("the transition", transitionOf("82f3"))
 	first = w.after(first.Seq, "the completion is settled", onBroker("settled", subscription, "82f3/completed"))
-	w.disarm("cut-off")
+	w.Disarm("cut-off")
 	w.after(first.Seq, "the second completion is settled", onBroker("settled", subscription, "82f3/completed"))
 	synctest.Wait()
 }

@@ -257,7 +257,7 @@ func (pl *player) finish() {
 	for task := range pl.h.plan.Tasks {
 		pl.h.effects[task] = pl.h.witness.effects(task)
 	}
-	pl.end()
+	pl.Close()
 	if err := pl.h.close(); err != nil {
 		pl.wrong(err.Error())
 	}

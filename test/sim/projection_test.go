@@ -151,7 +151,7 @@ func TestProject_CrashAroundTheBatch(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		standaloneStory(t, func(t *testing.T, w *world) {
 			w.project("worker-1", postings)
-			w.arm(control.Rule{Name: "crash", Match: control.Match{Service: "cosmos", Operation: "batch", Client: "worker-1"}, When: when, Do: "hold", Nth: 1})
+			w.Arm(control.Rule{Name: "crash", Match: control.Match{Service: "cosmos", Operation: "batch", Client: "worker-1"}, When: when, Do: "hold", Nth: 1})
 			w.produce(ordersQueue, posting{"1", "a", 5, 0}.message())
 			w.until("the batch", reached("crash"))
 			w.hub.Isolate("worker-1")

@@ -47,7 +47,7 @@ func (w *world) settledAs(key, disposition string) control.Event {
 
 func (w *world) wantStock(stock, version int64) {
 	w.t.Helper()
-	s, err := w.view.Receipts(inventory.Layout).Item(w.t.Context(), "sku-42")
+	s, err := w.db.Receipts(inventory.Layout).Item(w.t.Context(), "sku-42")
 	if err != nil || inventory.Stock(s.Item) != stock || s.Item.Version != version {
 		w.t.Errorf("sku-42 has %d at version %d, %v, want %d at %d", inventory.Stock(s.Item), s.Item.Version, err, stock, version)
 	}
@@ -93,7 +93,7 @@ func TestAProjectorThatDiesAroundItsBatchLeavesOneEffect(t *testing.T) { // R2 R
 				w.tell("opening", opening)
 				w.settledAs("opening", "completed")
 				rule.Name = "death"
-				w.arm(rule)
+				w.Arm(rule)
 				w.tell("delivery-A", reserve(10, 3))
 				w.until("projector 1 is where it dies", reached("death"))
 				w.hub.Isolate("projector-1")
@@ -103,7 +103,7 @@ func TestAProjectorThatDiesAroundItsBatchLeavesOneEffect(t *testing.T) { // R2 R
 				})
 				w.wantStock(97, 10)
 				if rule.Late {
-					w.release("death", "go")
+					w.Release("death", "go")
 					synctest.Wait()
 					w.wantStock(97, 10)
 				}
@@ -133,16 +133,16 @@ func TestAnUnknownSKUWaitsForItsBeginning(t *testing.T) { // P2 P3
 func TestAReservationWaitsForABeginningThatAnOutageHeldUp(t *testing.T) { // P2 P3
 	story(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
-		w.arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Client: "projector-1"}, Do: "answer", Status: http.StatusServiceUnavailable})
-		w.arm(control.Rule{Name: "late", Match: control.Match{Service: "servicebus", Operation: "deliver", Key: "opening"}, Do: "hold", Nth: 4})
+		w.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Client: "projector-1"}, Do: "answer", Status: http.StatusServiceUnavailable})
+		w.Arm(control.Rule{Name: "late", Match: control.Match{Service: "servicebus", Operation: "deliver", Key: "opening"}, Do: "hold", Nth: 4})
 		w.tell("early", reserve(10, 3))
 		w.tell("opening", opening)
 		w.until("the fourth delivery of the opening", reached("late"))
 		from := w.hub.Last()
-		w.disarm("outage")
+		w.Disarm("outage")
 		w.after(from, "its sku is looked for and not found", request("projector-1", "inventory", "read", http.StatusNotFound))
 		time.Sleep(time.Minute) // held, as a message is that has come three times
-		w.release("late", "go")
+		w.Release("late", "go")
 		if e := w.settledAs("early", "completed"); e.Delivery < 3 {
 			t.Errorf("it was delivered %d times: the outage was none", e.Delivery)
 		}
@@ -166,14 +166,14 @@ func TestAnEventThatIsTriedAgainIsOvertaken(t *testing.T) { // R3 R8
 		w.projector("projector-1")
 		w.tell("opening", opening)
 		w.settledAs("opening", "completed")
-		w.arm(outage("projector-1"))
+		w.Arm(outage("projector-1"))
 		w.tell("ten", reserve(10, 3))
 		w.until("it is delivered", onBroker("delivered", reservations, "ten"))
 		w.tell("eleven", reserve(11, 5))
 		w.settledAs("ten", "completed")
 		w.wantStock(95, 11) // too high by 3, and the receipts say so:
 		for version, want := range map[int64]receipt.Receipt{10: {Outcome: receipt.OutcomeStale, Delta: -3}, 11: {Outcome: receipt.OutcomeApplied, Delta: -5, Gap: 1}} {
-			r, err := w.view.Receipts(inventory.Layout).Receipt(t.Context(), "sku-42", reserve(version, 0).EventKey)
+			r, err := w.db.Receipts(inventory.Layout).Receipt(t.Context(), "sku-42", reserve(version, 0).EventKey)
 			if err != nil || r.Outcome != want.Outcome || r.Delta != want.Delta || r.Gap != want.Gap {
 				t.Errorf("the receipt of version %d is %+v, %v", version, r, err)
 			}
@@ -187,7 +187,7 @@ func TestAnEventThatIsTriedAgainIsOvertaken(t *testing.T) { // R3 R8
 func (w *world) wantOutcomes(want map[int64]receipt.Outcome) {
 	w.t.Helper()
 	for version, outcome := range want {
-		r, err := w.view.Receipts(inventory.Layout).Receipt(w.t.Context(), "sku-42", reserve(version, 0).EventKey)
+		r, err := w.db.Receipts(inventory.Layout).Receipt(w.t.Context(), "sku-42", reserve(version, 0).EventKey)
 		if err != nil || r.Outcome != outcome {
 			w.t.Errorf("version %d is %s, %v, want %s", version, r.Outcome, err, outcome)
 		}

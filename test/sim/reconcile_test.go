@@ -73,7 +73,7 @@ func TestATaskWhoseMessageIsLostIsSentAgainAndDoneOnce(t *testing.T) { // E5 C3
 		w.orchestrator()
 		w.orchestratorAs("orchestrator-2", true) // and both look after it
 		w.worker("worker-1")
-		w.arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
+		w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
 		w.submit(customer)
 		w.until("worker 1 records its result", reached("completion"))
 		w.hub.Isolate("worker-1")
@@ -101,7 +101,7 @@ func TestADeadLetterOfWorkThatIsDoneCompletesItsExecution(t *testing.T) { // E4 
 				w.orchestrator()
 				w.orchestratorAs("orchestrator-2", true)
 				w.worker("worker-1")
-				w.arm(control.Rule{Name: "event", Do: "hold", Match: control.Match{Service: "servicebus", Operation: "send", Entity: message.TaskEvents, Client: "worker-1"}})
+				w.Arm(control.Rule{Name: "event", Do: "hold", Match: control.Match{Service: "servicebus", Operation: "send", Entity: message.TaskEvents, Client: "worker-1"}})
 				w.submit(k.request)
 				w.until("worker 1 tells", reached("event"))
 				w.hub.Isolate("worker-1")
@@ -134,7 +134,7 @@ func TestAKeylessCallThatNobodyCanTellOfFailsOnce(t *testing.T) { // E4 E5 W1
 				w.orchestrator()
 				w.orchestratorAs("orchestrator-2", true)
 				w.worker("worker-1")
-				w.arm(control.Rule{Name: "call", Do: "hold", When: "after", Match: control.Match{Service: "downstream", Client: "worker-1"}})
+				w.Arm(control.Rule{Name: "call", Do: "hold", When: "after", Match: control.Match{Service: "downstream", Client: "worker-1"}})
 				w.submit(letter)
 				w.until("the call", reached("call"))
 				w.hub.Isolate("worker-1")
@@ -174,7 +174,7 @@ func TestAReDispatchBesideALivingOriginalIsOneTask(t *testing.T) { // E5 C1 E1
 				w.orchestratorAs("orchestrator-2", true)
 				w.submit(k.request)
 				w.until("it is sent again", copied("82f3"))
-				w.arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second)})
+				w.Arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second)})
 				w.worker("worker-1")
 				w.worker("worker-2")
 				w.until("the transition", transitionOf("82f3"))
@@ -210,7 +210,7 @@ func TestAReplayBesideAnOldRedeliveryIsOneEffect(t *testing.T) { // E7 E3 C10
 					t.Fatal(err)
 				}
 				entry := execution.OutboxEntry("82f3", message.TaskMessageID("82f3", 2), 2)
-				if _, err := w.view.Executions().Reopen(t.Context(), "82f3", change, entry, s.ETag); err != nil {
+				if _, err := w.db.Executions().Reopen(t.Context(), "82f3", change, entry, s.ETag); err != nil {
 					t.Fatal(err)
 				}
 				w.worker("worker-1")

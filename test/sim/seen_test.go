@@ -50,7 +50,7 @@ func (w *world) wantCount(want int, what string, match func(control.Event) bool)
 func (w *world) wantLedger(path string, calls, effects int) {
 	w.t.Helper()
 	gotCalls, gotEffects := 0, 0
-	for _, e := range w.outside.Ledger().Entries {
+	for _, e := range w.Downstream.Ledger().Entries {
 		if e.Path == path {
 			gotCalls, gotEffects = gotCalls+e.Calls, gotEffects+e.Effects
 		}
@@ -62,7 +62,7 @@ func (w *world) wantLedger(path string, calls, effects int) {
 
 func (w *world) claim(id string) claim.Claim {
 	w.t.Helper()
-	s, err := w.view.Claims().Record(id).Read(w.t.Context())
+	s, err := w.db.Claims().Record(id).Read(w.t.Context())
 	if err != nil {
 		w.t.Fatalf("read claim %s: %v", id, err)
 	}
@@ -71,7 +71,7 @@ func (w *world) claim(id string) claim.Claim {
 
 func (w *world) execution(id string) execution.Stored {
 	w.t.Helper()
-	s, err := w.view.Executions().Load(w.t.Context(), id)
+	s, err := w.db.Executions().Load(w.t.Context(), id)
 	if err != nil {
 		w.t.Fatalf("load execution %s: %v", id, err)
 	}

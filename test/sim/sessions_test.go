@@ -21,7 +21,6 @@ func storyBySession(t *testing.T, tell func(t *testing.T, w *world)) {
 				}
 			}
 		})
-		defer w.end()
 		tell(t, w)
 	})
 }
@@ -35,8 +34,8 @@ func TestSessionsMakeStaleEventsRareAndTheVersionRuleNoLessNeeded(t *testing.T) 
 		w.projector("projector-2")
 		w.tell("opening", opening)
 		w.settledAs("opening", "completed")
-		w.arm(outage("projector-1"))
-		w.arm(outage("projector-2"))
+		w.Arm(outage("projector-1"))
+		w.Arm(outage("projector-2"))
 		w.tell("ten", reserve(10, 3)) // as they happened
 		w.tell("eleven", reserve(11, 5))
 		w.tell("twelve", reserve(12, 1))
@@ -77,7 +76,7 @@ func TestABatchThatOutlivesItsSessionChangesNothing(t *testing.T) { // R2 R3 R4 
 		w.projector("projector-1")
 		w.tell("opening", opening)
 		w.settledAs("opening", "completed")
-		w.arm(control.Rule{Name: "on-its-way", Match: control.Match{Service: "cosmos", Operation: "batch", Client: "projector-1"}, Do: "hold", Late: true, Nth: 1})
+		w.Arm(control.Rule{Name: "on-its-way", Match: control.Match{Service: "cosmos", Operation: "batch", Client: "projector-1"}, Do: "hold", Late: true, Nth: 1})
 		w.tell("ten", reserve(10, 3))
 		w.tell("eleven", reserve(11, 5))
 		w.until("the batch is on its way", reached("on-its-way"))
@@ -85,7 +84,7 @@ func TestABatchThatOutlivesItsSessionChangesNothing(t *testing.T) { // R2 R3 R4 
 		w.projector("projector-2")
 		w.settledAs("eleven", "completed")
 		w.wantStock(92, 11)
-		w.release("on-its-way", "go")
+		w.Release("on-its-way", "go")
 		synctest.Wait()
 		w.wantStock(92, 11)
 		w.hub.Rejoin("projector-1")

@@ -32,7 +32,7 @@ func (w *world) patient(id string, grace time.Duration) (stop func()) {
 
 // slow has the downstream answer a worker's calls after so long.
 func (w *world) slow(client string, d time.Duration) {
-	w.arm(control.Rule{Name: "slow", Match: control.Match{Service: "downstream", Client: client}, When: "after", Do: "delay", Delay: control.Duration(d)})
+	w.Arm(control.Rule{Name: "slow", Match: control.Match{Service: "downstream", Client: client}, When: "after", Do: "delay", Delay: control.Duration(d)})
 }
 
 // The renewal is on its way when the process is asked to end. The task ends within
@@ -47,14 +47,14 @@ func TestARenewalInFlightAtSIGTERMDisturbsNothing(t *testing.T) { // C5 C9 S5
 					w.slow("worker-1", 130*time.Second)
 					w.submit(k.request)
 					w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
-					w.arm(control.Rule{Name: "renewal", Do: "hold", Times: 1, Match: control.Match{
+					w.Arm(control.Rule{Name: "renewal", Do: "hold", Times: 1, Match: control.Match{
 						Service: "cosmos", Operation: "replace", Entity: "claims", Client: "worker-1", Body: map[string]any{"/status": "IN_PROGRESS"},
 					}})
 					w.until("the renewal", reached("renewal"))
 					ended := make(chan struct{})
 					go func() { defer close(ended); stop() }()
 					time.Sleep(5 * time.Second)
-					w.release("renewal", action)
+					w.Release("renewal", action)
 					<-ended
 					w.until("the transition", transitionOf("82f3"))
 					w.worker("worker-2")

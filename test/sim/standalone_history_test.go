@@ -61,9 +61,9 @@ func (h *standaloneHistory) play(t *testing.T) {
 		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
 		h.w, h.keys = newStandaloneWorld(t), map[string]string{}
 		h.hub, h.w.calls = h.w.hub, h.witness
-		h.w.problem = func(err error) { t.Log(err) } // a killed worker cannot close its connection
+		h.w.onError = func(err error) { t.Log(err) } // a killed worker cannot close its connection
 		defer func() {
-			h.w.end()
+			h.w.Close()
 			h.stopping.Wait()
 			if err := h.close(); err != nil {
 				t.Error(err)
@@ -100,7 +100,7 @@ func (h *standaloneHistory) round(round int) {
 		for _, rule := range []*control.Rule{crash, c.rule(faultKinds[c.IntN(len(faultKinds))]), c.rule(faultKinds[c.IntN(len(faultKinds))])} {
 			rule.Match.Client, rule.Match.Entity = id, ""
 			if rule != crash || c.IntN(3) == 0 {
-				h.w.arm(*rule)
+				h.w.Arm(*rule)
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func (h *standaloneHistory) round(round int) {
 	}
 	time.Sleep(c.time(time.Second, 80*time.Second))
 	for _, r := range h.hub.Rules() {
-		h.w.disarm(r.Rule.Name)
+		h.w.Disarm(r.Rule.Name)
 	}
 }
 

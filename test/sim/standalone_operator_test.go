@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	cosmosemulator "oneeffect/emulator/cosmos"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture"
 )
 
 // ordersWorker starts a worker with its own handlers on the queue "orders".
@@ -36,7 +36,7 @@ func (w *world) ordersWorker(id, yaml string) (stop func()) {
 func (w *world) resolveOrder(l standalone.DeadLetter, r claim.ResolveRequest) {
 	w.t.Helper()
 	r.By, r.Now = "operator", w.hub.Now()
-	m, err := l.Resolve(w.t.Context(), w.view.Claims(), time.Minute, r)
+	m, err := l.Resolve(w.t.Context(), w.db.Claims(), time.Minute, r)
 	if err != nil || m == nil {
 		w.t.Fatalf("resolve: message %v, %v", m, err)
 	}
@@ -70,7 +70,7 @@ func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) { // C15
 			}
 		}
 		stop := w.ordersWorker("worker-1", letterThenCustomer)
-		w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, When: "after", Do: "drop", Times: 1})
+		w.Arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, When: "after", Do: "drop", Times: 1})
 		w.produce(ordersQueue, foreign(standalone.FormatJSON, "welcome", "7"))
 		w.drain(ordersQueue)
 		stop()
@@ -158,13 +158,12 @@ func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) { // C11
 // call, and then one that no worker has received. inspect returns the two.
 func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world, inspect func(consumer string) []standalone.DeadLetter)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorldAt(t, control.New(), brisk, cosmosemulator.Options{}, func(c *brokeremulator.Config) {
+		w := newWorldAt(t, brisk, fixture.Options{}, func(c *brokeremulator.Config) {
 			queue.Name, queue.TimeToLive, queue.DeadLetterExpired = "orders", 5*time.Minute, true
 			c.Namespace.Queues = append(c.Namespace.Queues, queue)
 		})
-		defer w.end()
 		stop := w.ordersWorker("worker-1", letterThenCustomer)
-		w.arm(control.Rule{Name: "lost", Match: control.Match{Service: "downstream", Operation: "call"}, Do: "hold", Times: 1})
+		w.Arm(control.Rule{Name: "lost", Match: control.Match{Service: "downstream", Operation: "call"}, Do: "hold", Times: 1})
 		started := foreign(standalone.FormatJSON, "welcome", "7")
 		w.produce(ordersQueue, started)
 		time.Sleep(5 * time.Second)
@@ -177,9 +176,9 @@ func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world
 		w.ordersWorker("worker-2", letterThenCustomer)
 		time.Sleep(time.Minute)
 		test(w, func(consumer string) (letters []standalone.DeadLetter) {
-			in := standalone.Inspector{Claims: w.view.Claims(), Consumer: consumer}
+			in := standalone.Inspector{Claims: w.db.Claims(), Consumer: consumer}
 			dead, err := w.bus.DeadLetters("orders").Browse(t.Context(), 0, 10)
-			err = cmp.Or(err, in.Search(t.Context(), w.view.Claims(), dead))
+			err = cmp.Or(err, in.Search(t.Context(), w.db.Claims(), dead))
 			for _, d := range dead {
 				l, inspectErr := in.Inspect(t.Context(), d, w.hub.Now())
 				letters, err = append(letters, l), cmp.Or(err, inspectErr)
@@ -211,7 +210,7 @@ func TestStandalone_BrokerDeadLetterOfAStartedCall(t *testing.T) {
 					if action == "resolve" {
 						w.resolveOrder(l, claim.ResolveRequest{Ref: "tray/7", Value: []byte(`{"id":7}`)})
 					} else {
-						if err := l.FailAbandoned(t.Context(), w.view.Claims(), time.Minute, "operator"); err != nil {
+						if err := l.FailAbandoned(t.Context(), w.db.Claims(), time.Minute, "operator"); err != nil {
 							t.Fatal(err)
 						}
 						w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: true})

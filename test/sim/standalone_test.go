@@ -12,9 +12,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/message"
-	"oneeffect/internal/process"
 	"oneeffect/internal/standalone"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -26,12 +24,12 @@ func plainOrder(key string) *azservicebus.Message {
 
 // failCalls makes the downstream respond with a status to the next calls.
 func (w *world) failCalls(status, times int) {
-	w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: status, Times: times})
+	w.Arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: status, Times: times})
 }
 
 // throttleCall makes the next call wait for longer than ten message locks.
 func (w *world) throttleCall() {
-	w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(12 * time.Minute), Times: 1})
+	w.Arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(12 * time.Minute), Times: 1})
 }
 
 func sentByWorker(e control.Event) bool {
@@ -140,7 +138,7 @@ func TestStandalone_RetryCarriesTheOriginal(t *testing.T) {
 			w.resubmit(s, l, standalone.ReplayOptions{})
 			w.resubmit(s, l, standalone.ReplayOptions{})
 			w.drain(s)
-			entries := w.outside.Ledger().Entries
+			entries := w.Downstream.Ledger().Entries
 			if len(entries) != 1 || entries[0].Key != standalone.ClaimID(s.Consumer(), "customer.create", "m1t1c1s1") || entries[0].Effects != 1 {
 				t.Errorf("ledger: %+v", entries)
 			}
@@ -154,7 +152,7 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 		standaloneStory(t, func(_ *testing.T, w *world) {
 			w.standaloneWorker("worker-1", s)
 			if s == ordersQueue {
-				w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Client: "worker-1"}, Do: "answer", Condition: "amqp:unauthorized-access"})
+				w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Client: "worker-1"}, Do: "answer", Condition: "amqp:unauthorized-access"})
 			}
 			w.throttleCall()
 			w.produce(s, plainOrder("7"))
@@ -201,13 +199,7 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 		m.ApplicationProperties = w.wantDead("orders", standalone.OutcomeUnknown)[0].Properties
 		stop()
 		w.produce(ordersQueue, plainOrder("backlog"))
-		w.closeConnections(w.view, w.bus) // a month of keep-alives would be slow
-		time.Sleep(31 * 24 * time.Hour)
-		conns, err := connect.Setup(t.Context(), w.azure, process.Defaults("test"), "test")
-		if err != nil {
-			t.Fatal(err)
-		}
-		w.view, w.bus = conns.Cosmos, conns.ServiceBus
+		w.sleepDisconnected(31 * 24 * time.Hour)
 
 		w.standaloneWorker("worker-2", ordersQueue)
 		w.produce(ordersQueue, m) // resubmitted with another tool
@@ -239,7 +231,7 @@ func TestStandalone_ReplayUnderANewKey(t *testing.T) {
 			w.drain(ordersQueue)
 		}
 		w.wantLedger("/customers", 2, 1)
-		if keys := w.outside.Ledger().Entries; len(keys) != 2 {
+		if keys := w.Downstream.Ledger().Entries; len(keys) != 2 {
 			t.Errorf("want two keys, got %+v", keys)
 		}
 	})
@@ -255,7 +247,7 @@ func TestStandalone_LateDuplicateIsAsOldAsItsClaim(t *testing.T) {
 		duplicate := w.wantDead("orders", standalone.Safe)[0].Dead
 		w.hub.Jump(standalone.MaxAge + time.Hour)
 		duplicate.OriginalEnqueuedAt = w.hub.Now()
-		if l, err := standalone.Inspect(t.Context(), w.view.Claims(), duplicate, w.hub.Now()); err != nil || l.Verdict != standalone.HorizonExpired {
+		if l, err := standalone.Inspect(t.Context(), w.db.Claims(), duplicate, w.hub.Now()); err != nil || l.Verdict != standalone.HorizonExpired {
 			t.Errorf("got %q, %v", l.Verdict, err)
 		}
 	})

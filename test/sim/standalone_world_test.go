@@ -2,23 +2,20 @@ package sim
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"oneeffect/emulator/control"
-	cosmosemulator "oneeffect/emulator/cosmos"
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
@@ -34,7 +31,7 @@ var (
 
 // newStandaloneWorld adds those entities, with one-minute locks.
 func newStandaloneWorld(t *testing.T) *world {
-	return newWorldAt(t, control.New(), brisk, cosmosemulator.Options{}, func(c *brokeremulator.Config) {
+	return newWorldAt(t, brisk, fixture.Options{}, func(c *brokeremulator.Config) {
 		c.Namespace.Queues = append(c.Namespace.Queues, []engine.QueueConfig{
 			{Name: "orders", DetectDuplicates: true}, {Name: "ordered", RequiresSession: true}, {Name: "shipping-retry"},
 		}...)
@@ -48,7 +45,6 @@ func newStandaloneWorld(t *testing.T) *world {
 func standaloneStory(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newStandaloneWorld(t)
-		defer w.end()
 		test(t, w)
 	})
 }
@@ -78,15 +74,7 @@ func (w *world) standaloneWorker(id string, s standalone.Source, flags ...string
 // produce sends messages with the SDK, as another system does.
 func (w *world) produce(s standalone.Source, messages ...*azservicebus.Message) {
 	w.t.Helper()
-	client, err := azservicebus.NewClientFromConnectionString(connection, &azservicebus.ClientOptions{
-		ApplicationID: "producer",
-		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-			return w.broker.Dial(ctx)
-		},
-	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	client := w.ServiceBusSDK("producer")
 	sender, err := client.NewSender(s.Queue+s.Topic, nil)
 	for i := 0; err == nil && i < len(messages); i++ {
 		err = sender.SendMessage(w.t.Context(), messages[i], nil)
@@ -147,7 +135,7 @@ func (w *world) inspectDead(entity string) (letters []standalone.DeadLetter) {
 		w.t.Fatal(err)
 	}
 	for _, d := range dead {
-		l, err := standalone.Inspect(w.t.Context(), w.view.Claims(), d, w.hub.Now())
+		l, err := standalone.Inspect(w.t.Context(), w.db.Claims(), d, w.hub.Now())
 		if err != nil {
 			w.t.Fatal(err)
 		}

@@ -21,7 +21,6 @@ import (
 func story(t *testing.T, tell func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		defer w.end()
 		tell(t, w)
 	})
 }
@@ -51,7 +50,7 @@ func TestTheClaimPassesOnWhenItsOwnerDiesBeforeRecordingTheResult(t *testing.T) 
 	story(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
-		w.arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
+		w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
 		w.submit(customer)
 		w.until("worker 1 records its result", reached("completion"))
 		w.hub.Isolate("worker-1") // arrow 5
@@ -83,7 +82,7 @@ func TestAZombiesWriteFailsAndAnnouncesNothing(t *testing.T) { // C4 C9
 	story(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
-		w.arm(control.Rule{Name: "late-completion", Match: completionOf("worker-1"), Do: "hold", Late: true, Times: 1})
+		w.Arm(control.Rule{Name: "late-completion", Match: completionOf("worker-1"), Do: "hold", Late: true, Times: 1})
 		w.submit(customer)
 		w.until("worker 1 records its result", reached("late-completion"))
 		w.hub.Isolate("worker-1")
@@ -91,7 +90,7 @@ func TestAZombiesWriteFailsAndAnnouncesNothing(t *testing.T) { // C4 C9
 		w.until("the transition", transitionOf("82f3"))
 		before := w.claim("82f3")
 
-		w.release("late-completion", "go")
+		w.Release("late-completion", "go")
 
 		w.until("the late write is refused", func(e control.Event) bool {
 			return request("worker-1", "claims", "replace", http.StatusPreconditionFailed)(e) && e.BodyStatus == "COMPLETED"
@@ -115,7 +114,7 @@ func TestADuplicateWaitsWhileTheLeaseStands(t *testing.T) { // C1 W3
 	story(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
-		w.arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream", Client: "worker-1"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second), Times: 1})
+		w.Arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream", Client: "worker-1"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second), Times: 1})
 		w.submit(customer)
 		call := w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
 

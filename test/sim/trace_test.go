@@ -18,14 +18,14 @@ func TestOneTraceGoesThroughTheWholeStory(t *testing.T) {
 		ctx, request := w.traces.Tracer("sim").Start(t.Context(), "POST /v1/executions")
 		w.orchestrator()
 		w.worker("worker-1")
-		w.arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
+		w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
 		w.submitIn(ctx, customer)
 		request.End()
 		w.until("worker 1 records its result", reached("completion"))
 		w.hub.Isolate("worker-1")
 		w.worker("worker-2")
 		w.until("the event is settled", onBroker("settled", subscription, "82f3/completed"))
-		w.end()
+		w.Close()
 
 		spans := map[string]int{}
 		for _, s := range recorder.Ended() {

@@ -4,31 +4,28 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"os"
-	"sync"
 	"testing"
 	"time"
 
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
-	downstreamemulator "oneeffect/emulator/downstream"
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
-	"oneeffect/internal/embedded"
-	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/servicebus"
+	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/services"
 
 	"go.opentelemetry.io/otel/trace"
 )
 
-// The diagram's own numbers: lock and lease of five minutes; and the proposals.
+// The timing of the sequence diagram.
 const (
 	lock  = 5 * time.Minute
 	lease = 5 * time.Minute
@@ -37,22 +34,22 @@ const (
 	reconcilePeriod = 5 * time.Minute
 )
 
-// pace are the durations of a world.
+// pace holds the durations that differ between tests.
 type pace struct {
 	lock, lease                   time.Duration
 	publish, grace                time.Duration
 	reconcileAge, reconcilePeriod time.Duration
 	relayAge, relayPeriod         time.Duration
-	replaySettle                  time.Duration // 0: no replay waits
+	replaySettle                  time.Duration // 0: a replay never waits
 }
 
-// diagram is the pace of the stories.
+// diagram is the pace of the scripted tests.
 var diagram = pace{
 	lock: lock, lease: lease, publish: 30 * time.Second, grace: 80 * time.Second,
 	reconcileAge: reconcileAge, reconcilePeriod: reconcilePeriod, relayAge: 30 * time.Second, relayPeriod: 30 * time.Second,
 }
 
-// What is the same at any pace.
+// Settings that do not depend on the pace.
 const (
 	storeTimeout     = 10 * time.Second
 	settleTimeout    = 10 * time.Second
@@ -60,10 +57,10 @@ const (
 	maxAttempts      = 8
 )
 
-// subscription is what the event log calls the orchestrator's subscription.
+// subscription is the name of the orchestrator's subscription in the event log.
 const subscription = message.TaskEvents + "/subscriptions/" + message.Orchestrator
 
-// handlers are the two of the diagram and its note, and two of several steps.
+// handlers declares an idempotent type, a non-idempotent type and two types with steps.
 const handlers = `
 - type: customer.create
   request: { method: POST, url: "http://crm.example/customers", timeout: 20s }
@@ -94,140 +91,79 @@ const handlers = `
       idempotency: { honoured: true, window: 24h }
 `
 
-// world is everything outside the processes, and a view of it that is the test's own.
+// world is the fixture, with the test's own clients and the settings of its processes.
 type world struct {
-	t       *testing.T
-	azure   *embedded.Emulators
-	hub     *control.Hub
-	broker  *brokeremulator.Server
-	store   *cosmosemulator.Server
-	outside *downstreamemulator.Server
+	*fixture.Fixture
+	t   *testing.T
+	hub *control.Hub
 
-	view   *cosmos.Database // as "test"
-	bus    *servicebus.Client
-	mu     sync.Mutex
-	stops  []func() // what ends the processes
-	ended  bool
-	traces trace.TracerProvider // of all processes started from now on; nil: none
-	api    *api.Server
+	db  *cosmos.Database // with the client id "test"
+	bus *servicebus.Client
+	api *api.Server // the one that was started last
 
+	// These apply to processes that are started later.
 	pace    pace
+	traces  trace.TracerProvider              // nil: no tracing
 	calls   http.RoundTripper                 // to the downstream
 	loggers func(process string) *slog.Logger // nil: the test's output
-	problem func(error)                       // a process that ends with an error; nil: the test fails
-	clock   func(process string) claim.Clock  // nil: all are right
+	onError func(error)                       // when a process exits with an error; nil: the test fails
+	clock   func(process string) claim.Clock  // nil: every clock is correct
 }
 
-// newWorld starts the emulators. Everything ends with the test, before its bubble does.
+// newWorld starts the emulators with the product's entities, at the pace of the diagram.
 func newWorld(t *testing.T, change ...func(*brokeremulator.Config)) *world {
-	return newWorldAt(t, control.New(), diagram, cosmosemulator.Options{Partitions: 4}, change...)
+	return newWorldAt(t, diagram, fixture.Options{Cosmos: cosmosemulator.Options{Partitions: 4}}, change...)
 }
 
-var connection = embedded.ConnectionString("bus.example")
-
-func newWorldAt(t *testing.T, hub *control.Hub, p pace, account cosmosemulator.Options, change ...func(*brokeremulator.Config)) *world {
-	file, err := os.Open("../../emulator/config.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	config, err := brokeremulator.ReadConfig(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+func newWorldAt(t *testing.T, p pace, o fixture.Options, change ...func(*brokeremulator.Config)) *world {
+	o.ServiceBus, o.NoDatabase = fixture.Deployed(t), true
 	for _, f := range change {
-		f(&config)
+		f(&o.ServiceBus)
 	}
-	for i := range config.Namespace.Queues {
-		config.Namespace.Queues[i].LockDuration = p.lock
-	}
-	for i := range config.Namespace.Topics {
-		for j := range config.Namespace.Topics[i].Subscriptions {
-			config.Namespace.Topics[i].Subscriptions[j].LockDuration = p.lock
-		}
-	}
-	azure, err := embedded.Start(hub, config, account)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &world{t: t, azure: azure, hub: hub, broker: azure.ServiceBus, store: azure.Cosmos, pace: p}
-	w.outside = downstreamemulator.New(w.hub)
-	w.calls = w.outside.Transport()
-	conns, err := connect.Setup(t.Context(), azure, process.Defaults("test"), "test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.view, w.bus = conns.Cosmos, conns.ServiceBus
+	fixture.SetLock(&o.ServiceBus, p.lock)
+	f := fixture.New(t, o)
+	w := &world{Fixture: f, t: t, hub: f.Hub, pace: p, calls: f.Downstream.Transport()}
+	w.openClients()
 	return w
 }
 
-// end stops the processes and then what they stood on.
-func (w *world) end() {
-	if w.ended {
-		return
+func (w *world) openClients() {
+	conns := services.Open(w.Fixture, "test")
+	w.db, w.bus = conns.Cosmos, conns.ServiceBus
+	w.Must(w.db.Setup(w.t.Context()))
+}
+
+// sleepDisconnected passes d with the test's clients closed. Days of keep-alives would be slow.
+func (w *world) sleepDisconnected(d time.Duration) {
+	wake := time.Now().Add(d)
+	if err := (process.Connections{Cosmos: w.db, ServiceBus: w.bus}).Close(w.t.Context(), time.Minute); err != nil {
+		w.t.Logf("close: %v", err) // the broker may have closed the connection already
 	}
-	w.ended = true
-	for _, stop := range w.stops {
-		stop()
-	}
-	w.closeConnections(w.view, w.bus)
-	for _, close := range []func() error{w.azure.Close, w.outside.Close} {
-		if err := close(); err != nil {
-			w.t.Error(err)
-		}
-	}
+	time.Sleep(time.Until(wake))
+	w.openClients()
 }
 
 // connect points a service's settings at this world and returns its dependencies.
 func (w *world) connect(s *process.Settings, id string) process.Deps {
-	deps := connect.To(w.azure, s, id)
+	deps := services.Connect(w.Fixture, s, id)
 	deps.Log, deps.HTTPTransport, deps.Telemetry.Traces = w.log(id), w.calls, w.traces
 	return deps
 }
 
-func (w *world) closeConnections(db *cosmos.Database, bus *servicebus.Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	if err := bus.Close(ctx); err != nil {
-		w.t.Logf("close: %v", err) // the broker may have cut it off already
-	}
-	db.Close()
-}
-
-// run runs a process until stop, which is its SIGTERM and returns when it has
-// ended, or until the world ends.
+// run takes the results of a service's constructor and runs the service. See [fixture.Fixture.Go].
 func (w *world) run(service interface{ Run(context.Context) error }, err error) (stop func()) {
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- service.Run(ctx) }()
-	stop = func() { // concurrent callers wait on the channel: a sync.Once would stop virtual time
-		cancel()
-		err, first := <-ended
-		if first {
-			defer close(ended)
+	w.Must(err)
+	return w.Go(func(ctx context.Context) error {
+		err := service.Run(ctx)
+		if err != nil && w.onError != nil {
+			w.onError(err)
+			return nil
 		}
-		if err != nil {
-			w.fault(err)
-		}
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.stops = append(w.stops, stop)
-	return stop
+		return err
+	})
 }
 
-func (w *world) fault(err error) {
-	if w.problem != nil {
-		w.problem(err)
-		return
-	}
-	w.t.Error(err)
-}
-
-// worker starts a worker with the settings that cmd/worker has by default.
+// worker starts a worker with the default settings.
 func (w *world) worker(id string) { w.workerWith(id, handlers, 4, w.pace.grace) }
 
 // workerWith starts a worker with other handlers, concurrency or time to drain.
@@ -249,7 +185,7 @@ func (w *world) workerWith(id, file string, slots int, drain time.Duration, chan
 // orchestrator starts the orchestrator; its API is called directly.
 func (w *world) orchestrator() { w.orchestratorAs("orchestrator", true) }
 
-// orchestratorAs starts another one, which listens to events or not.
+// orchestratorAs starts an orchestrator. It receives completion events only if listens is set.
 func (w *world) orchestratorAs(id string, listens bool, change ...func(*orchestratorsvc.Config)) (stop func()) {
 	cfg := orchestratorsvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
@@ -275,7 +211,7 @@ func (w *world) clockOf(id string) claim.Clock {
 	return w.clock(id)
 }
 
-// log shows what the processes say, with -v.
+// log returns the logger of a process. By default, -v shows its output.
 func (w *world) log(id string) *slog.Logger {
 	if w.loggers != nil {
 		return w.loggers(id)
@@ -283,38 +219,10 @@ func (w *world) log(id string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo})).With("process", id)
 }
 
-func (w *world) arm(r control.Rule) {
-	w.t.Helper()
-	if _, err := w.hub.Arm(r); err != nil {
-		w.t.Fatal(err)
-	}
-}
-
-func (w *world) disarm(rule string) {
-	w.t.Helper()
-	if err := w.hub.Disarm(rule); err != nil {
-		w.t.Fatal(err)
-	}
-}
-
-// release lets go of what a rule holds.
-func (w *world) release(rule, action string) {
-	w.t.Helper()
-	if err := w.hub.Release(rule, control.Release{Action: action}); err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func (w *world) send(entity string, m message.Message, err error) {
 	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	w.Must(err)
 	sender, err := w.bus.Sender(entity)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	if err := sender.Send(w.t.Context(), m); err != nil {
-		w.t.Fatal(err)
-	}
+	w.Must(err)
+	w.Must(sender.Send(w.t.Context(), m))
 }
