@@ -7,12 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
+
+	"oneeffect/internal/backoff"
 
 	"github.com/go-json-experiment/json"
 )
@@ -23,18 +26,38 @@ const (
 	requestTimeout = 3 * time.Minute // a bulk action may take two
 )
 
+var retryBackoff = backoff.Policy{Min: 500 * time.Millisecond, Max: 2 * time.Second}
+
 // Options configures a Client. All fields are optional.
 type Options struct {
 	Transport http.RoundTripper
 	// Token returns the bearer token for a request. It requires HTTPS or a loopback address.
 	Token func(context.Context) (string, error)
+	// Header is sent with every request, for example to set User-Agent.
+	Header http.Header
+	// Timeout limits each try of a request. The default is three minutes. [Client.Wait]
+	// needs more than 30 seconds, and a bulk action may take two minutes.
+	Timeout time.Duration
+	// Retry replaces the default retry policy for all requests, including operator actions.
+	// It is called after each try that fails with [ErrUnavailable].
+	Retry func(tries int, err error) (wait time.Duration, retry bool)
+}
+
+// Response is the response from which a result was decoded. Its body includes the
+// fields that this package does not declare.
+type Response struct {
+	Status int
+	ETag   string
+	Body   []byte
 }
 
 // Client is safe for concurrent use.
 type Client struct {
-	base  string
-	http  http.Client
-	token func(context.Context) (string, error)
+	base   string
+	http   http.Client
+	header http.Header
+	token  func(context.Context) (string, error)
+	retry  func(int, error) (time.Duration, bool)
 }
 
 // New returns a client for the orchestrator at baseURL.
@@ -46,8 +69,8 @@ func New(baseURL string, o Options) (*Client, error) {
 	if o.Token != nil && u.Scheme != "https" && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
 		return nil, errors.New("a token requires an https URL or a loopback address")
 	}
-	return &Client{base: strings.TrimRight(baseURL, "/"), token: o.Token, http: http.Client{
-		Transport: o.Transport, Timeout: requestTimeout,
+	return &Client{base: strings.TrimRight(baseURL, "/"), header: o.Header.Clone(), token: o.Token, retry: o.Retry, http: http.Client{
+		Transport: o.Transport, Timeout: cmp.Or(o.Timeout, requestTimeout),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }
@@ -56,30 +79,57 @@ type request struct {
 	path   string
 	body   any // nil for GET
 	header http.Header
-	retry  bool
+	retry  bool // safe to repeat after a lost response
+}
+
+func optionalHeader(name, value string) http.Header {
+	if value == "" {
+		return nil
+	}
+	return http.Header{name: {value}}
 }
 
 func call[T any](ctx context.Context, c *Client, r request) (result T, err error) {
-	for try := 1; ; try++ {
-		body, err := c.send(ctx, r)
+	_, err = c.do(ctx, r, &result)
+	return result, err
+}
+
+// do sends a request, with retries, and decodes the response into result.
+func (c *Client) do(ctx context.Context, r request, result any) (Response, error) {
+	for tries := 1; ; tries++ {
+		resp, err := c.send(ctx, r)
 		if err == nil {
-			err = json.Unmarshal(body, &result)
-			return result, err
+			if err := json.Unmarshal(resp.Body, result); err != nil {
+				return resp, fmt.Errorf("%w: %w", ErrInvalidResponse, err)
+			}
+			return resp, nil
 		}
-		if !r.retry || try == maxTries || !errors.Is(err, ErrUnavailable) {
-			return result, err
+		wait, retry := c.retryDelay(r, tries, err)
+		if !retry {
+			return Response{}, err
 		}
-		delay := 250 * time.Millisecond << try
-		if problem, ok := errors.AsType[*Error](err); ok {
-			delay = max(delay, problem.retryAfter)
-		}
-		if stopped := sleep(ctx, delay); stopped != nil {
-			return result, errors.Join(stopped, err)
+		if stopped := sleep(ctx, wait); stopped != nil {
+			return Response{}, errors.Join(stopped, err)
 		}
 	}
 }
 
-func (c *Client) send(ctx context.Context, r request) (body []byte, err error) {
+func (c *Client) retryDelay(r request, tries int, err error) (wait time.Duration, retry bool) {
+	if !errors.Is(err, ErrUnavailable) {
+		return 0, false
+	}
+	if c.retry != nil {
+		return c.retry(tries, err)
+	}
+	wait = retryBackoff.Delay(tries - 1)
+	if problem, ok := errors.AsType[*Error](err); ok {
+		wait = max(wait, problem.retryAfter)
+	}
+	return wait, r.retry && tries < maxTries
+}
+
+func (c *Client) newRequest(ctx context.Context, r request) (req *http.Request, err error) {
+	var body []byte
 	method := http.MethodGet
 	if r.body != nil {
 		method = http.MethodPost
@@ -87,15 +137,13 @@ func (c *Client) send(ctx context.Context, r request) (body []byte, err error) {
 			return nil, fmt.Errorf("encode request: %w", err)
 		}
 	}
-	req, err := http.NewRequestWithContext(ctx, method, c.base+r.path, bytes.NewReader(body))
-	if err != nil {
+	if req, err = http.NewRequestWithContext(ctx, method, c.base+r.path, bytes.NewReader(body)); err != nil {
 		return nil, err
 	}
-	if r.header != nil {
-		req.Header = r.header.Clone()
-	}
+	maps.Copy(req.Header, c.header.Clone())
 	req.Header.Set("Accept", "application/json")
 	req.Header.Set("Content-Type", "application/json")
+	maps.Copy(req.Header, r.header)
 	if c.token != nil {
 		token, err := c.token(ctx)
 		if err != nil {
@@ -103,6 +151,15 @@ func (c *Client) send(ctx context.Context, r request) (body []byte, err error) {
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+	return req, nil
+}
+
+func (c *Client) send(ctx context.Context, r request) (Response, error) {
+	req, err := c.newRequest(ctx, r)
+	if err != nil {
+		return Response{}, err
+	}
+	var body []byte
 	resp, err := c.http.Do(req)
 	if err == nil {
 		defer resp.Body.Close()
@@ -110,17 +167,17 @@ func (c *Client) send(ctx context.Context, r request) (body []byte, err error) {
 	}
 	switch {
 	case err != nil:
-		return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w: %w", ErrUnavailable, err))
+		return Response{}, cmp.Or(ctx.Err(), fmt.Errorf("%w: %w", ErrUnavailable, err))
 	case len(body) > maxResponse:
-		return nil, fmt.Errorf("response exceeds %d bytes", maxResponse)
+		return Response{}, fmt.Errorf("%w: it exceeds %d bytes", ErrInvalidResponse, maxResponse)
 	case resp.StatusCode < http.StatusMultipleChoices:
-		return body, nil
+		return Response{Status: resp.StatusCode, ETag: resp.Header.Get("ETag"), Body: body}, nil
 	}
 	problem := &Error{}
 	_ = json.Unmarshal(body, problem) // a proxy's error page has only a status
 	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
 	problem.Status, problem.retryAfter = resp.StatusCode, time.Duration(min(seconds, 60))*time.Second
-	return nil, problem
+	return Response{}, problem
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

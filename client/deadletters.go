@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -69,6 +70,35 @@ type BulkResult struct {
 	Verdict     string `json:"verdict,omitzero"`
 	Result      string `json:"result,omitzero"` // done, skipped or failed
 	Detail      string `json:"detail,omitzero"`
+}
+
+// DeadLetter is a dead-lettered task message with its replay verdict.
+type DeadLetter struct {
+	Sequence      int64     `json:"sequence"`
+	MessageID     string    `json:"messageId"`
+	Reason        string    `json:"reason"`
+	Description   string    `json:"description"`
+	EnqueuedAt    time.Time `json:"enqueuedAt"`
+	DeliveryCount int       `json:"deliveryCount"`
+	ExecutionID   string    `json:"executionId,omitzero"`
+	Type          string    `json:"type,omitzero"`
+	Run           int       `json:"run,omitzero"`
+	Status        string    `json:"status,omitzero"`
+	CurrentRun    int       `json:"currentRun,omitzero"`
+	Claim         string    `json:"claim,omitzero"`
+	Verdict       string    `json:"verdict"`
+	Why           string    `json:"why"`
+}
+
+// DeadLetterPage is one page of the dead-letter queue.
+type DeadLetterPage struct {
+	DeadLetters []DeadLetter `json:"deadLetters"`
+	Next        string       `json:"next,omitzero"` // if set, more follow the last sequence number
+}
+
+// ListDeadLetters returns up to limit dead letters, at most 100, starting at a sequence number.
+func (c *Client) ListDeadLetters(ctx context.Context, from int64, limit int) (DeadLetterPage, error) {
+	return call[DeadLetterPage](ctx, c, request{path: fmt.Sprintf("/v1/dead-letters?from=%d&limit=%d", from, limit), retry: true})
 }
 
 // ReplayDeadLetters replays the matching dead letters whose verdict is safe. It includes

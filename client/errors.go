@@ -15,6 +15,8 @@ var (
 	ErrKeyReused   = errors.New("key already used for a different request")
 	ErrNotPossible = errors.New("action not possible in the current state")
 	ErrUnavailable = errors.New("orchestrator unavailable")
+
+	ErrInvalidResponse = errors.New("invalid response from the orchestrator")
 )
 
 var problems = map[string]error{"no-such-resource": ErrNotFound, "key-reused": ErrKeyReused, "not-possible": ErrNotPossible}
@@ -31,6 +33,9 @@ type Error struct {
 func (e *Error) Error() string {
 	return fmt.Sprintf("%s (HTTP %d)", cmp.Or(e.Detail, http.StatusText(e.Status)), e.Status)
 }
+
+// RetryAfter returns the wait that the response requested, up to a minute, or zero.
+func (e *Error) RetryAfter() time.Duration { return e.retryAfter }
 
 // Unwrap returns the matching error variable of this package, or nil.
 func (e *Error) Unwrap() error {

@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
-	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -71,6 +71,8 @@ type Execution struct {
 
 	FailedStep     string   `json:"failedStep,omitzero"`     // the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitzero"` // the steps that run after a resolve
+
+	Response Response `json:"-"`
 }
 
 // Result is what a completed task returned.
@@ -139,12 +141,16 @@ type BatchResult struct {
 
 // Submit creates an execution, or returns the existing one with the same id or key.
 func (c *Client) Submit(ctx context.Context, s Submission) (Execution, error) {
-	header := http.Header{}
-	if s = s.keyed(); s.IdempotencyKey != "" {
-		header.Set("Idempotency-Key", s.IdempotencyKey)
-		s.IdempotencyKey = ""
-	}
-	return call[Execution](ctx, c, request{path: "/v1/executions", body: s, header: header, retry: true})
+	s = s.keyed()
+	header := optionalHeader("Idempotency-Key", s.IdempotencyKey)
+	s.IdempotencyKey = ""
+	return c.execution(ctx, request{path: "/v1/executions", body: s, header: header, retry: true})
+}
+
+// SubmitJSON is [Client.Submit] for an encoded request body, which only the orchestrator
+// validates. Without an idempotency key, the request is sent once.
+func (c *Client) SubmitJSON(ctx context.Context, body json.RawMessage, idempotencyKey string) (Execution, error) {
+	return c.execution(ctx, request{path: "/v1/executions", body: body, header: optionalHeader("Idempotency-Key", idempotencyKey), retry: idempotencyKey != ""})
 }
 
 // SubmitBatch submits up to 1,000 tasks and 4 MiB. Results are in order. Items fail
@@ -166,15 +172,27 @@ func (c *Client) SubmitBatch(ctx context.Context, batch []Submission) ([]BatchRe
 
 func executionPath(id string) string { return "/v1/executions/" + url.PathEscape(id) }
 
+func (c *Client) execution(ctx context.Context, r request) (e Execution, err error) {
+	resp, err := c.do(ctx, r, &e)
+	e.Response = resp
+	return e, err
+}
+
 // Get returns an execution.
 func (c *Client) Get(ctx context.Context, id string) (Execution, error) {
-	return call[Execution](ctx, c, request{path: executionPath(id), retry: true})
+	return c.execution(ctx, request{path: executionPath(id), retry: true})
+}
+
+// Timeline returns the history of an execution and the attempts of its claim, as the
+// JSON document of GET /v1/executions/{id}/timeline.
+func (c *Client) Timeline(ctx context.Context, id string) (json.RawMessage, error) {
+	return call[json.RawMessage](ctx, c, request{path: executionPath(id) + "/timeline", retry: true})
 }
 
 // Wait long-polls until the execution finishes. A failed execution is not an error: check Status.
 func (c *Client) Wait(ctx context.Context, id string) (Execution, error) {
 	for {
-		e, err := call[Execution](ctx, c, request{path: executionPath(id) + "?wait=30s", retry: true})
+		e, err := c.execution(ctx, request{path: executionPath(id) + "?wait=30s", retry: true})
 		if err != nil || e.Status != Running {
 			return e, err
 		}
@@ -193,22 +211,16 @@ type ListOptions struct {
 
 // List iterates over all pages. Older executions are unordered and may repeat.
 func (c *Client) List(ctx context.Context, o ListOptions) iter.Seq2[Summary, error] {
-	query := url.Values{}
-	for name, value := range map[string]string{"status": string(o.Status), "type": o.Type} {
-		if value != "" {
-			query.Set(name, value)
-		}
+	var first PageOptions
+	if o.Status != "" {
+		first.Statuses = []Status{o.Status}
 	}
-	type page struct {
-		Executions []Summary `json:"executions,omitzero"`
-		Next       string    `json:"next,omitzero"`
+	if o.Type != "" {
+		first.Types = []string{o.Type}
 	}
 	return func(yield func(Summary, error) bool) {
-		for next := "/v1/executions?" + query.Encode(); next != ""; {
-			p, err := call[page](ctx, c, request{path: next, retry: true})
-			if next = p.Next; next != "" && !strings.HasPrefix(next, "/") {
-				err = errors.New("the link to the next page is not a path")
-			}
+		for next := first; ; {
+			p, err := c.ListPage(ctx, next)
 			if err != nil {
 				yield(Summary{}, err)
 				return
@@ -218,6 +230,45 @@ func (c *Client) List(ctx context.Context, o ListOptions) iter.Seq2[Summary, err
 					return
 				}
 			}
+			if next.After = p.Next; p.Next == "" {
+				return
+			}
 		}
 	}
+}
+
+// PageOptions selects a page of executions. Empty filters match everything.
+type PageOptions struct {
+	Statuses []Status
+	Types    []string
+	Limit    int    // up to 200; zero for the orchestrator's default
+	After    string // Next of the previous page, which also carries its filters
+}
+
+// Page is one page of executions. It may be empty although more pages follow.
+type Page struct {
+	Executions []Summary `json:"executions,omitzero"`
+	Next       string    `json:"next,omitzero"` // empty on the last page
+	Response   Response  `json:"-"`
+}
+
+// ListPage returns one page of executions, newest first.
+func (c *Client) ListPage(ctx context.Context, o PageOptions) (p Page, err error) {
+	query := url.Values{"type": o.Types}
+	for _, s := range o.Statuses {
+		query.Add("status", string(s))
+	}
+	if o.After != "" {
+		link, err := url.Parse(o.After)
+		if err != nil || !strings.HasPrefix(o.After, "/") {
+			return p, errors.New("the link to the next page is not a path")
+		}
+		query = link.Query()
+	}
+	if o.Limit != 0 {
+		query.Set("limit", strconv.Itoa(o.Limit))
+	}
+	resp, err := c.do(ctx, request{path: "/v1/executions?" + query.Encode(), retry: true}, &p)
+	p.Response = resp
+	return p, err
 }

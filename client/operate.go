@@ -1,9 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"net/http"
 	"net/url"
 )
 
@@ -11,11 +11,22 @@ type action struct {
 	Reason string `json:"reason,omitzero"`
 }
 
+// CancelOptions describes a cancellation.
+type CancelOptions struct {
+	Reason string `json:"reason,omitzero"`
+
+	// IfMatch makes the cancellation fail unless the execution still has this ETag.
+	IfMatch string `json:"-"`
+}
+
 // ReplayOptions describes a replay. Reason is required.
 type ReplayOptions struct {
 	Reason               string `json:"reason,omitzero"`
 	AssertNothingApplied bool   `json:"assertNothingApplied,omitzero"` // you checked the downstream after an unknown outcome
 	NewKey               bool   `json:"newKey,omitzero"`               // the downstream stored its rejection under the old key
+
+	// IfMatch makes the replay fail unless the execution still has this ETag.
+	IfMatch string `json:"-"`
 }
 
 // ResolveOptions describes a resolve. Reason and ResultRef are required.
@@ -45,14 +56,19 @@ type Breaker struct {
 	Cause  string `json:"cause,omitzero"`
 }
 
-// Cancel stops a running execution. A call in progress may still be applied.
+// Cancel is [Client.CancelWith] with only a reason.
 func (c *Client) Cancel(ctx context.Context, id, reason string) (Execution, error) {
-	return call[Execution](ctx, c, request{path: executionPath(id) + "/cancel", body: action{Reason: reason}, header: http.Header{"If-Match": {"*"}}, retry: true})
+	return c.CancelWith(ctx, id, CancelOptions{Reason: reason})
+}
+
+// CancelWith stops a running execution. A call in progress may still be applied.
+func (c *Client) CancelWith(ctx context.Context, id string, o CancelOptions) (Execution, error) {
+	return c.execution(ctx, request{path: executionPath(id) + "/cancel", body: o, header: optionalHeader("If-Match", cmp.Or(o.IfMatch, "*")), retry: true})
 }
 
 // Replay starts a new run of a failed execution.
 func (c *Client) Replay(ctx context.Context, id string, o ReplayOptions) (Execution, error) {
-	return call[Execution](ctx, c, request{path: executionPath(id) + "/replay", body: o})
+	return c.execution(ctx, request{path: executionPath(id) + "/replay", body: o, header: optionalHeader("If-Match", o.IfMatch)})
 }
 
 // Resolve is [Client.ResolveWith] with only a result reference and a reason.
@@ -64,12 +80,12 @@ func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string) (Exe
 // again. After the last step the execution is COMPLETED. Otherwise it is RUNNING, and a new
 // run does its RemainingSteps. Repeating a resolve changes nothing.
 func (c *Client) ResolveWith(ctx context.Context, id string, o ResolveOptions) (Execution, error) {
-	return call[Execution](ctx, c, request{path: executionPath(id) + "/resolve", body: o})
+	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: o})
 }
 
 // Discard removes the dead letter of a failed execution.
 func (c *Client) Discard(ctx context.Context, id, reason string) (Execution, error) {
-	return call[Execution](ctx, c, request{path: executionPath(id) + "/discard", body: action{Reason: reason}})
+	return c.execution(ctx, request{path: executionPath(id) + "/discard", body: action{Reason: reason}})
 }
 
 // Types lists the task types.

@@ -6,12 +6,14 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"oneeffect/internal/cli/command"
 )
 
 func TestFilters_RejectEmptyValue(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("requested %s", r.URL) }))
 	defer server.Close()
-	for command, flags := range map[string]string{
+	for line, flags := range map[string]string{
 		"list":                                          "type status",
 		"dead-letters list":                             "type failure verdict",
 		"dead-letters replay --all --reason=r":          "type failure verdict since until sequence",
@@ -21,8 +23,8 @@ func TestFilters_RejectEmptyValue(t *testing.T) {
 		"standalone discard --queue=q --all --reason=r": "type failure verdict",
 	} {
 		for flag := range strings.FieldsSeq(flags) {
-			args := append(strings.Fields(command), "--"+flag+"=", "--orchestrator-url="+server.URL)
-			if got := taskctl(t, nil, args...); got.code != exitUsage || !strings.Contains(got.errOut, "--"+flag) {
+			args := append(strings.Fields(line), "--"+flag+"=", "--orchestrator-url="+server.URL)
+			if got := taskctl(t, nil, args...); got.code != command.ExitUsage || !strings.Contains(got.errOut, "--"+flag) {
 				t.Errorf("%q: %+v", args, got)
 			}
 		}

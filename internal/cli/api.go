@@ -1,20 +1,17 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"mime"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
+	"oneeffect/client"
 	"oneeffect/internal/api"
-	"oneeffect/internal/message"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
@@ -22,190 +19,112 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// What one request to the orchestrator is bounded by.
 const (
-	requestBound = 30 * time.Second // its repetitions included
-	requestTries = 3
-	maxPause     = 5 * time.Second // before a repetition
-	maxAnswer    = 16 << 20        // bytes
+	requestTimeout = 30 * time.Second
+	maxTries       = 3
+	maxRetryWait   = 5 * time.Second
 )
 
-// tokenVariable holds a token as it is, for issuers that are not Entra ID.
+// tokenVariable holds a bearer token, for issuers other than Entra ID.
 const tokenVariable = "ORCHESTRATOR_TOKEN"
 
-// inquiry is a request to the orchestrator's API.
-type inquiry struct {
-	method, path string
-	query        url.Values
-	header       map[string]string
-	body         any // nil: none
-}
-
-// answer is what the API said, whatever it was about.
-type answer struct {
-	status int
-	header http.Header
-	body   jsontext.Value
-}
-
-// decode reads a document of the API. Members that it does not know are of a later
-// version.
-func (w answer) decode(into any) error {
-	if err := json.Unmarshal(w.body, into); err != nil {
-		return failed(fmt.Errorf("invalid response from the orchestrator: %w", err), "compare taskctl version with the deployed version")
-	}
-	return nil
-}
-
-// ask sends a request and waits for its answer. All that this command line sends may
-// be sent again: what it asks for twice happens once. So an answer that says "not
-// now" is heeded, some times.
-func (a *app) ask(ctx context.Context, q inquiry) (answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestBound)
-	defer cancel()
-	token, err := a.bearer(ctx)
-	if err != nil {
-		return answer{}, err
-	}
-	var body []byte
-	if q.body != nil {
-		if body, err = json.Marshal(q.body); err != nil {
-			return answer{}, usage(err, "provide valid JSON")
+// connect creates the API clients, which send header with every request.
+func (a *app) connect(header http.Header) (err error) {
+	header.Set("User-Agent", "taskctl/"+process.Version())
+	o := client.Options{Transport: a.transport, Header: header}
+	if a.audience != "" || a.Env.Get(tokenVariable) != "" {
+		if scheme, local := process.OnLoopback(a.OrchestratorURL); scheme != "https" && !local {
+			return command.Usage(fmt.Errorf("cannot send a token to %s: HTTPS is required", a.OrchestratorURL), "use an https URL for --orchestrator-url")
 		}
+		o.Token = a.token
 	}
-	for try := 1; ; try++ {
-		got, err := a.send(ctx, q, body, token)
-		if err != nil {
-			return answer{}, a.silent(err)
-		}
-		if got.status < http.StatusMultipleChoices || got.status == http.StatusNotModified {
-			return got, nil
-		}
-		refused := refusalOf(got)
-		if got.status != http.StatusServiceUnavailable || try == requestTries || !pause(ctx, got.header.Get("Retry-After")) {
-			return answer{}, refused.told(a.orchestrator)
-		}
+	if a.bulkAPI, err = client.New(a.OrchestratorURL, o); err != nil {
+		return command.Usage(err, "correct --orchestrator-url")
 	}
+	o.Timeout, o.Retry = requestTimeout, retryIfBusy
+	a.api, err = client.New(a.OrchestratorURL, o)
+	return err
 }
 
-// send makes one attempt.
-func (a *app) send(ctx context.Context, q inquiry, body []byte, token string) (answer, error) {
-	r, err := a.request(ctx, q, body, token)
-	if err != nil {
-		return answer{}, err
+// retryIfBusy repeats a request after a 503, which is safe because each change carries
+// an idempotency key or an ETag, or has no further effect. Other errors are reported at once.
+func retryIfBusy(tries int, err error) (time.Duration, bool) {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || e.Status != http.StatusServiceUnavailable || tries == maxTries {
+		return 0, false
 	}
-	w, err := a.client.Do(r)
-	if err != nil {
-		return answer{}, err
-	}
-	defer w.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(w.Body, maxAnswer+1))
-	if err == nil && len(text) > maxAnswer {
-		err = fmt.Errorf("the response exceeds %d bytes", maxAnswer)
-	}
-	return answer{w.StatusCode, w.Header, text}, err
+	return min(max(time.Second, e.RetryAfter()), maxRetryWait), true
 }
 
-// request is an inquiry on its way.
-func (a *app) request(ctx context.Context, q inquiry, body []byte, token string) (*http.Request, error) {
-	target := strings.TrimRight(a.orchestrator, "/") + q.path
-	if len(q.query) > 0 {
-		target += "?" + q.query.Encode()
-	}
-	r, err := http.NewRequestWithContext(ctx, q.method, target, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	r.Header.Set("Accept", "application/json")
-	r.Header.Set("User-Agent", "taskctl/"+process.Version())
-	if body != nil {
-		r.Header.Set("Content-Type", "application/json")
-	}
-	if token != "" {
-		r.Header.Set("Authorization", "Bearer "+token)
-	}
-	for name, value := range q.header {
-		r.Header.Set(name, value)
-	}
-	return r, nil
-}
-
-// follows is never the case: the API does not send anybody elsewhere, and a token is
-// for nobody else.
-func follows(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-
-// bearer is the token for the API, empty where it is open.
-func (a *app) bearer(ctx context.Context) (string, error) {
-	token := a.env.Get(tokenVariable)
-	if token == "" && a.audience == "" {
-		return "", nil
-	}
-	if scheme, here := process.OnLoopback(a.orchestrator); scheme != "https" && !here {
-		return "", usage(fmt.Errorf("cannot send a token to %s: HTTPS is required", a.orchestrator), "use an https URL for --orchestrator-url")
-	}
-	if token != "" {
+func (a *app) token(ctx context.Context) (string, error) {
+	if token := a.Env.Get(tokenVariable); token != "" {
 		return token, nil
 	}
 	identity, err := process.Identity()
 	if err != nil {
-		return "", usage(err, "set AZURE_TOKEN_CREDENTIALS, for example to AzureCLICredential after az login, or "+tokenVariable)
+		return "", command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, for example to AzureCLICredential after az login, or "+tokenVariable)
 	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	issued, err := identity.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{strings.TrimRight(a.audience, "/") + "/.default"}})
 	if err != nil {
-		return "", failed(fmt.Errorf("no token for %s: %w", a.audience, err), "sign in (az login), or set --orchestrator-audience to the orchestrator's -oidc-audience")
+		return "", command.Failed(fmt.Errorf("no token for %s: %w", a.audience, err), "sign in (az login), or set --orchestrator-audience to the orchestrator's -oidc-audience")
 	}
 	return issued.Token, nil
 }
 
-// silent is an error of a request that has no answer.
-func (a *app) silent(err error) error {
-	if errors.Is(err, context.Canceled) {
-		return failed(errors.New("interrupted"), "run it again: check the current state first if it was a replay")
+// decode parses a response body. Unknown fields are ignored: the orchestrator may be newer.
+func decode[T any](a *app, body []byte) (v T, err error) {
+	if err := json.Unmarshal(body, &v); err != nil {
+		return v, a.apiError(fmt.Errorf("%w: %w", client.ErrInvalidResponse, err))
 	}
-	return unreachable(fmt.Errorf("no response from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
+	return v, nil
 }
 
-// pause waits as long as an answer said, and reports whether there is time to.
-func pause(ctx context.Context, retryAfter string) bool {
-	wait := time.Second
-	if seconds, err := strconv.Atoi(retryAfter); err == nil {
-		wait = min(max(wait, time.Duration(seconds)*time.Second), maxPause)
+// apiError adds an exit code and advice to an error of the client.
+func (a *app) apiError(err error) error {
+	if e, ok := errors.AsType[*command.Error](err); ok { // from token
+		return e
 	}
-	return message.Pause(ctx, wait) == nil
-}
-
-// refusal is an answer that is a problem document (RFC 9457), or no answer of the API's.
-type refusal struct {
-	Type   string `json:"type"`
-	Title  string `json:"title"`
-	Detail string `json:"detail"`
-	status int
-}
-
-func refusalOf(w answer) *refusal {
-	r := &refusal{status: w.status}
-	media, _, _ := mime.ParseMediaType(w.header.Get("Content-Type"))
-	if media != "application/problem+json" || json.Unmarshal(w.body, r) != nil {
-		r.Type, r.Title, r.Detail = "", http.StatusText(w.status), ""
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return rejection{e}.withAdvice(a.OrchestratorURL)
 	}
-	return r
+	switch {
+	case errors.Is(err, context.Canceled):
+		return command.Failed(errors.New("interrupted"), "run it again: check the current state first if it was a replay")
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
+		if cause, ok := errors.AsType[*url.Error](err); ok {
+			err = cause
+		}
+		return command.Unreachable(fmt.Errorf("no response from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
+	case errors.Is(err, client.ErrInvalidResponse):
+		return command.Failed(err, "compare taskctl version with the deployed version")
+	}
+	if _, ok := errors.AsType[*jsontext.SyntacticError](err); ok { // the request could not be encoded
+		return command.Usage(errors.Unwrap(err), "provide valid JSON")
+	}
+	return command.Failed(err, "check --orchestrator-url, and compare taskctl version with the deployed version")
 }
 
-// kind is the end of its type: docs/api.md lists them.
-func (r *refusal) kind() api.Problem {
-	kind, _ := strings.CutPrefix(r.Type, "urn:oneeffect:problem:")
-	return api.Problem(kind)
+// rejection is an error response, formatted for a terminal.
+type rejection struct{ response *client.Error }
+
+// kind is the name of the problem type, as listed in docs/api.md. It is empty if the
+// response did not come from the API.
+func (r rejection) kind() api.Problem {
+	return api.Problem(strings.TrimPrefix(r.response.Type, "urn:oneeffect:problem:"))
 }
 
-func (r *refusal) Error() string {
+func (r rejection) Unwrap() error { return r.response }
+
+func (r rejection) Error() string {
 	if r.kind() == "" {
-		return fmt.Sprintf("unexpected response %d %s: not an orchestrator API error", r.status, plain(r.Title))
+		return fmt.Sprintf("unexpected response %d %s: not an orchestrator API error", r.response.Status, http.StatusText(r.response.Status))
 	}
-	return fmt.Sprintf("%s (%d %s)", plain(r.Detail), r.status, plain(string(r.kind())))
+	return fmt.Sprintf("%s (%d %s)", plain(r.response.Detail), r.response.Status, plain(string(r.kind())))
 }
 
-// remedies say what to do about a kind of problem.
-var remedies = map[api.Problem]string{
+var adviceByKind = map[api.Problem]string{
 	api.InvalidRequest:  "correct the request; see docs/api.md",
 	api.Unauthenticated: "sign in: set --orchestrator-audience and AZURE_TOKEN_CREDENTIALS, or a token in " + tokenVariable,
 	api.NotPermitted:    "ask your administrator for the named role: read, submit or operate",
@@ -223,26 +142,28 @@ var remedies = map[api.Problem]string{
 	api.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
 }
 
-// told is the refusal with what to do next.
-func (r *refusal) told(endpoint string) error {
-	remedy, known := remedies[r.kind()]
+func (r rejection) withAdvice(endpoint string) error {
+	advice, known := adviceByKind[r.kind()]
 	switch {
 	case r.kind() == "":
-		remedy = "correct --orchestrator-url: is " + endpoint + " the orchestrator?"
+		advice = "correct --orchestrator-url: is " + endpoint + " the orchestrator?"
 	case !known:
-		remedy = "docs/api.md lists the error types"
+		advice = "docs/api.md lists the error types"
 	}
-	switch r.status {
+	switch r.response.Status {
 	case http.StatusServiceUnavailable, http.StatusBadGateway, http.StatusGatewayTimeout:
-		return unreachable(r, remedy)
+		return command.Unreachable(r, advice)
 	case http.StatusBadRequest, http.StatusUnauthorized:
-		return usage(r, remedy)
+		return command.Usage(r, advice)
 	}
-	return failed(r, remedy)
+	return command.Failed(r, advice)
 }
 
-// refusedAs reports whether an error is a refusal of a kind.
-func refusedAs(err error, kind api.Problem) bool {
-	r, ok := errors.AsType[*refusal](err)
-	return ok && r.kind() == kind
+// rejectionKind returns the problem type of an error response, and false for any other error.
+func rejectionKind(err error) (api.Problem, bool) {
+	r, ok := errors.AsType[rejection](err)
+	if !ok {
+		return "", false
+	}
+	return r.kind(), true
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/identity"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 
 	"github.com/go-json-experiment/json"
@@ -39,9 +40,9 @@ func problemDocument(kind string, status int, detail string) string {
 
 func TestEveryProblemIsSaidWithItsDetailAndWhatToDo(t *testing.T) {
 	for kind, c := range map[string]struct{ status, code int }{
-		"invalid-request": {400, exitUsage}, "unauthenticated": {401, exitUsage}, "not-permitted": {403, exitFailed}, "no-such-resource": {404, exitFailed},
-		"not-possible": {409, exitFailed}, "changed": {412, exitFailed}, "misdirected": {421, exitFailed}, "key-reused": {422, exitFailed},
-		"invalid-execution": {422, exitFailed}, "body-too-large": {413, exitFailed}, "store-refused": {500, exitFailed}, "of-a-later-version": {418, exitFailed},
+		"invalid-request": {400, command.ExitUsage}, "unauthenticated": {401, command.ExitUsage}, "not-permitted": {403, command.ExitFailed}, "no-such-resource": {404, command.ExitFailed},
+		"not-possible": {409, command.ExitFailed}, "changed": {412, command.ExitFailed}, "misdirected": {421, command.ExitFailed}, "key-reused": {422, command.ExitFailed},
+		"invalid-execution": {422, command.ExitFailed}, "body-too-large": {413, command.ExitFailed}, "store-refused": {500, command.ExitFailed}, "of-a-later-version": {418, command.ExitFailed},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -62,10 +63,10 @@ func TestWhatIsNoAnswerOfTheAPIIsSaid(t *testing.T) {
 		code        int
 		want        string
 	}{
-		"a proxy's page": {502, "text/html", "<html>", exitUnreachable, "unexpected response 502 Bad Gateway: not an orchestrator API error"},
-		"another server": {404, "text/plain", "nothing", exitFailed, "is http"},
-		"a redirect":     {302, "text/html", "", exitFailed, "unexpected response 302 Found"},
-		"no JSON":        {200, "text/html", "<html>", exitFailed, "invalid response from the orchestrator"},
+		"a proxy's page": {502, "text/html", "<html>", command.ExitUnreachable, "unexpected response 502 Bad Gateway: not an orchestrator API error"},
+		"another server": {404, "text/plain", "nothing", command.ExitFailed, "is http"},
+		"a redirect":     {302, "text/html", "", command.ExitFailed, "unexpected response 302 Found"},
+		"no JSON":        {200, "text/html", "<html>", command.ExitFailed, "invalid response from the orchestrator"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -90,7 +91,7 @@ func TestAnAPIThatIsBusyIsAskedAgain(t *testing.T) {
 		_, _ = io.WriteString(w, `{"executions":[],"order":"newest first"}`)
 	}))
 	defer server.Close()
-	if got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, "list"); got.code != exitOK || asked.Load() != 2 {
+	if got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, "list"); got.code != command.ExitOK || asked.Load() != 2 {
 		t.Errorf("asked %d times; %+v", asked.Load(), got)
 	}
 }
@@ -106,7 +107,7 @@ func TestASubmissionWithoutAnAnswerSaysItsKey(t *testing.T) {
 	defer server.Close()
 	got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, "submit", "customer.create", "{}")
 	key := asked.Load().Header.Get("Idempotency-Key")
-	if got.code != exitUnreachable || key == "" || !strings.Contains(got.errOut, "next: submit it again with --idempotency-key "+key+", ") {
+	if got.code != command.ExitUnreachable || key == "" || !strings.Contains(got.errOut, "next: submit it again with --idempotency-key "+key+", ") {
 		t.Errorf("sent under %q; exit %d\n%s", key, got.code, got.errOut)
 	}
 }
@@ -122,7 +123,7 @@ func TestWhatCannotBeMeantIsAMistakeBeforeAnythingIsAsked(t *testing.T) {
 		{"dead-letters", "replay", "a", "--all", "--reason=r"}, {"dead-letters", "replay", "--all", "--assert-not-applied", "--reason=r"},
 		{"dead-letters", "replay", "a", "--through=3", "--reason=r"}, {"dead-letters", "replay", "no id", "--reason=r"},
 	} {
-		if got := taskctl(t, env, args...); got.code != exitUsage || !strings.Contains(got.errOut, "\nnext: ") || got.out != "" {
+		if got := taskctl(t, env, args...); got.code != command.ExitUsage || !strings.Contains(got.errOut, "\nnext: ") || got.out != "" {
 			t.Errorf("%v: exit %d, %q\n%s", args, got.code, got.out, got.errOut)
 		}
 	}
@@ -142,30 +143,22 @@ func TestTheAPIIsGivenATokenForItsAudience(t *testing.T) {
 	t.Setenv("IDENTITY_HEADER", "test")
 	t.Setenv("AZURE_TOKEN_CREDENTIALS", "ManagedIdentityCredential")
 	env, asked := answering(t, http.StatusOK, "application/json", `{"executions":[],"order":"newest first"}`)
-	if got := taskctl(t, env, "list", "--orchestrator-audience="+audience); got.code != exitOK {
+	if got := taskctl(t, env, "list", "--orchestrator-audience="+audience); got.code != command.ExitOK {
 		t.Fatalf("%+v", got)
 	}
 	token, bearer := strings.CutPrefix(asked.Load().Header.Get("Authorization"), "Bearer ")
 	if _, err := tokens.Check(token, audience); err != nil || !bearer {
 		t.Errorf("the token: %v", err)
 	}
-	if got := taskctl(t, append(env, tokenVariable+"=as-it-is"), "list"); got.code != exitOK || asked.Load().Header.Get("Authorization") != "Bearer as-it-is" {
+	if got := taskctl(t, append(env, tokenVariable+"=as-it-is"), "list"); got.code != command.ExitOK || asked.Load().Header.Get("Authorization") != "Bearer as-it-is" {
 		t.Errorf("a token as it is: %+v", got)
 	}
-	if got := taskctl(t, env, "list"); got.code != exitOK || asked.Load().Header.Get("Authorization") != "" {
+	if got := taskctl(t, env, "list"); got.code != command.ExitOK || asked.Load().Header.Get("Authorization") != "" {
 		t.Errorf("a token for an open API: %+v", got)
 	}
 	asked.Store(nil)
 	got := taskctl(t, process.Environment{tokenVariable + "=secret"}, "list", "--orchestrator-url=http://api.example")
-	if got.code != exitUsage || !strings.Contains(got.errOut, "HTTPS is required") || strings.Contains(got.errOut, "secret") {
+	if got.code != command.ExitUsage || !strings.Contains(got.errOut, "HTTPS is required") || strings.Contains(got.errOut, "secret") {
 		t.Errorf("over http: %+v", got)
-	}
-}
-
-func TestColumnsStandUnderEachOtherWithColoursAndWithout(t *testing.T) {
-	got := aligned([][]string{{"A", "STATE", "B"}, {"1", "\x1b[32mCOMPLETED\x1b[0m", "x"}, {"22", "FAILED", ""}})
-	want := "A   STATE      B\n1   \x1b[32mCOMPLETED\x1b[0m  x\n22  FAILED\n"
-	if got != want {
-		t.Errorf("%q\nwant\n%q", got, want)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"oneeffect/client"
-	"oneeffect/internal/api"
+	"oneeffect/internal/cli/command"
 
 	"github.com/spf13/cobra"
 )
@@ -31,7 +31,7 @@ func checkFilters(c *cobra.Command) error {
 	for _, name := range []string{"type", "failure", "verdict", "status", "since", "until"} {
 		flag := c.Flags().Lookup(name)
 		if flag != nil && flag.Changed && (flag.Value.String() == "" || flag.Value.String() == "[]") {
-			return usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
+			return command.Usage(fmt.Errorf("--%s is empty", name), "set a value or omit the flag")
 		}
 	}
 	return nil
@@ -40,14 +40,14 @@ func checkFilters(c *cobra.Command) error {
 // checkAction validates the flags that all actions on dead letters share.
 func checkAction(c *cobra.Command, _ []string) error {
 	if strings.TrimSpace(c.Flag("reason").Value.String()) == "" && c.Flag("dry-run").Value.String() != "true" {
-		return usage(errors.New("--reason is required"), "pass --reason TEXT, or --dry-run for a preview")
+		return command.Usage(errors.New("--reason is required"), "pass --reason TEXT, or --dry-run for a preview")
 	}
 	return nil
 }
 
 // suggestSequence explains an unknown execution id that may be a sequence number.
 func suggestSequence(id string, err error) error {
-	if _, notNumber := strconv.ParseUint(id, 10, 63); notNumber == nil && refusedAs(err, api.NoSuchResource) {
+	if _, notNumber := strconv.ParseUint(id, 10, 63); notNumber == nil && errors.Is(err, client.ErrNotFound) {
 		return fmt.Errorf("%w; for a sequence number, use --sequence %s", err, id)
 	}
 	return err
@@ -71,11 +71,11 @@ them by execution id, --sequence, --verdict or --failure.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
 			case (all || hasFilter(r.Filter)) == (len(args) > 0):
-				return usage(errors.New("specify either execution ids, or filters or --all"), "taskctl dead-letters list shows the dead letters")
+				return command.Usage(errors.New("specify either execution ids, or filters or --all"), "taskctl dead-letters list shows the dead letters")
 			case len(args) == 0:
 				return a.bulk(c.Context(), r, "discarded", (*client.Client).DiscardDeadLetters)
 			case r.DryRun:
-				return usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
+				return command.Usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
 			}
 			for i, id := range args {
 				if err := a.discard(c.Context(), id, r.Reason); err != nil {
@@ -95,38 +95,34 @@ them by execution id, --sequence, --verdict or --failure.`,
 
 // discard removes the dead letters of one execution. JSON output is the execution.
 func (a *app) discard(ctx context.Context, id, reason string) error {
-	got, err := a.change(ctx, id, "discard", "", map[string]string{"reason": reason})
+	if err := checkID(id); err != nil {
+		return err
+	}
+	e, err := a.recordOf(a.api.Discard(ctx, id, reason))
 	if err != nil {
 		return err
 	}
-	document, e, _, err := documentOf(got)
-	if err != nil {
-		return err
-	}
-	return a.print(document, nil, [][]string{{plain(id), "discarded", "the execution stays FAILED with " + plain(reasonOf(e))}})
+	return a.Print(e.document, nil, [][]string{{plain(id), "discarded", "the execution stays FAILED with " + plain(reasonOf(e.Execution))}})
 }
 
 func (a *app) replayFiltered(c *cobra.Command, b batch, f client.Filter) error {
 	if len(b.ids) > 0 || slices.ContainsFunc([]string{"through", "run", "assert-not-applied", "new-key"}, c.Flags().Changed) {
-		return usage(errors.New("filters cannot be combined with ids, --through, --run, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
+		return command.Usage(errors.New("filters cannot be combined with ids, --through, --run, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
 	}
 	return a.bulk(c.Context(), client.BulkRequest{Filter: f, Reason: b.reason, DryRun: b.dry, From: b.from}, "replayed", (*client.Client).ReplayDeadLetters)
 }
 
 // bulk applies an action page by page. It reports the completed pages even if a later one fails.
 func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act func(*client.Client, context.Context, client.BulkRequest) (client.BulkResponse, error)) error {
-	api, err := a.api()
-	if err != nil {
-		return err
-	}
 	if r.DryRun {
 		done = "would be " + done
 	}
+	var err error
 	total, line := client.BulkResponse{DryRun: r.DryRun}, a.progress()
 	for next := &r; next != nil && err == nil; {
-		line.say("%d %s", total.Done, done)
+		line.update("%d %s", total.Done, done)
 		var page client.BulkResponse
-		page, err = act(api, ctx, *next)
+		page, err = act(a.bulkAPI, ctx, *next)
 		total.Done += page.Done
 		total.Skipped += page.Skipped
 		total.Failed += page.Failed
@@ -140,18 +136,18 @@ func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act f
 		}
 		rows = append(rows, []string{strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Verdict), plain(l.Result), flagNames.Replace(plain(l.Detail))})
 	}
-	if err := a.print(total, []string{"SEQUENCE", "EXECUTION", "VERDICT", "RESULT", "DETAIL"}, rows); err != nil {
+	if err := a.Print(total, []string{"SEQUENCE", "EXECUTION", "VERDICT", "RESULT", "DETAIL"}, rows); err != nil {
 		return err
 	}
 	if err != nil {
 		return a.apiError(err)
 	}
 	if len(total.Results) == 0 && hasFilter(r.Filter) {
-		fmt.Fprintln(a.stderr, "warning: no dead letter matches the filters; compare them with taskctl dead-letters list")
+		fmt.Fprintln(a.Stderr, "warning: no dead letter matches the filters; compare them with taskctl dead-letters list")
 	}
-	fmt.Fprintf(a.stderr, "dead-letters: %d %s, %d skipped, %d failed\n", total.Done, done, total.Skipped, total.Failed)
+	fmt.Fprintf(a.Stderr, "dead-letters: %d %s, %d skipped, %d failed\n", total.Done, done, total.Skipped, total.Failed)
 	if total.Failed > 0 {
-		return failed(errors.New("some dead letters could not be processed"), "fix the listed causes and run the command again")
+		return command.Failed(errors.New("some dead letters could not be processed"), "fix the listed causes and run the command again")
 	}
 	return nil
 }

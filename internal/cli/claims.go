@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 
 	"github.com/spf13/cobra"
 )
 
 func (a *app) claims() *cobra.Command {
-	return group("claims", "Inspect the claims stored in Cosmos DB", a.claimsGet())
+	return command.Group("claims", "Inspect the claims stored in Cosmos DB", a.claimsGet())
 }
 
 func (a *app) claimsGet() *cobra.Command {
@@ -25,20 +26,20 @@ The age is the time since the last write, measured by Cosmos DB. Another worker 
 take over an expired lease after its -challenger-margin has passed.`,
 		Example: `  taskctl claims get 82f3`,
 		RunE: func(c *cobra.Command, args []string) error {
-			if _, err := at(args[0], ""); err != nil {
+			if err := checkID(args[0]); err != nil {
 				return err
 			}
-			db, err := a.store()
+			db, err := a.OpenStore()
 			if err != nil {
 				return err
 			}
 			defer db.Close()
 			stored, err := db.Claims().Record(args[0]).Read(c.Context())
 			if errors.Is(err, message.ErrNotFound) {
-				return failed(fmt.Errorf("no claim exists for %q", args[0]), "taskctl get "+args[0]+" shows whether the execution exists; its task may not have started yet")
+				return command.Failed(fmt.Errorf("no claim exists for %q", args[0]), "taskctl get "+args[0]+" shows whether the execution exists; its task may not have started yet")
 			}
 			if err != nil {
-				return met(a.Endpoint, err)
+				return command.EndpointError(a.Endpoint, err)
 			}
 			return a.showClaim(stored)
 		},
@@ -60,13 +61,13 @@ func standing(s claim.Stored) string {
 }
 
 func (a *app) showClaim(s claim.Stored) error {
-	c, paint := s.Claim, painter(a.stdout, a.env)
-	colour := yellow
+	c, paint := s.Claim, command.Painter(a.Stdout, a.Env)
+	colour := command.Yellow
 	switch c.Status {
 	case claim.StatusCompleted:
-		colour = green
+		colour = command.Green
 	case claim.StatusFailed:
-		colour = red
+		colour = command.Red
 	}
 	rows := [][]string{
 		{"claim", plain(c.ID)},
@@ -79,7 +80,7 @@ func (a *app) showClaim(s claim.Stored) error {
 		{"lease", standing(s)},
 		{"idempotent", strconv.FormatBool(c.Keyed)},
 		{"effect", plain(c.Effect())},
-		{"first call", clock(c.FirstCallAt)},
+		{"first call", formatTime(c.FirstCallAt)},
 		{"starts", strconv.Itoa(c.Starts)},
 	}
 	// Idempotent calls never set CallStarted, and a recorded result makes it meaningless.
@@ -90,7 +91,7 @@ func (a *app) showClaim(s claim.Stored) error {
 		rows = append(rows, []string{"waiting", plain(w.Reason + detail(w.Description))})
 	}
 	if !c.NotBefore.IsZero() && c.Status == claim.StatusInProgress {
-		rows = append(rows, []string{"not before", clock(c.NotBefore)})
+		rows = append(rows, []string{"not before", formatTime(c.NotBefore)})
 	}
 	if c.Result != nil {
 		rows = append(rows, []string{"result", plain(c.Result.Ref)}, []string{"digest", plain(c.Result.Digest)})
@@ -107,9 +108,9 @@ func (a *app) showClaim(s claim.Stored) error {
 	}
 	rows = append(rows, []string{"etag", plain(string(s.ETag))})
 	for _, g := range c.Attempts {
-		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", g.Fence, clock(g.At), g.Owner, g.End))})
+		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", g.Fence, formatTime(g.At), g.Owner, g.End))})
 	}
-	return a.print(struct {
+	return a.Print(struct {
 		Claim      claim.Claim `json:"claim"`
 		ETag       claim.ETag  `json:"etag"`
 		AgeSeconds int64       `json:"ageSeconds"`

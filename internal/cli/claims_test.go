@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 )
 
 func TestShowClaim_ReportsTheEffectAndOnlyAPendingCall(t *testing.T) {
@@ -20,7 +21,7 @@ func TestShowClaim_ReportsTheEffectAndOnlyAPendingCall(t *testing.T) {
 		{claim.Claim{Status: claim.StatusInProgress, Fence: 1, CallStarted: true}, "unknown", true},
 	} {
 		var out strings.Builder
-		if err := (&app{stdout: &out}).showClaim(claim.Stored{Claim: c.claim}); err != nil {
+		if err := (&app{App: command.App{Stdout: &out}}).showClaim(claim.Stored{Claim: c.claim}); err != nil {
 			t.Fatal(err)
 		}
 		text := strings.Join(strings.Fields(out.String()), " ")

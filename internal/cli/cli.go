@@ -2,20 +2,27 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 )
 
 // Run executes a taskctl command line and returns its exit code.
 func Run(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) int {
-	a := &app{env: env, stdout: stdout, stderr: stderr, client: &http.Client{Transport: http.DefaultTransport.(*http.Transport).Clone(), CheckRedirect: follows}}
-	defer a.client.CloseIdleConnections()
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	defer transport.CloseIdleConnections()
+	a := &app{App: command.App{Env: env, Stdout: stdout, Stderr: stderr}, transport: transport}
 	root := a.root()
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	addCompletion(root)
-	return a.exit(mistyped(root.ExecuteContextC(ctx)))
+	c, err := root.ExecuteContextC(ctx)
+	if _, ok := errors.AsType[*command.Error](err); err != nil && !ok && c.HasParent() { // cobra rejected the arguments or flags
+		err = command.Usage(err, "use "+c.UseLine()+"; see "+c.CommandPath()+" --help for details")
+	}
+	return a.Exit(err)
 }

@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
-	"net/url"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -45,12 +45,12 @@ func (a *app) completeTypes() cobra.CompletionFunc {
 }
 
 func (a *app) newest(ctx context.Context, statuses []string, pick func(listing) []string) ([]string, cobra.ShellCompDirective) {
-	if u, err := url.Parse(a.orchestrator); err != nil || u.Host == "" {
+	if a.connect(http.Header{}) != nil { // cobra parses the flags of a completion after prepare
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	ctx, cancel := context.WithTimeout(ctx, completionBound)
 	defer cancel()
-	l, err := a.page(ctx, statuses, nil, listPage)
+	l, err := a.listExecutions(ctx, statuses, nil, pageSize)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

@@ -3,13 +3,12 @@ package cli
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"oneeffect/client"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/orchestrator"
 
 	"github.com/spf13/cobra"
@@ -26,26 +25,10 @@ const (
 	maxLetters  = 10_000
 )
 
-// letter is a dead letter as the API shows it.
-type letter struct {
-	Sequence      int64                `json:"sequence"`
-	MessageID     string               `json:"messageId"`
-	Reason        string               `json:"reason"`
-	Description   string               `json:"description"`
-	EnqueuedAt    time.Time            `json:"enqueuedAt"`
-	DeliveryCount int                  `json:"deliveryCount"`
-	ExecutionID   string               `json:"executionId,omitzero"`
-	Type          string               `json:"type,omitzero"`
-	Run           int                  `json:"run,omitzero"`
-	Status        string               `json:"status,omitzero"`
-	CurrentRun    int                  `json:"currentRun,omitzero"`
-	Claim         string               `json:"claim,omitzero"`
-	Verdict       orchestrator.Verdict `json:"verdict"`
-	Why           string               `json:"why"`
-}
+type letter = client.DeadLetter
 
 func (a *app) deadLetters() *cobra.Command {
-	return group("dead-letters", "List, replay and discard dead letters", a.deadLettersList(), a.deadLettersReplay(), a.deadLettersDiscard())
+	return command.Group("dead-letters", "List, replay and discard dead letters", a.deadLettersList(), a.deadLettersReplay(), a.deadLettersDiscard())
 }
 
 func (a *app) deadLettersList() *cobra.Command {
@@ -58,17 +41,17 @@ func (a *app) deadLettersList() *cobra.Command {
 		Example: `  taskctl dead-letters list --verdict safe`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if limit < 1 || limit > maxLetters {
-				return usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxLetters), "use --from to page through the list")
+				return command.Usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxLetters), "use --from to page through the list")
 			}
 			if verdict != "" && !slices.Contains(verdicts, orchestrator.Verdict(verdict)) {
-				return usage(fmt.Errorf("--verdict %q: must be one of %q", verdict, verdicts), "docs/api.md describes each verdict")
+				return command.Usage(fmt.Errorf("--verdict %q: must be one of %q", verdict, verdicts), "docs/api.md describes each verdict")
 			}
 			found, next, err := a.letters(c.Context(), from, 0, limit)
 			if err != nil {
 				return err
 			}
 			found = slices.DeleteFunc(found, func(l letter) bool {
-				return excludes(verdict, string(l.Verdict)) || excludes(taskType, l.Type) || excludes(failure, l.Reason)
+				return excludes(verdict, l.Verdict) || excludes(taskType, l.Type) || excludes(failure, l.Reason)
 			})
 			return a.showLetters(found, next)
 		},
@@ -103,29 +86,19 @@ func (a *app) letters(ctx context.Context, from, through int64, limit int) (foun
 	line := a.progress()
 	defer line.clear()
 	for {
-		page := min(limit-len(found), lettersPage)
-		got, err := a.ask(ctx, inquiry{method: http.MethodGet, path: "/v1/dead-letters", query: url.Values{
-			"from": {strconv.FormatInt(from, 10)}, "limit": {strconv.Itoa(page)},
-		}})
+		page, err := a.api.ListDeadLetters(ctx, from, min(limit-len(found), lettersPage))
 		if err != nil {
-			return nil, 0, err
+			return nil, 0, a.apiError(err)
 		}
-		var answer struct {
-			DeadLetters []letter `json:"deadLetters"`
-			Next        string   `json:"next"`
-		}
-		if err := got.decode(&answer); err != nil {
-			return nil, 0, err
-		}
-		for _, l := range answer.DeadLetters {
+		for _, l := range page.DeadLetters {
 			if through > 0 && l.Sequence > through {
 				return found, 0, nil
 			}
 			found = append(found, l)
 			from = l.Sequence + 1
 		}
-		line.say("%d dead letters read", len(found))
-		if answer.Next == "" || len(answer.DeadLetters) == 0 {
+		line.update("%d dead letters read", len(found))
+		if page.Next == "" || len(page.DeadLetters) == 0 {
 			return found, 0, nil
 		}
 		if len(found) >= limit {
@@ -135,27 +108,27 @@ func (a *app) letters(ctx context.Context, from, through int64, limit int) (foun
 }
 
 func (a *app) showLetters(found []letter, next int64) error {
-	paint := painter(a.stdout, a.env)
+	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(found))
 	for i, l := range found {
-		colour := yellow
-		switch l.Verdict {
+		colour := command.Yellow
+		switch orchestrator.Verdict(l.Verdict) {
 		case orchestrator.Safe:
-			colour = green
+			colour = command.Green
 		case orchestrator.OutcomeUnknown:
-			colour = red
+			colour = command.Red
 		}
 		rows[i] = []string{
-			strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Type), runOf(l), plain(l.Reason), paint(colour, plain(string(l.Verdict))),
-			flagNames.Replace(plain(l.Why)), cut(plain(l.Description), 160),
+			strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Type), runOf(l), plain(l.Reason), paint(colour, plain(l.Verdict)),
+			flagNames.Replace(plain(l.Why)), truncate(plain(l.Description), 160),
 		}
 	}
-	err := a.print(struct {
+	err := a.Print(struct {
 		DeadLetters []letter `json:"deadLetters"`
 		Next        int64    `json:"next,omitzero"`
 	}{found, next}, []string{"SEQUENCE", "EXECUTION", "TYPE", "RUN", "REASON", "VERDICT", "WHY", "ERROR"}, rows)
 	if err == nil && next > 0 {
-		fmt.Fprintf(a.stderr, "more results: continue with --from %d\n", next)
+		fmt.Fprintf(a.Stderr, "more results: continue with --from %d\n", next)
 	}
 	return err
 }

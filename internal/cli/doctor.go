@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/inventory"
@@ -97,15 +98,15 @@ func deriveTiming(s constraints.Settings) constraints.Settings {
 // examine reads the real entities and containers.
 func (a *app) examine(ctx context.Context) (patient, error) {
 	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return patient{}, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
+		return patient{}, command.Usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
 	o, err := a.BrokerOptions()
 	if err != nil {
-		return patient{}, usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
+		return patient{}, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
 	}
 	manager, err := servicebus.Manage(o)
 	if err != nil {
-		return patient{}, usage(err, "correct --servicebus-namespace or SERVICEBUS_CONNECTION_STRING")
+		return patient{}, command.Usage(err, "correct --servicebus-namespace or SERVICEBUS_CONNECTION_STRING")
 	}
 	p := patient{settings: constraints.Defaults()}
 	for _, want := range a.requiredEntities(&p.settings) {
@@ -121,18 +122,18 @@ func (a *app) examine(ctx context.Context) (patient, error) {
 			continue
 		}
 		if err != nil {
-			return patient{}, met(a.BrokerHost(), err)
+			return patient{}, command.EndpointError(a.BrokerHost(), err)
 		}
 		p.entity(want.duplicates, want.sessions, want.settings, e)
 	}
-	db, err := a.store()
+	db, err := a.OpenStore()
 	if err != nil {
 		return patient{}, err
 	}
 	defer db.Close()
 	seen, err := db.Observe(ctx)
 	if err != nil {
-		return patient{}, met(a.Endpoint, err)
+		return patient{}, command.EndpointError(a.Endpoint, err)
 	}
 	p.database(seen)
 	return p, nil
@@ -142,12 +143,12 @@ func (a *app) examine(ctx context.Context) (patient, error) {
 func (a *app) examineFile(path string) (patient, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return patient{}, file(err)
+		return patient{}, command.FileError(err)
 	}
 	defer f.Close()
 	declared, err := servicebus.Declared(f)
 	if err != nil {
-		return patient{}, usage(err, "correct "+path)
+		return patient{}, command.Usage(err, "correct "+path)
 	}
 	p := patient{settings: constraints.Defaults()}
 	p.settings.Official = constraints.Constant("the official emulator", true)
@@ -263,26 +264,26 @@ func (a *app) diagnose(p patient) error {
 			findings = append(findings, finding{r.ID, ill, fmt.Sprintf("%s %s %s; otherwise %s", v.Left, v.Must, v.Right, v.Consequence), v.Remedy})
 		}
 	}
-	paint := painter(a.stdout, a.env)
+	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(findings))
 	var bad []error
 	for i, f := range findings {
-		colour := green
+		colour := command.Green
 		if f.State == ill {
-			colour = red
+			colour = command.Red
 			bad = append(bad, fmt.Errorf("%s: %s: %s", f.Check, f.Says, f.Remedy))
 		}
 		rows[i] = []string{f.Check, paint(colour, f.State), f.Says}
 	}
-	if err := a.print(findings, []string{"CHECK", "STATE", "DETAIL"}, rows); err != nil {
+	if err := a.Print(findings, []string{"CHECK", "STATE", "DETAIL"}, rows); err != nil {
 		return err
 	}
 	line := fmt.Sprintf("doctor: %d checks of %d entities and containers, %d broken", len(findings), len(p.looked), len(bad))
-	if a.output != asJSON {
-		fmt.Fprintln(a.stdout, line)
+	if a.Output != command.JSON {
+		fmt.Fprintln(a.Stdout, line)
 	}
 	if len(bad) == 0 {
 		return nil
 	}
-	return failed(errors.Join(append([]error{errors.New(line)}, bad...)...), "correct the listed settings; docs/configuration.md lists the constraints")
+	return command.Failed(errors.Join(append([]error{errors.New(line)}, bad...)...), "correct the listed settings; docs/configuration.md lists the constraints")
 }

@@ -20,6 +20,7 @@ import (
 	"oneeffect/emulator/door"
 	brokeremulator "oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/process"
 
@@ -105,7 +106,7 @@ func startSystem(t *testing.T, change func(*broker.Config), consistency string) 
 
 func (s *system) setUp(t *testing.T) {
 	t.Helper()
-	if got := taskctl(t, s.env, "setup"); got.code != exitOK {
+	if got := taskctl(t, s.env, "setup"); got.code != command.ExitOK {
 		t.Fatalf("setup: %+v", got)
 	}
 }
@@ -138,7 +139,7 @@ func TestTheDoctorFindsTheEmulatorsHealthy(t *testing.T) {
 	s.setUp(t)
 	last := s.hub.Last()
 	got := taskctl(t, s.env, "doctor")
-	if got.code != exitOK || !strings.HasSuffix(got.out, " of 7 entities and containers, 0 broken\n") {
+	if got.code != command.ExitOK || !strings.HasSuffix(got.out, " of 7 entities and containers, 0 broken\n") {
 		t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
 	for _, relation := range []string{"H1 ", "H28 "} {
@@ -151,7 +152,7 @@ func TestTheDoctorFindsTheEmulatorsHealthy(t *testing.T) {
 			t.Errorf("something was changed: %+v", e)
 		}
 	}
-	if got := taskctl(t, s.env, "doctor", "-o=json"); got.code != exitOK || !strings.HasPrefix(got.out, "[") {
+	if got := taskctl(t, s.env, "doctor", "-o=json"); got.code != command.ExitOK || !strings.HasPrefix(got.out, "[") {
 		t.Errorf("as JSON: exit %d\n%s", got.code, got.out)
 	}
 }
@@ -219,10 +220,10 @@ func TestTheDoctorFindsEachSettingThatIsWrong(t *testing.T) {
 	}
 }
 
-func wantIll(t *testing.T, got outcome, want []string) {
+func wantIll(t *testing.T, got result, want []string) {
 	t.Helper()
-	if got.code != exitFailed {
-		t.Fatalf("exit %d, want %d\n%s%s", got.code, exitFailed, got.out, got.errOut)
+	if got.code != command.ExitFailed {
+		t.Fatalf("exit %d, want %d\n%s%s", got.code, command.ExitFailed, got.out, got.errOut)
 	}
 	for _, text := range want {
 		if !strings.Contains(got.errOut, text) {
@@ -281,7 +282,7 @@ func TestTheDoctorLooksAtAConfigurationAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := taskctl(t, nil, "doctor", "--config=../../emulator/config.json"); got.code != exitOK || !strings.Contains(got.out, " of 3 entities and containers, 0 broken") || !strings.Contains(got.out, "unknown") {
+	if got := taskctl(t, nil, "doctor", "--config=../../emulator/config.json"); got.code != command.ExitOK || !strings.Contains(got.out, " of 3 entities and containers, 0 broken") || !strings.Contains(got.out, "unknown") {
 		t.Errorf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
 	for name, test := range map[string]struct {
@@ -289,16 +290,16 @@ func TestTheDoctorLooksAtAConfigurationAlone(t *testing.T) {
 		code     int
 		want     string
 	}{
-		"a lock":         {`"LockDuration": "PT5M"`, `"LockDuration": "PT4S"`, exitFailed, "H1: "},
-		"a default lock": {`"LockDuration": "PT5M"`, `"LockDuration": "PT1M"`, exitOK, ""},
-		"a BOM":          {string(good), "\ufeff" + string(good), exitOK, ""},
-		"deliveries":     {`"MaxDeliveryCount": 10`, `"MaxDeliveryCount": 20`, exitFailed, "H10: "},
-		"a life":         {`"DefaultMessageTimeToLive": "PT1H"`, `"DefaultMessageTimeToLive": "P14D"`, exitFailed, "H18: "},
-		"a window":       {`"DuplicateDetectionHistoryTimeWindow": "PT5M"`, `"DuplicateDetectionHistoryTimeWindow": "PT10M"`, exitFailed, "H18: "},
-		"expiry":         {`"DeadLetteringOnMessageExpiration": true`, `"DeadLetteringOnMessageExpiration": false`, exitFailed, "H12: "},
-		"no queue":       {`"Name": "tasks"`, `"Name": "task"`, exitFailed, "tasks: is missing"},
-		"no duration":    {`"PT5M"`, `"five minutes"`, exitUsage, `parse duration "five minutes"`},
-		"no JSON at all": {`{`, `<`, exitUsage, "read entities"},
+		"a lock":         {`"LockDuration": "PT5M"`, `"LockDuration": "PT4S"`, command.ExitFailed, "H1: "},
+		"a default lock": {`"LockDuration": "PT5M"`, `"LockDuration": "PT1M"`, command.ExitOK, ""},
+		"a BOM":          {string(good), "\ufeff" + string(good), command.ExitOK, ""},
+		"deliveries":     {`"MaxDeliveryCount": 10`, `"MaxDeliveryCount": 20`, command.ExitFailed, "H10: "},
+		"a life":         {`"DefaultMessageTimeToLive": "PT1H"`, `"DefaultMessageTimeToLive": "P14D"`, command.ExitFailed, "H18: "},
+		"a window":       {`"DuplicateDetectionHistoryTimeWindow": "PT5M"`, `"DuplicateDetectionHistoryTimeWindow": "PT10M"`, command.ExitFailed, "H18: "},
+		"expiry":         {`"DeadLetteringOnMessageExpiration": true`, `"DeadLetteringOnMessageExpiration": false`, command.ExitFailed, "H12: "},
+		"no queue":       {`"Name": "tasks"`, `"Name": "task"`, command.ExitFailed, "tasks: is missing"},
+		"no duration":    {`"PT5M"`, `"five minutes"`, command.ExitUsage, `parse duration "five minutes"`},
+		"no JSON at all": {`{`, `<`, command.ExitUsage, "read entities"},
 	} {
 		path := filepath.Join(t.TempDir(), "config.json")
 		if err := os.WriteFile(path, []byte(strings.ReplaceAll(string(good), test.old, test.new)), 0o600); err != nil {
@@ -314,7 +315,7 @@ func TestDoctor_AcceptsRenamedQueueWithShortLock(t *testing.T) {
 	for _, lock := range []time.Duration{15 * time.Second, time.Minute} {
 		s := startSystem(t, func(c *broker.Config) { c.Queues[0].Name, c.Queues[0].LockDuration = "orders", lock }, "")
 		s.setUp(t)
-		if got := taskctl(t, s.env, "doctor", "--queue=orders"); got.code != exitOK {
+		if got := taskctl(t, s.env, "doctor", "--queue=orders"); got.code != command.ExitOK {
 			t.Errorf("lock %v: %s", lock, got.errOut)
 		}
 	}
@@ -331,7 +332,7 @@ func TestSetup_ClaimsOnlyWithDefaultIndexPolicy(t *testing.T) {
 		return err
 	})
 	got := taskctl(t, s.env, "setup", "--claims-only", "--claims-container=mine")
-	if got.code != exitOK || strings.Contains(got.out, "executions") || !strings.Contains(got.errOut, "warning: container mine") {
+	if got.code != command.ExitOK || strings.Contains(got.out, "executions") || !strings.Contains(got.errOut, "warning: container mine") {
 		t.Errorf("%+v", got)
 	}
 }

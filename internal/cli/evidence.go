@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/evidence/probe"
@@ -20,7 +21,7 @@ import (
 )
 
 func (a *app) evidence() *cobra.Command {
-	return group("evidence", "Test the receipt guarantees and verify the recorded results", a.evidenceRun(), a.evidenceVerify(), a.evidenceAttempt())
+	return command.Group("evidence", "Test the receipt guarantees and verify the recorded results", a.evidenceRun(), a.evidenceVerify(), a.evidenceAttempt())
 }
 
 // place is where the probes act.
@@ -41,10 +42,10 @@ func (p *place) register(c *cobra.Command) {
 // check keeps the probes out of the system's own data.
 func (p *place) check(a *app) error {
 	if p.database == a.Database {
-		return usage(fmt.Errorf("--evidence-database %q is the application's database, and the probes deliberately write incorrect stock levels", p.database), "set --evidence-database to a separate database")
+		return command.Usage(fmt.Errorf("--evidence-database %q is the application's database, and the probes deliberately write incorrect stock levels", p.database), "set --evidence-database to a separate database")
 	}
 	if p.topic == "" || p.subscription == "" || p.database == "" || p.lock < time.Second {
-		return usage(errors.New("the probes require a topic, a subscription, a database and a lock duration of at least one second"), "set valid values, or omit the flags to use the defaults")
+		return command.Usage(errors.New("the probes require a topic, a subscription, a database and a lock duration of at least one second"), "set valid values, or omit the flags to use the defaults")
 	}
 	return nil
 }
@@ -87,14 +88,14 @@ func (a *app) gather(ctx context.Context, at place, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, end()) }()
-	version, revision := built()
+	version, revision := command.BuildInfo()
 	run, err := evidence.NewRun(dir, evidence.About{
 		Purpose: evidence.PurposeProbes, Program: fmt.Sprintf("taskctl %s, revision %s, %s", version, revision, runtime.Version()),
 		ServiceBus: fmt.Sprintf("%s, topic %s, subscription %s", a.BrokerHost(), at.topic, at.subscription),
 		CosmosDB:   fmt.Sprintf("%s, database %s", a.Endpoint, at.database), Machine: runtime.GOOS + "/" + runtime.GOARCH,
 	})
 	if err != nil {
-		return file(err)
+		return command.FileError(err)
 	}
 	if at.preflight {
 		verdicts, err := a.fly(ctx, at.database, at.queue)
@@ -103,22 +104,22 @@ func (a *app) gather(ctx context.Context, at place, dir string) (err error) {
 		}
 		for _, r := range flown(verdicts) {
 			if err := run.Append(r); err != nil {
-				return file(err)
+				return command.FileError(err)
 			}
 		}
 	}
 	results := p.Run(ctx, run)
 	head, err := run.Close()
 	if err != nil {
-		return file(err)
+		return command.FileError(err)
 	}
 	report, err := evidence.Verify(run.Dir(), head)
 	if err != nil {
-		return file(err)
+		return command.FileError(err)
 	}
 	page, err := writePage(report, filepath.Join(run.Dir(), evidence.PageFile))
 	if err != nil {
-		return file(err)
+		return command.FileError(err)
 	}
 	return a.conclude(results, report, page)
 }
@@ -137,7 +138,7 @@ func (a *app) conclude(results []probe.Result, report evidence.Report, page stri
 	for _, r := range results {
 		if r.Err != nil {
 			failures = append(failures, r.Err)
-			silent = silent || unanswered(r.Err)
+			silent = silent || command.NoResponse(r.Err)
 		}
 	}
 	for _, problem := range report.Problems {
@@ -151,30 +152,30 @@ func (a *app) conclude(results []probe.Result, report evidence.Report, page stri
 	if len(report.Invalid()) > 0 {
 		line += ", invalid"
 	}
-	if a.output != asJSON {
-		fmt.Fprintln(a.stdout, line)
+	if a.Output != command.JSON {
+		fmt.Fprintln(a.Stdout, line)
 	}
 	if good == len(results) && report.Passes() && len(failures) == 0 {
 		return nil
 	}
 	err := errors.Join(append([]error{errors.New(line)}, failures...)...)
 	if silent {
-		return unreachable(err, "check the endpoint, topic and subscription, then retry; partial results are in "+page)
+		return command.Unreachable(err, "check the endpoint, topic and subscription, then retry; partial results are in "+page)
 	}
 	if len(report.Invalid()) > 0 {
-		return failed(err, noEvidence+"; the results are in "+page)
+		return command.Failed(err, noEvidence+"; the results are in "+page)
 	}
-	return failed(err, "see "+page+" for the observed results")
+	return command.Failed(err, "see "+page+" for the observed results")
 }
 
 // probes wires them as cmd/projector wires the projector.
 func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func() error, err error) {
 	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return nil, nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
+		return nil, nil, command.Usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
-	t, err := telemetry.Start(ctx, telemetry.Options{Service: "taskctl", Instance: a.ID, Getenv: a.env.Get})
+	t, err := telemetry.Start(ctx, telemetry.Options{Service: "taskctl", Instance: a.ID, Getenv: a.Env.Get})
 	if err != nil {
-		return nil, nil, usage(err, "correct the OTEL_ variables")
+		return nil, nil, command.Usage(err, "correct the OTEL_ variables")
 	}
 	ends := []func() error{func() error { return t.Shutdown(context.WithoutCancel(ctx)) }}
 	end = func() error {
@@ -191,25 +192,25 @@ func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func()
 	}()
 	o, err := a.StoreOptions()
 	if err != nil {
-		return nil, nil, usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
+		return nil, nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
 	}
 	o.Database = at.database
 	db, err := cosmos.Open(o)
 	if err != nil {
-		return nil, nil, usage(err, "correct --cosmos-endpoint, --evidence-database or COSMOS_KEY")
+		return nil, nil, command.Usage(err, "correct --cosmos-endpoint, --evidence-database or COSMOS_KEY")
 	}
 	ends = append(ends, func() error { db.Close(); return nil })
 	unguarded, err := probe.OpenUnguarded(o)
 	if err != nil {
-		return nil, nil, usage(err, "correct --cosmos-endpoint, --evidence-database or COSMOS_KEY")
+		return nil, nil, command.Usage(err, "correct --cosmos-endpoint, --evidence-database or COSMOS_KEY")
 	}
 	ends = append(ends, func() error { unguarded.Close(); return nil })
 	if err := db.Setup(ctx); errors.Is(err, cosmos.ErrDiffers) {
-		return nil, nil, failed(err, "create the database "+at.database+" with the required containers: taskctl setup --cosmos-database "+at.database)
+		return nil, nil, command.Failed(err, "create the database "+at.database+" with the required containers: taskctl setup --cosmos-database "+at.database)
 	} else if err != nil {
-		return nil, nil, met(a.Endpoint, err)
+		return nil, nil, command.EndpointError(a.Endpoint, err)
 	}
-	bus, err := a.bus(t)
+	bus, err := a.OpenBus(t)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -225,7 +226,7 @@ func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func()
 	return &probe.Probes{
 		Bus: bus, Topic: at.topic, Subscription: at.subscription, Lock: at.lock,
 		Inventory: db.Receipts(inventory.Layout), Webhooks: db.Webhooks(), Unguarded: unguarded,
-		Timeout: a.StoreLimit, Counters: counters, Log: a.log(), Attempt: a.attempt(at),
+		Timeout: a.StoreLimit, Counters: counters, Log: a.Log(), Attempt: a.attempt(at),
 	}, end, nil
 }
 
@@ -249,7 +250,7 @@ func (a *app) tellRecords(report evidence.Report, page string) error {
 		Problems []evidence.Problem `json:"problems"`
 		Notices  []string           `json:"notices"`
 	}{report.Run, filepath.Dir(report.Path), page, report.Head, report.Intact(), report.Passes(), nil, report.Problems, report.Notices(time.Now())}
-	paint := painter(a.stdout, a.env)
+	paint := command.Painter(a.Stdout, a.Env)
 	var rows [][]string
 	for _, r := range report.Records {
 		what, which := r.What()
@@ -257,25 +258,25 @@ func (a *app) tellRecords(report evidence.Report, page string) error {
 			continue
 		}
 		v.Records = append(v.Records, line{r.Sequence, what, which, r.Expected, r.Observed})
-		mark := paint(green, "as expected")
+		mark := paint(command.Green, "as expected")
 		if r.Expected != r.Observed {
-			mark = paint(red, "expected "+string(r.Expected))
+			mark = paint(command.Red, "expected "+string(r.Expected))
 		}
 		rows = append(rows, []string{fmt.Sprint(r.Sequence), what, which, string(r.Observed), mark})
 	}
-	if err := a.print(v, []string{"RECORD", "PROBE", "CASE", "OBSERVED", "RESULT"}, rows); err != nil {
+	if err := a.Print(v, []string{"RECORD", "PROBE", "CASE", "OBSERVED", "RESULT"}, rows); err != nil {
 		return err
 	}
-	if a.output == asJSON {
+	if a.Output == command.JSON {
 		return nil
 	}
-	fmt.Fprintf(a.stdout, "records  %s\n", report.Path)
+	fmt.Fprintf(a.Stdout, "records  %s\n", report.Path)
 	if page != "" {
-		fmt.Fprintf(a.stdout, "page     %s\n", page)
+		fmt.Fprintf(a.Stdout, "page     %s\n", page)
 	}
-	fmt.Fprintf(a.stdout, "head     %s (store it separately from the records, for taskctl evidence verify --head)\n", report.Head)
+	fmt.Fprintf(a.Stdout, "head     %s (store it separately from the records, for taskctl evidence verify --head)\n", report.Head)
 	for _, n := range v.Notices {
-		fmt.Fprintf(a.stdout, "notice   %s\n", n)
+		fmt.Fprintf(a.Stdout, "notice   %s\n", n)
 	}
 	return nil
 }

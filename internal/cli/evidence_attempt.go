@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/evidence/probe"
 
 	"github.com/spf13/cobra"
@@ -27,9 +28,9 @@ func (a *app) evidenceAttempt() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := p.Deliver(c.Context(), o, a.stdout); err != nil {
+			if err := p.Deliver(c.Context(), o, a.Stdout); err != nil {
 				_ = end() // the delivery's error is the one that matters
-				return met(a.BrokerHost(), err)
+				return command.EndpointError(a.BrokerHost(), err)
 			}
 			return end()
 		},
@@ -62,7 +63,7 @@ func (a *app) attempt(at place) func(context.Context, probe.Order) *exec.Cmd {
 			args = append(args, "--servicebus-namespace="+a.Namespace)
 		}
 		cmd := exec.CommandContext(ctx, program, args...)
-		cmd.Env, cmd.WaitDelay = a.env, waitDelay
+		cmd.Env, cmd.WaitDelay = a.Env, waitDelay
 		return cmd
 	}
 }

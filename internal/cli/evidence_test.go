@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/evidence/probe"
 	"oneeffect/internal/message"
@@ -52,15 +53,15 @@ func TestVerifyTellsByItsExitCode(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{file}, exitOK, "verify: 2 records, 0 of 0 probes as expected, chain intact, 1 of 1 cells as expected"},
-		{[]string{good, "--head=" + head}, exitOK, "chain intact"},
-		{[]string{good, "--head=sha256:1"}, exitFailed, ", expected sha256:1"},
-		{[]string{bad}, exitFailed, "chain intact, 0 of 1 cells as expected"},
-		{[]string{filepath.Join(t.TempDir(), "nothing")}, exitUsage, "no such file"},
-		{nil, exitUsage, "accepts 1 arg"},
+		{[]string{file}, command.ExitOK, "verify: 2 records, 0 of 0 probes as expected, chain intact, 1 of 1 cells as expected"},
+		{[]string{good, "--head=" + head}, command.ExitOK, "chain intact"},
+		{[]string{good, "--head=sha256:1"}, command.ExitFailed, ", expected sha256:1"},
+		{[]string{bad}, command.ExitFailed, "chain intact, 0 of 1 cells as expected"},
+		{[]string{filepath.Join(t.TempDir(), "nothing")}, command.ExitUsage, "no such file"},
+		{nil, command.ExitUsage, "accepts 1 arg"},
 	} {
 		got := taskctl(t, nil, append([]string{"evidence", "verify"}, c.args...)...)
-		if got.code != c.code || !strings.Contains(got.out+got.errOut, c.want) || got.code != exitOK && !strings.Contains(got.errOut, "\nnext: ") {
+		if got.code != c.code || !strings.Contains(got.out+got.errOut, c.want) || got.code != command.ExitOK && !strings.Contains(got.errOut, "\nnext: ") {
 			t.Errorf("%v: exit %d, want %d and %q\n%s%s", c.args, got.code, c.code, c.want, got.out, got.errOut)
 		}
 	}
@@ -93,7 +94,7 @@ func TestEvidence_PassesAfterTheReviewDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the clock starts in 2000
 		counts := evidence.Counts{Effects: 1, Completions: 1}
 		earlier, _ := cells(t, counts)
-		if got := taskctl(t, nil, "evidence", "verify", earlier); got.code != exitOK || strings.Contains(got.out, "notice") {
+		if got := taskctl(t, nil, "evidence", "verify", earlier); got.code != command.ExitOK || strings.Contains(got.out, "notice") {
 			t.Errorf("before the review date: %+v", got)
 		}
 
@@ -101,7 +102,7 @@ func TestEvidence_PassesAfterTheReviewDate(t *testing.T) {
 		later, head := cells(t, counts)
 		for _, dir := range []string{earlier, later} {
 			got := taskctl(t, nil, "evidence", "verify", dir)
-			if got.code != exitOK || strings.Count(got.out, "\nnotice ") != len(evidence.Sources()) || !strings.HasSuffix(got.out, "1 of 1 cells as expected\n") {
+			if got.code != command.ExitOK || strings.Count(got.out, "\nnotice ") != len(evidence.Sources()) || !strings.HasSuffix(got.out, "1 of 1 cells as expected\n") {
 				t.Errorf("want a notice for each source and the usual last line: %+v", got)
 			}
 		}
@@ -111,7 +112,7 @@ func TestEvidence_PassesAfterTheReviewDate(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		a := &app{stdout: &out, stderr: &out}
+		a := &app{App: command.App{Stdout: &out, Stderr: &out}}
 		if err := a.conclude(nil, report, "page"); err != nil || !strings.HasSuffix(out.String(), "as expected, chain intact\n") {
 			t.Errorf("the end of evidence run: %v\n%s", err, &out)
 		}
@@ -126,11 +127,11 @@ func TestTheProbesKeepOutOfTheSystemsOwnData(t *testing.T) {
 		{"evidence"},
 		{"evidence", "nonsense"},
 	} {
-		if got := taskctl(t, nil, args...); got.code != exitUsage || !strings.Contains(got.errOut, "\nnext: ") {
-			t.Errorf("%v: exit %d, want %d\n%s", args, got.code, exitUsage, got.errOut)
+		if got := taskctl(t, nil, args...); got.code != command.ExitUsage || !strings.Contains(got.errOut, "\nnext: ") {
+			t.Errorf("%v: exit %d, want %d\n%s", args, got.code, command.ExitUsage, got.errOut)
 		}
 	}
-	if got := taskctl(t, nil, "evidence", "--help"); got.code != exitOK || strings.Contains(got.out, "attempt") {
+	if got := taskctl(t, nil, "evidence", "--help"); got.code != command.ExitOK || strings.Contains(got.out, "attempt") {
 		t.Errorf("the process that kills itself is shown as a command:\n%s", got.out)
 	}
 }
@@ -142,10 +143,10 @@ func TestAProbeThatCouldNotBeCarriedOutIsNotOneThatFailed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for cause, want := range map[error]int{message.ErrUnknown: exitUnreachable, message.ErrRefused: exitFailed, errors.New("else"): exitFailed} {
+	for cause, want := range map[error]int{message.ErrUnknown: command.ExitUnreachable, message.ErrRefused: command.ExitFailed, errors.New("else"): command.ExitFailed} {
 		var out, errOut bytes.Buffer
-		a := &app{stdout: &out, stderr: &errOut}
-		code := a.exit(a.conclude([]probe.Result{{Name: evidence.Baseline, Err: fmt.Errorf("send: %w", cause)}}, report, "page"))
+		a := &app{App: command.App{Stdout: &out, Stderr: &errOut}}
+		code := a.Exit(a.conclude([]probe.Result{{Name: evidence.Baseline, Err: fmt.Errorf("send: %w", cause)}}, report, "page"))
 		if code != want || !strings.HasSuffix(out.String(), "evidence: 1 probes, 0 as expected, chain intact\n") {
 			t.Errorf("%v: exit %d, want %d\n%s%s", cause, code, want, out.String(), errOut.String())
 		}
@@ -158,7 +159,7 @@ func TestAnUnwritableFolderIsSaid(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := evidence.NewRun(at, evidence.About{})
-	if p, ok := errors.AsType[*problem](file(err)); !ok || p.code != exitUsage || p.next == "" {
+	if p, ok := errors.AsType[*command.Error](command.FileError(err)); !ok || p.Code != command.ExitUsage || p.Next == "" {
 		t.Errorf("got %v", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/evidence"
 
 	"github.com/spf13/cobra"
@@ -23,7 +24,7 @@ the chain was not rewritten.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			report, err := evidence.Verify(args[0], head)
 			if err != nil {
-				return file(err)
+				return command.FileError(err)
 			}
 			return a.judge(report)
 		},
@@ -54,8 +55,8 @@ func (a *app) judge(report evidence.Report) error {
 	if len(report.Invalid()) > 0 {
 		line += ", invalid"
 	}
-	if a.output != asJSON {
-		fmt.Fprintln(a.stdout, line)
+	if a.Output != command.JSON {
+		fmt.Fprintln(a.Stdout, line)
 	}
 	if report.Passes() {
 		return nil
@@ -65,7 +66,7 @@ func (a *app) judge(report evidence.Report) error {
 		errs = append(errs, errors.New(p.String()))
 	}
 	if len(report.Invalid()) > 0 {
-		return failed(errors.Join(errs...), "do not rely on this file, and "+noEvidence)
+		return command.Failed(errors.Join(errs...), "do not rely on this file, and "+noEvidence)
 	}
-	return failed(errors.Join(errs...), "do not rely on this file: get a new copy from its source, or rerun the probes")
+	return command.Failed(errors.Join(errs...), "do not rely on this file: get a new copy from its source, or rerun the probes")
 }

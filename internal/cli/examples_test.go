@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"oneeffect/internal/cli/command"
 )
 
 const manualPage = "../../docs/taskctl.md"
@@ -66,7 +68,7 @@ var varying = regexp.MustCompile(`\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d(\.\d+)?|\d+ ms|
 func comparableLine(line string) string { return varying.ReplaceAllString(spaced(line), "#") }
 
 // holds reports whether a command exited with the example's code and printed its lines. An ellipsis matches any text.
-func (e example) holds(got outcome) bool {
+func (e example) holds(got result) bool {
 	printed := strings.Split(got.out+got.errOut, "\n")
 	for _, shown := range e.output {
 		want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(comparableLine(shown)), "…", ".*") + "$")
@@ -80,7 +82,7 @@ func (e example) holds(got outcome) bool {
 }
 
 func TestExample_MatchesWholeLinesInOrder(t *testing.T) {
-	got := outcome{out: "status  COMPLETED\nended   2031-03-30 10:00:00.5Z\n", errOut: "next: try again\n"}
+	got := result{out: "status  COMPLETED\nended   2031-03-30 10:00:00.5Z\n", errOut: "next: try again\n"}
 	for shown, want := range map[string]bool{
 		"status COMPLETED\nended 2026-12-26 01:08:23.260Z": true,
 		"next: try …":                       true,
@@ -92,7 +94,7 @@ func TestExample_MatchesWholeLinesInOrder(t *testing.T) {
 			t.Errorf("%q matches: %t, want %t", shown, !want, want)
 		}
 	}
-	if (example{code: exitFailed}).holds(got) {
+	if (example{code: command.ExitFailed}).holds(got) {
 		t.Error("another exit code matches")
 	}
 }
@@ -107,7 +109,7 @@ func (p *programs) submitADayTwice(t *testing.T) {
 	on := func(day string) string { return "(date() { echo " + day + "; }; " + examples[i].line + ")" }
 	first, second := on("2020-02-28"), on("2020-02-29")
 	got := p.run(t, first+" & "+first+" && wait $! && "+first+" && "+second)
-	if got.code != exitOK || strings.Count(spaced(got.out), "status COMPLETED") != 4 {
+	if got.code != command.ExitOK || strings.Count(spaced(got.out), "status COMPLETED") != 4 {
 		t.Fatalf("want four results: %+v", got)
 	}
 	for _, id := range []string{"report-2020-02-28", "report-2020-02-29"} {
@@ -116,7 +118,7 @@ func (p *programs) submitADayTwice(t *testing.T) {
 		}
 	}
 	changed := taskctl(t, p.env, "submit", "letter.print", `{"day":"2020-02-28","at":"06:00"}`, "--execution-id=report-2020-02-28")
-	if changed.code != exitFailed || !strings.Contains(changed.errOut, "key-reused") {
+	if changed.code != command.ExitFailed || !strings.Contains(changed.errOut, "key-reused") {
 		t.Errorf("another payload for the same day: %+v", changed)
 	}
 }

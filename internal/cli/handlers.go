@@ -14,13 +14,14 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 	"oneeffect/internal/yamlhandler"
 )
 
 func (a *app) handlers() *cobra.Command {
 	var path string
-	c := group("handlers", "Validate, preview and verify YAML handlers", a.validateHandlers(&path), a.renderHandler(&path), a.verifyHandler(&path))
+	c := command.Group("handlers", "Validate, preview and verify YAML handlers", a.validateHandlers(&path), a.renderHandler(&path), a.verifyHandler(&path))
 	c.PersistentFlags().StringVarP(&path, "file", "f", "handlers.yaml", "path of the handlers file")
 	return c
 }
@@ -34,13 +35,13 @@ lines. The variables and secret files that it names must exist. No request is se
 			name := append(args, *path)[0]
 			f, err := os.Open(name)
 			if err != nil {
-				return file(err)
+				return command.FileError(err)
 			}
 			defer f.Close()
 			unused := func() (azcore.TokenCredential, error) { return nil, nil } // no call is made
-			loaded, err := yamlhandler.Load(name, f, yamlhandler.Options{Getenv: a.env.Get, NewCredential: unused})
+			loaded, err := yamlhandler.Load(name, f, yamlhandler.Options{Getenv: a.Env.Get, NewCredential: unused})
 			if err != nil {
-				return failed(err, "correct these lines; docs/yaml-handlers.md describes every field")
+				return command.Failed(err, "correct these lines; docs/yaml-handlers.md describes every field")
 			}
 			report := struct {
 				Types    []string `json:"types"`
@@ -50,9 +51,9 @@ lines. The variables and secret files that it names must exist. No request is se
 				report.Types = append(report.Types, h.Declaration().Type)
 			}
 			for _, warning := range loaded.Warnings {
-				fmt.Fprintln(a.stderr, "warning:", warning)
+				fmt.Fprintln(a.Stderr, "warning:", warning)
 			}
-			return a.print(report, nil, [][]string{{"valid: " + cmp.Or(strings.Join(report.Types, ", "), "no handlers")}})
+			return a.Print(report, nil, [][]string{{"valid: " + cmp.Or(strings.Join(report.Types, ", "), "no handlers")}})
 		},
 	}
 }
@@ -73,25 +74,25 @@ func (s *sampleTask) register(c *cobra.Command) {
 func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payload string) error {
 	f, err := os.Open(path)
 	if err != nil {
-		return usage(err, "set --file to the path of the handlers file")
+		return command.Usage(err, "set --file to the path of the handlers file")
 	}
 	defer f.Close()
-	declared, err := yamlhandler.ReadHandlers(f, a.env.Get)
+	declared, err := yamlhandler.ReadHandlers(f, a.Env.Get)
 	if err != nil {
-		return failed(fmt.Errorf("%s: %w", path, err), "correct these lines")
+		return command.Failed(fmt.Errorf("%s: %w", path, err), "correct these lines")
 	}
 	i := slices.IndexFunc(declared, func(d yamlhandler.Declared) bool { return d.Type == taskType && !d.Go })
 	if i < 0 {
-		return usage(fmt.Errorf("%s has no HTTP handler of type %q", path, taskType), "taskctl handlers validate lists the types")
+		return command.Usage(fmt.Errorf("%s has no HTTP handler of type %q", path, taskType), "taskctl handlers validate lists the types")
 	}
 	for _, warning := range declared[i].Warnings {
-		fmt.Fprintf(a.stderr, "warning: %s: %s\n", path, warning)
+		fmt.Fprintf(a.Stderr, "warning: %s: %s\n", path, warning)
 	}
 	s.task = message.Call{Task: s.id, Type: taskType, FirstCallAt: time.Now(), Results: map[string]message.StepResult{}}
-	if s.task.Payload, err = document(payload, c.InOrStdin()); err != nil {
+	if s.task.Payload, err = readJSON(payload, c.InOrStdin()); err != nil {
 		return err
 	}
-	text, err := document(s.earlier, c.InOrStdin())
+	text, err := readJSON(s.earlier, c.InOrStdin())
 	if err != nil {
 		return err
 	}
@@ -100,14 +101,14 @@ func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payloa
 		Value jsontext.Value `json:"value"`
 	}
 	if json.Unmarshal(text, &earlier, json.RejectUnknownMembers(true)) != nil {
-		return usage(fmt.Errorf("--steps %s: not an object of step results", text), `write it as {"NAME":{"ref":"c7","value":{"id":"c7"}}}`)
+		return command.Usage(fmt.Errorf("--steps %s: not an object of step results", text), `write it as {"NAME":{"ref":"c7","value":{"id":"c7"}}}`)
 	}
 	for name, result := range earlier {
 		s.task.Results[name] = message.StepResult{Ref: result.Ref, Value: result.Value}
 	}
 	s.requests = slices.DeleteFunc(declared[i].Requests, func(r yamlhandler.Request) bool { return s.step != "" && r.Step != s.step })
 	if len(s.requests) == 0 {
-		return usage(fmt.Errorf("%s has no step %q", taskType, s.step), "correct or omit --step")
+		return command.Usage(fmt.Errorf("%s has no step %q", taskType, s.step), "correct or omit --step")
 	}
 	return nil
 }
@@ -138,16 +139,16 @@ poll goes there, without the call's headers and credentials.`,
 			for _, request := range s.requests {
 				r, err := request.RenderAll(c.Context(), s.call(request))
 				if err != nil {
-					return failed(fmt.Errorf("%s: %w", *path, err), sampleHint)
+					return command.Failed(fmt.Errorf("%s: %w", *path, err), sampleHint)
 				}
-				if all = append(all, r); a.output != asJSON {
+				if all = append(all, r); a.Output != command.JSON {
 					a.printRendered(r)
 				}
 				if _, given := s.task.Results[r.Step]; !given {
 					s.task.Results[r.Step] = message.StepResult{Ref: "REF-OF-" + r.Step}
 				}
 			}
-			return a.print(all, nil, nil)
+			return a.Print(all, nil, nil)
 		},
 	}
 	s.register(c)
@@ -157,23 +158,23 @@ poll goes there, without the call's headers and credentials.`,
 
 func (a *app) printRendered(r yamlhandler.Rendered) {
 	if r.Step != "" {
-		fmt.Fprintln(a.stdout, "### step", r.Step)
+		fmt.Fprintln(a.Stdout, "### step", r.Step)
 	}
 	a.printRequest(r)
 	if r.Poll != nil {
-		fmt.Fprintln(a.stdout, "### poll, if the response starts a long-running operation")
+		fmt.Fprintln(a.Stdout, "### poll, if the response starts a long-running operation")
 		a.printRequest(*r.Poll)
 	}
 	if r.Lookup != nil {
-		fmt.Fprintln(a.stdout, "### lookup, if the call would fail with an unknown outcome")
+		fmt.Fprintln(a.Stdout, "### lookup, if the call would fail with an unknown outcome")
 		a.printRequest(*r.Lookup)
 	}
 }
 
 func (a *app) printRequest(r yamlhandler.Rendered) {
-	fmt.Fprintln(a.stdout, r.Method, r.URL)
+	fmt.Fprintln(a.Stdout, r.Method, r.URL)
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
-		fmt.Fprintf(a.stdout, "%s: %s\n", name, r.Headers[name])
+		fmt.Fprintf(a.Stdout, "%s: %s\n", name, r.Headers[name])
 	}
-	fmt.Fprintf(a.stdout, "\n%s\n", r.Body)
+	fmt.Fprintf(a.Stdout, "\n%s\n", r.Body)
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 )
 
@@ -35,17 +36,17 @@ func TestHandlers_Commands(t *testing.T) {
 		requests int64
 		want     []string
 	}{
-		{`validate`, exitOK, 0, []string{"valid: t"}},
-		{`validate broken.yaml`, exitFailed, 0, []string{"broken.yaml: line 2: invalid jq", "broken.yaml: line 3: unknown field honored"}},
-		{`render t {"to":"a/b"}`, exitOK, 0, []string{"POST ${URL}/a%2Fb?code=${S}", "Authorization: Bearer ***", "Idempotency-Key: sample"}},
-		{`render t {}`, exitFailed, 0, []string{".payload.to is missing"}},
-		{`render other {}`, exitUsage, 0, []string{`no HTTP handler of type "other"`}},
-		{`verify t {"to":"good"}`, exitUsage, 0, []string{"${URL}/good", "--yes"}},
-		{`verify t {"to":"good"} --yes`, exitOK, 6, []string{"deduplicates: all 6"}},
-		{`verify t {"to":"bad"} --yes`, exitFailed, 6, []string{"does not deduplicate", "6 different"}},
-		{`verify t {"to":"racy"} --yes`, exitFailed, 6, []string{"does not deduplicate", "2 different"}},
-		{`verify t {"to":"echo"} --yes`, exitFailed, 6, []string{"cannot tell: the result repeats"}},
-		{`verify t {"to":"silent"} --yes`, exitFailed, 6, []string{"cannot tell: the responses do not identify"}},
+		{`validate`, command.ExitOK, 0, []string{"valid: t"}},
+		{`validate broken.yaml`, command.ExitFailed, 0, []string{"broken.yaml: line 2: invalid jq", "broken.yaml: line 3: unknown field honored"}},
+		{`render t {"to":"a/b"}`, command.ExitOK, 0, []string{"POST ${URL}/a%2Fb?code=${S}", "Authorization: Bearer ***", "Idempotency-Key: sample"}},
+		{`render t {}`, command.ExitFailed, 0, []string{".payload.to is missing"}},
+		{`render other {}`, command.ExitUsage, 0, []string{`no HTTP handler of type "other"`}},
+		{`verify t {"to":"good"}`, command.ExitUsage, 0, []string{"${URL}/good", "--yes"}},
+		{`verify t {"to":"good"} --yes`, command.ExitOK, 6, []string{"deduplicates: all 6"}},
+		{`verify t {"to":"bad"} --yes`, command.ExitFailed, 6, []string{"does not deduplicate", "6 different"}},
+		{`verify t {"to":"racy"} --yes`, command.ExitFailed, 6, []string{"does not deduplicate", "2 different"}},
+		{`verify t {"to":"echo"} --yes`, command.ExitFailed, 6, []string{"cannot tell: the result repeats"}},
+		{`verify t {"to":"silent"} --yes`, command.ExitFailed, 6, []string{"cannot tell: the responses do not identify"}},
 	} {
 		requests.Store(0)
 		var output strings.Builder

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/yamlhandler"
@@ -30,7 +31,7 @@ It exits with 0 only if the API deduplicates. It cannot check the key window.
 PAYLOAD is JSON, @FILE, or - for standard input.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if min(concurrent, sequential) < 1 || max(concurrent, sequential) > maxVerifyRequests {
-				return usage(errors.New("--concurrent or --repeat is out of range"), fmt.Sprintf("set each between 1 and %d", maxVerifyRequests))
+				return command.Usage(errors.New("--concurrent or --repeat is out of range"), fmt.Sprintf("set each between 1 and %d", maxVerifyRequests))
 			}
 			s.id = "verify-" + rand.Text()
 			if err := a.loadSample(c, &s, *path, args[0], args[1]); err != nil {
@@ -38,24 +39,24 @@ PAYLOAD is JSON, @FILE, or - for standard input.`,
 			}
 			request := s.requests[0]
 			if len(s.requests) > 1 {
-				return usage(fmt.Errorf("%s has several steps", args[0]), "verify each one, starting with --step "+request.Step)
+				return command.Usage(fmt.Errorf("%s has several steps", args[0]), "verify each one, starting with --step "+request.Step)
 			}
 			if !request.Keyed {
-				return usage(errors.New("the call has honoured: false, so it sends no key"), "declare how the API accepts a key, then verify it")
+				return command.Usage(errors.New("the call has honoured: false, so it sends no key"), "declare how the API accepts a key, then verify it")
 			}
 			target, err := request.Render(c.Context(), s.call(request))
 			if err != nil {
-				return failed(fmt.Errorf("%s: %w", *path, err), sampleHint)
+				return command.Failed(fmt.Errorf("%s: %w", *path, err), sampleHint)
 			}
-			fmt.Fprintf(a.stderr, "This sends %d requests to %s %s as execution %s.\nIt creates a real resource, or up to %[1]d if the API does not deduplicate.\n",
+			fmt.Fprintf(a.Stderr, "This sends %d requests to %s %s as execution %s.\nIt creates a real resource, or up to %[1]d if the API does not deduplicate.\n",
 				concurrent+sequential, target.Method, target.URL, s.id)
 			if !confirmed && !a.confirmVerify(c) {
-				return usage(errors.New("not confirmed: nothing was sent"), "type yes at the prompt, or add --yes")
+				return command.Usage(errors.New("not confirmed: nothing was sent"), "type yes at the prompt, or add --yes")
 			}
-			options := yamlhandler.Options{UserAgent: "taskctl", Getenv: a.env.Get, NewCredential: process.Identity}
+			options := yamlhandler.Options{UserAgent: "taskctl", Getenv: a.Env.Get, NewCredential: process.Identity}
 			v, err := request.Verify(c.Context(), options, s.call(request), concurrent, sequential)
 			if err != nil {
-				return failed(err, "")
+				return command.Failed(err, "")
 			}
 			return a.printVerification(v)
 		},
@@ -68,10 +69,10 @@ PAYLOAD is JSON, @FILE, or - for standard input.`,
 }
 
 func (a *app) confirmVerify(c *cobra.Command) bool {
-	if _, interactive := terminal(a.stderr); !interactive {
+	if _, interactive := command.Terminal(a.Stderr); !interactive {
 		return false
 	}
-	fmt.Fprint(a.stderr, "Type yes to continue: ")
+	fmt.Fprint(a.Stderr, "Type yes to continue: ")
 	input := make(chan string, 1)
 	go func() { // a read cannot be interrupted; it ends with the process
 		line, _ := bufio.NewReader(c.InOrStdin()).ReadString('\n') // an error is not a yes
@@ -93,17 +94,17 @@ func (a *app) printVerification(v yamlhandler.Verification) error {
 			rows[i][0] = "concurrent"
 		}
 	}
-	if err := a.print(v, []string{"REQUEST", "STATUS", "RESULT"}, rows); err != nil {
+	if err := a.Print(v, []string{"REQUEST", "STATUS", "RESULT"}, rows); err != nil {
 		return err
 	}
-	if a.output != asJSON {
-		fmt.Fprintf(a.stdout, "%s: %s\n", v.Finding, v.Reason)
+	if a.Output != command.JSON {
+		fmt.Fprintf(a.Stdout, "%s: %s\n", v.Finding, v.Reason)
 	}
 	switch v.Finding {
 	case yamlhandler.Duplicates:
-		return failed(errors.New("honoured: true is unsafe for this call"), "delete the listed resources; correct the key's placement, or set honoured: false and add a lookup")
+		return command.Failed(errors.New("honoured: true is unsafe for this call"), "delete the listed resources; correct the key's placement, or set honoured: false and add a lookup")
 	case yamlhandler.Inconclusive:
-		return failed(errors.New("honoured: true is not verified"), "count the created resources in the API itself")
+		return command.Failed(errors.New("honoured: true is not verified"), "count the created resources in the API itself")
 	}
 	return nil
 }

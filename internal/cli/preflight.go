@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/preflight"
 
@@ -50,20 +51,20 @@ LockDuration PT5S, MaxDeliveryCount 3 and a duplicate detection window of PT20S.
 // fly asks the endpoints, in a database that is set up.
 func (a *app) fly(ctx context.Context, database, queue string) ([]preflight.Verdict, error) {
 	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
+		return nil, command.Usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
 	}
 	store, err := a.StoreOptions()
 	if err != nil {
-		return nil, usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
+		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
 	}
 	store.Database = database
 	broker, err := a.BrokerOptions()
 	if err != nil {
-		return nil, usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
+		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
 	}
 	verdicts, err := preflight.Run(ctx, preflight.Options{Store: store, Broker: broker, Queue: queue, TaskQueue: a.QueueName()})
 	if err != nil {
-		return nil, usage(err, "correct the addresses and keys of the endpoints")
+		return nil, command.Usage(err, "correct the addresses and keys of the endpoints")
 	}
 	return verdicts, nil
 }
@@ -85,13 +86,13 @@ func (a *app) keep(dir string, verdicts []preflight.Verdict) (kept string, err e
 	if dir == "" {
 		return "", nil
 	}
-	version, revision := built()
+	version, revision := command.BuildInfo()
 	run, err := evidence.NewRun(dir, evidence.About{
 		Purpose: "preflight", Program: fmt.Sprintf("taskctl %s, revision %s, %s", version, revision, runtime.Version()),
 		ServiceBus: a.BrokerHost(), CosmosDB: a.Endpoint + ", database " + a.Database, Machine: runtime.GOOS + "/" + runtime.GOARCH,
 	})
 	if err != nil {
-		return "", file(err)
+		return "", command.FileError(err)
 	}
 	var errs []error
 	for _, r := range flown(verdicts) {
@@ -99,39 +100,39 @@ func (a *app) keep(dir string, verdicts []preflight.Verdict) (kept string, err e
 	}
 	head, err := run.Close()
 	if err := errors.Join(append(errs, err)...); err != nil {
-		return "", file(err)
+		return "", command.FileError(err)
 	}
 	return run.Dir() + " (head " + head + ")", nil
 }
 
 // land prints the verdicts, and fails if one does not hold.
 func (a *app) land(verdicts []preflight.Verdict, kept string) error {
-	paint := painter(a.stdout, a.env)
+	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(verdicts))
 	hold := 0
 	var failures []error
 	for i, v := range verdicts {
-		state := paint(red, "BROKEN")
+		state := paint(command.Red, "BROKEN")
 		if v.Holds {
 			hold++
-			state = paint(green, "holds")
+			state = paint(command.Green, "holds")
 		} else {
 			failures = append(failures, fmt.Errorf("%s: %s\n  sent: %s\n  expected: %s\n  observed: %s", v.Probe, v.Reliance, v.Sent, v.Expected, v.Seen))
 		}
 		rows[i] = []string{v.Probe, state, v.Seen}
 	}
-	if err := a.print(verdicts, []string{"PROBE", "STATE", "OBSERVED"}, rows); err != nil {
+	if err := a.Print(verdicts, []string{"PROBE", "STATE", "OBSERVED"}, rows); err != nil {
 		return err
 	}
 	line := fmt.Sprintf("preflight: %d probes, %d hold", len(verdicts), hold)
-	if a.output != asJSON {
+	if a.Output != command.JSON {
 		if kept != "" {
-			fmt.Fprintln(a.stdout, "saved in", kept)
+			fmt.Fprintln(a.Stdout, "saved in", kept)
 		}
-		fmt.Fprintln(a.stdout, line)
+		fmt.Fprintln(a.Stdout, line)
 	}
 	if len(failures) == 0 {
 		return nil
 	}
-	return failed(errors.Join(append([]error{errors.New(line)}, failures...)...), "do not deploy to these endpoints or record evidence on them until every probe passes")
+	return command.Failed(errors.Join(append([]error{errors.New(line)}, failures...)...), "do not deploy to these endpoints or record evidence on them until every probe passes")
 }

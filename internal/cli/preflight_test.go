@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/evidence/probe"
 )
@@ -23,7 +24,7 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	}
 	dir := t.TempDir()
 	got := taskctl(t, s.env, "preflight", "--queue=tasks", "--dir="+dir)
-	if got.code != exitFailed || !strings.HasSuffix(got.out, "\npreflight: 21 probes, 0 hold\n") || !strings.Contains(got.out, "saved in "+dir) {
+	if got.code != command.ExitFailed || !strings.HasSuffix(got.out, "\npreflight: 21 probes, 0 hold\n") || !strings.Contains(got.out, "saved in "+dir) {
 		t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
 	for _, text := range []string{"batch-rollback: a rejected batch is rolled back completely", "expected: ", "queue tasks is used by oneeffect itself", "until every probe passes"} {
@@ -44,7 +45,7 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	}
 	const named = "preflight: record 1: invalid: a preflight check failed: "
 	checked := taskctl(t, nil, "evidence", "verify", filepath.Join(dir, runs[0].Name()))
-	if checked.code != exitFailed || !strings.HasSuffix(checked.out, "chain intact, 0 of 21 preflight verdicts as expected, invalid\n") {
+	if checked.code != command.ExitFailed || !strings.HasSuffix(checked.out, "chain intact, 0 of 21 preflight verdicts as expected, invalid\n") {
 		t.Errorf("verify: exit %d\n%s", checked.code, checked.out)
 	}
 	for _, text := range []string{named, "batch-rollback: a rejected batch is rolled back completely; expected: ", "and fix the failures that taskctl preflight reports"} {
@@ -53,9 +54,9 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 		}
 	}
 	var out, errOut bytes.Buffer
-	a := &app{stdout: &out, stderr: &errOut}
-	code := a.exit(a.conclude([]probe.Result{{Name: evidence.Baseline}}, report, "index.html"))
-	if code != exitFailed || !strings.HasSuffix(out.String(), ", invalid\n") || !strings.Contains(errOut.String(), named) || !strings.Contains(errOut.String(), "fix the failures that taskctl preflight reports") {
+	a := &app{App: command.App{Stdout: &out, Stderr: &errOut}}
+	code := a.Exit(a.conclude([]probe.Result{{Name: evidence.Baseline}}, report, "index.html"))
+	if code != command.ExitFailed || !strings.HasSuffix(out.String(), ", invalid\n") || !strings.Contains(errOut.String(), named) || !strings.Contains(errOut.String(), "fix the failures that taskctl preflight reports") {
 		t.Errorf("a run of the probes: exit %d\n%s%s", code, out.String(), errOut.String())
 	}
 	for _, e := range s.hub.Events(0) {
@@ -66,7 +67,7 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 }
 
 func TestAPreflightWithoutEndpointsIsAMistake(t *testing.T) {
-	if got := taskctl(t, nil, "preflight", "--cosmos-endpoint=https://a.example"); got.code != exitUsage || !strings.Contains(got.errOut, "no Service Bus") {
+	if got := taskctl(t, nil, "preflight", "--cosmos-endpoint=https://a.example"); got.code != command.ExitUsage || !strings.Contains(got.errOut, "no Service Bus") {
 		t.Errorf("exit %d\n%s", got.code, got.errOut)
 	}
 }

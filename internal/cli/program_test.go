@@ -15,6 +15,7 @@ import (
 	"time"
 
 	cosmosemulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 	"oneeffect/measure"
 
@@ -48,7 +49,7 @@ func startPrograms(t *testing.T) *programs {
 		"COSMOS_KEY=" + cosmosemulator.EmulatorKey,
 		"CRM_URL=http://" + p.emulator.Downstream, "PRINT_URL=http://" + p.emulator.Downstream,
 	}
-	if got := taskctl(t, p.env, "setup"); got.code != exitOK {
+	if got := taskctl(t, p.env, "setup"); got.code != command.ExitOK {
 		t.Fatalf("setup: %+v", got)
 	}
 	ours := []string{"-cosmos-endpoint=http://" + p.emulator.Cosmos, "-log-level=error"}
@@ -120,7 +121,7 @@ func (p *programs) rule(t *testing.T, name, match, do string) {
 }
 
 // run runs a line in a shell, in the folder that the page is read in.
-func (p *programs) run(t *testing.T, line string) outcome {
+func (p *programs) run(t *testing.T, line string) result {
 	t.Helper()
 	var out, errOut bytes.Buffer
 	c := exec.CommandContext(p.ctx, "bash", "-c", line)
@@ -130,7 +131,7 @@ func (p *programs) run(t *testing.T, line string) outcome {
 	if err != nil && !ended {
 		t.Fatalf("%s: %v", line, err)
 	}
-	got := outcome{out: out.String(), errOut: errOut.String()}
+	got := result{out: out.String(), errOut: errOut.String()}
 	if ended {
 		got.code = exit.ExitCode()
 	}
@@ -152,7 +153,7 @@ func (p *programs) play(t *testing.T, e example) {
 		change(p, t)
 		return
 	}
-	var got outcome
+	var got result
 	looking := slices.ContainsFunc(looks, func(name string) bool { return strings.Contains(e.line, " "+name) })
 	p.until(t, e.line, func() bool {
 		if got = p.run(t, e.line); e.holds(got) {
@@ -243,16 +244,16 @@ func (p *programs) assertNothingApplied(t *testing.T) {
 	downstreams["the downstream fails"](p, t)
 	failed := taskctl(t, p.env, "submit", "letter.print", `{"to":"Ada"}`, "--execution-id=letter-20", "--watch")
 	downstreams["the downstream is well"](p, t)
-	if failed.code != exitFailed || !strings.Contains(failed.errOut, "letter-20 is FAILED: OutcomeUnknown") {
+	if failed.code != command.ExitFailed || !strings.Contains(failed.errOut, "letter-20 is FAILED: OutcomeUnknown") {
 		t.Fatalf("%+v", failed)
 	}
 	p.control(t, "POST", "clock", `{"jump":"30m"}`)
 	got := taskctl(t, p.env, "dead-letters", "replay", "letter-20", "--reason=the tray is empty", "--assert-not-applied", "-o=json")
-	if got.code != exitOK || !strings.Contains(got.out, `"result": "replayed"`) || !strings.Contains(got.out, `"run": 2`) {
+	if got.code != command.ExitOK || !strings.Contains(got.out, `"result": "replayed"`) || !strings.Contains(got.out, `"run": 2`) {
 		t.Fatalf("%+v", got)
 	}
 	got = taskctl(t, p.env, "watch", "letter-20", "-o=json")
-	if got.code != exitOK || !strings.Contains(got.out, "asserting that nothing was applied") || strings.Count(got.out, "\n") < 4 {
+	if got.code != command.ExitOK || !strings.Contains(got.out, "asserting that nothing was applied") || strings.Count(got.out, "\n") < 4 {
 		t.Errorf("%+v", got)
 	}
 }

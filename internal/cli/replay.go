@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/api"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -75,15 +76,15 @@ with the --through value it printed, which excludes tasks that have failed again
 func (b batch) check() error {
 	switch {
 	case b.all == (len(b.ids) > 0):
-		return usage(errors.New("specify either execution ids or --all"), "taskctl dead-letters list shows the ids")
+		return command.Usage(errors.New("specify either execution ids or --all"), "taskctl dead-letters list shows the ids")
 	case b.run < 0, b.run > 0 && len(b.ids) != 1:
-		return usage(errors.New("--run requires a positive number and one execution id"), "taskctl get shows the run")
+		return command.Usage(errors.New("--run requires a positive number and one execution id"), "taskctl get shows the run")
 	case b.all && b.asserted:
-		return usage(errors.New("--assert-not-applied applies to individual executions"), "pass execution ids instead of --all")
+		return command.Usage(errors.New("--assert-not-applied applies to individual executions"), "pass execution ids instead of --all")
 	case !b.all && (b.from != 0 || b.through != 0):
-		return usage(errors.New("--from and --through require --all"), "add --all, or omit these flags")
+		return command.Usage(errors.New("--from and --through require --all"), "add --all, or omit these flags")
 	case b.all && b.newKey:
-		return usage(errors.New("--new-key applies to individual executions"), "pass execution ids instead of --all")
+		return command.Usage(errors.New("--new-key applies to individual executions"), "pass execution ids instead of --all")
 	}
 	return nil
 }
@@ -137,7 +138,7 @@ func (a *app) replay(ctx context.Context, b batch) error {
 	defer line.clear()
 	var stop error
 	for i, c := range all {
-		line.say("%d of %d: %s", i+1, len(all), plain(c.id))
+		line.update("%d of %d: %s", i+1, len(all), plain(c.id))
 		var d deed
 		if r.Interrupted = ctx.Err() != nil; r.Interrupted {
 			stop = errors.New("interrupted")
@@ -174,7 +175,7 @@ func (a *app) finishing(ctx context.Context, b batch, c candidate, line *progres
 	case <-done:
 	case <-ctx.Done():
 		line.clear()
-		fmt.Fprintf(a.stderr, "interrupted: finishing the replay of %s first\n", plain(c.id))
+		fmt.Fprintf(a.Stderr, "interrupted: finishing the replay of %s first\n", plain(c.id))
 		<-done
 	}
 	return d, err
@@ -194,7 +195,7 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 	var all []candidate
 	if !b.all {
 		for _, id := range b.ids {
-			if _, err := at(id, ""); err != nil {
+			if err := checkID(id); err != nil {
 				return nil, nil, err
 			}
 			all = append(all, candidate{id: id, run: b.run})
@@ -211,19 +212,19 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 	r.Through = b.through
 	for _, l := range found {
 		switch {
-		case l.Verdict == orchestrator.Safe:
+		case l.Verdict == string(orchestrator.Safe):
 			all = append(all, candidate{l.Sequence, l.ExecutionID, l.Run})
 		case l.Run > 0 && l.CurrentRun > l.Run:
 			r.Left[before]++
 		default:
-			r.Left[string(l.Verdict)]++
+			r.Left[l.Verdict]++
 		}
 	}
 	if len(all) > 0 && !b.dry {
-		fmt.Fprintf(a.stderr, "%d to replay; if interrupted, repeat the command with --through %d, which excludes newer failures\n", len(all), b.through)
+		fmt.Fprintf(a.Stderr, "%d to replay; if interrupted, repeat the command with --through %d, which excludes newer failures\n", len(all), b.through)
 	}
 	if next > 0 {
-		fmt.Fprintf(a.stderr, "a batch is limited to %d dead letters: replay the rest with --from %d\n", maxLetters, next)
+		fmt.Fprintf(a.Stderr, "a batch is limited to %d dead letters: replay the rest with --from %d\n", maxLetters, next)
 	}
 	return all, r, nil
 }
@@ -232,14 +233,11 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 // somebody else has begun, and which has failed too, is not taken for this one.
 func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	d := deed{Sequence: c.sequence, ExecutionID: c.id}
-	document, e, etag, err := a.read(ctx, c.id)
+	current, err := a.read(ctx, c.id)
 	if err != nil {
 		return d.refusal(err)
 	}
-	status, err := statusOf(document)
-	if err != nil {
-		return d, err
-	}
+	e, status := current.Execution, current.status
 	d.Run, d.invalidPayload = e.Run, reasonOf(e) == message.InvalidPayload
 	d.unknownOutcome = e.Uncertain() && status.Replay.Verdict == "" || status.Replay.Verdict == string(orchestrator.OutcomeUnknown)
 	switch {
@@ -259,17 +257,9 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 		d.Result, d.Detail = b.preview(e, status)
 		return d, nil
 	}
-	got, err := a.change(ctx, c.id, "replay", etag, struct {
-		Reason   string `json:"reason"`
-		Asserted bool   `json:"assertNothingApplied,omitzero"`
-		NewKey   bool   `json:"newKey,omitzero"`
-	}{b.reason, b.asserted, b.newKey})
+	now, err := a.recordOf(a.api.Replay(ctx, c.id, client.ReplayOptions{Reason: b.reason, AssertNothingApplied: b.asserted, NewKey: b.newKey, IfMatch: current.etag}))
 	if err != nil {
 		return d.refusal(err)
-	}
-	_, now, _, err := documentOf(got)
-	if err != nil {
-		return d, err
 	}
 	d.Result, d.Run, d.Detail = replayed, now.Run, "the previous run failed with "+reasonOf(e)
 	if now.Status == execution.Cancelled {
@@ -298,7 +288,7 @@ func (b batch) preview(e execution.Execution, status client.Execution) (result, 
 	case !b.asserted && verdict == orchestrator.HandlerChanged:
 		return would, status.Replay.Why
 	case time.Now().Before(status.Replay.NotBefore):
-		return left, "the last call may still take effect: replay after " + clock(status.Replay.NotBefore)
+		return left, "the last call may still take effect: replay after " + formatTime(status.Replay.NotBefore)
 	case b.asserted && verdict == orchestrator.Safe:
 		return would, "safe without --assert-not-applied, which is rejected soon after a failure: omit it"
 	}
@@ -321,31 +311,32 @@ func reasonOf(e execution.Execution) string {
 
 // refusal is what the API said no to: the others go on. Any other error ends the batch.
 func (d deed) refusal(err error) (deed, error) {
-	if p, ok := errors.AsType[*problem](err); !ok || !refusalIn(err) || p.code != exitFailed || refusedAs(err, api.NotPermitted) {
+	kind, rejected := rejectionKind(err)
+	if p, ok := errors.AsType[*command.Error](err); !ok || !rejected || p.Code != command.ExitFailed || kind == api.NotPermitted {
 		return d, err
 	}
-	d.notFound = refusedAs(err, api.NoSuchResource)
+	d.notFound = errors.Is(err, client.ErrNotFound)
 	d.Result, d.Detail = refused, flagNames.Replace(suggestSequence(d.ExecutionID, err).Error())
 	return d, nil
 }
 
 // tellDeed prints what was done as soon as it is: who is killed has said it.
 func (a *app) tellDeed(d deed) error {
-	if a.output == asJSON {
+	if a.Output == command.JSON {
 		return nil
 	}
-	paint, colour := painter(a.stdout, a.env), yellow
+	paint, colour := command.Painter(a.Stdout, a.Env), command.Yellow
 	switch d.Result {
 	case replayed:
-		colour = green
+		colour = command.Green
 	case refused:
-		colour = red
+		colour = command.Red
 	}
 	sequence := ""
 	if d.Sequence > 0 {
 		sequence = strconv.FormatInt(d.Sequence, 10)
 	}
-	_, err := fmt.Fprintf(a.stdout, "%-6s  %-24s  %s  run %s  %s\n", sequence, plain(d.ExecutionID), paint(colour, d.Result), runOf(letter{Run: d.Run}), plain(d.Detail))
+	_, err := fmt.Fprintf(a.Stdout, "%-6s  %-24s  %s  run %s  %s\n", sequence, plain(d.ExecutionID), paint(colour, d.Result), runOf(letter{Run: d.Run}), plain(d.Detail))
 	return err
 }
 
@@ -362,27 +353,27 @@ func (a *app) finish(b batch, r *report, of int, stop error) error {
 		}
 	}
 	if invalid > 0 {
-		fmt.Fprintf(a.stderr, "warning: %d had failed with InvalidPayload, and a replay fails again unless the handler has changed\n", invalid)
+		fmt.Fprintf(a.Stderr, "warning: %d had failed with InvalidPayload, and a replay fails again unless the handler has changed\n", invalid)
 	}
 	var err error
-	if a.output == asJSON {
-		err = a.print(r, nil, nil)
+	if a.Output == command.JSON {
+		err = a.Print(r, nil, nil)
 	} else {
-		_, err = fmt.Fprintln(a.stdout, r.summary(b.dry))
+		_, err = fmt.Fprintln(a.Stdout, r.summary(b.dry))
 	}
 	switch {
 	case err != nil:
 		return err
 	case stop != nil && r.Interrupted:
-		return failed(fmt.Errorf("interrupted after %d of %d", len(r.Deeds), of), r.Resume)
+		return command.Failed(fmt.Errorf("interrupted after %d of %d", len(r.Deeds), of), r.Resume)
 	case stop != nil:
-		code, next := exitFailed, ""
-		if p, ok := errors.AsType[*problem](stop); ok {
-			code, next = p.code, p.next+"; then continue: "
+		code, next := command.ExitFailed, ""
+		if p, ok := errors.AsType[*command.Error](stop); ok {
+			code, next = p.Code, p.Next+"; then continue: "
 		}
-		return &problem{code, fmt.Errorf("stopped after %d of %d: %w", len(r.Deeds), of, stop), next + r.Resume}
+		return &command.Error{Code: code, Err: fmt.Errorf("stopped after %d of %d: %w", len(r.Deeds), of, stop), Next: next + r.Resume}
 	case len(rejected) > 0:
-		return failed(fmt.Errorf("%d of %d replays were rejected", len(rejected), of), b.advice(rejected))
+		return command.Failed(fmt.Errorf("%d of %d replays were rejected", len(rejected), of), b.advice(rejected))
 	}
 	return nil
 }
@@ -454,7 +445,7 @@ func (b batch) command() string {
 	if b.dry {
 		words = append(words, "--dry-run")
 	}
-	return strings.Join(slices.Concat(words, []string{"--reason", quoted(b.reason)}, last), " ")
+	return strings.Join(slices.Concat(words, []string{"--reason", shellQuote(b.reason)}, last), " ")
 }
 
 // commandAfterLostAssertion continues a batch whose first replay got no response. That
@@ -472,8 +463,8 @@ func shellWord(text string) string {
 	if strings.Trim(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:/-") == "" {
 		return text
 	}
-	return quoted(text)
+	return shellQuote(text)
 }
 
-// quoted is text as a shell takes it for one word.
-func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+// shellQuote is text as a shell takes it for one word.
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

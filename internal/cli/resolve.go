@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,7 @@ func (f *resolveFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.value, "value", "", "the step's result as JSON, for later steps that read it")
 	c.Flags().StringVar(&f.step, "step", "", "resolve only this step; the default is the step that failed")
 	c.Flags().BoolVar(&f.all, "all", false, "complete the task, because you have applied its remaining steps too")
-	required(c, "result-ref")
+	markRequired(c, "result-ref")
 }
 
 func (f *resolveFlags) request() (claim.ResolveRequest, error) {
@@ -38,12 +39,12 @@ func (f *resolveFlags) request() (claim.ResolveRequest, error) {
 	}
 	switch {
 	case f.ref == "" || len(f.ref) > message.MaxRef:
-		return r, usage(fmt.Errorf("--result-ref must have 1 to %d bytes", message.MaxRef), "pass the id or URL of the effect")
+		return r, command.Usage(fmt.Errorf("--result-ref must have 1 to %d bytes", message.MaxRef), "pass the id or URL of the effect")
 	case r.Value != nil && !json.Valid(r.Value):
-		return r, usage(errors.New("--value is not JSON"), `quote it for the shell, as in --value '{"id":"ch_1"}'`)
+		return r, command.Usage(errors.New("--value is not JSON"), `quote it for the shell, as in --value '{"id":"ch_1"}'`)
 	}
 	if err := r.Validate(); err != nil {
-		return r, usage(err, "correct --value, --step or --all")
+		return r, command.Usage(err, "correct --value, --step or --all")
 	}
 	return r, nil
 }
@@ -52,7 +53,7 @@ func (a *app) resolve() *cobra.Command {
 	var flags resolveFlags
 	var reason string
 	c := &cobra.Command{
-		Use: "resolve ID", Short: "Record that the failed step of an execution was applied, and run the remaining steps", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
+		Use: "resolve ID", Short: "Record that the failed step of an execution was applied, and run the remaining steps", Args: oneID, ValidArgsFunction: a.completeIDs("FAILED"),
 		Long:    resolveHelp,
 		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'found in the tray'`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -60,11 +61,11 @@ func (a *app) resolve() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.operate(c.Context(), args[0], "resolve", "", client.ResolveOptions{Reason: reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All})
+			return a.show(a.api.ResolveWith(c.Context(), args[0], client.ResolveOptions{Reason: reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All}))
 		},
 	}
 	flags.add(c)
 	c.Flags().StringVar(&reason, "reason", "", "reason to record in the history")
-	required(c, "reason")
+	markRequired(c, "reason")
 	return c
 }

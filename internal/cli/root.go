@@ -5,34 +5,28 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"log/slog"
 	"net/http"
-	"net/url"
 	"slices"
 
-	"oneeffect/internal/cosmos"
-	"oneeffect/internal/process"
-	"oneeffect/internal/servicebus"
-	"oneeffect/internal/telemetry"
+	"oneeffect/client"
+	"oneeffect/internal/cli/command"
 
 	"github.com/spf13/cobra"
 )
 
-// app is what all commands share.
+// app is the state that the commands of this package share.
 type app struct {
-	process.Settings
-	env            process.Environment
-	stdout, stderr io.Writer
-	output         format
+	command.App
+	projectorURL string
+	audience     string // of tokens for the API; empty if it is unauthenticated
+	transport    http.RoundTripper
 
-	orchestrator, projector string       // URLs
-	audience                string       // of tokens for the orchestrator's API; empty: it is open
-	client                  *http.Client // of that API
-	mistakes                error        // of the environment, told when a command runs
+	// Both clients are set before one of apiCommands runs. Pass their errors to apiError.
+	api     *client.Client // fails fast, for commands that an operator waits for
+	bulkAPI *client.Client // has the default timeout and retries, for bulk actions and long polls
 }
 
-// root is the command line. A new command is a file, and a line here.
+// root builds the command tree.
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "taskctl",
@@ -45,31 +39,31 @@ name in upper case, with "_" for "-". Secrets are read only from the environment
 SERVICEBUS_CONNECTION_STRING, COSMOS_KEY and ORCHESTRATOR_TOKEN. Without them,
 taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 
-` + exitHelp,
+` + command.ExitHelp,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
-		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return cmp.Or(a.check(), a.checkQueue(c), checkFilters(c)) },
+		PersistentPreRunE: a.prepare,
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if c.HasSubCommands() && c.Flags().NArg() > 0 { // the flag belongs to the mistyped subcommand
-			return unknownSubcommand(c, c.Flags().Arg(0))
+			return command.UnknownSubcommand(c, c.Flags().Arg(0))
 		}
-		return usage(err, c.CommandPath()+" --help lists the flags; put an id that starts with a hyphen last, after --")
+		return command.Usage(err, c.CommandPath()+" --help lists the flags; put an id that starts with a hyphen last, after --")
 	})
-	// The flags of a process of ours, by their names, with what suits a person.
+	// The services' connection flags, with defaults for interactive use.
 	flags := flag.NewFlagSet("taskctl", flag.ContinueOnError)
 	a.Register(flags)
-	flags.StringVar(&a.orchestrator, "orchestrator-url", "http://127.0.0.1:8080", "address of the orchestrator's API")
+	flags.StringVar(&a.OrchestratorURL, "orchestrator-url", "http://127.0.0.1:8080", "address of the orchestrator's API")
 	flags.StringVar(&a.audience, "orchestrator-audience", "", "token audience, equal to the orchestrator's -oidc-audience; omit if the API is unauthenticated or "+tokenVariable+" is set")
-	flags.StringVar(&a.projector, "projector-url", "http://127.0.0.1:8083", "address of the projector's webhooks")
+	flags.StringVar(&a.projectorURL, "projector-url", "http://127.0.0.1:8083", "address of the projector's webhooks")
 	for name, value := range map[string]string{"id": "taskctl", "log-level": "WARN"} {
-		a.mistakes = errors.Join(a.mistakes, flags.Set(name, value))
+		a.SetupErr = errors.Join(a.SetupErr, flags.Set(name, value))
 		flags.Lookup(name).DefValue = value
 	}
 	flags.Lookup("queue").Usage = `queue for commands that connect to Service Bus directly, such as standalone and doctor (default "tasks")`
-	a.mistakes = errors.Join(a.mistakes, a.FromEnvironment(flags, a.env))
+	a.SetupErr = errors.Join(a.SetupErr, a.FromEnvironment(flags, a.Env))
 	root.PersistentFlags().AddGoFlagSet(flags)
-	root.PersistentFlags().VarP(&a.output, "output", "o", "output format: table or json")
+	root.PersistentFlags().VarP(&a.Output, "output", "o", "output format: table or json")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
 
 	root.AddCommand(
@@ -99,83 +93,41 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 	return root
 }
 
-// check holds what no command can do without. It runs before each of them.
-func (a *app) check() error {
-	errs := []error{a.mistakes}
-	for _, at := range []struct{ flag, url string }{{"orchestrator-url", a.orchestrator}, {"projector-url", a.projector}} {
-		if u, err := url.Parse(at.url); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			errs = append(errs, fmt.Errorf("--%s %q: expected http://host:port", at.flag, at.url))
-		}
-	}
+// prepare validates the shared flags and variables before every command.
+func (a *app) prepare(c *cobra.Command, _ []string) error {
+	err := errors.Join(a.SetupErr, command.CheckURL("orchestrator-url", a.OrchestratorURL), command.CheckURL("projector-url", a.projectorURL))
 	a.OrEmulators()
-	if err := errors.Join(errs...); err != nil {
-		return usage(err, "correct the flag or the variable; taskctl --help lists them")
+	if err != nil {
+		return command.Usage(err, "correct the flag or the variable; taskctl --help lists them")
 	}
-	return nil
-}
-
-// apiCommands act on the orchestrator's queue, whatever --queue names.
-var apiCommands = []string{"cancel", "dead-letters", "get", "list", "pause", "resolve", "resume", "smoke", "submit", "timeline", "types", "watch"}
-
-// checkQueue rejects a --queue that the command would ignore. The variable only causes
-// a warning, because it may name the orchestrator's own queue for other commands.
-func (a *app) checkQueue(c *cobra.Command) error {
 	top := c
 	for top.HasParent() && top.Parent().HasParent() {
 		top = top.Parent()
 	}
+	if err := cmp.Or(a.checkQueue(c, top), checkFilters(c)); err != nil || !slices.Contains(apiCommands, top.Name()) {
+		return err
+	}
+	return a.connect(http.Header{})
+}
+
+// apiCommands call the orchestrator's API. They act on its queue, whatever --queue names.
+var apiCommands = []string{"cancel", "dead-letters", "get", "list", "pause", "resolve", "resume", "smoke", "submit", "timeline", "types", "watch"}
+
+// checkQueue rejects a --queue that the command would ignore. The variable only causes
+// a warning, because it may name the orchestrator's own queue for other commands.
+func (a *app) checkQueue(c, top *cobra.Command) error {
 	const fix = "omit --queue, or use taskctl standalone for a worker on an existing queue"
 	switch {
 	case c.Flags().Changed("queue") && slices.Contains(apiCommands, top.Name()):
-		return usage(fmt.Errorf("--queue does not apply to %s, which always uses the orchestrator's queue", c.CommandPath()), fix)
+		return command.Usage(fmt.Errorf("--queue does not apply to %s, which always uses the orchestrator's queue", c.CommandPath()), fix)
 	case a.Queue != "" && top.Name() == "dead-letters":
-		fmt.Fprintln(a.stderr, "warning: dead-letters uses the orchestrator's queue and ignores ONEEFFECT_TASKCTL_QUEUE; see taskctl standalone")
+		fmt.Fprintln(a.Stderr, "warning: dead-letters uses the orchestrator's queue and ignores ONEEFFECT_TASKCTL_QUEUE; see taskctl standalone")
 	}
 	return nil
 }
 
-// store opens the database. Close it.
-func (a *app) store() (*cosmos.Database, error) {
-	if err := a.CheckStore(); err != nil {
-		return nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
+func markRequired(c *cobra.Command, flags ...string) {
+	for _, name := range flags {
+		_ = c.MarkFlagRequired(name) // the flag is there
 	}
-	db, err := a.Store(nil)
-	if err != nil {
-		return nil, usage(err, "correct --cosmos-endpoint, --cosmos-database or COSMOS_KEY")
-	}
-	return db, nil
-}
-
-// bus prepares the connection to the broker. Close it.
-func (a *app) bus(t telemetry.Providers) (*servicebus.Client, error) {
-	if err := a.CheckBroker(); err != nil {
-		return nil, usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
-	}
-	client, err := a.Broker(t, a.log())
-	if err != nil {
-		return nil, usage(err, "correct --servicebus-namespace or SERVICEBUS_CONNECTION_STRING")
-	}
-	return client, nil
-}
-
-func (a *app) log() *slog.Logger { return a.Logger(a.stderr) }
-
-// group is a command that only has commands.
-func group(use, short string, commands ...*cobra.Command) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			return unknownSubcommand(c, args[0])
-		}
-		return usage(fmt.Errorf("%s needs a command", c.CommandPath()), c.CommandPath()+" --help lists them")
-	}}
-	c.AddCommand(commands...)
-	return c
-}
-
-func unknownSubcommand(c *cobra.Command, name string) error {
-	next := c.CommandPath() + " --help lists them"
-	if c.Name() == "dead-letters" && (name == "resolve" || name == "get") {
-		next = "use taskctl " + name
-	}
-	return usage(fmt.Errorf("%q is not a subcommand of %s", name, c.CommandPath()), next)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 
 	"github.com/spf13/cobra"
@@ -25,17 +26,17 @@ Creating requires COSMOS_KEY. With an Entra ID identity, setup only validates.`,
 			defer db.Close()
 			err = db.Setup(c.Context())
 			if errors.Is(err, cosmos.ErrDiffers) {
-				return failed(err, "create or correct the listed resources, then run setup again; to change a partition key, recreate the container")
+				return command.Failed(err, "create or correct the listed resources, then run setup again; to change a partition key, recreate the container")
 			}
 			if err != nil {
-				return met(a.Endpoint, err)
+				return command.EndpointError(a.Endpoint, err)
 			}
 			observed, err := db.Observe(c.Context())
 			if err != nil {
-				return met(a.Endpoint, err)
+				return command.EndpointError(a.Endpoint, err)
 			}
 			for _, warning := range observed.Warnings {
-				fmt.Fprintln(a.stderr, "warning:", warning)
+				fmt.Fprintln(a.Stderr, "warning:", warning)
 			}
 			v := struct {
 				Endpoint   string   `json:"endpoint"`
@@ -46,7 +47,7 @@ Creating requires COSMOS_KEY. With an Entra ID identity, setup only validates.`,
 			for i, name := range v.Containers {
 				rows[i] = []string{v.Database, name, "valid"}
 			}
-			return a.print(v, []string{"DATABASE", "CONTAINER", "STATE"}, rows)
+			return a.Print(v, []string{"DATABASE", "CONTAINER", "STATE"}, rows)
 		},
 	}
 	c.Flags().BoolVar(&claimsOnly, "claims-only", false, "set up only the claims container, for a worker without an orchestrator")
@@ -56,16 +57,16 @@ Creating requires COSMOS_KEY. With an Entra ID identity, setup only validates.`,
 func (a *app) setupStore(claimsOnly bool) (*cosmos.Database, error) {
 	const fix = "correct --cosmos-endpoint, --cosmos-database or COSMOS_KEY"
 	if err := a.CheckStore(); err != nil {
-		return nil, usage(err, fix)
+		return nil, command.Usage(err, fix)
 	}
 	options, err := a.StoreOptions()
 	if err != nil {
-		return nil, usage(err, fix)
+		return nil, command.Usage(err, fix)
 	}
 	options.ClaimsOnly = claimsOnly
 	db, err := cosmos.Open(options)
 	if err != nil {
-		return nil, usage(err, fix)
+		return nil, command.Usage(err, fix)
 	}
 	return db, nil
 }

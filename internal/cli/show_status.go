@@ -13,15 +13,15 @@ import (
 func statusRows(e client.Execution) (rows [][]string) {
 	add := func(name, text string) {
 		if text != "" {
-			rows = append(rows, []string{name, cut(plain(text), 400)})
+			rows = append(rows, []string{name, truncate(plain(text), 400)})
 		}
 	}
 	add("value", string(e.Result.Value))
 	add("value omitted", e.Result.Omitted)
 	add("effect", e.Effect)
-	add("run at", clock(e.RunAt))
+	add("run at", formatTime(e.RunAt))
 	add("waiting", e.Waiting.Reason+detail(e.Waiting.Description))
-	add("next attempt", clock(e.Waiting.Until))
+	add("next attempt", formatTime(e.Waiting.Until))
 	for _, w := range e.Warnings {
 		add("warning", w)
 	}
@@ -31,7 +31,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 	add("failed step", e.FailedStep)
 	add("remaining steps", strings.Join(e.RemainingSteps, ", "))
 	for _, attempt := range e.Attempts {
-		add("attempt", clock(attempt.At)+by(attempt.Owner)+detail(attempt.End))
+		add("attempt", formatTime(attempt.At)+by(attempt.Owner)+detail(attempt.End))
 		for _, c := range attempt.Calls {
 			status := ""
 			if c.Status != 0 {
@@ -41,7 +41,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 		}
 	}
 	add("replay", e.Replay.Verdict+detail(flagNames.Replace(e.Replay.Why)))
-	add("replay after", clock(e.Replay.NotBefore))
+	add("replay after", formatTime(e.Replay.NotBefore))
 	if e.Replay.Verdict == "rejection stored" && e.Replay.NewKeyAllowed {
 		add("next", "taskctl dead-letters replay --new-key --reason TEXT -- "+e.ExecutionID)
 	}

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -12,12 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/client"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 
 	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 )
 
@@ -45,16 +44,16 @@ smoke prints the Application Insights query that finds it.
 The workers' CRM_URL must be the demo downstream: the task creates a customer there.
 Requires the read and submit roles.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if _, local := process.OnLoopback(a.orchestrator); !local && !c.Flags().Changed("downstream-url") {
-				return usage(errors.New("--downstream-url is required with a remote orchestrator"), demoHint)
+			if _, local := process.OnLoopback(a.OrchestratorURL); !local && !c.Flags().Changed("downstream-url") {
+				return command.Usage(errors.New("--downstream-url is required with a remote orchestrator"), demoHint)
 			}
 			r, err := a.runSmoke(c.Context(), strings.TrimRight(downstream, "/"), timeout)
 			if err != nil {
 				return err
 			}
-			err = a.print(r, []string{"EXECUTION", "CALLS", "EFFECTS"}, [][]string{{r.ExecutionID, strconv.Itoa(r.Calls), strconv.Itoa(r.Effects)}})
-			if err == nil && a.output != asJSON {
-				fmt.Fprintf(a.stdout, "\nApplication Insights query:\n%s\n\nsmoke: 2 submissions, %d effect\n", r.Query, r.Effects)
+			err = a.Print(r, []string{"EXECUTION", "CALLS", "EFFECTS"}, [][]string{{r.ExecutionID, strconv.Itoa(r.Calls), strconv.Itoa(r.Effects)}})
+			if err == nil && a.Output != command.JSON {
+				fmt.Fprintf(a.Stdout, "\nApplication Insights query:\n%s\n\nsmoke: 2 submissions, %d effect\n", r.Query, r.Effects)
 			}
 			return err
 		},
@@ -65,36 +64,32 @@ Requires the read and submit roles.`,
 }
 
 func (a *app) runSmoke(ctx context.Context, downstream string, timeout time.Duration) (smokeResult, error) {
-	var ids [24]byte
-	_, _ = rand.Read(ids[:]) // never fails
-	trace := hex.EncodeToString(ids[:16])
+	traceparent, trace := command.NewTrace()
 	r := smokeResult{
 		ExecutionID: "smoke-" + trace[:12],
 		Query:       fmt.Sprintf("union requests, dependencies, traces | where operation_Id == %q | order by timestamp asc", trace),
 	}
 	if err := a.readDemo(ctx, downstream+"/healthz", &r); err != nil {
-		return r, unreachable(err, demoHint)
+		return r, command.Unreachable(err, demoHint)
 	}
-	submission := inquiry{
-		method: http.MethodPost, path: "/v1/executions",
-		header: map[string]string{"traceparent": fmt.Sprintf("00-%s-%x-01", trace, ids[16:])}, // 01: sampled
-		body:   order{ExecutionID: r.ExecutionID, Type: "customer.create", Payload: jsontext.Value(`{"name":"Smoke test"}`)},
+	if err := a.connect(http.Header{"Traceparent": {traceparent}}); err != nil {
+		return r, err
 	}
 	for repeat := range 2 {
-		response, err := a.ask(ctx, submission)
+		e, err := a.api.Submit(ctx, client.Submission{ExecutionID: r.ExecutionID, Type: "customer.create", Payload: []byte(`{"name":"Smoke test"}`)})
 		if err != nil {
-			return r, err
+			return r, a.apiError(err)
 		}
 		if err := a.awaitSmoke(ctx, r.ExecutionID, timeout); err != nil {
 			return r, err
 		}
 		calls := r.Calls
 		if err := a.readDemo(ctx, downstream+"/ledger/"+r.ExecutionID, &r); err != nil {
-			return r, failed(err, "check that the workers' CRM_URL and --downstream-url are the same service")
+			return r, command.Failed(err, "check that the workers' CRM_URL and --downstream-url are the same service")
 		}
 		if r.Effects != 1 || repeat == 1 && r.Calls != calls {
-			return r, failed(fmt.Errorf("submission %d (status %d) left %d effects from %d calls, want 1 effect and no call for the repeat",
-				repeat+1, response.status, r.Effects, r.Calls), "run taskctl timeline "+r.ExecutionID+" and taskctl preflight")
+			return r, command.Failed(fmt.Errorf("submission %d (status %d) left %d effects from %d calls, want 1 effect and no call for the repeat",
+				repeat+1, e.Response.Status, r.Effects, r.Calls), "run taskctl timeline "+r.ExecutionID+" and taskctl preflight")
 		}
 	}
 	return r, nil
@@ -104,28 +99,28 @@ func (a *app) awaitSmoke(ctx context.Context, id string, timeout time.Duration) 
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		_, e, _, err := a.read(ctx, id)
+		e, err := a.read(ctx, id)
 		if err != nil || e.Status == execution.Completed {
 			return err
 		}
 		if !e.EndedAt.IsZero() || message.Pause(wait, smokePoll) != nil {
-			return failed(fmt.Errorf("execution %s did not complete: it is %s", id, e.Status),
+			return command.Failed(fmt.Errorf("execution %s did not complete: it is %s", id, e.Status),
 				"run taskctl timeline "+id+", and check that a worker handles customer.create")
 		}
 	}
 }
 
-// readDemo reads a document of the demo downstream. It sends no token.
+// readDemo reads a document of the demo downstream. It sends no token and follows no redirect.
 func (a *app) readDemo(ctx context.Context, url string, into *smokeResult) error {
-	ctx, cancel := context.WithTimeout(ctx, requestBound)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
-	response, err := a.client.Do(request)
+	response, err := a.transport.RoundTrip(request)
 	if err != nil {
-		return fmt.Errorf("read the demo downstream: %w", err)
+		return fmt.Errorf("read the demo downstream: Get %q: %w", url, err)
 	}
 	defer response.Body.Close()
 	var ledger struct {

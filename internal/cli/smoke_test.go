@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/downstream"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
 	"oneeffect/internal/service/workersvc"
@@ -67,25 +68,25 @@ func TestSmoke_AgainstServices(t *testing.T) {
 		}
 		return got.out
 	}
-	smoke(exitUnreachable, "ONEEFFECT_DEMO", "--downstream-url="+serve(http.NotFoundHandler()))
+	smoke(command.ExitUnreachable, "ONEEFFECT_DEMO", "--downstream-url="+serve(http.NotFoundHandler()))
 	if traceparent.Load() != nil {
 		t.Error("a task was submitted without a demo downstream")
 	}
-	smoke(exitFailed, "check that a worker handles", "--timeout=1ms")
+	smoke(command.ExitFailed, "check that a worker handles", "--timeout=1ms")
 
 	workerConfig, err := workersvc.Parse([]string{endpoint, "-handlers=../../handlers.yaml"}, env, io.Discard)
 	must(err)
 	worker, err := workersvc.New(workerConfig, process.Deps{Getenv: env.Get})
 	must(err)
 	start(worker.Run)
-	out := smoke(exitOK, "\nsmoke: 2 submissions, 1 effect\n")
+	out := smoke(command.ExitOK, "\nsmoke: 2 submissions, 1 effect\n")
 	sampled := regexp.MustCompile(`^00-(\w{32})-\w{16}-01$`).FindStringSubmatch(*traceparent.Load())
 	if sampled == nil || !strings.Contains(out, `operation_Id == "`+sampled[1]+`"`) {
 		t.Errorf("traceparent %s is not sampled, or not in the query:\n%s", *traceparent.Load(), out)
 	}
 
-	smoke(exitFailed, "are the same service", "--downstream-url="+serve(downstream.New(s.hub)))
-	smoke(exitFailed, "left 2 effects", "--downstream-url="+serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	smoke(command.ExitFailed, "are the same service", "--downstream-url="+serve(downstream.New(s.hub)))
+	smoke(command.ExitFailed, "left 2 effects", "--downstream-url="+serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `{"calls":2,"effects":2}`)
 	})))
 }

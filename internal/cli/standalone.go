@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
@@ -40,7 +41,7 @@ type standaloneCommand struct {
 
 func (a *app) standalone() *cobra.Command {
 	s := &standaloneCommand{app: a}
-	c := group("standalone", "Manage the dead letters and claims of a standalone worker", s.list(), s.replay(), s.resolve(), s.discard(), s.claim())
+	c := command.Group("standalone", "Manage the dead letters and claims of a standalone worker", s.list(), s.replay(), s.resolve(), s.discard(), s.claim())
 	c.Long = `Manage the dead letters and claims of a worker on an existing queue or subscription.
 These commands connect to Service Bus and Cosmos DB directly. Pass the worker's own
 --queue, or --topic and --subscription, and its --retry-queue, --consumer and
@@ -57,7 +58,7 @@ An ID is a value from the ID column of "list", or a claim id.`
 func (s *standaloneCommand) checkSource() error {
 	s.source.Queue = s.app.Queue
 	if err := s.source.Validate(); err != nil {
-		return usage(errors.New(strings.ReplaceAll(" "+err.Error(), " -", " --")[1:]), "pass the worker's --queue, or its --topic and --subscription")
+		return command.Usage(errors.New(strings.ReplaceAll(" "+err.Error(), " -", " --")[1:]), "pass the worker's --queue, or its --topic and --subscription")
 	}
 	return nil
 }
@@ -103,13 +104,13 @@ func (s *standaloneCommand) replay() *cobra.Command {
 			}
 			switch {
 			case s.target() == "":
-				return usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), useRetryQueue)
+				return command.Usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), useRetryQueue)
 			case s.all && o.Asserted:
-				return usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
+				return command.Usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
 			case s.all && s.verdict == "":
 				s.skipByDefault = s.skipUnlessSafe
 			case o.Asserted && o.Settle < defaultReplaySettle:
-				fmt.Fprintf(s.app.stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
+				fmt.Fprintf(s.app.Stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
 			}
 			o.Reason, s.oneRun = s.reason, o.Asserted || o.NewKey
 			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l *standaloneLetter) (func() error, error) {
@@ -152,7 +153,7 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 					return nil, errors.New("steps remain, and the message cannot be sent to the topic, where other subscribers would receive it: " + useRetryQueue)
 				}
 				if announce && s.target() == "" {
-					fmt.Fprintln(s.app.stderr, "warning: no completion event is published, because that needs a retry queue")
+					fmt.Fprintln(s.app.Stderr, "warning: no completion event is published, because that needs a retry queue")
 					announce = false
 				}
 				l.remaining = next.Unfinished()
@@ -165,7 +166,7 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 						return s.claimError(err)
 					}
 					if err = s.resubmit(c.Context(), clients, *m); err != nil {
-						fmt.Fprintln(s.app.stderr, "warning: the step is resolved, but the remaining steps have not started: repeat the command")
+						fmt.Fprintln(s.app.Stderr, "warning: the step is resolved, but the remaining steps have not started: repeat the command")
 					}
 					return err
 				}, nil
@@ -179,9 +180,9 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 // claimError explains why a write to a dead letter's claim failed.
 func (s *standaloneCommand) claimError(err error) error {
 	if _, changed := errors.AsType[claim.ResolveError](err); changed {
-		return failed(err, "the claim changed while the command ran: check taskctl standalone list")
+		return command.Failed(err, "the claim changed while the command ran: check taskctl standalone list")
 	}
-	return met(s.app.Endpoint, err)
+	return command.EndpointError(s.app.Endpoint, err)
 }
 
 const useRetryQueue = "create a queue, start the worker with -retry-queue, and pass the same --retry-queue here"
@@ -196,12 +197,12 @@ func (s *standaloneCommand) resubmit(ctx context.Context, clients standaloneClie
 	}
 	rejected := fmt.Errorf("send to queue %q on %s: %w", s.target(), s.app.BrokerHost(), err)
 	switch {
-	case unanswered(err):
-		return unreachable(rejected, "check whether Service Bus is unreachable or the queue is full or disabled, then run the same command again")
+	case command.NoResponse(err):
+		return command.Unreachable(rejected, "check whether Service Bus is unreachable or the queue is full or disabled, then run the same command again")
 	case errors.Is(err, message.ErrRefused):
-		return failed(rejected, "check your right to send to the queue, and that it requires sessions only if the message has one")
+		return command.Failed(rejected, "check your right to send to the queue, and that it requires sessions only if the message has one")
 	}
-	return met(s.app.BrokerHost(), err)
+	return command.EndpointError(s.app.BrokerHost(), err)
 }
 
 func (s *standaloneCommand) discard() *cobra.Command {
@@ -246,7 +247,7 @@ func (s *standaloneCommand) claim() *cobra.Command {
 			if err := s.checkSource(); err != nil && s.consumer == "" {
 				return err
 			}
-			db, err := s.app.store()
+			db, err := s.app.OpenStore()
 			if err != nil {
 				return err
 			}
@@ -257,15 +258,15 @@ func (s *standaloneCommand) claim() *cobra.Command {
 				// The TYPE column of list shows the handler, also for a message without a type.
 				untyped, readErr := db.Claims().Record(standalone.ClaimID(consumer, "", args[0])).Read(c.Context())
 				if readErr == nil && untyped.Claim.TaskType == messageType {
-					fmt.Fprintf(s.app.stderr, "warning: %q is this claim's handler; its message had no type, so omit --message-type\n", messageType)
+					fmt.Fprintf(s.app.Stderr, "warning: %q is this claim's handler; its message had no type, so omit --message-type\n", messageType)
 					return s.app.showClaim(untyped)
 				}
 			}
 			if errors.Is(err, message.ErrNotFound) {
-				return failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "copy the key from the KEY column of taskctl standalone list, and check --consumer and --message-type (the message's own type, not the worker's -type; omit it if the message has none); otherwise the message has not run, or its claim has expired")
+				return command.Failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "copy the key from the KEY column of taskctl standalone list, and check --consumer and --message-type (the message's own type, not the worker's -type; omit it if the message has none); otherwise the message has not run, or its claim has expired")
 			}
 			if err != nil {
-				return met(s.app.Endpoint, err)
+				return command.EndpointError(s.app.Endpoint, err)
 			}
 			return s.app.showClaim(stored)
 		},

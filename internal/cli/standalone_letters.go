@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
@@ -38,17 +39,17 @@ func (s *standaloneCommand) withLetters(ctx context.Context, ids []string, use f
 		return err
 	}
 	if s.limit < 1 || s.limit > 10_000 {
-		return usage(fmt.Errorf("--limit %d: use 1 to 10000", s.limit), "read a longer queue in parts with --from")
+		return command.Usage(fmt.Errorf("--limit %d: use 1 to 10000", s.limit), "read a longer queue in parts with --from")
 	}
 	if s.verdict != "" && !slices.Contains(standalone.Verdicts, standalone.Verdict(s.verdict)) {
-		return usage(fmt.Errorf("--verdict %q: use one of %q", s.verdict, standalone.Verdicts), "docs/existing-queues.md explains the verdicts")
+		return command.Usage(fmt.Errorf("--verdict %q: use one of %q", s.verdict, standalone.Verdicts), "docs/existing-queues.md explains the verdicts")
 	}
-	db, err := s.app.store()
+	db, err := s.app.OpenStore()
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	bus, err := s.app.bus(telemetry.Providers{})
+	bus, err := s.app.OpenBus(telemetry.Providers{})
 	if err != nil {
 		return err
 	}
@@ -69,10 +70,10 @@ func (s *standaloneCommand) withLetters(ctx context.Context, ids []string, use f
 	}
 	for _, id := range ids {
 		if !slices.ContainsFunc(letters, func(l standaloneLetter) bool { return l.id == id || l.ClaimID == id }) {
-			return failed(fmt.Errorf("dead letter %q was not found, so nothing was changed", id), "taskctl standalone list shows the IDs; pass the same --from and --retry-queue")
+			return command.Failed(fmt.Errorf("dead letter %q was not found, so nothing was changed", id), "taskctl standalone list shows the IDs; pass the same --from and --retry-queue")
 		}
 		if s.oneRun && slices.ContainsFunc(letters, func(l standaloneLetter) bool { return l.ClaimID == id && l.OfAnotherRun() }) {
-			return failed(fmt.Errorf("claim %q has a dead letter of another run than the last, so nothing was changed", id), "check the downstream for the last run, and pass its ID from taskctl standalone list")
+			return command.Failed(fmt.Errorf("claim %q has a dead letter of another run than the last, so nothing was changed", id), "check the downstream for the last run, and pass its ID from taskctl standalone list")
 		}
 	}
 	return use(clients, letters)
@@ -85,10 +86,10 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		return nil, s.missingEntity(entity)
 	}
 	if err != nil {
-		return nil, met(s.app.BrokerHost(), err)
+		return nil, command.EndpointError(s.app.BrokerHost(), err)
 	}
 	if len(page) > s.limit {
-		fmt.Fprintf(s.app.stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
+		fmt.Fprintf(s.app.Stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
 		page = page[:s.limit]
 	}
 	idOf := func(dead delivery.Dead) string { return prefix + strconv.FormatInt(dead.Sequence, 10) }
@@ -104,7 +105,7 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		id := idOf(dead)
 		l, err := inspector.Inspect(ctx, dead, time.Now())
 		if err != nil {
-			return nil, met(s.app.Endpoint, err)
+			return nil, command.EndpointError(s.app.Endpoint, err)
 		}
 		if excludes(s.taskType, l.Type()) || len(ids) > 0 && !slices.Contains(ids, id) && (l.ClaimID == "" || !slices.Contains(ids, l.ClaimID)) {
 			continue
@@ -117,11 +118,11 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 	}
 	for _, verdict := range standalone.Verdicts {
 		if n := skipped[verdict]; n > 0 && s.all {
-			fmt.Fprintf(s.app.stderr, "%s: skipped %d with the verdict %q, because %s\n", entity, n, verdict, s.whySkipped(verdict))
+			fmt.Fprintf(s.app.Stderr, "%s: skipped %d with the verdict %q, because %s\n", entity, n, verdict, s.whySkipped(verdict))
 		}
 	}
 	if others := inspector.OtherConsumers; len(others) > 0 {
-		fmt.Fprintf(s.app.stderr, "warning: the verdicts assume the consumer %q, but %q have unfinished claims for these messages: if the worker sets -consumer, pass the same --consumer\n", inspector.Consumer, others)
+		fmt.Fprintf(s.app.Stderr, "warning: the verdicts assume the consumer %q, but %q have unfinished claims for these messages: if the worker sets -consumer, pass the same --consumer\n", inspector.Consumer, others)
 	}
 	return letters, nil
 }
@@ -134,7 +135,7 @@ func (s *standaloneCommand) search(ctx context.Context, claims *cosmos.ClaimStor
 	defer cancel()
 	inspector := &standalone.Inspector{Claims: claims, Consumer: cmp.Or(s.consumer, s.source.Consumer())}
 	if err := inspector.Search(ctx, claims, page); err != nil {
-		fmt.Fprintf(s.app.stderr, "warning: messages that Service Bus dead-lettered are shown as %q, because the search for their claims failed: %v\n", standalone.OutcomeUnknown, err)
+		fmt.Fprintf(s.app.Stderr, "warning: messages that Service Bus dead-lettered are shown as %q, because the search for their claims failed: %v\n", standalone.OutcomeUnknown, err)
 	}
 	return inspector
 }
@@ -158,7 +159,7 @@ func (s *standaloneCommand) missingEntity(entity string) error {
 	case s.source.RetryQueue:
 		kind, flags = "queue", "--retry-queue"
 	}
-	return failed(fmt.Errorf("read dead letters: %s %q does not exist on %s", kind, entity, s.app.BrokerHost()), "correct "+flags)
+	return command.Failed(fmt.Errorf("read dead letters: %s %q does not exist on %s", kind, entity, s.app.BrokerHost()), "correct "+flags)
 }
 
 // standaloneAction returns what to do before a dead letter is removed, if anything, or
@@ -169,11 +170,11 @@ type standaloneAction func(standaloneClients, *standaloneLetter) (func() error, 
 // interruption can leave a dead letter behind but cannot lose one.
 func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, prepare standaloneAction) error {
 	if s.all == (len(ids) > 0) {
-		return usage(errors.New("pass either IDs or --all; a filter without IDs implies --all"), "taskctl standalone list shows the IDs")
+		return command.Usage(errors.New("pass either IDs or --all; a filter without IDs implies --all"), "taskctl standalone list shows the IDs")
 	}
 	return s.withLetters(ctx, ids, func(clients standaloneClients, letters []standaloneLetter) error {
 		if len(letters) == 0 {
-			fmt.Fprintln(s.app.stderr, "warning: no dead letter matches")
+			fmt.Fprintln(s.app.Stderr, "warning: no dead letter matches")
 		}
 		var stopped, rejected error
 		remove := map[string][]int64{}
@@ -182,7 +183,7 @@ func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, 
 			apply, err := prepare(clients, l)
 			if err != nil {
 				l.result, l.Why = "rejected", err.Error()
-				rejected = failed(errors.New("some dead letters were not "+done), "the output gives the cause for each")
+				rejected = command.Failed(errors.New("some dead letters were not "+done), "the output gives the cause for each")
 				continue
 			}
 			if s.dryRun {
@@ -200,7 +201,7 @@ func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, 
 		}
 		for entity, sequences := range remove {
 			if err := clients.bus.DeadLetters(entity).Remove(ctx, sequences); err != nil {
-				return errors.Join(stopped, failed(fmt.Errorf("remove the %s dead letters: %w", done, err), `once the tasks have finished, run taskctl standalone list and discard what is "already done"`))
+				return errors.Join(stopped, command.Failed(fmt.Errorf("remove the %s dead letters: %w", done, err), `once the tasks have finished, run taskctl standalone list and discard what is "already done"`))
 			}
 		}
 		return cmp.Or(s.print(letters, "RESULT"), stopped, rejected)
@@ -237,7 +238,7 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 			v.Key = l.Claim.Origin.Key
 		}
 		if l.Claim == nil {
-			v.Body = cut(strings.ToValidUTF8(string(l.Body), "\uFFFD"), 4096)
+			v.Body = truncate(strings.ToValidUTF8(string(l.Body), "\uFFFD"), 4096)
 		}
 		detail := v.Why
 		if v.Result == "" {
@@ -258,5 +259,5 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		views = append(views, v)
 		rows = append(rows, []string{v.ID, plain(cmp.Or(v.Key, "-")), plain(cmp.Or(v.Type, "-")), plain(v.Reason), cmp.Or(v.Result, string(v.Verdict)), plain(detail)})
 	}
-	return s.app.print(map[string][]view{"deadLetters": views}, []string{"ID", "KEY", "TYPE", "REASON", outcomeHeader, "DETAIL"}, rows)
+	return s.app.Print(map[string][]view{"deadLetters": views}, []string{"ID", "KEY", "TYPE", "REASON", outcomeHeader, "DETAIL"}, rows)
 }

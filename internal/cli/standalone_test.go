@@ -16,6 +16,7 @@ import (
 	cosmosemulator "oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
@@ -138,46 +139,46 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		}
 	}
 	run([]step{
-		{"list", exitOK, "1 rejected ship DownstreamRejected safe no such address 2 lost ship OutcomeUnknown outcome unknown"},
-		{"list --type=shpi", exitOK, "DETAIL 7 - shpi UnknownTaskType inert"},
-		{"list --subscription=typo", exitFailed, "correct --topic and --subscription"},
-		{"list --retry-queue=typo", exitFailed, "correct --retry-queue"},
-		{"list --topic= --subscription= --queue=typo", exitFailed, `queue "typo" does not exist`},
-		{"discard --all --from=2 --limit=3 --reason=r", exitOK, `skipped 3 with the verdict "outcome unknown"`},
-		{"discard --type=ship --dry-run", exitOK, `skipped 3 with the verdict "outcome unknown"`},
-		{"discard --failure=OutcomeUnknown --dry-run", exitOK, "2 lost ship OutcomeUnknown would be discarded"},
-		{"discard 2 --dry-run", exitOK, "2 lost ship OutcomeUnknown would be discarded"},
-		{"replay 2 --dry-run --assert-not-applied --replay-settle=0s", exitOK, "doubles the effect"},
-		{"list --limit=2", exitOK, "continue with --from 3"},
-		{"replay --all --reason=r --retry-queue=", exitUsage, "cannot be sent to the topic"},
-		{"replay --all --reason=r --assert-not-applied", exitUsage, "cannot be combined"},
-		{"discard --reason=r", exitUsage, "either IDs or --all"},
-		{"list -o json", exitOK, `"body": "garbage"`},
-		{"replay --type=ship --dry-run", exitOK, "1 rejected ship DownstreamRejected would be replayed"},
-		{"replay --type=ship --reason=r --assert-not-applied", exitUsage, "cannot be combined"},
-		{"discard --type=other --reason=r", exitOK, "no dead letter matches"},
-		{"discard --all --failure= --reason=r", exitUsage, "--failure is empty"},
-		{"discard --all", exitUsage, "--reason is required"},
-		{"discard 1 99 --reason=r", exitFailed, "nothing was changed"},
-		{"discard --all --dry-run --reason=r", exitOK, "would be discarded"},
-		{"replay --all --reason=r --failure=InvalidMessage", exitOK, `skipped 1 with the verdict "inert", because only safe ones are replayed by default`},
-		{"replay --all --reason=r", exitOK, "1 rejected ship DownstreamRejected replayed"},
-		{"replay 2 --reason=r", exitFailed, "may have succeeded"},
-		{"replay 2 --reason=r --assert-not-applied", exitFailed, "may still take effect"},
-		{"replay 2 --reason=r --assert-not-applied --new-key", exitFailed, "proves that no call"},
-		{"resolve 5 --reason=r --result-ref=x", exitFailed, "different payload"},
-		{"replay 2 --reason=r --assert-not-applied --replay-settle=0s", exitOK, "replayed"},
-		{"resolve 3 --reason=r --result-ref=shipment/42", exitOK, "resolved"},
-		{"claim landed --message-type=ship", exitOK, "shipment/42"},
-		{"claim landed --message-type=other", exitFailed, "not the worker's -type"},
-		{"claim 13 --consumer=orders", exitOK, "waiting polling: the operation is running"},
-		{"claim 12 --consumer=orders --message-type=ship", exitOK, "omit --message-type"},
-		{"claim 12 --consumer=orders --message-type=other", exitFailed, "no claim exists"},
-		{"claim landed", exitFailed, "no claim exists"},
-		{"replay 4 --reason=r --assert-not-applied", exitFailed, "COMPLETED"},
-		{"resolve 6 --reason=r --result-ref=x", exitFailed, "no FAILED claim"},
-		{"discard --all --reason=r", exitOK, "6 - - InvalidMessage discarded"},
-		{"list -o json", exitOK, `"deadLetters": []`},
+		{"list", command.ExitOK, "1 rejected ship DownstreamRejected safe no such address 2 lost ship OutcomeUnknown outcome unknown"},
+		{"list --type=shpi", command.ExitOK, "DETAIL 7 - shpi UnknownTaskType inert"},
+		{"list --subscription=typo", command.ExitFailed, "correct --topic and --subscription"},
+		{"list --retry-queue=typo", command.ExitFailed, "correct --retry-queue"},
+		{"list --topic= --subscription= --queue=typo", command.ExitFailed, `queue "typo" does not exist`},
+		{"discard --all --from=2 --limit=3 --reason=r", command.ExitOK, `skipped 3 with the verdict "outcome unknown"`},
+		{"discard --type=ship --dry-run", command.ExitOK, `skipped 3 with the verdict "outcome unknown"`},
+		{"discard --failure=OutcomeUnknown --dry-run", command.ExitOK, "2 lost ship OutcomeUnknown would be discarded"},
+		{"discard 2 --dry-run", command.ExitOK, "2 lost ship OutcomeUnknown would be discarded"},
+		{"replay 2 --dry-run --assert-not-applied --replay-settle=0s", command.ExitOK, "doubles the effect"},
+		{"list --limit=2", command.ExitOK, "continue with --from 3"},
+		{"replay --all --reason=r --retry-queue=", command.ExitUsage, "cannot be sent to the topic"},
+		{"replay --all --reason=r --assert-not-applied", command.ExitUsage, "cannot be combined"},
+		{"discard --reason=r", command.ExitUsage, "either IDs or --all"},
+		{"list -o json", command.ExitOK, `"body": "garbage"`},
+		{"replay --type=ship --dry-run", command.ExitOK, "1 rejected ship DownstreamRejected would be replayed"},
+		{"replay --type=ship --reason=r --assert-not-applied", command.ExitUsage, "cannot be combined"},
+		{"discard --type=other --reason=r", command.ExitOK, "no dead letter matches"},
+		{"discard --all --failure= --reason=r", command.ExitUsage, "--failure is empty"},
+		{"discard --all", command.ExitUsage, "--reason is required"},
+		{"discard 1 99 --reason=r", command.ExitFailed, "nothing was changed"},
+		{"discard --all --dry-run --reason=r", command.ExitOK, "would be discarded"},
+		{"replay --all --reason=r --failure=InvalidMessage", command.ExitOK, `skipped 1 with the verdict "inert", because only safe ones are replayed by default`},
+		{"replay --all --reason=r", command.ExitOK, "1 rejected ship DownstreamRejected replayed"},
+		{"replay 2 --reason=r", command.ExitFailed, "may have succeeded"},
+		{"replay 2 --reason=r --assert-not-applied", command.ExitFailed, "may still take effect"},
+		{"replay 2 --reason=r --assert-not-applied --new-key", command.ExitFailed, "proves that no call"},
+		{"resolve 5 --reason=r --result-ref=x", command.ExitFailed, "different payload"},
+		{"replay 2 --reason=r --assert-not-applied --replay-settle=0s", command.ExitOK, "replayed"},
+		{"resolve 3 --reason=r --result-ref=shipment/42", command.ExitOK, "resolved"},
+		{"claim landed --message-type=ship", command.ExitOK, "shipment/42"},
+		{"claim landed --message-type=other", command.ExitFailed, "not the worker's -type"},
+		{"claim 13 --consumer=orders", command.ExitOK, "waiting polling: the operation is running"},
+		{"claim 12 --consumer=orders --message-type=ship", command.ExitOK, "omit --message-type"},
+		{"claim 12 --consumer=orders --message-type=other", command.ExitFailed, "no claim exists"},
+		{"claim landed", command.ExitFailed, "no claim exists"},
+		{"replay 4 --reason=r --assert-not-applied", command.ExitFailed, "COMPLETED"},
+		{"resolve 6 --reason=r --result-ref=x", command.ExitFailed, "no FAILED claim"},
+		{"discard --all --reason=r", command.ExitOK, "6 - - InvalidMessage discarded"},
+		{"list -o json", command.ExitOK, `"deadLetters": []`},
 	})
 	await(2, "retry")
 	if n := handler.effects.Load(); n != 2 {
@@ -188,15 +189,15 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	await(8, "shop/subscriptions/shipping")
 	const resolve = "resolve 8 --reason=r --result-ref=ch_1 "
 	run([]step{
-		{"list", exitOK, "outcome unknown step charge: no response"},
-		{resolve + "--value={id", exitUsage, "--value is not JSON"},
-		{resolve + "--all --step=charge", exitUsage, "omit one"},
-		{resolve + "--step=ship", exitFailed, `failed at step "charge"`},
-		{resolve + "--retry-queue=", exitFailed, "cannot be sent to the topic"},
-		{resolve + "--retry-queue= --all --dry-run", exitOK, "would be resolved"},
-		{resolve + `--value={"id":1.50} --retry-queue=closed`, exitUnreachable, "the step is resolved, but the remaining steps have not started"},
-		{resolve + `--value={"id":1.50}`, exitOK, "resolved r; remaining steps: ship"},
-		{"list -o json", exitOK, `"deadLetters": []`},
+		{"list", command.ExitOK, "outcome unknown step charge: no response"},
+		{resolve + "--value={id", command.ExitUsage, "--value is not JSON"},
+		{resolve + "--all --step=charge", command.ExitUsage, "omit one"},
+		{resolve + "--step=ship", command.ExitFailed, `failed at step "charge"`},
+		{resolve + "--retry-queue=", command.ExitFailed, "cannot be sent to the topic"},
+		{resolve + "--retry-queue= --all --dry-run", command.ExitOK, "would be resolved"},
+		{resolve + `--value={"id":1.50} --retry-queue=closed`, command.ExitUnreachable, "the step is resolved, but the remaining steps have not started"},
+		{resolve + `--value={"id":1.50}`, command.ExitOK, "resolved r; remaining steps: ship"},
+		{"list -o json", command.ExitOK, `"deadLetters": []`},
 	})
 	await(3, "retry")
 	if got := <-order.shipped; got != `ch_1 {"id":1.50}` {
@@ -206,7 +207,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	// With an events topic, the message of a task that a resolve completes goes to a worker again.
 	check(topic.Send(ctx, message.Message{ID: "by-hand", Subject: "order", Body: []byte(`{"id":"by-hand"}`)}))
 	await(9, "shop/subscriptions/shipping")
-	run([]step{{"resolve 9 --all --reason=r --result-ref=ch_2 --events-topic=task-events", exitOK, "resolved"}})
+	run([]step{{"resolve 9 --all --reason=r --result-ref=ch_2 --events-topic=task-events", command.ExitOK, "resolved"}})
 	await(4, "retry")
 	if len(order.shipped) > 0 {
 		t.Errorf("a completed task ran a step: %s", <-order.shipped)
@@ -224,12 +225,12 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	check(topic.Send(ctx, message.Message{ID: "changed", Subject: "order", Body: []byte(`{"id":"changed"}`)}))
 	await(10, "shop/subscriptions/shipping")
 	run([]step{
-		{"list", exitOK, "HandlerChanged (the last failure, in run 2)"},
-		{"replay --all --dry-run", exitOK, `skipped 1 with the verdict "handler changed"`},
-		{"replay 10 --reason=r --retry-queue=closed", exitUnreachable, "full or disabled"},
-		{"replay 10 --reason=r --retry-queue=ordered", exitFailed, "requires sessions only if"},
-		{"replay --failure=HandlerChanged --dry-run", exitOK, "HandlerChanged would be replayed"},
-		{"replay 10 --reason=r --assert-not-applied --replay-settle=0s", exitFailed, "it belongs to run 1"},
-		{"replay " + changed + " --reason=r --new-key", exitFailed, "another run than the last, so nothing was changed"},
+		{"list", command.ExitOK, "HandlerChanged (the last failure, in run 2)"},
+		{"replay --all --dry-run", command.ExitOK, `skipped 1 with the verdict "handler changed"`},
+		{"replay 10 --reason=r --retry-queue=closed", command.ExitUnreachable, "full or disabled"},
+		{"replay 10 --reason=r --retry-queue=ordered", command.ExitFailed, "requires sessions only if"},
+		{"replay --failure=HandlerChanged --dry-run", command.ExitOK, "HandlerChanged would be replayed"},
+		{"replay 10 --reason=r --assert-not-applied --replay-settle=0s", command.ExitFailed, "it belongs to run 1"},
+		{"replay " + changed + " --reason=r --new-key", command.ExitFailed, "another run than the last, so nothing was changed"},
 	})
 }

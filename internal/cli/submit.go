@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"strings"
 	"time"
 
-	"oneeffect/internal/execution"
+	"oneeffect/client"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
@@ -63,10 +63,10 @@ do not reformat or reorder the fields of the lines that it accepted.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if path != "" {
 				if len(args) > 0 {
-					return usage(errors.New("--file takes no TYPE or PAYLOAD"), `write {"type":…,"payload":…} on each line`)
+					return command.Usage(errors.New("--file takes no TYPE or PAYLOAD"), `write {"type":…,"payload":…} on each line`)
 				}
 				if key == "" && c.Flags().Changed("idempotency-key") {
-					fmt.Fprintln(a.stderr, "warning: --idempotency-key is empty, so lines that were submitted with a key run again")
+					fmt.Fprintln(a.Stderr, "warning: --idempotency-key is empty, so lines that were submitted with a key run again")
 				}
 				return a.submitFile(c.Context(), path, c.InOrStdin(), key, runAt)
 			}
@@ -77,27 +77,22 @@ do not reformat or reorder the fields of the lines that it accepted.`,
 			o.ExecutionID, o.RunAt = id, runAt
 			if id == "" && key == "" {
 				key = rand.Text()
-				fmt.Fprintln(a.stderr, "warning: this submission has no key, so repeating the command creates another execution; set --execution-id or --idempotency-key")
+				fmt.Fprintln(a.Stderr, "warning: this submission has no key, so repeating the command creates another execution; set --execution-id or --idempotency-key")
 			}
-			q := inquiry{method: http.MethodPost, path: "/v1/executions", body: o}
-			if key != "" {
-				q.header = map[string]string{"Idempotency-Key": key}
-			}
-			got, err := a.ask(c.Context(), q)
+			body, err := json.Marshal(o)
 			if err != nil {
-				return again(err, key)
+				return command.Usage(err, "provide valid JSON")
 			}
-			document, e, etag, err := documentOf(got)
-			if err != nil {
-				return err
-			}
-			if wait {
+			e, err := a.api.SubmitJSON(c.Context(), body, key)
+			switch {
+			case err != nil:
+				return adviseResubmit(a.apiError(err), key)
+			case wait:
 				return a.awaitResult(c.Context(), e.ExecutionID)
+			case watch:
+				return a.follow(c.Context(), []string{e.ExecutionID}, watchFor)
 			}
-			if !watch {
-				return a.show(document, e, etag)
-			}
-			return a.follow(c.Context(), []string{e.ExecutionID}, watchFor)
+			return a.show(e, nil)
 		},
 	}
 	c.Flags().StringVar(&id, "execution-id", "", "id of the execution; derived from the key by default")
@@ -115,58 +110,46 @@ do not reformat or reorder the fields of the lines that it accepted.`,
 
 // awaitResult prints an execution once it has finished.
 func (a *app) awaitResult(ctx context.Context, id string) error {
-	api, err := a.api()
+	e, err := a.bulkAPI.Wait(ctx, id)
 	if err != nil {
+		return command.Unreachable(fmt.Errorf("submitted, but stopped waiting: %w", a.apiError(err)), "taskctl watch -- "+id)
+	}
+	if err := a.show(e, nil); err != nil || e.Status == client.Completed {
 		return err
 	}
-	if _, err := api.Wait(ctx, id); err != nil {
-		return unreachable(fmt.Errorf("submitted, but stopped waiting: %w", a.apiError(err)), "taskctl watch -- "+id)
-	}
-	document, e, etag, err := a.read(ctx, id)
-	if err != nil {
-		return err
-	}
-	if err := a.show(document, e, etag); err != nil || e.Status == execution.Completed {
-		return err
-	}
-	return failed(fmt.Errorf("%s is %s", id, e.Status), "taskctl timeline -- "+id)
+	return command.Failed(fmt.Errorf("%s is %s", id, e.Status), "taskctl timeline -- "+id)
 }
 
-// again says under which key a request may be sent again whose answer is lost.
-func again(err error, key string) error {
-	p, ok := errors.AsType[*problem](err)
-	if !ok || key == "" || refusalIn(err) && p.code != exitUnreachable {
+// adviseResubmit names the key under which to repeat a submission that may have been accepted.
+func adviseResubmit(err error, key string) error {
+	e, ok := errors.AsType[*command.Error](err)
+	if _, rejected := rejectionKind(err); !ok || key == "" || rejected && e.Code != command.ExitUnreachable {
 		return err
 	}
-	return &problem{p.code, err, "submit it again with --idempotency-key " + shellWord(key) + ", which creates it once, and never without it; " + p.next}
-}
-
-func refusalIn(err error) bool {
-	_, ok := errors.AsType[*refusal](err)
-	return ok
+	return &command.Error{Code: e.Code, Err: err, Next: "submit it again with --idempotency-key " + shellWord(key) + ", which creates it once, and never without it; " + e.Next}
 }
 
 // orderOf what the command line says.
 func orderOf(args []string, tasks string, stdin io.Reader) (order, error) {
 	const form = `specify TYPE and PAYLOAD, for example: taskctl submit customer.create '{"name":"Ada"}'; or --tasks`
 	if (tasks == "") == (len(args) == 0) {
-		return order{}, usage(errors.New("specify either a task type or --tasks"), form)
+		return order{}, command.Usage(errors.New("specify either a task type or --tasks"), form)
 	}
 	var o order
 	var err error
 	if tasks != "" {
-		o.Tasks, err = document(tasks, stdin)
+		o.Tasks, err = readJSON(tasks, stdin)
 		return o, err
 	}
 	o.Type = args[0]
 	if len(args) == 2 {
-		o.Payload, err = document(args[1], stdin)
+		o.Payload, err = readJSON(args[1], stdin)
 	}
 	return o, err
 }
 
-// document reads JSON from where an argument says.
-func document(from string, stdin io.Reader) (jsontext.Value, error) {
+// readJSON reads JSON from where an argument says.
+func readJSON(from string, stdin io.Reader) (jsontext.Value, error) {
 	text := []byte(from)
 	var err error
 	path, named := strings.CutPrefix(from, "@")
@@ -181,14 +164,14 @@ func document(from string, stdin io.Reader) (jsontext.Value, error) {
 		}
 	}
 	if err != nil {
-		return nil, file(err)
+		return nil, command.FileError(err)
 	}
 	if len(text) > maxPayload {
-		return nil, usage(fmt.Errorf("input exceeds the API limit of %d bytes", maxPayload), "put the data elsewhere and submit a reference to it")
+		return nil, command.Usage(fmt.Errorf("input exceeds the API limit of %d bytes", maxPayload), "put the data elsewhere and submit a reference to it")
 	}
 	var v jsontext.Value
 	if err := json.Unmarshal(bytes.TrimSpace(message.UTF8(text)), &v); err != nil {
-		return nil, usage(fmt.Errorf("invalid JSON: %w", err), `provide JSON, quoted for the shell: '{"name":"Ada"}'`)
+		return nil, command.Usage(fmt.Errorf("invalid JSON: %w", err), `provide JSON, quoted for the shell: '{"name":"Ada"}'`)
 	}
 	return v, nil
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"oneeffect/client"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
@@ -30,7 +31,6 @@ type upload struct {
 	Rejected int `json:"rejected"`
 
 	app      *app
-	api      *client.Client
 	progress *progress
 	scope    string // part of the derived keys
 	runAt    time.Time
@@ -45,15 +45,11 @@ type upload struct {
 }
 
 func (a *app) submitFile(ctx context.Context, path string, stdin io.Reader, scope string, runAt time.Time) error {
-	api, err := a.api()
-	if err != nil {
-		return err
-	}
-	u := &upload{app: a, api: api, progress: a.progress(), scope: scope, runAt: runAt, source: stdin}
+	u := &upload{app: a, progress: a.progress(), scope: scope, runAt: runAt, source: stdin}
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
-			return file(err)
+			return command.FileError(err)
 		}
 		defer f.Close()
 		u.source = f
@@ -61,15 +57,15 @@ func (a *app) submitFile(ctx context.Context, path string, stdin io.Reader, scop
 			u.size = info.Size()
 		}
 	}
-	err = u.run(ctx)
+	err := u.run(ctx)
 	u.progress.clear()
 	if u.byText > 0 {
-		fmt.Fprintf(a.stderr, "warning: an earlier taskctl submitted %d of these lines and identified them by their text; remove them or keep their text, because a reformatted one may run again\n", u.byText)
+		fmt.Fprintf(a.Stderr, "warning: an earlier taskctl submitted %d of these lines and identified them by their text; remove them or keep their text, because a reformatted one may run again\n", u.byText)
 	}
 	if err == nil && u.Rejected > 0 {
-		err = failed(errors.New("some lines were rejected"), "fix those lines and run the same command again, as the same user; a line with unchanged values is not submitted twice")
+		err = command.Failed(errors.New("some lines were rejected"), "fix those lines and run the same command again, as the same user; a line with unchanged values is not submitted twice")
 	}
-	return errors.Join(err, a.print(u, nil, [][]string{{fmt.Sprintf("submit: %d created, %d existing, %d rejected", u.Created, u.Existing, u.Rejected)}}))
+	return errors.Join(err, a.Print(u, nil, [][]string{{fmt.Sprintf("submit: %d created, %d existing, %d rejected", u.Created, u.Existing, u.Rejected)}}))
 }
 
 // Read counts bytes for the progress bar.
@@ -109,7 +105,7 @@ func (u *upload) run(ctx context.Context) error {
 			}
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
-			return file(err)
+			return command.FileError(err)
 		}
 		if text = bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(text), []byte("\ufeff"))); len(text) > 0 {
 			u.add(number, text)
@@ -148,20 +144,20 @@ func (u *upload) reject(number int, err error) {
 
 func (u *upload) report(number int, text string) {
 	u.progress.clear()
-	fmt.Fprintf(u.app.stderr, "line %d: %s\n", number, plain(text))
+	fmt.Fprintf(u.app.Stderr, "line %d: %s\n", number, plain(text))
 }
 
 // flush submits the batch, and retries throttled items as long as some get through.
 func (u *upload) flush(ctx context.Context) error {
 	for stalled := 0; len(u.batch) > 0; {
-		results, err := u.api.SubmitBatch(ctx, u.batch)
+		results, err := u.app.bulkAPI.SubmitBatch(ctx, u.batch)
 		if err != nil {
 			return u.app.apiError(err)
 		}
 		outdated := slices.ContainsFunc(results, rejectsPreviousKeys)
 		busy := u.record(results)
 		if outdated {
-			return failed(errors.New("the orchestrator is older than this taskctl, and cannot check whether these lines were submitted before"), "finish upgrading the orchestrator, then run the same command again")
+			return command.Failed(errors.New("the orchestrator is older than this taskctl, and cannot check whether these lines were submitted before"), "finish upgrading the orchestrator, then run the same command again")
 		}
 		if busy == nil {
 			break
@@ -169,7 +165,7 @@ func (u *upload) flush(ctx context.Context) error {
 		if stalled++; len(u.batch) < len(results) {
 			stalled = 0
 		}
-		if stalled == requestTries || message.Pause(ctx, time.Second) != nil {
+		if stalled == maxTries || message.Pause(ctx, time.Second) != nil {
 			return u.app.apiError(busy)
 		}
 	}
@@ -178,7 +174,7 @@ func (u *upload) flush(ctx context.Context) error {
 	if u.size > 0 {
 		bar = fmt.Sprintf("[%-30s] ", strings.Repeat("=", int(min(30, 30*u.read/u.size))))
 	}
-	u.progress.say("%s%d submitted", bar, u.Created+u.Existing)
+	u.progress.update("%s%d submitted", bar, u.Created+u.Existing)
 	return nil
 }
 

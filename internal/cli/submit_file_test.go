@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/internal/cli/command"
 	"oneeffect/oneeffecttest"
 
 	"golang.org/x/text/encoding/unicode"
@@ -47,24 +48,24 @@ func TestSubmit_FilesAndOperations(t *testing.T) {
 			return path
 		}
 		const good = `{"type":"job","payload":{"n":1}}` + "\r\n\r\n" + `{"type":"job","payload":{"n":2}}`
-		expect(exitFailed, "2 created, 0 existing, 3 rejected|line 1:|line 2:|line 3: longer", "submit", "--file", write("\ufeff{\n{}\n"+strings.Repeat("x", 2*maxPayload)+"\n"+good))
+		expect(command.ExitFailed, "2 created, 0 existing, 3 rejected|line 1:|line 2:|line 3: longer", "submit", "--file", write("\ufeff{\n{}\n"+strings.Repeat("x", 2*maxPayload)+"\n"+good))
 		wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(good)
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect(exitOK, "0 created, 2 existing", "submit", "--file", write(wide))
-		expect(exitOK, "2 created", "submit", "--file", write(good), "--idempotency-key=again")
-		expect(exitOK, "applied|has no key", "submit", "job", "@"+write("\ufeff{}"), "--wait")
-		expect(exitOK, "run at", "submit", "job", "{}", "--execution-id=later", "--run-at", time.Now().Add(time.Hour).Format(time.RFC3339))
-		expect(exitOK, "scheduled", "get", "later")
-		expect(exitOK, "CANCELLED", "cancel", "later")
-		expect(exitFailed, "bad is FAILED", "submit", "job", `{"n":-1}`, "--execution-id=bad", "--wait")
-		expect(exitOK, "1 replayed", "dead-letters", "replay", "bad", "--new-key", "--reason=r")
-		expect(exitFailed, "under a new key", "submit", "job", `{"n":-1}`, "--execution-id=bad", "--wait")
-		expect(exitUsage, "specify either", "dead-letters", "discard", "--reason=r")
-		expect(exitUsage, "--type is empty", "dead-letters", "discard", "--all", "--type=", "--reason=r")
-		expect(exitOK, "0 discarded", "dead-letters", "discard", "--type=other", "--reason=r")
-		expect(exitOK, "discarded", "dead-letters", "discard", "bad", "--reason=r")
+		expect(command.ExitOK, "0 created, 2 existing", "submit", "--file", write(wide))
+		expect(command.ExitOK, "2 created", "submit", "--file", write(good), "--idempotency-key=again")
+		expect(command.ExitOK, "applied|has no key", "submit", "job", "@"+write("\ufeff{}"), "--wait")
+		expect(command.ExitOK, "run at", "submit", "job", "{}", "--execution-id=later", "--run-at", time.Now().Add(time.Hour).Format(time.RFC3339))
+		expect(command.ExitOK, "scheduled", "get", "later")
+		expect(command.ExitOK, "CANCELLED", "cancel", "later")
+		expect(command.ExitFailed, "bad is FAILED", "submit", "job", `{"n":-1}`, "--execution-id=bad", "--wait")
+		expect(command.ExitOK, "1 replayed", "dead-letters", "replay", "bad", "--new-key", "--reason=r")
+		expect(command.ExitFailed, "under a new key", "submit", "job", `{"n":-1}`, "--execution-id=bad", "--wait")
+		expect(command.ExitUsage, "specify either", "dead-letters", "discard", "--reason=r")
+		expect(command.ExitUsage, "--type is empty", "dead-letters", "discard", "--all", "--type=", "--reason=r")
+		expect(command.ExitOK, "0 discarded", "dead-letters", "discard", "--type=other", "--reason=r")
+		expect(command.ExitOK, "discarded", "dead-letters", "discard", "bad", "--reason=r")
 	})
 }
 
@@ -95,9 +96,9 @@ func TestSubmit_FileResumesAcrossBatches(t *testing.T) {
 		}))
 		defer server.Close()
 		for i, want := range []struct{ code, created, existing int }{
-			{exitFailed, batchLines, 0},
-			{exitOK, extra, batchLines},
-			{exitOK, 0, batchLines + extra},
+			{command.ExitFailed, batchLines, 0},
+			{command.ExitOK, extra, batchLines},
+			{command.ExitOK, 0, batchLines + extra},
 		} {
 			got := taskctl(t, nil, "submit", "--file", path, "--orchestrator-url="+server.URL)
 			summary := fmt.Sprintf("submit: %d created, %d existing, 0 rejected", want.created, want.existing)

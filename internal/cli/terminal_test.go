@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/orchestrator"
 
 	"github.com/go-json-experiment/json"
@@ -153,7 +154,7 @@ func (c *console) run(line string) (shown, code string) {
 // one with a colon too, and needs nothing that bash itself has not.
 func (p *programs) completeInATerminal(t *testing.T) {
 	for _, id := range []string{"pick-this", "pick:that:0"} {
-		if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id="+id, "--watch"); got.code != exitOK {
+		if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id="+id, "--watch"); got.code != command.ExitOK {
 			t.Fatalf("%+v", got)
 		}
 	}
@@ -185,7 +186,7 @@ func (p *programs) completeInATerminal(t *testing.T) {
 // A watch shows what has happened so far while it goes on, and what happens then.
 func (p *programs) watchInATerminal(t *testing.T) {
 	p.rule(t, "slow", `{"entity":"/customers"}`, `"do":"hold"`)
-	if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id=seen"); got.code != exitOK {
+	if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id=seen"); got.code != command.ExitOK {
 		t.Fatalf("%+v", got)
 	}
 	p.control(t, "GET", "rules/slow?for=reached&wait=30s", "")
@@ -215,7 +216,7 @@ func (p *programs) replayInATerminal(t *testing.T) {
 	defer p.control(t, "DELETE", "rules/refused", "")
 	for i := range 4 {
 		ids = append(ids, fmt.Sprintf("batch-%d", i))
-		if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id="+ids[i], "--watch"); got.code != exitFailed {
+		if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id="+ids[i], "--watch"); got.code != command.ExitFailed {
 			t.Fatalf("%+v", got)
 		}
 	}
@@ -287,7 +288,7 @@ func (p *programs) wantLetters(t *testing.T, ids []string, run int) (there []str
 			if l.CurrentRun > run {
 				t.Fatalf("%s has had run %d, want %d", l.ExecutionID, l.CurrentRun, run)
 			}
-			if l.Run == run && l.Verdict == orchestrator.Safe {
+			if l.Run == run && l.Verdict == string(orchestrator.Safe) {
 				there = append(there, l.ExecutionID)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 
 	"github.com/go-jose/go-jose/v4"
@@ -86,7 +87,7 @@ func (p *programs) bringTokens(t *testing.T) {
 	}
 	// Until the issuer's keys are read it can only be said to try again, which is done.
 	everything := with(i.token(time.Hour, "api", "read", "submit", "operate"))
-	if got := taskctl(t, everything, "submit", "customer.create", "--execution-id=by-token", "--watch", at); got.code != exitOK || !strings.Contains(got.out, "RUNNING by ada") || !strings.Contains(got.out, "COMPLETED") {
+	if got := taskctl(t, everything, "submit", "customer.create", "--execution-id=by-token", "--watch", at); got.code != command.ExitOK || !strings.Contains(got.out, "RUNNING by ada") || !strings.Contains(got.out, "COMPLETED") {
 		t.Fatalf("%+v", got)
 	}
 	for name, test := range map[string]struct {
@@ -96,16 +97,16 @@ func (p *programs) bringTokens(t *testing.T) {
 		says  string
 		next  string
 	}{
-		"no token":            {"", []string{"get", "by-token"}, exitUsage, "sign in: send a bearer token", "next: sign in: set --orchestrator-audience"},
-		"expired":             {i.token(-time.Hour, "api", "read"), []string{"get", "by-token"}, exitUsage, "the token has expired: request a new one", "a token in " + tokenVariable},
-		"expired, watched":    {i.token(-time.Hour, "api", "read"), []string{"watch", "by-token"}, exitUsage, "the token has expired", "a token in " + tokenVariable},
-		"for somebody else":   {i.token(time.Hour, "another", "read"), []string{"list"}, exitUsage, "the token is for another audience", "a token in " + tokenVariable},
-		"no token at all":     {"not-a-token", []string{"list"}, exitUsage, "the token is not a JWT", "a token in " + tokenVariable},
-		"may read":            {i.token(time.Hour, "api", "read"), []string{"get", "by-token"}, exitOK, "COMPLETED", ""},
-		"may watch":           {i.token(time.Hour, "api", "read"), []string{"watch", "by-token"}, exitOK, "COMPLETED", ""},
-		"may not submit":      {i.token(time.Hour, "api", "read"), []string{"submit", "customer.create"}, exitFailed, "this request requires the role submit", "ask your administrator for the named role"},
-		"may not cancel":      {i.token(time.Hour, "api", "read", "submit"), []string{"cancel", "by-token", "--reason=r"}, exitFailed, "this request requires the role operate", "ask your administrator for the named role"},
-		"may not even replay": {i.token(time.Hour, "api", "read"), []string{"dead-letters", "replay", "by-token", "--reason=r"}, exitFailed, "operate", "next: "},
+		"no token":            {"", []string{"get", "by-token"}, command.ExitUsage, "sign in: send a bearer token", "next: sign in: set --orchestrator-audience"},
+		"expired":             {i.token(-time.Hour, "api", "read"), []string{"get", "by-token"}, command.ExitUsage, "the token has expired: request a new one", "a token in " + tokenVariable},
+		"expired, watched":    {i.token(-time.Hour, "api", "read"), []string{"watch", "by-token"}, command.ExitUsage, "the token has expired", "a token in " + tokenVariable},
+		"for somebody else":   {i.token(time.Hour, "another", "read"), []string{"list"}, command.ExitUsage, "the token is for another audience", "a token in " + tokenVariable},
+		"no token at all":     {"not-a-token", []string{"list"}, command.ExitUsage, "the token is not a JWT", "a token in " + tokenVariable},
+		"may read":            {i.token(time.Hour, "api", "read"), []string{"get", "by-token"}, command.ExitOK, "COMPLETED", ""},
+		"may watch":           {i.token(time.Hour, "api", "read"), []string{"watch", "by-token"}, command.ExitOK, "COMPLETED", ""},
+		"may not submit":      {i.token(time.Hour, "api", "read"), []string{"submit", "customer.create"}, command.ExitFailed, "this request requires the role submit", "ask your administrator for the named role"},
+		"may not cancel":      {i.token(time.Hour, "api", "read", "submit"), []string{"cancel", "by-token", "--reason=r"}, command.ExitFailed, "this request requires the role operate", "ask your administrator for the named role"},
+		"may not even replay": {i.token(time.Hour, "api", "read"), []string{"dead-letters", "replay", "by-token", "--reason=r"}, command.ExitFailed, "operate", "next: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := taskctl(t, with(test.token), append(test.args, at)...)
@@ -138,13 +139,13 @@ func (p *programs) nameTheTrace(t *testing.T) {
 	if err := w.Body.Close(); err != nil || w.StatusCode != http.StatusCreated {
 		t.Fatalf("%s (%v)", w.Status, err)
 	}
-	if got := taskctl(t, p.env, "watch", "traced"); got.code != exitOK {
+	if got := taskctl(t, p.env, "watch", "traced"); got.code != command.ExitOK {
 		t.Fatalf("%+v", got)
 	}
-	if got := taskctl(t, p.env, "timeline", "traced"); got.code != exitOK || !strings.Contains(got.out, "\ntrace "+trace+"\n") {
+	if got := taskctl(t, p.env, "timeline", "traced"); got.code != command.ExitOK || !strings.Contains(got.out, "\ntrace "+trace+"\n") {
 		t.Errorf("%+v", got)
 	}
-	if got := taskctl(t, p.env, "timeline", "traced", "-o=json"); got.code != exitOK || !strings.Contains(got.out, `"traceId": "`+trace+`"`) {
+	if got := taskctl(t, p.env, "timeline", "traced", "-o=json"); got.code != command.ExitOK || !strings.Contains(got.out, `"traceId": "`+trace+`"`) {
 		t.Errorf("%+v", got)
 	}
 }

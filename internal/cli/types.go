@@ -14,11 +14,7 @@ func (a *app) types() *cobra.Command {
 	return &cobra.Command{
 		Use: "types", Short: "List task types with their pauses, circuit breakers and warnings", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			api, err := a.api()
-			if err != nil {
-				return err
-			}
-			types, err := api.Types(c.Context())
+			types, err := a.bulkAPI.Types(c.Context())
 			if err != nil {
 				return a.apiError(err)
 			}
@@ -29,7 +25,7 @@ func (a *app) types() *cobra.Command {
 
 func (a *app) pauseType() *cobra.Command {
 	c := a.changeType("pause TYPE", "Stop starting tasks of a type on all workers", (*client.Client).Pause)
-	required(c, "reason")
+	markRequired(c, "reason")
 	return c
 }
 
@@ -42,11 +38,7 @@ func (a *app) changeType(use, short string, change func(*client.Client, context.
 	c := &cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeTypes(),
 		RunE: func(c *cobra.Command, args []string) error {
-			api, err := a.api()
-			if err != nil {
-				return err
-			}
-			t, err := change(api, c.Context(), args[0], reason)
+			t, err := change(a.bulkAPI, c.Context(), args[0], reason)
 			if err != nil {
 				return a.apiError(err)
 			}
@@ -71,10 +63,10 @@ func (a *app) showTypes(types ...client.TaskType) error {
 			}
 			breakers = append(breakers, b.State+" on "+b.Worker+detail(b.Cause))
 		}
-		rows = append(rows, []string{plain(t.Type), state, cut(plain(strings.Join(breakers, "; ")), 120)})
+		rows = append(rows, []string{plain(t.Type), state, truncate(plain(strings.Join(breakers, "; ")), 120)})
 		for _, w := range t.Warnings {
-			fmt.Fprintf(a.stderr, "warning: %s: %s\n", plain(t.Type), plain(w))
+			fmt.Fprintf(a.Stderr, "warning: %s: %s\n", plain(t.Type), plain(w))
 		}
 	}
-	return a.print(map[string][]client.TaskType{"types": types}, []string{"TYPE", "STATE", "BREAKERS"}, rows)
+	return a.Print(map[string][]client.TaskType{"types": types}, []string{"TYPE", "STATE", "BREAKERS"}, rows)
 }

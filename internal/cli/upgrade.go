@@ -4,6 +4,8 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
+
+	"oneeffect/internal/cli/command"
 )
 
 func (a *app) upgrade() *cobra.Command {
@@ -18,7 +20,7 @@ they would mishandle those features. The upgrade cannot be undone.
 No stored task is rewritten, and running processes notice within 5 seconds. Repeating
 the command is safe. It needs write access to the claims container.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			db, err := a.store()
+			db, err := a.OpenStore()
 			if err != nil {
 				return err
 			}
@@ -29,16 +31,16 @@ the command is safe. It needs write access to the claims container.`,
 				Changed  bool   `json:"changed"`
 			}{Database: a.Database}
 			if v.Changed, err = db.Upgrade(c.Context()); err != nil {
-				return met(a.Endpoint, err)
+				return command.EndpointError(a.Endpoint, err)
 			}
 			if v.Version, err = db.Format(c.Context()); err != nil {
-				return met(a.Endpoint, err)
+				return command.EndpointError(a.Endpoint, err)
 			}
 			state := "already up to date"
 			if v.Changed {
 				state = "upgraded"
 			}
-			return a.print(v, []string{"DATABASE", "FORMAT VERSION", "STATE"}, [][]string{{v.Database, strconv.Itoa(v.Version), state}})
+			return a.Print(v, []string{"DATABASE", "FORMAT VERSION", "STATE"}, [][]string{{v.Database, strconv.Itoa(v.Version), state}})
 		},
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	emulator "oneeffect/emulator/cosmos"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
 )
 
@@ -19,8 +20,8 @@ func TestUpgrade_RaisesTheVersionOnce(t *testing.T) {
 			t.Fatalf("%s: want exit %d and %q, got %+v", command, code, want, got)
 		}
 	}
-	run("upgrade", exitFailed, `container "claims"`)
-	run("setup", exitOK, "claims")
+	run("upgrade", command.ExitFailed, `container "claims"`)
+	run("setup", command.ExitOK, "claims")
 	client, err := azcosmos.NewClientFromConnectionString("AccountEndpoint="+at+";AccountKey="+emulator.EmulatorKey, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -33,6 +34,6 @@ func TestUpgrade_RaisesTheVersionOnce(t *testing.T) {
 	if _, err := claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":1}`), nil); err != nil {
 		t.Fatal(err)
 	}
-	run("upgrade", exitOK, "upgraded")
-	run("upgrade", exitOK, "already up to date")
+	run("upgrade", command.ExitOK, "upgraded")
+	run("upgrade", command.ExitOK, "already up to date")
 }

@@ -4,15 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"oneeffect/client"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 )
 
@@ -43,7 +45,7 @@ or is still running when --for expires.`,
   taskctl watch 82f3 welcome-7 --for 5m -o json`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if bound <= 0 {
-				return usage(fmt.Errorf("--for %v: it must be positive", bound), "use a duration such as --for 5m")
+				return command.Usage(fmt.Errorf("--for %v: it must be positive", bound), "use a duration such as --for 5m")
 			}
 			return a.follow(c.Context(), args, bound)
 		},
@@ -76,8 +78,8 @@ func (a *app) follow(ctx context.Context, ids []string, bound time.Duration) err
 	var listening sync.WaitGroup
 	defer listening.Wait()
 	defer cancel()
-	var told chan notice
-	for now := (notice{all: true}); ; {
+	var told chan client.Change
+	for now := (client.Change{All: true}); ; {
 		switch err := f.look(ctx, now); {
 		case ctx.Err() != nil:
 			f.line.clear()
@@ -89,8 +91,15 @@ func (a *app) follow(ctx context.Context, ids []string, bound time.Duration) err
 			return conclusion(all)
 		}
 		if told == nil { // what has ended before takes no stream
-			told = make(chan notice)
-			listening.Go(func() { a.listen(ctx, told) })
+			told = make(chan client.Change)
+			listening.Go(func() {
+				for change := range a.api.Changes(ctx) {
+					select {
+					case told <- change:
+					case <-ctx.Done():
+					}
+				}
+			})
 		}
 		now = f.next(ctx, told)
 	}
@@ -107,9 +116,9 @@ type following struct {
 }
 
 // look reads what may have changed. That nobody answers is borne for a while.
-func (f *following) look(ctx context.Context, n notice) error {
+func (f *following) look(ctx context.Context, n client.Change) error {
 	for _, w := range f.all {
-		if w.ended() || !n.concerns(w.id) {
+		if w.ended() || !n.Affects(w.id) {
 			continue
 		}
 		switch err := f.catchUp(ctx, w, f.line); {
@@ -121,10 +130,10 @@ func (f *following) look(ctx context.Context, n notice) error {
 			return err
 		}
 	}
-	if n.all {
+	if n.All {
 		f.due = time.Now().Add(watchClaims)
 	}
-	f.line.say("%s", waiting(f.all, time.Since(f.began)))
+	f.line.update("%s", waiting(f.all, time.Since(f.began)))
 	return nil
 }
 
@@ -133,7 +142,7 @@ func (f *following) over() bool {
 }
 
 // next waits until there is a reason to look.
-func (f *following) next(ctx context.Context, told <-chan notice) notice {
+func (f *following) next(ctx context.Context, told <-chan client.Change) client.Change {
 	wait := time.Until(f.due)
 	if !f.live {
 		wait = min(wait, watchAll)
@@ -142,17 +151,17 @@ func (f *following) next(ctx context.Context, told <-chan notice) notice {
 	defer timer.Stop()
 	select {
 	case n := <-told:
-		f.live = n.live
+		f.live = n.Connected
 		return n
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return notice{all: true}
+	return client.Change{All: true}
 }
 
 func isUnreachable(err error) bool {
-	p, ok := errors.AsType[*problem](err)
-	return ok && p.code == exitUnreachable
+	p, ok := errors.AsType[*command.Error](err)
+	return ok && p.Code == command.ExitUnreachable
 }
 
 // catchUp reads one timeline and prints what is new in it.
@@ -178,22 +187,22 @@ func (a *app) tell(w *watched, m diagram.Moment, line *progress) error {
 	}
 	w.told[key] = true
 	line.clear()
-	if a.output == asJSON {
-		return a.printJSON(struct {
+	if a.Output == command.JSON {
+		return a.PrintJSON(struct {
 			ExecutionID string           `json:"executionId"`
 			Status      execution.Status `json:"status"`
 			Moment      diagram.Moment   `json:"moment"`
 		}{w.id, w.stands.Status, m})
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s  %-9s  %s\n", plain(w.id), plain(m.Source), a.says(m))
+	_, err := fmt.Fprintf(a.Stdout, "%s  %-9s  %s\n", plain(w.id), plain(m.Source), a.says(m))
 	return err
 }
 
 // says is a moment in words.
 func (a *app) says(m diagram.Moment) string {
-	paint := painter(a.stdout, a.env)
+	paint := command.Painter(a.Stdout, a.Env)
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-24s  ", clock(m.At))
+	fmt.Fprintf(&b, "%-24s  ", formatTime(m.At))
 	if m.Source == diagram.FromClaim {
 		end := m.End
 		if end == "" {
@@ -225,7 +234,7 @@ func waiting(all []*watched, since time.Duration) string {
 		}
 		running = append(running, text)
 	}
-	return cut(fmt.Sprintf("%v  %s", since.Round(time.Second), strings.Join(running, "; ")), 79)
+	return truncate(fmt.Sprintf("%v  %s", since.Round(time.Second), strings.Join(running, "; ")), 79)
 }
 
 // unfinished is a watch that was ended from outside.
@@ -240,7 +249,7 @@ func (a *app) unfinished(ctx context.Context, all []*watched, bound time.Duratio
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		why = fmt.Errorf("interrupted; still running: %s", strings.Join(running, ", "))
 	}
-	return failed(why, "taskctl watch "+strings.Join(running, " ")+" resumes watching; taskctl timeline shows the history")
+	return command.Failed(why, "taskctl watch "+strings.Join(running, " ")+" resumes watching; taskctl timeline shows the history")
 }
 
 // conclusion is how the watched have ended.
@@ -258,7 +267,7 @@ func conclusion(all []*watched) error {
 	if len(bad) == 0 {
 		return nil
 	}
-	return failed(errors.Join(bad...), "taskctl timeline shows the history; taskctl dead-letters list shows whether a replay is safe")
+	return command.Failed(errors.Join(bad...), "taskctl timeline shows the history; taskctl dead-letters list shows whether a replay is safe")
 }
 
 func (a *app) timeline() *cobra.Command {
@@ -277,13 +286,13 @@ JSON output is the API response.`,
 			if err != nil {
 				return err
 			}
-			if a.output == asJSON {
-				return a.print(document.body, nil, nil)
+			if a.Output == command.JSON {
+				return a.Print(document, nil, nil)
 			}
 			if columns < 0 {
-				columns, _ = terminal(a.stdout)
+				columns, _ = command.Terminal(a.Stdout)
 			}
-			_, err = fmt.Fprint(a.stdout, diagram.Text(diagram.Of(t), columns))
+			_, err = fmt.Fprint(a.Stdout, diagram.Text(diagram.Of(t), columns))
 			return err
 		},
 	}
@@ -291,15 +300,14 @@ JSON output is the API response.`,
 	return c
 }
 
-func (a *app) readTimeline(ctx context.Context, id string) (diagram.Timeline, answer, error) {
-	var t diagram.Timeline
-	path, err := at(id, "timeline")
-	if err != nil {
-		return t, answer{}, err
+func (a *app) readTimeline(ctx context.Context, id string) (t diagram.Timeline, document jsontext.Value, err error) {
+	if err := checkID(id); err != nil {
+		return t, nil, err
 	}
-	got, err := a.ask(ctx, inquiry{method: http.MethodGet, path: path})
+	body, err := a.api.Timeline(ctx, id)
 	if err != nil {
-		return t, got, err
+		return t, nil, a.apiError(err)
 	}
-	return t, got, got.decode(&t)
+	t, err = decode[diagram.Timeline](a, body)
+	return t, jsontext.Value(body), err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	_ "embed"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/url"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 
@@ -41,7 +41,7 @@ var zombieTerms = []string{
 var zombieHandlers []byte
 
 func (a *app) drill() *cobra.Command {
-	return group("drill", "Run a failure drill against a running system", a.zombie())
+	return command.Group("drill", "Run a failure drill against a running system", a.zombie())
 }
 
 // ground is where a drill takes place.
@@ -68,7 +68,7 @@ The drill takes about 30 seconds. It injects faults, so it requires the emulator
 		},
 	}
 	program, err := os.Executable()
-	a.mistakes = errors.Join(a.mistakes, err)
+	a.SetupErr = errors.Join(a.SetupErr, err)
 	c.Flags().StringVar(&g.control, "control-url", "http://127.0.0.1:8084", "address of the emulators' control interface")
 	c.Flags().StringVar(&g.downstream, "downstream-url", "http://127.0.0.1:8082", "address of the emulators' downstream")
 	c.Flags().StringVar(&g.worker, "worker", filepath.Join(filepath.Dir(program), "worker"), "path to the worker binary")
@@ -79,11 +79,11 @@ The drill takes about 30 seconds. It injects faults, so it requires the emulator
 func (a *app) raise(ctx context.Context, g ground) error {
 	for name, at := range map[string]string{"control-url": g.control, "downstream-url": g.downstream} {
 		if u, err := url.Parse(at); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return usage(fmt.Errorf("--%s %q: expected http://host:port", name, at), "use the addresses that make run prints")
+			return command.Usage(fmt.Errorf("--%s %q: expected http://host:port", name, at), "use the addresses that make run prints")
 		}
 	}
 	if _, err := os.Stat(g.worker); err != nil {
-		return usage(err, "run make build, or set --worker to the worker binary")
+		return command.Usage(err, "run make build, or set --worker to the worker binary")
 	}
 	lock, err := a.lockOfTasks(ctx)
 	if err != nil {
@@ -91,7 +91,7 @@ func (a *app) raise(ctx context.Context, g ground) error {
 	}
 	dir, err := os.MkdirTemp("", "taskctl-zombie-")
 	if err != nil {
-		return file(err)
+		return command.FileError(err)
 	}
 	defer os.RemoveAll(dir)
 	zombies := []*zombie{
@@ -102,7 +102,7 @@ func (a *app) raise(ctx context.Context, g ground) error {
 		z.app, z.ground, z.lock, z.dir = a, g, lock, filepath.Join(dir, z.taskType)
 		z.id = "zombie-" + strings.ToLower(rand.Text()[:8])
 		if err := z.play(ctx); err != nil {
-			return failed(fmt.Errorf("%s: %w", z.taskType, err), "see the emulators' events at "+g.control+"/control/events; if the emulators are not running, start them with make run")
+			return command.Failed(fmt.Errorf("%s: %w", z.taskType, err), "see the emulators' events at "+g.control+"/control/events; if the emulators are not running, start them with make run")
 		}
 	}
 	return a.tellZombies(zombies)
@@ -112,18 +112,18 @@ func (a *app) raise(ctx context.Context, g ground) error {
 func (a *app) lockOfTasks(ctx context.Context) (time.Duration, error) {
 	o, err := a.BrokerOptions()
 	if err != nil {
-		return 0, usage(err, "set SERVICEBUS_CONNECTION_STRING")
+		return 0, command.Usage(err, "set SERVICEBUS_CONNECTION_STRING")
 	}
 	manager, err := servicebus.Manage(o)
 	if err != nil {
-		return 0, usage(err, "correct SERVICEBUS_CONNECTION_STRING")
+		return 0, command.Usage(err, "correct SERVICEBUS_CONNECTION_STRING")
 	}
 	queue, err := manager.Queue(ctx, message.Tasks)
 	if err != nil {
-		return 0, met(a.BrokerHost(), err)
+		return 0, command.EndpointError(a.BrokerHost(), err)
 	}
 	if queue.Lock < shortestLock {
-		return 0, usage(fmt.Errorf("the lock duration of queue %s is too short: %v", message.Tasks, queue.Lock), "set the queue's lock duration to at least "+shortestLock.String())
+		return 0, command.Usage(fmt.Errorf("the lock duration of queue %s is too short: %v", message.Tasks, queue.Lock), "set the queue's lock duration to at least "+shortestLock.String())
 	}
 	return queue.Lock, nil
 }
@@ -148,15 +148,15 @@ func (a *app) tellZombies(zombies []*zombie) error {
 			wrong = append(wrong, fmt.Errorf("%s %s: %d effects, fenced %v, claim %s", r.Type, r.Task, r.Effects, r.Fenced, r.Claim))
 		}
 	}
-	if err := a.print(reports, []string{"TASK", "STEP", "OBSERVED"}, rows); err != nil {
+	if err := a.Print(reports, []string{"TASK", "STEP", "OBSERVED"}, rows); err != nil {
 		return err
 	}
 	line := fmt.Sprintf("zombie: %d tasks, %d effects, %d writes fenced", len(zombies), effects, fenced)
-	if a.output != asJSON {
-		fmt.Fprintln(a.stdout, line)
+	if a.Output != command.JSON {
+		fmt.Fprintln(a.Stdout, line)
 	}
 	if len(wrong) > 0 {
-		return failed(errors.Join(append([]error{errors.New(line)}, wrong...)...), "a guarantee was violated: save the output, the claim (taskctl claims get) and the emulators' events")
+		return command.Failed(errors.Join(append([]error{errors.New(line)}, wrong...)...), "a guarantee was violated: save the output, the claim (taskctl claims get) and the emulators' events")
 	}
 	return nil
 }
@@ -180,15 +180,6 @@ type zombieStep struct {
 
 func (r *zombieReport) saw(what, format string, args ...any) {
 	r.Steps = append(r.Steps, zombieStep{what, fmt.Sprintf(format, args...)})
-}
-
-// newTrace is a traceparent of a trace of its own: the downstream knows a call without
-// a key by nothing else.
-func newTrace() (traceparent, trace string) {
-	var random [24]byte
-	_, _ = rand.Read(random[:]) // it never fails
-	trace = hex.EncodeToString(random[:16])
-	return "00-" + trace + "-" + hex.EncodeToString(random[16:]) + "-01", trace
 }
 
 // whyFailed is why a claim failed, if it did.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 )
@@ -89,7 +90,7 @@ func (z *zombie) start(ctx context.Context) error {
 	defer log.Close() // the worker has a descriptor of its own
 	flags, variables := z.Reach()
 	z.cmd = exec.Command(z.worker, slices.Concat([]string{"-id=" + z.id, "-handlers=" + handlers, "-lock=" + z.lock.String()}, zombieTerms, flags)...)
-	z.cmd.Env = slices.Concat(z.env, variables, []string{"CRM_URL=" + z.downstream, "PRINT_URL=" + z.downstream})
+	z.cmd.Env = slices.Concat(z.Env, variables, []string{"CRM_URL=" + z.downstream, "PRINT_URL=" + z.downstream})
 	z.cmd.Stderr, z.cmd.WaitDelay = log, waitDelay
 	stdout, err := z.cmd.StdoutPipe()
 	if err != nil {
@@ -178,7 +179,7 @@ func (z *zombie) caught(ctx context.Context) error {
 func (z *zombie) taken(ctx context.Context) (sighting, error) {
 	for n := range mostTries {
 		id := fmt.Sprintf("%s-%d", z.id, n+1)
-		header, trace := newTrace()
+		header, trace := command.NewTrace() // the only way to identify a call that has no key
 		if err := z.submitTask(ctx, id, header); err != nil {
 			return sighting{}, err
 		}
@@ -203,7 +204,7 @@ func (z *zombie) submitTask(ctx context.Context, id, traceparent string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askBound)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(z.orchestrator, "/")+"/v1/executions", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(z.OrchestratorURL, "/")+"/v1/executions", bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -223,7 +224,7 @@ func (z *zombie) stop(ctx context.Context) error {
 	if err := z.witness.ask(ctx, http.MethodPost, "/control/rules/"+z.id+"/release", map[string]any{"action": "go"}); err != nil {
 		return err
 	}
-	db, err := z.store()
+	db, err := z.OpenStore()
 	if err != nil {
 		return err
 	}
@@ -305,7 +306,7 @@ func (z *zombie) count(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	db, err := z.store()
+	db, err := z.OpenStore()
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package cli
+package command
 
 import (
 	"io"
@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal says whether somebody looks at what is written, and how many columns they have.
-func terminal(to io.Writer) (columns int, there bool) {
+// Terminal reports whether the writer is a terminal, and its width.
+func Terminal(to io.Writer) (columns int, ok bool) {
 	f, ok := to.(*os.File)
 	if !ok {
 		return 0, false

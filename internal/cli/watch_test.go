@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/cli/command"
 	"oneeffect/internal/dashboard"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
@@ -102,14 +103,18 @@ func watchOne(t *testing.T, subscribers int, before func(w http.ResponseWriter, 
 	running.Go(func() { _ = s.page.Live.Run(ctx) }) // it has no error
 	server := &http.Server{Handler: http.HandlerFunc(s.serve), ReadHeaderTimeout: time.Minute}
 	running.Go(func() { _ = server.Serve(s.network) }) // it is closed below
-	a := &app{stdout: &s.out, stderr: io.Discard, orchestrator: "http://127.0.0.1:8080", client: &http.Client{Transport: &http.Transport{DialContext: s.network.dial}}}
+	transport := &http.Transport{DialContext: s.network.dial}
+	a := &app{App: command.App{Stdout: &s.out, Stderr: io.Discard, OrchestratorURL: "http://127.0.0.1:8080"}, transport: transport}
+	if err := a.connect(http.Header{}); err != nil {
+		t.Fatal(err)
+	}
 	var watching context.Context
 	watching, s.interrupt = context.WithCancel(t.Context())
 	running.Go(func() { s.ended <- a.follow(watching, []string{"82f3"}, time.Hour) })
 	s.close = func() {
 		s.interrupt()
 		stop()
-		a.client.CloseIdleConnections()
+		transport.CloseIdleConnections()
 		_ = server.Close() // its listener is a pipe's
 		running.Wait()
 	}
@@ -265,8 +270,8 @@ func TestAWatchThatIsToldNothingLooks(t *testing.T) {
 		}
 		s.interrupt()
 		err := s.wantEnd(0)
-		p, ok := errors.AsType[*problem](err)
-		if !ok || p.code != exitFailed || !strings.Contains(p.Error(), "interrupted; still running: 82f3") || !strings.Contains(p.next, "taskctl watch 82f3 resumes watching") {
+		p, ok := errors.AsType[*command.Error](err)
+		if !ok || p.Code != command.ExitFailed || !strings.Contains(p.Error(), "interrupted; still running: 82f3") || !strings.Contains(p.Next, "taskctl watch 82f3 resumes watching") {
 			t.Errorf("%+v", err)
 		}
 	})
@@ -300,11 +305,11 @@ func (p *programs) watchOverAProxy(t *testing.T) {
 	server := httptest.NewServer(proxy)
 	defer server.Close()
 	p.rule(t, "slow", `{"entity":"/customers"}`, `"do":"hold"`)
-	if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id=told"); got.code != exitOK {
+	if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id=told"); got.code != command.ExitOK {
 		t.Fatalf("%+v", got)
 	}
 	p.control(t, "GET", "rules/slow?for=reached&wait=30s", "")
-	watched := make(chan outcome, 1)
+	watched := make(chan result, 1)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { watched <- taskctl(t, p.env, "watch", "told", "--orchestrator-url="+server.URL) })
@@ -319,7 +324,7 @@ func (p *programs) watchOverAProxy(t *testing.T) {
 	}
 	p.control(t, "POST", "rules/slow/release", `{"action":"go"}`)
 	p.control(t, "DELETE", "rules/slow", "")
-	if got := <-watched; got.code != exitOK || strings.Count(got.out, "COMPLETED") != 1 || !strings.Contains(got.out, "fence 1: in progress") {
+	if got := <-watched; got.code != command.ExitOK || strings.Count(got.out, "COMPLETED") != 1 || !strings.Contains(got.out, "fence 1: in progress") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -1,0 +1,118 @@
+package client
+
+import (
+	"context"
+	"io"
+	"iter"
+	"mime"
+	"net/http"
+	"slices"
+	"time"
+
+	"oneeffect/internal/backoff"
+
+	"github.com/go-json-experiment/json"
+	"github.com/tmaxmax/go-sse"
+)
+
+const (
+	maxEventBytes = 1 << 20          // an event lists at most 100 executions
+	idleTimeout   = 45 * time.Second // three missed heartbeats
+)
+
+var reconnectBackoff = backoff.Policy{Min: time.Second, Max: 30 * time.Second}
+
+// Change is a hint to read executions again, or a change in the state of the stream.
+type Change struct {
+	Connected    bool     // if false, changes are not reported until further notice: poll instead
+	All          bool     // any execution may have changed
+	ExecutionIDs []string // the executions that changed, unless All is set
+}
+
+// Affects reports whether the execution may have changed.
+func (c Change) Affects(id string) bool { return c.All || slices.Contains(c.ExecutionIDs, id) }
+
+// Changes streams changes to executions until ctx is cancelled. It yields nothing until
+// it has connected, and reconnects after the last event received. Errors are not
+// reported: poll while it is not connected, and that request returns the cause.
+func (c *Client) Changes(ctx context.Context) iter.Seq[Change] {
+	return func(yield func(Change) bool) {
+		var lastID string
+		for retries := 0; ; retries++ {
+			for change := range c.stream(ctx, &lastID) {
+				if retries = 0; !yield(change) {
+					return
+				}
+			}
+			if sleep(ctx, reconnectBackoff.Delay(retries)) != nil {
+				return
+			}
+		}
+	}
+}
+
+// stream yields the events of one connection, between a connected and a disconnected
+// Change. It yields nothing if it cannot connect.
+func (c *Client) stream(ctx context.Context, lastID *string) iter.Seq[Change] {
+	return func(yield func(Change) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		idle := time.AfterFunc(idleTimeout, cancel)
+		defer idle.Stop()
+		header := http.Header{"Accept": {"text/event-stream"}}
+		if *lastID != "" {
+			header.Set("Last-Event-ID", *lastID)
+		}
+		req, err := c.newRequest(ctx, request{path: "/live", header: header})
+		if err != nil {
+			return
+		}
+		streaming := c.http
+		streaming.Timeout = 0
+		resp, err := streaming.Do(req)
+		if err != nil {
+			return
+		}
+		defer resp.Body.Close()
+		media, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+		if resp.StatusCode != http.StatusOK || media != "text/event-stream" || !yield(Change{Connected: true}) {
+			return
+		}
+		for event, err := range sse.Read(idleReader{resp.Body, idle}, &sse.ReadConfig{MaxEventSize: maxEventBytes}) {
+			if err != nil {
+				break
+			}
+			if *lastID = event.LastEventID; !yield(decodeChange(event)) {
+				return
+			}
+		}
+		yield(Change{})
+	}
+}
+
+// decodeChange treats an unknown event as a change to everything.
+func decodeChange(event sse.Event) Change {
+	var changed []Summary
+	if event.Type != "changed" || json.Unmarshal([]byte(event.Data), &changed) != nil {
+		return Change{Connected: true, All: true}
+	}
+	change := Change{Connected: true}
+	for _, e := range changed {
+		change.ExecutionIDs = append(change.ExecutionIDs, e.ExecutionID)
+	}
+	return change
+}
+
+// idleReader resets the idle timer whenever data arrives, including heartbeats.
+type idleReader struct {
+	io.Reader
+	idle *time.Timer
+}
+
+func (r idleReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if n > 0 {
+		r.idle.Reset(idleTimeout)
+	}
+	return n, err
+}
