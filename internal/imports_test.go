@@ -63,7 +63,7 @@ var rings = map[string]ring{
 		rule: "what all processes do alike is to read settings, to connect, to serve and to receive: it knows adapters, support and messages, never the story",
 	},
 	"access": {
-		may:  []string{"api"},
+		may:  []string{"api", "leaf"},
 		rule: "access finds out who asks, and tells the story, which says what they may",
 	},
 	"extension": {

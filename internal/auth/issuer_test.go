@@ -28,25 +28,25 @@ import (
 
 const audience = "api://oneeffect"
 
-// issuer is an OpenID Connect issuer, as much of one as an API meets.
+// issuer is a fake OpenID Connect issuer.
 type issuer struct {
-	url string // its own
+	url string
 
 	mu        sync.Mutex
-	published []any  // JSON Web Keys, or what takes their place
-	answer    int    // status of every answer; 0: as it should be
-	claimed   string // the issuer by its own discovery document; "": url
-	keysAt    string // its jwks_uri; "": its own
+	published []any  // JSON Web Keys, or invalid entries
+	status    int    // of every response; 0 for the normal one
+	claimed   string // the issuer in the discovery document; defaults to url
+	keysURL   string // jwks_uri; defaults to url/keys
 	hold      chan struct{}
 	discovery int // requests
 	keys      int
-	token     func(form url.Values) (status int, answer any) // its token endpoint
+	token     func(form url.Values) (status int, body any) // its token endpoint
 }
 
 func (i *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	i.mu.Lock()
-	answer, hold := i.answer, i.hold
-	claimed, keysAt := i.claimed, i.keysAt
+	status, hold := i.status, i.hold
+	claimed, keysAt := i.claimed, i.keysURL
 	var body any
 	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
@@ -63,10 +63,10 @@ func (i *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body = map[string]any{"keys": i.published}
 	case "/token":
 		if err := r.ParseForm(); err == nil && i.token != nil {
-			answer, body = i.token(r.PostForm)
+			status, body = i.token(r.PostForm)
 		}
 	default:
-		answer = http.StatusNotFound
+		status = http.StatusNotFound
 	}
 	i.mu.Unlock()
 	if hold != nil {
@@ -77,9 +77,9 @@ func (i *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	if answer != 0 {
-		w.WriteHeader(answer)
-		if body == nil || answer != http.StatusOK {
+	if status != 0 {
+		w.WriteHeader(status)
+		if body == nil || status != http.StatusOK {
 			return
 		}
 	}
@@ -93,14 +93,14 @@ func (i *issuer) set(change func()) {
 	change()
 }
 
-// reads is how often its keys were asked for.
-func (i *issuer) reads() int {
+// keyRequests returns how often the keys were fetched.
+func (i *issuer) keyRequests() int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.keys
 }
 
-// RoundTrip reaches the issuer inside a bubble, where no network is.
+// RoundTrip serves a request without a network, for tests in virtual time.
 func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	i.ServeHTTP(w, r)
@@ -110,7 +110,7 @@ func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// key is a key pair under an id.
+// key is a key pair with an ID.
 type key struct {
 	id      string
 	alg     jose.SignatureAlgorithm
@@ -121,12 +121,12 @@ func (k key) public() jose.JSONWebKey {
 	return jose.JSONWebKey{Key: k.private.Public(), KeyID: k.id, Algorithm: string(k.alg), Use: "sig"}
 }
 
-// ownRSA is the RSA key of every issuer here: it takes long to make.
-var ownRSA = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
+// sharedRSAKey is generated once, because generating it is slow.
+var sharedRSAKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
 
 func rsaKey(t testing.TB, id string) key {
 	t.Helper()
-	private, err := ownRSA()
+	private, err := sharedRSAKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,13 +142,13 @@ func ecKey(t testing.TB, id string) key {
 	return key{id, jose.ES256, private}
 }
 
-// token is the claims of a good token with some changed; a nil one is left out.
+// token signs valid claims with the given changes. A nil value removes the claim.
 func (k key) token(t testing.TB, iss string, change map[string]any) string {
 	t.Helper()
-	return signed(t, jose.SigningKey{Algorithm: k.alg, Key: jose.JSONWebKey{Key: k.private, KeyID: k.id}}, iss, change)
+	return signToken(t, jose.SigningKey{Algorithm: k.alg, Key: jose.JSONWebKey{Key: k.private, KeyID: k.id}}, iss, change)
 }
 
-func signed(t testing.TB, by jose.SigningKey, iss string, change map[string]any) string {
+func signToken(t testing.TB, by jose.SigningKey, iss string, change map[string]any) string {
 	t.Helper()
 	signer, err := jose.NewSigner(by, nil)
 	if err != nil {
@@ -181,17 +181,17 @@ func claims(t testing.TB, iss string, change map[string]any) []byte {
 	return text
 }
 
-// bench is a guard before a handler that tells who asked.
-type bench struct {
+// testAuth is a Middleware in front of echoCaller, with its issuer.
+type testAuth struct {
 	*issuer
-	t     testing.TB
-	guard *Guard
-	rsa   key
-	ec    key
-	log   *syncBuffer
+	t          testing.TB
+	middleware *Middleware
+	rsa        key
+	ec         key
+	log        *syncBuffer
 }
 
-// syncBuffer is a log that is read while it is written.
+// syncBuffer is a buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -211,98 +211,98 @@ func (s *syncBuffer) String() string {
 
 var offLoopback = &net.TCPAddr{IP: net.IPv4(10, 0, 0, 4), Port: 8080}
 
-// setUp starts a guard that reaches the issuer by transport; nil: without a network,
-// in a bubble. The guard has ended when the test has.
-func setUp(t testing.TB, i *issuer, transport http.RoundTripper, address net.Addr) *bench {
+// newTestAuth returns a Middleware that reaches the issuer through transport, or in memory if
+// transport is nil.
+func newTestAuth(t testing.TB, i *issuer, transport http.RoundTripper, address net.Addr) *testAuth {
 	t.Helper()
-	b := &bench{issuer: i, t: t, rsa: rsaKey(t, "rsa-1"), ec: ecKey(t, "ec-1"), log: &syncBuffer{}}
+	b := &testAuth{issuer: i, t: t, rsa: rsaKey(t, "rsa-1"), ec: ecKey(t, "ec-1"), log: &syncBuffer{}}
 	i.set(func() { i.published = []any{b.rsa.public(), b.ec.public()} })
 	if transport == nil {
 		transport = i
 	}
-	guard, err := New(Options{
+	middleware, err := New(Options{
 		Settings: Settings{Issuer: i.url, Audience: audience, RolesClaim: "roles"}, Address: address,
 		Transport: transport, Log: slog.New(slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.guard = guard
+	b.middleware = middleware
 	return b
 }
 
-// run keeps the keys until the function that it returns has been called.
-func (b *bench) run() (stop func()) {
+// run refreshes the keys until stop is called.
+func (b *testAuth) run() (stop func()) {
 	ctx, cancel := context.WithCancel(b.t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- b.guard.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- b.middleware.Run(ctx) }()
 	return func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			b.t.Error(err)
 		}
 	}
 }
 
-// served is a guard whose issuer is a TLS server, ready to sign people in.
-func served(t *testing.T) *bench {
+// startWithTLSIssuer returns once the keys have been fetched from a TLS server.
+func startWithTLSIssuer(t *testing.T) *testAuth {
 	t.Helper()
 	i := &issuer{}
 	server := httptest.NewTLSServer(i)
 	t.Cleanup(server.Close)
 	i.url = server.URL
-	b := setUp(t, i, server.Client().Transport, offLoopback)
+	b := newTestAuth(t, i, server.Client().Transport, offLoopback)
 	t.Cleanup(b.run())
-	b.guard.keys.mu.Lock()
-	first := b.guard.keys.next
-	known := b.guard.keys.set != nil
-	b.guard.keys.mu.Unlock()
+	b.middleware.keys.mu.Lock()
+	first := b.middleware.keys.refreshed
+	known := b.middleware.keys.set != nil
+	b.middleware.keys.mu.Unlock()
 	if !known {
 		<-first
 	}
 	return b
 }
 
-// who tells as whom a request came through, and with which header.
-var who = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// echoCaller responds with the caller and the Authorization header that it received.
+var echoCaller = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 	p := api.PrincipalOf(r.Context())
 	_ = json.NewEncoder(w).Encode(map[string]any{"name": p.Name, "roles": p.Roles, "authorization": r.Header.Get("Authorization")})
 })
 
-func (b *bench) ask(method, path string, authorization ...string) *httptest.ResponseRecorder {
+func (b *testAuth) do(method, path string, authorization ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequestWithContext(b.t.Context(), method, path, nil)
 	for _, value := range authorization {
 		r.Header.Add("Authorization", value)
 	}
 	w := httptest.NewRecorder()
-	b.guard.Handler(who).ServeHTTP(w, r)
+	b.middleware.Handler(echoCaller).ServeHTTP(w, r)
 	return w
 }
 
-// bring asks for the executions with a token.
-func (b *bench) bring(token string) *httptest.ResponseRecorder {
-	return b.ask(http.MethodGet, "/v1/executions", "Bearer "+token)
+// getWithToken lists the executions with a bearer token.
+func (b *testAuth) getWithToken(token string) *httptest.ResponseRecorder {
+	return b.do(http.MethodGet, "/v1/executions", "Bearer "+token)
 }
 
-// quiet fails if a part of a token is in the log or in an answer.
-func (b *bench) quiet(token string, w *httptest.ResponseRecorder) {
+// assertNoLeak fails if part of the token is in the log or the response.
+func (b *testAuth) assertNoLeak(token string, w *httptest.ResponseRecorder) {
 	b.t.Helper()
-	answer := w.Body.String()
+	response := w.Body.String()
 	for _, values := range w.Header() {
-		answer += strings.Join(values, "\n")
+		response += strings.Join(values, "\n")
 	}
 	for part := range strings.SplitSeq(token, ".") {
 		if len(part) < 12 {
 			continue
 		}
-		if strings.Contains(b.log.String(), part[:12]) || strings.Contains(answer, part[:12]) {
-			b.t.Errorf("a part of the token is in the log or in the answer:\n%s\n%s", b.log, answer)
+		if strings.Contains(b.log.String(), part[:12]) || strings.Contains(response, part[:12]) {
+			b.t.Errorf("a part of the token is in the log or in the response:\n%s\n%s", b.log, response)
 		}
 	}
 }
 
 // problemOf reads a problem document.
-func (b *bench) problemOf(w *httptest.ResponseRecorder) (detail string) {
+func (b *testAuth) problemOf(w *httptest.ResponseRecorder) (detail string) {
 	b.t.Helper()
 	var p struct {
 		Type, Title, Detail string
@@ -311,7 +311,7 @@ func (b *bench) problemOf(w *httptest.ResponseRecorder) (detail string) {
 	body, _ := io.ReadAll(w.Result().Body)
 	kind := map[int]string{401: "unauthenticated", 403: "not-permitted", 421: "misdirected", 503: "unavailable"}[w.Code]
 	if err := json.Unmarshal(body, &p); err != nil || p.Type != "urn:oneeffect:problem:"+kind || w.Header().Get("Content-Type") != "application/problem+json" || p.Status != w.Code {
-		b.t.Errorf("%d %s is no problem document: %s (%v)", w.Code, w.Header().Get("Content-Type"), body, err)
+		b.t.Errorf("%d %s is not a problem document: %s (%v)", w.Code, w.Header().Get("Content-Type"), body, err)
 	}
 	return p.Detail
 }

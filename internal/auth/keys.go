@@ -16,77 +16,79 @@ import (
 	"sync"
 	"time"
 
+	"oneeffect/internal/backoff"
+
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/oauth2"
 )
 
 const (
-	every       = time.Hour        // how often keys are read again
-	believed    = 24 * time.Hour   // how long what was read is believed, if nothing newer can be
-	pause       = 10 * time.Second // between a reading and one that a token's unknown key asks for
-	readTimeout = 10 * time.Second // of one reading, discovery and keys
-	firstRetry  = time.Second
-	lastRetry   = time.Minute
-	maxWaiting  = 256     // requests that wait for a reading at one time
-	maxDocument = 1 << 20 // bytes of what the issuer answers
-	maxKeys     = 64      // of one issuer
+	refreshInterval = time.Hour
+	maxKeyAge       = 24 * time.Hour   // cached keys are used this long while refreshes fail
+	minRefreshGap   = 10 * time.Second // before an unknown key may trigger another refresh
+	fetchTimeout    = 10 * time.Second // for discovery and keys together
+	maxWaiting      = 256              // requests waiting for a refresh
+	maxDocument     = 1 << 20          // bytes of a response from the issuer
+	maxKeys         = 64
 )
 
-// keys are the issuer's, as they were last read. One goroutine reads them (keep):
-// by the hour, soon again after a failure, and when a request asks for it.
-//
-// The library's own set of remote keys is not used: it would read once for every
-// token that nobody signed, and believe for ever what it has read.
-type keys struct {
-	issuer string
-	client *http.Client
-	log    *slog.Logger
-	wanted chan struct{} // a request asks for a reading; holds one
-	ended  chan struct{} // closed when nobody reads any more
+var refreshBackoff = backoff.Policy{Min: time.Second, Max: time.Minute}
 
-	mu       sync.Mutex
-	endpoint oauth2.Endpoint // where browsers sign in, as the issuer said last
-	set      keySet          // nil: none was read yet
-	read     time.Time       // when set was
-	tried    time.Time       // when the last reading ended, well or not
-	failed   bool            // the last reading
-	next     chan struct{}   // closed when the reading under way, or to come, has ended
-	waiting  int
+// keyCache holds the issuer's signing keys. One goroutine refreshes them: hourly, sooner after
+// a failure, and on demand.
+//
+// oidc.RemoteKeySet is not used, because it fetches the keys for every forged token and never
+// expires them.
+type keyCache struct {
+	issuer    string
+	client    *http.Client
+	log       *slog.Logger
+	requested chan struct{} // requests a refresh; capacity one
+	stopped   chan struct{} // closed when run returns
+
+	mu        sync.Mutex
+	endpoint  oauth2.Endpoint // from the latest discovery
+	set       keySet          // nil until the first successful refresh
+	fetchedAt time.Time       // when set was fetched
+	triedAt   time.Time       // when the last refresh finished or failed
+	failed    bool            // the last refresh failed
+	refreshed chan struct{}   // closed when the current or next refresh finishes
+	waiting   int
 }
 
-func newKeys(issuer string, transport http.RoundTripper, log *slog.Logger) *keys {
-	return &keys{
+func newKeyCache(issuer string, transport http.RoundTripper, log *slog.Logger) *keyCache {
+	return &keyCache{
 		issuer: issuer, log: log,
 		client: &http.Client{
-			Transport: bounded{transport},
+			Transport: limitedTransport{transport},
 			CheckRedirect: func(*http.Request, []*http.Request) error {
 				return errors.New("the issuer responded with a redirect, which is not followed: set -oidc-issuer to the final URL")
 			},
 		},
-		wanted: make(chan struct{}, 1), ended: make(chan struct{}), next: make(chan struct{}),
+		requested: make(chan struct{}, 1), stopped: make(chan struct{}), refreshed: make(chan struct{}),
 	}
 }
 
-// known reports whether there are keys to believe.
-func (k *keys) known() bool {
+// ready reports whether usable keys are cached.
+func (k *keyCache) ready() bool {
 	set, _ := k.current()
 	return set != nil
 }
 
-// current is the set to believe, and whether the last reading failed.
-func (k *keys) current() (keySet, bool) {
+// current returns the usable keys, and whether the last refresh failed.
+func (k *keyCache) current() (keySet, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if time.Since(k.read) > believed {
+	if time.Since(k.fetchedAt) > maxKeyAge {
 		return nil, k.failed
 	}
 	return k.set, k.failed
 }
 
-// verify finds the key that signed a token. If none did, the issuer may have a new
-// one; if that cannot be found out, nothing is known of the token.
-func (k *keys) verify(ctx context.Context, jwt string) ([]byte, error) {
+// verify checks a token's signature. If no key matches, the issuer may have rotated its keys,
+// so it refreshes them. If the refresh fails, the token's validity is unknown.
+func (k *keyCache) verify(ctx context.Context, jwt string) ([]byte, error) {
 	set, _ := k.current()
 	if set == nil {
 		return nil, errNoKeys
@@ -95,7 +97,7 @@ func (k *keys) verify(ctx context.Context, jwt string) ([]byte, error) {
 	if err == nil {
 		return claims, nil
 	}
-	if err := k.renewed(ctx); err != nil {
+	if err := k.awaitRefresh(ctx); err != nil {
 		return nil, err
 	}
 	set, failed := k.current()
@@ -109,10 +111,10 @@ func (k *keys) verify(ctx context.Context, jwt string) ([]byte, error) {
 	return claims, err
 }
 
-// renewed returns when keys were read a moment ago: within the pause, or now.
-func (k *keys) renewed(ctx context.Context) error {
+// awaitRefresh triggers a refresh and waits for it, unless one finished very recently.
+func (k *keyCache) awaitRefresh(ctx context.Context) error {
 	k.mu.Lock()
-	if time.Since(k.tried) < pause {
+	if time.Since(k.triedAt) < minRefreshGap {
 		k.mu.Unlock()
 		return nil
 	}
@@ -121,7 +123,7 @@ func (k *keys) renewed(ctx context.Context) error {
 		return errNoKeys
 	}
 	k.waiting++
-	next := k.next
+	next := k.refreshed
 	k.mu.Unlock()
 	defer func() {
 		k.mu.Lock()
@@ -129,44 +131,45 @@ func (k *keys) renewed(ctx context.Context) error {
 		k.waiting--
 	}()
 	select {
-	case k.wanted <- struct{}{}:
-	default: // another request has asked
+	case k.requested <- struct{}{}:
+	default: // already requested
 	}
 	select {
 	case <-next:
 		return nil
-	case <-k.ended:
+	case <-k.stopped:
 	case <-ctx.Done():
 	}
 	return errNoKeys
 }
 
-// keep reads the keys until ctx ends.
-func (k *keys) keep(ctx context.Context) {
-	defer close(k.ended)
-	retry := firstRetry
+// run refreshes the keys until ctx is cancelled.
+func (k *keyCache) run(ctx context.Context) {
+	defer close(k.stopped)
+	failures := 0
 	for {
-		began := time.Now()
+		started := time.Now()
 		set, err := k.fetch(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		wait := every
+		wait := refreshInterval
 		if err != nil {
-			wait, retry = retry, min(2*retry, lastRetry)
+			wait = refreshBackoff.Delay(failures)
+			failures++
 		} else {
-			retry = firstRetry
+			failures = 0
 		}
-		k.publish(ctx, set, err, began, wait)
-		if !k.rest(ctx, wait) {
+		k.publish(ctx, set, err, started, wait)
+		if !k.sleep(ctx, wait) {
 			return
 		}
 	}
 }
 
-// rest waits for the time of the next reading, or for a request that may ask for one
-// earlier. It reports false when ctx has ended.
-func (k *keys) rest(ctx context.Context, wait time.Duration) bool {
+// sleep waits until the next refresh is due or requested. It returns false if ctx is
+// cancelled.
+func (k *keyCache) sleep(ctx context.Context, wait time.Duration) bool {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {
@@ -175,27 +178,27 @@ func (k *keys) rest(ctx context.Context, wait time.Duration) bool {
 			return false
 		case <-timer.C:
 			return true
-		case <-k.wanted:
+		case <-k.requested:
 			k.mu.Lock()
-			soon := time.Since(k.tried) < pause // it asked before the reading that has just ended
+			recent := time.Since(k.triedAt) < minRefreshGap // the last refresh has served this request
 			k.mu.Unlock()
-			if !soon {
+			if !recent {
 				return true
 			}
 		}
 	}
 }
 
-// publish makes known how a reading went, and lets those go on who wait for it.
-func (k *keys) publish(ctx context.Context, set keySet, err error, began time.Time, wait time.Duration) {
+// publish stores the result of a refresh and wakes the requests that wait for it.
+func (k *keyCache) publish(ctx context.Context, set keySet, err error, started time.Time, wait time.Duration) {
 	k.mu.Lock()
 	first, recovered := k.set == nil, k.failed
-	k.tried, k.failed = time.Now(), err != nil
+	k.triedAt, k.failed = time.Now(), err != nil
 	if err == nil {
-		k.set, k.read = set, began
+		k.set, k.fetchedAt = set, started
 	}
-	close(k.next)
-	k.next = make(chan struct{})
+	close(k.refreshed)
+	k.refreshed = make(chan struct{})
 	k.mu.Unlock()
 	switch {
 	case err != nil && first:
@@ -208,8 +211,8 @@ func (k *keys) publish(ctx context.Context, set keySet, err error, began time.Ti
 }
 
 // fetch reads the discovery document and then the keys that it points to.
-func (k *keys) fetch(ctx context.Context) (keySet, error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+func (k *keyCache) fetch(ctx context.Context) (keySet, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	provider, err := oidc.NewProvider(oidc.ClientContext(ctx, k.client), k.issuer)
 	if err != nil {
@@ -243,8 +246,8 @@ func (k *keys) fetch(ctx context.Context) (keySet, error) {
 	return parseKeys(body)
 }
 
-// parseKeys takes the public keys that can verify one of our algorithms, and leaves
-// out what it does not know: an issuer may publish more than that.
+// parseKeys returns the RSA and EC public signing keys. It skips the others, because an issuer
+// may publish any kind.
 func parseKeys(body []byte) (keySet, error) {
 	var document struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -275,7 +278,7 @@ func parseKeys(body []byte) (keySet, error) {
 	return set, nil
 }
 
-// keySet is an issuer's public keys by their ids; under "", all of them.
+// keySet maps a key ID to an issuer's public keys. The entry for "" has all of them.
 type keySet map[string]*oidc.StaticKeySet
 
 func (s keySet) add(id string, key crypto.PublicKey) {
@@ -285,8 +288,8 @@ func (s keySet) add(id string, key crypto.PublicKey) {
 	s[id].PublicKeys = append(s[id].PublicKeys, key)
 }
 
-// verify tries the keys of the id that a token's header names, all if it names none.
-// The id saves work and proves nothing: a signature does.
+// verify tries the keys with the token's key ID, or all keys if it has none. The ID only saves
+// work: the signature decides.
 func (s keySet) verify(ctx context.Context, jwt string) ([]byte, error) {
 	first, _, _ := strings.Cut(jwt, ".")
 	text, err := base64.RawURLEncoding.DecodeString(first)
@@ -302,17 +305,17 @@ func (s keySet) verify(ctx context.Context, jwt string) ([]byte, error) {
 	return s[header.Key].VerifySignature(ctx, jwt)
 }
 
-// bounded is a way to the issuer on which an answer is either whole and good, or an
-// error: what reads it looks at neither its length nor, in a log, its text.
-type bounded struct{ next http.RoundTripper }
+// limitedTransport limits the size of a response and turns an error status into an error. The
+// oidc package would read a body of any size, and quote it in errors that are logged.
+type limitedTransport struct{ next http.RoundTripper }
 
-func (b bounded) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := b.next.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
 	if response.StatusCode >= 400 {
-		_ = response.Body.Close() // nothing of it is wanted
+		_ = response.Body.Close() // the body is not needed
 		return nil, fmt.Errorf("the issuer returned %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	response.Body = http.MaxBytesReader(nil, response.Body, maxDocument)

@@ -9,20 +9,20 @@ import (
 	"net/url"
 )
 
-// Settings say who may call. Their zero is an open API, which Check allows on
-// loopback only.
+// Settings configure authentication. The zero value turns it off, which Check allows only on
+// loopback.
 type Settings struct {
-	Issuer     string // whose tokens are believed; empty: no tokens
-	Audience   string // whom they must be for
+	Issuer     string // empty turns authentication off
+	Audience   string
 	RolesClaim string
 
-	Client  string // this page's id at the issuer; empty: browsers do not sign in
-	Secret  string // its secret, if it has one
-	Scope   string // what a browser's token is asked for
-	PageURL string // where browsers find the page
+	Client  string // the dashboard's OAuth client ID; empty turns browser sign-in off
+	Secret  string // optional
+	Scope   string // requested at browser sign-in
+	PageURL string // the dashboard's public URL
 }
 
-// SecretVariable is the environment's name of the client's secret.
+// SecretVariable is the environment variable that holds the client secret.
 const SecretVariable = "OIDC_CLIENT_SECRET"
 
 // Register defines the flags.
@@ -35,10 +35,10 @@ func (s *Settings) Register(flags *flag.FlagSet) {
 	flags.StringVar(&s.PageURL, "page-url", "", "public URL of the dashboard, such as https://tasks.example.com; register its path /signed-in as a redirect URI with the issuer")
 }
 
-// Required reports whether callers must bring a token.
+// Required reports whether callers must send a token.
 func (s *Settings) Required() bool { return s.Issuer != "" || s.Audience != "" }
 
-// Check holds the settings against the address that the API is offered at.
+// Check validates the settings for an API that listens on the given address.
 func (s *Settings) Check(listen string) error {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
@@ -66,14 +66,14 @@ func (s *Settings) Check(listen string) error {
 	return errors.Join(append(errs, s.checkClient())...)
 }
 
-// checkClient holds together what browsers sign in by.
+// checkClient validates the settings for browser sign-in.
 func (s *Settings) checkClient() error {
 	if s.Client == "" {
 		return nil
 	}
-	at, err := url.Parse(s.PageURL)
-	if err != nil || at.Host == "" || at.User != nil || at.RawQuery != "" || at.Fragment != "" || at.Path != "" && at.Path != "/" ||
-		at.Scheme != "https" && (at.Scheme != "http" || !loopback(at.Hostname())) {
+	u, err := url.Parse(s.PageURL)
+	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Path != "" && u.Path != "/" ||
+		u.Scheme != "https" && (u.Scheme != "http" || !loopback(u.Hostname())) {
 		return errors.New("-oidc-client requires -page-url: set it to the dashboard's https URL, without a path (http is allowed only on loopback)")
 	}
 	if s.Scope == "" {
@@ -86,16 +86,15 @@ func checkIssuer(issuer string) error {
 	if issuer == "" {
 		return errors.New("-oidc-audience requires -oidc-issuer: set it to the URL of the token issuer")
 	}
-	at, err := url.Parse(issuer)
-	if err != nil || at.Scheme != "https" || at.Host == "" || at.User != nil || at.RawQuery != "" || at.Fragment != "" {
-		// It is not quoted: a password may be in it.
+	u, err := url.Parse(issuer)
+	if err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+		// The URL is not quoted, because it may contain a password.
 		return errors.New("-oidc-issuer must be an https URL without user, query or fragment: copy it exactly from a token's iss claim")
 	}
 	return nil
 }
 
-// loopback reports whether a host, without port, is this machine's own loopback by
-// its name or address.
+// loopback reports whether host, without a port, is a loopback name or address.
 func loopback(host string) bool {
 	if host == "localhost" {
 		return true

@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-func TestOffLoopbackNothingIsOfferedWithoutSignIn(t *testing.T) {
+func TestSettings_RequireAuthenticationOffLoopback(t *testing.T) {
 	entra := Settings{Issuer: "https://login.microsoftonline.com/t/v2.0", Audience: "a", RolesClaim: "roles"}
 	for _, test := range []struct {
 		listen string
 		s      Settings
-		want   string // part of the error; "": none
+		want   string // part of the error; "" for no error
 	}{
 		{"127.0.0.1:8080", Settings{}, ""},
 		{"localhost:0", Settings{}, ""},
@@ -44,6 +44,6 @@ func TestOffLoopbackNothingIsOfferedWithoutSignIn(t *testing.T) {
 		}
 	}
 	if _, err := New(Options{Address: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 4), Port: 8080}}); err == nil {
-		t.Error("a name that led off loopback was taken")
+		t.Error("New accepted a non-loopback address without authentication")
 	}
 }

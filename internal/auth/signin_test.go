@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// signing is a guard that browsers sign in to.
-func signing(t *testing.T) *bench {
+// startWithSignIn returns a Middleware with browser sign-in configured.
+func startWithSignIn(t *testing.T) *testAuth {
 	t.Helper()
-	b := served(t)
-	b.guard.o.Client, b.guard.o.Scope, b.guard.o.PageURL, b.guard.o.Secret = "page", "api://oneeffect/.default", "https://tasks.example/", "secret"
+	b := startWithTLSIssuer(t)
+	b.middleware.opts.Client, b.middleware.opts.Scope, b.middleware.opts.PageURL, b.middleware.opts.Secret = "page", "api://oneeffect/.default", "https://tasks.example/", "secret"
 	return b
 }
 
-// browse is a browser's request, with the cookies that it has.
-func (b *bench) browse(method, path string, jar map[string]*http.Cookie, header ...string) *httptest.ResponseRecorder {
+// browse sends a request as a browser would, and updates its cookie jar.
+func (b *testAuth) browse(method, path string, jar map[string]*http.Cookie, header ...string) *httptest.ResponseRecorder {
 	b.t.Helper()
 	r := httptest.NewRequestWithContext(b.t.Context(), method, path, nil)
 	r.Header.Set("Accept", "text/html")
@@ -31,10 +31,10 @@ func (b *bench) browse(method, path string, jar map[string]*http.Cookie, header 
 		r.AddCookie(c)
 	}
 	w := httptest.NewRecorder()
-	b.guard.Handler(who).ServeHTTP(w, r)
+	b.middleware.Handler(echoCaller).ServeHTTP(w, r)
 	for _, c := range w.Result().Cookies() {
 		if !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteLaxMode || c.Path != "/" || c.Domain != "" || !strings.HasPrefix(c.Name, "__Host-") {
-			b.t.Errorf("a cookie that others can use: %s", c.Name)
+			b.t.Errorf("insecure cookie: %s", c.Name)
 		}
 		if delete(jar, c.Name); c.MaxAge > 0 {
 			jar[c.Name] = c
@@ -43,11 +43,12 @@ func (b *bench) browse(method, path string, jar map[string]*http.Cookie, header 
 	return w
 }
 
-// begin opens a page, and is where the issuer is asked to sign somebody in.
-func (b *bench) begin(path string, jar map[string]*http.Cookie) url.Values {
+// startSignIn opens a page, follows the redirects and returns the authorization request's
+// query.
+func (b *testAuth) startSignIn(path string, jar map[string]*http.Cookie) url.Values {
 	b.t.Helper()
 	w := b.browse(http.MethodGet, path, jar)
-	if w.Code != http.StatusSeeOther || !strings.HasPrefix(w.Header().Get("Location"), SignIn+"?to=") {
+	if w.Code != http.StatusSeeOther || !strings.HasPrefix(w.Header().Get("Location"), signInPath+"?to=") {
 		b.t.Fatalf("%s: %d to %q", path, w.Code, w.Header().Get("Location"))
 	}
 	w = b.browse(http.MethodGet, w.Header().Get("Location"), jar)
@@ -58,37 +59,37 @@ func (b *bench) begin(path string, jar map[string]*http.Cookie) url.Values {
 	return at.Query()
 }
 
-func TestABrowserSignsInWithACodeAndAVerifier(t *testing.T) { // A6
-	b, jar := signing(t), map[string]*http.Cookie{}
-	asked := b.begin("/executions/82f3?x=1", jar)
+func TestSignIn_UsesAuthorizationCodeWithPKCE(t *testing.T) { // A6
+	b, jar := startWithSignIn(t), map[string]*http.Cookie{}
+	query := b.startSignIn("/executions/82f3?x=1", jar)
 	for name, want := range map[string]string{"client_id": "page", "response_type": "code", "redirect_uri": "https://tasks.example/signed-in", "scope": "api://oneeffect/.default", "code_challenge_method": "S256", "tenant": "t"} {
-		if asked.Get(name) != want {
-			t.Errorf("%s is %q, want %q", name, asked.Get(name), want)
+		if query.Get(name) != want {
+			t.Errorf("%s is %q, want %q", name, query.Get(name), want)
 		}
 	}
 	token := b.ec.token(t, b.url, nil)
 	b.set(func() {
 		b.token = func(form url.Values) (int, any) {
 			digest := sha256.Sum256([]byte(form.Get("code_verifier")))
-			if form.Get("code") != "c0de" || base64.RawURLEncoding.EncodeToString(digest[:]) != asked.Get("code_challenge") || form.Get("redirect_uri") != "https://tasks.example/signed-in" {
+			if form.Get("code") != "c0de" || base64.RawURLEncoding.EncodeToString(digest[:]) != query.Get("code_challenge") || form.Get("redirect_uri") != "https://tasks.example/signed-in" {
 				return http.StatusBadRequest, nil
 			}
 			return http.StatusOK, map[string]any{"access_token": token, "token_type": "Bearer", "expires_in": 3600}
 		}
 	})
-	w := b.browse(http.MethodGet, SignedIn+"?code=c0de&state="+asked.Get("state"), jar)
+	w := b.browse(http.MethodGet, callbackPath+"?code=c0de&state="+query.Get("state"), jar)
 	if w.Code != http.StatusSeeOther || w.Header().Get("Location") != "/executions/82f3?x=1" || len(jar) != 1 {
 		t.Fatalf("%d to %q with %d cookies: %s", w.Code, w.Header().Get("Location"), len(jar), w.Body)
 	}
 	if life := time.Duration(jar[tokenCookie].MaxAge) * time.Second; life > time.Hour || life < 58*time.Minute {
-		t.Errorf("kept for %v, and the token is good for an hour", life)
+		t.Errorf("cookie lifetime = %v, want the token's hour", life)
 	}
 	if w := b.browse(http.MethodGet, "/", jar); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"name":"ada"`) {
 		t.Errorf("signed in: %d %s", w.Code, w.Body)
 	}
-	b.quiet(token, b.browse(http.MethodGet, "/", jar))
-	// The same code and state once more: the browser has forgotten what they belong to.
-	if w := b.browse(http.MethodGet, SignedIn+"?code=c0de&state="+asked.Get("state"), jar); w.Code != http.StatusUnauthorized {
+	b.assertNoLeak(token, b.browse(http.MethodGet, "/", jar))
+	// Replaying the code and state fails, because the flow cookie is gone.
+	if w := b.browse(http.MethodGet, callbackPath+"?code=c0de&state="+query.Get("state"), jar); w.Code != http.StatusUnauthorized {
 		t.Errorf("again: %d", w.Code)
 	}
 	if w := b.browse(http.MethodPost, SignOut, jar, "Origin", "https://evil.example"); w.Code != http.StatusForbidden || len(jar) != 1 {
@@ -99,8 +100,8 @@ func TestABrowserSignsInWithACodeAndAVerifier(t *testing.T) { // A6
 	}
 }
 
-func TestASignInThatIsNotThisBrowsersOwnIsRefused(t *testing.T) { // A6
-	b := signing(t)
+func TestSignIn_RejectsAnInvalidCallback(t *testing.T) { // A6
+	b := startWithSignIn(t)
 	for name, test := range map[string]struct {
 		token func(form url.Values) (int, any)
 		query func(state string) string
@@ -110,82 +111,82 @@ func TestASignInThatIsNotThisBrowsersOwnIsRefused(t *testing.T) { // A6
 		"no state":                 {nil, func(string) string { return "code=c" }, true},
 		"another browser":          {nil, func(state string) string { return "code=c&state=" + state }, false},
 		"denied":                   {nil, func(state string) string { return "error=access_denied&state=" + state }, true},
-		"the code is not taken":    {func(url.Values) (int, any) { return http.StatusBadRequest, nil }, func(state string) string { return "code=c&state=" + state }, true},
-		"a token for another API":  {b.gives(map[string]any{"aud": "other"}), func(state string) string { return "code=c&state=" + state }, true},
-		"a token that has expired": {b.gives(map[string]any{"exp": time.Now().Add(-time.Hour).Unix()}), func(state string) string { return "code=c&state=" + state }, true},
+		"the code is rejected":     {func(url.Values) (int, any) { return http.StatusBadRequest, nil }, func(state string) string { return "code=c&state=" + state }, true},
+		"a token for another API":  {b.tokenEndpoint(map[string]any{"aud": "other"}), func(state string) string { return "code=c&state=" + state }, true},
+		"a token that has expired": {b.tokenEndpoint(map[string]any{"exp": time.Now().Add(-time.Hour).Unix()}), func(state string) string { return "code=c&state=" + state }, true},
 		"no token": {func(url.Values) (int, any) {
 			return http.StatusOK, map[string]any{"access_token": "x", "token_type": "Bearer"}
 		}, func(state string) string { return "code=c&state=" + state }, true},
-		"a token too long for a browser": {b.gives(map[string]any{"filler": strings.Repeat("x", 3500)}), func(state string) string { return "code=c&state=" + state }, true},
+		"a token too long for a browser": {b.tokenEndpoint(map[string]any{"filler": strings.Repeat("x", 3500)}), func(state string) string { return "code=c&state=" + state }, true},
 	} {
 		jar := map[string]*http.Cookie{}
-		asked := b.begin("/", jar)
+		query := b.startSignIn("/", jar)
 		b.set(func() { b.token = test.token })
 		if !test.jar {
 			jar = map[string]*http.Cookie{}
 		}
-		w := b.browse(http.MethodGet, SignedIn+"?"+test.query(asked.Get("state")), jar)
+		w := b.browse(http.MethodGet, callbackPath+"?"+test.query(query.Get("state")), jar)
 		if w.Code != http.StatusUnauthorized || len(jar) != 0 || b.problemOf(w) == "" {
 			t.Errorf("%s: %d, %d cookies: %s", name, w.Code, len(jar), w.Body)
 		}
 	}
 }
 
-func (b *bench) gives(change map[string]any) func(url.Values) (int, any) {
+func (b *testAuth) tokenEndpoint(change map[string]any) func(url.Values) (int, any) {
 	token := b.ec.token(b.t, b.url, change)
 	return func(url.Values) (int, any) {
 		return http.StatusOK, map[string]any{"access_token": token, "token_type": "Bearer"}
 	}
 }
 
-func TestACookieIsHeldToTheRulesOfAToken(t *testing.T) { // A1 A6
-	b := signing(t)
-	kept := func(token string) map[string]*http.Cookie {
+func TestCookie_IsCheckedLikeABearerToken(t *testing.T) { // A1 A6
+	b := startWithSignIn(t)
+	cookieJar := func(token string) map[string]*http.Cookie {
 		return map[string]*http.Cookie{tokenCookie: {Name: tokenCookie, Value: token}}
 	}
-	reader := b.ec.token(t, b.url, map[string]any{"roles": []string{"read"}})
+	readerToken := b.ec.token(t, b.url, map[string]any{"roles": []string{"read"}})
 	for name, test := range map[string]struct {
 		method, path, token string
 		header              []string
 		want                int
 	}{
-		"reads":                             {http.MethodGet, "/", reader, nil, http.StatusOK},
-		"may not cancel":                    {http.MethodPost, "/executions/82f3/cancel", reader, nil, http.StatusForbidden},
-		"may not, and is not sent in rings": {http.MethodGet, "/", b.ec.token(t, b.url, map[string]any{"roles": []string{"submit"}}), nil, http.StatusForbidden},
-		"an expired one is renewed":         {http.MethodGet, "/", b.ec.token(t, b.url, map[string]any{"exp": time.Now().Add(-time.Hour).Unix()}), nil, http.StatusSeeOther},
-		"the header goes first":             {http.MethodGet, "/", reader, []string{"Authorization", "Bearer x.y.z"}, http.StatusSeeOther},
-		"a program is told, not led":        {http.MethodGet, "/", "", []string{"Accept", "application/json"}, http.StatusUnauthorized},
-		"the API too":                       {http.MethodGet, "/v1/executions", "", nil, http.StatusUnauthorized},
-		"live too":                          {http.MethodGet, "/live", "", []string{"Accept", "text/event-stream"}, http.StatusUnauthorized},
+		"reads":                                  {http.MethodGet, "/", readerToken, nil, http.StatusOK},
+		"may not cancel":                         {http.MethodPost, "/executions/82f3/cancel", readerToken, nil, http.StatusForbidden},
+		"a missing role causes no redirect loop": {http.MethodGet, "/", b.ec.token(t, b.url, map[string]any{"roles": []string{"submit"}}), nil, http.StatusForbidden},
+		"an expired one is renewed":              {http.MethodGet, "/", b.ec.token(t, b.url, map[string]any{"exp": time.Now().Add(-time.Hour).Unix()}), nil, http.StatusSeeOther},
+		"the header takes precedence":            {http.MethodGet, "/", readerToken, []string{"Authorization", "Bearer x.y.z"}, http.StatusSeeOther},
+		"a JSON client is not redirected":        {http.MethodGet, "/", "", []string{"Accept", "application/json"}, http.StatusUnauthorized},
+		"the API does not redirect":              {http.MethodGet, "/v1/executions", "", nil, http.StatusUnauthorized},
+		"the stream does not redirect":           {http.MethodGet, "/live", "", []string{"Accept", "text/event-stream"}, http.StatusUnauthorized},
 	} {
-		if w := b.browse(test.method, test.path, kept(test.token), test.header...); w.Code != test.want {
+		if w := b.browse(test.method, test.path, cookieJar(test.token), test.header...); w.Code != test.want {
 			t.Errorf("%s: %d, want %d", name, w.Code, test.want)
 		}
 	}
 	for _, to := range []string{"//evil.example", "https://evil.example", "/\\evil.example", "x"} {
-		if got := local(to); got != "/" {
+		if got := localPath(to); got != "/" {
 			t.Errorf("%q leads to %q", to, got)
 		}
 	}
-	b.guard.o.Client = ""
-	if w := b.browse(http.MethodGet, "/", kept(reader)); w.Code != http.StatusUnauthorized {
-		t.Errorf("nobody signs in here: %d", w.Code)
+	b.middleware.opts.Client = ""
+	if w := b.browse(http.MethodGet, "/", cookieJar(readerToken)); w.Code != http.StatusUnauthorized {
+		t.Errorf("a cookie without sign-in configured: %d", w.Code)
 	}
 }
 
-func TestWhatBrowsersSignInByIsHeldTogether(t *testing.T) {
+func TestSettings_ValidateBrowserSignIn(t *testing.T) {
 	good := Settings{Issuer: "https://i.example", Audience: "a", RolesClaim: "roles", Client: "c", Scope: "s", PageURL: "https://tasks.example"}
 	for name, test := range map[string]struct {
 		change func(*Settings)
 		want   string
 	}{
-		"as it should be": {func(*Settings) {}, ""},
-		"on this machine": {func(s *Settings) { s.PageURL = "http://localhost:8080/" }, ""},
-		"not over TLS":    {func(s *Settings) { s.PageURL = "http://tasks.example" }, "-page-url"},
-		"with a path":     {func(s *Settings) { s.PageURL = "https://tasks.example/page" }, "-page-url"},
-		"no page":         {func(s *Settings) { s.PageURL = "" }, "-page-url"},
-		"no scope":        {func(s *Settings) { s.Scope = "" }, "-oidc-scope"},
-		"nobody is asked": {func(s *Settings) { s.Issuer, s.Audience = "", "" }, "-oidc-issuer"},
+		"valid":        {func(*Settings) {}, ""},
+		"on loopback":  {func(s *Settings) { s.PageURL = "http://localhost:8080/" }, ""},
+		"not over TLS": {func(s *Settings) { s.PageURL = "http://tasks.example" }, "-page-url"},
+		"with a path":  {func(s *Settings) { s.PageURL = "https://tasks.example/page" }, "-page-url"},
+		"no URL":       {func(s *Settings) { s.PageURL = "" }, "-page-url"},
+		"no scope":     {func(s *Settings) { s.Scope = "" }, "-oidc-scope"},
+		"no issuer":    {func(s *Settings) { s.Issuer, s.Audience = "", "" }, "-oidc-issuer"},
 	} {
 		s := good
 		test.change(&s)

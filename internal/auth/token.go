@@ -15,22 +15,17 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 )
 
-// skew is what the issuer's clock and ours may differ by.
-const skew = time.Minute
+const (
+	maxSkew    = time.Minute // between the issuer's clock and ours
+	maxToken   = 8 << 10     // bytes; checked before parsing
+	maxSubject = 255         // the limit in OpenID Connect
+)
 
-// maxToken bounds a token before anything of it is read.
-const maxToken = 8 << 10
+// algorithms are asymmetric. "none" is excluded, and so is HMAC, with which anyone could sign
+// a token by using a published key as the secret.
+var algorithms = []string{oidc.RS256, oidc.RS384, oidc.RS512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.ES256, oidc.ES384, oidc.ES512}
 
-// maxSubject is the longest subject by OpenID Connect.
-const maxSubject = 255
-
-// algorithms are those whose verifying key cannot sign. "none" is not among them,
-// and no HMAC, for which a published key would do as the secret.
-func algorithms() []string {
-	return []string{oidc.RS256, oidc.RS384, oidc.RS512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.ES256, oidc.ES384, oidc.ES512}
-}
-
-// Why a token is refused, in words that say nothing of it.
+// Reasons for rejecting a token. None of them quotes it (A4).
 var (
 	errNoToken   = errors.New("sign in: send a bearer token in the Authorization header; tokens sent elsewhere are ignored")
 	errMalformed = errors.New("the Authorization header is malformed: send exactly one, in the form Bearer TOKEN")
@@ -46,50 +41,50 @@ var (
 	errInvalid   = errors.New("the token is not valid")
 )
 
-// authenticate says who asks, by their token.
-func (g *Guard) authenticate(r *http.Request) (api.Principal, error) {
+// authenticate returns the caller that the request's token identifies.
+func (m *Middleware) authenticate(r *http.Request) (api.Principal, error) {
 	headers := r.Header["Authorization"]
-	if kept, err := r.Cookie(tokenCookie); err == nil && len(headers) == 0 && g.o.Client != "" {
-		headers = []string{"Bearer " + kept.Value}
+	if cookie, err := r.Cookie(tokenCookie); err == nil && len(headers) == 0 && m.opts.Client != "" {
+		headers = []string{"Bearer " + cookie.Value}
 	}
-	raw, err := bearer(headers)
+	raw, err := bearerToken(headers)
 	if err != nil {
 		return api.Principal{}, err
 	}
-	who, _, err := g.believe(r.Context(), raw)
-	return who, err
+	caller, _, err := m.verifyToken(r.Context(), raw)
+	return caller, err
 }
 
-// believe says whose a token is, and until when it is good.
-func (g *Guard) believe(ctx context.Context, raw string) (api.Principal, time.Time, error) {
-	nobody := api.Principal{}
-	seen := &witness{keys: g.keys}
-	token, err := oidc.NewVerifier(g.o.Issuer, seen, &oidc.Config{
-		ClientID: g.o.Audience, SupportedSigningAlgs: algorithms(),
-		Now: func() time.Time { return time.Now().Add(-skew) }, // of the expiry; the rest is in timely
+// verifyToken returns the token's caller and expiry.
+func (m *Middleware) verifyToken(ctx context.Context, raw string) (api.Principal, time.Time, error) {
+	none := api.Principal{}
+	signature := &signatureCheck{keys: m.keys}
+	token, err := oidc.NewVerifier(m.opts.Issuer, signature, &oidc.Config{
+		ClientID: m.opts.Audience, SupportedSigningAlgs: algorithms,
+		Now: func() time.Time { return time.Now().Add(-maxSkew) }, // for exp; checkNotBefore covers nbf and iat
 	}).Verify(ctx, raw)
 	if err != nil {
-		return nobody, time.Time{}, seen.explain(err, g.o.Settings)
+		return none, time.Time{}, signature.explain(err, m.opts.Settings)
 	}
 	var claims map[string]json.RawMessage
 	if err := token.Claims(&claims); err != nil {
-		return nobody, time.Time{}, errInvalid
+		return none, time.Time{}, errInvalid
 	}
-	if err := timely(claims); err != nil {
-		return nobody, time.Time{}, err
+	if err := checkNotBefore(claims); err != nil {
+		return none, time.Time{}, err
 	}
-	if !usable(token.Subject) {
-		return nobody, time.Time{}, errSubject
+	if !validSubject(token.Subject) {
+		return none, time.Time{}, errSubject
 	}
-	roles, err := rolesOf(claims[g.o.RolesClaim])
+	roles, err := rolesOf(claims[m.opts.RolesClaim])
 	if err != nil {
-		return nobody, time.Time{}, err
+		return none, time.Time{}, err
 	}
 	return api.Principal{Name: token.Subject, Roles: roles}, token.Expiry, nil
 }
 
-// bearer is the token in a request's Authorization headers.
-func bearer(headers []string) (string, error) {
+// bearerTokenToken returns the token in a request's Authorization headers.
+func bearerToken(headers []string) (string, error) {
 	if len(headers) == 0 {
 		return "", errNoToken
 	}
@@ -108,33 +103,33 @@ func bearer(headers []string) (string, error) {
 	return token, nil
 }
 
-// witness checks one token's signature and remembers how that went, since the
-// verifier's errors are text, and text that quotes the token.
-type witness struct {
-	keys   *keys
-	signed []byte // claims whose signature is good
-	err    error
+// signatureCheck verifies one token's signature and records the result. The oidc package's
+// errors cannot be used instead: they are untyped and quote the token.
+type signatureCheck struct {
+	keys    *keyCache
+	payload []byte // the payload, if its signature is valid
+	err     error
 }
 
 // VerifySignature implements oidc.KeySet.
-func (s *witness) VerifySignature(ctx context.Context, jwt string) ([]byte, error) {
-	s.signed, s.err = s.keys.verify(ctx, jwt)
-	return s.signed, s.err
+func (s *signatureCheck) VerifySignature(ctx context.Context, jwt string) ([]byte, error) {
+	s.payload, s.err = s.keys.verify(ctx, jwt)
+	return s.payload, s.err
 }
 
-// explain finds the words for a refusal. It decides nothing: the verifier has.
-func (s *witness) explain(refused error, want Settings) error {
+// explain returns the error to report for a token that the verifier has rejected.
+func (s *signatureCheck) explain(verifyErr error, want Settings) error {
 	var claims struct {
 		Issuer   string          `json:"iss"`
 		Audience json.RawMessage `json:"aud"`
 	}
-	_, expired := errors.AsType[*oidc.TokenExpiredError](refused)
+	_, expired := errors.AsType[*oidc.TokenExpiredError](verifyErr)
 	switch {
 	case errors.Is(s.err, errNoKeys):
 		return errNoKeys
-	case s.signed == nil:
+	case s.payload == nil:
 		return errNotSigned
-	case json.Unmarshal(s.signed, &claims) != nil:
+	case json.Unmarshal(s.payload, &claims) != nil:
 		return errInvalid
 	case claims.Issuer != want.Issuer:
 		return errIssuer
@@ -146,10 +141,9 @@ func (s *witness) explain(refused error, want Settings) error {
 	return errInvalid
 }
 
-// timely holds the beginning of a token's time to our own bound: the verifier's
-// allows five minutes.
-func timely(claims map[string]json.RawMessage) error {
-	latest := float64(time.Now().Add(skew).Unix())
+// checkNotBefore applies maxSkew to nbf and iat. The oidc package allows five minutes.
+func checkNotBefore(claims map[string]json.RawMessage) error {
+	latest := float64(time.Now().Add(maxSkew).Unix())
 	for _, name := range []string{"nbf", "iat"} {
 		text, ok := claims[name]
 		if !ok {
@@ -166,24 +160,22 @@ func timely(claims map[string]json.RawMessage) error {
 	return nil
 }
 
-// usable reports whether a subject can be somebody's name: it is part of digests
-// and stands in histories.
-func usable(subject string) bool {
+// validSubject reports whether a subject is safe to use in digests and execution histories.
+func validSubject(subject string) bool {
 	return subject != "" && len(subject) <= maxSubject && !strings.ContainsFunc(subject, func(c rune) bool { return c < ' ' || c > '~' })
 }
 
-// rolesOf are the roles in a claim, those that are not ours left out. No claim is no
-// role: who has none may be known to the issuer, and to nobody here.
+// rolesOf returns the known roles in a claim. A token without the claim has no roles.
 func rolesOf(claim json.RawMessage) ([]api.Role, error) {
 	if claim == nil {
 		return nil, nil
 	}
-	named := stringsOf(claim)
-	if named == nil {
+	names := stringsOf(claim)
+	if names == nil {
 		return nil, errRoles
 	}
 	var roles []api.Role
-	for _, name := range named {
+	for _, name := range names {
 		switch role := api.Role(name); role {
 		case api.Read, api.Submit, api.Operate:
 			roles = append(roles, role)
@@ -192,16 +184,16 @@ func rolesOf(claim json.RawMessage) ([]api.Role, error) {
 	return roles, nil
 }
 
-// stringsOf is a claim that is a list of strings, or one string of words; nil if it
-// is neither.
+// stringsOf decodes a list of strings or a space-separated string. It returns nil for anything
+// else.
 func stringsOf(claim json.RawMessage) []string {
 	list := []string{}
 	if json.Unmarshal(claim, &list) == nil {
 		return list
 	}
-	var words string
-	if json.Unmarshal(claim, &words) != nil {
+	var text string
+	if json.Unmarshal(claim, &text) != nil {
 		return nil
 	}
-	return strings.Fields(words)
+	return strings.Fields(text)
 }

@@ -74,7 +74,7 @@ func (p *pipes) cut() {
 // and a watch of it; all in one bubble.
 type stage struct {
 	t       *testing.T
-	page    *dashboard.Page
+	page    *dashboard.Server
 	network *pipes
 	before  func(w http.ResponseWriter, r *http.Request) (done bool) // nil: nothing stands before the page
 

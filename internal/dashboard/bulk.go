@@ -15,7 +15,7 @@ const (
 )
 
 type bulkPage struct {
-	frame
+	layout
 	Action   string
 	Request  orchestrator.BulkRequest
 	Response orchestrator.BulkResponse
@@ -25,24 +25,24 @@ type bulkPage struct {
 }
 
 // bulk previews a replay or discard, and performs it once confirmed.
-func (p *Page) bulk(w http.ResponseWriter, r *http.Request, action string) {
+func (s *Server) bulk(w http.ResponseWriter, r *http.Request, action string) {
 	if !readForm(w, r) {
 		return
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bulkTimeout)) // not every writer has a deadline
-	data := bulkPage{frame: p.frame(r, "Bulk "+action, lettersPath), Action: action, Next: r.PostForm.Get("next")}
+	data := bulkPage{layout: s.layout(r, "Bulk "+action, deadLettersPath), Action: action, Next: r.PostForm.Get("next")}
 	if err := json.Unmarshal([]byte(r.PostForm.Get("request")), &data.Request); err != nil {
-		p.fail(w, r, lettersPath, invalid("the selection cannot be read; reload the page"))
+		s.renderError(w, r, deadLettersPath, invalid("the selection cannot be read; reload the page"))
 		return
 	}
 	data.Request.Reason, data.Request.Limit = r.PostForm.Get("reason"), bulkLimit
 	data.Request.DryRun = r.PostForm.Get("confirm") != "yes"
-	_, err := p.ask(r, http.MethodPost, "/v1/dead-letters/"+action, nil, data.Request, &data.Response)
+	_, err := s.call(r, http.MethodPost, "/v1/dead-letters/"+action, nil, data.Request, &data.Response)
 	if err == nil && data.Response.Next != nil && data.Next == "" {
 		data.Next, err = encodeRequest(*data.Response.Next)
 	}
 	if err != nil {
-		p.fail(w, r, lettersPath, err)
+		s.renderError(w, r, deadLettersPath, err)
 		return
 	}
 	sequences := []int64{}
@@ -55,7 +55,7 @@ func (p *Page) bulk(w http.ResponseWriter, r *http.Request, action string) {
 		}
 	}
 	data.Confirm = orchestrator.BulkRequest{From: data.Request.From, Filter: &orchestrator.LetterFilter{Sequences: sequences}}
-	p.show(w, r, http.StatusOK, "bulk.html", data)
+	s.render(w, r, http.StatusOK, "bulk.html", data)
 }
 
 func encodeRequest(request orchestrator.BulkRequest) (string, error) {

@@ -14,17 +14,17 @@ import (
 
 // executionPage is the page of one execution.
 type executionPage struct {
-	frame
-	Execution api.View
-	ETag      string
-	Line      diagram.Timeline
-	Diagram   diagram.Diagram
-	SVG       template.HTML
-	Payload   string
-	Cut       bool // the payload is longer
-	Done      string
-	Refused   string     // the action that was
-	Form      url.Values // what its form was sent with
+	layout
+	Execution        api.View
+	ETag             string
+	Timeline         diagram.Timeline
+	Diagram          diagram.Diagram
+	SVG              template.HTML
+	Payload          string
+	PayloadTruncated bool
+	Done             string     // the success message
+	RejectedAction   string     // the action that the API rejected
+	Form             url.Values // the rejected form's values
 }
 
 // OffersAssertion reports whether the replay form lets the operator assert that the failed
@@ -48,57 +48,56 @@ func (p executionPage) CancelCondition() string {
 	return p.ETag
 }
 
-// Kept is what was written in a form that was refused.
-func (p executionPage) Kept(action, field string) string {
-	if p.Refused != action {
+// FormValue returns what the user entered in a rejected form, so that it need not be retyped.
+func (p executionPage) FormValue(action, field string) string {
+	if p.RejectedAction != action {
 		return ""
 	}
 	return p.Form.Get(field)
 }
 
-// refusal is what was asked for and refused, and why; its zero: nothing was.
-type refusal struct {
+// rejectedForm is a form that the API rejected. The zero value means none.
+type rejectedForm struct {
 	action  string
 	form    url.Values
 	problem *problem
 }
 
-// maxPayload bounds what a page shows of a payload.
+// maxPayload is the number of payload bytes that a page shows.
 const maxPayload = 16 << 10
 
-func (p *Page) execution(w http.ResponseWriter, r *http.Request, escaped string) {
+func (s *Server) execution(w http.ResponseWriter, r *http.Request, escaped string) {
 	id, err := url.PathUnescape(escaped)
 	if err != nil {
-		p.o.API.ServeHTTP(w, r)
+		s.opts.API.ServeHTTP(w, r)
 		return
 	}
-	p.showExecution(w, r, id, http.StatusOK, refusal{})
+	s.showExecution(w, r, id, http.StatusOK, rejectedForm{})
 }
 
-// showExecution shows an execution as it stands, and beside it why something that was
-// asked for was refused.
-func (p *Page) showExecution(w http.ResponseWriter, r *http.Request, id string, status int, was refusal) {
-	data := executionPage{frame: p.frame(r, id, "/"), Refused: was.action, Form: was.form}
-	data.Live = p.Live.Now()
-	etag, err := p.ask(r, http.MethodGet, of(id, ""), nil, nil, &data.Execution)
+// showExecution renders the current execution, with the error of a rejected form, if any.
+func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string, status int, rejected rejectedForm) {
+	data := executionPage{layout: s.layout(r, id, "/"), RejectedAction: rejected.action, Form: rejected.form}
+	data.LastEventID = s.Live.LastEventID()
+	etag, err := s.call(r, http.MethodGet, executionPath(id), nil, nil, &data.Execution)
 	if err == nil {
-		_, err = p.ask(r, http.MethodGet, of(id, "/timeline"), nil, nil, &data.Line)
+		err = s.get(r, executionPath(id)+"/timeline", &data.Timeline)
 	}
 	if err != nil {
-		p.fail(w, r, "/", err)
+		s.renderError(w, r, "/", err)
 		return
 	}
-	data.ETag, data.Problem = etag, was.problem
-	data.Diagram = diagram.Of(data.Line)
-	data.SVG = template.HTML(diagram.SVG(data.Diagram)) //nolint:gosec // its promise G3: no foreign markup is in it
-	data.Payload, data.Cut = pretty(data.Execution.Payload)
-	if done := r.URL.Query().Get("done"); was.problem == nil && confirmations[done] != "" {
-		data.Done = done
+	data.ETag, data.Problem = etag, rejected.problem
+	data.Diagram = diagram.Of(data.Timeline)
+	data.SVG = template.HTML(diagram.SVG(data.Diagram)) //nolint:gosec // the SVG escapes all input (diagram/G3)
+	data.Payload, data.PayloadTruncated = pretty(data.Execution.Payload)
+	if rejected.problem == nil {
+		data.Done = confirmations[r.URL.Query().Get("done")]
 	}
-	p.show(w, r, status, "execution.html", data)
+	s.render(w, r, status, "execution.html", data)
 }
 
-func pretty(payload jsontext.Value) (text string, cut bool) {
+func pretty(payload jsontext.Value) (text string, truncated bool) {
 	if len(payload) > maxPayload {
 		return string(payload[:maxPayload]), true
 	}

@@ -13,69 +13,67 @@ import (
 
 // listPage is the front page.
 type listPage struct {
-	frame
+	layout
 	Executions []api.Row
 	Order      string
 	AsOf       time.Time
 	Next       string
-	Statuses   []choice
+	Statuses   []statusCheckbox
 	Type       string
 	Text       string
-	First      bool // the newest page, and so a live one
+	First      bool // only the first page gets live updates
 	Filtered   bool
 }
 
-// choice is one box of the filter.
-type choice struct {
+// statusCheckbox is one option of the status filter.
+type statusCheckbox struct {
 	Value   execution.Status
 	Checked bool
 }
 
-// list shows executions. What is searched for by its whole id is found however old it
-// is.
-func (p *Page) list(w http.ResponseWriter, r *http.Request) {
+// list shows executions. A search for an exact ID redirects to that execution, whatever its
+// age.
+func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	data := listPage{frame: p.frame(r, "Executions", "/"), Type: query.Get("type"), Text: query.Get("q"), First: query.Get("after") == ""}
-	data.Live = p.Live.Now() // before looking: what comes in between is told again
-	if p.known(r, data.Text) {
+	data := listPage{layout: s.layout(r, "Executions", "/"), Type: query.Get("type"), Text: query.Get("q"), First: query.Get("after") == ""}
+	data.LastEventID = s.Live.LastEventID() // before the read, so that no change is missed
+	if s.executionExists(r, data.Text) {
 		http.Redirect(w, r, "/executions/"+url.PathEscape(data.Text), http.StatusSeeOther)
 		return
 	}
-	asked := url.Values{"details": {"true"}}
+	apiQuery := url.Values{"details": {"true"}}
 	for _, name := range []string{"status", "type", "q", "after", "limit"} {
 		for _, value := range query[name] {
 			if value != "" {
-				asked.Add(name, value)
+				apiQuery.Add(name, value)
 			}
 		}
 	}
-	for _, s := range execution.Statuses() {
-		data.Statuses = append(data.Statuses, choice{s, slices.Contains(query["status"], string(s))})
+	for _, status := range execution.Statuses() {
+		data.Statuses = append(data.Statuses, statusCheckbox{status, slices.Contains(query["status"], string(status))})
 	}
-	data.Filtered = asked.Has("status") || asked.Has("type") || asked.Has("q")
-	var answered struct {
+	data.Filtered = apiQuery.Has("status") || apiQuery.Has("type") || apiQuery.Has("q")
+	var response struct {
 		Executions []api.Row `json:"executions"`
 		Order      string    `json:"order"`
 		AsOf       time.Time `json:"asOf"`
 		Next       string    `json:"next"`
 	}
-	if _, err := p.ask(r, http.MethodGet, "/v1/executions?"+asked.Encode(), nil, nil, &answered); err != nil {
-		p.fail(w, r, "/", err)
+	if err := s.get(r, "/v1/executions?"+apiQuery.Encode(), &response); err != nil {
+		s.renderError(w, r, "/", err)
 		return
 	}
-	data.Executions, data.Order, data.AsOf = answered.Executions, answered.Order, answered.AsOf
-	if next, err := url.Parse(answered.Next); err == nil && answered.Next != "" {
+	data.Executions, data.Order, data.AsOf = response.Executions, response.Order, response.AsOf
+	if next, err := url.Parse(response.Next); err == nil && response.Next != "" {
 		data.Next = "/?" + next.RawQuery
 	}
-	p.show(w, r, http.StatusOK, "list.html", data)
+	s.render(w, r, http.StatusOK, "list.html", data)
 }
 
-// known reports whether a text is an execution's id.
-func (p *Page) known(r *http.Request, text string) bool {
+// executionExists reports whether text is the ID of an execution.
+func (s *Server) executionExists(r *http.Request, text string) bool {
 	if text == "" || message.CheckExecutionID(text) != nil {
 		return false
 	}
-	var e execution.Execution
-	_, err := p.ask(r, http.MethodGet, of(text, ""), nil, nil, &e)
-	return err == nil
+	return s.get(r, executionPath(text), &execution.Execution{}) == nil
 }

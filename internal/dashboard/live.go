@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -16,40 +17,39 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// What telling browsers of changes is bounded by.
+// Limits of live updates.
 const (
-	together   = 250 * time.Millisecond // changes are told together, at most so often
-	maxChanges = 100                    // told at once; more: look anew
-	maxBehind  = 16                     // events that a browser may not have taken yet; so many are remembered
-	heartbeat  = 15 * time.Second
-	sendLimit  = 5 * time.Second  // of one write to one browser
-	streamLife = 10 * time.Minute // then a browser comes again, and is asked again who it is
+	batchInterval = 250 * time.Millisecond // the minimum time between events
+	maxChanges    = 100                    // per event; above this, subscribers reload
+	maxBehind     = 16                     // events buffered per subscriber, and retained for reconnects
+	heartbeat     = 15 * time.Second
+	writeTimeout  = 5 * time.Second  // for one write to one subscriber
+	maxStreamAge  = 10 * time.Minute // forces a reconnect, which authenticates the user again
 )
 
-// Live tells browsers what has changed. One goroutine writes down each change once,
-// for all of them (P3).
+// Live sends changes to browsers as server-sent events. One goroutine encodes each event once
+// for all subscribers (P3).
 type Live struct {
-	most int
+	maxSubscribers int
 
-	mu      sync.Mutex
-	now     uint64 // the number of the newest event; they begin anywhere, since other processes number theirs too
-	changed map[string]execution.Summary
-	anew    bool     // anything may have changed besides
-	told    [][]byte // the newest events, the last of them number now
-	browser map[chan []byte]struct{}
-	ended   bool
-	wake    chan struct{}
+	mu          sync.Mutex
+	lastID      uint64 // starts at random, so that IDs from another process do not match
+	changed     map[string]execution.Summary
+	reload      bool     // anything may have changed
+	recent      [][]byte // the newest events, ending with lastID
+	subscribers map[chan []byte]struct{}
+	stopped     bool
+	wake        chan struct{}
 }
 
-func newLive(most int) *Live {
-	return &Live{most: most, now: rand.Uint64(), changed: map[string]execution.Summary{}, browser: map[chan []byte]struct{}{}, wake: make(chan struct{}, 1)}
+func newLive(maxSubscribers int) *Live {
+	return &Live{maxSubscribers: maxSubscribers, lastID: rand.Uint64(), changed: map[string]execution.Summary{}, subscribers: map[chan []byte]struct{}{}, wake: make(chan struct{}, 1)}
 }
 
-// Publish takes in what has changed; an empty page: anything may have. It does not
-// wait.
+// Publish queues changes without blocking. An empty page means that anything may have changed.
 func (l *Live) Publish(page []execution.Summary) {
 	l.mu.Lock()
-	l.anew = l.anew || len(page) == 0
+	l.reload = l.reload || len(page) == 0
 	for _, s := range page {
 		if len(l.changed) <= maxChanges {
 			l.changed[s.ExecutionID] = s
@@ -62,18 +62,25 @@ func (l *Live) Publish(page []execution.Summary) {
 	}
 }
 
-// Now is the number of the newest event: what a page that is made now shows.
-func (l *Live) Now() uint64 {
+// LastEventID returns the ID of the newest event. A page rendered afterwards includes it.
+func (l *Live) LastEventID() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.now
+	return l.lastID
 }
 
-// Run tells, until ctx ends; then every stream ends too.
+// HasSubscribers reports whether any browser is subscribed to live updates.
+func (l *Live) HasSubscribers() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.subscribers) > 0
+}
+
+// Run broadcasts changes until ctx is cancelled, and then closes every stream.
 func (l *Live) Run(ctx context.Context) error {
-	defer l.end()
-	pause := time.NewTimer(0)
-	defer pause.Stop()
+	defer l.stop()
+	throttle := time.NewTimer(0)
+	defer throttle.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -83,100 +90,96 @@ func (l *Live) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-pause.C:
+		case <-throttle.C:
 		}
-		l.tell()
-		pause.Reset(together)
+		l.broadcast()
+		throttle.Reset(batchInterval)
 	}
 }
 
-// tell writes one event and gives it to all. Who has not taken the ones before is
-// dropped.
-func (l *Live) tell() {
+// broadcast sends the queued changes as one event. It disconnects subscribers whose buffer is
+// full.
+func (l *Live) broadcast() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.changed) == 0 && !l.anew {
+	if len(l.changed) == 0 && !l.reload {
 		return
 	}
-	l.now++
-	event := l.event()
+	l.lastID++
+	event := l.encodeEvent()
 	clear(l.changed)
-	l.anew = false
-	if len(l.told) == maxBehind {
-		l.told = slices.Delete(l.told, 0, 1)
+	l.reload = false
+	if len(l.recent) == maxBehind {
+		l.recent = slices.Delete(l.recent, 0, 1)
 	}
-	l.told = append(l.told, event)
-	for browser := range l.browser {
+	l.recent = append(l.recent, event)
+	for events := range l.subscribers {
 		select {
-		case browser <- event:
+		case events <- event:
 		default:
-			l.leave(browser)
+			l.unsubscribe(events)
 		}
 	}
 }
 
-// event is what has changed, or that it is not known or too much to tell. The caller
-// holds the lock.
-func (l *Live) event() []byte {
-	if !l.anew && len(l.changed) <= maxChanges {
-		all := make([]execution.Summary, 0, len(l.changed))
-		for _, s := range l.changed {
-			all = append(all, s)
-		}
-		if text, err := json.Marshal(all); err == nil {
-			return fmt.Appendf(nil, "id: %d\nevent: changed\ndata: %s\n\n", l.now, text)
+// encodeEvent returns the queued changes, or a reload event if they are unknown or too many.
+// The caller holds the lock.
+func (l *Live) encodeEvent() []byte {
+	if !l.reload && len(l.changed) <= maxChanges {
+		if text, err := json.Marshal(slices.Collect(maps.Values(l.changed))); err == nil {
+			return fmt.Appendf(nil, "id: %d\nevent: changed\ndata: %s\n\n", l.lastID, text)
 		}
 	}
-	return missed(l.now)
+	return reloadEvent(l.lastID)
 }
 
-func missed(now uint64) []byte { return fmt.Appendf(nil, "id: %d\nevent: missed\ndata: -\n\n", now) }
+func reloadEvent(id uint64) []byte { return fmt.Appendf(nil, "id: %d\nevent: missed\ndata: -\n\n", id) }
 
-// leave ends a stream. The caller holds the lock.
-func (l *Live) leave(browser chan []byte) {
-	if _, there := l.browser[browser]; there {
-		delete(l.browser, browser)
-		close(browser)
+// unsubscribe closes a stream. The caller holds the lock.
+func (l *Live) unsubscribe(events chan []byte) {
+	if _, ok := l.subscribers[events]; ok {
+		delete(l.subscribers, events)
+		close(events)
 	}
 }
 
-func (l *Live) end() {
+func (l *Live) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ended = true
-	for browser := range l.browser {
-		l.leave(browser)
+	l.stopped = true
+	for events := range l.subscribers {
+		l.unsubscribe(events)
 	}
 }
 
-// join lets a browser in, and tells it what was told since it looked last. One that
-// has missed more than is remembered, or comes from another process, looks anew.
-func (l *Live) join(after string) (browser chan []byte, ok bool) {
+// subscribe returns a channel that starts with the events after the given ID. If they are no
+// longer retained, or the ID is from another process, it starts with a reload event.
+func (l *Live) subscribe(after string) (events chan []byte, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ended || len(l.browser) >= l.most {
+	if l.stopped || len(l.subscribers) >= l.maxSubscribers {
 		return nil, false
 	}
-	browser = make(chan []byte, maxBehind)
-	seen, err := strconv.ParseUint(after, 10, 64)
-	if behind := l.now - seen; err == nil && behind <= uint64(len(l.told)) {
-		for _, event := range l.told[len(l.told)-int(behind):] {
-			browser <- event
+	events = make(chan []byte, maxBehind)
+	lastSeen, err := strconv.ParseUint(after, 10, 64)
+	if behind := l.lastID - lastSeen; err == nil && behind <= uint64(len(l.recent)) {
+		for _, event := range l.recent[len(l.recent)-int(behind):] {
+			events <- event
 		}
 	} else {
-		browser <- missed(l.now)
+		events <- reloadEvent(l.lastID)
 	}
-	l.browser[browser] = struct{}{}
-	return browser, true
+	l.subscribers[events] = struct{}{}
+	return events, true
 }
 
-// serve is one browser's stream.
+// serve streams events to one subscriber.
 func (l *Live) serve(w http.ResponseWriter, r *http.Request) {
-	seen := r.Header.Get("Last-Event-ID")
-	if seen == "" {
-		seen = r.URL.Query().Get("after")
+	lastSeen := r.Header.Get("Last-Event-ID")
+	if lastSeen == "" {
+		lastSeen = r.URL.Query().Get("after")
 	}
-	browser, ok := l.join(seen)
+	events, ok := l.subscribe(lastSeen)
 	if !ok {
 		w.Header().Set("Retry-After", "30")
 		api.WriteProblem(w, api.Unavailable, "too many live subscribers; retry later or raise -max-subscribers")
@@ -185,56 +188,56 @@ func (l *Live) serve(w http.ResponseWriter, r *http.Request) {
 	defer func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.leave(browser)
+		l.unsubscribe(events)
 	}()
-	secure(w.Header())
+	setSecurityHeaders(w.Header())
 	w.Header().Set("Content-Type", "text/event-stream")
-	to := stream{w, http.NewResponseController(w)}
-	if err := to.flush.SetReadDeadline(time.Time{}); err != nil || r.Method == http.MethodHead || !to.send([]byte("retry: 3000\n\n")) {
+	out := stream{w, http.NewResponseController(w)}
+	if err := out.controller.SetReadDeadline(time.Time{}); err != nil || r.Method == http.MethodHead || !out.send([]byte("retry: 3000\n\n")) {
 		return
 	}
-	to.all(r.Context(), browser)
+	out.forward(r.Context(), events)
 }
 
-// Ends reports whether a request is one whose answer ends: all but the streams.
-func Ends(r *http.Request) bool { return r.URL.Path != "/live" }
+// IsNotStream reports whether r is an ordinary request rather than one for the event stream.
+func IsNotStream(r *http.Request) bool { return r.URL.Path != "/live" }
 
-// stream is the way to one browser.
+// stream writes to one subscriber.
 type stream struct {
-	w     http.ResponseWriter
-	flush *http.ResponseController
+	w          http.ResponseWriter
+	controller *http.ResponseController
 }
 
-func (s stream) all(ctx context.Context, events <-chan []byte) {
-	beat := time.NewTicker(heartbeat)
-	defer beat.Stop()
-	life := time.NewTimer(streamLife)
-	defer life.Stop()
+func (s stream) forward(ctx context.Context, events <-chan []byte) {
+	ticker := time.NewTicker(heartbeat)
+	defer ticker.Stop()
+	expiry := time.NewTimer(maxStreamAge)
+	defer expiry.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-life.C:
+		case <-expiry.C:
 			return
-		case <-beat.C:
+		case <-ticker.C:
 			if !s.send([]byte(":\n\n")) {
 				return
 			}
-		case event, going := <-events:
-			if !going || !s.send(event) {
+		case event, open := <-events:
+			if !open || !s.send(event) {
 				return
 			}
 		}
 	}
 }
 
-// send has a deadline of its own: that of the server is for answers that end.
+// send sets its own deadline, because the server's write timeout would end the stream.
 func (s stream) send(text []byte) bool {
-	if err := s.flush.SetWriteDeadline(time.Now().Add(sendLimit)); err != nil {
+	if err := s.controller.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return false
 	}
 	if _, err := s.w.Write(text); err != nil {
 		return false
 	}
-	return s.flush.Flush() == nil
+	return s.controller.Flush() == nil
 }

@@ -18,19 +18,19 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// browser is the other end of a stream, which takes what comes unless it is held.
-type browser struct {
+// subscriber records an event stream.
+type subscriber struct {
 	*httptest.ResponseRecorder
 	mu   sync.Mutex
 	text strings.Builder
-	hold chan struct{} // nil: it takes everything
+	hold chan struct{} // if set, blocks writes until it is closed
 }
 
-func (*browser) SetWriteDeadline(time.Time) error { return nil }
-func (*browser) SetReadDeadline(time.Time) error  { return nil }
-func (*browser) Flush()                           {}
+func (*subscriber) SetWriteDeadline(time.Time) error { return nil }
+func (*subscriber) SetReadDeadline(time.Time) error  { return nil }
+func (*subscriber) Flush()                           {}
 
-func (b *browser) Write(text []byte) (int, error) {
+func (b *subscriber) Write(text []byte) (int, error) {
 	if b.hold != nil {
 		<-b.hold
 	}
@@ -39,30 +39,30 @@ func (b *browser) Write(text []byte) (int, error) {
 	return b.text.Write(text)
 }
 
-func (b *browser) got() string {
+func (b *subscriber) got() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.String()
 }
 
-// look opens a stream; ended is closed when it is over.
-func look(ctx context.Context, p *dashboard.Page, path string, header ...string) (b *browser, ended chan struct{}) {
-	b, ended = &browser{ResponseRecorder: httptest.NewRecorder()}, make(chan struct{})
+// subscribe opens a stream. done is closed when it finishes.
+func subscribe(ctx context.Context, p *dashboard.Server, path string, header ...string) (b *subscriber, done chan struct{}) {
+	b, done = &subscriber{ResponseRecorder: httptest.NewRecorder()}, make(chan struct{})
 	r := httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
 	go func() {
-		defer close(ended)
+		defer close(done)
 		p.Handler().ServeHTTP(b, r)
 	}()
 	synctest.Wait()
-	return b, ended
+	return b, done
 }
 
-func live(t *testing.T, most int) (*dashboard.Page, context.CancelFunc) {
+func startLive(t *testing.T, maxSubscribers int) (*dashboard.Server, context.CancelFunc) {
 	t.Helper()
-	p, err := dashboard.New(dashboard.Options{API: http.NotFoundHandler(), MaxSubscribers: most, Log: slog.New(slog.DiscardHandler)})
+	p, err := dashboard.New(dashboard.Options{API: http.NotFoundHandler(), MaxSubscribers: maxSubscribers, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,8 +75,8 @@ func live(t *testing.T, most int) (*dashboard.Page, context.CancelFunc) {
 	return p, stop
 }
 
-// from is the stream of a browser that has a page as it is now.
-func from(p *dashboard.Page) string { return fmt.Sprint("/live?after=", p.Live.Now()) }
+// streamURL returns the URL that a page rendered now would subscribe to.
+func streamURL(p *dashboard.Server) string { return fmt.Sprint("/live?after=", p.Live.LastEventID()) }
 
 func changed(ids ...string) []execution.Summary {
 	var page []execution.Summary
@@ -86,14 +86,14 @@ func changed(ids ...string) []execution.Summary {
 	return page
 }
 
-func TestChangesAreToldTogetherAndInOrder(t *testing.T) { // P3
+func TestLive_BatchesChangesInOrder(t *testing.T) { // P3
 	synctest.Test(t, func(t *testing.T) {
-		p, stop := live(t, 2)
-		ctx, leave := context.WithCancel(t.Context())
-		none := p.Live.Now()
-		b, ended := look(ctx, p, from(p))
+		p, stop := startLive(t, 2)
+		ctx, disconnect := context.WithCancel(t.Context())
+		base := p.Live.LastEventID()
+		b, done := subscribe(ctx, p, streamURL(p))
 		if got := b.got(); got != "retry: 3000\n\n" {
-			t.Errorf("nothing has happened: %q", got)
+			t.Errorf("before any change: %q", got)
 		}
 		p.Live.Publish(changed("a"))
 		synctest.Wait()
@@ -104,7 +104,7 @@ func TestChangesAreToldTogetherAndInOrder(t *testing.T) { // P3
 			t.Errorf("%d events at once", got)
 		}
 		time.Sleep(time.Second)
-		if got := b.got(); strings.Count(got, "event: changed") != 2 || strings.Count(got, `"executionId":"b"`) != 1 || !strings.Contains(got, fmt.Sprintf("id: %d\n", none+2)) {
+		if got := b.got(); strings.Count(got, "event: changed") != 2 || strings.Count(got, `"executionId":"b"`) != 1 || !strings.Contains(got, fmt.Sprintf("id: %d\n", base+2)) {
 			t.Errorf("%s", got)
 		}
 		var many []string
@@ -113,38 +113,38 @@ func TestChangesAreToldTogetherAndInOrder(t *testing.T) { // P3
 		}
 		p.Live.Publish(changed(many...))
 		time.Sleep(time.Second)
-		if got := b.got(); !strings.HasSuffix(got, fmt.Sprintf("id: %d\nevent: missed\ndata: -\n\n", none+3)) {
-			t.Errorf("too much to tell: %s", got[max(len(got)-300, 0):])
+		if got := b.got(); !strings.HasSuffix(got, fmt.Sprintf("id: %d\nevent: missed\ndata: -\n\n", base+3)) {
+			t.Errorf("after too many changes: %s", got[max(len(got)-300, 0):])
 		}
-		late, lateEnded := look(ctx, p, fmt.Sprint("/live?after=", none+1), "Last-Event-ID", fmt.Sprint(none+2))
-		if got := late.got(); !strings.Contains(got, fmt.Sprintf("id: %d\nevent: missed", none+3)) {
-			t.Errorf("to who was away: %q", got)
+		late, lateDone := subscribe(ctx, p, fmt.Sprint("/live?after=", base+1), "Last-Event-ID", fmt.Sprint(base+2))
+		if got := late.got(); !strings.Contains(got, fmt.Sprintf("id: %d\nevent: missed", base+3)) {
+			t.Errorf("after reconnecting: %q", got)
 		}
 		time.Sleep(time.Minute)
 		if !strings.HasSuffix(b.got(), ":\n\n") {
 			t.Error("no heartbeat")
 		}
-		leave()
-		<-ended
-		<-lateEnded
+		disconnect()
+		<-done
+		<-lateDone
 		stop()
 	})
 }
 
-func TestBrowsersAreBoundedAndTheSlowOnesDropped(t *testing.T) { // P3
+func TestLive_LimitsSubscribersAndDropsSlowOnes(t *testing.T) { // P3
 	synctest.Test(t, func(t *testing.T) {
-		p, stop := live(t, 2)
-		began := from(p)
-		slow := &browser{ResponseRecorder: httptest.NewRecorder(), hold: make(chan struct{})}
-		slowEnded := make(chan struct{})
+		p, stop := startLive(t, 2)
+		start := streamURL(p)
+		slow := &subscriber{ResponseRecorder: httptest.NewRecorder(), hold: make(chan struct{})}
+		slowDone := make(chan struct{})
 		go func() {
-			defer close(slowEnded)
-			p.Handler().ServeHTTP(slow, httptest.NewRequestWithContext(t.Context(), http.MethodGet, from(p), nil))
+			defer close(slowDone)
+			p.Handler().ServeHTTP(slow, httptest.NewRequestWithContext(t.Context(), http.MethodGet, streamURL(p), nil))
 		}()
 		synctest.Wait()
-		quick, quickEnded := look(t.Context(), p, from(p))
-		third, thirdEnded := look(t.Context(), p, from(p))
-		<-thirdEnded
+		fast, fastDone := subscribe(t.Context(), p, streamURL(p))
+		third, thirdDone := subscribe(t.Context(), p, streamURL(p))
+		<-thirdDone
 		if third.Code != http.StatusServiceUnavailable || third.Header().Get("Retry-After") == "" {
 			t.Errorf("one too many: %d", third.Code)
 		}
@@ -152,91 +152,90 @@ func TestBrowsersAreBoundedAndTheSlowOnesDropped(t *testing.T) { // P3
 			p.Live.Publish(changed(fmt.Sprint(i)))
 			time.Sleep(300 * time.Millisecond)
 		}
-		if got := strings.Count(quick.got(), "event: changed"); got != 20 {
-			t.Errorf("the quick one was told %d of 20", got)
+		if got := strings.Count(fast.got(), "event: changed"); got != 20 {
+			t.Errorf("the fast subscriber received %d of 20", got)
 		}
-		again, againEnded := look(t.Context(), p, began)
+		again, againDone := subscribe(t.Context(), p, start)
 		if !strings.Contains(again.got(), "event: missed") {
-			t.Errorf("there is no place for another: %d %q", again.Code, again.got())
+			t.Errorf("the slow subscriber was not dropped: %d %q", again.Code, again.got())
 		}
 		close(slow.hold)
-		<-slowEnded
+		<-slowDone
 		if got := strings.Count(slow.got(), "event: changed"); got == 0 || got == 20 {
-			t.Errorf("the slow one was told %d of 20", got)
+			t.Errorf("the slow subscriber received %d of 20", got)
 		}
-		stop() // ends every stream
-		<-quickEnded
-		<-againEnded
-		refused, refusedEnded := look(t.Context(), p, "/live")
-		<-refusedEnded
-		if refused.Code != http.StatusServiceUnavailable {
-			t.Errorf("after the end: %d", refused.Code)
+		stop() // closes every stream
+		<-fastDone
+		<-againDone
+		rejected, rejectedDone := subscribe(t.Context(), p, "/live")
+		<-rejectedDone
+		if rejected.Code != http.StatusServiceUnavailable {
+			t.Errorf("after Run returned: %d", rejected.Code)
 		}
 	})
 }
 
-// A browser that was away for a moment, or whose page was made a moment before it
-// listened, is told what it has missed and need not load its page anew, as long as that
-// is remembered.
-func TestABrowserIsToldWhatItHasMissed(t *testing.T) { // P3
+// A subscriber that reconnects, or connects shortly after its page was rendered, receives the
+// retained events and need not reload.
+func TestLive_ResendsMissedEvents(t *testing.T) { // P3
 	synctest.Test(t, func(t *testing.T) {
-		p, stop := live(t, 2)
-		none := p.Live.Now()
-		tell := func(id string) {
+		p, stop := startLive(t, 2)
+		base := p.Live.LastEventID()
+		publish := func(id string) {
 			p.Live.Publish(changed(id))
 			time.Sleep(300 * time.Millisecond)
 		}
-		tell("a")
-		tell("b")
-		b, ended := look(t.Context(), p, fmt.Sprint("/live?after=", none))
-		if got := b.got(); strings.Contains(got, "event: missed") || !strings.Contains(got, fmt.Sprintf("id: %d\nevent: changed\ndata: [{\"executionId\":\"a\"", none+1)) ||
-			!strings.Contains(got, fmt.Sprintf("id: %d\nevent: changed\ndata: [{\"executionId\":\"b\"", none+2)) {
-			t.Errorf("whose page was made before: %q", got)
+		publish("a")
+		publish("b")
+		b, done := subscribe(t.Context(), p, fmt.Sprint("/live?after=", base))
+		if got := b.got(); strings.Contains(got, "event: missed") || !strings.Contains(got, fmt.Sprintf("id: %d\nevent: changed\ndata: [{\"executionId\":\"a\"", base+1)) ||
+			!strings.Contains(got, fmt.Sprintf("id: %d\nevent: changed\ndata: [{\"executionId\":\"b\"", base+2)) {
+			t.Errorf("with an older page: %q", got)
 		}
-		again, againEnded := look(t.Context(), p, fmt.Sprint("/live?after=", none), "Last-Event-ID", fmt.Sprint(none+1))
+		again, againDone := subscribe(t.Context(), p, fmt.Sprint("/live?after=", base), "Last-Event-ID", fmt.Sprint(base+1))
 		if got := again.got(); strings.Contains(got, "event: missed") || strings.Contains(got, `"a"`) || !strings.Contains(got, `"b"`) {
-			t.Errorf("who was away for one event: %q", got)
+			t.Errorf("after missing one event: %q", got)
 		}
 		for i := range 15 {
-			tell(fmt.Sprint(i))
+			publish(fmt.Sprint(i))
 		}
 		stop()
-		<-ended
-		<-againEnded
+		<-done
+		<-againDone
 	})
 }
 
-func TestABrowserThatWasAwayForTooLongLooksAnew(t *testing.T) { // P3
+func TestLive_ReloadsWhenTooFarBehind(t *testing.T) { // P3
 	synctest.Test(t, func(t *testing.T) {
-		p, stop := live(t, 1)
-		none := p.Live.Now()
+		p, stop := startLive(t, 1)
+		base := p.Live.LastEventID()
 		for i := range 17 {
 			p.Live.Publish(changed(fmt.Sprint(i)))
 			time.Sleep(300 * time.Millisecond)
 		}
 		for after, want := range map[uint64]string{
-			none:      fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", none+17),
-			none + 18: fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", none+17), // of another process
-			none + 17: "retry: 3000\n\n",
+			base:      fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17),
+			base + 18: fmt.Sprintf("retry: 3000\n\nid: %d\nevent: missed\ndata: -\n\n", base+17), // an ID from another process
+			base + 17: "retry: 3000\n\n",
 		} {
-			ctx, leave := context.WithCancel(t.Context())
-			b, ended := look(ctx, p, fmt.Sprint("/live?after=", after))
+			ctx, disconnect := context.WithCancel(t.Context())
+			b, done := subscribe(ctx, p, fmt.Sprint("/live?after=", after))
 			if got := b.got(); got != want {
-				t.Errorf("after event %d of 17: %q, want %q", after-none, got, want)
+				t.Errorf("after event %d of 17: %q, want %q", after-base, got, want)
 			}
-			leave()
-			<-ended
+			disconnect()
+			<-done
 		}
 		stop()
 	})
 }
 
-// Pages that show what was before the feed began anew look anew, whatever they show.
-func TestWhenAnythingMayHaveChangedEveryPageLooksAnew(t *testing.T) { // P3
+// When the change feed restarts, every page reloads.
+func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) { // P3
 	synctest.Test(t, func(t *testing.T) {
-		p, stop := live(t, 1)
-		none := p.Live.Now()
-		b, ended := look(t.Context(), p, from(p))
+		p, stop := startLive(t, 1)
+		base := p.Live.LastEventID()
+		b, done := subscribe(t.Context(), p, streamURL(p))
 		// The first change is sent at once. The pause after it collects the next three.
 		p.Live.Publish(changed("first"))
 		synctest.Wait()
@@ -245,83 +244,81 @@ func TestWhenAnythingMayHaveChangedEveryPageLooksAnew(t *testing.T) { // P3
 		p.Live.Publish(nil)
 		p.Live.Publish(changed("b"))
 		time.Sleep(time.Second)
-		if got, want := b.got(), before+fmt.Sprintf("id: %d\nevent: missed\ndata: -\n\n", none+2); got != want {
-			t.Errorf("told %q, want %q", got, want)
+		if got, want := b.got(), before+fmt.Sprintf("id: %d\nevent: missed\ndata: -\n\n", base+2); got != want {
+			t.Errorf("received %q, want %q", got, want)
 		}
 		stop()
-		<-ended
+		<-done
 	})
 }
 
-// What another process has told, one of before a restart or one beside this, says
-// nothing of what this one has: a browser that comes from there looks anew, also if
-// both have told as much.
-func TestABrowserOfAnotherProcessLooksAnew(t *testing.T) { // P3
+// Event IDs from another replica, or from before a restart, cause a reload even if both
+// processes have sent the same number of events.
+func TestLive_ReloadsOnAnotherProcessID(t *testing.T) { // P3
 	synctest.Test(t, func(t *testing.T) {
-		before, stopBefore := live(t, 1)
-		after, stopAfter := live(t, 1)
+		before, stopBefore := startLive(t, 1)
+		after, stopAfter := startLive(t, 1)
 		before.Live.Publish(changed("a"))
 		after.Live.Publish(changed("b"))
 		time.Sleep(time.Second)
-		b, ended := look(t.Context(), after, from(before))
+		b, done := subscribe(t.Context(), after, streamURL(before))
 		if !strings.Contains(b.got(), "event: missed") {
-			t.Errorf("it is told %q", b.got())
+			t.Errorf("received %q", b.got())
 		}
 		stopBefore()
 		stopAfter()
-		<-ended
+		<-done
 	})
 }
 
-func TestHoweverManyLookTheStoreIsAskedOnce(t *testing.T) { // P3
-	inBubble(t, func(t *testing.T, b *bench) {
-		asked := func(while func()) int {
+func TestLive_SubscribersShareOneChangeFeed(t *testing.T) { // P3
+	inBubble(t, func(t *testing.T, b *testDashboard) {
+		requestsPerMinute := func(while func()) int {
 			last := b.hub.Last()
 			while()
 			time.Sleep(time.Minute)
 			return len(b.hub.Events(last))
 		}
-		time.Sleep(500 * time.Millisecond) // between two looks at the store
-		ctx, leave := context.WithCancel(t.Context())
-		var all []*browser
-		var ended []chan struct{}
+		time.Sleep(500 * time.Millisecond) // between two polls of the change feed
+		ctx, disconnect := context.WithCancel(t.Context())
+		var all []*subscriber
+		var done []chan struct{}
 		open := func() {
-			looks, end := look(ctx, b.page, from(b.page))
-			all, ended = append(all, looks), append(ended, end)
+			sub, end := subscribe(ctx, b.server, streamURL(b.server))
+			all, done = append(all, sub), append(done, end)
 		}
-		asked(open) // the change feed stops backing off
-		one := asked(func() {})
-		three := asked(func() { open(); open() })
+		requestsPerMinute(open) // the change feed stops backing off
+		one := requestsPerMinute(func() {})
+		three := requestsPerMinute(func() { open(); open() })
 		if three != one || one == 0 {
 			t.Errorf("%d Cosmos DB requests in a minute with three browsers, %d with one", three, one)
 		}
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
-		leave()
-		for i, end := range ended {
+		disconnect()
+		for i, end := range done {
 			if <-end; !strings.Contains(all[i].got(), `"executionId":"82f3"`) {
-				t.Errorf("browser %d is told %q", i, all[i].got())
+				t.Errorf("browser %d received %q", i, all[i].got())
 			}
 		}
 	})
 }
 
-// A browser comes again before its sign-in is too long ago.
-func TestAStreamEndsAfterTenMinutes(t *testing.T) {
+// Reconnecting makes the browser authenticate again.
+func TestLive_ClosesStreamAfterTenMinutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, stop := live(t, 2)
-		began := time.Now()
-		_, ended := look(t.Context(), p, from(p))
-		<-ended
-		if took := time.Since(began); took != 10*time.Minute {
+		p, stop := startLive(t, 2)
+		start := time.Now()
+		_, done := subscribe(t.Context(), p, streamURL(p))
+		<-done
+		if took := time.Since(start); took != 10*time.Minute {
 			t.Errorf("after %v", took)
 		}
 		stop()
 	})
 }
 
-// BenchmarkHundredBrowsers is one change told to a hundred browsers over loopback,
-// their own reading included. At four a second, which is the most, %core is what of a
-// processor that takes.
+// BenchmarkHundredBrowsers sends one change to a hundred subscribers over loopback, including
+// their reads. %core is the CPU use at the maximum rate of four events per second.
 func BenchmarkHundredBrowsers(b *testing.B) {
 	p, err := dashboard.New(dashboard.Options{API: http.NotFoundHandler(), MaxSubscribers: 100, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -331,9 +328,9 @@ func BenchmarkHundredBrowsers(b *testing.B) {
 	var running sync.WaitGroup
 	running.Go(func() { _ = p.Live.Run(ctx) })
 	server := httptest.NewServer(p.Handler())
-	told := make(chan struct{}, 100)
+	received := make(chan struct{}, 100)
 	for range 100 {
-		r, err := http.Get(server.URL + from(p))
+		r, err := http.Get(server.URL + streamURL(p))
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -342,19 +339,19 @@ func BenchmarkHundredBrowsers(b *testing.B) {
 			lines := bufio.NewScanner(r.Body)
 			for lines.Scan() {
 				if strings.HasPrefix(lines.Text(), "data:") {
-					told <- struct{}{}
+					received <- struct{}{}
 				}
 			}
 		})
 	}
-	began := cpu(b)
+	start := cpu(b)
 	for i := 0; b.Loop(); i++ {
 		p.Live.Publish(changed(fmt.Sprint(i, "a"), fmt.Sprint(i, "b"), fmt.Sprint(i, "c"), fmt.Sprint(i, "d"), fmt.Sprint(i, "e")))
 		for range 100 {
-			<-told
+			<-received
 		}
 	}
-	each := (cpu(b) - began) / time.Duration(b.N)
+	each := (cpu(b) - start) / time.Duration(b.N)
 	b.ReportMetric(float64(each.Microseconds()), "cpu-µs/change")
 	b.ReportMetric(each.Seconds()*4*100, "%core")
 	stop()

@@ -12,7 +12,7 @@ import (
 const overviewPath = "/overview"
 
 type overviewPage struct {
-	frame
+	layout
 	Overview api.Overview
 	Types    []api.TypeView
 	Statuses []execution.Status
@@ -34,20 +34,20 @@ func (c *chart) add(count int) {
 	c.Peak = max(c.Peak, count)
 }
 
-func (p *Page) overview(w http.ResponseWriter, r *http.Request) {
+func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 	data := overviewPage{
-		frame: p.frame(r, "Overview", overviewPath), Statuses: execution.Statuses(),
+		layout: s.layout(r, "Overview", overviewPath), Statuses: execution.Statuses(),
 		Period: cmp.Or(r.URL.Query().Get("period"), "1h"), Periods: []string{"5m", "1h", "24h", "168h"},
 	}
 	var list struct {
 		Types []api.TypeView `json:"types"`
 	}
-	_, err := p.ask(r, http.MethodGet, "/v1/overview?period="+url.QueryEscape(data.Period), nil, nil, &data.Overview)
+	err := s.get(r, "/v1/overview?period="+url.QueryEscape(data.Period), &data.Overview)
 	if err == nil {
-		_, err = p.ask(r, http.MethodGet, "/v1/types", nil, nil, &list)
+		err = s.get(r, "/v1/types", &list)
 	}
 	if err != nil {
-		p.fail(w, r, overviewPath, err)
+		s.renderError(w, r, overviewPath, err)
 		return
 	}
 	completed, failed := chart{Title: "Throughput", Class: "completed"}, chart{Title: "Failures", Class: "failed"}
@@ -56,17 +56,17 @@ func (p *Page) overview(w http.ResponseWriter, r *http.Request) {
 		failed.add(b.Failed)
 	}
 	data.Types, data.Charts = list.Types, []chart{completed, failed}
-	p.show(w, r, http.StatusOK, "overview.html", data)
+	s.render(w, r, http.StatusOK, "overview.html", data)
 }
 
 // controlType pauses or resumes a task type.
-func (p *Page) controlType(w http.ResponseWriter, r *http.Request, action string) {
+func (s *Server) controlType(w http.ResponseWriter, r *http.Request, action string) {
 	if !readForm(w, r) {
 		return
 	}
 	path := "/v1/types/" + url.PathEscape(r.PostForm.Get("type")) + "/" + action
-	if _, err := p.ask(r, http.MethodPost, path, nil, map[string]string{"reason": r.PostForm.Get("reason")}, &api.TypeView{}); err != nil {
-		p.fail(w, r, overviewPath, err)
+	if _, err := s.call(r, http.MethodPost, path, nil, map[string]string{"reason": r.PostForm.Get("reason")}, &api.TypeView{}); err != nil {
+		s.renderError(w, r, overviewPath, err)
 		return
 	}
 	http.Redirect(w, r, overviewPath, http.StatusSeeOther)

@@ -1,40 +1,40 @@
-// What makes the pages live. Everything that comes is text, and becomes text.
+// Live updates. Data from the server is inserted only as text, never as markup.
 "use strict";
 (() => {
-  const said = document.getElementById("live");
+  const indicator = document.getElementById("live");
   const list = document.querySelector("#executions[data-list=newest]");
   const changed = document.getElementById("changed");
-  if (!said || !(list || changed)) return;
-  const most = 200;
-  let last = document.body.dataset.live, stream = null, again = 0;
+  if (!indicator || !(list || changed)) return;
+  const maxRows = 200;
+  let lastEventId = document.body.dataset.live, stream = null, reloadTimer = 0;
 
-  function say(text, on) {
-    if (said.textContent !== text) said.textContent = text;
-    said.classList.toggle("on", on);
+  function setStatus(text, on) {
+    if (indicator.textContent !== text) indicator.textContent = text;
+    indicator.classList.toggle("on", on);
   }
 
-  // A page is not taken away from somebody who writes in it.
-  function writing() {
+  // A reload would discard what the user is typing.
+  function isEditing() {
     return document.activeElement?.closest("form") ||
       [...document.querySelectorAll("form.act input:not([type=hidden])")].some((i) => i.value !== i.defaultValue && i.type !== "checkbox" || i.checked !== i.defaultChecked);
   }
 
-  function anew() {
-    if (writing()) {
-      if (changed) changed.hidden = false; else say("out of date: reload", true);
-    } else if (!again) {
-      again = setTimeout(() => location.reload(), performance.now() < 5000 ? 3000 : 100);
+  function reload() {
+    if (isEditing()) {
+      if (changed) changed.hidden = false; else setStatus("out of date: reload", true);
+    } else if (!reloadTimer) {
+      reloadTimer = setTimeout(() => location.reload(), performance.now() < 5000 ? 3000 : 100);
     }
   }
 
-  function fits(e) {
+  function matchesFilter(e) {
     const states = [...document.querySelectorAll("input[name=status][checked]")].map((i) => i.value);
     const type = list.dataset.type, text = list.dataset.text;
     return (!states.length || states.includes(e.status)) && (!type || e.type === type) &&
       (!text || [e.executionId, e.type, e.reason ?? ""].some((s) => s.includes(text)));
   }
 
-  function stamp(t) { return t ? new Date(t).toISOString().slice(0, 19).replace("T", " ") : ""; }
+  function formatTime(t) { return t ? new Date(t).toISOString().slice(0, 19).replace("T", " ") : ""; }
 
   function duration(e) {
     const ms = Date.parse(e.endedAt) - Date.parse(e.runAt ?? e.createdAt);
@@ -58,46 +58,46 @@
     head.append(link);
     badge.className = "status " + e.status.toLowerCase();
     state.append(badge);
-    r.append(head, state, cell("td", e.type), run, cell("td", stamp(e.createdAt)), cell("td", duration(e)), cell("td"), cell("td", e.reason));
+    r.append(head, state, cell("td", e.type), run, cell("td", formatTime(e.createdAt)), cell("td", duration(e)), cell("td"), cell("td", e.reason));
     return r;
   }
 
-  function place(e) {
+  function upsertRow(e) {
     const body = list.tBodies[0], rows = [...body.rows];
     const old = rows.find((r) => r.dataset.id === e.executionId);
-    if (!fits(e)) { old?.remove(); return; }
+    if (!matchesFilter(e)) { old?.remove(); return; }
     const fresh = row(e);
     if (old) {
-      const held = old.contains(document.activeElement);
+      const hadFocus = old.contains(document.activeElement);
       old.replaceWith(fresh);
-      if (held) fresh.querySelector("a").focus();
+      if (hadFocus) fresh.querySelector("a").focus();
       return;
     }
     const created = Date.parse(e.createdAt);
     const next = rows.find((r) => Date.parse(r.dataset.created) <= created);
-    if (!next && rows.length >= 50) return; // it is older than what this page shows
+    if (!next && rows.length >= 50) return; // older than every row on this page
     body.insertBefore(fresh, next ?? null);
-    while (body.rows.length > most) body.lastElementChild.remove();
+    while (body.rows.length > maxRows) body.lastElementChild.remove();
   }
 
   function open() {
     if (stream || document.hidden) return;
-    stream = new EventSource("/live?after=" + encodeURIComponent(last));
-    stream.onopen = () => say("live", true);
+    stream = new EventSource("/live?after=" + encodeURIComponent(lastEventId));
+    stream.onopen = () => setStatus("live", true);
     stream.onerror = () => {
-      say("disconnected", false);
+      setStatus("disconnected", false);
       if (stream.readyState === EventSource.CLOSED) { stream = null; setTimeout(open, 30000); }
     };
     stream.addEventListener("changed", (m) => {
-      last = m.lastEventId;
+      lastEventId = m.lastEventId;
       const all = JSON.parse(m.data);
-      if (changed && all.some((e) => e.executionId === changed.dataset.id)) anew();
+      if (changed && all.some((e) => e.executionId === changed.dataset.id)) reload();
       if (list) {
-        all.forEach(place);
+        all.forEach(upsertRow);
         document.getElementById("none").hidden = list.tBodies[0].rows.length > 0;
       }
     });
-    stream.addEventListener("missed", (m) => { last = m.lastEventId; anew(); });
+    stream.addEventListener("missed", (m) => { lastEventId = m.lastEventId; reload(); });
   }
 
   function close() { stream?.close(); stream = null; }

@@ -37,11 +37,11 @@ type Service struct {
 	deps      process.Deps
 	conns     process.Connections
 	receiver  servicebus.Receiver
-	dashboard *dashboard.Page
+	dashboard *dashboard.Server
 	missing   atomic.Pointer[error] // set by checkStartup
 
 	listener net.Listener // nil until Listen
-	guard    *auth.Guard
+	guard    *auth.Middleware
 }
 
 // New validates cfg and assembles a service. It opens no connection and no port.
@@ -70,7 +70,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		return nil, errors.Join(err, s.Close(context.Background()))
 	}
 	s.API.Changed = s.dashboard.Live.Publish
-	s.API.Watched = s.dashboard.Live.Watched
+	s.API.Watched = s.dashboard.Live.HasSubscribers
 	return s, nil
 }
 
@@ -116,7 +116,7 @@ func (s *Service) newAPI() *api.Server {
 	})
 }
 
-func (s *Service) newDashboard() (*dashboard.Page, error) {
+func (s *Service) newDashboard() (*dashboard.Server, error) {
 	options := dashboard.Options{API: s.API.Handler(), MaxSubscribers: s.cfg.MaxSubscribers, Log: s.deps.Log}
 	if s.cfg.Access.Client != "" {
 		options.SignOut = auth.SignOut
@@ -172,7 +172,7 @@ func (s *Service) Run(ctx context.Context) error {
 		group.Go(func() error { return process.Receive(ctx, s.receiver, o.Handle) })
 	}
 	if s.listener != nil {
-		handler := process.Watched(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(dashboard.Ends))
+		handler := process.Watched(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(dashboard.IsNotStream))
 		group.Go(func() error { return process.Serve(ctx, s.listener, handler, s.receiver.Grace) })
 		group.Go(func() error { return s.guard.Run(ctx) })
 	}

@@ -27,14 +27,13 @@ var checkboxNames = strings.NewReplacer(
 	"with newKey", "with a new idempotency key", "without newKey", "without a new idempotency key",
 )
 
-// functions are what templates can call.
-var functions = template.FuncMap{
+var templateFuncs = template.FuncMap{
 	"request":   encodeRequest,
 	"selection": selection,
 	"advice":    checkboxNames.Replace,
 	"pretty": func(value jsontext.Value) string {
-		text, cut := pretty(value)
-		if cut {
+		text, truncated := pretty(value)
+		if truncated {
 			text += "… (truncated)"
 		}
 		return text
@@ -45,22 +44,19 @@ var functions = template.FuncMap{
 		}
 		return (time.Duration(millis) * time.Millisecond).String()
 	},
-	"stamp": func(t time.Time) string {
+	"formatTime": func(t time.Time) string {
 		if t.IsZero() {
 			return ""
 		}
 		return t.UTC().Format("2006-01-02 15:04:05")
 	},
-	"machine": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
-	"class":   func(s execution.Status) string { return strings.ToLower(string(s)) },
-	"sentence": func(d diagram.Diagram, a diagram.Arrow) string {
+	"rfc3339":     func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
+	"statusClass": func(s execution.Status) string { return strings.ToLower(string(s)) },
+	"describeArrow": func(d diagram.Diagram, a diagram.Arrow) string {
 		text := diagram.Sentence(d, a)
 		if !a.At.IsZero() {
 			text = a.At.UTC().Format("15:04:05.000") + " " + text
 		}
 		return text
-	},
-	"done": func(action string) string {
-		return confirmations[action]
 	},
 }

@@ -28,25 +28,27 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// bench is the page in front of an orchestrator on a real store.
-type bench struct {
+// testDashboard is the page in front of an orchestrator on a real store.
+type testDashboard struct {
 	*orchestrator.Orchestrator
 	*api.Server
-	t    *testing.T
-	page *dashboard.Page
-	hub  *control.Hub
-	who  *api.Principal
-	dead []delivery.Dead
+	t      *testing.T
+	server *dashboard.Server
+	hub    *control.Hub
+	caller *api.Principal
+	dead   []delivery.Dead
 }
 
 // Browse and Discard are the dead letters.
-func (b *bench) Browse(_ context.Context, from int64, _ int) ([]delivery.Dead, error) {
+func (b *testDashboard) Browse(_ context.Context, from int64, _ int) ([]delivery.Dead, error) {
 	return slices.DeleteFunc(slices.Clone(b.dead), func(d delivery.Dead) bool { return d.Sequence < from }), nil
 }
 
-func (b *bench) Discard(context.Context, func(delivery.Dead) bool, int) (int, error) { return 0, nil }
+func (b *testDashboard) Discard(context.Context, func(delivery.Dead) bool, int) (int, error) {
+	return 0, nil
+}
 
-func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
+func inBubble(t *testing.T, test func(t *testing.T, b *testDashboard)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		hub := control.New()
@@ -65,7 +67,7 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 		if err := db.Setup(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		b := &bench{t: t, hub: hub}
+		b := &testDashboard{t: t, hub: hub}
 		b.Orchestrator = &orchestrator.Orchestrator{
 			Store: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
 			ReplaySettle: 21 * time.Minute,
@@ -76,14 +78,14 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 		}
 		b.DeadLetters = b
 		b.Server = api.New(b.Orchestrator, api.Options{Views: db.Executions(), FollowPeriod: time.Second, FollowWindow: time.Hour})
-		if b.page, err = dashboard.New(dashboard.Options{API: b.Handler(), MaxSubscribers: 3, Log: b.Log}); err != nil {
+		if b.server, err = dashboard.New(dashboard.Options{API: b.Handler(), MaxSubscribers: 3, Log: b.Log}); err != nil {
 			t.Fatal(err)
 		}
-		b.Changed, b.Watched = b.page.Live.Publish, b.page.Live.Watched
+		b.Changed, b.Watched = b.server.Live.Publish, b.server.Live.HasSubscribers
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 2)
 		go func() { ended <- b.Follow(ctx) }()
-		go func() { ended <- b.page.Live.Run(ctx) }()
+		go func() { ended <- b.server.Live.Run(ctx) }()
 		time.Sleep(2 * time.Second)
 		test(t, b)
 		stop()
@@ -95,8 +97,8 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 	})
 }
 
-// ask is a browser's request.
-func (b *bench) ask(method, path string, form url.Values, header ...string) *httptest.ResponseRecorder {
+// do sends a request as a browser would.
+func (b *testDashboard) do(method, path string, form url.Values, header ...string) *httptest.ResponseRecorder {
 	b.t.Helper()
 	r := httptest.NewRequest(method, path, strings.NewReader(form.Encode()))
 	r.Header.Set("Accept", "text/html,application/xhtml+xml,*/*;q=0.8")
@@ -106,30 +108,30 @@ func (b *bench) ask(method, path string, form url.Values, header ...string) *htt
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
-	if b.who != nil {
-		r = r.WithContext(api.WithPrincipal(r.Context(), *b.who))
+	if b.caller != nil {
+		r = r.WithContext(api.WithPrincipal(r.Context(), *b.caller))
 	}
 	w := httptest.NewRecorder()
-	b.page.Handler().ServeHTTP(w, r)
+	b.server.Handler().ServeHTTP(w, r)
 	return w
 }
 
-// submit makes an execution, and waits until the list shows it.
-func (b *bench) submit(body string) {
+// submit creates an execution and waits until the list shows it.
+func (b *testDashboard) submit(body string) {
 	b.t.Helper()
 	r := httptest.NewRequest(http.MethodPost, "/v1/executions", strings.NewReader(body))
 	w := httptest.NewRecorder()
-	b.page.Handler().ServeHTTP(w, r)
+	b.server.Handler().ServeHTTP(w, r)
 	if w.Code != http.StatusCreated {
 		b.t.Fatalf("%d %s", w.Code, w.Body)
 	}
 	time.Sleep(2 * time.Second)
 }
 
-// fails ends an execution by an event.
-func (b *bench) fails(id, reason string) {
+// fail delivers a failure event for an execution.
+func (b *testDashboard) fail(id, reason string) {
 	b.t.Helper()
-	event := message.Event{Failed: &message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Description: "it said no", Outcome: "unknown"}}
+	event := message.Event{Failed: &message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Description: "the call failed", Outcome: "unknown"}}
 	m, err := event.Message(time.Now())
 	if err != nil {
 		b.t.Fatal(err)
@@ -140,16 +142,16 @@ func (b *bench) fails(id, reason string) {
 	time.Sleep(2 * time.Second)
 }
 
-func TestExecutionsAreListedFilteredAndFound(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestList_FiltersAndSearches(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
 		b.submit(`{"executionId":"82f4","type":"letter.print","payload":{"to":"Ada"}}`)
-		b.fails("82f4", message.OutcomeUnknown)
+		b.fail("82f4", message.OutcomeUnknown)
 		row := regexp.MustCompile(`data-id="([^"]*)"`)
 		for path, want := range map[string]string{
 			"/": "82f4 82f3", "/?status=FAILED": "82f4", "/?type=customer.create&q=": "82f3", "/?q=Outcome": "82f4", "/?q=82f": "82f4 82f3", "/?status=CANCELLED": "",
 		} {
-			w := b.ask(http.MethodGet, path, nil)
+			w := b.do(http.MethodGet, path, nil)
 			var got []string
 			for _, found := range row.FindAllStringSubmatch(w.Body.String(), -1) {
 				got = append(got, found[1])
@@ -158,32 +160,32 @@ func TestExecutionsAreListedFilteredAndFound(t *testing.T) {
 				t.Errorf("%s: %d %q, want %q", path, w.Code, got, want)
 			}
 		}
-		if w := b.ask(http.MethodGet, "/?q=82f3", nil); w.Code != http.StatusSeeOther || w.Header().Get("Location") != "/executions/82f3" {
-			t.Errorf("an id: %d to %s", w.Code, w.Header().Get("Location"))
+		if w := b.do(http.MethodGet, "/?q=82f3", nil); w.Code != http.StatusSeeOther || w.Header().Get("Location") != "/executions/82f3" {
+			t.Errorf("exact ID: %d to %s", w.Code, w.Header().Get("Location"))
 		}
-		if w := b.ask(http.MethodGet, "/?status=DONE", nil); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), `role="alert"`) || !strings.Contains(w.Body.String(), "unknown status") {
-			t.Errorf("no such state: %d %s", w.Code, w.Body)
+		if w := b.do(http.MethodGet, "/?status=DONE", nil); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), `role="alert"`) || !strings.Contains(w.Body.String(), "unknown status") {
+			t.Errorf("unknown status: %d %s", w.Code, w.Body)
 		}
-		if w := b.ask(http.MethodGet, "/", nil, "Accept", "*/*"); !strings.HasPrefix(w.Body.String(), "oneeffect orchestrator") {
-			t.Errorf("for a program: %s", w.Body)
+		if w := b.do(http.MethodGet, "/", nil, "Accept", "*/*"); !strings.HasPrefix(w.Body.String(), "oneeffect orchestrator") {
+			t.Errorf("without Accept: text/html: %s", w.Body)
 		}
-		if w := b.ask(http.MethodGet, "/executions/nobody", nil); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "no execution has this id") {
-			t.Errorf("nobody's: %d", w.Code)
+		if w := b.do(http.MethodGet, "/executions/nobody", nil); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "no execution has this id") {
+			t.Errorf("unknown execution: %d", w.Code)
 		}
 	})
 }
 
-func TestWhatIsAskedForByAFormIsDoneByTheAPI(t *testing.T) { // P2
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestForms_GoThroughTheAPI(t *testing.T) { // P2
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		for _, id := range []string{"cancelled", "sure", "unsure", "resolved"} {
 			b.submit(`{"executionId":"` + id + `","type":"letter.print","payload":{}}`)
 		}
-		b.fails("sure", message.DownstreamRejected)
-		b.fails("unsure", message.OutcomeUnknown)
-		b.fails("resolved", message.OutcomeUnknown)
+		b.fail("sure", message.DownstreamRejected)
+		b.fail("unsure", message.OutcomeUnknown)
+		b.fail("resolved", message.OutcomeUnknown)
 		time.Sleep(30 * time.Minute)
-		tag := func(id string) string {
-			found := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(b.ask(http.MethodGet, "/executions/"+id, nil).Body.String())
+		etag := func(id string) string {
+			found := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(b.do(http.MethodGet, "/executions/"+id, nil).Body.String())
 			if found == nil {
 				t.Fatalf("%s has no form", id)
 			}
@@ -193,35 +195,35 @@ func TestWhatIsAskedForByAFormIsDoneByTheAPI(t *testing.T) { // P2
 			path, id string
 			form     url.Values
 			status   int
-			says     string
+			want     string
 		}{
 			{"cancel", "cancelled", url.Values{"reason": {"x"}}, http.StatusPreconditionRequired, "If-Match"},
 			{"cancel", "cancelled", url.Values{"reason": {"x"}, "etag": {`"another"`}}, http.StatusPreconditionFailed, "has changed"},
-			{"cancel", "cancelled", url.Values{"reason": {"x"}, "etag": {tag("cancelled")}}, http.StatusSeeOther, "/executions/cancelled?done=cancel"},
+			{"cancel", "cancelled", url.Values{"reason": {"x"}, "etag": {etag("cancelled")}}, http.StatusSeeOther, "/executions/cancelled?done=cancel"},
 			{"replay", "cancelled", url.Values{"reason": {"x"}}, http.StatusConflict, "not FAILED"},
 			{"replay", "sure", url.Values{}, http.StatusBadRequest, "reason is required"},
-			{"replay", "sure", url.Values{"reason": {"x"}, "etag": {tag("sure")}}, http.StatusSeeOther, "/executions/sure?done=replay"},
+			{"replay", "sure", url.Values{"reason": {"x"}, "etag": {etag("sure")}}, http.StatusSeeOther, "/executions/sure?done=replay"},
 			{"replay", "unsure", url.Values{"reason": {"I think so"}}, http.StatusConflict, "If it did, resolve the execution"},
 			{"replay", "unsure", url.Values{"reason": {"x"}, "assertNothingApplied": {"yes"}, "back": {"/dead-letters"}}, http.StatusSeeOther, "/dead-letters?done=unsure"},
 			{"resolve", "resolved", url.Values{"reason": {"x"}}, http.StatusBadRequest, "use 1 to 2048 to identify the effect"},
 			{"resolve", "nobody", url.Values{"reason": {"x"}, "resultRef": {"y"}}, http.StatusNotFound, "no execution has this id"},
 		} {
-			w := b.ask(http.MethodPost, "/executions/"+test.id+"/"+test.path, test.form)
-			if w.Code != test.status || !strings.Contains(w.Body.String()+w.Header().Get("Location"), test.says) {
-				t.Errorf("%s %s %v: %d %q, want %d and %q", test.path, test.id, test.form, w.Code, w.Header().Get("Location"), test.status, test.says)
+			w := b.do(http.MethodPost, "/executions/"+test.id+"/"+test.path, test.form)
+			if w.Code != test.status || !strings.Contains(w.Body.String()+w.Header().Get("Location"), test.want) {
+				t.Errorf("%s %s %v: %d %q, want %d and %q", test.path, test.id, test.form, w.Code, w.Header().Get("Location"), test.status, test.want)
 			}
 		}
-		if w := b.ask(http.MethodGet, "/executions/cancelled", nil); !strings.Contains(w.Body.String(), "cancelled by anonymous · x") || !strings.Contains(w.Body.String(), ">Operator</text>") {
-			t.Error("the picture does not show who has cancelled")
+		if w := b.do(http.MethodGet, "/executions/cancelled", nil); !strings.Contains(w.Body.String(), "cancelled by anonymous · x") || !strings.Contains(w.Body.String(), ">Operator</text>") {
+			t.Error("the timeline does not show who cancelled")
 		}
 	})
 }
 
-// Somebody who looked at a dead letter has not looked at what came of a run since.
-func TestAReplayOfADeadLetterIsOfTheVersionThatWasSeen(t *testing.T) { // P2
-	inBubble(t, func(t *testing.T, b *bench) {
+// The operator has not seen what happened to the execution after the page was loaded.
+func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) { // P2
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{}}`)
-		b.fails("82f3", message.OutcomeUnknown)
+		b.fail("82f3", message.OutcomeUnknown)
 		task := message.Task{ExecutionID: "82f3", Run: 1, Type: "letter.print", Payload: jsontext.Value(`{}`), Deadline: time.Now(), NotAfter: time.Now()}
 		m, err := task.Message("82f3", time.Now())
 		if err != nil {
@@ -231,76 +233,76 @@ func TestAReplayOfADeadLetterIsOfTheVersionThatWasSeen(t *testing.T) { // P2
 		time.Sleep(30 * time.Minute)
 		form := func() url.Values {
 			sent := url.Values{"reason": {"x"}, "assertNothingApplied": {"yes"}}
-			for _, hidden := range regexp.MustCompile(`type="hidden" name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(b.ask(http.MethodGet, "/dead-letters", nil).Body.String(), -1) {
+			for _, hidden := range regexp.MustCompile(`type="hidden" name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(b.do(http.MethodGet, "/dead-letters", nil).Body.String(), -1) {
 				sent.Set(hidden[1], html.UnescapeString(hidden[2]))
 			}
 			return sent
 		}
 		old := form()
-		stands, err := b.Store.Load(t.Context(), "82f3")
+		stored, err := b.Store.Load(t.Context(), "82f3")
 		if err != nil {
 			t.Fatal(err)
 		}
-		seen := execution.Change{From: execution.Failed, Status: execution.Failed, EndedAt: stands.Execution.EndedAt, Note: execution.Note{At: time.Now(), What: "seen"}}
-		if _, err := b.Store.Change(t.Context(), "82f3", seen, stands.ETag); err != nil {
+		seen := execution.Change{From: execution.Failed, Status: execution.Failed, EndedAt: stored.Execution.EndedAt, Note: execution.Note{At: time.Now(), What: "seen"}}
+		if _, err := b.Store.Change(t.Context(), "82f3", seen, stored.ETag); err != nil {
 			t.Fatal(err)
 		}
-		if w := b.ask(http.MethodPost, "/executions/82f3/replay", old); w.Code != http.StatusPreconditionFailed {
-			t.Errorf("as it was before: %d to %q", w.Code, w.Header().Get("Location"))
+		if w := b.do(http.MethodPost, "/executions/82f3/replay", old); w.Code != http.StatusPreconditionFailed {
+			t.Errorf("stale ETag: %d to %q", w.Code, w.Header().Get("Location"))
 		}
-		if w := b.ask(http.MethodPost, "/executions/82f3/replay", form()); w.Header().Get("Location") != "/dead-letters?done=82f3" {
-			t.Errorf("as it is: %d to %q", w.Code, w.Header().Get("Location"))
+		if w := b.do(http.MethodPost, "/executions/82f3/replay", form()); w.Header().Get("Location") != "/dead-letters?done=82f3" {
+			t.Errorf("current ETag: %d to %q", w.Code, w.Header().Get("Location"))
 		}
 	})
 }
 
-// A form of another origin changes nothing, nor does one that is no form.
-func TestAPageOfAnotherOriginChangesNothing(t *testing.T) { // P2
-	inBubble(t, func(t *testing.T, b *bench) {
+// Cross-origin requests and requests that are not forms change nothing.
+func TestForms_RejectCrossOriginRequests(t *testing.T) { // P2
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
 		for _, header := range [][]string{{"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "null"}} {
 			for _, path := range []string{"/executions/82f3/cancel", "/v1/executions/82f3/cancel"} {
-				w := b.ask(http.MethodPost, path, url.Values{"etag": {"*"}}, header...)
+				w := b.do(http.MethodPost, path, url.Values{"etag": {"*"}}, header...)
 				if w.Code != http.StatusForbidden || w.Header().Get("Content-Type") != "application/problem+json" || !strings.Contains(w.Body.String(), "urn:oneeffect:problem:"+string(api.CrossOrigin)) {
 					t.Errorf("%s, %q: %d %s", path, header, w.Code, w.Body)
 				}
 			}
 		}
-		if w := b.ask(http.MethodPost, "/executions/82f3/cancel", url.Values{"etag": {"*"}}, "Content-Type", "text/plain"); w.Code != http.StatusBadRequest {
+		if w := b.do(http.MethodPost, "/executions/82f3/cancel", url.Values{"etag": {"*"}}, "Content-Type", "text/plain"); w.Code != http.StatusBadRequest {
 			t.Errorf("as text: %d", w.Code)
 		}
-		if w := b.ask(http.MethodPost, "/executions/82f3/cancel", url.Values{"reason": {strings.Repeat("x", 20<<10)}}); w.Code != http.StatusBadRequest {
+		if w := b.do(http.MethodPost, "/executions/82f3/cancel", url.Values{"reason": {strings.Repeat("x", 20<<10)}}); w.Code != http.StatusBadRequest {
 			t.Errorf("too long: %d", w.Code)
 		}
-		if w := b.ask(http.MethodGet, "/executions/82f3", nil); !strings.Contains(w.Body.String(), ">RUNNING<") {
-			t.Error("it does not run any more")
+		if w := b.do(http.MethodGet, "/executions/82f3", nil); !strings.Contains(w.Body.String(), ">RUNNING<") {
+			t.Error("the execution is no longer RUNNING")
 		}
-		if w := b.ask(http.MethodPost, "/executions/82f3/cancel", url.Values{"etag": {"*"}, "back": {"//evil.example"}}, "Sec-Fetch-Site", "same-origin"); w.Header().Get("Location") != "/executions/82f3?done=cancel" {
-			t.Errorf("its own: %d to %s", w.Code, w.Header().Get("Location"))
+		if w := b.do(http.MethodPost, "/executions/82f3/cancel", url.Values{"etag": {"*"}, "back": {"//evil.example"}}, "Sec-Fetch-Site", "same-origin"); w.Header().Get("Location") != "/executions/82f3?done=cancel" {
+			t.Errorf("same origin: %d to %s", w.Code, w.Header().Get("Location"))
 		}
 	})
 }
 
-// Whoever may only read is shown no form. That they may not is the guard's to say.
-func TestWhoMayNotOperateIsShownNoForm(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+// Package auth enforces the role. The dashboard only hides the forms.
+func TestForms_AreHiddenWithoutOperateRole(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
-		b.who = &api.Principal{Name: "ada", Roles: []api.Role{api.Read}}
-		w := b.ask(http.MethodGet, "/executions/82f3", nil)
+		b.caller = &api.Principal{Name: "ada", Roles: []api.Role{api.Read}}
+		w := b.do(http.MethodGet, "/executions/82f3", nil)
 		if w.Code != http.StatusOK || strings.Contains(w.Body.String(), "/cancel") || !strings.Contains(w.Body.String(), "ada") {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	})
 }
 
-func TestEveryPageHasTheSamePolicyAndLoadsItsOwnFilesOnly(t *testing.T) { // P1
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestPages_EscapeInputAndLoadOnlyOwnAssets(t *testing.T) { // P1
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		const hostile = `</script><script>alert(1)</script>\"'><img src=x onerror=alert(1)>`
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{"<script>":"` + hostile + `"}}`)
-		b.fails("82f3", message.DownstreamRejected)
+		b.fail("82f3", message.DownstreamRejected)
 		b.dead = []delivery.Dead{{Sequence: 1, MessageID: hostile, Reason: hostile, Description: hostile, Body: []byte(hostile)}}
 		for _, path := range []string{"/", "/overview", "/executions/82f3", "/dead-letters", "/executions/nobody", "/?q=%3Cscript%3Ealert(1)", "/executions/82f3?done=%3Cscript%3E", "/dead-letters?done=%3Cscript%3E"} {
-			w := b.ask(http.MethodGet, path, nil)
+			w := b.do(http.MethodGet, path, nil)
 			text := w.Body.String()
 			if p := w.Header().Get("Content-Security-Policy"); !strings.Contains(p, "default-src 'none'") || strings.Contains(p, "unsafe") || w.Header().Get("X-Content-Type-Options") != "nosniff" {
 				t.Errorf("%s: policy %q", path, p)
@@ -314,15 +316,15 @@ func TestEveryPageHasTheSamePolicyAndLoadsItsOwnFilesOnly(t *testing.T) { // P1
 				}
 			}
 		}
-		assets := regexp.MustCompile(`/assets/[0-9a-f]{16}/`).FindString(b.ask(http.MethodGet, "/", nil).Body.String())
+		assets := regexp.MustCompile(`/assets/[0-9a-f]{16}/`).FindString(b.do(http.MethodGet, "/", nil).Body.String())
 		for name, want := range map[string]string{"page.css": "text/css", "page.js": "javascript", "icon.svg": "image/svg+xml"} {
 			path := assets + name
-			if w := b.ask(http.MethodGet, path, nil); w.Header().Get("Cache-Control") != "private, max-age=31536000, immutable" || w.Code != http.StatusOK || !strings.Contains(w.Header().Get("Content-Type"), want) {
+			if w := b.do(http.MethodGet, path, nil); w.Header().Get("Cache-Control") != "private, max-age=31536000, immutable" || w.Code != http.StatusOK || !strings.Contains(w.Header().Get("Content-Type"), want) {
 				t.Errorf("%s: %d %s", path, w.Code, w.Header().Get("Content-Type"))
 			}
 		}
 		for _, path := range []string{"/assets/", assets, assets + "../page.go", assets + "nothing", "/assets/page.js", "/assets/0123456789abcdef/page.js", "/evidence/", "/executions/82f3/timeline", "/nowhere"} {
-			if w := b.ask(http.MethodGet, path, nil); w.Code != http.StatusNotFound {
+			if w := b.do(http.MethodGet, path, nil); w.Code != http.StatusNotFound {
 				t.Errorf("%s: %d", path, w.Code)
 			}
 		}

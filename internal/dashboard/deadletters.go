@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	lettersPath = "/dead-letters"
-	inputTime   = "2006-01-02T15:04" // the format of <input type="datetime-local">
+	deadLettersPath = "/dead-letters"
+	inputTime       = "2006-01-02T15:04" // the format of <input type="datetime-local">
 )
 
-type lettersPage struct {
-	frame
-	Query    url.Values
-	Filter   orchestrator.LetterFilter
-	Verdicts []orchestrator.Verdict
-	Groups   orchestrator.LetterGroups
-	Letters  []letter
-	Next     string
-	Done     string // the execution that was replayed
+type deadLettersPage struct {
+	layout
+	Query       url.Values
+	Filter      orchestrator.LetterFilter
+	Verdicts    []orchestrator.Verdict
+	Groups      orchestrator.LetterGroups
+	DeadLetters []deadLetterRow
+	Next        string
+	Done        string // the execution that was replayed
 }
 
 // Link is the address of a group's messages, within the current filter.
-func (p lettersPage) Link(group orchestrator.LetterFilter) string {
+func (p deadLettersPage) Link(group orchestrator.LetterFilter) string {
 	query := maps.Clone(p.Query)
 	query.Del("from")
 	query.Del("done")
@@ -38,32 +38,32 @@ func (p lettersPage) Link(group orchestrator.LetterFilter) string {
 	if group.Unreadable {
 		query.Set("unreadable", "true")
 	}
-	return lettersPath + "?" + query.Encode()
+	return deadLettersPath + "?" + query.Encode()
 }
 
 // Within narrows a group to the current filter.
-func (p lettersPage) Within(group orchestrator.LetterFilter) orchestrator.LetterFilter {
+func (p deadLettersPage) Within(group orchestrator.LetterFilter) orchestrator.LetterFilter {
 	group.Verdict, group.Since, group.Until = p.Filter.Verdict, p.Filter.Since, p.Filter.Until
 	return group
 }
 
-type letter struct{ orchestrator.Letter }
+type deadLetterRow struct{ orchestrator.Letter }
 
-// Replays reports whether the row offers a replay.
-func (l letter) Replays() bool { return l.Verdict == orchestrator.Safe || l.Unknown() }
+// CanReplay reports whether the row offers a replay.
+func (l deadLetterRow) CanReplay() bool { return l.Verdict == orchestrator.Safe || l.Unknown() }
 
 // Unknown reports whether a replay needs the operator's assertion.
-func (l letter) Unknown() bool {
+func (l deadLetterRow) Unknown() bool {
 	return l.Verdict == orchestrator.OutcomeUnknown && l.Status == execution.Failed
 }
 
 // Only selects this message alone.
-func (l letter) Only() orchestrator.LetterFilter {
+func (l deadLetterRow) Only() orchestrator.LetterFilter {
 	return orchestrator.LetterFilter{Sequences: []int64{l.Sequence}}
 }
 
-// letterFilter converts the filter form to the API's filter and query.
-func letterFilter(form url.Values) (orchestrator.LetterFilter, url.Values, error) {
+// parseFilter converts the filter form to the API's filter and query.
+func parseFilter(form url.Values) (orchestrator.LetterFilter, url.Values, error) {
 	f := orchestrator.LetterFilter{
 		Type: form.Get("type"), Reason: form.Get("reason"), Cause: form.Get("cause"),
 		Verdict: orchestrator.Verdict(form.Get("verdict")), Unreadable: form.Get("unreadable") == "true",
@@ -91,35 +91,35 @@ func letterFilter(form url.Values) (orchestrator.LetterFilter, url.Values, error
 	return f, query, nil
 }
 
-func (p *Page) letters(w http.ResponseWriter, r *http.Request) {
+func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
 	form := r.URL.Query()
-	filter, query, err := letterFilter(form)
-	data := lettersPage{frame: p.frame(r, "Dead letters", lettersPath), Done: form.Get("done"), Query: maps.Clone(form), Filter: filter}
+	filter, query, err := parseFilter(form)
+	data := deadLettersPage{layout: s.layout(r, "Dead letters", deadLettersPath), Done: form.Get("done"), Query: maps.Clone(form), Filter: filter}
 	data.Verdicts = []orchestrator.Verdict{
 		orchestrator.Safe, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HandlerChanged,
 		orchestrator.AlreadyDone, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
 	}
 	var list api.LetterPage
 	if err == nil {
-		_, err = p.ask(r, http.MethodGet, "/v1/dead-letters?"+query.Encode(), nil, nil, &list)
+		err = s.get(r, "/v1/dead-letters?"+query.Encode(), &list)
 	}
 	if err == nil {
 		for _, name := range []string{"from", "limit", "verdict"} {
 			query.Del(name)
 		}
-		_, err = p.ask(r, http.MethodGet, "/v1/dead-letters/groups?"+query.Encode(), nil, nil, &data.Groups)
+		err = s.get(r, "/v1/dead-letters/groups?"+query.Encode(), &data.Groups)
 	}
 	if err != nil {
-		p.fail(w, r, lettersPath, err)
+		s.renderError(w, r, deadLettersPath, err)
 		return
 	}
 	for _, l := range list.DeadLetters {
-		data.Letters = append(data.Letters, letter{l})
+		data.DeadLetters = append(data.DeadLetters, deadLetterRow{l})
 	}
 	if next, err := url.Parse(list.Next); err == nil && list.Next != "" {
 		form.Set("from", next.Query().Get("from"))
 		form.Del("done")
-		data.Next = lettersPath + "?" + form.Encode()
+		data.Next = deadLettersPath + "?" + form.Encode()
 	}
-	p.show(w, r, http.StatusOK, "letters.html", data)
+	s.render(w, r, http.StatusOK, "letters.html", data)
 }

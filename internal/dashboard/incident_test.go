@@ -10,13 +10,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestIncidentViews(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestPages_ShowAnIncident(t *testing.T) {
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
 		b.submit(`{"executionId":"b","type":"letter.print","payload":{}}`)
-		b.fails("a", message.DownstreamRejected)
+		b.fail("a", message.DownstreamRejected)
 		b.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
-		b.fails("c", message.OutcomeUnknown)
+		b.fail("c", message.OutcomeUnknown)
 		b.dead = []delivery.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
 		for _, step := range []struct {
 			path string
@@ -43,7 +43,7 @@ func TestIncidentViews(t *testing.T) {
 			if step.form != nil {
 				method = http.MethodPost
 			}
-			if w := b.ask(method, step.path, step.form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), step.want) {
+			if w := b.do(method, step.path, step.form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), step.want) {
 				t.Errorf("%s %s: want %q in\n%s", method, step.path, step.want, w.Body)
 			}
 		}
@@ -51,9 +51,9 @@ func TestIncidentViews(t *testing.T) {
 }
 
 func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	inBubble(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
-		b.fails("a", message.OutcomeUnknown)
+		b.fail("a", message.OutcomeUnknown)
 		stored, err := b.Store.Load(t.Context(), "a")
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
 			`{"filter":{}}`:                          "0 to discard, 1 skipped",
 			`{"filter":{"reason":"OutcomeUnknown"}}`: "may have succeeded for 1 of these",
 		} {
-			body := b.ask(http.MethodPost, "/dead-letters/discard", url.Values{"request": {request}}).Body.String()
+			body := b.do(http.MethodPost, "/dead-letters/discard", url.Values{"request": {request}}).Body.String()
 			if !strings.Contains(body, want) || !strings.Contains(body, "<td>outcome unknown</td>") {
 				t.Errorf("%s: want %q and the verdict in\n%s", request, want, body)
 			}

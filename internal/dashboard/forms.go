@@ -14,11 +14,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// maxForm bounds a form's bytes.
-const maxForm = 16 << 10
-
-// maxBulkForm also fits the sequence numbers of a full batch, or the value of a resolve.
-const maxBulkForm = 64 << 10
+// Size limits of a form, in bytes.
+const (
+	maxForm     = 16 << 10
+	maxBulkForm = 64 << 10 // fits the sequence numbers of a full batch, or the value of a resolve
+)
 
 // readForm parses a form, or writes a problem and returns false.
 func readForm(w http.ResponseWriter, r *http.Request) bool {
@@ -28,7 +28,7 @@ func readForm(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	limit := int64(maxForm)
-	if path.Dir(r.URL.Path) == lettersPath || path.Base(r.URL.Path) == "resolve" {
+	if path.Dir(r.URL.Path) == deadLettersPath || path.Base(r.URL.Path) == "resolve" {
 		limit = maxBulkForm
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, limit)
@@ -60,11 +60,11 @@ func addResolve(body map[string]any, form url.Values) *problem {
 	return nil
 }
 
-// act does what a form asks for: the API does (P2).
-func (p *Page) act(w http.ResponseWriter, r *http.Request, escaped, action string) {
+// submitAction forwards an execution's form to the API (P2).
+func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, action string) {
 	id, err := url.PathUnescape(escaped)
 	if err != nil {
-		p.fail(w, r, "/", invalid("the execution ID is not valid"))
+		s.renderError(w, r, "/", invalid("the execution ID is not valid"))
 		return
 	}
 	if !readForm(w, r) {
@@ -78,27 +78,27 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request, escaped, action strin
 		body["newKey"] = form.Get("newKey") == "yes"
 	case "resolve":
 		if problem := addResolve(body, form); problem != nil {
-			p.showExecution(w, r, id, problem.Status, refusal{action, form, problem})
+			s.showExecution(w, r, id, problem.Status, rejectedForm{action, form, problem})
 			return
 		}
 	}
 	header := http.Header{}
-	if seen := form.Get("etag"); seen != "" {
-		header.Set("If-Match", seen)
+	if etag := form.Get("etag"); etag != "" {
+		header.Set("If-Match", etag)
 	}
 	var changed execution.Execution
-	_, err = p.ask(r, http.MethodPost, of(id, "/"+action), header, body, &changed)
-	refused, isRefused := errors.AsType[*problem](err)
+	_, err = s.call(r, http.MethodPost, executionPath(id)+"/"+action, header, body, &changed)
+	apiErr, isAPIErr := errors.AsType[*problem](err)
 	switch {
-	case err == nil && form.Get("back") == lettersPath:
-		http.Redirect(w, r, lettersPath+"?done="+url.QueryEscape(id), http.StatusSeeOther)
+	case err == nil && form.Get("back") == deadLettersPath:
+		http.Redirect(w, r, deadLettersPath+"?done="+url.QueryEscape(id), http.StatusSeeOther)
 	case err == nil && action == "resolve" && changed.Status != execution.Completed:
 		http.Redirect(w, r, "/executions/"+url.PathEscape(id)+"?done=resolve-"+strings.ToLower(string(changed.Status)), http.StatusSeeOther)
 	case err == nil:
 		http.Redirect(w, r, "/executions/"+url.PathEscape(id)+"?done="+action, http.StatusSeeOther)
-	case isRefused && !gone(err):
-		p.showExecution(w, r, id, refused.Status, refusal{action, form, refused})
+	case isAPIErr && apiErr.Status != http.StatusNotFound:
+		s.showExecution(w, r, id, apiErr.Status, rejectedForm{action, form, apiErr})
 	default:
-		p.fail(w, r, "/", err)
+		s.renderError(w, r, "/", err)
 	}
 }

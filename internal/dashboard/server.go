@@ -1,0 +1,213 @@
+// Package dashboard serves the orchestrator's web dashboard.
+//
+//	/                     executions, with filters, search and live updates
+//	/executions/{id}      one execution: its timeline and actions
+//	/dead-letters         groups, filters and bulk actions
+//	/overview             counts, charts, paused types and circuit breakers
+//	/evidence/            evidence reports, if configured
+//	/live                 server-sent events
+//
+// Pages are rendered on the server from the API's responses. The dashboard calls the API in
+// process as the signed-in user, so it has only that user's permissions. Only live updates
+// need JavaScript.
+//
+//	P1  Input from callers, downstreams and operators is rendered only as plain text. The
+//	    dashboard loads and runs only this package's files.
+//	P2  Every change goes through the API and its rules, conditional on the version that
+//	    the user saw. API errors are shown unchanged. Cross-origin requests change
+//	    nothing.
+//	P3  All viewers share one read of Cosmos DB. There are at most MaxSubscribers. A slow
+//	    subscriber is disconnected; on reconnecting, it receives the missed events or an
+//	    instruction to reload. All subscribers get that instruction when anything may
+//	    have changed.
+package dashboard
+
+import (
+	"crypto/sha256"
+	"embed"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"oneeffect/internal/api"
+)
+
+//go:embed templates/*.html
+var templateFiles embed.FS
+
+//go:embed assets/*
+var assetFiles embed.FS
+
+// Options configures a Server.
+type Options struct {
+	API            http.Handler
+	Evidence       http.Handler // optional; served under /evidence/
+	SignOut        string       // the sign-out path; empty without browser sign-in
+	MaxSubscribers int          // of live updates
+	Log            *slog.Logger
+}
+
+// Server serves the dashboard. The caller must run Live.
+type Server struct {
+	Live *Live
+
+	opts      Options
+	templates *template.Template
+	files     http.Handler
+	version   string // the assets' digest, which is part of their paths
+}
+
+// New returns a Server in front of an API.
+func New(o Options) (*Server, error) {
+	assets, err := fs.Sub(assetFiles, "assets")
+	if err != nil {
+		return nil, err
+	}
+	templates, err := template.New("").Funcs(templateFuncs).ParseFS(templateFiles, "templates/*.html")
+	if err != nil {
+		return nil, err
+	}
+	version, err := digest(assets)
+	if err != nil {
+		return nil, err
+	}
+	return &Server{opts: o, templates: templates, files: http.FileServerFS(assets), version: version, Live: newLive(o.MaxSubscribers)}, nil
+}
+
+// digest returns one hash of all the files.
+func digest(files fs.FS) (string, error) {
+	all := sha256.New()
+	err := fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		text, err := fs.ReadFile(files, name)
+		fmt.Fprintf(all, "%q%q", name, text)
+		return err
+	})
+	return hex.EncodeToString(all.Sum(nil)[:8]), err
+}
+
+// Handler serves the dashboard and the API.
+func (s *Server) Handler() http.Handler { return api.OwnOrigin(http.HandlerFunc(s.route)) }
+
+// route passes every other path to the API, and also / if the client does not accept HTML.
+func (s *Server) route(w http.ResponseWriter, r *http.Request) {
+	get := r.Method == http.MethodGet || r.Method == http.MethodHead
+	post := r.Method == http.MethodPost
+	path := r.URL.EscapedPath()
+	rest, isExecution := strings.CutPrefix(path, "/executions/")
+	id, action, hasAction := strings.Cut(rest, "/")
+	switch {
+	case path == "/" && get && wantsHTML(r):
+		s.list(w, r)
+	case isExecution && get && !hasAction:
+		s.execution(w, r, id)
+	case isExecution && post && confirmations[action] != "":
+		s.submitAction(w, r, id, action)
+	case path == deadLettersPath && get:
+		s.deadLetters(w, r)
+	case post && (path == deadLettersPath+"/replay" || path == deadLettersPath+"/discard"):
+		s.bulk(w, r, strings.TrimPrefix(path, deadLettersPath+"/"))
+	case path == overviewPath && get:
+		s.overview(w, r)
+	case post && (path == "/types/pause" || path == "/types/resume"):
+		s.controlType(w, r, strings.TrimPrefix(path, "/types/"))
+	case path == "/live" && get:
+		s.Live.serve(w, r)
+	case strings.HasPrefix(path, "/assets/") && get:
+		s.asset(w, r)
+	case strings.HasPrefix(path, "/evidence/") && get && s.opts.Evidence != nil:
+		http.StripPrefix("/evidence", s.opts.Evidence).ServeHTTP(w, r)
+	default:
+		s.opts.API.ServeHTTP(w, r)
+	}
+}
+
+func wantsHTML(r *http.Request) bool {
+	return strings.Contains(strings.Join(r.Header.Values("Accept"), ","), "text/html")
+}
+
+// contentSecurityPolicy allows only this origin's scripts, styles and requests. Trusted Types
+// stop even our own script from turning text into markup.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; " +
+	"base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+func setSecurityHeaders(h http.Header) {
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+}
+
+// asset serves a static file. It can be cached forever, because its path changes with its
+// content.
+func (s *Server) asset(w http.ResponseWriter, r *http.Request) {
+	version, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/assets/"), "/")
+	if version != s.version || !fs.ValidPath(name) || name == "." {
+		s.opts.API.ServeHTTP(w, r)
+		return
+	}
+	setSecurityHeaders(w.Header())
+	w.Header().Set("Cache-Control", "private, max-age=31536000, immutable")
+	http.StripPrefix("/assets/"+version, s.files).ServeHTTP(w, r)
+}
+
+// layout is the data that every page shares.
+type layout struct {
+	Title       string
+	Assets      string // the path prefix of the static files
+	User        string // empty without authentication
+	CanOperate  bool   // may cancel, replay and resolve
+	Evidence    bool
+	SignOut     string
+	Section     string // the current navigation entry
+	LastEventID uint64 // the last live event that the page includes
+	Problem     *problem
+	Now         time.Time
+}
+
+func (s *Server) layout(r *http.Request, title, section string) layout {
+	caller := api.PrincipalOf(r.Context())
+	f := layout{Title: title, Assets: "/assets/" + s.version, CanOperate: caller.May(api.Operate), Evidence: s.opts.Evidence != nil, Section: section, Now: time.Now().UTC()}
+	if caller.Name != api.Anonymous {
+		f.User, f.SignOut = caller.Name, s.opts.SignOut
+	}
+	return f
+}
+
+// render buffers the page, so that a template error can still produce an error response.
+func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, name string, data any) {
+	var page strings.Builder
+	if err := s.templates.ExecuteTemplate(&page, name, data); err != nil {
+		s.opts.Log.LogAttrs(r.Context(), slog.LevelError, "cannot render dashboard page", slog.String("page", name), slog.Any("err", err))
+		api.WriteProblem(w, api.StoreRefused, "the page cannot be rendered; see the orchestrator's log")
+		return
+	}
+	setSecurityHeaders(w.Header())
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Length", strconv.Itoa(page.Len()))
+	w.WriteHeader(status)
+	_, _ = w.Write([]byte(page.String())) // the client may have disconnected
+}
+
+// renderError shows err on an error page.
+func (s *Server) renderError(w http.ResponseWriter, r *http.Request, section string, err error) {
+	apiErr, ok := errors.AsType[*problem](err)
+	if !ok {
+		s.opts.Log.LogAttrs(r.Context(), slog.LevelError, "cannot render dashboard page", slog.String("path", r.URL.Path), slog.Any("err", err))
+		apiErr = &problem{Status: http.StatusInternalServerError, Title: http.StatusText(http.StatusInternalServerError), Detail: "the API's response cannot be read; see the orchestrator's log"}
+	}
+	f := s.layout(r, apiErr.Title, section)
+	f.Problem = apiErr
+	s.render(w, r, apiErr.Status, "problem.html", f)
+}
