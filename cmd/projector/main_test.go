@@ -40,7 +40,7 @@ func startProjector(t *testing.T) (address string, stop func() error) {
 
 func TestRun_IsLiveButNotReadyWithoutCosmos(t *testing.T) {
 	address, stop := startProjector(t)
-	for path, want := range map[string]int{"/livez": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/webhooks/nobody": http.StatusMethodNotAllowed, "/": http.StatusNotFound} {
+	for path, want := range map[string]int{"/livez": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/webhooks/unknown": http.StatusMethodNotAllowed, "/": http.StatusNotFound} {
 		resp, err := http.Get("http://" + address + path)
 		if err != nil {
 			t.Fatal(err)

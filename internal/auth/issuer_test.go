@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"bytes"
 	"context"
 	"crypto"
 	"crypto/ecdsa"
@@ -22,6 +21,7 @@ import (
 	"time"
 
 	"oneeffect/internal/api"
+	"oneeffect/test/fixture"
 
 	"github.com/go-jose/go-jose/v4"
 )
@@ -188,25 +188,7 @@ type testAuth struct {
 	middleware *Middleware
 	rsa        key
 	ec         key
-	log        *syncBuffer
-}
-
-// syncBuffer is a buffer that is safe for concurrent use.
-type syncBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (s *syncBuffer) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.Write(p)
-}
-
-func (s *syncBuffer) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.String()
+	log        *fixture.Log
 }
 
 var offLoopback = &net.TCPAddr{IP: net.IPv4(10, 0, 0, 4), Port: 8080}
@@ -215,7 +197,7 @@ var offLoopback = &net.TCPAddr{IP: net.IPv4(10, 0, 0, 4), Port: 8080}
 // transport is nil.
 func newTestAuth(t testing.TB, i *issuer, transport http.RoundTripper, address net.Addr) *testAuth {
 	t.Helper()
-	b := &testAuth{issuer: i, t: t, rsa: rsaKey(t, "rsa-1"), ec: ecKey(t, "ec-1"), log: &syncBuffer{}}
+	b := &testAuth{issuer: i, t: t, rsa: rsaKey(t, "rsa-1"), ec: ecKey(t, "ec-1"), log: &fixture.Log{}}
 	i.set(func() { i.published = []any{b.rsa.public(), b.ec.public()} })
 	if transport == nil {
 		transport = i

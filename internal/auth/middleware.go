@@ -150,7 +150,7 @@ func loopbackHost(host string) bool {
 	return loopback(strings.ToLower(host))
 }
 
-// missingRoleErrorRoleError means that an authenticated caller lacks a role.
+// missingRoleError means that an authenticated caller lacks a role.
 type missingRoleError struct{ role api.Role }
 
 func (e *missingRoleError) Error() string {
@@ -183,7 +183,7 @@ func (m *Middleware) reject(w http.ResponseWriter, r *http.Request, err error) {
 	api.WriteProblem(w, problem, err.Error())
 }
 
-// logRejectionRejection omits the query, because a caller may have put a token there.
+// logRejection omits the query, because a caller may have put a token there.
 func (m *Middleware) logRejection(r *http.Request, p api.Problem, reason string) {
 	m.opts.Log.LogAttrs(r.Context(), slog.LevelInfo, "request refused", slog.String("method", r.Method),
 		slog.String("path", r.URL.Path), slog.Int("status", p.Status()), slog.String("reason", reason))

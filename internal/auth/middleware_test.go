@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"oneeffect/internal/api"
+	"oneeffect/test/fixture"
 
 	"github.com/go-jose/go-jose/v4"
 )
@@ -250,7 +251,7 @@ func TestMiddleware_OpenAPIIsPublicOnLoopback(t *testing.T) {
 }
 
 func TestMiddleware_WithoutIssuerRequiresLoopbackHost(t *testing.T) { // A5
-	log := &syncBuffer{}
+	log := &fixture.Log{}
 	middleware, err := New(Options{Address: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 8080}, Log: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)

@@ -147,7 +147,7 @@ func setCookie(w http.ResponseWriter, name, value string, maxAge time.Duration) 
 	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: seconds, Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode})
 }
 
-// localPathPath returns path if it is on this site, and otherwise "/". It prevents open redirects.
+// localPath returns path if it is on this site, and otherwise "/". It prevents open redirects.
 func localPath(path string) string {
 	u, err := url.Parse(path)
 	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.ContainsAny(path, "\\\r\n") {

@@ -83,7 +83,7 @@ func (m *Middleware) verifyToken(ctx context.Context, raw string) (api.Principal
 	return api.Principal{Name: token.Subject, Roles: roles}, token.Expiry, nil
 }
 
-// bearerTokenToken returns the token in a request's Authorization headers.
+// bearerToken returns the token in a request's Authorization headers.
 func bearerToken(headers []string) (string, error) {
 	if len(headers) == 0 {
 		return "", errNoToken

@@ -11,7 +11,7 @@ import (
 )
 
 func TestPages_ShowAnIncident(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
 		b.submit(`{"executionId":"b","type":"letter.print","payload":{}}`)
 		b.fail("a", message.DownstreamRejected)
@@ -51,7 +51,7 @@ func TestPages_ShowAnIncident(t *testing.T) {
 }
 
 func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
 		b.fail("a", message.OutcomeUnknown)
 		stored, err := b.Store.Load(t.Context(), "a")

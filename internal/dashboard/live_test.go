@@ -272,7 +272,7 @@ func TestLive_ReloadsOnAnotherProcessID(t *testing.T) { // P3
 }
 
 func TestLive_SubscribersShareOneChangeFeed(t *testing.T) { // P3
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		requestsPerMinute := func(while func()) int {
 			last := b.hub.Last()
 			while()

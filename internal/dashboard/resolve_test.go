@@ -13,7 +13,7 @@ import (
 )
 
 func TestResolveForm(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		for _, id := range []string{"step", "all"} {
 			b.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
 			b.fail(id, message.OutcomeUnknown)
@@ -46,7 +46,7 @@ func TestResolveForm(t *testing.T) {
 }
 
 func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"p","tasks":[{"type":"order","payload":{}},{"type":"order","payload":{}}]}`)
 		etag := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(b.do(http.MethodGet, "/executions/p", nil).Body.String())[1]
 		b.fail("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded

@@ -11,24 +11,22 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/cosmos"
 	"oneeffect/internal/dashboard"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/test/fixture"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// testDashboard is the page in front of an orchestrator on a real store.
+// testDashboard is a dashboard with its API, an orchestrator and a fake dead-letter queue.
 type testDashboard struct {
 	*orchestrator.Orchestrator
 	*api.Server
@@ -39,7 +37,7 @@ type testDashboard struct {
 	dead   []delivery.Dead
 }
 
-// Browse and Discard are the dead letters.
+// Browse and Discard implement the dead-letter queue.
 func (b *testDashboard) Browse(_ context.Context, from int64, _ int) ([]delivery.Dead, error) {
 	return slices.DeleteFunc(slices.Clone(b.dead), func(d delivery.Dead) bool { return d.Sequence < from }), nil
 }
@@ -48,26 +46,11 @@ func (b *testDashboard) Discard(context.Context, func(delivery.Dead) bool, int) 
 	return 0, nil
 }
 
-func inBubble(t *testing.T, test func(t *testing.T, b *testDashboard)) {
+func withDashboard(t *testing.T, test func(t *testing.T, b *testDashboard)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		hub := control.New()
-		server := emulator.New(hub, emulator.Options{})
-		db, err := cosmos.Open(cosmos.Options{Endpoint: "http://cosmos.example", Key: emulator.EmulatorKey, ApplicationID: "orchestrator", Transport: server.Transport()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() {
-			hub.Close()
-			db.Close()
-			if err := server.Close(); err != nil {
-				t.Error(err)
-			}
-		}()
-		if err := db.Setup(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		b := &testDashboard{t: t, hub: hub}
+	fixture.Run(t, fixture.Options{}, func(t *testing.T, f *fixture.Fixture) {
+		db := f.OpenCosmos("orchestrator")
+		b := &testDashboard{t: t, hub: f.Hub}
 		b.Orchestrator = &orchestrator.Orchestrator{
 			Store: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
 			ReplaySettle: 21 * time.Minute,
@@ -78,22 +61,14 @@ func inBubble(t *testing.T, test func(t *testing.T, b *testDashboard)) {
 		}
 		b.DeadLetters = b
 		b.Server = api.New(b.Orchestrator, api.Options{Views: db.Executions(), FollowPeriod: time.Second, FollowWindow: time.Hour})
-		if b.server, err = dashboard.New(dashboard.Options{API: b.Handler(), MaxSubscribers: 3, Log: b.Log}); err != nil {
-			t.Fatal(err)
-		}
+		server, err := dashboard.New(dashboard.Options{API: b.Handler(), MaxSubscribers: 3, Log: b.Log})
+		f.Must(err)
+		b.server = server
 		b.Changed, b.Watched = b.server.Live.Publish, b.server.Live.HasSubscribers
-		ctx, stop := context.WithCancel(t.Context())
-		ended := make(chan error, 2)
-		go func() { ended <- b.Follow(ctx) }()
-		go func() { ended <- b.server.Live.Run(ctx) }()
+		f.Go(b.Follow)
+		f.Go(b.server.Live.Run)
 		time.Sleep(2 * time.Second)
 		test(t, b)
-		stop()
-		for range 2 {
-			if err := <-ended; err != nil {
-				t.Error(err)
-			}
-		}
 	})
 }
 
@@ -143,7 +118,7 @@ func (b *testDashboard) fail(id, reason string) {
 }
 
 func TestList_FiltersAndSearches(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
 		b.submit(`{"executionId":"82f4","type":"letter.print","payload":{"to":"Ada"}}`)
 		b.fail("82f4", message.OutcomeUnknown)
@@ -169,14 +144,14 @@ func TestList_FiltersAndSearches(t *testing.T) {
 		if w := b.do(http.MethodGet, "/", nil, "Accept", "*/*"); !strings.HasPrefix(w.Body.String(), "oneeffect orchestrator") {
 			t.Errorf("without Accept: text/html: %s", w.Body)
 		}
-		if w := b.do(http.MethodGet, "/executions/nobody", nil); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "no execution has this id") {
+		if w := b.do(http.MethodGet, "/executions/unknown", nil); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "no execution has this id") {
 			t.Errorf("unknown execution: %d", w.Code)
 		}
 	})
 }
 
 func TestForms_GoThroughTheAPI(t *testing.T) { // P2
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		for _, id := range []string{"cancelled", "sure", "unsure", "resolved"} {
 			b.submit(`{"executionId":"` + id + `","type":"letter.print","payload":{}}`)
 		}
@@ -206,7 +181,7 @@ func TestForms_GoThroughTheAPI(t *testing.T) { // P2
 			{"replay", "unsure", url.Values{"reason": {"I think so"}}, http.StatusConflict, "If it did, resolve the execution"},
 			{"replay", "unsure", url.Values{"reason": {"x"}, "assertNothingApplied": {"yes"}, "back": {"/dead-letters"}}, http.StatusSeeOther, "/dead-letters?done=unsure"},
 			{"resolve", "resolved", url.Values{"reason": {"x"}}, http.StatusBadRequest, "use 1 to 2048 to identify the effect"},
-			{"resolve", "nobody", url.Values{"reason": {"x"}, "resultRef": {"y"}}, http.StatusNotFound, "no execution has this id"},
+			{"resolve", "unknown", url.Values{"reason": {"x"}, "resultRef": {"y"}}, http.StatusNotFound, "no execution has this id"},
 		} {
 			w := b.do(http.MethodPost, "/executions/"+test.id+"/"+test.path, test.form)
 			if w.Code != test.status || !strings.Contains(w.Body.String()+w.Header().Get("Location"), test.want) {
@@ -221,7 +196,7 @@ func TestForms_GoThroughTheAPI(t *testing.T) { // P2
 
 // The operator has not seen what happened to the execution after the page was loaded.
 func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) { // P2
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{}}`)
 		b.fail("82f3", message.OutcomeUnknown)
 		task := message.Task{ExecutionID: "82f3", Run: 1, Type: "letter.print", Payload: jsontext.Value(`{}`), Deadline: time.Now(), NotAfter: time.Now()}
@@ -258,7 +233,7 @@ func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) { // P2
 
 // Cross-origin requests and requests that are not forms change nothing.
 func TestForms_RejectCrossOriginRequests(t *testing.T) { // P2
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
 		for _, header := range [][]string{{"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "null"}} {
 			for _, path := range []string{"/executions/82f3/cancel", "/v1/executions/82f3/cancel"} {
@@ -285,7 +260,7 @@ func TestForms_RejectCrossOriginRequests(t *testing.T) { // P2
 
 // Package auth enforces the role. The dashboard only hides the forms.
 func TestForms_AreHiddenWithoutOperateRole(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
 		b.caller = &api.Principal{Name: "ada", Roles: []api.Role{api.Read}}
 		w := b.do(http.MethodGet, "/executions/82f3", nil)
@@ -296,12 +271,12 @@ func TestForms_AreHiddenWithoutOperateRole(t *testing.T) {
 }
 
 func TestPages_EscapeInputAndLoadOnlyOwnAssets(t *testing.T) { // P1
-	inBubble(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		const hostile = `</script><script>alert(1)</script>\"'><img src=x onerror=alert(1)>`
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{"<script>":"` + hostile + `"}}`)
 		b.fail("82f3", message.DownstreamRejected)
 		b.dead = []delivery.Dead{{Sequence: 1, MessageID: hostile, Reason: hostile, Description: hostile, Body: []byte(hostile)}}
-		for _, path := range []string{"/", "/overview", "/executions/82f3", "/dead-letters", "/executions/nobody", "/?q=%3Cscript%3Ealert(1)", "/executions/82f3?done=%3Cscript%3E", "/dead-letters?done=%3Cscript%3E"} {
+		for _, path := range []string{"/", "/overview", "/executions/82f3", "/dead-letters", "/executions/unknown", "/?q=%3Cscript%3Ealert(1)", "/executions/82f3?done=%3Cscript%3E", "/dead-letters?done=%3Cscript%3E"} {
 			w := b.do(http.MethodGet, path, nil)
 			text := w.Body.String()
 			if p := w.Header().Get("Content-Security-Policy"); !strings.Contains(p, "default-src 'none'") || strings.Contains(p, "unsafe") || w.Header().Get("X-Content-Type-Options") != "nosniff" {
