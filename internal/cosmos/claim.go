@@ -12,29 +12,29 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ClaimStore keeps one document for each claim. Its partition key is its id, so
-// that a create decides who was first.
+// ClaimStore stores one document per claim. The partition key is the claim's ID, so of
+// two concurrent creates exactly one succeeds.
 type ClaimStore struct{ d *Database }
 
 var _ claim.Store = (*ClaimStore)(nil)
 
-// Record opens the conversation about one claim.
+// Record returns a handle on one claim, with its own session token (K5).
 func (s *ClaimStore) Record(id string) claim.Record {
 	return &claimRecord{d: s.d, id: id, key: azcosmos.NewPartitionKeyString(id)}
 }
 
-// ErrNoClock: answers have no Date. No lease could ever be seen to end there, so a
-// process that relies on leases must not start (K4).
+// ErrNoClock reports that responses have no Date header. Without it no lease can be seen
+// to expire, so a process that relies on leases must not start (K4).
 var ErrNoClock = errors.New("cannot read the Cosmos DB clock")
 
-// CheckClock reads a claim that nobody has and looks whether the answer tells the
-// store's time. Any other error says that there was no answer to look at. As a
-// worker's first request, it also loads the format version.
+// CheckClock reads a claim that does not exist, and checks that the response has a Date
+// header. Any error but ErrNoClock means that the read failed. As a worker's first
+// request, it also loads the format version.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
-	const nobody = "startup.check"
+	const missing = "startup.check"
 	o := operation{name: "read the Cosmos DB clock"}
 	err := s.d.onItems(ctx, &o, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		_, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(nobody), nobody, nil)
+		_, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(missing), missing, nil)
 		return err
 	})
 	switch {
@@ -51,30 +51,30 @@ type claimRecord struct {
 	d       *Database
 	id      string
 	key     azcosmos.PartitionKey
-	session string // of the last answer, "" before it
+	session string // token of the last response
 }
 
 func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
 	var stored claim.Stored
 	err := r.do(ctx, operation{name: "read claim"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := items.ReadItem(ctx, r.key, r.id, &azcosmos.ItemOptions{SessionToken: sessionOption(r.session)})
+		response, err := items.ReadItem(ctx, r.key, r.id, &azcosmos.ItemOptions{SessionToken: optional(r.session)})
 		if err != nil {
 			return err
 		}
-		stored, err = storedClaim(answer)
+		stored, err = storedClaim(response)
 		return err
 	})
 	return stored, err
 }
 
-func storedClaim(answer azcosmos.ItemResponse) (claim.Stored, error) {
-	stored := claim.Stored{ETag: claim.ETag(answer.ETag)}
-	if err := decode(answer.Value, &stored.Claim, &stored.Claim.Unknown); err != nil {
+func storedClaim(response azcosmos.ItemResponse) (claim.Stored, error) {
+	stored := claim.Stored{ETag: claim.ETag(response.ETag)}
+	if err := decode(response.Value, &stored.Claim, &stored.Claim.Unknown); err != nil {
 		return claim.Stored{}, err
 	}
 	stored.Claim.Restore()
 	var err error
-	if stored.Age, err = age(answer.RawResponse.Header, answer.Value); err != nil {
+	if stored.Age, err = age(response.RawResponse.Header, response.Value); err != nil {
 		return claim.Stored{}, err
 	}
 	return stored, nil
@@ -104,9 +104,9 @@ func (r *claimRecord) write(ctx context.Context, o operation, c claim.Claim, sen
 	}
 	var etag claim.ETag
 	err = r.do(ctx, o, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := send(ctx, items, document)
-		etag = claim.ETag(answer.ETag)
-		return versioned(answer.ETag, err)
+		response, err := send(ctx, items, document)
+		etag = claim.ETag(response.ETag)
+		return versioned(response.ETag, err)
 	})
 	if err != nil {
 		return "", err
@@ -121,20 +121,19 @@ func (r *claimRecord) do(ctx context.Context, o operation, send func(context.Con
 	return err
 }
 
-// sessionOption is a token as the SDK takes it.
-func sessionOption(token string) *string {
+// optional converts a token to the SDK's form, in which nil means none.
+func optional(token string) *string {
 	if token == "" {
 		return nil
 	}
 	return &token
 }
 
-// ifMatch is the condition of a write. An empty one would be no condition, and
-// the write would overwrite whatever stands.
+// ifMatch returns the condition of a write. It rejects an empty ETag, which would make
+// the write unconditional.
 func ifMatch(unchanged string) (*azcore.ETag, error) {
 	if unchanged == "" {
 		return nil, fmt.Errorf("%w: a conditional write requires an ETag", message.ErrRefused)
 	}
-	etag := azcore.ETag(unchanged)
-	return &etag, nil
+	return new(azcore.ETag(unchanged)), nil
 }

@@ -16,7 +16,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// text is a record in words, to compare and to show.
+// text returns v as JSON, for comparisons and failure messages.
 func text(t *testing.T, v any) string {
 	t.Helper()
 	b, err := json.Marshal(v, jsontext.WithIndent("  "))
@@ -52,7 +52,7 @@ func sample(id string) claim.Claim {
 	}
 }
 
-func TestAClaimIsReadAsItWasWrittenAndReplacedOnlyUnchanged(t *testing.T) { // C1, C4
+func TestClaimStore_RoundTripAndConditionalReplace(t *testing.T) { // C1, C4
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		mine, theirs := w.db.Claims().Record("82f3"), w.db.Claims().Record("82f3")
@@ -94,12 +94,12 @@ func TestAClaimIsReadAsItWasWrittenAndReplacedOnlyUnchanged(t *testing.T) { // C
 			t.Fatal(err)
 		}
 		if got, want := text(t, stored.Claim), text(t, second); got != want || stored.ETag != newer {
-			t.Errorf("after the conflict %s stands under %s\nwant %s under %s", got, stored.ETag, want, newer)
+			t.Errorf("after the conflict: %s under %s\nwant %s under %s", got, stored.ETag, want, newer)
 		}
 	})
 }
 
-func TestReplacingWithoutAVersionIsRefusedAndNothingIsSent(t *testing.T) {
+func TestClaimStore_ReplaceRequiresETag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, err := w.db.Claims().Record("82f3").Replace(t.Context(), sample("82f3"), "")
@@ -108,7 +108,7 @@ func TestReplacingWithoutAVersionIsRefusedAndNothingIsSent(t *testing.T) {
 	})
 }
 
-func TestReplacingWhatIsGoneFindsNothing(t *testing.T) {
+func TestClaimStore_ReplaceOfMissingClaimIsNotFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, err := w.db.Claims().Record("82f3").Replace(t.Context(), sample("82f3"), `"any"`)
@@ -116,7 +116,7 @@ func TestReplacingWhatIsGoneFindsNothing(t *testing.T) {
 	})
 }
 
-func TestWhatTheStoreAddsStaysThereAndWhatLaterVersionsAddIsKept(t *testing.T) { // K6
+func TestClaimStore_PreservesUnknownFields(t *testing.T) { // K6
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := sample("82f3")
@@ -131,33 +131,33 @@ func TestWhatTheStoreAddsStaysThereAndWhatLaterVersionsAddIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, want := string(stored.Claim.Unknown), string(c.Unknown); got != want {
-			t.Errorf("unknown members are %s, want %s", got, want)
+			t.Errorf("unknown fields are %s, want %s", got, want)
 		}
-		w.wire.forget()
+		w.wire.reset()
 		stored.Claim.W = "next"
 		if _, err := record.Replace(t.Context(), stored.Claim, stored.ETag); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := w.sdk("claims").ReadItem(t.Context(), azcosmos.NewPartitionKeyString("82f3"), "82f3", nil)
+		response, err := w.sdk("claims").ReadItem(t.Context(), azcosmos.NewPartitionKeyString("82f3"), "82f3", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var document map[string]jsontext.Value
-		if err := json.Unmarshal(answer.Value, &document); err != nil {
+		if err := json.Unmarshal(response.Value, &document); err != nil {
 			t.Fatal(err)
 		}
-		for member, want := range map[string]string{
+		for field, want := range map[string]string{
 			"later": `{"print":{"resultRef":"/letters/1"}}`, "attempts": `[]`,
 			"firstCallAt": `"2026-11-30T17:00:00.123456789Z"`, "notBefore": ``, "w": `"next"`,
 		} {
-			if got := string(document[member]); got != want {
-				t.Errorf("member %s is stored as %q, want %q", member, got, want)
+			if got := string(document[field]); got != want {
+				t.Errorf("field %s is stored as %q, want %q", field, got, want)
 			}
 		}
 	})
 }
 
-func TestAgeIsTheStoresDateLessItsTimestamp(t *testing.T) { // C6, K4
+func TestClaimStore_AgeIsDateMinusTimestamp(t *testing.T) { // C6, K4
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		record := w.db.Claims().Record("82f3")
@@ -178,7 +178,7 @@ func TestAgeIsTheStoresDateLessItsTimestamp(t *testing.T) { // C6, K4
 		wantAge(0)
 		time.Sleep(90 * time.Second)
 		wantAge(90 * time.Second)
-		w.hub.Jump(4 * time.Minute) // the store's clock alone: no clock of ours moves
+		w.hub.Jump(4 * time.Minute) // only the clock of Cosmos DB moves
 		wantAge(330 * time.Second)
 		if _, err := record.Replace(t.Context(), sample("82f3"), etag); err != nil {
 			t.Fatal(err)
@@ -189,7 +189,7 @@ func TestAgeIsTheStoresDateLessItsTimestamp(t *testing.T) { // C6, K4
 	})
 }
 
-func TestAnAnswerWithoutADateIsRefused(t *testing.T) { // C6, K4
+func TestClaimStore_RejectsResponseWithoutDate(t *testing.T) { // C6, K4
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		if _, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3")); err != nil {
@@ -202,7 +202,7 @@ func TestAnAnswerWithoutADateIsRefused(t *testing.T) { // C6, K4
 	})
 }
 
-func TestALostAnswerIsUnknownAndTheWriteStands(t *testing.T) { // C9, K1, K2
+func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims"}, When: "after", Do: "hold"})
@@ -214,7 +214,7 @@ func TestALostAnswerIsUnknownAndTheWriteStands(t *testing.T) { // C9, K1, K2
 		w.wire.wantOperations(t, 1) // never sent again by the SDK
 		stored, err := record.Read(t.Context())
 		if err != nil {
-			t.Fatalf("the write does not stand: %v", err)
+			t.Fatalf("the write was not applied: %v", err)
 		}
 
 		rule = w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "replace", Key: "82f3"}, When: "after", Do: "hold"})
@@ -229,7 +229,7 @@ func TestALostAnswerIsUnknownAndTheWriteStands(t *testing.T) { // C9, K1, K2
 	})
 }
 
-func TestAWriteThatWasCutOffBeforeIsUnknownAndNothingStands(t *testing.T) { // C9, K1
+func TestWrite_LostRequestIsUnknown(t *testing.T) { // C9, K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create"}, When: "before", Do: "hold"})
@@ -244,15 +244,15 @@ func TestAWriteThatWasCutOffBeforeIsUnknownAndNothingStands(t *testing.T) { // C
 	})
 }
 
-func TestAnOperationEndsWithinItsTimeout(t *testing.T) { // H5, K3
+func TestOperation_TimesOut(t *testing.T) { // H5, K3
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "hold"})
 		record := w.db.Claims().Record("82f3")
-		asked := time.Now()
+		start := time.Now()
 		_, err := record.Create(t.Context(), sample("82f3"))
 		wantError(t, err, message.ErrUnknown)
-		if took := time.Since(asked); took != 10*time.Second {
+		if took := time.Since(start); took != 10*time.Second {
 			t.Errorf("the create took %v, want its timeout of 10s", took)
 		}
 		if err := w.hub.WaitPeerGone(t.Context(), rule); err != nil {
@@ -266,7 +266,7 @@ func TestAnOperationEndsWithinItsTimeout(t *testing.T) { // H5, K3
 	})
 }
 
-func TestThrottlingIsRetriedAndThenTransient(t *testing.T) { // K1
+func TestThrottling_IsRetriedUntilTimeout(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		throttled := control.Rule{
@@ -283,7 +283,7 @@ func TestThrottlingIsRetriedAndThenTransient(t *testing.T) { // K1
 			t.Fatal(err)
 		}
 
-		w.wire.forget()
+		w.wire.reset()
 		throttled.Times = 0
 		w.arm(throttled)
 		start := time.Now()
@@ -295,13 +295,12 @@ func TestThrottlingIsRetriedAndThenTransient(t *testing.T) { // K1
 	})
 }
 
-// Whoever slows the process down hears of every refusal, not of those alone that
-// are still one after the SDK's retries.
-func TestEveryThrottledAttemptIsTold(t *testing.T) {
+// The callback also sees the 429s that a successful retry hides.
+func TestThrottling_ReportsEveryAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		told := 0
-		db := w.open(func(o *cosmos.Options) { o.Throttled = func() { told++ } })
+		calls := 0
+		db := w.open(func(o *cosmos.Options) { o.Throttled = func() { calls++ } })
 		defer db.Close()
 		w.arm(control.Rule{
 			Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "answer", Status: 429,
@@ -310,13 +309,13 @@ func TestEveryThrottledAttemptIsTold(t *testing.T) {
 		if _, err := db.Claims().Record("82f3").Create(t.Context(), sample("82f3")); err != nil {
 			t.Fatal(err)
 		}
-		if told != 3 {
-			t.Errorf("told %d times, want 3", told)
+		if calls != 3 {
+			t.Errorf("Throttled was called %d times, want 3", calls)
 		}
 	})
 }
 
-func TestThrottlingUntilTimeIsUpIsTransient(t *testing.T) { // K1
+func TestThrottling_LongDelayIsTransient(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.arm(control.Rule{
@@ -328,7 +327,7 @@ func TestThrottlingUntilTimeIsUpIsTransient(t *testing.T) { // K1
 	})
 }
 
-func TestAReadPassesOnTheSessionOfTheLastAnswerRefusalsIncluded(t *testing.T) { // K5
+func TestSession_UsesTokenOfErrorResponses(t *testing.T) { // K5
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		first := w.db.Claims().Record("82f3")
@@ -339,7 +338,7 @@ func TestAReadPassesOnTheSessionOfTheLastAnswerRefusalsIncluded(t *testing.T) { 
 		record := w.db.Claims().Record("82f3")
 		session := func() string {
 			t.Helper()
-			w.wire.forget()
+			w.wire.reset()
 			if _, err := record.Read(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -359,17 +358,17 @@ func TestAReadPassesOnTheSessionOfTheLastAnswerRefusalsIncluded(t *testing.T) { 
 		if afterMismatch := session(); afterMismatch == "" || afterMismatch == afterConflict {
 			t.Errorf("the read after a 412 passed on %q, after the 409 before it %q", afterMismatch, afterConflict)
 		}
-		w.wire.forget()
+		w.wire.reset()
 		if _, err := w.db.Claims().Record("82f3").Read(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if token := w.wire.wantOperations(t, 1)[0].Header.Get("X-Ms-Session-Token"); token != "" {
-			t.Errorf("a conversation began with the session %q of another one", token)
+			t.Errorf("a new Record sent another one's session token %q", token)
 		}
 	})
 }
 
-func TestWritesDoNotAskForTheirContentBack(t *testing.T) {
+func TestWrite_RequestsMinimalResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		if _, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3")); err != nil {

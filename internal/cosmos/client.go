@@ -52,21 +52,21 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// What Options default to.
+// Defaults of Options.
 const (
 	DefaultDatabase = "oneeffect"
 	DefaultTimeout  = 10 * time.Second
 )
 
-// maxApplicationID is what the SDK keeps of a name, silently.
+// maxApplicationID is the length to which the SDK silently truncates an application ID.
 const maxApplicationID = 24
 
-// Options say where the account is and who is calling.
+// Options configure a Database.
 type Options struct {
 	Endpoint string // https://account.documents.azure.com:443/
 
-	// Either Key, which may create databases and containers too, or Credential,
-	// whose rights on the data plane cannot.
+	// Set exactly one of Key and Credential. Only a key can create databases and
+	// containers: data-plane roles cannot.
 	Key        string
 	Credential azcore.TokenCredential
 
@@ -81,37 +81,37 @@ type Options struct {
 	// It sizes the connection pool of the default transport.
 	Concurrency int
 
-	// Throttled, if set, is called whenever the service has asked for less (429),
-	// also where a retry of the SDK hides that. It must not wait.
+	// Throttled, if set, is called for every 429, including those that a retry hides. It
+	// must not block.
 	Throttled func()
 
 	Transport policy.Transporter // nil: a connection pool that Close closes
 	Tracing   tracing.Provider
-	Meter     metric.Meter // nil: nothing is measured
+	Meter     metric.Meter // nil: no metrics
 	Log       *slog.Logger
 }
 
-// Database is one database of one account. Its stores may be used from any
-// goroutine. Close it when no operation runs any more.
+// Database is one database of one account. Its stores are safe for concurrent use. Close
+// it after the last operation has returned.
 type Database struct {
 	options  Options
 	key      azcosmos.KeyCredential
 	sessions sessions // of executions
 	format   formatCache
 	meters   *meters
-	traces   bool // the provider makes spans
+	traces   bool // tracing is enabled
 
 	mu      sync.Mutex // guards the rest; never held over I/O
 	current connections
-	account account // as the last discovery told it
+	account account // from the last discovery
 	closed  bool
 
-	life        context.Context // ends with Close: discoveries in the background end with it
+	life        context.Context // cancelled by Close, which stops background discoveries
 	end         context.CancelFunc
 	discoveries sync.WaitGroup
 }
 
-// Open checks the options, every mistake at once. It does no I/O.
+// Open validates the options and reports all errors together. It does no I/O.
 func Open(o Options) (*Database, error) {
 	o.Database = cmp.Or(o.Database, DefaultDatabase)
 	o.Containers = o.Containers.WithDefaults()
@@ -174,13 +174,13 @@ func (o Options) check() (errs []error) {
 	return errs
 }
 
-// Claims is the store of claims.
+// Claims returns the claim store.
 func (d *Database) Claims() *ClaimStore { return &ClaimStore{d} }
 
-// Executions is the store of executions and their outbox.
+// Executions returns the store of executions and their outbox entries.
 func (d *Database) Executions() *ExecutionStore { return &ExecutionStore{d} }
 
-// Close ends what the SDK does in the background and waits for it.
+// Close stops the SDK's background work and waits for it.
 func (d *Database) Close() {
 	d.mu.Lock()
 	d.closed = true

@@ -21,28 +21,28 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture"
 )
 
-func TestOpenSaysEveryMistakeAtOnce(t *testing.T) {
+func TestOpen_ReportsAllErrors(t *testing.T) {
 	_, err := cosmos.Open(cosmos.Options{
 		Endpoint: "account.example/path", Key: "%", Credential: token{}, Timeout: -1,
 		ApplicationID: "a name that is longer than allowed",
 	})
 	if err == nil {
-		t.Fatal("no mistake was found")
+		t.Fatal("got no error")
 	}
 	for _, want := range []string{"endpoint", "base64", "either a key or a credential", "application id", "timeout"} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q says nothing of the %s", err, want)
+			t.Errorf("%q does not mention the %s", err, want)
 		}
 	}
 }
 
-func TestOpenDoesNoIO(t *testing.T) {
+func TestOpen_DoesNoIO(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
 		if operations, discoveries := w.wire.requests(); len(operations)+len(discoveries) != 0 {
@@ -51,7 +51,7 @@ func TestOpenDoesNoIO(t *testing.T) {
 	})
 }
 
-func TestAProcessMayStartBeforeItsDatabase(t *testing.T) { // K7
+func TestDiscovery_IsRetriedAfterFailure(t *testing.T) { // K7
 	refused := &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 	for name, c := range map[string]struct {
 		down func(*http.Request) (*http.Response, error)
@@ -62,10 +62,10 @@ func TestAProcessMayStartBeforeItsDatabase(t *testing.T) { // K7
 		"is not ready": {func(r *http.Request) (*http.Response, error) {
 			return &http.Response{StatusCode: 503, Status: "503 Service Unavailable", Body: http.NoBody, Header: http.Header{}, Request: r}, nil
 		}, message.ErrTransient},
-		"is somebody else": {func(r *http.Request) (*http.Response, error) {
+		"is another service": {func(r *http.Request) (*http.Response, error) {
 			return &http.Response{StatusCode: 404, Status: "404 Not Found", Body: http.NoBody, Header: http.Header{}, Request: r}, nil
 		}, message.ErrRefused},
-		"answers with no account": {func(r *http.Request) (*http.Response, error) {
+		"responds with HTML": {func(r *http.Request) (*http.Response, error) {
 			return &http.Response{StatusCode: 200, Status: "200 OK", Body: io.NopCloser(strings.NewReader("<html>")), Header: http.Header{}, Request: r}, nil
 		}, message.ErrTransient},
 	} {
@@ -74,32 +74,32 @@ func TestAProcessMayStartBeforeItsDatabase(t *testing.T) { // K7
 				w := newWorld(t)
 				db := w.open(nil)
 				defer db.Close()
-				w.wire.cut(c.down)
-				w.wire.forget()
-				asked := time.Now()
+				w.wire.intercept(c.down)
+				w.wire.reset()
+				start := time.Now()
 				_, err := db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))
 				wantError(t, err, c.want)
-				if took := time.Since(asked); took > 10*time.Second {
+				if took := time.Since(start); took > 10*time.Second {
 					t.Errorf("the first operation took %v, want at most its timeout", took)
 				}
 				w.wire.wantOperations(t, 0)
-				w.wire.cut(nil)
+				w.wire.intercept(nil)
 				if _, err := db.Claims().Record("82f3").Create(t.Context(), sample("82f3")); err != nil {
-					t.Errorf("the database is there now, and still: %v", err)
+					t.Errorf("after the database started: %v", err)
 				}
 			})
 		})
 	}
 }
 
-func TestOperationsThatWaitForOneDiscoveryShareItsEnd(t *testing.T) { // K7
+func TestDiscovery_IsSharedByConcurrentOperations(t *testing.T) { // K7
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var logged strings.Builder
 		db := w.open(func(o *cosmos.Options) { o.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
 		defer db.Close()
-		w.wire.cut(silent)
-		w.wire.forget()
+		w.wire.intercept(silent)
+		w.wire.reset()
 		var waiting sync.WaitGroup
 		for i := range 8 {
 			waiting.Go(func() {
@@ -118,7 +118,7 @@ func TestOperationsThatWaitForOneDiscoveryShareItsEnd(t *testing.T) { // K7
 	})
 }
 
-func TestARefreshInTheBackgroundEndsWithTheDatabase(t *testing.T) { // K3
+func TestClose_CancelsBackgroundDiscovery(t *testing.T) { // K3
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		db := w.open(nil)
@@ -126,8 +126,8 @@ func TestARefreshInTheBackgroundEndsWithTheDatabase(t *testing.T) { // K3
 		if _, err := record.Create(t.Context(), sample("82f3")); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(6 * time.Minute) // the SDK refreshes the account document beside the next request
-		w.wire.cut(func(r *http.Request) (*http.Response, error) {
+		time.Sleep(6 * time.Minute) // the next request starts a background refresh of the account
+		w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 			if r.URL.Path == "/" || r.URL.Path == "" {
 				return silent(r)
 			}
@@ -137,10 +137,10 @@ func TestARefreshInTheBackgroundEndsWithTheDatabase(t *testing.T) { // K3
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		w.wire.forget()
-		asked := time.Now()
+		w.wire.reset()
+		start := time.Now()
 		db.Close()
-		if took := time.Since(asked); took != 0 {
+		if took := time.Since(start); took != 0 {
 			t.Errorf("closing took %v, want it to end the refresh", took)
 		}
 		_, err := record.Read(t.Context())
@@ -148,20 +148,20 @@ func TestARefreshInTheBackgroundEndsWithTheDatabase(t *testing.T) { // K3
 	})
 }
 
-func TestTheMemoryOfSessionsIsBounded(t *testing.T) { // K5
+func TestSession_CacheIsLimited(t *testing.T) { // K5
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("e1")
 		session := func() string {
-			w.wire.forget()
+			w.wire.reset()
 			w.load("e1")
 			return w.wire.wantOperations(t, 1)[0].Header.Get("X-Ms-Session-Token")
 		}
 		if session() == "" {
-			t.Error("a session was forgotten at once")
+			t.Error("the session token was not cached")
 		}
-		absent := answer(404, "", "")
-		w.wire.cut(func(r *http.Request) (*http.Response, error) {
+		absent := respondWith(404, "", "")
+		w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 			response, err := absent(r)
 			response.Header.Set("X-Ms-Session-Token", "0:-1#7")
 			return response, err
@@ -170,14 +170,14 @@ func TestTheMemoryOfSessionsIsBounded(t *testing.T) { // K5
 			_, err := w.db.Executions().Load(t.Context(), fmt.Sprintf("other-%04d", i))
 			wantError(t, err, message.ErrNotFound)
 		}
-		w.wire.cut(nil)
+		w.wire.intercept(nil)
 		if token := session(); token != "" {
-			t.Errorf("the session %q is remembered behind 1024 others", token)
+			t.Errorf("the session token %q is still cached after 1024 others", token)
 		}
 	})
 }
 
-func TestAWrongKeyIsRefused(t *testing.T) {
+func TestOperation_WrongKeyIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		db := w.open(func(o *cosmos.Options) { o.Key = "d3Jvbmc=" })
@@ -187,7 +187,7 @@ func TestAWrongKeyIsRefused(t *testing.T) {
 	})
 }
 
-func TestAnIsolatedProcessIsToldNothing(t *testing.T) {
+func TestWrite_FromIsolatedProcessIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.hub.Isolate("worker-1")
@@ -200,39 +200,26 @@ func TestAnIsolatedProcessIsToldNothing(t *testing.T) {
 	})
 }
 
-func TestOverARealConnectionALostAnswerIsUnknownToo(t *testing.T) { // C9, K1, K2
-	hub := control.New()
-	defer hub.Close()
-	account := emulator.New(hub, emulator.Options{})
+func TestWrite_LostResponseOverTCPIsUnknown(t *testing.T) { // C9, K1, K2
+	f := fixture.New(t, fixture.Options{})
 	var creates atomic.Int32
-	listener := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	endpoint := f.ListenHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/colls/claims/docs") {
 			creates.Add(1)
 		}
-		account.ServeHTTP(w, r)
+		f.Cosmos.ServeHTTP(w, r)
 	}))
-	defer listener.Close()
-	db, err := cosmos.Open(cosmos.Options{Endpoint: listener.URL, Key: emulator.EmulatorKey, ApplicationID: "worker-1"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	if err := db.Setup(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	creates.Store(0) // Setup has recorded the format version
-	if _, err := hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims"}, When: "after", Do: "drop", Times: 1}); err != nil {
-		t.Fatal(err)
-	}
+	db := f.OpenCosmos("worker-1", func(o *cosmos.Options) { o.Endpoint, o.Transport = endpoint, nil })
+	f.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims"}, When: "after", Do: "drop", Times: 1})
 	record := db.Claims().Record("82f3")
-	_, err = record.Create(t.Context(), sample("82f3"))
+	_, err := record.Create(t.Context(), sample("82f3"))
 	wantError(t, err, message.ErrUnknown)
 	if n := creates.Load(); n != 1 {
 		t.Errorf("the create was sent %d times, want once", n)
 	}
 	stored, err := record.Read(t.Context())
 	if err != nil || stored.Claim.W != sample("82f3").W {
-		t.Errorf("the write does not stand: %v", err)
+		t.Errorf("the write was not applied: %v", err)
 	}
 }
 
@@ -247,12 +234,12 @@ func (c conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// ReadFrom is how net/http writes a body that it has not put beside the head.
+// ReadFrom is how net/http writes a body that it has not buffered with the headers.
 func (c conn) ReadFrom(r io.Reader) (int64, error) {
 	return io.Copy(struct{ io.Writer }{c}, r)
 }
 
-func TestARequestIsSentInOneWrite(t *testing.T) {
+func TestBufferBody_SendsRequestInOneWrite(t *testing.T) {
 	w := newWorld(t)
 	listener := httptest.NewServer(w.server)
 	defer listener.Close()
@@ -279,12 +266,12 @@ func TestARequestIsSentInOneWrite(t *testing.T) {
 		if got := writes.Load(); want > 0 && got != want {
 			t.Errorf("a claim with a result of %d bytes was sent in %d writes, want %d", length, got, want)
 		}
-		stands, err := record.Read(t.Context())
+		stored, err := record.Read(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := len(stands.Claim.Result.Value); got != length+2 {
-			t.Errorf("a result of %d bytes stands as one of %d", length+2, got)
+		if got := len(stored.Claim.Result.Value); got != length+2 {
+			t.Errorf("a result of %d bytes was stored with %d", length+2, got)
 		}
 	}
 }

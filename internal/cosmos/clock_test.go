@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/cosmos"
 )
 
-// dateless takes the clock out of every answer, as a proxy on the way may.
+// dateless removes the Date header from every response, as a proxy may.
 type dateless struct{ *wire }
 
 func (d dateless) Do(r *http.Request) (*http.Response, error) {
@@ -20,7 +20,7 @@ func (d dateless) Do(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-func TestAStoreWithoutAClockIsFoundOut(t *testing.T) { // C6 K4
+func TestCheckClock_DetectsMissingDate(t *testing.T) { // C6 K4
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		if err := w.db.Claims().CheckClock(t.Context()); err != nil {
@@ -31,9 +31,9 @@ func TestAStoreWithoutAClockIsFoundOut(t *testing.T) { // C6 K4
 		if err := db.Claims().CheckClock(t.Context()); !errors.Is(err, cosmos.ErrNoClock) {
 			t.Errorf("without: %v, want ErrNoClock", err)
 		}
-		w.wire.cut(silent)
+		w.wire.intercept(silent)
 		if err := w.db.Claims().CheckClock(t.Context()); err == nil || errors.Is(err, cosmos.ErrNoClock) {
-			t.Errorf("without an answer: %v", err)
+			t.Errorf("without a response: %v", err)
 		}
 	})
 }

@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// connection is one client of the SDK. It is of no use before it has discovered
-// the account, and of none for five minutes if it tried in vain (K7).
+// connection is one SDK client. It must discover the account before its first request,
+// and is unusable for five minutes if that fails (K7).
 type connection struct {
 	client     *azcosmos.Client
 	items      map[string]*azcosmos.ContainerClient // by configured name
@@ -29,12 +29,12 @@ type connection struct {
 	discovered atomic.Bool
 }
 
-// connections are the clients of a database. The SDK takes as much trouble over a span
-// that nobody records as over any other, so what belongs to a trace that is not sampled
-// has a client of its own, which knows of no spans. Both have the same transport.
+// connections are a database's two clients, which share a transport. The SDK spends as
+// much CPU on an unsampled span as on a sampled one, so unsampled operations use a client
+// without tracing.
 type connections struct{ traced, untraced *connection }
 
-// drop takes a client out, if it is still one of them, and ends what it does.
+// drop closes and removes a client, and reports whether it was still current.
 func (cs *connections) drop(c *connection) bool {
 	for _, at := range []**connection{&cs.traced, &cs.untraced} {
 		if c != nil && *at == c {
@@ -46,14 +46,14 @@ func (cs *connections) drop(c *connection) bool {
 	return false
 }
 
-// mayTrace says whether an operation can become a span. What begins a trace of its own
-// is left to the sampler.
+// mayTrace reports whether an operation's span may be sampled. For a root span, the
+// sampler decides later.
 func (d *Database) mayTrace(ctx context.Context) bool {
 	parent := trace.SpanContextFromContext(ctx)
 	return d.traces && (!parent.IsValid() || parent.IsSampled())
 }
 
-// connect returns the client to use now, making one if need be. It does no I/O.
+// connect returns the current client, creating it if needed. It does no I/O.
 func (d *Database) connect(ctx context.Context) (*connection, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -74,7 +74,7 @@ func (d *Database) connect(ctx context.Context) (*connection, error) {
 	return *at, nil
 }
 
-// dial makes a client, which finds nothing out before it is used.
+// dial creates a client. Discovery happens on its first use.
 func (d *Database) dial(traced bool) (*connection, error) {
 	c, traces := &connection{traced: traced}, tracing.Provider{}
 	if traced {
@@ -105,9 +105,9 @@ func (d *Database) dial(traced bool) (*connection, error) {
 	return c, nil
 }
 
-// forget throws away a client whose discovery failed. Whoever waits for the same
-// discovery gets its error too.
-func (d *Database) forget(ctx context.Context, c *connection) {
+// discard drops a client whose discovery failed. Operations that wait for the same
+// discovery get its error too.
+func (d *Database) discard(ctx context.Context, c *connection) {
 	d.mu.Lock()
 	first := d.current.drop(c)
 	d.mu.Unlock()
@@ -117,16 +117,15 @@ func (d *Database) forget(ctx context.Context, c *connection) {
 	}
 }
 
-// isDiscovery recognises GET /, the one request that is not an operation's. The
-// SDK makes it in the course of the first operation, and later in goroutines of
-// its own; either way with the values of an operation's context, which are then
-// not to be touched.
+// isDiscovery recognises GET /, the only request that belongs to no operation. The SDK
+// sends it during the first operation and later in the background. Either way its context
+// has an operation's values, which must not be used.
 func isDiscovery(req *policy.Request) bool {
 	return strings.Trim(req.Raw().URL.Path, "/") == ""
 }
 
-// discovery bounds the account discovery and its retries (K3), and ends it with
-// the database.
+// discovery is the pipeline policy that applies the timeout to account discovery (K3),
+// and cancels it on Close.
 type discovery struct{ d *Database }
 
 func (p discovery) Do(req *policy.Request) (*http.Response, error) {
@@ -142,7 +141,7 @@ func (p discovery) Do(req *policy.Request) (*http.Response, error) {
 	defer context.AfterFunc(p.d.life, cancel)()
 	response, err := req.WithContext(ctx).Next()
 	if err == nil {
-		p.d.sawAccount(response)
+		p.d.saveAccount(response)
 	}
 	return response, err
 }
@@ -163,8 +162,8 @@ func (d *Database) discover() bool {
 	return !d.closed
 }
 
-// attempts tells an operation what became of each of its attempts. It stands
-// below every retry of the SDK.
+// attempts is the pipeline policy that records each attempt in its operation, and retries
+// after a 429. It runs below all of the SDK's retry policies.
 type attempts struct {
 	c         *connection
 	throttled func() // may be nil
@@ -174,7 +173,7 @@ func (p attempts) Do(req *policy.Request) (*http.Response, error) {
 	if isDiscovery(req) {
 		return req.Next()
 	}
-	p.c.discovered.Store(true) // or the SDK would not have come so far
+	p.c.discovered.Store(true) // the SDK sends nothing else before discovery succeeds
 	op, ok := req.Raw().Context().Value(operationKey{}).(*operation)
 	if !ok {
 		return req.Next()
@@ -205,7 +204,7 @@ func (p attempts) send(req *policy.Request, op *operation) (*http.Response, erro
 	if op.measured {
 		op.verb = verbOf(req.Raw())
 	}
-	if err := InOneWrite(req.Raw()); err != nil {
+	if err := BufferBody(req.Raw()); err != nil {
 		return nil, err // not sent either
 	}
 	response, err := req.Next()
@@ -218,16 +217,15 @@ func (p attempts) send(req *policy.Request, op *operation) (*http.Response, erro
 	return response, op.attempted(response, err)
 }
 
-// mostTogether is how long a body may be that is sent together with its head, in bytes.
-const mostTogether = 64 << 10
+// maxBufferedBody is the largest body that BufferBody copies, in bytes.
+const maxBufferedBody = 64 << 10
 
-// InOneWrite has the head and the body of a request sent together. The body that the
-// SDK gives to net/http is of a type of its own, which might be slow to read for all
-// that net/http knows: so it sends the head before it looks at the body, and that is a
-// system call more, and a packet, at both ends. A longer body stays as it is, since
-// that is nothing beside a copy of it.
-func InOneWrite(r *http.Request) error {
-	if r.Body == nil || r.ContentLength <= 0 || r.ContentLength > mostTogether {
+// BufferBody makes net/http send a request's headers and body in one write. net/http
+// flushes the headers first unless it knows that the body is in memory, and it does not
+// know the SDK's body type. That costs a system call and a packet at both ends. For a
+// larger body, the copy would cost more.
+func BufferBody(r *http.Request) error {
+	if r.Body == nil || r.ContentLength <= 0 || r.ContentLength > maxBufferedBody {
 		return nil
 	}
 	body := make([]byte, r.ContentLength)

@@ -16,19 +16,19 @@ import (
 // executionRetention is how long an execution is retained after its last write.
 const executionRetention = 90 * 24 * time.Hour
 
-// perItem switches expiry on without a default: every item says how long it lives.
+// perItem enables TTL without a default, so each item sets its own.
 const perItem int32 = -1
 
-// Container is what must be true of a container.
+// Container is the required configuration of a container.
 type Container struct {
 	ID      string
 	Key     string   // path of the partition key
-	TTL     int32    // seconds; -1: every item says how long it lives
-	Indexed []string // what queries ask for; everything else is not indexed, and costs no writes
+	TTL     int32    // seconds, or perItem
+	Indexed []string // the paths that queries use; indexing others would only make writes cost more
 }
 
-// Table is the one table: Setup makes its containers where a key gives the right to,
-// and infra/ where nobody has one.
+// Table lists the required containers. Setup creates them if it has an account key.
+// Otherwise infra/ does.
 func Table() []Container {
 	return []Container{
 		{ID: containerClaims, Key: "/id", TTL: perItem},
@@ -61,12 +61,12 @@ func (d *Database) Containers() []string {
 	return names
 }
 
-// ErrDiffers: the database is not as the table says.
+// ErrDiffers reports that the containers do not match Table.
 var ErrDiffers = errors.New("the database configuration differs from the required one")
 
-// Setup creates what is missing, if a key gives the right to, and then compares.
-// ErrDiffers comes with every difference; nothing that exists is changed.
-// A database without a format version gets one.
+// Setup creates missing containers if it has an account key, and then compares all of
+// them with Table. ErrDiffers lists every difference; existing containers are not
+// changed. A database without a format version gets one.
 func (d *Database) Setup(ctx context.Context) error {
 	if d.options.Key != "" {
 		if err := d.create(ctx); err != nil {
@@ -95,20 +95,26 @@ func (d *Database) create(ctx context.Context) error {
 	}
 	for _, want := range d.table() {
 		want.ID = d.options.Containers.resolve(want.ID)
-		err := d.do(ctx, &operation{name: "create container " + want.ID, write: true, create: true},
-			func(ctx context.Context, c *connection) error {
-				database, err := c.client.NewDatabase(d.options.Database)
-				if err != nil {
-					return err
-				}
-				_, err = database.CreateContainer(ctx, want.properties(), nil)
-				return err
-			})
-		if err != nil && !errors.Is(err, message.ErrExists) {
+		if err := d.createContainer(ctx, want); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// createContainer creates a container unless it exists.
+func (d *Database) createContainer(ctx context.Context, want Container) error {
+	err := d.do(ctx, &operation{name: "create container " + want.ID, write: true, create: true}, func(ctx context.Context, c *connection) error {
+		database, err := c.client.NewDatabase(d.options.Database)
+		if err == nil {
+			_, err = database.CreateContainer(ctx, want.properties(), nil)
+		}
+		return err
+	})
+	if errors.Is(err, message.ErrExists) {
+		return nil
+	}
+	return err
 }
 
 func (c Container) properties() azcosmos.ContainerProperties {
@@ -135,8 +141,8 @@ func (d *Database) readContainer(ctx context.Context, name string) (*azcosmos.Co
 	var found *azcosmos.ContainerProperties
 	err := d.onContainer(ctx, &operation{name: "read container " + name}, name,
 		func(ctx context.Context, items *azcosmos.ContainerClient) error {
-			answer, err := items.Read(ctx, nil)
-			found = answer.ContainerProperties
+			response, err := items.Read(ctx, nil)
+			found = response.ContainerProperties
 			return err
 		})
 	switch {
@@ -187,8 +193,8 @@ func ttlText(seconds *int32) string {
 	return fmt.Sprintf("%d seconds", *seconds)
 }
 
-// indexingText is a policy in words that are equal for equal policies. The service
-// adds the exclusion of _etag to every policy.
+// indexingText describes a policy so that equal policies have equal text. It omits the
+// exclusion of _etag, which Cosmos DB adds to every policy.
 func indexingText(p *azcosmos.IndexingPolicy) string {
 	if p == nil {
 		return "is not reported"

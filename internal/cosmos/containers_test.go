@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// token is a credential that the emulator takes: its third part is the key where
-// a real one has a signature.
+// token is a credential that the emulator accepts: it has the key in place of a
+// signature.
 type token struct{}
 
 func (token) GetToken(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {
@@ -35,7 +35,7 @@ func (token) GetToken(context.Context, policy.TokenRequestOptions) (azcore.Acces
 	}, nil
 }
 
-func TestSetupMakesWhatIsMissingAndMayBeRepeated(t *testing.T) {
+func TestSetup_CreatesContainersAndIsIdempotent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
 		for range 2 {
@@ -52,11 +52,11 @@ func TestSetupMakesWhatIsMissingAndMayBeRepeated(t *testing.T) {
 			"inventory":  {"/sku", -1},
 			"webhooks":   {"/resource", -1},
 		} {
-			answer, err := w.sdk(id).Read(t.Context(), nil)
+			response, err := w.sdk(id).Read(t.Context(), nil)
 			if err != nil {
 				t.Fatal(err)
 			}
-			p := answer.ContainerProperties
+			p := response.ContainerProperties
 			if got := p.PartitionKeyDefinition.Paths; len(got) != 1 || got[0] != want.key {
 				t.Errorf("container %s has partition key %v, want %s", id, got, want.key)
 			}
@@ -67,7 +67,7 @@ func TestSetupMakesWhatIsMissingAndMayBeRepeated(t *testing.T) {
 	})
 }
 
-func TestAClaimExpiresByItsOwnTTL(t *testing.T) { // C3: while the claim exists
+func TestClaimStore_ClaimExpiresByItsTTL(t *testing.T) { // C3: while the claim exists
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		record := w.db.Claims().Record("82f3")
@@ -84,7 +84,7 @@ func TestAClaimExpiresByItsOwnTTL(t *testing.T) { // C3: while the claim exists
 	})
 }
 
-func TestSetupSaysEveryDifferenceAndChangesNothing(t *testing.T) {
+func TestSetup_ReportsEveryDifference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		claims := w.sdk("claims")
@@ -110,14 +110,14 @@ func TestSetupSaysEveryDifferenceAndChangesNothing(t *testing.T) {
 			"container inventory: default TTL is off, it must be on",
 		} {
 			if !strings.Contains(err.Error(), want) {
-				t.Errorf("no word of %q in\n%v", want, err)
+				t.Errorf("%q is missing from\n%v", want, err)
 			}
 		}
 		if strings.Contains(err.Error(), "executions") || strings.Contains(err.Error(), "webhooks") {
-			t.Errorf("a container that is as it must be is named in\n%v", err)
+			t.Errorf("a correct container is named in\n%v", err)
 		}
-		answer, err := w.sdk("claims").Read(t.Context(), nil)
-		if err != nil || *answer.ContainerProperties.DefaultTimeToLive != 60 {
+		response, err := w.sdk("claims").Read(t.Context(), nil)
+		if err != nil || *response.ContainerProperties.DefaultTimeToLive != 60 {
 			t.Errorf("Setup changed what existed: %v", err)
 		}
 	})
@@ -134,7 +134,7 @@ func (w *world) createContainer(p azcosmos.ContainerProperties) {
 	}
 }
 
-func TestWithACredentialSetupOnlyCompares(t *testing.T) {
+func TestSetup_WithCredentialOnlyCompares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
 		db := w.open(func(o *cosmos.Options) { o.Key, o.Credential = "", token{} })
@@ -145,7 +145,7 @@ func TestWithACredentialSetupOnlyCompares(t *testing.T) {
 		}
 		for _, id := range []string{"claims", "executions", "inventory", "webhooks"} {
 			if !strings.Contains(err.Error(), "container "+id+": is missing") {
-				t.Errorf("no word of container %s in\n%v", id, err)
+				t.Errorf("container %s is missing from\n%v", id, err)
 			}
 		}
 		operations, _ := w.wire.requests()
@@ -158,22 +158,22 @@ func TestWithACredentialSetupOnlyCompares(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := db.Setup(t.Context()); err != nil {
-			t.Errorf("the database is as it must be, and still: %v", err)
+			t.Errorf("with correct containers: %v", err)
 		}
 		record := db.Claims().Record("82f3")
 		if _, err := record.Create(t.Context(), sample("82f3")); err != nil {
-			t.Errorf("a credential does not carry an operation: %v", err)
+			t.Errorf("create with a credential: %v", err)
 		}
 	})
 }
 
-func TestAMissingContainerIsNotAMissingRecord(t *testing.T) { // C9: nothing may be taken for "none stands" that is not
+func TestWrite_MissingContainerIsRefused(t *testing.T) { // C9: a missing container must not look like a missing claim
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
 		_, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))
 		wantError(t, err, message.ErrRefused)
 		if !strings.Contains(err.Error(), "create it") {
-			t.Errorf("%v does not say what to do", err)
+			t.Errorf("%v does not give the fix", err)
 		}
 		e, entry := sampleExecution("e1")
 		_, err = w.db.Executions().Create(t.Context(), e, entry)

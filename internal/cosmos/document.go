@@ -14,10 +14,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// encode writes a record as its document. Empty slices are [] and times have
-// nanoseconds, which is what the library does unless told otherwise.
+// encode marshals a document. Empty slices become [], and times keep their nanoseconds.
 func encode[T any](record T) ([]byte, error) {
-	text, err := json.Marshal(&record) // its address, or the library copies it
+	text, err := json.Marshal(&record) // a pointer saves a copy
 	if err != nil {
 		return nil, fmt.Errorf("encode: %w: %w", message.ErrRefused, err)
 	}
@@ -32,28 +31,28 @@ func unmarshal[T any](text []byte, record *T) error {
 	return nil
 }
 
-// decode reads a document into a record whose unknown members are kept, but for
-// the store's own (K6).
-func decode(text []byte, record any, unknown *jsontext.Value) error {
-	if err := json.Unmarshal(text, record); err != nil {
-		return fmt.Errorf("decode: %w: %w", message.ErrRefused, err)
+// decode reads a document and preserves its unknown fields in unknown, which points
+// into record.
+func decode[T any](text []byte, record *T, unknown *jsontext.Value) (err error) {
+	if err := unmarshal(text, record); err != nil || *unknown == nil {
+		return err
 	}
-	if *unknown == nil {
-		return nil
+	var fields map[string]jsontext.Value
+	if err := unmarshal(*unknown, &fields); err != nil {
+		return err
 	}
-	var members map[string]jsontext.Value
-	if err := json.Unmarshal(*unknown, &members); err != nil {
-		return fmt.Errorf("decode: %w: %w", message.ErrRefused, err)
-	}
-	// Every name that the store reserves begins so, and none of ours does.
-	maps.DeleteFunc(members, func(name string, _ jsontext.Value) bool { return strings.HasPrefix(name, "_") })
-	*unknown = nil
-	if len(members) == 0 {
-		return nil
-	}
-	kept, err := json.Marshal(members, json.Deterministic(true))
-	*unknown = kept
+	*unknown, err = withoutSystemProperties(fields)
 	return err
+}
+
+// withoutSystemProperties encodes the fields that do not start with "_", or returns nil
+// if there are none (K6).
+func withoutSystemProperties(fields map[string]jsontext.Value) (jsontext.Value, error) {
+	maps.DeleteFunc(fields, func(name string, _ jsontext.Value) bool { return strings.HasPrefix(name, "_") })
+	if len(fields) == 0 {
+		return nil, nil
+	}
+	return json.Marshal(fields, json.Deterministic(true))
 }
 
 var (
@@ -61,10 +60,10 @@ var (
 	errNoTS   = fmt.Errorf("%w: the document has no _ts, which is needed to compute its age", message.ErrRefused)
 )
 
-// age is how long ago a document was written when its answer was made: both times
-// are the store's, in whole seconds (K4).
-func age(answer http.Header, text []byte) (time.Duration, error) {
-	sent := answer.Get("Date")
+// age returns the time between a document's last write and the response. Both times come
+// from Cosmos DB, in whole seconds (K4).
+func age(header http.Header, text []byte) (time.Duration, error) {
+	sent := header.Get("Date")
 	if sent == "" {
 		return 0, errNoDate
 	}

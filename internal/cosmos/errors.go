@@ -13,54 +13,54 @@ import (
 	"oneeffect/internal/message"
 )
 
-// translate says once what an error means. The cause is text: no status and no
-// type of the SDK goes further than here.
+// translate maps an operation's error to one of message.Err…. A response becomes text, so
+// that no status code or SDK error type reaches the caller.
 func (o *operation) translate(err error) error {
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, message.ErrRefused) {
-		return fmt.Errorf("%s: %w", o.what(), err) // an answer that was read and is of no use
+		return fmt.Errorf("%s: %w", o, err) // already translated
 	}
-	meaning, cause := message.ErrTransient, err
-	if rolledBack, ok := errors.AsType[refusal](err); ok {
-		meaning = meaningOf(rolledBack.status, "")
-	} else if answer, ok := errors.AsType[*azcore.ResponseError](err); ok {
-		meaning, cause = meaningOf(answer.StatusCode, substatus(answer)), errors.New(brief(answer))
+	kind, cause := message.ErrTransient, err
+	if rolledBack, ok := errors.AsType[batchError](err); ok {
+		kind = classify(rolledBack.status, "")
+	} else if response, ok := errors.AsType[*azcore.ResponseError](err); ok {
+		kind, cause = classify(response.StatusCode, substatus(response)), errors.New(brief(response))
 	}
 	if o.status == http.StatusTooManyRequests {
 		cause = fmt.Errorf("throttled %d times (429): raise the throughput or lower the concurrency: %w", o.throttled, cause)
 	}
 	switch {
 	case o.lost:
-		meaning = message.ErrUnknown
-	case o.create && errors.Is(meaning, message.ErrNotFound):
-		meaning = ErrNoContainer
-	case !o.reached && !errors.Is(meaning, message.ErrTransient) && !errors.Is(meaning, message.ErrRefused):
-		meaning = message.ErrRefused // of the account itself, not of a record
+		kind = message.ErrUnknown
+	case o.create && errors.Is(kind, message.ErrNotFound):
+		kind = ErrNoContainer
+	case !o.reached && !errors.Is(kind, message.ErrTransient) && !errors.Is(kind, message.ErrRefused):
+		kind = message.ErrRefused // the status is about the account, not an item
 	}
-	return fmt.Errorf("%s: %w: %w", o.what(), meaning, cause)
+	return fmt.Errorf("%s: %w: %w", o, kind, cause)
 }
 
-// refusal is the status of one operation of a batch that was rolled back.
-type refusal struct{ status int }
+// batchError is the status of the operation that caused a batch to roll back.
+type batchError struct{ status int }
 
-func (r refusal) Error() string { return fmt.Sprintf("%d %s", r.status, http.StatusText(r.status)) }
+func (r batchError) Error() string { return fmt.Sprintf("%d %s", r.status, http.StatusText(r.status)) }
 
-// What a substatus adds.
+// Substatus codes.
 const (
-	writeForbidden     = "3"    // of 403: the account's write region moves
+	writeForbidden     = "3"    // of 403: the write region is changing
 	accountNotFound    = "1008" // of 403: likewise
 	partitionFull      = "1014" // of 403: the logical partition has reached its size limit
 	metadataDenied     = "5301" // of 403: the identity has no role that allows this
 	dataDenied         = "5302" // of 403: likewise
-	sessionUnavailable = "1002" // of 404: no replica is as new as the session
+	sessionUnavailable = "1002" // of 404: no replica has reached the session token
 	ownerNotFound      = "1003" // of 404: no such container, or no such database
 )
 
-// meaningOf is what a definite answer means. Of those that are not, it says what
-// they mean where the doubt does not matter.
-func meaningOf(status int, substatus string) error {
+// classify maps a status to an error. For an ambiguous status, such as 408 or 5xx, the
+// result applies only if the outcome is not in doubt: see translate.
+func classify(status int, substatus string) error {
 	switch status {
 	case http.StatusConflict:
 		return message.ErrExists
@@ -75,7 +75,7 @@ func meaningOf(status int, substatus string) error {
 		}
 		return message.ErrNotFound
 	case http.StatusUnauthorized:
-		return errNotSignedIn
+		return errUnauthenticated
 	case http.StatusForbidden:
 		switch substatus {
 		case writeForbidden, accountNotFound:
@@ -93,40 +93,40 @@ func meaningOf(status int, substatus string) error {
 	return message.ErrRefused
 }
 
-// statusRetryWith answers a write that met another one of the same item.
+// statusRetryWith is the response to a write that collided with another on the same item.
 const statusRetryWith = 449
 
-// Refusals whose remedy is known.
+// Errors with a known fix.
 var (
-	ErrNoContainer = fmt.Errorf("%w: the container or its database does not exist: create it", message.ErrRefused)
-	errNotSignedIn = fmt.Errorf("%w: authentication failed: correct COSMOS_KEY, or use an Entra ID identity that the account trusts", message.ErrRefused)
-	errNoRole      = fmt.Errorf("%w: grant this identity the role Cosmos DB Built-in Data Contributor on the account", message.ErrRefused)
+	ErrNoContainer     = fmt.Errorf("%w: the container or its database does not exist: create it", message.ErrRefused)
+	errUnauthenticated = fmt.Errorf("%w: authentication failed: correct COSMOS_KEY, or use an Entra ID identity that the account trusts", message.ErrRefused)
+	errNoRole          = fmt.Errorf("%w: grant this identity the role Cosmos DB Built-in Data Contributor on the account", message.ErrRefused)
 )
 
-func substatus(answer *azcore.ResponseError) string {
-	if answer.RawResponse == nil {
+func substatus(response *azcore.ResponseError) string {
+	if response.RawResponse == nil {
 		return ""
 	}
-	return answer.RawResponse.Header.Get(headerSubstatus)
+	return response.RawResponse.Header.Get(headerSubstatus)
 }
 
-// maxCause bounds what the service's own words add to an error.
+// maxCause limits how much of the service's message an error includes.
 const maxCause = 240
 
-// brief is one line of what the SDK tells in twenty.
-func brief(answer *azcore.ResponseError) string {
-	text := fmt.Sprintf("%d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
-	if answer.RawResponse == nil {
+// brief reduces the SDK's multi-line error to one line.
+func brief(response *azcore.ResponseError) string {
+	text := fmt.Sprintf("%d %s", response.StatusCode, http.StatusText(response.StatusCode))
+	if response.RawResponse == nil {
 		return text
 	}
-	var said struct {
+	var decoded struct {
 		Message string `json:"message"`
 	}
-	if body, err := runtime.Payload(answer.RawResponse); err == nil && json.Unmarshal(body, &said) == nil && said.Message != "" {
-		words := strings.Join(strings.Fields(said.Message), " ")
-		text += ": " + strings.ToValidUTF8(words[:min(len(words), maxCause)], "")
+	if body, err := runtime.Payload(response.RawResponse); err == nil && json.Unmarshal(body, &decoded) == nil && decoded.Message != "" {
+		line := strings.Join(strings.Fields(decoded.Message), " ")
+		text += ": " + strings.ToValidUTF8(line[:min(len(line), maxCause)], "")
 	}
-	if activity := answer.RawResponse.Header.Get(headerActivity); activity != "" {
+	if activity := response.RawResponse.Header.Get(headerActivity); activity != "" {
 		text += " (activity " + activity + ")"
 	}
 	return text

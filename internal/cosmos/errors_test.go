@@ -23,8 +23,9 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// answer answers every operation on items with a status, and passes on everything else.
-func answer(status int, substatus, body string) func(*http.Request) (*http.Response, error) {
+// respondWith responds to every item operation with a status, and forwards other
+// requests.
+func respondWith(status int, substatus, body string) func(*http.Request) (*http.Response, error) {
 	return func(r *http.Request) (*http.Response, error) {
 		if !strings.Contains(r.URL.Path, "/docs") {
 			return nil, nil
@@ -43,7 +44,7 @@ func answer(status int, substatus, body string) func(*http.Request) (*http.Respo
 	}
 }
 
-// fail makes every operation on items end in an error.
+// fail makes every item operation return an error.
 func fail(err error) func(*http.Request) (*http.Response, error) {
 	return func(r *http.Request) (*http.Response, error) {
 		if !strings.Contains(r.URL.Path, "/docs") {
@@ -53,7 +54,7 @@ func fail(err error) func(*http.Request) (*http.Response, error) {
 	}
 }
 
-func TestWhatAnAnswerMeans(t *testing.T) { // K1
+func TestErrors_ByStatus(t *testing.T) { // K1
 	for _, c := range []struct {
 		status             int
 		substatus          string
@@ -81,7 +82,7 @@ func TestWhatAnAnswerMeans(t *testing.T) { // K1
 		t.Run(fmt.Sprint(c.status, " ", c.substatus), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				w.wire.cut(answer(c.status, c.substatus, `{"code":"X","message":"Message: {\"Errors\":[\"why\"]}\r\nmore"}`))
+				w.wire.intercept(respondWith(c.status, c.substatus, `{"code":"X","message":"Message: {\"Errors\":[\"why\"]}\r\nmore"}`))
 				record := w.db.Claims().Record("82f3")
 				_, err := record.Read(t.Context())
 				wantError(t, err, c.read)
@@ -91,18 +92,18 @@ func TestWhatAnAnswerMeans(t *testing.T) { // K1
 				wantError(t, err, c.edit)
 				_, err = w.db.Executions().Change(t.Context(), "e1", execution.Change{From: execution.Running}, `"e1"`)
 				wantError(t, err, c.edit)
-				if said := err.Error(); strings.Contains(said, "\n") || !strings.Contains(said, fmt.Sprint(c.status)) || !strings.Contains(said, "why") || !strings.Contains(said, "a-1") {
-					t.Errorf("the error says %q, want status, reason and activity in one line", said)
+				if got := err.Error(); strings.Contains(got, "\n") || !strings.Contains(got, fmt.Sprint(c.status)) || !strings.Contains(got, "why") || !strings.Contains(got, "a-1") {
+					t.Errorf("the error is %q, want status, reason and activity in one line", got)
 				}
 			})
 		})
 	}
 }
 
-func TestARefusalNamesItsRemedy(t *testing.T) { // K1
+func TestErrors_NameTheFix(t *testing.T) { // K1
 	for _, test := range []struct {
-		status            int
-		substatus, remedy string
+		status         int
+		substatus, fix string
 	}{
 		{401, "", "correct COSMOS_KEY"},
 		{403, "5301", "Cosmos DB Built-in Data Contributor"},
@@ -111,16 +112,16 @@ func TestARefusalNamesItsRemedy(t *testing.T) { // K1
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			w.wire.cut(answer(test.status, test.substatus, `{"message":"why"}`))
-			if _, err := w.db.Claims().Record("82f3").Read(t.Context()); err == nil || !strings.Contains(err.Error(), test.remedy) {
-				t.Errorf("%d/%s: %v, want a word about %q", test.status, test.substatus, err, test.remedy)
+			w.wire.intercept(respondWith(test.status, test.substatus, `{"message":"why"}`))
+			if _, err := w.db.Claims().Record("82f3").Read(t.Context()); err == nil || !strings.Contains(err.Error(), test.fix) {
+				t.Errorf("%d/%s: %v, want it to contain %q", test.status, test.substatus, err, test.fix)
 			}
 		})
 	}
 }
 
-// A wrong key shows when the account is asked for its regions, before any item.
-func TestAWrongKeyNamesItsRemedy(t *testing.T) { // K1
+// A wrong key fails the account discovery, before any item is read.
+func TestErrors_WrongKeyNamesTheFix(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		db := w.open(func(o *cosmos.Options) { o.Key = "d3Jvbmc=" })
@@ -133,20 +134,20 @@ func TestAWrongKeyNamesItsRemedy(t *testing.T) { // K1
 	})
 }
 
-func TestAWriteRefusedWhileTheAccountMovesIsTransient(t *testing.T) { // K1, K3
+func TestWrite_DuringFailoverIsTransient(t *testing.T) { // K1, K3
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.wire.cut(answer(403, "3", "")) // the SDK would ask for two minutes
-		asked := time.Now()
+		w.wire.intercept(respondWith(403, "3", "")) // the SDK would retry for two minutes
+		start := time.Now()
 		_, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))
 		wantError(t, err, message.ErrTransient)
-		if took := time.Since(asked); took != 10*time.Second {
+		if took := time.Since(start); took != 10*time.Second {
 			t.Errorf("it took %v, want the timeout of 10s", took)
 		}
 	})
 }
 
-func TestWhatABrokenConnectionMeans(t *testing.T) { // K1, K2
+func TestWrite_ConnectionErrors(t *testing.T) { // K1, K2
 	reset := &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", syscall.ECONNRESET)}
 	timedOut := &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
 	unreachable := &net.OpError{Op: "write", Net: "tcp", Err: os.NewSyscallError("write", syscall.EHOSTUNREACH)}
@@ -159,8 +160,8 @@ func TestWhatABrokenConnectionMeans(t *testing.T) { // K1, K2
 	}{
 		"reset":                                 {reset, message.ErrUnknown, 1},
 		"closed":                                {io.EOF, message.ErrUnknown, 1},
-		"timed out while it stood":              {timedOut, message.ErrUnknown, 1},
-		"unreachable while it stood":            {unreachable, message.ErrUnknown, 1},
+		"timed out after connecting":            {timedOut, message.ErrUnknown, 1},
+		"unreachable after connecting":          {unreachable, message.ErrUnknown, 1},
 		"broken in a way the SDK does not know": {errors.New("http2: stream closed"), message.ErrUnknown, 1},
 		"refused":                               {refused, message.ErrTransient, 4},
 		"no such host":                          {nowhere, message.ErrTransient, 4},
@@ -168,7 +169,7 @@ func TestWhatABrokenConnectionMeans(t *testing.T) { // K1, K2
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				w.wire.cut(fail(c.broken))
+				w.wire.intercept(fail(c.broken))
 				_, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))
 				wantError(t, err, c.want)
 				w.wire.wantOperations(t, c.attempts)
@@ -177,13 +178,13 @@ func TestWhatABrokenConnectionMeans(t *testing.T) { // K1, K2
 	}
 }
 
-func TestAWriteOnceInDoubtStaysInDoubt(t *testing.T) { // K1
+func TestWrite_LostRetryIsUnknown(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		refusals := 0
-		w.wire.cut(func(r *http.Request) (*http.Response, error) { // refused, refused, then nobody knows
+		w.wire.intercept(func(r *http.Request) (*http.Response, error) { // two 429s, then a lost response
 			if refusals++; refusals <= 2 {
-				return answer(429, "3200", "")(r)
+				return respondWith(429, "3200", "")(r)
 			}
 			return nil, io.ErrUnexpectedEOF
 		})
@@ -193,10 +194,11 @@ func TestAWriteOnceInDoubtStaysInDoubt(t *testing.T) { // K1
 	})
 }
 
-// failing is the change of an execution that fails.
+// failing is a change from RUNNING to FAILED.
 var failing = execution.Change{From: execution.Running, Status: execution.Failed, Failure: &execution.Failure{}}
 
-// writes are all that is written after the first create, each prepared up to the write.
+// writes covers every kind of write after the first create. Each function does the set-up
+// and returns the write.
 var writes = map[string]func(t *testing.T, w *world) (write func() error){
 	"a change": func(t *testing.T, w *world) func() error {
 		etag := w.create("e1")
@@ -217,11 +219,11 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 		}
 	},
 	"a join": func(t *testing.T, w *world) func() error {
-		whole, entries, err := execution.NewOrchestration("e1", make([]execution.Child, 1), "sha256:00", time.Now().UTC())
+		parent, entries, err := execution.NewOrchestration("e1", make([]execution.Child, 1), "sha256:00", time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.db.Executions().Create(t.Context(), whole, entries...); err != nil {
+		if _, err := w.db.Executions().Create(t.Context(), parent, entries...); err != nil {
 			t.Fatal(err)
 		}
 		joined, note, _ := execution.Unseen("e1", execution.Child{ExecutionID: "e1:0", Status: execution.Completed, Run: 1}, time.Now().UTC())
@@ -265,20 +267,18 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 	},
 }
 
-// Whatever is written: if its answer is lost, nobody sends it again but whoever has read
-// back.
-func TestEveryWriteWhoseAnswerIsLostIsInDoubtAndSentOnce(t *testing.T) { // K1, K2
+func TestWrite_NeverResentAfterLostResponse(t *testing.T) { // K1, K2
 	for name, prepared := range writes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				write := prepared(t, w)
-				w.wire.forget()
-				w.wire.cut(func(r *http.Request) (*http.Response, error) {
+				w.wire.reset()
+				w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 					if _, err := w.wire.next.Do(r); err != nil {
 						t.Error(err)
 					}
-					return nil, &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)} // after which the SDK would
+					return nil, &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)} // the SDK would resend after this error
 				})
 				wantError(t, write(), message.ErrUnknown)
 				w.wire.wantOperations(t, 1)
@@ -287,7 +287,7 @@ func TestEveryWriteWhoseAnswerIsLostIsInDoubtAndSentOnce(t *testing.T) { // K1, 
 	}
 }
 
-func TestAReadIsKnownByItsLastAttempt(t *testing.T) { // K1
+func TestRead_LastAttemptDecides(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: 500, Times: 1})
@@ -297,26 +297,26 @@ func TestAReadIsKnownByItsLastAttempt(t *testing.T) { // K1
 	})
 }
 
-func TestASuccessThatCannotBeReadIsUnknown(t *testing.T) { // K1
+func TestWrite_UnreadableSuccessIsUnknown(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e, entry := sampleExecution("e1")
-		for name, cut := range map[string]func(*http.Request) (*http.Response, error){
-			"without an ETag": answer(201, "", ""), "not JSON": answer(200, "", "<html>"),
+		for name, intercept := range map[string]func(*http.Request) (*http.Response, error){
+			"without an ETag": respondWith(201, "", ""), "not JSON": respondWith(200, "", "<html>"),
 		} {
-			w.wire.cut(cut)
+			w.wire.intercept(intercept)
 			_, err := w.db.Executions().Create(t.Context(), e, entry)
 			if !errors.Is(err, message.ErrUnknown) {
-				t.Errorf("a batch answered %s is %v, want ErrUnknown", name, err)
+				t.Errorf("a batch response %s is %v, want ErrUnknown", name, err)
 			}
 		}
-		w.wire.cut(answer(201, "", ""))
+		w.wire.intercept(respondWith(201, "", ""))
 		_, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))
 		wantError(t, err, message.ErrUnknown)
 	})
 }
 
-func TestABatchIsWhatItsFirstOwnFailureMeans(t *testing.T) { // K1
+func TestBatch_ErrorIsFirstIndependentFailure(t *testing.T) { // K1
 	for name, c := range map[string]struct {
 		results string
 		want    error
@@ -330,7 +330,7 @@ func TestABatchIsWhatItsFirstOwnFailureMeans(t *testing.T) { // K1
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				w.wire.cut(answer(207, "", c.results))
+				w.wire.intercept(respondWith(207, "", c.results))
 				e, entry := sampleExecution("e1")
 				_, err := w.db.Executions().Create(t.Context(), e, entry)
 				wantError(t, err, c.want)
@@ -339,27 +339,27 @@ func TestABatchIsWhatItsFirstOwnFailureMeans(t *testing.T) { // K1
 	}
 }
 
-func TestTheCallersCancellationIsRecognised(t *testing.T) {
+func TestOperation_WrapsCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.wire.cut(silent)
+		w.wire.intercept(silent)
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(2*time.Second, cancel)
 		_, err := w.db.Claims().Record("82f3").Create(ctx, sample("82f3"))
 		wantError(t, err, message.ErrUnknown)
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("%v does not say that it was cancelled", err)
+			t.Errorf("%v does not wrap context.Canceled", err)
 		}
 	})
 }
 
-func TestAStoredDocumentThatIsNoClaimIsRefused(t *testing.T) {
+func TestClaimStore_RejectsInvalidDocument(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		for name, body := range map[string]string{
 			"a wrong type": `{"id":"82f3","fence":"one","_ts":1}`, "no timestamp": `{"id":"82f3"}`, "no JSON": `nothing`,
 		} {
-			w.wire.cut(answer(200, "", body))
+			w.wire.intercept(respondWith(200, "", body))
 			if _, err := w.db.Claims().Record("82f3").Read(t.Context()); !errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrUnknown) {
 				t.Errorf("a document with %s is %v, want ErrRefused", name, err)
 			}

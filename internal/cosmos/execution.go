@@ -15,12 +15,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ExecutionStore keeps an execution and its outbox in one partition.
+// ExecutionStore stores an execution and its outbox entries in one partition.
 type ExecutionStore struct{ d *Database }
 
 var _ execution.Store = (*ExecutionStore)(nil)
 
-// Create writes execution and outbox entries in one transactional batch, or none.
+// Create writes an execution and its outbox entries in one transactional batch.
 func (s *ExecutionStore) Create(ctx context.Context, e execution.Execution, entries ...execution.Entry) (execution.ETag, error) {
 	name := "create execution " + e.ID
 	document, companions, err := s.documents(ctx, e)
@@ -33,8 +33,7 @@ func (s *ExecutionStore) Create(ctx context.Context, e execution.Execution, entr
 			return "", fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	var etag azcore.ETag
-	err = s.do(ctx, &operation{name: name, write: true, create: true}, e.ID, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+	return s.write(ctx, &operation{name: name, write: true, create: true}, e.ID, func(ctx context.Context, items *azcosmos.ContainerClient) (azcore.ETag, error) {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(e.ID))
 		batch.CreateItem(document, nil)
 		for _, entry := range outbox {
@@ -43,9 +42,16 @@ func (s *ExecutionStore) Create(ctx context.Context, e execution.Execution, entr
 		for _, companion := range companions {
 			batch.UpsertItem(companion, nil) // one may have outlived an earlier execution with this ID
 		}
-		made, err := atOnce(ctx, items, batch)
-		etag = made
-		return err
+		return executeBatch(ctx, items, batch)
+	})
+}
+
+// write is do for an operation that returns the execution's new ETag.
+func (s *ExecutionStore) write(ctx context.Context, o *operation, id string, send func(context.Context, *azcosmos.ContainerClient) (azcore.ETag, error)) (execution.ETag, error) {
+	var etag azcore.ETag
+	err := s.do(ctx, o, id, func(ctx context.Context, items *azcosmos.ContainerClient) (err error) {
+		etag, err = send(ctx, items)
+		return versioned(etag, err)
 	})
 	if err != nil {
 		return "", err
@@ -53,36 +59,33 @@ func (s *ExecutionStore) Create(ctx context.Context, e execution.Execution, entr
 	return execution.ETag(etag), nil
 }
 
-// atOnce carries out a batch, all of it or nothing, and returns the ETag that its
-// first operation has made.
-func atOnce(ctx context.Context, items *azcosmos.ContainerClient, batch azcosmos.TransactionalBatch) (azcore.ETag, error) {
-	answer, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
-	if err != nil {
+// executeBatch runs a transactional batch and returns the ETag of its first operation.
+func executeBatch(ctx context.Context, items *azcosmos.ContainerClient, batch azcosmos.TransactionalBatch) (azcore.ETag, error) {
+	response, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
+	switch {
+	case err != nil:
 		return "", err
+	case !response.Success:
+		return "", rollbackCause(response.OperationResults)
+	case len(response.OperationResults) == 0:
+		return "", nil
 	}
-	if !answer.Success {
-		return "", refusedBy(answer.OperationResults)
-	}
-	var etag azcore.ETag
-	if len(answer.OperationResults) > 0 {
-		etag = answer.OperationResults[0].ETag
-	}
-	return etag, versioned(etag, nil)
+	return response.OperationResults[0].ETag, nil
 }
 
-// refusedBy finds the operation that a batch was rolled back for: the first one
-// that does not merely depend on another.
-func refusedBy(results []azcosmos.TransactionalBatchResult) refusal {
+// rollbackCause returns the first failure of a batch that is not merely a failed
+// dependency.
+func rollbackCause(results []azcosmos.TransactionalBatchResult) batchError {
 	for _, r := range results {
 		if r.StatusCode >= 300 && r.StatusCode != http.StatusFailedDependency {
-			return refusal{int(r.StatusCode)}
+			return batchError{int(r.StatusCode)}
 		}
 	}
-	return refusal{http.StatusFailedDependency}
+	return batchError{http.StatusFailedDependency}
 }
 
-// Change applies a transition in one conditional patch: what it does not name stays
-// as it is, whoever wrote it.
+// Change applies a transition in one conditional patch. Fields that the change does not
+// name are left as they are, including those of later versions.
 func (s *ExecutionStore) Change(ctx context.Context, id string, change execution.Change, unchanged execution.ETag) (execution.ETag, error) {
 	name := "update execution " + id
 	patch, err := patchFor(change)
@@ -93,19 +96,13 @@ func (s *ExecutionStore) Change(ctx context.Context, id string, change execution
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
-	var etag azcore.ETag
-	err = s.do(ctx, &operation{name: name, write: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := items.PatchItem(ctx, azcosmos.NewPartitionKeyString(id), id, patch, &azcosmos.ItemOptions{IfMatchEtag: condition})
-		etag = answer.ETag
-		return versioned(etag, err)
+	return s.write(ctx, &operation{name: name, write: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) (azcore.ETag, error) {
+		response, err := items.PatchItem(ctx, azcosmos.NewPartitionKeyString(id), id, patch, &azcosmos.ItemOptions{IfMatchEtag: condition})
+		return response.ETag, err
 	})
-	if err != nil {
-		return "", err
-	}
-	return execution.ETag(etag), nil
 }
 
-// Reopen writes another run and its outbox entry in one transactional batch.
+// Reopen applies a change and creates an outbox entry in one transactional batch.
 func (s *ExecutionStore) Reopen(ctx context.Context, id string, change execution.Change, entry execution.Entry, unchanged execution.ETag) (execution.ETag, error) {
 	name := "reopen execution " + id
 	patch, err := patchFor(change)
@@ -120,57 +117,50 @@ func (s *ExecutionStore) Reopen(ctx context.Context, id string, change execution
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
-	var etag azcore.ETag
-	err = s.do(ctx, &operation{name: name, write: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+	return s.write(ctx, &operation{name: name, write: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) (azcore.ETag, error) {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(id))
 		batch.PatchItem(id, patch, &azcosmos.TransactionalBatchItemOptions{IfMatchETag: condition})
 		batch.CreateItem(outbox, nil)
-		made, err := atOnce(ctx, items, batch)
-		etag = made
-		return err
+		return executeBatch(ctx, items, batch)
 	})
-	if err != nil {
-		return "", err
-	}
-	return execution.ETag(etag), nil
 }
 
-// patching is patch operations whose values are written by encode: the SDK's own
-// encoder would write them otherwise.
-type patching struct {
+// patchBuilder collects patch operations. It encodes their values with encode, because
+// the SDK's encoder would produce different JSON.
+type patchBuilder struct {
 	azcosmos.PatchOperations
-	failed error
+	err error
 }
 
-func (p *patching) set(path string, value any) { p.with(p.AppendSet, path, value) }
+func (p *patchBuilder) set(path string, value any) { p.with(p.AppendSet, path, value) }
 
-func (p *patching) with(add func(string, any), path string, value any) {
+func (p *patchBuilder) with(add func(string, any), path string, value any) {
 	text, err := encode(value)
-	p.failed = errors.Join(p.failed, err)
+	p.err = errors.Join(p.err, err)
 	add(path, jsontext.Value(text))
 }
 
-// note appends to the history; the zero note is none.
-func (p *patching) note(n execution.Note) {
+// note appends to the history, unless n is zero.
+func (p *patchBuilder) note(n execution.Note) {
 	if n != (execution.Note{}) {
 		p.with(p.AppendAdd, "/history/-", n)
 	}
 }
 
-func (p *patching) join(j execution.Joined) {
-	part := "/tasks/" + strconv.Itoa(j.Index)
-	p.set(part+"/status", j.Part.Status)
-	p.set(part+"/run", j.Part.Run)
-	p.set(part+"/resultRef", j.Part.Ref)
-	p.set(part+"/resultDigest", j.Part.Digest)
-	p.set(part+"/reason", j.Part.Reason)
+func (p *patchBuilder) join(j execution.Joined) {
+	child := "/tasks/" + strconv.Itoa(j.Index)
+	p.set(child+"/status", j.Part.Status)
+	p.set(child+"/run", j.Part.Run)
+	p.set(child+"/resultRef", j.Part.Ref)
+	p.set(child+"/resultDigest", j.Part.Digest)
+	p.set(child+"/reason", j.Part.Reason)
 }
 
-// patchFor is the change as patch operations, at most ten, which the service takes.
-// The state that it leaves, and its run, are a condition of their own: an ETag fits
-// the version that it names, whatever its bearer believes of that.
+// patchFor converts a change to patch operations, of which Cosmos DB allows ten. The
+// previous status and run are a condition in addition to the ETag: an ETag from an event
+// may match although the execution is not in the state that the caller assumes.
 func patchFor(change execution.Change) (azcosmos.PatchOperations, error) {
-	var p patching
+	var p patchBuilder
 	switch change.From {
 	case execution.Running, execution.Completed, execution.Failed, execution.Cancelled:
 		condition := "FROM c WHERE c.status = '" + string(change.From) + "'"
@@ -179,7 +169,7 @@ func patchFor(change execution.Change) (azcosmos.PatchOperations, error) {
 		}
 		p.SetCondition(condition)
 	default:
-		p.failed = fmt.Errorf("%w: invalid current status %q", message.ErrRefused, change.From)
+		p.err = fmt.Errorf("%w: invalid current status %q", message.ErrRefused, change.From)
 	}
 	p.set("/status", change.Status)
 	if !change.EndedAt.IsZero() {
@@ -205,7 +195,7 @@ func patchFor(change execution.Change) (azcosmos.PatchOperations, error) {
 		p.join(*j)
 	}
 	p.note(change.Note)
-	return p.PatchOperations, p.failed
+	return p.PatchOperations, p.err
 }
 
 // Reserve rewrites an outbox entry, which makes it too young for the relays of all replicas.
@@ -231,8 +221,8 @@ func (s *ExecutionStore) patchEntry(ctx context.Context, verb string, entry exec
 	})
 }
 
-// Sent removes an outbox entry. One that is gone was removed by somebody who sent
-// the same message.
+// Sent deletes an outbox entry. If the entry is gone, another process has sent the same
+// message.
 func (s *ExecutionStore) Sent(ctx context.Context, entry execution.Entry) error {
 	o := &operation{name: "remove outbox entry " + entry.ID, write: true}
 	err := s.do(ctx, o, entry.ExecutionID, func(ctx context.Context, items *azcosmos.ContainerClient) error {

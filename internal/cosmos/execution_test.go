@@ -47,7 +47,7 @@ func (w *world) load(id string) execution.Stored {
 	return stored
 }
 
-func TestAnExecutionAndItsOutboxEntryAreOneWrite(t *testing.T) { // E6
+func TestExecutionStore_CreateIsOneBatch(t *testing.T) { // E6
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -67,7 +67,7 @@ func TestAnExecutionAndItsOutboxEntryAreOneWrite(t *testing.T) { // E6
 	})
 }
 
-func TestARefusedBatchLeavesNothing(t *testing.T) { // E6
+func TestExecutionStore_FailedCreateWritesNothing(t *testing.T) { // E6
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -83,8 +83,8 @@ func TestARefusedBatchLeavesNothing(t *testing.T) { // E6
 			t.Errorf("a second create changed the execution: %s", text(t, stored.Execution))
 		}
 
-		// An entry without its execution cannot come to be. If it did, the batch
-		// that meets it must not leave the execution behind.
+		// An entry cannot exist without its execution. If one did, the batch would still
+		// have to roll back.
 		e2, entry := sampleExecution("e2")
 		stray := []byte(text(t, entry))
 		if _, err := w.sdk("executions").CreateItem(t.Context(), azcosmos.NewPartitionKeyString("e2"), stray, nil); err != nil {
@@ -97,7 +97,7 @@ func TestARefusedBatchLeavesNothing(t *testing.T) { // E6
 	})
 }
 
-func TestALostBatchIsUnknownAndStandsWhole(t *testing.T) { // E6, K1
+func TestExecutionStore_LostCreateIsUnknownAndAtomic(t *testing.T) { // E6, K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: "after", Do: "hold"})
@@ -114,18 +114,18 @@ func TestALostBatchIsUnknownAndStandsWhole(t *testing.T) { // E6, K1
 	})
 }
 
-func TestAChangeHappensOnceUnderItsTicket(t *testing.T) { // E1
+func TestExecutionStore_ChangeAppliesOnce(t *testing.T) { // E1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		ticket := w.create("e1")
+		created := w.create("e1")
 		at := time.Date(2026, 11, 30, 17, 5, 0, 5, time.UTC)
 		change := execution.Change{
 			From: execution.Running, Status: execution.Completed, EndedAt: at,
 			Result: &execution.Result{Ref: "/customers/<1>", Digest: "sha256:11", Fence: 3},
 			Note:   execution.Note{At: at, What: "completed", From: execution.Running, To: execution.Completed, Run: 1, Fence: 3},
 		}
-		w.wire.forget()
-		etag, err := w.db.Executions().Change(t.Context(), "e1", change, ticket)
+		w.wire.reset()
+		etag, err := w.db.Executions().Change(t.Context(), "e1", change, created)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,20 +138,20 @@ func TestAChangeHappensOnceUnderItsTicket(t *testing.T) { // E1
 			t.Errorf("loaded %s under %s\nwant %s under %s", got, stored.ETag, text(t, want), etag)
 		}
 
-		_, err = w.db.Executions().Change(t.Context(), "e1", change, ticket)
+		_, err = w.db.Executions().Change(t.Context(), "e1", change, created)
 		wantError(t, err, message.ErrConflict)
 		if again := w.load("e1"); again.ETag != etag || len(again.Execution.History) != 2 {
 			t.Errorf("a refused change left %s", text(t, again.Execution))
 		}
 		_, err = w.db.Executions().Change(t.Context(), "e1", change, "")
 		wantError(t, err, message.ErrRefused)
-		_, err = w.db.Executions().Change(t.Context(), "nobody", change, ticket)
+		_, err = w.db.Executions().Change(t.Context(), "nobody", change, created)
 		wantError(t, err, message.ErrNotFound)
 	})
 }
 
-// Whoever has written a change shows it without a look, as With makes it.
-func TestWhatStandsAfterAChangeIsWhatItSays(t *testing.T) { // E3 E7
+// Callers use With instead of reading the execution after a write.
+func TestExecutionStore_ChangeMatchesWith(t *testing.T) { // E3 E7
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -183,53 +183,53 @@ func TestWhatStandsAfterAChangeIsWhatItSays(t *testing.T) { // E3 E7
 	})
 }
 
-// The first end of a part is one patch and no read, whatever else was written to its
-// orchestration meanwhile; the answer shows what stands then.
-func TestAPartIsJoinedOnceWithoutALook(t *testing.T) { // E1
+// A child's first result is one patch without a read, regardless of other writes to the
+// parent. The response contains the parent.
+func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) { // E1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		whole, entries, err := execution.NewOrchestration("e1", make([]execution.Child, execution.GroupSize), "sha256:00", time.Now().UTC())
+		parent, entries, err := execution.NewOrchestration("e1", make([]execution.Child, execution.GroupSize), "sha256:00", time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.db.Executions().Create(t.Context(), whole, entries...); err != nil {
+		if _, err := w.db.Executions().Create(t.Context(), parent, entries...); err != nil {
 			t.Fatal(err)
 		}
 		for _, i := range []int{execution.GroupSize - 1, 0} {
-			w.wire.forget()
+			w.wire.reset()
 			end := execution.Child{ExecutionID: fmt.Sprintf("e1:%d", i), Status: execution.Completed, Run: 1, Ref: "/c/<1>", Digest: "sha256:1"}
 			joined, note, _ := execution.Unseen("e1", end, time.Now().UTC())
-			shown, err := w.db.Executions().Join(t.Context(), "e1", joined, note)
+			returned, err := w.db.Executions().Join(t.Context(), "e1", joined, note)
 			if err != nil {
 				t.Fatal(err)
 			}
 			w.wire.wantOperations(t, 1)
 			stored := w.load("e1")
-			if text(t, stored) != text(t, shown) || shown.Execution.Tasks[i].Ref != "/c/<1>" || shown.Execution.History[len(shown.Execution.History)-1] != note {
-				t.Errorf("part %d: shown %s\nstored %s", i, text(t, shown), text(t, stored))
+			if text(t, stored) != text(t, returned) || returned.Execution.Tasks[i].Ref != "/c/<1>" || returned.Execution.History[len(returned.Execution.History)-1] != note {
+				t.Errorf("child %d: returned %s\nstored %s", i, text(t, returned), text(t, stored))
 			}
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
-			wantError(t, err, message.ErrConflict) // it has ended there
+			wantError(t, err, message.ErrConflict) // the child is already joined
 			joined.Index++
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
-			wantError(t, err, message.ErrConflict) // another stands there
+			wantError(t, err, message.ErrConflict) // another child has that index
 			joined.Part.ExecutionID = "' OR '' = '"
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
 			wantError(t, err, message.ErrRefused)
-			if again := w.load("e1"); again.ETag != shown.ETag {
+			if again := w.load("e1"); again.ETag != returned.ETag {
 				t.Error("a refused join has written")
 			}
 		}
 	})
 }
 
-// Whoever brings the ETag of an execution that has ended says that it is running.
-func TestAChangeLeavesTheStateThatItSays(t *testing.T) { // E1
+// The ETag matches, but the execution is not in the state that the change expects.
+func TestExecutionStore_ChangeChecksStatusAndRun(t *testing.T) { // E1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		ticket := w.create("e1")
+		created := w.create("e1")
 		change := execution.Change{From: execution.Running, Status: execution.Completed, Note: execution.Note{What: "completed"}}
-		etag, err := w.db.Executions().Change(t.Context(), "e1", change, ticket)
+		etag, err := w.db.Executions().Change(t.Context(), "e1", change, created)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -251,7 +251,7 @@ func TestAChangeLeavesTheStateThatItSays(t *testing.T) { // E1
 	})
 }
 
-func TestExecutionsAreListedByStateAndLastWrite(t *testing.T) { // E4 E5, K4
+func TestExecutionStore_ListsByStatusAndLastWrite(t *testing.T) { // E4 E5, K4
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		const n = 230 // more than two pages
@@ -293,7 +293,7 @@ func TestExecutionsAreListedByStateAndLastWrite(t *testing.T) { // E4 E5, K4
 		if found := unchanged(execution.Failed, 0, time.Hour); len(found) != 1 || !found["ended"] {
 			t.Errorf("failed: %v, want the one that ended", found)
 		}
-		w.wire.forget()
+		w.wire.reset()
 		if found := unchanged(execution.Running, time.Hour, 24*time.Hour); len(found) > 0 {
 			t.Errorf("running for an hour: %v", found)
 		}
@@ -301,10 +301,10 @@ func TestExecutionsAreListedByStateAndLastWrite(t *testing.T) { // E4 E5, K4
 	})
 }
 
-func TestAReDispatchIsCountedOnceBesideItsExecution(t *testing.T) { // E5
+func TestExecutionStore_RedispatchKeepsExecutionETag(t *testing.T) { // E5
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		ticket := w.create("e1")
+		created := w.create("e1")
 		_, err := w.db.Executions().Redispatched(t.Context(), "e1")
 		wantError(t, err, message.ErrNotFound)
 		first, _ := execution.Again(w.load("e1").Execution, nil, 0, time.Minute)
@@ -323,14 +323,14 @@ func TestAReDispatchIsCountedOnceBesideItsExecution(t *testing.T) { // E5
 			t.Fatal(err)
 		}
 		wantError(t, w.db.Executions().Redispatch(t.Context(), second, counted.ETag), message.ErrConflict)
-		if stored := w.load("e1"); stored.ETag != ticket {
-			t.Errorf("the ticket %s does not fit any more: %s", ticket, stored.ETag)
+		if stored := w.load("e1"); stored.ETag != created {
+			t.Errorf("the ETag changed from %s to %s", created, stored.ETag)
 		}
 		w.wantUnsent(0, "e1") // of its creation, and no other
 	})
 }
 
-func TestAFailureAndThenARecordLeaveTheRestAsItWas(t *testing.T) { // E3
+func TestExecutionStore_ChangeKeepsOtherFields(t *testing.T) { // E3
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -357,31 +357,31 @@ func TestAFailureAndThenARecordLeaveTheRestAsItWas(t *testing.T) { // E3
 			what = append(what, n.What)
 		}
 		if !slices.Equal(what, []string{"created", "failed", "seen"}) {
-			t.Errorf("the history says %v, want it appended to", what)
+			t.Errorf("the history is %v, want it appended to", what)
 		}
 	})
 }
 
-func TestALoadIsNoOlderThanWhatThisProcessHasSeen(t *testing.T) { // K5
+func TestSession_LoadSendsLatestToken(t *testing.T) { // K5
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		ticket := w.create("e1")
+		created := w.create("e1")
 		other := w.sdk("executions")
-		w.wire.forget()
+		w.wire.reset()
 		w.load("e1")
 		afterCreate := w.wire.wantOperations(t, 1)[0].Header.Get("X-Ms-Session-Token")
 		if afterCreate == "" {
 			t.Error("the load after a create passed on no session token")
 		}
-		// Somebody else changes it, so that the ticket does not fit.
+		// Another writer changes the ETag.
 		var patch azcosmos.PatchOperations
 		patch.AppendSet("/traceparent", "00-1")
-		if _, err := other.PatchItem(t.Context(), azcosmos.NewPartitionKeyString("e1"), "e1", patch, &azcosmos.ItemOptions{IfMatchEtag: new(azcore.ETag(ticket))}); err != nil {
+		if _, err := other.PatchItem(t.Context(), azcosmos.NewPartitionKeyString("e1"), "e1", patch, &azcosmos.ItemOptions{IfMatchEtag: new(azcore.ETag(created))}); err != nil {
 			t.Fatal(err)
 		}
-		_, err := w.db.Executions().Change(t.Context(), "e1", execution.Change{From: execution.Running, Status: execution.Cancelled}, ticket)
+		_, err := w.db.Executions().Change(t.Context(), "e1", execution.Change{From: execution.Running, Status: execution.Cancelled}, created)
 		wantError(t, err, message.ErrConflict)
-		w.wire.forget()
+		w.wire.reset()
 		w.load("e1")
 		if token := w.wire.wantOperations(t, 1)[0].Header.Get("X-Ms-Session-Token"); token == "" || token == afterCreate {
 			t.Errorf("the load after a 412 passed on %q, after the create %q", token, afterCreate)
@@ -389,7 +389,7 @@ func TestALoadIsNoOlderThanWhatThisProcessHasSeen(t *testing.T) { // K5
 	})
 }
 
-func TestAContextThatHasEndedSendsNothing(t *testing.T) { // K1
+func TestWrite_CancelledContextSendsNothing(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -58,7 +58,7 @@ func TestFormat_EmptyDatabaseStartsAndStaysAt2(t *testing.T) {
 		}
 		wantFormat(t, w.process(nil), 2)
 		time.Sleep(time.Hour)
-		w.wire.forget()
+		w.wire.reset()
 		wantFormat(t, w.db, 2)
 		w.wire.wantOperations(t, 0)
 	})
@@ -76,7 +76,7 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 			if err := api.RequireFormat2(t.Context(), "runAt"); !errors.Is(err, message.ErrUpgradeRequired) {
 				t.Fatalf("got %v, want ErrUpgradeRequired", err)
 			}
-			w.wire.forget()
+			w.wire.reset()
 			for range 100 {
 				wantFormat(t, w.db, 1)
 			}
@@ -99,7 +99,7 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 func (w *world) workerRole(o *cosmos.Options) {
 	o.Transport = &wire{next: w.wire, fail: func(r *http.Request) (*http.Response, error) {
 		if strings.Contains(r.URL.Path, "/executions/docs") {
-			return answer(http.StatusForbidden, "5301", "")(r)
+			return respondWith(http.StatusForbidden, "5301", "")(r)
 		}
 		return nil, nil
 	}}

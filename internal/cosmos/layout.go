@@ -3,8 +3,6 @@ package cosmos
 import (
 	"bytes"
 	"fmt"
-	"maps"
-	"strings"
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
@@ -100,11 +98,7 @@ func (l layout) decodeReceipt(text []byte) (r receipt.Receipt, err error) {
 // unknown returns the fields to preserve: all but the id, the partition key and the
 // system properties.
 func (l layout) unknown(fields map[string]jsontext.Value) (jsontext.Value, error) {
-	maps.DeleteFunc(fields, func(name string, _ jsontext.Value) bool {
-		return name == "id" || name == l.KeyField || strings.HasPrefix(name, "_")
-	})
-	if len(fields) == 0 {
-		return nil, nil
-	}
-	return json.Marshal(fields, json.Deterministic(true))
+	delete(fields, "id")
+	delete(fields, l.KeyField)
+	return withoutSystemProperties(fields)
 }

@@ -7,21 +7,19 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/execution"
-	"oneeffect/internal/message"
 )
 
-// No order: the gateway serves none across partitions. Now is the store's own, in
-// the form that uses the index of _ts.
+// The queries have no ORDER BY, which the gateway does not support across partitions.
+// They use the clock of Cosmos DB, in the form that can use the index on _ts.
 const (
 	queryUnsent    = "SELECT * FROM c WHERE c.kind = @kind AND c._ts <= GetCurrentTimestampStatic() / 1000 - @least"
 	queryUnchanged = "SELECT c.id, c._ts FROM c WHERE c.kind = @kind AND c.status = @status" +
 		" AND c._ts <= GetCurrentTimestampStatic() / 1000 - @least AND c._ts >= GetCurrentTimestampStatic() / 1000 - @most"
 
-	listedPage = 100
-	emptyPages = 256 // of one question: the service may find nothing on a page and go on
+	pageSize = 100
+	maxPages = 256 // per listing: Cosmos DB may return empty pages with a continuation
 )
 
 // laneFilters mirror execution.Entry.Lane. Their paths are not indexed, so Cosmos DB
@@ -43,14 +41,14 @@ func (s *ExecutionStore) UnsentIn(ctx context.Context, lane execution.Lane, age 
 }
 
 func (s *ExecutionStore) unsent(ctx context.Context, query string, age time.Duration, after execution.Cursor) ([]execution.Entry, execution.Cursor, error) {
-	return listed[execution.Entry](ctx, s.d, "list unsent outbox entries", query, after, age, []azcosmos.QueryParameter{
+	return listOlderThan[execution.Entry](ctx, s.d, "list unsent outbox entries", query, after, age, []azcosmos.QueryParameter{
 		{Name: "@kind", Value: execution.KindOutbox}, {Name: "@least", Value: age.Seconds()},
 	})
 }
 
 // Unchanged lists executions in a state by the time of their last write.
 func (s *ExecutionStore) Unchanged(ctx context.Context, in execution.Status, least, most time.Duration, after execution.Cursor) ([]string, execution.Cursor, error) {
-	rows, next, err := listed[struct {
+	rows, next, err := listOlderThan[struct {
 		ID string `json:"id"`
 	}](ctx, s.d, "list "+string(in)+" executions", queryUnchanged, after, least, []azcosmos.QueryParameter{
 		{Name: "@kind", Value: execution.KindExecution}, {Name: "@status", Value: string(in)},
@@ -63,15 +61,15 @@ func (s *ExecutionStore) Unchanged(ctx context.Context, in execution.Status, lea
 	return ids, next, err
 }
 
-// listed fills a page from as many partitions as it takes. The ages are looked at again: a
-// partition's clock may be ahead of the gateway's, which every other age is told by.
-func listed[Row any](ctx context.Context, d *Database, name, query string, after execution.Cursor, least time.Duration, parameters []azcosmos.QueryParameter) (rows []Row, next execution.Cursor, err error) {
+// listOlderThan fills a page from as many partitions as needed. It checks each age again,
+// because a partition's clock may be ahead of the gateway's, which all other ages use.
+func listOlderThan[Row any](ctx context.Context, d *Database, name, query string, after execution.Cursor, least time.Duration, parameters []azcosmos.QueryParameter) (rows []Row, next execution.Cursor, err error) {
 	next = after
-	for range emptyPages {
+	for range maxPages {
 		o := &operation{name: name}
 		err = d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 			page, err := items.NewQueryItemsPager(query, azcosmos.NewPartitionKey(), &azcosmos.QueryOptions{
-				PageSizeHint: int32(listedPage - len(rows)), ContinuationToken: sessionOption(string(next)), QueryParameters: parameters,
+				PageSizeHint: int32(pageSize - len(rows)), ContinuationToken: optional(string(next)), QueryParameters: parameters,
 			}).NextPage(ctx)
 			if err != nil {
 				return err
@@ -89,14 +87,14 @@ func listed[Row any](ctx context.Context, d *Database, name, query string, after
 					continue
 				}
 				var row Row
-				if err := json.Unmarshal(document, &row); err != nil {
-					return fmt.Errorf("decode: %w: %w", message.ErrRefused, err)
+				if err := unmarshal(document, &row); err != nil {
+					return err
 				}
 				rows = append(rows, row)
 			}
 			return nil
 		})
-		if err != nil || next == "" || len(rows) >= listedPage {
+		if err != nil || next == "" || len(rows) >= pageSize {
 			break
 		}
 	}
@@ -111,18 +109,15 @@ func (s *ExecutionStore) Redispatched(ctx context.Context, id string) (execution
 	var counted execution.Redispatched
 	o := &operation{name: "read the re-dispatches of " + id}
 	err := s.do(ctx, o, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(id), execution.RedispatchID, &azcosmos.ItemOptions{SessionToken: sessionOption(o.session)})
+		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(id), execution.RedispatchID, &azcosmos.ItemOptions{SessionToken: optional(o.session)})
 		if err != nil {
 			return err
 		}
-		counted.ETag = execution.ETag(answer.ETag)
-		if counted.Age, err = age(answer.RawResponse.Header, answer.Value); err != nil {
+		counted.ETag = execution.ETag(response.ETag)
+		if counted.Age, err = age(response.RawResponse.Header, response.Value); err != nil {
 			return err
 		}
-		if err := json.Unmarshal(answer.Value, &counted.Redispatch); err != nil {
-			return fmt.Errorf("decode: %w: %w", message.ErrRefused, err)
-		}
-		return nil
+		return unmarshal(response.Value, &counted.Redispatch)
 	})
 	if err != nil {
 		return execution.Redispatched{}, err
@@ -130,7 +125,7 @@ func (s *ExecutionStore) Redispatched(ctx context.Context, id string) (execution
 	return counted, nil
 }
 
-// Redispatch writes a count over the version that the ETag names, or the first one.
+// Redispatch replaces the count if its ETag matches, or creates it if the ETag is empty.
 func (s *ExecutionStore) Redispatch(ctx context.Context, r execution.Redispatch, unchanged execution.ETag) error {
 	name := "count a re-dispatch of " + r.ExecutionID
 	document, err := encode(r)

@@ -13,16 +13,16 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Load reads an execution, no older than this process has seen it.
+// Load reads an execution. The result is no older than what this process has seen (K5).
 func (s *ExecutionStore) Load(ctx context.Context, id string) (execution.Stored, error) {
 	r := s.newRead(id)
-	return r.run(ctx, r.readMain, r.readPartGroups, r.readPayloads)
+	return r.run(ctx, r.readMain, r.readChildGroups, r.readPayloads)
 }
 
 // LoadState is Load without the payloads that are stored separately.
 func (s *ExecutionStore) LoadState(ctx context.Context, id string) (execution.Stored, error) {
 	r := s.newRead(id)
-	return r.run(ctx, r.readMain, r.readPartGroups)
+	return r.run(ctx, r.readMain, r.readChildGroups)
 }
 
 // LoadLatest is Load for an execution that another process may just have created.
@@ -32,7 +32,7 @@ func (s *ExecutionStore) LoadLatest(ctx context.Context, id string) (execution.S
 		return stored, err
 	}
 	r := s.newRead(id)
-	return r.run(ctx, r.askPrimary, r.readMain, r.readPartGroups, r.readPayloads)
+	return r.run(ctx, r.confirmAtPrimary, r.readMain, r.readChildGroups, r.readPayloads)
 }
 
 // executionRead assembles an execution from its documents. Each request carries the
@@ -71,7 +71,7 @@ func (r *executionRead) run(ctx context.Context, steps ...func(context.Context) 
 
 func (r *executionRead) readMain(ctx context.Context) error {
 	return r.do(ctx, operation{name: "load execution"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, r.key(), r.id, &azcosmos.ItemOptions{SessionToken: sessionOption(r.session)})
+		response, err := items.ReadItem(ctx, r.key(), r.id, &azcosmos.ItemOptions{SessionToken: optional(r.session)})
 		if err != nil {
 			return err
 		}
@@ -89,10 +89,10 @@ func (r *executionRead) decodeMain(response azcosmos.ItemResponse) error {
 	return nil
 }
 
-// askPrimary sends a patch whose ETag matches nothing. A read may be served by a replica
+// confirmAtPrimary sends a patch whose ETag matches nothing. A read may be served by a replica
 // that lags, but a write is decided by the primary: its 404 is final, and its 412 carries
 // a session token with which a read finds the execution.
-func (r *executionRead) askPrimary(ctx context.Context) error {
+func (r *executionRead) confirmAtPrimary(ctx context.Context) error {
 	var nothing azcosmos.PatchOperations
 	nothing.AppendIncrement("/run", 0)
 	err := r.do(ctx, operation{name: "load execution"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {

@@ -17,9 +17,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// meters are the standard instruments of a database: how long operations take, and
-// the request units that they are charged, attempts that were throttled included. And
-// one of ours: an operation that was throttled and then succeeded shows that in no other.
+// meters are the standard database instruments, duration and request charge, which
+// include throttled attempts. The throttled counter is ours: no other metric shows an
+// operation that was throttled and then succeeded.
 type meters struct {
 	duration  dbconv.ClientOperationDuration
 	charge    metric.Float64Histogram
@@ -31,8 +31,8 @@ type meters struct {
 	known map[series]*options
 }
 
-// series is what measurements differ by. There are as many as containers, operations
-// and statuses.
+// series identifies the attributes of a measurement. The number of series is limited by
+// containers, operations and statuses.
 type series struct {
 	container, operation string
 	status               int
@@ -57,7 +57,7 @@ func newMeters(o Options) (*meters, error) {
 	return m, errors.Join(errs[:]...)
 }
 
-// begin says whether an operation is to be measured, and when it began.
+// begin returns the start time, and whether the operation is measured.
 func (m *meters) begin(ctx context.Context, o *operation) (time.Time, bool) {
 	if o.measured = m.duration.Enabled(ctx) || m.charge.Enabled(ctx); !o.measured {
 		return time.Time{}, false
@@ -65,44 +65,44 @@ func (m *meters) begin(ctx context.Context, o *operation) (time.Time, bool) {
 	return time.Now(), true
 }
 
-// measure records an operation that has ended.
-func (m *meters) measure(ctx context.Context, o *operation, began time.Time) {
+// measure records a finished operation.
+func (m *meters) measure(ctx context.Context, o *operation, start time.Time) {
 	if !o.reached {
 		return
 	}
-	options := m.by(series{o.container, o.verb, o.status})
-	m.duration.Inst().Record(ctx, time.Since(began).Seconds(), options.record...)
+	options := m.optionsFor(series{o.container, o.verb, o.status})
+	m.duration.Inst().Record(ctx, time.Since(start).Seconds(), options.record...)
 	m.charge.Record(ctx, o.charge, options.record...)
 	if o.throttled > 0 {
-		m.throttled.Add(ctx, o.throttled, m.by(series{o.container, o.verb, http.StatusTooManyRequests}).add...)
+		m.throttled.Add(ctx, o.throttled, m.optionsFor(series{o.container, o.verb, http.StatusTooManyRequests}).add...)
 	}
 }
 
-// options say what a measurement is of.
+// options carry the attributes of a series.
 type options struct {
 	record []metric.RecordOption
 	add    []metric.AddOption
 }
 
-// by is made once for each series.
-func (m *meters) by(key series) *options {
+// optionsFor returns the cached options of a series.
+func (m *meters) optionsFor(key series) *options {
 	m.mu.RLock()
 	known := m.known[key]
 	m.mu.RUnlock()
 	if known != nil {
 		return known
 	}
-	says := append(m.common[:len(m.common):len(m.common)], semconv.DBCollectionName(key.container), semconv.DBOperationName(key.operation))
+	attrs := append(m.common[:len(m.common):len(m.common)], semconv.DBCollectionName(key.container), semconv.DBOperationName(key.operation))
 	status := strconv.Itoa(key.status)
 	switch {
 	case key.status == 0:
-		says = append(says, semconv.ErrorTypeKey.String("no_answer"))
+		attrs = append(attrs, semconv.ErrorTypeKey.String("no_answer"))
 	case key.status >= http.StatusBadRequest:
-		says = append(says, semconv.DBResponseStatusCode(status), semconv.ErrorTypeKey.String(status))
+		attrs = append(attrs, semconv.DBResponseStatusCode(status), semconv.ErrorTypeKey.String(status))
 	default:
-		says = append(says, semconv.DBResponseStatusCode(status))
+		attrs = append(attrs, semconv.DBResponseStatusCode(status))
 	}
-	set := metric.WithAttributeSet(attribute.NewSet(says...))
+	set := metric.WithAttributeSet(attribute.NewSet(attrs...))
 	known = &options{[]metric.RecordOption{set}, []metric.AddOption{set}}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -110,14 +110,14 @@ func (m *meters) by(key series) *options {
 	return known
 }
 
-// Headers that tell what was asked for, and what it has cost.
+// Headers that give a request's charge and kind.
 const (
 	headerCharge = "X-Ms-Request-Charge"
 	headerBatch  = "X-Ms-Cosmos-Is-Batch-Request"
 	headerQuery  = "X-Ms-Documentdb-Query"
 )
 
-// verbOf is what the SDK calls the operation that a request makes.
+// verbOf returns the SDK's name for a request's operation.
 func verbOf(r *http.Request) string {
 	switch r.Method {
 	case http.MethodGet:
@@ -138,11 +138,11 @@ func verbOf(r *http.Request) string {
 	return "create_item"
 }
 
-// keyTask is whose claim it is. Who wrote into it last holds it, and its deliveries tell
-// that only when they end.
+// keyTask is the ID of the claim that an operation uses. It lets a trace show the claim's
+// last writer, whose delivery span is exported only when it finishes.
 const keyTask = attribute.Key("oneeffect.task")
 
-// annotate puts into the operation's span what the SDK leaves out of it.
+// annotate adds the attributes that the SDK omits to the operation's span.
 func annotate(ctx context.Context, o *operation, response *http.Response) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {

@@ -10,17 +10,17 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Observed is what an account and its database are set up to.
+// Observed is the actual configuration of an account and its database.
 type Observed struct {
-	Differences []error                  // from the table of containers
+	Differences []error                  // from Table
 	Warnings    []error                  // index policies that work but cost more
-	Expires     map[string]time.Duration // default time to live by default container name; negative: as each item says; none: never
+	Expires     map[string]time.Duration // default TTL by default container name; negative: per item; absent: TTL is off
 	Session     bool                     // consistency is Session or stronger
 	Consistency string
-	ManyWriters bool // writes in several regions
+	ManyWriters bool // multi-region writes are enabled
 }
 
-// Observe reads what stands, and changes nothing.
+// Observe reads the configuration and changes nothing.
 func (d *Database) Observe(ctx context.Context) (Observed, error) {
 	o := Observed{Expires: map[string]time.Duration{}}
 	for _, want := range d.table() {
@@ -38,27 +38,26 @@ func (d *Database) Observe(ctx context.Context) (Observed, error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	o.Consistency, o.ManyWriters = d.account.Policy.Level, d.account.Several
+	o.Consistency, o.ManyWriters = d.account.Policy.Level, d.account.MultiWrite
 	o.Session = slices.Contains([]string{"Strong", "BoundedStaleness", "Session"}, o.Consistency)
 	return o, nil
 }
 
-// account is what a discovery tells of the account, as far as it is of interest.
+// account holds the fields of the account document that Observe reports.
 type account struct {
 	Policy struct {
 		Level string `json:"defaultConsistencyLevel"`
 	} `json:"userConsistencyPolicy"`
-	Several bool `json:"enableMultipleWriteLocations"`
+	MultiWrite bool `json:"enableMultipleWriteLocations"`
 }
 
-// sawAccount remembers what a discovery was told. What cannot be read the SDK will
-// complain of.
-func (d *Database) sawAccount(response *http.Response) {
+// saveAccount stores the result of a discovery. The SDK reports an unreadable one.
+func (d *Database) saveAccount(response *http.Response) {
 	if response.StatusCode != http.StatusOK {
 		return
 	}
 	var found account
-	text, err := runtime.Payload(response) // which can be read again
+	text, err := runtime.Payload(response) // leaves the body readable for the SDK
 	if err != nil || json.Unmarshal(text, &found) != nil {
 		return
 	}

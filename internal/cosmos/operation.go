@@ -21,40 +21,39 @@ const (
 	headerActivity  = "X-Ms-Activity-Id"
 )
 
-// operation is one call to the service, with the attempts that the SDK makes of it.
+// operation is one call to Cosmos DB, including the SDK's retries.
 type operation struct {
 	name   string // verb and object, for errors
-	id     string // of the object, where the name does not say it
+	id     string // of the object, unless name includes it
 	write  bool
-	create bool       // a write that finds nothing, so that a 404 is about its container
+	create bool       // a create, for which a 404 is about the container
 	feed   *feedStart // set on a read of the change feed
 
-	session string // token of the last answer, refusals included (K5)
+	session string // token of the last response, including error responses (K5)
 	reached bool   // an attempt was made
-	lost    bool   // an attempt may have been applied and nobody said so
-	dated   bool   // the last answer has a Date
+	lost    bool   // an attempt may have been applied without confirmation
+	dated   bool   // the last response has a Date header
 
 	measured        bool
-	claim           bool    // id is a task's
-	container, verb string  // as telemetry has them
-	status          int     // of the last answer; 0: there was none
-	substatus       string  // of the last answer
-	charge          float64 // request units of all answers
-	throttled       int64   // answers that were 429
+	claim           bool    // id is a claim's
+	container, verb string  // as telemetry reports them
+	status          int     // of the last response, or 0 if there was none
+	substatus       string  // of the last response
+	charge          float64 // request units of all responses
+	throttled       int64   // number of 429 responses
 }
 
 type operationKey struct{}
 
-// attempted takes down what one attempt showed. A read is known by its last
-// attempt. A write stays in doubt once it is, and is given an error that no layer
-// of the SDK will retry (K2).
+// attempted records one attempt. Only the last attempt of a read matters. Once a write is
+// in doubt it stays so, and its error is one that the SDK does not retry (K2).
 func (o *operation) attempted(response *http.Response, err error) error {
 	o.reached = true
 	doubt := err != nil && !neverSent(err)
 	o.status = 0
 	if err == nil {
 		o.status, o.substatus = response.StatusCode, response.Header.Get(headerSubstatus)
-		units, _ := strconv.ParseFloat(response.Header.Get(headerCharge), 64) // none: nothing was charged
+		units, _ := strconv.ParseFloat(response.Header.Get(headerCharge), 64) // 0 without the header
 		o.charge += units
 		if o.status == http.StatusTooManyRequests {
 			o.throttled++
@@ -72,9 +71,9 @@ func (o *operation) attempted(response *http.Response, err error) error {
 	return err
 }
 
-// rolledBack takes down what a batch was rolled back for, which stands in the body of
-// its 207, and says whether that is throttling. No policy of the SDK looks there.
-func (o *operation) rolledBack(r refusal) (throttled bool) {
+// rolledBack records why a batch was rolled back, and reports whether it was throttled.
+// That status is in the body of the 207, where no SDK policy looks.
+func (o *operation) rolledBack(r batchError) (throttled bool) {
 	o.status = r.status
 	if throttled = r.status == http.StatusTooManyRequests; throttled {
 		o.throttled++
@@ -82,9 +81,9 @@ func (o *operation) rolledBack(r refusal) (throttled bool) {
 	return throttled
 }
 
-// definite tells statuses that say: not applied. Success is none of them, since
-// an operation that ends in an error although it was answered with success could
-// not read the answer; 207 is a batch that was rolled back.
+// definite reports whether a status proves that a request was not applied. 207 is a batch
+// that was rolled back. Other success statuses do not: an operation that fails after one
+// could not read the response.
 func definite(status int) bool {
 	switch status {
 	case http.StatusMultiStatus:
@@ -95,55 +94,54 @@ func definite(status int) bool {
 	return status >= 400 && status < 500
 }
 
-// neverSent recognises the failures of looking up a name and of dialling: there
-// was no connection to send anything on. All others may have come after the
-// request was written, ETIMEDOUT and EHOSTUNREACH of a standing connection too.
+// neverSent recognises DNS and dial errors, after which nothing was sent. Any other error
+// may follow the request, including ETIMEDOUT and EHOSTUNREACH on an open connection.
 func neverSent(err error) bool {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return true
 	}
-	broken, ok := errors.AsType[*net.OpError](err)
-	return ok && broken.Op == "dial"
+	opErr, ok := errors.AsType[*net.OpError](err)
+	return ok && opErr.Op == "dial"
 }
 
-// lostWrite hides an error from the SDK's retry policies, which replay writes
-// after some errors of a standing connection.
+// lostWrite hides an error from the SDK's retry policies, which resend writes after some
+// errors on an open connection.
 type lostWrite struct{ cause error }
 
 func (e lostWrite) Error() string { return e.cause.Error() }
 
-// NonRetriable is what azcore's retry policy asks an error for.
+// NonRetriable is the marker that azcore's retry policy checks for.
 func (e lostWrite) NonRetriable() {}
 
-// what is the operation in words.
-func (o *operation) what() string {
+// String describes the operation for error messages.
+func (o *operation) String() string {
 	if o.id == "" {
 		return o.name
 	}
 	return o.name + " " + o.id
 }
 
-// do carries out one operation within its bound.
+// do runs one operation within Options.Timeout, measures it and translates its error.
 func (d *Database) do(ctx context.Context, o *operation, send func(context.Context, *connection) error) error {
 	c, err := d.connect(ctx)
 	if err != nil {
-		return fmt.Errorf("%s: %w", o.what(), err)
+		return fmt.Errorf("%s: %w", o, err)
 	}
 	ctx, cancel := message.Within(ctx, d.options.Timeout)
 	defer cancel()
-	began, measured := d.meters.begin(ctx, o)
+	start, measured := d.meters.begin(ctx, o)
 	err = send(context.WithValue(ctx, operationKey{}, o), c)
-	if rolledBack, ok := errors.AsType[refusal](err); ok && o.rolledBack(rolledBack) && d.options.Throttled != nil {
+	if rolledBack, ok := errors.AsType[batchError](err); ok && o.rolledBack(rolledBack) && d.options.Throttled != nil {
 		d.options.Throttled()
 	}
 	if cost := requestunits.FromContext(ctx); cost != nil {
 		cost.Add(o.charge)
 	}
 	if measured {
-		d.meters.measure(ctx, o, began)
+		d.meters.measure(ctx, o, start)
 	}
 	if err != nil && !c.discovered.Load() {
-		d.forget(ctx, c)
+		d.discard(ctx, c)
 	}
 	return o.translate(err)
 }
@@ -171,8 +169,8 @@ func (d *Database) onContainer(ctx context.Context, o *operation, name string, s
 	return err
 }
 
-// versioned makes a success without an ETag an error: the write stands, but nobody
-// could name its version, so it is to be read back like a lost one.
+// versioned turns a success without an ETag into an error. The write was applied, but its
+// version is unknown, so the caller must read it back as after a lost response.
 func versioned(etag azcore.ETag, err error) error {
 	if err == nil && etag == "" {
 		return errors.New("the response has no ETag")

@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// wantUnsent says which outbox entries are found.
+// wantUnsent checks which executions have outbox entries older than age.
 func (w *world) wantUnsent(age time.Duration, want ...string) {
 	w.t.Helper()
 	var got []string
@@ -26,7 +26,7 @@ func (w *world) wantUnsent(age time.Duration, want ...string) {
 	}
 }
 
-// unsent follows the outbox to its end.
+// unsent reads every page of the outbox.
 func (w *world) unsent(age time.Duration) []execution.Entry {
 	w.t.Helper()
 	var all []execution.Entry
@@ -42,11 +42,10 @@ func (w *world) unsent(age time.Duration) []execution.Entry {
 	}
 }
 
-// A page of a query may end anywhere: what it leaves is on the next one.
-func TestAnOutboxIsReadToItsEnd(t *testing.T) { // E6
+func TestOutbox_ReadsEveryPage(t *testing.T) { // E6
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		const n = 99 // with the execution as many as a batch takes
+		const n = 99 // with the execution, a full batch
 		entries := make([]execution.Entry, n)
 		for i := range entries {
 			entries[i] = execution.OutboxEntry("e1", fmt.Sprint("e1/run/", i+1), i+1)
@@ -73,7 +72,7 @@ func TestAnOutboxIsReadToItsEnd(t *testing.T) { // E6
 	})
 }
 
-func TestRemovingAnOutboxEntryThatIsGoneIsNoError(t *testing.T) { // E6
+func TestOutbox_DeletingMissingEntrySucceeds(t *testing.T) { // E6
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("e1")
@@ -87,11 +86,11 @@ func TestRemovingAnOutboxEntryThatIsGoneIsNoError(t *testing.T) { // E6
 
 		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "delete"}, Do: "answer", Status: 404, Condition: "NotFound/1002"})
 		err := w.db.Executions().Sent(t.Context(), entry)
-		wantError(t, err, message.ErrTransient) // a replica that lags knows nothing of it
+		wantError(t, err, message.ErrTransient) // this 404 comes from a lagging replica
 	})
 }
 
-func TestUnsentEntriesAreOldByTheStoresClock(t *testing.T) { // E6, K4
+func TestOutbox_AgeUsesCosmosClock(t *testing.T) { // E6, K4
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("e1")
@@ -105,25 +104,25 @@ func TestUnsentEntriesAreOldByTheStoresClock(t *testing.T) { // E6, K4
 	})
 }
 
-// What is young is not asked for. What is young by the clock of the answer that shows it
-// is left out all the same, and what stands behind it is found.
-func TestUnsentEntriesAreFoundBehindPagesOfYoungOnes(t *testing.T) { // E6, K4
+// The query excludes young entries. An entry that is young by the response's Date is
+// skipped too, and the listing continues on the next page.
+func TestOutbox_SkipsPagesOfYoungEntries(t *testing.T) { // E6, K4
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		for i := range listedPage + 20 {
+		for i := range pageSize + 20 {
 			w.create(fmt.Sprintf("e%03d", i))
 		}
-		w.wire.forget()
+		w.wire.reset()
 		w.wantUnsent(30 * time.Second)
 		w.wire.wantOperations(t, 1)
 
 		time.Sleep(time.Minute)
 		w.create("young")
-		if entries := w.unsent(30 * time.Second); len(entries) != listedPage+20 {
-			t.Errorf("%d entries are older than 30s, want %d", len(entries), listedPage+20)
+		if entries := w.unsent(30 * time.Second); len(entries) != pageSize+20 {
+			t.Errorf("%d entries are older than 30s, want %d", len(entries), pageSize+20)
 		}
 		pages := 0
-		w.wire.cut(func(r *http.Request) (*http.Response, error) {
+		w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 			response, err := w.wire.next.Do(r)
 			if err == nil && r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/docs") {
 				if pages++; pages == 1 { // by this clock it is a minute ago
@@ -139,5 +138,5 @@ func TestUnsentEntriesAreFoundBehindPagesOfYoungOnes(t *testing.T) { // E6, K4
 	})
 }
 
-// listedPage is how many entries a page has at most.
-const listedPage = 100
+// pageSize is how many entries a page has at most.
+const pageSize = 100

@@ -32,7 +32,7 @@ type executionDocument struct {
 
 	// These require format version 2.
 	SeparatePayload bool `json:"separatePayload,omitzero"`
-	PartGroups      int  `json:"partGroups,omitzero"` // the number of partGroup documents
+	ChildGroups     int  `json:"partGroups,omitzero"` // the number of childGroup documents
 }
 
 // companion heads a document that is created with an execution, in its partition.
@@ -96,7 +96,7 @@ func (s *ExecutionStore) documents(ctx context.Context, e execution.Execution) (
 		}
 	}
 	if format >= Format2 {
-		if companions, err = d.newPartGroups(); err != nil {
+		if companions, err = d.newChildGroups(); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -127,7 +127,7 @@ func (r *executionRead) readPayloads(ctx context.Context) error {
 	}
 	var p payloadDocument
 	err := r.do(ctx, operation{name: "load the payload of"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, r.key(), payloadID, &azcosmos.ItemOptions{SessionToken: sessionOption(r.session)})
+		response, err := items.ReadItem(ctx, r.key(), payloadID, &azcosmos.ItemOptions{SessionToken: optional(r.session)})
 		if err != nil {
 			return err
 		}

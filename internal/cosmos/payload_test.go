@@ -48,9 +48,9 @@ func FuzzPayload_SurvivesTheStore(f *testing.F) {
 func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newUnmarkedWorld(t, "claims")
-		parts := make([]execution.Child, 12)
-		parts[11].Payload = fmt.Appendf(nil, `[10.50,%q]`, strings.Repeat("x", 20_000))
-		e, entries, err := execution.NewOrchestration("e1", parts, "sha256:00", time.Now().UTC())
+		children := make([]execution.Child, 12)
+		children[11].Payload = fmt.Appendf(nil, `[10.50,%q]`, strings.Repeat("x", 20_000))
+		e, entries, err := execution.NewOrchestration("e1", children, "sha256:00", time.Now().UTC())
 		if err == nil {
 			_, err = w.db.Executions().Create(t.Context(), e, entries...)
 		}
@@ -69,7 +69,7 @@ func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
 		if err != nil || json.Unmarshal(raw.Value, &old) != nil || old.Tasks[11].Status != execution.Completed || !strings.HasPrefix(string(old.Tasks[11].Payload), `[10.5,"xx`) {
 			t.Errorf("stored as %.2000s (%v)", raw.Value, err)
 		}
-		if got := w.load("e1").Execution.Tasks[11].Payload; string(got) != string(parts[11].Payload) {
+		if got := w.load("e1").Execution.Tasks[11].Payload; string(got) != string(children[11].Payload) {
 			t.Errorf("loaded as %.20s", string(got))
 		}
 	})

@@ -13,10 +13,10 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// itemID is the id of an entity's item. No receipt's id is like it.
+// itemID is the ID of an entity's item. Receipt IDs start with "r:".
 const itemID = "item"
 
-// ReceiptStore keeps an item and its receipts in one partition for each entity.
+// ReceiptStore stores each entity's item and receipts in one partition.
 type ReceiptStore struct {
 	d        *Database
 	layout   layout
@@ -40,18 +40,7 @@ func (d *Database) Webhooks() *ReceiptStore {
 
 // Create creates the container unless it exists. It requires an account key.
 func (s *ReceiptStore) Create(ctx context.Context) error {
-	want := Container{ID: s.layout.Container, Key: "/" + s.layout.KeyField, TTL: perItem, Indexed: []string{"/" + s.layout.StateField + "/*"}}
-	err := s.d.do(ctx, &operation{name: "create container " + want.ID, write: true, create: true}, func(ctx context.Context, c *connection) error {
-		database, err := c.client.NewDatabase(s.d.options.Database)
-		if err == nil {
-			_, err = database.CreateContainer(ctx, want.properties(), nil)
-		}
-		return err
-	})
-	if errors.Is(err, message.ErrExists) {
-		return nil
-	}
-	return err
+	return s.d.createContainer(ctx, Container{ID: s.layout.Container, Key: "/" + s.layout.KeyField, TTL: perItem, Indexed: []string{"/" + s.layout.StateField + "/*"}})
 }
 
 // CheckContainer reports a missing container, or one with another partition key.
@@ -90,10 +79,7 @@ func (s *ReceiptStore) has(ctx context.Context, o *operation, entity, id string)
 	err := s.do(ctx, o, entity, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(entity))
 		batch.ReadItem(id, nil)
-		answer, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
-		if err == nil && !answer.Success {
-			return refusedBy(answer.OperationResults)
-		}
+		_, err := executeBatch(ctx, items, batch)
 		return err
 	})
 	if errors.Is(err, message.ErrNotFound) {
@@ -102,7 +88,7 @@ func (s *ReceiptStore) has(ctx context.Context, o *operation, entity, id string)
 	return err == nil, err
 }
 
-// Check reads an item that nobody has: the store answers, and this process may read.
+// Check verifies connectivity and read access by reading an item that does not exist.
 func (s *ReceiptStore) Check(ctx context.Context) error {
 	_, err := s.Item(ctx, "startup.check")
 	if errors.Is(err, message.ErrNotFound) {
@@ -111,16 +97,17 @@ func (s *ReceiptStore) Check(ctx context.Context) error {
 	return err
 }
 
-// Item reads an entity's item, no older than this process has seen it.
+// Item reads an entity's item. The result is no older than what this process has seen
+// (K5).
 func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored, error) {
 	var stored receipt.Stored
 	var unreadable bool
 	o := &operation{name: "read item of " + entity}
-	err := s.read(ctx, o, entity, itemID, func(answer azcosmos.ItemResponse) (err error) {
-		stored.ETag = receipt.ETag(answer.ETag)
-		stored.Item, err = s.layout.decodeItem(answer.Value)
+	err := s.read(ctx, o, entity, itemID, func(response azcosmos.ItemResponse) (err error) {
+		stored.ETag = receipt.ETag(response.ETag)
+		stored.Item, err = s.layout.decodeItem(response.Value)
 		unreadable = err != nil
-		return versioned(answer.ETag, err)
+		return versioned(response.ETag, err)
 	})
 	if unreadable { // another program wrote it
 		return receipt.Stored{}, &receipt.Rejection{Reason: receipt.WriteRefused, Err: err}
@@ -131,13 +118,12 @@ func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored,
 	return stored, nil
 }
 
-// Receipt reads the receipt of a key. The members that say where it lies are the
-// document's and not the receipt's.
+// Receipt reads the receipt of a key, without the document's ID and partition key.
 func (s *ReceiptStore) Receipt(ctx context.Context, entity, key string) (receipt.Receipt, error) {
 	var r receipt.Receipt
 	o := &operation{name: fmt.Sprintf("read receipt of %q", key)}
-	err := s.read(ctx, o, entity, receipt.ID(key), func(answer azcosmos.ItemResponse) (err error) {
-		r, err = s.layout.decodeReceipt(answer.Value)
+	err := s.read(ctx, o, entity, receipt.ID(key), func(response azcosmos.ItemResponse) (err error) {
+		r, err = s.layout.decodeReceipt(response.Value)
 		return err
 	})
 	if err != nil {
@@ -146,13 +132,13 @@ func (s *ReceiptStore) Receipt(ctx context.Context, entity, key string) (receipt
 	return r, nil
 }
 
-func (s *ReceiptStore) read(ctx context.Context, o *operation, entity, id string, take func(azcosmos.ItemResponse) error) error {
+func (s *ReceiptStore) read(ctx context.Context, o *operation, entity, id string, decode func(azcosmos.ItemResponse) error) error {
 	return s.do(ctx, o, entity, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(entity), id, &azcosmos.ItemOptions{SessionToken: sessionOption(o.session)})
+		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(entity), id, &azcosmos.ItemOptions{SessionToken: optional(o.session)})
 		if err != nil {
 			return err
 		}
-		return take(answer)
+		return decode(response)
 	})
 }
 
@@ -184,8 +170,8 @@ func (s *ReceiptStore) Reject(ctx context.Context, entity string, r receipt.Rece
 	return err
 }
 
-// write sends one batch: the receipt, so that a second one of its key refuses the
-// whole, and then what goes with it. It returns the ETag of what was written last.
+// write sends one batch: the receipt first, so that a duplicate rolls everything back,
+// and then the item, if any. It returns the ETag of the last operation.
 func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Receipt, replaces bool, with func(*azcosmos.TransactionalBatch) error) (receipt.ETag, error) {
 	o := &operation{name: fmt.Sprintf("write receipt of %q", r.Key), write: true, create: true}
 	document, err := s.layout.encodeReceipt(entity, r)
@@ -200,16 +186,16 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 		if err := with(&batch); err != nil {
 			return err
 		}
-		answer, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
+		response, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
 		if err != nil {
 			return err
 		}
-		if !answer.Success {
-			duplicate = replaces && len(answer.OperationResults) > 1 && answer.OperationResults[1].StatusCode == http.StatusConflict
-			return pairRefusedBy(answer.OperationResults)
+		if !response.Success {
+			duplicate = replaces && len(response.OperationResults) > 1 && response.OperationResults[1].StatusCode == http.StatusConflict
+			return receiptRollbackCause(response.OperationResults)
 		}
-		if n := len(answer.OperationResults); n > 0 {
-			etag = answer.OperationResults[n-1].ETag
+		if n := len(response.OperationResults); n > 0 {
+			etag = response.OperationResults[n-1].ETag
 		}
 		return versioned(etag, nil)
 	})
@@ -225,17 +211,17 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 	return "", err
 }
 
-// pairRefusedBy is refusedBy where a receipt comes first. That an item is there
-// which was to be created, or not there which was to be replaced, is not about the
-// receipt: the item has changed.
-func pairRefusedBy(results []azcosmos.TransactionalBatchResult) refusal {
+// receiptRollbackCause is rollbackCause for a receipt and its item. An item that exists
+// on create, or is missing on replace, has changed concurrently. That must not be
+// mistaken for a duplicate receipt.
+func receiptRollbackCause(results []azcosmos.TransactionalBatchResult) batchError {
 	if len(results) > 1 {
 		switch results[1].StatusCode {
 		case http.StatusConflict, http.StatusNotFound:
-			return refusal{http.StatusPreconditionFailed}
+			return batchError{http.StatusPreconditionFailed}
 		}
 	}
-	return refusedBy(results)
+	return rollbackCause(results)
 }
 
 // do is onContainer with the session of one entity.

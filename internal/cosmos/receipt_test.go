@@ -27,8 +27,8 @@ func sold(outcome receipt.Outcome) receipt.Receipt {
 	}
 }
 
-// begin makes an item with a receipt of its own.
-func begin(t *testing.T, s *cosmos.ReceiptStore, entity string, i receipt.Item) receipt.ETag {
+// insert creates an item and its first receipt.
+func insert(t *testing.T, s *cosmos.ReceiptStore, entity string, i receipt.Item) receipt.ETag {
 	t.Helper()
 	etag, err := s.Insert(t.Context(), entity, receipt.Receipt{Key: "begin " + entity, Outcome: receipt.OutcomeApplied, TTL: 60}, i)
 	if err != nil {
@@ -37,7 +37,7 @@ func begin(t *testing.T, s *cosmos.ReceiptStore, entity string, i receipt.Item) 
 	return etag
 }
 
-func TestAReceiptAndItsItemAreOneBatchAndReadAsTheyWereWritten(t *testing.T) { // R2
+func TestReceiptStore_RoundTripInOneBatch(t *testing.T) { // R2
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		for entity, store := range map[string]*cosmos.ReceiptStore{"sku-42": w.db.Receipts(inventory.Layout), "billing:invoice/7": w.db.Webhooks()} {
@@ -45,8 +45,8 @@ func TestAReceiptAndItsItemAreOneBatchAndReadAsTheyWereWritten(t *testing.T) { /
 			if strings.Contains(entity, ":") {
 				first, next = receipt.Item{State: jsontext.Value(`{"paid":false}`), Version: 9}, receipt.Item{State: jsontext.Value(`{"paid":true}`), Version: 10}
 			}
-			etag := begin(t, store, entity, first)
-			w.wire.forget()
+			etag := insert(t, store, entity, first)
+			w.wire.reset()
 			newer, err := store.Apply(t.Context(), entity, sold(receipt.OutcomeApplied), next, etag)
 			if err != nil {
 				t.Fatal(err)
@@ -68,21 +68,21 @@ func TestAReceiptAndItsItemAreOneBatchAndReadAsTheyWereWritten(t *testing.T) { /
 	})
 }
 
-// What lies in the containers is a contract with those who query it.
-func TestDocumentsOfReceiptsAreAsTheyAreDocumented(t *testing.T) {
+// Users query these documents, so their shape is an interface.
+func TestReceiptStore_StoredJSON(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		read := func(container, entity, id, want string) {
 			t.Helper()
-			answer, err := w.sdk(container).ReadItem(t.Context(), azcosmos.NewPartitionKeyString(entity), id, nil)
-			if err != nil || !strings.HasPrefix(string(answer.Value), want) {
-				t.Errorf("%s of %s is %s, %v\nwant %s", id, entity, answer.Value, err, want)
+			response, err := w.sdk(container).ReadItem(t.Context(), azcosmos.NewPartitionKeyString(entity), id, nil)
+			if err != nil || !strings.HasPrefix(string(response.Value), want) {
+				t.Errorf("%s of %s is %s, %v\nwant %s", id, entity, response.Value, err, want)
 			}
 		}
 		stock, webhooks := w.db.Receipts(inventory.Layout), w.db.Webhooks()
-		begin(t, stock, "sku-42", receipt.Item{State: inventory.State(0), Version: 1})
+		insert(t, stock, "sku-42", receipt.Item{State: inventory.State(0), Version: 1})
 		read("inventory", "sku-42", "item", `{"id":"item","sku":"sku-42","stock":0,"version":1,`)
-		begin(t, webhooks, "billing:7", receipt.Item{State: jsontext.Value(`{"paid":true}`), Version: 3})
+		insert(t, webhooks, "billing:7", receipt.Item{State: jsontext.Value(`{"paid":true}`), Version: 3})
 		read("webhooks", "billing:7", "item", `{"id":"item","resource":"billing:7","state":{"paid":true},"version":3,`)
 		rest := `"key":"inventory:sku-42:reservation:R-1001","digest":"sha256:00","outcome":"stale","version":10,"found":9,"delta":-3,"w":"91bd","delivery":"delivery-A","ttl":5184000,"v":1,"later":1,`
 		for _, in := range []struct {
@@ -97,11 +97,11 @@ func TestDocumentsOfReceiptsAreAsTheyAreDocumented(t *testing.T) {
 	})
 }
 
-func TestARefusedPairLeavesNothing(t *testing.T) { // R1 R2 R5
+func TestReceiptStore_FailedBatchWritesNothing(t *testing.T) { // R1 R2 R5
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		store := w.db.Receipts(inventory.Layout)
-		etag := begin(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
+		etag := insert(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
 		next := receipt.Item{State: inventory.State(97), Version: 10}
 
 		_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next, `"another"`)
@@ -119,7 +119,7 @@ func TestARefusedPairLeavesNothing(t *testing.T) { // R1 R2 R5
 		_, err = store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next, etag)
 		wantError(t, err, message.ErrExists)
 		_, err = store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next, `"another"`)
-		wantError(t, err, message.ErrExists) // before it is said that the item has changed
+		wantError(t, err, message.ErrExists) // the duplicate takes precedence over the ETag mismatch
 		wantError(t, store.Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)), message.ErrExists)
 
 		if stored, err := store.Item(t.Context(), "sku-42"); err != nil || stored.ETag != etag || inventory.Stock(stored.Item) != 100 {
@@ -128,15 +128,15 @@ func TestARefusedPairLeavesNothing(t *testing.T) { // R1 R2 R5
 	})
 }
 
-func TestALostPairIsUnknownAndIsSentOnce(t *testing.T) { // R6, K1, K2
+func TestReceiptStore_LostWriteIsUnknownAndSentOnce(t *testing.T) { // R6, K1, K2
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				store := w.db.Receipts(inventory.Layout)
-				etag := begin(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
+				etag := insert(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
 				w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: when, Do: "drop"})
-				w.wire.forget()
+				w.wire.reset()
 				_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10}, etag)
 				wantError(t, err, message.ErrUnknown)
 				w.wire.wantOperations(t, 1)
@@ -150,7 +150,7 @@ func TestALostPairIsUnknownAndIsSentOnce(t *testing.T) { // R6, K1, K2
 	}
 }
 
-func TestWhatAPairIsRefusedForIsSaid(t *testing.T) { // K1
+func TestReceiptStore_ErrorsByStatus(t *testing.T) { // K1
 	for status, want := range map[int]error{
 		http.StatusTooManyRequests: message.ErrTransient, 449: message.ErrTransient, http.StatusServiceUnavailable: message.ErrUnknown,
 		http.StatusRequestTimeout: message.ErrUnknown, http.StatusRequestEntityTooLarge: message.ErrRefused, http.StatusForbidden: message.ErrRefused,
@@ -165,11 +165,11 @@ func TestWhatAPairIsRefusedForIsSaid(t *testing.T) { // K1
 	}
 }
 
-func TestAReceiptExpiresAndItsItemDoesNot(t *testing.T) {
+func TestReceiptStore_ReceiptExpiresButItemDoesNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		store := w.db.Receipts(inventory.Layout)
-		begin(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
+		insert(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
 		if err := store.Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)); err != nil {
 			t.Fatal(err)
 		}
@@ -182,7 +182,7 @@ func TestAReceiptExpiresAndItsItemDoesNot(t *testing.T) {
 	})
 }
 
-func TestAnItemIsNotReplacedWithoutAVersion(t *testing.T) { // R2
+func TestReceiptStore_ApplyRequiresETag(t *testing.T) { // R2
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, err := w.db.Receipts(inventory.Layout).Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{}, "")
@@ -191,14 +191,13 @@ func TestAnItemIsNotReplacedWithoutAVersion(t *testing.T) { // R2
 	})
 }
 
-// Every name that a sku may have is a partition of its own.
-func TestOddNamesArePartitionsOfTheirOwn(t *testing.T) {
+func TestReceiptStore_UnusualEntitiesAreDistinct(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		store := w.db.Receipts(inventory.Layout)
 		names := []string{"item", "a/b", "a%2Fb", "a b", "a+b", `a"b`, `a\b`, "größe", "品番", "Größe", "..", "#?&", "'"}
 		for i, name := range names {
-			begin(t, store, name, receipt.Item{State: inventory.State(int64(i)), Version: 1})
+			insert(t, store, name, receipt.Item{State: inventory.State(int64(i)), Version: 1})
 		}
 		for i, name := range names {
 			if stored, err := store.Item(t.Context(), name); err != nil || inventory.Stock(stored.Item) != int64(i) {
@@ -208,11 +207,11 @@ func TestOddNamesArePartitionsOfTheirOwn(t *testing.T) {
 	})
 }
 
-func TestTheStoreIsCheckedByReadingNothing(t *testing.T) {
+func TestReceiptStore_Check(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		if err := w.db.Receipts(inventory.Layout).Check(t.Context()); err != nil {
-			t.Errorf("a store that is as it must be: %v", err)
+			t.Errorf("with a working store: %v", err)
 		}
 		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: http.StatusForbidden})
 		wantError(t, w.db.Receipts(inventory.Layout).Check(t.Context()), message.ErrRefused)

@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// sessionsKept bounds the memory of sessions. What falls out is read at the
-// account's mercy, as everything is in the process next door.
+// sessionsKept limits the cached session tokens. Without its token, a read may be as
+// stale as a read by another process.
 const sessionsKept = 1024
 
-// sessions remembers, for the executions that this process met last, the session
-// token of the last answer about each. The zero value is empty.
+// sessions caches the latest session token of each recently used partition key. The zero
+// value is empty.
 type sessions struct {
 	mu     sync.Mutex
 	tokens map[string]string

@@ -2,15 +2,19 @@ package cosmos
 
 import (
 	"context"
-	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"time"
+
+	"oneeffect/internal/backoff"
 )
 
 // lastAttempt is the time that must remain for another attempt. A write that the
 // deadline cuts off has an unknown outcome; one that is not sent has none.
 const lastAttempt = 100 * time.Millisecond
+
+// throttleBackoff is the least wait after a 429. Its jitter spreads throttled callers out.
+var throttleBackoff = backoff.Policy{Min: time.Millisecond, Max: 512 * time.Millisecond, Late: 1}
 
 // throttleDelay returns the wait after the nth 429 of an operation. The SDK stops after
 // three retries, however short the waits; these continue for the operation's timeout. A
@@ -24,8 +28,7 @@ func throttleDelay(ctx context.Context, response *http.Response, n int64) (delay
 	if err != nil || !bounded {
 		return 0, false
 	}
-	backoff := time.Millisecond << min(n, 9) // jittered, so that throttled callers spread out
-	delay = max(time.Duration(requested*float64(time.Millisecond)), backoff+rand.N(backoff))
+	delay = max(time.Duration(requested*float64(time.Millisecond)), throttleBackoff.Delay(int(n)))
 	if time.Until(deadline) < delay+lastAttempt {
 		delay += lastAttempt
 	}

@@ -27,9 +27,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Every operation is one span, with the names that the conventions have now and
-// nothing of the old ones, and is measured with what it was charged.
-func TestAnOperationIsASpanAndMeasured(t *testing.T) { // K8
+// The span has the attributes of the current semantic conventions, and no older ones.
+func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) { // K8
 	w := newWorld(t)
 	spans := tracetest.NewSpanRecorder()
 	traces := telemetry.Providers{Traces: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
@@ -50,26 +49,26 @@ func TestAnOperationIsASpanAndMeasured(t *testing.T) { // K8
 
 	ended := spans.Ended()
 	if len(ended) != 3 { // no span for any attempt, and none for the discovery
-		t.Fatalf("%d spans, want two operations and what they were done for: %v", len(ended), ended)
+		t.Fatalf("%d spans, want two operations and their parent: %v", len(ended), ended)
 	}
 	statuses := []string{"201", "409"}
 	for i, s := range ended[:2] {
 		if s.Name() != "create_item claims" || s.SpanKind() != trace.SpanKindClient || s.Parent().SpanID() != request.SpanContext().SpanID() {
 			t.Errorf("span %q of kind %v under %v", s.Name(), s.SpanKind(), s.Parent().SpanID())
 		}
-		said := map[attribute.Key]attribute.Value{}
+		got := map[attribute.Key]attribute.Value{}
 		for _, a := range s.Attributes() {
-			said[a.Key] = a.Value
+			got[a.Key] = a.Value
 		}
-		charge := said["azure.cosmosdb.operation.request_charge"]
+		charge := got["azure.cosmosdb.operation.request_charge"]
 		if charge.Type() != attribute.FLOAT64 || charge.AsFloat64() <= 0 {
 			t.Errorf("the charge is %v, a %v", charge.String(), charge.Type())
 		}
-		if said["server.port"].AsInt64() != 8081 || said["server.address"] != said["network.peer.address"] {
-			t.Errorf("the server is told as %v", said)
+		if got["server.port"].AsInt64() != 8081 || got["server.address"] != got["network.peer.address"] {
+			t.Errorf("wrong server attributes: %v", got)
 		}
 		for _, variable := range []attribute.Key{"azure.cosmosdb.operation.request_charge", "server.address", "server.port", "network.peer.address"} {
-			delete(said, variable)
+			delete(got, variable)
 		}
 		want := map[attribute.Key]string{
 			"db.system.name": "azure.cosmosdb", "db.namespace": "oneeffect", "db.collection.name": "claims", "db.operation.name": "create_item",
@@ -79,13 +78,13 @@ func TestAnOperationIsASpanAndMeasured(t *testing.T) { // K8
 			want["error.type"] = "409"
 		}
 		for key, value := range want {
-			if said[key].AsString() != value {
-				t.Errorf("%s is %q, want %q", key, said[key].AsString(), value)
+			if got[key].AsString() != value {
+				t.Errorf("%s is %q, want %q", key, got[key].AsString(), value)
 			}
-			delete(said, key)
+			delete(got, key)
 		}
-		if len(said) > 0 {
-			t.Errorf("and also %v", said)
+		if len(got) > 0 {
+			t.Errorf("unexpected attributes: %v", got)
 		}
 	}
 	if ended[0].Status().Code != codes.Unset || ended[1].Status().Code != codes.Error {
@@ -94,9 +93,9 @@ func TestAnOperationIsASpanAndMeasured(t *testing.T) { // K8
 	wantMeasured(t, reader, map[string]int{"create_item 201": 1, "create_item 409": 1})
 }
 
-// What belongs to a trace that nobody keeps makes no span and takes no trouble over one,
-// and is measured like everything else. What begins a trace is the sampler's to decide.
-func TestATraceThatIsNotSampledIsMeasuredAllTheSame(t *testing.T) { // K8
+// An unsampled operation spends no allocations on a span. A root span is left to the
+// sampler.
+func TestTelemetry_UnsampledOperationHasOnlyMetrics(t *testing.T) { // K8
 	w := newWorld(t)
 	spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
 	traces := telemetry.Providers{Traces: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans), sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.AlwaysSample())))}
@@ -126,14 +125,13 @@ func TestATraceThatIsNotSampledIsMeasuredAllTheSame(t *testing.T) { // K8
 	}
 	read(t.Context(), db)()
 	if ended := spans.Ended(); len(ended) != 1 || ended[0].Name() != "read_item claims" {
-		t.Errorf("what began a trace made %v", ended)
+		t.Errorf("an operation without a parent span produced %v", ended)
 	}
 	wantMeasured(t, reader, map[string]int{"read_item 404": reads + 2})
 }
 
-// An attempt that was throttled is counted though its operation succeeded in the end, and
-// a batch that is refused is one that was measured under its status.
-func TestThrottledAttemptsAndRefusedBatchesAreCounted(t *testing.T) { // K8
+// A throttled attempt is counted even if its retry succeeds.
+func TestTelemetry_CountsThrottledAttemptsAndFailedBatches(t *testing.T) { // K8
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		reader := sdkmetric.NewManualReader()
@@ -159,13 +157,12 @@ func TestThrottledAttemptsAndRefusedBatchesAreCounted(t *testing.T) { // K8
 	})
 }
 
-// A batch that was rolled back is answered with 207, and what for stands in its body.
-// Throttled is throttled: the process is told, and the status is that of the operation.
-func TestABatchThatWasRolledBackCountsAsWhatItWasRolledBackFor(t *testing.T) { // K8
+// The response is a 207 with the cause in its body. A 429 there counts as throttling.
+func TestTelemetry_RolledBackBatchUsesOperationStatus(t *testing.T) { // K8
 	for _, test := range []struct {
-		results         string
-		want            map[string]int
-		told, throttled int
+		results          string
+		want             map[string]int
+		calls, throttled int
 	}{
 		{`[{"statusCode":424},{"statusCode":429}]`, map[string]int{"execute_batch 429": 2}, 2, 2},
 		{`[{"statusCode":424},{"statusCode":413}]`, map[string]int{"execute_batch 413": 2}, 0, 0},
@@ -173,14 +170,14 @@ func TestABatchThatWasRolledBackCountsAsWhatItWasRolledBackFor(t *testing.T) { /
 	} {
 		t.Run(test.results, func(t *testing.T) {
 			w := newWorld(t)
-			reader, told := sdkmetric.NewManualReader(), 0
+			reader, calls := sdkmetric.NewManualReader(), 0
 			db := w.open(func(o *cosmos.Options) {
 				o.Meter = sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
-				o.Throttled = func() { told++ }
+				o.Throttled = func() { calls++ }
 			})
 			defer db.Close()
-			rolledBack := answer(http.StatusMultiStatus, "", test.results)
-			w.wire.cut(func(r *http.Request) (*http.Response, error) {
+			rolledBack := respondWith(http.StatusMultiStatus, "", test.results)
+			w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 				response, err := rolledBack(r)
 				if response != nil {
 					response.Header.Set("X-Ms-Request-Charge", "1")
@@ -194,8 +191,8 @@ func TestABatchThatWasRolledBackCountsAsWhatItWasRolledBackFor(t *testing.T) { /
 			if _, err := db.Receipts(inventory.Layout).Insert(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10}); err == nil {
 				t.Error("a pair was written by a batch that was rolled back")
 			}
-			if told != test.told {
-				t.Errorf("told of %d refusals, want %d", told, test.told)
+			if calls != test.calls {
+				t.Errorf("Throttled was called %d times, want %d", calls, test.calls)
 			}
 			wantMeasured(t, reader, test.want)
 			seen := measured(t, reader)
@@ -206,7 +203,7 @@ func TestABatchThatWasRolledBackCountsAsWhatItWasRolledBackFor(t *testing.T) { /
 	}
 }
 
-// wantMeasured wants so many operations, by name and status, and no others.
+// wantMeasured checks the exact counts of operations, by name and status.
 func wantMeasured(t *testing.T, reader sdkmetric.Reader, want map[string]int) {
 	t.Helper()
 	seen := measured(t, reader)
@@ -223,7 +220,7 @@ func wantMeasured(t *testing.T, reader sdkmetric.Reader, want map[string]int) {
 	}
 }
 
-// measured are counts by instrument, operation, status and container.
+// measured returns counts by instrument, operation, status and container.
 func measured(t *testing.T, reader sdkmetric.Reader) map[string]int {
 	t.Helper()
 	var all metricdata.ResourceMetrics

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,12 +15,16 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/go-json-experiment/json"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 )
 
 // maxListEntries keeps a list document below the item size limit.
 const maxListEntries = 500
+
+// conflictBackoff spreads out concurrent updates of a list document.
+var conflictBackoff = backoff.Policy{Min: 200 * time.Millisecond, Max: 200 * time.Millisecond, Early: 1}
 
 // TypeStore keeps the state of task types in two documents of the claims container, so
 // that reading all of it takes no query.
@@ -141,7 +144,7 @@ func (l *listItem[T]) update(ctx context.Context, change func(entries []T, now t
 		if !errors.Is(err, message.ErrConflict) && !errors.Is(err, message.ErrExists) {
 			return err
 		}
-		if message.Pause(ctx, rand.N(200*time.Millisecond)) != nil {
+		if message.Pause(ctx, conflictBackoff.Delay(0)) != nil {
 			return fmt.Errorf("write %s: %w: too many concurrent updates", l.id, message.ErrTransient)
 		}
 	}

@@ -33,7 +33,7 @@ func newWorld(t *testing.T) *world {
 	if err := w.db.Setup(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	w.wire.forget()
+	w.wire.reset()
 	return w
 }
 
@@ -130,14 +130,14 @@ func (w *world) whileHeld(rule string, how control.Release) func() {
 	return done.Wait
 }
 
-// wire is the road to the account, which remembers what passed and can be cut.
+// wire is a transport that records requests and can intercept them.
 type wire struct {
 	next interface {
 		Do(*http.Request) (*http.Response, error)
 	}
 
 	mu   sync.Mutex
-	fail func(*http.Request) (*http.Response, error) // instead of passing on, unless it returns neither
+	fail func(*http.Request) (*http.Response, error) // replaces next, unless it returns nil, nil
 	sent []*http.Request
 }
 
@@ -154,19 +154,19 @@ func (w *wire) Do(r *http.Request) (*http.Response, error) {
 	return w.next.Do(r)
 }
 
-func (w *wire) cut(fail func(*http.Request) (*http.Response, error)) {
+func (w *wire) intercept(fail func(*http.Request) (*http.Response, error)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fail = fail
 }
 
-func (w *wire) forget() {
+func (w *wire) reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent = nil
 }
 
-// requests returns what was sent, other than discoveries of the account.
+// requests returns the recorded requests.
 func (w *wire) requests() (operations, discoveries []*http.Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -189,7 +189,7 @@ func (w *wire) wantOperations(t *testing.T, want int) []*http.Request {
 	return operations
 }
 
-// silent is a peer that takes everything and never answers.
+// silent accepts a request and never responds.
 func silent(r *http.Request) (*http.Response, error) {
 	<-r.Context().Done()
 	return nil, context.Cause(r.Context())

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// With is the execution as a change leaves it, which is what a store shows after it.
+// With returns the execution as it is stored after a change.
 func (e Execution) With(c Change) Execution {
 	e.Status = c.Status
 	if !c.EndedAt.IsZero() {

@@ -11,7 +11,7 @@ import (
 func Discard(current Execution, o Operator, now time.Time) (Change, Decision, error) {
 	switch {
 	case len(current.Tasks) > 0:
-		return Change{}, Refusal, errOfParts
+		return Change{}, Refusal, errIsParent
 	case current.Status != Failed:
 		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED; to remove a leftover dead letter, discard it by its sequence number", current.Status)
 	case current.Discarded():

@@ -5,9 +5,9 @@
 //	   └──────cancel─────▶ CANCELLED
 //
 // Each execution is one document, and a transition is one conditional write. The ETag
-// from its creation (the ticket) is sent with the task and returned in the completion
-// event, so the usual transition needs no read. If that ETag does not match, the caller
-// reads the execution before deciding.
+// from its creation is sent with the task and returned in the completion event, so the
+// usual transition needs no read. If that ETag does not match, the caller reads the
+// execution before deciding.
 //
 //	E1  RUNNING to COMPLETED happens once; a second completion with the same result
 //	    digest is a no-op and its message is settled.

@@ -21,34 +21,34 @@ const (
 	Cancelled Status = "CANCELLED"
 )
 
-// Statuses are all of them.
+// Statuses returns every status.
 func Statuses() []Status { return []Status{Running, Completed, Failed, Cancelled} }
 
-// How old a task may get: the first ends free waiting for a downstream, the
-// second ends everything.
+// Age limits of a task. Waiting for a downstream uses no attempts until the deadline, and
+// nothing runs after notAfter.
 const (
 	DeadlineAfter = message.DeadlineAfter
 	NotAfterAfter = 21 * 24 * time.Hour
 )
 
-// Execution is one document of the container "executions", partition key
-// executionId, which is also its id.
+// Execution is one document in the executions container. ExecutionID is its partition key
+// and equals its ID.
 type Execution struct {
 	ID            string         `json:"id"`
 	ExecutionID   string         `json:"executionId"`
 	Kind          string         `json:"kind"` // KindExecution
 	Type          string         `json:"type"`
 	Payload       jsontext.Value `json:"payload"`
-	Request       string         `json:"request"` // fingerprint of type and payload: tells a repeated request from another one
+	Request       string         `json:"request"` // fingerprint of type and payload, to recognise a repeated request
 	Status        Status         `json:"status"`
 	Run           int            `json:"run"`
 	CreatedAt     time.Time      `json:"createdAt"`
 	Deadline      time.Time      `json:"deadline"`
 	NotAfter      time.Time      `json:"notAfter"`
-	Asserted      bool           `json:"asserted,omitzero"`        // of this run: an operator asserts that the ones before had no effect
-	Orchestration string         `json:"orchestrationId,omitzero"` // the execution that this one is a part of
-	Tasks         []Child        `json:"tasks,omitzero"`           // of an orchestration: what it is made of
-	TraceParent   string         `json:"traceparent,omitzero"`     // of the request, for what a relay sends later
+	Asserted      bool           `json:"asserted,omitzero"`        // for this run, an operator asserted that earlier runs had no effect
+	Orchestration string         `json:"orchestrationId,omitzero"` // the parent's ID, if this is a child
+	Tasks         []Child        `json:"tasks,omitzero"`           // the children, if this is a parent
+	TraceParent   string         `json:"traceparent,omitzero"`     // of the request, for messages that the relay sends later
 	EndedAt       time.Time      `json:"endedAt,omitzero"`
 	Result        *Result        `json:"result,omitzero"`
 	Failure       *Failure       `json:"failure,omitzero"`
@@ -60,7 +60,7 @@ type Execution struct {
 	NewKey bool      `json:"newKey,omitzero"` // this run uses a new idempotency key
 }
 
-// New is an execution as a request begins it.
+// New returns an execution at the start of its first run.
 func New(id, taskType string, payload jsontext.Value, request string, now time.Time) Execution {
 	return Execution{
 		ID: id, ExecutionID: id, Kind: KindExecution, Type: taskType, Payload: payload, Request: request,
@@ -76,7 +76,7 @@ const (
 	KindRedispatch = "redispatch"
 )
 
-// Result says where the result is and how to know it again.
+// Result identifies the result of a completed execution.
 type Result struct {
 	Ref    string `json:"ref"`
 	Digest string `json:"digest"`
@@ -85,7 +85,7 @@ type Result struct {
 	Warning string `json:"warning,omitzero"`
 }
 
-// Failure says why there is none.
+// Failure describes why an execution failed.
 type Failure struct {
 	Reason      string `json:"reason"`
 	Description string `json:"description"`
@@ -93,22 +93,21 @@ type Failure struct {
 	Fence       int64  `json:"fence"`
 }
 
-// Task is what asks a worker for one run of the execution; ticket is the version that
-// stood when it was asked for, which the creator has from its write and everybody else
-// from a read.
-func (e Execution) Task(run int, ticket ETag) message.Task {
+// Task returns the message that requests one run from a worker. etag is the execution's
+// current ETag, which the worker returns in its event.
+func (e Execution) Task(run int, etag ETag) message.Task {
 	return message.Task{
 		ExecutionID: e.ExecutionID, Run: run, Type: e.Type, Payload: e.Payload,
-		ExecutionETag: string(ticket), Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
+		ExecutionETag: string(etag), Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
 		Orchestration: e.Orchestration, NewKey: e.NewKey,
 	}
 }
 
-// Note is one entry of the history: what happened to this execution, oldest first.
+// Note is one entry of an execution's history, which is ordered oldest first.
 type Note struct {
 	At     time.Time `json:"at"`
 	What   string    `json:"what"`        // "created", "completed", "failed", …
-	By     string    `json:"by,omitzero"` // who asked for it; empty: an event did
+	By     string    `json:"by,omitzero"` // the operator, or empty for an event
 	From   Status    `json:"from,omitzero"`
 	To     Status    `json:"to,omitzero"`
 	Run    int       `json:"run"`
@@ -128,26 +127,26 @@ func (e Execution) DisplayHistory() []Note {
 	return notes
 }
 
-// Entry is an outbox entry: a message that must be sent, in the partition of its
-// execution and written with it. It cannot hold the execution's ETag, which the
-// same write makes: whoever sends reads the execution first, or made it.
+// Entry is an outbox entry: a message that must be sent. It is written in the same batch
+// as its execution, so it cannot contain the ETag that this write produces. The sender
+// has that from the write or from a read.
 type Entry struct {
 	ID          string `json:"id"` // KindOutbox:<MessageID>
 	ExecutionID string `json:"executionId"`
 	Kind        string `json:"kind"` // KindOutbox
 	MessageID   string `json:"messageId"`
 	Run         int    `json:"run"`
-	Child       string `json:"part,omitzero"` // of an orchestration: the execution that is to be begun
+	Child       string `json:"part,omitzero"` // in a parent's partition: the child to start
 
 	Reservations int `json:"reservations,omitzero"` // how often a relay has reserved the entry
 
-	// Notice is set on an entry that stands for a final state instead of a task.
+	// Notice is set on an entry that announces a final state instead of a task.
 	Notice *Notice `json:"notice,omitzero"`
 	// Stopped is set on the notice of a cancel whose claims are all marked.
 	Stopped bool `json:"stopped,omitzero"`
 }
 
-// OutboxEntry is the entry for one run of an execution.
+// OutboxEntry returns the entry for one run of an execution.
 func OutboxEntry(executionID, messageID string, run int) Entry {
 	// An item id may not contain "/", which a MessageID may.
 	id := KindOutbox + ":" + executionID

@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestAnExecutionBeginsRunningInItsFirstRun(t *testing.T) {
+func TestNew_StartsFirstRun(t *testing.T) {
 	got := execution.New("82f3", "customer.create", jsontext.Value(`{"name":"Ada"}`), "sha256:req", created)
 	want := execution.Execution{
 		ID: "82f3", ExecutionID: "82f3", Kind: "execution", Type: "customer.create", Payload: jsontext.Value(`{"name":"Ada"}`), Request: "sha256:req",
@@ -25,7 +25,7 @@ func TestAnExecutionBeginsRunningInItsFirstRun(t *testing.T) {
 	}
 }
 
-func TestAnExecutionIsOneDocument(t *testing.T) {
+func TestExecution_StoredJSON(t *testing.T) {
 	e := execution.New("82f3", "customer.create", jsontext.Value(`{"name":"Ada"}`), "sha256:req", created)
 	text, err := json.Marshal(e)
 	if err != nil {
@@ -39,9 +39,9 @@ func TestAnExecutionIsOneDocument(t *testing.T) {
 	}
 }
 
-func TestAnExecutionIsReadAsItWasWrittenWithWhatALaterVersionAdds(t *testing.T) {
+func TestExecution_RoundTripKeepsUnknownFields(t *testing.T) {
 	for _, status := range execution.Statuses() {
-		want := stood(status)
+		want := inStatus(status)
 		want.TraceParent, want.Unknown = "00-ab", jsontext.Value(`{"parts":[1.50,{"b":1,"a":2}]}`)
 		text, err := json.Marshal(want)
 		if err != nil {
@@ -54,7 +54,7 @@ func TestAnExecutionIsReadAsItWasWrittenWithWhatALaterVersionAdds(t *testing.T) 
 	}
 }
 
-func TestARepeatedRequestIsToldFromAnotherOne(t *testing.T) {
+func TestSameRequest_ComparesFingerprints(t *testing.T) {
 	first := execution.New("82f3", "customer.create", jsontext.Value(`{}`), "sha256:req", created)
 	again := execution.New("82f3", "customer.create", jsontext.Value(`{ }`), "sha256:req", now)
 	other := execution.New("82f3", "customer.create", jsontext.Value(`{"a":1}`), "sha256:other", created)
@@ -65,19 +65,19 @@ func TestARepeatedRequestIsToldFromAnotherOne(t *testing.T) {
 
 // An outbox entry shares its partition with its execution and the entries of
 // other runs, so within one execution no two ids may be equal.
-func TestOutboxEntriesHaveIDsThatAStoreTakesAndThatDiffer(t *testing.T) {
+func TestOutboxEntry_IDsAreValidAndUnique(t *testing.T) {
 	for _, id := range []string{"82f3", "outbox", "outbox:82f3", "a:2", strings.Repeat("x", message.MaxExecutionID)} {
-		taken := map[string]bool{execution.New(id, "a", nil, "", created).ID: true}
+		valid := map[string]bool{execution.New(id, "a", nil, "", created).ID: true}
 		for _, run := range []int{1, 2, 3, 12, 1 << 53} {
 			messageID := message.TaskMessageID(id, run)
 			entry := execution.OutboxEntry(id, messageID, run)
 			if entry.ExecutionID != id || entry.Kind != "outbox" || entry.MessageID != messageID || entry.Run != run {
 				t.Errorf("run %d of %s: %+v", run, id, entry)
 			}
-			if taken[entry.ID] || strings.ContainsAny(entry.ID, `/\?#`) || len(entry.ID) > 255 {
-				t.Errorf("run %d of %s has the entry id %q, which is taken, or no item id", run, id, entry.ID)
+			if valid[entry.ID] || strings.ContainsAny(entry.ID, `/\?#`) || len(entry.ID) > 255 {
+				t.Errorf("run %d of %s has the entry id %q, which is a duplicate or invalid", run, id, entry.ID)
 			}
-			taken[entry.ID] = true
+			valid[entry.ID] = true
 		}
 	}
 }

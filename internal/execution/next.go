@@ -6,25 +6,25 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Change is what a transition writes; everything else of the document stays.
+// Change is what a transition writes. Other fields of the execution are unchanged.
 type Change struct {
-	From    Status // what stands must be in it, whatever its ETag: a ticket alone decides nothing
-	FromRun int    // and of this run; 0: of any
+	From    Status // required current status, in addition to the ETag
+	FromRun int    // required current run; 0: any
 	Status  Status
 	EndedAt time.Time
 	Result  *Result  // nil: unchanged
 	Failure *Failure // nil: unchanged
-	Note    Note     // appended to the history; zero: nothing is
+	Note    Note     // appended to the history, unless it is zero
 
-	// Joined is set by the end of a part of an orchestration.
+	// Joined is set if a child's state changes.
 	Joined *Joined
 
-	// Reopened is set by a replay: the run that begins. What the last one ended with is
-	// taken away; the history keeps it.
+	// Reopened is set if a new run starts. That clears EndedAt and Failure, which remain
+	// in the history.
 	Reopened *Reopened
 }
 
-// Reopened is what another run begins with.
+// Reopened holds the settings of a new run.
 type Reopened struct {
 	Run      int
 	Deadline time.Time // zero for a parent, which has no task: only its run changes
@@ -38,92 +38,93 @@ type Decision int
 // The decisions. Only Transition and Record write.
 const (
 	_             Decision = iota
-	Transition             // the state changes
-	Record                 // the state stays, the history says what was seen
-	NoOp                   // an earlier delivery did this, or it does not matter any more
-	Contradiction          // cannot happen: unchanged, dead-letter with the evidence
-	Refusal                // what was asked for is not possible as it stands
+	Transition             // the status changes
+	Record                 // only the history changes
+	NoOp                   // a duplicate, or obsolete
+	Contradiction          // violates an invariant: dead-letter the event and change nothing
+	Refusal                // the request is not allowed in the current state
 )
 
 func (d Decision) String() string {
 	return [...]string{"undecided", "transition", "record", "no-op", "contradiction", "refusal"}[d]
 }
 
-// Next decides from what stands. change is to be written, on the condition that
-// what stands has not changed, exactly for Transition and Record.
-func Next(stands Execution, ev message.Event, now time.Time) (change Change, d Decision) {
-	if len(stands.Tasks) > 0 {
-		return Change{}, Contradiction // an orchestration has no task of its own: its parts end it (Join)
+// Next decides what an event does to an execution. For Transition and Record, the caller
+// must write change on the condition that the execution is unchanged.
+func Next(current Execution, ev message.Event, now time.Time) (change Change, d Decision) {
+	if len(current.Tasks) > 0 {
+		return Change{}, Contradiction // a parent has no task: Join finishes it
 	}
 	if ev.Completed != nil {
-		return completed(stands, *ev.Completed, now)
+		return completed(current, *ev.Completed, now)
 	}
-	return failed(stands, *ev.Failed, now)
+	return failed(current, *ev.Failed, now)
 }
 
-func completed(stands Execution, c message.Completed, now time.Time) (Change, Decision) {
+func completed(current Execution, c message.Completed, now time.Time) (Change, Decision) {
 	change := Change{
-		From: stands.Status, FromRun: stands.Run, Status: Completed, EndedAt: now,
+		From: current.Status, FromRun: current.Run, Status: Completed, EndedAt: now,
 		Result: &Result{Ref: c.ResultRef, Digest: c.ResultDigest, Fence: c.Fence, Warning: c.Warning},
-		Note:   Note{At: now, What: "completed", From: stands.Status, To: Completed, Run: c.Run, Fence: c.Fence},
+		Note:   Note{At: now, What: "completed", From: current.Status, To: Completed, Run: c.Run, Fence: c.Fence},
 	}
-	switch stands.Status {
+	switch current.Status {
 	case Running:
 		return change, Transition
 	case Failed:
-		change.Note.What = "recovered" // the claim completed after all, and the claim is right
+		change.Note.What = "recovered" // the claim completed after all, and it is authoritative
 		return change, Transition
 	case Completed:
-		if stands.Result != nil && stands.Result.Digest == c.ResultDigest {
+		if current.Result != nil && current.Result.Digest == c.ResultDigest {
 			return Change{}, NoOp
 		}
 		return Change{}, Contradiction
 	case Cancelled:
-		return record(stands, Note{At: now, What: "completed after cancel", Run: c.Run, Fence: c.Fence, Detail: c.ResultRef})
+		return record(current, Note{At: now, What: "completed after cancel", Run: c.Run, Fence: c.Fence, Detail: c.ResultRef})
 	}
 	return Change{}, Contradiction
 }
 
-func failed(stands Execution, f message.Failed, now time.Time) (Change, Decision) {
+func failed(current Execution, f message.Failed, now time.Time) (Change, Decision) {
 	seen := Note{At: now, Run: f.Run, Fence: f.Fence, Detail: f.Reason}
 	switch {
-	case stands.Status == Running && f.Run >= stands.Run:
+	case current.Status == Running && f.Run >= current.Run:
 		return Change{
-			From: Running, FromRun: stands.Run, Status: Failed, EndedAt: now,
+			From: Running, FromRun: current.Run, Status: Failed, EndedAt: now,
 			Failure: &Failure{Reason: f.Reason, Description: f.Description, Outcome: f.Outcome, Fence: f.Fence},
 			Note:    Note{At: now, What: "failed", From: Running, To: Failed, Run: f.Run, Fence: f.Fence, Detail: f.Reason},
 		}, Transition
-	case stands.Status == Running:
+	case current.Status == Running:
 		seen.What = "failure of an earlier run ignored"
-		return record(stands, seen)
-	case stands.Status == Completed:
+		return record(current, seen)
+	case current.Status == Completed:
 		seen.What = "failure after completion ignored"
-		return record(stands, seen)
+		return record(current, seen)
 	}
 	return Change{}, NoOp // failed already, or cancelled
 }
 
-// maxNotes bounds the history against an endless stream of late events.
+// maxNotes limits how far late events can grow the history.
 const maxNotes = 64
 
-// record keeps what was seen, once.
-func record(stands Execution, n Note) (Change, Decision) {
-	if len(stands.History) >= maxNotes {
+// record adds a note to the history, unless it is there already or the history is full.
+func record(current Execution, n Note) (Change, Decision) {
+	if len(current.History) >= maxNotes {
 		return Change{}, NoOp
 	}
-	for _, h := range stands.History {
+	for _, h := range current.History {
 		if h.What == n.What && h.Run == n.Run && h.Fence == n.Fence {
 			return Change{}, NoOp
 		}
 	}
-	return Change{From: stands.Status, FromRun: stands.Run, Status: stands.Status, EndedAt: stands.EndedAt, Note: n}, Record
+	return Change{From: current.Status, FromRun: current.Run, Status: current.Status, EndedAt: current.EndedAt, Note: n}, Record
 }
 
-// Expected is the execution that a ticket stands for: as it was created, or as
-// its run was begun.
+// Expected returns the state in which a run starts. An event's ETag matches only while
+// the execution is still in it.
 func Expected(run int) Execution { return Execution{Status: Running, Run: run} }
 
-// SameRequest reports whether a repeated request asks for what stands.
+// SameRequest reports whether two executions were submitted with the same type and
+// payload.
 func (e Execution) SameRequest(other Execution) bool {
 	return e.Request == other.Request && message.SameDigits(e.Digits, other.Digits)
 }

@@ -24,8 +24,8 @@ var (
 	now     = created.Add(time.Hour)
 )
 
-// stood is an execution of run 2 in a given state.
-func stood(status execution.Status) execution.Execution {
+// inStatus returns an execution in run 2.
+func inStatus(status execution.Status) execution.Execution {
 	e := execution.New("82f3", "customer.create", jsontext.Value(`{}`), "sha256:req", created)
 	e.Status, e.Run = status, 2
 	e.History = append(e.History, execution.Note{At: created, What: "replayed", From: execution.Failed, To: execution.Running, Run: 2})
@@ -48,10 +48,9 @@ func failure(run int) message.Event {
 	return message.Event{Failed: &message.Failed{ExecutionID: "82f3", Run: run, Fence: 5, Reason: "OutcomeUnknown", Description: "cut off", Outcome: "unknown"}}
 }
 
-// Every state, event, digest and relation of runs, each with what E1 to E3 say. The
-// cases are those of the package's states and of the message's events: a new one has
-// no row and fails.
-func TestEveryEventInEveryState(t *testing.T) { // E1 E2 E3 E8
+// The table covers every status, event, digest and order of runs. It fails if a status or
+// a kind of event is added without a row.
+func TestNext_EveryEventInEveryStatus(t *testing.T) { // E1 E2 E3 E8
 	completed := func(what string, from execution.Status, run int, digest string) execution.Change {
 		return execution.Change{
 			From: from, FromRun: 2, Status: execution.Completed, EndedAt: now, Result: &execution.Result{Ref: "/customers/7", Digest: digest, Fence: 5},
@@ -78,10 +77,10 @@ func TestEveryEventInEveryState(t *testing.T) { // E1 E2 E3 E8
 	}
 	covered := map[string]bool{}
 	for _, test := range []struct {
-		name   string
-		stands execution.Status
-		event  func(run int) message.Event
-		want   [3]outcome // of run 1, 2 and 3, where run 2 stands
+		name    string
+		current execution.Status
+		event   func(run int) message.Event
+		want    [3]outcome // for an event of run 1, 2 and 3; the execution is in run 2
 	}{
 		{
 			"E1: a completion completes a running execution", execution.Running, completionOf(same),
@@ -129,19 +128,19 @@ func TestEveryEventInEveryState(t *testing.T) { // E1 E2 E3 E8
 		},
 		{"a second failure does nothing", execution.Failed, failure, always(execution.NoOp, nothing)},
 		{"a failure after cancel does nothing", execution.Cancelled, failure, always(execution.NoOp, nothing)},
-		{"a state that nobody knows is a contradiction to a completion", "PAUSED", completionOf(same), always(execution.Contradiction, nothing)},
-		{"a failure never changes a state that nobody knows", "PAUSED", failure, always(execution.NoOp, nothing)},
+		{"an unknown status contradicts a completion", "PAUSED", completionOf(same), always(execution.Contradiction, nothing)},
+		{"a failure never changes an unknown status", "PAUSED", failure, always(execution.NoOp, nothing)},
 	} {
-		covered[caseOf(test.stands, test.event(1))] = true
+		covered[caseOf(test.current, test.event(1))] = true
 		for i, want := range test.want {
 			t.Run(fmt.Sprintf("%s/event of run %d", test.name, i+1), func(t *testing.T) {
-				stands := stood(test.stands)
-				change, decision := execution.Next(stands, test.event(i+1), now)
+				current := inStatus(test.current)
+				change, decision := execution.Next(current, test.event(i+1), now)
 				if decision != want.decision || !reflect.DeepEqual(change, want.change) {
 					t.Errorf("got  %s %+v\nwant %s %+v", decision, change, want.decision, want.change)
 				}
-				if !reflect.DeepEqual(stands, stood(test.stands)) {
-					t.Errorf("what stood was changed: %+v", stands)
+				if !reflect.DeepEqual(current, inStatus(test.current)) {
+					t.Errorf("Next modified its argument: %+v", current)
 				}
 			})
 		}
@@ -151,16 +150,15 @@ func TestEveryEventInEveryState(t *testing.T) { // E1 E2 E3 E8
 			for _, digest := range []string{same, other} {
 				event := eventOf(t, field, 2, digest)
 				if !covered[caseOf(state, event)] {
-					t.Errorf("no row says what %s does to what is %s", caseOf("", event), state)
+					t.Errorf("no row for %s in status %s", caseOf("", event), state)
 				}
 			}
 		}
 	}
 }
 
-// The states are those that the package declares: a new one that is not among them
-// would be missed by every test that goes through them.
-func TestTheStatesAreThoseThatAreDeclared(t *testing.T) {
+// A status that is missing from Statuses would escape every test that ranges over them.
+func TestStatuses_MatchDeclarations(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -190,16 +188,16 @@ func TestTheStatesAreThoseThatAreDeclared(t *testing.T) {
 		})
 	}
 	if !slices.Equal(declared, execution.Statuses()) {
-		t.Errorf("declared are %q, and told are %q", declared, execution.Statuses())
+		t.Errorf("declared %q, but Statuses returns %q", declared, execution.Statuses())
 	}
 }
 
 // caseOf names a case of the table. A failure has no digest.
-func caseOf(stands execution.Status, e message.Event) string {
+func caseOf(current execution.Status, e message.Event) string {
 	if c := e.Completed; c != nil {
-		return fmt.Sprintf("%s %s %s", stands, e.Type(), c.ResultDigest)
+		return fmt.Sprintf("%s %s %s", current, e.Type(), c.ResultDigest)
 	}
-	return fmt.Sprintf("%s %s", stands, e.Type())
+	return fmt.Sprintf("%s %s", current, e.Type())
 }
 
 // eventOf is the event of one field of message.Event, which is one kind of event.
@@ -225,16 +223,16 @@ func completionOf(digest string) func(int) message.Event {
 	return func(run int) message.Event { return completion(run, digest) }
 }
 
-func TestACompletedExecutionWithoutAResultIsAContradiction(t *testing.T) { // E2
-	stands := stood(execution.Completed)
-	stands.Result = nil
-	if change, decision := execution.Next(stands, completion(2, "sha256:first"), now); decision != execution.Contradiction || !reflect.DeepEqual(change, execution.Change{}) {
+func TestNext_CompletedWithoutResultIsContradiction(t *testing.T) { // E2
+	current := inStatus(execution.Completed)
+	current.Result = nil
+	if change, decision := execution.Next(current, completion(2, "sha256:first"), now); decision != execution.Contradiction || !reflect.DeepEqual(change, execution.Change{}) {
 		t.Errorf("%s %+v, want a contradiction", decision, change)
 	}
 }
 
 // Every sequence of up to five events, in every order, from every state.
-func TestNoOrderOfEventsBreaksAPromise(t *testing.T) {
+func TestNext_EveryOrderKeepsInvariants(t *testing.T) {
 	events := []message.Event{completion(1, "sha256:first"), completion(2, "sha256:first"), completion(2, "sha256:other"), failure(1), failure(2), failure(3)}
 	var walk func(before execution.Execution, depth int)
 	walk = func(before execution.Execution, depth int) {
@@ -245,7 +243,7 @@ func TestNoOrderOfEventsBreaksAPromise(t *testing.T) {
 				after = before.With(change)
 			}
 			checkStep(t, before, after, ev, decision)
-			// The same event once more finds its work done.
+			// A duplicate writes nothing.
 			if _, again := execution.Next(after, ev, now.Add(time.Minute)); again == execution.Transition || again == execution.Record {
 				t.Fatalf("%s twice on %+v: %s, then %s", ev.Type(), before, decision, again)
 			}
@@ -255,15 +253,15 @@ func TestNoOrderOfEventsBreaksAPromise(t *testing.T) {
 		}
 	}
 	for _, status := range execution.Statuses() {
-		walk(stood(status), 5)
+		walk(inStatus(status), 5)
 	}
 }
 
 func checkStep(t *testing.T, before, after execution.Execution, ev message.Event, d execution.Decision) {
 	t.Helper()
-	fail := func(promise string) {
+	fail := func(invariant string) {
 		t.Helper()
-		t.Fatalf("%s: %s of run %d took %+v to %+v (%s)", promise, ev.Type(), ev.Run(), before, after, d)
+		t.Fatalf("%s: %s of run %d took %+v to %+v (%s)", invariant, ev.Type(), ev.Run(), before, after, d)
 	}
 	switch {
 	case before.Status == execution.Completed && (after.Status != execution.Completed || !reflect.DeepEqual(after.Result, before.Result) || !after.EndedAt.Equal(before.EndedAt)):
@@ -281,26 +279,26 @@ func checkStep(t *testing.T, before, after execution.Execution, ev message.Event
 	case d == execution.Contradiction && !reflect.DeepEqual(before, after):
 		fail("E2: unchanged")
 	case after.Run != before.Run:
-		fail("only a replay begins a run")
+		fail("only a replay starts a run")
 	}
 }
 
-func TestWhatIsIgnoredIsRecordedOnce(t *testing.T) { // E3
+func TestNext_RecordsIgnoredEventOnce(t *testing.T) { // E3
 	for _, test := range []struct {
-		name   string
-		stands execution.Status
-		event  message.Event
+		name    string
+		current execution.Status
+		event   message.Event
 	}{
 		{"a completion after cancel", execution.Cancelled, completion(2, "sha256:first")},
 		{"a failure after completion", execution.Completed, failure(2)},
 		{"a failure of an earlier run", execution.Running, failure(1)},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			change, decision := execution.Next(stood(test.stands), test.event, now)
+			change, decision := execution.Next(inStatus(test.current), test.event, now)
 			if decision != execution.Record {
 				t.Fatalf("the first: %s, want it recorded", decision)
 			}
-			after := stood(test.stands).With(change)
+			after := inStatus(test.current).With(change)
 			if change, decision := execution.Next(after, test.event, now.Add(time.Hour)); decision != execution.NoOp || !reflect.DeepEqual(change, execution.Change{}) {
 				t.Errorf("the second: %s %+v, want nothing", decision, change)
 			}
@@ -308,20 +306,20 @@ func TestWhatIsIgnoredIsRecordedOnce(t *testing.T) { // E3
 	}
 }
 
-func TestAnotherFenceIsAnotherRecord(t *testing.T) { // E3
+func TestNext_RecordsEachFence(t *testing.T) { // E3
 	event := failure(2)
-	change, _ := execution.Next(stood(execution.Completed), event, now)
-	after := stood(execution.Completed).With(change)
+	change, _ := execution.Next(inStatus(execution.Completed), event, now)
+	after := inStatus(execution.Completed).With(change)
 	event.Failed.Fence++
 	if _, decision := execution.Next(after, event, now); decision != execution.Record {
 		t.Errorf("%s, want it recorded", decision)
 	}
 }
 
-func TestTheHistoryIsBoundedAgainstLateEvents(t *testing.T) {
+func TestNext_LimitsHistory(t *testing.T) {
 	const most = 64
 	for _, status := range []execution.Status{execution.Completed, execution.Cancelled, execution.Running} {
-		e := stood(status)
+		e := inStatus(status)
 		for fence := range int64(10 * most) {
 			event := failure(1)
 			if status == execution.Cancelled {
@@ -342,8 +340,8 @@ func TestTheHistoryIsBoundedAgainstLateEvents(t *testing.T) {
 	}
 }
 
-func TestAFullHistoryDelaysNoTransition(t *testing.T) { // E1, E4
-	full := stood(execution.Running)
+func TestNext_TransitionsWithFullHistory(t *testing.T) { // E1, E4
+	full := inStatus(execution.Running)
 	for len(full.History) < 64 {
 		full.History = append(full.History, execution.Note{What: "failure of an earlier run ignored", Fence: int64(len(full.History))})
 	}
@@ -355,23 +353,22 @@ func TestAFullHistoryDelaysNoTransition(t *testing.T) { // E1, E4
 	}
 }
 
-// A ticket stands for the execution as its run began: deciding from it, without
-// a read, is deciding from what stands, as long as the ticket fits.
-func TestDecidingFromATicketIsDecidingFromWhatItStandsFor(t *testing.T) {
+// While the event's ETag matches, deciding without a read equals deciding after one.
+func TestNext_ExpectedEqualsRead(t *testing.T) {
 	for run := 1; run <= 3; run++ {
-		begun := stood(execution.Running)
-		begun.Run = run
+		started := inStatus(execution.Running)
+		started.Run = run
 		for _, event := range []message.Event{completion(1, "sha256:first"), completion(2, "sha256:other"), completion(3, "sha256:first"), failure(1), failure(2), failure(3)} {
-			byRead, d1 := execution.Next(begun, event, now)
-			byTicket, d2 := execution.Next(execution.Expected(run), event, now)
-			if d1 != d2 || !reflect.DeepEqual(byRead, byTicket) {
-				t.Errorf("%s of run %d in run %d: by read %s %+v, by ticket %s %+v", event.Type(), event.Run(), run, d1, byRead, d2, byTicket)
+			byRead, d1 := execution.Next(started, event, now)
+			withoutRead, d2 := execution.Next(execution.Expected(run), event, now)
+			if d1 != d2 || !reflect.DeepEqual(byRead, withoutRead) {
+				t.Errorf("%s of run %d in run %d: after a read %s %+v, without one %s %+v", event.Type(), event.Run(), run, d1, byRead, d2, withoutRead)
 			}
 		}
 	}
 }
 
-func TestDecisionsHaveNames(t *testing.T) {
+func TestDecision_String(t *testing.T) {
 	for decision, want := range map[execution.Decision]string{
 		0: "undecided", execution.Transition: "transition", execution.Record: "record", execution.NoOp: "no-op", execution.Contradiction: "contradiction",
 	} {

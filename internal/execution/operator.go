@@ -3,14 +3,12 @@ package execution
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"oneeffect/internal/message"
 )
 
-// Operator is who asks for something that no event does, and why. Both go into the
-// history.
+// Operator is the author and reason of a manual action. Both go into the history.
 type Operator struct {
 	Name   string
 	Reason string
@@ -20,19 +18,19 @@ func (o Operator) note(what string, from, to Status, run int, now time.Time) Not
 	return Note{At: now, What: what, By: o.Name, From: from, To: to, Run: run, Detail: o.Reason}
 }
 
-// Cancel ends a running execution at somebody's request (E8). What its task does
-// meanwhile is recorded and changes nothing any more.
-func Cancel(stands Execution, o Operator, now time.Time) (Change, Decision, error) {
-	switch stands.Status {
+// Cancel cancels a running execution (E8). A later completion of its task is recorded,
+// and does not change the status.
+func Cancel(current Execution, o Operator, now time.Time) (Change, Decision, error) {
+	switch current.Status {
 	case Running:
-		return Change{From: Running, Status: Cancelled, EndedAt: now, Note: o.note("cancelled", Running, Cancelled, stands.Run, now)}, Transition, nil
+		return Change{From: Running, Status: Cancelled, EndedAt: now, Note: o.note("cancelled", Running, Cancelled, current.Run, now)}, Transition, nil
 	case Cancelled:
 		return Change{}, NoOp, nil
 	}
-	return Change{}, Refusal, fmt.Errorf("it is %s, not RUNNING", stands.Status)
+	return Change{}, Refusal, fmt.Errorf("it is %s, not RUNNING", current.Status)
 }
 
-// CancelledBy is who has cancelled an execution, and why.
+// CancelledBy returns who cancelled the execution, and why.
 func (e Execution) CancelledBy() Operator {
 	for _, n := range e.History {
 		if n.To == Cancelled {
@@ -42,11 +40,7 @@ func (e Execution) CancelledBy() Operator {
 	return Operator{}
 }
 
-var errOfParts = errors.New("it is a parent execution: act on its failed child executions instead")
-
-// uncertain are the reasons after which nobody knows of an effect, whatever the
-// downstream honours: a second run needs somebody who has looked.
-var uncertain = []string{message.OutcomeUnknown, message.KeyWindowPassed}
+var errIsParent = errors.New("it is a parent execution: act on its failed child executions instead")
 
 // Uncertain reports whether another run needs an assertion that the last one had no
 // effect.
@@ -54,41 +48,43 @@ func (e Execution) Uncertain() bool {
 	return e.Status == Failed && e.Failure != nil && UncertainReason(e.Failure.Reason)
 }
 
-// UncertainReason reports whether what failed for a reason may have had an effect.
-func UncertainReason(reason string) bool { return slices.Contains(uncertain, reason) }
+// UncertainReason reports whether a failure with this reason may have had an effect
+// that an idempotency key would not deduplicate.
+func UncertainReason(reason string) bool {
+	return reason == message.OutcomeUnknown || reason == message.KeyWindowPassed
+}
 
 // NeedsAssertion explains why a failure cannot be replayed without an assertion.
 func NeedsAssertion(reason string) error {
 	return fmt.Errorf("the downstream call may have succeeded (%s). If it did, resolve the execution. If it did not, replay with assertNothingApplied set to true", reason)
 }
 
-// MaxRuns bounds what replays add to an execution's document.
+// MaxRuns limits how far replays can grow an execution's document.
 const MaxRuns = 1000
 
-// Replay begins another run of a failed execution (E7). asserted says that an
-// operator has looked and nothing was applied; settle is how long the last caller
-// may still be on its way after a failure whose outcome is unknown. A second replay
-// finds the run begun and is a no-op.
-func Replay(stands Execution, o Operator, asserted bool, settle time.Duration, now time.Time) (Change, Decision, error) {
+// Replay starts another run of a failed execution (E7). asserted means that an operator
+// has confirmed that nothing was applied. inFlight is how long after the failure the last
+// call may still take effect. A second replay finds the run started and is a no-op.
+func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration, now time.Time) (Change, Decision, error) {
 	switch {
-	case len(stands.Tasks) > 0:
-		return Change{}, Refusal, errOfParts
-	case stands.Status == Running && stands.Run > 1:
+	case len(current.Tasks) > 0:
+		return Change{}, Refusal, errIsParent
+	case current.Status == Running && current.Run > 1:
 		return Change{}, NoOp, nil
-	case stands.Status != Failed:
-		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", stands.Status)
-	case stands.Run >= MaxRuns:
-		return Change{}, Refusal, fmt.Errorf("it has reached the limit of %d runs: check its effect, and submit a new execution only for what was not applied", stands.Run)
-	case now.After(stands.NotAfter):
-		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s, so no worker would run it: check its effect, and submit a new execution only for what was not applied", stands.NotAfter.Format(time.RFC3339))
-	case stands.Uncertain() && !asserted:
-		return Change{}, Refusal, NeedsAssertion(stands.Failure.Reason)
-	case (asserted || stands.Uncertain()) && now.Before(stands.EndedAt.Add(settle)):
-		// Whoever asserts has seen what is there now, not what is still to arrive.
-		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", stands.Failure.Reason, stands.EndedAt.Add(settle).Format(time.RFC3339))
+	case current.Status != Failed:
+		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", current.Status)
+	case current.Run >= MaxRuns:
+		return Change{}, Refusal, fmt.Errorf("it has reached the limit of %d runs: check its effect, and submit a new execution only for what was not applied", current.Run)
+	case now.After(current.NotAfter):
+		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s, so no worker would run it: check its effect, and submit a new execution only for what was not applied", current.NotAfter.Format(time.RFC3339))
+	case current.Uncertain() && !asserted:
+		return Change{}, Refusal, NeedsAssertion(current.Failure.Reason)
+	case (asserted || current.Uncertain()) && now.Before(current.EndedAt.Add(inFlight)):
+		// An assertion covers what has happened, not a call that is still in flight.
+		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", current.Failure.Reason, current.EndedAt.Add(inFlight).Format(time.RFC3339))
 	}
-	deadline := stands.nextDeadline(now)
-	run := stands.Run + 1
+	deadline := current.nextDeadline(now)
+	run := current.Run + 1
 	note := o.note("replayed", Failed, Running, run, now)
 	if asserted {
 		note.What = "replayed, asserting that nothing was applied"
@@ -135,18 +131,18 @@ func KeepFailed(current Execution, step string, f Failure, o Operator, now time.
 	return Change{From: Failed, FromRun: current.Run, Status: Failed, Failure: &f, Note: note}, Record, nil
 }
 
-// Resolve closes a failed execution as applied, from its claim, which an operator
-// has resolved: nothing is called.
-func Resolve(stands Execution, c message.Completed, o Operator, now time.Time) (Change, Decision, error) {
+// Resolve completes a failed execution from its claim, which an operator has resolved as
+// applied. Nothing is called.
+func Resolve(current Execution, c message.Completed, o Operator, now time.Time) (Change, Decision, error) {
 	switch {
-	case len(stands.Tasks) > 0:
-		return Change{}, Refusal, errOfParts
-	case stands.Status == Completed && stands.Result != nil && stands.Result.Digest == c.ResultDigest:
+	case len(current.Tasks) > 0:
+		return Change{}, Refusal, errIsParent
+	case current.Status == Completed && current.Result != nil && current.Result.Digest == c.ResultDigest:
 		return Change{}, NoOp, nil
-	case stands.Status != Failed:
-		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", stands.Status)
+	case current.Status != Failed:
+		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED", current.Status)
 	}
-	return CompleteResolved(stands, c, o, now), Transition, nil
+	return CompleteResolved(current, c, o, now), Transition, nil
 }
 
 // CompleteResolved is the change of Resolve for an execution that need not be FAILED: a

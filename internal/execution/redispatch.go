@@ -1,45 +1,40 @@
 package execution
 
-import "time"
+import (
+	"time"
 
-// Redispatch counts how often the task of a run was sent again, beside its
-// execution: counted in it, every time would change the ETag that is the ticket of
-// the task on its way.
+	"oneeffect/internal/backoff"
+)
+
+// Redispatch counts how often a run's task was sent again. It is a separate document,
+// because a write to the execution would invalidate the ETag of the task in flight.
 type Redispatch struct {
 	ID          string `json:"id"` // RedispatchID
 	ExecutionID string `json:"executionId"`
-	Kind        string `json:"kind"` // KindRedispatch, which no relay takes
+	Kind        string `json:"kind"` // KindRedispatch, which the relay ignores
 	Run         int    `json:"run"`
 	Count       int    `json:"count"`
 }
 
-// RedispatchID is no execution's id, since none contains "~": the two are items of
-// one partition, and an execution of this name would be taken for its own count.
+// RedispatchID shares a partition with its execution. The IDs cannot collide, because no
+// execution ID contains "~".
 const RedispatchID = "~redispatch"
 
-// longestBackoff bounds the waits, so that what has been away for long is met
-// within a day of its return.
-const longestBackoff = 24 * time.Hour
+// maxRedispatchWait ensures that a task is sent again within a day after a long outage.
+const maxRedispatchWait = 24 * time.Hour
 
-// Again decides whether the task of a run is sent once more, and what to count then
-// (E5). The first time is due when the caller finds it so; counted, if there was a
-// time before, and age is how long ago that was. The waits double from first on.
-func Again(stands Execution, counted *Redispatch, age, first time.Duration) (next Redispatch, due bool) {
-	next = Redispatch{ID: RedispatchID, ExecutionID: stands.ExecutionID, Kind: KindRedispatch, Run: stands.Run, Count: 1}
-	if counted == nil || counted.Run < stands.Run {
+// Again decides whether a run's task is sent again, and returns the new count (E5).
+// counted is nil before the first re-dispatch, which is always due. age is the time since
+// the last one. The waits double, starting with first.
+func Again(current Execution, counted *Redispatch, age, first time.Duration) (next Redispatch, due bool) {
+	next = Redispatch{ID: RedispatchID, ExecutionID: current.ExecutionID, Kind: KindRedispatch, Run: current.Run, Count: 1}
+	if counted == nil || counted.Run < current.Run {
 		return next, true
 	}
-	if counted.Run > stands.Run {
-		return Redispatch{}, false // a replica that lags: another run has begun
+	if counted.Run > current.Run {
+		return Redispatch{}, false // current came from a lagging replica: a later run has started
 	}
-	wait := first
-	for range counted.Count - 1 {
-		if wait *= 2; wait >= longestBackoff {
-			wait = longestBackoff
-			break
-		}
-	}
-	if age < wait {
+	if age < (backoff.Policy{Min: first, Max: maxRedispatchWait}).Delay(counted.Count-1) {
 		return Redispatch{}, false
 	}
 	next.Count = counted.Count + 1

@@ -8,9 +8,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestReDispatchesBackOffByDoubling(t *testing.T) { // E5
+func TestRedispatch_WaitDoubles(t *testing.T) { // E5
 	const first = 15 * time.Minute
-	stands := execution.Execution{ExecutionID: "82f3", Run: 2}
+	current := execution.Execution{ExecutionID: "82f3", Run: 2}
 	counted := func(run, count int) *execution.Redispatch { return &execution.Redispatch{Run: run, Count: count} }
 	for _, test := range []struct {
 		what    string
@@ -26,10 +26,10 @@ func TestReDispatchesBackOffByDoubling(t *testing.T) { // E5
 		{"the fourth", counted(2, 3), 4 * first, 4},
 		{"after a hundred, within a day", counted(2, 100), 24*time.Hour - time.Second, 0},
 		{"after a hundred, a day later", counted(2, 100), 24 * time.Hour, 101},
-		{"another run begins anew", counted(1, 7), 0, 1},
+		{"a new run starts at 1", counted(1, 7), 0, 1},
 		{"a later run than the one that was read", counted(3, 1), 24 * time.Hour, 0},
 	} {
-		next, due := execution.Again(stands, test.counted, test.age, first)
+		next, due := execution.Again(current, test.counted, test.age, first)
 		if due != (test.want > 0) || next.Count != test.want {
 			t.Errorf("%s: count %d, due %v, want %d", test.what, next.Count, due, test.want)
 		}
@@ -39,7 +39,7 @@ func TestReDispatchesBackOffByDoubling(t *testing.T) { // E5
 	}
 }
 
-func TestNoExecutionHasTheIDOfACountOrOfAnOutboxEntry(t *testing.T) { // E5 E6
+func TestRedispatch_IDsDoNotCollide(t *testing.T) { // E5 E6
 	if message.CheckExecutionID(execution.RedispatchID) == nil {
 		t.Errorf("%q is an execution's id too", execution.RedispatchID)
 	}

@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// ETag names one version of an execution; only a store makes one.
+// ETag identifies one version of an execution.
 type ETag string
 
-// Stored is an execution as one answer of the store showed it.
+// Stored is an execution as it was read.
 type Stored struct {
 	Execution Execution
 	ETag      ETag
-	At        time.Time // when, by the store's clock; zero if the answer did not say
+	At        time.Time // of the response, by the clock of Cosmos DB; zero without a Date header
 }
 
-// Cursor is where a listing goes on. The empty one is its beginning, and its end
-// when a listing returns it.
+// Cursor is the position of a listing. Pass an empty one to start. A listing returns an
+// empty one at its end.
 type Cursor string
 
-// Store is what the orchestrator asks of a database. Every error is one of
-// message.Err…; a call without an answer is message.ErrUnknown.
+// Store holds executions and their outbox entries. Every error wraps one of message.Err…,
+// which is message.ErrUnknown if no response arrived.
 type Store interface {
-	// Create writes execution and outbox entries in one transactional batch, or none
-	// of them, and returns the execution's ETag: message.ErrExists if there is one.
+	// Create writes an execution and its outbox entries in one transactional batch and
+	// returns its ETag, or message.ErrExists.
 	Create(ctx context.Context, e Execution, entries ...Entry) (ETag, error)
 	Load(ctx context.Context, id string) (Stored, error)
 	// LoadState is Load for callers that need no payload: large ones are null.
@@ -33,38 +33,38 @@ type Store interface {
 	LoadLatest(ctx context.Context, id string) (Stored, error)
 	// Change applies a transition in one conditional patch, or message.ErrConflict.
 	Change(ctx context.Context, id string, change Change, unchanged ETag) (ETag, error)
-	// Join writes the end of a part into its orchestration in one conditional patch, and
-	// shows what stands then: message.ErrConflict unless the part stands there, at its
-	// place, as running, and at no later run. Large payloads are null. With more than GroupSize
-	// children, the result may be the zero value while one of them is running.
+	// Join writes a child's result to its parent in one conditional patch, and returns
+	// the parent. It returns message.ErrConflict unless the parent has the child at that
+	// index, as RUNNING, and at no later run. Large payloads are null. With more than
+	// GroupSize children, the result may be the zero value while one of them is running.
 	Join(ctx context.Context, id string, j Joined, n Note) (Stored, error)
-	// Reopen applies a replay and writes the outbox entry of its run in one
-	// transactional batch, or neither: message.ErrConflict if what stands has changed.
+	// Reopen applies a change and creates an outbox entry in one transactional batch, or
+	// returns message.ErrConflict.
 	Reopen(ctx context.Context, id string, change Change, entry Entry, unchanged ETag) (ETag, error)
 	// Reserve resets the age of an outbox entry, so that other relays skip it:
 	// message.ErrConflict if one of them reserved it since it was listed.
 	Reserve(ctx context.Context, entry Entry) error
-	// Sent removes an outbox entry; removing one that is gone is no error.
+	// Sent deletes an outbox entry. A missing entry is not an error.
 	Sent(ctx context.Context, entry Entry) error
-	// Unsent lists outbox entries older than age by the store's clock: some hundred at
+	// Unsent lists outbox entries older than age by the store's clock: about a hundred at
 	// a time, in no order.
 	Unsent(ctx context.Context, age time.Duration, after Cursor) ([]Entry, Cursor, error)
 	// UnsentIn is Unsent for one lane.
 	UnsentIn(ctx context.Context, lane Lane, age time.Duration, after Cursor) ([]Entry, Cursor, error)
 	// MarkStopped sets Entry.Stopped, which also resets the entry's age.
 	MarkStopped(ctx context.Context, entry Entry) error
-	// Unchanged lists the ids of executions in a state, last written between least and
-	// most ago by the store's clock: some hundred at a time, in no order.
+	// Unchanged lists the IDs of executions in a status that were last written between
+	// least and most ago by the store's clock: about a hundred at a time, in no order.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)
-	// Redispatched reads how often an execution's task was sent again, and how long
-	// ago the last time was: message.ErrNotFound if it never was.
+	// Redispatched reads the re-dispatch count and its age, or returns
+	// message.ErrNotFound.
 	Redispatched(ctx context.Context, id string) (Redispatched, error)
-	// Redispatch counts another time, if nobody else has done so: message.ErrConflict
-	// or message.ErrExists otherwise. An empty ETag is the first time.
+	// Redispatch writes the next count; the ETag is empty for the first. It returns
+	// message.ErrConflict or message.ErrExists if another process wrote it first.
 	Redispatch(ctx context.Context, r Redispatch, unchanged ETag) error
 }
 
-// Redispatched is a count of re-dispatches as one answer of the store showed it.
+// Redispatched is a re-dispatch count as it was read.
 type Redispatched struct {
 	Redispatch Redispatch
 	ETag       ETag

@@ -2,8 +2,7 @@ package execution
 
 import "time"
 
-// Summary is what a list shows of an execution. It is small, whatever the payload
-// and the history are.
+// Summary is an execution in a list. Its size does not depend on the payload or history.
 type Summary struct {
 	ExecutionID string    `json:"executionId"`
 	Type        string    `json:"type"`
@@ -16,8 +15,8 @@ type Summary struct {
 	ETag        ETag      `json:"etag"`
 }
 
-// Filter chooses executions: of any of the states, and of any of the types. None
-// given is all.
+// Filter selects executions with any of the statuses and any of the types. An empty list
+// matches all.
 type Filter struct {
 	Statuses []Status
 	Types    []string

@@ -43,7 +43,7 @@ var (
 type inOneWrite struct{}
 
 func (inOneWrite) Do(r *policy.Request) (*http.Response, error) {
-	if err := cosmos.InOneWrite(r.Raw()); err != nil {
+	if err := cosmos.BufferBody(r.Raw()); err != nil {
 		return nil, err
 	}
 	return r.Next()

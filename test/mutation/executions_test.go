@@ -12,12 +12,12 @@ var ofExecutions = []variant{
 		}
 		return Change{}, Contradiction
 	case Cancelled:`,
-		"execution.TestEveryEventInEveryState",
+		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
 		"E1", "a ticket decides by itself", "cosmos/execution.go",
 		`		condition := "FROM c WHERE c.status = '" + string(change.From) + "'"`, `		condition := "FROM c WHERE true"`,
-		"cosmos.TestAChangeLeavesTheStateThatItSays",
+		"cosmos.TestExecutionStore_ChangeChecksStatusAndRun",
 	},
 	{
 		"E1", "a transition whose answer was lost is not looked after", "orchestrator/orchestrator.go",
@@ -25,15 +25,15 @@ var ofExecutions = []variant{
 		"orchestrator.TestALostAnswerToATransitionIsOneTransition",
 	},
 	{
-		"E1", "a part is joined whether it has ended before or not", "cosmos/parts.go",
-		` + "' AND " + part + ".status = '" + string(execution.Running) + "'")`, ` + "'")`,
-		"cosmos.TestAPartIsJoinedOnceWithoutALook",
+		"E1", "a part is joined whether it has ended before or not", "cosmos/children.go",
+		` + "' AND " + child + ".status = '" + string(execution.Running) + "'")`, ` + "'")`,
+		"cosmos.TestExecutionStore_JoinAppliesOnceWithoutRead",
 	},
 	{
 		"E1", "whoever joins the last part again ends nothing", "execution/join.go",
 		`		change, d := Conclude(parent, now)
 		return change, d, nil`, `		return Change{}, NoOp, nil`,
-		"execution.TestWhatIsJoinedAgainEndsTheWholeIfNobodyHas",
+		"execution.TestJoin_DuplicateFinishesParent",
 	},
 	{
 		"E4", "parts that have all ended end nothing where that was cut off", "orchestrator/join.go",
@@ -71,8 +71,8 @@ var ofExecutions = []variant{
 	},
 	{
 		"E2", "another result is taken for the same", "execution/next.go",
-		`if stands.Result != nil && stands.Result.Digest == c.ResultDigest {`, `if stands.Result != nil {`,
-		"execution.TestEveryEventInEveryState",
+		`if current.Result != nil && current.Result.Digest == c.ResultDigest {`, `if current.Result != nil {`,
+		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
 		"E2", "a contradiction is settled without a trace", "orchestrator/orchestrator.go",
@@ -82,14 +82,14 @@ var ofExecutions = []variant{
 	},
 	{
 		"E3", "a failure wins over a completion", "execution/next.go",
-		`		change.Note.What = "recovered" // the claim completed after all, and the claim is right
+		`		change.Note.What = "recovered" // the claim completed after all, and it is authoritative
 		return change, Transition`, `		return Change{}, NoOp`,
-		"execution.TestEveryEventInEveryState",
+		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
 		"E3", "a failure of an earlier run fails this one", "execution/next.go",
-		`stands.Status == Running && f.Run >= stands.Run:`, `stands.Status == Running && f.Run > 0:`,
-		"execution.TestEveryEventInEveryState",
+		`current.Status == Running && f.Run >= current.Run:`, `current.Status == Running && f.Run > 0:`,
+		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
 		"E3", "a failure of an earlier run fails this one where its ticket fits", "cosmos/execution.go",
@@ -170,8 +170,8 @@ var ofExecutions = []variant{
 	},
 	{
 		"E5", "a re-dispatch waits as long every time", "execution/redispatch.go",
-		`if wait *= 2; wait`, `if wait`,
-		"execution.TestReDispatchesBackOffByDoubling",
+		`.Delay(counted.Count-1)`, `.Delay(0)`,
+		"execution.TestRedispatch_WaitDoubles",
 	},
 	{
 		"E6", "an entry is forgotten although its task was not sent", "orchestrator/dispatch.go",
@@ -185,13 +185,13 @@ var ofExecutions = []variant{
 	},
 	{
 		"E7", "a replay after an unknown outcome needs no assertion", "execution/operator.go",
-		`case stands.Uncertain() && !asserted:`, `case stands.Uncertain() && !asserted && stands.Run > 1<<20:`,
-		"execution.TestWhatAnOperatorMayDoInEveryState",
+		`case current.Uncertain() && !asserted:`, `case current.Uncertain() && !asserted && current.Run > 1<<20:`,
+		"execution.TestOperator_EveryActionInEveryStatus",
 	},
 	{
 		"E7", "a replay does not wait for the last call", "execution/operator.go",
-		`now.Before(stands.EndedAt.Add(settle)):`, `now.Before(stands.EndedAt):`,
-		"execution.TestAnUncertainFailureIsNotReplayedTooSoon",
+		`now.Before(current.EndedAt.Add(inFlight)):`, `now.Before(current.EndedAt):`,
+		"execution.TestReplay_WaitsAfterUncertainFailure",
 	},
 	{
 		"E7", "an execution is resolved and its claim is not", "orchestrator/resolve.go",
@@ -235,9 +235,9 @@ var ofExecutions = []variant{
 	},
 	{
 		"E8", "a cancelled execution is completed after all", "execution/next.go",
-		`		return record(stands, Note{At: now, What: "completed after cancel", Run: c.Run, Fence: c.Fence, Detail: c.ResultRef})`,
+		`		return record(current, Note{At: now, What: "completed after cancel", Run: c.Run, Fence: c.Fence, Detail: c.ResultRef})`,
 		`		return change, Transition`,
-		"execution.TestEveryEventInEveryState",
+		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
 		"O3", "the list is in the order of changes", "api/index.go",
@@ -285,7 +285,7 @@ var ofExecutions = []variant{
 		"orchestrator.TestParent_FollowsReplayedChild",
 	},
 	{
-		"E9", "a late failure overwrites a child's later run", "cosmos/parts.go",
+		"E9", "a late failure overwrites a child's later run", "cosmos/children.go",
 		`".run <= " + strconv.Itoa(j.Part.Run)`, `".run >= 1"`,
 		"orchestrator.TestParent_IgnoresFailureThatAReplayOvertook",
 	},

@@ -7,13 +7,11 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
-	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/execution"
-	"oneeffect/internal/message"
 )
 
-// summary is what is read of an execution's document to list it.
+// summary holds the fields of an execution that a list needs.
 type summary struct {
 	Kind        string             `json:"kind"`
 	ExecutionID string             `json:"executionId"`
@@ -27,13 +25,13 @@ type summary struct {
 	ETag        execution.ETag     `json:"_etag"`
 }
 
-// summaries reads documents, and passes over what is no execution.
+// summaries decodes executions and skips other kinds of document.
 func summaries(documents [][]byte) ([]execution.Summary, error) {
 	list := make([]execution.Summary, 0, len(documents))
 	for _, document := range documents {
 		var s summary
-		if err := json.Unmarshal(document, &s); err != nil {
-			return nil, fmt.Errorf("decode: %w: %w", message.ErrRefused, err)
+		if err := unmarshal(document, &s); err != nil {
+			return nil, err
 		}
 		if s.Kind != execution.KindExecution {
 			continue
@@ -50,9 +48,9 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 	return list, nil
 }
 
-// Older lists executions that were created before a whole second. The times of the
-// documents have a varying number of digits, so they are compared as texts up to
-// their second: what begins with it is later.
+// Older lists executions created before a whole second. Stored times have a varying
+// number of fractional digits, so they are compared as text with the second alone, which
+// sorts before every time within it.
 func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error) {
 	const second = "2006-01-02T15:04:05"
 	parameters := []azcosmos.QueryParameter{
@@ -64,12 +62,12 @@ func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution
 		parameters = append(parameters, azcosmos.QueryParameter{Name: "@since", Value: f.Since.UTC().Format(second)})
 		where += " AND c.createdAt >= @since"
 	}
-	oneOf := func(member string, values []string) {
+	oneOf := func(field string, values []string) {
 		var alternatives []string
 		for _, v := range values {
 			name := fmt.Sprintf("@p%d", len(parameters))
 			parameters = append(parameters, azcosmos.QueryParameter{Name: name, Value: v})
-			alternatives = append(alternatives, member+" = "+name)
+			alternatives = append(alternatives, field+" = "+name)
 		}
 		if len(alternatives) > 0 {
 			where += " AND (" + strings.Join(alternatives, " OR ") + ")"
@@ -83,19 +81,19 @@ func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution
 	oneOf("c.type", f.Types)
 	o := &operation{name: "list older executions"}
 	err = s.d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		answer, err := items.NewQueryItemsPager(
+		response, err := items.NewQueryItemsPager(
 			"SELECT c.kind, c.executionId, c.type, c.status, c.run, c.createdAt, c.runAt, c.endedAt, c.failure, c._etag FROM c WHERE "+where,
 			azcosmos.NewPartitionKey(),
-			&azcosmos.QueryOptions{PageSizeHint: int32(limit), ContinuationToken: sessionOption(after), QueryParameters: parameters},
+			&azcosmos.QueryOptions{PageSizeHint: int32(limit), ContinuationToken: optional(after), QueryParameters: parameters},
 		).NextPage(ctx)
 		if err != nil {
 			return err
 		}
 		next = ""
-		if answer.ContinuationToken != nil {
-			next = *answer.ContinuationToken
+		if response.ContinuationToken != nil {
+			next = *response.ContinuationToken
 		}
-		page, err = summaries(answer.Items)
+		page, err = summaries(response.Items)
 		return err
 	})
 	if err != nil {
@@ -104,9 +102,8 @@ func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution
 	return page, next, nil
 }
 
-// Outbox lists the outbox entries of one execution: one for a run that was not sent yet,
-// or one for each part that was not begun (execution.MaxParts). The service may end a
-// page anywhere, and go on.
+// Outbox lists the outbox entries of one execution, such as an unsent run, or each child
+// that has not started.
 func (s *ExecutionStore) Outbox(ctx context.Context, id string) ([]execution.Entry, error) {
 	return readKind[execution.Entry](ctx, s.newRead(id), "read the outbox of", execution.KindOutbox)
 }
@@ -116,10 +113,10 @@ func readKind[T any](ctx context.Context, r *executionRead, name, kind string) (
 	var all []T
 	err := r.do(ctx, operation{name: name}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		pages := items.NewQueryItemsPager("SELECT * FROM c WHERE c.kind = @kind", r.key(), &azcosmos.QueryOptions{
-			PageSizeHint: listedPage, SessionToken: sessionOption(r.session),
+			PageSizeHint: pageSize, SessionToken: optional(r.session),
 			QueryParameters: []azcosmos.QueryParameter{{Name: "@kind", Value: kind}},
 		})
-		for n := 0; pages.More() && n < emptyPages; n++ {
+		for n := 0; pages.More() && n < maxPages; n++ {
 			page, err := pages.NextPage(ctx)
 			if err != nil {
 				return err

@@ -24,17 +24,17 @@ import (
 // join sees every result.
 
 const (
-	partGroupPrefix = "~parts:"
-	kindPartGroup   = "parts"
+	childGroupPrefix = "~parts:"
+	kindChildGroup   = "parts"
 )
 
-type partGroup struct {
+type childGroup struct {
 	companion
-	First   int           `json:"first"`   // index of the child in the first slot
-	Results []*partResult `json:"results"` // nil: still running
+	First   int            `json:"first"`   // index of the child in the first slot
+	Results []*childResult `json:"results"` // nil: still running
 }
 
-type partResult struct {
+type childResult struct {
 	Status execution.Status `json:"status"`
 	Run    int              `json:"run"`
 	Ref    string           `json:"resultRef,omitzero"`
@@ -43,21 +43,23 @@ type partResult struct {
 	Note   execution.Note   `json:"note,omitzero"`
 }
 
-func partGroupID(index int) string { return partGroupPrefix + strconv.Itoa(index/execution.GroupSize) }
+func childGroupID(index int) string {
+	return childGroupPrefix + strconv.Itoa(index/execution.GroupSize)
+}
 
-func (d *executionDocument) newPartGroups() ([][]byte, error) {
+func (d *executionDocument) newChildGroups() ([][]byte, error) {
 	var groups [][]byte
 	for first := execution.GroupSize; first < len(d.Tasks); first += execution.GroupSize {
-		group, err := encode(partGroup{
-			companion: companionOf(d.Execution, partGroupID(first), kindPartGroup),
-			First:     first, Results: make([]*partResult, min(execution.GroupSize, len(d.Tasks)-first)),
+		group, err := encode(childGroup{
+			companion: companionOf(d.Execution, childGroupID(first), kindChildGroup),
+			First:     first, Results: make([]*childResult, min(execution.GroupSize, len(d.Tasks)-first)),
 		})
 		if err != nil {
 			return nil, err
 		}
 		groups = append(groups, group)
 	}
-	d.PartGroups = len(groups)
+	d.ChildGroups = len(groups)
 	return groups, nil
 }
 
@@ -72,41 +74,41 @@ func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined
 	if j.Index >= execution.GroupSize && j.Part.ExecutionID == id+":"+strconv.Itoa(j.Index) {
 		full, err := r.joinGroup(ctx, name, j, n)
 		if full {
-			return r.run(ctx, r.readMain, r.readPartGroups)
+			return r.run(ctx, r.readMain, r.readChildGroups)
 		}
 		if !errors.Is(err, message.ErrNotFound) { // a parent of format version 1 has no groups
 			return execution.Stored{}, err
 		}
 	}
-	var p patching
-	part := "c.tasks[" + strconv.Itoa(j.Index) + "]"
-	p.SetCondition("FROM c WHERE " + part + ".run <= " + strconv.Itoa(j.Part.Run) + " AND " + part + ".executionId = '" + j.Part.ExecutionID + "' AND " + part + ".status = '" + string(execution.Running) + "'")
+	var p patchBuilder
+	child := "c.tasks[" + strconv.Itoa(j.Index) + "]"
+	p.SetCondition("FROM c WHERE " + child + ".run <= " + strconv.Itoa(j.Part.Run) + " AND " + child + ".executionId = '" + j.Part.ExecutionID + "' AND " + child + ".status = '" + string(execution.Running) + "'")
 	p.join(j)
 	p.note(n)
 	if err := r.patch(ctx, name, id, p, r.decodeMain); err != nil {
 		return execution.Stored{}, err
 	}
 	running := slices.IndexFunc(r.doc.Tasks, func(p execution.Child) bool { return p.Status == execution.Running })
-	if r.doc.PartGroups > 0 && 0 <= running && running < execution.GroupSize {
+	if r.doc.ChildGroups > 0 && 0 <= running && running < execution.GroupSize {
 		return execution.Stored{}, nil
 	}
-	return r.run(ctx, r.readPartGroups)
+	return r.run(ctx, r.readChildGroups)
 }
 
 func (r *executionRead) joinGroup(ctx context.Context, name string, j execution.Joined, n execution.Note) (full bool, err error) {
-	var p patching
+	var p patchBuilder
 	slot := strconv.Itoa(j.Index % execution.GroupSize)
 	p.SetCondition("FROM c WHERE IS_NULL(c.results[" + slot + "])")
-	p.set("/results/"+slot, partResult{Status: j.Part.Status, Run: j.Part.Run, Ref: j.Part.Ref, Digest: j.Part.Digest, Reason: j.Part.Reason, Note: n})
-	var group partGroup
-	err = r.patch(ctx, name, partGroupID(j.Index), p, func(response azcosmos.ItemResponse) error { return unmarshal(response.Value, &group) })
+	p.set("/results/"+slot, childResult{Status: j.Part.Status, Run: j.Part.Run, Ref: j.Part.Ref, Digest: j.Part.Digest, Reason: j.Part.Reason, Note: n})
+	var group childGroup
+	err = r.patch(ctx, name, childGroupID(j.Index), p, func(response azcosmos.ItemResponse) error { return unmarshal(response.Value, &group) })
 	return err == nil && !slices.Contains(group.Results, nil), err
 }
 
 // patch changes one document of the partition and passes the result to read.
-func (r *executionRead) patch(ctx context.Context, name, item string, p patching, read func(azcosmos.ItemResponse) error) error {
-	if p.failed != nil {
-		return fmt.Errorf("%s %s: %w", name, r.id, p.failed)
+func (r *executionRead) patch(ctx context.Context, name, item string, p patchBuilder, read func(azcosmos.ItemResponse) error) error {
+	if p.err != nil {
+		return fmt.Errorf("%s %s: %w", name, r.id, p.err)
 	}
 	return r.do(ctx, operation{name: name, write: true}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		response, err := items.PatchItem(ctx, r.key(), item, p.PatchOperations, &azcosmos.ItemOptions{EnableContentResponseOnWrite: true})
@@ -120,16 +122,16 @@ func (r *executionRead) patch(ctx context.Context, name, item string, p patching
 	})
 }
 
-// readPartGroups merges the groups into the parent.
-func (r *executionRead) readPartGroups(ctx context.Context) error {
-	if r.doc.PartGroups == 0 {
+// readChildGroups merges the groups into the parent.
+func (r *executionRead) readChildGroups(ctx context.Context) error {
+	if r.doc.ChildGroups == 0 {
 		return nil
 	}
-	groups, err := readKind[partGroup](ctx, r, "load the child results of", kindPartGroup)
+	groups, err := readKind[childGroup](ctx, r, "load the child results of", kindChildGroup)
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(groups, func(a, b partGroup) int { return a.First - b.First })
+	slices.SortFunc(groups, func(a, b childGroup) int { return a.First - b.First })
 	merged := 0
 	for _, group := range groups {
 		for slot, result := range group.Results {
@@ -142,13 +144,13 @@ func (r *executionRead) readPartGroups(ctx context.Context) error {
 	if status := r.doc.Status; merged > 0 && (status == execution.Running || status == execution.Cancelled) {
 		r.etag = execution.ETag(strings.TrimSuffix(string(r.etag), `"`) + progressMark + strconv.Itoa(merged) + `"`)
 	}
-	if len(groups) < r.doc.PartGroups {
-		return r.missing(partGroupPrefix + "N")
+	if len(groups) < r.doc.ChildGroups {
+		return r.missing(childGroupPrefix + "N")
 	}
 	return nil
 }
 
-func (d *executionDocument) merge(i int, result partResult) {
+func (d *executionDocument) merge(i int, result childResult) {
 	if p := &d.Tasks[i]; p.Status == execution.Running && p.Run <= result.Run {
 		p.Status, p.Run, p.Ref, p.Digest, p.Reason = result.Status, result.Run, result.Ref, result.Digest, result.Reason
 	}
