@@ -178,13 +178,13 @@ func TestClaimStore_AgeIsDateMinusTimestamp(t *testing.T) { // C6, K4
 		wantAge(0)
 		time.Sleep(90 * time.Second)
 		wantAge(90 * time.Second)
-		w.hub.Jump(4 * time.Minute) // only the clock of Cosmos DB moves
+		w.Hub.Jump(4 * time.Minute) // only the clock of Cosmos DB moves
 		wantAge(330 * time.Second)
 		if _, err := record.Replace(t.Context(), sample("82f3"), etag); err != nil {
 			t.Fatal(err)
 		}
 		wantAge(0)
-		w.hub.Jump(-10 * time.Second)
+		w.Hub.Jump(-10 * time.Second)
 		wantAge(-10 * time.Second)
 	})
 }
@@ -196,7 +196,6 @@ func TestClaimStore_RejectsResponseWithoutDate(t *testing.T) { // C6, K4
 			t.Fatal(err)
 		}
 		db := w.open(func(o *cosmos.Options) { o.Transport = dateless{w.wire} })
-		defer db.Close()
 		_, err := db.Claims().Record("82f3").Read(t.Context())
 		wantError(t, err, message.ErrRefused)
 	})
@@ -205,7 +204,7 @@ func TestClaimStore_RejectsResponseWithoutDate(t *testing.T) { // C6, K4
 func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims"}, When: "after", Do: "hold"})
+		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims"}, When: "after", Do: "hold"})
 		wait := w.whileHeld(rule, control.Release{Action: "drop"})
 		record := w.db.Claims().Record("82f3")
 		_, err := record.Create(t.Context(), sample("82f3"))
@@ -217,7 +216,7 @@ func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
 			t.Fatalf("the write was not applied: %v", err)
 		}
 
-		rule = w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "replace", Key: "82f3"}, When: "after", Do: "hold"})
+		rule = w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "replace", Key: "82f3"}, When: "after", Do: "hold"})
 		wait = w.whileHeld(rule, control.Release{Action: "answer", Status: 503})
 		stored.Claim.W = "renewed"
 		_, err = record.Replace(t.Context(), stored.Claim, stored.ETag)
@@ -232,7 +231,7 @@ func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
 func TestWrite_LostRequestIsUnknown(t *testing.T) { // C9, K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create"}, When: "before", Do: "hold"})
+		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create"}, When: "before", Do: "hold"})
 		wait := w.whileHeld(rule, control.Release{Action: "drop"})
 		record := w.db.Claims().Record("82f3")
 		_, err := record.Create(t.Context(), sample("82f3"))
@@ -247,7 +246,7 @@ func TestWrite_LostRequestIsUnknown(t *testing.T) { // C9, K1
 func TestOperation_TimesOut(t *testing.T) { // H5, K3
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "hold"})
+		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "hold"})
 		record := w.db.Claims().Record("82f3")
 		start := time.Now()
 		_, err := record.Create(t.Context(), sample("82f3"))
@@ -255,10 +254,10 @@ func TestOperation_TimesOut(t *testing.T) { // H5, K3
 		if took := time.Since(start); took != 10*time.Second {
 			t.Errorf("the create took %v, want its timeout of 10s", took)
 		}
-		if err := w.hub.WaitPeerGone(t.Context(), rule); err != nil {
+		if err := w.Hub.WaitPeerGone(t.Context(), rule); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.hub.Disarm(rule); err != nil {
+		if err := w.Hub.Disarm(rule); err != nil {
 			t.Fatal(err)
 		}
 		_, err = record.Read(t.Context())
@@ -273,19 +272,19 @@ func TestThrottling_IsRetriedUntilTimeout(t *testing.T) { // K1
 			Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "answer", Status: 429,
 			RetryAfter: control.Duration(50 * time.Millisecond), Times: 12,
 		}
-		rule := w.arm(throttled)
+		rule := w.Arm(throttled)
 		record := w.db.Claims().Record("82f3")
 		etag, err := record.Create(t.Context(), sample("82f3"))
 		if err != nil {
 			t.Fatalf("12 short waits exhausted the retries: %v", err)
 		}
-		if err := w.hub.Disarm(rule); err != nil {
+		if err := w.Hub.Disarm(rule); err != nil {
 			t.Fatal(err)
 		}
 
 		w.wire.reset()
 		throttled.Times = 0
-		w.arm(throttled)
+		w.Arm(throttled)
 		start := time.Now()
 		_, err = record.Replace(t.Context(), sample("82f3"), etag)
 		wantError(t, err, message.ErrTransient)
@@ -301,8 +300,7 @@ func TestThrottling_ReportsEveryAttempt(t *testing.T) {
 		w := newWorld(t)
 		calls := 0
 		db := w.open(func(o *cosmos.Options) { o.Throttled = func() { calls++ } })
-		defer db.Close()
-		w.arm(control.Rule{
+		w.Arm(control.Rule{
 			Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "answer", Status: 429,
 			RetryAfter: control.Duration(50 * time.Millisecond), Times: 3,
 		})
@@ -318,7 +316,7 @@ func TestThrottling_ReportsEveryAttempt(t *testing.T) {
 func TestThrottling_LongDelayIsTransient(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.arm(control.Rule{
+		w.Arm(control.Rule{
 			Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "answer", Status: 429,
 			RetryAfter: control.Duration(20 * time.Second),
 		})

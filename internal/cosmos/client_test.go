@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"sync"
@@ -73,7 +72,6 @@ func TestDiscovery_IsRetriedAfterFailure(t *testing.T) { // K7
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				db := w.open(nil)
-				defer db.Close()
 				w.wire.intercept(c.down)
 				w.wire.reset()
 				start := time.Now()
@@ -97,7 +95,6 @@ func TestDiscovery_IsSharedByConcurrentOperations(t *testing.T) { // K7
 		w := newWorld(t)
 		var logged strings.Builder
 		db := w.open(func(o *cosmos.Options) { o.Log = slog.New(slog.NewTextHandler(&logged, nil)) })
-		defer db.Close()
 		w.wire.intercept(silent)
 		w.wire.reset()
 		var waiting sync.WaitGroup
@@ -181,7 +178,6 @@ func TestOperation_WrongKeyIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		db := w.open(func(o *cosmos.Options) { o.Key = "d3Jvbmc=" })
-		defer db.Close()
 		_, err := db.Claims().Record("82f3").Read(t.Context())
 		wantError(t, err, message.ErrRefused)
 	})
@@ -190,11 +186,10 @@ func TestOperation_WrongKeyIsRefused(t *testing.T) {
 func TestWrite_FromIsolatedProcessIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.hub.Isolate("worker-1")
+		w.Hub.Isolate("worker-1")
 		_, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))
 		wantError(t, err, message.ErrUnknown)
 		other := w.open(func(o *cosmos.Options) { o.ApplicationID = "worker-2" })
-		defer other.Close()
 		_, err = other.Claims().Record("82f3").Read(t.Context())
 		wantError(t, err, message.ErrNotFound)
 	})
@@ -241,16 +236,14 @@ func (c conn) ReadFrom(r io.Reader) (int64, error) {
 
 func TestBufferBody_SendsRequestInOneWrite(t *testing.T) {
 	w := newWorld(t)
-	listener := httptest.NewServer(w.server)
-	defer listener.Close()
+	endpoint := w.ListenHTTP(w.Cosmos)
 	var writes atomic.Int32
 	transport := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, network, address)
 		return conn{c, &writes}, err
 	}}
 	defer transport.CloseIdleConnections()
-	db := w.open(func(o *cosmos.Options) { o.Endpoint, o.Transport = listener.URL, &http.Client{Transport: transport} })
-	defer db.Close()
+	db := w.open(func(o *cosmos.Options) { o.Endpoint, o.Transport = endpoint, &http.Client{Transport: transport} })
 	record := db.Claims().Record("82f3")
 	c := sample("82f3")
 	etag, err := record.Create(t.Context(), c) // and the first discovery

@@ -27,7 +27,6 @@ func TestCheckClock_DetectsMissingDate(t *testing.T) { // C6 K4
 			t.Errorf("with a Date: %v", err)
 		}
 		db := w.open(func(o *cosmos.Options) { o.Transport = dateless{w.wire} })
-		defer db.Close()
 		if err := db.Claims().CheckClock(t.Context()); !errors.Is(err, cosmos.ErrNoClock) {
 			t.Errorf("without: %v, want ErrNoClock", err)
 		}

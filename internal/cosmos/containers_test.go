@@ -74,11 +74,11 @@ func TestClaimStore_ClaimExpiresByItsTTL(t *testing.T) { // C3: while the claim 
 		if _, err := record.Create(t.Context(), sample("82f3")); err != nil {
 			t.Fatal(err)
 		}
-		w.hub.Jump(30*24*time.Hour - time.Minute)
+		w.Hub.Jump(30*24*time.Hour - time.Minute)
 		if _, err := record.Read(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		w.hub.Jump(2 * time.Minute)
+		w.Hub.Jump(2 * time.Minute)
 		_, err := record.Read(t.Context())
 		wantError(t, err, message.ErrNotFound)
 	})
@@ -125,7 +125,7 @@ func TestSetup_ReportsEveryDifference(t *testing.T) {
 
 func (w *world) createContainer(p azcosmos.ContainerProperties) {
 	w.t.Helper()
-	database, err := w.raw().NewDatabase(cosmos.DefaultDatabase)
+	database, err := w.CosmosSDK("sdk").NewDatabase(cosmos.DefaultDatabase)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -138,7 +138,6 @@ func TestSetup_WithCredentialOnlyCompares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
 		db := w.open(func(o *cosmos.Options) { o.Key, o.Credential = "", token{} })
-		defer db.Close()
 		err := db.Setup(t.Context())
 		if !errors.Is(err, cosmos.ErrDiffers) {
 			t.Fatalf("got %v, want ErrDiffers", err)

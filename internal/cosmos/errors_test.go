@@ -125,7 +125,6 @@ func TestErrors_WrongKeyNamesTheFix(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		db := w.open(func(o *cosmos.Options) { o.Key = "d3Jvbmc=" })
-		defer db.Close()
 		_, err := db.Claims().Record("82f3").Read(t.Context())
 		wantError(t, err, message.ErrRefused)
 		if !strings.Contains(err.Error(), "correct COSMOS_KEY") {
@@ -290,7 +289,7 @@ func TestWrite_NeverResentAfterLostResponse(t *testing.T) { // K1, K2
 func TestRead_LastAttemptDecides(t *testing.T) { // K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: 500, Times: 1})
+		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: 500, Times: 1})
 		_, err := w.db.Claims().Record("82f3").Read(t.Context())
 		wantError(t, err, message.ErrNotFound)
 		w.wire.wantOperations(t, 2)

@@ -100,7 +100,7 @@ func TestExecutionStore_FailedCreateWritesNothing(t *testing.T) { // E6
 func TestExecutionStore_LostCreateIsUnknownAndAtomic(t *testing.T) { // E6, K1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		rule := w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: "after", Do: "hold"})
+		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: "after", Do: "hold"})
 		wait := w.whileHeld(rule, control.Release{Action: "drop"})
 		e, entry := sampleExecution("e1")
 		_, err := w.db.Executions().Create(t.Context(), e, entry)
@@ -264,7 +264,7 @@ func TestExecutionStore_ListsByStatusAndLastWrite(t *testing.T) { // E4 E5, K4
 		}, ended); err != nil {
 			t.Fatal(err)
 		}
-		w.hub.Jump(time.Minute)
+		w.Hub.Jump(time.Minute)
 		w.create("young")
 		unchanged := func(in execution.Status, least, most time.Duration) map[string]bool {
 			found := map[string]bool{}
@@ -312,7 +312,7 @@ func TestExecutionStore_RedispatchKeepsExecutionETag(t *testing.T) { // E5
 			t.Fatal(err)
 		}
 		wantError(t, w.db.Executions().Redispatch(t.Context(), first, ""), message.ErrExists)
-		w.hub.Jump(time.Minute)
+		w.Hub.Jump(time.Minute)
 		counted, err := w.db.Executions().Redispatched(t.Context(), "e1")
 		if err != nil || counted.Redispatch != first || counted.Age != time.Minute {
 			t.Errorf("%+v, %v, want %+v a minute ago", counted, err, first)

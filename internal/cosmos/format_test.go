@@ -33,13 +33,6 @@ func newUnmarkedWorld(t *testing.T, used ...string) *world {
 	return w
 }
 
-// process opens another client until the test ends.
-func (w *world) process(change func(*cosmos.Options)) *cosmos.Database {
-	db := w.open(change)
-	w.t.Cleanup(db.Close)
-	return db
-}
-
 func wantFormat(t *testing.T, db *cosmos.Database, want int) {
 	t.Helper()
 	if got, err := db.Format(t.Context()); got != want || err != nil {
@@ -56,7 +49,7 @@ func TestFormat_EmptyDatabaseStartsAndStaysAt2(t *testing.T) {
 		if _, err := w.db.Claims().Record("a").Create(t.Context(), sample("a")); err != nil {
 			t.Fatal(err)
 		}
-		wantFormat(t, w.process(nil), 2)
+		wantFormat(t, w.open(nil), 2)
 		time.Sleep(time.Hour)
 		w.wire.reset()
 		wantFormat(t, w.db, 2)
@@ -72,7 +65,7 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Hour) // the data expires
-			api := w.process(nil)
+			api := w.open(nil)
 			if err := api.RequireFormat2(t.Context(), "runAt"); !errors.Is(err, message.ErrUpgradeRequired) {
 				t.Fatalf("got %v, want ErrUpgradeRequired", err)
 			}
@@ -82,7 +75,7 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 			}
 			w.wire.wantOperations(t, 1)
 			for _, want := range []bool{true, false} {
-				if changed, err := w.process(nil).Upgrade(t.Context()); changed != want || err != nil {
+				if changed, err := w.open(nil).Upgrade(t.Context()); changed != want || err != nil {
 					t.Fatalf("Upgrade = %v, %v; want %v", changed, err, want)
 				}
 			}
@@ -108,7 +101,7 @@ func (w *world) workerRole(o *cosmos.Options) {
 func TestFormat_WorkerLeavesTheDecisionToTheOrchestrator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newUnmarkedWorld(t)
-		worker := w.process(w.workerRole)
+		worker := w.open(w.workerRole)
 		wantFormat(t, worker, 1)
 		wantFormat(t, w.db, 2)
 		time.Sleep(cosmos.FormatRefresh)
@@ -119,7 +112,7 @@ func TestFormat_WorkerLeavesTheDecisionToTheOrchestrator(t *testing.T) {
 func TestFormat_WorkerOnlyDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newAccount(t)
-		worker := w.process(func(o *cosmos.Options) { w.workerRole(o); o.ClaimsOnly = true })
+		worker := w.open(func(o *cosmos.Options) { w.workerRole(o); o.ClaimsOnly = true })
 		if err := worker.Setup(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +126,7 @@ func TestFormat_WorkerOnlyDatabase(t *testing.T) {
 func TestContainerNames_DeploymentsShareADatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		blue := w.process(func(o *cosmos.Options) {
+		blue := w.open(func(o *cosmos.Options) {
 			o.Containers = cosmos.ContainerNames{Claims: "blue-claims", Executions: "blue-executions"}
 		})
 		if _, err := blue.Claims().Record("a").Create(t.Context(), sample("a")); err == nil || !strings.Contains(err.Error(), `container "blue-claims"`) {

@@ -84,7 +84,7 @@ func TestOutbox_DeletingMissingEntrySucceeds(t *testing.T) { // E6
 		}
 		w.wantUnsent(0)
 
-		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "delete"}, Do: "answer", Status: 404, Condition: "NotFound/1002"})
+		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "delete"}, Do: "answer", Status: 404, Condition: "NotFound/1002"})
 		err := w.db.Executions().Sent(t.Context(), entry)
 		wantError(t, err, message.ErrTransient) // this 404 comes from a lagging replica
 	})
@@ -99,7 +99,7 @@ func TestOutbox_AgeUsesCosmosClock(t *testing.T) { // E6, K4
 		w.wantUnsent(0, "e1", "e2")
 		w.wantUnsent(30*time.Second, "e1")
 		w.wantUnsent(time.Minute)
-		w.hub.Jump(time.Minute)
+		w.Hub.Jump(time.Minute)
 		w.wantUnsent(time.Minute, "e1", "e2")
 	})
 }

@@ -112,10 +112,10 @@ func TestSeparatePayload_Retention(t *testing.T) {
 func TestLoadLatest_FindsWhatAnotherProcessJustCreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		if err := w.hub.SetLag("executions", control.Lag{Commits: 10}); err != nil {
+		if err := w.Hub.SetLag("executions", control.Lag{Commits: 10}); err != nil {
 			t.Fatal(err)
 		}
-		etag, other := w.create("e1"), w.process(nil).Executions()
+		etag, other := w.create("e1"), w.open(nil).Executions()
 		_, err := other.Load(t.Context(), "e1")
 		wantError(t, err, message.ErrNotFound)
 		if found, err := other.LoadLatest(t.Context(), "e1"); err != nil || found.ETag != etag {

@@ -135,7 +135,7 @@ func TestReceiptStore_LostWriteIsUnknownAndSentOnce(t *testing.T) { // R6, K1, K
 				w := newWorld(t)
 				store := w.db.Receipts(inventory.Layout)
 				etag := insert(t, store, "sku-42", receipt.Item{State: inventory.State(100), Version: 9})
-				w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: when, Do: "drop"})
+				w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: when, Do: "drop"})
 				w.wire.reset()
 				_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10}, etag)
 				wantError(t, err, message.ErrUnknown)
@@ -158,7 +158,7 @@ func TestReceiptStore_ErrorsByStatus(t *testing.T) { // K1
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, Do: "answer", Status: status, RetryAfter: control.Duration(time.Second)})
+				w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, Do: "answer", Status: status, RetryAfter: control.Duration(time.Second)})
 				wantError(t, w.db.Receipts(inventory.Layout).Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)), want)
 			})
 		})
@@ -173,7 +173,7 @@ func TestReceiptStore_ReceiptExpiresButItemDoesNot(t *testing.T) {
 		if err := store.Reject(t.Context(), "sku-42", sold(receipt.OutcomeStale)); err != nil {
 			t.Fatal(err)
 		}
-		w.hub.Jump(60*24*time.Hour + time.Second)
+		w.Hub.Jump(60*24*time.Hour + time.Second)
 		_, err := store.Receipt(t.Context(), "sku-42", soldKey)
 		wantError(t, err, message.ErrNotFound)
 		if stored, err := store.Item(t.Context(), "sku-42"); err != nil || inventory.Stock(stored.Item) != 100 {
@@ -213,7 +213,7 @@ func TestReceiptStore_Check(t *testing.T) {
 		if err := w.db.Receipts(inventory.Layout).Check(t.Context()); err != nil {
 			t.Errorf("with a working store: %v", err)
 		}
-		w.arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: http.StatusForbidden})
+		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: http.StatusForbidden})
 		wantError(t, w.db.Receipts(inventory.Layout).Check(t.Context()), message.ErrRefused)
 	})
 }

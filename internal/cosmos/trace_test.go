@@ -36,7 +36,6 @@ func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) { // K8
 	db := w.open(func(o *cosmos.Options) {
 		o.Tracing, o.Meter = traces.Azure(), sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
 	})
-	defer db.Close()
 	ctx, request := traces.Traces.Tracer("test").Start(t.Context(), "process tasks")
 	record := db.Claims().Record("82f3")
 	if _, err := record.Create(ctx, claim.Claim{ID: "82f3", Status: claim.StatusInProgress, TTL: 60}); err != nil {
@@ -100,11 +99,9 @@ func TestTelemetry_UnsampledOperationHasOnlyMetrics(t *testing.T) { // K8
 	spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
 	traces := telemetry.Providers{Traces: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans), sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.AlwaysSample())))}
 	silent := w.open(nil)
-	defer silent.Close()
 	db := w.open(func(o *cosmos.Options) {
 		o.Tracing, o.Meter = traces.Azure(), sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
 	})
-	defer db.Close()
 	elsewhere := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}, Remote: true})
 	unsampled, _ := traces.Traces.Tracer("test").Start(trace.ContextWithSpanContext(t.Context(), elsewhere), "process tasks")
 	read := func(ctx context.Context, db *cosmos.Database) func() {
@@ -138,9 +135,8 @@ func TestTelemetry_CountsThrottledAttemptsAndFailedBatches(t *testing.T) { // K8
 		db := w.open(func(o *cosmos.Options) {
 			o.Meter = sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
 		})
-		defer db.Close()
 		pair := func(status, times int) error {
-			w.arm(control.Rule{
+			w.Arm(control.Rule{
 				Match: control.Match{Service: "cosmos", Entity: "inventory", Operation: "batch"}, Do: "answer", Status: status, Times: times, RetryAfter: control.Duration(time.Second),
 			})
 			_, err := db.Receipts(inventory.Layout).Insert(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{State: inventory.State(97), Version: 10})
@@ -175,7 +171,6 @@ func TestTelemetry_RolledBackBatchUsesOperationStatus(t *testing.T) { // K8
 				o.Meter = sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
 				o.Throttled = func() { calls++ }
 			})
-			defer db.Close()
 			rolledBack := respondWith(http.StatusMultiStatus, "", test.results)
 			w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 				response, err := rolledBack(r)

@@ -2,128 +2,71 @@ package cosmos_test
 
 import (
 	"context"
-	"fmt"
-	"hash/fnv"
 	"net/http"
 	"sync"
 	"testing"
-	"time"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/cosmos"
+	"oneeffect/test/fixture"
 )
 
-// world is an account, its control and a client that is set up.
+// world is a fixture with a client whose requests are recorded.
 type world struct {
-	t      *testing.T
-	hub    *control.Hub
-	server *emulator.Server
-	wire   *wire
-	db     *cosmos.Database
+	*fixture.Fixture
+	t    *testing.T
+	wire *wire
+	db   *cosmos.Database
 }
 
-// newWorld makes an account whose database is as it must be.
+// newWorld returns an account whose database is set up.
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	w := newAccount(t)
-	if err := w.db.Setup(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	w.Must(w.db.Setup(t.Context())) // through w.db, so that it has discovered the account
 	w.wire.reset()
 	return w
 }
 
-// newAccount makes an empty account and a client of it.
+// newAccount returns an empty account.
 func newAccount(t *testing.T) *world {
 	t.Helper()
-	hub := control.New()
-	server := emulator.New(hub, emulator.Options{})
-	w := &world{t: t, hub: hub, server: server, wire: &wire{next: server.Transport()}}
+	f := fixture.New(t, fixture.Options{NoDatabase: true})
+	w := &world{Fixture: f, t: t, wire: &wire{next: f.Cosmos.Transport()}}
 	w.db = w.open(nil)
-	t.Cleanup(func() {
-		w.db.Close()
-		hub.Close()
-		if err := server.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	return w
 }
 
-// open opens another client of the account.
+// open opens another recorded client. change may be nil.
 func (w *world) open(change func(*cosmos.Options)) *cosmos.Database {
 	w.t.Helper()
-	o := cosmos.Options{
-		Endpoint: endpoint(w.t), Key: emulator.EmulatorKey, ApplicationID: "worker-1",
-		Transport: w.wire, Timeout: 10 * time.Second,
-	}
-	if change != nil {
-		change(&o)
-	}
-	db, err := cosmos.Open(o)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return db
-}
-
-// endpoint is another one for every test, since the SDK shares caches between the
-// clients of one process.
-func endpoint(t *testing.T) string {
-	h := fnv.New64a()
-	h.Write([]byte(t.Name()))
-	return fmt.Sprintf("http://%x.test:8081/", h.Sum64())
-}
-
-// raw is the SDK itself.
-func (w *world) raw() *azcosmos.Client {
-	w.t.Helper()
-	key, err := azcosmos.NewKeyCredential(emulator.EmulatorKey)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	client, err := azcosmos.NewClientWithKey(endpoint(w.t), key, &azcosmos.ClientOptions{
-		ClientOptions: azcore.ClientOptions{Transport: w.server.Transport()},
+	return w.OpenCosmos("worker-1", func(o *cosmos.Options) {
+		if o.Transport = w.wire; change != nil {
+			change(o)
+		}
 	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(client.Close)
-	return client
 }
 
-// sdk is a container by the SDK, for what the stores do not offer.
+// sdk returns the SDK's client of a container, for what the stores do not offer.
 func (w *world) sdk(container string) *azcosmos.ContainerClient {
 	w.t.Helper()
-	items, err := w.raw().NewContainer(cosmos.DefaultDatabase, container)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	items, err := w.CosmosSDK("sdk").NewContainer(cosmos.DefaultDatabase, container)
+	w.Must(err)
 	return items
 }
 
-func (w *world) arm(r control.Rule) string {
-	w.t.Helper()
-	name, err := w.hub.Arm(r)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return name
-}
-
-// whileHeld does something as soon as a rule holds an operation, and then lets go.
+// whileHeld releases an operation as soon as a rule holds it. It returns a function that
+// waits for that.
 func (w *world) whileHeld(rule string, how control.Release) func() {
 	var done sync.WaitGroup
 	done.Go(func() {
-		if _, err := w.hub.WaitReached(w.t.Context(), rule); err != nil {
+		if _, err := w.Hub.WaitReached(w.t.Context(), rule); err != nil {
 			w.t.Error(err)
 			return
 		}
-		if err := w.hub.Release(rule, how); err != nil {
+		if err := w.Hub.Release(rule, how); err != nil {
 			w.t.Error(err)
 		}
 	})

@@ -7,12 +7,10 @@ import (
 	"testing"
 
 	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/receipt"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
@@ -48,12 +46,7 @@ func (w *world) useContainer(uniqueKey, document string) {
 			w.t.Fatal(err)
 		}
 	}
-	key, err := azcosmos.NewKeyCredential(emulator.EmulatorKey)
-	must(key, err)
-	client, err := azcosmos.NewClientWithKey(fmt.Sprintf("http://owner-%d.test:8081/", endpoints.Add(1)), key,
-		&azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: &http.Client{Transport: w.server.Transport()}}})
-	must(client, err)
-	db, err := client.NewDatabase("oneeffect")
+	db, err := w.CosmosSDK("owner").NewDatabase("oneeffect")
 	must(db, err)
 	must(db.CreateContainer(w.t.Context(), azcosmos.ContainerProperties{
 		ID: "own", PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/sku"}},

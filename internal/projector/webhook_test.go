@@ -296,7 +296,7 @@ func TestWebhook_SanitizesDeliveryID(t *testing.T) { // P4
 
 func TestWebhook_LimitsConcurrency(t *testing.T) { // P3
 	inWorld(t, func(t *testing.T, w *world) {
-		rule, err := w.hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "hold"})
+		rule, err := w.Hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "hold"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -309,10 +309,10 @@ func TestWebhook_LimitsConcurrency(t *testing.T) { // P3
 		if got := w.post(attemptOf(paid, "A")); got.Status != http.StatusServiceUnavailable || got.Retry == "" {
 			t.Errorf("over the limit: %+v", got)
 		}
-		if err := w.hub.Release(rule, control.Release{Action: "go"}); err != nil {
+		if err := w.Hub.Release(rule, control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.hub.Disarm(rule); err != nil {
+		if err := w.Hub.Disarm(rule); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -16,17 +14,17 @@ import (
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
+	"oneeffect/test/fixture"
 
 	"go.opentelemetry.io/otel/metric/noop"
 )
 
 const timeout = 10 * time.Second
 
-// world is a store, and a projector with its webhooks, all in one bubble.
+// world is a fixture with a projector and its webhooks.
 type world struct {
+	*fixture.Fixture
 	t         *testing.T
-	hub       *control.Hub
-	server    *emulator.Server
 	db        *cosmos.Database
 	projector *projector.Projector
 	webhooks  *projector.Webhooks
@@ -34,31 +32,11 @@ type world struct {
 	mark      uint64
 }
 
-var endpoints atomic.Int64
-
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		hub := control.New()
-		w := &world{t: t, hub: hub, server: emulator.New(hub, emulator.Options{Partitions: 4}), log: &strings.Builder{}}
-		t.Cleanup(func() {
-			hub.Close()
-			if err := w.server.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		var err error
-		w.db, err = cosmos.Open(cosmos.Options{
-			Endpoint: fmt.Sprintf("http://projector-%d.test:8081/", endpoints.Add(1)), Key: emulator.EmulatorKey,
-			ApplicationID: "projector-1", Transport: w.server.Transport(), Timeout: timeout,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(w.db.Close)
-		if err := w.db.Setup(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}, NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
+		w := &world{Fixture: f, t: t, db: f.OpenCosmos("projector-1"), log: &strings.Builder{}}
+		f.Must(w.db.Setup(t.Context())) // discovers the account, which ignores the timeouts under test (cosmos/K7)
 		counters, err := projector.NewCounters(noop.Meter{})
 		if err != nil {
 			t.Fatal(err)
@@ -127,37 +105,30 @@ func (w *world) wantStock(stock, version int64) {
 	}
 }
 
-// writes counts the batches that the store has applied since the last count.
+// writes counts the successful batches since the last count.
 func (w *world) writes() int {
 	return w.counts(func(e control.Event) bool { return e.Operation == "batch" && e.Status == 200 })
 }
 
-// requests counts everything that the store was asked since the last count.
+// requests counts all Cosmos DB requests since the last count.
 func (w *world) requests() int { return w.counts(func(control.Event) bool { return true }) }
 
-// counts counts requests of the store, and begins anew.
+// counts counts the matching requests and restarts the count.
 func (w *world) counts(which func(control.Event) bool) (n int) {
-	for _, e := range w.hub.Events(w.mark) {
+	for _, e := range w.Hub.Events(w.mark) {
 		if e.Service == "cosmos" && e.Kind == "request" && which(e) {
 			n++
 		}
 	}
-	w.mark = w.hub.Last()
+	w.mark = w.Hub.Last()
 	return n
 }
 
 func (w *world) arm(r control.Rule) (disarm func()) {
 	w.t.Helper()
 	r.Match.Service = "cosmos"
-	name, err := w.hub.Arm(r)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return func() {
-		if err := w.hub.Disarm(name); err != nil {
-			w.t.Error(err)
-		}
-	}
+	name := w.Arm(r)
+	return func() { w.Disarm(name) }
 }
 
 func (w *world) wantLog(texts ...string) {

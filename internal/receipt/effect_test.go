@@ -28,7 +28,7 @@ func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) { // R10
 		b := w.recorder("projector-1")
 		w.record(b, add("a", 5), "A", receipt.Applied)
 		w.record(b, add("b", 2), "B", receipt.Applied)
-		w.hub.Jump(10 * retention)
+		w.Hub.Jump(10 * retention)
 		w.record(b, add("a", 5), "C", receipt.Duplicate)
 		w.wantStock(7, 0, 2)
 	})
@@ -36,7 +36,7 @@ func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) { // R10
 
 func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) { // R11
 	inWorld(t, func(t *testing.T, w *world) {
-		if err := w.hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
+		if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
 		w.record(w.recorder("projector-1"), add("deposit", 5), "A", receipt.Applied)
@@ -46,7 +46,7 @@ func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) { // R11
 		if r, ok := errors.AsType[*receipt.Rejection](err); !ok || r.Reason != "Negative" {
 			t.Errorf("got %v, want a rejection", err)
 		}
-		w.hub.EndLag("inventory")
+		w.Hub.EndLag("inventory")
 		w.wantStock(1, 0, 2)
 	})
 }

@@ -6,11 +6,9 @@ import (
 	"log"
 	"time"
 
-	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
-	"oneeffect/internal/cosmos"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/receipt"
+	"oneeffect/test/fixture"
 )
 
 // Version 12 overtakes version 11, which is then stale. Both receipts record that.
@@ -36,19 +34,9 @@ func ExampleDecide() {
 // One event is delivered twice, under two transport ids: it has one receipt, and the
 // stock goes down once.
 func ExampleRecorder() {
-	hub := control.New()
-	server := emulator.New(hub, emulator.Options{})
-	defer server.Close()
-	defer hub.Close()
-	ctx := context.Background()
-	db, err := cosmos.Open(cosmos.Options{Endpoint: "http://receipts.example:8081/", Key: emulator.EmulatorKey, ApplicationID: "projector", Transport: server.Transport()})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	if err := db.Setup(ctx); err != nil {
-		log.Fatal(err)
-	}
+	f := fixture.ForExample(fixture.Options{})
+	defer f.Close()
+	ctx, db := context.Background(), f.OpenCosmos("projector")
 	recorder := &receipt.Recorder{Store: db.Receipts(inventory.Layout), Timeout: 10 * time.Second, Retention: 60 * 24 * time.Hour}
 
 	reserved, err := inventory.FromStock(inventory.StockEvent{Reservation: &inventory.Reservation{

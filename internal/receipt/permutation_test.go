@@ -111,7 +111,7 @@ func TestRecord_EveryOrderMatchesModel(t *testing.T) { // R1 R2 R3 R4 R5
 // This catches what the in-memory store gets wrong about Cosmos DB.
 func TestRecord_EveryOrderMatchesModelInCosmos(t *testing.T) { // R1 R2 R3 R4 R5
 	inWorld(t, func(t *testing.T, w *world) {
-		playAll(t, small, 180, w.open("projector").Receipts(inventory.Layout), w.documents)
+		playAll(t, small, 180, w.OpenCosmos("projector").Receipts(inventory.Layout), w.documents)
 	})
 }
 

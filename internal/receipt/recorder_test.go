@@ -170,7 +170,7 @@ func TestRecord_LateWriteIsNotSecondEffect(t *testing.T) { // R2 R4 R6
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Late: true, Nth: 1})
 		w.record(b, reservation(t, 10), "A", receipt.Applied) // by a second batch, after the first times out
 		w.wantStock(97, 10, 2)
-		if err := w.hub.Release(rule, control.Release{Action: "go"}); err != nil {
+		if err := w.Hub.Release(rule, control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -199,7 +199,7 @@ func TestRecord_NoResultUntilReceiptIsRead(t *testing.T) { // R6
 		}
 		w.wantStock(97, 10, 2) // it was applied all the same
 		for _, rule := range []string{lost, unreadable} {
-			if err := w.hub.Disarm(rule); err != nil {
+			if err := w.Hub.Disarm(rule); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -252,7 +252,7 @@ func TestRecord_ConcurrentCreatesMakeOneItem(t *testing.T) { // R2 R7
 func TestRecord_CorrectWithLaggingReplica(t *testing.T) { // R7
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		// From now on, a client without a session token reads old data.
-		if err := w.hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
+		if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
@@ -269,7 +269,7 @@ func TestRecord_CorrectWithLaggingReplica(t *testing.T) { // R7
 		}
 		w.record(w.recorder("another-3"), reservation(t, 11, named("R-8")), "D", receipt.Applied)
 		w.wantRequests("another-3", "read 200", "batch 207", "read 200", "batch 200")
-		w.hub.EndLag("inventory")
+		w.Hub.EndLag("inventory")
 		w.wantStock(94, 11, 4)
 	})
 }
@@ -355,7 +355,7 @@ func TestRecord_RejectsUnknownReceiptOutcome(t *testing.T) {
 func TestRecord_DuplicateIsStaleAfterReceiptExpires(t *testing.T) { // R3
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
-		w.hub.Jump(retention + time.Second)
+		w.Hub.Jump(retention + time.Second)
 		w.record(b, reservation(t, 10), "B", receipt.Stale)
 		item, _ := w.documents("sku-42")
 		if *item.Stock != 97 || item.Version != 10 {
@@ -454,7 +454,7 @@ func TestRecord_SerialisesEntityByVersion(t *testing.T) { // R9
 		if _, err := b.Record(ctx, reservation(t, 50, named("R-50")), receipt.Delivery{}); err == nil || !strings.Contains(err.Error(), "no time") {
 			t.Errorf("cancelled waiter: %v", err)
 		}
-		if err := w.hub.Release(rule, control.Release{Action: "go"}); err != nil {
+		if err := w.Hub.Release(rule, control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
 		}
 		all.Wait()

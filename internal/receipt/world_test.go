@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -14,8 +12,8 @@ import (
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/receipt"
+	"oneeffect/test/fixture"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"github.com/go-json-experiment/json"
 )
@@ -25,77 +23,27 @@ const (
 	retention = 60 * 24 * time.Hour
 )
 
-// world is a database account with its control, all in one bubble.
+// world is a fixture with direct access to the inventory container.
 type world struct {
-	t      *testing.T
-	hub    *control.Hub
-	server *emulator.Server
-	mark   uint64 // events before it do not count
-	raw    *azcosmos.ContainerClient
+	*fixture.Fixture
+	t    *testing.T
+	mark uint64 // requests counts the events after it
+	raw  *azcosmos.ContainerClient
 }
 
-// inWorld runs a test in a bubble of its own, with a database that is set up.
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		hub := control.New()
-		w := &world{t: t, hub: hub, server: emulator.New(hub, emulator.Options{Partitions: 4})}
-		t.Cleanup(func() {
-			hub.Close()
-			if err := w.server.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		if err := w.open("setup").Setup(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		w.raw = w.sdk()
-		test(t, w)
+	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}}, func(t *testing.T, f *fixture.Fixture) {
+		raw, err := f.CosmosSDK("sdk").NewContainer(cosmos.DefaultDatabase, "inventory")
+		f.Must(err)
+		test(t, &world{Fixture: f, t: t, raw: raw})
 	})
 }
 
-// endpoints numbers the accounts: clients of one process share what they know of
-// an endpoint, and bubbles must not share anything.
-var endpoints atomic.Int64
-
-func endpoint() string { return fmt.Sprintf("http://receipt-%d.test:8081/", endpoints.Add(1)) }
-
-// open makes a client of the account, known to rules and events by name.
-func (w *world) open(name string) *cosmos.Database {
-	w.t.Helper()
-	db, err := cosmos.Open(cosmos.Options{
-		Endpoint: endpoint(), Key: emulator.EmulatorKey, ApplicationID: name, Transport: w.server.Transport(), Timeout: timeout,
-	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(db.Close)
-	return db
-}
-
-// sdk is the SDK itself, to look at documents with.
-func (w *world) sdk() *azcosmos.ContainerClient {
-	w.t.Helper()
-	key, err := azcosmos.NewKeyCredential(emulator.EmulatorKey)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	client, err := azcosmos.NewClientWithKey(endpoint(), key, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: w.server.Transport()}})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(client.Close)
-	items, err := client.NewContainer(cosmos.DefaultDatabase, "inventory")
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return items
-}
-
-// recorder is that of a process of its own.
+// recorder returns a Recorder with its own client, like a separate process.
 func (w *world) recorder(name string) *receipt.Recorder {
 	w.t.Helper()
-	return &receipt.Recorder{Store: w.open(name).Receipts(inventory.Layout), Timeout: timeout, Retention: retention}
+	return &receipt.Recorder{Store: w.OpenCosmos(name).Receipts(inventory.Layout), Timeout: timeout, Retention: retention}
 }
 
 // document is an item or a receipt.
@@ -160,41 +108,37 @@ func (w *world) record(b *receipt.Recorder, e receipt.Event, delivery string, wa
 	return d
 }
 
-// arm puts a rule to work on the operations on the inventory.
+// arm adds a fault rule for the inventory container.
 func (w *world) arm(r control.Rule) (name string) {
 	w.t.Helper()
 	r.Match.Service, r.Match.Entity = "cosmos", "inventory"
-	name, err := w.hub.Arm(r)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return name
+	return w.Arm(r)
 }
 
 // whenReached waits until a rule holds a request, calls do, and releases the request.
 func (w *world) whenReached(rule string, do func(), how control.Release) (wait func()) {
 	var done sync.WaitGroup
 	done.Go(func() {
-		if _, err := w.hub.WaitReached(w.t.Context(), rule); err != nil {
+		if _, err := w.Hub.WaitReached(w.t.Context(), rule); err != nil {
 			w.t.Error(err)
 			return
 		}
 		do()
-		if err := w.hub.Release(rule, how); err != nil {
+		if err := w.Hub.Release(rule, how); err != nil {
 			w.t.Error(err)
 		}
 	})
 	return done.Wait
 }
 
-// resetRequests starts the counting of requests anew.
-func (w *world) resetRequests() { w.mark = w.hub.Last() }
+// resetRequests restarts the counting of requests.
+func (w *world) resetRequests() { w.mark = w.Hub.Last() }
 
-// requests are a client's on the inventory, in the order in which they were
-// answered: "batch 200".
+// requests returns a client's requests to the inventory in the order of their responses,
+// such as "batch 200".
 func (w *world) requests(client string) []string {
 	var all []string
-	for _, e := range w.hub.Events(w.mark) {
+	for _, e := range w.Hub.Events(w.mark) {
 		if e.Service == "cosmos" && e.Kind == "request" && e.Entity == "inventory" && e.Client == client {
 			all = append(all, fmt.Sprintf("%s %d", e.Operation, e.Status))
 		}
