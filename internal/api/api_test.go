@@ -1,96 +1,22 @@
 package api_test
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
+
+	"oneeffect/test/fixture/apitest"
 
 	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
-	"oneeffect/internal/api"
-	"oneeffect/internal/claim"
-	"oneeffect/internal/cosmos"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 
 	"github.com/go-json-experiment/json"
 )
-
-// bench is an orchestrator on a real store; what it sends is kept.
-type bench struct {
-	*orchestrator.Orchestrator
-	*api.Server
-	t    *testing.T
-	ctx  context.Context // of the requests; nil: one that says nothing
-	hub  *control.Hub
-	dead deadLetters
-
-	mu   sync.Mutex // guards the rest against the relay's goroutine
-	sent []message.Message
-	fail error // what Send answers
-}
-
-func (b *bench) send(_ context.Context, m message.Message) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.fail == nil {
-		b.sent = append(b.sent, m)
-	}
-	return b.fail
-}
-
-func (b *bench) failSends(err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.fail = err
-}
-
-func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		b := &bench{t: t, hub: control.New()}
-		server := emulator.New(b.hub, emulator.Options{})
-		db, err := cosmos.Open(cosmos.Options{Endpoint: "http://cosmos.example", Key: emulator.EmulatorKey, ApplicationID: "orchestrator", Transport: server.Transport()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() {
-			b.hub.Close()
-			db.Close()
-			if err := server.Close(); err != nil {
-				t.Error(err)
-			}
-		}()
-		if err := db.Setup(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		b.Orchestrator = &orchestrator.Orchestrator{
-			Store: db.Executions(), Send: b.send,
-			SendLater:    func(ctx context.Context, m message.Message, _ time.Time) error { return b.send(ctx, m) },
-			ReplaySettle: 21 * time.Minute,
-			SendTimeout:  20 * time.Second, RelayAge: 30 * time.Second, RelayPeriod: 30 * time.Second, MaxMessage: 8 << 10,
-			Claims: &claim.Manager{
-				Store: db.Claims(), Process: "orchestrator/" + claim.Nonce(), Timeout: 10 * time.Second,
-				Policy: claim.Policy{Lease: lease, ChallengerMargin: 5 * time.Second, Retention: 30 * 24 * time.Hour},
-			},
-			DeadLetters:  &b.dead,
-			ReconcileAge: 15 * time.Minute, ReconcilePeriod: 5 * time.Minute,
-			Log: slog.New(slog.DiscardHandler),
-		}
-		b.Server = api.New(b.Orchestrator, api.Options{Views: db.Executions(), Types: db.Types(), FollowPeriod: time.Second, FollowWindow: time.Hour})
-		test(t, b)
-	})
-}
 
 // problemDocument is what every error is answered with.
 type problemDocument struct {
@@ -101,7 +27,7 @@ type problemDocument struct {
 }
 
 // problemOf reads the problem document of an answer, which must be one.
-func problemOf(t *testing.T, w *httptest.ResponseRecorder) problemDocument {
+func problemOf(t testing.TB, w *httptest.ResponseRecorder) problemDocument {
 	t.Helper()
 	var p problemDocument
 	err := json.Unmarshal(w.Body.Bytes(), &p, json.RejectUnknownMembers(true))
@@ -111,62 +37,38 @@ func problemOf(t *testing.T, w *httptest.ResponseRecorder) problemDocument {
 	return p
 }
 
-// read is the JSON of an answer, whose status must be the one that is wanted.
-func read[T any](t *testing.T, w *httptest.ResponseRecorder, status int) T {
-	t.Helper()
-	var v T
-	if err := json.Unmarshal(w.Body.Bytes(), &v, json.MatchCaseInsensitiveNames(true)); w.Code != status || err != nil {
-		t.Fatalf("%d, want %d: %s (%v)", w.Code, status, w.Body, err)
-	}
-	return v
-}
-
-func (b *bench) ask(method, path, body string, header ...string) *httptest.ResponseRecorder {
-	r := httptest.NewRequest(method, path, strings.NewReader(body))
-	for i := 0; i < len(header); i += 2 {
-		r.Header.Set(header[i], header[i+1])
-	}
-	if b.ctx != nil {
-		r = r.WithContext(b.ctx)
-	}
-	w := httptest.NewRecorder()
-	b.Handler().ServeHTTP(w, r)
-	describes(b.t, r, body, w)
-	return w
-}
-
 func TestARequestCreatesAnExecutionAndItsTaskCarriesTheTicket(t *testing.T) { // O2 E6
-	inBubble(t, func(t *testing.T, b *bench) {
-		w := b.ask(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		w := env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
 		if w.Code != http.StatusCreated || w.Header().Get("Location") != "/v1/executions/82f3" {
 			t.Fatalf("%d, Location %q: %s", w.Code, w.Header().Get("Location"), w.Body)
 		}
-		if len(b.sent) != 1 || b.sent[0].ID != "82f3" {
-			t.Fatalf("sent %v", b.sent)
+		if len(env.Sent()) != 1 || env.Sent()[0].ID != "82f3" {
+			t.Fatalf("sent %v", env.Sent())
 		}
-		task, err := message.ParseTask(b.sent[0].Body)
+		task, err := message.ParseTask(env.Sent()[0].Body)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if task.ExecutionETag == "" || task.ExecutionETag != w.Header().Get("ETag") || task.Run != 1 {
 			t.Errorf("ticket %q and run %d, the execution's ETag is %q", task.ExecutionETag, task.Run, w.Header().Get("ETag"))
 		}
-		shown := b.ask(http.MethodGet, "/v1/executions/82f3", "")
+		shown := env.Do(http.MethodGet, "/v1/executions/82f3", "")
 		if shown.Code != http.StatusOK || shown.Header().Get("ETag") != task.ExecutionETag {
 			t.Errorf("GET: %d with ETag %q", shown.Code, shown.Header().Get("ETag"))
 		}
-		same := b.ask(http.MethodGet, "/v1/executions/82f3", "", "If-None-Match", task.ExecutionETag)
+		same := env.Do(http.MethodGet, "/v1/executions/82f3", "", "If-None-Match", task.ExecutionETag)
 		if same.Code != http.StatusNotModified || same.Body.Len() > 0 {
 			t.Errorf("GET with its ETag: %d, %q", same.Code, same.Body)
 		}
-		if left := b.unsent(t); len(left) > 0 {
+		if left := env.Outbox(); len(left) > 0 {
 			t.Errorf("outbox: %v", left)
 		}
 	})
 }
 
 func TestAKeyMakesOneExecution(t *testing.T) { // O1
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const body = `{"type":"customer.create","payload":{"name":"Ada","age":36}}`
 		var first, again execution.Execution
 		for _, step := range []struct {
@@ -179,7 +81,7 @@ func TestAKeyMakesOneExecution(t *testing.T) { // O1
 			{`{"type":"customer.create","payload":{"name":"Bob"}}`, http.StatusUnprocessableEntity, nil},
 			{`{"type":"letter.print","payload":{"name":"Ada","age":36}}`, http.StatusUnprocessableEntity, nil},
 		} {
-			w := b.ask(http.MethodPost, "/v1/executions", step.body, "Idempotency-Key", "order 17")
+			w := env.Do(http.MethodPost, "/v1/executions", step.body, "Idempotency-Key", "order 17")
 			if w.Code != step.status {
 				t.Fatalf("%s: %d, want %d: %s", step.body, w.Code, step.status, w.Body)
 			}
@@ -189,14 +91,14 @@ func TestAKeyMakesOneExecution(t *testing.T) { // O1
 				}
 			}
 		}
-		if first.ExecutionID != again.ExecutionID || len(b.sent) != 1 {
-			t.Errorf("executions %s and %s, %d tasks", first.ExecutionID, again.ExecutionID, len(b.sent))
+		if first.ExecutionID != again.ExecutionID || len(env.Sent()) != 1 {
+			t.Errorf("executions %s and %s, %d tasks", first.ExecutionID, again.ExecutionID, len(env.Sent()))
 		}
 	})
 }
 
 func TestWhatCannotBeExecutedIsRefusedWithItsCause(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		long := strings.Repeat("x", message.MaxExecutionID+1)
 		for _, test := range []struct {
 			body   string
@@ -220,25 +122,25 @@ func TestWhatCannotBeExecutedIsRefusedWithItsCause(t *testing.T) {
 			{`{"type":"t","payload":"` + strings.Repeat("x", 9<<10) + `"}`, 413, "the limit is 8192"},
 			{`{"type":"t","payload":"` + strings.Repeat("x", 2<<20) + `"}`, 413, "1048576"},
 		} {
-			w := b.ask(http.MethodPost, "/v1/executions", test.body)
+			w := env.Do(http.MethodPost, "/v1/executions", test.body)
 			p := problemOf(t, w)
 			if w.Code != test.status || !strings.Contains(p.Detail, test.cause) {
 				t.Errorf("%.60s: %d %q, want %d about %q", test.body, w.Code, p.Detail, test.status, test.cause)
 			}
 		}
-		if w := b.ask(http.MethodPost, "/v1/executions", `{"type":"t"}`, "Idempotency-Key", strings.Repeat("k", 257)); w.Code != http.StatusBadRequest {
+		if w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t"}`, "Idempotency-Key", strings.Repeat("k", 257)); w.Code != http.StatusBadRequest {
 			t.Errorf("a key of 257 characters: %d", w.Code)
 		}
 		for path, status := range map[string]int{"/v1/executions/none": 404, "/v1/executions/a%2Fb": 404, "/nowhere": 404} {
-			if w := b.ask(http.MethodGet, path, ""); w.Code != status {
+			if w := env.Do(http.MethodGet, path, ""); w.Code != status {
 				t.Errorf("GET %s: %d, want %d", path, w.Code, status)
 			}
 		}
-		if len(b.sent) > 0 {
-			t.Errorf("sent %v", b.sent)
+		if len(env.Sent()) > 0 {
+			t.Errorf("sent %v", env.Sent())
 		}
 		writes := 0
-		for _, e := range b.hub.Events(0) {
+		for _, e := range env.Fixture.Hub.Events(0) {
 			if e.Operation == "batch" {
 				writes++
 			}
@@ -250,14 +152,14 @@ func TestWhatCannotBeExecutedIsRefusedWithItsCause(t *testing.T) {
 }
 
 func TestThePayloadOfMostLevelsIsStored(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for _, payload := range []string{
 			strings.Repeat(`{"a":`, 99) + `[]` + strings.Repeat("}", 99),
 			`["` + strings.Repeat("[{", 99) + `"]`,                        // what stands in a text is no level
 			`{"` + strings.Repeat(`[\"{`, 99) + `\\":["\\",{},"\u005b"]}`, // nor what is in a name, whatever is escaped there
 			`[` + strings.Repeat(`[{}],`, 200) + `[]]`,                    // nor what has ended
 		} {
-			if w := b.ask(http.MethodPost, "/v1/executions", `{"type":"t","payload":`+payload+`}`); w.Code != http.StatusCreated {
+			if w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t","payload":`+payload+`}`); w.Code != http.StatusCreated {
 				t.Errorf("%.40s…: %d: %s", payload, w.Code, w.Body)
 			}
 		}
@@ -265,13 +167,13 @@ func TestThePayloadOfMostLevelsIsStored(t *testing.T) {
 }
 
 func TestAMethodThatIsNotThereIsAnsweredWithThoseThatAre(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for request, allow := range map[string]string{
 			"DELETE /v1/executions": "GET, HEAD, POST", "PUT /v1/executions/82f3": "GET, HEAD", "POST /v1/executions/82f3": "GET, HEAD",
 			"GET /v1/executions/82f3/cancel": "POST", "PATCH /v1/dead-letters": "GET, HEAD", "OPTIONS /": "GET, HEAD", "PROPFIND /livez": "GET, HEAD",
 		} {
 			method, path, _ := strings.Cut(request, " ")
-			w := b.ask(method, path, "")
+			w := env.Do(method, path, "")
 			if w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != allow || !strings.Contains(problemOf(t, w).Detail, `method "`+method+`" is not allowed`) {
 				t.Errorf("%s: %d, Allow %q: %s", request, w.Code, w.Header().Get("Allow"), w.Body)
 			}
@@ -280,20 +182,20 @@ func TestAMethodThatIsNotThereIsAnsweredWithThoseThatAre(t *testing.T) {
 }
 
 func TestAPageOfAnotherOriginCreatesNothing(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for _, header := range [][]string{
 			{"Sec-Fetch-Site", "cross-site", "Content-Type", "text/plain"},
 			{"Origin", "http://evil.example"}, // of browsers without Sec-Fetch-Site
 		} {
-			w := b.ask(http.MethodPost, "/v1/executions", `{"type":"t"}`, header...)
+			w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t"}`, header...)
 			if w.Code != http.StatusForbidden || w.Header().Get("Content-Type") != "application/problem+json" {
 				t.Errorf("%v: %d %s", header, w.Code, w.Body)
 			}
 		}
-		if len(b.sent) > 0 {
-			t.Errorf("sent %v", b.sent)
+		if len(env.Sent()) > 0 {
+			t.Errorf("sent %v", env.Sent())
 		}
-		if w := b.ask(http.MethodPost, "/v1/executions", `{"type":"t"}`, "Sec-Fetch-Site", "same-origin"); w.Code != http.StatusCreated {
+		if w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t"}`, "Sec-Fetch-Site", "same-origin"); w.Code != http.StatusCreated {
 			t.Errorf("our own page: %d %s", w.Code, w.Body)
 		}
 	})
@@ -310,15 +212,13 @@ func TestOnlyWhatMayEndBetterIsToBeTriedAgain(t *testing.T) {
 		"busy":      {control.Rule{Do: "answer", Status: http.StatusTooManyRequests}, http.StatusServiceUnavailable, "1"},
 	} {
 		t.Run(cause, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				test.rule.Match = control.Match{Service: "cosmos", Entity: "executions"}
-				if _, err := b.hub.Arm(test.rule); err != nil {
-					t.Fatal(err)
-				}
+				env.Fixture.Arm(test.rule)
 				for _, w := range []*httptest.ResponseRecorder{
-					b.ask(http.MethodPost, "/v1/executions", `{"type":"t"}`),
-					b.ask(http.MethodGet, "/v1/executions/82f3", ""),
-					b.ask(http.MethodGet, "/readyz", ""),
+					env.Do(http.MethodPost, "/v1/executions", `{"type":"t"}`),
+					env.Do(http.MethodGet, "/v1/executions/82f3", ""),
+					env.Do(http.MethodGet, "/readyz", ""),
 				} {
 					if w.Code != test.status || w.Header().Get("Retry-After") != test.retry {
 						t.Errorf("%d, Retry-After %q: %s; want %d and %q", w.Code, w.Header().Get("Retry-After"), w.Body, test.status, test.retry)
@@ -330,10 +230,10 @@ func TestOnlyWhatMayEndBetterIsToBeTriedAgain(t *testing.T) {
 }
 
 func TestABodyThatComesTooSlowlyIsATimeout(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		r := httptest.NewRequest(http.MethodPost, "/v1/executions", slow{})
 		w := httptest.NewRecorder()
-		b.Handler().ServeHTTP(w, r)
+		env.Handler().ServeHTTP(w, r)
 		if w.Code != http.StatusRequestTimeout || strings.Contains(w.Body.String(), "127.0.0.1") {
 			t.Errorf("%d: %s", w.Code, w.Body)
 		}
@@ -350,12 +250,10 @@ func (slow) Read([]byte) (int, error) {
 func TestALostAnswerToTheCreationIsAnsweredFromWhatStands(t *testing.T) { // O1 O2
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				if _, err := b.hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: when, Do: "drop", Times: 1}); err != nil {
-					t.Fatal(err)
-				}
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				env.Fixture.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: when, Do: "drop", Times: 1})
 				post := func() int {
-					return b.ask(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"t"}`).Code
+					return env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"t"}`).Code
 				}
 				want := map[string]string{"before": "503 201", "after": "201 200"}[when]
 				if got := fmt.Sprint(post(), post()); got != want {

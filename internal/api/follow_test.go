@@ -7,13 +7,15 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/internal/execution"
 )
 
 // listAll follows every link, and counts the executions on sorted pages and on all pages.
-func (b *bench) listAll() (sorted, all int) {
+func listAll(env *apitest.Env) (sorted, all int) {
 	for next := "/v1/executions?limit=200"; next != ""; {
-		p := b.page(next)
+		p := getPage(env, next)
 		if all += len(p.Executions); p.Order == "newest first" {
 			sorted += len(p.Executions)
 		}
@@ -24,32 +26,32 @@ func (b *bench) listAll() (sorted, all int) {
 
 func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) { // O3
 	for _, test := range []struct{ partitions, split int }{{50, 2}, {1, 9}} {
-		inCluster(t, test.partitions, func(t *testing.T, c *cluster) {
-			writer, reader := c.replica(), c.replica()
-			c.addLatency()
+		apitest.RunCluster(t, test.partitions, func(t *testing.T, c *apitest.Cluster) {
+			writer, reader := c.Replica(), c.Replica()
+			c.AddLatency()
 			const total = 1000 // 100 per second
-			c.start(func(context.Context) error {
+			c.Go(func(context.Context) error {
 				for i := range total {
-					c.seed(writer, fmt.Sprint(i, "-"), 1)
+					c.Seed(writer, fmt.Sprint(i, "-"), 1)
 					time.Sleep(5 * time.Millisecond)
 				}
 				return nil
 			})
 			wantFresh := func() {
 				t.Helper()
-				if p := reader.page("/v1/executions"); time.Since(p.AsOf) > 2*time.Second || time.Since(p.Executions[0].CreatedAt) > 2*time.Second {
+				if p := getPage(reader, "/v1/executions"); time.Since(p.AsOf) > 2*time.Second || time.Since(p.Executions[0].CreatedAt) > 2*time.Second {
 					t.Errorf("%+v: the list is %v old", test, time.Since(p.AsOf))
 				}
 			}
 			time.Sleep(time.Second)
-			c.start(reader.Follow)
+			c.Go(reader.Follow)
 			time.Sleep(3 * time.Second)
 			wantFresh()
-			c.must(c.server.Split("oneeffect", "executions", test.split))
+			c.Must(c.Cosmos.Split("oneeffect", "executions", test.split))
 			time.Sleep(4 * time.Second)
 			wantFresh()
 			time.Sleep(5 * time.Second)
-			if sorted, all := reader.listAll(); sorted != total || all != total {
+			if sorted, all := listAll(reader); sorted != total || all != total {
 				t.Errorf("%+v: %d sorted of %d listed, want %d", test, sorted, all, total)
 			}
 		})
@@ -57,23 +59,23 @@ func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) { // O3
 }
 
 func TestFollow_BacksOffUntilThereIsAReader(t *testing.T) {
-	inCluster(t, 50, func(t *testing.T, c *cluster) {
-		b := c.replica()
+	apitest.RunCluster(t, 50, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
 		var watched atomic.Bool
 		var changes atomic.Int64
-		b.Watched, b.Changed = watched.Load, func(page []execution.Summary) { changes.Add(int64(len(page))) }
-		c.start(b.Follow)
+		env.Watched, env.Changed = watched.Load, func(page []execution.Summary) { changes.Add(int64(len(page))) }
+		c.Go(env.Follow)
 		time.Sleep(time.Minute)
-		if _, requests := c.cost(func() { time.Sleep(128 * time.Second) }); requests > 200 {
+		if _, requests := c.Cost(func() { time.Sleep(128 * time.Second) }); requests > 200 {
 			t.Errorf("%d requests in 128 idle seconds", requests)
 		}
-		c.seed(b, "listed", 1)
-		if got := ids(b.page("/v1/executions")); got != "listed0" {
+		c.Seed(env, "listed", 1)
+		if got := ids(getPage(env, "/v1/executions")); got != "listed0" {
 			t.Errorf("the first list after idling has %q", got)
 		}
 		time.Sleep(45 * time.Second)
 		watched.Store(true)
-		c.seed(b, "watched", 1)
+		c.Seed(env, "watched", 1)
 		if time.Sleep(2 * time.Second); changes.Load() != 2 {
 			t.Errorf("a subscriber got %d of 2 changes", changes.Load())
 		}
@@ -102,10 +104,10 @@ func (f *steadyFeed) Changed(_ context.Context, since time.Time, after string, l
 
 func TestFollow_StartupCostDoesNotGrowWithHistory(t *testing.T) {
 	for _, feed := range []*steadyFeed{{interval: time.Second}, {interval: 10 * time.Millisecond}, {interval: time.Millisecond, idle: time.Hour}} {
-		inCluster(t, 1, func(t *testing.T, c *cluster) {
-			b := c.replica()
-			b.Views = feed
-			b.follow()()
+		apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
+			env := c.Replica()
+			env.Views = feed
+			follow(env)()
 			if feed.served < 1000 || feed.served > 7000 {
 				t.Errorf("one execution every %v: startup read %d", feed.interval, feed.served)
 			}
@@ -117,22 +119,22 @@ func TestFollow_ListsTheNewestAfterABurst(t *testing.T) { // O3
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		const seconds, perSecond = 9, 700
-		writer := c.replica()
+		writer := c.Replica()
 		for second := range seconds {
-			c.seed(writer, fmt.Sprint(second, "-"), perSecond)
+			c.Seed(writer, fmt.Sprint(second, "-"), perSecond)
 			time.Sleep(time.Second)
 		}
-		c.seed(writer, "last", 1)
+		c.Seed(writer, "last", 1)
 		for _, idle := range []time.Duration{time.Second, 10 * time.Minute} {
 			time.Sleep(idle)
-			reader := c.replica()
-			stop := reader.follow()
-			if got := ids(reader.page("/v1/executions?limit=2")); got != "last0 8-99" {
+			reader := c.Replica()
+			stop := follow(reader)
+			if got := ids(getPage(reader, "/v1/executions?limit=2")); got != "last0 8-99" {
 				t.Errorf("%v after the burst, the first page has %q", idle, got)
 			}
-			if sorted, all := reader.listAll(); sorted != perSecond+1 || all != seconds*perSecond+1 {
+			if sorted, all := listAll(reader); sorted != perSecond+1 || all != seconds*perSecond+1 {
 				t.Errorf("%v after the burst, %d of %d are sorted", idle, sorted, all)
 			}
 			stop()
@@ -141,11 +143,11 @@ func TestFollow_ListsTheNewestAfterABurst(t *testing.T) { // O3
 }
 
 func TestList_FiltersByTypeAndTimeUseTheIndex(t *testing.T) {
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		b := c.replica()
-		c.seed(b, "e", 200)
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
+		c.Seed(env, "e", 200)
 		for below, filter := range map[time.Time]execution.Filter{time.Now().Add(time.Hour): {Types: []string{"u", "v"}}, time.Now().Add(-time.Hour): {}} {
-			if units, _ := c.cost(func() { _, _, err := b.Views.Older(t.Context(), below, filter, "", 50); c.must(err) }); units > 3 {
+			if units, _ := c.Cost(func() { _, _, err := env.Views.Older(t.Context(), below, filter, "", 50); c.Must(err) }); units > 3 {
 				t.Errorf("%+v: an empty page costs %.0f RU", filter, units)
 			}
 		}

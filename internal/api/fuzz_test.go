@@ -1,10 +1,8 @@
 package api_test
 
 import (
-	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -14,15 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/cosmos"
-	"oneeffect/internal/api"
-	"oneeffect/internal/claim"
-	"oneeffect/internal/cosmos"
+	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 )
 
 // fuzzed is a request. In it, the id running or failed stands for an execution that is
@@ -73,61 +68,29 @@ var seeds = map[fuzzed]int{
 // FuzzAPI: no request, however bad, is answered with a panic or blamed on us, every
 // error is a problem document, and every answer is one that openapi.json describes.
 func FuzzAPI(f *testing.F) {
-	b := &bench{hub: control.New()}
-	server := emulator.New(b.hub, emulator.Options{})
-	db, err := cosmos.Open(cosmos.Options{Endpoint: "http://fuzz.example", Key: emulator.EmulatorKey, ApplicationID: "orchestrator", Transport: server.Transport()})
-	if err != nil {
-		f.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(f.Context())
-	ended := make(chan error, 1)
-	f.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			f.Error(err)
-		}
-		db.Close()
-		b.hub.Close()
-		if err := server.Close(); err != nil {
-			f.Error(err)
-		}
-	})
-	if err := db.Setup(f.Context()); err != nil {
-		f.Fatal(err)
-	}
+	env := apitest.New(f, fixture.New(f, fixture.Options{NoDatabase: true}))
+	env.FollowPeriod, env.ReplaySettle = time.Hour, -time.Hour // no replay has to wait
+	env.DLQ.Messages = []delivery.Dead{{Sequence: 7, Body: []byte(`{}`)}}
 	listed := make(chan struct{})
 	once := sync.OnceFunc(func() { close(listed) })
-	b.Orchestrator = &orchestrator.Orchestrator{
-		Store: db.Executions(), Send: func(context.Context, message.Message) error { return nil }, DeadLetters: &b.dead,
-		SendLater: func(context.Context, message.Message, time.Time) error { return nil },
-		Claims: &claim.Manager{
-			Store: db.Claims(), Process: "orchestrator/1", Timeout: 10 * time.Second,
-			Policy: claim.Policy{Lease: lease, ChallengerMargin: 5 * time.Second, Retention: time.Hour},
-		},
-		SendTimeout: time.Second, MaxMessage: 8 << 10,
-		ReplaySettle: -time.Hour, // no replay has to wait
-		Log:          slog.New(slog.DiscardHandler),
-	}
-	b.Server = api.New(b.Orchestrator, api.Options{Views: db.Executions(), Types: db.Types(), FollowPeriod: time.Hour, FollowWindow: time.Hour})
-	b.Changed = func([]execution.Summary) { once() }
-	b.dead.all = []delivery.Dead{{Sequence: 7, Body: []byte(`{}`)}}
-	go func() { ended <- b.Follow(ctx) }()
+	env.Changed = func([]execution.Summary) { once() }
+	env.Fixture.Go(env.Follow)
 	<-listed
 	for s := range seeds {
 		f.Add(s.method, s.target, s.header, s.value, []byte(s.body))
 	}
 	f.Fuzz(func(t *testing.T, method, target, header, value string, body []byte) {
-		b.t = t
-		b.fuzz(fuzzed{method, target, header, value, string(body)})
+		env.T = t
+		sendFuzzed(env, fuzzed{method, target, header, value, string(body)})
 	})
 }
 
-// fuzz sends a request, if the server would have let it come so far.
-func (b *bench) fuzz(f fuzzed) {
+// sendFuzzed sends a request, if the server would have let it come so far.
+func sendFuzzed(env *apitest.Env, f fuzzed) {
 	asked := f
 	for _, state := range []string{"running", "failed"} {
 		if strings.Contains(f.target, "/"+state) {
-			id, etag := b.standing(state)
+			id, etag := createInState(env, state)
 			f.target, f.value = strings.Replace(f.target, "/"+state, "/"+id, 1), strings.ReplaceAll(f.value, `"etag"`, etag)
 		}
 	}
@@ -135,20 +98,20 @@ func (b *bench) fuzz(f fuzzed) {
 	if err != nil || f.method == "" || strings.ContainsAny(f.method, " \r\n\t") {
 		return
 	}
-	r := httptest.NewRequestWithContext(b.t.Context(), http.MethodGet, "/", strings.NewReader(f.body))
+	r := httptest.NewRequestWithContext(env.T.Context(), http.MethodGet, "/", strings.NewReader(f.body))
 	r.Method, r.URL, r.RequestURI = f.method, at, f.target
 	r.Header[http.CanonicalHeaderKey(f.header)] = []string{f.value}
 	w := httptest.NewRecorder()
-	b.Handler().ServeHTTP(w, r)
+	env.Handler().ServeHTTP(w, r)
 	said := fmt.Sprintf("%s %s with %s %q and %q: %d %s", f.method, f.target, f.header, f.value, f.body, w.Code, w.Body)
 	if w.Code >= 500 {
-		b.t.Fatal(said)
+		env.T.Fatal(said)
 	}
 	if want, is := seeds[asked]; is && w.Code != want {
-		b.t.Errorf("%s, want %d", said, want)
+		env.T.Errorf("%s, want %d", said, want)
 	}
 	if w.Code >= 400 {
-		problemOf(b.t, w)
+		problemOf(env.T, w)
 	}
 	if f.method != strings.ToUpper(f.method) || at.EscapedPath() != path.Clean(at.Path) {
 		return // no resource or method of the document, though it may look like one
@@ -156,21 +119,19 @@ func (b *bench) fuzz(f fuzzed) {
 	if f.method != http.MethodPost {
 		f.body = ""
 	}
-	describes(b.t, r, f.body, w)
-	if b.t.Failed() {
-		b.t.Log(said)
+	apitest.CheckOpenAPI(env.T, r, f.body, w)
+	if env.T.Failed() {
+		env.T.Log(said)
 	}
 }
 
-// standing is an execution that nobody knows yet, as it stands in a state.
-func (b *bench) standing(state string) (id, etag string) {
-	b.t.Helper()
+// createInState is an execution that nobody knows yet, as it stands in a state.
+func createInState(env *apitest.Env, state string) (id, etag string) {
+	env.T.Helper()
 	id = rand.Text()
-	if w := b.ask(http.MethodPost, "/v1/executions", strings.Replace(created82f3, "82f3", id, 1)); w.Code != http.StatusCreated {
-		b.t.Fatalf("%d: %s", w.Code, w.Body)
-	}
+	env.CreatePrint(id)
 	if state == "failed" {
-		b.failedOf(id, message.DownstreamRejected)
+		env.FailPrint(id, message.DownstreamRejected)
 	}
-	return id, string(b.load(b.t, id).ETag)
+	return id, string(env.Load(id).ETag)
 }

@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
@@ -26,24 +28,16 @@ type page struct {
 	Next       string              `json:"next"`
 }
 
-// follow keeps the list until it is stopped.
-func (b *bench) follow() (stop func()) {
-	b.t.Helper()
-	ctx, cancel := context.WithCancel(b.t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- b.Follow(ctx) }()
+// follow loads the list, and updates it until stop is called.
+func follow(env *apitest.Env) (stop func()) {
+	stop = env.Fixture.Go(env.Follow)
 	time.Sleep(100 * time.Millisecond)
-	return func() {
-		cancel()
-		if err := <-ended; err != nil {
-			b.t.Error(err)
-		}
-	}
+	return stop
 }
 
-func (b *bench) page(path string) page {
-	b.t.Helper()
-	return read[page](b.t, b.ask(http.MethodGet, path, ""), http.StatusOK)
+func getPage(env *apitest.Env, path string) page {
+	env.T.Helper()
+	return apitest.Decode[page](env.T, env.Do(http.MethodGet, path, ""), http.StatusOK)
 }
 
 func ids(p page) string {
@@ -55,58 +49,58 @@ func ids(p page) string {
 }
 
 func TestTheNewestExecutionsAreListedFirstAsTheyStand(t *testing.T) { // O3
-	inBubble(t, func(t *testing.T, b *bench) {
-		if w := b.ask(http.MethodGet, "/v1/executions", ""); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		if w := env.Do(http.MethodGet, "/v1/executions", ""); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
 			t.Errorf("before anything was read: %d %s", w.Code, w.Body)
 		}
-		b.create(t, "old")
-		defer b.follow()()
+		env.Create("old")
+		defer follow(env)()
 		time.Sleep(time.Second)
 		for _, id := range []string{"a", "b", "c"} {
-			b.create(t, id)
+			env.Create(id)
 			time.Sleep(time.Second)
 		}
-		b.deliver(t, completion("b", "", "sha256:1"), 1)
+		env.Deliver(apitest.Completion("b", "", "sha256:1"), 1)
 		time.Sleep(2 * time.Second)
-		all := b.page("/v1/executions")
-		if ids(all) != "c b a old" || all.Order != "newest first" || all.Executions[1].Status != execution.Completed || all.Executions[0].ETag != b.load(t, "c").ETag {
+		all := getPage(env, "/v1/executions")
+		if ids(all) != "c b a old" || all.Order != "newest first" || all.Executions[1].Status != execution.Completed || all.Executions[0].ETag != env.Load("c").ETag {
 			t.Errorf("%+v", all)
 		}
 		for query, want := range map[string]string{
 			"?status=COMPLETED": "b", "?status=RUNNING&status=COMPLETED": "c b a old", "?type=t": "c b a old", "?type=u": "", "?status=FAILED": "", "?limit=2": "c b",
 		} {
-			if got := ids(b.page("/v1/executions" + query)); got != want {
+			if got := ids(getPage(env, "/v1/executions"+query)); got != want {
 				t.Errorf("%s: %q, want %q", query, got, want)
 			}
 		}
-		first := b.ask(http.MethodGet, "/v1/executions", "")
+		first := env.Do(http.MethodGet, "/v1/executions", "")
 		etag := first.Header().Get("ETag")
 		time.Sleep(time.Minute)
-		if w := b.ask(http.MethodGet, "/v1/executions", "", "If-None-Match", `"x", `+etag); w.Code != http.StatusNotModified || w.Body.Len() > 0 {
+		if w := env.Do(http.MethodGet, "/v1/executions", "", "If-None-Match", `"x", `+etag); w.Code != http.StatusNotModified || w.Body.Len() > 0 {
 			t.Errorf("nothing has changed: %d %s", w.Code, w.Body)
 		}
-		b.create(t, "d")
+		env.Create("d")
 		time.Sleep(2 * time.Second)
-		if w := b.ask(http.MethodGet, "/v1/executions", "", "If-None-Match", etag); w.Code != http.StatusOK {
+		if w := env.Do(http.MethodGet, "/v1/executions", "", "If-None-Match", etag); w.Code != http.StatusOK {
 			t.Errorf("one more: %d", w.Code)
 		}
 	})
 }
 
 func TestEveryExecutionIsOnSomePage(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		var want []string
 		for i := range 9 {
 			id := fmt.Sprintf("old-%d", i)
-			b.create(t, id)
+			env.Create(id)
 			want = append(want, id)
 			time.Sleep(300 * time.Millisecond)
 		}
-		time.Sleep(2 * b.FollowWindow)
-		defer b.follow()()
+		time.Sleep(2 * env.FollowWindow)
+		defer follow(env)()
 		for i := range 5 {
 			id := fmt.Sprintf("new-%d", i)
-			b.create(t, id)
+			env.Create(id)
 			want = append(want, id)
 			time.Sleep(300 * time.Millisecond)
 		}
@@ -114,12 +108,12 @@ func TestEveryExecutionIsOnSomePage(t *testing.T) {
 		var got []string
 		orders := map[string]bool{}
 		for next := "/v1/executions?limit=2&status=RUNNING&type=t"; next != ""; {
-			p := b.page(next)
+			p := getPage(env, next)
 			orders[p.Order] = true
 			for _, s := range p.Executions {
 				got = append(got, s.ExecutionID)
 			}
-			if p.Next != "" && !strings.Contains(b.ask(http.MethodGet, next, "").Header().Get("Link"), "<"+p.Next+`>; rel="next"`) {
+			if p.Next != "" && !strings.Contains(env.Do(http.MethodGet, next, "").Header().Get("Link"), "<"+p.Next+`>; rel="next"`) {
 				t.Errorf("%s has no link to %s", next, p.Next)
 			}
 			next = p.Next
@@ -136,31 +130,29 @@ func TestEveryExecutionIsOnSomePage(t *testing.T) {
 }
 
 func TestAListOutlivesAnOutageOfTheStore(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		defer b.follow()()
-		rule, err := b.hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "change-feed"}, Do: "answer", Status: http.StatusServiceUnavailable})
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		defer follow(env)()
+		rule, err := env.Fixture.Hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "change-feed"}, Do: "answer", Status: http.StatusServiceUnavailable})
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.create(t, "a")
+		env.Create("a")
 		time.Sleep(10 * time.Minute)
-		if p := b.page("/v1/executions"); ids(p) != "" || time.Since(p.AsOf) < 9*time.Minute {
+		if p := getPage(env, "/v1/executions"); ids(p) != "" || time.Since(p.AsOf) < 9*time.Minute {
 			t.Errorf("%+v: want what was known, and how old that is", p)
 		}
-		if err := b.hub.Disarm(rule); err != nil {
-			t.Fatal(err)
-		}
+		env.Fixture.Disarm(rule)
 		time.Sleep(time.Minute)
-		if got := ids(b.page("/v1/executions")); got != "a" {
+		if got := ids(getPage(env, "/v1/executions")); got != "a" {
 			t.Errorf("%q", got)
 		}
 	})
 }
 
 func TestAListIsAskedForExactly(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		defer b.follow()()
-		next, err := url.Parse(b.page("/v1/executions").Next)
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		defer follow(env)()
+		next, err := url.Parse(getPage(env, "/v1/executions").Next)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,7 +162,7 @@ func TestAListIsAskedForExactly(t *testing.T) {
 			"after=" + next.Query().Get("after") + "&status=FAILED": "different filters", strings.Repeat("type=t&", 21): "at most 20",
 			"after=eyJiIjoiMjAyNi0wMS0wMVQwMDowMDowMFoiLCJxIjoibm9uc2Vuc2UiLCJmIjoiMSJ9": "different filters",
 		} {
-			w := b.ask(http.MethodGet, "/v1/executions?"+query, "")
+			w := env.Do(http.MethodGet, "/v1/executions?"+query, "")
 			if p := problemOf(t, w); w.Code != http.StatusBadRequest || !strings.Contains(p.Detail, want) {
 				t.Errorf("%s: %d %q, want 400 about %q", query, w.Code, p.Detail, want)
 			}
@@ -226,7 +218,7 @@ func TestTheIndexIsBoundedAndHoldsTheNewest(t *testing.T) {
 		for next := "/v1/executions?limit=200"; next != ""; {
 			w := httptest.NewRecorder()
 			o.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, next, nil))
-			p := read[page](t, w, http.StatusOK)
+			p := apitest.Decode[page](t, w, http.StatusOK)
 			for _, s := range p.Executions {
 				if want := fmt.Sprintf("e-%d", 999_999-seen); s.ExecutionID != want {
 					t.Fatalf("the %dth newest is %s, want %s", seen, s.ExecutionID, want)

@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
@@ -19,25 +21,10 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// post sends a request, and checks the status and a text in the response.
-func (b *bench) post(path, body string, status int, text string, header ...string) *httptest.ResponseRecorder {
-	b.t.Helper()
-	w := b.ask(http.MethodPost, path, body, header...)
-	if w.Code != status || !strings.Contains(w.Body.String(), text) {
-		b.t.Errorf("POST %s %.80s: %d %.500s, want %d with %q", path, body, w.Code, w.Body, status, text)
-	}
-	return w
-}
-
-func (b *bench) view(id string) api.View {
-	b.t.Helper()
-	return read[api.View](b.t, b.ask(http.MethodGet, "/v1/executions/"+id, ""), http.StatusOK)
-}
-
 func format1(context.Context, string) error { return message.ErrUpgradeRequired }
 
 func TestSubmit_OrdinaryInput(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for _, test := range []struct {
 			body   string
 			status int
@@ -62,21 +49,21 @@ func TestSubmit_OrdinaryInput(t *testing.T) {
 			{`{"type":"t","runAt":"2030-01-31T09:00:00"}`, 400, "with its zone"},
 			{`{"type":"t","runAt":"2999-01-31T09:00:00Z"}`, 422, "366 days"},
 		} {
-			b.post("/v1/executions", test.body, test.status, test.text)
+			env.Post("/v1/executions", test.body, test.status, test.text)
 		}
-		b.post("/v1/executions", "{\"type\":\"t\",\"payload\":\"Zo\xeb\"}", 201, "Zoë", "Content-Type", "application/json; charset=ISO-8859-1")
+		env.Post("/v1/executions", "{\"type\":\"t\",\"payload\":\"Zo\xeb\"}", 201, "Zoë", "Content-Type", "application/json; charset=ISO-8859-1")
 	})
 }
 
 func TestSubmit_QuotedKey(t *testing.T) { // O1
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		submit := func(key string, status int) string {
 			t.Helper()
-			return b.post("/v1/executions", `{"type":"t"}`, status, "", "Idempotency-Key", key).Header().Get("Location")
+			return env.Post("/v1/executions", `{"type":"t"}`, status, "", "Idempotency-Key", key).Header().Get("Location")
 		}
-		b.RequireUpgrade = format1
+		env.RequireUpgrade = format1
 		legacy := submit(`"old"`, 201)
-		b.RequireUpgrade = nil
+		env.RequireUpgrade = nil
 		if submit(`"old"`, 200) != legacy || submit(`k1`, 201) != submit(`"k1"`, 200) || submit(`"k2"`, 201) != submit(`k2`, 200) {
 			t.Error("one key names two executions")
 		}
@@ -90,9 +77,9 @@ func (format1Types) SetPause(context.Context, typestate.Pause) error {
 }
 
 func TestFormat1_RejectsWhatOldProcessesMishandle(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.RequireUpgrade, b.Types = format1, format1Types{b.Types}
-		b.submit()
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.RequireUpgrade, env.Types = format1, format1Types{env.Types}
+		env.CreatePrint("82f3")
 		for _, request := range [][2]string{
 			{"/v1/executions", `{"type":"t","runAt":"` + time.Now().Add(time.Hour).Format(time.RFC3339) + `"}`},
 			{"/v1/executions", `{"type":"t","payload":9007199254740993}`},
@@ -100,42 +87,42 @@ func TestFormat1_RejectsWhatOldProcessesMishandle(t *testing.T) {
 			{"/v1/executions/82f3/replay", `{"reason":"x","newKey":true}`},
 			{"/v1/types/t/pause", `{"reason":"x"}`},
 		} {
-			b.post(request[0], request[1], http.StatusConflict, "taskctl upgrade")
+			env.Post(request[0], request[1], http.StatusConflict, "taskctl upgrade")
 		}
 	})
 }
 
 func TestSchedule_EverySendIsScheduled(t *testing.T) { // O7
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		runAt := time.Now().Add(2 * time.Hour)
 		var scheduled sync.Map
-		b.SendLater = func(context.Context, message.Message, time.Time) error { return message.ErrTransient }
-		b.post("/v1/executions", `{"executionId":"one","type":"t","runAt":"`+runAt.Format(time.RFC3339)+`"}`, 201, `"scheduled"`)
-		b.SendLater = func(_ context.Context, m message.Message, at time.Time) error {
+		env.SendLater = func(context.Context, message.Message, time.Time) error { return message.ErrTransient }
+		env.Post("/v1/executions", `{"executionId":"one","type":"t","runAt":"`+runAt.Format(time.RFC3339)+`"}`, 201, `"scheduled"`)
+		env.SendLater = func(_ context.Context, m message.Message, at time.Time) error {
 			if _, again := scheduled.Swap(m.CorrelationID, at); again || !at.Equal(runAt) {
 				t.Errorf("%s is scheduled for %v, again: %t", m.ID, at, again)
 			}
 			return nil
 		}
-		b.post("/v1/executions", `{"executionId":"fan","tasks":[{"type":"t"}],"runAt":"`+runAt.Format(time.RFC3339)+`"}`, 201, "")
-		b.relayFor(t, 2*time.Minute)
-		b.reconcileFor(t, time.Hour)
+		env.Post("/v1/executions", `{"executionId":"fan","tasks":[{"type":"t"}],"runAt":"`+runAt.Format(time.RFC3339)+`"}`, 201, "")
+		env.RelayFor(2 * time.Minute)
+		env.ReconcileFor(time.Hour)
 		for _, id := range []string{"one", "fan:0"} {
 			_, sent := scheduled.Load(id)
-			if v := b.view(id); !sent || !v.Waiting.Until.Equal(runAt) || v.Deadline.Sub(runAt) != execution.DeadlineAfter || v.NotAfter.Sub(runAt) != execution.NotAfterAfter {
+			if v := env.View(id); !sent || !v.Waiting.Until.Equal(runAt) || v.Deadline.Sub(runAt) != execution.DeadlineAfter || v.NotAfter.Sub(runAt) != execution.NotAfterAfter {
 				t.Errorf("scheduled: %t, %+v", sent, v)
 			}
 		}
-		if len(b.sent) > 0 {
-			t.Errorf("%d tasks were sent at once", len(b.sent))
+		if len(env.Sent()) > 0 {
+			t.Errorf("%d tasks were sent at once", len(env.Sent()))
 		}
 	})
 }
 
-func (b *bench) batch(items []string, header ...string) (results []api.BatchResult, statuses []int) {
-	b.t.Helper()
-	w := b.ask(http.MethodPost, "/v1/batches", `{"executions":[`+strings.Join(items, ",")+`]}`, header...)
-	results = read[map[string][]api.BatchResult](b.t, w, http.StatusOK)["results"]
+func postBatch(env *apitest.Env, items []string, header ...string) (results []api.BatchResult, statuses []int) {
+	env.T.Helper()
+	w := env.Do(http.MethodPost, "/v1/batches", `{"executions":[`+strings.Join(items, ",")+`]}`, header...)
+	results = apitest.Decode[map[string][]api.BatchResult](env.T, w, http.StatusOK)["results"]
 	for _, r := range results {
 		statuses = append(statuses, r.Status)
 	}
@@ -143,83 +130,81 @@ func (b *bench) batch(items []string, header ...string) (results []api.BatchResu
 }
 
 func TestBatch_ItemsAreIndependentAndRepeatable(t *testing.T) { // O1
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.post("/v1/executions", `{"type":"t"}`, 201, "", "Idempotency-Key", "k")
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Post("/v1/executions", `{"type":"t"}`, 201, "", "Idempotency-Key", "k")
 		items := []string{
 			`{"type":"t","executionId":"a"}`, `{"type":"t","idempotencyKey":"k"}`, `{"type":"t"}`, `{"type":"t"}`,
 			`{"type":"a b"}`, `7`, `{"type":"t","type":"u"}`, `{"type":"t","payload":1e400}`, `{"type":"t","executionId":"busy"}`,
 		}
-		b.arm(t, control.Rule{Name: "busy", Match: control.Match{Key: "busy"}, Do: "answer", Status: http.StatusTooManyRequests})
-		_, first := b.batch(items, "Idempotency-Key", "file-1")
-		if err := b.hub.Disarm("busy"); err != nil {
-			t.Fatal(err)
-		}
-		_, second := b.batch(items, "Idempotency-Key", "file-1")
-		if got := fmt.Sprint(first, second, len(b.sent)); got != "[201 200 201 201 422 400 400 400 503] [200 200 200 200 422 400 400 400 201] 5" {
+		env.ArmExecutions(control.Rule{Name: "busy", Match: control.Match{Key: "busy"}, Do: "answer", Status: http.StatusTooManyRequests})
+		_, first := postBatch(env, items, "Idempotency-Key", "file-1")
+		env.Fixture.Disarm("busy")
+		_, second := postBatch(env, items, "Idempotency-Key", "file-1")
+		if got := fmt.Sprint(first, second, len(env.Sent())); got != "[201 200 201 201 422 400 400 400 503] [200 200 200 200 422 400 400 400 201] 5" {
 			t.Errorf("statuses and tasks sent: %s", got)
 		}
-		if results, _ := b.batch(items[1:3]); results[0].Warning != "" || results[1].Warning == "" {
+		if results, _ := postBatch(env, items[1:3]); results[0].Warning != "" || results[1].Warning == "" {
 			t.Errorf("only the item without a key needs a warning: %+v", results)
 		}
-		b.post("/v1/batches", `{"executions":[]}`, 400, "1 to 1000")
-		b.post("/v1/batches", `{"executions":[`+strings.Repeat("{},", 1000)+`{}]}`, 400, "1 to 1000")
-		b.post("/v1/batches", `{"executions":[{},`, 400, "unexpected EOF")
-		b.post("/v1/batches", `{"executions":{}}`, 400, "wrong type")
+		env.Post("/v1/batches", `{"executions":[]}`, 400, "1 to 1000")
+		env.Post("/v1/batches", `{"executions":[`+strings.Repeat("{},", 1000)+`{}]}`, 400, "1 to 1000")
+		env.Post("/v1/batches", `{"executions":[{},`, 400, "unexpected EOF")
+		env.Post("/v1/batches", `{"executions":{}}`, 400, "wrong type")
 	})
 }
 
 func TestBrokerDown_APIStaysReadyAndQuick(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.Attached = func(context.Context) error { return fmt.Errorf("%w: Service Bus is unreachable", message.ErrTransient) }
-		b.Send = func(ctx context.Context, _ message.Message) error { <-ctx.Done(); return message.ErrUnknown }
-		b.dead.fails = message.ErrTransient
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Attached = func(context.Context) error { return fmt.Errorf("%w: Service Bus is unreachable", message.ErrTransient) }
+		env.Send = func(ctx context.Context, _ message.Message) error { <-ctx.Done(); return message.ErrUnknown }
+		env.DLQ.Err = message.ErrTransient
 		for path, status := range map[string]int{"/readyz": 200, "/v1/dead-letters": 503} {
-			if w := b.ask(http.MethodGet, path, ""); w.Code != status || !strings.Contains(w.Body.String(), "Service Bus") || strings.Contains(w.Body.String(), "Cosmos") {
+			if w := env.Do(http.MethodGet, path, ""); w.Code != status || !strings.Contains(w.Body.String(), "Service Bus") || strings.Contains(w.Body.String(), "Cosmos") {
 				t.Errorf("%s: %d %s", path, w.Code, w.Body)
 			}
 		}
 		start := time.Now()
-		b.batch(strings.Fields(strings.Repeat(`{"type":"t"} `, 150)))
+		postBatch(env, strings.Fields(strings.Repeat(`{"type":"t"} `, 150)))
 		if took := time.Since(start); took > 4*time.Second {
 			t.Errorf("the batch took %v of virtual time", took)
 		}
-		b.Send = b.send
-		if b.relayFor(t, 3*time.Minute); len(b.sent) != 150 {
-			t.Errorf("the relay sent %d of 150", len(b.sent))
+		env.Send = env.RecordSend
+		if env.RelayFor(3 * time.Minute); len(env.Sent()) != 150 {
+			t.Errorf("the relay sent %d of 150", len(env.Sent()))
 		}
 	})
 }
 
 func TestRequestBytes_ExcessIsRejectedQuickly(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.MaxRequestBytes = 100 << 10
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.MaxRequestBytes = 100 << 10
 		large := `{"type":"t"}` + strings.Repeat(" ", 60<<10)
 		body, upload := io.Pipe() // a chunked request that is still in progress
 		first := httptest.NewRecorder()
-		go b.Handler().ServeHTTP(first, httptest.NewRequest(http.MethodPost, "/v1/executions", body))
+		go env.Handler().ServeHTTP(first, httptest.NewRequest(http.MethodPost, "/v1/executions", body))
 		if _, err := io.WriteString(upload, large); err != nil {
 			t.Fatal(err)
 		}
 		for _, path := range []string{"/v1/executions", "/v1/batches"} {
 			start := time.Now()
-			if w := b.post(path, large, 503, "-max-request-bytes"); w.Header().Get("Retry-After") == "" || time.Since(start) > time.Second {
+			if w := env.Post(path, large, 503, "-max-request-bytes"); w.Header().Get("Retry-After") == "" || time.Since(start) > time.Second {
 				t.Errorf("rejected after %v with %v", time.Since(start), w.Header())
 			}
 		}
-		b.submit() // small requests still pass
+		env.CreatePrint("82f3") // small requests still pass
 		err := upload.Close()
 		if synctest.Wait(); err != nil || first.Code != http.StatusCreated {
 			t.Errorf("the first request: %d, %v", first.Code, err)
 		}
-		b.post("/v1/executions", large, 201, "")
+		env.Post("/v1/executions", large, 201, "")
 	})
 }
 
 func TestBatch_PreviousKeys(t *testing.T) { // O1
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		submit := func(fields, want string) {
 			t.Helper()
-			b.post("/v1/batches", `{"executions":[{"type":"t",`+fields+`}]}`, 200, want)
+			env.Post("/v1/batches", `{"executions":[{"type":"t",`+fields+`}]}`, 200, want)
 		}
 		submit(`"idempotencyKey":"old"`, `"status":201`)
 		submit(`"idempotencyKey":"new","previousKeys":["unused","old"]`, `"previousKey":"old"`)
@@ -227,10 +212,10 @@ func TestBatch_PreviousKeys(t *testing.T) { // O1
 		submit(`"previousKeys":["old"]`, "requires idempotencyKey")
 		submit(`"idempotencyKey":"new","previousKeys":[""]`, "1 to 256 bytes")
 		submit(`"idempotencyKey":"new","previousKeys":[`+strings.Repeat(`"k",`, 16)+`"k"]`, "at most 16")
-		b.arm(t, control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: 403, Times: 1})
+		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: 403, Times: 1})
 		submit(`"idempotencyKey":"new","previousKeys":["old"]`, `"status":500`)
-		if len(b.sent) != 1 {
-			t.Errorf("sent %d tasks, want 1", len(b.sent))
+		if len(env.Sent()) != 1 {
+			t.Errorf("sent %d tasks, want 1", len(env.Sent()))
 		}
 		submit(`"idempotencyKey":"new","previousKeys":["unused"]`, `"status":201`)
 	})

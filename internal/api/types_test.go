@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
@@ -17,59 +19,59 @@ import (
 )
 
 func TestTypes_PauseWarnsBeforeLimitsExpire(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.MessageTTL = 14 * 24 * time.Hour
-		b.runs(t, "82f3", 1)
-		b.claims(t, "82f3", released)
-		b.post("/v1/types/t/pause", `{}`, 400, "reason is required")
-		b.post("/v1/types/a+b/resume", ``, 400, "task type contains")
-		b.post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true,"by":"anonymous","reason":"maintenance"`)
-		if w := b.view("82f3").Waiting; w.Reason != api.WaitPaused {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.MessageTTL = 14 * 24 * time.Hour
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", apitest.Released)
+		env.Post("/v1/types/t/pause", `{}`, 400, "reason is required")
+		env.Post("/v1/types/a+b/resume", ``, 400, "task type contains")
+		env.Post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true,"by":"anonymous","reason":"maintenance"`)
+		if w := env.View("82f3").Waiting; w.Reason != api.WaitPaused {
 			t.Errorf("%+v", w)
 		}
 		for i, want := range []string{"idempotency key", "the message", "notAfter"} {
 			time.Sleep([]time.Duration{0, 13*24 + 1, 7 * 24}[i] * time.Hour)
-			v := read[map[string][]api.TypeView](t, b.ask(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
+			v := apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
 			if len(v.Warnings) != i+1 || !strings.Contains(v.Warnings[i], want) || !v.Expiries[i].At.After(time.Now()) {
 				t.Errorf("%+v, want a warning about %s before it expires", v, want)
 			}
 		}
 		var log strings.Builder
-		b.Log = slog.New(slog.NewTextHandler(&log, nil))
-		ctx, cancel := context.WithTimeout(t.Context(), b.ReconcilePeriod+time.Second)
+		env.Log = slog.New(slog.NewTextHandler(&log, nil))
+		ctx, cancel := context.WithTimeout(t.Context(), env.ReconcilePeriod+time.Second)
 		defer cancel()
-		if err := b.WatchPauses(ctx); err != nil || strings.Count(log.String(), "about to expire") != 3 {
+		if err := env.WatchPauses(ctx); err != nil || strings.Count(log.String(), "about to expire") != 3 {
 			t.Errorf("%v: %s", err, &log)
 		}
-		b.post("/v1/types/t/resume", "", 200, `"paused":false`)
-		if w := b.view("82f3").Waiting; w.Reason != "retrying" {
+		env.Post("/v1/types/t/resume", "", 200, `"paused":false`)
+		if w := env.View("82f3").Waiting; w.Reason != "retrying" {
 			t.Errorf("%+v", w)
 		}
 	})
 }
 
 func TestTypes_PauseDoesNotWarnOfTheKeyOfAPolledOperation(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.runs(t, "82f3", 1)
-		b.claims(t, "82f3", func(c *claim.Claim) { c.Released, c.Accepted = true, &claim.Accepted{Operation: "https://a.example/1"} })
-		b.post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true`)
-		if v := read[map[string][]api.TypeView](t, b.ask(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]; len(v.Warnings) > 0 {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", func(c *claim.Claim) { c.Released, c.Accepted = true, &claim.Accepted{Operation: "https://a.example/1"} })
+		env.Post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true`)
+		if v := apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]; len(v.Warnings) > 0 {
 			t.Error(v.Warnings)
 		}
 	})
 }
 
 func TestTypes_ShowOpenBreakers(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.submit()
-		b.create(t, "held")
-		defer b.follow()()
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreatePrint("82f3")
+		env.Create("held")
+		defer follow(env)()
 		report := typestate.Report{Worker: "w", Type: "t", State: typestate.Open, Cause: message.FailureConnection, ExpiresAt: time.Now().Add(time.Hour)}
-		if err := b.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []typestate.Report{report}); err != nil {
+		if err := env.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []typestate.Report{report}); err != nil {
 			t.Fatal(err)
 		}
-		got := b.view("held").Waiting.Reason
-		for _, v := range read[map[string][]api.TypeView](t, b.ask(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"] {
+		got := env.View("held").Waiting.Reason
+		for _, v := range apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"] {
 			got += fmt.Sprintf(", %s %d", v.Type, len(v.Breakers))
 		}
 		if got != "breaker-open, letter.print 0, t 1" {
@@ -79,17 +81,17 @@ func TestTypes_ShowOpenBreakers(t *testing.T) {
 }
 
 func TestTypes_PauseWarnsOfAnUnknownType(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.runs(t, "82f3", 1)
-		b.post("/v1/types/typo/pause", `{"reason":"r"}`, 200, "check the spelling")
-		if list := b.ask(http.MethodGet, "/v1/types", "").Body.String(); !strings.Contains(list, "check the spelling") {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.Post("/v1/types/typo/pause", `{"reason":"r"}`, 200, "check the spelling")
+		if list := env.Do(http.MethodGet, "/v1/types", "").Body.String(); !strings.Contains(list, "check the spelling") {
 			t.Errorf("the list has no warning: %s", list)
 		}
-		b.post("/v1/types/typo/resume", "", 200, `"paused":false`)
-		if list := b.ask(http.MethodGet, "/v1/types", "").Body.String(); strings.Contains(list, "typo") {
+		env.Post("/v1/types/typo/resume", "", 200, `"paused":false`)
+		if list := env.Do(http.MethodGet, "/v1/types", "").Body.String(); strings.Contains(list, "typo") {
 			t.Errorf("the resumed type is still listed: %s", list)
 		}
-		b.post("/v1/types/t/pause", `{"reason":"r"}`, 200, `or notAfter"]`)
+		env.Post("/v1/types/t/pause", `{"reason":"r"}`, 200, `or notAfter"]`)
 	})
 }
 
@@ -99,14 +101,14 @@ func TestTypes_WarnOfStalledTasks(t *testing.T) {
 		claim.WaitNoHandler: `execution "a" is waiting (no-handler): no token`,
 		claim.WaitPolling:   "",
 	} {
-		inBubble(t, func(t *testing.T, b *bench) {
-			b.runs(t, "a", 1)
-			b.claims(t, "a", func(c *claim.Claim) {
+		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+			env.CreateRunning("a", 1)
+			env.PutClaim("a", func(c *claim.Claim) {
 				c.Released, c.Waiting = true, &claim.Waiting{Reason: reason, Fence: c.Fence}
 				c.Attempts = []claim.Attempt{{Fence: c.Fence, Calls: []claim.CallRecord{{Error: "no token"}}}}
 			})
-			defer b.follow()()
-			v := read[map[string][]api.TypeView](t, b.ask(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
+			defer follow(env)()
+			v := apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
 			if got := strings.Join(v.Warnings, "; "); got != want {
 				t.Errorf("%s: warnings %q, want %q", reason, got, want)
 			}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -15,79 +17,77 @@ import (
 )
 
 func TestRelay_ReplicasShareABacklog(t *testing.T) { // E6
-	inCluster(t, 10, func(t *testing.T, c *cluster) {
+	apitest.RunCluster(t, 10, func(t *testing.T, c *apitest.Cluster) {
 		const backlog, clients = 600, 64
-		a, b := c.replica(), c.replica()
-		a.failSends(message.ErrTransient)
-		b.failSends(message.ErrTransient)
+		a, env := c.Replica(), c.Replica()
+		a.FailSends(message.ErrTransient)
+		env.FailSends(message.ErrTransient)
 		for i := range backlog {
-			a.create(t, fmt.Sprint("e", i))
+			a.Create(fmt.Sprint("e", i))
 		}
-		c.addLatency()
-		c.start(a.Relay)
-		c.start(b.Relay)
-		if _, requests := c.cost(func() { time.Sleep(59 * time.Second) }); requests > 450 {
+		c.AddLatency()
+		c.Go(a.Relay)
+		c.Go(env.Relay)
+		if _, requests := c.Cost(func() { time.Sleep(59 * time.Second) }); requests > 450 {
 			t.Errorf("a round during the outage made %d requests, want one page per replica", requests)
 		}
-		a.failSends(nil)
-		b.failSends(nil)
+		a.FailSends(nil)
+		env.FailSends(nil)
 		submitting := backlog * 20 * time.Millisecond / clients // a batch, a send and a delete each
 		time.Sleep(time.Second + 2*submitting)
-		distinct := a.tasks(t)
-		maps.Copy(distinct, b.tasks(t))
+		distinct := sentTasks(t, a)
+		maps.Copy(distinct, sentTasks(t, env))
 		time.Sleep(2 * time.Minute)
-		if len(distinct) != backlog || sends(a, b) != backlog || len(a.unsent(t)) > 0 {
-			t.Errorf("%d of %d tasks within %v; %d and %d sends in all", len(distinct), backlog, 2*submitting, sends(a), sends(b))
+		if len(distinct) != backlog || sends(a, env) != backlog || len(a.Outbox()) > 0 {
+			t.Errorf("%d of %d tasks within %v; %d and %d sends in all", len(distinct), backlog, 2*submitting, sends(a), sends(env))
 		}
 	})
 }
 
 func TestReconcile_FinishesABacklogWithinItsBudget(t *testing.T) { // E5
-	inCluster(t, 10, func(t *testing.T, c *cluster) {
+	apitest.RunCluster(t, 10, func(t *testing.T, c *apitest.Cluster) {
 		const backlog = 650
-		b := c.replica()
-		b.ReconcileRU = 100
-		c.seed(b, "e", backlog)
-		time.Sleep(b.ReconcileAge)
-		c.start(b.Reconcile)
+		env := c.Replica()
+		env.ReconcileRU = 100
+		c.Seed(env, "e", backlog)
+		time.Sleep(env.ReconcileAge)
+		c.Go(env.Reconcile)
 		for range 4 { // a burst is one second's budget and one page of a query
-			if units, _ := c.cost(func() { time.Sleep(20 * time.Second) }); units > 20*100+200 {
+			if units, _ := c.Cost(func() { time.Sleep(20 * time.Second) }); units > 20*100+200 {
 				t.Errorf("%.0f RU in 20 seconds", units)
 			}
 		}
-		if sends(b) != backlog {
-			t.Errorf("%d of %d lost tasks were sent again", sends(b), backlog)
+		if sends(env) != backlog {
+			t.Errorf("%d of %d lost tasks were sent again", sends(env), backlog)
 		}
 	})
 }
 
 func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) { // E4
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		b := c.replica()
-		b.ReconcileAge = 24 * time.Hour
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
+		env.ReconcileAge = 24 * time.Hour
 		for _, id := range []string{"late", "deep", "restored"} {
-			b.runs(t, id, 1)
+			env.CreateRunning(id, 1)
 		}
-		b.bury(t, "late", 1, "TTLExpiredException")
+		env.DeadLetter("late", 1, "TTLExpiredException")
 		for range 5 {
-			b.bury(t, "restored", 5, "TTLExpiredException")
+			env.DeadLetter("restored", 5, "TTLExpiredException")
 		}
-		for len(b.dead.all) < 7000 {
-			b.dead.all = append(b.dead.all, delivery.Dead{Sequence: int64(len(b.dead.all) + 1), Reason: message.InvalidMessage})
+		for len(env.DLQ.Messages) < 7000 {
+			env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: int64(len(env.DLQ.Messages) + 1), Reason: message.InvalidMessage})
 		}
-		b.bury(t, "deep", 1, "TTLExpiredException")
-		all := slices.Clone(b.dead.all)
-		b.dead.all = all[1:]
-		c.start(b.Reconcile)
+		env.DeadLetter("deep", 1, "TTLExpiredException")
+		all := slices.Clone(env.DLQ.Messages)
+		env.DLQ.Messages = all[1:]
+		c.Go(env.Reconcile)
 		time.Sleep(time.Minute)
-		if status := b.load(t, "deep").Execution.Status; status != execution.Failed {
+		if status := env.Load("deep").Execution.Status; status != execution.Failed {
 			t.Errorf("the execution of dead letter 7001 is %s", status)
 		}
-		b.dead.mu.Lock()
-		b.dead.all = all
-		b.dead.mu.Unlock()
-		time.Sleep(b.ReconcilePeriod)
-		if status := b.load(t, "late").Execution.Status; status != execution.Failed {
+		env.DLQ.Messages = all
+		time.Sleep(env.ReconcilePeriod)
+		if status := env.Load("late").Execution.Status; status != execution.Failed {
 			t.Errorf("the execution of a late dead letter is %s", status)
 		}
 	})
@@ -104,19 +104,27 @@ func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) { // E5
 		"deferred":  {states: typestate.States{Reports: []typestate.Report{{Type: "t"}}}, resentLater: 1},
 		"paused":    {states: typestate.States{Pauses: []typestate.Pause{{Type: "t", Paused: true}}}},
 	} {
-		inCluster(t, 4, func(t *testing.T, c *cluster) {
-			b := c.replica()
-			b.TypeStates = func(context.Context) (typestate.States, error) { return test.states, nil }
+		apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+			env := c.Replica()
+			env.TypeStates = func(context.Context) (typestate.States, error) { return test.states, nil }
 			e := execution.New("e", "t", []byte("{}"), "sha256:00", time.Now().UTC())
 			e.RunAt = e.CreatedAt.Add(test.runAt)
-			_, err := b.Store.Create(t.Context(), e)
-			c.must(err)
+			_, err := env.Store.Create(t.Context(), e)
+			c.Must(err)
 			time.Sleep(day - time.Minute)
 			for _, want := range []int{0, test.resentLater} {
-				if b.reconcileFor(t, 2*time.Minute); sends(b) != want {
-					t.Errorf("%s: sent again %d times after %v, want %d", name, sends(b), time.Since(e.CreatedAt), want)
+				if env.ReconcileFor(2 * time.Minute); sends(env) != want {
+					t.Errorf("%s: sent again %d times after %v, want %d", name, sends(env), time.Since(e.CreatedAt), want)
 				}
 			}
 		})
 	}
+}
+
+// sends counts the messages that replicas have sent.
+func sends(replicas ...*apitest.Env) (n int) {
+	for _, env := range replicas {
+		n += len(env.Sent())
+	}
+	return n
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -24,21 +26,21 @@ func TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved(t *testing.T) { // 
 		"refused":  {message.OutcomeUnknown, "replay", `{"reason":"again"}`, "[its run another payload a later run unreadable another execution]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.submit()
-				b.failed(test.reason)
-				b.dies(1, same, "its run")
-				b.dies(1, `{"to":"Bob"}`, "another payload")
-				b.dies(2, same, "a later run")
-				b.dead.all = append(b.dead.all, delivery.Dead{Sequence: 9, Body: []byte("82f3"), Reason: "unreadable"})
-				b.bury(t, "4711", 1, "another execution")
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				env.CreatePrint("82f3")
+				env.FailPrint("82f3", test.reason)
+				env.DeadLetterPrint(1, same, "its run")
+				env.DeadLetterPrint(1, `{"to":"Bob"}`, "another payload")
+				env.DeadLetterPrint(2, same, "a later run")
+				env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: 9, Body: []byte("82f3"), Reason: "unreadable"})
+				env.DeadLetter("4711", 1, "another execution")
 				ctx, cancel := context.WithCancel(t.Context())
 				ended := make(chan error, 1)
-				go func() { ended <- b.Clear(ctx) }()
-				b.ask(http.MethodPost, "/v1/executions/82f3/"+test.operation, test.body)
+				go func() { ended <- env.Clear(ctx) }()
+				env.Do(http.MethodPost, "/v1/executions/82f3/"+test.operation, test.body)
 				synctest.Wait()
 				var left []string
-				for _, d := range b.dead.all {
+				for _, d := range env.DLQ.Messages {
 					left = append(left, d.Reason)
 				}
 				if fmt.Sprint(left) != test.left {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -21,21 +23,21 @@ import (
 // A second completion, and what else changes nothing, is settled, and it is counted and
 // said in the span of its delivery.
 func TestWhatBecameOfEventsIsCountedAndTraced(t *testing.T) { // E1 E2 E3
-	inBubble(t, func(t *testing.T, b *bench) {
-		reader, spans := b.counted(t), tracetest.NewSpanRecorder()
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		reader, spans := withMetrics(t, env), tracetest.NewSpanRecorder()
 		tracer := trace.NewTracerProvider(trace.WithSpanProcessor(spans)).Tracer("test")
-		ticket := b.create(t, "82f3")
+		ticket := env.Create("82f3")
 		failure := message.Event{Failed: &message.Failed{ExecutionID: "82f3", Run: 1, Fence: 1, Reason: message.DownstreamRejected, Outcome: "none"}}
 		for _, e := range []message.Event{
-			completion("82f3", ticket, "sha256:one"), completion("82f3", ticket, "sha256:one"), completion("82f3", ticket, "sha256:one"),
-			completion("82f3", ticket, "sha256:two"), failure, completion("nobody", ticket, "sha256:one"),
+			apitest.Completion("82f3", ticket, "sha256:one"), apitest.Completion("82f3", ticket, "sha256:one"), apitest.Completion("82f3", ticket, "sha256:one"),
+			apitest.Completion("82f3", ticket, "sha256:two"), failure, apitest.Completion("nobody", ticket, "sha256:one"),
 		} {
 			m, err := e.Message(time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}
 			ctx, span := tracer.Start(t.Context(), "process")
-			b.Handle(ctx, delivery.Delivery{MessageID: m.ID, Body: m.Body, Count: 1})
+			env.Handle(ctx, delivery.Delivery{MessageID: m.ID, Body: m.Body, Count: 1})
 			span.End()
 		}
 		var traced []string
@@ -65,19 +67,19 @@ func TestWhatBecameOfEventsIsCountedAndTraced(t *testing.T) { // E1 E2 E3
 // How long the oldest unsent task has waited is told by every round of the relay, and is
 // nothing when the queue has taken it.
 func TestTheAgeOfTheOutboxIsTold(t *testing.T) { // E6
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const age = "oneeffect.orchestrator.outbox_age"
-		reader := b.counted(t)
-		b.failSends(message.ErrTransient)
-		b.create(t, "82f3")
+		reader := withMetrics(t, env)
+		env.FailSends(message.ErrTransient)
+		env.Create("82f3")
 		time.Sleep(10 * time.Second)
-		b.create(t, "82f4")
-		b.relayFor(t, 2*b.RelayPeriod) // and so there are rounds after 10, 40 and 70 seconds
+		env.Create("82f4")
+		env.RelayFor(2 * env.RelayPeriod) // and so there are rounds after 10, 40 and 70 seconds
 		if got := told(t, reader)[age]; got != 70 {
 			t.Errorf("the oldest has waited %vs, want 70s", got)
 		}
-		b.failSends(nil)
-		b.relayFor(t, 2*b.RelayPeriod)
+		env.FailSends(nil)
+		env.RelayFor(2 * env.RelayPeriod)
 		if got, found := told(t, reader)[age]; got != 0 || !found {
 			t.Errorf("all is sent, and the oldest has waited %vs", got)
 		}
@@ -85,12 +87,12 @@ func TestTheAgeOfTheOutboxIsTold(t *testing.T) { // E6
 }
 
 func TestTasksThatAreSentAgainAreCounted(t *testing.T) { // E5
-	inBubble(t, func(t *testing.T, b *bench) {
-		reader := b.counted(t)
-		b.runs(t, "82f3", 1)
-		for times, age := range []time.Duration{b.ReconcileAge, 2 * b.ReconcileAge} {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		reader := withMetrics(t, env)
+		env.CreateRunning("82f3", 1)
+		for times, age := range []time.Duration{env.ReconcileAge, 2 * env.ReconcileAge} {
 			time.Sleep(age)
-			b.reconcileFor(t, oneRound)
+			env.ReconcileFor(apitest.OneSweep)
 			if got := told(t, reader)["oneeffect.orchestrator.redispatched"]; got != float64(times+1) {
 				t.Errorf("%v tasks were sent again, want %d", got, times+1)
 			}
@@ -98,12 +100,12 @@ func TestTasksThatAreSentAgainAreCounted(t *testing.T) { // E5
 	})
 }
 
-// counted has the bench count from now on.
-func (b *bench) counted(t *testing.T) metric.Reader {
+// withMetrics has the bench count from now on.
+func withMetrics(t *testing.T, env *apitest.Env) metric.Reader {
 	t.Helper()
 	reader := metric.NewManualReader()
 	var err error
-	if b.Counters, err = orchestrator.NewCounters(metric.NewMeterProvider(metric.WithReader(reader)).Meter("test")); err != nil {
+	if env.Counters, err = orchestrator.NewCounters(metric.NewMeterProvider(metric.WithReader(reader)).Meter("test")); err != nil {
 		t.Fatal(err)
 	}
 	return reader

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
@@ -19,40 +21,40 @@ import (
 func TestNotify_EveryFinalState(t *testing.T) { // O5
 	for _, fault := range []string{"none", "topic down", "lost response"} {
 		t.Run(fault, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				var topic bench
-				b.Notify(topic.send)
-				children := b.several(t, 2)
-				b.runs(t, "replayed", 1)
-				b.arm(t, control.Rule{Match: control.Match{Key: "fan:1"}, Do: "answer", Status: 403, Times: 1}) // this child never starts
-				b.post("/v1/executions", `{"executionId":"fan","tasks":[{"type":"t"},{"type":"t"}]}`, 201, "")
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				var topic apitest.Recorder
+				env.Notify(topic.RecordSend)
+				children := env.CreateFanOut(2)
+				env.CreateRunning("replayed", 1)
+				env.ArmExecutions(control.Rule{Match: control.Match{Key: "fan:1"}, Do: "answer", Status: 403, Times: 1}) // this child never starts
+				env.Post("/v1/executions", `{"executionId":"fan","tasks":[{"type":"t"},{"type":"t"}]}`, 201, "")
 				switch fault {
 				case "topic down":
-					topic.failSends(message.ErrUnknown)
+					topic.FailSends(message.ErrUnknown)
 				case "lost response":
-					b.arm(t, control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop"})
+					env.ArmExecutions(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop"})
 				}
-				b.fails(t, "replayed", "x")
-				b.post("/v1/executions/replayed/discard", `{"reason":"x"}`, 200, "")
-				b.post("/v1/executions/replayed/replay", `{"reason":"x"}`, 200, "")
-				b.post("/v1/executions/replayed/cancel", "", 200, "", "If-Match", "*")
-				b.post("/v1/executions/fan/cancel", "", 200, "", "If-Match", "*")
-				done := completion(children[0], "", "sha256:one")
+				env.DeliverFailure("replayed", "x")
+				env.Post("/v1/executions/replayed/discard", `{"reason":"x"}`, 200, "")
+				env.Post("/v1/executions/replayed/replay", `{"reason":"x"}`, 200, "")
+				env.Post("/v1/executions/replayed/cancel", "", 200, "", "If-Match", "*")
+				env.Post("/v1/executions/fan/cancel", "", 200, "", "If-Match", "*")
+				done := apitest.Completion(children[0], "", "sha256:one")
 				done.Completed.Orchestration = "82f3"
-				b.deliver(t, done, 1)
-				b.deliver(t, done, 2)
-				b.claims(t, children[1], failed)
-				b.deliver(t, message.Event{Failed: &message.Failed{ExecutionID: children[1], Orchestration: "82f3", Run: 1, Fence: 3, Reason: "x"}}, 1)
-				b.post("/v1/executions/82f3:1/resolve", `{"reason":"x","resultRef":"/c/2"}`, 200, "")
+				env.Deliver(done, 1)
+				env.Deliver(done, 2)
+				env.PutClaim(children[1], apitest.Failed)
+				env.Deliver(message.Event{Failed: &message.Failed{ExecutionID: children[1], Orchestration: "82f3", Run: 1, Fence: 3, Reason: "x"}}, 1)
+				env.Post("/v1/executions/82f3:1/resolve", `{"reason":"x","resultRef":"/c/2"}`, 200, "")
 				wait := time.Second // the relay leaves entries of this age alone
 				if fault != "none" {
-					b.relayFor(t, wait)
-					topic.failSends(nil)
+					env.RelayFor(wait)
+					topic.FailSends(nil)
 					wait = 3 * time.Minute
 				}
-				b.relayFor(t, wait)
+				env.RelayFor(wait)
 				var got []string
-				for _, m := range topic.sent {
+				for _, m := range topic.Sent() {
 					var event struct {
 						Data message.Finished `json:"data"`
 					}
@@ -75,31 +77,31 @@ func TestNotify_EveryFinalState(t *testing.T) { // O5
 
 // fullEntity is a queue or topic whose sends time out until it has room.
 type fullEntity struct {
-	bench
+	apitest.Recorder
 	room atomic.Bool
 }
 
 func (f *fullEntity) send(ctx context.Context, m message.Message) error {
 	if f.room.Load() {
-		return f.bench.send(ctx, m)
+		return f.RecordSend(ctx, m)
 	}
 	<-ctx.Done()
 	return message.ErrUnknown
 }
 
 func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) { // O5 O8
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		b, topic := c.replica(), &fullEntity{}
-		b.Notify(topic.send)
-		c.start(b.Relay)
-		children, ticket := b.several(t, execution.MaxChildren), b.create(t, "single")
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env, topic := c.Replica(), &fullEntity{}
+		env.Notify(topic.send)
+		c.Go(env.Relay)
+		children, ticket := env.CreateFanOut(execution.MaxChildren), env.Create("single")
 		start := time.Now()
-		b.cancel(t, "82f3")
-		if s := b.deliver(t, completion("single", ticket, "sha256:one"), 1); s.Action != delivery.Complete || time.Since(start) > time.Second {
+		cancelExecution(t, env, "82f3")
+		if s := env.Deliver(apitest.Completion("single", ticket, "sha256:one"), 1); s.Action != delivery.Complete || time.Since(start) > time.Second {
 			t.Errorf("the completion is settled by %s after %v", s.Action, time.Since(start))
 		}
 		for _, id := range children {
-			if status := b.claim(t, id).Status; status != claim.StatusCancelled {
+			if status := env.Claim(id).Status; status != claim.StatusCancelled {
 				t.Errorf("the claim of %s is %q", id, status)
 			}
 		}
@@ -107,12 +109,10 @@ func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) { // O5 O8
 		topic.room.Store(true)
 		time.Sleep(3 * time.Minute)
 		published := map[string]bool{}
-		topic.mu.Lock()
-		defer topic.mu.Unlock()
-		for _, m := range topic.sent {
+		for _, m := range topic.Sent() {
 			published[m.ID] = true
 		}
-		if want, left := len(children)+2, len(b.unsent(t)); len(published) != want || left > 0 {
+		if want, left := len(children)+2, len(env.Outbox()); len(published) != want || left > 0 {
 			t.Errorf("published %d of %d notifications; %d outbox entries are left", len(published), want, left)
 		}
 	})
@@ -122,34 +122,34 @@ func TestRelay_StuckLaneDelaysNoOther(t *testing.T) { // O8 E6 E8
 	const backlog = 350 // several pages
 	for _, stuck := range []string{"notifications", "tasks"} {
 		t.Run(stuck, func(t *testing.T) {
-			inCluster(t, 1, func(t *testing.T, c *cluster) {
-				b, topic, queue := c.replica(), &fullEntity{}, &fullEntity{}
-				b.Notify(topic.send)
+			apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
+				env, topic, queue := c.Replica(), &fullEntity{}, &fullEntity{}
+				env.Notify(topic.send)
 				topic.room.Store(stuck != "notifications")
 				queue.room.Store(stuck != "tasks")
 				if stuck == "tasks" {
-					b.failSends(message.ErrTransient)
+					env.FailSends(message.ErrTransient)
 				}
 				for i := range backlog {
 					id := fmt.Sprint("e", i)
-					if ticket := b.create(t, id); stuck == "notifications" {
-						b.deliver(t, completion(id, ticket, "sha256:one"), 1)
+					if ticket := env.Create(id); stuck == "notifications" {
+						env.Deliver(apitest.Completion(id, ticket, "sha256:one"), 1)
 					}
 				}
-				b.failSends(message.ErrTransient)
-				b.create(t, "unsent")
-				b.create(t, "interrupted")
-				_, err := c.hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims", Key: "interrupted"}, Do: "answer", Status: 403, Times: 1})
-				c.must(err)
-				b.post("/v1/executions/interrupted/cancel", "", 503, "repeat the cancel", "If-Match", "*")
-				b.Send = queue.send
-				time.Sleep(b.RelayAge + time.Second)
-				c.start(b.Relay)
+				env.FailSends(message.ErrTransient)
+				env.Create("unsent")
+				env.Create("interrupted")
+				_, err := c.Hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims", Key: "interrupted"}, Do: "answer", Status: 403, Times: 1})
+				c.Must(err)
+				env.Post("/v1/executions/interrupted/cancel", "", 503, "repeat the cancel", "If-Match", "*")
+				env.Send = queue.send
+				time.Sleep(env.RelayAge + time.Second)
+				c.Go(env.Relay)
 				time.Sleep(time.Second)
-				if status := b.claim(t, "interrupted").Status; status != claim.StatusCancelled {
+				if status := env.Claim("interrupted").Status; status != claim.StatusCancelled {
 					t.Errorf("the claim of the interrupted cancel is %q", status)
 				}
-				if n := sends(&topic.bench, &queue.bench); n != 1 {
+				if n := len(topic.Sent()) + len(queue.Sent()); n != 1 {
 					t.Errorf("%d messages reached the entity that has room, want 1", n)
 				}
 			})

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
@@ -17,29 +19,29 @@ import (
 )
 
 // failChild fails a child's first run as a worker does.
-func (b *bench) failChild(t *testing.T, id, reason, outcome string) {
+func failChild(t *testing.T, env *apitest.Env, id, reason, outcome string) {
 	t.Helper()
-	b.claims(t, id, func(c *claim.Claim) {
+	env.PutClaim(id, func(c *claim.Claim) {
 		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: reason, Outcome: outcome}
 	})
-	event := ending(b.tasks(t)[id], reason)
+	event := ending(sentTasks(t, env)[id], reason)
 	event.Failed.Outcome = outcome
-	b.deliver(t, event, 1)
-	b.bury(t, id, 1, reason)
+	env.Deliver(event, 1)
+	env.DeadLetter(id, 1, reason)
 }
 
-func (b *bench) wantState(t *testing.T, id string, status execution.Status, run int) execution.Execution {
+func wantState(t *testing.T, env *apitest.Env, id string, status execution.Status, run int) execution.Execution {
 	t.Helper()
-	e := b.load(t, id).Execution
+	e := env.Load(id).Execution
 	if e.Status != status || e.Run != run {
 		t.Errorf("%s is %s in run %d, want %s in run %d", id, e.Status, e.Run, status, run)
 	}
 	return e
 }
 
-func (b *bench) wantBody(t *testing.T, path string, parts ...string) {
+func wantBody(t *testing.T, env *apitest.Env, path string, parts ...string) {
 	t.Helper()
-	body := b.ask(http.MethodGet, path, "").Body.String()
+	body := env.Do(http.MethodGet, path, "").Body.String()
 	for _, part := range parts {
 		if !strings.Contains(body, part) {
 			t.Errorf("GET %s lacks %s: %s", path, part, body)
@@ -48,42 +50,42 @@ func (b *bench) wantBody(t *testing.T, path string, parts ...string) {
 }
 
 func TestReplay_RejectsChildOfCancelledParent(t *testing.T) { // E8 O4 O6
-	for name, cancel := range map[string]func(*testing.T, *bench){
-		"claims marked": func(t *testing.T, b *bench) { b.cancel(t, "82f3") },
-		"claims not marked": func(t *testing.T, b *bench) {
-			parent := b.load(t, "82f3")
+	for name, cancel := range map[string]func(*testing.T, *apitest.Env){
+		"claims marked": func(t *testing.T, env *apitest.Env) { cancelExecution(t, env, "82f3") },
+		"claims not marked": func(t *testing.T, env *apitest.Env) {
+			parent := env.Load("82f3")
 			change, _, _ := execution.Cancel(parent.Execution, execution.Operator{}, time.Now())
-			if _, err := b.Store.Change(t.Context(), "82f3", change, parent.ETag); err != nil {
+			if _, err := env.Store.Change(t.Context(), "82f3", change, parent.ETag); err != nil {
 				t.Fatal(err)
 			}
-			b.cancel(t, "82f3:2")
+			cancelExecution(t, env, "82f3:2")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.several(t, 3)
-				b.failChild(t, "82f3:0", message.DownstreamRejected, claim.EffectNone)
-				b.failChild(t, "82f3:1", message.OutcomeUnknown, claim.EffectUnknown)
-				cancel(t, b)
-				b.sent = nil
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				env.CreateFanOut(3)
+				failChild(t, env, "82f3:0", message.DownstreamRejected, claim.EffectNone)
+				failChild(t, env, "82f3:1", message.OutcomeUnknown, claim.EffectUnknown)
+				cancel(t, env)
+				env.ResetSent()
 				time.Sleep(time.Hour)
 
 				const why = "was cancelled, so it never runs again"
-				b.wantBody(t, "/v1/executions/82f3:0", `"verdict":"inert"`, why, `"newKeyAllowed":false`)
-				b.wantBody(t, "/v1/dead-letters?verdict=inert", `"82f3:0"`, `"82f3:1"`, "resolve the execution if it did")
-				b.post("/v1/executions/82f3:0/replay", `{"reason":"r"}`, 409, why)
-				b.post("/v1/executions/82f3:0/replay", `{"reason":"r","newKey":true}`, 409, why)
-				b.post("/v1/executions/82f3:1/replay", `{"reason":"r","assertNothingApplied":true}`, 409, why)
-				b.post("/v1/dead-letters/replay", `{"reason":"r","filter":{}}`, 200, `"done":0,"skipped":2`)
-				b.post("/v1/dead-letters/discard", `{"dryRun":true,"filter":{}}`, 200, `"done":1,"skipped":1`)
-				if len(b.sent) > 0 {
-					t.Errorf("sent %v", b.sent)
+				wantBody(t, env, "/v1/executions/82f3:0", `"verdict":"inert"`, why, `"newKeyAllowed":false`)
+				wantBody(t, env, "/v1/dead-letters?verdict=inert", `"82f3:0"`, `"82f3:1"`, "resolve the execution if it did")
+				env.Post("/v1/executions/82f3:0/replay", `{"reason":"r"}`, 409, why)
+				env.Post("/v1/executions/82f3:0/replay", `{"reason":"r","newKey":true}`, 409, why)
+				env.Post("/v1/executions/82f3:1/replay", `{"reason":"r","assertNothingApplied":true}`, 409, why)
+				env.Post("/v1/dead-letters/replay", `{"reason":"r","filter":{}}`, 200, `"done":0,"skipped":2`)
+				env.Post("/v1/dead-letters/discard", `{"dryRun":true,"filter":{}}`, 200, `"done":1,"skipped":1`)
+				if len(env.Sent()) > 0 {
+					t.Errorf("sent %v", env.Sent())
 				}
 
-				b.wantBody(t, "/v1/executions/82f3", `"effect":"unknown"`)
-				b.post("/v1/executions/82f3:1/resolve", `{"reason":"r","resultRef":"/c/2","all":true}`, 200, "")
-				b.wantBody(t, "/v1/executions/82f3", `"effect":"partial"`)
-				b.wantState(t, "82f3", execution.Cancelled, 1)
+				wantBody(t, env, "/v1/executions/82f3", `"effect":"unknown"`)
+				env.Post("/v1/executions/82f3:1/resolve", `{"reason":"r","resultRef":"/c/2","all":true}`, 200, "")
+				wantBody(t, env, "/v1/executions/82f3", `"effect":"partial"`)
+				wantState(t, env, "82f3", execution.Cancelled, 1)
 			})
 		})
 	}
@@ -94,27 +96,27 @@ func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) { // E8 C12
 	for _, write := range []control.Match{{Operation: "batch", Key: "82f3:0"}, {Operation: "patch", Key: "82f3"}} {
 		for _, when := range []string{"before", "after"} {
 			t.Run(when+" "+write.Operation, func(t *testing.T) {
-				inBubble(t, func(t *testing.T, b *bench) {
-					b.several(t, 2)
-					b.failChild(t, "82f3:0", message.DownstreamRejected, claim.EffectNone)
-					b.arm(t, control.Rule{Name: "slow", Match: write, When: when, Do: "hold", Times: 1})
+				apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+					env.CreateFanOut(2)
+					failChild(t, env, "82f3:0", message.DownstreamRejected, claim.EffectNone)
+					env.ArmExecutions(control.Rule{Name: "slow", Match: write, When: when, Do: "hold", Times: 1})
 					replayed := make(chan string, 1)
 					go func() {
-						replayed <- b.ask(http.MethodPost, "/v1/executions/82f3:0/replay", `{"reason":"r"}`).Body.String()
+						replayed <- env.Do(http.MethodPost, "/v1/executions/82f3:0/replay", `{"reason":"r"}`).Body.String()
 					}()
 					synctest.Wait()
-					b.cancel(t, "82f3")
-					if c := b.claim(t, "82f3:0"); c.Status != claim.StatusCancelled && !c.CancelRequested {
+					cancelExecution(t, env, "82f3")
+					if c := env.Claim("82f3:0"); c.Status != claim.StatusCancelled && !c.CancelRequested {
 						t.Errorf("the cancel has returned, and a worker could acquire %+v", c)
 					}
-					if err := b.hub.Release("slow", control.Release{Action: "go"}); err != nil {
+					if err := env.Fixture.Hub.Release("slow", control.Release{Action: "go"}); err != nil {
 						t.Fatal(err)
 					}
 					if body := <-replayed; !strings.Contains(body, `"status":"CANCELLED"`) {
 						t.Errorf("the replay returned %s", body)
 					}
-					b.wantState(t, "82f3:0", execution.Cancelled, 2)
-					b.wantBody(t, "/v1/executions/82f3", `"effect":"none"`)
+					wantState(t, env, "82f3:0", execution.Cancelled, 2)
+					wantBody(t, env, "/v1/executions/82f3", `"effect":"none"`)
 				})
 			})
 		}
@@ -122,12 +124,12 @@ func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) { // E8 C12
 }
 
 func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) { // E8
-	inBubble(t, func(t *testing.T, b *bench) {
-		children := b.several(t, execution.MaxChildren)
-		b.arm(t, control.Rule{Match: control.Match{Operation: "patch"}, Do: "answer", Status: 403})
-		b.post("/v1/executions/82f3/cancel", "", 503, "repeat the cancel", "If-Match", "*")
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		children := env.CreateFanOut(execution.MaxChildren)
+		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch"}, Do: "answer", Status: 403})
+		env.Post("/v1/executions/82f3/cancel", "", 503, "repeat the cancel", "If-Match", "*")
 		for _, id := range children {
-			if status := b.claim(t, id).Status; status != claim.StatusCancelled {
+			if status := env.Claim(id).Status; status != claim.StatusCancelled {
 				t.Errorf("the claim of %s is %q", id, status)
 			}
 		}
@@ -137,42 +139,42 @@ func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) { // E8
 func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 	for _, size := range []int{2, 25} { // the last child's first result is in the parent, or in a group
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				var topic bench
-				b.Notify(topic.send)
-				children := b.several(t, size)
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				var topic apitest.Recorder
+				env.Notify(topic.RecordSend)
+				children := env.CreateFanOut(size)
 				first, last := children[0], children[size-1]
-				firstFailure := ending(b.tasks(t)[last], message.DownstreamRejected)
+				firstFailure := ending(sentTasks(t, env)[last], message.DownstreamRejected)
 				for _, id := range children[1 : size-1] {
-					b.deliver(t, ending(b.tasks(t)[id], ""), 1)
+					env.Deliver(ending(sentTasks(t, env)[id], ""), 1)
 				}
-				b.failChild(t, first, message.OutcomeUnknown, claim.EffectUnknown)
-				b.failChild(t, last, message.DownstreamRejected, claim.EffectNone)
-				b.wantState(t, "82f3", execution.Failed, 1)
-				b.post("/v1/executions/"+first+"/resolve", `{"reason":"r","resultRef":"/c/2","all":true}`, 200, "")
-				if e := b.wantState(t, "82f3", execution.Failed, 1); e.Failure.Description != "failed: "+last {
+				failChild(t, env, first, message.OutcomeUnknown, claim.EffectUnknown)
+				failChild(t, env, last, message.DownstreamRejected, claim.EffectNone)
+				wantState(t, env, "82f3", execution.Failed, 1)
+				env.Post("/v1/executions/"+first+"/resolve", `{"reason":"r","resultRef":"/c/2","all":true}`, 200, "")
+				if e := wantState(t, env, "82f3", execution.Failed, 1); e.Failure.Description != "failed: "+last {
 					t.Errorf("after the resolve: %s", e.Failure.Description)
 				}
 
-				b.post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
-				b.deliver(t, firstFailure, 2)
-				if e := b.wantState(t, "82f3", execution.Running, 2); e.Failure != nil || !e.EndedAt.IsZero() || e.Tasks[size-1].Status != execution.Running {
+				env.Post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
+				env.Deliver(firstFailure, 2)
+				if e := wantState(t, env, "82f3", execution.Running, 2); e.Failure != nil || !e.EndedAt.IsZero() || e.Tasks[size-1].Status != execution.Running {
 					t.Errorf("the running parent is %+v", e)
 				}
-				b.deliver(t, ending(b.tasks(t)[last], message.AttemptsExhausted), 1)
-				b.wantState(t, "82f3", execution.Failed, 2)
+				env.Deliver(ending(sentTasks(t, env)[last], message.AttemptsExhausted), 1)
+				wantState(t, env, "82f3", execution.Failed, 2)
 
 				// This replay cannot update the parent, so the relay does, and then sends the task.
-				b.arm(t, control.Rule{Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "answer", Status: 403, Times: 1})
-				b.post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
-				b.relayFor(t, 2*time.Minute)
-				b.wantState(t, "82f3", execution.Running, 3)
-				b.deliver(t, ending(b.tasks(t)[last], ""), 1)
-				b.wantState(t, "82f3", execution.Completed, 3)
+				env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "answer", Status: 403, Times: 1})
+				env.Post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
+				env.RelayFor(2 * time.Minute)
+				wantState(t, env, "82f3", execution.Running, 3)
+				env.Deliver(ending(sentTasks(t, env)[last], ""), 1)
+				wantState(t, env, "82f3", execution.Completed, 3)
 
-				b.relayFor(t, time.Second)
+				env.RelayFor(time.Second)
 				var got []string
-				for _, m := range topic.sent {
+				for _, m := range topic.Sent() {
 					if id, ok := strings.CutPrefix(m.ID, "82f3/"); ok {
 						got = append(got, id)
 					}
@@ -189,24 +191,24 @@ func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) { // E9
 	for size, document := range map[int]string{1: "82f3", 11: "~parts:1"} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				children := b.several(t, size)
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				children := env.CreateFanOut(size)
 				last := children[size-1]
 				for _, id := range children[:size-1] {
-					b.deliver(t, ending(b.tasks(t)[id], ""), 1)
+					env.Deliver(ending(sentTasks(t, env)[id], ""), 1)
 				}
-				b.arm(t, control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: document}, Do: "hold", Times: 1})
+				env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: document}, Do: "hold", Times: 1})
 				var handling sync.WaitGroup
-				handling.Go(func() { b.failChild(t, last, message.DownstreamRejected, claim.EffectNone) })
+				handling.Go(func() { failChild(t, env, last, message.DownstreamRejected, claim.EffectNone) })
 				synctest.Wait()
-				b.post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
-				if err := b.hub.Release("slow", control.Release{Action: "go"}); err != nil {
+				env.Post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
+				if err := env.Fixture.Hub.Release("slow", control.Release{Action: "go"}); err != nil {
 					t.Fatal(err)
 				}
 				handling.Wait()
-				b.wantState(t, "82f3", execution.Running, 1)
-				b.deliver(t, ending(b.tasks(t)[last], ""), 1)
-				b.wantState(t, "82f3", execution.Completed, 1)
+				wantState(t, env, "82f3", execution.Running, 1)
+				env.Deliver(ending(sentTasks(t, env)[last], ""), 1)
+				wantState(t, env, "82f3", execution.Completed, 1)
 			})
 		})
 	}
@@ -214,22 +216,22 @@ func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) { // E9
 
 // A replayed child and a sibling in a group finish together, and neither sees the other's result first.
 func TestParent_FinishesWhenReplayedChildRacesWithSibling(t *testing.T) { // E9
-	inBubble(t, func(t *testing.T, b *bench) {
-		children := b.several(t, 21)
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		children := env.CreateFanOut(21)
 		for _, id := range slices.Concat(children[:10], children[11:20]) {
-			b.deliver(t, ending(b.tasks(t)[id], ""), 1)
+			env.Deliver(ending(sentTasks(t, env)[id], ""), 1)
 		}
-		b.failChild(t, children[10], message.DownstreamRejected, claim.EffectNone)
-		b.post("/v1/executions/"+children[10]+"/replay", `{"reason":"r"}`, 200, "")
-		b.arm(t, control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "hold", Times: 1})
+		failChild(t, env, children[10], message.DownstreamRejected, claim.EffectNone)
+		env.Post("/v1/executions/"+children[10]+"/replay", `{"reason":"r"}`, 200, "")
+		env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "hold", Times: 1})
 		var handling sync.WaitGroup
-		handling.Go(func() { b.deliver(t, ending(b.tasks(t)[children[10]], ""), 1) })
+		handling.Go(func() { env.Deliver(ending(sentTasks(t, env)[children[10]], ""), 1) })
 		synctest.Wait()
-		b.deliver(t, ending(b.tasks(t)[children[20]], ""), 1)
-		if err := b.hub.Release("slow", control.Release{Action: "go"}); err != nil {
+		env.Deliver(ending(sentTasks(t, env)[children[20]], ""), 1)
+		if err := env.Fixture.Hub.Release("slow", control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
 		}
 		handling.Wait()
-		b.wantState(t, "82f3", execution.Completed, 1)
+		wantState(t, env, "82f3", execution.Completed, 1)
 	})
 }

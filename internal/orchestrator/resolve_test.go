@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
@@ -25,19 +27,19 @@ func lostCharge(c *claim.Claim) {
 	c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown}
 }
 
-func (b *bench) failsWith(t *testing.T, changes ...func(*claim.Claim)) {
-	b.create(t, "82f3")
-	b.claims(t, "82f3", func(c *claim.Claim) {
+func failWith(t *testing.T, env *apitest.Env, changes ...func(*claim.Claim)) {
+	env.Create("82f3")
+	env.PutClaim("82f3", func(c *claim.Claim) {
 		for _, change := range changes {
 			change(c)
 		}
 	})
-	b.fails(t, "82f3", message.OutcomeUnknown)
+	env.DeliverFailure("82f3", message.OutcomeUnknown)
 }
 
-func (b *bench) wantContinued(t *testing.T, id string) {
+func wantContinued(t *testing.T, env *apitest.Env, id string) {
 	t.Helper()
-	e, c, task := b.load(t, id).Execution, b.claim(t, id), b.tasks(t)[id]
+	e, c, task := env.Load(id).Execution, env.Claim(id), sentTasks(t, env)[id]
 	if e.Status != execution.Running || e.Run != 2 || task.Run != 2 || task.Asserted {
 		t.Errorf("execution %s in run %d, task %+v: want run 2 to be sent", e.Status, e.Run, task)
 	}
@@ -47,24 +49,22 @@ func (b *bench) wantContinued(t *testing.T, id string) {
 }
 
 func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) { // E7 C15
-	for name, finish := range map[string]func(*testing.T, *bench){
-		"same request": func(_ *testing.T, b *bench) {
-			b.post("/v1/executions/82f3/resolve", chargeFound, http.StatusOK, `"remainingSteps":["ship"]`)
+	for name, finish := range map[string]func(*testing.T, *apitest.Env){
+		"same request": func(_ *testing.T, env *apitest.Env) {
+			env.Post("/v1/executions/82f3/resolve", chargeFound, http.StatusOK, `"remainingSteps":["ship"]`)
 		},
-		"reconciler": func(t *testing.T, b *bench) { b.reconcileFor(t, time.Minute) },
+		"reconciler": func(t *testing.T, env *apitest.Env) { env.ReconcileFor(time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.failsWith(t, lostCharge)
-				b.arm(t, control.Rule{Name: "outage", Match: control.Match{Operation: "batch"}, Do: "answer", Status: http.StatusServiceUnavailable})
-				b.post("/v1/executions/82f3/resolve", chargeFound, http.StatusServiceUnavailable, "")
-				if err := b.hub.Disarm("outage"); err != nil {
-					t.Fatal(err)
-				}
-				b.post("/v1/executions/82f3/resolve", `{"reason":"found","resultRef":"ch_2"}`, http.StatusConflict, "already resolved")
-				finish(t, b)
-				b.wantContinued(t, "82f3")
-				if history := b.load(t, "82f3").Execution.History; history[len(history)-1].Detail != "found" {
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				failWith(t, env, lostCharge)
+				env.ArmExecutions(control.Rule{Name: "outage", Match: control.Match{Operation: "batch"}, Do: "answer", Status: http.StatusServiceUnavailable})
+				env.Post("/v1/executions/82f3/resolve", chargeFound, http.StatusServiceUnavailable, "")
+				env.Fixture.Disarm("outage")
+				env.Post("/v1/executions/82f3/resolve", `{"reason":"found","resultRef":"ch_2"}`, http.StatusConflict, "already resolved")
+				finish(t, env)
+				wantContinued(t, env, "82f3")
+				if history := env.Load("82f3").Execution.History; history[len(history)-1].Detail != "found" {
 					t.Errorf("the history lacks the reason: %+v", history)
 				}
 			})
@@ -74,58 +74,58 @@ func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) { // E7 C15
 
 func TestResolve_LostResponseOfEitherWrite(t *testing.T) { // E7 C15
 	for _, operation := range []string{"replace", "batch"} {
-		inBubble(t, func(t *testing.T, b *bench) {
-			b.failsWith(t, lostCharge, func(c *claim.Claim) { c.Accepted = &claim.Accepted{Step: "charge"} })
-			b.arm(t, control.Rule{Match: control.Match{Operation: operation}, When: "after", Do: "drop", Times: 1})
-			b.post("/v1/executions/82f3/resolve", chargeFound, http.StatusOK, `"remainingSteps":["ship"]`)
-			b.relayFor(t, 5*time.Minute)
-			b.wantContinued(t, "82f3")
+		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+			failWith(t, env, lostCharge, func(c *claim.Claim) { c.Accepted = &claim.Accepted{Step: "charge"} })
+			env.ArmExecutions(control.Rule{Match: control.Match{Operation: operation}, When: "after", Do: "drop", Times: 1})
+			env.Post("/v1/executions/82f3/resolve", chargeFound, http.StatusOK, `"remainingSteps":["ship"]`)
+			env.RelayFor(5 * time.Minute)
+			wantContinued(t, env, "82f3")
 		})
 	}
 }
 
 func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) { // E7
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.create(t, "82f3")
-		b.claims(t, "82f3", func(c *claim.Claim) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Create("82f3")
+		env.PutClaim("82f3", func(c *claim.Claim) {
 			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.DownstreamRejected, Outcome: claim.EffectNone}
 		})
-		b.fails(t, "82f3", message.DownstreamRejected)
-		etag := string(b.load(t, "82f3").ETag)
-		b.arm(t, control.Rule{Name: "slow", Match: control.Match{Operation: "patch"}, Do: "hold", Times: 1})
+		env.DeliverFailure("82f3", message.DownstreamRejected)
+		etag := string(env.Load("82f3").ETag)
+		env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "patch"}, Do: "hold", Times: 1})
 		var resolving sync.WaitGroup
 		resolving.Go(func() {
-			b.post("/v1/executions/82f3/resolve", `{"reason":"by hand","resultRef":"r","all":true}`, http.StatusOK, `"COMPLETED"`, "If-Match", etag)
+			env.Post("/v1/executions/82f3/resolve", `{"reason":"by hand","resultRef":"r","all":true}`, http.StatusOK, `"COMPLETED"`, "If-Match", etag)
 		})
 		synctest.Wait()
-		b.post("/v1/executions/82f3/replay", `{"reason":"again"}`, http.StatusOK, `"RUNNING"`)
-		if err := b.hub.Release("slow", control.Release{Action: "go"}); err != nil {
+		env.Post("/v1/executions/82f3/replay", `{"reason":"again"}`, http.StatusOK, `"RUNNING"`)
+		if err := env.Fixture.Hub.Release("slow", control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
 		}
 		resolving.Wait()
-		if history := b.load(t, "82f3").Execution.History; history[len(history)-1].Detail != "by hand" {
+		if history := env.Load("82f3").Execution.History; history[len(history)-1].Detail != "by hand" {
 			t.Errorf("the history lacks the resolve: %+v", history)
 		}
 	})
 }
 
 func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) { // C15
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.create(t, "82f3")
-		b.claims(t, "82f3", func(c *claim.Claim) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Create("82f3")
+		env.PutClaim("82f3", func(c *claim.Claim) {
 			c.Plan, c.Keyed = claim.Plan{{Name: "charge"}, {Name: "ship"}}, true
 			c.Steps = claim.Steps{"charge": {Ref: "ch_1", Value: []byte(`"wrong"`)}}
 			c.Resolutions = []claim.Resolution{{Step: "charge"}}
 			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.InvalidPayload, Outcome: claim.EffectPartial}
 		})
-		b.fails(t, "82f3", message.InvalidPayload)
-		if body := b.ask(http.MethodGet, "/v1/executions/82f3", "").Body.String(); !strings.Contains(body, "resolve that step again by name") {
+		env.DeliverFailure("82f3", message.InvalidPayload)
+		if body := env.Do(http.MethodGet, "/v1/executions/82f3", "").Body.String(); !strings.Contains(body, "resolve that step again by name") {
 			t.Errorf("the execution does not name the fix: %s", body)
 		}
-		b.post("/v1/executions/82f3/resolve", `{"reason":"r","resultRef":"ch_1","step":"charge"}`, http.StatusConflict, "another result")
-		b.post("/v1/executions/82f3/resolve", `{"reason":"r","resultRef":"ch_1","step":"charge","value":{"id":1}}`, http.StatusOK, `"remainingSteps":["ship"]`)
-		b.wantContinued(t, "82f3")
-		if value := b.claim(t, "82f3").Steps["charge"].Value; string(value) != `{"id":1}` {
+		env.Post("/v1/executions/82f3/resolve", `{"reason":"r","resultRef":"ch_1","step":"charge"}`, http.StatusConflict, "another result")
+		env.Post("/v1/executions/82f3/resolve", `{"reason":"r","resultRef":"ch_1","step":"charge","value":{"id":1}}`, http.StatusOK, `"remainingSteps":["ship"]`)
+		wantContinued(t, env, "82f3")
+		if value := env.Claim("82f3").Steps["charge"].Value; string(value) != `{"id":1}` {
 			t.Errorf("the stored value is %s", value)
 		}
 	})
@@ -141,50 +141,50 @@ func TestResolve_ClaimWithoutAPlan(t *testing.T) { // C15
 		"no worker had it":                {func(c *claim.Claim) { c.KeylessStep, c.CallStarted, c.Starts = "", false, 0 }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.failsWith(t, lostCharge, func(c *claim.Claim) { c.Plan = nil }, test.claim)
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				failWith(t, env, lostCharge, func(c *claim.Claim) { c.Plan = nil }, test.claim)
 				body := chargeFound
 				if !test.known {
-					b.post("/v1/executions/82f3/resolve", body, http.StatusConflict, "does not list the handler's steps")
+					env.Post("/v1/executions/82f3/resolve", body, http.StatusConflict, "does not list the handler's steps")
 					body = `{"reason":"found","resultRef":"ch_1","step":"charge"}`
 				}
-				b.post("/v1/executions/82f3/resolve", body, http.StatusOK, "")
-				b.wantContinued(t, "82f3")
+				env.Post("/v1/executions/82f3/resolve", body, http.StatusOK, "")
+				wantContinued(t, env, "82f3")
 			})
 		})
 	}
 }
 
 func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
-	for why, prepare := range map[string]func(*testing.T, *bench) string{
-		"past its notAfter": func(t *testing.T, b *bench) string {
-			b.failsWith(t, lostCharge)
+	for why, prepare := range map[string]func(*testing.T, *apitest.Env) string{
+		"past its notAfter": func(t *testing.T, env *apitest.Env) string {
+			failWith(t, env, lostCharge)
 			time.Sleep(execution.NotAfterAfter + time.Hour)
 			return "82f3"
 		},
-		"its parent was cancelled": func(t *testing.T, b *bench) string {
-			id := b.several(t, 2)[0]
-			b.claims(t, id, lostCharge)
-			b.deliver(t, ending(b.tasks(t)[id], message.OutcomeUnknown), 1)
-			b.cancel(t, "82f3")
+		"its parent was cancelled": func(t *testing.T, env *apitest.Env) string {
+			id := env.CreateFanOut(2)[0]
+			env.PutClaim(id, lostCharge)
+			env.Deliver(ending(sentTasks(t, env)[id], message.OutcomeUnknown), 1)
+			cancelExecution(t, env, "82f3")
 			return id
 		},
 	} {
 		t.Run(why, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				id := prepare(t, b)
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				id := prepare(t, env)
 				path := "/v1/executions/" + id + "/resolve"
 				for range 2 {
-					v := read[api.View](t, b.post(path, chargeFound, http.StatusOK, why), http.StatusOK)
+					v := apitest.Decode[api.View](t, env.Post(path, chargeFound, http.StatusOK, why), http.StatusOK)
 					if v.Status != execution.Failed || v.Effect != claim.EffectPartial || !slices.Equal(v.RemainingSteps, []string{"ship"}) {
 						t.Errorf("%s, effect %s, remaining %q", v.Status, v.Effect, v.RemainingSteps)
 					}
-					b.reconcileFor(t, time.Minute)
+					env.ReconcileFor(time.Minute)
 				}
-				if e := b.load(t, id).Execution; e.Run != 1 || len(e.History) != 3 {
+				if e := env.Load(id).Execution; e.Run != 1 || len(e.History) != 3 {
 					t.Errorf("run %d, history %+v: want no new run, and one entry for the resolve", e.Run, e.History)
 				}
-				b.post(path, `{"reason":"shipped by hand","resultRef":"ch_1","all":true}`, http.StatusOK, `"status":"COMPLETED"`)
+				env.Post(path, `{"reason":"shipped by hand","resultRef":"ch_1","all":true}`, http.StatusOK, `"status":"COMPLETED"`)
 			})
 		})
 	}
@@ -192,32 +192,32 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
 
 func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) { // O4
 	for _, reason := range []string{"MaxDeliveryCountExceeded", "TTLExpiredException"} {
-		inBubble(t, func(t *testing.T, b *bench) {
-			b.runs(t, "82f3", 1)
-			b.claims(t, "82f3", called)
-			b.bury(t, "82f3", 1, reason)
+		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+			env.CreateRunning("82f3", 1)
+			env.PutClaim("82f3", called)
+			env.DeadLetter("82f3", 1, reason)
 			for _, status := range []execution.Status{execution.Running, execution.Failed} {
-				page := read[api.LetterPage](t, b.ask(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
+				page := apitest.Decode[api.LetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
 				if l := page.DeadLetters[0]; l.Status != status || l.Verdict != orchestrator.OutcomeUnknown {
 					t.Errorf("%s: %s with verdict %q, want %s and an unknown outcome", reason, l.Status, l.Verdict, status)
 				}
-				time.Sleep(2 * lease)
-				b.reconcileFor(t, time.Minute)
+				time.Sleep(2 * apitest.Lease)
+				env.ReconcileFor(time.Minute)
 			}
 		})
 	}
 }
 
 func TestVerdict_HandlerChanged(t *testing.T) { // O4 C11
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.create(t, "82f3")
-		b.claims(t, "82f3", func(c *claim.Claim) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Create("82f3")
+		env.PutClaim("82f3", func(c *claim.Claim) {
 			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.HandlerChanged, Outcome: claim.EffectUnknown}
 		})
-		b.fails(t, "82f3", message.HandlerChanged)
-		if r := b.view("82f3").Replay; r.Verdict != orchestrator.HandlerChanged || r.NotBefore.IsZero() {
+		env.DeliverFailure("82f3", message.HandlerChanged)
+		if r := env.View("82f3").Replay; r.Verdict != orchestrator.HandlerChanged || r.NotBefore.IsZero() {
 			t.Errorf("got %+v", r)
 		}
-		b.post("/v1/executions/82f3/replay", `{"reason":"rolled back"}`, http.StatusOK, `"run":2`)
+		env.Post("/v1/executions/82f3/replay", `{"reason":"rolled back"}`, http.StatusOK, `"run":2`)
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/emulator/control"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
@@ -25,48 +27,48 @@ func fanOutOf(n, size int) string {
 	return `{"executionId":"parent","tasks":[` + strings.Repeat(taskOfSize(size)+",", n-1) + taskOfSize(size) + `]}`
 }
 
-func (c *cluster) submit(b *bench, body string) {
-	c.t.Helper()
-	if w := b.ask(http.MethodPost, "/v1/executions", body); w.Code != http.StatusCreated {
-		c.t.Fatalf("%d: %s", w.Code, w.Body)
+func submitIn(c *apitest.Cluster, env *apitest.Env, body string) {
+	c.T.Helper()
+	if w := env.Do(http.MethodPost, "/v1/executions", body); w.Code != http.StatusCreated {
+		c.T.Fatalf("%d: %s", w.Code, w.Body)
 	}
 }
 
 // costOf is the orchestrator's request units from a submission to its completion.
-func (c *cluster) costOf(b *bench, body string) float64 {
-	b.sent = nil
-	units, _ := c.cost(func() {
-		c.submit(b, body)
-		for _, task := range b.tasks(c.t) {
-			b.deliver(c.t, ending(task, ""), 1)
+func costOf(c *apitest.Cluster, env *apitest.Env, body string) float64 {
+	env.ResetSent()
+	units, _ := c.Cost(func() {
+		submitIn(c, env, body)
+		for _, task := range sentTasks(c.T, env) {
+			env.Deliver(ending(task, ""), 1)
 		}
 	})
 	return units
 }
 
 func TestCost_PayloadsAndFanOuts(t *testing.T) {
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		b := c.replica()
-		small, medium, large := c.costOf(b, taskOfSize(10)), c.costOf(b, taskOfSize(10_000)), c.costOf(b, taskOfSize(200<<10))
-		fanOut := c.costOf(b, fanOutOf(90, 10_000))
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
+		small, medium, large := costOf(c, env, taskOfSize(10)), costOf(c, env, taskOfSize(10_000)), costOf(c, env, taskOfSize(200<<10))
+		fanOut := costOf(c, env, fanOutOf(90, 10_000))
 		t.Logf("RU: small %.1f, 10 KB %.1f, 200 KB %.1f, fan-out of 90 x 10 KB %.0f", small, medium, large, fanOut)
 		const worker = 15 // a claim's create and replace, the same for a child and a single task
 		if small > 26.5 || large > 130 || fanOut+90*worker > 1.5*90*(medium+worker) {
 			t.Error("want at most 26.5 RU, 130 RU at 200 KB, and 1.5 times the single tasks")
 		}
-		if status := b.load(t, "parent").Execution.Status; status != execution.Completed {
+		if status := env.Load("parent").Execution.Status; status != execution.Completed {
 			t.Errorf("the parent is %s", status)
 		}
 	})
 }
 
 func TestFanOut_StartsChildrenConcurrently(t *testing.T) {
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		b, start := c.replica(), time.Now()
-		c.addLatency()
-		c.submit(b, fanOutOf(90, 10))
-		if took := time.Since(start); sends(b) != 90 || took > 60*time.Millisecond {
-			t.Errorf("%d children started in %v", sends(b), took)
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env, start := c.Replica(), time.Now()
+		c.AddLatency()
+		submitIn(c, env, fanOutOf(90, 10))
+		if took := time.Since(start); sends(env) != 90 || took > 60*time.Millisecond {
+			t.Errorf("%d children started in %v", sends(env), took)
 		}
 	})
 }
@@ -75,19 +77,19 @@ func TestFanOut_StartsChildrenConcurrently(t *testing.T) {
 // must finish without the reconciler, and recover when its failed child completes.
 func TestFanOut_GroupsJoinOnceUnderFaults(t *testing.T) { // E1
 	for seed := range uint64(8) {
-		inCluster(t, 4, func(t *testing.T, c *cluster) {
-			a, b, random := c.replica(), c.replica(), rand.New(rand.NewPCG(seed, 0))
-			c.submit(a, fanOutOf(23, 500))
-			c.addLatency()
-			c.must(c.hub.SetLag("executions", control.Lag{Duration: control.Duration(time.Second)}))
+		apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+			a, env, random := c.Replica(), c.Replica(), rand.New(rand.NewPCG(seed, 0))
+			submitIn(c, a, fanOutOf(23, 500))
+			c.AddLatency()
+			c.Must(c.Hub.SetLag("executions", control.Lag{Duration: control.Duration(time.Second)}))
 			for i, when := range []string{"before", "after"} {
-				a.arm(t, control.Rule{Match: control.Match{Operation: "patch"}, When: when, Do: "drop", Probability: 0.15, Seed: 1 + 2*seed + uint64(i)})
+				a.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch"}, When: when, Do: "drop", Probability: 0.15, Seed: 1 + 2*seed + uint64(i)})
 			}
 			var deliveries sync.WaitGroup
-			deliver := func(to *bench, event message.Event) {
+			deliver := func(to *apitest.Env, event message.Event) {
 				delay := time.Duration(random.IntN(20)) * time.Millisecond
 				deliveries.Go(func() {
-					for time.Sleep(delay); to.deliver(t, event, 1).Action != delivery.Complete; {
+					for time.Sleep(delay); to.Deliver(event, 1).Action != delivery.Complete; {
 						time.Sleep(time.Second)
 					}
 				})
@@ -96,7 +98,7 @@ func TestFanOut_GroupsJoinOnceUnderFaults(t *testing.T) { // E1
 				t.Helper()
 				deliveries.Wait()
 				time.Sleep(2 * time.Second)
-				e := a.load(t, "parent").Execution
+				e := a.Load("parent").Execution
 				for _, n := range e.History {
 					if strings.HasPrefix(n.What, "part ") {
 						notes--
@@ -106,31 +108,31 @@ func TestFanOut_GroupsJoinOnceUnderFaults(t *testing.T) { // E1
 					t.Errorf("seed %d: the parent is %s, want %s; %d notes are missing", seed, e.Status, status, notes)
 				}
 			}
-			tasks := a.tasks(t)
+			tasks := sentTasks(t, a)
 			for i := range 23 {
 				event := ending(tasks[fmt.Sprint("parent:", i)], map[int]string{15: message.AttemptsExhausted}[i])
 				deliver(a, event)
-				deliver(b, event)
+				deliver(env, event)
 			}
 			want(execution.Failed, 23)
-			deliver(b, ending(tasks["parent:15"], ""))
+			deliver(env, ending(tasks["parent:15"], ""))
 			want(execution.Completed, 24)
 		})
 	}
 }
 
 func TestFanOut_GroupProgressChangesTheETagAndCancelAcceptsIt(t *testing.T) {
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		b := c.replica()
-		c.submit(b, fanOutOf(12, 10))
-		before := b.ask(http.MethodGet, "/v1/executions/parent", "").Header().Get("ETag")
-		b.deliver(t, ending(b.tasks(t)["parent:11"], ""), 1)
-		w := b.ask(http.MethodGet, "/v1/executions/parent", "", "If-None-Match", before)
-		if p := read[execution.Execution](t, w, http.StatusOK).Tasks[11]; p.Ref != "/letters/parent:11" {
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
+		submitIn(c, env, fanOutOf(12, 10))
+		before := env.Do(http.MethodGet, "/v1/executions/parent", "").Header().Get("ETag")
+		env.Deliver(ending(sentTasks(t, env)["parent:11"], ""), 1)
+		w := env.Do(http.MethodGet, "/v1/executions/parent", "", "If-None-Match", before)
+		if p := apitest.Decode[execution.Execution](t, w, http.StatusOK).Tasks[11]; p.Ref != "/letters/parent:11" {
 			t.Errorf("child 11: %+v", p)
 		}
-		read[execution.Execution](t, b.ask(http.MethodPost, "/v1/executions/parent/cancel", `{"reason":"r"}`, "If-Match", w.Header().Get("ETag")), http.StatusOK)
-		if p := b.load(t, "parent").Execution.Tasks[10]; p.Status != execution.Cancelled {
+		apitest.Decode[execution.Execution](t, env.Do(http.MethodPost, "/v1/executions/parent/cancel", `{"reason":"r"}`, "If-Match", w.Header().Get("ETag")), http.StatusOK)
+		if p := env.Load("parent").Execution.Tasks[10]; p.Status != execution.Cancelled {
 			t.Errorf("child 10: %+v", p)
 		}
 	})
@@ -138,30 +140,30 @@ func TestFanOut_GroupProgressChangesTheETagAndCancelAcceptsIt(t *testing.T) {
 
 func TestPayload_IsExactWhenSentAgain(t *testing.T) {
 	for _, size := range []int{10, 20_000} {
-		inCluster(t, 4, func(t *testing.T, c *cluster) {
-			b := c.replica()
-			b.failSends(message.ErrTransient)
-			c.submit(b, taskOfSize(size))
-			c.submit(b, fanOutOf(2, size))
-			b.failSends(nil)
+		apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+			env := c.Replica()
+			env.FailSends(message.ErrTransient)
+			submitIn(c, env, taskOfSize(size))
+			submitIn(c, env, fanOutOf(2, size))
+			env.FailSends(nil)
 			check := func(by string, want int) {
 				t.Helper()
-				if sends(b) != want {
-					t.Fatalf("%s: %d sends, want %d", by, sends(b), want)
+				if sends(env) != want {
+					t.Fatalf("%s: %d sends, want %d", by, sends(env), want)
 				}
-				for id, task := range b.tasks(t) {
+				for id, task := range sentTasks(t, env) {
 					if string(task.Payload) != payloadOfSize(size) {
 						t.Errorf("%s sent %s as %.40s", by, id, string(task.Payload))
 					}
 				}
 			}
-			b.relayFor(t, time.Minute)
+			env.RelayFor(time.Minute)
 			check("the relay", 3)
-			b.reconcileFor(t, 20*time.Minute)
+			env.ReconcileFor(20 * time.Minute)
 			check("the reconciler", 6)
-			for id, task := range b.tasks(t) {
-				b.deliver(t, ending(task, message.DownstreamRejected), 1)
-				b.ask(http.MethodPost, "/v1/executions/"+id+"/replay", `{"reason":"r"}`)
+			for id, task := range sentTasks(t, env) {
+				env.Deliver(ending(task, message.DownstreamRejected), 1)
+				env.Do(http.MethodPost, "/v1/executions/"+id+"/replay", `{"reason":"r"}`)
 			}
 			check("a replay", 9)
 		})
@@ -169,16 +171,16 @@ func TestPayload_IsExactWhenSentAgain(t *testing.T) {
 }
 
 func TestGet_OnAnotherReplicaAfterCreate(t *testing.T) {
-	inCluster(t, 4, func(t *testing.T, c *cluster) {
-		a, b := c.replica(), c.replica()
-		c.must(c.hub.SetLag("executions", control.Lag{Commits: 100}))
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		a, env := c.Replica(), c.Replica()
+		c.Must(c.Hub.SetLag("executions", control.Lag{Commits: 100}))
 		for id, suffix := range map[string]string{"plain": "", "waited": "?wait=1s", "drawn": "/timeline"} {
 			path := "/v1/executions/" + id + suffix
 			for _, want := range []int{http.StatusNotFound, http.StatusOK} {
 				if want == http.StatusOK {
-					a.create(t, id)
+					a.Create(id)
 				}
-				if w := b.ask(http.MethodGet, path, ""); w.Code != want {
+				if w := env.Do(http.MethodGet, path, ""); w.Code != want {
 					t.Errorf("GET %s: %d, want %d", path, w.Code, want)
 				}
 			}

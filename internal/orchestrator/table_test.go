@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
@@ -48,7 +50,7 @@ func always(reason string, status execution.Status, note string) [3]effect {
 // of events: a new one has no row and fails. A ticket that fits, one that does not and
 // none come to the same, since a ticket decides nothing by itself.
 func TestEveryEventInEveryStateUnderEveryTicket(t *testing.T) { // E1 E2 E3 E8
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		n, covered := 0, map[string]bool{}
 		for _, state := range execution.Statuses() {
 			for kind := range reflect.TypeFor[message.Event]().NumField() {
@@ -58,7 +60,7 @@ func TestEveryEventInEveryStateUnderEveryTicket(t *testing.T) { // E1 E2 E3 E8
 					for run := 1; run <= 3; run++ {
 						for _, ticket := range []string{"fresh", "stale", "none"} {
 							n++
-							b.applies(t, fmt.Sprintf("e%d", n), state, kind, digest, run, ticket)
+							checkEvent(t, env, fmt.Sprintf("e%d", n), state, kind, digest, run, ticket)
 						}
 					}
 				}
@@ -70,8 +72,8 @@ func TestEveryEventInEveryStateUnderEveryTicket(t *testing.T) { // E1 E2 E3 E8
 	})
 }
 
-// applies delivers one event of a run to an execution of run 2 in a state.
-func (b *bench) applies(t *testing.T, id string, state execution.Status, kind int, digest string, run int, ticket string) {
+// checkEvent delivers one event of a run to an execution of run 2 in a state.
+func checkEvent(t *testing.T, env *apitest.Env, id string, state execution.Status, kind int, digest string, run int, ticket string) {
 	t.Helper()
 	event, name := eventOf(t, id, kind, digest, run)
 	row, ok := effects[string(state)+" "+name]
@@ -79,17 +81,17 @@ func (b *bench) applies(t *testing.T, id string, state execution.Status, kind in
 		t.Errorf("no row says what %s does to what is %s", name, state)
 		return
 	}
-	fresh, stale := b.put(t, id, state)
+	fresh, stale := putInState(t, env, id, state)
 	tickets := map[string]string{"fresh": fresh, "stale": stale, "none": ""}
 	if c := event.Completed; c != nil {
 		c.ExecutionETag = tickets[ticket]
 	} else {
 		event.Failed.ExecutionETag = tickets[ticket]
 	}
-	want, before := row[run-1], b.load(t, id).Execution
-	settled := b.deliver(t, event, 1)
-	got := effect{settled.Reason, b.load(t, id).Execution.Status, ""}
-	if history := b.load(t, id).Execution.History; len(history) > len(before.History) {
+	want, before := row[run-1], env.Load(id).Execution
+	settled := env.Deliver(event, 1)
+	got := effect{settled.Reason, env.Load(id).Execution.Status, ""}
+	if history := env.Load(id).Execution.History; len(history) > len(before.History) {
 		got.note = history[len(history)-1].What
 	}
 	action := delivery.Complete
@@ -99,14 +101,14 @@ func (b *bench) applies(t *testing.T, id string, state execution.Status, kind in
 	if got != want || settled.Action != action {
 		t.Errorf("%s of run %d under a ticket that is %s, to what is %s: %s %+v, want %s %+v", name, run, ticket, state, settled.Action, got, action, want)
 	}
-	if again := b.deliver(t, event, 2); again.Action != action || again.Reason != want.reason || b.load(t, id).Execution.Status != want.status {
+	if again := env.Deliver(event, 2); again.Action != action || again.Reason != want.reason || env.Load(id).Execution.Status != want.status {
 		t.Errorf("%s of run %d to what is %s, once more: %s %s", name, run, state, again.Action, again.Reason)
 	}
 }
 
-// put makes an execution of run 2 in a state, and returns the ETag that it has and one
+// putInState makes an execution of run 2 in a state, and returns the ETag that it has and one
 // that it had.
-func (b *bench) put(t *testing.T, id string, state execution.Status) (fresh, stale string) {
+func putInState(t *testing.T, env *apitest.Env, id string, state execution.Status) (fresh, stale string) {
 	t.Helper()
 	now := time.Now().UTC()
 	print, err := claim.Fingerprint("t", jsontext.Value(`{}`))
@@ -123,11 +125,11 @@ func (b *bench) put(t *testing.T, id string, state execution.Status) (fresh, sta
 	case execution.Cancelled:
 		e.EndedAt = now
 	}
-	first, err := b.Store.Create(t.Context(), e)
+	first, err := env.Store.Create(t.Context(), e)
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := b.Store.Change(t.Context(), id, execution.Change{From: state, Status: state, Note: execution.Note{At: now, What: "looked at"}}, first)
+	second, err := env.Store.Change(t.Context(), id, execution.Change{From: state, Status: state, Note: execution.Note{At: now, What: "looked at"}}, first)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,13 +155,13 @@ func eventOf(t *testing.T, id string, kind int, digest string, run int) (message
 // version does not know is nobody's to guess at: it is evidence, and the execution is
 // ended by what stands in the claim.
 func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.runs(t, "82f3", 1)
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
 		handle := func(body string) delivery.Settlement {
-			return b.Handle(t.Context(), delivery.Delivery{Body: []byte(body), Count: 1})
+			return env.Handle(t.Context(), delivery.Delivery{Body: []byte(body), Count: 1})
 		}
 		const data = `"taskExecutionId":"82f3","run":1,"fence":1,"resultRef":"/c/1","resultDigest":"sha256:1"`
-		before := b.load(t, "82f3").ETag
+		before := env.Load("82f3").ETag
 		for what, body := range map[string]string{
 			"an unknown kind":          `{"specversion":"1.0","id":"x","source":"/w","type":"TaskPaused","data":{` + data + `}}`,
 			"a later kind of event":    `{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted.v2","data":{` + data + `}}`,
@@ -170,19 +172,19 @@ func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 				t.Errorf("%s: %s %s", what, s.Action, s.Reason)
 			}
 		}
-		if b.load(t, "82f3").ETag != before {
+		if env.Load("82f3").ETag != before {
 			t.Error("the execution was changed")
 		}
-		b.claims(t, "82f3", completed)
-		time.Sleep(b.ReconcileAge)
-		b.reconcileFor(t, oneRound)
-		if s := b.load(t, "82f3").Execution.Status; s != execution.Completed {
+		env.PutClaim("82f3", apitest.Completed)
+		time.Sleep(env.ReconcileAge)
+		env.ReconcileFor(apitest.OneSweep)
+		if s := env.Load("82f3").Execution.Status; s != execution.Completed {
 			t.Errorf("by its claim it is %s", s)
 		}
 
-		b.runs(t, "4711", 1)
+		env.CreateRunning("4711", 1)
 		s := handle(`{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted","priority":7,"data":{"taskExecutionId":"4711","run":1,"fence":1,"resultRef":"/c/1","resultDigest":"sha256:1","emissions":{"grams":3}}}`)
-		if e := b.load(t, "4711").Execution; s.Action != delivery.Complete || e.Status != execution.Completed {
+		if e := env.Load("4711").Execution; s.Action != delivery.Complete || e.Status != execution.Completed {
 			t.Errorf("one that says more: %s %s, the execution is %s", s.Action, s.Reason, e.Status)
 		}
 	})
@@ -191,16 +193,16 @@ func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 // A completion for nobody is evidence too: of an execution that the store does not have,
 // and of a part whose orchestration it does not have. The part itself has ended.
 func TestACompletionForNobodyIsEvidence(t *testing.T) { // E1 E3
-	inBubble(t, func(t *testing.T, b *bench) {
-		if s := b.deliver(t, completion("nobody", `"00000000-0000-0000-0000-000000000000"`, "sha256:1"), 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		if s := env.Deliver(apitest.Completion("nobody", `"00000000-0000-0000-0000-000000000000"`, "sha256:1"), 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
 			t.Errorf("of nobody: %s %s", s.Action, s.Reason)
 		}
-		event := completion("gone:0", b.create(t, "gone:0"), "sha256:1")
+		event := apitest.Completion("gone:0", env.Create("gone:0"), "sha256:1")
 		event.Completed.Orchestration = "gone"
-		if s := b.deliver(t, event, 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
+		if s := env.Deliver(event, 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
 			t.Errorf("of a part of nothing: %s %s", s.Action, s.Reason)
 		}
-		if s := b.load(t, "gone:0").Execution.Status; s != execution.Completed {
+		if s := env.Load("gone:0").Execution.Status; s != execution.Completed {
 			t.Errorf("the part is %s", s)
 		}
 	})

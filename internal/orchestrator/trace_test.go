@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/test/fixture/apitest"
+
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 )
@@ -24,15 +26,15 @@ func (l tracesOfLines) Handle(ctx context.Context, r slog.Record) error {
 // No event carries the trace on where the broker has dead-lettered a task, or lost it.
 func TestTheReconcilerGoesOnInTheTraceOfTheRequest(t *testing.T) { // E4, E5
 	const id = "0af7651916cd43dd8448eb211c80319c"
-	inBubble(t, func(t *testing.T, b *bench) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		lines := tracesOfLines{slog.NewTextHandler(t.Output(), nil), map[string]string{}}
-		b.Log = slog.New(lines)
-		b.ctx = propagation.TraceContext{}.Extract(t.Context(), propagation.MapCarrier{"traceparent": "00-" + id + "-b7ad6b7169203331-01"})
-		b.runs(t, "82f3", 1)
-		b.runs(t, "lost", 1)
-		b.bury(t, "82f3", 1, "MaxDeliveryCountExceeded")
-		time.Sleep(2 * b.ReconcileAge)
-		b.reconcileFor(t, oneRound)
+		env.Log = slog.New(lines)
+		env.Ctx = propagation.TraceContext{}.Extract(t.Context(), propagation.MapCarrier{"traceparent": "00-" + id + "-b7ad6b7169203331-01"})
+		env.CreateRunning("82f3", 1)
+		env.CreateRunning("lost", 1)
+		env.DeadLetter("82f3", 1, "MaxDeliveryCountExceeded")
+		time.Sleep(2 * env.ReconcileAge)
+		env.ReconcileFor(apitest.OneSweep)
 		for _, line := range []string{"reconciled", "task resent"} {
 			if lines.of[line] != id {
 				t.Errorf("%q is in the trace %q, want that of the request", line, lines.of[line])
