@@ -135,7 +135,7 @@ func in(names ...string) func(string) bool {
 
 var product = []group{
 	{"commands", func(pkg string) bool { return strings.HasPrefix(pkg, "cmd/") }},
-	{"services", in("internal/worker", "internal/orchestrator", "internal/api", "internal/projector")},
+	{"services", in("internal/worker", "internal/orchestrator", "internal/deadletter", "internal/api", "internal/projector")},
 	{"state machines", in("internal/claim", "internal/execution", "internal/receipt")},
 	{"adapters", in("internal/servicebus", "internal/cosmos", "internal/yamlhandler", "internal/httpcall")},
 	{"messages", in("internal/message")},

@@ -186,7 +186,7 @@ func (all tree) page() string {
 }
 
 func rank(pkg string) int {
-	for i, first := range []string{"internal/claim", "internal/execution", "internal/receipt", "internal/message", "internal/worker", "internal/orchestrator", "internal/api", "internal/projector", "internal/", "cmd/"} {
+	for i, first := range []string{"internal/claim", "internal/execution", "internal/receipt", "internal/message", "internal/worker", "internal/orchestrator", "internal/deadletter", "internal/api", "internal/projector", "internal/", "cmd/"} {
 		if strings.HasPrefix(pkg, first) {
 			return i
 		}

@@ -35,7 +35,7 @@ var rings = map[string]ring{
 		rule: "a picture is drawn from what is given: it knows the guards' words, and does no I/O and no logging",
 	},
 	"story": {
-		may: []string{"internal/worker", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
+		may: []string{"internal/worker", "internal/deadletter", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
 		rule: "the story knows guards and messages only, and the picture that it shows of itself",
 	},
 	"api": {
@@ -174,6 +174,7 @@ var architecture = []row{
 
 	{pkg: "internal/worker", ring: "story"},
 	{pkg: "internal/orchestrator", ring: "story"},
+	{pkg: "internal/deadletter", ring: "story"},
 	{pkg: "internal/api", ring: "api"},
 	{pkg: "internal/projector", ring: "story"},
 

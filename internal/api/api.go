@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
@@ -33,10 +34,10 @@ func (o *Server) Handler() http.Handler {
 		{path: "/v1/executions/{id}/resolve", post: o.resolve},
 		{path: "/v1/executions/{id}/discard", post: o.discard},
 		{path: "/v1/batches", post: o.batch, maxBody: maxBatchBody},
-		{path: "/v1/dead-letters", get: o.deadLetters, query: append([]string{"from", "limit", "verdict"}, letterParameters...)},
-		{path: "/v1/dead-letters/groups", get: o.letterGroups, query: letterParameters},
-		{path: "/v1/dead-letters/replay", post: o.bulk(o.Orchestrator.BulkReplay)},
-		{path: "/v1/dead-letters/discard", post: o.bulk(o.Orchestrator.BulkDiscard)},
+		{path: "/v1/dead-letters", get: o.deadLetters, query: append([]string{"from", "limit", "verdict"}, messageFilters...)},
+		{path: "/v1/dead-letters/groups", get: o.deadLetterGroups, query: messageFilters},
+		{path: "/v1/dead-letters/replay", post: o.bulk(deadletter.ReplayAll)},
+		{path: "/v1/dead-letters/discard", post: o.bulk(deadletter.DiscardAll)},
 		{path: "/v1/overview", get: o.overview, query: []string{"period"}},
 		{path: "/v1/types", get: o.listTypes},
 		{path: "/v1/types/{type}/pause", post: o.pauseType},

@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -31,7 +32,7 @@ func deadLettered(env *apitest.Env, id, reason, description string) {
 
 // wantBulk runs a bulk action to its last page. want is done, skipped, failed and the
 // number of dead letters left.
-func wantBulk(env *apitest.Env, action string, first orchestrator.BulkRequest, want [4]int) {
+func wantBulk(env *apitest.Env, action string, first deadletter.BulkRequest, want [4]int) {
 	env.T.Helper()
 	var got [4]int
 	for req := &first; req != nil; {
@@ -39,7 +40,7 @@ func wantBulk(env *apitest.Env, action string, first orchestrator.BulkRequest, w
 		if err != nil {
 			env.T.Fatal(err)
 		}
-		r := apitest.Decode[orchestrator.BulkResponse](env.T, env.Do(http.MethodPost, "/v1/dead-letters/"+action, string(body)), http.StatusOK)
+		r := apitest.Decode[deadletter.BulkResponse](env.T, env.Do(http.MethodPost, "/v1/dead-letters/"+action, string(body)), http.StatusOK)
 		got, req = [4]int{got[0] + r.Done, got[1] + r.Skipped, got[2] + r.Failed, len(env.DLQ.Messages)}, r.Next
 	}
 	if got != want {
@@ -55,8 +56,8 @@ func (lockedLetters) Discard(context.Context, func(delivery.Dead) bool, int) (in
 }
 
 func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
-	type filter = orchestrator.LetterFilter
-	type request = orchestrator.BulkRequest
+	type filter = deadletter.Filter
+	type request = deadletter.BulkRequest
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		start := time.Now()
 		for i := range 3 {
@@ -70,7 +71,7 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: 8, Body: []byte("\xff"), Reason: message.OutcomeUnknown})
 		env.Post("/v1/executions/dismissed/discard", `{"reason":"test order"}`, 200, `"discarded":true`)
 
-		groups := apitest.Decode[orchestrator.LetterGroups](t, env.Do(http.MethodGet, "/v1/dead-letters/groups", ""), http.StatusOK)
+		groups := apitest.Decode[deadletter.Summary](t, env.Do(http.MethodGet, "/v1/dead-letters/groups", ""), http.StatusOK)
 		if g := groups.Groups[0]; len(groups.Groups) != 5 || groups.Total != 8 || g.Count != 3 || g.Filter.Cause != "400 Bad Request: order # has no email" {
 			t.Fatalf("%+v", groups)
 		}
@@ -86,7 +87,7 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		wantBulk(env, "discard", request{Reason: "x", Filter: &filter{Unreadable: true}}, [4]int{0, 0, 1, 4})
 		env.DeadLetters = &env.DLQ
 		wantBulk(env, "discard", request{Reason: "given up", Filter: &filter{}}, [4]int{2, 2, 0, 2})
-		wantBulk(env, "discard", request{Reason: "given up", Filter: &filter{Verdict: orchestrator.OutcomeUnknown}}, [4]int{1, 0, 0, 1})
+		wantBulk(env, "discard", request{Reason: "given up", Filter: &filter{Verdict: deadletter.OutcomeUnknown}}, [4]int{1, 0, 0, 1})
 		if v := env.View("unknown"); v.Status != execution.Failed || v.History[2].Detail != "given up" || v.History[2].By != "anonymous" || len(env.Sent()) != 4 {
 			t.Errorf("%d tasks sent, %+v", len(env.Sent()), v)
 		}
@@ -105,14 +106,14 @@ func TestBulk_ReplaysAChangedHandlerOnlyIfSelected(t *testing.T) { // O6
 			deadLettered(env, id, message.HandlerChanged, "")
 			env.PutClaim(id, func(c *claim.Claim) { apitest.Failed(c); c.Failure.Reason = claim.HandlerChanged })
 		}
-		replay := func(f orchestrator.LetterFilter, dryRun bool, want [4]int) {
+		replay := func(f deadletter.Filter, dryRun bool, want [4]int) {
 			t.Helper()
-			wantBulk(env, "replay", orchestrator.BulkRequest{Reason: "x", Filter: &f, DryRun: dryRun}, want)
+			wantBulk(env, "replay", deadletter.BulkRequest{Reason: "x", Filter: &f, DryRun: dryRun}, want)
 		}
-		replay(orchestrator.LetterFilter{Type: "t"}, false, [4]int{0, 3, 0, 3})
-		replay(orchestrator.LetterFilter{Verdict: orchestrator.HandlerChanged}, true, [4]int{3, 0, 0, 3})
-		replay(orchestrator.LetterFilter{Sequences: []int64{env.DLQ.Messages[0].Sequence}}, false, [4]int{1, 0, 0, 2})
-		replay(orchestrator.LetterFilter{Reason: message.HandlerChanged}, false, [4]int{2, 0, 0, 0})
+		replay(deadletter.Filter{Type: "t"}, false, [4]int{0, 3, 0, 3})
+		replay(deadletter.Filter{Verdict: deadletter.HandlerChanged}, true, [4]int{3, 0, 0, 3})
+		replay(deadletter.Filter{Sequences: []int64{env.DLQ.Messages[0].Sequence}}, false, [4]int{1, 0, 0, 2})
+		replay(deadletter.Filter{Reason: message.HandlerChanged}, false, [4]int{2, 0, 0, 0})
 		if len(env.Sent()) != 3 {
 			t.Errorf("%d tasks sent, want 3", len(env.Sent()))
 		}
@@ -124,11 +125,11 @@ func TestGroups_MergeCausesThatContainTaskData(t *testing.T) {
 		for i := range 250 {
 			env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: int64(i + 1), Description: fmt.Sprintf("no customer %c", 'a'+i%26)})
 		}
-		groups := apitest.Decode[orchestrator.LetterGroups](t, env.Do(http.MethodGet, "/v1/dead-letters/groups", ""), http.StatusOK).Groups
+		groups := apitest.Decode[deadletter.Summary](t, env.Do(http.MethodGet, "/v1/dead-letters/groups", ""), http.StatusOK).Groups
 		if len(groups) != 1 || groups[0].Count != 250 {
 			t.Fatalf("%+v", groups)
 		}
-		wantBulk(env, "discard", orchestrator.BulkRequest{Reason: "x", Filter: &groups[0].Filter}, [4]int{250, 0, 0, 0})
+		wantBulk(env, "discard", deadletter.BulkRequest{Reason: "x", Filter: &groups[0].Filter}, [4]int{250, 0, 0, 0})
 	})
 }
 
@@ -152,15 +153,15 @@ func TestClear_RemovesLeftoversAfterRestart(t *testing.T) { // E7
 }
 
 func TestBulk_DiscardsUnknownOutcomesOnlyIfSelected(t *testing.T) {
-	type filter = orchestrator.LetterFilter
+	type filter = deadletter.Filter
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		deadLettered(env, "unknown", message.OutcomeUnknown, "")
-		for _, verdict := range []orchestrator.Verdict{orchestrator.OutcomeUnknown, orchestrator.HorizonExpired} {
+		for _, verdict := range []deadletter.Verdict{deadletter.OutcomeUnknown, deadletter.HorizonExpired} {
 			for _, f := range []filter{{}, {Type: "t"}, {Until: time.Now()}} {
-				wantBulk(env, "discard", orchestrator.BulkRequest{Reason: "x", Filter: &f}, [4]int{0, 1, 0, 1})
+				wantBulk(env, "discard", deadletter.BulkRequest{Reason: "x", Filter: &f}, [4]int{0, 1, 0, 1})
 			}
 			for _, f := range []filter{{Verdict: verdict}, {Reason: message.OutcomeUnknown}, {Sequences: []int64{1}}} {
-				wantBulk(env, "discard", orchestrator.BulkRequest{DryRun: true, Filter: &f}, [4]int{1, 0, 0, 1})
+				wantBulk(env, "discard", deadletter.BulkRequest{DryRun: true, Filter: &f}, [4]int{1, 0, 0, 1})
 			}
 			time.Sleep(execution.NotAfterAfter)
 		}

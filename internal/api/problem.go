@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/orchestrator"
 
 	"oneeffect/internal/message"
@@ -126,6 +127,9 @@ var rejectionProblems = map[orchestrator.RejectionKind]Problem{
 func asProblem(err error) (problem, bool) {
 	if p, ok := errors.AsType[problem](err); ok {
 		return p, true
+	}
+	if empty, ok := errors.AsType[deadletter.EmptyFieldError](err); ok {
+		return problem{InvalidRequest, empty.Error()}, true
 	}
 	r, ok := errors.AsType[orchestrator.Rejection](err)
 	return problem{rejectionProblems[r.Kind], r.Detail}, ok

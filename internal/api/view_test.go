@@ -12,6 +12,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -96,7 +97,7 @@ func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
 			env.PutClaim(id, func(c *claim.Claim) { apitest.Failed(c); change(c) })
 			env.DeliverFailure(id, message.AttemptsExhausted)
 		}
-		wantVerdict := func(id string, verdict orchestrator.Verdict, newKey bool) {
+		wantVerdict := func(id string, verdict deadletter.Verdict, newKey bool) {
 			t.Helper()
 			if r := env.View(id).Replay; r.Verdict != verdict || r.NewKeyAllowed != newKey {
 				t.Errorf("%s: %+v, want %s", id, r, verdict)
@@ -109,7 +110,7 @@ func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
 		})
 		fail("stored", func(c *claim.Claim) { c.Failure.StoredRejection = true })
 
-		wantVerdict("stored", orchestrator.RejectionStored, true)
+		wantVerdict("stored", deadletter.RejectionStored, true)
 		env.FailSends(message.ErrTransient) // the relay must find newKey in the stored execution
 		env.Post("/v1/executions/stored/replay", `{"reason":"x","newKey":true}`, 200, "under a new key")
 		env.FailSends(nil)
@@ -117,7 +118,7 @@ func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
 		if task, err := message.ParseTask(env.Sent()[0].Body); err != nil || !task.NewKey {
 			t.Errorf("%+v, %v", task, err)
 		}
-		wantVerdict("doubt", orchestrator.Safe, false)
+		wantVerdict("doubt", deadletter.Safe, false)
 		time.Sleep(env.ReplaySettle)
 		env.Post("/v1/executions/doubt/replay", `{"reason":"x","newKey":true,"assertNothingApplied":true}`, 409, "could repeat its effect")
 
@@ -127,8 +128,8 @@ func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
 		env.Post("/v1/executions/long/replay", asserted, 200, "")
 
 		time.Sleep(48 * time.Hour)
-		wantVerdict("rejected", orchestrator.Safe, true)
-		wantVerdict("doubt", orchestrator.OutcomeUnknown, false)
+		wantVerdict("rejected", deadletter.Safe, true)
+		wantVerdict("doubt", deadletter.OutcomeUnknown, false)
 		env.Post("/v1/executions/doubt/replay", `{"reason":"x"}`, 409, "may have succeeded")
 	})
 }

@@ -9,14 +9,14 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/cli/command"
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/deadletter"
 
 	"github.com/spf13/cobra"
 )
 
 // verdicts are those of the API: docs/api.md says what each means.
-var verdicts = []orchestrator.Verdict{
-	orchestrator.Safe, orchestrator.AlreadyDone, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HandlerChanged, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
+var verdicts = []deadletter.Verdict{
+	deadletter.Safe, deadletter.AlreadyDone, deadletter.OutcomeUnknown, deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.HorizonExpired, deadletter.PayloadConflict, deadletter.Inert,
 }
 
 // What is read of the dead-letter queue: a page of the API, and one command.
@@ -43,7 +43,7 @@ func (a *app) deadLettersList() *cobra.Command {
 			if limit < 1 || limit > maxLetters {
 				return command.Usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxLetters), "use --from to page through the list")
 			}
-			if verdict != "" && !slices.Contains(verdicts, orchestrator.Verdict(verdict)) {
+			if verdict != "" && !slices.Contains(verdicts, deadletter.Verdict(verdict)) {
 				return command.Usage(fmt.Errorf("--verdict %q: must be one of %q", verdict, verdicts), "docs/api.md describes each verdict")
 			}
 			found, next, err := a.letters(c.Context(), from, 0, limit)
@@ -112,10 +112,10 @@ func (a *app) showLetters(found []letter, next int64) error {
 	rows := make([][]string, len(found))
 	for i, l := range found {
 		colour := command.Yellow
-		switch orchestrator.Verdict(l.Verdict) {
-		case orchestrator.Safe:
+		switch deadletter.Verdict(l.Verdict) {
+		case deadletter.Safe:
 			colour = command.Green
-		case orchestrator.OutcomeUnknown:
+		case deadletter.OutcomeUnknown:
 			colour = command.Red
 		}
 		rows[i] = []string{

@@ -13,9 +13,9 @@ import (
 	"oneeffect/client"
 	"oneeffect/internal/api"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 
 	"github.com/spf13/cobra"
 )
@@ -212,7 +212,7 @@ func (a *app) candidates(ctx context.Context, b *batch) ([]candidate, *report, e
 	r.Through = b.through
 	for _, l := range found {
 		switch {
-		case l.Verdict == string(orchestrator.Safe):
+		case l.Verdict == string(deadletter.Safe):
 			all = append(all, candidate{l.Sequence, l.ExecutionID, l.Run})
 		case l.Run > 0 && l.CurrentRun > l.Run:
 			r.Left[before]++
@@ -239,7 +239,7 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	}
 	e, status := current.Execution, current.status
 	d.Run, d.invalidPayload = e.Run, reasonOf(e) == message.InvalidPayload
-	d.unknownOutcome = e.Uncertain() && status.Replay.Verdict == "" || status.Replay.Verdict == string(orchestrator.OutcomeUnknown)
+	d.unknownOutcome = e.Uncertain() && status.Replay.Verdict == "" || status.Replay.Verdict == string(deadletter.OutcomeUnknown)
 	switch {
 	case b.newKey && e.Status == execution.Running && !e.NewKey:
 		d.Result, d.Detail = refused, "the execution is RUNNING without a new key: repeat the command if this run fails"
@@ -264,7 +264,7 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 	d.Result, d.Run, d.Detail = replayed, now.Run, "the previous run failed with "+reasonOf(e)
 	if now.Status == execution.Cancelled {
 		d.Result, d.Detail = refused, "its parent was cancelled during the replay, so it does not run"
-	} else if !b.newKey && status.Replay.Verdict == string(orchestrator.RejectionStored) {
+	} else if !b.newKey && status.Replay.Verdict == string(deadletter.RejectionStored) {
 		d.Detail += "; the downstream stored its rejection, so expect another failure without --new-key"
 	}
 	return d, nil
@@ -272,24 +272,24 @@ func (a *app) act(ctx context.Context, b batch, c candidate) (deed, error) {
 
 // preview predicts the result of a replay from the orchestrator's verdict.
 func (b batch) preview(e execution.Execution, status client.Execution) (result, why string) {
-	switch verdict := orchestrator.Verdict(status.Replay.Verdict); {
+	switch verdict := deadletter.Verdict(status.Replay.Verdict); {
 	case e.Status != execution.Failed:
 		return left, "the execution is " + string(e.Status) + ", not FAILED"
 	case len(e.Tasks) > 0:
 		return left, "this is a parent execution: replay its failed children"
-	case verdict == orchestrator.HorizonExpired, verdict == orchestrator.Inert:
+	case verdict == deadletter.HorizonExpired, verdict == deadletter.Inert:
 		return left, status.Replay.Why
 	case b.newKey && !status.Replay.NewKeyAllowed && (!b.asserted || !status.Replay.NewKeyIfAsserted):
 		return left, "a new key is not allowed, because an earlier call may have been applied"
-	case !b.newKey && verdict == orchestrator.RejectionStored:
+	case !b.newKey && verdict == deadletter.RejectionStored:
 		return left, "the downstream stored its rejection: use --new-key"
-	case !b.asserted && (e.Uncertain() || verdict == orchestrator.OutcomeUnknown):
+	case !b.asserted && (e.Uncertain() || verdict == deadletter.OutcomeUnknown):
 		return left, "the call" + ofStep(status.FailedStep) + " may have succeeded: check the downstream, then resolve or use --assert-not-applied --run " + strconv.Itoa(e.Run)
-	case !b.asserted && verdict == orchestrator.HandlerChanged:
+	case !b.asserted && verdict == deadletter.HandlerChanged:
 		return would, status.Replay.Why
 	case time.Now().Before(status.Replay.NotBefore):
 		return left, "the last call may still take effect: replay after " + formatTime(status.Replay.NotBefore)
-	case b.asserted && verdict == orchestrator.Safe:
+	case b.asserted && verdict == deadletter.Safe:
 		return would, "safe without --assert-not-applied, which is rejected soon after a failure: omit it"
 	}
 	return would, "failed with " + reasonOf(e)

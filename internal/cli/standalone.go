@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
@@ -36,7 +37,7 @@ type standaloneCommand struct {
 	oneRun bool
 
 	// skipByDefault, if set, returns why a bulk action leaves out a verdict, or "".
-	skipByDefault func(standalone.Verdict) string
+	skipByDefault func(deadletter.Verdict) string
 }
 
 func (a *app) standalone() *cobra.Command {
@@ -94,7 +95,7 @@ func (s *standaloneCommand) list() *cobra.Command {
 }
 
 func (s *standaloneCommand) replay() *cobra.Command {
-	var o standalone.ReplayOptions
+	var o deadletter.ReplayOptions
 	c := s.actionFlags(&cobra.Command{
 		Use: "replay [ID...]", Short: "Send dead letters to the worker again",
 		Example: "  taskctl standalone replay --queue orders --all --reason 'the carrier is back'",
@@ -160,7 +161,7 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 				return func() error {
 					m, err := l.Resolve(c.Context(), clients.claims, s.app.StoreLimit, r)
 					if err == nil && announce {
-						return s.resubmit(c.Context(), clients, l.Announcement(s.reason))
+						return s.resubmit(c.Context(), clients, l.Resubmission(s.reason))
 					}
 					if m == nil {
 						return s.claimError(err)
@@ -224,15 +225,15 @@ unless you select them by ID, --verdict or --failure.`,
 	return c
 }
 
-func (s *standaloneCommand) skipUnlessSafe(v standalone.Verdict) string {
-	if v == standalone.Safe || v == standalone.HandlerChanged && s.failure != "" {
+func (s *standaloneCommand) skipUnlessSafe(v deadletter.Verdict) string {
+	if v == deadletter.Safe || v == deadletter.HandlerChanged && s.failure != "" {
 		return ""
 	}
 	return "only safe ones are replayed by default: select others by ID or --verdict"
 }
 
-func skipUnknownOutcome(v standalone.Verdict) string {
-	if v != standalone.OutcomeUnknown && v != standalone.HorizonExpired && v != standalone.HandlerChanged {
+func skipUnknownOutcome(v deadletter.Verdict) string {
+	if v != deadletter.OutcomeUnknown && v != deadletter.HorizonExpired && v != deadletter.HandlerChanged {
 		return ""
 	}
 	return "a call may have succeeded: check the downstream, then resolve them, or select them by ID, --verdict or --failure"

@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -27,7 +28,7 @@ type standaloneClients struct {
 
 // standaloneLetter is a dead letter and what a command did with it.
 type standaloneLetter struct {
-	standalone.DeadLetter
+	deadletter.Message
 	entity, id, result string
 	remaining          []string // the steps that run after a resolve
 }
@@ -41,8 +42,8 @@ func (s *standaloneCommand) withLetters(ctx context.Context, ids []string, use f
 	if s.limit < 1 || s.limit > 10_000 {
 		return command.Usage(fmt.Errorf("--limit %d: use 1 to 10000", s.limit), "read a longer queue in parts with --from")
 	}
-	if s.verdict != "" && !slices.Contains(standalone.Verdicts, standalone.Verdict(s.verdict)) {
-		return command.Usage(fmt.Errorf("--verdict %q: use one of %q", s.verdict, standalone.Verdicts), "docs/existing-queues.md explains the verdicts")
+	if s.verdict != "" && !slices.Contains(standaloneVerdicts, deadletter.Verdict(s.verdict)) {
+		return command.Usage(fmt.Errorf("--verdict %q: use one of %q", s.verdict, standaloneVerdicts), "docs/existing-queues.md explains the verdicts")
 	}
 	db, err := s.app.OpenStore()
 	if err != nil {
@@ -100,7 +101,7 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 		return len(ids) > 0 && !named || excludes(s.failure, dead.Reason)
 	})
 	inspector := s.search(ctx, clients.claims, page)
-	skipped := map[standalone.Verdict]int{}
+	skipped := map[deadletter.Verdict]int{}
 	for _, dead := range page {
 		id := idOf(dead)
 		l, err := inspector.Inspect(ctx, dead, time.Now())
@@ -111,12 +112,12 @@ func (s *standaloneCommand) read(ctx context.Context, clients standaloneClients,
 			continue
 		}
 		if s.whySkipped(l.Verdict) == "" {
-			letters = append(letters, standaloneLetter{DeadLetter: l, entity: entity, id: id})
+			letters = append(letters, standaloneLetter{Message: l, entity: entity, id: id})
 		} else {
 			skipped[l.Verdict]++
 		}
 	}
-	for _, verdict := range standalone.Verdicts {
+	for _, verdict := range standaloneVerdicts {
 		if n := skipped[verdict]; n > 0 && s.all {
 			fmt.Fprintf(s.app.Stderr, "%s: skipped %d with the verdict %q, because %s\n", entity, n, verdict, s.whySkipped(verdict))
 		}
@@ -135,13 +136,13 @@ func (s *standaloneCommand) search(ctx context.Context, claims *cosmos.ClaimStor
 	defer cancel()
 	inspector := &standalone.Inspector{Claims: claims, Consumer: cmp.Or(s.consumer, s.source.Consumer())}
 	if err := inspector.Search(ctx, claims, page); err != nil {
-		fmt.Fprintf(s.app.Stderr, "warning: messages that Service Bus dead-lettered are shown as %q, because the search for their claims failed: %v\n", standalone.OutcomeUnknown, err)
+		fmt.Fprintf(s.app.Stderr, "warning: messages that Service Bus dead-lettered are shown as %q, because the search for their claims failed: %v\n", deadletter.OutcomeUnknown, err)
 	}
 	return inspector
 }
 
 // whySkipped returns why dead letters with a verdict are not selected, or "".
-func (s *standaloneCommand) whySkipped(v standalone.Verdict) string {
+func (s *standaloneCommand) whySkipped(v deadletter.Verdict) string {
 	switch {
 	case excludes(s.verdict, string(v)):
 		return fmt.Sprintf("--verdict is %q", s.verdict)
@@ -219,7 +220,7 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		Key         string             `json:"key,omitzero"`
 		Reason      string             `json:"reason"`
 		Description string             `json:"description"`
-		Verdict     standalone.Verdict `json:"verdict"`
+		Verdict     deadletter.Verdict `json:"verdict"`
 		Result      string             `json:"result,omitzero"`
 		Why         string             `json:"why"`
 		Body        string             `json:"body,omitzero"` // the start of a message that has no claim
@@ -260,4 +261,10 @@ func (s *standaloneCommand) print(letters []standaloneLetter, outcomeHeader stri
 		rows = append(rows, []string{v.ID, plain(cmp.Or(v.Key, "-")), plain(cmp.Or(v.Type, "-")), plain(v.Reason), cmp.Or(v.Result, string(v.Verdict)), plain(detail)})
 	}
 	return s.app.Print(map[string][]view{"deadLetters": views}, []string{"ID", "KEY", "TYPE", "REASON", outcomeHeader, "DETAIL"}, rows)
+}
+
+// standaloneVerdicts is in the order in which the standalone commands print them.
+var standaloneVerdicts = []deadletter.Verdict{
+	deadletter.Safe, deadletter.Inert, deadletter.AlreadyDone, deadletter.PayloadConflict,
+	deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.OutcomeUnknown, deadletter.HorizonExpired,
 }

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"oneeffect/internal/cli/command"
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/deadletter"
 
 	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
@@ -288,7 +288,7 @@ func (p *programs) wantLetters(t *testing.T, ids []string, run int) (there []str
 			if l.CurrentRun > run {
 				t.Fatalf("%s has had run %d, want %d", l.ExecutionID, l.CurrentRun, run)
 			}
-			if l.Run == run && l.Verdict == string(orchestrator.Safe) {
+			if l.Run == run && l.Verdict == string(deadletter.Safe) {
 				there = append(there, l.ExecutionID)
 			}
 		}

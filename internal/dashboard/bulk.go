@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/deadletter"
 
 	"github.com/go-json-experiment/json"
 )
@@ -17,11 +17,11 @@ const (
 type bulkPage struct {
 	layout
 	Action   string
-	Request  orchestrator.BulkRequest
-	Response orchestrator.BulkResponse
-	Confirm  orchestrator.BulkRequest // exactly the messages that the preview would change
-	Unknown  int                      // how many of those may have had an effect
-	Next     string                   // the request that continues this one, as JSON
+	Request  deadletter.BulkRequest
+	Response deadletter.BulkResponse
+	Confirm  deadletter.BulkRequest // exactly the messages that the preview would change
+	Unknown  int                    // how many of those may have had an effect
+	Next     string                 // the request that continues this one, as JSON
 }
 
 // bulk previews a replay or discard, and performs it once confirmed.
@@ -54,16 +54,16 @@ func (s *Server) bulk(w http.ResponseWriter, r *http.Request, action string) {
 			}
 		}
 	}
-	data.Confirm = orchestrator.BulkRequest{From: data.Request.From, Filter: &orchestrator.LetterFilter{Sequences: sequences}}
+	data.Confirm = deadletter.BulkRequest{From: data.Request.From, Filter: &deadletter.Filter{Sequences: sequences}}
 	s.render(w, r, http.StatusOK, "bulk.html", data)
 }
 
-func encodeRequest(request orchestrator.BulkRequest) (string, error) {
+func encodeRequest(request deadletter.BulkRequest) (string, error) {
 	text, err := json.Marshal(request)
 	return string(text), err
 }
 
 // selection is the form value that selects the dead letters matching f.
-func selection(f orchestrator.LetterFilter) (string, error) {
-	return encodeRequest(orchestrator.BulkRequest{Filter: &f})
+func selection(f deadletter.Filter) (string, error) {
+	return encodeRequest(deadletter.BulkRequest{Filter: &f})
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"oneeffect/internal/api"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/orchestrator"
 )
 
 const (
@@ -19,16 +19,16 @@ const (
 type deadLettersPage struct {
 	layout
 	Query       url.Values
-	Filter      orchestrator.LetterFilter
-	Verdicts    []orchestrator.Verdict
-	Groups      orchestrator.LetterGroups
+	Filter      deadletter.Filter
+	Verdicts    []deadletter.Verdict
+	Groups      deadletter.Summary
 	DeadLetters []deadLetterRow
 	Next        string
 	Done        string // the execution that was replayed
 }
 
 // Link is the address of a group's messages, within the current filter.
-func (p deadLettersPage) Link(group orchestrator.LetterFilter) string {
+func (p deadLettersPage) Link(group deadletter.Filter) string {
 	query := maps.Clone(p.Query)
 	query.Del("from")
 	query.Del("done")
@@ -42,31 +42,31 @@ func (p deadLettersPage) Link(group orchestrator.LetterFilter) string {
 }
 
 // Within narrows a group to the current filter.
-func (p deadLettersPage) Within(group orchestrator.LetterFilter) orchestrator.LetterFilter {
+func (p deadLettersPage) Within(group deadletter.Filter) deadletter.Filter {
 	group.Verdict, group.Since, group.Until = p.Filter.Verdict, p.Filter.Since, p.Filter.Until
 	return group
 }
 
-type deadLetterRow struct{ orchestrator.Letter }
+type deadLetterRow struct{ deadletter.Task }
 
 // CanReplay reports whether the row offers a replay.
-func (l deadLetterRow) CanReplay() bool { return l.Verdict == orchestrator.Safe || l.Unknown() }
+func (l deadLetterRow) CanReplay() bool { return l.Verdict == deadletter.Safe || l.Unknown() }
 
 // Unknown reports whether a replay needs the operator's assertion.
 func (l deadLetterRow) Unknown() bool {
-	return l.Verdict == orchestrator.OutcomeUnknown && l.Status == execution.Failed
+	return l.Verdict == deadletter.OutcomeUnknown && l.Status == execution.Failed
 }
 
 // Only selects this message alone.
-func (l deadLetterRow) Only() orchestrator.LetterFilter {
-	return orchestrator.LetterFilter{Sequences: []int64{l.Sequence}}
+func (l deadLetterRow) Only() deadletter.Filter {
+	return deadletter.Filter{Sequences: []int64{l.Sequence}}
 }
 
 // parseFilter converts the filter form to the API's filter and query.
-func parseFilter(form url.Values) (orchestrator.LetterFilter, url.Values, error) {
-	f := orchestrator.LetterFilter{
+func parseFilter(form url.Values) (deadletter.Filter, url.Values, error) {
+	f := deadletter.Filter{
 		Type: form.Get("type"), Reason: form.Get("reason"), Cause: form.Get("cause"),
-		Verdict: orchestrator.Verdict(form.Get("verdict")), Unreadable: form.Get("unreadable") == "true",
+		Verdict: deadletter.Verdict(form.Get("verdict")), Unreadable: form.Get("unreadable") == "true",
 	}
 	query := url.Values{}
 	for _, name := range []string{"from", "limit", "type", "reason", "cause", "verdict"} {
@@ -95,9 +95,9 @@ func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
 	form := r.URL.Query()
 	filter, query, err := parseFilter(form)
 	data := deadLettersPage{layout: s.layout(r, "Dead letters", deadLettersPath), Done: form.Get("done"), Query: maps.Clone(form), Filter: filter}
-	data.Verdicts = []orchestrator.Verdict{
-		orchestrator.Safe, orchestrator.OutcomeUnknown, orchestrator.RejectionStored, orchestrator.HandlerChanged,
-		orchestrator.AlreadyDone, orchestrator.HorizonExpired, orchestrator.PayloadConflict, orchestrator.Inert,
+	data.Verdicts = []deadletter.Verdict{
+		deadletter.Safe, deadletter.OutcomeUnknown, deadletter.RejectionStored, deadletter.HandlerChanged,
+		deadletter.AlreadyDone, deadletter.HorizonExpired, deadletter.PayloadConflict, deadletter.Inert,
 	}
 	var list api.LetterPage
 	if err == nil {

@@ -6,8 +6,8 @@ import (
 	"net/url"
 
 	"oneeffect/internal/api"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/diagram"
-	"oneeffect/internal/orchestrator"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -36,7 +36,7 @@ func (p executionPage) OffersAssertion() bool {
 // CanRunAgain reports whether a replay or a resolve of a failed task can start a run.
 func (p executionPage) CanRunAgain() bool {
 	r := p.Execution.Replay
-	return r == nil || r.Verdict != orchestrator.Inert && r.Verdict != orchestrator.HorizonExpired
+	return r == nil || r.Verdict != deadletter.Inert && r.Verdict != deadletter.HorizonExpired
 }
 
 // CancelCondition is the If-Match of the cancel form. A parent's ETag changes with every

@@ -3,10 +3,11 @@ package orchestrator
 import (
 	"context"
 	"log/slog"
-	"math"
 	"sync"
 	"time"
 
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -15,10 +16,6 @@ const (
 	maxPendingClears = 10_000 // executions; the reconciler finds any others
 	clearRetry       = 30 * time.Second
 	clearAttempts    = 12 // outlasts the locks of a process that died while removing
-
-	// Service Bus cannot delete a dead letter by its number. Every message ahead of it
-	// must be locked for the moment, so only the head of the queue is within reach.
-	removalReach = 5000
 )
 
 // clearing tracks the executions whose dead letters are obsolete. The zero value is ready.
@@ -56,7 +53,7 @@ func (c *clearing) add(e execution.Execution) {
 // addIfObsolete schedules the removal of a dead letter that an interrupted operator
 // action left behind.
 func (c *clearing) addIfObsolete(task message.Task, e execution.Execution) {
-	if task.Run <= e.HandledRun() && isTaskOf(task, e.Request, e.Digits) {
+	if task.Run <= e.HandledRun() && deadletter.IsTaskOf(task, e.Request, e.Digits) {
 		c.add(e)
 	}
 }
@@ -94,9 +91,9 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 		if len(pending) == 0 {
 			continue
 		}
-		r, err := o.removeLetters(ctx, func(d DeadLetter) bool { return obsolete(d, pending) })
+		r, err := o.removeDeadLetters(ctx, func(d delivery.Dead) bool { return obsolete(d, pending) })
 		level := slog.LevelInfo
-		if (err != nil || len(r.left) > 0) && ctx.Err() == nil {
+		if (err != nil || len(r.Left) > 0) && ctx.Err() == nil {
 			level, retry = slog.LevelWarn, time.After(clearRetry)
 			for id, h := range pending {
 				if h.attempts++; h.attempts < clearAttempts {
@@ -104,59 +101,24 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 				}
 			}
 		}
-		o.Log.LogAttrs(ctx, level, "dead letters removed", slog.Int("executions", len(pending)), slog.Int("removed", r.removed), slog.Int("left", len(r.left)), slog.Any("err", err))
+		o.Log.LogAttrs(ctx, level, "dead letters removed", slog.Int("executions", len(pending)), slog.Int("removed", r.Removed), slog.Int("left", len(r.Left)), slog.Any("err", err))
 	}
 }
 
-func obsolete(d DeadLetter, pending map[string]handled) bool {
+func obsolete(d delivery.Dead, pending map[string]handled) bool {
 	task, err := message.ParseTask(d.Body)
 	h, ok := pending[task.ExecutionID]
-	return err == nil && ok && task.Run <= h.run && isTaskOf(task, h.request, h.digits)
+	return err == nil && ok && task.Run <= h.run && deadletter.IsTaskOf(task, h.request, h.digits)
 }
 
-// removal is the result of removeLetters.
-type removal struct {
-	removed int
-	left    map[int64]bool // sequence numbers that matched and may still be in the queue
-	unseen  int64          // sequence numbers from here on were not checked
-}
-
-func (r removal) gone(sequence int64) bool { return sequence < r.unseen && !r.left[sequence] }
-
-// removeLetters removes the matching dead letters. It peeks first, so that it locks no
-// more messages than it must.
-func (o *Orchestrator) removeLetters(ctx context.Context, match func(DeadLetter) bool) (r removal, err error) {
+// removeDeadLetters runs one removal at a time.
+func (o *Orchestrator) removeDeadLetters(ctx context.Context, match func(delivery.Dead) bool) (deadletter.Removal, error) {
 	o.clearing.init()
 	select {
 	case o.clearing.removing <- struct{}{}:
 		defer func() { <-o.clearing.removing }()
+		return deadletter.Remove(ctx, o.DeadLetters, match)
 	case <-ctx.Done():
-		return r, ctx.Err()
-	}
-	for first := true; ; first = false {
-		targets, seen, reach := map[int64]bool{}, 0, 0
-		next, err := o.scanLetters(ctx, removalReach, func(d DeadLetter) {
-			if seen++; match(d) {
-				targets[d.Sequence], reach = true, seen
-			}
-		})
-		if err != nil {
-			return r, err
-		}
-		if r.left, r.unseen = targets, next; len(targets) == 0 {
-			return r, nil
-		}
-		if !first {
-			reach = seen // messages are not always received in the order of their numbers
-		}
-		n, err := o.DeadLetters.Discard(ctx, func(d DeadLetter) bool { return targets[d.Sequence] }, reach)
-		r.removed += n
-		switch {
-		case n == len(targets) && next == math.MaxInt64:
-			r.left = nil
-			return r, nil
-		case n == 0 && (!first || err != nil):
-			return r, err
-		}
+		return deadletter.Removal{}, ctx.Err()
 	}
 }

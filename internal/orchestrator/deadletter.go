@@ -2,20 +2,70 @@ package orchestrator
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 )
 
-// DeadLetter is a message that was given up: a hint that its execution may need a
-// look, and no more than that.
-type DeadLetter = delivery.Dead
+// DeadLetterSource connects package deadletter to the task queue and its executions.
+func (o *Orchestrator) DeadLetterSource() deadletter.Source { return taskSource{o.DeadLetters, o} }
 
-// DeadLetters are those of the queue of tasks. Every error is one of message.Err….
-type DeadLetters interface {
-	// Browse returns dead letters whose sequence numbers are from the given one on,
-	// in their order, at most limit; none is the end. It takes nothing and locks nothing.
-	Browse(ctx context.Context, fromSequence int64, limit int) ([]DeadLetter, error)
-	// Discard removes those that are meant, of the first that are met, at most most;
-	// the others go back. Where it ends early, it says how many it has removed.
-	Discard(ctx context.Context, meant func(DeadLetter) bool, most int) (removed int, err error)
+type taskSource struct {
+	deadletter.Queue
+	o *Orchestrator
+}
+
+func (s taskSource) Browse(ctx context.Context, from int64, limit int) ([]delivery.Dead, error) {
+	page, err := s.Queue.Browse(ctx, from, limit)
+	if err != nil {
+		return nil, BrokerError{err}
+	}
+	return page, nil
+}
+
+func (s taskSource) Find(ctx context.Context, id string) (deadletter.Record, error) {
+	stored, err := s.o.Store.LoadState(ctx, id)
+	missing := errors.Is(err, message.ErrNotFound)
+	if err != nil && !missing {
+		return deadletter.Record{}, err
+	}
+	c, err := s.o.ReadClaim(ctx, id)
+	if err != nil || missing {
+		return deadletter.Record{Claim: c}, err
+	}
+	r, err := s.o.replayRecord(ctx, stored.Execution, c, StoreTime(stored))
+	r.ETag = stored.ETag
+	return r, err
+}
+
+func (s taskSource) Replay(ctx context.Context, t deadletter.Task, by execution.Operator) error {
+	_, err := s.o.startReplay(ctx, t.ExecutionID, by, judgedVersion(t), ReplayOptions{})
+	return err
+}
+
+func (s taskSource) Dismiss(ctx context.Context, t deadletter.Task, by execution.Operator) error {
+	if t.Status == execution.Failed && t.OfCurrentRun() {
+		_, _, err := s.o.operate(ctx, t.ExecutionID, s.o.discarding(by, judgedVersion(t)))
+		return err
+	}
+	// No failed execution can record this discard, so the log does.
+	s.o.Log.LogAttrs(ctx, slog.LevelWarn, "operation", slog.String("operation", "discard"), slog.String("message", t.MessageID),
+		slog.Int64("sequence", t.Sequence), slog.String("by", by.Name), slog.String("reason", by.Reason))
+	return nil
+}
+
+func (s taskSource) Remove(ctx context.Context, match func(delivery.Dead) bool) deadletter.Removal {
+	r, err := s.o.removeDeadLetters(ctx, match)
+	if err != nil {
+		s.o.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters removed", slog.Int("removed", r.Removed), slog.Any("err", err))
+	}
+	return r
+}
+
+func judgedVersion(t deadletter.Task) Precondition {
+	return func(etag execution.ETag) bool { return etag == t.ETag }
 }

@@ -30,12 +30,8 @@
 //	    same execution afterwards, and 422 for a different payload. The principal is part
 //	    of the key.
 //	O2  The API returns 201 only after the execution and its outbox entry are stored.
-//	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
-//	    replay.
 //	O5  With notifications on, every final state is published at least once: it is
 //	    written in one batch with an outbox entry.
-//	O6  A bulk replay runs only executions whose verdict is safe or, if the filter
-//	    selects them explicitly, handler changed.
 //	O7  A task with runAt is only ever sent as a scheduled message, and the claim that
 //	    cancels it outlasts that message.
 //	O8  No cancel or completion waits for the notification topic or the task queue. The

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -25,9 +26,9 @@ type Orchestrator struct {
 	RelayPeriod time.Duration
 	MaxMessage  int // bytes of a task message that the queue takes
 
-	Claims          *claim.Manager // on the workers' terms
-	DeadLetters     DeadLetters    // of the queue of tasks
-	ReconcileAge    time.Duration  // an execution that runs for longer is looked at, and its task sent again (X)
+	Claims          *claim.Manager   // on the workers' terms
+	DeadLetters     deadletter.Queue // of the queue of tasks
+	ReconcileAge    time.Duration    // an execution that runs for longer is looked at, and its task sent again (X)
 	ReconcilePeriod time.Duration
 	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
 

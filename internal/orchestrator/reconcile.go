@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -26,7 +28,7 @@ var errLaterRun = errors.New("the dead letter belongs to a run that has not star
 // lookAtDeadLetter takes a dead letter for a hint (E4). One that nobody can read is
 // none of ours, whatever execution it names: that one is looked at as if it were
 // old, and not failed for it.
-func (r *reconciler) lookAtDeadLetter(ctx context.Context, d DeadLetter) error {
+func (r *reconciler) lookAtDeadLetter(ctx context.Context, d delivery.Dead) error {
 	task, err := message.ParseTask(d.Body)
 	readable := err == nil
 	if !readable {
@@ -59,19 +61,11 @@ func (r *reconciler) lookAtDeadLetter(ctx context.Context, d DeadLetter) error {
 	case task.Run > e.Run:
 		return fmt.Errorf("load %s: %w: run %d, but the execution is at run %d", e.ExecutionID, errLaterRun, task.Run, e.Run)
 	}
-	if !isTaskOf(task, stands.Execution.Request, stands.Execution.Digits) {
+	if !deadletter.IsTaskOf(task, stands.Execution.Request, stands.Execution.Digits) {
 		return nil // another payload under its id, which a worker would have refused (C7)
 	}
-	_, err = r.look(ctx, stands, reasonOf(d))
+	_, err = r.look(ctx, stands, deadletter.ReasonOf(d))
 	return err
-}
-
-// reasonOf is never empty: somebody may have moved the message by hand.
-func reasonOf(d DeadLetter) string {
-	if d.Reason == "" {
-		return "DeadLettered"
-	}
-	return d.Reason
 }
 
 // lookAtOldOne checks an execution that has been running for long (E5).

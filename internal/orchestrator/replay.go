@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -43,10 +44,10 @@ func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.
 			if err != nil {
 				return execution.Change{}, 0, err
 			}
-			if cancelled, err := o.barredByCancel(ctx, current, c); err != nil {
+			if r, err := o.replayRecord(ctx, current, c, now); err != nil {
 				return execution.Change{}, 0, err
-			} else if cancelled {
-				return execution.Change{}, execution.Refusal, errors.New(whyBarred(&current, c))
+			} else if r.Barred {
+				return execution.Change{}, execution.Refusal, errors.New(r.WhyBarred())
 			}
 			return o.decideReplay(current, c, by, req, now)
 		},
@@ -79,6 +80,12 @@ func (o *Orchestrator) startRun(ctx context.Context, stored execution.Stored) ex
 	return stored
 }
 
+// replayRecord collects what the verdict on a replay depends on. c is e's claim, or nil.
+func (o *Orchestrator) replayRecord(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (deadletter.Record, error) {
+	barred, err := o.barredByCancel(ctx, e, c)
+	return deadletter.Record{Execution: &e, Claim: c, Effect: EffectOf(e, c), Barred: barred, Now: now}, err
+}
+
 // barredByCancel reports whether e is a FAILED child that its parent's cancel bars from
 // running again (E8). c is its claim, or nil. The claim has no mark yet while the cancel
 // is in progress, and none at all if an older orchestrator carried it out.
@@ -101,7 +108,7 @@ func (o *Orchestrator) decideReplay(e execution.Execution, c *claim.Claim, by ex
 		err = atStep(c, err)
 	case decision != execution.Transition:
 	case !req.AssertNothingApplied && c != nil && c.StoredError():
-		return execution.Change{}, execution.Refusal, errors.New(whyStoredError(c))
+		return execution.Change{}, execution.Refusal, errors.New(deadletter.WhyStoredError(c))
 	case req.NewKey && (c == nil || !c.PermitsNewKey(req.AssertNothingApplied)):
 		return execution.Change{}, execution.Refusal, errors.New("an earlier call may have been applied, so a new key could repeat its effect: replay without newKey, or resolve the execution")
 	case !req.AssertNothingApplied && c != nil && c.Replay(now) == claim.ReplayNeedsAssertion:
@@ -131,26 +138,26 @@ func (o *Orchestrator) replayDelay(c *claim.Claim) time.Duration {
 
 // ReplayAdvice describes what a replay requires.
 type ReplayAdvice struct {
-	Verdict       Verdict   `json:"verdict"`
-	Why           string    `json:"why"`
-	NotBefore     time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
-	NewKeyAllowed bool      `json:"newKeyAllowed"`
+	Verdict       deadletter.Verdict `json:"verdict"`
+	Why           string             `json:"why"`
+	NotBefore     time.Time          `json:"notBefore,omitzero"` // the earliest time for an assertion
+	NewKeyAllowed bool               `json:"newKeyAllowed"`
 
 	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
 }
 
 // AdviseReplay predicts a replay of a FAILED execution. c is its claim, or nil.
 func (o *Orchestrator) AdviseReplay(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (*ReplayAdvice, error) {
-	barred, err := o.barredByCancel(ctx, e, c)
+	r, err := o.replayRecord(ctx, e, c, now)
 	if err != nil {
 		return nil, err
 	}
 	a := &ReplayAdvice{}
-	a.Verdict, a.Why = replayVerdict(&e, c, barred, now)
-	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && c.Effect() == claim.EffectUnknown {
+	a.Verdict, a.Why = r.Verdict()
+	if a.Verdict == deadletter.OutcomeUnknown || a.Verdict == deadletter.HandlerChanged && c.Effect() == claim.EffectUnknown {
 		a.NotBefore = e.EndedAt.Add(o.replayDelay(c))
 	}
-	if c != nil && a.Verdict != HorizonExpired && !barred {
+	if c != nil && a.Verdict != deadletter.HorizonExpired && !r.Barred {
 		a.NewKeyAllowed, a.NewKeyIfAsserted = c.NewKeyAllowed(), c.StoredError()
 	}
 	return a, nil

@@ -14,9 +14,9 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 )
 
 const chargeFound = `{"reason":"found","resultRef":"ch_1"}`
@@ -198,7 +198,7 @@ func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) { // O4
 			env.DeadLetter("82f3", 1, reason)
 			for _, status := range []execution.Status{execution.Running, execution.Failed} {
 				page := apitest.Decode[api.LetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
-				if l := page.DeadLetters[0]; l.Status != status || l.Verdict != orchestrator.OutcomeUnknown {
+				if l := page.DeadLetters[0]; l.Status != status || l.Verdict != deadletter.OutcomeUnknown {
 					t.Errorf("%s: %s with verdict %q, want %s and an unknown outcome", reason, l.Status, l.Verdict, status)
 				}
 				time.Sleep(2 * apitest.Lease)
@@ -215,7 +215,7 @@ func TestVerdict_HandlerChanged(t *testing.T) { // O4 C11
 			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.HandlerChanged, Outcome: claim.EffectUnknown}
 		})
 		env.DeliverFailure("82f3", message.HandlerChanged)
-		if r := env.View("82f3").Replay; r.Verdict != orchestrator.HandlerChanged || r.NotBefore.IsZero() {
+		if r := env.View("82f3").Replay; r.Verdict != deadletter.HandlerChanged || r.NotBefore.IsZero() {
 			t.Errorf("got %+v", r)
 		}
 		env.Post("/v1/executions/82f3/replay", `{"reason":"rolled back"}`, http.StatusOK, `"run":2`)

@@ -5,19 +5,16 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
 )
-
-// Inspect is Inspector.Inspect without a search.
-func Inspect(ctx context.Context, claims claim.Store, dead delivery.Dead, now time.Time) (DeadLetter, error) {
-	return (&Inspector{Claims: claims}).Inspect(ctx, dead, now)
-}
 
 // Inspector reads the claims of dead letters. A worker records the claim's id on the
 // messages that it dead-letters. Service Bus does not, so those need a Search.
@@ -40,9 +37,9 @@ type Finder interface {
 
 // Search finds the claims of the dead letters that name none, if there are any. After an
 // error, Inspect reports their outcome as unknown.
-func (in *Inspector) Search(ctx context.Context, f Finder, letters []delivery.Dead) (err error) {
+func (in *Inspector) Search(ctx context.Context, f Finder, page []delivery.Dead) (err error) {
 	var ids []string
-	for _, dead := range letters {
+	for _, dead := range page {
 		if needsSearch(dead) {
 			ids = append(ids, storable(dead.OriginalID))
 		}
@@ -61,32 +58,21 @@ func needsSearch(dead delivery.Dead) bool {
 }
 
 // Inspect reads a dead letter's claim and determines whether it can be replayed.
-func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.Time) (DeadLetter, error) {
-	l := DeadLetter{Dead: dead, since: dead.OriginalEnqueuedAt}
+func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.Time) (m deadletter.Message, err error) {
+	run, _ := strconv.Atoi(property(dead.Properties, delivery.PropertyRun))
+	m = deadletter.Message{Dead: dead, Run: max(run, 1)}
 	var stored *claim.Stored
-	var err error
 	if id := property(dead.Properties, delivery.PropertyClaim); message.CheckExecutionID(id) == nil {
-		l.ClaimID = id
+		m.ClaimID = id
 		stored, err = in.read(ctx, id)
 	} else if needsSearch(dead) {
 		stored, err = in.identify(ctx, dead)
-		l.unidentified = stored == nil
+		m.Unidentified = stored == nil
 	}
-	if err != nil {
-		return l, err
+	if err == nil {
+		m.Judge(stored, now)
 	}
-	if stored != nil {
-		l.ClaimID, l.Claim, l.claimAge = stored.Claim.ID, &stored.Claim, stored.Age
-		if written := now.Add(-stored.Age); written.Before(l.since) {
-			l.since = written // a late duplicate is younger than its claim
-		}
-		l.noteAbandoned(now)
-	}
-	l.Verdict, l.Why = l.judge(now)
-	if l.OfAnotherRun() && l.needsOption() {
-		l.Why += "; " + l.anotherRunAdvice()
-	}
-	return l, nil
+	return m, err
 }
 
 func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error) {
@@ -133,39 +119,4 @@ func hasPayloadOf(dead delivery.Dead, c *claim.Claim) bool {
 		}
 		return err == nil && c.Matches("", e.payload)
 	})
-}
-
-// takeoverMargin is how long after its lease a claim counts as abandoned. Failing it too
-// early would only fence its holder.
-const takeoverMargin = 5 * time.Second
-
-func (l DeadLetter) terms() claim.Policy {
-	return claim.Policy{ChallengerMargin: takeoverMargin, Retention: time.Duration(l.Claim.TTL) * time.Second}
-}
-
-// noteAbandoned treats a claim as FAILED if its worker is gone and its call cannot be
-// repeated. FailAbandoned stores that.
-func (l *DeadLetter) noteAbandoned(now time.Time) {
-	look := claim.Execution{ID: l.ClaimID, Run: l.Claim.Run, DeadLetter: l.Reason, Now: now, NotAfter: now}
-	if look.DeadLetter == "" {
-		look.DeadLetter = "DeadLettered"
-	}
-	failed, _, write := claim.Examine(l.Claim, l.claimAge, look, "", l.terms())
-	if write && failed.Replay(now) == claim.ReplayNeedsAssertion {
-		l.Claim, l.abandoned = &failed, &look
-	}
-}
-
-// FailAbandoned marks the claim FAILED if its worker is gone and left a call with an
-// unknown outcome. Call it before sending a replay, whose assertion needs a failed run.
-func (l DeadLetter) FailAbandoned(ctx context.Context, claims claim.Store, timeout time.Duration, operator string) error {
-	if l.abandoned == nil {
-		return nil
-	}
-	desk := &claim.Manager{Store: claims, Process: operator, Timeout: timeout, Policy: l.terms()}
-	_, c, err := desk.Examine(ctx, *l.abandoned)
-	if err == nil && c.Fence != l.Claim.Fence {
-		return claim.ResolveError("a worker has acquired its claim since it was read: list the dead letters again")
-	}
-	return err
 }

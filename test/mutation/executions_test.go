@@ -66,7 +66,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E7", "a dead letter that asks for something else is removed too", "orchestrator/clear.go",
-		` && isTaskOf(task, h.request, h.digits)`, ``,
+		` && deadletter.IsTaskOf(task, h.request, h.digits)`, ``,
 		"orchestrator.TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved",
 	},
 	{
@@ -110,7 +110,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E4", "a dead letter of another payload fails the innocent", "orchestrator/reconcile.go",
-		`if !isTaskOf(`, `if false && !isTaskOf(`,
+		`if !deadletter.IsTaskOf(`, `if false && !deadletter.IsTaskOf(`,
 		"orchestrator.TestADeadLetterOfNobodyKnowsWhatEndsNothing",
 	},
 	{
@@ -245,8 +245,8 @@ var ofExecutions = []variant{
 		"api.TestTheNewestExecutionsAreListedFirstAsTheyStand",
 	},
 	{
-		"O4", "a dead letter whose outcome is unknown is said to be safe", "orchestrator/verdict.go",
-		`case e.Uncertain(), eligibility == claim.ReplayNeedsAssertion:`, `case false:`,
+		"O4", "a dead letter whose outcome is unknown is said to be safe", "deadletter/task.go",
+		`return OutcomeUnknown, w.outcomeUnknown`, `return Safe, w.outcomeUnknown`,
 		"api.TestADeadLetterIsToldWhatAReplayWouldComeTo",
 	},
 	{
@@ -255,8 +255,8 @@ var ofExecutions = []variant{
 		"orchestrator.TestNotify_EveryFinalState",
 	},
 	{
-		"O6", "a bulk replay includes unknown outcomes", "orchestrator/bulk.go",
-		`case l.Verdict == Safe,`, `case l.Verdict != Inert,`,
+		"O6", "a bulk replay includes unknown outcomes", "deadletter/filter.go",
+		`return v == Safe ||`, `return v != Inert ||`,
 		"api.TestBulk_ReplaysOnlyWhatIsSafe",
 	},
 	{

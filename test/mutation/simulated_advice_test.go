@@ -60,8 +60,8 @@ var ofAdviceHistories = []variant{
 		good: `|| status == parent.Status {`, broken: `|| status == parent.Status || status == Running {`,
 	},
 	{
-		promises: advice + "ENDS", says: "a resolve on an existing queue starts no new run", file: "standalone/resolve.go",
-		good: `return &m, nil`, broken: `return nil, nil`,
+		promises: advice + "ENDS", says: "a resolve on an existing queue starts no new run", file: "deadletter/message_resolve.go",
+		good: `return &out, nil`, broken: `return nil, nil`,
 	},
 	{
 		promises: advice + "MESSAGES", says: "each copy from the reconciler waits for a handler", file: "worker/job.go",

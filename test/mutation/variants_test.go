@@ -147,7 +147,7 @@ func TestTheTestsOfTheTablePassOnWhatIsNotBroken(t *testing.T) {
 }
 
 // promised are the packages whose promises must each have a variant.
-var promised = []string{"claim", "worker", "httpcall", "execution", "orchestrator", "api", "receipt", "projector", "evidence", "../emulator/disk"}
+var promised = []string{"claim", "worker", "httpcall", "execution", "orchestrator", "deadletter", "api", "receipt", "projector", "evidence", "../emulator/disk"}
 
 var promise = regexp.MustCompile(`(?m)^//\s{1,4}([A-Z][0-9]+)\s`)
 

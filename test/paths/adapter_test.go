@@ -12,6 +12,7 @@ import (
 	"oneeffect/client"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
@@ -61,19 +62,19 @@ func (c taskctl) close() error { return c.conns.Close(c.ctx, time.Minute) }
 func claimID(order string) string { return standalone.ClaimID(existingQueue, orderType, order) }
 
 // letter returns the newest dead letter of an order.
-func (c taskctl) letter(order string) (standalone.DeadLetter, error) {
+func (c taskctl) letter(order string) (deadletter.Message, error) {
 	page, err := c.conns.ServiceBus.DeadLetters(existingQueue).Browse(c.ctx, 0, 1000)
 	for _, dead := range slices.Backward(page) {
 		if orderOf(dead.Body) == order {
 			claims := c.conns.Cosmos.Claims()
 			inspector := &standalone.Inspector{Claims: claims, Consumer: existingQueue}
 			if err := inspector.Search(c.ctx, claims, page); err != nil {
-				return standalone.DeadLetter{}, err
+				return deadletter.Message{}, err
 			}
 			return inspector.Inspect(c.ctx, dead, time.Now())
 		}
 	}
-	return standalone.DeadLetter{}, cmp.Or(err, errors.New("the order has no dead letter"))
+	return deadletter.Message{}, cmp.Or(err, errors.New("the order has no dead letter"))
 }
 
 // claim returns what the claim of an order reports. Only a dead letter makes it FAILED.
@@ -109,7 +110,7 @@ func (c taskctl) verdict(order string) (reason, verdict, why string, err error) 
 }
 
 // act applies an action to the newest dead letter of an order, and then removes it.
-func (c taskctl) act(order string, action func(standalone.DeadLetter) error) error {
+func (c taskctl) act(order string, action func(deadletter.Message) error) error {
 	l, err := c.letter(order)
 	if err != nil {
 		return err
@@ -129,11 +130,11 @@ func (c taskctl) resubmit(m delivery.Dead) error {
 }
 
 func (c taskctl) replay(order string, o replay) error {
-	return c.act(order, func(l standalone.DeadLetter) error { return c.sendReplay(l, o) })
+	return c.act(order, func(l deadletter.Message) error { return c.sendReplay(l, o) })
 }
 
-func (c taskctl) sendReplay(l standalone.DeadLetter, o replay) error {
-	m, err := l.Replay(standalone.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, Settle: orchestratorsvc.Defaults().ReplaySettle})
+func (c taskctl) sendReplay(l deadletter.Message, o replay) error {
+	m, err := l.Replay(deadletter.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, Settle: orchestratorsvc.Defaults().ReplaySettle})
 	if err == nil {
 		err = l.FailAbandoned(c.ctx, c.conns.Cosmos.Claims(), time.Minute, "taskctl")
 	}
@@ -154,7 +155,7 @@ func (c taskctl) interruptedReplay(order string, o replay) error {
 
 // discard removes an order's newest dead letter.
 func (c taskctl) discard(order string) error {
-	return c.act(order, func(standalone.DeadLetter) error { return nil })
+	return c.act(order, func(deadletter.Message) error { return nil })
 }
 
 func (c taskctl) resolve(order string, o resolution) (remaining []string, err error) {
@@ -162,7 +163,7 @@ func (c taskctl) resolve(order string, o resolution) (remaining []string, err er
 	if o.value != "" {
 		r.Value = []byte(o.value)
 	}
-	err = c.act(order, func(l standalone.DeadLetter) error {
+	err = c.act(order, func(l deadletter.Message) error {
 		next, err := l.PlanResolve(r)
 		if err != nil {
 			return err

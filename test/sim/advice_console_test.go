@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
@@ -78,7 +79,7 @@ func (c queueConsole) submit(id string) bool {
 }
 
 // list returns the dead letters of a task, or all of them.
-func (c queueConsole) list(ctx context.Context, id string) (letters []standalone.DeadLetter, err error) {
+func (c queueConsole) list(ctx context.Context, id string) (letters []deadletter.Message, err error) {
 	page, err := c.bus.DeadLetters(message.Tasks).Browse(ctx, 0, 1000)
 	if err != nil {
 		return nil, err
@@ -131,7 +132,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 }
 
 // act applies an action to the selected dead letters, and then removes them.
-func (c queueConsole) act(id string, selected func(standalone.DeadLetter) bool, action func(context.Context, standalone.DeadLetter) error) bool {
+func (c queueConsole) act(id string, selected func(deadletter.Message) bool, action func(context.Context, deadletter.Message) error) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	letters, err := c.list(ctx, id)
@@ -153,9 +154,9 @@ func (c queueConsole) act(id string, selected func(standalone.DeadLetter) bool, 
 }
 
 // firstLetter selects one dead letter, as an ID on the command line does.
-func firstLetter() func(standalone.DeadLetter) bool {
+func firstLetter() func(deadletter.Message) bool {
 	n := 0
-	return func(standalone.DeadLetter) bool { n++; return n == 1 }
+	return func(deadletter.Message) bool { n++; return n == 1 }
 }
 
 func (c queueConsole) resubmit(ctx context.Context, m delivery.Dead) error {
@@ -166,12 +167,12 @@ func (c queueConsole) resubmit(ctx context.Context, m delivery.Dead) error {
 	return sender.Resubmit(ctx, m)
 }
 
-func (c queueConsole) replayWith(how replayChoice) func(context.Context, standalone.DeadLetter) error {
-	return func(ctx context.Context, l standalone.DeadLetter) error {
+func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadletter.Message) error {
+	return func(ctx context.Context, l deadletter.Message) error {
 		if l.OfAnotherRun() {
 			how = replayChoice{} // as its advice says
 		}
-		m, err := l.Replay(standalone.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, Settle: c.pace.replaySettle})
+		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, Settle: c.pace.replaySettle})
 		if err == nil {
 			err = l.FailAbandoned(ctx, c.db.Claims(), storeTimeout, "operator")
 		}
@@ -188,7 +189,7 @@ func (c queueConsole) replay(r taskReport, how replayChoice) bool {
 }
 
 func (c queueConsole) resolve(r taskReport, found resolution) bool {
-	return c.act(r.id, firstLetter(), func(ctx context.Context, l standalone.DeadLetter) error {
+	return c.act(r.id, firstLetter(), func(ctx context.Context, l deadletter.Message) error {
 		remaining, err := l.Resolve(ctx, c.db.Claims(), storeTimeout, claim.ResolveRequest{
 			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, By: "operator", Reason: "in the ledger", Now: time.Now(),
 		})
@@ -200,5 +201,5 @@ func (c queueConsole) resolve(r taskReport, found resolution) bool {
 }
 
 func (c queueConsole) replayAllSafe() bool {
-	return c.act("", func(l standalone.DeadLetter) bool { return l.Verdict == standalone.Safe }, c.replayWith(replayChoice{}))
+	return c.act("", func(l deadletter.Message) bool { return l.Verdict == deadletter.Safe }, c.replayWith(replayChoice{}))
 }

@@ -17,6 +17,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/process"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/service/projectorsvc"
@@ -123,14 +124,14 @@ func TestProject_FailureWritesNothing(t *testing.T) {
 		states := w.project("worker-1", postings)
 		w.book([]posting{{"1", "a", 5, 0}, {"2", "a", -6, 0}, {"panic", "a", 1, 0}, {"large", "a", 1, 0}, {"1", "a", 6, 0}, {"", "a", 1, 0}, {"3", "", 1, 0}}...)
 		wantBalance(t, states, 5)
-		letters := w.wantDead("orders", standalone.Safe, standalone.Safe, standalone.Safe, standalone.PayloadConflict, standalone.Inert, standalone.Inert)
+		letters := w.wantDead("orders", deadletter.Safe, deadletter.Safe, deadletter.Safe, deadletter.PayloadConflict, deadletter.Inert, deadletter.Inert)
 		for i, want := range []string{"ProjectionFailed insufficient funds", "ProjectionFailed panic: out of order", "StateTooLarge the new state has", "ReceiptConflict", "EventKey is empty", "partition key is empty"} {
 			if got := letters[i].Reason + " " + letters[i].Description; !strings.Contains(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}
 		w.book(posting{"4", "a", 2, 0})
-		w.resubmit(ordersQueue, letters[0], standalone.ReplayOptions{}) // no receipt suppresses it
+		w.resubmit(ordersQueue, letters[0], deadletter.ReplayOptions{}) // no receipt suppresses it
 		w.drain(ordersQueue)
 		wantBalance(t, states, 1)
 	})
@@ -143,7 +144,7 @@ func TestProject_VersionRuleAndExactNumbers(t *testing.T) {
 		states := w.project("worker-1", p)
 		w.book([]posting{{"2", "a", 1<<62 + 1, 2}, {"1", "a", 100, 1}, {"3", "a", 2, 3}, {"none", "a", 100, 0}}...)
 		wantBalance(t, states, 1<<62+3)
-		w.wantDead("orders", standalone.Inert)
+		w.wantDead("orders", deadletter.Inert)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/standalone"
 )
 
@@ -140,11 +141,11 @@ func (h *standaloneHistory) check(t *testing.T) {
 		switch {
 		case h.source == billing: // it has no queue for replays
 			excused[key] = true
-		case l.Verdict == standalone.AlreadyDone:
-		case l.Verdict == standalone.OutcomeUnknown && h.applied(key) > 0:
+		case l.Verdict == deadletter.AlreadyDone:
+		case l.Verdict == deadletter.OutcomeUnknown && h.applied(key) > 0:
 		default:
 			excused[key] = excused[key] || l.Claim == nil // Service Bus dead-lettered it, whatever its claim records
-			h.w.resubmit(h.source, l, standalone.ReplayOptions{Asserted: l.Verdict == standalone.OutcomeUnknown, NewKey: l.Verdict == standalone.StoredRejection})
+			h.w.resubmit(h.source, l, deadletter.ReplayOptions{Asserted: l.Verdict == deadletter.OutcomeUnknown, NewKey: l.Verdict == deadletter.RejectionStored})
 		}
 	}
 	h.w.drain(h.source)

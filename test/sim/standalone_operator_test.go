@@ -14,6 +14,7 @@ import (
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/standalone"
@@ -33,7 +34,7 @@ func (w *world) ordersWorker(id, yaml string) (stop func()) {
 }
 
 // resolveOrder resolves a dead letter of "orders", which stays, and sends what must be sent.
-func (w *world) resolveOrder(l standalone.DeadLetter, r claim.ResolveRequest) {
+func (w *world) resolveOrder(l deadletter.Message, r claim.ResolveRequest) {
 	w.t.Helper()
 	r.By, r.Now = "operator", w.hub.Now()
 	m, err := l.Resolve(w.t.Context(), w.db.Claims(), time.Minute, r)
@@ -79,7 +80,7 @@ func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) { // C15
 		w.ordersWorker("worker-2", strings.Replace(letterThenCustomer, `/letters"`, `/letters", json: "{to: .payload.for}"`, 1))
 
 		found := claim.ResolveRequest{Ref: "tray/7"}
-		first := w.wantDead("orders", standalone.HorizonExpired)[0]
+		first := w.wantDead("orders", deadletter.HorizonExpired)[0]
 		w.resolveOrder(first, found)
 		w.resolveOrder(first, found) // as after an interruption
 		letters := w.inspectDead("orders")
@@ -95,7 +96,7 @@ func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) { // C15
 		w.resolveOrder(letters[1], claim.ResolveRequest{Step: "letter", Ref: "tray/7", Value: []byte(`{"id":7}`)})
 		w.wantLedger("/letters", 1, 1)
 		w.wantLedger("/customers", 1, 1)
-		if l := w.inspectDead("orders")[0]; l.Verdict != standalone.AlreadyDone {
+		if l := w.inspectDead("orders")[0]; l.Verdict != deadletter.AlreadyDone {
 			t.Errorf("verdict %q: %s", l.Verdict, l.Why)
 		}
 	})
@@ -120,9 +121,9 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 			stop()
 			stop = w.ordersWorker("worker-2", customerHandler("name", 1))
 			start := time.Now()
-			w.resubmit(ordersQueue, w.wantDead("orders", standalone.Safe)[0], standalone.ReplayOptions{})
+			w.resubmit(ordersQueue, w.wantDead("orders", deadletter.Safe)[0], deadletter.ReplayOptions{})
 			w.drain(ordersQueue)
-			l := w.wantDead("orders", standalone.HandlerChanged, standalone.HandlerChanged)[1]
+			l := w.wantDead("orders", deadletter.HandlerChanged, deadletter.HandlerChanged)[1]
 			if took := time.Since(start); took > 5*time.Second || l.Reason != message.HandlerChanged || l.Claim.Effect() != claim.EffectUnknown {
 				t.Errorf("%s with effect %s after %v", l.Reason, l.Claim.Effect(), took)
 			}
@@ -130,7 +131,7 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 				stop()
 				w.ordersWorker("worker-3", customerHandler("title", 1))
 			}
-			w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: !rollback})
+			w.resubmit(ordersQueue, l, deadletter.ReplayOptions{Asserted: !rollback})
 			w.drain(ordersQueue)
 			w.wantLedger("/customers", 2, 1)
 		})
@@ -149,14 +150,14 @@ func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) { // C11
 		w.wantDead("orders")
 		w.hub.Jump(claim.HandlerWait)
 		w.drain(ordersQueue)
-		w.wantDead("orders", standalone.HandlerChanged)
+		w.wantDead("orders", deadletter.HandlerChanged)
 		w.wantLedger("/customers", 1, 0)
 	})
 }
 
 // afterCrashInCall has Service Bus dead-letter a message whose worker died during its first
 // call, and then one that no worker has received. inspect returns the two.
-func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world, inspect func(consumer string) []standalone.DeadLetter)) {
+func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world, inspect func(consumer string) []deadletter.Message)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldAt(t, brisk, fixture.Options{}, func(c *brokeremulator.Config) {
 			queue.Name, queue.TimeToLive, queue.DeadLetterExpired = "orders", 5*time.Minute, true
@@ -175,7 +176,7 @@ func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world
 		time.Sleep(10 * time.Minute)
 		w.ordersWorker("worker-2", letterThenCustomer)
 		time.Sleep(time.Minute)
-		test(w, func(consumer string) (letters []standalone.DeadLetter) {
+		test(w, func(consumer string) (letters []deadletter.Message) {
 			in := standalone.Inspector{Claims: w.db.Claims(), Consumer: consumer}
 			dead, err := w.bus.DeadLetters("orders").Browse(t.Context(), 0, 10)
 			err = cmp.Or(err, in.Search(t.Context(), w.db.Claims(), dead))
@@ -195,16 +196,16 @@ func TestStandalone_BrokerDeadLetterOfAStartedCall(t *testing.T) {
 	for reason, queue := range map[string]engine.QueueConfig{"MaxDeliveryCountExceeded": {MaxDelivery: 1}, "TTLExpiredException": {}} {
 		for _, action := range []string{"resolve", "assert"} {
 			t.Run(reason+"/"+action, func(t *testing.T) {
-				afterCrashInCall(t, queue, func(w *world, inspect func(string) []standalone.DeadLetter) {
+				afterCrashInCall(t, queue, func(w *world, inspect func(string) []deadletter.Message) {
 					t, letters := w.t, inspect("orders")
 					l := letters[0]
-					if l.Reason != reason || l.Verdict != standalone.OutcomeUnknown || letters[1].Claim != nil {
+					if l.Reason != reason || l.Verdict != deadletter.OutcomeUnknown || letters[1].Claim != nil {
 						t.Fatalf("%s is %q, and the message without a call has the claim %q", l.Reason, l.Verdict, letters[1].ClaimID)
 					}
-					if foreign := inspect("billing")[0]; foreign.Claim != nil || foreign.Verdict != standalone.OutcomeUnknown {
+					if foreign := inspect("billing")[0]; foreign.Claim != nil || foreign.Verdict != deadletter.OutcomeUnknown {
 						t.Errorf("under another consumer: claim %q, verdict %q", foreign.ClaimID, foreign.Verdict)
 					}
-					if unsearched := w.inspectDead("orders")[0]; unsearched.Verdict != standalone.OutcomeUnknown {
+					if unsearched := w.inspectDead("orders")[0]; unsearched.Verdict != deadletter.OutcomeUnknown {
 						t.Errorf("without a search: %q", unsearched.Verdict)
 					}
 					if action == "resolve" {
@@ -213,12 +214,12 @@ func TestStandalone_BrokerDeadLetterOfAStartedCall(t *testing.T) {
 						if err := l.FailAbandoned(t.Context(), w.db.Claims(), time.Minute, "operator"); err != nil {
 							t.Fatal(err)
 						}
-						w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: true})
+						w.resubmit(ordersQueue, l, deadletter.ReplayOptions{Asserted: true})
 						w.drain(ordersQueue)
 						w.wantLedger("/letters", 2, 1)
 					}
 					w.wantLedger("/customers", 1, 1)
-					if v := inspect("orders")[0].Verdict; v != standalone.AlreadyDone {
+					if v := inspect("orders")[0].Verdict; v != deadletter.AlreadyDone {
 						t.Errorf("afterwards: %q", v)
 					}
 				})

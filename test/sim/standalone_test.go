@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 
@@ -37,10 +38,10 @@ func sentByWorker(e control.Event) bool {
 }
 
 // wantDead checks the verdicts of an entity's dead letters.
-func (w *world) wantDead(entity string, want ...standalone.Verdict) []standalone.DeadLetter {
+func (w *world) wantDead(entity string, want ...deadletter.Verdict) []deadletter.Message {
 	w.t.Helper()
 	letters := w.inspectDead(entity)
-	if !slices.EqualFunc(letters, want, func(l standalone.DeadLetter, v standalone.Verdict) bool { return l.Verdict == v }) {
+	if !slices.EqualFunc(letters, want, func(l deadletter.Message, v deadletter.Verdict) bool { return l.Verdict == v }) {
 		w.t.Fatalf("dead letters of %s: got %+v, want %q", entity, letters, want)
 	}
 	return letters
@@ -112,7 +113,7 @@ func TestStandalone_UnreadableMessageStaysIntact(t *testing.T) {
 		}
 		w.produce(ordersQueue, sent...)
 		w.drain(ordersQueue)
-		for i, l := range w.wantDead("orders", standalone.Inert, standalone.Inert, standalone.Inert) {
+		for i, l := range w.wantDead("orders", deadletter.Inert, deadletter.Inert, deadletter.Inert) {
 			cause := []string{"not JSON", "not JSON", "no key"}[i]
 			if !bytes.Equal(l.Body, sent[i].Body) || l.MessageID != *sent[i].MessageID || l.Properties["tenant"] != int64(3) || !strings.Contains(l.Description, cause) {
 				t.Errorf("dead letter %d: %+v", i, l)
@@ -131,12 +132,12 @@ func TestStandalone_RetryCarriesTheOriginal(t *testing.T) {
 			m.MessageID, m.CorrelationID, m.ApplicationProperties = new("m1"), new("c1"), map[string]any{"tenant": "t1"}
 			w.produce(s, m)
 			w.drain(s)
-			l := w.wantDead(cmp.Or(s.RetryQueue, s.Queue), standalone.Safe)[0]
+			l := w.wantDead(cmp.Or(s.RetryQueue, s.Queue), deadletter.Safe)[0]
 			if l.MessageID == "m1" || l.OriginalID != "m1" || l.OriginalEnqueuedAt.Sub(sent).Abs() > time.Second || !bytes.Equal(l.Body, m.Body) {
 				t.Errorf("the last retry: %+v", l)
 			}
-			w.resubmit(s, l, standalone.ReplayOptions{})
-			w.resubmit(s, l, standalone.ReplayOptions{})
+			w.resubmit(s, l, deadletter.ReplayOptions{})
+			w.resubmit(s, l, deadletter.ReplayOptions{})
 			w.drain(s)
 			entries := w.Downstream.Ledger().Entries
 			if len(entries) != 1 || entries[0].Key != standalone.ClaimID(s.Consumer(), "customer.create", "m1t1c1s1") || entries[0].Effects != 1 {
@@ -196,7 +197,7 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 		m := foreign(standalone.FormatJSON, "letter.print", "7")
 		w.produce(ordersQueue, m)
 		w.drain(ordersQueue)
-		m.ApplicationProperties = w.wantDead("orders", standalone.OutcomeUnknown)[0].Properties
+		m.ApplicationProperties = w.wantDead("orders", deadletter.OutcomeUnknown)[0].Properties
 		stop()
 		w.produce(ordersQueue, plainOrder("backlog"))
 		w.sleepDisconnected(31 * 24 * time.Hour)
@@ -204,14 +205,14 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 		w.standaloneWorker("worker-2", ordersQueue)
 		w.produce(ordersQueue, m) // resubmitted with another tool
 		w.drain(ordersQueue)
-		letters := w.wantDead("orders", standalone.HorizonExpired, standalone.HorizonExpired, standalone.HorizonExpired)
+		letters := w.wantDead("orders", deadletter.HorizonExpired, deadletter.HorizonExpired, deadletter.HorizonExpired)
 		w.wantLedger("/letters", 1, 0)
 		w.wantLedger("/customers", 0, 0)
 		for _, l := range letters {
-			if _, err := l.Replay(standalone.ReplayOptions{}); err == nil {
+			if _, err := l.Replay(deadletter.ReplayOptions{}); err == nil {
 				t.Errorf("%s can be replayed without an assertion", l.MessageID)
 			}
-			w.resubmit(ordersQueue, l, standalone.ReplayOptions{Asserted: true})
+			w.resubmit(ordersQueue, l, deadletter.ReplayOptions{Asserted: true})
 		}
 		w.drain(ordersQueue)
 		w.wantLedger("/letters", 2, 1)
@@ -227,7 +228,7 @@ func TestStandalone_ReplayUnderANewKey(t *testing.T) {
 		w.drain(ordersQueue)
 		l := w.inspectDead("orders")[0]
 		for range 2 {
-			w.resubmit(ordersQueue, l, standalone.ReplayOptions{NewKey: true})
+			w.resubmit(ordersQueue, l, deadletter.ReplayOptions{NewKey: true})
 			w.drain(ordersQueue)
 		}
 		w.wantLedger("/customers", 2, 1)
@@ -244,10 +245,10 @@ func TestStandalone_LateDuplicateIsAsOldAsItsClaim(t *testing.T) {
 		w.produce(ordersQueue, foreign(standalone.FormatJSON, "letter.print", "7"))
 		w.drain(ordersQueue)
 		stop()
-		duplicate := w.wantDead("orders", standalone.Safe)[0].Dead
+		duplicate := w.wantDead("orders", deadletter.Safe)[0].Dead
 		w.hub.Jump(standalone.MaxAge + time.Hour)
 		duplicate.OriginalEnqueuedAt = w.hub.Now()
-		if l, err := standalone.Inspect(t.Context(), w.db.Claims(), duplicate, w.hub.Now()); err != nil || l.Verdict != standalone.HorizonExpired {
+		if l, err := (&standalone.Inspector{Claims: w.db.Claims()}).Inspect(t.Context(), duplicate, w.hub.Now()); err != nil || l.Verdict != deadletter.HorizonExpired {
 			t.Errorf("got %q, %v", l.Verdict, err)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/standalone"
@@ -128,14 +129,14 @@ func (w *world) drain(s standalone.Source) {
 }
 
 // inspectDead returns an entity's dead letters with their verdicts.
-func (w *world) inspectDead(entity string) (letters []standalone.DeadLetter) {
+func (w *world) inspectDead(entity string) (letters []deadletter.Message) {
 	w.t.Helper()
 	dead, err := w.bus.DeadLetters(entity).Browse(w.t.Context(), 0, 1000)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	for _, d := range dead {
-		l, err := standalone.Inspect(w.t.Context(), w.db.Claims(), d, w.hub.Now())
+		l, err := (&standalone.Inspector{Claims: w.db.Claims()}).Inspect(w.t.Context(), d, w.hub.Now())
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -144,7 +145,7 @@ func (w *world) inspectDead(entity string) (letters []standalone.DeadLetter) {
 	return letters
 }
 
-func (w *world) resubmit(s standalone.Source, l standalone.DeadLetter, o standalone.ReplayOptions) {
+func (w *world) resubmit(s standalone.Source, l deadletter.Message, o deadletter.ReplayOptions) {
 	w.t.Helper()
 	m, err := l.Replay(o)
 	if err != nil {

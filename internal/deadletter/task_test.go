@@ -1,4 +1,4 @@
-package orchestrator
+package deadletter
 
 import (
 	"strings"

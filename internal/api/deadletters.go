@@ -1,0 +1,143 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/execution"
+)
+
+const (
+	deadLetterPageSize = 20
+	bulkTimeout        = 2 * time.Minute
+	bulkForm           = `{"reason":…, "filter":{"type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
+)
+
+// LetterPage is the response of GET /v1/dead-letters.
+type LetterPage struct {
+	DeadLetters []deadletter.Task `json:"deadLetters"`
+	Next        string            `json:"next,omitzero"`
+}
+
+// deadLetters lists dead letters in sequence order.
+func (o *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
+	from, err := number(r, "from", 0, math.MaxInt64, 0)
+	limit, err2 := number(r, "limit", 1, deadletter.MaxPage, deadLetterPageSize)
+	filter, err3 := readFilter(r)
+	if err := errors.Join(err, err2, err3); err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	tasks, next, err := deadletter.Select(r.Context(), o.Orchestrator.DeadLetterSource(), filter, from, int(limit))
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	page := LetterPage{DeadLetters: tasks}
+	if next > 0 {
+		query := r.URL.Query()
+		query.Set("from", strconv.FormatInt(next, 10))
+		query.Set("limit", strconv.FormatInt(limit, 10))
+		page.Next = "/v1/dead-letters?" + query.Encode()
+		w.Header().Set("Link", "<"+page.Next+`>; rel="next"`)
+	}
+	o.writeJSON(w, r, http.StatusOK, page)
+}
+
+// messageFilters are the filters that need only the message.
+var messageFilters = []string{"type", "reason", "cause", "since", "until", "unreadable"}
+
+func readFilter(r *http.Request) (f deadletter.Filter, err error) {
+	query := r.URL.Query()
+	for name, values := range query {
+		if len(values) > 1 {
+			return f, problem{InvalidRequest, name + " is repeated: give one value"}
+		}
+		if values[0] == "" {
+			return f, deadletter.EmptyFieldError(name)
+		}
+	}
+	f = deadletter.Filter{Type: query.Get("type"), Reason: query.Get("reason"), Cause: query.Get("cause"), Verdict: deadletter.Verdict(query.Get("verdict"))}
+	if f.Since, err = parseTime("since", query.Get("since")); err != nil {
+		return f, err
+	}
+	if f.Until, err = parseTime("until", query.Get("until")); err != nil {
+		return f, err
+	}
+	if f.Unreadable, err = boolean(r, "unreadable"); err != nil {
+		return f, err
+	}
+	return f, checkFilter(f)
+}
+
+// verdicts is in the order in which the API's error lists them.
+var verdicts = []deadletter.Verdict{
+	deadletter.Inert, deadletter.PayloadConflict, deadletter.AlreadyDone, deadletter.HorizonExpired,
+	deadletter.OutcomeUnknown, deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.Safe,
+}
+
+func checkFilter(f deadletter.Filter) error {
+	switch {
+	case f.Verdict != "" && !slices.Contains(verdicts, f.Verdict):
+		return problem{InvalidRequest, fmt.Sprintf("unknown verdict %+.64q: use one of %q", f.Verdict, verdicts)}
+	case len(f.Sequences) > deadletter.MaxBulk:
+		return problem{InvalidRequest, fmt.Sprintf("the filter has %d sequences: give at most %d", len(f.Sequences), deadletter.MaxBulk)}
+	}
+	return nil
+}
+
+func (o *Server) deadLetterGroups(w http.ResponseWriter, r *http.Request) {
+	filter, err := readFilter(r)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	summary, err := deadletter.Summarise(r.Context(), o.Orchestrator.DeadLetterSource(), filter)
+	if err != nil {
+		o.fail(w, r, err)
+		return
+	}
+	o.writeJSON(w, r, http.StatusOK, summary)
+}
+
+func readBulk(r *http.Request) (req deadletter.BulkRequest, by execution.Operator, err error) {
+	switch err = readBody(r, &req, bulkForm, true); {
+	case err != nil:
+	case req.Filter == nil:
+		err = problem{InvalidRequest, `filter is required: use {} to select every dead letter`}
+	case req.Limit < 0 || req.Limit > deadletter.MaxBulk || req.From < 0:
+		err = problem{InvalidRequest, fmt.Sprintf("limit must be 1 to %d, and from must not be negative", deadletter.MaxBulk)}
+	default:
+		by, err = operator(r, req.Reason, !req.DryRun)
+		err = cmp.Or(err, checkFilter(*req.Filter))
+	}
+	return req, by, err
+}
+
+// bulk returns the handler of a bulk command.
+func (o *Server) bulk(run func(context.Context, deadletter.Source, deadletter.BulkRequest, execution.Operator, func(error) string) (deadletter.BulkResponse, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		req, by, err := readBulk(r)
+		if err != nil {
+			o.fail(w, r, err)
+			return
+		}
+		allowTime(w, bulkTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), bulkTimeout)
+		defer cancel()
+		response, err := run(ctx, o.Orchestrator.DeadLetterSource(), req, by, func(err error) string { return o.problemFor(ctx, r.URL.Path, err).detail })
+		if err != nil {
+			o.fail(w, r, err)
+			return
+		}
+		o.writeJSON(w, r, http.StatusOK, response)
+	}
+}

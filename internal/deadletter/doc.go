@@ -1,0 +1,20 @@
+// Package deadletter decides what an operator can safely do with a dead letter, and does
+// it in bulk. The HTTP API and every taskctl command use it.
+//
+//	peek ─▶ find the record ─▶ Verdict ─▶ Filter ─▶ Bulk: plan ─▶ apply ─▶ remove
+//
+// A dead letter is only a hint. Its verdict comes from a stored record:
+//
+//	Task     is a dead letter of the task queue. Its records are an execution and a claim.
+//	Message  is a dead letter of an existing queue. Its record is a claim, or none if a
+//	         projection rejected it.
+//
+// Each kind checks its own preconditions, and judgeClaim decides the rest for both. An
+// action is applied before its dead letter is removed, so an interruption can leave a dead
+// letter behind but cannot lose one.
+//
+//	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
+//	    replay.
+//	O6  A bulk replay of tasks runs only executions whose verdict is safe or, if the
+//	    filter selects them explicitly, handler changed.
+package deadletter

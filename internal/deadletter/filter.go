@@ -1,0 +1,90 @@
+package deadletter
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Filter selects dead letters. All given fields must match.
+type Filter struct {
+	Type       string    `json:"type,omitzero"`
+	Reason     string    `json:"reason,omitzero"`
+	Cause      string    `json:"cause,omitzero"`
+	Verdict    Verdict   `json:"verdict,omitzero"`
+	Since      time.Time `json:"since,omitzero"` // enqueued at or after
+	Until      time.Time `json:"until,omitzero"` // enqueued before
+	Unreadable bool      `json:"unreadable,omitzero"`
+	Sequences  []int64   `json:"sequences,omitzero"` // an empty list matches nothing
+}
+
+// EmptyFieldError names a filter field that is present but empty.
+type EmptyFieldError string
+
+func (e EmptyFieldError) Error() string {
+	return fmt.Sprintf("%+.64q is empty: give it a value, or omit it to match any", string(e))
+}
+
+// UnmarshalJSON rejects a field that is present but empty. It would otherwise be ignored,
+// and a caller's unset variable would select every dead letter.
+func (f *Filter) UnmarshalJSON(text []byte) error {
+	var fields map[string]jsontext.Value
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if value := fields[name]; value.Kind() == 'n' || string(value) == `""` {
+			return EmptyFieldError(name)
+		}
+	}
+	type plain Filter
+	return json.Unmarshal(text, (*plain)(f), json.RejectUnknownMembers(true))
+}
+
+// Matches checks everything but the verdict, which costs reads. taskType is empty if the
+// message is unreadable.
+func (f Filter) Matches(d delivery.Dead, taskType string) bool {
+	return (f.Type == "" || f.Type == taskType) && (!f.Unreadable || taskType == "") &&
+		(f.Reason == "" || f.Reason == d.Reason) && (f.Cause == "" || f.Cause == causeOf(d.Description)) &&
+		!d.EnqueuedAt.Before(f.Since) && (f.Until.IsZero() || d.EnqueuedAt.Before(f.Until)) &&
+		(f.Sequences == nil || slices.Contains(f.Sequences, d.Sequence))
+}
+
+// MatchesVerdict checks the field that Matches leaves out.
+func (f Filter) MatchesVerdict(v Verdict) bool { return f.Verdict == "" || f.Verdict == v }
+
+// Replays reports whether a bulk replay includes a verdict: only one that cannot repeat an
+// effect (O6). Selecting HandlerChanged says that the previous handler is back.
+func (f Filter) Replays(v Verdict) bool { return v == Safe || v == HandlerChanged && f.explicit() }
+
+// Discards reports whether a bulk discard includes a dead letter. One that needs a check
+// may be the last sign of an effect, so the operator must select it explicitly.
+func (f Filter) Discards(needsCheck bool) bool { return !needsCheck || f.explicit() }
+
+// explicit reports whether the filter names the dead letters or their kind of failure.
+func (f Filter) explicit() bool { return f.Verdict != "" || f.Reason != "" || f.Sequences != nil }
+
+// identifier matches a word with a digit or an @, or else an HTTP status and the start of
+// its text.
+var identifier = regexp.MustCompile(`\b[1-5]\d\d [A-Z][A-Za-z]|[\w.+-]*[\d@][\w.@+-]*`)
+
+// causeOf reduces a description to what failures of one cause have in common.
+func causeOf(description string) string {
+	cause := identifier.ReplaceAllStringFunc(message.Line(description), func(word string) string {
+		if strings.Contains(word, " ") {
+			return word
+		}
+		return "#"
+	})
+	return cmp.Or(fmt.Sprintf("%.160s", cause), "no description")
+}

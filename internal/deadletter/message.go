@@ -1,0 +1,139 @@
+package deadletter
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+	"oneeffect/internal/receipt"
+)
+
+// Message is a dead letter of an existing queue or subscription with its claim, as read at
+// one moment. Package standalone finds the claim.
+type Message struct {
+	delivery.Dead
+	Run          int    // the run that the message requested
+	ClaimID      string // empty if the message names none and none was found
+	Unidentified bool   // the message may have a claim that could not be found
+
+	// Judge sets the remaining fields.
+	Claim   *claim.Claim // nil if none is stored
+	Verdict Verdict
+	Why     string
+
+	claimAge  time.Duration    // since the claim's last write, measured by Cosmos DB
+	since     time.Time        // the earlier of that write and the first enqueue
+	abandoned *claim.Execution // set if Claim is FAILED only here, and not yet in Cosmos DB
+}
+
+// Judge sets the verdict from the message's claim, which is nil if none is stored.
+func (m *Message) Judge(stored *claim.Stored, now time.Time) {
+	m.since = m.OriginalEnqueuedAt
+	if stored != nil {
+		m.ClaimID, m.Claim, m.claimAge = stored.Claim.ID, &stored.Claim, stored.Age
+		if written := now.Add(-stored.Age); written.Before(m.since) {
+			m.since = written // a late duplicate is younger than its claim
+		}
+		m.noteAbandoned(now)
+	}
+	m.Verdict, m.Why = m.verdict(now)
+	switch {
+	case m.OfAnotherRun() && m.needsOption():
+		m.Why += "; " + m.anotherRunAdvice()
+	case m.Reason != message.UnknownTaskType || m.Verdict != Safe:
+	case m.Claim != nil && m.Claim.Effect() != claim.EffectNone:
+		m.Verdict, m.Why = HandlerChanged, "the task has started, and the worker had no handler for it: deploy the handler and replay"
+	default:
+		m.Verdict, m.Why = Inert, whyInert
+	}
+}
+
+const whyInert = "a replay fails again unless the worker's configuration has changed"
+
+// verdict assumes a worker that has the task's handler.
+func (m Message) verdict(now time.Time) (Verdict, string) {
+	c := m.Claim
+	switch {
+	case m.Reason == message.IdempotencyKeyReused, m.Reason == message.ReceiptConflict:
+		return PayloadConflict, "its key was first used with a different payload"
+	case m.Reason == message.ProjectionFailed, m.Reason == message.StateTooLarge, m.Reason == receipt.WriteRefused:
+		return Safe, "the projection wrote nothing"
+	case c != nil && c.Status == claim.StatusCompleted:
+		return AlreadyDone, "its claim is COMPLETED"
+	case c == nil && m.ClaimID != "" && m.Reason != message.UnknownTaskType:
+		return HorizonExpired, "no claim is stored for it, so it may already have run"
+	case now.After(m.since.Add(execution.NotAfterAfter)), m.Reason == message.TooOld:
+		return HorizonExpired, "it is too old to rely on its claim"
+	case m.Reason == message.InvalidMessage:
+		return Inert, whyInert
+	case m.Unidentified:
+		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
+	case c != nil && c.Status == claim.StatusInProgress && c.CallStarted:
+		return OutcomeUnknown, c.PendingCall() + " was started, and a worker may still be making it"
+	case !m.failed():
+		return Safe, "the worker checks its claim before any call"
+	}
+	return judgeClaim(c, now, wording{
+		safe:            "it failed with " + c.Failure.Reason,
+		rejectionStored: "the downstream has stored its rejection under the key",
+		storedError:     repeatsError(c) + ", so an assertion also needs --new-key",
+		outcomeUnknown:  c.PendingCall() + " may have succeeded (" + c.Failure.Reason + ")",
+	})
+}
+
+// Type returns the claim's task type or, for a message without a handler, the message
+// type that the worker put in the description. It is empty if neither is known.
+func (m Message) Type() string {
+	if m.Claim != nil {
+		return m.Claim.TaskType
+	}
+	var messageType string
+	if rest, ok := strings.CutPrefix(m.Description, "no handler for type "); ok && m.Reason == message.UnknownTaskType {
+		_, _ = fmt.Sscanf(rest, "%q", &messageType) // stays empty if the description was truncated
+	}
+	return messageType
+}
+
+func (m Message) failed() bool {
+	return m.Claim != nil && m.Claim.Status == claim.StatusFailed && m.Claim.Failure != nil
+}
+
+// OfAnotherRun reports whether the claim has failed in another run than the dead letter's.
+// An interrupted replay leaves such a dead letter behind, so it accepts no assertion and
+// no new key: the operator may have meant them for the earlier failure.
+func (m Message) OfAnotherRun() bool { return m.failed() && m.Run != m.Claim.Run }
+
+func (m Message) anotherRunAdvice() string {
+	return fmt.Sprintf("it belongs to run %d, but the last failure is that of run %d: use the ID of that run's dead letter or, if there is none, replay this one without --assert-not-applied and --new-key to get it", m.Run, m.Claim.Run)
+}
+
+// needsOption reports whether the task can run only with an assertion or a new key.
+func (m Message) needsOption() bool {
+	return m.Verdict == OutcomeUnknown || m.Verdict == HorizonExpired || m.Verdict == RejectionStored
+}
+
+// takeoverMargin is how long after its lease a claim counts as abandoned. Failing it too
+// early would only fence its holder.
+const takeoverMargin = 5 * time.Second
+
+func (m Message) policy() claim.Policy {
+	return claim.Policy{ChallengerMargin: takeoverMargin, Retention: time.Duration(m.Claim.TTL) * time.Second}
+}
+
+// noteAbandoned treats a claim as FAILED if its worker is gone and its call cannot be
+// repeated. FailAbandoned stores that.
+func (m *Message) noteAbandoned(now time.Time) {
+	e := claim.Execution{ID: m.ClaimID, Run: m.Claim.Run, DeadLetter: ReasonOf(m.Dead), Now: now, NotAfter: now}
+	failed, _, write := claim.Examine(m.Claim, m.claimAge, e, "", m.policy())
+	if write && failed.Replay(now) == claim.ReplayNeedsAssertion {
+		m.Claim, m.abandoned = &failed, &e
+	}
+}
+
+// ReasonOf returns a dead letter's reason, or a default: one that was moved by hand may have none.
+func ReasonOf(d delivery.Dead) string { return cmp.Or(d.Reason, "DeadLettered") }

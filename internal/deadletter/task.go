@@ -1,0 +1,156 @@
+package deadletter
+
+import (
+	"fmt"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// Task is a dead letter of the task queue as the API returns it, without its body.
+type Task struct {
+	Sequence      int64            `json:"sequence"`
+	MessageID     string           `json:"messageId"`
+	Reason        string           `json:"reason"`
+	Description   string           `json:"description"`
+	Cause         string           `json:"cause"` // the description without identifiers, for grouping
+	EnqueuedAt    time.Time        `json:"enqueuedAt"`
+	DeliveryCount int              `json:"deliveryCount"`
+	ExecutionID   string           `json:"executionId,omitzero"` // empty if the message is unreadable
+	Type          string           `json:"type,omitzero"`
+	Run           int              `json:"run,omitzero"`
+	Status        execution.Status `json:"status,omitzero"`     // of the execution
+	CurrentRun    int              `json:"currentRun,omitzero"` // of the execution
+	ETag          execution.ETag   `json:"etag,omitzero"`       // the version that the verdict applies to
+	Claim         claim.Status     `json:"claim,omitzero"`
+	Verdict       Verdict          `json:"verdict"`
+	Why           string           `json:"why"`
+
+	body       *message.Task // nil if the message is unreadable
+	needsCheck bool          // an operator must check for an effect before a discard
+}
+
+// OfCurrentRun reports whether the dead letter is that of its execution's last run.
+func (t Task) OfCurrentRun() bool { return t.Run == t.CurrentRun && t.Verdict != PayloadConflict }
+
+// Record is what is stored about an execution.
+type Record struct {
+	Execution *execution.Execution // nil if none is stored
+	Claim     *claim.Claim         // nil if none is stored
+	ETag      execution.ETag
+	Effect    string    // of the execution
+	Barred    bool      // it is a failed child of a cancelled parent, and never runs again
+	Now       time.Time // by the Cosmos DB clock
+}
+
+// judge sets the verdict from the record of the task's execution.
+func (t *Task) judge(r Record) {
+	if r.Execution != nil {
+		t.Status, t.CurrentRun, t.ETag = r.Execution.Status, r.Execution.Run, r.ETag
+	}
+	if r.Claim != nil {
+		t.Claim = r.Claim.Status
+	}
+	t.Verdict, t.Why = t.verdict(r)
+	t.needsCheck = t.Verdict.NeedsCheck() || r.Barred && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == claim.EffectUnknown
+}
+
+func (t Task) verdict(r Record) (Verdict, string) {
+	e := r.Execution
+	switch {
+	case t.body == nil:
+		return Inert, "the message is not a readable task"
+	case e == nil:
+		return Inert, "no execution has the message's id"
+	case !IsTaskOf(*t.body, e.Request, e.Digits):
+		return PayloadConflict, "the execution was created with another type or payload"
+	case r.Claim != nil && !r.Claim.Matches(t.Type, t.body.Payload):
+		return PayloadConflict, "the claim was created with another type or payload"
+	}
+	verdict, why := r.Verdict()
+	switch {
+	case verdict == AlreadyDone:
+	case t.Run < e.Run:
+		return Inert, fmt.Sprintf("run %d has replaced run %d", e.Run, t.Run)
+	case e.Discarded():
+		return Inert, "an operator has discarded it"
+	}
+	return verdict, why
+}
+
+// IsTaskOf reports whether a task has the type and payload that an execution recorded.
+func IsTaskOf(task message.Task, request, digits string) bool {
+	fingerprint, err := claim.Fingerprint(task.Type, task.Payload)
+	return err == nil && fingerprint == request && message.SameDigits(digits, message.Digits(task.Payload))
+}
+
+// Verdict returns what a replay of the execution would do, and why.
+func (r Record) Verdict() (Verdict, string) {
+	e, c := r.Execution, r.Claim
+	if c == nil {
+		c = &claim.Claim{}
+	}
+	switch {
+	case e.Status == execution.Completed:
+		return AlreadyDone, "the execution is COMPLETED"
+	case c.Status == claim.StatusCompleted:
+		return AlreadyDone, "the claim is COMPLETED"
+	case r.Barred:
+		return Inert, r.WhyBarred()
+	case e.Status == execution.Cancelled || c.Status == claim.StatusCancelled:
+		return Inert, "the execution was cancelled"
+	case r.Now.After(e.NotAfter):
+		return HorizonExpired, "past notAfter, " + e.NotAfter.Format(time.RFC3339)
+	case e.Run >= execution.MaxRuns:
+		return HorizonExpired, fmt.Sprintf("the execution has used all %d runs", execution.MaxRuns)
+	}
+	call := "a call"
+	if c.StepToResolve() != "" {
+		call = c.PendingCall()
+	}
+	w := wording{
+		safe:            whySafe(e.Failure),
+		rejectionStored: "the downstream has stored its rejection under the idempotency key: replay with newKey",
+		storedError:     WhyStoredError(c),
+		outcomeUnknown:  call + " may have succeeded, and the downstream would not deduplicate another",
+	}
+	verdict, why := judgeClaim(c, r.Now, w)
+	switch {
+	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed): // not a failure that was already replayed
+	case e.Uncertain():
+		return OutcomeUnknown, w.outcomeUnknown
+	case c.Status == claim.StatusInProgress && c.CallStarted && (!c.Keyed || c.KeylessStep != ""):
+		return OutcomeUnknown, "a non-idempotent call was started"
+	case e.Status == execution.Running:
+		return Inert, fmt.Sprintf("run %d has not finished: the reconciler decides it from the claim", e.Run)
+	}
+	return verdict, why
+}
+
+// WhyBarred explains why a failed child of a cancelled parent is not replayed.
+func (r Record) WhyBarred() string {
+	why := fmt.Sprintf("its parent %q was cancelled, so it never runs again", r.Execution.Orchestration)
+	if r.Effect == claim.EffectUnknown {
+		why += "; a call may have succeeded: check the downstream, and resolve the execution if it did"
+	}
+	return why
+}
+
+// WhyStoredError is the advice for an execution whose claim's StoredError is true.
+func WhyStoredError(c *claim.Claim) string {
+	return repeatsError(c) + ": check the downstream, then resolve it, or replay with assertNothingApplied and newKey"
+}
+
+func whySafe(f *execution.Failure) string {
+	switch {
+	case f != nil && f.Reason == message.InvalidPayload && f.Outcome == claim.EffectPartial:
+		return "the request could not be built from the payload and the earlier steps' results: see the error; a replay fails again unless the handler has changed"
+	case f != nil && f.Reason == message.InvalidPayload:
+		return "the payload is invalid: a replay fails again unless the handler has changed"
+	case f != nil && (f.Outcome == claim.EffectNone || f.Outcome == claim.EffectPartial):
+		return "the failed call was not applied"
+	}
+	return "a replay cannot repeat the effect"
+}
