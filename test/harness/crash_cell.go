@@ -17,10 +17,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The settings of the matrix: five minutes as twenty seconds and less, every
-// relation between them kept, with room for a machine that has much else to do.
-// Processes check those relations themselves. A process that is to be caught has one
-// slot: no message may lie at its door while it sleeps.
+// The crash matrix scales five minutes down to twenty seconds, which leaves room for a busy
+// machine. The services validate the constraints. A process that will be frozen has a
+// concurrency of one, so that it holds no other message meanwhile.
 var (
 	//go:embed crash/handlers.yaml
 	crashHandlers []byte

@@ -17,8 +17,7 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// The demo's own settings: the diagram's five minutes as five seconds and less,
-// every relation between them kept. A worker checks those relations itself.
+// The demo scales five minutes down to five seconds. The worker validates the constraints.
 var (
 	//go:embed demo/handlers.yaml
 	demoHandlers []byte

@@ -31,8 +31,8 @@ const (
 	lengthBound = 10 * time.Second
 )
 
-// drillRule is the scaler's. The cooldown is no shorter than what relation H24 wants of
-// these settings: an attempt and a lock, and the grace.
+// drillRule configures the autoscaler. Its cooldown covers an attempt plus a lock, and the
+// grace period (constraints/H24).
 var drillRule = scaleRule{target: 8, most: 8, cooldown: loadGrace, settle: 5 * time.Second}
 
 // takeoverBound is how long a task can be without an owner when its owner was killed:

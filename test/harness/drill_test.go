@@ -41,7 +41,8 @@ func TestTheScalerDecidesAsKEDADoes(t *testing.T) {
 	}
 }
 
-// The processes hold the other relations themselves; the scaler's nobody else does.
+// The services validate the other constraints, but none of them knows the autoscaler's
+// cooldown.
 func TestDrill_CooldownSatisfiesItsConstraint(t *testing.T) { // constraints/H24
 	for cooldown, broken := range map[time.Duration]bool{drillRule.cooldown: false, loadGrace - time.Second: true} {
 		s := constraints.Defaults()

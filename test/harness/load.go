@@ -19,8 +19,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The settings of soak and drill: five minutes as eight seconds and less, every
-// relation between them kept. Processes check those relations themselves.
+// Soak and drill scale five minutes down to eight seconds. The services validate the
+// constraints.
 var (
 	//go:embed load/handlers.yaml
 	loadHandlers []byte
