@@ -99,12 +99,12 @@ var ofReceipts = []variant{
 	{
 		"P3", "the beginning of a sku is waited for no longer after an outage", "projector/projector.go",
 		`d.Retries < d.Count`, `d.Retries < 1`,
-		"../test/sim.TestAReservationWaitsForABeginningThatAnOutageHeldUp",
+		"../test/sim.TestProjector_WaitsForOpeningCountDelayedByOutage",
 	},
 	{
 		"R3", "broker order is taken for the version rule", "receipt/receipt.go",
 		`e.Version <= current.Version {`, `e.Version == current.Version {`,
-		"../test/sim.TestSessionsMakeStaleEventsRareAndTheVersionRuleNoLessNeeded",
+		"../test/sim.TestSessions_KeepOrderButNeedVersionRule",
 	},
 	{
 		"S11", "the next message of a session is received although the one before it is not settled", "servicebus/session.go",

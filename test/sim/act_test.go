@@ -28,17 +28,17 @@ import (
 func (pl *player) do(s step) {
 	switch s.Kind {
 	case submits, resubmits:
-		pl.aside.Go(func() { pl.request(s) })
+		pl.background.Go(func() { pl.request(s) })
 	case stocks:
-		pl.aside.Go(func() { pl.tellStock(pl.h.plan.Stock[s.N]) })
+		pl.background.Go(func() { pl.tellStock(pl.h.plan.Stock[s.N]) })
 	case copies, resends, tellsAgain, forges, garbage:
-		pl.aside.Go(func() { pl.repeat(s) })
+		pl.background.Go(func() { pl.repeat(s) })
 	case cancels:
-		pl.aside.Go(func() { pl.cancel(s.Target) })
+		pl.background.Go(func() { pl.cancel(s.Target) })
 	case schedules, pausesType, resumesType, discards:
-		pl.aside.Go(func() { pl.operate(s) })
+		pl.background.Go(func() { pl.operate(s) })
 	case attends:
-		pl.aside.Go(func() { pl.attend(s.N) })
+		pl.background.Go(func() { pl.attend(s.N) })
 	default:
 		pl.goWrong(s)
 	}
@@ -79,7 +79,7 @@ func (pl *player) goWrong(s step) {
 			lag = control.Lag{Duration: control.Duration(s.Jump)}
 		}
 		if err := pl.hub.SetLag(s.Entity, lag); err != nil {
-			pl.wrong(err.Error())
+			pl.reportProblem(err.Error())
 			return
 		}
 		pl.count(s.Kind)
@@ -109,7 +109,7 @@ func (pl *player) armFor(s step, slot string) (name string) {
 	}
 	pl.mu.Unlock()
 	if _, err := pl.hub.Arm(rule); err != nil {
-		pl.wrong(fmt.Sprintf("%s: %v", s.Kind, err))
+		pl.reportProblem(fmt.Sprintf("%s: %v", s.Kind, err))
 		return rule.Name
 	}
 	if !slices.Contains([]string{killsAt, killsLate, cancelsTaken, givesUpHeld}, s.Kind) { // those last until somebody comes there
@@ -138,7 +138,7 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	pl.note("ended", r.id, how, 0)
 	pl.mu.Unlock()
 	pl.count(how)
-	pl.aside.Go(func() {
+	pl.background.Go(func() {
 		if how != terminates {
 			// Let the connections fail first. go-amqp 1.7.0 can block for ever in a send
 			// that is cancelled just as its link closes, and a real kill cancels nothing.
@@ -150,7 +150,7 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 		pl.mu.Lock()
 		defer pl.mu.Unlock()
 		if r.down {
-			pl.begin(r)
+			pl.startNext(r)
 		}
 	})
 }
@@ -165,7 +165,7 @@ func (pl *player) killAt(r *running, s step) {
 	pl.mu.Lock()
 	delete(pl.rules, name) // what counts is the death
 	pl.mu.Unlock()
-	pl.aside.Go(func() {
+	pl.background.Go(func() {
 		if _, err := pl.hub.WaitReached(pl.ctx, name); err != nil {
 			return
 		}
@@ -181,7 +181,7 @@ func (pl *player) jumpAtCall(r *running, s step) {
 	delete(pl.rules, name) // what counts is the jump
 	id, clock := r.id, pl.clocks[r.id]
 	pl.mu.Unlock()
-	pl.aside.Go(func() {
+	pl.background.Go(func() {
 		if _, err := pl.hub.WaitReached(pl.ctx, name); err != nil {
 			return
 		}
@@ -219,7 +219,7 @@ func (pl *player) pause(r *running, d time.Duration) {
 func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement) {
 	last := pl.hub.Last()
 	stop := pl.consume(from, as)
-	pl.aside.Go(func() {
+	pl.background.Go(func() {
 		time.Sleep(s.For)
 		stop()
 		for _, e := range pl.hub.Events(last) {
@@ -241,7 +241,7 @@ func (pl *player) alter(s step) {
 			err = setStatus(client, s.Entity, status)
 		}
 		if err != nil {
-			pl.wrong(fmt.Sprintf("%s %s: %v", s.Kind, s.Entity, err))
+			pl.reportProblem(fmt.Sprintf("%s %s: %v", s.Kind, s.Entity, err))
 		}
 	}
 	pl.count(s.Kind)
@@ -250,7 +250,7 @@ func (pl *player) alter(s step) {
 		return
 	}
 	set(admin.EntityStatusDisabled)
-	pl.aside.Go(func() {
+	pl.background.Go(func() {
 		select {
 		case <-time.After(s.For):
 		case <-pl.ctx.Done():
@@ -338,12 +338,12 @@ func (pl *player) cancel(id string) {
 // deliver sends a message as somebody else would. It may be lost, like any.
 func (pl *player) deliver(entity string, m message.Message, err error) {
 	if err != nil {
-		pl.wrong(err.Error())
+		pl.reportProblem(err.Error())
 		return
 	}
 	sender, err := pl.bus.Sender(entity)
 	if err != nil {
-		pl.wrong(err.Error())
+		pl.reportProblem(err.Error())
 		return
 	}
 	_ = sender.Send(context.Background(), m)
@@ -365,7 +365,7 @@ func (pl *player) repeat(s step) {
 		Deadline, NotAfter time.Time
 	}
 	if err := json.Unmarshal(v.text, &e); err != nil {
-		pl.wrong(err.Error())
+		pl.reportProblem(err.Error())
 		return
 	}
 	d := v.doc

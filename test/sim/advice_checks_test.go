@@ -184,7 +184,7 @@ func (a *adviceHistory) checkMessages(task string) {
 			if e.Client == "test" && e.Kind == "enqueued" {
 				limit++
 			}
-			settle(queued, e)
+			countMessages(queued, e)
 		}
 	}
 	a.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)

@@ -23,7 +23,7 @@ type apiConsole struct{ *adviceHistory }
 func (c apiConsole) post(path, body string) bool {
 	status, response := c.exchange(http.MethodPost, path, body, "")
 	if status == http.StatusBadRequest || status == http.StatusUnprocessableEntity {
-		c.wrong(fmt.Sprintf("POST %s %s: %s", path, body, response))
+		c.reportProblem(fmt.Sprintf("POST %s %s: %s", path, body, response))
 	}
 	return status/100 == 2
 }
@@ -40,7 +40,7 @@ func (c apiConsole) get(id string) (taskReport, bool) {
 		return taskReport{}, false
 	}
 	if err := json.Unmarshal(body, &e); err != nil {
-		c.wrong(err.Error())
+		c.reportProblem(err.Error())
 	}
 	return taskReport{
 		id: id, status: string(e.Status), effect: e.Effect, run: e.Run, steps: slices.Sorted(maps.Keys(e.Steps)),

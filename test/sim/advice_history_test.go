@@ -121,14 +121,14 @@ func (a *adviceHistory) playWith(pl *player) {
 		a.console = queueConsole{a}
 	}
 	a.startAll()
-	a.aside.Go(func() {
+	a.background.Go(func() {
 		for a.ctx.Err() == nil {
 			a.operator.round()
 			time.Sleep(time.Minute)
 		}
 	})
 	a.playSteps(a.doStep)
-	a.aside.Wait()
+	a.background.Wait()
 	a.recoverFromTrouble()
 	for limit := time.Now().Add(patience); a.operator.round() && time.Now().Before(limit); {
 		time.Sleep(time.Minute)
@@ -140,7 +140,7 @@ func (a *adviceHistory) playWith(pl *player) {
 	synctest.Wait()
 	a.finish()
 	if err := a.vendor.server.Close(); err != nil {
-		a.wrong(err.Error())
+		a.reportProblem(err.Error())
 	}
 	synctest.Wait()
 }
@@ -194,13 +194,13 @@ func (w publicWorker) Run(ctx context.Context) error {
 func (a *adviceHistory) doStep(s step) {
 	switch s.Kind {
 	case submits:
-		a.aside.Go(func() { a.submit(s.Target) })
+		a.background.Go(func() { a.submit(s.Target) })
 	case cancels:
-		a.aside.Go(func() { a.cancel(s.Target) })
+		a.background.Go(func() { a.cancel(s.Target) })
 	case pausesType:
-		a.aside.Go(func() { a.setPause(s.Target, "pause") })
+		a.background.Go(func() { a.setPause(s.Target, "pause") })
 	case resumesType:
-		a.aside.Go(func() { a.setPause(s.Target, "resume") })
+		a.background.Go(func() { a.setPause(s.Target, "resume") })
 	default:
 		a.goWrong(s)
 	}
@@ -208,9 +208,9 @@ func (a *adviceHistory) doStep(s step) {
 
 // insist repeats a request until it succeeds. Faults end, so it does in the end.
 func (a *adviceHistory) insist(what string, try func() bool) {
-	for limit := time.Now().Add(2 * chaos); !try(); time.Sleep(10 * second) {
+	for limit := time.Now().Add(2 * faultPhase); !try(); time.Sleep(10 * second) {
 		if time.Now().After(limit) {
-			a.wrong(what + " never succeeds")
+			a.reportProblem(what + " never succeeds")
 			return
 		}
 	}
@@ -278,9 +278,9 @@ func (a *adviceHistory) unfinished() []string {
 func (a *adviceHistory) recoverFromTrouble() {
 	for _, r := range a.slots {
 		a.h.gone[r.id] = true
-		a.aside.Go(r.stop)
+		a.background.Go(r.stop)
 	}
-	a.aside.Wait()
+	a.background.Wait()
 	if a.Morning > 0 {
 		a.sleepDisconnected(time.Until(a.start.Add(a.Morning)))
 	}
@@ -289,7 +289,7 @@ func (a *adviceHistory) recoverFromTrouble() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		for _, slot := range slots {
-			a.begin(a.slots[slot])
+			a.startNext(a.slots[slot])
 		}
 	}
 	workers, orchestrators := a.h.plan.processes()[:a.h.plan.Workers], a.h.plan.processes()[a.h.plan.Workers:]

@@ -135,7 +135,7 @@ func (c *choice) mixedTrouble() {
 	}
 	if !a.ExistingQueue && c.IntN(3) > 0 {
 		full := control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Entity: notifyTopic}, Do: "answer", Condition: "amqp:resource-limit-exceeded"}
-		c.add(step{For: c.time(8*time.Minute, chaos), Kind: fillsNotifyTopic, Rule: &full})
+		c.add(step{For: c.time(8*time.Minute, faultPhase), Kind: fillsNotifyTopic, Rule: &full})
 	}
 	for n := 10 + c.IntN(15); n > 0 && a.azureFails(); n-- {
 		s := c.fault()

@@ -12,8 +12,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// budget is how often one task may do what, by who does it: DESIGN's cost, with so
-// many writes of the worker's after the claim's creation, and so many calls.
+// budget returns the operations that one task may cost, by client. replacements counts the worker's
+// writes after it has created the claim.
 func budget(replacements, calls int) map[string]int {
 	return map[string]int{
 		"orchestrator batch": 1, "orchestrator delete": 1, "orchestrator patch": 1, "orchestrator enqueued": 1, "orchestrator settled": 1,
@@ -21,8 +21,8 @@ func budget(replacements, calls int) map[string]int {
 	}
 }
 
-// spend has one task done from its submission to the settlement of its event, and
-// counts at the emulators. before is done when connections are made.
+// spend runs one task, from submission to the settlement of its event, and returns the operations
+// that the emulators counted. It calls before once the connections are open.
 func (w *world) spend(taskType string, before func()) map[string]int {
 	w.t.Helper()
 	w.orchestrator()
@@ -46,7 +46,7 @@ func (w *world) spentSince(from uint64) map[string]int {
 		switch {
 		case e.Service == "cosmos" && e.Kind == "request":
 			spent[e.Client+" "+e.Operation]++
-		case e.Kind == "enqueued" && e.Entity == subscription: // the topic's copy for it
+		case e.Kind == "enqueued" && e.Entity == subscription: // the subscription's copy of a counted message
 		case e.Kind == "enqueued" || e.Kind == "settled":
 			spent[e.Client+" "+e.Kind]++
 		case e.Kind == "call":
@@ -56,7 +56,7 @@ func (w *world) spentSince(from uint64) map[string]int {
 	return spent
 }
 
-// differences are where what was spent is not the budget, in words.
+// differences describes each count that differs from the budget.
 func differences(spent, budget map[string]int) (found []string) {
 	all := maps.Clone(budget)
 	maps.Copy(all, spent)
@@ -68,18 +68,18 @@ func differences(spent, budget map[string]int) (found []string) {
 	return found
 }
 
-func TestTheHappyPathCostsItsBudget(t *testing.T) {
+func TestBudget_HappyPath(t *testing.T) {
 	for _, test := range []struct {
 		taskType            string
 		replacements, calls int
 	}{
 		{"customer.create", 1, 1},  // two writes
-		{"letter.print", 2, 1},     // three: that the call starts is written before it
+		{"letter.print", 2, 1},     // three: callStarted is saved before the call
 		{"customer.move", 3, 3},    // one, and one for each step
-		{"customer.welcome", 3, 2}, // and one more where a step honours no key
+		{"customer.welcome", 3, 2}, // and one more for a non-idempotent step
 	} {
 		t.Run(test.taskType, func(t *testing.T) {
-			story(t, func(t *testing.T, w *world) {
+			inWorld(t, func(t *testing.T, w *world) {
 				for _, difference := range differences(w.spend(test.taskType, func() {}), budget(test.replacements, test.calls)) {
 					t.Error(difference)
 				}
@@ -88,29 +88,28 @@ func TestTheHappyPathCostsItsBudget(t *testing.T) {
 	}
 }
 
-// A budget that cannot be exceeded says nothing: what costs more is found, and
-// exactly that.
-func TestABudgetThatIsExceededIsFound(t *testing.T) {
+// The budget check must report exactly the extra operations.
+func TestBudget_ReportsExtraOperations(t *testing.T) {
 	for name, test := range map[string]struct {
 		taskType            string
 		replacements, calls int
 		rule                control.Rule
 		want                []string
 	}{
-		"a write is throttled, and sent again": {
+		"throttled write is retried": {
 			"customer.create", 1, 1,
 			control.Rule{Match: completionOf("worker-1"), Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(time.Second), Times: 1},
 			[]string{"worker-1 replace: 2 times, the budget is 1"},
 		},
-		"the answer of a write is lost, and read back": {
+		"lost write response is read back": {
 			"letter.print", 2, 1,
 			control.Rule{Match: completionOf("worker-1"), When: "after", Do: "drop", Times: 1},
 			[]string{"worker-1 read: 1 times, the budget is 0"},
 		},
-		"a call is answered with a failure, and made again": {
+		"failed call is retried": {
 			"customer.create", 1, 1,
 			control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable, Times: 1},
-			// The claim is given back and taken again by a copy of the message.
+			// The claim is released, and acquired again for the retry message.
 			[]string{
 				"calls: 2 times, the budget is 1",
 				"worker-1 create: 2 times, the budget is 1",
@@ -121,7 +120,7 @@ func TestABudgetThatIsExceededIsFound(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			story(t, func(t *testing.T, w *world) {
+			inWorld(t, func(t *testing.T, w *world) {
 				spent := w.spend(test.taskType, func() { w.Arm(test.rule) })
 				if found := differences(spent, budget(test.replacements, test.calls)); !slices.Equal(found, test.want) {
 					t.Errorf("found %q, want %q", found, test.want)
@@ -131,11 +130,11 @@ func TestABudgetThatIsExceededIsFound(t *testing.T) {
 	}
 }
 
-// A part of an orchestration costs what every execution does, and one patch for the
-// join; the whole costs its batch and its own end. Nothing is read.
-func TestAPartCostsOnePatchMore(t *testing.T) {
-	const parts = 3
-	story(t, func(t *testing.T, w *world) {
+// A child costs the same as any execution, plus one patch for the join. The parent costs its batch
+// and its final transition. Nothing is read.
+func TestBudget_ChildCostsOneMorePatch(t *testing.T) {
+	const children = 3
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.submit(`{"executionId":"first","type":"customer.create","payload":{}}`)
@@ -143,15 +142,15 @@ func TestAPartCostsOnePatchMore(t *testing.T) {
 		synctest.Wait()
 		from := w.hub.Last()
 		w.submit(`{"executionId":"82f3","tasks":[{"type":"customer.create"},{"type":"customer.create"},{"type":"customer.create"}]}`)
-		for i := range parts {
+		for i := range children {
 			w.until("an event is settled", onBroker("settled", subscription, fmt.Sprintf("82f3:%d/completed", i)))
 		}
 		synctest.Wait()
-		want := map[string]int{"orchestrator batch": 1, "orchestrator patch": 1} // of the whole
+		want := map[string]int{"orchestrator batch": 1, "orchestrator patch": 1} // of the parent
 		for what, times := range budget(1, 1) {
-			want[what] += parts * times
+			want[what] += children * times
 		}
-		want["orchestrator patch"] += parts
+		want["orchestrator patch"] += children
 		for _, difference := range differences(w.spentSince(from), want) {
 			t.Error(difference)
 		}

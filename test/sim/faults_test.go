@@ -159,7 +159,7 @@ var containers = []string{"claims", "executions", "executions", "inventory"}
 
 // fault chooses one. Five of eight are rules.
 func (c *choice) fault() step {
-	s := step{At: c.time(0, chaos-30*second), For: c.time(10*second, 150*second), Target: c.process()}
+	s := step{At: c.time(0, faultPhase-30*second), For: c.time(10*second, 150*second), Target: c.process()}
 	if c.IntN(8) < 5 {
 		k := c.theme.kinds[c.IntN(len(c.theme.kinds))]
 		s.Kind, s.Fault = k.name, true

@@ -21,20 +21,20 @@ type history struct {
 	plan plan
 	*witness
 	events   []control.Event
-	said     []said // what processes say: for counts and for people, never for a promise
+	logLines []logLine // for counts and reports; no invariant is checked against a log
 	effects  map[string]map[string]int
 	left     map[string]int // messages at the end, by entity
 	stuck    bool
 	leaked   bool   // by azservicebus
-	bubble   string // as a stack's first line ends in it
+	bubble   string // the end of the first line of each goroutine's stack
 	lasted   time.Duration
 	faults   map[string]int
-	gone     map[string]bool // processes that were told to end or killed
-	problems []string        // of the simulation itself, or of a process that ended
+	gone     map[string]bool // processes that were stopped or killed
+	problems []string        // errors of the simulation itself, or of a process that exited
 }
 
-// said is one line of a process's log.
-type said struct {
+// logLine is one line of a process's log.
+type logLine struct {
 	seq     uint64
 	process string
 	record  slog.Record
@@ -48,8 +48,8 @@ func (p plan) run(t *testing.T) *inspection {
 	return inspect(play(t, p))
 }
 
-// again is the command that repeats a plan until it fails.
-func (p plan) again() string {
+// repeatCommand returns the command that repeats a plan until it fails.
+func (p plan) repeatCommand() string {
 	if p.Advice != nil {
 		return fmt.Sprintf("go test ./test/sim -run '^TestAdviceHistories$' -first=%d -seeds=1 -count=%d -failfast", p.Seed, *tries)
 	}
@@ -62,17 +62,17 @@ func newHistory(p plan) *history {
 
 // inBubble calls f in virtual time, with a player in a new world.
 func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*brokeremulator.Config)) {
-	defer h.forgive()
-	defer failIfStalled(h.plan.Seed, h.plan.again())()
+	defer h.tolerateSDKLeak()
+	defer failIfStalled(h.plan.Seed, h.plan.repeatCommand())()
 	synctest.Test(t, func(t *testing.T) {
 		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
 		pl := &player{
-			world: newWorldAt(t, brisk, fixture.Options{Cosmos: cosmosemulator.Options{Committed: h.committed, Partitions: 2}}, change...),
+			world: newWorldAt(t, fastPace, fixture.Options{Cosmos: cosmosemulator.Options{Committed: h.committed, Partitions: 2}}, change...),
 			h:     h, start: time.Now(), slots: map[string]*running{}, rules: map[string]string{}, clocks: map[string]*atomic.Int64{},
 		}
 		h.hub = pl.hub
 		pl.calls, pl.loggers, pl.clock = h.witness, pl.logger, pl.clockOf
-		pl.onError = func(err error) { pl.wrong("a process ended: " + err.Error()) }
+		pl.onError = func(err error) { pl.reportProblem("a process exited: " + err.Error()) }
 		f(pl)
 	})
 }
@@ -81,10 +81,10 @@ func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*broker
 func play(t *testing.T, p plan) *history {
 	h := newHistory(p)
 	h.inBubble(t, func(pl *player) {
-		split := time.AfterFunc(chaos/2, func() {
+		split := time.AfterFunc(faultPhase/2, func() {
 			for _, container := range []string{"claims", "executions"} {
 				if err := pl.Cosmos.Split("oneeffect", container, 2); err != nil {
-					pl.wrong(err.Error())
+					pl.reportProblem(err.Error())
 				}
 			}
 		})
@@ -94,29 +94,29 @@ func play(t *testing.T, p plan) *history {
 	return h
 }
 
-// forgive lets a bubble end that azservicebus 1.11.0 has left goroutines in: one of
-// its links that is recovered while its client is closed begins to renew its token
-// again, and nobody ends that. Whatever else is left is a problem.
-func (h *history) forgive() {
-	said := recover()
-	if said == nil {
+// tolerateSDKLeak lets a bubble end although azservicebus 1.11.0 has leaked goroutines in it. A
+// link that is recovered while its client closes restarts its token renewal, and nothing stops
+// that. Any other leaked goroutine is reported.
+func (h *history) tolerateSDKLeak() {
+	panicked := recover()
+	if panicked == nil {
 		return
 	}
-	if text := fmt.Sprint(said); !strings.Contains(text, "blocked goroutines remain") {
-		panic(said)
+	if text := fmt.Sprint(panicked); !strings.Contains(text, "blocked goroutines remain") {
+		panic(panicked)
 	}
 	stacks := make([]byte, 1<<24)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	h.leaked = true
 	for stack := range strings.SplitSeq(string(stacks), "\n\n") {
 		if strings.HasSuffix(head(stack), h.bubble) && !strings.Contains(stack, "startNegotiateClaimRenewer") && !abandonedSend(stack) {
-			h.problems = append(h.problems, "left behind: "+stack)
+			h.problems = append(h.problems, "leaked goroutine: "+stack)
 		}
 	}
 }
 
-// abandonedSend recognises a renewal that go-amqp has blocked for ever, and that the
-// receiver has given up on.
+// abandonedSend recognises a renewal that go-amqp has blocked for ever and that the receiver has
+// abandoned.
 func abandonedSend(stack string) bool {
 	return strings.Contains(stack, blockedSend) && strings.Contains(stack, "servicebus.abandonable")
 }

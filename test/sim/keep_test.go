@@ -38,7 +38,7 @@ func (i *inspection) write(w *bufio.Writer) {
 		text, _ := json.Marshal(s)
 		fmt.Fprintf(w, "step: %v for %v: %s\n", s.At, s.For, text)
 	}
-	said := i.h.said
+	said := i.h.logLines
 	for _, m := range i.h.moments() {
 		for len(said) > 0 && said[0].seq < m.seq {
 			said[0].write(w)
@@ -62,7 +62,7 @@ func (i *inspection) write(w *bufio.Writer) {
 	}
 }
 
-func (s said) write(w *bufio.Writer) {
+func (s logLine) write(w *bufio.Writer) {
 	var attrs strings.Builder
 	s.record.Attrs(func(a slog.Attr) bool {
 		fmt.Fprintf(&attrs, " %s=%v", a.Key, a.Value)

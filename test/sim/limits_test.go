@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestABodyThatDoesNotParseIsDeadLetteredAtOnce(t *testing.T) { // M1
-	story(t, func(t *testing.T, w *world) {
+func TestWorker_DeadLettersInvalidBodyAtOnce(t *testing.T) { // M1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.worker("worker-1")
 		w.send(message.Tasks, message.Message{ID: "junk", CorrelationID: "junk", Body: []byte(`{"specversion":"1.0"`)}, nil)
 		dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, "junk"))
@@ -25,24 +25,24 @@ func TestABodyThatDoesNotParseIsDeadLetteredAtOnce(t *testing.T) { // M1
 	})
 }
 
-// A rolling deploy: the type is new to this worker, another may know it.
-func TestAnUnknownTaskTypeIsPutOffAndNotFailed(t *testing.T) { // W3
-	story(t, func(t *testing.T, w *world) {
+// During a rolling deployment, another worker may have a handler for the type.
+func TestWorker_DefersUnknownTaskType(t *testing.T) { // W3
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.submit(`{"executionId":"82f5","type":"invoice.send","payload":{}}`)
-		first := w.until("it is put off", func(e control.Event) bool { return e.Kind == "scheduled" && e.CorrelationID == "82f5" })
+		first := w.until("it is deferred", func(e control.Event) bool { return e.Kind == "scheduled" && e.CorrelationID == "82f5" })
 		if wait := first.Until.Sub(first.At); wait < 40*time.Second || wait > 80*time.Second {
-			t.Errorf("put off by %v, want about a minute", wait)
+			t.Errorf("deferred by %v, want about a minute", wait)
 		}
-		w.after(first.Seq, "and again", func(e control.Event) bool { return e.Kind == "scheduled" && e.CorrelationID == "82f5" })
+		w.after(first.Seq, "it is deferred again", func(e control.Event) bool { return e.Kind == "scheduled" && e.CorrelationID == "82f5" })
 		w.wantCount(0, "a dead letter", func(e control.Event) bool { return e.Kind == "dead-lettered" })
-		w.wantCount(0, "a delivery that counted", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery > 1 })
+		w.wantCount(0, "a redelivery", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery > 1 })
 	})
 }
 
-func TestTheSameIDWithAnotherPayloadIsRefusedAndTheInnocentGoesOn(t *testing.T) { // C7 D1
-	story(t, func(t *testing.T, w *world) {
+func TestWorker_RejectsReusedIDWithoutFailingTheExecution(t *testing.T) { // C7 D1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.submit(customer)
@@ -55,14 +55,14 @@ func TestTheSameIDWithAnotherPayloadIsRefusedAndTheInnocentGoesOn(t *testing.T) 
 		if dead.Reason != claim.IdempotencyKeyReused {
 			t.Errorf("reason %q, want %s", dead.Reason, claim.IdempotencyKeyReused)
 		}
-		w.wantCount(0, "a failure told", func(e control.Event) bool { return e.Kind == "enqueued" && e.Subject == message.TypeFailed })
+		w.wantCount(0, "a failure event", func(e control.Event) bool { return e.Kind == "enqueued" && e.Subject == message.TypeFailed })
 		w.wantLedger("/customers", 1, 1)
 		w.wantCompleted("82f3")
 	})
 }
 
-func TestATaskPastNotAfterIsNotRun(t *testing.T) {
-	story(t, func(t *testing.T, w *world) {
+func TestWorker_DeadLettersTaskPastNotAfter(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.submit(customer)
 		task := w.taskOf("82f3")
@@ -82,10 +82,9 @@ func TestATaskPastNotAfterIsNotRun(t *testing.T) {
 	})
 }
 
-// The downstream is away for an hour: nothing is lost, nothing is dead-lettered,
-// no delivery count is spent.
-func TestAnOutageOfTheDownstreamIsWaitedOut(t *testing.T) { // W3 C8
-	story(t, func(t *testing.T, w *world) {
+// The downstream is unavailable for an hour. The task is neither dead-lettered nor redelivered.
+func TestOutage_IdempotentTaskWaits(t *testing.T) { // W3 C8
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable})
@@ -95,17 +94,16 @@ func TestAnOutageOfTheDownstreamIsWaitedOut(t *testing.T) { // W3 C8
 		w.until("the transition", transitionOf("82f3"))
 		w.wantCompleted("82f3")
 		w.wantCount(0, "a dead letter", func(e control.Event) bool { return e.Kind == "dead-lettered" })
-		w.wantCount(0, "a delivery that counted", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery > 1 })
+		w.wantCount(0, "a redelivery", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery > 1 })
 		if c := w.claim("82f3"); c.Answered != 0 || c.Starts != 1 {
-			t.Errorf("claim: %d answers counted and %d starts, want 0 and 1", c.Answered, c.Starts)
+			t.Errorf("claim: %d responses counted and %d starts, want 0 and 1", c.Answered, c.Starts)
 		}
 	})
 }
 
-// Without a key there is no second call, so there is no waiting either: the first
-// failure of any kind is final, once, and told.
-func TestAnOutageEndsATaskWithoutAKeyAtItsFirstFailure(t *testing.T) { // D1 W1
-	story(t, func(t *testing.T, w *world) {
+// A non-idempotent call is never repeated, so its first failure is final.
+func TestOutage_NonIdempotentTaskFailsAtOnce(t *testing.T) { // D1 W1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.Arm(control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable})
@@ -114,18 +112,18 @@ func TestAnOutageEndsATaskWithoutAKeyAtItsFirstFailure(t *testing.T) { // D1 W1
 		if dead.Reason != claim.OutcomeUnknown {
 			t.Errorf("reason %q", dead.Reason)
 		}
-		told := w.until("the failure is told", func(e control.Event) bool { return e.Kind == "enqueued" && e.Subject == message.TypeFailed })
-		if told.Seq > dead.Seq {
-			t.Error("dead-lettered before it was told")
+		published := w.until("the failure is published", func(e control.Event) bool { return e.Kind == "enqueued" && e.Subject == message.TypeFailed })
+		if published.Seq > dead.Seq {
+			t.Error("dead-lettered before the failure was published")
 		}
 		w.wantLedger("/letters", 1, 0)
 	})
 }
 
-// Longer without work than a token lives (two hours): links are kept or replaced,
-// tokens renewed, and the next task is done at once.
-func TestAnIdleWorkerIsReadyAfterHours(t *testing.T) {
-	story(t, func(t *testing.T, w *world) {
+// The worker is idle for longer than a token is valid (two hours). It must renew its tokens and
+// keep or replace its links.
+func TestWorker_IsReadyAfterIdleHours(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		time.Sleep(150 * time.Minute)

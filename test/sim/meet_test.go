@@ -33,7 +33,7 @@ func (pl *player) meet(s step) {
 	pl.mu.Lock()
 	delete(pl.rules, name) // what counts is that they met
 	pl.mu.Unlock()
-	pl.aside.Go(func() {
+	pl.background.Go(func() {
 		reached, err := pl.hub.WaitReached(pl.ctx, name)
 		if err != nil {
 			return
@@ -55,7 +55,7 @@ func (pl *player) giveUpHeld(s step, op control.Op) {
 		For string `json:"for"`
 	}
 	if err := json.Unmarshal(op.Body, &payload); err != nil {
-		pl.wrong(err.Error())
+		pl.reportProblem(err.Error())
 		return
 	}
 	pl.mu.Lock()

@@ -32,7 +32,7 @@ func (c *choice) operations() {
 		id, at, delay := fmt.Sprintf("s%d", n), c.time(0, 8*time.Minute), c.time(time.Minute, 9*time.Minute)
 		c.add(step{At: at, For: delay, Kind: schedules, Target: id, Body: c.task(id)})
 		if n == 0 {
-			c.add(step{At: min(at+c.time(0, delay), chaos), Kind: cancels, Target: id, Droppable: true})
+			c.add(step{At: min(at+c.time(0, delay), faultPhase), Kind: cancels, Target: id, Droppable: true})
 		}
 	}
 	at := c.time(0, 8*time.Minute)
@@ -40,7 +40,7 @@ func (c *choice) operations() {
 	c.add(step{At: at, Kind: pausesType, Droppable: true})
 	c.add(step{At: at + 2*time.Minute, Kind: submits, Target: "p0", Body: `{"executionId":"p0","type":"` + pausedType + `","payload":{"for":"p0"}}`})
 	c.add(step{At: at + c.time(3*time.Minute, 7*time.Minute), Kind: resumesType, Droppable: true})
-	c.add(step{At: c.time(5*time.Minute, chaos), Kind: discards, Droppable: true})
+	c.add(step{At: c.time(5*time.Minute, faultPhase), Kind: discards, Droppable: true})
 }
 
 func (pl *player) withPauses(c *workersvc.Config) {
@@ -76,7 +76,7 @@ func (pl *player) discardAll() {
 	pl.operate(step{Kind: discards})
 	left, err := pl.bus.DeadLetters(message.Tasks).Browse(pl.t.Context(), 0, 100)
 	if err != nil {
-		pl.wrong(err.Error())
+		pl.reportProblem(err.Error())
 	}
 	pl.note(finalDiscard, "", fmt.Sprint(len(left)), 0)
 }

@@ -15,13 +15,13 @@ import (
 
 // How long things go wrong, and how long after that everything may take to end.
 const (
-	chaos    = 15 * time.Minute
-	patience = 3 * time.Hour
+	faultPhase = 15 * time.Minute
+	patience   = 3 * time.Hour
 )
 
-// brisk is the pace of the simulation: the relations of the diagram's numbers, and
+// fastPace is the pace of the simulation: the relations of the diagram's numbers, and
 // more of them in a quarter of an hour.
-var brisk = pace{
+var fastPace = pace{
 	lock: time.Minute, lease: time.Minute, publish: 15 * time.Second, grace: 40 * time.Second,
 	reconcileAge: 3 * time.Minute, reconcilePeriod: time.Minute, relayAge: 25 * time.Second, relayPeriod: 30 * time.Second,
 	replaySettle: 3 * time.Minute,
@@ -154,7 +154,7 @@ func planOf(seed uint64) plan {
 }
 
 // A history that failed is found again by its seed.
-func TestASeedFixesItsPlan(t *testing.T) {
+func TestPlan_IsFixedByItsSeed(t *testing.T) {
 	for n := range uint64(50) {
 		p := planOf(n)
 		if !reflect.DeepEqual(p, planOf(n)) {
@@ -226,8 +226,8 @@ func (c *choice) requests() {
 			c.befalls(task, at)
 		}
 	}
-	c.add(step{At: c.time(0, chaos), Kind: garbage, Droppable: true})
-	for at := c.time(3*time.Minute, 6*time.Minute); at < chaos; at += c.time(2*time.Minute, 4*time.Minute) {
+	c.add(step{At: c.time(0, faultPhase), Kind: garbage, Droppable: true})
+	for at := c.time(3*time.Minute, 6*time.Minute); at < faultPhase; at += c.time(2*time.Minute, 4*time.Minute) {
 		c.add(step{At: at, Kind: attends, Droppable: true, N: c.IntN(3)})
 	}
 }
@@ -266,7 +266,7 @@ func (c *choice) befalls(task string, at time.Duration) {
 		{forges, 6, 4 * time.Minute}, {cancels, 14, 2 * time.Minute},
 	} {
 		if c.IntN(what.of) == 0 {
-			c.add(step{At: min(at+c.time(0, what.most), chaos), Kind: what.kind, Target: task, Droppable: true})
+			c.add(step{At: min(at+c.time(0, what.most), faultPhase), Kind: what.kind, Target: task, Droppable: true})
 		}
 	}
 }
@@ -281,7 +281,7 @@ func (c *choice) stock() {
 		at := begun
 		for v := int64(2); v < 6+c.Int64N(6); v++ {
 			e := stockPlan{SKU: sku, Key: fmt.Sprintf("inventory:%s:r:%d", sku, v), Version: v, Quantity: 1 + c.Int64N(5)}
-			at = min(at+c.time(0, 100*second), chaos-time.Minute)
+			at = min(at+c.time(0, 100*second), faultPhase-time.Minute)
 			c.event(e, at+c.time(0, 40*second))
 			if c.IntN(3) == 0 {
 				c.event(e, at+c.time(0, 2*time.Minute))
@@ -297,7 +297,7 @@ func (c *choice) stock() {
 			}
 		}
 		if c.IntN(3) == 0 {
-			c.event(stockPlan{SKU: sku, Key: "inventory:" + sku + ":count:2", Version: 40, Quantity: 55, Count: true}, chaos-time.Minute)
+			c.event(stockPlan{SKU: sku, Key: "inventory:" + sku + ":count:2", Version: 40, Quantity: 55, Count: true}, faultPhase-time.Minute)
 		}
 	}
 	if c.IntN(2) == 0 {
@@ -308,5 +308,5 @@ func (c *choice) stock() {
 func (c *choice) event(e stockPlan, at time.Duration) {
 	e.Transport = fmt.Sprintf("stock-%d", len(c.plan.Stock))
 	c.plan.Stock = append(c.plan.Stock, e)
-	c.add(step{At: min(at, chaos), Kind: stocks, N: len(c.plan.Stock) - 1})
+	c.add(step{At: min(at, faultPhase), Kind: stocks, N: len(c.plan.Stock) - 1})
 }

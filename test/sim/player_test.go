@@ -17,13 +17,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// running is one place for a process, and who is in it.
+// running is a slot for a process, and the process that currently fills it.
 type running struct {
 	slot       string
 	id         string
 	handlers   string // of a worker
 	generation int
-	down       bool // killed or told to end, and nobody has come after it
+	down       bool // killed or stopped, and not yet replaced
 	paused     bool
 	stop       func()
 	api        http.Handler
@@ -32,46 +32,46 @@ type running struct {
 // player plays a plan in a bubble.
 type player struct {
 	*world
-	h     *history
-	start time.Time
-	aside sync.WaitGroup
-	ctx   context.Context // ends with the faults
-	over  context.CancelFunc
+	h            *history
+	start        time.Time
+	background   sync.WaitGroup
+	ctx          context.Context // ends with the faults
+	cancelFaults context.CancelFunc
 
 	mu     sync.Mutex
 	slots  map[string]*running
 	rules  map[string]string        // name → kind
-	clocks map[string]*atomic.Int64 // of each process: how wrong its wall clock is
+	clocks map[string]*atomic.Int64 // the wall clock error of each process
 	agenda []due
 	armed  int
 	launch func(*running) // starts the process r.id, and sets r.stop
 }
 
-// due is something that is to be done at a time.
+// due is a scheduled action.
 type due struct {
 	at time.Duration
 	do func()
 }
 
-func (pl *player) wrong(text string) {
+func (pl *player) reportProblem(text string) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	pl.h.problems = append(pl.h.problems, text)
 }
 
-// count says that a fault that is no rule has happened.
+// count records a fault that is not a fault rule.
 func (pl *player) count(kind string) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	pl.h.faults[kind]++
 }
 
-// note writes into the event log what the player does.
+// note records an action of the player in the event log.
 func (pl *player) note(kind, key, reason string, status int) {
 	pl.hub.Record(control.Event{Service: "sim", Kind: kind, Key: key, Reason: reason, Status: status})
 }
 
-// clockOf is a process's clock as the plan has it wrong.
+// clockOf returns a process's clock, with the plan's skew and drift.
 func (pl *player) clockOf(id string) claim.Clock {
 	wrong := pl.h.plan.Clocks[slotOf(id)]
 	skew := new(atomic.Int64)
@@ -85,14 +85,14 @@ func (pl *player) clockOf(id string) claim.Clock {
 	}
 }
 
-// slotOf is the place that a process is in: its successors have the same.
+// slotOf returns the slot of a process, which its successors share.
 func slotOf(id string) string {
 	slot, _, _ := strings.Cut(id, ".")
 	return slot
 }
 
-// begin starts the next process in a place. The caller holds pl.mu.
-func (pl *player) begin(r *running) {
+// startNext starts the next process in a slot. The caller holds pl.mu.
+func (pl *player) startNext(r *running) {
 	r.generation++
 	r.id, r.down, r.paused = r.slot, false, false
 	if r.generation > 1 {
@@ -129,10 +129,10 @@ func (pl *player) play() {
 }
 
 func (pl *player) startAll() {
-	pl.ctx, pl.over = context.WithCancel(context.Background())
+	pl.ctx, pl.cancelFaults = context.WithCancel(context.Background())
 	for _, slot := range pl.h.plan.processes() {
 		pl.slots[slot] = &running{slot: slot, handlers: pl.h.plan.handlersOf(slot)}
-		pl.begin(pl.slots[slot])
+		pl.startNext(pl.slots[slot])
 	}
 }
 
@@ -143,14 +143,14 @@ func (pl *player) playSteps(do func(step)) {
 	}
 	for {
 		pl.mu.Lock()
-		if len(pl.agenda) == 0 || pl.agenda[0].at > chaos {
+		if len(pl.agenda) == 0 || pl.agenda[0].at > faultPhase {
 			pl.mu.Unlock()
 			break
 		}
 		next := pl.agenda[0]
 		pl.mu.Unlock()
 		if wait := time.Until(pl.start.Add(next.at)); wait > 0 {
-			time.Sleep(min(wait, second)) // something earlier may come
+			time.Sleep(min(wait, second)) // an earlier action may be scheduled meanwhile
 			continue
 		}
 		pl.mu.Lock()
@@ -158,12 +158,11 @@ func (pl *player) playSteps(do func(step)) {
 		pl.mu.Unlock()
 		next.do()
 	}
-	time.Sleep(time.Until(pl.start.Add(chaos)))
-	pl.peace()
+	time.Sleep(time.Until(pl.start.Add(faultPhase)))
+	pl.endFaults()
 }
 
-// at puts something on the agenda. What would be later than the chaos is left to
-// peace.
+// at schedules an action. Actions after the fault phase never run; endFaults cleans up instead.
 func (pl *player) at(when time.Duration, do func()) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -176,9 +175,9 @@ func (pl *player) at(when time.Duration, do func()) {
 
 func (pl *player) in(d time.Duration, do func()) { pl.at(time.Since(pl.start)+d, do) }
 
-// peace ends all that goes wrong, and has every process run.
-func (pl *player) peace() {
-	pl.over()
+// endFaults removes every fault and restarts every stopped process.
+func (pl *player) endFaults() {
+	pl.cancelFaults()
 	for _, r := range pl.hub.Rules() {
 		_ = pl.hub.Disarm(r.Rule.Name)
 	}
@@ -194,7 +193,7 @@ func (pl *player) peace() {
 			pl.hub.Rejoin(r.id)
 		}
 		if r.down {
-			pl.begin(r)
+			pl.startNext(r)
 		}
 	}
 	pl.note("peace", "", "", 0)
@@ -202,7 +201,7 @@ func (pl *player) peace() {
 
 // quiesce waits until every execution has ended and every message is settled.
 func (pl *player) quiesce() {
-	pl.aside.Go(func() {
+	pl.background.Go(func() {
 		time.Sleep(pl.pace.replaySettle + time.Minute)
 		if pl.h.plan.hasOperations() {
 			pl.operate(step{Kind: resumesType})
@@ -212,25 +211,25 @@ func (pl *player) quiesce() {
 			pl.rollOut()
 		}
 	})
-	pl.aside.Wait()
+	pl.background.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	left := map[string]int{}
 	_, err := pl.hub.WaitEvent(ctx, 0, func(e control.Event) bool {
-		settle(left, e)
+		countMessages(left, e)
 		return pl.hub.Last() == e.Seq && pl.h.running() == 0 && quiet(left)
 	})
 	pl.h.stuck = err != nil
 	pl.h.left = left
-	time.Sleep(time.Minute) // whatever is still on its way
+	time.Sleep(time.Minute) // for anything still in flight
 	if pl.h.plan.hasOperations() {
 		pl.discardAll()
 	}
 	synctest.Wait()
 }
 
-// settle counts the messages that are in the queues.
-func settle(left map[string]int, e control.Event) {
+// countMessages updates the number of messages in each entity.
+func countMessages(left map[string]int, e control.Event) {
 	if e.Service != "servicebus" || e.Entity != message.Tasks && e.Entity != subscription && e.Entity != reservations {
 		return
 	}
@@ -251,7 +250,7 @@ func quiet(left map[string]int) bool {
 	return true
 }
 
-// finish takes down what is to be looked at, and ends everything.
+// finish records the final state and stops everything.
 func (pl *player) finish() {
 	pl.h.lasted = time.Since(pl.start)
 	for task := range pl.h.plan.Tasks {
@@ -259,11 +258,11 @@ func (pl *player) finish() {
 	}
 	pl.Close()
 	if err := pl.h.close(); err != nil {
-		pl.wrong(err.Error())
+		pl.reportProblem(err.Error())
 	}
 	pl.h.events = pl.hub.Events(0)
 	if len(pl.h.events) > 0 && pl.h.events[0].Seq != 1 {
-		pl.wrong("the history is longer than the event log")
+		pl.reportProblem("the history is longer than the event log")
 	}
 	for _, e := range pl.h.events {
 		if kind, ok := pl.rules[e.Rule]; ok && e.Kind == "rule-reached" {
@@ -273,33 +272,33 @@ func (pl *player) finish() {
 	pl.h.problems = append(pl.h.problems, pl.h.wrong...)
 }
 
-// logger keeps what a process says.
+// logger records a process's log in the history.
 func (pl *player) logger(id string) *slog.Logger {
-	return slog.New(&scribe{h: pl.h, process: id, hub: pl.hub})
+	return slog.New(&logRecorder{h: pl.h, process: id, hub: pl.hub})
 }
 
-type scribe struct {
+type logRecorder struct {
 	h       *history
 	hub     *control.Hub
 	process string
 	with    []slog.Attr
 }
 
-func (s *scribe) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
+func (s *logRecorder) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
 
-func (s *scribe) Handle(_ context.Context, r slog.Record) error {
+func (s *logRecorder) Handle(_ context.Context, r slog.Record) error {
 	r = r.Clone()
 	r.AddAttrs(s.with...)
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
-	s.h.said = append(s.h.said, said{s.hub.Last(), s.process, r})
+	s.h.logLines = append(s.h.logLines, logLine{s.hub.Last(), s.process, r})
 	return nil
 }
 
-func (s *scribe) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (s *logRecorder) WithAttrs(attrs []slog.Attr) slog.Handler {
 	next := *s
 	next.with = append(slices.Clip(s.with), attrs...)
 	return &next
 }
 
-func (s *scribe) WithGroup(string) slog.Handler { return s }
+func (s *logRecorder) WithGroup(string) slog.Handler { return s }

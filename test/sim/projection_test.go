@@ -91,7 +91,7 @@ func wantBalance(t *testing.T, states *oneeffect.States[balance], cents int64) {
 
 func TestProject_EveryFormatCostsOneReadAndOneBatch(t *testing.T) {
 	for format, key := range foreignFormats {
-		standaloneStory(t, func(t *testing.T, w *world) {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			service, p := w.libraryWorker("worker-1", oneeffect.Config{Format: format, Key: key}), postings
 			p.EventKey, p.PartitionKey = nil, func(posting) string { return "a" }
 			var states *oneeffect.States[balance]
@@ -120,7 +120,7 @@ func TestProject_EveryFormatCostsOneReadAndOneBatch(t *testing.T) {
 }
 
 func TestProject_FailureWritesNothing(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		states := w.project("worker-1", postings)
 		w.book([]posting{{"1", "a", 5, 0}, {"2", "a", -6, 0}, {"panic", "a", 1, 0}, {"large", "a", 1, 0}, {"1", "a", 6, 0}, {"", "a", 1, 0}, {"3", "", 1, 0}}...)
 		wantBalance(t, states, 5)
@@ -138,7 +138,7 @@ func TestProject_FailureWritesNothing(t *testing.T) {
 }
 
 func TestProject_VersionRuleAndExactNumbers(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		p := postings
 		p.Version = func(p posting) int64 { return p.Version }
 		states := w.project("worker-1", p)
@@ -150,7 +150,7 @@ func TestProject_VersionRuleAndExactNumbers(t *testing.T) {
 
 func TestProject_CrashAroundTheBatch(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
-		standaloneStory(t, func(t *testing.T, w *world) {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			w.project("worker-1", postings)
 			w.Arm(control.Rule{Name: "crash", Match: control.Match{Service: "cosmos", Operation: "batch", Client: "worker-1"}, When: when, Do: "hold", Nth: 1})
 			w.produce(ordersQueue, posting{"1", "a", 5, 0}.message())
@@ -166,7 +166,7 @@ func TestProject_CrashAroundTheBatch(t *testing.T) {
 }
 
 func TestProject_ChecksItsContainer(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		p, service := postings, w.libraryWorker("worker-1", oneeffect.Config{ClaimsContainer: "unused"})
 		p.CreateContainer = false
 		oneeffect.Project(service, p, applyPosting)
@@ -189,7 +189,7 @@ func TestProject_ChecksItsContainer(t *testing.T) {
 }
 
 func TestStandalone_KeyFuncAndRawBytes(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		service := w.libraryWorker("worker-1", oneeffect.Config{
 			Format: oneeffect.FormatRaw, Type: "store", KeyFunc: func(m oneeffect.Message) (string, error) { return hex.EncodeToString(m.Body[:1]), nil },
 		})
@@ -209,13 +209,13 @@ func TestStandalone_KeyFuncAndRawBytes(t *testing.T) {
 }
 
 func TestProjector_WaitingEventsBlockNoOthers(t *testing.T) { // P3
-	story(t, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		for version := range int64(20) {
-			w.tell(fmt.Sprint("early-", version), reserve(10+version, 1))
+			w.publish(fmt.Sprint("early-", version), reserve(10+version, 1))
 		}
 		sent := time.Now()
-		w.tell("opening", opening)
+		w.publish("opening", opening)
 		w.settledAs("opening", "completed")
 		if waited := time.Since(sent); waited > time.Second {
 			t.Errorf("the count waited %v behind the reservations that need it", waited)
@@ -226,7 +226,7 @@ func TestProjector_WaitingEventsBlockNoOthers(t *testing.T) { // P3
 
 func TestProjector_Readiness(t *testing.T) {
 	for flag, want := range map[string]int{"broker down": http.StatusOK, "-subscription": http.StatusServiceUnavailable, "-inventory-container": http.StatusServiceUnavailable} {
-		story(t, func(t *testing.T, w *world) {
+		inWorld(t, func(t *testing.T, w *world) {
 			args, env, deps := w.commandLine("projector-1")
 			if want == http.StatusOK {
 				deps.Dial = func(context.Context) (net.Conn, error) { return nil, errors.New("the broker is down") }

@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// consume has the test itself receive, until stop: what it does to messages is what
-// people, other programs and the broker do to them.
+// consume receives and settles messages until stop is called, in place of an operator, another
+// program or the broker.
 func (w *world) consume(from servicebus.Receiver, as delivery.Settlement) (stop func()) {
 	from.Client, from.Slots, from.LockDuration, from.Log = w.bus, 1, lock, w.log("test")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -37,7 +37,7 @@ var (
 	events = servicebus.Receiver{Topic: message.TaskEvents, Subscription: message.Orchestrator}
 )
 
-// lose has the task's message vanish, as a purge does.
+// lose removes the task's message, as a purge does.
 func (w *world) lose(id string) {
 	w.t.Helper()
 	from := w.hub.Last()
@@ -48,30 +48,30 @@ func (w *world) lose(id string) {
 	stop()
 }
 
-// giveUp has the broker count the task's deliveries to their end.
-func (w *world) giveUp(id string) {
+// exhaustDeliveries abandons the task's message until the broker dead-letters it.
+func (w *world) exhaustDeliveries(id string) {
 	w.t.Helper()
 	stop := w.consume(tasks, delivery.Redeliver())
-	dead := w.until("the broker gives the message up", onBroker("dead-lettered", message.Tasks, id))
+	dead := w.until("the broker dead-letters the message", onBroker("dead-lettered", message.Tasks, id))
 	if dead.Reason != "MaxDeliveryCountExceeded" {
 		w.t.Errorf("dead-lettered for %q", dead.Reason)
 	}
 	stop()
 }
 
-func copied(id string) func(control.Event) bool {
+func redispatchOf(id string) func(control.Event) bool {
 	return func(e control.Event) bool {
 		return e.Kind == "enqueued" && e.Entity == message.Tasks && strings.HasPrefix(e.Key, id+"/copy/") && strings.HasPrefix(e.Client, "orchestrator")
 	}
 }
 
-func told(e control.Event) bool { return e.Kind == "enqueued" && e.Entity == subscription }
+func completionEvent(e control.Event) bool { return e.Kind == "enqueued" && e.Entity == subscription }
 
-// Its worker has died and its message with it: nothing is left but the execution.
-func TestATaskWhoseMessageIsLostIsSentAgainAndDoneOnce(t *testing.T) { // E5 C3
-	story(t, func(t *testing.T, w *world) {
+// The worker dies and the message is lost, so only the execution remains.
+func TestReconciler_RedispatchesLostMessage(t *testing.T) { // E5 C3
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
-		w.orchestratorAs("orchestrator-2", true) // and both look after it
+		w.orchestratorAs("orchestrator-2", true) // both reconcile it
 		w.worker("worker-1")
 		w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
 		w.submit(customer)
@@ -79,12 +79,12 @@ func TestATaskWhoseMessageIsLostIsSentAgainAndDoneOnce(t *testing.T) { // E5 C3
 		w.hub.Isolate("worker-1")
 		w.lose("82f3")
 		w.worker("worker-2")
-		again := w.until("it is sent again", copied("82f3"))
+		again := w.until("it is sent again", redispatchOf("82f3"))
 		w.after(again.Seq, "the transition", transitionOf("82f3"))
-		time.Sleep(2 * time.Hour) // nothing more comes of it
+		time.Sleep(2 * time.Hour) // time for any further re-dispatch
 		synctest.Wait()
-		w.wantCount(1, "a re-dispatch", copied("82f3"))
-		w.wantLedger("/customers", 2, 1) // asked twice with one key, done once
+		w.wantCount(1, "a re-dispatch", redispatchOf("82f3"))
+		w.wantLedger("/customers", 2, 1) // two calls with one key
 		w.wantCount(1, "a transition", transitionOf("82f3"))
 		w.wantCompleted("82f3")
 		if c := w.claim("82f3"); c.Fence != 2 || c.Status != claim.StatusCompleted {
@@ -93,29 +93,29 @@ func TestATaskWhoseMessageIsLostIsSentAgainAndDoneOnce(t *testing.T) { // E5 C3
 	})
 }
 
-// The work is done, and nobody was told: the broker has given the message up before.
-func TestADeadLetterOfWorkThatIsDoneCompletesItsExecution(t *testing.T) { // E4 E1
+// The task is completed, but the broker dead-letters its message before the event is published.
+func TestReconciler_CompletesDeadLetterOfFinishedTask(t *testing.T) { // E4 E1
 	for kind, k := range kinds {
 		t.Run(kind, func(t *testing.T) {
-			story(t, func(t *testing.T, w *world) {
+			inWorld(t, func(t *testing.T, w *world) {
 				w.orchestrator()
 				w.orchestratorAs("orchestrator-2", true)
 				w.worker("worker-1")
 				w.Arm(control.Rule{Name: "event", Do: "hold", Match: control.Match{Service: "servicebus", Operation: "send", Entity: message.TaskEvents, Client: "worker-1"}})
 				w.submit(k.request)
-				w.until("worker 1 tells", reached("event"))
+				w.until("worker 1 publishes", reached("event"))
 				w.hub.Isolate("worker-1")
-				w.giveUp("82f3")
-				given := time.Now()
+				w.exhaustDeliveries("82f3")
+				deadLettered := time.Now()
 				w.until("the transition", transitionOf("82f3"))
-				if took := time.Since(given); took > reconcilePeriod {
-					t.Errorf("it took %v, want no longer than a round of %v", took, reconcilePeriod)
+				if took := time.Since(deadLettered); took > reconcilePeriod {
+					t.Errorf("it took %v, want at most the reconcile period, %v", took, reconcilePeriod)
 				}
 				time.Sleep(time.Hour)
 				synctest.Wait()
-				w.wantCount(0, "an event", told)
+				w.wantCount(0, "an event", completionEvent)
 				w.wantCount(1, "a transition", transitionOf("82f3"))
-				w.wantCount(0, "a re-dispatch", copied("82f3"))
+				w.wantCount(0, "a re-dispatch", redispatchOf("82f3"))
 				w.wantLedger(k.path, 1, 1)
 				w.wantCompleted("82f3")
 			})
@@ -123,14 +123,14 @@ func TestADeadLetterOfWorkThatIsDoneCompletesItsExecution(t *testing.T) { // E4 
 	}
 }
 
-// A call without a key was on its way when its worker died. Nobody will ever know.
-func TestAKeylessCallThatNobodyCanTellOfFailsOnce(t *testing.T) { // E4 E5 W1
+// The worker dies during a non-idempotent call, so the outcome is unknown.
+func TestReconciler_FailsInterruptedNonIdempotentCall(t *testing.T) { // E4 E5 W1
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
-	for _, lost := range []string{"given up by the broker", "lost"} {
+	for _, lost := range []string{"dead-lettered by the broker", "lost"} {
 		t.Run(lost, func(t *testing.T) {
-			story(t, func(t *testing.T, w *world) {
+			inWorld(t, func(t *testing.T, w *world) {
 				w.orchestrator()
 				w.orchestratorAs("orchestrator-2", true)
 				w.worker("worker-1")
@@ -141,7 +141,7 @@ func TestAKeylessCallThatNobodyCanTellOfFailsOnce(t *testing.T) { // E4 E5 W1
 				if lost == "lost" {
 					w.lose("82f3")
 				} else {
-					w.giveUp("82f3")
+					w.exhaustDeliveries("82f3")
 				}
 				w.worker("worker-2")
 				w.until("the transition", transitionOf("82f3"))
@@ -155,32 +155,32 @@ func TestAKeylessCallThatNobodyCanTellOfFailsOnce(t *testing.T) { // E4 E5 W1
 					t.Errorf("the claim is %s, fence %d", c.Status, c.Fence)
 				}
 				w.wantCount(1, "a transition", transitionOf("82f3"))
-				w.wantCount(0, "a re-dispatch", copied("82f3"))
+				w.wantCount(0, "a re-dispatch", redispatchOf("82f3"))
 				w.wantLedger("/letters", 1, 1)
 			})
 		})
 	}
 }
 
-// Nobody worked for so long that the task was sent again; and then both are there.
-func TestAReDispatchBesideALivingOriginalIsOneTask(t *testing.T) { // E5 C1 E1
+// No worker runs until the reconciler has sent the task again, so both messages are in the queue.
+func TestReconciler_RedispatchAndOriginalRunOnce(t *testing.T) { // E5 C1 E1
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
 	for kind, k := range kinds {
 		t.Run(kind, func(t *testing.T) {
-			story(t, func(t *testing.T, w *world) {
+			inWorld(t, func(t *testing.T, w *world) {
 				w.orchestrator()
 				w.orchestratorAs("orchestrator-2", true)
 				w.submit(k.request)
-				w.until("it is sent again", copied("82f3"))
+				w.until("it is sent again", redispatchOf("82f3"))
 				w.Arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second)})
 				w.worker("worker-1")
 				w.worker("worker-2")
 				w.until("the transition", transitionOf("82f3"))
 				time.Sleep(3 * time.Hour)
 				synctest.Wait()
-				w.wantCount(1, "a re-dispatch", copied("82f3"))
+				w.wantCount(1, "a re-dispatch", redispatchOf("82f3"))
 				w.wantLedger(k.path, 1, 1)
 				w.wantCount(1, "a transition", transitionOf("82f3"))
 				w.wantCompleted("82f3")
@@ -189,15 +189,15 @@ func TestAReDispatchBesideALivingOriginalIsOneTask(t *testing.T) { // E5 C1 E1
 	}
 }
 
-// An operator begins another run, and a message of the last one is still about.
-func TestAReplayBesideAnOldRedeliveryIsOneEffect(t *testing.T) { // E7 E3 C10
+// An operator replays the execution while a message of the previous run is still in the queue.
+func TestReplay_WithMessageOfPreviousRunHasOneEffect(t *testing.T) { // E7 E3 C10
 	for kind, k := range kinds {
 		t.Run(kind, func(t *testing.T) {
-			story(t, func(t *testing.T, w *world) {
+			inWorld(t, func(t *testing.T, w *world) {
 				w.orchestrator()
 				w.submit(k.request)
 				old := w.taskOf("82f3")
-				w.giveUp("82f3")
+				w.exhaustDeliveries("82f3")
 				w.until("the failure", transitionOf("82f3"))
 				s := w.execution("82f3")
 				if s.Execution.Status != execution.Failed || s.Execution.Failure.Reason != "MaxDeliveryCountExceeded" {
@@ -232,21 +232,21 @@ func TestAReplayBesideAnOldRedeliveryIsOneEffect(t *testing.T) { // E7 E3 C10
 	}
 }
 
-// The completion was told, and its message given up: no orchestrator has seen it.
-func TestADeadLetteredEventIsMadeGoodByTheClaim(t *testing.T) { // E4 E5
-	story(t, func(t *testing.T, w *world) {
+// The completion event is dead-lettered before any orchestrator receives it.
+func TestReconciler_RecoversDeadLetteredEventFromClaim(t *testing.T) { // E4 E5
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestratorAs("orchestrator", false)
 		w.orchestratorAs("orchestrator-2", false)
 		w.worker("worker-1")
 		w.submit(customer)
 		stop := w.consume(events, delivery.Reject("Broken", "by a version that was wrong"))
-		w.until("the event is given up", onBroker("dead-lettered", subscription, "82f3/completed"))
+		w.until("the event is dead-lettered", onBroker("dead-lettered", subscription, "82f3/completed"))
 		stop()
 		w.until("the transition", transitionOf("82f3"))
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		w.wantCount(1, "a transition", transitionOf("82f3"))
-		w.wantCount(0, "a re-dispatch", copied("82f3"))
+		w.wantCount(0, "a re-dispatch", redispatchOf("82f3"))
 		w.wantLedger("/customers", 1, 1)
 		w.wantCompleted("82f3")
 	})

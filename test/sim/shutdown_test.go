@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Calls may take so long that a lease is renewed in their course.
-const patientHandlers = `
+// slowHandlers allow calls that last long enough for a lease renewal.
+const slowHandlers = `
 - type: customer.create
   request: { method: POST, url: "http://crm.example/customers", timeout: 200s }
   idempotency: { honoured: true, window: 24h }
@@ -23,27 +23,26 @@ const patientHandlers = `
   idempotency: { honoured: false }
 `
 
-// patient starts a worker whose calls may take long. stop is its SIGTERM, and
-// returns when it has ended.
-func (w *world) patient(id string, grace time.Duration) (stop func()) {
+// slowWorker starts a worker with slowHandlers. stop stands for SIGTERM and returns when the worker
+// has exited.
+func (w *world) slowWorker(id string, grace time.Duration) (stop func()) {
 	w.t.Helper()
-	return w.workerWith(id, patientHandlers, 1, grace)
+	return w.workerWith(id, slowHandlers, 1, grace)
 }
 
-// slow has the downstream answer a worker's calls after so long.
+// slow delays the downstream's responses to a worker by d.
 func (w *world) slow(client string, d time.Duration) {
 	w.Arm(control.Rule{Name: "slow", Match: control.Match{Service: "downstream", Client: client}, When: "after", Do: "delay", Delay: control.Duration(d)})
 }
 
-// The renewal is on its way when the process is asked to end. The task ends within
-// the grace as if nothing had been.
-func TestARenewalInFlightAtSIGTERMDisturbsNothing(t *testing.T) { // C5 C9 S5
+// A lease renewal is in flight at SIGTERM. The task still finishes within the grace period.
+func TestShutdown_WithRenewalInFlight(t *testing.T) { // C5 C9 S5
 	for kind, k := range kinds {
 		for _, action := range []string{"go", "drop"} {
 			t.Run(kind+", "+action, func(t *testing.T) {
-				story(t, func(t *testing.T, w *world) {
+				inWorld(t, func(t *testing.T, w *world) {
 					w.orchestrator()
-					stop := w.patient("worker-1", 80*time.Second)
+					stop := w.slowWorker("worker-1", 80*time.Second)
 					w.slow("worker-1", 130*time.Second)
 					w.submit(k.request)
 					w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
@@ -60,7 +59,7 @@ func TestARenewalInFlightAtSIGTERMDisturbsNothing(t *testing.T) { // C5 C9 S5
 					w.worker("worker-2")
 					time.Sleep(3 * lock)
 					synctest.Wait()
-					w.wantCount(0, "a delivery that counted", again)
+					w.wantCount(0, "a redelivery", redelivered)
 					w.wantCount(1, "a delivery", onBroker("delivered", message.Tasks, "82f3"))
 					w.wantLedger(k.path, 1, 1)
 					if c := w.claim("82f3"); c.Fence != 1 {
@@ -73,32 +72,31 @@ func TestARenewalInFlightAtSIGTERMDisturbsNothing(t *testing.T) { // C5 C9 S5
 	}
 }
 
-// The call outlives the grace. It is cut off; the claim is given back after the
-// handler has returned, then the message put off, then the process ends. Whoever
-// comes next waits for no lock and no lease.
-func TestACallThatOutlivesTheGraceIsGivenBackForTheNextWorker(t *testing.T) { // S5 C4
-	story(t, func(t *testing.T, w *world) {
+// The worker cancels the call, releases the claim once the handler has returned, defers the message
+// and exits. The next worker waits for neither a lock nor a lease.
+func TestShutdown_ReleasesIdempotentCallAfterGrace(t *testing.T) { // S5 C4
+	inWorld(t, func(t *testing.T, w *world) {
 		const grace = 30 * time.Second
 		w.orchestrator()
-		stop := w.patient("worker-1", grace)
+		stop := w.slowWorker("worker-1", grace)
 		w.slow("worker-1", 150*time.Second)
 		w.submit(customer)
 		call := w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
-		asked := time.Now()
+		signalled := time.Now()
 		stop()
-		if took := time.Since(asked); took < grace || took > grace+10*time.Second {
-			t.Errorf("worker 1 ended after %v, want the grace of %v and a little", took, grace)
+		if took := time.Since(signalled); took < grace || took > grace+10*time.Second {
+			t.Errorf("worker 1 exited after %v, want just over the grace period of %v", took, grace)
 		}
-		released := w.after(call.Seq, "the claim is given back", request("worker-1", "claims", "replace", http.StatusOK))
-		copied := w.after(released.Seq, "then a copy is sent", func(e control.Event) bool { return e.Kind == "scheduled" && e.CorrelationID == "82f3" })
+		released := w.after(call.Seq, "the claim is released", request("worker-1", "claims", "replace", http.StatusOK))
+		copied := w.after(released.Seq, "then a retry is scheduled", func(e control.Event) bool { return e.Kind == "scheduled" && e.CorrelationID == "82f3" })
 		w.after(copied.Seq, "then the message is settled", onBroker("settled", message.Tasks, "82f3"))
 		w.worker("worker-2")
 		w.until("the transition", transitionOf("82f3"))
-		if took := time.Since(asked); took > grace+lock/4 {
-			t.Errorf("worker 2 was done %v after the end began: it has waited for a lock or a lease", took)
+		if took := time.Since(signalled); took > grace+lock/4 {
+			t.Errorf("worker 2 was done %v after SIGTERM: it waited for a lock or a lease", took)
 		}
-		w.wantCount(0, "a lock that ended", expired)
-		w.wantCount(0, "a delivery that counted", again)
+		w.wantCount(0, "an expired lock", expired)
+		w.wantCount(0, "a redelivery", redelivered)
 		w.wantLedger("/customers", 2, 1)
 		if c := w.claim("82f3"); c.Fence != 2 || !strings.HasPrefix(c.Owner, "worker-2/") {
 			t.Errorf("claim: fence %d, owner %s", c.Fence, c.Owner)
@@ -107,12 +105,11 @@ func TestACallThatOutlivesTheGraceIsGivenBackForTheNextWorker(t *testing.T) { //
 	})
 }
 
-// The same without a key: nobody knows whether it was printed, so nobody prints it
-// again.
-func TestALetterThatOutlivesTheGraceIsADeadLetter(t *testing.T) { // S5 W1 D1
-	story(t, func(t *testing.T, w *world) {
+// The outcome of the interrupted call is unknown, so no worker repeats it.
+func TestShutdown_DeadLettersNonIdempotentCallAfterGrace(t *testing.T) { // S5 W1 D1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
-		stop := w.patient("worker-1", 30*time.Second)
+		stop := w.slowWorker("worker-1", 30*time.Second)
 		w.slow("worker-1", 150*time.Second)
 		w.submit(letter)
 		w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
@@ -126,11 +123,12 @@ func TestALetterThatOutlivesTheGraceIsADeadLetter(t *testing.T) { // S5 W1 D1
 	})
 }
 
-// What has not begun when the end is asked for is anybody's at once, uncounted.
-func TestWhatHasNotBegunIsTheNextWorkersAtOnce(t *testing.T) { // S1 S5
-	story(t, func(t *testing.T, w *world) {
+// A task that has not started at SIGTERM goes to another worker at once, with its delivery count
+// unchanged.
+func TestShutdown_LeavesUnstartedTaskToNextWorker(t *testing.T) { // S1 S5
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
-		stop := w.patient("worker-1", 80*time.Second)
+		stop := w.slowWorker("worker-1", 80*time.Second)
 		w.slow("worker-1", 60*time.Second)
 		w.submit(customer)
 		call := w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
@@ -145,8 +143,8 @@ func TestWhatHasNotBegunIsTheNextWorkersAtOnce(t *testing.T) { // S1 S5
 		}
 		<-ended
 		w.until("the transition of the first", transitionOf("82f3"))
-		w.wantCount(0, "a lock that ended", expired)
-		w.wantCount(0, "a delivery that counted", again)
+		w.wantCount(0, "an expired lock", expired)
+		w.wantCount(0, "a redelivery", redelivered)
 		w.wantLedger("/customers", 2, 2)
 	})
 }

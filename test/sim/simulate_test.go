@@ -20,16 +20,16 @@ import (
 )
 
 var (
-	simulate = flag.Bool("simulate", false, "instead of tests: -seeds histories in several processes, with counts of all that they have shown")
-	seeds    = flag.Int("seeds", 0, "how many histories; by default a few")
+	simulate = flag.Bool("simulate", false, "instead of the tests, play -seeds histories in several processes and print their counts")
+	seeds    = flag.Int("seeds", 0, "number of histories; by default a few")
 	first    = flag.Uint64("first", 1, "the first seed")
-	stride   = flag.Uint64("stride", 1, "from each seed to the next")
+	stride   = flag.Uint64("stride", 1, "difference between consecutive seeds")
 	seed     = flag.Uint64("seed", 0, "play this seed until it fails")
-	tries    = flag.Int("tries", 30, "how often at most a seed is played again")
-	shorten  = flag.Int("shorten", 40, "how many times a history that failed is played again, to find what it does not need")
+	tries    = flag.Int("tries", 30, "maximum number of runs of one seed")
+	shorten  = flag.Int("shorten", 40, "maximum number of runs to shorten a failed history")
 	untilOne = flag.Bool("until", false, "stop at the first history that fails")
-	keepIn   = flag.String("keep", filepath.Join(os.TempDir(), "oneeffect-sim"), "where histories that failed are kept")
-	tallyIn  = flag.String("tally", "", "where the counts are written")
+	keepIn   = flag.String("keep", filepath.Join(os.TempDir(), "oneeffect-sim"), "directory for failed histories")
+	tallyIn  = flag.String("tally", "", "file for the counts")
 )
 
 // few is how many histories `make test` plays, under the race detector, where each costs
@@ -50,8 +50,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// simulation plays many histories in as many processes as there are processors: each
-// bubble runs one goroutine at a time for the most part.
+// simulation plays histories in one process per CPU, because a bubble mostly runs one goroutine at
+// a time.
 func simulation() int {
 	start := time.Now()
 	fmt.Printf("sim: playing from seed %d (again: make sim SEEDS=%d FIRST=%[1]d)\n", *first, max(*seeds, 1))
@@ -78,11 +78,11 @@ func simulation() int {
 
 func children(histories, processes int) (*tally, error) {
 	total := newTally()
-	folder, err := os.MkdirTemp("", "oneeffect-sim-")
+	dir, err := os.MkdirTemp("", "oneeffect-sim-")
 	if err != nil {
 		return total, err
 	}
-	defer os.RemoveAll(folder)
+	defer os.RemoveAll(dir)
 	self, err := os.Executable()
 	if err != nil {
 		return total, err
@@ -92,7 +92,7 @@ func children(histories, processes int) (*tally, error) {
 	var running sync.WaitGroup
 	for n := range processes {
 		running.Go(func() {
-			path := filepath.Join(folder, strconv.Itoa(n))
+			path := filepath.Join(dir, strconv.Itoa(n))
 			share := (histories - n + processes - 1) / processes
 			command := exec.CommandContext(context.Background(), self, "-test.run=^TestHistories$", "-test.timeout=2h",
 				"-first="+strconv.FormatUint(*first+uint64(n), 10), "-stride="+strconv.Itoa(processes), "-seeds="+strconv.Itoa(share),
@@ -109,9 +109,9 @@ func children(histories, processes int) (*tally, error) {
 	}
 	running.Wait()
 	for n := range processes {
-		part, err := readTally(filepath.Join(folder, strconv.Itoa(n)))
+		part, err := readTally(filepath.Join(dir, strconv.Itoa(n)))
 		if err != nil {
-			errs[n] = errors.Join(errs[n], fmt.Errorf("a process has come to no end: %w", err))
+			errs[n] = errors.Join(errs[n], fmt.Errorf("a process did not finish: %w", err))
 			continue
 		}
 		total.add(part)
@@ -119,13 +119,12 @@ func children(histories, processes int) (*tally, error) {
 	return total, errors.Join(errs...)
 }
 
-// Random histories of everything, with everything that can go wrong, and each
-// promise held against what was seen.
+// Plays random histories with every kind of fault, and checks every invariant against each.
 func TestHistories(t *testing.T) { // C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12 C13 C14 D1 W1 W2 W3 W4 W5 E1 E2 E3 E4 E5 E6 E7 E8 R1 R2 R3 R4 R5 R6 R8 P1 P2 P3 S4
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a history makes a hundred megabytes of garbage, and keeps little of it
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a history allocates about 100 MB and retains little
 	total := newTally()
 	start := time.Now()
 	shares := 1
@@ -152,7 +151,7 @@ func TestHistories(t *testing.T) { // C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12 C13
 func (total *tally) play(t *testing.T, share, shares int) {
 	for n := share; n < cmp.Or(*seeds, few); n += shares {
 		number := *first + uint64(n)**stride
-		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) { // by its name a history that panics is found again
+		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) { // the name identifies a history that panics
 			i := inspect(play(t, planOf(number)))
 			total.count(i)
 			if len(i.violations) > 0 {
@@ -165,11 +164,10 @@ func (total *tally) play(t *testing.T, share, shares int) {
 	}
 }
 
-// One seed, again and again until it fails: it fixes what is asked for and what goes
-// wrong, and not who comes first.
+// Repeats one seed until it fails. A seed fixes the requests and faults, but not the scheduling.
 func TestOneHistory(t *testing.T) {
 	if *seed == 0 {
-		t.Skip("give -seed, as a history that failed says")
+		t.Skip("requires -seed, which a failed history prints")
 	}
 	for n := range *tries {
 		i := inspect(play(t, planOf(*seed)))
@@ -180,8 +178,8 @@ func TestOneHistory(t *testing.T) {
 	t.Logf("seed %d has not failed in %d runs", *seed, *tries)
 }
 
-// report says what a history breaks, how to see it again and where it is kept, made
-// shorter if it can be.
+// report lists a history's violations, the command that repeats it, and the file with its shortened
+// form.
 func (i *inspection) report(t *testing.T) string {
 	var text strings.Builder
 	for n, v := range i.violations {
@@ -191,7 +189,7 @@ func (i *inspection) report(t *testing.T) string {
 		}
 		fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Promise, v.Seq, v.Text)
 	}
-	fmt.Fprintf(&text, "again: %s\n", i.h.plan.again())
+	fmt.Fprintf(&text, "again: %s\n", i.h.plan.repeatCommand())
 	shorter, runs := i.shortened(t)
 	path, err := shorter.keep(*keepIn)
 	fmt.Fprintf(&text, "history: %s %v\n", path, errOrNothing(err))
@@ -208,10 +206,10 @@ func errOrNothing(err error) string {
 	return ""
 }
 
-// shortened drops whatever the violation does not need, as far as the bound goes: a
-// piece is dropped when what is left breaks the same promise in one of two runs.
+// shortened removes steps that the violation does not need, in at most -shorten runs. Steps are
+// removed if the rest violates the same invariant in one of two runs.
 func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
-	promise := i.violations[0].Promise
+	invariant := i.violations[0].Promise
 	shorter = i
 	for size := len(i.h.plan.Steps) / 2; size > 0; size /= 2 {
 		for from := 0; from < len(shorter.h.plan.Steps); {
@@ -227,7 +225,7 @@ func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
 				}
 				runs++
 				next := candidate.run(t)
-				if broken = slices.ContainsFunc(next.violations, func(v violation) bool { return v.Promise == promise }); broken {
+				if broken = slices.ContainsFunc(next.violations, func(v violation) bool { return v.Promise == invariant }); broken {
 					shorter = next
 					break
 				}
@@ -240,7 +238,7 @@ func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
 	return shorter, runs
 }
 
-// without is a plan without those of its steps, from one on, that can be done without.
+// without returns the plan without the droppable steps among size steps, starting at from.
 func (p plan) without(from, size int) plan {
 	steps := slices.Clone(p.Steps[:from])
 	for n, s := range p.Steps[from:] {

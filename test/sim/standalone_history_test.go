@@ -57,7 +57,7 @@ type standaloneHistory struct {
 }
 
 func (h *standaloneHistory) play(t *testing.T) {
-	defer h.forgive()
+	defer h.tolerateSDKLeak()
 	synctest.Test(t, func(t *testing.T) {
 		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
 		h.w, h.keys = newStandaloneWorld(t), map[string]string{}
@@ -76,7 +76,7 @@ func (h *standaloneHistory) play(t *testing.T) {
 			h.round(round)
 		}
 		h.w.drain(h.source)
-		time.Sleep(brisk.replaySettle)
+		time.Sleep(fastPace.replaySettle)
 		h.check(t)
 	})
 }

@@ -64,7 +64,7 @@ const letterThenCustomer = `
 `
 
 func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) { // C15
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		for _, name := range []string{"servicebus.auth", "servicebus.token-expiry"} { // the clients' clock does not jump
 			if err := w.hub.Switch(name, true); err != nil {
 				t.Fatal(err)
@@ -113,7 +113,7 @@ func customerHandler(field string, attempts int) string {
 
 func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 	for _, rollback := range []bool{false, true} {
-		standaloneStory(t, func(t *testing.T, w *world) {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			stop := w.ordersWorker("worker-1", customerHandler("title", 1))
 			w.failCalls(http.StatusInternalServerError, 1)
 			w.produce(ordersQueue, foreign(standalone.FormatJSON, "create", "7"))
@@ -139,7 +139,7 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 }
 
 func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) { // C11
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		stop := w.ordersWorker("worker-1", customerHandler("title", 8))
 		w.failCalls(http.StatusInternalServerError, 1)
 		w.produce(ordersQueue, foreign(standalone.FormatJSON, "create", "7"))
@@ -159,7 +159,7 @@ func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) { // C11
 // call, and then one that no worker has received. inspect returns the two.
 func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world, inspect func(consumer string) []deadletter.Message)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorldAt(t, brisk, fixture.Options{}, func(c *brokeremulator.Config) {
+		w := newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
 			queue.Name, queue.TimeToLive, queue.DeadLetterExpired = "orders", 5*time.Minute, true
 			c.Namespace.Queues = append(c.Namespace.Queues, queue)
 		})

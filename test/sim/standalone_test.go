@@ -49,7 +49,7 @@ func (w *world) wantDead(entity string, want ...deadletter.Verdict) []deadletter
 
 func TestStandalone_CostsTwoWritesNoReadNoSend(t *testing.T) {
 	for format, key := range foreignFormats {
-		standaloneStory(t, func(t *testing.T, w *world) {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			w.standaloneWorker("worker-1", ordersQueue, "-format", format, "-key", key)
 			w.produce(ordersQueue, foreign(format, "customer.create", "warm-up"))
 			w.drain(ordersQueue)
@@ -74,7 +74,7 @@ func TestStandalone_CostsTwoWritesNoReadNoSend(t *testing.T) {
 }
 
 func TestStandalone_PublishesToAGivenEventsTopic(t *testing.T) {
-	standaloneStory(t, func(_ *testing.T, w *world) {
+	inStandaloneWorld(t, func(_ *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue, "-events-topic", message.TaskEvents)
 		w.produce(ordersQueue, plainOrder("7"))
 		w.until("the event", onBroker("enqueued", subscription, standalone.ClaimID("orders", "customer.create", "7")+"/completed"))
@@ -82,7 +82,7 @@ func TestStandalone_PublishesToAGivenEventsTopic(t *testing.T) {
 }
 
 func TestStandalone_ConsumersAndTypesDoNotSuppressEachOther(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", shipping, "-type=customer.create")
 		w.standaloneWorker("worker-2", billing, "-type=customer.create")
 		const key = "a/b #ü😀"
@@ -103,7 +103,7 @@ func TestStandalone_ConsumersAndTypesDoNotSuppressEachOther(t *testing.T) {
 }
 
 func TestStandalone_UnreadableMessageStaysIntact(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue, "-slots=1")
 		var sent []*azservicebus.Message
 		for _, body := range []string{"\x00\xff", "", `{"for":null}`} {
@@ -125,7 +125,7 @@ func TestStandalone_UnreadableMessageStaysIntact(t *testing.T) {
 
 func TestStandalone_RetryCarriesTheOriginal(t *testing.T) {
 	for _, s := range []standalone.Source{ordersQueue, shipping} {
-		standaloneStory(t, func(t *testing.T, w *world) {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			w.standaloneWorker("worker-1", s, "-key=.messageId + .properties.tenant + .correlationId + .sessionId")
 			w.failCalls(http.StatusInternalServerError, 8)
 			m, sent := plainOrder("7"), time.Now()
@@ -150,7 +150,7 @@ func TestStandalone_RetryCarriesTheOriginal(t *testing.T) {
 
 func TestStandalone_RetriesInPlace(t *testing.T) {
 	for name, s := range map[string]standalone.Source{"no retry queue": billing, "no send rights": ordersQueue} {
-		standaloneStory(t, func(_ *testing.T, w *world) {
+		inStandaloneWorld(t, func(_ *testing.T, w *world) {
 			w.standaloneWorker("worker-1", s)
 			if s == ordersQueue {
 				w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Client: "worker-1"}, Do: "answer", Condition: "amqp:unauthorized-access"})
@@ -167,7 +167,7 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 
 func TestStandalone_SessionOrderSurvivesRetries(t *testing.T) {
 	for _, s := range []standalone.Source{sessionQueue, sessionsOfTopic} {
-		standaloneStory(t, func(t *testing.T, w *world) {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			w.standaloneWorker("worker-1", s)
 			w.standaloneWorker("worker-2", s)
 			w.throttleCall()
@@ -191,7 +191,7 @@ func TestStandalone_SessionOrderSurvivesRetries(t *testing.T) {
 }
 
 func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		_, stop := w.standaloneWorker("worker-1", ordersQueue)
 		w.failCalls(http.StatusInternalServerError, 1)
 		m := foreign(standalone.FormatJSON, "letter.print", "7")
@@ -221,7 +221,7 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 }
 
 func TestStandalone_ReplayUnderANewKey(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue)
 		w.failCalls(http.StatusBadRequest, 1)
 		w.produce(ordersQueue, plainOrder("7"))
@@ -239,7 +239,7 @@ func TestStandalone_ReplayUnderANewKey(t *testing.T) {
 }
 
 func TestStandalone_LateDuplicateIsAsOldAsItsClaim(t *testing.T) {
-	standaloneStory(t, func(t *testing.T, w *world) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		_, stop := w.standaloneWorker("worker-1", ordersQueue)
 		w.failCalls(http.StatusBadRequest, 1)
 		w.produce(ordersQueue, foreign(standalone.FormatJSON, "letter.print", "7"))
@@ -256,7 +256,7 @@ func TestStandalone_LateDuplicateIsAsOldAsItsClaim(t *testing.T) {
 
 func TestStandalone_NamesWhatIsMissing(t *testing.T) {
 	for flag, s := range map[string]standalone.Source{"-queue": ordersQueue, "-topic": billing, "-subscription": billing, "-retry-queue": shipping, "-claims-container": ordersQueue} {
-		standaloneStory(t, func(t *testing.T, w *world) {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			var log bytes.Buffer
 			w.loggers = func(string) *slog.Logger {
 				return slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))

@@ -32,7 +32,7 @@ var (
 
 // newStandaloneWorld adds those entities, with one-minute locks.
 func newStandaloneWorld(t *testing.T) *world {
-	return newWorldAt(t, brisk, fixture.Options{}, func(c *brokeremulator.Config) {
+	return newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
 		c.Namespace.Queues = append(c.Namespace.Queues, []engine.QueueConfig{
 			{Name: "orders", DetectDuplicates: true}, {Name: "ordered", RequiresSession: true}, {Name: "shipping-retry"},
 		}...)
@@ -43,7 +43,7 @@ func newStandaloneWorld(t *testing.T) *world {
 	})
 }
 
-func standaloneStory(t *testing.T, test func(t *testing.T, w *world)) {
+func inStandaloneWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newStandaloneWorld(t)
 		test(t, w)

@@ -69,7 +69,7 @@ func (t *tally) count(i *inspection) {
 	}
 	sum(t.Faults, i.h.faults)
 	sum(t.Promises, i.held)
-	for _, s := range i.h.said {
+	for _, s := range i.h.logLines {
 		if v := s.verdict(); v != "" {
 			t.Verdicts[v]++
 		}
@@ -77,7 +77,7 @@ func (t *tally) count(i *inspection) {
 }
 
 // verdict is what a line of a log says of a delivery, if it is about one.
-func (s said) verdict() (v string) {
+func (s logLine) verdict() (v string) {
 	role, _, _ := strings.Cut(s.process, "-")
 	switch s.record.Message {
 	case "reconciled":

@@ -9,10 +9,10 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-// One trace from the request over dispatch, a delivery that is lost with its
-// worker, the redelivery and its call to the transition.
-func TestOneTraceGoesThroughTheWholeStory(t *testing.T) {
-	story(t, func(t *testing.T, w *world) {
+// One trace covers the request, the dispatch, a delivery that is lost with its worker, the
+// redelivery, its call and the transition.
+func TestTrace_SpansCrashAndRedelivery(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
 		recorder := tracetest.NewSpanRecorder()
 		w.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 		ctx, request := w.traces.Tracer("sim").Start(t.Context(), "POST /v1/executions")

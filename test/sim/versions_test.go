@@ -44,7 +44,7 @@ func (pl *player) rollOut() {
 			stop := r.stop
 			pl.h.gone[r.id] = true
 			r.handlers = []string{redeployed, simHandlers}[round%2]
-			pl.begin(r)
+			pl.startNext(r)
 			pl.mu.Unlock()
 			stop()
 		}

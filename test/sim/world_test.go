@@ -43,8 +43,8 @@ type pace struct {
 	replaySettle                  time.Duration // 0: a replay never waits
 }
 
-// diagram is the pace of the scripted tests.
-var diagram = pace{
+// diagramPace is the pace of the scripted tests.
+var diagramPace = pace{
 	lock: lock, lease: lease, publish: 30 * time.Second, grace: 80 * time.Second,
 	reconcileAge: reconcileAge, reconcilePeriod: reconcilePeriod, relayAge: 30 * time.Second, relayPeriod: 30 * time.Second,
 }
@@ -112,7 +112,7 @@ type world struct {
 
 // newWorld starts the emulators with the product's entities, at the pace of the diagram.
 func newWorld(t *testing.T, change ...func(*brokeremulator.Config)) *world {
-	return newWorldAt(t, diagram, fixture.Options{Cosmos: cosmosemulator.Options{Partitions: 4}}, change...)
+	return newWorldAt(t, diagramPace, fixture.Options{Cosmos: cosmosemulator.Options{Partitions: 4}}, change...)
 }
 
 func newWorldAt(t *testing.T, p pace, o fixture.Options, change ...func(*brokeremulator.Config)) *world {

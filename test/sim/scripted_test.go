@@ -17,11 +17,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// story runs a test in a bubble, in a world of its own.
-func story(t *testing.T, tell func(t *testing.T, w *world)) {
+// inWorld runs a scripted test in virtual time.
+func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		tell(t, w)
+		test(t, w)
 	})
 }
 
@@ -37,17 +37,17 @@ func (w *world) submitIn(ctx context.Context, body string) *http.Response {
 	w.api.Handler().ServeHTTP(recorder, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/executions", strings.NewReader(body)))
 	response := recorder.Result()
 	if response.StatusCode != http.StatusCreated {
-		answer, _ := io.ReadAll(response.Body)
-		w.t.Fatalf("POST /v1/executions: %s %s", response.Status, answer)
+		text, _ := io.ReadAll(response.Body)
+		w.t.Fatalf("POST /v1/executions: %s %s", response.Status, text)
 	}
 	return response
 }
 
 const customer = `{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`
 
-// The diagram with its own numbers.
-func TestTheClaimPassesOnWhenItsOwnerDiesBeforeRecordingTheResult(t *testing.T) { // C1 C3 C6 E1
-	story(t, func(t *testing.T, w *world) {
+// The sequence diagram, with its timing.
+func TestTakeover_AfterCrashBeforeResultIsRecorded(t *testing.T) { // C1 C3 C6 E1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
@@ -59,12 +59,12 @@ func TestTheClaimPassesOnWhenItsOwnerDiesBeforeRecordingTheResult(t *testing.T) 
 		w.until("the transition", transitionOf("82f3"))
 
 		if took := time.Since(died); took < lock-time.Minute || took > lock+20*time.Second {
-			t.Errorf("worker 2 ended it after %v, want about the lock's %v", took, lock)
+			t.Errorf("worker 2 finished after %v, want about the lock duration, %v", took, lock)
 		}
 		w.until("the redelivery", func(e control.Event) bool {
 			return by("worker-2", onBroker("delivered", message.Tasks, "82f3"))(e) && e.Delivery == 2
 		})
-		w.wantLedger("/customers", 2, 1) // asked twice with one key, done once
+		w.wantLedger("/customers", 2, 1) // two calls with one key
 		c := w.claim("82f3")
 		if c.Status != claim.StatusCompleted || c.Fence != 2 || !strings.HasPrefix(c.Owner, "worker-2/") || len(c.Attempts) != 2 {
 			t.Errorf("claim: %s, fence %d, owner %s, %d attempts", c.Status, c.Fence, c.Owner, len(c.Attempts))
@@ -76,10 +76,9 @@ func TestTheClaimPassesOnWhenItsOwnerDiesBeforeRecordingTheResult(t *testing.T) 
 	})
 }
 
-// A zombie: its completion was on the way when it was cut off, and arrives after
-// another has taken over.
-func TestAZombiesWriteFailsAndAnnouncesNothing(t *testing.T) { // C4 C9
-	story(t, func(t *testing.T, w *world) {
+// The first worker's completion is in flight when it is cut off, and arrives after the takeover.
+func TestTakeover_RejectsLateWriteOfOldOwner(t *testing.T) { // C4 C9
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.Arm(control.Rule{Name: "late-completion", Match: completionOf("worker-1"), Do: "hold", Late: true, Times: 1})
@@ -92,11 +91,11 @@ func TestAZombiesWriteFailsAndAnnouncesNothing(t *testing.T) { // C4 C9
 
 		w.Release("late-completion", "go")
 
-		w.until("the late write is refused", func(e control.Event) bool {
+		w.until("the late write is rejected", func(e control.Event) bool {
 			return request("worker-1", "claims", "replace", http.StatusPreconditionFailed)(e) && e.BodyStatus == "COMPLETED"
 		})
 		w.hub.Rejoin("worker-1")
-		time.Sleep(10 * time.Minute) // whatever it still wants to do
+		time.Sleep(10 * time.Minute) // time for any further work by worker 1
 		synctest.Wait()
 
 		after := w.claim("82f3")
@@ -109,9 +108,9 @@ func TestAZombiesWriteFailsAndAnnouncesNothing(t *testing.T) { // C4 C9
 	})
 }
 
-// A copy beside an unsettled original: the same task in two messages at once.
-func TestADuplicateWaitsWhileTheLeaseStands(t *testing.T) { // C1 W3
-	story(t, func(t *testing.T, w *world) {
+// Two messages carry the same task at once.
+func TestDuplicate_IsDeferredWhileLeaseIsHeld(t *testing.T) { // C1 W3
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.Arm(control.Rule{Name: "slow-call", Match: control.Match{Service: "downstream", Client: "worker-1"}, When: "after", Do: "delay", Delay: control.Duration(15 * time.Second), Times: 1})
@@ -122,42 +121,42 @@ func TestADuplicateWaitsWhileTheLeaseStands(t *testing.T) { // C1 W3
 		task, err := w.taskOf("82f3").Message(message.CopyMessageID("82f3", "another"), time.Now())
 		w.send(message.Tasks, task, err)
 		delivered := w.after(call.Seq, "the duplicate is delivered", func(e control.Event) bool { return e.Kind == "delivered" && e.Key == task.ID })
-		w.after(delivered.Seq, "the duplicate is put off", func(e control.Event) bool {
+		w.after(delivered.Seq, "the duplicate is deferred", func(e control.Event) bool {
 			return e.Kind == "scheduled" && e.Entity == message.Tasks && e.CorrelationID == "82f3"
 		})
 		w.until("the duplicate is settled", func(e control.Event) bool {
 			return e.Kind == "settled" && e.Key == task.ID && e.Disposition == "completed"
 		})
 		w.until("the transition", transitionOf("82f3"))
-		w.wantLedger("/customers", 1, 1) // the duplicate has called nobody
+		w.wantLedger("/customers", 1, 1) // the duplicate made no call
 
-		time.Sleep(15 * time.Minute) // the copy comes, finds COMPLETED and announces it again
+		time.Sleep(15 * time.Minute) // the retry message finds the claim COMPLETED and publishes the event again
 		synctest.Wait()
 		w.wantLedger("/customers", 1, 1)
 		w.wantCount(1, "a transition", transitionOf("82f3"))
-		w.wantCount(0, "a delivery that counted", again)
+		w.wantCount(0, "a redelivery", redelivered)
 		w.wantCompleted("82f3")
 	})
 }
 
-// taskOf is the task of an execution as the orchestrator sends it.
+// taskOf returns the task that the orchestrator sends for an execution.
 func (w *world) taskOf(id string) message.Task {
 	s := w.execution(id)
 	return s.Execution.Task(s.Execution.Run, s.ETag)
 }
 
-func TestASecondCompletionIsANoOpAndItsMessageIsSettled(t *testing.T) { // E1
-	story(t, func(t *testing.T, w *world) {
+func TestCompletion_SecondEventIsSettledWithoutWrite(t *testing.T) { // E1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
-		ticket := w.submit(customer).Header.Get("ETag")
+		etag := w.submit(customer).Header.Get("ETag")
 		first := w.until("the transition", transitionOf("82f3"))
 		w.after(first.Seq, "the first completion is settled", onBroker("settled", subscription, "82f3/completed"))
 		before := w.execution("82f3")
 
 		c := w.claim("82f3")
 		m, err := message.Completed{
-			ExecutionID: c.ID, Run: c.Run, Fence: c.Fence, ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest, ExecutionETag: ticket,
+			ExecutionID: c.ID, Run: c.Run, Fence: c.Fence, ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest, ExecutionETag: etag,
 		}.Message(time.Now())
 		seq := w.hub.Last()
 		w.send(message.TaskEvents, m, err)
@@ -174,8 +173,8 @@ func TestASecondCompletionIsANoOpAndItsMessageIsSettled(t *testing.T) { // E1
 }
 
 // The note under the diagram.
-func TestATaskWithoutAKeyFailsOnceAndIsDeadLettered(t *testing.T) { // D1 W1
-	story(t, func(t *testing.T, w *world) {
+func TestNonIdempotent_FailureIsDeadLetteredAfterOneCall(t *testing.T) { // D1 W1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.submit(`{"executionId":"82f4","type":"letter.print","payload":{"to":"Ada","fail":500}}`)
@@ -183,7 +182,7 @@ func TestATaskWithoutAKeyFailsOnceAndIsDeadLettered(t *testing.T) { // D1 W1
 		if dead.Reason != claim.OutcomeUnknown {
 			t.Errorf("dead-lettered for %q, want %s", dead.Reason, claim.OutcomeUnknown)
 		}
-		started := w.until("the claim says that the call starts", request("worker-1", "claims", "replace", http.StatusOK))
+		started := w.until("callStarted is saved", request("worker-1", "claims", "replace", http.StatusOK))
 		call := w.until("the call", func(e control.Event) bool { return e.Kind == "call" && e.Path == "/letters" })
 		failed := w.until("the claim is FAILED", func(e control.Event) bool {
 			return request("worker-1", "claims", "replace", http.StatusOK)(e) && e.BodyStatus == "FAILED"
@@ -201,8 +200,8 @@ func TestATaskWithoutAKeyFailsOnceAndIsDeadLettered(t *testing.T) { // D1 W1
 	})
 }
 
-func TestATaskWithoutAKeyThatSucceedsIsDoneOnce(t *testing.T) { // W1
-	story(t, func(t *testing.T, w *world) {
+func TestNonIdempotent_SuccessHasOneEffect(t *testing.T) { // W1
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.submit(`{"executionId":"82f4","type":"letter.print","payload":{"to":"Ada"}}`)
@@ -212,15 +211,15 @@ func TestATaskWithoutAKeyThatSucceedsIsDoneOnce(t *testing.T) { // W1
 	})
 }
 
-// Several tasks, keyed and keyless, that end together: each has its effect once,
-// and the whole ends once.
-func TestAnOrchestrationEndsWithItsTasks(t *testing.T) { // E1 E6
-	story(t, func(t *testing.T, w *world) {
+// Idempotent and non-idempotent children finish together. Each has one effect, and the parent
+// completes once.
+func TestFanOut_ParentCompletesWithItsChildren(t *testing.T) { // E1 E6
+	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.worker("worker-2")
 		w.submit(`{"executionId":"82f3","tasks":[{"type":"customer.create","payload":{"name":"Ada"}},{"type":"letter.print"},{"type":"customer.create","payload":{"name":"Bob"}}]}`)
-		w.until("the end of all", func(e control.Event) bool {
+		w.until("the parent completes", func(e control.Event) bool {
 			return e.Operation == "patch" && e.Key == "82f3" && e.BodyStatus == string(execution.Completed) && e.Status < 300
 		})
 		w.wantLedger("/customers", 2, 2)

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// until waits for an event that has happened or is still to come.
+// until returns the first matching event, waiting for it if necessary.
 func (w *world) until(what string, match func(control.Event) bool) control.Event {
 	w.t.Helper()
 	return w.after(0, what, match)
@@ -28,7 +28,7 @@ func (w *world) after(seq uint64, what string, match func(control.Event) bool) c
 	return e
 }
 
-// count is how many events match so far.
+// count returns the number of matching events so far.
 func (w *world) count(match func(control.Event) bool) int {
 	n := 0
 	for _, e := range w.hub.Events(0) {
@@ -46,7 +46,7 @@ func (w *world) wantCount(want int, what string, match func(control.Event) bool)
 	}
 }
 
-// wantLedger holds the calls and effects of one path against the downstream's ledger.
+// wantLedger checks the downstream's calls and effects for one path.
 func (w *world) wantLedger(path string, calls, effects int) {
 	w.t.Helper()
 	gotCalls, gotEffects := 0, 0
@@ -78,7 +78,7 @@ func (w *world) execution(id string) execution.Stored {
 	return s
 }
 
-// What the stories look for in the event log.
+// request matches a Cosmos DB request in the event log.
 func request(client, entity, operation string, status int) func(control.Event) bool {
 	return func(e control.Event) bool {
 		return e.Service == "cosmos" && e.Kind == "request" && e.Client == client && e.Entity == entity && e.Operation == operation && e.Status == status
@@ -105,12 +105,12 @@ func reached(rule string) func(control.Event) bool {
 	return func(e control.Event) bool { return e.Kind == "rule-reached" && e.Rule == rule }
 }
 
-// completionOf is the write that would complete a claim of one worker.
+// completionOf matches the write with which a worker completes a claim.
 func completionOf(client string) control.Match {
 	return control.Match{Service: "cosmos", Operation: "replace", Entity: "claims", Client: client, Body: map[string]any{"/status": "COMPLETED"}}
 }
 
-// wantCompleted holds the end of the story: one transition, no more.
+// wantCompleted checks that an execution became COMPLETED exactly once.
 func (w *world) wantCompleted(id string) {
 	w.t.Helper()
 	s := w.execution(id).Execution

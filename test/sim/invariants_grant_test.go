@@ -152,7 +152,7 @@ func (i *inspection) clockJumped(e *control.Event) {
 
 // Who was granted a claim, has seen so and does nothing breaks C9. If a write was given up
 // before the grant landed, it may be that one's, and nothing is said.
-func TestAGrantThatLandsAfterItWasGivenUpIsNobodys(t *testing.T) { // C9
+func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) { // C9
 	for _, givenUp := range []bool{false, true} {
 		i := inspect(&history{witness: &witness{}})
 		event := control.Event{Service: "cosmos", Entity: "claims", Client: "worker-1", Key: "82f3"}

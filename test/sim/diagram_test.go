@@ -18,24 +18,23 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-// looked is what the orchestrator answers to somebody who looks.
-func (w *world) looked(handler http.Handler, path, accept string) string {
+// get returns the body of a successful GET request.
+func (w *world) get(handler http.Handler, path, accept string) string {
 	w.t.Helper()
 	r := httptest.NewRequestWithContext(w.t.Context(), http.MethodGet, path, nil)
 	r.Header.Set("Accept", accept)
-	answer := httptest.NewRecorder()
-	handler.ServeHTTP(answer, r)
-	if answer.Code != http.StatusOK {
-		w.t.Fatalf("GET %s: %d %s", path, answer.Code, answer.Body)
+	response := httptest.NewRecorder()
+	handler.ServeHTTP(response, r)
+	if response.Code != http.StatusOK {
+		w.t.Fatalf("GET %s: %d %s", path, response.Code, response.Body)
 	}
-	return answer.Body.String()
+	return response.Body.String()
 }
 
-// diverted is a run in which everything happens that a picture has a mark for: a worker
-// dies before it has written its result, the lock of its message expires, the next one
-// finds the lease still standing, takes over, and shuts the first one's writes out; at
-// the end the task comes once more.
-func diverted(w *world) *tracetest.SpanRecorder {
+// runWithTakeover causes everything that a diagram can mark. A worker dies before it records its
+// result, and its message lock expires. The next worker finds the lease still valid, takes over
+// later and fences the first. Finally, the task is delivered once more.
+func runWithTakeover(w *world) *tracetest.SpanRecorder {
 	recorder := tracetest.NewSpanRecorder()
 	w.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
 	w.orchestrator()
@@ -56,25 +55,24 @@ func diverted(w *world) *tracetest.SpanRecorder {
 	return recorder
 }
 
-// drawn is the picture of 82f3 by what the API tells of it.
-func (w *world) drawn() picture.Diagram {
+// diagram draws execution 82f3 from the API's timeline.
+func (w *world) diagram() picture.Diagram {
 	w.t.Helper()
 	var line picture.Timeline
-	if err := json.Unmarshal([]byte(w.looked(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
+	if err := json.Unmarshal([]byte(w.get(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
 		w.t.Fatal(err)
 	}
 	return picture.Of(line)
 }
 
-// What stands in the store after such a run, and in the memory of the orchestrator that
-// saw it, is enough for all of it to be seen, as SVG and as text (G1).
-func TestEverythingThatWentWrongIsInThePictureOfARun(t *testing.T) {
-	story(t, func(t *testing.T, w *world) {
-		diverted(w)
-		drawn := w.drawn()
+// Cosmos DB and the orchestrator's memory hold enough to show every fault, as SVG and as text (G1).
+func TestDiagram_ShowsEveryFault(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		runWithTakeover(w)
+		drawn := w.diagram()
 		svg := picture.SVG(drawn)
 		wide, narrow := picture.Text(drawn, 0), picture.Text(drawn, 40)
-		for name, mark := range map[string]struct{ svg, says, text string }{
+		for name, mark := range map[string]struct{ svg, label, text string }{
 			"crash":       {`mark-crash"`, "stopped before recording a result", "[crash, inferred]"},
 			"lock expiry": {`mark-expired"`, "lock expired · redeliver 82f3", "[expired]"},
 			"busy":        {`mark-busy"`, "busy: the lease was held for another ", "nothing ran"},
@@ -82,11 +80,11 @@ func TestEverythingThatWentWrongIsInThePictureOfARun(t *testing.T) {
 			"duplicate":   {`mark-duplicate"`, "already COMPLETED", "[duplicate]"},
 			"no-op":       {`mark-duplicate"`, "no-op, message settled", "no-op"},
 		} {
-			if !strings.Contains(svg, mark.svg) || !strings.Contains(svg, mark.says) {
+			if !strings.Contains(svg, mark.svg) || !strings.Contains(svg, mark.label) {
 				t.Errorf("%s: not in the SVG", name)
 			}
 			for _, text := range []string{wide, narrow} {
-				if !strings.Contains(text, mark.says) || !strings.Contains(text, mark.text) {
+				if !strings.Contains(text, mark.label) || !strings.Contains(text, mark.text) {
 					t.Errorf("%s: not in the text", name)
 				}
 			}
@@ -97,9 +95,9 @@ func TestEverythingThatWentWrongIsInThePictureOfARun(t *testing.T) {
 	})
 }
 
-// shutOut is a run in which the first owner lives on: none of its writes reaches the
-// store until another worker has taken over and completed the task.
-func shutOut(w *world) {
+// runWithFencedOwner keeps the first owner alive, but drops its writes until another worker has
+// taken over and completed the task.
+func runWithFencedOwner(w *world) {
 	w.orchestrator()
 	w.workerWith("worker-1", handlers, 1, w.pace.grace)
 	w.Arm(control.Rule{Name: "slow", Match: control.Match{Service: "downstream"}, When: "after", Do: "delay", Delay: control.Duration(20 * time.Second), Times: 1})
@@ -117,23 +115,23 @@ func shutOut(w *world) {
 	synctest.Wait()
 }
 
-// A worker whose write was refused says so with the event that it publishes anyway, so
-// that the picture need not infer it; no write is made for that (C4).
-func TestAWriteThatWasRefusedIsInThePictureOfARun(t *testing.T) {
-	story(t, func(t *testing.T, w *world) {
-		shutOut(w)
-		text := picture.Text(w.drawn(), 40)
+// A worker reports a rejected write in the event that it publishes anyway, so the diagram need not
+// infer it and no extra write is needed (C4).
+func TestDiagram_ShowsRejectedWrite(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		runWithFencedOwner(w)
+		text := picture.Text(w.diagram(), 40)
 		for _, want := range []string{
 			"worker-1: recorded no result before its lease expired [expired]", "worker-1 → Idempotency store: write under fence 1 → rejected: claim taken over [fenced]",
 			"worker-1 → Service Bus: TaskCompleted again · complete message [duplicate]", "Cosmos DB → Orchestrator: already COMPLETED → no-op, message settled [duplicate]",
 		} {
 			if !strings.Contains(text, want) {
-				t.Errorf("not in the picture: %s", want)
+				t.Errorf("not in the diagram: %s", want)
 			}
 		}
 		for _, wrong := range []string{"what fence 1 writes now", "stopped before"} {
 			if strings.Contains(text, wrong) {
-				t.Errorf("inferred, although it is known better: %s", wrong)
+				t.Errorf("inferred, although the worker reported it: %s", wrong)
 			}
 		}
 		if t.Failed() {
@@ -142,11 +140,10 @@ func TestAWriteThatWasRefusedIsInThePictureOfARun(t *testing.T) {
 	})
 }
 
-// The trace that page and command line name is the one that the request began, and that
-// the deliveries went on with.
-func TestTheTraceThatIsShownIsTheOneThatTelemetryHas(t *testing.T) {
-	story(t, func(t *testing.T, w *world) {
-		recorder := diverted(w)
+// The dashboard and taskctl show the trace that the request started and the deliveries continued.
+func TestDiagram_ShowsTraceOfTheRequest(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		recorder := runWithTakeover(w)
 		traces := map[string]map[string]bool{} // of spans, by name
 		for _, s := range recorder.Ended() {
 			if traces[s.Name()] == nil {
@@ -164,17 +161,17 @@ func TestTheTraceThatIsShownIsTheOneThatTelemetryHas(t *testing.T) {
 			}
 		}
 		if c := w.claim("82f3"); len(c.Attempts) != 2 || !strings.Contains(c.Attempts[0].Trace, id) || !strings.Contains(c.Attempts[1].Trace, id) {
-			t.Errorf("the grants: %+v, want both in trace %s", c.Attempts, id)
+			t.Errorf("attempts: %+v, want both in trace %s", c.Attempts, id)
 		}
 		shown, err := dashboard.New(dashboard.Options{API: w.api.Handler(), MaxSubscribers: 1, Log: w.log("page")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if text := w.looked(shown.Handler(), "/executions/82f3", "text/html"); !strings.Contains(text, "<dt>Trace id</dt><dd><code>"+id+"</code>") {
-			t.Errorf("the page does not show trace %s:\n%s", id, text)
+		if text := w.get(shown.Handler(), "/executions/82f3", "text/html"); !strings.Contains(text, "<dt>Trace id</dt><dd><code>"+id+"</code>") {
+			t.Errorf("the dashboard does not show trace %s:\n%s", id, text)
 		}
 		var line picture.Timeline
-		if err := json.Unmarshal([]byte(w.looked(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
+		if err := json.Unmarshal([]byte(w.get(w.api.Handler(), "/v1/executions/82f3/timeline", "application/json")), &line); err != nil {
 			t.Fatal(err)
 		}
 		if text := picture.Text(picture.Of(line), 0); !strings.Contains(text, "\ntrace "+id+"\n") {

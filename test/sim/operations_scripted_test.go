@@ -26,7 +26,7 @@ func (w *world) operate(path, body, want string) {
 }
 
 func TestSchedule_OutlastsRetentionAndCanBeCancelled(t *testing.T) { // O7
-	story(t, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		const delay = 100 * 24 * time.Hour // longer than claims and executions are retained
 		stop := w.orchestratorAs("orchestrator", true)
 		for _, id := range []string{"kept", "cancelled"} {
@@ -46,7 +46,7 @@ func TestSchedule_OutlastsRetentionAndCanBeCancelled(t *testing.T) { // O7
 }
 
 func TestIncident_PauseRepairReplayDiscard(t *testing.T) { // O6
-	story(t, func(t *testing.T, w *world) {
+	inWorld(t, func(t *testing.T, w *world) {
 		pauses := func(c *workersvc.Config) { c.PausePoll = admission.DefaultPoll }
 		w.orchestrator()
 		stop := w.workerWith("worker-1", handlers, 4, w.pace.grace, pauses)
