@@ -19,16 +19,16 @@ const (
 )
 
 // addAcceptors starts more acceptors, up to one per slot.
-func (p *pump) addAcceptors(ctx, work context.Context) {
+func (r *receiveLoop) addAcceptors(ctx, work context.Context) {
 	for ctx.Err() == nil {
 		select {
-		case p.acceptors <- struct{}{}:
-			p.deliveries.Go(func() {
-				defer func() { <-p.acceptors }()
-				if err := p.acceptAll(ctx, work); err != nil {
+		case r.acceptors <- struct{}{}:
+			r.deliveries.Go(func() {
+				defer func() { <-r.acceptors }()
+				if err := r.acceptAll(ctx, work); err != nil {
 					// The receive loop reports outages. This may only be a connection limit.
-					p.Log.LogAttrs(ctx, slog.LevelDebug, "additional session acceptor stopped", slog.Any("err", err))
-					_ = message.Pause(ctx, longestPause)
+					r.Log.LogAttrs(ctx, slog.LevelDebug, "additional session acceptor stopped", slog.Any("err", err))
+					_ = message.Pause(ctx, reconnect.Max)
 				}
 			})
 		default:
@@ -38,28 +38,24 @@ func (p *pump) addAcceptors(ctx, work context.Context) {
 }
 
 // acceptAll accepts sessions on a connection of its own until none is queued.
-func (p *pump) acceptAll(ctx, work context.Context) error {
-	sdk, err := p.Client.connect()
+func (r *receiveLoop) acceptAll(ctx, work context.Context) error {
+	sdk, err := r.Client.connect()
 	if err != nil {
 		return err
 	}
+	defer closeWithin(ctx, r.SettleTimeout, sdk)
 	var sessions sync.WaitGroup
-	defer func() {
-		sessions.Wait()
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.SettleTimeout)
-		defer cancel()
-		_ = sdk.Close(ctx) // the broker notices a lost connection
-	}()
-	for p.reserve(ctx, 1) == 1 {
-		s, err := p.accept(ctx, sdk)
+	defer sessions.Wait()
+	for r.reserve(ctx, 1) == 1 {
+		s, err := r.accept(ctx, sdk)
 		if err != nil {
-			p.slots.Free(1)
+			r.slots.Free(1)
 			if errors.Is(err, errNoSession) {
 				return nil
 			}
 			return err
 		}
-		sessions.Go(func() { p.workOn(ctx, work, s) })
+		sessions.Go(func() { r.runSession(ctx, work, s) })
 	}
 	return nil
 }

@@ -24,21 +24,21 @@ func (a *Attachment) Check(context.Context) error {
 	return errNotAttached
 }
 
-func (p *pump) setAttachment(err error) {
-	p.attached.Store(err == nil)
-	if p.Attachment != nil {
-		p.Attachment.state.Store(&err)
+func (r *receiveLoop) setAttachment(err error) {
+	r.attached.Store(err == nil)
+	if r.Attachment != nil {
+		r.Attachment.state.Store(&err)
 	}
 }
 
-// detached describes a receive failure without the SDK's text, since probes are not
+// detachedError describes a receive failure without the SDK's text, since probes are not
 // authenticated.
-func (p *pump) detached(err error, remedy string) error {
+func (r *receiveLoop) detachedError(err error, remedy string) error {
 	switch {
 	case errors.Is(err, message.ErrNotFound):
-		return fmt.Errorf("not receiving: Service Bus entity %s %w: %s", p.entity, message.ErrNotFound, remedy)
+		return fmt.Errorf("not receiving: Service Bus entity %s %w: %s", r.entity, message.ErrNotFound, remedy)
 	case remedy == noRemedy:
-		return fmt.Errorf("not receiving from %s: Service Bus is unreachable or busy", p.entity)
+		return fmt.Errorf("not receiving from %s: Service Bus is unreachable or busy", r.entity)
 	}
-	return fmt.Errorf("not receiving from Service Bus entity %s: %s", p.entity, remedy)
+	return fmt.Errorf("not receiving from Service Bus entity %s: %s", r.entity, remedy)
 }

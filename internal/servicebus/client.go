@@ -1,42 +1,3 @@
-// Package servicebus is the adapter to Azure Service Bus. Nothing else in the
-// product knows the SDK, and nothing of it leaves this package.
-//
-//	message.Message ──Sender──▶ queue or topic
-//	queue or subscription ──Receiver──▶ handler ──message.Settlement──▶ broker
-//
-//	S1   A message is requested only when a handler slot is free. One that arrives
-//	     between two receives is released without increasing its delivery count. A
-//	     waiting message frees its slot. So does one whose work is recorded, for at most
-//	     as many messages as there are slots.
-//	S2   A lock is renewed from the time of receipt, by the monotonic clock. Losing it
-//	     does not interrupt the handler: the redelivery finds the recorded outcome.
-//	S3   Lock renewal stops before a message is settled. Settlement continues after the
-//	     work is cancelled, and has a timeout. A failure is counted and logged, and
-//	     redelivery repairs it.
-//	S4   A scheduled retry message is sent before the original is completed, so a crash
-//	     in between leaves two messages, never none. It uses no delivery count, and is
-//	     not created if the lock has expired. It carries the number of consecutive
-//	     failures, for backoff. If it cannot be sent, the message is retried in place. It
-//	     is never sent to a topic.
-//	S5   Run returns once its context is cancelled and everything it started has stopped.
-//	     Handlers are cancelled, with ErrStopping, only after the grace period. A message
-//	     in transit at that moment is returned, not left locked.
-//	S6   Run continues after any broker error: it backs off, logs the remedy and retries.
-//	S7  The trace context travels as traceparent, tracestate and Diagnostic-Id.
-//	    It is read from traceparent, else from Diagnostic-Id.
-//	S8   A receiver logs one warning, with the remedy, when it cannot receive, and one
-//	     line when it recovers. It recovers within a minute of the broker, without a
-//	     restart. An unresponsive link is replaced within Silence; messages sent on it
-//	     are redelivered when their locks expire.
-//	S9   Throttling, reported by the broker or through Throttle, halves the concurrency.
-//	     It recovers when the throttling stops.
-//	S10  Each delivery has a span that is a child of the sender's span and linked to it.
-//	     Sends, settlements and scheduled retries have their own spans. With telemetry
-//	     off, no telemetry data is created.
-//	S11  On an entity that requires sessions, each slot handles one session, and receives
-//	     a message only after settling the previous one. A session is released when it is
-//	     empty, when it has used its share, or when a message's state is unknown. That
-//	     message is then redelivered before later ones.
 package servicebus
 
 import (
@@ -60,38 +21,37 @@ import (
 	notrace "go.opentelemetry.io/otel/trace/noop"
 )
 
-// DefaultSendTimeout bounds a Send whose caller has no nearer deadline.
+// DefaultSendTimeout limits a Send whose context has no earlier deadline.
 const DefaultSendTimeout = 20 * time.Second
 
-// maxApplicationID is what the data-plane SDKs allow, so that one name fits all.
+// maxApplicationID is the limit of the data-plane SDKs, so that one name fits all of them.
 const maxApplicationID = 24
 
-// Options say where the namespace is and who is calling.
+// Options configure a Client or Manager.
 type Options struct {
 	// Either ConnectionString, or Namespace (its full host name) and Credential.
 	ConnectionString string
 	Namespace        string
 	Credential       azcore.TokenCredential
 
-	ApplicationID string        // how the broker tells clients apart; at most 24 characters
-	SendTimeout   time.Duration // bound of one Send with all its retries; zero means DefaultSendTimeout
+	ApplicationID string        // identifies the client to Service Bus; at most 24 characters
+	SendTimeout   time.Duration // of one Send, including retries; zero means DefaultSendTimeout
 
-	// NewConn, if set, makes the connections: for websockets and for tests.
+	// NewConn, if set, opens the connections, for WebSockets and tests.
 	NewConn func(ctx context.Context) (net.Conn, error)
 
 	// Management, if set, carries the requests of a Manager.
 	Management policy.Transporter
 
-	// All optional: without them nothing is logged, traced or counted. The trace
-	// context travels all the same.
+	// These are optional. The trace context is propagated even without them.
 	Log        *slog.Logger
 	Tracer     trace.Tracer
 	Meter      metric.Meter
 	Propagator propagation.TextMapPropagator
 }
 
-// Client is one connection to a namespace, made when it is first needed and made
-// again when it is lost. Its senders and receivers share it.
+// Client is a connection to a namespace, shared by its senders and receivers. It connects on
+// first use and reconnects after a failure.
 type Client struct {
 	sdk         *azservicebus.Client
 	connect     func() (*azservicebus.Client, error) // prepares another connection
@@ -102,15 +62,14 @@ type Client struct {
 	propagator  propagation.TextMapPropagator
 	meter       metric.Meter
 	instruments instruments
-	peer        []attribute.KeyValue // the namespace, as spans name it
+	peer        []attribute.KeyValue // span attributes of the namespace
 
 	mu        sync.Mutex // guards the maps; never held over I/O
 	senders   map[string]*Sender
-	receivers map[*pump]struct{} // running receivers
+	throttles map[*Throttle]struct{} // of the running receivers
 }
 
-// Dial prepares a client. It does no I/O: an address that does not answer shows
-// at the first operation.
+// Dial creates a client without any I/O. The first operation reports an unreachable namespace.
 func Dial(o Options) (*Client, error) {
 	if err := o.check(); err != nil {
 		return nil, fmt.Errorf("prepare Service Bus client: %w", err)
@@ -126,18 +85,15 @@ func Dial(o Options) (*Client, error) {
 	c := &Client{
 		sdk:         sdk,
 		connect:     o.connect,
-		receivers:   make(map[*pump]struct{}),
+		throttles:   make(map[*Throttle]struct{}),
 		identity:    identity,
 		sendTimeout: cmp.Or(o.SendTimeout, DefaultSendTimeout),
-		log:         o.Log,
+		log:         cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		tracer:      o.Tracer,
 		propagator:  o.Propagator,
 		meter:       o.Meter,
 		peer:        o.peer(),
 		senders:     make(map[string]*Sender),
-	}
-	if c.log == nil {
-		c.log = slog.New(slog.DiscardHandler)
 	}
 	if c.tracer == nil {
 		c.tracer = notrace.Tracer{}
@@ -171,9 +127,8 @@ func (o Options) check() error {
 	return errors.Join(errs...)
 }
 
-// connect makes the SDK's client. Its retries are there to repair links, not to
-// decide how long anyone waits: the caller's deadline does that, in a loop of
-// ours around them (Sender) or by trying again (Receiver).
+// connect creates the SDK's client. Its retries only repair links. Sender and Receiver have
+// their own retry loops, which observe the caller's deadline.
 //
 //   - MaxRetries must not be off. The SDK repairs a dead link only on the way from
 //     one attempt to the next: with a single attempt it would use the dead link for ever.
@@ -200,13 +155,13 @@ func (o Options) connect() (*azservicebus.Client, error) {
 	return azservicebus.NewClient(o.Namespace, o.Credential, options)
 }
 
-// Close ends the connection and every sender and receiver with it. End the
-// receivers' Run first: a message that is not settled by then stays locked.
+// Close closes the connection with its senders and receivers. Stop the receivers first,
+// because an unsettled message stays locked.
 func (c *Client) Close(ctx context.Context) error {
 	return translate("close Service Bus client", c.sdk.Close(ctx))
 }
 
-// Sender returns the sender of a queue or topic, the same one every time.
+// Sender returns the cached sender of a queue or topic.
 func (c *Client) Sender(entity string) (*Sender, error) {
 	if entity == "" {
 		return nil, errors.New("open sender: the name of a queue or topic is missing")
@@ -220,7 +175,7 @@ func (c *Client) Sender(entity string) (*Sender, error) {
 	if err != nil {
 		return nil, translate("open sender of "+entity, err)
 	}
-	s := &Sender{client: c, entity: entity, station: c.newStation(entity), sdk: sdk, attaching: make(chan struct{}, 1)}
+	s := &Sender{client: c, entity: entity, telemetry: c.newEntityTelemetry(entity), sdk: sdk, attaching: make(chan struct{}, 1)}
 	c.senders[entity] = s
 	return s, nil
 }

@@ -11,18 +11,17 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// Every name by which telemetry knows messages stands in this file: the messaging
-// conventions are not stable yet (semconv v1.43), and a later version has others.
+// All telemetry names are in this file, because the messaging conventions (semconv v1.43) are
+// not stable yet.
 
-// The names under which a trace context travels. Diagnostic-Id is what older
-// Azure SDKs and the portal read; its value is that of traceparent.
+// Properties that carry the trace context. Older Azure SDKs and the portal read Diagnostic-Id,
+// which has the same value as traceparent.
 const (
 	traceparent  = "traceparent"
 	diagnosticID = "Diagnostic-Id"
 )
 
-// Operations, as messaging.operation.name has them. A settlement is named by what
-// it does.
+// Values of messaging.operation.name.
 const (
 	opSend       = "send"
 	opReceive    = "receive"
@@ -32,17 +31,17 @@ const (
 	opDeadLetter = "dead_letter"
 )
 
-// What a span or a measurement says beside the names of the conventions.
+// Attributes in addition to those of the conventions.
 const (
 	keyReason = attribute.Key("oneeffect.reason") // of a dead letter
 	keyState  = attribute.Key("oneeffect.state")  // of slots
 	keyFailed = attribute.Key("failed")           // of a settlement
-	keyCopy   = attribute.Key("oneeffect.copy")   // a send of a delayed copy
+	keyRetry  = attribute.Key("oneeffect.copy")   // marks the send of a scheduled retry
 )
 
-// settling is what a settlement is called, as an operation and as a disposition. A
-// delayed copy is a send and a completion.
-var settling = map[delivery.Action]struct {
+// settlementNames holds the operation name and disposition of each settlement. A scheduled retry is a
+// send and a completion.
+var settlementNames = map[delivery.Action]struct {
 	operation   string
 	disposition attribute.KeyValue
 }{
@@ -51,31 +50,30 @@ var settling = map[delivery.Action]struct {
 	delivery.DeadLetter: {opDeadLetter, semconv.MessagingServiceBusDispositionStatusDeadLetter},
 }
 
-// operation says which operation of which kind it is.
+// operation returns the attributes of an operation's name and type.
 func operation(name string, kind attribute.KeyValue) []attribute.KeyValue {
 	return []attribute.KeyValue{semconv.MessagingOperationName(name), kind}
 }
 
-// destination is an entity by the conventions' names: a subscription is named
-// beside its topic.
+// destination returns the attributes of a queue, or of a topic and its subscription.
 func destination(entity string) []attribute.KeyValue {
-	topic, subscription, is := strings.Cut(entity, "/subscriptions/")
+	topic, subscription, ok := strings.Cut(entity, "/subscriptions/")
 	at := []attribute.KeyValue{semconv.MessagingSystemServiceBus, semconv.MessagingDestinationName(topic)}
-	if is {
+	if ok {
 		at = append(at, semconv.MessagingDestinationSubscriptionName(subscription))
 	}
 	return at
 }
 
-// nameOf is what the names of an entity's spans end with.
+// nameOf returns the queue or topic name that ends a span's name.
 func nameOf(entity string) string {
 	topic, _, _ := strings.Cut(entity, "/subscriptions/")
 	return topic
 }
 
-// peer is the namespace. network.peer.address is to be an address; Application
-// Insights takes the target of a dependency from it and from nothing else, so it
-// has the host's name, which is the same for every connection.
+// peer returns the attributes of the namespace. network.peer.address should be an IP address,
+// but Application Insights takes a dependency's target only from it, so it holds the host
+// name.
 func (o Options) peer() []attribute.KeyValue {
 	host := o.Namespace
 	for part := range strings.SplitSeq(o.ConnectionString, ";") {
@@ -94,16 +92,16 @@ func (o Options) peer() []attribute.KeyValue {
 	return at
 }
 
-// about is what a span says of one message.
-func about(id, correlation string) []attribute.KeyValue {
+// messageAttrs returns the span attributes of a message.
+func messageAttrs(id, correlation string) []attribute.KeyValue {
 	return []attribute.KeyValue{semconv.MessagingMessageID(id), semconv.MessagingMessageConversationID(correlation)}
 }
 
-// delivered is what a span says of one delivery beside that.
-func (d *lockedMessage) delivered() []attribute.KeyValue {
-	said := append(about(d.MessageID, d.CorrelationID), semconv.MessagingServiceBusMessageDeliveryCount(d.Count))
+// spanAttrs returns the span attributes of a delivery.
+func (d *lockedMessage) spanAttrs() []attribute.KeyValue {
+	attrs := append(messageAttrs(d.MessageID, d.CorrelationID), semconv.MessagingServiceBusMessageDeliveryCount(d.Count))
 	if at := d.sdk.EnqueuedTime; at != nil {
-		said = append(said, semconv.MessagingServiceBusMessageEnqueuedTime(int(at.Unix())))
+		attrs = append(attrs, semconv.MessagingServiceBusMessageEnqueuedTime(int(at.Unix())))
 	}
-	return said
+	return attrs
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 )
 
-// credential remembers whether it has failed when it was asked last: the SDK
-// hands its error on as one of a lost connection.
+// credential records whether its last token request failed, because the SDK reports that as a
+// lost connection.
 type credential struct {
-	azcore.TokenCredential // nil: a connection string has what it needs
-	fails                  atomic.Bool
+	azcore.TokenCredential // nil with a connection string
+	failed                 atomic.Bool
 }
 
-// GetToken is the credential's own.
+// GetToken implements [azcore.TokenCredential].
 func (c *credential) GetToken(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
 	token, err := c.TokenCredential.GetToken(ctx, o)
-	c.fails.Store(err != nil)
+	c.failed.Store(err != nil)
 	return token, err
 }

@@ -15,36 +15,33 @@ import (
 )
 
 const (
-	browseTimeout = 20 * time.Second // of one look at dead letters, whatever it finds
+	browseTimeout = 20 * time.Second // of one call to Browse
 	browsePage    = 100
 
 	discardTimeout = 30 * time.Second
-	discardWait    = 2 * time.Second // for the next message: a dead-letter queue that has one gives it at once
+	discardWait    = 2 * time.Second // for the next message, which a non-empty queue delivers at once
 	discardPage    = 20
 )
 
-// DeadLetterQueue is what a queue has given up. Each look makes a link of its own:
-// they are far apart, and the service ends links that are idle for so long. It may
-// be used by many goroutines.
+// DeadLetterQueue reads and removes dead letters. Each call opens its own link, because calls
+// are rare and Service Bus closes idle links. It is safe for concurrent use.
 type DeadLetterQueue struct {
 	client *Client
 	queue  string
 }
 
-// DeadLetters is the dead-letter queue of a queue or of "topic/subscriptions/name".
+// DeadLetters returns the dead-letter queue of a queue or of "topic/subscriptions/name".
 func (c *Client) DeadLetters(queue string) *DeadLetterQueue {
 	return &DeadLetterQueue{client: c, queue: queue}
 }
 
-// Browse returns dead letters in the order of their sequence numbers, from a number
-// on, at most limit; none is the end. Nothing is locked by that and nothing is
-// counted. An error says nothing of what there is: ErrTransient, unless somebody
-// must do something first.
+// Browse peeks at up to limit dead letters, in order from a sequence number. It locks nothing
+// and changes no delivery count. An error is ErrTransient unless an operator must act.
 func (q *DeadLetterQueue) Browse(ctx context.Context, fromSequence int64, limit int) ([]delivery.Dead, error) {
 	ctx, cancel := context.WithTimeout(ctx, browseTimeout)
 	defer cancel()
 	var found []delivery.Dead
-	err := q.on(ctx, func(sdk *azservicebus.Receiver) error {
+	err := q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
 		for len(found) < limit {
 			page, err := sdk.PeekMessages(ctx, min(limit-len(found), browsePage), &azservicebus.PeekMessagesOptions{FromSequenceNumber: &fromSequence})
 			if err != nil || len(page) == 0 {
@@ -63,24 +60,23 @@ func (q *DeadLetterQueue) Browse(ctx context.Context, fromSequence int64, limit 
 	return found, nil
 }
 
-// Discard removes the dead letters that are meant, as far as they are met: a
-// dead-letter queue gives its messages in their order and not by number, so at most
-// so many are received, and those that are not meant go back. Where it ends early,
-// it says how many it has removed; what stays must do no harm.
-func (q *DeadLetterQueue) Discard(ctx context.Context, meant func(delivery.Dead) bool, most int) (removed int, err error) {
+// Discard removes the matching dead letters among the first limit. Service Bus cannot receive
+// them by sequence number, so the others are received too and then abandoned. After an error
+// it still returns the number removed. The caller must tolerate matches that remain.
+func (q *DeadLetterQueue) Discard(ctx context.Context, match func(delivery.Dead) bool, limit int) (removed int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
 	var others []*azservicebus.ReceivedMessage
-	err = q.on(ctx, func(sdk *azservicebus.Receiver) error {
-		for met := 0; met < most; {
-			page, err := q.receive(ctx, sdk, min(most-met, discardPage))
+	err = q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
+		for seen := 0; seen < limit; {
+			page, err := q.receive(ctx, sdk, min(limit-seen, discardPage))
 			if err != nil || len(page) == 0 {
 				return err
 			}
-			met += len(page)
+			seen += len(page)
 			for _, m := range page {
-				if err != nil || !meant(deadLetter(m)) {
-					others = append(others, &azservicebus.ReceivedMessage{LockToken: m.LockToken}) // also after an error: what is locked goes back
+				if err != nil || !match(deadLetter(m)) {
+					others = append(others, &azservicebus.ReceivedMessage{LockToken: m.LockToken}) // also after an error, so that none stays locked
 					continue
 				}
 				if err = sdk.CompleteMessage(ctx, m, nil); err == nil {
@@ -93,32 +89,31 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, meant func(delivery.Dead)
 		}
 		return nil
 	})
-	q.giveBack(ctx, others)
+	q.abandon(ctx, others)
 	return removed, err
 }
 
-// receive waits a moment for the next messages; none is the end of the queue.
-func (q *DeadLetterQueue) receive(ctx context.Context, sdk *azservicebus.Receiver, most int) ([]*azservicebus.ReceivedMessage, error) {
-	bounded, cancel := context.WithTimeout(ctx, discardWait)
+// receive returns the next messages, or none at the end of the queue.
+func (q *DeadLetterQueue) receive(ctx context.Context, sdk *azservicebus.Receiver, limit int) ([]*azservicebus.ReceivedMessage, error) {
+	wait, cancel := context.WithTimeout(ctx, discardWait)
 	defer cancel()
-	page, err := sdk.ReceiveMessages(bounded, most, nil)
-	if len(page) == 0 && bounded.Err() != nil && ctx.Err() == nil {
+	page, err := sdk.ReceiveMessages(wait, limit, nil)
+	if len(page) == 0 && wait.Err() != nil && ctx.Err() == nil {
 		return nil, nil
 	}
 	return page, err
 }
 
-// giveBack abandons what was received in passing, by its lock token and on a link
-// that asks for nothing: the one that brought it has asked for more than there was,
-// and would be sent it again at once, and locked. In a dead-letter queue that counts
-// no delivery; what the broker cannot be told comes back when its lock ends.
-func (q *DeadLetterQueue) giveBack(ctx context.Context, others []*azservicebus.ReceivedMessage) {
+// abandon abandons messages by lock token on a link without credit. Their own link has unused
+// credit, and would receive and lock them again at once. Abandoning a dead letter does not
+// count as a delivery. After a failure, the lock expires.
+func (q *DeadLetterQueue) abandon(ctx context.Context, others []*azservicebus.ReceivedMessage) {
 	if len(others) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), DefaultSettleTimeout)
 	defer cancel()
-	_ = q.on(ctx, func(sdk *azservicebus.Receiver) error {
+	_ = q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
 		// One at a time until the link exists. In the SDK, concurrent first uses can each
 		// create a link, and all but the last leak with their goroutines.
 		for attached := false; !attached && len(others) > 0; others = others[1:] {
@@ -141,19 +136,19 @@ func (q *DeadLetterQueue) open() (*azservicebus.Receiver, error) {
 	return q.client.sdk.NewReceiverForQueue(q.queue, options)
 }
 
-// on makes a receiver for one use and ends it.
-func (q *DeadLetterQueue) on(ctx context.Context, use func(*azservicebus.Receiver) error) error {
+// withReceiver opens a receiver for one use and closes it.
+func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*azservicebus.Receiver) error) error {
 	op := "peek the dead-letter queue of " + q.queue
 	sdk, err := q.open()
 	if err != nil {
 		return translate(op, err)
 	}
-	defer (&link{sdk: sdk}).close(ctx, DefaultSettleTimeout)
+	defer closeWithin(ctx, DefaultSettleTimeout, sdk)
 	if err := translate(op, use(sdk)); err != nil {
 		if errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) {
 			return err
 		}
-		return fmt.Errorf("%w: %v", message.ErrTransient, err) // nothing was asked for that could be half done
+		return fmt.Errorf("%w: %v", message.ErrTransient, err) // every operation here is safe to repeat
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// bury sends tasks and has them dead-lettered, in their order.
-func (w *world) bury(reason string, ids ...string) {
+// deadLetter sends tasks and dead-letters them in order.
+func (w *world) deadLetter(reason string, ids ...string) {
 	w.t.Helper()
 	stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
 		return delivery.Reject(reason, "why "+reason)
@@ -35,13 +35,13 @@ func idsOf(all []delivery.Dead) []string {
 	return ids
 }
 
-func TestDeadLettersAreSeenInTheirOrderAndStay(t *testing.T) {
+func TestBrowse_ReturnsInOrderWithoutRemoving(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		dead := w.client.DeadLetters("tasks")
 		if none, err := dead.Browse(t.Context(), 0, 10); err != nil || len(none) > 0 {
 			t.Fatalf("%v, %v, want none", none, err)
 		}
-		w.bury("OutcomeUnknown", "a", "b", "c")
+		w.deadLetter("OutcomeUnknown", "a", "b", "c")
 		for range 2 {
 			all, err := dead.Browse(t.Context(), 0, 10)
 			if err != nil || !slices.Equal(idsOf(all), []string{"a", "b", "c"}) {
@@ -63,13 +63,13 @@ func TestDeadLettersAreSeenInTheirOrderAndStay(t *testing.T) {
 	})
 }
 
-func TestDeadLettersAreSeenPageByPage(t *testing.T) {
+func TestBrowse_ReadsSeveralPages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var ids []string
 		for i := range browsePage + 30 {
 			ids = append(ids, fmt.Sprintf("%03d", i))
 		}
-		w.bury("OutcomeUnknown", ids...)
+		w.deadLetter("OutcomeUnknown", ids...)
 		all, err := w.client.DeadLetters("tasks").Browse(t.Context(), 0, 1000)
 		if err != nil || !slices.Equal(idsOf(all), ids) {
 			t.Errorf("%d dead letters, %v, want %d", len(all), err, len(ids))
@@ -77,21 +77,19 @@ func TestDeadLettersAreSeenPageByPage(t *testing.T) {
 	})
 }
 
-func TestLookingAtDeadLettersHasAnEndAndSaysWhatIsWrong(t *testing.T) {
+func TestBrowse_TimesOutAndClassifiesErrors(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		_, err := w.client.DeadLetters("nothing").Browse(t.Context(), 0, 10)
 		wantErr(t, err, message.ErrNotFound)
-		w.bury("OutcomeUnknown", "a")
+		w.deadLetter("OutcomeUnknown", "a")
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "peek"}, Do: "silence"})
-		begun := time.Now()
+		start := time.Now()
 		_, err = w.client.DeadLetters("tasks").Browse(t.Context(), 0, 10)
 		wantErr(t, err, message.ErrTransient)
-		if took := time.Since(begun); took > browseTimeout+DefaultSettleTimeout {
+		if took := time.Since(start); took > browseTimeout+DefaultSettleTimeout {
 			t.Errorf("it took %v", took)
 		}
-		if err := w.hub.Disarm(rule); err != nil {
-			t.Fatal(err)
-		}
+		w.Disarm(rule)
 		w.cutAll()
 		if all, err := w.client.DeadLetters("tasks").Browse(t.Context(), 0, 10); err != nil || len(all) != 1 {
 			t.Errorf("after the connection was lost: %v, %v", all, err)
@@ -99,9 +97,9 @@ func TestLookingAtDeadLettersHasAnEndAndSaysWhatIsWrong(t *testing.T) {
 	})
 }
 
-func TestADeadLetterIsTakenFromAmongOthers(t *testing.T) {
+func TestDiscard_RemovesOnlyMatches(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		w.bury("OutcomeUnknown", "a", "b", "c", "d")
+		w.deadLetter("OutcomeUnknown", "a", "b", "c", "d")
 		dead := w.client.DeadLetters("tasks")
 		removed, err := dead.Discard(t.Context(), func(d delivery.Dead) bool { return d.CorrelationID == "c" || d.CorrelationID == "d" }, 3)
 		if err != nil || removed != 1 {
@@ -112,18 +110,17 @@ func TestADeadLetterIsTakenFromAmongOthers(t *testing.T) {
 			t.Errorf("left %v, %v", all, err)
 		}
 		if removed, err := dead.Discard(t.Context(), func(delivery.Dead) bool { return true }, 100); err != nil || removed != 3 {
-			t.Errorf("removed %d, %v, want what has gone back at once", removed, err)
+			t.Errorf("removed %d, %v, want the 3 that were abandoned", removed, err)
 		}
 		if removed, err := dead.Discard(t.Context(), func(delivery.Dead) bool { return true }, 100); err != nil || removed != 0 {
-			t.Errorf("removed %d of nothing, %v", removed, err)
+			t.Errorf("removed %d from an empty queue, %v", removed, err)
 		}
 	})
 }
 
-// What was received and not removed is not kept from the next who looks.
-func TestRemovingDeadLettersThatFailsGivesBackTheOthers(t *testing.T) {
+func TestDiscard_AbandonsTheRestAfterError(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		w.bury("OutcomeUnknown", "a", "b", "c", "d")
+		w.deadLetter("OutcomeUnknown", "a", "b", "c", "d")
 		dead := w.client.DeadLetters("tasks")
 		all := func(delivery.Dead) bool { return true }
 		w.arm(control.Rule{Match: control.Match{Operation: "complete"}, Do: "answer", Condition: "com.microsoft:message-lock-lost", Nth: 2})
@@ -132,9 +129,9 @@ func TestRemovingDeadLettersThatFailsGivesBackTheOthers(t *testing.T) {
 		if removed != 1 {
 			t.Errorf("removed %d, want a alone", removed)
 		}
-		begun := time.Now()
-		if removed, err := dead.Discard(t.Context(), all, 100); err != nil || removed != 2 || time.Since(begun) > lock/2 {
-			t.Errorf("removed %d, %v, after %v, want c and d at once", removed, err, time.Since(begun))
+		start := time.Now()
+		if removed, err := dead.Discard(t.Context(), all, 100); err != nil || removed != 2 || time.Since(start) > lock/2 {
+			t.Errorf("removed %d, %v, after %v, want c and d at once", removed, err, time.Since(start))
 		}
 		time.Sleep(lock)
 		if removed, err := dead.Discard(t.Context(), all, 100); err != nil || removed != 1 {
@@ -147,7 +144,7 @@ func TestRemovingDeadLettersThatFailsGivesBackTheOthers(t *testing.T) {
 // mutex. Virtual time would stop, and this test would hang.
 func TestDiscard_ReturnsTheOthersOverOneLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		w.bury("OutcomeUnknown", "a", "b", "c", "d", "e")
+		w.deadLetter("OutcomeUnknown", "a", "b", "c", "d", "e")
 		w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "attach"}, Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 		dead := w.client.DeadLetters("tasks")
 		for _, id := range []string{"e", "d"} { // d is reachable only if it was returned

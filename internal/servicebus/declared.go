@@ -12,18 +12,18 @@ import (
 	"oneeffect/internal/message"
 )
 
-// longestDeclaration bounds a file of entities.
-const longestDeclaration = 4 << 20
+// maxDeclaration limits the size of a configuration file.
+const maxDeclaration = 4 << 20
 
-// Declared reads the entities of a configuration of the official emulator: queues by
-// their names, subscriptions as topic/subscription. What the file leaves out is zero.
+// Declared reads the entities of a configuration file for Microsoft's emulator. The keys are
+// queue names and "topic/subscription". Omitted settings are zero.
 func Declared(from io.Reader) (map[string]Entity, error) {
-	text, err := io.ReadAll(io.LimitReader(from, longestDeclaration+1))
+	text, err := io.ReadAll(io.LimitReader(from, maxDeclaration+1))
 	if err != nil {
 		return nil, fmt.Errorf("read entities: %w", err)
 	}
-	if len(text) > longestDeclaration {
-		return nil, fmt.Errorf("read entities: the file is larger than %d bytes", longestDeclaration)
+	if len(text) > maxDeclaration {
+		return nil, fmt.Errorf("read entities: the file is larger than %d bytes", maxDeclaration)
 	}
 	var file struct {
 		UserConfig struct {
@@ -46,11 +46,11 @@ func Declared(from io.Reader) (map[string]Entity, error) {
 			entities[q.Name] = q.entity(q.Name, &errs)
 		}
 		for _, t := range n.Topics {
-			above := t.entity(t.Name, &errs)
+			parent := t.entity(t.Name, &errs)
 			for _, s := range t.Subscriptions {
 				e := s.entity(t.Name+"/"+s.Name, &errs)
-				e.TTL = shorter(e.TTL, above.TTL)
-				e.DetectsDuplicates, e.DuplicateWindow = above.DetectsDuplicates, above.DuplicateWindow
+				e.TTL = shorter(e.TTL, parent.TTL)
+				e.DetectsDuplicates, e.DuplicateWindow = parent.DetectsDuplicates, parent.DuplicateWindow
 				entities[e.Name] = e
 			}
 		}
@@ -61,7 +61,7 @@ func Declared(from io.Reader) (map[string]Entity, error) {
 	return entities, nil
 }
 
-// shorter is the shorter one of two, of which each may not be told.
+// shorter returns the shorter of two durations, where zero means unset.
 func shorter(a, b time.Duration) time.Duration {
 	if a == 0 || b == 0 {
 		return max(a, b)
@@ -84,8 +84,8 @@ type declaration struct {
 func (d declaration) entity(name string, errs *[]error) Entity {
 	p := d.Properties
 	return Entity{
-		Name: name, Lock: lasting(p.LockDuration, errs), MaxDelivery: p.MaxDeliveryCount, TTL: lasting(p.DefaultMessageTimeToLive, errs),
+		Name: name, Lock: parseDuration(p.LockDuration, errs), MaxDelivery: p.MaxDeliveryCount, TTL: parseDuration(p.DefaultMessageTimeToLive, errs),
 		DeadLetterExpired: p.DeadLetteringOnMessageExpiration, DetectsDuplicates: p.RequiresDuplicateDetection,
-		DuplicateWindow: lasting(p.DuplicateDetectionHistoryTimeWindow, errs), RequiresSession: p.RequiresSession, Forwards: p.ForwardTo != "",
+		DuplicateWindow: parseDuration(p.DuplicateDetectionHistoryTimeWindow, errs), RequiresSession: p.RequiresSession, Forwards: p.ForwardTo != "",
 	}
 }

@@ -1,51 +1,44 @@
 package servicebus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/Azure/go-amqp"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/message"
 )
 
-// ErrStopping is the cause of a handler's cancelled context: the process stops
-// and its grace is over.
+// ErrStopping is the cause of a handler's cancellation at the end of the grace period.
 var ErrStopping = errors.New("shutting down: the grace period has expired")
 
-// errLockLost: the message is somebody else's by now, or soon.
+// errLockLost means that another receiver has the message, or soon will.
 var errLockLost = errors.New("the lock is lost")
 
-// translate says once what an error of the SDK means. Whatever is not known to
-// have been refused may have been done: ErrUnknown.
+// translate wraps an SDK error in one of the errors of package message. An operation that is
+// not known to have been rejected may have been applied: ErrUnknown.
 func translate(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
-	}
 	if errors.Is(err, azservicebus.ErrMessageTooLarge) {
 		return fmt.Errorf("%s: %w: the message is larger than the entity's limit", op, message.ErrRefused)
 	}
-	if deadConnection(err) { // whatever ended it was not an answer to this
-		return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
+	class := cmp.Or(codes[codeOf(err)], conditions[conditionOf(err)], message.ErrUnknown)
+	// The condition that closed a connection is not a response to this operation.
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || deadConnection(err) {
+		class = message.ErrUnknown
 	}
-	if meaning, known := codes[codeOf(err)]; known {
-		return fmt.Errorf("%s: %w: %w", op, meaning, err)
-	}
-	if answer, ok := errors.AsType[*amqp.Error](err); ok {
-		if meaning, known := conditions[answer.Condition]; known {
-			return fmt.Errorf("%s: %w: %w", op, meaning, err)
-		}
-	}
-	return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
+	return fmt.Errorf("%s: %w: %w", op, class, err)
 }
 
-// codes is what the SDK's own codes mean.
+// codes classifies the SDK's error codes.
 var codes = map[azservicebus.Code]error{
 	azservicebus.CodeUnauthorizedAccess: message.ErrRefused,
 	azservicebus.CodeNotFound:           message.ErrNotFound,
@@ -55,7 +48,7 @@ var codes = map[azservicebus.Code]error{
 	azservicebus.CodeTimeout:            message.ErrUnknown,
 }
 
-// codeOf is the SDK's own code of an error, empty if it has none.
+// codeOf returns the SDK's code of an error, or "".
 func codeOf(err error) azservicebus.Code {
 	if sdk, ok := errors.AsType[*azservicebus.Error](err); ok {
 		return sdk.Code
@@ -63,7 +56,15 @@ func codeOf(err error) azservicebus.Code {
 	return ""
 }
 
-// The conditions that the SDK hands on as they came.
+// conditionOf returns the AMQP condition of an error, or "".
+func conditionOf(err error) amqp.ErrCond {
+	if response, ok := errors.AsType[*amqp.Error](err); ok {
+		return response.Condition
+	}
+	return ""
+}
+
+// AMQP conditions that the SDK passes through.
 const (
 	condEntityDisabled = amqp.ErrCond("com.microsoft:entity-disabled")
 	condServerBusy     = amqp.ErrCond("com.microsoft:server-busy")
@@ -73,8 +74,8 @@ const (
 	condCancelled      = amqp.ErrCond("com.microsoft:operation-cancelled")
 )
 
-// conditions is what the broker's refusals mean. A full or disabled entity is
-// not applied and may be well again in a moment, by an operator's hand.
+// conditions classifies AMQP errors. A full or disabled entity is transient, because an
+// operator can fix it at any moment.
 var conditions = map[amqp.ErrCond]error{
 	condEntityDisabled:                message.ErrTransient,
 	condServerBusy:                    message.ErrTransient,
@@ -91,49 +92,40 @@ var conditions = map[amqp.ErrCond]error{
 	amqp.ErrCondNotImplemented:        message.ErrRefused,
 }
 
-// deadConnection says whether the connection, or the session on it, has ended.
+// deadConnection reports whether the connection or its AMQP session has closed.
 func deadConnection(err error) bool {
 	_, connection := errors.AsType[*amqp.ConnError](err)
 	_, session := errors.AsType[*amqp.SessionError](err)
 	return connection || session
 }
 
-// deadLink says whether the link has ended, with its connection or alone.
+// deadLink reports whether the link has closed, alone or with its connection.
 func deadLink(err error) bool {
 	_, link := errors.AsType[*amqp.LinkError](err)
 	return link || deadConnection(err)
 }
 
-// busy says whether the broker asked for less: on a link, or over the management
-// link, whose answers carry a status.
+// busy reports throttling: a condition on a link, or a status on the management link.
 func busy(err error) bool {
-	if answer, ok := errors.AsType[*amqp.Error](err); ok {
-		return answer.Condition == condServerBusy
-	}
-	answer, ok := errors.AsType[interface {
+	response, ok := errors.AsType[interface {
 		error
 		RPCCode() int
 	}](err)
-	return ok && answer.RPCCode() == http.StatusServiceUnavailable
+	return conditionOf(err) == condServerBusy || ok && response.RPCCode() == http.StatusServiceUnavailable
 }
 
 // full reports whether a send was rejected because the entity has reached its size.
-func full(err error) bool {
-	answer, ok := errors.AsType[*amqp.Error](err)
-	return ok && answer.Condition == amqp.ErrCondResourceLimitExceeded
-}
+func full(err error) bool { return conditionOf(err) == amqp.ErrCondResourceLimitExceeded }
 
 const noRemedy = "none needed: receiving resumes when Service Bus responds"
 
-// remedy is what an operator can do about a receiver that receives nothing.
+// remedy returns what an operator can do about a receive error.
 func (c *Client) remedy(err error) string {
-	if c.identity.fails.Load() {
-		return "assign this process an identity that can get an Entra ID token; receiving then resumes"
-	}
-	if answer, ok := errors.AsType[*amqp.Error](err); ok && answer.Condition == condEntityDisabled {
-		return "enable the entity again (status Active or SendDisabled); receiving then resumes"
-	}
 	switch {
+	case c.identity.failed.Load():
+		return "assign this process an identity that can get an Entra ID token; receiving then resumes"
+	case conditionOf(err) == condEntityDisabled:
+		return "enable the entity again (status Active or SendDisabled); receiving then resumes"
 	case errors.Is(err, message.ErrNotFound):
 		return "create the queue, or the topic and its subscription, or correct the name"
 	case errors.Is(err, message.ErrRefused):
@@ -141,3 +133,6 @@ func (c *Client) remedy(err error) string {
 	}
 	return noRemedy
 }
+
+// reconnect is the backoff after a failed receive, send or lock renewal.
+var reconnect = backoff.Policy{Min: 250 * time.Millisecond, Max: 30 * time.Second, Early: 0.5}

@@ -23,11 +23,10 @@ func (w *world) runRemote(roundTrip time.Duration, r Receiver, handle Handle) (s
 		line.Set(0) // the SDK closes links under a mutex, which would stop virtual time
 		time.Sleep(time.Second)
 		stopReceiver()
-		_ = r.Client.Close(context.Background())
 	}
 }
 
-func TestSessions_AreAcceptedConcurrently(t *testing.T) { // S11
+func TestSession_AcceptsConcurrently(t *testing.T) { // S11
 	for _, roundTrip := range []time.Duration{20 * time.Millisecond, 300 * time.Millisecond} {
 		inBubble(t, func(t *testing.T, w *world) {
 			const sessions = 200
@@ -36,14 +35,14 @@ func TestSessions_AreAcceptedConcurrently(t *testing.T) { // S11
 				handled.Add(2)
 				w.sendTo(s, s+"-1", s+"-2")
 			}
-			began := time.Now()
+			start := time.Now()
 			defer w.runRemote(roundTrip, w.sessions(64), func(context.Context, delivery.Delivery) delivery.Settlement {
 				handled.Done()
 				return delivery.Done()
 			})()
 			handled.Wait()
 			// One connection needs 16 round trips for each session.
-			if trips := int(time.Since(began) / roundTrip); trips > sessions*16/10 {
+			if trips := int(time.Since(start) / roundTrip); trips > sessions*16/10 {
 				t.Errorf("%d sessions took %d round trips of %v", sessions, trips, roundTrip)
 			}
 			if n := w.count("session-locked", nil); n != sessions {

@@ -13,15 +13,15 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// link is one receiver of the SDK, which rebuilds what is below it when it dies.
-// The watchdog replaces it as a whole.
+// link is a receiver of the SDK, which recreates its AMQP link after a failure. An
+// unresponsive one is replaced as a whole.
 type link struct {
-	sdk    *azservicebus.Receiver
-	since  time.Time      // pump.receive has had proof that it is attached, and none that it died; zero: no proof
-	deaths atomic.Int64   // how often pump.receive saw it die
-	held   sync.WaitGroup // messages that came by it and are not settled
+	sdk        *azservicebus.Receiver
+	attachedAt time.Time      // when it was last confirmed as attached; zero if it is not
+	failures   atomic.Int64   // failures that the receive loop has seen
+	unsettled  sync.WaitGroup // its unsettled messages
 
-	credit    int                  // messages requested and not received; belongs to pump.receive
+	credit    int                  // messages requested and not received; owned by the receive loop
 	creditAt  time.Time            // when the last receive call returned
 	users     atomic.Int32         // renewals and settlements in progress
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
@@ -33,131 +33,126 @@ func (l *link) ping(ctx context.Context) error {
 	return err
 }
 
-func (p *pump) open() (*link, error) {
+func (r *receiveLoop) openLink() (*link, error) {
 	var sdk *azservicebus.Receiver
 	var err error
-	if p.Queue != "" {
-		sdk, err = p.Client.sdk.NewReceiverForQueue(p.Queue, nil)
+	if r.Queue != "" {
+		sdk, err = r.Client.sdk.NewReceiverForQueue(r.Queue, nil)
 	} else {
-		sdk, err = p.Client.sdk.NewReceiverForSubscription(p.Topic, p.Subscription, nil)
+		sdk, err = r.Client.sdk.NewReceiverForSubscription(r.Topic, r.Subscription, nil)
 	}
 	if err != nil {
-		return nil, translate("open receiver of "+p.entity, err)
+		return nil, translate("open receiver of "+r.entity, err)
 	}
 	return &link{sdk: sdk}, nil
 }
 
-// replace puts a new link in the place of the present one, which ends when the
-// messages that came by it are settled.
-func (p *pump) replace(work context.Context) error {
-	fresh, err := p.open()
+// replaceLink switches to a new link. The old one closes when its messages are settled.
+func (r *receiveLoop) replaceLink(work context.Context) error {
+	fresh, err := r.openLink()
 	if err != nil {
 		return err
 	}
-	old := p.link
-	p.link = fresh
-	p.retired.Go(func() {
-		old.held.Wait()
-		old.close(work, p.SettleTimeout)
+	old := r.link
+	r.link = fresh
+	r.retired.Go(func() {
+		old.unsettled.Wait()
+		closeWithin(work, r.SettleTimeout, old.sdk)
 	})
 	return nil
 }
 
-// close ends the link also while stopping. An error would say that the broker
-// was not told; it will notice.
-func (l *link) close(ctx context.Context, bound time.Duration) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bound)
+// closeWithin closes a link or connection, even if ctx is cancelled. It ignores the error,
+// because Service Bus detects a lost peer by itself.
+func closeWithin(ctx context.Context, timeout time.Duration, sdk interface{ Close(context.Context) error }) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	_ = l.sdk.Close(ctx)
+	_ = sdk.Close(ctx)
 }
 
-// standTimeout bounds the making of connection, token and link.
-const standTimeout = 30 * time.Second
+// attachTimeout limits connecting, authorising and attaching a link.
+const attachTimeout = 30 * time.Second
 
-// errNoAnswer: connection, token or link were asked for, and nobody answered.
-var errNoAnswer = errors.New("timed out waiting for Service Bus")
+var errNoResponse = errors.New("timed out waiting for Service Bus")
 
-// stand has the link made, if it does not stand, and returns when it is known to:
-// waiting for messages would not tell a link that cannot be made from an empty
-// queue. The SDK makes links only in the course of an operation.
-func (p *pump) stand(ctx context.Context) error {
-	if !p.link.since.IsZero() {
+// attach attaches the link if necessary. The SDK attaches only during an operation, and a
+// receive call could not distinguish a failing attach from an empty queue.
+func (r *receiveLoop) attach(ctx context.Context) error {
+	if !r.link.attachedAt.IsZero() {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, standTimeout)
+	limited, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	err := p.link.ping(bounded)
+	err := r.link.ping(limited)
 	switch {
 	case err == nil:
-		p.link.since = time.Now()
-		p.refreshStandby(ctx)
-		p.receiving(ctx)
+		r.link.attachedAt = time.Now()
+		r.refreshStandby(ctx)
+		r.reportReceiving(ctx)
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case bounded.Err() != nil:
-		err = fmt.Errorf("receive from %s: %w (%v)", p.entity, errNoAnswer, standTimeout)
+	case limited.Err() != nil:
+		err = fmt.Errorf("receive from %s: %w (%v)", r.entity, errNoResponse, attachTimeout)
 	default:
-		err = translate("receive from "+p.entity, err)
+		err = translate("receive from "+r.entity, err)
 	}
-	p.died()
+	r.markDetached()
 	return err
 }
 
-// died notes that the link does not stand. One that had stood for long is the
-// first failure, whatever came before.
-func (p *pump) died() {
-	if stood := p.link.since; !stood.IsZero() && time.Since(stood) > longestPause {
-		p.trouble.failures = 0
+// markDetached records a link failure. The backoff restarts if the link had been attached for long.
+func (r *receiveLoop) markDetached() {
+	if since := r.link.attachedAt; !since.IsZero() && time.Since(since) > reconnect.Max {
+		r.outage.failures = 0
 	}
-	p.link.since, p.link.credit = time.Time{}, 0
-	p.link.deaths.Add(1)
+	r.link.attachedAt, r.link.credit = time.Time{}, 0
+	r.link.failures.Add(1)
 }
 
-// trouble is what keeps a receiver from receiving, as far as it was said.
-type trouble struct {
-	failures int       // in a row
-	since    time.Time // when receiving stopped; zero while it goes on
-	remedy   string    // that was said last
-	told     string    // how receiving has begun
+// outage describes the current failure to receive, and what has been logged about it.
+type outage struct {
+	failures int       // consecutive
+	since    time.Time // zero while receiving
+	remedy   string    // the last one logged
+	mode     string    // the last receive mode logged
 }
 
-// notReceiving says once that receiving has stopped and what an operator can do,
-// and again when that is something else. It returns how long to wait. A link that
-// died says nothing of the reason: that is what making it again will meet, or
-// nothing.
-func (p *pump) notReceiving(ctx context.Context, err error) time.Duration {
-	p.estimate.reset()
-	t := &p.trouble
+// reportOutage records a failure and returns the backoff. It warns once per outage, and again
+// if the remedy changes (S8). A closed link is not a warning: reattaching reveals the cause,
+// if any.
+func (r *receiveLoop) reportOutage(ctx context.Context, err error) time.Duration {
+	r.estimate.reset()
+	t := &r.outage
 	t.failures++
-	wait, level, remedy := backoff(t.failures), slog.LevelDebug, p.Client.remedy(err)
-	p.setAttachment(p.detached(err, remedy))
+	wait, level, remedy := reconnect.Delay(t.failures-1), slog.LevelDebug, r.Client.remedy(err)
+	r.setAttachment(r.detachedError(err, remedy))
 	if t.since.IsZero() {
 		t.since = time.Now()
 	}
-	news := remedy != t.remedy && (t.remedy == "" || remedy != noRemedy)
-	if news && !errors.Is(err, errDeadLink) {
+	changed := remedy != t.remedy && (t.remedy == "" || remedy != noRemedy)
+	if changed && !errors.Is(err, errDeadLink) {
 		level, t.remedy = slog.LevelWarn, remedy
 	}
-	p.Log.LogAttrs(ctx, level, "not receiving",
+	r.Log.LogAttrs(ctx, level, "not receiving",
 		slog.Int("failures", t.failures), slog.Duration("next", wait),
 		slog.String("remedy", remedy), slog.Any("err", err))
 	return wait
 }
 
-// receiving says that receiving goes on, or has begun. A link that was replaced
-// only for being idle is not worth a line.
-func (p *pump) receiving(ctx context.Context) {
-	p.setAttachment(nil)
-	t, way := &p.trouble, "message by message"
-	if p.bySession {
+// reportReceiving marks the receiver as attached. It logs the first attach, a change of mode and the
+// end of an outage, but not the replacement of an idle link.
+func (r *receiveLoop) reportReceiving(ctx context.Context) {
+	r.setAttachment(nil)
+	t, way := &r.outage, "message by message"
+	if r.bySession {
 		way = "session by session"
 	}
 	switch {
-	case way != t.told && t.since.IsZero():
-		p.Log.LogAttrs(ctx, slog.LevelInfo, "receiving", slog.String("way", way))
+	case way != t.mode && t.since.IsZero():
+		r.Log.LogAttrs(ctx, slog.LevelInfo, "receiving", slog.String("way", way))
 	case !t.since.IsZero():
-		p.Log.LogAttrs(ctx, slog.LevelInfo, "receiving again", slog.String("way", way), slog.Duration("after", time.Since(t.since)))
+		r.Log.LogAttrs(ctx, slog.LevelInfo, "receiving again", slog.String("way", way), slog.Duration("after", time.Since(t.since)))
 	}
-	t.told, t.since, t.remedy = way, time.Time{}, ""
+	t.mode, t.since, t.remedy = way, time.Time{}, ""
 }

@@ -3,6 +3,7 @@ package servicebus
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -13,65 +14,62 @@ import (
 	"oneeffect/internal/message"
 )
 
-// lockEnd is when a message's lock ends, as this process knows it by its own clock,
-// and what keeps it from ending.
-type lockEnd struct {
-	mu       sync.Mutex
-	first    *time.Timer
-	released bool
-	stop     context.CancelFunc // of the renewing; nil: it has not begun
-	stopped  chan struct{}      // closed when it has ended
+// renewer is the goroutine that renews a message's lock.
+type renewer struct {
+	mu      sync.Mutex
+	timer   *time.Timer
+	done    bool
+	cancel  context.CancelFunc // nil until the goroutine has started
+	stopped chan struct{}      // closed when the goroutine has exited
 }
 
-// keep renews a message's lock until it is released. Most messages are settled
-// before their lock is to be renewed: what renews begins with that. It counts from
-// the receipt, on this process's monotonic clock. LockedUntil is the broker's clock
-// and would put the difference between the two clocks into the schedule.
-// Where there is a session, that is what is locked.
-func (p *pump) keep(ctx context.Context, d *lockedMessage) {
+// startRenewal renews a message's lock until it is released. Most messages are settled before their
+// first renewal, so the goroutine starts only then. The schedule uses the monotonic clock,
+// because LockedUntil would add clock skew. A session has its own lock.
+func (r *receiveLoop) startRenewal(ctx context.Context, d *lockedMessage) {
 	if d.session != nil {
 		return
 	}
-	d.lock.first = time.AfterFunc(time.Until(d.Received.Add(p.renewal(d.Lock))), func() {
-		if ctx := d.lock.begin(ctx); ctx != nil {
-			defer close(d.lock.stopped)
-			p.renew(ctx, d)
+	d.renewer.timer = time.AfterFunc(time.Until(d.Received.Add(r.renewalInterval(d.Lock))), func() {
+		if ctx := d.renewer.start(ctx); ctx != nil {
+			defer close(d.renewer.stopped)
+			r.renewMessage(ctx, d)
 		}
 	})
 }
 
-// begin returns what the renewing lives in; nil: there is nothing to renew any more.
-func (l *lockEnd) begin(ctx context.Context) context.Context {
+// start returns the context for renewals, or nil if the message is already settled.
+func (l *renewer) start(ctx context.Context) context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.released {
+	if l.done {
 		return nil
 	}
 	l.stopped = make(chan struct{})
-	ctx, l.stop = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	return ctx
 }
 
-// release ends the renewing, and waits until nothing of it runs any more.
-func (l *lockEnd) release() {
-	if l.first == nil {
+// stopAndWait stops the renewals and waits for their goroutine.
+func (l *renewer) stopAndWait() {
+	if l.timer == nil {
 		return
 	}
-	l.first.Stop()
+	l.timer.Stop()
 	l.mu.Lock()
-	l.released = true
+	l.done = true
 	l.mu.Unlock()
-	if l.stop != nil {
-		l.stop()
+	if l.cancel != nil {
+		l.cancel()
 		<-l.stopped
 	}
 }
 
-// renew renews again and again. A lost lock ends the renewing and nothing else.
-func (p *pump) renew(ctx context.Context, d *lockedMessage) {
-	names := d.names()
-	p.renewing(ctx, d.Received, d.Lock, func(ctx context.Context) error {
-		asked := time.Now()
+// renewMessage renews a message's lock. Losing it does not interrupt the handler (S2).
+func (r *receiveLoop) renewMessage(ctx context.Context, d *lockedMessage) {
+	attrs := d.logAttrs()
+	r.renewLoop(ctx, d.Received, d.Lock, func(ctx context.Context) error {
+		requested := time.Now()
 		l, m := d.link.acquire(), d.sdk
 		defer l.release()
 		if l != d.link {
@@ -79,48 +77,66 @@ func (p *pump) renew(ctx context.Context, d *lockedMessage) {
 		}
 		err := translate("renew lock", l.sdk.RenewMessageLock(ctx, m, nil))
 		if err == nil {
-			d.slot.Lock.Renewed(asked)
+			d.slot.Lock.Renewed(requested)
 		}
 		return err
 	}, func(err error) {
 		d.slot.Lock.Lose()
-		p.Client.instruments.locksLost.Add(ctx, 1, p.station.entity...)
-		p.Log.LogAttrs(ctx, slog.LevelWarn, "lock lost, handler continues", append(names, slog.Any("err", err))...)
-	}, names...)
+		r.Client.instruments.locksLost.Add(ctx, 1, r.telemetry.entity...)
+		r.Log.LogAttrs(ctx, slog.LevelWarn, "lock lost, handler continues", append(attrs, slog.Any("err", err))...)
+	}, attrs...)
 }
 
-// renewing renews a lock that was taken at a time, or a little sooner, now and
-// until ctx ends or it is lost.
-func (p *pump) renewing(ctx context.Context, taken time.Time, lock time.Duration, once func(context.Context) error, lost func(error), names ...slog.Attr) {
-	ends, interval := taken.Add(lock), p.renewal(lock)
+// renewLoop renews a lock now and then periodically, until ctx is cancelled or the lock is
+// lost.
+func (r *receiveLoop) renewLoop(ctx context.Context, lockedAt time.Time, lock time.Duration, once func(context.Context) error, lost func(error), attrs ...slog.Attr) {
+	expiry, interval := lockedAt.Add(lock), r.renewalInterval(lock)
 	failures, wait := 0, time.Duration(0)
 	for message.Pause(ctx, wait) == nil {
-		asked := time.Now()
+		requested := time.Now()
 		err := renewOnce(ctx, interval, once)
 		switch {
 		case err == nil:
-			failures, ends = 0, asked.Add(lock)
-			wait = time.Until(asked.Add(interval))
+			failures, expiry = 0, requested.Add(lock)
+			wait = time.Until(requested.Add(interval))
 			continue
 		case ctx.Err() != nil:
 			return
 		case busy(err):
-			p.slowDown(ctx, err)
+			r.slowDown(ctx, err)
 		}
 		failures++
-		wait = min(backoff(failures), interval)
-		if errors.Is(err, errLockLost) || !time.Now().Add(wait).Before(ends) {
+		wait = min(reconnect.Delay(failures-1), interval)
+		if errors.Is(err, errLockLost) || !time.Now().Add(wait).Before(expiry) {
 			lost(err)
 			return
 		}
-		p.Log.LogAttrs(ctx, slog.LevelWarn, "lock not renewed yet", append(slices.Clone(names), slog.Int("failures", failures), slog.Any("err", err))...)
+		r.Log.LogAttrs(ctx, slog.LevelWarn, "lock not renewed yet", append(slices.Clone(attrs), slog.Int("failures", failures), slog.Any("err", err))...)
 	}
 }
 
-// renewOnce waits for an answer half a renewal long, so that one that never comes
-// leaves time for another try.
+// abandonAfter is how long a renewal may ignore the cancellation of its context.
+const abandonAfter = time.Second
+
+// renewOnce waits for half a renewal interval, which leaves time for another attempt.
+//
+// It gives up on a call that ignores the timeout: go-amqp 1.7.0 blocks for ever in a send that
+// is cancelled as its connection fails. That goroutine is lost, and the SDK replaces the
+// connection at the next operation.
 func renewOnce(ctx context.Context, interval time.Duration, once func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, interval/2)
 	defer cancel()
-	return abandonable(ctx, once)
+	result := make(chan error, 1)
+	go func() { result <- once(ctx) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(abandonAfter):
+		return fmt.Errorf("%w: the SDK did not return: %w", message.ErrUnknown, context.Cause(ctx))
+	}
 }

@@ -22,17 +22,17 @@ const (
 // lock duration and clearly below the configured one. Neither can raise the duration
 // above the configured one.
 type lockEstimate struct {
-	mu       sync.Mutex
-	bound    time.Duration // the smallest upper bound; zero if there is none
-	local    time.Duration // the largest local estimate, since delays only reduce it
-	reported time.Duration
+	mu         sync.Mutex
+	upperBound time.Duration // the smallest upper bound; zero if there is none
+	local      time.Duration // the largest local estimate, since delays only reduce it
+	reported   time.Duration
 }
 
 // reset discards the observations. Changing an entity detaches its links.
 func (e *lockEstimate) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.bound, e.local = 0, 0
+	e.upperBound, e.local = 0, 0
 }
 
 // observe returns the lock duration, and whether it differs from the previous result.
@@ -40,15 +40,15 @@ func (e *lockEstimate) observe(configured, bound, local time.Duration) (lock tim
 	bound, local = bound.Round(time.Second), local.Round(time.Second)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if bound > 0 && (e.bound == 0 || bound < e.bound) {
-		e.bound = bound
+	if bound > 0 && (e.upperBound == 0 || bound < e.upperBound) {
+		e.upperBound = bound
 	}
 	if local >= minLock-time.Second && local <= maxLock+maxLock/10 {
 		e.local = max(e.local, local, minLock)
 	}
 	lock = configured
-	if e.bound > 0 && e.bound < configured-time.Second {
-		lock = e.bound
+	if e.upperBound > 0 && e.upperBound < configured-time.Second {
+		lock = e.upperBound
 	}
 	if e.local > 0 && e.local < configured-max(configured/10, time.Second) {
 		lock = min(lock, e.local)
@@ -58,18 +58,18 @@ func (e *lockEstimate) observe(configured, bound, local time.Duration) (lock tim
 }
 
 // observeLock returns the entity's lock duration, given one more observation.
-func (p *pump) observeLock(ctx context.Context, bound, local time.Duration) time.Duration {
-	lock, changed := p.estimate.observe(p.LockDuration, bound, local)
-	if changed && lock != p.LockDuration {
-		p.Log.LogAttrs(ctx, slog.LevelInfo, "lock duration detected", slog.Duration("lock", lock))
+func (r *receiveLoop) observeLock(ctx context.Context, bound, local time.Duration) time.Duration {
+	lock, changed := r.estimate.observe(r.LockDuration, bound, local)
+	if changed && lock != r.LockDuration {
+		r.Log.LogAttrs(ctx, slog.LevelInfo, "lock duration detected", slog.Duration("lock", lock))
 	}
 	return lock
 }
 
-// renewal returns the interval at which a lock of the given duration is renewed.
-func (p *pump) renewal(lock time.Duration) time.Duration {
-	if p.LockRenewal > 0 && p.LockRenewal <= lock/2 {
-		return p.LockRenewal
+// renewalInterval returns the interval at which a lock of the given duration is renewed.
+func (r *receiveLoop) renewalInterval(lock time.Duration) time.Duration {
+	if r.LockRenewal > 0 && r.LockRenewal <= lock/2 {
+		return r.LockRenewal
 	}
 	return lock / 3
 }

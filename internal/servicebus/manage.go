@@ -17,8 +17,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Entity is what a queue, or a topic and its subscription taken together, is set up
-// to. What is not told is zero.
+// Entity holds the settings of a queue, or of a subscription and its topic. Unknown settings
+// are zero.
 type Entity struct {
 	Name               string
 	Lock               time.Duration
@@ -33,11 +33,11 @@ type Entity struct {
 	DisabledForReceive bool
 }
 
-// Manager reads what entities are set up to and how long queues are, and makes and deletes queues. It needs
-// the right to manage the namespace.
+// Manager reads entity settings and queue lengths, and creates and deletes queues. It requires
+// management rights.
 type Manager struct{ sdk *admin.Client }
 
-// Manage prepares a manager. It does no I/O.
+// Manage creates a manager without any I/O.
 func Manage(o Options) (*Manager, error) {
 	if err := o.check(); err != nil {
 		return nil, fmt.Errorf("create Service Bus management client: %w", err)
@@ -63,55 +63,54 @@ func Manage(o Options) (*Manager, error) {
 
 // Queue reads a queue.
 func (m *Manager) Queue(ctx context.Context, name string) (Entity, error) {
-	answer, err := m.sdk.GetQueue(ctx, name, nil)
-	if err := shown("read queue "+name, answer, err); err != nil {
+	response, err := m.sdk.GetQueue(ctx, name, nil)
+	if err := translateRead("read queue "+name, response, err); err != nil {
 		return Entity{}, err
 	}
 	var errs []error
-	p := answer.QueueProperties
+	p := response.QueueProperties
 	e := Entity{
-		Name: name, Lock: lasting(p.LockDuration, &errs), MaxDelivery: int(value(p.MaxDeliveryCount)), TTL: lasting(p.DefaultMessageTimeToLive, &errs),
+		Name: name, Lock: parseDuration(p.LockDuration, &errs), MaxDelivery: int(value(p.MaxDeliveryCount)), TTL: parseDuration(p.DefaultMessageTimeToLive, &errs),
 		DeadLetterExpired: value(p.DeadLetteringOnMessageExpiration), DetectsDuplicates: value(p.RequiresDuplicateDetection),
-		DuplicateWindow: lasting(p.DuplicateDetectionHistoryTimeWindow, &errs), MaxMessage: int(value(p.MaxMessageSizeInKilobytes)) << 10,
+		DuplicateWindow: parseDuration(p.DuplicateDetectionHistoryTimeWindow, &errs), MaxMessage: int(value(p.MaxMessageSizeInKilobytes)) << 10,
 		RequiresSession: value(p.RequiresSession), Forwards: value(p.ForwardTo) != "", DisabledForReceive: disabled(p.Status),
 	}
 	return e, errors.Join(errs...)
 }
 
-// Active is how many messages a queue has that are neither scheduled nor dead letters:
-// what a scaler goes by.
+// Active returns the number of active messages in a queue, which is what an autoscaler uses.
 func (m *Manager) Active(ctx context.Context, name string) (int, error) {
-	answer, err := m.sdk.GetQueueRuntimeProperties(ctx, name, nil)
-	if err := shown("read queue "+name, answer, err); err != nil {
+	response, err := m.sdk.GetQueueRuntimeProperties(ctx, name, nil)
+	if err := translateRead("read queue "+name, response, err); err != nil {
 		return 0, err
 	}
-	return int(answer.ActiveMessageCount), nil
+	return int(response.ActiveMessageCount), nil
 }
 
 // Subscription reads a topic and one of its subscriptions.
 func (m *Manager) Subscription(ctx context.Context, topic, name string) (Entity, error) {
-	above, err := m.sdk.GetTopic(ctx, topic, nil)
-	if err := shown("read topic "+topic, above, err); err != nil {
+	parent, err := m.sdk.GetTopic(ctx, topic, nil)
+	if err := translateRead("read topic "+topic, parent, err); err != nil {
 		return Entity{}, err
 	}
-	answer, err := m.sdk.GetSubscription(ctx, topic, name, nil)
-	if err := shown("read subscription "+topic+"/"+name, answer, err); err != nil {
+	response, err := m.sdk.GetSubscription(ctx, topic, name, nil)
+	if err := translateRead("read subscription "+topic+"/"+name, response, err); err != nil {
 		return Entity{}, err
 	}
 	var errs []error
-	t, p := above.TopicProperties, answer.SubscriptionProperties
+	t, p := parent.TopicProperties, response.SubscriptionProperties
 	e := Entity{
-		Name: topic + "/" + name, Lock: lasting(p.LockDuration, &errs), MaxDelivery: int(value(p.MaxDeliveryCount)),
-		TTL:               min(lasting(t.DefaultMessageTimeToLive, &errs), lasting(p.DefaultMessageTimeToLive, &errs)),
+		Name: topic + "/" + name, Lock: parseDuration(p.LockDuration, &errs), MaxDelivery: int(value(p.MaxDeliveryCount)),
+		TTL:               min(parseDuration(t.DefaultMessageTimeToLive, &errs), parseDuration(p.DefaultMessageTimeToLive, &errs)),
 		DeadLetterExpired: value(p.DeadLetteringOnMessageExpiration), DetectsDuplicates: value(t.RequiresDuplicateDetection),
-		DuplicateWindow: lasting(t.DuplicateDetectionHistoryTimeWindow, &errs), MaxMessage: int(value(t.MaxMessageSizeInKilobytes)) << 10,
+		DuplicateWindow: parseDuration(t.DuplicateDetectionHistoryTimeWindow, &errs), MaxMessage: int(value(t.MaxMessageSizeInKilobytes)) << 10,
 		RequiresSession: value(p.RequiresSession), Forwards: value(p.ForwardTo) != "", DisabledForReceive: disabled(p.Status),
 	}
 	return e, errors.Join(errs...)
 }
 
-// MakeQueue makes a queue that deletes itself when nobody has used it for five
-// minutes, the least that the service allows.
+// MakeQueue creates a queue that is deleted after five idle minutes, the minimum that Service
+// Bus allows.
 func (m *Manager) MakeQueue(ctx context.Context, e Entity) error {
 	text := func(d time.Duration) *string { return new(duration.FromTimeDuration(d).String()) }
 	_, err := m.sdk.CreateQueue(ctx, e.Name, &admin.CreateQueueOptions{Properties: &admin.QueueProperties{
@@ -119,39 +118,38 @@ func (m *Manager) MakeQueue(ctx context.Context, e Entity) error {
 		DeadLetteringOnMessageExpiration: &e.DeadLetterExpired, RequiresDuplicateDetection: &e.DetectsDuplicates,
 		DuplicateDetectionHistoryTimeWindow: text(e.DuplicateWindow), AutoDeleteOnIdle: text(5 * time.Minute),
 	}})
-	return managed("create queue "+e.Name, err)
+	return translateManagement("create queue "+e.Name, err)
 }
 
 // DeleteQueue deletes a queue.
 func (m *Manager) DeleteQueue(ctx context.Context, name string) error {
 	_, err := m.sdk.DeleteQueue(ctx, name, nil)
-	return managed("delete queue "+name, err)
+	return translateManagement("delete queue "+name, err)
 }
 
-// shown is managed of an answer that shows an entity. The SDK tells by nothing at all
-// that it is not there.
-func shown[Answer any](op string, answer *Answer, err error) error {
-	if err == nil && answer == nil {
+// translateRead is managed for a read. The SDK reports a missing entity as a nil response.
+func translateRead[Response any](op string, response *Response, err error) error {
+	if err == nil && response == nil {
 		return fmt.Errorf("%s: %w", op, message.ErrNotFound)
 	}
-	return managed(op, err)
+	return translateManagement(op, err)
 }
 
-// managed says what an error of the management means.
-func managed(op string, err error) error {
-	refused, ok := errors.AsType[*azcore.ResponseError](err)
+// translateManagement wraps a management error in one of the errors of package message.
+func translateManagement(op string, err error) error {
+	failure, ok := errors.AsType[*azcore.ResponseError](err)
 	switch {
 	case err == nil:
 		return nil
-	case ok && refused.StatusCode == http.StatusNotFound:
+	case ok && failure.StatusCode == http.StatusNotFound:
 		return fmt.Errorf("%s: %w", op, message.ErrNotFound)
-	case ok && refused.StatusCode < http.StatusInternalServerError && refused.StatusCode != http.StatusTooManyRequests:
+	case ok && failure.StatusCode < http.StatusInternalServerError && failure.StatusCode != http.StatusTooManyRequests:
 		return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, err)
 	}
 	return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
 }
 
-// value is what a pointer of the SDK's points to; of nil the zero.
+// value dereferences p, or returns the zero value for nil.
 func value[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
@@ -163,11 +161,11 @@ func disabled(s *admin.EntityStatus) bool {
 	return s != nil && *s != admin.EntityStatusActive && *s != admin.EntityStatusSendDisabled
 }
 
-// longest is more than any duration here needs. For "never" the service says some
-// thirty thousand years, which no time.Duration holds.
-const longest = 100_000 * 24 * time.Hour
+// maxDuration caps a duration. Service Bus reports "never" as about 30,000 years, which overflows
+// time.Duration.
+const maxDuration = 100_000 * 24 * time.Hour
 
-func lasting(text *string, errs *[]error) time.Duration {
+func parseDuration(text *string, errs *[]error) time.Duration {
 	if text == nil {
 		return 0
 	}
@@ -176,8 +174,8 @@ func lasting(text *string, errs *[]error) time.Duration {
 		*errs = append(*errs, fmt.Errorf("parse duration %q: %w", *text, err))
 		return 0
 	}
-	if d.Years > 0 || d.Days+d.Weeks*7+d.Months*31 > longest.Hours()/24 {
-		return longest
+	if d.Years > 0 || d.Days+d.Weeks*7+d.Months*31 > maxDuration.Hours()/24 {
+		return maxDuration
 	}
 	return d.ToTimeDuration()
 }

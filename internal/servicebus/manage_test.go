@@ -5,23 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/emulator/inprocess"
 	"oneeffect/internal/message"
 )
 
-func TestTheLengthOfAQueueIsWithoutWhatIsScheduledOrDead(t *testing.T) {
+func TestActive_ExcludesScheduledAndDeadLetters(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		management := inprocess.Transport(w.server.Admin())
-		defer management.Close()
-		m, err := Manage(Options{ConnectionString: connectionString, ApplicationID: "scaler", Management: management})
+		m, err := Manage(Options{ConnectionString: connectionString, ApplicationID: "scaler", Management: w.Management()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := w.client.Sender(message.Tasks)
-		if err != nil {
-			t.Fatal(err)
-		}
-		w.bury("Test", "dead")
+		s := w.sender(message.Tasks)
+		w.deadLetter("Test", "dead")
 		w.send(message.Tasks, "one", "two")
 		if err := s.SendLater(t.Context(), task("later"), time.Now().Add(time.Hour)); err != nil {
 			t.Fatal(err)

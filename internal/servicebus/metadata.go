@@ -1,6 +1,8 @@
 package servicebus
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"time"
 
@@ -68,4 +70,19 @@ func anyBodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 		return v, nil
 	}
 	return nil, err
+}
+
+// bodyOf joins the data sections of a message. AMQP values and sequences are an error.
+func bodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
+	if m.RawAMQPMessage == nil || len(m.Body) > 0 {
+		return m.Body, nil
+	}
+	raw := m.RawAMQPMessage.Body
+	if whole := bytes.Join(raw.Data, nil); len(whole) > 0 {
+		return whole, nil
+	}
+	if raw.Value != nil || len(raw.Sequence) > 0 {
+		return nil, errors.New("the body is an AMQP value or sequence: send the event's bytes, as a data section")
+	}
+	return nil, errors.New("there is no body: send the event's bytes, as a data section")
 }

@@ -15,9 +15,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// instruments are the standard ones of messaging, and what an operator watches to
-// see that trouble is survived and how much of it there is. docs/tracing.md lists
-// them all.
+// instruments are the standard messaging metrics and this package's own. docs/tracing.md lists
+// them.
 type instruments struct {
 	sent      messagingconv.ClientSentMessages
 	consumed  messagingconv.ClientConsumedMessages
@@ -51,48 +50,48 @@ func newInstruments(meter metric.Meter) (instruments, error) {
 	return i, errors.Join(errs[:]...)
 }
 
-// seconds are the bounds that the conventions ask for.
+// seconds are the histogram buckets that the conventions recommend.
 var seconds = metric.WithExplicitBucketBoundaries(0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10)
 
-// station is one entity as telemetry knows it. All that does not depend on a message
-// is made once, since making it costs more than counting with it.
-type station struct {
-	at     []attribute.KeyValue // entity and namespace
-	spans  map[string]naming    // by operation
+// entityTelemetry holds an entity's attribute sets. They are built once, because building one costs
+// more than recording with it.
+type entityTelemetry struct {
+	attrs  []attribute.KeyValue    // entity and namespace
+	spans  map[string]spanTemplate // by operation
 	counts map[string][]metric.AddOption
 	times  map[string][]metric.RecordOption
 
-	settled map[delivery.Action][]metric.AddOption // as told
+	settled map[delivery.Action][]metric.AddOption // for successful settlements
 	entity  []metric.AddOption
 }
 
-type naming struct {
-	span string
-	says []attribute.KeyValue
+type spanTemplate struct {
+	name  string
+	attrs []attribute.KeyValue
 }
 
-func (c *Client) newStation(entity string) *station {
-	s := &station{
-		at:    slices.Concat(destination(entity), c.peer),
-		spans: map[string]naming{}, counts: map[string][]metric.AddOption{}, times: map[string][]metric.RecordOption{},
+func (c *Client) newEntityTelemetry(entity string) *entityTelemetry {
+	s := &entityTelemetry{
+		attrs: slices.Concat(destination(entity), c.peer),
+		spans: map[string]spanTemplate{}, counts: map[string][]metric.AddOption{}, times: map[string][]metric.RecordOption{},
 		settled: map[delivery.Action][]metric.AddOption{},
 		entity:  []metric.AddOption{metric.WithAttributes(destination(entity)...)},
 	}
 	kinds := map[string]attribute.KeyValue{
 		opSend: semconv.MessagingOperationTypeSend, opReceive: semconv.MessagingOperationTypeReceive, opProcess: semconv.MessagingOperationTypeProcess,
 	}
-	for _, s := range settling {
+	for _, s := range settlementNames {
 		kinds[s.operation] = semconv.MessagingOperationTypeSettle
 	}
 	for name, kind := range kinds {
-		says := slices.Concat(s.at, operation(name, kind))
-		for _, known := range settling {
+		attrs := slices.Concat(s.attrs, operation(name, kind))
+		for _, known := range settlementNames {
 			if known.operation == name {
-				says = append(says, known.disposition)
+				attrs = append(attrs, known.disposition)
 			}
 		}
-		s.spans[name] = naming{name + " " + nameOf(entity), says}
-		s.counts[name], s.times[name] = s.measured(name)
+		s.spans[name] = spanTemplate{name + " " + nameOf(entity), attrs}
+		s.counts[name], s.times[name] = s.options(name)
 	}
 	for _, action := range []delivery.Action{delivery.Complete, delivery.Abandon, delivery.DeadLetter, delivery.ScheduleRetry, delivery.Leave} {
 		s.settled[action] = []metric.AddOption{s.settlement(action, false)}
@@ -100,95 +99,94 @@ func (c *Client) newStation(entity string) *station {
 	return s
 }
 
-// measured is what measurements of an operation say, beside extra.
-func (s *station) measured(operation string, extra ...attribute.KeyValue) ([]metric.AddOption, []metric.RecordOption) {
-	says := slices.Concat(s.at, []attribute.KeyValue{semconv.MessagingOperationName(operation)}, extra)
-	set := metric.WithAttributeSet(attribute.NewSet(slices.DeleteFunc(says, func(kv attribute.KeyValue) bool {
+// options returns the measurement options of an operation.
+func (s *entityTelemetry) options(operation string, extra ...attribute.KeyValue) ([]metric.AddOption, []metric.RecordOption) {
+	attrs := slices.Concat(s.attrs, []attribute.KeyValue{semconv.MessagingOperationName(operation)}, extra)
+	set := metric.WithAttributeSet(attribute.NewSet(slices.DeleteFunc(attrs, func(kv attribute.KeyValue) bool {
 		return kv.Key == semconv.NetworkPeerAddressKey // for spans alone
 	})...))
 	return []metric.AddOption{set}, []metric.RecordOption{set}
 }
 
-func (s *station) settlement(action delivery.Action, failed bool) metric.MeasurementOption {
+func (s *entityTelemetry) settlement(action delivery.Action, failed bool) metric.MeasurementOption {
 	return metric.WithAttributeSet(attribute.NewSet(
-		append(slices.Clone(s.at[:2]), semconv.MessagingServiceBusDispositionStatusKey.String(action.String()), keyFailed.Bool(failed))...))
+		append(slices.Clone(s.attrs[:2]), semconv.MessagingServiceBusDispositionStatusKey.String(action.String()), keyFailed.Bool(failed))...))
 }
 
-// took records how long an operation of this client took.
-func (c *Client) took(ctx context.Context, s *station, operation string, began time.Time, err error) {
+// recordDuration records the duration of an operation.
+func (c *Client) recordDuration(ctx context.Context, s *entityTelemetry, operation string, start time.Time, err error) {
 	if !c.instruments.operation.Enabled(ctx) {
 		return
 	}
 	times := s.times[operation]
 	if err != nil {
-		_, times = s.measured(operation, errorType(err))
+		_, times = s.options(operation, errorType(err))
 	}
-	c.instruments.operation.Inst().Record(ctx, time.Since(began).Seconds(), times...)
+	c.instruments.operation.Inst().Record(ctx, time.Since(start).Seconds(), times...)
 }
 
-// hasSent counts a message that was sent, or not.
-func (c *Client) hasSent(ctx context.Context, s *station, err error) {
+// countSent counts a send, successful or not.
+func (c *Client) countSent(ctx context.Context, s *entityTelemetry, err error) {
 	if !c.instruments.sent.Enabled(ctx) {
 		return
 	}
 	counts := s.counts[opSend]
 	if err != nil {
-		counts, _ = s.measured(opSend, errorType(err))
+		counts, _ = s.options(opSend, errorType(err))
 	}
 	c.instruments.sent.Inst().Add(ctx, 1, counts...)
 }
 
-// hasReceived counts messages that were received.
-func (p *pump) hasReceived(ctx context.Context, n int) {
-	if n > 0 && p.Client.instruments.consumed.Enabled(ctx) {
-		p.Client.instruments.consumed.Inst().Add(ctx, int64(n), p.station.counts[opReceive]...)
+func (r *receiveLoop) countReceived(ctx context.Context, n int) {
+	if n > 0 && r.Client.instruments.consumed.Enabled(ctx) {
+		r.Client.instruments.consumed.Inst().Add(ctx, int64(n), r.telemetry.counts[opReceive]...)
 	}
 }
 
-// hasProcessed records how long a handler took.
-func (p *pump) hasProcessed(ctx context.Context, began time.Time) {
-	if p.Client.instruments.process.Enabled(ctx) {
-		p.Client.instruments.process.Inst().Record(ctx, time.Since(began).Seconds(), p.station.times[opProcess]...)
+// recordProcessing records the duration of a handler.
+func (r *receiveLoop) recordProcessing(ctx context.Context, start time.Time) {
+	if r.Client.instruments.process.Enabled(ctx) {
+		r.Client.instruments.process.Inst().Record(ctx, time.Since(start).Seconds(), r.telemetry.times[opProcess]...)
 	}
 }
 
-// hasSettled counts what became of a delivery.
-func (p *pump) hasSettled(ctx context.Context, action delivery.Action, reason string, err error) {
-	i := &p.Client.instruments
+// countSettled counts a settlement, successful or not.
+func (r *receiveLoop) countSettled(ctx context.Context, action delivery.Action, reason string, err error) {
+	i := &r.Client.instruments
 	if !i.settlements.Enabled(ctx) {
 		return
 	}
-	switch known, ok := p.station.settled[action]; {
+	switch known, ok := r.telemetry.settled[action]; {
 	case ok && err == nil:
 		i.settlements.Add(ctx, 1, known...)
 	default:
-		i.settlements.Add(ctx, 1, p.station.settlement(action, err != nil))
+		i.settlements.Add(ctx, 1, r.telemetry.settlement(action, err != nil))
 	}
 	if action == delivery.DeadLetter && err == nil {
-		i.deadLetters.Add(ctx, 1, metric.WithAttributes(append(slices.Clone(p.station.at[:2]), keyReason.String(reason))...))
+		i.deadLetters.Add(ctx, 1, metric.WithAttributes(append(slices.Clone(r.telemetry.attrs[:2]), keyReason.String(reason))...))
 	}
 }
 
-// watchSlots shows the slots of a receiver for as long as it runs.
-func (p *pump) watchSlots() (stop func(), err error) {
+// watchSlots reports the receiver's slots until stop is called.
+func (r *receiveLoop) watchSlots() (stop func(), err error) {
 	options := map[string]metric.ObserveOption{}
 	for _, state := range []string{"used", "allowed", "configured"} {
-		options[state] = metric.WithAttributes(append(slices.Clone(p.station.at[:2]), keyState.String(state))...)
+		options[state] = metric.WithAttributes(append(slices.Clone(r.telemetry.attrs[:2]), keyState.String(state))...)
 	}
-	watching, err := p.Client.meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		used, allowed := p.slots.Usage()
-		o.ObserveInt64(p.Client.instruments.slots, int64(used), options["used"])
-		o.ObserveInt64(p.Client.instruments.slots, int64(allowed), options["allowed"])
-		o.ObserveInt64(p.Client.instruments.slots, int64(p.Slots), options["configured"])
+	registration, err := r.Client.meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		used, allowed := r.slots.Usage()
+		o.ObserveInt64(r.Client.instruments.slots, int64(used), options["used"])
+		o.ObserveInt64(r.Client.instruments.slots, int64(allowed), options["allowed"])
+		o.ObserveInt64(r.Client.instruments.slots, int64(r.Slots), options["configured"])
 		return nil
-	}, p.Client.instruments.slots)
+	}, r.Client.instruments.slots)
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = watching.Unregister() }, nil // its provider is only ever gone with the process
+	return func() { _ = registration.Unregister() }, nil // the provider lives as long as the process
 }
 
-// errorType is the class of an error, of which there are few.
+// errorType returns the low-cardinality class of an error.
 func errorType(err error) attribute.KeyValue {
 	class := "_OTHER"
 	for _, known := range []struct {

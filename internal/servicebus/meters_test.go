@@ -11,13 +11,12 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// measured are a reader's series: what was counted, or how often something took how
-// long, by the instrument's name and its attributes.
+// measured returns each series' value or histogram count, by instrument name and attributes.
 func measured(t *testing.T, reader sdkmetric.Reader) map[string]int64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
 	if err := reader.Collect(t.Context(), &all); err != nil {
-		t.Error(err) // not fatal: a handler asks too
+		t.Error(err) // not fatal, because a handler also calls this
 	}
 	got := map[string]int64{}
 	add := func(name string, at attribute.Set, n int64) {
@@ -44,7 +43,7 @@ func measured(t *testing.T, reader sdkmetric.Reader) map[string]int64 {
 	return got
 }
 
-func TestWhatABrokerIsAskedIsMeasured(t *testing.T) {
+func TestMetrics_CountOperations(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		reader := sdkmetric.NewManualReader()
 		w.client = w.dialAs(Options{
@@ -81,21 +80,21 @@ func TestWhatABrokerIsAskedIsMeasured(t *testing.T) {
 			"oneeffect.servicebus.dead_letters messaging.destination.name=tasks,messaging.system=servicebus,oneeffect.reason=InvalidMessage":                                 1,
 		} {
 			if got[series] != want {
-				t.Errorf("%s is %d, want %d; there is %v", series, got[series], want, got)
+				t.Errorf("%s is %d, want %d; all series: %v", series, got[series], want, got)
 			}
 		}
 		failed := got["oneeffect.servicebus.settlements failed=true,messaging.destination.name=tasks,messaging.servicebus.disposition_status=leave,messaging.system=servicebus"]
 		consumed := got["messaging.client.consumed.messages messaging.destination.name=tasks,messaging.operation.name=receive,messaging.system=servicebus,server.address=localhost"]
 		processed := got["messaging.process.duration messaging.destination.name=tasks,messaging.operation.name=process,messaging.system=servicebus,server.address=localhost"]
 		if failed < 1 || consumed != 2+failed || processed != consumed {
-			t.Errorf("%d settlements failed, %d messages came, %d were processed", failed, consumed, processed)
+			t.Errorf("%d settlements failed, %d messages were received, %d were processed", failed, consumed, processed)
 		}
 		slots := "oneeffect.servicebus.slots messaging.destination.name=tasks,messaging.system=servicebus,oneeffect.state="
 		if during[slots+"used"] < 1 || during[slots+"allowed"] != during[slots+"configured"] {
 			t.Errorf("slots while one was in use: %v", during)
 		}
 		if _, still := got[slots+"used"]; still {
-			t.Error("the slots of a receiver that has ended are still shown")
+			t.Error("the slots of a receiver that has stopped are still reported")
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestAMessageIsSentReceivedAndCompleted(t *testing.T) {
+func TestReceiver_CompletesSentMessage(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan delivery.Delivery, 1)
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -30,7 +30,7 @@ func TestAMessageIsSentReceivedAndCompleted(t *testing.T) {
 			t.Errorf("the lock was taken %v before the receipt", late)
 		}
 		if d.LockAtMost < lock || d.LockAtMost > lock+time.Second {
-			t.Errorf("the stamps of a fresh message put %v on a lock of %v", d.LockAtMost, lock)
+			t.Errorf("a new message limits the lock to %v, but it lasts %v", d.LockAtMost, lock)
 		}
 		if e := w.settled("82f3"); e.Disposition != "completed" || e.Subject != message.TypeTask || e.Client != "worker-1" {
 			t.Errorf("settled: %+v", e)
@@ -40,9 +40,7 @@ func TestAMessageIsSentReceivedAndCompleted(t *testing.T) {
 	})
 }
 
-// By the broker's stamps a lock never looks shorter than it is, however the message
-// came into the queue.
-func TestTheBoundOnALockIsNeverBelowIt(t *testing.T) {
+func TestLock_UpperBoundIsNeverTooLow(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan delivery.Delivery, 2)
 		handle := func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -60,12 +58,12 @@ func TestTheBoundOnALockIsNeverBelowIt(t *testing.T) {
 			t.Errorf("after an hour in the queue: %v", d.LockAtMost)
 		}
 		if d := <-got; d.LockAtMost < lock || d.LockAtMost > 10*time.Minute+lock+time.Second {
-			t.Errorf("of a copy that waited ten minutes: %v", d.LockAtMost)
+			t.Errorf("for a retry that waited ten minutes: %v", d.LockAtMost)
 		}
 	})
 }
 
-func TestALockIsRenewedForAsLongAsTheHandlerTakes(t *testing.T) { // S2, S3
+func TestLock_IsRenewedUntilSettlement(t *testing.T) { // S2, S3
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(12 * time.Minute)
@@ -87,7 +85,7 @@ func TestALockIsRenewedForAsLongAsTheHandlerTakes(t *testing.T) { // S2, S3
 	})
 }
 
-func TestALaterCopySpendsNoDeliveryCount(t *testing.T) { // S4
+func TestRetry_SpendsNoDeliveryCount(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
 		deliveries := make(chan delivery.Delivery, 8)
 		var at []time.Time
@@ -108,28 +106,27 @@ func TestALaterCopySpendsNoDeliveryCount(t *testing.T) { // S4
 				t.Errorf("delivery is %+v", d)
 			}
 			if seen[d.MessageID] {
-				t.Errorf("the id %s comes twice", d.MessageID)
+				t.Errorf("id %s is used twice", d.MessageID)
 			}
 			seen[d.MessageID] = true
 		}
 		stop()
 		for i := 1; i < len(at); i++ {
 			if wait := at[i].Sub(at[i-1]); wait < 10*time.Minute-time.Second || wait > 10*time.Minute+time.Second {
-				t.Errorf("copy %d came after %v", i, wait)
+				t.Errorf("retry %d arrived after %v", i, wait)
 			}
 		}
 		if n := w.count("settled", func(e control.Event) bool { return e.Disposition == "completed" }); n != 4 {
-			t.Errorf("%d completed, want the original and 3 copies", n)
+			t.Errorf("%d completed, want the original and 3 retries", n)
 		}
-		// The copy is there before the original is gone.
-		copied, settled := w.await("scheduled", "", 0), w.settled("82f3")
-		if copied.Seq > settled.Seq {
-			t.Error("the original was completed before its copy was sent")
+		scheduled, settled := w.await("scheduled", "", 0), w.settled("82f3")
+		if scheduled.Seq > settled.Seq {
+			t.Error("the original was completed before its retry was sent")
 		}
 	})
 }
 
-func TestOnASubscriptionTheMessageItselfWaits(t *testing.T) {
+func TestRetry_HoldsMessageOfSubscription(t *testing.T) {
 	for name, c := range map[string]struct{ delay, wait time.Duration }{
 		"for the delay":          {time.Minute, time.Minute},
 		"but not past two locks": {time.Hour, 2 * lock},
@@ -158,7 +155,7 @@ func TestOnASubscriptionTheMessageItselfWaits(t *testing.T) {
 	}
 }
 
-func TestAMessageIsAbandonedOrRejectedWithItsReason(t *testing.T) {
+func TestSettle_AbandonsAndDeadLetters(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			if d.Count < 3 {
@@ -180,9 +177,9 @@ func TestAMessageIsAbandonedOrRejectedWithItsReason(t *testing.T) {
 	})
 }
 
-func TestLeaveAndNoDecisionBothWaitForTheLock(t *testing.T) {
+func TestSettle_LeaveAndZeroSettlementLetLockExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		began := time.Now()
+		start := time.Now()
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			switch d.Count {
 			case 1:
@@ -197,7 +194,7 @@ func TestLeaveAndNoDecisionBothWaitForTheLock(t *testing.T) {
 		if e := w.settled("82f3"); e.Delivery != 3 {
 			t.Errorf("settled: %+v", e)
 		}
-		if took := time.Since(began); took < 2*lock || took > 2*lock+time.Minute {
+		if took := time.Since(start); took < 2*lock || took > 2*lock+time.Minute {
 			t.Errorf("took %v, want two locks", took)
 		}
 		stop()
@@ -205,10 +202,10 @@ func TestLeaveAndNoDecisionBothWaitForTheLock(t *testing.T) {
 	})
 }
 
-func TestNoMessageIsHeldWithoutASlot(t *testing.T) { // S1
+func TestSlots_LimitHeldMessages(t *testing.T) { // S1
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 3, 30
-		var j journal
+		var j callLog
 		var done atomic.Int64
 		r := w.receiver()
 		r.Slots = slots
@@ -232,29 +229,29 @@ func TestNoMessageIsHeldWithoutASlot(t *testing.T) { // S1
 		if n := j.peak(); n != slots {
 			t.Errorf("%d at once, want %d", n, slots)
 		}
-		held, mostHeld := map[string]bool{}, 0
-		for _, e := range w.hub.Events(0) {
+		held, maxHeld := map[string]bool{}, 0
+		for _, e := range w.Hub.Events(0) {
 			switch e.Kind {
 			case "delivered":
 				if e.Delivery != 1 {
 					t.Errorf("%s was delivered %d times", e.Key, e.Delivery)
 				}
 				held[e.Key] = true
-				mostHeld = max(mostHeld, len(held))
+				maxHeld = max(maxHeld, len(held))
 			case "settled":
 				delete(held, e.Key)
 			case "lock-expired":
 				t.Errorf("the lock of %s expired", e.Key)
 			}
 		}
-		if mostHeld > slots {
-			t.Errorf("the broker saw %d messages held, there are %d slots", mostHeld, slots)
+		if maxHeld > slots {
+			t.Errorf("the broker saw %d messages held, there are %d slots", maxHeld, slots)
 		}
 	})
 }
 
-// Most tasks come alone, to a process with many free slots.
-func TestALoneMessageDoesNotWaitForOthers(t *testing.T) {
+// Most tasks arrive alone, at a process with many free slots.
+func TestReceiver_DoesNotDelayLoneMessage(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan time.Time, 1)
 		r := w.receiver()
@@ -264,36 +261,36 @@ func TestALoneMessageDoesNotWaitForOthers(t *testing.T) {
 			return delivery.Done()
 		})
 		defer stop()
-		synctest.Wait() // it waits for messages
+		synctest.Wait() // until the receiver is waiting
 		for range 3 {
-			began := time.Now()
+			start := time.Now()
 			w.send("tasks", rand.Text())
-			if waited := (<-got).Sub(began); waited > time.Millisecond {
+			if waited := (<-got).Sub(start); waited > time.Millisecond {
 				t.Errorf("it was handled after %v, want at most a millisecond", waited)
 			}
 		}
 	})
 }
 
-func TestAMistakeInTheConfigurationIsSaidBeforeAnythingRuns(t *testing.T) {
+func TestReceiver_RejectsInvalidConfiguration(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		for name, change := range map[string]func(*Receiver){
-			"no client":          func(r *Receiver) { r.Client = nil },
-			"no entity":          func(r *Receiver) { r.Queue = "" },
-			"half an entity":     func(r *Receiver) { r.Queue, r.Topic = "", "task-events" },
-			"two entities":       func(r *Receiver) { r.Topic, r.Subscription = "task-events", "orchestrator" },
-			"no slot":            func(r *Receiver) { r.Slots = 0 },
-			"no lock":            func(r *Receiver) { r.LockDuration = 0 },
-			"renewed too late":   func(r *Receiver) { r.LockRenewal = lock },
-			"negative grace":     func(r *Receiver) { r.Grace = -1 },
-			"negative silence":   func(r *Receiver) { r.Silence = -1 },
-			"no time to settle":  func(r *Receiver) { r.SettleTimeout = -1 },
-			"retries to a topic": func(r *Receiver) { *r = w.subscriber(); r.RetryQueue = r.Topic },
+			"no client":             func(r *Receiver) { r.Client = nil },
+			"no entity":             func(r *Receiver) { r.Queue = "" },
+			"half an entity":        func(r *Receiver) { r.Queue, r.Topic = "", "task-events" },
+			"two entities":          func(r *Receiver) { r.Topic, r.Subscription = "task-events", "orchestrator" },
+			"no slot":               func(r *Receiver) { r.Slots = 0 },
+			"no lock":               func(r *Receiver) { r.LockDuration = 0 },
+			"renewed too late":      func(r *Receiver) { r.LockRenewal = lock },
+			"negative grace":        func(r *Receiver) { r.Grace = -1 },
+			"negative idle timeout": func(r *Receiver) { r.IdleTimeout = -1 },
+			"no time to settle":     func(r *Receiver) { r.SettleTimeout = -1 },
+			"retries to a topic":    func(r *Receiver) { *r = w.subscriber(); r.RetryQueue = r.Topic },
 		} {
 			r := w.receiver()
 			change(&r)
 			if err := r.Run(t.Context(), nil); err == nil {
-				t.Errorf("%s is taken", name)
+				t.Errorf("%s was accepted", name)
 			}
 		}
 	})

@@ -16,22 +16,21 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// soon is within what time a message that waits is delivered once the broker
-// answers again (S8).
-const soon = standTimeout + longestPause
+// maxRecovery is the longest delay of a waiting message after the broker has recovered (S8).
+var maxRecovery = attachTimeout + reconnect.Max
 
-// issuer gives tokens, or none.
-type issuer struct{ refuses atomic.Bool }
+// issuer is a credential that can be made to fail.
+type issuer struct{ fails atomic.Bool }
 
 func (i *issuer) GetToken(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {
-	if i.refuses.Load() {
-		return azcore.AccessToken{}, errors.New("the identity endpoint is away")
+	if i.fails.Load() {
+		return azcore.AccessToken{}, errors.New("the identity endpoint is unreachable")
 	}
 	return azcore.AccessToken{Token: "a.b.c", ExpiresOn: time.Now().Add(time.Hour)}, nil
 }
 
-// Each trouble lasts for an hour. The receiver is told nothing of its end.
-func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
+// Each outage lasts an hour, and nothing notifies the receiver of its end.
+func TestReceiver_RecoversFromHourLongOutage(t *testing.T) { // S6, S8
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
@@ -39,11 +38,7 @@ func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
 		return func(w *world, _ *issuer) func() {
 			rule := w.arm(control.Rule{Do: do, Condition: condition, Match: control.Match{Client: "worker-1", Operation: operation}})
 			w.cutAll()
-			return func() {
-				if err := w.hub.Disarm(rule); err != nil {
-					w.t.Error(err)
-				}
-			}
+			return func() { w.Disarm(rule) }
 		}
 	}
 	for name, c := range map[string]struct {
@@ -57,9 +52,9 @@ func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
 		"a busy broker":                 {refusing("attach", "answer", "com.microsoft:server-busy"), "none needed"},
 		"an attach without reply":       {refusing("attach", "silence", ""), "none needed"},
 		"an identity without tokens": {func(w *world, i *issuer) func() {
-			i.refuses.Store(true)
+			i.fails.Store(true)
 			w.cutAll()
-			return func() { i.refuses.Store(false) }
+			return func() { i.fails.Store(false) }
 		}, "an identity that can get an Entra ID token"},
 		"no connection": {func(w *world, _ *issuer) func() {
 			w.unreachable()
@@ -70,19 +65,17 @@ func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
 			inBubble(t, func(t *testing.T, w *world) {
 				identity := &issuer{}
 				w.client = w.dial("sender")
-				defer func() { _ = w.client.Close(context.Background()) }()
 				worker := w.dialAs(Options{Namespace: "localhost", Credential: identity, ApplicationID: "worker-1"})
-				defer func() { _ = worker.Close(context.Background()) }()
 				r := w.receiver()
 				r.Client = worker
-				stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+				stop := w.run(r, complete)
 				defer stop()
 				w.send("tasks", "before")
 				w.settled("before")
 				synctest.Wait()
 				end := c.begin(w, identity)
 				sent := []string{"after"}
-				if !w.away {
+				if !w.down {
 					w.send("tasks", "meanwhile")
 					sent = append(sent, "meanwhile")
 				}
@@ -95,8 +88,8 @@ func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
 						t.Errorf("%s was delivered %d times", id, e.Delivery)
 					}
 				}
-				if took := time.Since(ended); took > soon {
-					t.Errorf("received again after %v, want at most %v", took, soon)
+				if took := time.Since(ended); took > maxRecovery {
+					t.Errorf("received again after %v, want at most %v", took, maxRecovery)
 				}
 				stop()
 				w.loggedTimes(1, "level=WARN", `msg="not receiving"`)
@@ -108,46 +101,46 @@ func TestReceivingSurvivesAnHourOf(t *testing.T) { // S6, S8
 	}
 }
 
-// The server ends and another begins on its folder. A message in hand is settled
-// by its lock token if its lock still stands, and comes again otherwise.
-func TestReceivingSurvivesARestartOfTheServer(t *testing.T) { // S6, S8
+// The broker restarts with its data. A message being handled is settled by token if its lock
+// is still valid, and is otherwise redelivered.
+func TestReceiver_RecoversFromBrokerRestart(t *testing.T) { // S6, S8
 	for name, c := range map[string]struct {
 		away       time.Duration
 		deliveries int
 	}{
-		"within a lock":        {time.Minute, 1},
-		"of longer than locks": {time.Hour, 2},
+		"within a lock":      {time.Minute, 1},
+		"longer than a lock": {time.Hour, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubbleOn(t, t.TempDir(), func(t *testing.T, w *world) {
-				started, goOn := make(chan struct{}, 2), make(chan struct{})
+				started, proceed := make(chan struct{}, 2), make(chan struct{})
 				r := w.receiver()
 				r.Slots = 2
 				stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
-					if d.MessageID == "in-hand" && d.Count == 1 {
+					if d.MessageID == "in-progress" && d.Count == 1 {
 						started <- struct{}{}
-						<-goOn
+						<-proceed
 					}
 					return delivery.Done()
 				})
 				defer stop()
-				w.send("tasks", "in-hand")
+				w.send("tasks", "in-progress")
 				<-started
 				synctest.Wait()
 				w.unreachable()
-				if err := w.server.Close(); err != nil {
+				if err := w.ServiceBus.Close(); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(c.away)
-				w.serve()
-				began := time.Now()
+				w.restart()
+				start := time.Now()
 				w.send("tasks", "next")
 				w.settled("next")
-				if took := time.Since(began); took > soon {
-					t.Errorf("received again after %v, want at most %v", took, soon)
+				if took := time.Since(start); took > maxRecovery {
+					t.Errorf("received again after %v, want at most %v", took, maxRecovery)
 				}
-				close(goOn)
-				if e := w.settled("in-hand"); e.Delivery != c.deliveries || e.Disposition != "completed" {
+				close(proceed)
+				if e := w.settled("in-progress"); e.Delivery != c.deliveries || e.Disposition != "completed" {
 					t.Errorf("settled: %+v", e)
 				}
 				stop()
@@ -158,19 +151,19 @@ func TestReceivingSurvivesARestartOfTheServer(t *testing.T) { // S6, S8
 	}
 }
 
-// What is sent into a deaf link is held until the link is replaced, or until its
-// lock ends where the broker counts it as delivered; nothing else is.
-func TestADeafLinkHoldsAMessageForNoLongerThanItsBound(t *testing.T) { // S8
+// A message sent on an unresponsive link waits until the link is replaced, or until its lock
+// expires if the broker counts it as delivered.
+func TestLink_UnresponsiveDelaysMessageWithinLimit(t *testing.T) { // S8
 	for when, c := range map[string]struct {
 		bound      time.Duration
 		deliveries int
 	}{
-		"before": {DefaultSilence + soon, 1},
-		"after":  {lock + soon, 2},
+		"before": {DefaultIdleTimeout + maxRecovery, 1},
+		"after":  {lock + maxRecovery, 2},
 	} {
 		t.Run(when, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+				stop := w.run(w.receiver(), complete)
 				defer stop()
 				synctest.Wait()
 				w.arm(control.Rule{Do: "silence", When: when, Match: control.Match{Operation: "deliver"}, Times: 1})
@@ -186,40 +179,39 @@ func TestADeafLinkHoldsAMessageForNoLongerThanItsBound(t *testing.T) { // S8
 	}
 }
 
-// Nothing to do for a day: links are replaced and tokens renewed, and an operator
-// reads nothing of it.
-func TestAnIdleDayIsQuietAndCheap(t *testing.T) { // S8
+// Links are replaced and tokens renewed without any log line above debug level.
+func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) { // S8
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		stop := w.run(w.receiver(), complete)
 		defer stop()
 		w.send("tasks", "before")
 		w.settled("before")
 		synctest.Wait()
-		links, goroutines, last := w.lines("silent link replaced"), runtime.NumGoroutine(), w.hub.Last()
+		links, goroutines, last := w.Log.Count("silent link replaced"), runtime.NumGoroutine(), w.Hub.Last()
 		time.Sleep(24 * time.Hour)
 		synctest.Wait()
-		// Each link lives for three quarters of Silence at least.
-		if replaced := w.lines("silent link replaced") - links; replaced < 24*6 || replaced > 24*8 {
-			t.Errorf("%d links were replaced in a day, want one in %v to %v", replaced, DefaultSilence*3/4, DefaultSilence)
+		// Each link lives for at least three quarters of the idle timeout.
+		if replaced := w.Log.Count("silent link replaced") - links; replaced < 24*6 || replaced > 24*8 {
+			t.Errorf("%d links were replaced in a day, want one in %v to %v", replaced, DefaultIdleTimeout*3/4, DefaultIdleTimeout)
 		}
 		if n := runtime.NumGoroutine(); n > goroutines+8 {
 			t.Errorf("%d goroutines after the day, %d before", n, goroutines)
 		}
-		for _, e := range w.hub.Events(last) {
+		for _, e := range w.Hub.Events(last) {
 			if e.Kind != "attached" && e.Kind != "detached" {
 				t.Errorf("on an idle day: %+v", e)
 			}
 		}
 		if n := w.connections(); n != 1 {
-			t.Errorf("%d connections, want the one", n)
+			t.Errorf("%d connections, want 1", n)
 		}
-		began := time.Now()
+		start := time.Now()
 		w.send("tasks", "after")
-		if w.settled("after"); time.Since(began) > time.Second {
-			t.Errorf("after the day a task took %v", time.Since(began))
+		if w.settled("after"); time.Since(start) > time.Second {
+			t.Errorf("after the day a task took %v", time.Since(start))
 		}
 		stop()
 		w.loggedTimes(0, "level=WARN")

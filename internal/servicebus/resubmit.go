@@ -18,11 +18,11 @@ import (
 func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	properties := map[string]any{}
 	maps.Copy(properties, d.Properties)
-	for _, name := range []string{"DeadLetterReason", "DeadLetterErrorDescription", inVain, delivery.PropertyClaim, delivery.PropertyOriginalEnqueuedAt} {
+	for _, name := range []string{"DeadLetterReason", "DeadLetterErrorDescription", propertyFailures, delivery.PropertyClaim, delivery.PropertyOriginalEnqueuedAt} {
 		delete(properties, name)
 	}
 	setOrigin(properties, d.Metadata)
-	return s.traced(ctx, &azservicebus.Message{
+	return s.sendTraced(ctx, &azservicebus.Message{
 		MessageID: new("replay/" + rand.Text()), CorrelationID: optional(&d.CorrelationID), Subject: optional(&d.Subject),
 		ContentType: optional(&d.ContentType), SessionID: optional(&d.SessionID), Body: d.Body, ApplicationProperties: properties,
 	}, d.CorrelationID, true)

@@ -82,7 +82,7 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
 				if c.condition != "" {
 					w.arm(control.Rule{Do: "answer", Condition: c.condition, Match: control.Match{Operation: "send"}})
 				}
-				began := time.Now()
+				start := time.Now()
 				defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					if d.ConsecutiveFailures != d.Retries || time.Since(d.BrokerNow()).Abs() > time.Second {
 						t.Errorf("delivery is %+v", d)
@@ -92,11 +92,11 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
 					}
 					return delivery.Settlement{Action: delivery.ScheduleRetry, Delay: 6 * time.Minute, ConsecutiveFailures: d.ConsecutiveFailures + 1}
 				})()
-				if w.settled("healthy"); time.Since(began) > DefaultSendTimeout+time.Second {
-					t.Errorf("the healthy message waited %v", time.Since(began))
+				if w.settled("healthy"); time.Since(start) > DefaultSendTimeout+time.Second {
+					t.Errorf("the healthy message waited %v", time.Since(start))
 				}
-				if e := w.settled("waits"); e.Delivery != 1 || e.Disposition != "completed" || time.Since(began) < 72*time.Minute {
-					t.Errorf("settled after %v: %+v", time.Since(began), e)
+				if e := w.settled("waits"); e.Delivery != 1 || e.Disposition != "completed" || time.Since(start) < 72*time.Minute {
+					t.Errorf("settled after %v: %+v", time.Since(start), e)
 				}
 				if c.remedy != "" {
 					w.loggedTimes(1, "level=WARN", "retrying in place", c.remedy)
@@ -111,7 +111,7 @@ func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) { // S11
 		for _, id := range []string{"a1", "a2", "b1"} {
 			w.produce("ordered", &azservicebus.Message{MessageID: &id, SessionID: new(id[:1]), Body: []byte("x")})
 		}
-		var j journal
+		var j callLog
 		r := w.receiver()
 		r.Queue, r.Sessions = "ordered", true
 		defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -136,7 +136,7 @@ func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) { // S1
 		ids := numbered("m", concurrency.MaxParked+20)
 		w.send("tasks", ids...)
 		var started atomic.Int32
-		var j journal
+		var j callLog
 		defer w.run(r, func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			started.Add(1)
 			d.Slot.Wait(ctx, time.Minute)
@@ -164,14 +164,14 @@ func TestLock_FollowsShorterDuration(t *testing.T) { // S2
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				if c.skew > 0 {
-					w.hub.Jump(c.skew)
+					w.Hub.Jump(c.skew)
 				}
 				w.send("orders", "m")
 				time.Sleep(c.age)
 				r := w.receiver()
 				r.Queue = "orders"
 				defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
-					if off := w.hub.Now().Sub(d.BrokerNow()); d.Lock != time.Minute || off.Abs() > time.Second {
+					if off := w.Hub.Now().Sub(d.BrokerNow()); d.Lock != time.Minute || off.Abs() > time.Second {
 						t.Errorf("lock is %v, broker time is off by %v", d.Lock, off)
 					}
 					time.Sleep(4 * time.Minute)

@@ -13,11 +13,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Sender sends to one queue or topic. It may be used by many goroutines.
+// Sender sends to one queue or topic. It is safe for concurrent use.
 type Sender struct {
-	client  *Client
-	entity  string
-	station *station
+	client    *Client
+	entity    string
+	telemetry *entityTelemetry
 
 	sending   atomic.Int32                        // sends in progress
 	attaching chan struct{}                       // semaphore of attach
@@ -29,26 +29,20 @@ type Sender struct {
 	batchFailed time.Time
 }
 
-// contentType is where the SDK reads the content type of all that is sent.
+// contentType is a variable because the SDK needs its address.
 var contentType = message.ContentType
 
-// Send sends a message and returns when the broker has it. It tries until the
-// context ends, for SendTimeout at most. ErrRefused and ErrNotFound say that the
-// broker will not have it. Every other failure is ErrUnknown, also where the last
-// attempt was turned away for now: the SDK repeats attempts without saying so, and
-// an earlier one may have arrived. All of them carry the same MessageID, and no
-// receiver counts on that.
+// Send returns when Service Bus has accepted the message. It retries until ctx is cancelled or
+// SendTimeout elapses. ErrRefused and ErrNotFound mean that the message was not sent. Any
+// other failure is ErrUnknown, even after a transient rejection, because the SDK retries
+// silently and an earlier attempt may have arrived. All attempts have the same MessageID, but
+// no receiver depends on that.
 func (s *Sender) Send(ctx context.Context, m message.Message) error {
-	return s.send(ctx, m, time.Time{})
+	return s.SendLater(ctx, m, time.Time{})
 }
 
-// SendLater is Send of a message that becomes visible at a time of the broker's
-// clock.
+// SendLater is Send for a message that is enqueued at the given broker time; zero means now.
 func (s *Sender) SendLater(ctx context.Context, m message.Message, at time.Time) error {
-	return s.send(ctx, m, at)
-}
-
-func (s *Sender) send(ctx context.Context, m message.Message, at time.Time) error {
 	out := &azservicebus.Message{
 		MessageID:     &m.ID,
 		CorrelationID: optional(&m.CorrelationID),
@@ -60,32 +54,31 @@ func (s *Sender) send(ctx context.Context, m message.Message, at time.Time) erro
 	if !at.IsZero() {
 		out.ScheduledEnqueueTime = &at
 	}
-	return s.traced(ctx, out, m.CorrelationID, false)
+	return s.sendTraced(ctx, out, m.CorrelationID, false)
 }
 
-// traced sends within a span of its own, whose context goes with the message. A
-// delayed copy keeps what else came with its original.
-func (s *Sender) traced(ctx context.Context, m *azservicebus.Message, correlation string, isCopy bool) error {
+// sendTraced sends m in its own span, and adds the trace context to m's properties.
+func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.Message, correlation string, isRetry bool) error {
 	began := time.Now()
-	ctx, span := s.client.startSend(ctx, s.station, *m.MessageID, correlation)
+	ctx, span := s.client.startSend(ctx, s.telemetry, *m.MessageID, correlation)
 	defer span.End()
-	if isCopy && span.IsRecording() {
-		span.SetAttributes(keyCopy.Bool(true))
+	if isRetry && span.IsRecording() {
+		span.SetAttributes(keyRetry.Bool(true))
 	}
 	m.ApplicationProperties = s.client.inject(ctx, m.ApplicationProperties)
-	err := s.transmit(ctx, m, isCopy)
-	fail(span, err)
-	s.client.hasSent(ctx, s.station, err)
-	s.client.took(ctx, s.station, opSend, began, err)
+	err := s.transmit(ctx, m, isRetry)
+	recordError(span, err)
+	s.client.countSent(ctx, s.telemetry, err)
+	s.client.recordDuration(ctx, s.telemetry, opSend, began, err)
 	return err
 }
 
-// transmit sends until it is sent, refused, or out of time. A retry does not wait
+// transmit retries until m is sent, rejected or out of time. A scheduled retry does not wait
 // for room in a full queue, which only drains if its slot is freed.
-func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isCopy bool) error {
+func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isRetry bool) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()
-	var before error // what the attempt before met
+	var before error // the error of the previous attempt
 	s.sending.Add(1)
 	defer s.sending.Add(-1)
 	switch err := s.sendBatched(ctx, m); {
@@ -94,26 +87,25 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isCopy b
 	case errors.Is(err, message.ErrUnknown), errors.Is(err, message.ErrTransient):
 		before = err
 	} // a batch may be rejected for another message, so each is then sent alone
-	for attempt := 1; ; attempt++ {
+	for retries := 0; ; retries++ {
 		err := s.attempt(ctx, m)
 		if err == nil {
 			return nil
 		}
-		no := errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) || isCopy && full(err)
-		if no && before == nil {
+		permanent := errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) || isRetry && full(err)
+		if permanent && before == nil {
 			return err
 		}
-		if no || message.Pause(ctx, backoff(attempt)) != nil {
+		if permanent || message.Pause(ctx, reconnect.Delay(retries)) != nil {
 			return unknown(err, before)
 		}
 		before = err
 	}
 }
 
-// attempt sends once, or as often as the SDK repeats it. The SDK keeps a link that
-// was ended with a condition which it takes for final, and would use it for ever:
-// a queue that is disabled and enabled again, a connection that is closed for a
-// breach of the protocol. Such a sender is replaced.
+// attempt makes one SDK call, and replaces the sender if its link has closed. The SDK would
+// keep using a link that closed with a condition it considers fatal, such as a queue that was
+// disabled for a while or a protocol error.
 func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message) error {
 	op := "send to " + s.entity
 	sdk := s.current()
@@ -122,12 +114,12 @@ func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message)
 		err = transfer(ctx, sdk, messages)
 	}
 	if busy(err) {
-		s.client.reportBusy(ctx, err)
+		s.client.reportBusy(err)
 	}
 	if deadLink(err) {
 		s.replace(ctx, sdk)
 	}
-	if err != nil && s.current() != sdk { // closed under us by a replacement: no word of the broker's
+	if err != nil && s.current() != sdk { // closed by a replacement, so this is not a response from Service Bus
 		return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
 	}
 	return translate(op, err)
@@ -158,11 +150,11 @@ func (s *Sender) current() *azservicebus.Sender {
 	return s.sdk
 }
 
-// replace puts a fresh sender in the place of a dead one, unless another has done so.
+// replace swaps a failed sender for a new one, unless another goroutine already has.
 func (s *Sender) replace(ctx context.Context, dead *azservicebus.Sender) {
 	unused, err := s.client.sdk.NewSender(s.entity, nil) // no I/O
 	if err != nil {
-		return // the client is closed, as the next attempt will say
+		return // the client is closed, which the next attempt reports
 	}
 	s.mu.Lock()
 	if s.sdk == dead {
@@ -172,8 +164,7 @@ func (s *Sender) replace(ctx context.Context, dead *azservicebus.Sender) {
 	_ = unused.Close(ctx)
 }
 
-// unknown is the end of attempts of which one may have arrived. The last one says
-// how it ended, and the one before why it took so long.
+// unknown returns ErrUnknown with the last two errors, since the last may only be a timeout.
 func unknown(last, before error) error {
 	if before != nil {
 		return fmt.Errorf("%w: %v; before that: %v", message.ErrUnknown, last, before)
@@ -184,7 +175,7 @@ func unknown(last, before error) error {
 	return fmt.Errorf("%w: %v", message.ErrUnknown, last)
 }
 
-// optional is nil for what is not there, as the SDK wants it.
+// optional returns nil for an empty string, which the SDK then omits.
 func optional(s *string) *string {
 	if *s == "" {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestAMessageSentForLaterComesThen(t *testing.T) {
+func TestSendLater_DeliversAtItsTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan time.Time, 1)
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -23,10 +23,7 @@ func TestAMessageSentForLaterComesThen(t *testing.T) {
 			return delivery.Done()
 		})
 		defer stop()
-		s, err := w.client.Sender("tasks")
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := w.sender("tasks")
 		at := time.Now().Add(90 * time.Minute)
 		if err := s.SendLater(t.Context(), task("82f3"), at); err != nil {
 			t.Fatal(err)
@@ -37,9 +34,9 @@ func TestAMessageSentForLaterComesThen(t *testing.T) {
 	})
 }
 
-func TestSendingIsRepeatedUntilItIsDoneOrTimeIsUp(t *testing.T) {
+func TestSend_RetriesUntilSuccessOrTimeout(t *testing.T) {
 	busy := control.Rule{Do: "answer", Condition: "com.microsoft:server-busy"}
-	deaf := control.Rule{Do: "silence"}
+	silent := control.Rule{Do: "silence"}
 	lost := control.Rule{Do: "drop", When: "after"}
 	disabled := control.Rule{Do: "detach", Condition: "com.microsoft:entity-disabled"}
 	detached := control.Rule{Do: "detach", Condition: "amqp:link:detach-forced"}
@@ -55,9 +52,9 @@ func TestSendingIsRepeatedUntilItIsDoneOrTimeIsUp(t *testing.T) {
 		{"a busy broker for longer than the SDK tries", busy, 12, 0, nil, DefaultSendTimeout},
 		{"a busy broker for ever", busy, 0, 0, message.ErrUnknown, DefaultSendTimeout},
 		{"a busy broker until the caller's deadline", busy, 0, 3 * time.Second, message.ErrUnknown, 3 * time.Second},
-		{"an answer that never comes", deaf, 0, 0, message.ErrUnknown, DefaultSendTimeout},
-		{"an answer that never comes in time", deaf, 0, time.Second, message.ErrUnknown, time.Second},
-		{"an answer lost with its connection", lost, 1, 0, nil, 2 * time.Second},
+		{"no response", silent, 0, 0, message.ErrUnknown, DefaultSendTimeout},
+		{"no response before the caller's deadline", silent, 0, time.Second, message.ErrUnknown, time.Second},
+		{"a response lost with its connection", lost, 1, 0, nil, 2 * time.Second},
 		{"a queue disabled for a while", disabled, 4, 0, nil, DefaultSendTimeout},
 		{"a link detached", detached, 2, 0, nil, 3 * time.Second},
 	} {
@@ -73,12 +70,12 @@ func TestSendingIsRepeatedUntilItIsDoneOrTimeIsUp(t *testing.T) {
 					ctx, cancel = context.WithTimeout(ctx, c.limit)
 					defer cancel()
 				}
-				began := time.Now()
+				start := time.Now()
 				err := s.Send(ctx, task("82f3"))
 				if !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
 					t.Errorf("error is %v, want %v", err, c.want)
 				}
-				if took := time.Since(began); took > c.took {
+				if took := time.Since(start); took > c.took {
 					t.Errorf("took %v, at most %v are allowed", took, c.took)
 				}
 			})
@@ -86,13 +83,10 @@ func TestSendingIsRepeatedUntilItIsDoneOrTimeIsUp(t *testing.T) {
 	}
 }
 
-func TestARefusalIsFinalAndNamesItsCause(t *testing.T) {
+func TestSend_DoesNotRetryRejection(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		began := time.Now()
-		s, err := w.client.Sender("nowhere")
-		if err != nil {
-			t.Fatal(err)
-		}
+		start := time.Now()
+		s := w.sender("nowhere")
 		wantErr(t, s.Send(t.Context(), task("82f3")), message.ErrNotFound)
 
 		s, _ = w.client.Sender("tasks")
@@ -100,35 +94,35 @@ func TestARefusalIsFinalAndNamesItsCause(t *testing.T) {
 		m.Body = make([]byte, 300<<10)
 		wantErr(t, s.Send(t.Context(), m), message.ErrRefused)
 
-		stranger, err := Dial(Options{
+		unauthorized, err := Dial(Options{
 			ConnectionString: strings.Replace(connectionString, "SAS_KEY_VALUE", "wrong", 1),
-			NewConn:          w.server.Dial,
+			NewConn:          w.ServiceBus.Dial,
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer stranger.Close(context.Background())
-		s, _ = stranger.Sender("tasks")
+		defer unauthorized.Close(context.Background())
+		s, _ = unauthorized.Sender("tasks")
 		wantErr(t, s.Send(t.Context(), task("82f3")), message.ErrRefused)
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("three refusals took %v", took)
+		if took := time.Since(start); took > time.Second {
+			t.Errorf("three rejections took %v", took)
 		}
 	})
 }
 
-func TestAnAttemptWithoutAnswerIsNotForgotten(t *testing.T) {
+func TestSend_LostResponseStaysUnknown(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "first")
 		lost := w.arm(control.Rule{Do: "drop", When: "after", Match: control.Match{Operation: "send"}, Times: 1})
 		s, _ := w.client.Sender("tasks")
 		failed := make(chan error)
 		go func() { failed <- s.Send(t.Context(), task("82f3")) }()
-		w.reached(lost)
+		w.WaitReached(lost)
 		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "send"}})
 		err := <-failed
 		wantErr(t, err, message.ErrUnknown)
 		if !strings.Contains(err.Error(), "server-busy") {
-			t.Errorf("the cause is not said: %v", err)
+			t.Errorf("the error omits the cause: %v", err)
 		}
 		if w.count("enqueued", func(e control.Event) bool { return e.Key == "82f3" }) != 1 {
 			t.Error("the first attempt was not applied")
@@ -136,10 +130,10 @@ func TestAnAttemptWithoutAnswerIsNotForgotten(t *testing.T) {
 	})
 }
 
-// At this very moment the SDK renews its tokens. Its client library then ends a
-// session that it had never begun, for which the broker closes the connection with
-// a condition that the SDK takes for final.
-func TestSendingSurvivesAConnectionClosedForABreachOfTheProtocol(t *testing.T) {
+// The receiver stops just as the SDK renews its tokens. go-amqp then ends an AMQP session that
+// it never started, and the broker closes the connection with a condition that the SDK
+// considers fatal.
+func TestSend_SurvivesProtocolError(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		done := func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() }
 		stop := w.run(w.receiver(), done)
@@ -154,7 +148,7 @@ func TestSendingSurvivesAConnectionClosedForABreachOfTheProtocol(t *testing.T) {
 	})
 }
 
-func TestASenderIsMadeOnce(t *testing.T) {
+func TestSender_IsCached(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		a, _ := w.client.Sender("tasks")
 		b, _ := w.client.Sender("tasks")
@@ -171,22 +165,22 @@ func TestASenderIsMadeOnce(t *testing.T) {
 	})
 }
 
-func TestOptionsThatCannotWorkAreRefused(t *testing.T) {
+func TestDial_RejectsInvalidOptions(t *testing.T) {
 	for name, o := range map[string]Options{
-		"neither way in":       {},
-		"half a way in":        {Namespace: "x.servicebus.windows.net"},
-		"both ways in":         {ConnectionString: connectionString, Namespace: "x"},
+		"no credentials":       {},
+		"no credential":        {Namespace: "x.servicebus.windows.net"},
+		"both credentials":     {ConnectionString: connectionString, Namespace: "x"},
 		"a name too long":      {ConnectionString: connectionString, ApplicationID: strings.Repeat("x", 25)},
 		"a negative time":      {ConnectionString: connectionString, SendTimeout: -1},
 		"no connection string": {ConnectionString: "hello"},
 	} {
 		if _, err := Dial(o); err == nil {
-			t.Errorf("%s is taken", name)
+			t.Errorf("%s was accepted", name)
 		}
 	}
 }
 
-func TestErrorsMean(t *testing.T) {
+func TestTranslate_GivesEachErrorOneClass(t *testing.T) {
 	condition := func(c amqp.ErrCond) error { return &amqp.Error{Condition: c} }
 	for _, c := range []struct {
 		err  error
@@ -219,26 +213,27 @@ func TestErrorsMean(t *testing.T) {
 		if !errors.Is(got, c.want) || !strings.HasPrefix(got.Error(), "send: ") {
 			t.Errorf("%v is %v, want %v", c.err, got, c.want)
 		}
-		meanings := 0
+		classes := 0
 		for _, m := range []error{message.ErrUnknown, message.ErrTransient, message.ErrRefused, message.ErrNotFound, errLockLost} {
 			if errors.Is(got, m) {
-				meanings++
+				classes++
 			}
 		}
-		if meanings != 1 {
-			t.Errorf("%v has %d meanings", got, meanings)
+		if classes != 1 {
+			t.Errorf("%v is in %d classes", got, classes)
 		}
 	}
 	if translate("send", nil) != nil {
-		t.Error("nothing is an error")
+		t.Error("nil became an error")
 	}
 }
 
-func TestWaitsGrowToTheirLimitAndAreNeverAllTheSame(t *testing.T) {
-	for failures, limit := range map[int]time.Duration{1: firstPause, 2: 2 * firstPause, 7: 64 * firstPause, 8: longestPause, 1000: longestPause} {
+func TestReconnect_DoublesWithJitterUpToLimit(t *testing.T) {
+	const first, longest = 250 * time.Millisecond, 30 * time.Second
+	for failures, limit := range map[int]time.Duration{1: first, 2: 2 * first, 7: 64 * first, 8: longest, 1000: longest} {
 		seen := map[time.Duration]bool{}
 		for range 50 {
-			wait := backoff(failures)
+			wait := reconnect.Delay(failures - 1)
 			if wait < limit/2 || wait > limit {
 				t.Errorf("after %d failures %v, want %v to %v", failures, wait, limit/2, limit)
 			}
@@ -250,12 +245,12 @@ func TestWaitsGrowToTheirLimitAndAreNeverAllTheSame(t *testing.T) {
 	}
 }
 
-func TestAReasonIsCutAtACharacter(t *testing.T) {
-	if got := cut("short"); got != "short" {
+func TestTruncate_KeepsCharactersWhole(t *testing.T) {
+	if got := truncate("short"); got != "short" {
 		t.Errorf("got %q", got)
 	}
 	long := strings.Repeat("x", maxReason-1) + "é"
-	if got := cut(long); got != long[:maxReason-1] {
+	if got := truncate(long); got != long[:maxReason-1] {
 		t.Errorf("got %d bytes ending in %q", len(got), got[len(got)-2:])
 	}
 }

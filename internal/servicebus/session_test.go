@@ -16,18 +16,15 @@ import (
 
 const inventory = "reservations/subscriptions/inventory"
 
-// sessions is a receiver of the subscription that may require sessions.
+// sessions returns a receiver for the subscription that requires sessions.
 func (w *world) sessions(slots int) Receiver {
 	return Receiver{Client: w.client, Topic: "reservations", Subscription: "inventory", Sessions: true, Slots: slots, LockDuration: lock, Grace: 10 * time.Second}
 }
 
-// sendTo sends messages of a session, in their order.
+// sendTo sends messages to a session, in order.
 func (w *world) sendTo(session string, ids ...string) {
 	w.t.Helper()
-	s, err := w.client.Sender("reservations")
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	s := w.sender("reservations")
 	for _, id := range ids {
 		m := task(id)
 		m.Session = session
@@ -37,39 +34,39 @@ func (w *world) sendTo(session string, ids ...string) {
 	}
 }
 
-// journal is what a handler was given, in order.
-type journal struct {
-	mu        sync.Mutex
-	given     []string
-	now, most int
+// callLog records a handler's calls and their concurrency.
+type callLog struct {
+	mu               sync.Mutex
+	ids              []string
+	running, highest int
 }
 
-func (j *journal) begin(id string) (end func()) {
+func (j *callLog) begin(id string) (end func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.given = append(j.given, id)
-	j.now++
-	j.most = max(j.most, j.now)
+	j.ids = append(j.ids, id)
+	j.running++
+	j.highest = max(j.highest, j.running)
 	return func() {
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		j.now--
+		j.running--
 	}
 }
 
-// peak is how many were worked on at once since it was last asked.
-func (j *journal) peak() (most int) {
+// peak returns the highest concurrency since its last call.
+func (j *callLog) peak() (most int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	most, j.most = j.most, j.now
+	most, j.highest = j.highest, j.running
 	return most
 }
 
-// of is what was given of one session, whose messages begin with its name.
-func (j *journal) of(session string) (ids []string) {
+// of returns the handled ids that start with the session's name.
+func (j *callLog) of(session string) (ids []string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, id := range j.given {
+	for _, id := range j.ids {
 		if strings.HasPrefix(id, session) {
 			ids = append(ids, id)
 		}
@@ -77,10 +74,10 @@ func (j *journal) of(session string) (ids []string) {
 	return ids
 }
 
-func (j *journal) want(t *testing.T, session string, ids ...string) {
+func (j *callLog) want(t *testing.T, session string, ids ...string) {
 	t.Helper()
 	if got := j.of(session); !slices.Equal(got, ids) {
-		t.Errorf("of session %s came %v, want %v", session, got, ids)
+		t.Errorf("session %s delivered %v, want %v", session, got, ids)
 	}
 }
 
@@ -91,12 +88,12 @@ func numbered(session string, n int) (ids []string) {
 	return ids
 }
 
-func TestEachSessionIsWorkedOnMessageByMessageAndSoManyAtOnce(t *testing.T) { // S1 S11
+func TestSession_IsOrderedAndUsesOneSlot(t *testing.T) { // S1 S11
 	inBubble(t, func(t *testing.T, w *world) {
-		var j journal
+		var j callLog
 		stop := w.run(w.sessions(3), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
-			time.Sleep(time.Second) // whatever may run at once does
+			time.Sleep(time.Second) // lets handlers overlap
 			return delivery.Done()
 		})
 		defer stop()
@@ -117,7 +114,7 @@ func TestEachSessionIsWorkedOnMessageByMessageAndSoManyAtOnce(t *testing.T) { //
 			j.want(t, s, numbered(s, 4)...)
 		}
 		held, locked := 0, 0
-		for _, e := range w.hub.Events(0) {
+		for _, e := range w.Hub.Events(0) {
 			switch e.Kind {
 			case "session-locked":
 				held++
@@ -134,34 +131,33 @@ func TestEachSessionIsWorkedOnMessageByMessageAndSoManyAtOnce(t *testing.T) { //
 	})
 }
 
-func TestASessionIsGivenBackWhenItIsEmpty(t *testing.T) { // S11
+func TestSession_IsReleasedWhenEmpty(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		stop := w.run(w.sessions(1), complete)
 		defer stop()
 		w.sendTo("a", "a1")
 		w.settled("a1")
-		began := time.Now()
+		start := time.Now()
 		w.sendTo("b", "b1")
 		w.settled("b1")
-		if took := time.Since(began); took > 2*sessionIdle {
+		if took := time.Since(start); took > 2*sessionIdle {
 			t.Errorf("an empty session kept the slot for %v", took)
 		}
-		time.Sleep(20 * time.Minute) // the sender's link is idle by then, and the connection has none
+		time.Sleep(20 * time.Minute) // the sender's idle link closes, which leaves the connection without any
 		stop()
 		if n := w.count("session-released", nil); n != 2 {
-			t.Errorf("%d sessions were given back, want 2", n)
+			t.Errorf("%d sessions were released, want 2", n)
 		}
-		w.loggedTimes(0, "level=WARN") // that nothing comes is no trouble
+		w.loggedTimes(0, "level=WARN") // an empty entity is not an error
 	})
 }
 
-// A session that is never empty does not keep the others waiting.
-func TestASessionHasItsTurnAndNoMore(t *testing.T) { // S11
+func TestSession_BusyOneYieldsToOthers(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
-		var j journal
+		var j callLog
 		w.sendTo("hot", numbered("hot", 60)...)
 		w.sendTo("cold", "cold1")
-		began := time.Now()
+		start := time.Now()
 		stop := w.run(w.sessions(1), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
 			time.Sleep(2 * time.Second)
@@ -169,7 +165,7 @@ func TestASessionHasItsTurnAndNoMore(t *testing.T) { // S11
 		})
 		defer stop()
 		w.settled("cold1")
-		if took := time.Since(began); took > sessionTurn+10*time.Second {
+		if took := time.Since(start); took > maxSessionTime+10*time.Second {
 			t.Errorf("a session waited for %v behind another", took)
 		}
 		w.settled("hot60")
@@ -177,9 +173,9 @@ func TestASessionHasItsTurnAndNoMore(t *testing.T) { // S11
 	})
 }
 
-func TestASessionsLockIsRenewedWhileItsMessageIsWorkedOn(t *testing.T) { // S2 S11
+func TestSession_LockIsRenewed(t *testing.T) { // S2 S11
 	inBubble(t, func(t *testing.T, w *world) {
-		// One renewal may come to nothing.
+		// One failed renewal must not lose the session.
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock"}, Do: "answer", Status: 500, Nth: 2})
 		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(time.Hour)
@@ -194,11 +190,10 @@ func TestASessionsLockIsRenewedWhileItsMessageIsWorkedOn(t *testing.T) { // S2 S
 	})
 }
 
-// The handler goes on when its session is lost. Its message comes again, before
-// those behind it, and to whoever has the session then.
-func TestALostSessionBeginsAgainWithTheMessageInHand(t *testing.T) { // S2 S3 S11
+// The handler continues. Its message is redelivered first, to the session's next receiver.
+func TestSession_LossRedeliversCurrentMessageFirst(t *testing.T) { // S2 S3 S11
 	inBubble(t, func(t *testing.T, w *world) {
-		var j journal
+		var j callLog
 		var cancelled atomic.Bool
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock", Client: "worker-1"}, Do: "lose-lock", Nth: 1})
 		handle := func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
@@ -218,7 +213,6 @@ func TestALostSessionBeginsAgainWithTheMessageInHand(t *testing.T) { // S2 S3 S1
 		w.await("delivered", "a1", 0)
 		other := w.sessions(1)
 		other.Client = w.dial("worker-2")
-		defer func() { _ = other.Client.Close(context.Background()) }()
 		stopOther := w.run(other, handle)
 		defer stopOther()
 		w.settled("a2")
@@ -227,17 +221,16 @@ func TestALostSessionBeginsAgainWithTheMessageInHand(t *testing.T) { // S2 S3 S1
 			t.Errorf("settled: %+v", e)
 		}
 		if cancelled.Load() {
-			t.Error("the handler was disturbed")
+			t.Error("the handler was cancelled")
 		}
 		w.logged("level=WARN", "session lost", "session=a")
 		w.logged("level=WARN", "not settled", "message=a1", "session=a", "the lock is lost")
 	})
 }
 
-// While a message waits to be tried again, nothing of its session overtakes it.
-func TestAMessageThatIsHeldHoldsItsSession(t *testing.T) { // S11
+func TestSession_WaitingMessageIsNotOvertaken(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
-		var j journal
+		var j callLog
 		w.sendTo("a", "a1", "a2")
 		stop := w.run(w.sessions(1), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			defer j.begin(d.MessageID)()
@@ -255,9 +248,8 @@ func TestAMessageThatIsHeldHoldsItsSession(t *testing.T) { // S11
 	})
 }
 
-// A message that waits in a session which another process has by now is not waited for:
-// it is worked on there.
-func TestAMessageThatIsHeldIsLetGoWithItsSession(t *testing.T) { // S11
+// Another process handles the message by then, so the slot is freed.
+func TestSession_LossEndsWait(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock", Client: "worker-1"}, Do: "lose-lock", Nth: 1})
 		handle := func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -275,14 +267,13 @@ func TestAMessageThatIsHeldIsLetGoWithItsSession(t *testing.T) { // S11
 		w.await("delivered", "a1", 0)
 		other := w.sessions(1)
 		other.Client = w.dial("worker-2")
-		defer func() { _ = other.Client.Close(context.Background()) }()
 		stopOther := w.run(other, handle)
 		defer stopOther()
 		time.Sleep(lock)
 		w.sendTo("b", "b1")
-		began := time.Now()
-		if e := w.settled("b1"); time.Since(began) > soon {
-			t.Errorf("settled after %v: %+v", time.Since(began), e)
+		start := time.Now()
+		if e := w.settled("b1"); time.Since(start) > maxRecovery {
+			t.Errorf("settled after %v: %+v", time.Since(start), e)
 		}
 		w.logged("not settled", "message=a1", "the lock is lost", "took=1m40")
 	})

@@ -13,32 +13,31 @@ import (
 	"oneeffect/internal/message"
 )
 
-// errUndecided: the handler returned no settlement. The message stays locked
-// until its lock ends by itself.
+// errUndecided means that the handler returned the zero Settlement.
 var errUndecided = errors.New("the handler returned no settlement: the message is redelivered when its lock expires")
 
-// errLockOver: there is nothing to settle any more. The message comes again, or has
-// been settled by whoever got it.
-var errLockOver = errors.New("the lock has expired: no retry is scheduled, because Service Bus redelivers the message")
+// errLockExpired means that there is nothing left to settle: the message is redelivered, or
+// another receiver has settled it.
+var errLockExpired = errors.New("the lock has expired: no retry is scheduled, because Service Bus redelivers the message")
 
-// settle carries out an action and returns what was done. The lock is renewed until
-// then and no longer: a renewal that overtook the settlement would report a lost lock.
-func (p *pump) settle(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) (delivery.Action, error) {
-	d.lock.release()
+// settle performs an action and returns the one it performed. Lock renewal stops first,
+// because a renewal that overtook the settlement would report a lost lock (S3).
+func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) (delivery.Action, error) {
+	d.renewer.stopAndWait()
 	var err error
 	switch action {
 	case delivery.Complete, delivery.ScheduleRetry:
-		err = p.complete(ctx, d, s)
+		err = r.complete(ctx, d, s)
 	case delivery.Abandon, delivery.DeadLetter:
-		err = p.tell(ctx, d, action, s)
+		err = r.sendSettlement(ctx, d, action, s)
 	case delivery.Leave:
-		p.leave(ctx, d)
+		r.letExpire(ctx, d)
 	default:
-		p.leave(ctx, d)
+		r.letExpire(ctx, d)
 		return delivery.Leave, errUndecided
 	}
 	if busy(err) {
-		p.slowDown(ctx, err)
+		r.slowDown(ctx, err)
 	}
 	return action, err
 }
@@ -48,99 +47,117 @@ const overlapAfter = 500 * time.Microsecond
 
 // complete completes a message. Its slot is free while the broker's response is awaited,
 // so that the round trip of the next receive overlaps with this one.
-func (p *pump) complete(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
+func (r *receiveLoop) complete(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
 	if d.session == nil && !d.slot.Released() {
-		free := time.AfterFunc(overlapAfter, func() { p.slots.Park(len(d.Body)) })
+		free := time.AfterFunc(overlapAfter, func() { r.slots.Park(len(d.Body)) })
 		defer func() {
 			if !free.Stop() {
-				p.slots.Unpark(len(d.Body))
+				r.slots.Unpark(len(d.Body))
 			}
 		}()
 	}
-	return p.tell(ctx, d, delivery.Complete, s)
+	return r.sendSettlement(ctx, d, delivery.Complete, s)
 }
 
-// longestFirst is less than the SDK waits before it tries to settle again.
-const longestFirst = 2500 * time.Millisecond
+// firstSettleTimeout is shorter than the SDK's delay before it retries a settlement.
+const firstSettleTimeout = 2500 * time.Millisecond
 
-// tell settles the message, on a context that outlives the work and has a bound.
-//
-// A message can be settled on the link that brought it, or by its lock token
-// through the management link. The SDK takes the first way and goes over to the
-// second when the link was detached, but not when the connection was lost: then
-// it takes the old link's error for a fault of the connection it has now, cuts
-// that, and so three times over. So we leave the first way as soon as the link
-// is known to have died, or before the SDK's second attempt, and take the other.
-func (p *pump) tell(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
-	began, operation := time.Now(), settling[action].operation
-	ctx, span := p.startSettle(ctx, d, operation)
+// sendSettlement sends a settlement within SettleTimeout, even if ctx is cancelled, and traces it.
+func (r *receiveLoop) sendSettlement(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
+	start, operation := time.Now(), settlementNames[action].operation
+	ctx, span := r.startSettle(ctx, d, operation)
 	defer span.End()
-	err := p.tellEitherWay(context.WithoutCancel(ctx), began.Add(p.SettleTimeout), d, action, s)
-	fail(span, err)
-	p.Client.took(ctx, p.station, operation, began, err)
+	err := r.settleOnLinkOrByToken(context.WithoutCancel(ctx), start.Add(r.SettleTimeout), d, action, s)
+	recordError(span, err)
+	r.Client.recordDuration(ctx, r.telemetry, operation, start, err)
 	return err
 }
 
-func (p *pump) tellEitherWay(ctx context.Context, ends time.Time, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
+// settleOnLinkOrByToken settles on the link that delivered the message, or else by lock token on the
+// management link. The SDK falls back to the token after a detach, but not after a lost
+// connection: it then blames the old link's error on the new connection and closes that, up
+// to three times. So the token is used as soon as the link is known to have failed, and
+// before the SDK's second attempt.
+func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.Time, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	if d.session != nil {
-		return p.tellInSession(ctx, d, action, s)
+		// One attempt, which ends before the SDK would repair the link. The message of a lost
+		// session belongs to the next receiver, which gets it first.
+		if d.session.lost.Err() != nil {
+			return errLockLost
+		}
+		return d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout), d.session.sdk, d.sdk, action, s)
 	}
 	var first error
 	l := d.link.acquire()
 	defer l.release()
-	if l == d.link && l.deaths.Load() == d.deaths {
-		first = d.tellWithin(ctx, min(longestFirst, p.SettleTimeout/2), l.sdk, d.sdk, action, s)
+	if l == d.link && l.failures.Load() == d.linkFailures {
+		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
 		if !errors.Is(first, message.ErrUnknown) {
 			return first
 		}
 	}
-	ctx, cancel := context.WithDeadline(ctx, ends)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	err := p.tellByToken(ctx, l, d, action, s)
+	err := r.settleByToken(ctx, l, d, action, s)
 	if err != nil && first != nil {
 		err = fmt.Errorf("%w; before that: %v", err, first)
 	}
 	return err
 }
 
-// tellByToken settles by the lock token alone. Renewing the lock first makes the
+// settleByToken settles by the lock token alone. Renewing the lock first makes the
 // SDK repair a dead link at once, which settling would do only after seconds.
-func (p *pump) tellByToken(ctx context.Context, l *link, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
+func (r *receiveLoop) settleByToken(ctx context.Context, l *link, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	token := &azservicebus.ReceivedMessage{LockToken: d.sdk.LockToken}
 	if err := l.sdk.RenewMessageLock(ctx, token, nil); err != nil {
 		return translate("renew lock before "+action.String(), err)
 	}
-	return d.tellWithin(ctx, p.SettleTimeout, l.sdk, token, action, s)
+	return d.settleOn(ctx, r.SettleTimeout, l.sdk, token, action, s)
 }
 
-func (d *lockedMessage) tellWithin(ctx context.Context, bound time.Duration, by settler, m *azservicebus.ReceivedMessage, action delivery.Action, s delivery.Settlement) error {
-	ctx, cancel := message.Within(ctx, bound)
+func (d *lockedMessage) settleOn(ctx context.Context, timeout time.Duration, sdk settler, m *azservicebus.ReceivedMessage, action delivery.Action, s delivery.Settlement) error {
+	ctx, cancel := message.Within(ctx, timeout)
 	defer cancel()
 	var err error
 	switch action {
 	case delivery.Complete:
-		err = by.CompleteMessage(ctx, m, nil)
+		err = sdk.CompleteMessage(ctx, m, nil)
 	case delivery.Abandon:
-		err = by.AbandonMessage(ctx, m, nil)
+		err = sdk.AbandonMessage(ctx, m, nil)
 	case delivery.DeadLetter:
-		reason, description := cut(s.Reason), cut(s.Description)
+		reason, description := truncate(s.Reason), truncate(s.Description)
 		options := &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description}
 		if s.Claim != "" {
 			options.PropertiesToModify = map[string]any{delivery.PropertyClaim: s.Claim}
 			setOrigin(options.PropertiesToModify, d.Metadata)
 		}
-		err = by.DeadLetterMessage(ctx, m, options)
+		err = sdk.DeadLetterMessage(ctx, m, options)
 	}
 	return translate(action.String(), err)
 }
 
-// maxReason is what the service keeps of a dead-letter reason or description.
+// maxReason is the longest dead-letter reason or description that Service Bus stores.
 const maxReason = 4096
 
-// cut shortens a text to what the service keeps, at a character's border.
-func cut(s string) string {
+// truncate truncates s to maxReason bytes, at a character boundary.
+func truncate(s string) string {
 	if len(s) <= maxReason {
 		return s
 	}
 	return strings.ToValidUTF8(s[:maxReason], "")
+}
+
+// settler is implemented by the SDK's receivers with and without sessions.
+type settler interface {
+	CompleteMessage(context.Context, *azservicebus.ReceivedMessage, *azservicebus.CompleteMessageOptions) error
+	AbandonMessage(context.Context, *azservicebus.ReceivedMessage, *azservicebus.AbandonMessageOptions) error
+	DeadLetterMessage(context.Context, *azservicebus.ReceivedMessage, *azservicebus.DeadLetterOptions) error
+}
+
+// letExpire lets a lock expire. A session is kept for one lock duration, because releasing it
+// would redeliver the message at once.
+func (r *receiveLoop) letExpire(ctx context.Context, d *lockedMessage) {
+	if d.session != nil {
+		d.slot.Park(ctx, d.Lock)
+	}
 }

@@ -22,60 +22,60 @@ const (
 	// creditLife is how long unused credit is assumed to remain after a receive call.
 	// Between calls the SDK uses it up by releasing whatever arrives.
 	creditLife = time.Second
-	// sweepStart, plus a round trip, lets the last receive call start before its link
+	// drainStart, plus a round trip, lets the last receive call start before its link
 	// closes. The SDK does not signal that it has.
-	sweepStart = 10 * time.Millisecond
+	drainStart = 10 * time.Millisecond
 )
 
 // refreshStandby attaches the standby link ahead of time: that takes about 16 round
 // trips, which a shutdown should not wait for. After a failure, the next use attaches it.
-func (p *pump) refreshStandby(ctx context.Context) {
+func (r *receiveLoop) refreshStandby(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, DefaultSettleTimeout)
 	defer cancel()
-	_ = p.standby.ping(ctx)
-	p.standby.since = time.Now()
+	_ = r.standby.ping(ctx)
+	r.standby.attachedAt = time.Now()
 }
 
 // resetStandby replaces the standby link with an unattached one. On a failing
 // connection, its background token renewal could block the receiver's recovery.
-func (p *pump) resetStandby(work context.Context) {
-	old := p.standby
-	if old.since.IsZero() {
+func (r *receiveLoop) resetStandby(work context.Context) {
+	old := r.standby
+	if old.attachedAt.IsZero() {
 		return
 	}
-	if fresh, err := p.open(); err == nil { // fails only if the client is closed
-		p.standby = fresh
+	if fresh, err := r.openLink(); err == nil { // fails only if the client is closed
+		r.standby = fresh
 		old.successor.Store(fresh)
-		p.retired.Go(func() { old.close(work, p.SettleTimeout) })
+		r.retired.Go(func() { closeWithin(work, r.SettleTimeout, old.sdk) })
 	}
 }
 
 // stopReceiving makes sure that no more messages arrive, and returns to the queue those
 // that arrived too late to be processed.
-func (p *pump) stopReceiving(work context.Context) {
-	l := p.link
+func (r *receiveLoop) stopReceiving(work context.Context) {
+	l := r.link
 	if l.credit > 0 && time.Since(l.creditAt) < creditLife {
-		p.late = append(p.late, p.sweep(work, l)...)
+		r.late = append(r.late, r.drainLink(work, l)...)
 	}
-	close(p.stopping)
-	p.slots.Occupy(len(p.late))
-	p.dispatch(work, p.late)
+	close(r.stopping)
+	r.slots.Occupy(len(r.late))
+	r.dispatch(work, r.late)
 }
 
-// sweep closes a link and returns the messages that were in transit. If the broker
+// drainLink closes a link and returns the messages that were in transit. If the broker
 // does not respond, the link stays open.
-func (p *pump) sweep(ctx context.Context, l *link) (late []*azservicebus.ReceivedMessage) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.SettleTimeout)
+func (r *receiveLoop) drainLink(ctx context.Context, l *link) (late []*azservicebus.ReceivedMessage) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.SettleTimeout)
 	defer cancel()
 	var receiving sync.WaitGroup
 	receiving.Go(func() {
-		late, _ = l.sdk.ReceiveMessages(ctx, l.credit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: p.SettleTimeout})
+		late, _ = l.sdk.ReceiveMessages(ctx, l.credit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: r.SettleTimeout})
 	})
-	time.Sleep(sweepStart)
-	if err := p.standby.ping(ctx); err != nil {
-		p.Log.LogAttrs(ctx, slog.LevelDebug, "standby link unavailable", slog.Any("err", err))
+	time.Sleep(drainStart)
+	if err := r.standby.ping(ctx); err != nil {
+		r.Log.LogAttrs(ctx, slog.LevelDebug, "standby link unavailable", slog.Any("err", err))
 	} else {
-		l.successor.Store(p.standby)
+		l.successor.Store(r.standby)
 		for l.users.Load() > 0 {
 			if message.Pause(ctx, time.Millisecond) != nil {
 				break
@@ -101,9 +101,9 @@ func (l *link) acquire() *link {
 
 func (l *link) release() { l.users.Add(-1) }
 
-func (p *pump) isStopping() bool {
+func (r *receiveLoop) isStopping() bool {
 	select {
-	case <-p.stopping:
+	case <-r.stopping:
 		return true
 	default:
 		return false

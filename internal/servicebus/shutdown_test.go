@@ -35,7 +35,6 @@ func TestShutdown_ReturnsMessagesInTransit(t *testing.T) { // S5
 		w.wrap = func(c net.Conn) net.Conn { return beforeDetach{c, &do} }
 		r := w.receiver()
 		r.Slots, r.Client, r.Grace = 8, w.dial("stops"), time.Hour
-		defer func() { _ = r.Client.Close(context.Background()) }()
 		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(2 * lock)
 			return delivery.Done()

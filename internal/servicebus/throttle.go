@@ -1,82 +1,74 @@
 package servicebus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
-	"slices"
 )
 
-// Throttle is how others slow a receiver down: whoever hears that it is too much,
-// of a system that the handlers use, pulls it. Receiving grows back by itself.
-type Throttle struct{ pulled chan struct{} }
+// Throttle slows one receiver down when a dependency of its handlers is overloaded. The
+// receiver recovers by itself.
+type Throttle struct{ signals chan error }
 
-// NewThrottle makes a throttle for one receiver.
-func NewThrottle() *Throttle { return &Throttle{make(chan struct{}, 1)} }
+// NewThrottle returns a throttle for one receiver.
+func NewThrottle() *Throttle { return &Throttle{make(chan error, 1)} }
 
-// Pull tells the receiver. It never waits, and may be called at any time.
-func (t *Throttle) Pull() {
+var errDependencyThrottled = errors.New("a dependency is throttling requests")
+
+// Pull reports that a dependency has throttled a request. It never blocks.
+func (t *Throttle) Pull() { t.signal(errDependencyThrottled) }
+
+func (t *Throttle) signal(cause error) {
 	select {
-	case t.pulled <- struct{}{}:
-	default: // one is on its way
+	case t.signals <- cause:
+	default: // a signal is already pending
 	}
 }
 
-// errPulled: a system behind the handlers has complained.
-var errPulled = errors.New("a dependency is throttling requests")
-
-// obey slows down at every pull, until everything is drained.
-func (p *pump) obey(ctx context.Context, t *Throttle, drained <-chan struct{}) {
+// watchThrottle slows down at each signal until drained is closed. A send that gets server-busy is
+// also a signal, because sends and receives share the namespace's capacity.
+func (r *receiveLoop) watchThrottle(ctx context.Context, drained <-chan struct{}) {
+	t := cmp.Or(r.Throttle, NewThrottle())
+	defer r.Client.watchBusy(t)()
 	for {
 		select {
-		case <-t.pulled:
-			p.slowDown(ctx, errPulled)
+		case cause := <-t.signals:
+			r.slowDown(ctx, cause)
 		case <-drained:
 			return
 		}
 	}
 }
 
-// watchBusy slows p down whenever a send of this client meets server-busy: sends and
-// receives share the namespace's capacity.
-func (c *Client) watchBusy(p *pump) (stop func()) {
+func (c *Client) watchBusy(t *Throttle) (stop func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.receivers[p] = struct{}{}
+	c.throttles[t] = struct{}{}
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.receivers, p)
+		delete(c.throttles, t)
 	}
 }
 
-func (c *Client) reportBusy(ctx context.Context, err error) {
+func (c *Client) reportBusy(err error) {
 	c.mu.Lock()
-	receivers := slices.Collect(maps.Keys(c.receivers))
-	c.mu.Unlock()
-	for _, p := range receivers {
-		p.slowDown(ctx, err)
+	defer c.mu.Unlock()
+	for t := range c.throttles {
+		t.signal(err)
 	}
 }
 
-// slowDown halves how much is worked on at once, and says why: as a warning when
-// it was everything before.
-func (p *pump) slowDown(ctx context.Context, why error) {
-	before, after := p.slots.Throttle()
+// slowDown halves the concurrency (S9). Only the first reduction is a warning.
+func (r *receiveLoop) slowDown(ctx context.Context, cause error) {
+	before, after := r.slots.Throttle()
 	if after == before {
 		return
 	}
 	level := slog.LevelDebug
-	if before == p.Slots {
+	if before == r.Slots {
 		level = slog.LevelWarn
 	}
-	p.Log.LogAttrs(ctx, level, "throttled", slog.Int("slots", after), slog.Int("of", p.Slots), slog.Any("err", why))
-}
-
-// calm counts a delivery that nobody complained about.
-func (p *pump) calm(ctx context.Context) {
-	if p.slots.RecordSuccess() {
-		p.Log.LogAttrs(ctx, slog.LevelInfo, "no longer throttled", slog.Int("slots", p.Slots))
-	}
+	r.Log.LogAttrs(ctx, level, "throttled", slog.Int("slots", after), slog.Int("of", r.Slots), slog.Any("err", cause))
 }

@@ -11,33 +11,31 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// Whoever complains, fewer messages are held by the broker's own account, and in
-// the end as many as there are slots.
-func TestFewerMessagesAreHeldWhileSomebodyComplains(t *testing.T) { // S9
+func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
 	const slots = 8
-	for name, complain := range map[string]func(w *world, throttle *Throttle){
-		"the broker, of a link": func(w *world, _ *Throttle) {
+	for name, overload := range map[string]func(w *world, throttle *Throttle){
+		"server-busy on attach": func(w *world, _ *Throttle) {
 			w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "attach"}, Times: 4})
 			w.cut()
 			time.Sleep(10 * time.Second)
 		},
-		"the broker, of a renewal": func(w *world, _ *Throttle) {
+		"server-busy on renewal": func(w *world, _ *Throttle) {
 			w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "renew-lock"}, Times: 4})
 			time.Sleep(2 * time.Minute)
 		},
-		"a system behind the handlers": func(_ *world, throttle *Throttle) {
+		"a throttled dependency": func(_ *world, throttle *Throttle) {
 			throttle.Pull()
 			throttle.Pull()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				var j journal
+				var j callLog
 				r := w.receiver()
 				r.Slots, r.Throttle = slots, NewThrottle()
 				stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
-					if d.MessageID == "complained" && d.Count == 1 {
-						complain(w, r.Throttle)
+					if d.MessageID == "trigger" && d.Count == 1 {
+						overload(w, r.Throttle)
 						return delivery.Done()
 					}
 					defer j.begin(d.MessageID)()
@@ -56,16 +54,16 @@ func TestFewerMessagesAreHeldWhileSomebodyComplains(t *testing.T) { // S9
 					synctest.Wait()
 					return j.peak()
 				}
-				w.send("tasks", "complained")
-				w.settled("complained")
-				time.Sleep(time.Second) // the next message is no part of the same batch
-				load("asked for before", 1)
+				w.send("tasks", "trigger")
+				w.settled("trigger")
+				time.Sleep(time.Second) // so that the next message is not in the same receive call
+				load("requested earlier", 1)
 				if n := load("fewer", slots); n < slots/2 || n > slots/2+1 {
-					t.Errorf("%d at once after the complaint, want %d, or one more in the end", n, slots/2)
+					t.Errorf("%d at once after throttling, want %d or one more", n, slots/2)
 				}
-				load("peace", 3*slots)
+				load("recovery", 3*slots)
 				if n := load("many", 2*slots); n != slots {
-					t.Errorf("%d at once in peace, want %d", n, slots)
+					t.Errorf("%d at once after recovery, want %d", n, slots)
 				}
 				stop()
 				w.loggedTimes(1, "level=WARN", "msg=throttled", "slots=4", "of=8")

@@ -12,40 +12,40 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// inject returns the trace context as application properties, beside those that are
-// given. Without one, those are all.
+// inject returns a copy of properties with the trace context of ctx, or properties itself if
+// there is none.
 func (c *Client) inject(ctx context.Context, properties map[string]any) map[string]any {
 	if !trace.SpanContextFromContext(ctx).IsValid() {
 		return properties
 	}
-	with := make(carrier, len(properties)+3)
-	maps.Copy(with, properties)
-	c.propagator.Inject(ctx, with)
-	if parent, ok := with[traceparent]; ok {
-		with[diagnosticID] = parent
+	merged := make(carrier, len(properties)+3)
+	maps.Copy(merged, properties)
+	c.propagator.Inject(ctx, merged)
+	if parent, ok := merged[traceparent]; ok {
+		merged[diagnosticID] = parent
 	}
-	return with
+	return merged
 }
 
-// extract puts the sender's trace context into ctx: from traceparent, or from
-// Diagnostic-Id if the first is missing or says nothing.
+// extract adds the sender's trace context to ctx: from traceparent if it is valid, otherwise
+// from Diagnostic-Id (S7).
 func (c *Client) extract(ctx context.Context, properties map[string]any) context.Context {
 	if len(properties) == 0 {
 		return ctx
 	}
-	with := c.propagator.Extract(ctx, carrier(properties))
-	if trace.SpanContextFromContext(with).IsValid() {
-		return with
+	extracted := c.propagator.Extract(ctx, carrier(properties))
+	if trace.SpanContextFromContext(extracted).IsValid() {
+		return extracted
 	}
 	if id, ok := properties[diagnosticID].(string); ok {
 		older := maps.Clone(properties)
 		older[traceparent] = id
-		with = c.propagator.Extract(ctx, carrier(older))
+		extracted = c.propagator.Extract(ctx, carrier(older))
 	}
-	return with
+	return extracted
 }
 
-// carrier are application properties, some of which carry a trace context.
+// carrier adapts application properties to a propagator.
 type carrier map[string]any
 
 var _ propagation.TextMapCarrier = carrier(nil)
@@ -57,36 +57,36 @@ func (c carrier) Get(name string) string {
 func (c carrier) Set(name, value string) { c[name] = value }
 func (c carrier) Keys() []string         { return slices.Collect(maps.Keys(c)) }
 
-// The kinds of spans, as options that are made once.
+// The span kinds are built once, to avoid an allocation per span.
 var (
 	producer = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindProducer)}
 	client   = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
 	consumer = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer)}
 )
 
-// startSend opens the span whose context goes with the message.
-func (c *Client) startSend(ctx context.Context, s *station, id, correlation string) (context.Context, trace.Span) {
-	named := s.spans[opSend]
-	ctx, span := c.tracer.Start(ctx, named.span, producer...)
+// startSend starts the span whose context travels with the message.
+func (c *Client) startSend(ctx context.Context, s *entityTelemetry, id, correlation string) (context.Context, trace.Span) {
+	op := s.spans[opSend]
+	ctx, span := c.tracer.Start(ctx, op.name, producer...)
 	if span.IsRecording() {
-		span.SetAttributes(named.says...)
-		span.SetAttributes(about(id, correlation)...)
+		span.SetAttributes(op.attrs...)
+		span.SetAttributes(messageAttrs(id, correlation)...)
 	}
 	return ctx, span
 }
 
-// startProcess opens the span of one delivery, a child of the span that sent the
-// message: every redelivery is in the trace of the request that began it all. It
-// also links to that span, which is where others look for what caused it.
-func (p *pump) startProcess(ctx context.Context, d *lockedMessage) (context.Context, trace.Span) {
-	c := p.Client
+// startProcess starts the span of a delivery. It is a child of the send span, so that every
+// redelivery is in the original request's trace. It also links to that span, as the
+// conventions expect.
+func (r *receiveLoop) startProcess(ctx context.Context, d *lockedMessage) (context.Context, trace.Span) {
+	c := r.Client
 	ctx = c.extract(ctx, d.sdk.ApplicationProperties)
 	cause := trace.SpanContextFromContext(ctx)
-	named := p.station.spans[opProcess]
-	ctx, span := c.tracer.Start(ctx, named.span, consumer...)
+	op := r.telemetry.spans[opProcess]
+	ctx, span := c.tracer.Start(ctx, op.name, consumer...)
 	if span.IsRecording() {
-		span.SetAttributes(named.says...)
-		span.SetAttributes(d.delivered()...)
+		span.SetAttributes(op.attrs...)
+		span.SetAttributes(d.spanAttrs()...)
 		if cause.IsValid() {
 			span.AddLink(trace.Link{SpanContext: cause})
 		}
@@ -94,18 +94,18 @@ func (p *pump) startProcess(ctx context.Context, d *lockedMessage) (context.Cont
 	return ctx, span
 }
 
-func (p *pump) startSettle(ctx context.Context, d *lockedMessage, operation string) (context.Context, trace.Span) {
-	named := p.station.spans[operation]
-	ctx, span := p.Client.tracer.Start(ctx, named.span, client...)
+func (r *receiveLoop) startSettle(ctx context.Context, d *lockedMessage, operation string) (context.Context, trace.Span) {
+	op := r.telemetry.spans[operation]
+	ctx, span := r.Client.tracer.Start(ctx, op.name, client...)
 	if span.IsRecording() {
-		span.SetAttributes(named.says...)
-		span.SetAttributes(about(d.MessageID, d.CorrelationID)...)
+		span.SetAttributes(op.attrs...)
+		span.SetAttributes(messageAttrs(d.MessageID, d.CorrelationID)...)
 	}
 	return ctx, span
 }
 
-// fail marks a span as failed, if there is an error.
-func fail(span trace.Span, err error) {
+// recordError marks a span as failed, if there is an error.
+func recordError(span trace.Span, err error) {
 	if err != nil && span.IsRecording() {
 		span.RecordError(err)
 		span.SetStatus(otelcodes.Error, err.Error())
@@ -113,8 +113,8 @@ func fail(span trace.Span, err error) {
 	}
 }
 
-// refused says in the span of a delivery why its message is dead-lettered.
-func refused(span trace.Span, s delivery.Settlement) {
+// recordDeadLetter records in a delivery's span why the message is dead-lettered.
+func recordDeadLetter(span trace.Span, s delivery.Settlement) {
 	if s.Action == delivery.DeadLetter && span.IsRecording() {
 		span.SetAttributes(keyReason.String(s.Reason))
 		span.SetStatus(otelcodes.Error, s.Reason+": "+s.Public())

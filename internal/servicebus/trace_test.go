@@ -2,12 +2,10 @@ package servicebus
 
 import (
 	"context"
-	"net"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"go.opentelemetry.io/otel/attribute"
 	otelcodes "go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
@@ -27,7 +25,7 @@ func parent() trace.SpanContext {
 
 const parentText = "00-ab000000000000000000000000000001-cd00000000000001-01"
 
-func TestTheTraceContextTravelsWithTelemetryOff(t *testing.T) { // S7
+func TestTrace_PropagatesWithTelemetryOff(t *testing.T) { // S7
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan trace.SpanContext, 2)
 		stop := w.run(w.receiver(), func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
@@ -38,14 +36,11 @@ func TestTheTraceContextTravelsWithTelemetryOff(t *testing.T) { // S7
 			return delivery.Done()
 		})
 		defer stop()
-		s, err := w.client.Sender("tasks")
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := w.sender("tasks")
 		if err := s.Send(trace.ContextWithSpanContext(t.Context(), parent()), task("82f3")); err != nil {
 			t.Fatal(err)
 		}
-		for _, which := range []string{"original", "copy"} {
+		for _, which := range []string{"original", "retry"} {
 			c := <-got
 			if !c.IsRemote() || c.TraceID() != parent().TraceID() || c.SpanID() != parent().SpanID() || c.TraceState().String() != "vendor=1" {
 				t.Errorf("the %s has %+v", which, c)
@@ -54,25 +49,13 @@ func TestTheTraceContextTravelsWithTelemetryOff(t *testing.T) { // S7
 	})
 }
 
-func TestAllThreeTracePropertiesAreWritten(t *testing.T) { // S7
+func TestTrace_WritesThreeProperties(t *testing.T) { // S7
 	inBubble(t, func(t *testing.T, w *world) {
-		s, err := w.client.Sender("tasks")
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := w.sender("tasks")
 		if err := s.Send(trace.ContextWithSpanContext(t.Context(), parent()), task("82f3")); err != nil {
 			t.Fatal(err)
 		}
-		sdk, err := azservicebus.NewClientFromConnectionString(connectionString, &azservicebus.ClientOptions{
-			NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-				return w.server.Dial(ctx)
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer sdk.Close(context.Background())
-		r, err := sdk.NewReceiverForQueue("tasks", nil)
+		r, err := w.ServiceBusSDK("reader").NewReceiverForQueue("tasks", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +75,7 @@ func TestAllThreeTracePropertiesAreWritten(t *testing.T) { // S7
 	})
 }
 
-func TestATraceIsReadFromTheFirstPropertyThatHasOne(t *testing.T) { // S7
+func TestTrace_PrefersTraceparent(t *testing.T) { // S7
 	c, err := Dial(Options{ConnectionString: connectionString})
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +102,7 @@ func TestATraceIsReadFromTheFirstPropertyThatHasOne(t *testing.T) { // S7
 	}
 }
 
-// traced has the world's client make spans, and returns them by name.
+// traced enables tracing. The returned function gives the finished spans by name.
 func (w *world) traced() func() map[string][]sdktrace.ReadOnlySpan {
 	spans := tracetest.NewSpanRecorder()
 	w.client.tracer = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test")
@@ -132,7 +115,7 @@ func (w *world) traced() func() map[string][]sdktrace.ReadOnlySpan {
 	}
 }
 
-func TestOneTraceHoldsSendProcessAndSettle(t *testing.T) { // S10
+func TestTrace_CoversSendProcessAndSettle(t *testing.T) { // S10
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -177,13 +160,12 @@ func wantSpan(t *testing.T, s sdktrace.ReadOnlySpan, kind trace.SpanKind, common
 	}
 	want := attribute.NewSet(append(common, own...)...)
 	if got := attribute.NewSet(s.Attributes()...); !got.Equals(&want) {
-		t.Errorf("%s says\n%s, want\n%s", s.Name(), got.Encoded(attribute.DefaultEncoder()), want.Encoded(attribute.DefaultEncoder()))
+		t.Errorf("%s has\n%s, want\n%s", s.Name(), got.Encoded(attribute.DefaultEncoder()), want.Encoded(attribute.DefaultEncoder()))
 	}
 }
 
-// A delayed copy is sent by the delivery that put it off, and its own delivery is
-// that send's child: one chain through all the waiting.
-func TestADelayedCopyStaysInItsTrace(t *testing.T) { // S7, S10
+// The retry's send is a child of the delivery that scheduled it, and the parent of the next.
+func TestTrace_ContinuesThroughRetry(t *testing.T) { // S7, S10
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -194,16 +176,15 @@ func TestADelayedCopyStaysInItsTrace(t *testing.T) { // S7, S10
 		})
 		defer stop()
 		w.send("tasks", "82f3")
-		copied := w.await("scheduled", "", 0)
-		w.settled(copied.Key)
+		scheduled := w.await("scheduled", "", 0)
+		w.settled(scheduled.Key)
 		stop()
 		got := spans()
 		if len(got["send tasks"]) != 2 || len(got["process tasks"]) != 2 || len(got["complete tasks"]) != 2 {
 			t.Fatalf("spans: %v", got)
 		}
-		// They are in the order in which they ended, and a delivery may end before the send of its message has heard
-		// that it is sent.
-		var before trace.SpanID // nothing is before the first
+		// Spans are listed as they finished, and a delivery may finish before its send.
+		var before trace.SpanID // the first span has no parent
 		for i, name := range []string{"send tasks", "process tasks", "send tasks", "process tasks"} {
 			child := slices.IndexFunc(got[name], func(s sdktrace.ReadOnlySpan) bool { return s.Parent().SpanID() == before })
 			if child < 0 {
@@ -214,7 +195,7 @@ func TestADelayedCopyStaysInItsTrace(t *testing.T) { // S7, S10
 	})
 }
 
-func TestWhatIsSettledInVainIsAFailedSpan(t *testing.T) { // S3
+func TestTrace_ZeroSettlementFailsSpan(t *testing.T) { // S3
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Settlement{} })
@@ -226,14 +207,14 @@ func TestWhatIsSettledInVainIsAFailedSpan(t *testing.T) { // S3
 		if process.Status().Code != otelcodes.Error || len(process.Events()) != 1 || process.Events()[0].Name != "exception" {
 			t.Errorf("the delivery ended as %v with %v, want an exception", process.Status(), process.Events())
 		}
-		said := attribute.NewSet(process.Attributes()...)
-		if class, _ := said.Value("error.type"); class.AsString() != "undecided" {
+		got := attribute.NewSet(process.Attributes()...)
+		if class, _ := got.Value("error.type"); class.AsString() != "undecided" {
 			t.Errorf("error.type is %q, want undecided", class.AsString())
 		}
 	})
 }
 
-func TestAPrivateDescriptionIsInNoSpanAndNoLine(t *testing.T) { // S10
+func TestTrace_OmitsPrivateDescription(t *testing.T) { // S10
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -243,12 +224,12 @@ func TestAPrivateDescriptionIsInNoSpanAndNoLine(t *testing.T) { // S10
 		w.send("tasks", "82f3")
 		w.settled("82f3")
 		stop()
-		if said := spans()["process tasks"][0].Status().Description; said != "DownstreamRejected: see the dead letter" {
-			t.Errorf("the span says %q", said)
+		if got := spans()["process tasks"][0].Status().Description; got != "DownstreamRejected: see the dead letter" {
+			t.Errorf("the span's status is %q", got)
 		}
 		w.logged("msg=settled", "reason=DownstreamRejected")
-		if strings.Contains(w.log.String(), "Ada") {
-			t.Errorf("logged %s", w.log.String())
+		if strings.Contains(w.Log.String(), "Ada") {
+			t.Errorf("logged %s", w.Log.String())
 		}
 	})
 }

@@ -19,9 +19,9 @@ const noSpan = "ctx, trace.SpanFromContext(nil)"
 // returns where there is none. What stays is in their callers: three clock reads and the End of three empty spans.
 var instrumentation = map[string]map[string]string{
 	"internal/servicebus/trace.go": {
-		"inject": "properties", "startSend": noSpan, "startProcess": noSpan, "startSettle": noSpan, "fail": "", "refused": "",
+		"inject": "properties", "startSend": noSpan, "startProcess": noSpan, "startSettle": noSpan, "recordError": "", "recordDeadLetter": "",
 	},
-	"internal/servicebus/meters.go":  {"took": "", "hasSent": "", "hasReceived": "", "hasProcessed": "", "hasSettled": ""},
+	"internal/servicebus/meters.go":  {"recordDuration": "", "countSent": "", "countReceived": "", "recordProcessing": "", "countSettled": ""},
 	"internal/cosmos/meters.go":      {"begin": "time.Time{}, false"},
 	"internal/cosmos/connection.go":  {"mayTrace": "false"},
 	"internal/httpcall/telemetry.go": {"start": "new(span)", "stop": "", "describe": "", "end": ""},

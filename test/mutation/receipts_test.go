@@ -108,20 +108,20 @@ var ofReceipts = []variant{
 	},
 	{
 		"S11", "the next message of a session is received although the one before it is not settled", "servicebus/session.go",
-		`			return errGone
+		`			return errUnsettled
 `, `			continue
 `,
-		"servicebus.TestAMessageThatWasNotSettledComesAgainFirst",
+		"servicebus.TestSession_UnsettledMessageIsRedeliveredFirst",
 	},
 	{
 		"S11", "a session is kept for ever", "servicebus/session.go",
-		`time.Since(s.accepted) < sessionTurn`, `sessionTurn > 0`,
-		"servicebus.TestASessionHasItsTurnAndNoMore",
+		`time.Since(s.accepted) < maxSessionTime`, `maxSessionTime > 0`,
+		"servicebus.TestSession_BusyOneYieldsToOthers",
 	},
 	{
 		"S11", "a session's lock is not renewed", "servicebus/session.go",
-		`p.renewSession(renewing, s)`, `<-renewing.Done()`,
-		"servicebus.TestASessionsLockIsRenewedWhileItsMessageIsWorkedOn",
+		`r.renewSession(renewing, s)`, `<-renewing.Done()`,
+		"servicebus.TestSession_LockIsRenewed",
 	},
 	{
 		"P4", "the message's id is in the key", "projector/projector.go",

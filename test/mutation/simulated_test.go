@@ -109,11 +109,11 @@ var ownOfHistories = []variant{
 	},
 	{
 		promises: "S4", says: "a copy bears its original's id", file: "servicebus/retry.go",
-		good: `	id := d.copyID()`, broken: `	id := d.MessageID`,
+		good: `	id := d.retryID()`, broken: `	id := d.MessageID`,
 	},
 	{
 		promises: "S4", says: "the original is settled without a copy", file: "servicebus/retry.go",
-		good: `		if err := p.copyLater(ctx, d, s); err != nil {`, broken: `		if err := error(nil); err != nil {`,
+		good: `		if err := r.sendRetry(ctx, d, s); err != nil {`, broken: `		if err := error(nil); err != nil {`,
 	},
 	{
 		promises: "E8", says: "a claim that is held is cancelled", file: "claim/cancel.go",

@@ -16,20 +16,19 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A settlement that failed, in whatever way, lets nothing of the session overtake.
-func TestAMessageThatWasNotSettledComesAgainFirst(t *testing.T) { // S3 S11
+func TestSession_UnsettledMessageIsRedeliveredFirst(t *testing.T) { // S3 S11
 	for name, rule := range map[string]control.Rule{
 		"refused":              {Do: "answer", Condition: "com.microsoft:server-busy"},
-		"without an answer":    {Do: "silence"},
+		"no response":          {Do: "silence"},
 		"its link detached":    {Do: "detach", Condition: "amqp:link:detach-forced"},
 		"its connection cut":   {Do: "drop"},
-		"its answer lost":      {Do: "drop", When: "after"},
+		"its response lost":    {Do: "drop", When: "after"},
 		"its session lost":     {Do: "lose-lock"},
 		"its connection ended": {Do: "close", Condition: "amqp:connection:forced"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				var j journal
+				var j callLog
 				rule.Match = control.Match{Operation: "complete", Key: "a1"}
 				rule.Nth = 1
 				w.arm(rule)
@@ -50,33 +49,29 @@ func TestAMessageThatWasNotSettledComesAgainFirst(t *testing.T) { // S3 S11
 	}
 }
 
-// A handler that does not decide is a mistake, and no reason to run it without end.
-func TestWhatIsLeftToItsLockKeepsItsSession(t *testing.T) { // S11
+// A handler that returns no settlement must not cause a hot loop.
+func TestSession_IsKeptWhileLockExpires(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
-		var given atomic.Int32
+		var calls atomic.Int32
 		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement {
-			given.Add(1)
+			calls.Add(1)
 			return delivery.Settlement{}
 		})
 		defer stop()
 		w.sendTo("a", "a1")
 		time.Sleep(time.Hour)
-		if n := given.Load(); n < 2 || n > 13 {
-			t.Errorf("given %d times in an hour, want once in every lock of %v", n, lock)
+		if n := calls.Load(); n < 2 || n > 13 {
+			t.Errorf("called %d times in an hour, want once per lock of %v", n, lock)
 		}
 	})
 }
 
-func TestReceivingBySessionSurvivesTenMinutesOf(t *testing.T) { // S6 S8 S11
+func TestSession_RecoversFromOutage(t *testing.T) { // S6 S8 S11
 	refusing := func(do, condition string) func(*world) (end func()) {
 		return func(w *world) func() {
 			rule := w.arm(control.Rule{Do: do, Condition: condition, Match: control.Match{Client: "worker-1", Operation: "attach", Entity: inventory}})
 			w.cutAll()
-			return func() {
-				if err := w.hub.Disarm(rule); err != nil {
-					w.t.Error(err)
-				}
-			}
+			return func() { w.Disarm(rule) }
 		}
 	}
 	for name, c := range map[string]struct {
@@ -85,7 +80,7 @@ func TestReceivingBySessionSurvivesTenMinutesOf(t *testing.T) { // S6 S8 S11
 	}{
 		"an entity that is disabled":  {refusing("answer", "com.microsoft:entity-disabled"), "enable the entity again"},
 		"an entity that is not there": {refusing("answer", "amqp:not-found"), "create the queue"},
-		"refusals of either kind":     {refusing("answer", "amqp:not-allowed"), "grant this identity"},
+		"both modes rejected":         {refusing("answer", "amqp:not-allowed"), "grant this identity"},
 		"a busy broker":               {refusing("answer", "com.microsoft:server-busy"), "none needed"},
 		"an attach without reply":     {refusing("silence", ""), "none needed"},
 		"no connection": {func(w *world) func() {
@@ -97,17 +92,15 @@ func TestReceivingBySessionSurvivesTenMinutesOf(t *testing.T) { // S6 S8 S11
 			inBubble(t, func(t *testing.T, w *world) {
 				r := w.sessions(2)
 				r.Client = w.dial("worker-1")
-				defer func() { _ = r.Client.Close(context.Background()) }()
 				w.client = w.dial("sender")
-				defer func() { _ = w.client.Close(context.Background()) }()
-				stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+				stop := w.run(r, complete)
 				defer stop()
 				w.sendTo("a", "before")
 				w.settled("before")
 				synctest.Wait()
 				end := c.begin(w)
 				sent := []string{"after"}
-				if !w.away {
+				if !w.down {
 					w.sendTo("a", "meanwhile")
 					sent = append(sent, "meanwhile")
 				}
@@ -120,8 +113,8 @@ func TestReceivingBySessionSurvivesTenMinutesOf(t *testing.T) { // S6 S8 S11
 						t.Errorf("%s was delivered %d times", id, e.Delivery)
 					}
 				}
-				if took := time.Since(ended); took > soon {
-					t.Errorf("received again after %v, want at most %v", took, soon)
+				if took := time.Since(ended); took > maxRecovery {
+					t.Errorf("received again after %v, want at most %v", took, maxRecovery)
 				}
 				stop()
 				w.logged("level=WARN", `msg="not receiving"`, "entity="+inventory, c.remedy)
@@ -131,13 +124,12 @@ func TestReceivingBySessionSurvivesTenMinutesOf(t *testing.T) { // S6 S8 S11
 	}
 }
 
-// The connection breaks while messages are worked on. Each comes again, first.
-func TestSessionsSurviveTheLossOfTheirConnection(t *testing.T) { // S6 S11
+// Each interrupted message is redelivered before later ones.
+func TestSession_SurvivesLostConnection(t *testing.T) { // S6 S11
 	inBubble(t, func(t *testing.T, w *world) {
-		var j journal
+		var j callLog
 		r := w.sessions(2)
 		r.Client = w.dial("worker-1")
-		defer func() { _ = r.Client.Close(context.Background()) }()
 		w.sendTo("a", numbered("a", 5)...)
 		w.sendTo("b", numbered("b", 5)...)
 		stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -153,23 +145,23 @@ func TestSessionsSurviveTheLossOfTheirConnection(t *testing.T) { // S6 S11
 		w.settled("b5")
 		for _, s := range []string{"a", "b"} {
 			if got := slices.Compact(j.of(s)); !slices.Equal(got, numbered(s, 5)) {
-				t.Errorf("of session %s came %v", s, j.of(s))
+				t.Errorf("session %s delivered %v", s, j.of(s))
 			}
 		}
 		j.want(t, "a", "a1", "a2", "a3", "a3", "a4", "a5")
 	})
 }
 
-func TestTheEndOfReceivingBySessionIsBounded(t *testing.T) { // S5 S11
+func TestSession_ShutdownIsTimely(t *testing.T) { // S5 S11
 	for name, c := range map[string]struct {
 		works  time.Duration
 		within time.Duration
 		ends   string
 	}{
-		"with nothing to do":                 {0, time.Second, ""},
-		"while a handler works":              {5 * time.Second, 6 * time.Second, "completed"},
-		"while a handler works without end":  {time.Hour, 11 * time.Second, "abandoned"},
-		"while a message waits for its time": {-1, time.Second, "abandoned"},
+		"with nothing to do":                {0, time.Second, ""},
+		"while a handler works":             {5 * time.Second, 6 * time.Second, "completed"},
+		"while a handler never finishes":    {time.Hour, 11 * time.Second, "abandoned"},
+		"while a message waits for a retry": {-1, time.Second, "abandoned"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
@@ -190,10 +182,10 @@ func TestTheEndOfReceivingBySessionIsBounded(t *testing.T) { // S5 S11
 					w.await("delivered", "a1", 0)
 				}
 				synctest.Wait()
-				began := time.Now()
+				start := time.Now()
 				stop()
-				if took := time.Since(began); took > c.within {
-					t.Errorf("the end took %v, want at most %v", took, c.within)
+				if took := time.Since(start); took > c.within {
+					t.Errorf("stopping took %v, want at most %v", took, c.within)
 				}
 				if c.ends != "" {
 					if e := w.settled("a1"); e.Disposition != c.ends {
@@ -206,25 +198,22 @@ func TestTheEndOfReceivingBySessionIsBounded(t *testing.T) { // S5 S11
 	}
 }
 
-// Which kind a subscription is, is found out, and again when it is made anew.
-func TestWhetherASubscriptionRequiresSessionsIsFoundOut(t *testing.T) { // S11
+// Detection is repeated when the subscription is recreated.
+func TestSession_RequirementIsDetected(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
-		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		stop := w.run(w.sessions(1), complete)
 		defer stop()
 		for i, way := range []string{"session by session", "message by message", "session by session"} {
 			if i > 0 {
 				w.unreachable()
-				if err := w.server.Close(); err != nil {
-					t.Fatal(err)
-				}
-				w.plain = !w.plain
-				w.serve()
+				w.config.Namespace.Topics[1].Subscriptions[0].RequiresSession = i%2 == 0
+				w.restart()
 			}
 			id := fmt.Sprint("a", i)
-			began := time.Now()
+			start := time.Now()
 			w.sendTo("a", id)
 			w.settled(id)
-			if took := time.Since(began); took > soon {
+			if took := time.Since(start); took > maxRecovery {
 				t.Errorf("%s: after %v", way, took)
 			}
 			w.logged("level=INFO", `way="`+way+`"`)
@@ -233,9 +222,7 @@ func TestWhetherASubscriptionRequiresSessionsIsFoundOut(t *testing.T) { // S11
 	})
 }
 
-// The lock that is observed is the session's: what is told of it bounds it from
-// above, and never says less than it lasts.
-func TestASessionsLockIsNotTakenForAShorterOne(t *testing.T) { // S11
+func TestSession_LockIsNotUnderestimated(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		var mu sync.Mutex
 		seen := map[string]delivery.Delivery{}
@@ -243,8 +230,8 @@ func TestASessionsLockIsNotTakenForAShorterOne(t *testing.T) { // S11
 			mu.Lock()
 			defer mu.Unlock()
 			seen[d.MessageID] = d
-			if drift := w.hub.Now().Sub(d.BrokerNow()); drift < 0 || drift > time.Second {
-				t.Errorf("%s: the broker's time is taken to be %v off", d.MessageID, drift)
+			if drift := w.Hub.Now().Sub(d.BrokerNow()); drift < 0 || drift > time.Second {
+				t.Errorf("%s: the estimate of broker time is off by %v", d.MessageID, drift)
 			}
 			time.Sleep(10 * time.Second)
 			return delivery.Done()
@@ -256,10 +243,10 @@ func TestASessionsLockIsNotTakenForAShorterOne(t *testing.T) { // S11
 		w.sendTo("a", "a2")
 		w.settled("a2")
 		if got := seen["a1"].LockAtMost; got < lock || got > lock+time.Second {
-			t.Errorf("the first message says at most %v, the lock lasts %v", got, lock)
+			t.Errorf("the first message limits the lock to %v, but it lasts %v", got, lock)
 		}
 		if got := seen["a2"].LockAtMost; got != 0 {
-			t.Errorf("the second message says at most %v, and knows nothing", got)
+			t.Errorf("the second message limits the lock to %v, want no limit", got)
 		}
 	})
 }

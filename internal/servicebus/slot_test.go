@@ -11,13 +11,13 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-func TestFinishing_FreesSlotUpToLimit(t *testing.T) { // S1
+func TestRelease_FreesSlotUpToLimit(t *testing.T) { // S1
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 3, 30
 		w.send("tasks", numbered("m", messages)...)
 		r := w.receiver()
 		r.Slots = slots
-		var working journal
+		var working callLog
 		var started atomic.Int64
 		topic := make(chan struct{})
 		defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -43,13 +43,13 @@ func TestFinishing_FreesSlotUpToLimit(t *testing.T) { // S1
 	})
 }
 
-func TestFinishing_RetryInPlaceNeedsSlotAgain(t *testing.T) { // S1
+func TestRelease_RetryInPlaceNeedsSlotAgain(t *testing.T) { // S1
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 2, 12
 		w.send("tasks", numbered("m", messages)...)
 		r := w.receiver()
 		r.Slots = slots
-		var working journal
+		var working callLog
 		var done sync.WaitGroup
 		done.Add(messages)
 		defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {

@@ -11,23 +11,23 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-func TestStoppingLetsHandlersFinishWithinTheGrace(t *testing.T) { // S5
+func TestShutdown_LetsHandlersFinishWithinGrace(t *testing.T) { // S5
 	inBubble(t, func(t *testing.T, w *world) {
 		started := make(chan struct{})
 		stop := w.run(w.receiver(), func(ctx context.Context, _ delivery.Delivery) delivery.Settlement {
 			close(started)
 			time.Sleep(5 * time.Second) // the grace is 10 s
 			if ctx.Err() != nil {
-				t.Errorf("the handler was disturbed: %v", context.Cause(ctx))
+				t.Errorf("the handler was cancelled: %v", context.Cause(ctx))
 			}
 			return delivery.Done()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
 		<-started
-		began := time.Now()
+		start := time.Now()
 		stop()
-		if took := time.Since(began); took != 5*time.Second {
+		if took := time.Since(start); took != 5*time.Second {
 			t.Errorf("stopping took %v, want the 5 s that the handler needs", took)
 		}
 		if e := w.settled("82f3"); e.Disposition != "completed" {
@@ -36,25 +36,25 @@ func TestStoppingLetsHandlersFinishWithinTheGrace(t *testing.T) { // S5
 	})
 }
 
-func TestAHandlerThatOutlivesTheGraceIsToldWhy(t *testing.T) { // S5
+func TestShutdown_CancelsHandlersAfterGrace(t *testing.T) { // S5
 	inBubble(t, func(t *testing.T, w *world) {
-		started, told := make(chan time.Time, 1), make(chan time.Time, 1)
+		started, cancelled := make(chan time.Time, 1), make(chan time.Time, 1)
 		var cause error
 		stop := w.run(w.receiver(), func(ctx context.Context, _ delivery.Delivery) delivery.Settlement {
 			started <- time.Now()
 			<-ctx.Done()
-			told <- time.Now()
+			cancelled <- time.Now()
 			cause = context.Cause(ctx)
 			return delivery.Redeliver()
 		})
 		defer stop()
 		w.send("tasks", "82f3")
-		began := <-started
+		start := <-started
 		time.Sleep(time.Minute)
 		stop()
 		wantErr(t, cause, ErrStopping)
-		if took := (<-told).Sub(began); took != 70*time.Second {
-			t.Errorf("told after %v, want 60 s of running and 10 s of grace", took)
+		if took := (<-cancelled).Sub(start); took != 70*time.Second {
+			t.Errorf("cancelled after %v, want 60 s of running and 10 s of grace", took)
 		}
 		// Settling outlives the cancellation of the work (S3).
 		if e := w.settled("82f3"); e.Disposition != "abandoned" {
@@ -63,7 +63,7 @@ func TestAHandlerThatOutlivesTheGraceIsToldWhy(t *testing.T) { // S5
 	})
 }
 
-func TestNothingIsReceivedWhileStopping(t *testing.T) { // S5
+func TestShutdown_ReceivesNothingMore(t *testing.T) { // S5
 	inBubble(t, func(t *testing.T, w *world) {
 		started := make(chan struct{})
 		var handled atomic.Int64
@@ -82,12 +82,12 @@ func TestNothingIsReceivedWhileStopping(t *testing.T) { // S5
 		var stopping sync.WaitGroup
 		stopping.Go(stop)
 		time.Sleep(time.Second)
-		w.send("tasks", "second", "third") // into the drain
+		w.send("tasks", "second", "third") // during the drain
 		stopping.Wait()
 		if n := handled.Load(); n != 1 {
-			t.Errorf("%d handled, want the 1 that had begun", n)
+			t.Errorf("%d handled, want the 1 that had started", n)
 		}
-		// They were not kept, and nothing was counted: the next process gets them at once.
+		// The next receiver gets them at once, with no delivery counted.
 		got := make(chan delivery.Delivery, 2)
 		stop = w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- d
@@ -105,7 +105,7 @@ func TestNothingIsReceivedWhileStopping(t *testing.T) { // S5
 	})
 }
 
-func TestALostLockDoesNotDisturbTheHandler(t *testing.T) { // S2, S3
+func TestLock_LossDoesNotCancelHandler(t *testing.T) { // S2, S3
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost", Match: control.Match{Operation: "renew-lock"}})
 		first := make(chan error, 1)
@@ -121,7 +121,7 @@ func TestALostLockDoesNotDisturbTheHandler(t *testing.T) { // S2, S3
 		defer stop()
 		w.send("tasks", "82f3")
 		if err := <-first; err != nil {
-			t.Errorf("the handler was disturbed: %v", err)
+			t.Errorf("the handler was cancelled: %v", err)
 		}
 		if e := w.settled("82f3"); e.Delivery != 2 {
 			t.Errorf("settled: %+v", e)
@@ -134,7 +134,7 @@ func TestALostLockDoesNotDisturbTheHandler(t *testing.T) { // S2, S3
 	})
 }
 
-func TestOneFailedRenewalLosesNothing(t *testing.T) { // S2
+func TestLock_SurvivesOneFailedRenewal(t *testing.T) { // S2
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 1})
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -152,7 +152,7 @@ func TestOneFailedRenewalLosesNothing(t *testing.T) { // S2
 	})
 }
 
-func TestReceivingGoesOnAfterALostConnection(t *testing.T) { // S6
+func TestReceiver_Reconnects(t *testing.T) { // S6
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan string, 1)
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -174,22 +174,22 @@ func TestReceivingGoesOnAfterALostConnection(t *testing.T) { // S6
 	})
 }
 
-func TestAMessageInHandSurvivesItsConnection(t *testing.T) { // S3, S6
+func TestSettle_SurvivesLostConnection(t *testing.T) { // S3, S6
 	for name, c := range map[string]struct {
 		slots  int
 		within time.Duration
 	}{
-		"and a receive sees it die": {2, time.Second},
-		"and nobody sees it die":    {1, 5 * time.Second}, // of the 10 that it may take
+		"a receive call notices":  {2, time.Second},
+		"no receive call notices": {1, 5 * time.Second}, // the timeout is 10 s
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				started, goOn := make(chan struct{}, 16), make(chan struct{})
+				started, proceed := make(chan struct{}, 16), make(chan struct{})
 				r := w.receiver()
 				r.Slots = c.slots
 				stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement {
 					started <- struct{}{}
-					<-goOn
+					<-proceed
 					return delivery.Done()
 				})
 				defer stop()
@@ -198,13 +198,13 @@ func TestAMessageInHandSurvivesItsConnection(t *testing.T) { // S3, S6
 				w.cut()
 				time.Sleep(10 * time.Second)
 				before := w.connections()
-				close(goOn)
-				began := time.Now()
+				close(proceed)
+				start := time.Now()
 				e := w.settled("82f3")
 				if e.Disposition != "completed" || e.Delivery != 1 {
 					t.Errorf("settled: %+v", e)
 				}
-				if took := time.Since(began); took > c.within {
+				if took := time.Since(start); took > c.within {
 					t.Errorf("settling took %v, want at most %v", took, c.within)
 				}
 				if n := w.connections() - before; n > 1 {
@@ -217,10 +217,10 @@ func TestAMessageInHandSurvivesItsConnection(t *testing.T) { // S3, S6
 	}
 }
 
-func TestALostAnswerToASettlementIsSurvived(t *testing.T) { // S3
+func TestSettle_SurvivesLostResponse(t *testing.T) { // S3
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", When: "after", Match: control.Match{Operation: "complete"}, Times: 1})
-		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		stop := w.run(w.receiver(), complete)
 		defer stop()
 		w.send("tasks", "one", "two")
 		w.settled("one")
@@ -233,16 +233,16 @@ func TestALostAnswerToASettlementIsSurvived(t *testing.T) { // S3
 	})
 }
 
-func TestASettlementThatIsNeverAnsweredEndsAtItsBound(t *testing.T) { // S3
+func TestSettle_TimesOut(t *testing.T) { // S3
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "complete"}, Times: 2})
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 1})
-		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		stop := w.run(w.receiver(), complete)
 		defer stop()
 		w.send("tasks", "one")
-		began := time.Now()
+		start := time.Now()
 		w.await("lock-expired", "one", 0)
-		if e := w.settled("one"); e.Delivery != 2 || time.Since(began) > 2*lock {
+		if e := w.settled("one"); e.Delivery != 2 || time.Since(start) > 2*lock {
 			t.Errorf("settled: %+v", e)
 		}
 		stop()
@@ -250,13 +250,13 @@ func TestASettlementThatIsNeverAnsweredEndsAtItsBound(t *testing.T) { // S3
 	})
 }
 
-func TestASilentLinkIsReplaced(t *testing.T) { // S6
+func TestLink_IsReplacedWhenIdle(t *testing.T) { // S6
 	inBubble(t, func(t *testing.T, w *world) {
-		// The first link is deaf: what is delivered by it never arrives.
+		// The first link silently drops its delivery.
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "deliver"}, Times: 1})
 		r := w.receiver()
-		r.Silence = time.Minute
-		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		r.IdleTimeout = time.Minute
+		stop := w.run(r, complete)
 		defer stop()
 		w.send("tasks", "82f3")
 		w.send("tasks", "next")
@@ -266,7 +266,7 @@ func TestASilentLinkIsReplaced(t *testing.T) { // S6
 	})
 }
 
-func TestADisabledOrMissingEntityIsWaitedFor(t *testing.T) { // S6
+func TestReceiver_WaitsForDisabledOrMissingEntity(t *testing.T) { // S6
 	for condition, remedy := range map[string]string{
 		"com.microsoft:entity-disabled": "enable the entity again",
 		"amqp:not-found":                "create the queue",
@@ -276,11 +276,11 @@ func TestADisabledOrMissingEntityIsWaitedFor(t *testing.T) { // S6
 			inBubble(t, func(t *testing.T, w *world) {
 				w.send("tasks", "82f3")
 				w.arm(control.Rule{Do: "answer", Condition: condition, Match: control.Match{Operation: "attach"}, Times: 5})
-				stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+				stop := w.run(w.receiver(), complete)
 				defer stop()
-				began := time.Now()
+				start := time.Now()
 				w.settled("82f3")
-				if took := time.Since(began); took < time.Second || took > time.Minute {
+				if took := time.Since(start); took < time.Second || took > time.Minute {
 					t.Errorf("received after %v", took)
 				}
 				stop()
@@ -293,33 +293,33 @@ func TestADisabledOrMissingEntityIsWaitedFor(t *testing.T) { // S6
 	}
 }
 
-func TestAReceiverTellsWhetherItReceives(t *testing.T) { // S8
+func TestAttachment_FollowsReceiver(t *testing.T) { // S8
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Attachment = &Attachment{}
 		if r.Attachment.Check(t.Context()) == nil {
-			t.Error("it receives before it has begun")
+			t.Error("attached before Run")
 		}
-		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		stop := w.run(r, complete)
 		w.send("tasks", "82f3")
 		w.settled("82f3")
 		if err := r.Attachment.Check(t.Context()); err != nil {
-			t.Errorf("it has received: %v", err)
+			t.Errorf("not attached after a delivery: %v", err)
 		}
 		w.unreachable()
-		time.Sleep(time.Minute) // of the bubble
+		time.Sleep(time.Minute)
 		if r.Attachment.Check(t.Context()) == nil {
-			t.Error("nobody answers, and it receives")
+			t.Error("attached while the broker is unreachable")
 		}
 		w.reachable()
 		w.send("tasks", "82f4")
 		w.settled("82f4")
 		if err := r.Attachment.Check(t.Context()); err != nil {
-			t.Errorf("it receives again: %v", err)
+			t.Errorf("not attached after the outage: %v", err)
 		}
 		stop()
 		if r.Attachment.Check(t.Context()) == nil {
-			t.Error("it has ended, and receives")
+			t.Error("attached after Run returned")
 		}
 	})
 }

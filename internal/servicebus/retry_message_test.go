@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// aTask is a task of ours as it travels.
-func (w *world) aTask(id string) message.Message {
+// taskMessage returns a valid task message.
+func (w *world) taskMessage(id string) message.Message {
 	w.t.Helper()
 	m, err := message.Task{
 		ExecutionID: id, Run: 1, Type: "customer.create", Payload: []byte(`{}`), ExecutionETag: `"1"`,
@@ -28,7 +28,7 @@ func (w *world) aTask(id string) message.Message {
 	return m
 }
 
-// sdkSend sends what no sender of ours would.
+// sdkSend sends a raw AMQP message.
 func (w *world) sdkSend(m *azservicebus.AMQPAnnotatedMessage) {
 	w.t.Helper()
 	s, err := w.client.sdk.NewSender("tasks", nil)
@@ -40,46 +40,41 @@ func (w *world) sdkSend(m *azservicebus.AMQPAnnotatedMessage) {
 	}
 }
 
-// A task that finds its claim busy a hundred times is still the task that it was,
-// and as fresh to the broker as on its first day.
-func TestAHundredCopiesKeepTraceAndIdentityAndSpendNoDelivery(t *testing.T) { // S4, S7
+func TestRetry_KeepsTraceAndIdentityHundredTimes(t *testing.T) { // S4, S7
 	inBubble(t, func(t *testing.T, w *world) {
-		const copies = 100
+		const retries = 100
 		origin := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
-		deliveries := make(chan delivery.Delivery, copies+1)
+		deliveries := make(chan delivery.Delivery, retries+1)
 		n := 0
 		stop := w.run(w.receiver(), func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 			if got := trace.SpanContextFromContext(ctx); got.TraceID() != origin.TraceID() || got.SpanID() != origin.SpanID() {
-				t.Errorf("copy %d is in the trace %v", n, got)
+				t.Errorf("retry %d is in the trace %v", n, got)
 			}
 			deliveries <- d
-			if n++; n > copies {
+			if n++; n > retries {
 				return delivery.Done()
 			}
 			return delivery.RetryAfter(5 * time.Minute)
 		})
 		defer stop()
-		s, err := w.client.Sender("tasks")
-		if err != nil {
-			t.Fatal(err)
-		}
-		sent := w.aTask("82f3")
+		s := w.sender("tasks")
+		sent := w.taskMessage("82f3")
 		if err := s.Send(trace.ContextWithSpanContext(t.Context(), origin), sent); err != nil {
 			t.Fatal(err)
 		}
 		seen := map[string]bool{}
-		for i := range copies + 1 {
+		for i := range retries + 1 {
 			d := <-deliveries
 			if d.Count != 1 || string(d.Body) != string(sent.Body) || d.CorrelationID != "82f3" {
-				t.Errorf("copy %d: %+v", i, d)
+				t.Errorf("retry %d: %+v", i, d)
 			}
 			if named := strings.HasPrefix(d.MessageID, "82f3/copy/"); seen[d.MessageID] || named != (i > 0) {
-				t.Errorf("copy %d is named %s", i, d.MessageID)
+				t.Errorf("retry %d is named %s", i, d.MessageID)
 			}
 			seen[d.MessageID] = true
 		}
 		stop()
-		for _, e := range w.hub.Events(0) {
+		for _, e := range w.Hub.Events(0) {
 			if e.Kind == "dead-lettered" || e.Kind == "lock-expired" || e.Kind == "settled" && (e.Disposition != "completed" || e.Subject != message.TypeTask) {
 				t.Errorf("%+v", e)
 			}
@@ -87,11 +82,10 @@ func TestAHundredCopiesKeepTraceAndIdentityAndSpendNoDelivery(t *testing.T) { //
 	})
 }
 
-// A copy is the message that it is of in everything but its id.
-func TestACopyHasAllThatItsOriginalHad(t *testing.T) { // S4
+func TestRetry_KeepsBodyAndProperties(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.RetryAfter(time.Minute) })
-		sent := w.aTask("82f3")
+		sent := w.taskMessage("82f3")
 		contentType, subject := "text/x", message.TypeTask
 		w.sdkSend(&azservicebus.AMQPAnnotatedMessage{
 			Properties:            &azservicebus.AMQPAnnotatedMessageProperties{MessageID: "82f3", CorrelationID: "82f3", ContentType: &contentType, Subject: &subject},
@@ -110,56 +104,50 @@ func TestACopyHasAllThatItsOriginalHad(t *testing.T) { // S4
 		m := got[0]
 		for want, got := range map[string]*string{contentType: m.ContentType, subject: m.Subject, "82f3": m.CorrelationID} {
 			if got == nil || *got != want {
-				t.Errorf("the copy has no %q: %+v", want, m)
+				t.Errorf("the retry has no %q: %+v", want, m)
 			}
 		}
 		if string(m.Body) != string(sent.Body) || m.ApplicationProperties["theirs"] != "kept" {
-			t.Errorf("the copy is %+v", m)
+			t.Errorf("the retry is %+v", m)
 		}
 	})
 }
 
-// How many deliveries came to nothing in a row is told to the next one, and forgotten
-// after one that did not.
-func TestACopySaysHowManyDeliveriesWereInVain(t *testing.T) { // S4
+func TestRetry_CarriesConsecutiveFailures(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
-		told := []int{1, 2, 0, 1 << 30, 0}
-		deliveries := make(chan delivery.Delivery, len(told)+1)
+		counts := []int{1, 2, 0, 1 << 30, 0}
+		deliveries := make(chan delivery.Delivery, len(counts)+1)
 		n := 0
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			deliveries <- d
-			if n == len(told) {
+			if n == len(counts) {
 				return delivery.Done()
 			}
 			s := delivery.RetryAfter(time.Minute)
-			s.ConsecutiveFailures = told[n]
+			s.ConsecutiveFailures = counts[n]
 			n++
 			return s
 		})
 		defer stop()
-		s, err := w.client.Sender("tasks")
-		if err != nil {
+		s := w.sender("tasks")
+		if err := s.Send(t.Context(), w.taskMessage("82f3")); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Send(t.Context(), w.aTask("82f3")); err != nil {
-			t.Fatal(err)
-		}
-		for i := range len(told) + 1 {
+		for i := range len(counts) + 1 {
 			want := 0
 			if i > 0 {
-				want = told[i-1]
+				want = counts[i-1]
 			}
 			if d := <-deliveries; d.ConsecutiveFailures != want {
-				t.Errorf("delivery %d is told of %d in vain, want %d", i, d.ConsecutiveFailures, want)
+				t.Errorf("delivery %d has %d consecutive failures, want %d", i, d.ConsecutiveFailures, want)
 			}
 		}
 	})
 }
 
-// What a task is stands in its body. The copy of one that was sent without any
-// correlation, or under another's, bears the task's own name.
-func TestACopyIsNamedAfterTheTaskInItsBody(t *testing.T) { // S4
-	for correlation, given := range map[string]*string{"none": nil, "another's": new("of-another"), "no id of ours": new("a/b c")} {
+// The correlation id may be missing or unrelated, so the retry's id comes from the body.
+func TestRetry_IsNamedAfterTaskInBody(t *testing.T) { // S4
+	for correlation, given := range map[string]*string{"none": nil, "unrelated": new("of-another"), "not an execution id": new("a/b c")} {
 		t.Run(correlation, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				deliveries := make(chan delivery.Delivery, 2)
@@ -171,7 +159,7 @@ func TestACopyIsNamedAfterTheTaskInItsBody(t *testing.T) { // S4
 					return delivery.Done()
 				})
 				defer stop()
-				m := w.aTask("82f3")
+				m := w.taskMessage("82f3")
 				properties := &azservicebus.AMQPAnnotatedMessageProperties{MessageID: "whatever"}
 				if given != nil {
 					properties.CorrelationID = *given
@@ -179,33 +167,28 @@ func TestACopyIsNamedAfterTheTaskInItsBody(t *testing.T) { // S4
 				w.sdkSend(&azservicebus.AMQPAnnotatedMessage{Properties: properties, Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{m.Body}}})
 				first, second := <-deliveries, <-deliveries
 				if !strings.HasPrefix(second.MessageID, "82f3/copy/") || string(second.Body) != string(m.Body) || second.CorrelationID != first.CorrelationID {
-					t.Errorf("the copy is %+v", second)
+					t.Errorf("the retry is %+v", second)
 				}
 			})
 		})
 	}
 }
 
-// The client dies between the two: afterwards there are both, and the claim that
-// both stand for decides.
-func TestACrashBetweenCopyAndCompletionLeavesTwoMessages(t *testing.T) { // S4
+// Both messages are then delivered, and their claim prevents a second effect.
+func TestRetry_CrashBeforeCompletionLeavesTwoMessages(t *testing.T) { // S4
 	inBubble(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Do: "hold", Match: control.Match{Operation: "complete", Client: "worker-1"}})
 		handle := func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.RetryAfter(time.Minute) }
 		stop := w.run(w.receiver(), handle)
-		s, err := w.client.Sender("tasks")
-		if err != nil {
+		s := w.sender("tasks")
+		if err := s.Send(t.Context(), w.taskMessage("82f3")); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Send(t.Context(), w.aTask("82f3")); err != nil {
-			t.Fatal(err)
-		}
-		w.reached(rule)
-		w.hub.Isolate("worker-1")
+		w.WaitReached(rule)
+		w.Hub.Isolate("worker-1")
 		stop()
 
 		second := w.dial("worker-2")
-		defer func() { _ = second.Close(context.Background()) }()
 		got := make(chan delivery.Delivery, 2)
 		r := w.receiver()
 		r.Client = second
@@ -214,23 +197,23 @@ func TestACrashBetweenCopyAndCompletionLeavesTwoMessages(t *testing.T) { // S4
 			return delivery.Done()
 		})
 		defer stop()
-		kept, original := <-got, <-got // the copy after a minute, the original after its lock
-		if !strings.HasPrefix(kept.MessageID, "82f3/copy/") || kept.Count != 1 {
-			t.Errorf("first came %+v", kept)
+		retry, original := <-got, <-got // the retry after a minute, the original after its lock
+		if !strings.HasPrefix(retry.MessageID, "82f3/copy/") || retry.Count != 1 {
+			t.Errorf("first delivery: %+v", retry)
 		}
-		if original.MessageID != "82f3" || original.Count != 2 || string(original.Body) != string(kept.Body) {
-			t.Errorf("then came %+v", original)
+		if original.MessageID != "82f3" || original.Count != 2 || string(original.Body) != string(retry.Body) {
+			t.Errorf("second delivery: %+v", original)
 		}
 		w.settled("82f3")
 	})
 }
 
-// AMQP lets a body come in sections; what is no bytes at all is refused in words.
-func TestABodyIsReadFromAllItsSections(t *testing.T) {
+// A body may have several data sections. Other bodies are dead-lettered with a description.
+func TestBody_JoinsDataSections(t *testing.T) {
 	whole := `{"task":"82f3"}`
 	for name, c := range map[string]struct {
 		body        azservicebus.AMQPAnnotatedMessageBody
-		description string // of the dead letter; empty: it is read
+		description string // of the dead letter; empty if the body is readable
 	}{
 		"one":             {azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{[]byte(whole)}}, ""},
 		"cut anywhere":    {azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{[]byte(whole[:5]), {}, []byte(whole[5:])}}, ""},
@@ -244,7 +227,7 @@ func TestABodyIsReadFromAllItsSections(t *testing.T) {
 				stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 					bodies <- string(d.Body)
 					if len(bodies) == 1 {
-						return delivery.RetryAfter(time.Minute) // a copy has all of it too
+						return delivery.RetryAfter(time.Minute) // the retry must have the whole body too
 					}
 					return delivery.Done()
 				})
@@ -273,10 +256,9 @@ func TestABodyIsReadFromAllItsSections(t *testing.T) {
 	}
 }
 
-// Whose lock is over has the message no longer: it comes again by itself, and a copy
-// would be one message more, which nobody asked for. Of a task that has failed it
-// would be a second dead letter.
-func TestAMessageWhoseLockIsOverIsNotCopied(t *testing.T) { // S4
+// Service Bus redelivers the message, so a retry would be a duplicate, and for a failed task a
+// second dead letter.
+func TestRetry_IsNotScheduledAfterLockExpiry(t *testing.T) { // S4
 	for why, broken := range map[string]control.Rule{
 		"it was lost":                 {Do: "lose-lock", Nth: 1},
 		"no renewal is ever answered": {Do: "silence"},
@@ -295,11 +277,8 @@ func TestAMessageWhoseLockIsOverIsNotCopied(t *testing.T) { // S4
 					time.Sleep(2 * r.LockDuration)
 					return delivery.RetryAfter(time.Minute)
 				})
-				s, err := w.client.Sender("tasks")
-				if err != nil {
-					t.Fatal(err)
-				}
-				if err := s.Send(t.Context(), w.aTask("82f3")); err != nil {
+				s := w.sender("tasks")
+				if err := s.Send(t.Context(), w.taskMessage("82f3")); err != nil {
 					t.Fatal(err)
 				}
 				first, second := <-deliveries, <-deliveries
@@ -308,7 +287,7 @@ func TestAMessageWhoseLockIsOverIsNotCopied(t *testing.T) { // S4
 				if first.MessageID != "82f3" || second.MessageID != "82f3" || second.Count != 2 {
 					t.Errorf("delivered %+v, then %+v", first, second)
 				}
-				for _, e := range w.hub.Events(0) {
+				for _, e := range w.Hub.Events(0) {
 					if e.Kind == "scheduled" {
 						t.Errorf("%+v", e)
 					}

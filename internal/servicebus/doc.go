@@ -1,0 +1,45 @@
+// Package servicebus is the adapter to Azure Service Bus. No other product package
+// imports the SDK, and none of its types leave this one.
+//
+// A [Sender] sends messages. A [Receiver] takes each message through three stages:
+//
+//	receive.go  acquire free slots and request that many messages (session.go: one session a slot)
+//	handle.go   call the handler, which returns a delivery.Settlement (lock.go renews the lock)
+//	settle.go   complete, abandon or dead-letter the message (retry.go first schedules a retry)
+//
+// The invariants:
+//
+//	S1   A message is requested only when a handler slot is free. One that arrives
+//	     between two receives is released without increasing its delivery count. A
+//	     waiting message frees its slot. So does one whose work is recorded, for at most
+//	     as many messages as there are slots.
+//	S2   A lock is renewed from the time of receipt, by the monotonic clock. Losing it
+//	     does not interrupt the handler: the redelivery finds the recorded outcome.
+//	S3   Lock renewal stops before a message is settled. Settlement continues after the
+//	     work is cancelled, and has a timeout. A failure is counted and logged, and
+//	     redelivery repairs it.
+//	S4   A scheduled retry message is sent before the original is completed, so a crash
+//	     in between leaves two messages, never none. It uses no delivery count, and is
+//	     not created if the lock has expired. It carries the number of consecutive
+//	     failures, for backoff. If it cannot be sent, the message is retried in place. It
+//	     is never sent to a topic.
+//	S5   Run returns once its context is cancelled and everything it started has stopped.
+//	     Handlers are cancelled, with ErrStopping, only after the grace period. A message
+//	     in transit at that moment is returned, not left locked.
+//	S6   Run continues after any broker error: it backs off, logs the remedy and retries.
+//	S7   The trace context travels as traceparent, tracestate and Diagnostic-Id.
+//	     It is read from traceparent, else from Diagnostic-Id.
+//	S8   A receiver logs one warning, with the remedy, when it cannot receive, and one
+//	     line when it recovers. It recovers within a minute of the broker, without a
+//	     restart. An unresponsive link is replaced within IdleTimeout; messages sent
+//	     on it are redelivered when their locks expire.
+//	S9   Throttling, reported by the broker or through Throttle, halves the concurrency.
+//	     It recovers when the throttling stops.
+//	S10  Each delivery has a span that is a child of the sender's span and linked to it.
+//	     Sends, settlements and scheduled retries have their own spans. With telemetry
+//	     off, no telemetry data is created.
+//	S11  On an entity that requires sessions, each slot handles one session, and receives
+//	     a message only after settling the previous one. A session is released when it is
+//	     empty, when it has used its share, or when a message's state is unknown. That
+//	     message is then redelivered before later ones.
+package servicebus

@@ -1,0 +1,153 @@
+package servicebus
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+)
+
+// handleAll processes d and then further deliveries. Up to Slots goroutines stay idle
+// between messages, because a new one must grow a stack as deep as the SDKs need.
+func (r *receiveLoop) handleAll(work context.Context, d *lockedMessage) {
+	for d != nil {
+		r.handleAndSettle(work, d)
+		d.link.unsettled.Done()
+		r.slots.Free(1)
+		d = nil
+		if int(r.idle.Add(1)) <= r.Slots {
+			d = <-r.handoff
+		}
+		r.idle.Add(-1)
+	}
+}
+
+// handleAndSettle handles and settles one message, and reports whether Service Bus confirmed the
+// settlement. A message that arrives during shutdown is abandoned without calling the handler.
+func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (settled bool) {
+	ctx, span := r.startProcess(work, d)
+	defer span.End()
+	r.startRenewal(ctx, d)
+	defer d.renewer.stopAndWait()
+	defer d.slot.Reoccupy()
+
+	var err error
+	s, action, handled := delivery.Redeliver(), delivery.Abandon, false
+	switch {
+	case r.isStopping():
+	case d.bodyErr != nil:
+		s, action = delivery.Reject(message.InvalidMessage, d.bodyErr.Error()), delivery.DeadLetter
+	default:
+		handled = true
+		s, action, err = r.handleWithRetries(ctx, d)
+	}
+	recordDeadLetter(span, s)
+	if err == nil {
+		scheduled := action == delivery.ScheduleRetry
+		if action, err = r.settle(ctx, d, action, s); err != nil && scheduled {
+			// The original will be redelivered in addition to its retry. Stop scheduling for a
+			// while, so that such duplicates do not multiply.
+			r.sendFailed.Store(new(time.Now()))
+		}
+	}
+	recordError(span, err)
+	if err == nil && r.slots.RecordSuccess() {
+		r.Log.LogAttrs(ctx, slog.LevelInfo, "no longer throttled", slog.Int("slots", r.Slots))
+	}
+	r.countSettled(ctx, action, s.Reason, err)
+	d.logSettlement(ctx, r.Log, action, s, handled, err)
+	return err == nil && action != delivery.Leave
+}
+
+// handleWithRetries calls the handler, again after each retry in place, until the message can be
+// settled. It returns the handler's last settlement and the action that remains: ScheduleRetry
+// means that the retry is scheduled and the original must be completed.
+func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (delivery.Settlement, delivery.Action, error) {
+	current := d.Delivery
+	for {
+		s := r.callHandler(ctx, d, current)
+		if s.Action != delivery.ScheduleRetry {
+			return s, s.Action, nil
+		}
+		d.slot.Reoccupy()
+		switch {
+		case d.slot.LockExpired(): // Service Bus redelivers it: a retry would be a duplicate
+			return s, delivery.Leave, errLockExpired
+		case s.InPlace:
+		case r.retryQueue() == "" && !r.RetryInPlace:
+			d.slot.Park(ctx, min(s.Delay, 2*d.Lock))
+			return s, delivery.Abandon, nil
+		case r.retryQueue() != "" && d.session == nil && r.scheduleRetry(ctx, d, s):
+			return s, delivery.ScheduleRetry, nil
+		}
+		if !d.slot.Park(ctx, s.Delay) {
+			if d.slot.LockExpired() {
+				return s, delivery.Leave, errLockExpired
+			}
+			return s, delivery.Abandon, nil
+		}
+		current.LockedAt, current.Received = d.BrokerNow(), time.Now()
+		current.ConsecutiveFailures = s.ConsecutiveFailures
+		current.Retries++
+	}
+}
+
+// callHandler runs the handler once. The handler never calls back: it waits on its own slot.
+func (r *receiveLoop) callHandler(ctx context.Context, d *lockedMessage, current delivery.Delivery) delivery.Settlement {
+	r.handlerOnce.Do(func() { r.handler = r.newHandler(ctx, d.Lock) })
+	d.slot.Enter()
+	defer d.slot.Exit()
+	if current.Retries > 0 && r.isStopping() {
+		return delivery.Redeliver()
+	}
+	defer r.recordProcessing(ctx, time.Now())
+	return r.handler(ctx, current)
+}
+
+// logSettlement logs a settlement. The handler logs each delivery itself, so this is a debug line
+// unless the handler was not called or the settlement failed.
+func (d *lockedMessage) logSettlement(ctx context.Context, log *slog.Logger, a delivery.Action, s delivery.Settlement, handled bool, err error) {
+	level := slog.LevelInfo
+	switch {
+	case errors.Is(err, errUndecided):
+		level = slog.LevelError
+	case err != nil:
+		level = slog.LevelWarn
+	case handled:
+		level = slog.LevelDebug
+	}
+	if !log.Enabled(ctx, level) {
+		return
+	}
+	attributes := append(d.logAttrs(),
+		slog.String("disposition", a.String()),
+		slog.Duration("took", time.Since(d.Received)),
+	)
+	switch s.Action {
+	case delivery.ScheduleRetry:
+		attributes = append(attributes, slog.Duration("delay", s.Delay))
+	case delivery.DeadLetter:
+		attributes = append(attributes, slog.String("reason", s.Reason), slog.String("description", s.Public()))
+	}
+	if err != nil {
+		log.LogAttrs(ctx, level, "not settled", append(attributes, slog.Any("err", err))...)
+		return
+	}
+	log.LogAttrs(ctx, level, "settled", attributes...)
+}
+
+// logAttrs returns the log attributes that identify the delivery.
+func (d *lockedMessage) logAttrs() []slog.Attr {
+	attrs := []slog.Attr{
+		slog.String("task", d.CorrelationID),
+		slog.String("message", d.MessageID),
+		slog.Int("delivery", d.Count),
+	}
+	if d.session != nil {
+		attrs = append(attrs, slog.String("session", d.session.id))
+	}
+	return attrs
+}

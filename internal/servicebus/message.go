@@ -1,0 +1,70 @@
+package servicebus
+
+import (
+	"context"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/internal/concurrency"
+	"oneeffect/internal/delivery"
+)
+
+// lockedMessage is a message that is received and not yet settled.
+type lockedMessage struct {
+	delivery.Delivery
+	slot         concurrency.Slot
+	sdk          *azservicebus.ReceivedMessage
+	link         *link   // nil in a session
+	linkFailures int64   // the link's count when the message arrived
+	renewer      renewer // unused in a session
+	bodyErr      error   // set if the body cannot be read
+
+	session *session // nil outside a session
+}
+
+// lockedOnLink wraps a message that arrived on the current link. Its lock was acquired shortly before
+// received, so broker time derived from it is late by the transit time, never early.
+func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
+	r.link.unsettled.Add(1)
+	d := r.newLockedMessage(m, received)
+	d.link, d.linkFailures = r.link, r.link.failures.Load()
+	if m.LockedUntil != nil {
+		if m.EnqueuedTime != nil {
+			d.LockAtMost = m.LockedUntil.Sub(*m.EnqueuedTime)
+		}
+		d.Lock = r.observeLock(ctx, d.LockAtMost, m.LockedUntil.Sub(received))
+		d.LockedAt = m.LockedUntil.Add(-d.Lock)
+	}
+	d.slot.Lock.Since, d.slot.Lock.Duration = received, d.Lock
+	return d
+}
+
+// newLockedMessage sets the fields that do not depend on a link or session.
+func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, receivedAt time.Time) *lockedMessage {
+	d := &lockedMessage{sdk: m, Delivery: delivery.Delivery{
+		Metadata:      metadataOf(m),
+		Lock:          r.LockDuration,
+		MessageID:     idOf(m),
+		CorrelationID: value(m.CorrelationID),
+		Count:         max(int(m.DeliveryCount), 1),
+		Sequence:      value(m.SequenceNumber),
+		LockedAt:      receivedAt,
+		Received:      receivedAt,
+		Shutdown:      r.shutdown,
+	}}
+	if n, ok := m.ApplicationProperties[propertyFailures].(int64); ok {
+		d.ConsecutiveFailures = int(max(n, 0))
+	}
+	if r.AnyBody {
+		d.Body, d.bodyErr = anyBodyOf(m)
+	} else {
+		d.Body, d.bodyErr = bodyOf(m)
+	}
+	d.slot = concurrency.Slot{Limiter: r.slots, Size: len(d.Body), Stopping: r.stopping}
+	d.Slot = &d.slot
+	return d
+}
+
+// queued reports whether the message waited in the entity, which suggests that more do.
+func (d *lockedMessage) queued() bool { return d.LockAtMost-d.Lock > backlogAge }

@@ -1,0 +1,254 @@
+package servicebus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/internal/concurrency"
+	"oneeffect/internal/message"
+)
+
+// receiveLoop is the state of one Run. Only the goroutine of receive changes link, outage and the
+// receive mode. Every other goroutine belongs to a wait group that run waits for.
+//
+// Methods take two contexts: ctx is Run's and stops receiving; work is the handlers' and is
+// cancelled a grace period later.
+type receiveLoop struct {
+	Receiver  // defaults filled in
+	entity    string
+	telemetry *entityTelemetry
+	slots     *concurrency.Limiter
+	handoff   chan *lockedMessage // from receive to an idle goroutine
+	idle      atomic.Int32        // goroutines that wait on handoff
+	link      *link
+	outage    outage
+	estimate  lockEstimate
+	topUps    int // receive calls that may still be cut short
+	attached  atomic.Bool
+
+	newHandler  NewHandler
+	handlerOnce sync.Once
+	handler     Handle
+
+	sendFailed atomic.Pointer[time.Time] // when a retry last could not be scheduled; nil after a success
+
+	standby  *link                           // has no credit; settles during shutdown
+	late     []*azservicebus.ReceivedMessage // received after Run's context was cancelled
+	shutdown <-chan struct{}                 // closed with Run's context
+	stopping chan struct{}                   // closed when no more messages can arrive
+
+	acceptors       chan struct{} // semaphore of additional session acceptors
+	sessions        heldSessions
+	bySession       bool         // the receive mode
+	triedOtherMode  bool         // one mode was rejected, and the other is being tried
+	sessionFailures atomic.Int32 // consecutive sessions that ended with an error
+
+	deliveries sync.WaitGroup
+	retired    sync.WaitGroup // replaced links, which close after their last message
+}
+
+func (r *receiveLoop) run(ctx context.Context) error {
+	var err error
+	if r.link, err = r.openLink(); err != nil {
+		return err
+	}
+	if r.standby, err = r.openLink(); err != nil {
+		return err
+	}
+	unwatch, err := r.watchSlots()
+	if err != nil {
+		return fmt.Errorf("receive from %s: %w", r.entity, err)
+	}
+	defer unwatch()
+	defer r.setAttachment(errNotAttached)
+	// Handlers get the values of ctx, but not its cancellation.
+	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer stop(nil)
+	drained := make(chan struct{})
+	var watchers sync.WaitGroup
+	watchers.Go(func() { r.cancelAfterGrace(ctx, stop, drained) })
+	watchers.Go(func() { r.watchThrottle(work, drained) })
+	r.receive(ctx, work)
+	r.stopReceiving(work)
+	close(r.handoff)
+	r.deliveries.Wait()
+	close(drained)
+	watchers.Wait()
+	r.retired.Go(func() { closeWithin(work, r.SettleTimeout, r.standby.sdk) })
+	closeWithin(work, r.SettleTimeout, r.link.sdk)
+	r.retired.Wait()
+	return nil
+}
+
+// cancelAfterGrace cancels the handlers that still run when the grace period expires.
+func (r *receiveLoop) cancelAfterGrace(ctx context.Context, stop context.CancelCauseFunc, drained <-chan struct{}) {
+	select {
+	case <-ctx.Done():
+	case <-drained:
+		return
+	}
+	timer := time.NewTimer(r.Grace)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		stop(ErrStopping)
+	case <-drained:
+	}
+}
+
+// receive requests as many messages as there are free slots, until ctx is cancelled (S1).
+func (r *receiveLoop) receive(ctx, work context.Context) {
+	for {
+		limit := r.Slots
+		if r.bySession {
+			limit = 1
+		}
+		free := r.reserve(ctx, limit)
+		if free == 0 {
+			return
+		}
+		started, err := r.receiveOnce(ctx, work, free)
+		r.slots.Free(free - started)
+		switch {
+		case err == nil:
+			r.outage.failures, r.triedOtherMode = 0, false
+			continue
+		case ctx.Err() != nil:
+			return
+		case r.switchMode(err):
+			continue
+		}
+		if !r.recoverFrom(ctx, work, err) {
+			return
+		}
+	}
+}
+
+// reserve waits for free slots and an open gate. It returns how many slots it has
+// occupied: 0 when ctx is cancelled. The gate does not hold back a receiver that is not
+// attached, so that it becomes ready.
+func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
+	free := r.slots.Acquire(ctx)
+	if free > limit {
+		r.slots.Free(free - limit)
+		free = limit
+	}
+	if free > 0 && r.Gate != nil && r.attached.Load() {
+		r.Gate(ctx)
+	}
+	if ctx.Err() != nil {
+		r.slots.Free(free)
+		return 0
+	}
+	return free
+}
+
+// receiveOnce waits for messages or a session, starts their goroutines and returns how many slots
+// they use.
+func (r *receiveLoop) receiveOnce(ctx, work context.Context, free int) (started int, err error) {
+	if r.bySession {
+		return r.startSession(ctx, work)
+	}
+	messages, err := r.receiveMessages(ctx, free)
+	if ctx.Err() != nil {
+		r.late = messages
+		return 0, context.Cause(ctx)
+	}
+	r.dispatch(work, messages)
+	return len(messages), err
+}
+
+// errDeadLink means that the SDK found its link closed. It creates a new one on the next call.
+var errDeadLink = errors.New("the AMQP link was closed")
+
+// errIdle means that the link has been idle for so long that it may have failed.
+var errIdle = errors.New("the AMQP link has been idle for too long")
+
+// A receive call cannot add credit for slots that become free while it waits. During a
+// backlog, the next few calls are therefore cut short and repeated with more credit.
+const (
+	topUps     = 5
+	topUpAfter = 3 * time.Millisecond
+)
+
+// receiveMessages waits for messages. It returns neither messages nor an error if it was cut short.
+func (r *receiveLoop) receiveMessages(ctx context.Context, limit int) ([]*azservicebus.ReceivedMessage, error) {
+	if err := r.attach(ctx); err != nil {
+		return nil, err
+	}
+	if time.Since(r.standby.attachedAt) > standbyRefresh {
+		r.refreshStandby(ctx)
+	}
+	// Jitter keeps receivers from replacing their links at the same time.
+	timeout := r.IdleTimeout - rand.N(r.IdleTimeout/4+1)
+	topUp := r.topUps > 0 && limit < r.Slots
+	if topUp {
+		timeout = topUpAfter
+		r.topUps--
+	}
+	wait, cancel := context.WithTimeoutCause(ctx, timeout, errIdle)
+	defer cancel()
+	messages, err := r.link.sdk.ReceiveMessages(wait, limit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger})
+	r.link.credit, r.link.creditAt = max(r.link.credit, limit)-len(messages), time.Now()
+	switch {
+	case len(messages) > 0, topUp && errors.Is(err, context.DeadlineExceeded):
+		return messages, nil
+	case wait.Err() != nil:
+		return nil, context.Cause(wait)
+	case err == nil: // the SDK reports a closed link as an empty result
+		err = errDeadLink
+	default:
+		err = translate("receive from "+r.entity, err)
+	}
+	r.markDetached()
+	return nil, err
+}
+
+// recoverFrom replaces a failed link and backs off. It returns false if ctx is cancelled.
+func (r *receiveLoop) recoverFrom(ctx, work context.Context, err error) bool {
+	if errors.Is(err, errIdle) {
+		r.Log.LogAttrs(ctx, slog.LevelDebug, "silent link replaced", slog.Duration("silence", r.IdleTimeout))
+		late := r.drainLink(work, r.link)
+		r.slots.Occupy(len(late))
+		r.dispatch(work, late)
+		if err = r.replaceLink(work); err == nil {
+			return true
+		}
+	}
+	r.resetStandby(work)
+	if errors.Is(err, errNoResponse) && !r.bySession { // the pending attach may never finish
+		if failed := r.replaceLink(work); failed != nil {
+			err = failed
+		}
+	}
+	if busy(err) {
+		r.slowDown(ctx, err)
+	}
+	r.Client.instruments.receiveFailures.Add(ctx, 1, r.telemetry.entity...)
+	return message.Pause(ctx, r.reportOutage(ctx, err)) == nil
+}
+
+// dispatch passes each message to an idle or new goroutine. Each already has a slot.
+func (r *receiveLoop) dispatch(work context.Context, messages []*azservicebus.ReceivedMessage) {
+	received := time.Now()
+	r.countReceived(work, len(messages))
+	for _, m := range messages {
+		d := r.lockedOnLink(work, m, received)
+		if d.queued() {
+			r.topUps = topUps
+		}
+		select {
+		case r.handoff <- d:
+		default:
+			r.deliveries.Go(func() { r.handleAll(work, d) })
+		}
+	}
+}
