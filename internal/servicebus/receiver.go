@@ -54,7 +54,7 @@ type Receiver struct {
 	Grace         time.Duration // from the cancellation of Run's context to that of the handlers; may be zero
 
 	// IdleTimeout is the longest that a link may be idle before it is replaced, because a link can
-	// fail without an error. Each replacement costs a handshake. Zero means DefaultSilence.
+	// fail without an error. Each replacement costs a handshake. Zero means DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
 	// Running, if set, limits the running handlers of several receivers together.

@@ -94,8 +94,8 @@ var ofOutcomes = []variant{
 		"worker.TestDeadline_RestartsWhenAnOperationIsAcceptedLate",
 	},
 	{
-		"W7", "a pause uses up the deadline", "message/typestate.go",
-		`return Latest(deadline, p.ResumedAt.Add(DeadlineAfter))`, `return deadline`,
+		"W7", "a pause uses up the deadline", "typestate/typestate.go",
+		`return message.Latest(deadline, p.ResumedAt.Add(message.DeadlineAfter))`, `return deadline`,
 		"admission.TestPause_UsesUpNoDeadline",
 	},
 	{

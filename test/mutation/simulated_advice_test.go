@@ -83,8 +83,8 @@ var ofAdviceHistories = []variant{
 	for i, b := range p.breakers[pending : pending+1] {`,
 	},
 	{
-		promises: advice + "PAUSED", says: "a resume leaves the deadline unchanged", file: "message/typestate.go",
-		good: `return Latest(deadline, p.ResumedAt.Add(DeadlineAfter))`, broken: `return deadline`,
+		promises: advice + "PAUSED", says: "a resume leaves the deadline unchanged", file: "typestate/typestate.go",
+		good: `return message.Latest(deadline, p.ResumedAt.Add(message.DeadlineAfter))`, broken: `return deadline`,
 	},
 }
 

@@ -118,7 +118,7 @@ func (h *history) tolerateSDKLeak() {
 // abandonedSend recognises a renewal that go-amqp has blocked for ever and that the receiver has
 // abandoned.
 func abandonedSend(stack string) bool {
-	return strings.Contains(stack, blockedSend) && strings.Contains(stack, "servicebus.abandonable")
+	return strings.Contains(stack, blockedSend) && strings.Contains(stack, "servicebus.renewOnce")
 }
 
 func ownStack() string {
