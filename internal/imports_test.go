@@ -299,7 +299,7 @@ var libraries = []struct {
 	{"github.com/spf13/cobra", []string{"internal/cli", "internal/cli/command"}, "the operator's command line alone has commands within commands"},
 	{"github.com/tmaxmax/go-sse", []string{"client"}, "only the API client reads the event stream"},
 	{"golang.org/x/sys/unix", []string{"internal/cli/command"}, "the operator's command line alone asks how wide a terminal is"},
-	{"golang.org/x/sync", []string{"command", "embedding", "service", "process", "story", "api", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},
+	{"golang.org/x/sync", []string{"internal/concurrency", "command", "embedding", "service", "process", "story", "api", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},
 	{"github.com/coder/websocket", []string{"emulator/door"}, "AMQP over WebSocket enters by emulator/door alone"},
 	{"github.com/tidwall/jsonc", []string{"emulator", "internal/servicebus"}, "comments in JSON stand only in the emulator's configuration, which internal/servicebus reads for taskctl doctor"},
 	{"github.com/sosodev/duration", []string{"emulator", "internal/servicebus", "internal/yamlhandler"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},

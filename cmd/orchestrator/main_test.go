@@ -58,7 +58,7 @@ func TestTheFlagsDefaultToWhatIsProposed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range constraints.Differences(s.Horizon(), constraints.Defaults()) {
+	for _, difference := range constraints.Differences(s.Constraints(), constraints.Defaults()) {
 		t.Error(difference)
 	}
 }

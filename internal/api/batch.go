@@ -9,9 +9,10 @@ import (
 	"strconv"
 	"time"
 
+	"oneeffect/internal/concurrency"
+
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
-	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -54,20 +55,19 @@ func (b *batchItems) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 }
 
 // batch submits independent executions concurrently, and returns their results in order.
-func (o *Server) batch(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) batch(w http.ResponseWriter, r *http.Request) error {
 	items, key, err := readBatch(r)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), batchTimeout)
 	defer cancel()
 	results := make([]BatchResult, len(items))
-	_ = inParallel(len(items), batchConcurrency, func(i int) error { // errors are results
-		results[i] = o.submitItem(ctx, items[i], key, i)
+	_ = concurrency.ForEach(len(items), batchConcurrency, func(i int) error { // errors are results
+		results[i] = srv.submitItem(ctx, items[i], key, i)
 		return nil
 	})
-	o.writeJSON(w, r, http.StatusOK, map[string][]BatchResult{"results": results})
+	return writeJSON(w, http.StatusOK, map[string][]BatchResult{"results": results})
 }
 
 func readBatch(r *http.Request) (items batchItems, key string, err error) {
@@ -92,14 +92,14 @@ func readBatch(r *http.Request) (items batchItems, key string, err error) {
 	return body.Executions, unquoteKey(key), nil
 }
 
-func (o *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) BatchResult {
+func (srv *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) BatchResult {
 	var item struct {
 		request
 		Key          string   `json:"idempotencyKey"`
 		PreviousKeys []string `json:"previousKeys"`
 	}
 	failed := func(err error) BatchResult {
-		p := o.problemFor(ctx, "/v1/batches", err)
+		p := srv.problemFor(ctx, "/v1/batches", err)
 		return BatchResult{Status: p.kind.Status(), ExecutionID: item.ExecutionID, Problem: new(p.document())}
 	}
 	switch err := decodeBody(text, &item, batchItemForm); {
@@ -120,11 +120,11 @@ func (o *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey s
 		item.Key = batchKey + "\x00" + strconv.Itoa(index)
 	}
 	keyless := item.Key == "" && item.ExecutionID == ""
-	previous, err := o.firstUsedKey(ctx, item.PreviousKeys)
+	previous, err := srv.firstUsedKey(ctx, item.PreviousKeys)
 	if err != nil {
 		return failed(err)
 	}
-	stored, status, err := o.submit(ctx, &item.request, cmp.Or(previous, item.Key))
+	stored, status, err := srv.submit(ctx, &item.request, cmp.Or(previous, item.Key))
 	if err != nil {
 		return failed(err)
 	}
@@ -133,14 +133,4 @@ func (o *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey s
 		result.Warning = "repeating this batch would submit the task again: set executionId, idempotencyKey or the Idempotency-Key header"
 	}
 	return result
-}
-
-// inParallel calls do for 0 to n-1, at most limit at a time, and returns the first error.
-func inParallel(n, limit int, do func(i int) error) error {
-	var group errgroup.Group
-	group.SetLimit(limit)
-	for i := range n {
-		group.Go(func() error { return do(i) })
-	}
-	return group.Wait()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"strconv"
@@ -11,12 +12,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/message"
 )
 
-// jsonBody rejects a body that is declared as anything but JSON in a known charset.
-func jsonBody(r *http.Request) error {
+// checkContentType rejects a body that is declared as anything but JSON in a known charset.
+func checkContentType(r *http.Request) error {
 	if r.Method != http.MethodPost {
 		return nil
 	}
@@ -73,7 +75,7 @@ func readProblem(err error) problem {
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return problem{BodyTooLarge, fmt.Sprintf("the body has more than %d bytes: split the request, or store the data elsewhere and send a reference", tooLarge.Limit)}
 	}
-	if late, ok := errors.AsType[timeout](err); ok && late.Timeout() { // the server's ReadTimeout
+	if netErr, ok := errors.AsType[timeout](err); ok && netErr.Timeout() { // the server's ReadTimeout
 		return problem{SlowBody, "the body did not arrive in time: send the request again"}
 	}
 	return problem{InvalidRequest, "the body is incomplete: send the request again"}
@@ -108,4 +110,19 @@ func decodeProblem(err error, form string) problem {
 		}
 	}
 	return problem{InvalidRequest, fmt.Sprintf("the body is not %s: %s", form, cause)}
+}
+
+// jsonAnyText replaces invalid UTF-8 instead of failing, because an error may quote a caller's bytes.
+var jsonAnyText = jsontext.AllowInvalidUTF8(true)
+
+func writeJSON(w http.ResponseWriter, status int, v any) error {
+	body, err := json.Marshal(v, jsonAnyText)
+	if err != nil {
+		return fmt.Errorf("%w: write JSON: %w", message.ErrRefused, err)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // fails only if the client has disconnected
+	_, _ = io.WriteString(w, "\n")
+	return nil
 }

@@ -2,16 +2,12 @@ package api
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"io"
 	"net/http"
-	"sync"
 	"time"
 
 	"oneeffect/internal/orchestrator"
-
-	"golang.org/x/sync/semaphore"
 )
 
 // DefaultRequestBytes limits the total size of the bodies in progress. Each byte is
@@ -24,31 +20,26 @@ const (
 	budgetWait = 500 * time.Millisecond
 )
 
-type requestBudget struct {
-	once  sync.Once
-	bytes *semaphore.Weighted
-}
-
 // limitBody limits the size of one body, and of all bodies in progress together.
-func (o *Server) limitBody(limit int64, next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) limitBody(limit int64, next handlerFunc) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) error {
 		r = r.WithContext(orchestrator.WithRequestStart(r.Context()))
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
 		size, err := bodySize(r, limit)
 		if err != nil {
-			o.fail(w, r, readProblem(err))
-			return
+			return readProblem(err)
 		}
 		if size > smallBody {
-			release, err := o.reserve(r.Context(), size)
-			if err != nil {
+			size = min(size, int64(srv.MaxRequestBytes)) // a body larger than the budget runs alone
+			ctx, cancel := context.WithTimeout(r.Context(), budgetWait)
+			defer cancel()
+			if err := srv.bodyBytes.Acquire(ctx, size); err != nil {
 				drain(r)
-				o.fail(w, r, problem{Unavailable, "too many large requests are in progress (-max-request-bytes): retry the request"})
-				return
+				return problem{Unavailable, "too many large requests are in progress (-max-request-bytes): retry the request"}
 			}
-			defer release()
+			defer srv.bodyBytes.Release(size)
 		}
-		next(w, r)
+		return next(w, r)
 	}
 }
 
@@ -72,12 +63,3 @@ func bodySize(r *http.Request, limit int64) (int64, error) {
 // drain discards a rejected body. Many clients read the response only after sending
 // everything, and would otherwise see a reset connection.
 func drain(r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }
-
-func (o *Server) reserve(ctx context.Context, size int64) (release func(), err error) {
-	total := int64(cmp.Or(o.MaxRequestBytes, DefaultRequestBytes))
-	o.requests.once.Do(func() { o.requests.bytes = semaphore.NewWeighted(total) })
-	size = min(size, total) // a body larger than the budget runs alone
-	ctx, cancel := context.WithTimeout(ctx, budgetWait)
-	defer cancel()
-	return func() { o.requests.bytes.Release(size) }, o.requests.bytes.Acquire(ctx, size)
-}

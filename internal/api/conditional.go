@@ -2,43 +2,39 @@ package api
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
 )
 
-// tags is what If-Match or If-None-Match names (RFC 9110, 13.1).
+// tags is the value of If-Match or If-None-Match (RFC 9110, 13.1). It is zero if the header is absent.
 type tags struct {
-	given bool
-	all   bool     // "*": whatever stands
-	list  []string // with their W/, if they are weak
+	wildcard bool     // "*"
+	list     []string // weak tags keep their W/
 }
 
-// tagsOf reads such a header: "*", or entity tags with commas between them.
+// tagsOf parses a header that is "*" or a comma-separated list of entity tags.
 func tagsOf(r *http.Request, header string) (tags, error) {
-	values, given := r.Header[http.CanonicalHeaderKey(header)]
-	if !given {
+	values, present := r.Header[http.CanonicalHeaderKey(header)]
+	if !present {
 		return tags{}, nil
 	}
 	rest := strings.TrimSpace(strings.Join(values, ","))
 	if rest == "*" {
-		return tags{given: true, all: true}, nil
+		return tags{wildcard: true}, nil
 	}
-	t := tags{given: true}
-	for {
-		rest = strings.TrimLeft(rest, " \t,")
-		if rest == "" {
-			break
-		}
+	var t tags
+	for rest = strings.TrimLeft(rest, " \t,"); rest != ""; rest = strings.TrimLeft(rest, " \t,") {
 		weak, opaque := "", rest
 		if after, ok := strings.CutPrefix(rest, "W/"); ok {
 			weak, opaque = "W/", after
 		}
 		after, quoted := strings.CutPrefix(opaque, `"`)
-		text, after, ends := strings.Cut(after, `"`)
+		text, after, closed := strings.Cut(after, `"`)
 		next := strings.TrimLeft(after, " \t")
-		if !quoted || !ends || strings.ContainsFunc(text, notInTag) || next != "" && next[0] != ',' {
+		if !quoted || !closed || strings.ContainsFunc(text, notInTag) || next != "" && next[0] != ',' {
 			return tags{}, problem{InvalidRequest, header + ` is neither * nor a list of entity tags: give the ETag as it was returned, including its quotes`}
 		}
 		t.list = append(t.list, weak+`"`+text+`"`)
@@ -52,31 +48,18 @@ func tagsOf(r *http.Request, header string) (tags, error) {
 
 func notInTag(r rune) bool { return r <= ' ' || r == 0x7f }
 
-// strong reports whether a tag names this very version: If-Match.
-func (t tags) strong(etag string) bool {
-	for _, tag := range t.list {
-		if tag == etag && !strings.HasPrefix(tag, "W/") {
-			return true
-		}
-	}
-	return t.all
+// matchesWeakly is the comparison of If-None-Match, which ignores W/.
+func (t tags) matchesWeakly(etag string) bool {
+	return t.wildcard || slices.ContainsFunc(t.list, func(tag string) bool { return strings.TrimPrefix(tag, "W/") == strings.TrimPrefix(etag, "W/") })
 }
 
-// weak reports whether a tag names this version or one as good: If-None-Match.
-func (t tags) weak(etag string) bool {
-	for _, tag := range t.list {
-		if strings.TrimPrefix(tag, "W/") == strings.TrimPrefix(etag, "W/") {
-			return true
-		}
-	}
-	return t.all
-}
-
-// ifMatch returns the request's If-Match header as a precondition, or nil if it has none.
+// ifMatch returns the If-Match header as a precondition, or nil if it is absent. A weak tag never matches.
 func ifMatch(r *http.Request) (orchestrator.Precondition, error) {
 	t, err := tagsOf(r, "If-Match")
-	if !t.given {
+	if !t.wildcard && t.list == nil {
 		return nil, err
 	}
-	return func(etag execution.ETag) bool { return t.strong(string(etag)) }, nil
+	return func(etag execution.ETag) bool {
+		return t.wildcard || slices.Contains(t.list, string(etag)) && !strings.HasPrefix(string(etag), "W/")
+	}, nil
 }

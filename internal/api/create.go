@@ -18,32 +18,30 @@ type request struct {
 	RunAt       string              `json:"runAt,omitzero"`
 }
 
-func (o *Server) create(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 	var req request
 	key, err := idempotencyKey(r)
 	if err == nil {
 		err = readBody(r, &req, requestForm, true)
 	}
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	stored, status, err := o.submit(r.Context(), &req, key)
+	stored, status, err := srv.submit(r.Context(), &req, key)
 	if id := stored.Execution.ExecutionID; id != "" {
 		w.Header().Set("Location", "/v1/executions/"+id)
 	}
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.respond(w, r, status, storedView(stored), stored.ETag)
+	return respond(w, r, status, storedView(stored), stored.ETag)
 }
 
 // submit fills in req.ExecutionID and submits the request. After an error, the result
 // still names the execution if one may exist.
-func (o *Server) submit(ctx context.Context, req *request, key string) (stored execution.Stored, status int, err error) {
+func (srv *Server) submit(ctx context.Context, req *request, key string) (stored execution.Stored, status int, err error) {
 	if req.ExecutionID == "" {
-		if req.ExecutionID, err = o.idForKey(ctx, key); err != nil {
+		if req.ExecutionID, err = srv.idForKey(ctx, key); err != nil {
 			return stored, 0, err
 		}
 	}
@@ -51,7 +49,7 @@ func (o *Server) submit(ctx context.Context, req *request, key string) (stored e
 	if err != nil {
 		return stored, 0, err
 	}
-	stored, created, err := o.Orchestrator.Submit(ctx, orchestrator.Submission{
+	stored, created, err := srv.Orchestrator.Submit(ctx, orchestrator.Submission{
 		ExecutionID: req.ExecutionID, Task: req.Task, Tasks: req.Tasks, RunAt: runAt, By: PrincipalOf(ctx).Name,
 	})
 	if created {

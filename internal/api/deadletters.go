@@ -28,18 +28,16 @@ type LetterPage struct {
 }
 
 // deadLetters lists dead letters in sequence order.
-func (o *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	from, err := number(r, "from", 0, math.MaxInt64, 0)
 	limit, err2 := number(r, "limit", 1, deadletter.MaxPage, deadLetterPageSize)
 	filter, err3 := readFilter(r)
 	if err := errors.Join(err, err2, err3); err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	tasks, next, err := deadletter.Select(r.Context(), o.Orchestrator.DeadLetterSource(), filter, from, int(limit))
+	tasks, next, err := deadletter.Select(r.Context(), srv.Orchestrator.DeadLetterSource(), filter, from, int(limit))
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
 	page := LetterPage{DeadLetters: tasks}
 	if next > 0 {
@@ -49,7 +47,7 @@ func (o *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
 		page.Next = "/v1/dead-letters?" + query.Encode()
 		w.Header().Set("Link", "<"+page.Next+`>; rel="next"`)
 	}
-	o.writeJSON(w, r, http.StatusOK, page)
+	return writeJSON(w, http.StatusOK, page)
 }
 
 // messageFilters are the filters that need only the message.
@@ -94,18 +92,16 @@ func checkFilter(f deadletter.Filter) error {
 	return nil
 }
 
-func (o *Server) deadLetterGroups(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) deadLetterGroups(w http.ResponseWriter, r *http.Request) error {
 	filter, err := readFilter(r)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	summary, err := deadletter.Summarise(r.Context(), o.Orchestrator.DeadLetterSource(), filter)
+	summary, err := deadletter.Summarise(r.Context(), srv.Orchestrator.DeadLetterSource(), filter)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.writeJSON(w, r, http.StatusOK, summary)
+	return writeJSON(w, http.StatusOK, summary)
 }
 
 func readBulk(r *http.Request) (req deadletter.BulkRequest, by execution.Operator, err error) {
@@ -123,21 +119,19 @@ func readBulk(r *http.Request) (req deadletter.BulkRequest, by execution.Operato
 }
 
 // bulk returns the handler of a bulk command.
-func (o *Server) bulk(run func(context.Context, deadletter.Source, deadletter.BulkRequest, execution.Operator, func(error) string) (deadletter.BulkResponse, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) bulk(run func(context.Context, deadletter.Source, deadletter.BulkRequest, execution.Operator, func(error) string) (deadletter.BulkResponse, error)) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) error {
 		req, by, err := readBulk(r)
 		if err != nil {
-			o.fail(w, r, err)
-			return
+			return err
 		}
 		allowTime(w, bulkTimeout)
 		ctx, cancel := context.WithTimeout(r.Context(), bulkTimeout)
 		defer cancel()
-		response, err := run(ctx, o.Orchestrator.DeadLetterSource(), req, by, func(err error) string { return o.problemFor(ctx, r.URL.Path, err).detail })
+		response, err := run(ctx, srv.Orchestrator.DeadLetterSource(), req, by, func(err error) string { return srv.problemFor(ctx, r.URL.Path, err).detail })
 		if err != nil {
-			o.fail(w, r, err)
-			return
+			return err
 		}
-		o.writeJSON(w, r, http.StatusOK, response)
+		return writeJSON(w, http.StatusOK, response)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/concurrency"
+
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -38,33 +40,33 @@ func (e Expiry) warning() string {
 	return fmt.Sprintf(expiryEffects[e.Limit], e.ExecutionID, e.At.Format(time.RFC3339))
 }
 
-func (o *Server) expiriesOf(ctx context.Context, p typestate.Pause) ([]Expiry, error) {
-	return o.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]Expiry, error) { return o.readExpiries(ctx, p.Type) })
+func (srv *Server) expiriesOf(ctx context.Context, p typestate.Pause) ([]Expiry, error) {
+	return srv.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]Expiry, error) { return srv.readExpiries(ctx, p.Type) })
 }
 
 // readExpiries examines the oldest running tasks of a type, among those in the index and
 // one page of an indexed query.
-func (o *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry, error) {
+func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry, error) {
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{taskType}}
-	page, err := o.older(ctx, filter, continuation{Below: nextSecond(time.Now())}, maxListPage)
+	page, err := srv.older(ctx, filter, continuation{Below: nextSecond(time.Now())}, maxListPage)
 	if err != nil || len(page.Executions) == 0 {
 		return nil, err
 	}
 	rows := page.Executions
 	if page.Next != "" {
-		recent, _, _, _ := o.index.page(filter, "", position{}, maxIndexed)
+		recent, _, _ := srv.index.page(filter, "", position{}, maxIndexed)
 		rows = append(rows, rowsOf(recent)...)
 	}
 	slices.SortFunc(rows, func(a, b Row) int { return dueAt(a.Summary).Compare(dueAt(b.Summary)) })
 	rows = slices.CompactFunc(rows, func(a, b Row) bool { return a.ExecutionID == b.ExecutionID })
 	oldest := rows[0].Summary
 	expiries := []Expiry{{"notAfter", dueAt(oldest).Add(execution.NotAfterAfter), oldest.ExecutionID}}
-	if o.MessageTTL > 0 {
-		expiries = append(expiries, Expiry{"messageTTL", dueAt(oldest).Add(o.MessageTTL), oldest.ExecutionID})
+	if srv.MessageTTL > 0 {
+		expiries = append(expiries, Expiry{"messageTTL", dueAt(oldest).Add(srv.MessageTTL), oldest.ExecutionID})
 	}
 	keys := make([]Expiry, min(len(rows), expirySample))
-	err = inParallel(len(keys), readConcurrency, func(i int) error {
-		c, err := o.Orchestrator.ReadClaim(ctx, rows[i].ExecutionID)
+	err = concurrency.ForEach(len(keys), readConcurrency, func(i int) error {
+		c, err := srv.Orchestrator.ReadClaim(ctx, rows[i].ExecutionID)
 		if c != nil && (c.Keyed || c.KeylessStep != "") && c.Effect() == claim.EffectUnknown && c.Accepted == nil {
 			keys[i] = Expiry{"keyWindow", c.KeyExpiresAt(), c.ID}
 		}
@@ -80,15 +82,15 @@ func (o *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry, e
 
 // WatchPauses logs a warning every ReconcilePeriod for each limit that a paused task is
 // about to reach, until ctx is cancelled.
-func (o *Server) WatchPauses(ctx context.Context) error {
-	for message.Pause(ctx, o.Orchestrator.ReconcilePeriod) == nil {
-		states, err := o.readTypeStates(ctx)
+func (srv *Server) WatchPauses(ctx context.Context) error {
+	for message.Pause(ctx, srv.Orchestrator.ReconcilePeriod) == nil {
+		states, err := srv.readTypeStates(ctx)
 		if err != nil {
 			continue // the relay and the reconciler report a Cosmos DB outage
 		}
 		for _, p := range states.Pauses {
-			for _, warning := range o.typeView(ctx, p, states).Warnings {
-				o.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "paused tasks are about to expire", slog.String("type", p.Type), slog.String("detail", warning))
+			for _, warning := range srv.typeView(ctx, p, states).Warnings {
+				srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "paused tasks are about to expire", slog.String("type", p.Type), slog.String("detail", warning))
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestEntries_StartWithCreationDespiteClockSkew(t *testing.T) {
 	now := time.Now()
-	got := entries([]execution.Note{{What: "created", At: now}}, []claim.Attempt{{Fence: 1, At: now.Add(-time.Millisecond)}})
+	got := mergeMoments([]execution.Note{{What: "created", At: now}}, []claim.Attempt{{Fence: 1, At: now.Add(-time.Millisecond)}})
 	if len(got) != 2 || got[0].What != "created" {
 		t.Errorf("entries = %+v", got)
 	}

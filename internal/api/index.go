@@ -10,18 +10,17 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// maxIndexed bounds the index. One entry is about half a KiB.
+// maxIndexed limits the index. One entry is about half a KiB.
 const maxIndexed = 10_000
 
-// index holds the newest executions, as the change feed showed them: every one that
-// was created at floor or later, and none that is older. What changes later in the
-// feed than it was created is never missed, since an execution changes last no
-// earlier than it begins.
+// index holds every execution that the change feed has reported and that was created at or
+// after floor. Reading the feed from floor misses none of them, because an execution's last
+// change is never earlier than its creation.
 type index struct {
 	mu      sync.RWMutex
 	entries []*execution.Summary // oldest first
 	floor   time.Time            // a whole second
-	asOf    time.Time            // when the feed was read to its end last; zero: never
+	asOf    time.Time            // when the feed was last read to its end
 	idle    idleFeed
 }
 
@@ -59,12 +58,12 @@ func (x *index) put(s *execution.Summary) {
 		x.entries = slices.Insert(x.entries, at, s)
 	}
 	if len(x.entries) > maxIndexed {
-		x.raise(nextSecond(x.entries[0].CreatedAt))
+		x.raiseFloor(nextSecond(x.entries[0].CreatedAt))
 	}
 }
 
-// raise forgets what is older than a floor.
-func (x *index) raise(floor time.Time) {
+// raiseFloor drops the entries that are older than floor.
+func (x *index) raiseFloor(floor time.Time) {
 	kept := slices.IndexFunc(x.entries, func(s *execution.Summary) bool { return !s.CreatedAt.Before(floor) })
 	if kept < 0 {
 		kept = len(x.entries)
@@ -79,16 +78,15 @@ func (x *index) caughtUp(at time.Time) {
 	x.asOf = at
 }
 
-// position is a place in the order of the index: before this one, newest first.
+// position is a list cursor: the last entry of the previous page.
 type position struct {
 	CreatedAt time.Time
 	ID        string
 }
 
-// page is the newest entries that fit a filter, say a text, and are older than a position (its
-// zero: the newest), and the floor that it was cut at; ok is whether the index can
-// say anything at all.
-func (x *index) page(f execution.Filter, text string, older position, limit int) (page []execution.Summary, floor, asOf time.Time, ok bool) {
+// page returns matching entries that are older than a position, newest first. The zero
+// position starts at the newest. asOf is zero until the index has been loaded.
+func (x *index) page(f execution.Filter, text string, older position, limit int) (page []execution.Summary, floor, asOf time.Time) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	end := len(x.entries)
@@ -97,19 +95,19 @@ func (x *index) page(f execution.Filter, text string, older position, limit int)
 	}
 	page = make([]execution.Summary, 0, limit)
 	for i := end - 1; i >= 0 && len(page) < limit; i-- {
-		if s := x.entries[i]; fits(f, s) && says(s, text) {
+		if s := x.entries[i]; matchesFilter(f, s) && matchesText(s, text) {
 			page = append(page, *s)
 		}
 	}
-	return page, x.floor, x.asOf, !x.asOf.IsZero()
+	return page, x.floor, x.asOf
 }
 
-func fits(f execution.Filter, s *execution.Summary) bool {
+func matchesFilter(f execution.Filter, s *execution.Summary) bool {
 	return !s.CreatedAt.Before(f.Since) &&
 		(len(f.Statuses) == 0 || slices.Contains(f.Statuses, s.Status)) && (len(f.Types) == 0 || slices.Contains(f.Types, s.Type))
 }
 
-// says reports whether a text stands in what a list shows in words.
-func says(s *execution.Summary, text string) bool {
+// matchesText searches the text columns of the list.
+func matchesText(s *execution.Summary, text string) bool {
 	return text == "" || strings.Contains(s.ExecutionID, text) || strings.Contains(s.Type, text) || strings.Contains(s.Reason, text)
 }

@@ -20,17 +20,17 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// What one page of executions is bounded by.
+// Limits of a list request.
 const (
-	listPage    = 50
-	maxListPage = 200
-	maxFilters  = 20
-	maxText     = 100
-	maxAfter    = 8 << 10
-	emptyPages  = 64 // of older executions: the store may find nothing on a page and go on
+	defaultListPage = 50
+	maxListPage     = 200
+	maxFilters      = 20
+	maxText         = 100
+	maxAfter        = 8 << 10
+	maxEmptyPages   = 64 // consecutive ones: a Cosmos DB query may return an empty page and continue
 )
 
-// The orders of a page.
+// The values of listPage.Order.
 const (
 	newestFirst = "newest first"
 	noOrder     = "none"
@@ -38,52 +38,49 @@ const (
 
 var errIndexLoading = problem{Unavailable, "the execution list is still loading from Cosmos DB: retry the request"}
 
-// listed is what GET /v1/executions answers.
-type listed struct {
+// listPage is the response of GET /v1/executions.
+type listPage struct {
 	Executions []Row     `json:"executions"`
 	Order      string    `json:"order"`
-	AsOf       time.Time `json:"asOf,omitzero"` // when the index was as new as the store
+	AsOf       time.Time `json:"asOf,omitzero"` // when the change feed was last read to its end
 	Next       string    `json:"next,omitzero"`
 }
 
-// continuation is what the parameter after holds: a place in the index, or beyond it
-// a place in a query of the store.
+// continuation is the decoded after parameter: a position in the index or, beyond the
+// index, in a Cosmos DB query.
 type continuation struct {
-	Older position  `json:"o,omitzero"`
-	Below time.Time `json:"b,omitzero"`
-	Query string    `json:"q,omitzero"`
-	Asked string    `json:"f"` // digest of the filters that it goes on with
+	Older   position  `json:"o,omitzero"`
+	Below   time.Time `json:"b,omitzero"`
+	Query   string    `json:"q,omitzero"`
+	Filters string    `json:"f"` // a digest of the filters that it was issued for
 }
 
-func (o *Server) list(w http.ResponseWriter, r *http.Request) {
-	known, err := tagsOf(r, "If-None-Match")
+func (srv *Server) list(w http.ResponseWriter, r *http.Request) error {
+	ifNoneMatch, err := tagsOf(r, "If-None-Match")
 	filter, err2 := filterOf(r)
-	limit, err3 := number(r, "limit", 1, maxListPage, listPage)
+	limit, err3 := number(r, "limit", 1, maxListPage, defaultListPage)
 	text, err4 := textOf(r)
 	after, err5 := continuationOf(r, filter, text)
 	details, err6 := boolean(r, "details")
 	if err := errors.Join(err, err2, err3, err4, err5, err6); err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	var page listed
+	var page listPage
 	if after.Below.IsZero() {
-		o.index.idle.refresh(r.Context())
-		page, err = o.newest(filter, text, after.Older, int(limit))
+		srv.index.idle.refresh(r.Context())
+		page, err = srv.newest(filter, text, after.Older, int(limit))
 	} else {
-		page, err = o.older(r.Context(), filter, after, int(limit))
+		page, err = srv.older(r.Context(), filter, after, int(limit))
 	}
 	if err == nil && details {
-		err = o.addDetails(r.Context(), page.Executions)
+		err = srv.addDetails(r.Context(), page.Executions)
 	}
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
 	etag, err := page.etag()
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
 	w.Header().Set("ETag", etag)
 	if page.Next != "" {
@@ -93,60 +90,60 @@ func (o *Server) list(w http.ResponseWriter, r *http.Request) {
 		}
 		w.Header().Set("Link", "<"+page.Next+`>; rel="next"`)
 	}
-	if known.weak(etag) {
+	if ifNoneMatch.matchesWeakly(etag) {
 		w.WriteHeader(http.StatusNotModified)
-		return
+		return nil
 	}
-	o.writeJSON(w, r, http.StatusOK, page)
+	return writeJSON(w, http.StatusOK, page)
 }
 
-// newest reads the index, which is in this process's memory. What is older than its
-// floor is the store's to find, but by a text: that is looked for here alone.
-func (o *Server) newest(f execution.Filter, text string, older position, limit int) (listed, error) {
-	page, floor, asOf, ok := o.index.page(f, text, older, limit)
-	if !ok {
-		return listed{}, errIndexLoading
+// newest returns a page of the in-memory index. Its link continues with a query for older
+// executions, except in a text search, which covers only the index.
+func (srv *Server) newest(f execution.Filter, text string, older position, limit int) (listPage, error) {
+	page, floor, asOf := srv.index.page(f, text, older, limit)
+	if asOf.IsZero() {
+		return listPage{}, errIndexLoading
 	}
-	next := continuation{Below: floor, Asked: digestOf(f, text)}
+	next := continuation{Below: floor, Filters: digestOf(f, text)}
 	if len(page) == limit {
 		last := page[limit-1]
-		next = continuation{Older: position{last.CreatedAt, last.ExecutionID}, Asked: next.Asked}
+		next = continuation{Older: position{last.CreatedAt, last.ExecutionID}, Filters: next.Filters}
 	} else if !older.CreatedAt.IsZero() && older.CreatedAt.Before(floor) {
-		next.Below = nextSecond(older.CreatedAt) // the floor has risen past where this list stood
+		next.Below = nextSecond(older.CreatedAt) // the floor has risen past the cursor
 	}
-	answer := listed{Executions: rowsOf(page), Order: newestFirst, AsOf: asOf}
+	result := listPage{Executions: rowsOf(page), Order: newestFirst, AsOf: asOf}
 	if text == "" || len(page) == limit {
-		answer.Next = next.String()
+		result.Next = next.String()
 	}
-	return answer, nil
+	return result, nil
 }
 
-// older asks the store, page by page, until there is something to show.
-func (o *Server) older(ctx context.Context, f execution.Filter, c continuation, limit int) (listed, error) {
+// older queries Cosmos DB until it gets a page that is not empty.
+func (srv *Server) older(ctx context.Context, f execution.Filter, c continuation, limit int) (listPage, error) {
 	var page []execution.Summary
-	for range emptyPages {
+	for range maxEmptyPages {
 		var err error
-		given := c.Query
-		page, c.Query, err = o.Views.Older(ctx, c.Below, f, given, limit)
-		if errors.Is(err, message.ErrRefused) && given != "" {
-			return listed{}, problem{InvalidRequest, "the continuation has expired: start again without after"}
+		token := c.Query
+		page, c.Query, err = srv.Views.Older(ctx, c.Below, f, token, limit)
+		if errors.Is(err, message.ErrRefused) && token != "" {
+			return listPage{}, problem{InvalidRequest, "the continuation has expired: start again without after"}
 		}
 		if err != nil {
-			return listed{}, err
+			return listPage{}, err
 		}
 		if len(page) > 0 || c.Query == "" {
 			break
 		}
 	}
-	answer := listed{Executions: rowsOf(page), Order: noOrder}
+	result := listPage{Executions: rowsOf(page), Order: noOrder}
 	if c.Query != "" {
-		answer.Next = c.String()
+		result.Next = c.String()
 	}
-	return answer, nil
+	return result, nil
 }
 
-// etag is of what the page says, and not of when.
-func (l listed) etag() (string, error) {
+// etag is a digest of the page without AsOf, so that an unchanged list gets a 304.
+func (l listPage) etag() (string, error) {
 	l.AsOf = time.Time{}
 	text, err := json.Marshal(l)
 	if err != nil {
@@ -192,7 +189,7 @@ func filterOf(r *http.Request) (execution.Filter, error) {
 	return f, nil
 }
 
-// textOf is what is looked for.
+// textOf returns the search text.
 func textOf(r *http.Request) (string, error) {
 	values := r.URL.Query()["q"]
 	if len(values) == 0 {
@@ -204,7 +201,7 @@ func textOf(r *http.Request) (string, error) {
 	return values[0], nil
 }
 
-// digestOf is of a filter, in whatever order it was written.
+// digestOf identifies a filter, regardless of the order of its values.
 func digestOf(f execution.Filter, text string) string {
 	statuses, types := slices.Sorted(slices.Values(f.Statuses)), slices.Sorted(slices.Values(f.Types))
 	digest := sha256.Sum256(fmt.Appendf(nil, "%q%q%q", slices.Compact(statuses), slices.Compact(types), text))
@@ -214,7 +211,7 @@ func digestOf(f execution.Filter, text string) string {
 func (c continuation) String() string {
 	text, err := json.Marshal(c)
 	if err != nil {
-		return "" // there is nothing in it that JSON does not have
+		return "" // unreachable: every field can be encoded
 	}
 	return base64.RawURLEncoding.EncodeToString(text)
 }
@@ -232,7 +229,7 @@ func continuationOf(r *http.Request, f execution.Filter, text string) (continuat
 	if err != nil || len(values) > 1 || len(values[0]) > maxAfter || c.Older.CreatedAt.IsZero() == c.Below.IsZero() || c.Below.IsZero() && c.Query != "" {
 		return c, problem{InvalidRequest, "after is not a valid continuation token: follow the previous page's next link unchanged"}
 	}
-	if c.Asked != digestOf(f, text) {
+	if c.Filters != digestOf(f, text) {
 		return c, problem{InvalidRequest, "after was issued for different filters: follow the previous page's next link unchanged"}
 	}
 	return c, nil

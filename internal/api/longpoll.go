@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -9,18 +8,18 @@ import (
 	"sync"
 	"time"
 
+	"oneeffect/internal/backoff"
+
 	"oneeffect/internal/execution"
 )
 
 // DefaultWaiters limits the concurrent long polls of one process.
 const DefaultWaiters = 500
 
+const maxWait = time.Minute
+
 // A waiter is woken by transitions in this process, and polls for those of other replicas.
-const (
-	maxWait       = time.Minute
-	firstWaitPoll = 100 * time.Millisecond
-	lastWaitPoll  = time.Second
-)
+var waitPoll = backoff.Policy{Min: 100 * time.Millisecond, Max: time.Second}
 
 type waiters struct {
 	mu       sync.Mutex
@@ -72,8 +71,8 @@ func (w *waiters) wake(id string) {
 }
 
 // ReleaseWaiters makes every long poll return at once, so that none delays a shutdown.
-func (o *Server) ReleaseWaiters() {
-	w := &o.waiters
+func (srv *Server) ReleaseWaiters() {
+	w := &srv.waiters
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, channels := range w.byID {
@@ -85,35 +84,35 @@ func (o *Server) ReleaseWaiters() {
 }
 
 // await returns the execution once it has finished, or as it is after the wait.
-func (o *Server) await(ctx context.Context, id string, wait time.Duration) (execution.Stored, error) {
+func (srv *Server) await(ctx context.Context, id string, wait time.Duration) (execution.Stored, error) {
 	if wait == 0 {
-		return o.Orchestrator.Store.LoadLatest(ctx, id)
+		return srv.Orchestrator.Store.LoadLatest(ctx, id)
 	}
-	limit, deadline := cmp.Or(o.MaxWaiters, DefaultWaiters), time.Now().Add(wait)
-	wake, admitted := o.waiters.add(id, limit)
+	limit, deadline := srv.MaxWaiters, time.Now().Add(wait)
+	wake, admitted := srv.waiters.add(id, limit)
 	if admitted {
-		defer o.waiters.remove(id, wake)
+		defer srv.waiters.remove(id, wake)
 	}
-	stored, err := o.Orchestrator.Store.LoadLatest(ctx, id)
+	stored, err := srv.Orchestrator.Store.LoadLatest(ctx, id)
 	if err != nil || stored.Execution.Status != execution.Running {
 		return stored, err
 	}
 	if !admitted {
 		return stored, problem{Unavailable, fmt.Sprintf("%d requests are already waiting (-max-waiters): retry, or omit wait", limit)}
 	}
-	for poll, open := firstWaitPoll, true; open && time.Now().Before(deadline); poll = min(2*poll, lastWaitPoll) {
+	for polls, open := 0, true; open && time.Now().Before(deadline); polls++ {
 		select {
 		case _, open = <-wake:
-		case <-time.After(min(poll, time.Until(deadline))):
+		case <-time.After(min(waitPoll.Delay(polls), time.Until(deadline))):
 		case <-ctx.Done():
 			return execution.Stored{}, problem{Unavailable, "the request was cancelled"}
 		}
 		// Polls skip the payload, which may be large.
-		if state, err := o.Orchestrator.Store.LoadState(ctx, id); err == nil && state.Execution.Status != execution.Running {
+		if state, err := srv.Orchestrator.Store.LoadState(ctx, id); err == nil && state.Execution.Status != execution.Running {
 			break
 		}
 	}
-	return o.Orchestrator.Store.LoadLatest(ctx, id)
+	return srv.Orchestrator.Store.LoadLatest(ctx, id)
 }
 
 // allowTime extends the server's write timeout for a request that is expected to take d.

@@ -57,17 +57,15 @@ func newCounts() Counts {
 }
 
 // overview summarises the in-memory index.
-func (o *Server) overview(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) overview(w http.ResponseWriter, r *http.Request) error {
 	period, err := duration(r, "period", time.Minute, maxPeriod, time.Hour)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.index.idle.refresh(r.Context())
-	all, floor, asOf, ok := o.index.page(execution.Filter{}, "", position{}, maxIndexed)
-	if !ok {
-		o.fail(w, r, errIndexLoading)
-		return
+	srv.index.idle.refresh(r.Context())
+	all, floor, asOf := srv.index.page(execution.Filter{}, "", position{}, maxIndexed)
+	if asOf.IsZero() {
+		return errIndexLoading
 	}
 	now := time.Now().UTC()
 	v := Overview{From: now.Add(-period), To: now, AsOf: asOf, Counts: newCounts()}
@@ -75,11 +73,10 @@ func (o *Server) overview(w http.ResponseWriter, r *http.Request) {
 		v.From, v.Truncated = floor, true
 	}
 	v.tally(all)
-	if v.OldestWaiting, err = o.oldestWaiting(r.Context(), all, floor); err != nil {
-		o.fail(w, r, err)
-		return
+	if v.OldestWaiting, err = srv.oldestWaiting(r.Context(), all, floor); err != nil {
+		return err
 	}
-	o.writeJSON(w, r, http.StatusOK, v)
+	return writeJSON(w, http.StatusOK, v)
 }
 
 func (v *Overview) tally(all []execution.Summary) {
@@ -117,16 +114,16 @@ func (v *Overview) tally(all []execution.Summary) {
 
 // olderRunning returns one page of the running executions that are older than the index.
 // The query uses the status index.
-func (o *Server) olderRunning(ctx context.Context, floor time.Time) ([]Row, error) {
-	return o.olderRows.get("", olderRunningTTL, func() ([]Row, error) {
-		page, err := o.older(ctx, execution.Filter{Statuses: []execution.Status{execution.Running}}, continuation{Below: floor}, maxListPage)
+func (srv *Server) olderRunning(ctx context.Context, floor time.Time) ([]Row, error) {
+	return srv.olderRows.get("", olderRunningTTL, func() ([]Row, error) {
+		page, err := srv.older(ctx, execution.Filter{Statuses: []execution.Status{execution.Running}}, continuation{Below: floor}, maxListPage)
 		return page.Executions, err
 	})
 }
 
 // oldestWaiting returns the running task that has been due the longest, or nil.
-func (o *Server) oldestWaiting(ctx context.Context, candidates []execution.Summary, floor time.Time) (*Row, error) {
-	older, err := o.olderRunning(ctx, floor)
+func (srv *Server) oldestWaiting(ctx context.Context, candidates []execution.Summary, floor time.Time) (*Row, error) {
+	older, err := srv.olderRunning(ctx, floor)
 	if err != nil {
 		return nil, err
 	}
@@ -141,5 +138,5 @@ func (o *Server) oldestWaiting(ctx context.Context, candidates []execution.Summa
 		return nil, nil
 	}
 	rows := []Row{{Summary: slices.MinFunc(candidates, func(a, b execution.Summary) int { return dueAt(a).Compare(dueAt(b)) })}}
-	return &rows[0], o.addDetails(ctx, rows)
+	return &rows[0], srv.addDetails(ctx, rows)
 }

@@ -11,9 +11,8 @@ import (
 	"oneeffect/internal/orchestrator"
 )
 
-// onlyParameters refuses parameters that a resource does not have: one that is
-// mistyped would otherwise be one that is left out.
-func onlyParameters(r *http.Request, known []string) error {
+// checkParameters rejects unknown parameters, so that a misspelled filter is not silently ignored.
+func checkParameters(r *http.Request, known []string) error {
 	given, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return problem{InvalidRequest, "invalid query string: " + err.Error()}
@@ -26,20 +25,20 @@ func onlyParameters(r *http.Request, known []string) error {
 	return nil
 }
 
-// number reads a parameter that is a number within bounds.
-func number(r *http.Request, name string, least, most, otherwise int64) (int64, error) {
+// number reads an integer parameter within a range.
+func number(r *http.Request, name string, minimum, maximum, fallback int64) (int64, error) {
 	values := r.URL.Query()[name]
 	if len(values) == 0 {
-		return otherwise, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseInt(values[0], 10, 64)
-	if err != nil || len(values) > 1 || n < least || n > most {
-		return 0, problem{InvalidRequest, fmt.Sprintf("%s is %+q: give one number from %d to %d", name, values, least, most)}
+	if err != nil || len(values) > 1 || n < minimum || n > maximum {
+		return 0, problem{InvalidRequest, fmt.Sprintf("%s is %+q: give one number from %d to %d", name, values, minimum, maximum)}
 	}
 	return n, nil
 }
 
-// executionID is the id in a path.
+// executionID returns the ID in the path.
 func executionID(r *http.Request) (string, error) {
 	id := r.PathValue("id")
 	if err := orchestrator.CheckID(id); err != nil {
@@ -49,17 +48,17 @@ func executionID(r *http.Request) (string, error) {
 }
 
 // duration reads a parameter such as 30s or 2h. A bare number is seconds.
-func duration(r *http.Request, name string, least, most, otherwise time.Duration) (time.Duration, error) {
+func duration(r *http.Request, name string, minimum, maximum, fallback time.Duration) (time.Duration, error) {
 	values := r.URL.Query()[name]
 	if len(values) == 0 {
-		return otherwise, nil
+		return fallback, nil
 	}
 	d, err := time.ParseDuration(values[0])
 	if err != nil {
 		d, err = time.ParseDuration(values[0] + "s")
 	}
-	if err != nil || len(values) > 1 || d < least || d > most {
-		return 0, problem{InvalidRequest, fmt.Sprintf("%s is %+q: give one duration from %v to %v", name, values, least, most)}
+	if err != nil || len(values) > 1 || d < minimum || d > maximum {
+		return 0, problem{InvalidRequest, fmt.Sprintf("%s is %+q: give one duration from %v to %v", name, values, minimum, maximum)}
 	}
 	return d, nil
 }

@@ -2,47 +2,60 @@ package api
 
 import (
 	"context"
+	"net/http"
 	"slices"
 )
 
-// Role is what a caller may do. None implies another: who operates and reads has
-// both.
+// Role permits a group of requests. No role implies another.
 type Role string
 
-// The roles. What stands open to everybody, such as /livez, needs none.
+// The roles.
 const (
 	Read    Role = "read"    // see executions and dead letters
 	Submit  Role = "submit"  // create executions
 	Operate Role = "operate" // cancel, replay, resolve, discard, pause and resume
 )
 
-// Principal is who asks. Its name is part of an Idempotency-Key's digest and stands
-// in the history of what its bearer did, so it must be the same tomorrow: a subject
-// and not a session.
+// Needs returns the role that a request requires, or "" for the health probes. It goes by
+// method instead of a list of routes, so that a new route is never open by oversight.
+func Needs(r *http.Request) Role {
+	read := r.Method == http.MethodGet || r.Method == http.MethodHead
+	switch {
+	case read && (r.URL.Path == "/livez" || r.URL.Path == "/readyz"):
+		return "" // probes have no token
+	case read:
+		return Read
+	case r.Method == http.MethodPost && (r.URL.Path == "/v1/executions" || r.URL.Path == "/v1/batches"):
+		return Submit
+	}
+	return Operate
+}
+
+// Principal is the caller. Its name scopes idempotency keys and is recorded in histories,
+// so it must be stable: a subject, not a session.
 type Principal struct {
 	Name  string
 	Roles []Role
 }
 
-// Anonymous is everybody, where nobody is asked who they are: on this machine's own
-// loopback. It may do everything.
+// May reports whether the principal has a role.
+func (p Principal) May(r Role) bool { return slices.Contains(p.Roles, r) }
+
+// Anonymous is the caller's name if authentication is off, which requires a loopback
+// address. It has every role.
 const Anonymous = "anonymous"
 
 type principalKey struct{}
 
-// WithPrincipal says who asks. What stands in front of the API calls it, once it
-// knows.
+// WithPrincipal returns a context that carries the authenticated caller.
 func WithPrincipal(ctx context.Context, p Principal) context.Context {
 	return context.WithValue(ctx, principalKey{}, p)
 }
 
-// PrincipalOf is who asks; nobody having said, Anonymous.
+// PrincipalOf returns the caller, which defaults to Anonymous.
 func PrincipalOf(ctx context.Context) Principal {
 	if p, ok := ctx.Value(principalKey{}).(Principal); ok {
 		return p
 	}
 	return Principal{Name: Anonymous, Roles: []Role{Read, Submit, Operate}}
 }
-
-// May reports whether the principal has a role.
-func (p Principal) May(r Role) bool { return slices.Contains(p.Roles, r) }

@@ -14,38 +14,37 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Problem is a kind of problem (RFC 9457). Its name ends the URI that a problem
-// document has as its type, and never changes: callers decide by it. The detail is
-// for people.
+// Problem is a problem type (RFC 9457). Its value is the end of the type URI. Clients
+// branch on it, so it never changes; the detail text is for people.
 type Problem string
 
-// The kinds of problem.
+// The problem types.
 const (
-	InvalidRequest       Problem = "invalid-request"       // 400: it cannot be read
-	Unauthenticated      Problem = "unauthenticated"       // 401: no valid token
-	NotPermitted         Problem = "not-permitted"         // 403: the caller lacks the role
-	CrossOrigin          Problem = "cross-origin"          // 403: a web page of another origin asks
-	NoSuchResource       Problem = "no-such-resource"      // 404
-	NoSuchMethod         Problem = "no-such-method"        // 405
-	NotAcceptable        Problem = "not-acceptable"        // 406: there is only JSON
-	SlowBody             Problem = "slow-body"             // 408
-	NotPossible          Problem = "not-possible"          // 409: not in the current state
-	UpgradeRequired      Problem = "upgrade-required"      // 409: the feature needs database format 2
-	Changed              Problem = "changed"               // 412: If-Match names another version
-	BodyTooLarge         Problem = "body-too-large"        // 413
-	NotJSON              Problem = "not-json"              // 415
-	Misdirected          Problem = "misdirected"           // 421: an open API by another name than loopback's
-	InvalidExecution     Problem = "invalid-execution"     // 422: it can be read, and not be executed
-	KeyReused            Problem = "key-reused"            // 422: the key stands for another request
-	PreconditionRequired Problem = "precondition-required" // 428: no If-Match
-	StoreRefused         Problem = "store-refused"         // 500: and will again until an operator removes the cause
-	Unavailable          Problem = "unavailable"           // 503: try again
+	InvalidRequest       Problem = "invalid-request"
+	Unauthenticated      Problem = "unauthenticated"
+	NotPermitted         Problem = "not-permitted" // the caller lacks the role
+	CrossOrigin          Problem = "cross-origin"
+	NoSuchResource       Problem = "no-such-resource"
+	NoSuchMethod         Problem = "no-such-method"
+	NotAcceptable        Problem = "not-acceptable"
+	SlowBody             Problem = "slow-body"
+	NotPossible          Problem = "not-possible"     // in the current state
+	UpgradeRequired      Problem = "upgrade-required" // the feature needs database format 2
+	Changed              Problem = "changed"          // If-Match names another version
+	BodyTooLarge         Problem = "body-too-large"
+	NotJSON              Problem = "not-json"
+	Misdirected          Problem = "misdirected"       // an unauthenticated API was called by a non-loopback name
+	InvalidExecution     Problem = "invalid-execution" // well-formed, but not executable
+	KeyReused            Problem = "key-reused"        // the key belongs to another request
+	PreconditionRequired Problem = "precondition-required"
+	StoreRefused         Problem = "store-refused" // a retry fails until an operator removes the cause
+	Unavailable          Problem = "unavailable"   // the caller should retry
 )
 
-// problemType begins every problem's type.
+// problemType is the prefix of every type URI.
 const problemType = "urn:oneeffect:problem:"
 
-// Status is the HTTP status that a kind of problem is answered with.
+// Status returns the HTTP status of a problem type.
 func (p Problem) Status() int {
 	switch p {
 	case InvalidRequest:
@@ -98,10 +97,10 @@ func WriteProblem(w http.ResponseWriter, p Problem, detail string) {
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(p.Status())
-	_, _ = w.Write(append(body, '\n')) // the peer may be gone: nothing to do about it
+	_, _ = w.Write(append(body, '\n')) // fails only if the client has disconnected
 }
 
-// problem is an error that says with which kind of problem it is answered.
+// problem is an error that specifies its response.
 type problem struct {
 	kind   Problem
 	detail string
@@ -136,8 +135,8 @@ func asProblem(err error) (problem, bool) {
 }
 
 // fail responds with the problem for an error.
-func (o *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
-	p := o.problemFor(r.Context(), r.URL.Path, err)
+func (srv *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
+	p := srv.problemFor(r.Context(), r.URL.Path, err)
 	if p.kind == Unavailable {
 		w.Header().Set("Retry-After", "1")
 	}
@@ -146,14 +145,14 @@ func (o *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 
 // problemFor names the service that failed and whether a retry can help. The details go
 // to the log, not to the caller.
-func (o *Server) problemFor(ctx context.Context, path string, err error) problem {
+func (srv *Server) problemFor(ctx context.Context, path string, err error) problem {
 	if p, ok := asProblem(err); ok {
 		return p
 	}
 	if errors.Is(err, message.ErrUpgradeRequired) {
 		return problem{UpgradeRequired, err.Error()}
 	}
-	o.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))
+	srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))
 	service := "Cosmos DB"
 	if _, ok := errors.AsType[orchestrator.BrokerError](err); ok {
 		service = "Service Bus"

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"oneeffect/internal/concurrency"
+
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 )
@@ -45,18 +47,18 @@ func dueAt(s execution.Summary) time.Time {
 	return s.CreatedAt
 }
 
-func (o *Server) addDetails(ctx context.Context, rows []Row) error {
-	return inParallel(len(rows), readConcurrency, func(i int) (err error) {
+func (srv *Server) addDetails(ctx context.Context, rows []Row) error {
+	return concurrency.ForEach(len(rows), readConcurrency, func(i int) (err error) {
 		s, ttl := rows[i].Summary, finishedRowTTL
 		if s.Status == execution.Running {
 			ttl = runningRowTTL
 		}
-		rows[i].RowDetails, err = o.rowDetails.get(s.ExecutionID+string(s.ETag), ttl, func() (RowDetails, error) { return o.readDetails(ctx, s) })
+		rows[i].RowDetails, err = srv.rowDetails.get(s.ExecutionID+string(s.ETag), ttl, func() (RowDetails, error) { return srv.readDetails(ctx, s) })
 		return err
 	})
 }
 
-func (o *Server) readDetails(ctx context.Context, s execution.Summary) (RowDetails, error) {
+func (srv *Server) readDetails(ctx context.Context, s execution.Summary) (RowDetails, error) {
 	d := RowDetails{DurationMillis: max(s.EndedAt.Sub(dueAt(s)), 0).Milliseconds()}
 	if s.Type == execution.TypeOrchestration {
 		if s.Status == execution.Running && s.RunAt.After(time.Now()) {
@@ -64,12 +66,12 @@ func (o *Server) readDetails(ctx context.Context, s execution.Summary) (RowDetai
 		}
 		return d, nil
 	}
-	stored, err := o.Orchestrator.StoredClaim(ctx, s.ExecutionID)
+	stored, err := srv.Orchestrator.StoredClaim(ctx, s.ExecutionID)
 	if err != nil {
 		return d, err
 	}
 	if s.Status == execution.Running {
-		d.Waiting = o.waitingFor(ctx, s, stored, time.Now())
+		d.Waiting = srv.waitingFor(ctx, s, stored, time.Now())
 	}
 	if stored != nil {
 		c := &stored.Claim

@@ -1,12 +1,30 @@
 package api
 
 import (
+	"cmp"
+	"context"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/typestate"
 )
+
+// Views are the queries for lists and timelines. Every error wraps one of the message.Err values.
+type Views interface {
+	// Changed reads the change feed from since, or from the position after if it is set. It
+	// returns the latest version of each execution. A page may be short or empty; end
+	// reports that the feed has been read up to the present.
+	Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error)
+	// Older returns executions created before below, a whole second, in no particular order.
+	// A page may be short or empty; next is empty after the last one. It returns
+	// message.ErrRefused if after is not a valid continuation.
+	Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error)
+	// Outbox returns the unsent outbox entries of one execution.
+	Outbox(ctx context.Context, id string) ([]execution.Entry, error)
+}
 
 // Options are the dependencies and limits of a Server.
 type Options struct {
@@ -38,7 +56,7 @@ type Server struct {
 	Watched func() bool
 
 	index      index
-	requests   requestBudget
+	bodyBytes  *semaphore.Weighted
 	waiters    waiters
 	rowDetails cache[RowDetails]
 	olderRows  cache[[]Row]
@@ -48,7 +66,9 @@ type Server struct {
 
 // New returns the API of o. It sets o.Wake, so call it before o is used.
 func New(o *orchestrator.Orchestrator, options Options) *Server {
-	s := &Server{Options: options, Orchestrator: o}
+	options.MaxRequestBytes = cmp.Or(options.MaxRequestBytes, DefaultRequestBytes)
+	options.MaxWaiters = cmp.Or(options.MaxWaiters, DefaultWaiters)
+	s := &Server{Options: options, Orchestrator: o, bodyBytes: semaphore.NewWeighted(int64(options.MaxRequestBytes))}
 	o.Wake = s.waiters.wake
 	return s
 }

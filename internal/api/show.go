@@ -10,53 +10,50 @@ import (
 	"oneeffect/internal/execution"
 )
 
-func (o *Server) show(w http.ResponseWriter, r *http.Request) {
-	known, err := tagsOf(r, "If-None-Match")
+func (srv *Server) show(w http.ResponseWriter, r *http.Request) error {
+	ifNoneMatch, err := tagsOf(r, "If-None-Match")
 	id, err2 := executionID(r)
 	wait, err3 := duration(r, "wait", 0, maxWait, 0)
 	if err := errors.Join(err, err2, err3); err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
 	if wait > 0 {
 		allowTime(w, wait)
 	}
-	stored, err := o.await(r.Context(), id, wait)
+	stored, err := srv.await(r.Context(), id, wait)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	if known.weak(string(stored.ETag)) {
+	if ifNoneMatch.matchesWeakly(string(stored.ETag)) {
 		w.Header().Set("ETag", string(stored.ETag))
 		w.WriteHeader(http.StatusNotModified)
-		return
+		return nil
 	}
-	v, err := o.view(r.Context(), stored)
+	v, err := srv.view(r.Context(), stored)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.respond(w, r, http.StatusOK, v, stored.ETag)
+	return respond(w, r, http.StatusOK, v, stored.ETag)
 }
 
 // respondChanged returns the execution after an operator action.
-func (o *Server) respondChanged(w http.ResponseWriter, r *http.Request, s execution.Stored) {
-	o.respond(w, r, http.StatusOK, o.changedView(r.Context(), s), s.ETag)
+func (srv *Server) respondChanged(w http.ResponseWriter, r *http.Request, s execution.Stored) error {
+	return respond(w, r, http.StatusOK, srv.changedView(r.Context(), s), s.ETag)
 }
 
 // changedView is the view after an operator action. The action has succeeded, so an
 // unreadable claim is only a warning.
-func (o *Server) changedView(ctx context.Context, s execution.Stored) View {
-	v, err := o.view(ctx, s)
+func (srv *Server) changedView(ctx context.Context, s execution.Stored) View {
+	v, err := srv.view(ctx, s)
 	if err != nil {
 		v.warn("the claim could not be read: get the execution again for its effect and attempts")
 	}
 	return v
 }
 
-func (o *Server) respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) {
+func respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) error {
 	w.Header().Set("ETag", string(etag))
 	w.Header().Set("Cache-Control", "no-store") // the ETag does not cover the claim
 	orchestrator.Annotate(r.Context(), v.Execution)
-	o.writeJSON(w, r, status, &v)
+	return writeJSON(w, status, &v)
 }

@@ -177,7 +177,7 @@ func TestBrokerDown_APIStaysReadyAndQuick(t *testing.T) {
 
 func TestRequestBytes_ExcessIsRejectedQuickly(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		env.MaxRequestBytes = 100 << 10
+		env.Server = api.New(env.Orchestrator, api.Options{MaxRequestBytes: 100 << 10})
 		large := `{"type":"t"}` + strings.Repeat(" ", 60<<10)
 		body, upload := io.Pipe() // a chunked request that is still in progress
 		first := httptest.NewRecorder()

@@ -14,46 +14,42 @@ import (
 	"oneeffect/internal/message"
 )
 
-func (o *Server) timeline(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
 	id, err := executionID(r)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	stands, err := o.Orchestrator.Store.LoadLatest(r.Context(), id)
+	stored, err := srv.Orchestrator.Store.LoadLatest(r.Context(), id)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	e := stands.Execution
-	waiting, err := o.waiting(r.Context(), e)
-	again, err2 := o.redispatched(r.Context(), id)
-	held, err3 := o.Orchestrator.StoredClaim(r.Context(), id)
+	e := stored.Execution
+	unsent, err := srv.unsentTasks(r.Context(), e)
+	resent, err2 := srv.redispatched(r.Context(), id)
+	c, err3 := srv.Orchestrator.StoredClaim(r.Context(), id)
 	if err := errors.Join(err, err2, err3); err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
 	t := diagram.Timeline{
 		ExecutionID: id, Type: e.Type, Status: e.Status, Run: e.Run, TraceID: traceID(e.TraceParent),
 		CreatedAt: e.CreatedAt, EndedAt: e.EndedAt, Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
-		Result: e.Result, Failure: e.Failure, Dispatches: dispatches(e, waiting), Redispatch: again, Entries: entries(e.DisplayHistory(), nil),
+		Result: e.Result, Failure: e.Failure, Dispatches: dispatches(e, unsent), Redispatch: resent, Entries: mergeMoments(e.DisplayHistory(), nil),
 	}
-	if held != nil {
-		t.Claim, t.Entries = viewOf(*held), entries(e.DisplayHistory(), held.Claim.Attempts)
+	if c != nil {
+		t.Claim, t.Entries = claimSummary(*c), mergeMoments(e.DisplayHistory(), c.Claim.Attempts)
 	}
-	t.Entries = o.Orchestrator.AddSeen(id, t.Entries)
-	o.writeJSON(w, r, http.StatusOK, t)
+	t.Entries = srv.Orchestrator.AddSeen(id, t.Entries)
+	return writeJSON(w, http.StatusOK, t)
 }
 
-// waiting are the outbox entries of an execution's tasks: its own, and of a part the
-// one that its orchestration has for it.
-func (o *Server) waiting(ctx context.Context, e execution.Execution) ([]execution.Entry, error) {
-	entries, err := o.Views.Outbox(ctx, e.ExecutionID)
+// unsentTasks returns an execution's outbox entries. A child's first one is stored with its parent.
+func (srv *Server) unsentTasks(ctx context.Context, e execution.Execution) ([]execution.Entry, error) {
+	entries, err := srv.Views.Outbox(ctx, e.ExecutionID)
 	if err != nil || e.Orchestration == "" {
 		return entries, err
 	}
-	whole, err := o.Views.Outbox(ctx, e.Orchestration)
-	for _, entry := range whole {
+	parentEntries, err := srv.Views.Outbox(ctx, e.Orchestration)
+	for _, entry := range parentEntries {
 		if entry.Child == e.ExecutionID {
 			entries = append(entries, entry)
 		}
@@ -61,15 +57,15 @@ func (o *Server) waiting(ctx context.Context, e execution.Execution) ([]executio
 	return entries, err
 }
 
-func (o *Server) redispatched(ctx context.Context, id string) (*diagram.Redispatch, error) {
-	counted, err := o.Orchestrator.Store.Redispatched(ctx, id)
+func (srv *Server) redispatched(ctx context.Context, id string) (*diagram.Redispatch, error) {
+	stored, err := srv.Orchestrator.Store.Redispatched(ctx, id)
 	if errors.Is(err, message.ErrNotFound) {
 		return nil, nil
 	}
-	return &diagram.Redispatch{Run: counted.Redispatch.Run, Times: counted.Redispatch.Count, AgeSeconds: int64(counted.Age / time.Second)}, err
+	return &diagram.Redispatch{Run: stored.Redispatch.Run, Times: stored.Redispatch.Count, AgeSeconds: int64(stored.Age / time.Second)}, err
 }
 
-func viewOf(s claim.Stored) *diagram.Claim {
+func claimSummary(s claim.Stored) *diagram.Claim {
 	c := s.Claim
 	v := &diagram.Claim{
 		Status: c.Status, Run: c.Run, Fence: c.Fence, Owner: c.Owner, LeaseSeconds: c.LeaseSeconds, AgeSeconds: int64(s.Age / time.Second),
@@ -91,16 +87,15 @@ func viewOf(s claim.Stored) *diagram.Claim {
 	return v
 }
 
-// dispatches are the task messages of all runs. A run that has begun has had one; an
-// orchestration has none, and each of its parts its own.
-func dispatches(e execution.Execution, waiting []execution.Entry) []diagram.Dispatch {
+// dispatches lists one task message per run. A parent has none: each child has its own.
+func dispatches(e execution.Execution, unsent []execution.Entry) []diagram.Dispatch {
 	list := make([]diagram.Dispatch, 0, e.Run)
 	if len(e.Tasks) > 0 {
 		return list
 	}
 	for run := 1; run <= min(e.Run, execution.MaxRuns); run++ {
 		d := diagram.Dispatch{Run: run, MessageID: message.TaskMessageID(e.ExecutionID, run), State: diagram.DispatchSent}
-		if slices.ContainsFunc(waiting, func(w execution.Entry) bool { return w.Run == run && w.Notice == nil }) {
+		if slices.ContainsFunc(unsent, func(w execution.Entry) bool { return w.Run == run && w.Notice == nil }) {
 			d.State = diagram.DispatchWaiting
 		}
 		list = append(list, d)
@@ -108,14 +103,14 @@ func dispatches(e execution.Execution, waiting []execution.Entry) []diagram.Disp
 	return list
 }
 
-// entries merges what happened to an execution and to its claim by time. Each of the
-// two stays in its own order, whatever the clocks that wrote it said. A grant without
-// a time is an operator's: it stands before what the execution became by its fence.
-func entries(history []execution.Note, attempts []claim.Attempt) []diagram.Moment {
+// mergeMoments merges an execution's history and its claim's attempts by time. Each keeps its
+// own order, because their clocks differ. An attempt without a time is an operator's, and
+// precedes the first note with its fence.
+func mergeMoments(history []execution.Note, attempts []claim.Attempt) []diagram.Moment {
 	merged := make([]diagram.Moment, 0, len(history)+len(attempts))
 	for _, n := range history {
-		for len(attempts) > 0 && before(attempts[0], n) {
-			merged = append(merged, granted(attempts[0]))
+		for len(attempts) > 0 && precedes(attempts[0], n) {
+			merged = append(merged, attemptMoment(attempts[0]))
 			attempts = attempts[1:]
 		}
 		merged = append(merged, diagram.Moment{
@@ -123,12 +118,12 @@ func entries(history []execution.Note, attempts []claim.Attempt) []diagram.Momen
 		})
 	}
 	for _, a := range attempts {
-		merged = append(merged, granted(a))
+		merged = append(merged, attemptMoment(a))
 	}
 	return merged
 }
 
-func before(a claim.Attempt, n execution.Note) bool {
+func precedes(a claim.Attempt, n execution.Note) bool {
 	if n.What == "created" { // first, even if the worker's clock is behind
 		return false
 	}
@@ -138,11 +133,11 @@ func before(a claim.Attempt, n execution.Note) bool {
 	return a.At.Before(n.At)
 }
 
-func granted(a claim.Attempt) diagram.Moment {
+func attemptMoment(a claim.Attempt) diagram.Moment {
 	return diagram.Moment{At: a.At, Source: diagram.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, Calls: a.Calls}
 }
 
-// traceID is the second part of a W3C traceparent.
+// traceID returns the second field of a W3C traceparent.
 func traceID(traceparent string) string {
 	if parts := strings.Split(traceparent, "-"); len(parts) > 1 {
 		return parts[1]

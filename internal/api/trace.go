@@ -2,30 +2,25 @@ package api
 
 import (
 	"net/http"
-	"strings"
 
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 )
 
-// routed names a request's span, and its measurement, by the route that took it.
-func routed(mux *http.ServeMux) http.Handler {
+// traceRoutes names a request's span, and labels its metrics, after the route that matched.
+func traceRoutes(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mux.ServeHTTP(w, r)
+		mux.ServeHTTP(w, r) // sets r.Pattern
 		if r.Pattern == "" {
 			return
 		}
-		_, path, found := strings.Cut(r.Pattern, " ")
-		if !found {
-			path = r.Pattern
-		}
 		if labels, ok := otelhttp.LabelerFromContext(r.Context()); ok {
-			labels.Add(semconv.HTTPRoute(path))
+			labels.Add(semconv.HTTPRoute(r.Pattern))
 		}
 		if span := trace.SpanFromContext(r.Context()); span.IsRecording() {
-			span.SetName(r.Method + " " + path)
-			span.SetAttributes(semconv.HTTPRoute(path))
+			span.SetName(r.Method + " " + r.Pattern)
+			span.SetAttributes(semconv.HTTPRoute(r.Pattern))
 		}
 	})
 }

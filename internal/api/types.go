@@ -39,14 +39,13 @@ type TypeView struct {
 }
 
 // listTypes lists the types of recent executions, and all that are paused or reported.
-func (o *Server) listTypes(w http.ResponseWriter, r *http.Request) {
-	states, err := o.readTypeStates(r.Context())
+func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
+	states, err := srv.readTypeStates(r.Context())
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.index.idle.refresh(r.Context())
-	recent, _, _, _ := o.index.page(execution.Filter{}, "", position{}, maxIndexed)
+	srv.index.idle.refresh(r.Context())
+	recent, _, _ := srv.index.page(execution.Filter{}, "", position{}, maxIndexed)
 	known := map[string]typestate.Pause{}
 	for _, s := range recent {
 		known[s.Type] = typestate.Pause{Type: s.Type}
@@ -61,15 +60,15 @@ func (o *Server) listTypes(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	var views []TypeView
-	stalled := o.stalledTypes(r.Context(), recent)
+	stalled := srv.stalledTypes(r.Context(), recent)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
-		v := o.typeView(r.Context(), known[name], states)
+		v := srv.typeView(r.Context(), known[name], states)
 		if warning, ok := stalled[name]; ok && !v.Paused {
 			v.Warnings = append(v.Warnings, warning)
 		}
 		views = append(views, v)
 	}
-	o.writeJSON(w, r, http.StatusOK, map[string][]TypeView{"types": views})
+	return writeJSON(w, http.StatusOK, map[string][]TypeView{"types": views})
 }
 
 // Limits on the claims that one list of types reads.
@@ -80,7 +79,7 @@ const (
 
 // stalledTypes returns a warning for each type whose oldest due tasks are retrying or
 // have no matching handler. recent is ordered newest first.
-func (o *Server) stalledTypes(ctx context.Context, recent []execution.Summary) map[string]string {
+func (srv *Server) stalledTypes(ctx context.Context, recent []execution.Summary) map[string]string {
 	var sample []Row
 	sampled, now := map[string]int{}, time.Now()
 	for _, s := range slices.Backward(recent) {
@@ -89,7 +88,7 @@ func (o *Server) stalledTypes(ctx context.Context, recent []execution.Summary) m
 			sample = append(sample, Row{Summary: s})
 		}
 	}
-	_ = o.addDetails(ctx, sample) // an unreadable claim must not hide the pauses and breakers
+	_ = srv.addDetails(ctx, sample) // an unreadable claim must not hide the pauses and breakers
 	warnings := map[string]string{}
 	for _, row := range slices.Backward(sample) {
 		if w := row.Waiting; w != nil && (w.Reason == claim.WaitRetrying || w.Reason == claim.WaitNoHandler || w.Reason == claim.WaitHandlerChanged) {
@@ -99,20 +98,20 @@ func (o *Server) stalledTypes(ctx context.Context, recent []execution.Summary) m
 	return warnings
 }
 
-func (o *Server) readTypeStates(ctx context.Context) (typestate.States, error) {
-	if o.Types == nil {
+func (srv *Server) readTypeStates(ctx context.Context) (typestate.States, error) {
+	if srv.Types == nil {
 		return typestate.States{}, nil
 	}
-	return o.Types.States(ctx)
+	return srv.Types.States(ctx)
 }
 
-func (o *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) TypeView {
+func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) TypeView {
 	v := TypeView{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type)}
 	if !p.Paused {
 		return v
 	}
 	var err error
-	if v.Expiries, err = o.expiriesOf(ctx, p); err != nil {
+	if v.Expiries, err = srv.expiriesOf(ctx, p); err != nil {
 		v.Warnings = append(v.Warnings, "could not read the waiting tasks from Cosmos DB to check when they expire")
 	}
 	for _, e := range v.Expiries {
@@ -120,7 +119,7 @@ func (o *Server) typeView(ctx context.Context, p typestate.Pause, states typesta
 			v.Warnings = append(v.Warnings, e.warning())
 		}
 	}
-	if recent, _, _, _ := o.index.page(execution.Filter{Types: []string{p.Type}}, "", position{}, 1); len(recent)+len(v.Expiries)+len(v.Breakers) == 0 {
+	if recent, _, _ := srv.index.page(execution.Filter{Types: []string{p.Type}}, "", position{}, 1); len(recent)+len(v.Expiries)+len(v.Breakers) == 0 {
 		v.Warnings = append(v.Warnings, fmt.Sprintf("found no recent execution of type %q: check the spelling", p.Type))
 	}
 	return v
@@ -132,30 +131,28 @@ func breakersOf(states typestate.States, taskType string) []typestate.Report {
 	})
 }
 
-func (o *Server) pauseType(w http.ResponseWriter, r *http.Request)  { o.setPause(w, r, true) }
-func (o *Server) resumeType(w http.ResponseWriter, r *http.Request) { o.setPause(w, r, false) }
-
-func (o *Server) setPause(w http.ResponseWriter, r *http.Request, paused bool) {
-	ctx := r.Context()
-	p, err := readPause(r, paused)
-	if err == nil {
-		err = o.Types.SetPause(ctx, p)
+func (srv *Server) setPause(paused bool) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		ctx := r.Context()
+		p, err := readPause(r, paused)
+		if err == nil {
+			err = srv.Types.SetPause(ctx, p)
+		}
+		if err != nil {
+			return err
+		}
+		states, err := srv.Types.States(ctx) // only for display
+		if err == nil {
+			srv.typeCache.set("", typeStatesTTL, states)
+		}
+		v, name := srv.typeView(ctx, p, states), "resume"
+		if paused {
+			name = "pause"
+			v.Warnings = append(v.Warnings, "a pause does not extend idempotency key windows, the message TTL or notAfter")
+		}
+		srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", name), slog.String("type", p.Type), slog.String("by", p.By), slog.String("reason", p.Reason))
+		return writeJSON(w, http.StatusOK, v)
 	}
-	if err != nil {
-		o.fail(w, r, err)
-		return
-	}
-	states, err := o.Types.States(ctx) // only for display
-	if err == nil {
-		o.typeCache.set("", typeStatesTTL, states)
-	}
-	v, name := o.typeView(ctx, p, states), "resume"
-	if paused {
-		name = "pause"
-		v.Warnings = append(v.Warnings, "a pause does not extend idempotency key windows, the message TTL or notAfter")
-	}
-	o.Orchestrator.Log.LogAttrs(ctx, slog.LevelInfo, "operation", slog.String("operation", name), slog.String("type", p.Type), slog.String("by", p.By), slog.String("reason", p.Reason))
-	o.writeJSON(w, r, http.StatusOK, v)
 }
 
 func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
@@ -172,18 +169,18 @@ func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 	return p, err
 }
 
-// blockedByType returns a pause or an open breaker as the reason for waiting, or else own.
-func (o *Server) blockedByType(ctx context.Context, taskType string, own *Waiting) *Waiting {
-	states, err := o.typeCache.get("", typeStatesTTL, func() (typestate.States, error) { return o.readTypeStates(ctx) })
+// blockedByType returns a pause or an open breaker as the reason for waiting, or else fallback.
+func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *Waiting) *Waiting {
+	states, err := srv.typeCache.get("", typeStatesTTL, func() (typestate.States, error) { return srv.readTypeStates(ctx) })
 	if err != nil {
-		return own // still true, if less specific
+		return fallback // still true, if less specific
 	}
 	for _, p := range states.Pauses {
 		if p.Type == taskType && p.Paused {
 			return &Waiting{Reason: WaitPaused, Description: fmt.Sprintf("paused by %s: %s", p.By, p.Reason)}
 		}
 	}
-	due := own.Reason == WaitQueued || !own.Until.IsZero() && own.Until.Before(time.Now())
+	due := fallback.Reason == WaitQueued || !fallback.Until.IsZero() && fallback.Until.Before(time.Now())
 	if open := breakersOf(states, taskType); len(open) > 0 && due {
 		why := fmt.Sprintf("%s: %v", open[0].State, open[0].Cause)
 		if open[0].State == typestate.Throttled {
@@ -191,8 +188,8 @@ func (o *Server) blockedByType(ctx context.Context, taskType string, own *Waitin
 		}
 		return &Waiting{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s)", open[0].Worker, why)}
 	}
-	if own.Reason == WaitQueued && states.Defers(taskType) {
-		return &Waiting{Reason: WaitQueued, Description: own.Description + "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"}
+	if fallback.Reason == WaitQueued && states.Defers(taskType) {
+		return &Waiting{Reason: WaitQueued, Description: fallback.Description + "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"}
 	}
-	return own
+	return fallback
 }

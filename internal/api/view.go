@@ -5,6 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/concurrency"
+
+	"oneeffect/internal/backoff"
+
 	"oneeffect/internal/orchestrator"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -62,12 +66,12 @@ func (v *View) warn(warning string) {
 }
 
 // view reads the claim and adds it. After an error it returns the stored view.
-func (o *Server) view(ctx context.Context, s execution.Stored) (View, error) {
+func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	v, e, now := storedView(s), s.Execution, orchestrator.StoreTime(s)
 	if len(e.Tasks) > 0 {
-		return o.parentView(ctx, v)
+		return srv.parentView(ctx, v)
 	}
-	stored, err := o.claimBehind(ctx, e, now)
+	stored, err := srv.claimWithResult(ctx, e, now)
 	if err != nil {
 		return v, err
 	}
@@ -79,27 +83,34 @@ func (o *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	v.Effect = orchestrator.EffectOf(e, c)
 	switch e.Status {
 	case execution.Running:
-		v.Waiting = o.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)
+		v.Waiting = srv.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)
 	case execution.Completed:
 		if c == nil || c.Result == nil {
 			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
 		}
 	case execution.Failed:
-		v.Replay, err = o.Orchestrator.AdviseReplay(ctx, e, c, now)
+		v.Replay, err = srv.Orchestrator.AdviseReplay(ctx, e, c, now)
 	}
 	return v, err
 }
 
-// claimBehind reads an execution's claim. Another process wrote it, so just after a
-// completion a replica may not have the result yet; the read is then repeated.
-func (o *Server) claimBehind(ctx context.Context, e execution.Execution, now time.Time) (*claim.Stored, error) {
-	justCompleted := e.Status == execution.Completed && now.Sub(e.EndedAt) < 10*time.Second
-	for delay := 25 * time.Millisecond; ; delay *= 2 {
-		c, err := o.Orchestrator.StoredClaim(ctx, e.ExecutionID)
-		if err != nil || !justCompleted || c != nil && c.Claim.Result != nil || delay > 200*time.Millisecond {
+// A replica may lack a completed claim's result for a moment, because a worker wrote it.
+const (
+	replicaLag     = 10 * time.Second
+	replicaRetries = 4
+)
+
+var replicaBackoff = backoff.Policy{Min: 25 * time.Millisecond, Max: 200 * time.Millisecond}
+
+// claimWithResult reads an execution's claim. Just after a completion, it retries until the result is there.
+func (srv *Server) claimWithResult(ctx context.Context, e execution.Execution, now time.Time) (*claim.Stored, error) {
+	justCompleted := e.Status == execution.Completed && now.Sub(e.EndedAt) < replicaLag
+	for retries := 0; ; retries++ {
+		c, err := srv.Orchestrator.StoredClaim(ctx, e.ExecutionID)
+		if err != nil || !justCompleted || c != nil && c.Claim.Result != nil || retries == replicaRetries {
 			return c, err
 		}
-		if err := message.Pause(ctx, delay); err != nil {
+		if err := message.Pause(ctx, replicaBackoff.Delay(retries)); err != nil {
 			return nil, err
 		}
 	}
@@ -145,13 +156,13 @@ func lastError(c *claim.Claim) *claim.CallRecord {
 }
 
 // parentView combines the effects of a failed or cancelled parent's children.
-func (o *Server) parentView(ctx context.Context, v View) (View, error) {
+func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	if v.Status != execution.Failed && v.Status != execution.Cancelled {
 		return v, nil
 	}
 	effects := make([]string, len(v.Tasks))
-	err := inParallel(len(effects), readConcurrency, func(i int) (err error) {
-		effects[i], err = o.childEffect(ctx, v.Tasks[i])
+	err := concurrency.ForEach(len(effects), readConcurrency, func(i int) (err error) {
+		effects[i], err = srv.childEffect(ctx, v.Tasks[i])
 		return err
 	})
 	switch {
@@ -171,14 +182,14 @@ func (o *Server) parentView(ctx context.Context, v View) (View, error) {
 	return v, nil
 }
 
-func (o *Server) childEffect(ctx context.Context, child execution.Child) (string, error) {
+func (srv *Server) childEffect(ctx context.Context, child execution.Child) (string, error) {
 	switch {
 	case child.Status == execution.Completed:
 		return claim.EffectApplied, nil
 	case child.Reason == message.IdempotencyKeyReused: // the claim is another execution's
 		return claim.EffectNone, nil
 	}
-	c, err := o.Orchestrator.ReadClaim(ctx, child.ExecutionID)
+	c, err := srv.Orchestrator.ReadClaim(ctx, child.ExecutionID)
 	if c == nil {
 		return claim.EffectUnknown, err
 	}

@@ -26,7 +26,7 @@ const (
 func scheduledFor(runAt time.Time) *Waiting { return &Waiting{Reason: WaitScheduled, Until: runAt} }
 
 // waitingFor returns why a running execution waits, or nil if a worker has its task.
-func (o *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time) *Waiting {
+func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time) *Waiting {
 	waiting := &Waiting{Reason: WaitQueued, Description: "no worker has started the task yet"}
 	if stored == nil {
 		if e.RunAt.After(now) {
@@ -42,5 +42,5 @@ func (o *Server) waitingFor(ctx context.Context, e execution.Summary, stored *cl
 			return nil
 		}
 	}
-	return o.blockedByType(ctx, e.Type, waiting)
+	return srv.blockedByType(ctx, e.Type, waiting)
 }

@@ -135,7 +135,7 @@ func (c *Config) check() error {
 	if c.Lease%time.Second != 0 {
 		errs = append(errs, fmt.Errorf("-lease %v: use whole seconds, the resolution of the Cosmos DB clock", c.Lease))
 	}
-	violations, _ := constraints.Check(c.Horizon())
+	violations, _ := constraints.Check(c.Constraints())
 	return errors.Join(append(errs, constraints.Errors(violations))...)
 }
 
@@ -151,8 +151,8 @@ func positive[T int | time.Duration](settings []setting[T]) error {
 
 func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, maxLock) }
 
-// Horizon returns the values that the configuration constraints apply to.
-func (c *Config) Horizon() constraints.Settings {
+// Constraints returns the values that the configuration constraints apply to.
+func (c *Config) Constraints() constraints.Settings {
 	suffix := len(message.CopyMessageID("", rand.Text())) // the longest; a run or a fence has at most 19 digits
 	return constraints.Settings{
 		Events: constraints.Entity{Lock: constraints.Is("-lock", c.lock())},

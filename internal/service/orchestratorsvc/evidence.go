@@ -15,52 +15,50 @@ import (
 	"oneeffect/internal/api"
 )
 
-// shelf serves the runs in a folder of evidence, those of the crash matrix among
-// them: the page of each, and what it is made of. Nothing else that may be there is
-// served, and nothing outside it.
-type shelf struct {
+// evidenceServer serves the runs in an evidence directory, including those of the crash
+// matrix. It serves only evidenceFiles, and nothing outside the directory.
+type evidenceServer struct {
 	runs  fs.FS
 	files http.Handler
 }
 
-// evidencePolicy lets a run's page have the style that is in it, and nothing else.
+// evidencePolicy allows a run's inline styles and nothing else.
 const evidencePolicy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; sandbox allow-top-navigation-by-user-activation"
 
-// evidenceFiles are what a run writes.
+// evidenceFiles are the files that a run writes.
 var evidenceFiles = []string{"index.html", "records.jsonl", "manifest.json", "record.schema.json"}
 
-func openShelf(dir string) (*shelf, error) {
+func openEvidence(dir string) (*evidenceServer, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, fmt.Errorf("-evidence: %w (make evidence writes such a directory)", err)
 	}
-	return &shelf{root.FS(), http.FileServerFS(root.FS())}, nil
+	return &evidenceServer{root.FS(), http.FileServerFS(root.FS())}, nil
 }
 
-func (s *shelf) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *evidenceServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", evidencePolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cache-Control", "no-store")
 	name := strings.TrimPrefix(r.URL.Path, "/")
 	run, file := path.Split(name)
+	run = strings.TrimSuffix(run, "/")
 	switch {
 	case name == "":
 		s.list(w)
-	case fs.ValidPath(strings.TrimSuffix(run, "/")) && !strings.Contains(strings.TrimSuffix(run, "/"), "/") && (file == "" || slices.Contains(evidenceFiles, file)):
-		if file == "" || file == "index.html" {
-			s.page(w, strings.TrimSuffix(run, "/"))
-			return
-		}
+	case !fs.ValidPath(run) || strings.Contains(run, "/") || file != "" && !slices.Contains(evidenceFiles, file):
+		api.WriteProblem(w, api.NoSuchResource, "no such evidence: the runs are at /evidence/")
+	case file == "" || file == "index.html":
+		s.page(w, run)
+	default:
 		h.Set("Content-Type", "text/plain; charset=utf-8")
 		s.files.ServeHTTP(w, r)
-	default:
-		api.WriteProblem(w, api.NoSuchResource, "no such evidence: the runs are at /evidence/")
 	}
 }
 
-// page is that of one run.
-func (s *shelf) page(w http.ResponseWriter, run string) {
+// page serves the report of one run.
+func (s *evidenceServer) page(w http.ResponseWriter, run string) {
 	text, err := fs.ReadFile(s.runs, path.Join(run, "index.html"))
 	if errors.Is(err, fs.ErrNotExist) {
 		api.WriteProblem(w, api.NoSuchResource, "no such run: the runs are listed at /evidence/")
@@ -74,7 +72,7 @@ func (s *shelf) page(w http.ResponseWriter, run string) {
 	_, _ = w.Write(text)
 }
 
-// maxRuns bounds the list: the newest.
+// maxRuns limits the list to the newest runs.
 const maxRuns = 200
 
 type evidenceRun struct {
@@ -82,8 +80,8 @@ type evidenceRun struct {
 	At   time.Time
 }
 
-// list is of the runs, the newest first.
-func (s *shelf) list(w http.ResponseWriter) {
+// list serves the index of runs, newest first.
+func (s *evidenceServer) list(w http.ResponseWriter) {
 	entries, err := fs.ReadDir(s.runs, ".")
 	if err != nil {
 		api.WriteProblem(w, api.Unavailable, "the evidence directory cannot be read")
@@ -97,10 +95,10 @@ func (s *shelf) list(w http.ResponseWriter) {
 	}
 	slices.SortFunc(runs, func(a, b evidenceRun) int { return b.At.Compare(a.At) })
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_ = shelfPage.Execute(w, runs[:min(len(runs), maxRuns)]) // the peer may be gone: nothing to do about it
+	_ = evidenceIndex.Execute(w, runs[:min(len(runs), maxRuns)]) // fails only if the client has disconnected
 }
 
-var shelfPage = template.Must(template.New("shelf").Parse(`<!doctype html>
+var evidenceIndex = template.Must(template.New("index").Parse(`<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark"><title>Evidence · oneeffect</title>
 <style>:root{color-scheme:light dark}body{font:16px/1.5 system-ui,sans-serif;margin:1.5em auto;max-width:50em;padding:0 1em}</style></head>
 <body><main><p><a href="/">Executions</a></p><h1>Evidence</h1>

@@ -122,11 +122,11 @@ func (s *Service) newDashboard() (*dashboard.Server, error) {
 		options.SignOut = auth.SignOut
 	}
 	if s.cfg.Evidence != "" {
-		shelf, err := openShelf(s.cfg.Evidence)
+		evidence, err := openEvidence(s.cfg.Evidence)
 		if err != nil {
 			return nil, err
 		}
-		options.Evidence = shelf
+		options.Evidence = evidence
 	}
 	return dashboard.New(options)
 }
@@ -157,7 +157,7 @@ func (s *Service) Listen(ctx context.Context) (net.Addr, error) {
 // Run works until ctx is cancelled, then drains and closes the service.
 func (s *Service) Run(ctx context.Context) error {
 	o, log := s.Orchestrator, s.deps.Log
-	_, unchecked := constraints.Check(s.cfg.Horizon())
+	_, unchecked := constraints.Check(s.cfg.Constraints())
 	constraints.Log(ctx, log, unchecked)
 	group, ctx := errgroup.WithContext(ctx)
 	context.AfterFunc(ctx, s.API.ReleaseWaiters)

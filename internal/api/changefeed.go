@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"time"
+
+	"oneeffect/internal/backoff"
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -29,44 +30,39 @@ const (
 )
 
 // Follow maintains the index of the newest executions until ctx is cancelled.
-func (o *Server) Follow(ctx context.Context) error {
+func (srv *Server) Follow(ctx context.Context) error {
+	retry := backoff.Policy{Min: srv.FollowPeriod, Max: followBackoff, Early: 0.25}
 	var feed *feedReader
 	for failures, idle := 0, 0; ctx.Err() == nil; {
 		var changed bool
 		var err error
 		if feed == nil {
-			feed, err = o.loadIndex(ctx)
+			feed, err = srv.loadIndex(ctx)
 		} else {
-			changed, err = o.updateIndex(ctx, feed)
+			changed, err = srv.updateIndex(ctx, feed)
 		}
 		if err != nil && ctx.Err() == nil {
 			if failures++; failures == 1 {
-				o.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "change feed read failed; the execution list is stale", slog.Any("err", err))
+				srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "change feed read failed; the execution list is stale", slog.Any("err", err))
 			}
 			if errors.Is(err, message.ErrRefused) {
 				feed = nil // the position may no longer be valid
 			}
-			_ = message.Pause(ctx, backoff(o.FollowPeriod, failures)) // the loop checks ctx
+			_ = message.Pause(ctx, retry.Delay(failures)) // the loop checks ctx
 			continue
 		}
 		if failures > 0 && err == nil {
-			o.Orchestrator.Log.LogAttrs(ctx, slog.LevelInfo, "change feed read recovered", slog.Int("failures", failures))
+			srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelInfo, "change feed read recovered", slog.Int("failures", failures))
 		}
 		if failures, idle = 0, idle+1; changed {
 			idle = 0
 		}
-		if o.awaitSweep(ctx, idle) {
+		if srv.awaitSweep(ctx, idle) {
 			idle = 0
 		}
 	}
-	o.index.idle.resume()
+	srv.index.idle.resume()
 	return nil
-}
-
-// backoff doubles a wait with every failure, and adds jitter.
-func backoff(first time.Duration, failures int) time.Duration {
-	wait := min(first<<min(failures, 16), followBackoff)
-	return wait - rand.N(wait/4+1)
 }
 
 // feedReader is a position in the change feed.
@@ -89,20 +85,20 @@ func (f *feedReader) sweep(ctx context.Context, views Views, visit func([]execut
 	}
 }
 
-func (o *Server) updateIndex(ctx context.Context, feed *feedReader) (changed bool, err error) {
-	defer o.index.idle.resume()
-	_, err = feed.sweep(ctx, o.Views, func(page []execution.Summary) bool {
+func (srv *Server) updateIndex(ctx context.Context, feed *feedReader) (changed bool, err error) {
+	defer srv.index.idle.resume()
+	_, err = feed.sweep(ctx, srv.Views, func(page []execution.Summary) bool {
 		if len(page) > 0 {
 			changed = true
-			o.index.apply(page)
-			if o.Changed != nil {
-				o.Changed(page)
+			srv.index.apply(page)
+			if srv.Changed != nil {
+				srv.Changed(page)
 			}
 		}
 		return true
 	})
 	if err == nil {
-		o.index.caughtUp(time.Now().UTC())
+		srv.index.caughtUp(time.Now().UTC())
 	}
 	return changed, err
 }
@@ -110,28 +106,28 @@ func (o *Server) updateIndex(ctx context.Context, feed *feedReader) (changed boo
 // loadIndex fills the index at a cost that does not depend on the amount of history. The
 // feed can only be read forwards, so it tries longer and longer windows, up to
 // FollowWindow, and keeps the last one that was within the limits.
-func (o *Server) loadIndex(ctx context.Context) (*feedReader, error) {
-	best, err := o.loadWindow(ctx, 0)
+func (srv *Server) loadIndex(ctx context.Context) (*feedReader, error) {
+	best, err := srv.loadWindow(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 	recent := best.feed.since
 	history, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	for window := time.Duration(0); window < o.FollowWindow && best.read < historyEnough; {
-		window = min(max(5*window, 30*time.Second), o.FollowWindow)
-		longer, err := o.loadWindow(history, window)
+	for window := time.Duration(0); window < srv.FollowWindow && best.read < historyEnough; {
+		window = min(max(5*window, 30*time.Second), srv.FollowWindow)
+		longer, err := srv.loadWindow(history, window)
 		if err != nil || longer == nil {
 			break // queries find what is older than the index
 		}
 		best = longer
 	}
-	if history.Err() == nil && o.backfill(ctx, &best.index) {
+	if history.Err() == nil && srv.backfill(ctx, &best.index) {
 		best.feed = &feedReader{since: recent} // a query may have missed a change that the feed has passed
 	}
-	o.index.replace(&best.index, time.Now().UTC())
-	if o.Changed != nil {
-		o.Changed(nil)
+	srv.index.replace(&best.index, time.Now().UTC())
+	if srv.Changed != nil {
+		srv.Changed(nil)
 	}
 	return best.feed, nil
 }
@@ -144,12 +140,12 @@ type loadedWindow struct {
 
 // loadWindow indexes the executions created within a window. It returns nil if there are
 // too many, except for the zero window, which has no shorter alternative.
-func (o *Server) loadWindow(ctx context.Context, window time.Duration) (*loadedWindow, error) {
+func (srv *Server) loadWindow(ctx context.Context, window time.Duration) (*loadedWindow, error) {
 	floor := time.Now().Add(-window)
 	skew := min(max(window/4, 5*time.Second), 5*time.Minute) // createdAt and the feed use different clocks
 	w := &loadedWindow{feed: &feedReader{since: floor.Add(-skew)}}
 	w.index.floor = floor.UTC().Truncate(time.Second)
-	complete, err := w.feed.sweep(ctx, o.Views, func(page []execution.Summary) bool {
+	complete, err := w.feed.sweep(ctx, srv.Views, func(page []execution.Summary) bool {
 		w.index.apply(page)
 		w.read += len(page)
 		return window == 0 || w.read <= historyLimit
@@ -162,13 +158,14 @@ func (o *Server) loadWindow(ctx context.Context, window time.Duration) (*loadedW
 
 // awaitSweep waits for the next sweep, after a number of sweeps without changes. It
 // reports whether a reader cut the wait short.
-func (o *Server) awaitSweep(ctx context.Context, idle int) (wanted bool) {
-	if message.Pause(ctx, o.FollowPeriod) != nil || idle <= idleAfter {
+func (srv *Server) awaitSweep(ctx context.Context, idle int) (interrupted bool) {
+	if message.Pause(ctx, srv.FollowPeriod) != nil || idle <= idleAfter {
 		return false
 	}
-	wake := o.index.idle.suspend()
-	for range min(1<<min(idle-idleAfter, 16), maxIdle) - 1 {
-		if o.Watched != nil && o.Watched() {
+	wake := srv.index.idle.suspend()
+	interval := backoff.Policy{Min: srv.FollowPeriod, Max: maxIdle * srv.FollowPeriod}.Delay(idle - idleAfter)
+	for waited := srv.FollowPeriod; waited < interval; waited += srv.FollowPeriod {
+		if srv.Watched != nil && srv.Watched() {
 			return true
 		}
 		select {
@@ -176,7 +173,7 @@ func (o *Server) awaitSweep(ctx context.Context, idle int) (wanted bool) {
 			return true
 		case <-ctx.Done():
 			return false
-		case <-time.After(o.FollowPeriod):
+		case <-time.After(srv.FollowPeriod):
 		}
 	}
 	return false

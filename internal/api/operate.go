@@ -24,20 +24,26 @@ type reasonBody struct {
 
 const reasonForm = `{"reason":…}`
 
-// readOperation reads what all operator actions share: the execution ID, the operator and
-// If-Match. reason points into body.
-func readOperation(r *http.Request, body any, form string, reason *string, required bool) (id string, by execution.Operator, match orchestrator.Precondition, err error) {
-	if id, err = executionID(r); err != nil {
-		return
+// operation is what all operator actions on an execution have in common.
+type operation struct {
+	id    string
+	by    execution.Operator
+	match orchestrator.Precondition // from If-Match
+}
+
+// readOperation reads an operator action, and decodes its body. reason points into body.
+func readOperation(r *http.Request, body any, form string, reason *string, required bool) (op operation, err error) {
+	if op.id, err = executionID(r); err != nil {
+		return op, err
 	}
-	if match, err = ifMatch(r); err != nil {
-		return
+	if op.match, err = ifMatch(r); err != nil {
+		return op, err
 	}
 	if err = readBody(r, body, form, required); err != nil {
-		return
+		return op, err
 	}
-	by, err = operator(r, *reason, required)
-	return
+	op.by, err = operator(r, *reason, required)
+	return op, err
 }
 
 // operator returns the caller and the validated reason.
@@ -52,56 +58,50 @@ func operator(r *http.Request, reason string, required bool) (execution.Operator
 }
 
 // cancel requires If-Match, so that an operator cancels only the version that they saw (orchestrator/E8).
-func (o *Server) cancel(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) cancel(w http.ResponseWriter, r *http.Request) error {
 	var body reasonBody
-	id, by, match, err := readOperation(r, &body, reasonForm, &body.Reason, false)
-	if err == nil && match == nil {
-		err = problem{PreconditionRequired, "cancel requires If-Match: send the execution's ETag, or * for any version"}
-	}
+	op, err := readOperation(r, &body, reasonForm, &body.Reason, false)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	stored, err := o.Orchestrator.Cancel(r.Context(), id, by, match)
+	if op.match == nil {
+		return problem{PreconditionRequired, "cancel requires If-Match: send the execution's ETag, or * for any version"}
+	}
+	stored, err := srv.Orchestrator.Cancel(r.Context(), op.id, op.by, op.match)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.respondChanged(w, r, stored)
+	return srv.respondChanged(w, r, stored)
 }
 
-func (o *Server) discard(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) discard(w http.ResponseWriter, r *http.Request) error {
 	var body reasonBody
-	id, by, match, err := readOperation(r, &body, reasonForm, &body.Reason, true)
+	op, err := readOperation(r, &body, reasonForm, &body.Reason, true)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	stored, err := o.Orchestrator.Discard(r.Context(), id, by, match)
+	stored, err := srv.Orchestrator.Discard(r.Context(), op.id, op.by, op.match)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.respondChanged(w, r, stored)
+	return srv.respondChanged(w, r, stored)
 }
 
-func (o *Server) replay(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) replay(w http.ResponseWriter, r *http.Request) error {
 	var body struct {
 		Reason               string `json:"reason"`
 		AssertNothingApplied bool   `json:"assertNothingApplied"`
 		NewKey               bool   `json:"newKey"`
 	}
-	id, by, match, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "newKey":…}`, &body.Reason, true)
+	op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "newKey":…}`, &body.Reason, true)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	stored, err := o.Orchestrator.Replay(r.Context(), id, by, match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, NewKey: body.NewKey})
+	stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, NewKey: body.NewKey})
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	o.respondChanged(w, r, stored)
+	return srv.respondChanged(w, r, stored)
 }
 
 type resolveRequest struct {
@@ -126,22 +126,21 @@ func (b resolveRequest) parse(by execution.Operator) (claim.ResolveRequest, erro
 	return req, nil
 }
 
-func (o *Server) resolve(w http.ResponseWriter, r *http.Request) {
+func (srv *Server) resolve(w http.ResponseWriter, r *http.Request) error {
 	var body resolveRequest
-	id, by, match, err := readOperation(r, &body, `{"reason":…, "resultRef":…, "value":…, "step":…, "all":…}`, &body.Reason, true)
-	var req claim.ResolveRequest
-	if err == nil {
-		req, err = body.parse(by)
-	}
-	var result orchestrator.Resolution
-	if err == nil {
-		result, err = o.Orchestrator.Resolve(r.Context(), id, req, match)
-	}
+	op, err := readOperation(r, &body, `{"reason":…, "resultRef":…, "value":…, "step":…, "all":…}`, &body.Reason, true)
 	if err != nil {
-		o.fail(w, r, err)
-		return
+		return err
 	}
-	v := o.changedView(r.Context(), result.Stored)
+	req, err := body.parse(op.by)
+	if err != nil {
+		return err
+	}
+	result, err := srv.Orchestrator.Resolve(r.Context(), op.id, req, op.match)
+	if err != nil {
+		return err
+	}
+	v := srv.changedView(r.Context(), result.Stored)
 	switch earlier := result.Claim.Repeats(req); {
 	case v.Status == execution.Running:
 		v.RemainingSteps = result.Claim.Unfinished()
@@ -150,5 +149,5 @@ func (o *Server) resolve(w http.ResponseWriter, r *http.Request) {
 	case v.Status == execution.Failed && earlier != nil:
 		v.warn(fmt.Sprintf("nothing was changed, because step %q is already resolved with this result: to resolve a later step, name it", earlier.Step))
 	}
-	o.respond(w, r, http.StatusOK, v, result.ETag)
+	return respond(w, r, http.StatusOK, v, result.ETag)
 }

@@ -41,11 +41,11 @@ func unquoteKey(key string) string {
 }
 
 // idForKey derives an execution ID from the caller and the key, so that one create
-// decides between repeated requests (O1). Without a key the ID is random.
+// decides between repeated requests (orchestrator/O1). Without a key the ID is random.
 //
 // Under database format 1 the quotes around a key are part of it. An execution that was
 // stored that way keeps its ID.
-func (o *Server) idForKey(ctx context.Context, key string) (string, error) {
+func (srv *Server) idForKey(ctx context.Context, key string) (string, error) {
 	if key == "" {
 		return rand.Text(), nil
 	}
@@ -57,10 +57,10 @@ func (o *Server) idForKey(ctx context.Context, key string) (string, error) {
 	if bare == key {
 		return literal, nil
 	}
-	if _, err := o.Orchestrator.Store.LoadLatest(ctx, literal); !errors.Is(err, message.ErrNotFound) {
+	if _, err := srv.Orchestrator.Store.LoadLatest(ctx, literal); !errors.Is(err, message.ErrNotFound) {
 		return literal, err
 	}
-	err := o.Orchestrator.CheckUpgrade(ctx, "quoted keys")
+	err := srv.Orchestrator.CheckUpgrade(ctx, "quoted keys")
 	if errors.Is(err, message.ErrUpgradeRequired) {
 		return literal, nil
 	}
@@ -68,13 +68,13 @@ func (o *Server) idForKey(ctx context.Context, key string) (string, error) {
 }
 
 // firstUsedKey returns the first of keys under which the caller has an execution, or "".
-func (o *Server) firstUsedKey(ctx context.Context, keys []string) (string, error) {
+func (srv *Server) firstUsedKey(ctx context.Context, keys []string) (string, error) {
 	for _, key := range keys {
-		id, err := o.idForKey(ctx, key)
+		id, err := srv.idForKey(ctx, key)
 		if err != nil {
 			return "", err
 		}
-		switch _, err := o.Orchestrator.Store.LoadState(ctx, id); {
+		switch _, err := srv.Orchestrator.Store.LoadState(ctx, id); {
 		case err == nil:
 			return key, nil
 		case !errors.Is(err, message.ErrNotFound):
