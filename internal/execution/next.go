@@ -35,7 +35,7 @@ type Reopened struct {
 // Decision is what an event does to an execution.
 type Decision int
 
-// The decisions. Only Transition and Record write.
+// The decisions.
 const (
 	_             Decision = iota
 	Transition             // the status changes
@@ -44,6 +44,9 @@ const (
 	Contradiction          // violates an invariant: dead-letter the event and change nothing
 	Refusal                // the request is not allowed in the current state
 )
+
+// Writes reports whether the caller must store the change.
+func (d Decision) Writes() bool { return d == Transition || d == Record }
 
 func (d Decision) String() string {
 	return [...]string{"undecided", "transition", "record", "no-op", "contradiction", "refusal"}[d]

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -28,7 +27,7 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 	ctx, stop := o.followUp(ctx)
 	defer stop()
 	if err := o.stopWork(ctx, stored.Execution); err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
+		o.warn(ctx, "cancellation incomplete; the outbox relay will retry", id, err)
 		return stored, Rejection{Incomplete, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed: repeat the cancel"}
 	}
 	if written && o.publish != nil {
@@ -64,26 +63,26 @@ func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) erro
 // stopClaim marks a task's claim, after which no worker starts a call for it.
 func (o *Orchestrator) stopClaim(ctx context.Context, e execution.Execution) error {
 	// A scheduled message cannot be recalled, so the claim must outlast it.
-	desk := claim.Manager{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Policy: o.Claims.Policy}
-	desk.Retention += max(e.RunAt.Sub(e.CreatedAt), 0)
-	_, err := desk.Cancel(ctx, look(e))
+	manager := claim.Manager{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Policy: o.Claims.Policy}
+	manager.Retention += max(e.RunAt.Sub(e.CreatedAt), 0)
+	_, err := manager.Cancel(ctx, claimFacts(e))
 	return err
 }
 
-// cancelPart cancels one child of a cancelled parent.
-func (o *Orchestrator) cancelPart(ctx context.Context, parent execution.Execution, id string, by execution.Operator) error {
+// cancelChild cancels one child of a cancelled parent.
+func (o *Orchestrator) cancelChild(ctx context.Context, parent execution.Execution, id string, by execution.Operator) error {
 	return o.cancelChildren(ctx, parent, []execution.Child{{ExecutionID: id}}, by)
 }
 
 // cancelChildren marks the claims of all children before it updates their executions,
 // because only a claim stops a worker. An error for one child does not spare the others.
-func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Execution, parts []execution.Child, by execution.Operator) error {
-	children := make([]*execution.Execution, len(parts))
-	stopErr := inParallel(len(parts), dispatchConcurrency, func(i int) (err error) {
-		children[i], err = o.stopChild(ctx, parent, parts[i], by)
+func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Execution, recorded []execution.Child, by execution.Operator) error {
+	children := make([]*execution.Execution, len(recorded))
+	stopErr := inParallel(len(recorded), dispatchConcurrency, func(i int) (err error) {
+		children[i], err = o.stopChild(ctx, parent, recorded[i], by)
 		return err
 	})
-	return errors.Join(stopErr, inParallel(len(parts), readConcurrency, func(i int) error {
+	return errors.Join(stopErr, inParallel(len(recorded), readConcurrency, func(i int) error {
 		if children[i] == nil {
 			return nil
 		}
@@ -94,19 +93,19 @@ func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Exec
 // stopChild marks a child's claim. That includes a FAILED child, so that no replay runs it,
 // even one that has already been accepted. It returns nil for a child that has completed,
 // and for an ID that belongs to another execution.
-func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution, part execution.Child, by execution.Operator) (*execution.Execution, error) {
-	if part.Status == execution.Completed {
+func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution, recorded execution.Child, by execution.Operator) (*execution.Execution, error) {
+	if recorded.Status == execution.Completed {
 		return nil, nil
 	}
-	child, err := o.loadOrCreateCancelled(ctx, parent, part.ExecutionID, by)
+	child, err := o.loadOrCreateCancelled(ctx, parent, recorded.ExecutionID, by)
 	if err != nil || child.Orchestration != parent.ExecutionID || child.Status == execution.Completed {
 		return nil, err
 	}
 	if err := o.stopClaim(ctx, child); err != nil {
 		return nil, err
 	}
-	if child.Run < part.Run {
-		return nil, fmt.Errorf("cancel %s: %w: read a stale version", part.ExecutionID, message.ErrTransient)
+	if child.Run < recorded.Run {
+		return nil, fmt.Errorf("cancel %s: %w: read a stale version", recorded.ExecutionID, message.ErrTransient)
 	}
 	return &child, nil
 }
@@ -114,7 +113,7 @@ func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution
 // loadOrCreateCancelled returns a child's execution. A child that has not started is
 // created as CANCELLED, so that a concurrent fan-out finds it and sends no task.
 func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent execution.Execution, id string, by execution.Operator) (execution.Execution, error) {
-	for range maxRaces {
+	for range maxConflicts {
 		stored, err := o.Store.LoadLatest(ctx, id)
 		if !errors.Is(err, message.ErrNotFound) {
 			return stored.Execution, err
@@ -133,7 +132,7 @@ func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent executi
 			return child, err
 		}
 	}
-	return execution.Execution{}, fmt.Errorf("cancel %s: gave up after %d write conflicts: %w", id, maxRaces, message.ErrTransient)
+	return execution.Execution{}, fmt.Errorf("cancel %s: gave up after %d write conflicts: %w", id, maxConflicts, message.ErrTransient)
 }
 
 // recordCancel cancels the execution of a child whose claim is marked. A child that has
@@ -152,21 +151,25 @@ func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Executi
 // joinCancelled records a cancelled child in its parent. It uses the write that needs no
 // ETag, so that children cancelled together do not conflict.
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
-	if part, ok := e.AsChild(); ok && e.Orchestration != "" {
-		if err := o.joinUnseen(ctx, e.Orchestration, part); err != nil {
-			o.Log.LogAttrs(ctx, slog.LevelWarn, "parent execution not updated; the reconciler will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
+	if child, ok := e.AsChild(); ok && e.Orchestration != "" {
+		if err := o.joinWithoutRead(ctx, e.Orchestration, child); err != nil {
+			o.warn(ctx, parentNotUpdated, e.ExecutionID, err)
 		}
 	}
 }
 
 // parentCancelled reports whether e is a child of a cancelled parent.
 func (o *Orchestrator) parentCancelled(ctx context.Context, e execution.Execution) (bool, error) {
+	parent, err := o.parentOf(ctx, e)
+	return parent.Status == execution.Cancelled, err
+}
+
+// parentOf returns e's parent. The result is zero if e has none, or if the parent has
+// expired or not replicated yet.
+func (o *Orchestrator) parentOf(ctx context.Context, e execution.Execution) (execution.Execution, error) {
 	if e.Orchestration == "" {
-		return false, nil
+		return execution.Execution{}, nil
 	}
 	parent, err := o.Store.LoadState(ctx, e.Orchestration)
-	if errors.Is(err, message.ErrNotFound) {
-		return false, nil // it has expired
-	}
-	return err == nil && parent.Execution.Status == execution.Cancelled, err
+	return parent.Execution, ignoreNotFound(err)
 }

@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"context"
 	"errors"
+	"time"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
@@ -11,11 +12,11 @@ import (
 
 // StoredClaim returns an execution's claim with its age, or nil if it has none.
 func (o *Orchestrator) StoredClaim(ctx context.Context, id string) (*claim.Stored, error) {
-	held, err := o.Claims.Store.Record(id).Read(ctx)
+	stored, err := o.Claims.Store.Record(id).Read(ctx)
 	if errors.Is(err, message.ErrNotFound) {
 		return nil, nil
 	}
-	return &held, err
+	return &stored, err
 }
 
 // ReadClaim returns an execution's claim, or nil if it has none.
@@ -40,4 +41,9 @@ func EffectOf(e execution.Execution, c *claim.Claim) string {
 		return claim.EffectNone
 	}
 	return claim.EffectUnknown // the claim has expired
+}
+
+// claimFacts returns the facts about an execution that decisions on its claim need.
+func claimFacts(e execution.Execution) claim.Execution {
+	return claim.Execution{ID: e.ExecutionID, TaskType: e.Type, Fingerprint: e.Request, Run: e.Run, NotAfter: e.NotAfter, Now: time.Now().UTC()}
 }

@@ -2,25 +2,24 @@ package orchestrator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-
-	"go.opentelemetry.io/otel/propagation"
 )
 
-// taskFor is the message that an outbox entry stands for.
-func taskFor(e execution.Execution, entry execution.Entry, ticket execution.ETag) (message.Message, error) {
-	return e.Task(entry.Run, ticket).Message(entry.MessageID, time.Now())
+// taskFor builds the task message of an outbox entry.
+func taskFor(e execution.Execution, entry execution.Entry, etag execution.ETag) (message.Message, error) {
+	return e.Task(entry.Run, etag).Message(entry.MessageID, time.Now())
 }
 
-// dispatch sends a task and forgets its outbox entry. In this order: an entry
-// forgotten first would be a task that a crash loses (E6). A child's later run is
-// sent only once its parent records it, and never after the parent's cancel.
-func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entry execution.Entry, ticket execution.ETag) error {
-	m, err := taskFor(e, entry, ticket)
+// dispatch sends a task and then deletes its outbox entry. In the other order, a crash
+// would lose the task (E6). A child's later run is sent only once its parent records it,
+// and never after the parent's cancel.
+func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entry execution.Entry, etag execution.ETag) error {
+	m, err := taskFor(e, entry, etag)
 	if err != nil {
 		return err
 	}
@@ -44,39 +43,42 @@ func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entr
 	return nil
 }
 
-// followUp is for what follows a write: it goes on when whoever asked for the write
-// has gone, and not for long.
+// followUp returns the context for the work that follows a write. It survives the
+// caller's cancellation, for at most SendTimeout.
 func (o *Orchestrator) followUp(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), o.SendTimeout)
 }
 
-// resendFor sends an entry under the execution's current ETag. A run that has finished
-// or was replaced needs no task. An execution at an earlier run than its entry was read
-// from a replica that lags: the entry stays, since it may be all that is left of the
-// dispatch (E6).
-func (o *Orchestrator) resendFor(ctx context.Context, entry execution.Entry, stands execution.Stored) error {
-	e := stands.Execution
-	switch {
-	case entry.Notice != nil:
-		return o.relayNotice(withTraceparent(ctx, e.TraceParent), e, entry)
-	case entry.Child != "":
-		return o.begin(withTraceparent(ctx, e.TraceParent), e, entry)
-	case e.Run < entry.Run:
-		return fmt.Errorf("relay run %d of %s: %w: read a stale version at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)
-	case e.Run > entry.Run || e.Status != execution.Running:
-		return o.Store.Sent(ctx, entry)
+// outageWait is how long an HTTP request waits for Service Bus while that is failing.
+// The message is in the outbox, so the relay sends it later.
+const outageWait = 3 * time.Second
+
+type requestStartKey struct{}
+
+// WithRequestStart marks ctx as that of a request that starts now, to which outageWait applies.
+func WithRequestStart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, requestStartKey{}, time.Now())
+}
+
+// sendTask sends the task of an execution, as a scheduled message if it has a RunAt. The
+// broker's clock therefore decides when it starts, however often it is sent. If ctx belongs
+// to an HTTP request, outageWait applies.
+func (o *Orchestrator) sendTask(ctx context.Context, e execution.Execution, m message.Message) error {
+	start, inRequest := ctx.Value(requestStartKey{}).(time.Time)
+	if inRequest && (o.sendFailing.Load() || o.Attached != nil && o.Attached(ctx) != nil) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, start.Add(outageWait))
+		defer cancel()
+		if ctx.Err() != nil {
+			return fmt.Errorf("%w: Service Bus is unavailable", message.ErrTransient)
+		}
 	}
-	return o.dispatch(withTraceparent(ctx, e.TraceParent), e, entry, stands.ETag)
-}
-
-// traceparent is the W3C header of the request's trace, kept with the execution
-// so that what a relay sends later belongs to it too.
-func traceparent(ctx context.Context) string {
-	header := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, header)
-	return header["traceparent"]
-}
-
-func withTraceparent(ctx context.Context, traceparent string) context.Context {
-	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": traceparent})
+	var err error
+	if !e.RunAt.IsZero() {
+		err = o.SendLater(ctx, m, e.RunAt)
+	} else {
+		err = o.Send(ctx, m)
+	}
+	o.sendFailing.Store(errors.Is(err, message.ErrUnknown))
+	return err
 }

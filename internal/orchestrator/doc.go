@@ -1,9 +1,11 @@
 // Package orchestrator accepts requests, dispatches them as tasks, and finishes each
 // execution when its task's event arrives.
 //
-//	request ─▶ execution and outbox entry, one batch ─▶ send ─▶ delete the entry
-//	event   ─▶ conditional transition ─▶ settle
-//	dead letter, age, failure ─▶ read the claim ─▶ transition, or resend
+//	submit.go      request ─▶ execution and outbox entry, one batch ─▶ send ─▶ delete the entry
+//	event.go       event ─▶ conditional transition ─▶ update the parent ─▶ settle
+//	relay.go       outbox entry left behind ─▶ send ─▶ delete the entry
+//	reconciler.go  dead letter, age or failure ─▶ read the claim ─▶ transition, or resend
+//	command.go     operator's command ─▶ read ─▶ decide ─▶ conditional write
 //
 // This package applies the decisions of internal/execution (E1 to E3, E7 to E9) and
 // internal/claim. A crash at any step is repaired by the relay, which sends pending

@@ -10,7 +10,6 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
@@ -19,28 +18,30 @@ import (
 // Orchestrator holds the dependencies and settings that orchestratorsvc fills in.
 type Orchestrator struct {
 	Store execution.Store
-	Send  func(ctx context.Context, m message.Message) error // to the queue of tasks
+	Send  func(ctx context.Context, m message.Message) error // sends to the task queue
 
-	SendTimeout time.Duration // bound of one dispatch (T_send)
-	RelayAge    time.Duration // an outbox entry younger than this is its creator's business
+	SendTimeout time.Duration // of one dispatch (T_send)
+	RelayAge    time.Duration // the relay leaves younger outbox entries to their creator
 	RelayPeriod time.Duration
-	MaxMessage  int // bytes of a task message that the queue takes
+	MaxMessage  int // the largest task message that the queue accepts, in bytes
 
-	Claims          *claim.Manager   // on the workers' terms
-	DeadLetters     deadletter.Queue // of the queue of tasks
-	ReconcileAge    time.Duration    // an execution that runs for longer is looked at, and its task sent again (X)
+	Claims          *claim.Manager   // with the workers' policy
+	DeadLetters     deadletter.Queue // of the task queue
+	ReconcileAge    time.Duration    // the reconciler checks executions that have run for longer (E5)
 	ReconcilePeriod time.Duration
 	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
 
 	// TypeStates reports the task types that workers defer. It may be nil.
 	TypeStates func(context.Context) (typestate.States, error)
 
-	Attached func(context.Context) error // nil error: events are received; nil: nobody asks
+	// Attached returns an error while events cannot be received, which indicates a
+	// Service Bus outage. It may be nil.
+	Attached func(context.Context) error
 
 	Log      *slog.Logger
 	Counters Counters // zero: nothing is counted
 
-	ReplaySettle time.Duration // no sooner after a failure of unknown outcome is another run begun
+	ReplaySettle time.Duration // the least time between an unknown outcome and its replay
 
 	SendLater func(ctx context.Context, m message.Message, at time.Time) error // schedules a task
 
@@ -76,94 +77,19 @@ func (o *Orchestrator) CheckUpgrade(ctx context.Context, feature string) error {
 	return o.RequireUpgrade(ctx, feature)
 }
 
-// maxRaces bounds one transition: races lost to other writers of the execution.
-const maxRaces = 8
-
-// Reasons of dead-lettered events.
-const (
-	ResultChanged    = "ResultChanged"    // E2: cannot happen while claims keep C2
-	UnknownExecution = "UnknownExecution" // an event about nothing that stands here
-)
-
-// Handle applies one completion or failure event to its execution.
-func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-	event, err := message.ParseEvent(d.Body)
-	if err != nil {
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
-		return delivery.Reject(message.InvalidMessage, err.Error())
-	}
-	decision, err := o.transition(ctx, event, execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.ExecutionETag())})
-	if err == nil {
-		err = o.joinEvent(ctx, event, decision)
-	}
-	o.wake(event.ExecutionID())
-	o.Counters.event(ctx, event, decision, err)
-	level, attrs := slog.LevelInfo, []slog.Attr{
-		slog.String("task", event.ExecutionID()), slog.String("event", event.Type()), slog.Int("delivery", d.Count),
-		slog.String("decision", decision.String()), slog.Duration("took", time.Since(d.Received)),
-	}
-	switch {
-	case err != nil:
-		level, attrs = slog.LevelWarn, append(attrs, slog.Any("err", err))
-	case decision == execution.Contradiction:
-		level = slog.LevelError // somebody must look: a promise of the claims is broken
-	}
-	o.Log.LogAttrs(ctx, level, "handled", attrs...)
-	switch {
-	case errors.Is(err, message.ErrNotFound):
-		return delivery.Reject(UnknownExecution, "no execution has this id; it has expired, was lost in a restore, or belongs to another deployment")
-	case err != nil:
-		return delivery.Hold(d.Count)
-	case decision == execution.Contradiction:
-		return delivery.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")
-	}
-	return delivery.Done()
+// warn logs a failure that the relay or the reconciler will repair.
+func (o *Orchestrator) warn(ctx context.Context, msg, id string, err error) {
+	o.Log.LogAttrs(ctx, slog.LevelWarn, msg, slog.String("task", id), slog.Any("err", err))
 }
 
-// transition applies an event to what its caller takes to stand: under that
-// version, without looking; and whenever it does not fit, to what is read.
-func (o *Orchestrator) transition(ctx context.Context, event message.Event, stands execution.Stored) (execution.Decision, error) {
-	id, now := event.ExecutionID(), time.Now().UTC()
-	gone := false // by the word of a write, which no lagging replica answers
-	for race := range maxRaces {
-		if stands.ETag == "" {
-			var err error
-			stands, err = o.Store.LoadState(ctx, id)
-			if errors.Is(err, message.ErrNotFound) && race == 0 {
-				stands, err = o.Store.LoadLatest(ctx, id) // only the primary replica can confirm that
-				gone = true
-			}
-			if errors.Is(err, message.ErrNotFound) && !gone {
-				return 0, fmt.Errorf("load %s: %w: the execution does not exist or has not replicated yet", id, message.ErrTransient)
-			}
-			if err != nil {
-				return 0, fmt.Errorf("load %s: %w", id, err)
-			}
-		}
-		change, decision := execution.Next(stands.Execution, event, now)
-		if decision != execution.Transition && decision != execution.Record {
-			suppressed(ctx, stands.Execution)
-			o.seen.fenced(event, now)
-			o.seen.add(event, decision, stands.Execution.Status, now)
-			return decision, nil // an earlier delivery did this, or it changes nothing
-		}
-		_, err := o.Store.Change(ctx, id, change, stands.ETag)
-		if err == nil {
-			o.seen.fenced(event, now)
-			return decision, nil
-		}
-		if !lookAgain(err) {
-			return 0, fmt.Errorf("update execution %s: %w", id, err)
-		}
-		o.Counters.lookingAgain(ctx, err)
-		gone = errors.Is(err, message.ErrNotFound)
-		stands = execution.Stored{}
-	}
-	return 0, fmt.Errorf("update execution %s: gave up after %d write conflicts: %w", id, maxRaces, message.ErrTransient)
-}
+// maxConflicts limits the attempts of one conditional write.
+const maxConflicts = 8
 
-// lookAgain reports whether what stands may explain the error: somebody else
-// wrote, or our own write was applied and its answer lost.
-func lookAgain(err error) bool {
+// needsRead reports whether reading the execution can resolve a write's error: another
+// process wrote first, the response was lost, or the execution may not exist.
+func needsRead(err error) bool {
 	return errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrUnknown) || errors.Is(err, message.ErrNotFound)
 }
+
+// errNotReplicated replaces a read's 404 until the primary replica has confirmed it.
+var errNotReplicated = fmt.Errorf("%w: the execution does not exist or has not replicated yet", message.ErrTransient)

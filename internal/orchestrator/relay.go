@@ -11,29 +11,14 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
 
-const (
-	dispatchConcurrency = 64 // sends of one relay page or one fan-out
-
-	// Once a round has read this many entries, each is reserved before it is sent, so that replicas
-	// share a backlog. For fewer, an occasional duplicate is cheaper than the extra write.
-	minBacklog = 4
-)
-
-// concurrently calls do for all items, dispatchConcurrency at a time.
-func concurrently[T any](items []T, do func(T)) {
-	var group errgroup.Group
-	group.SetLimit(dispatchConcurrency)
-	for _, item := range items {
-		group.Go(func() error { do(item); return nil })
-	}
-	_ = group.Wait() // do returns no error
-}
+// minBacklog is the number of entries in a round from which each is reserved before it is
+// sent, so that replicas share a backlog. For fewer, an occasional duplicate is cheaper
+// than the extra write.
+const minBacklog = 4
 
 // Relay publishes notifications, and sends what a crash or an outage left in the outbox,
 // until ctx is cancelled. Each lane has its own loop (O8). One query per period finds the
@@ -96,41 +81,6 @@ func (o *Orchestrator) relayLane(ctx context.Context, lane execution.Lane, round
 	}
 }
 
-// outboxAges holds the longest wait in each lane.
-type outboxAges struct {
-	mu     sync.Mutex
-	oldest [execution.Lanes]time.Duration
-}
-
-func (a *outboxAges) report(ctx context.Context, counters Counters, lane execution.Lane, oldest time.Duration) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.oldest[lane] = oldest
-	counters.waiting(ctx, slices.Max(a.oldest[:]))
-}
-
-// relayRound collects the results of one round.
-type relayRound struct {
-	lane execution.Lane
-	read int // entries
-
-	mu           sync.Mutex
-	sent, failed int
-	err          error         // the first one
-	oldest       time.Duration // the longest that an entry has waited
-}
-
-func (r *relayRound) add(waited time.Duration, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.oldest, r.err = max(r.oldest, waited), cmp.Or(r.err, err)
-	if err != nil {
-		r.failed++
-	} else {
-		r.sent++
-	}
-}
-
 // drainOutbox sends page after page. It stops at a page on which every send fails and
 // returns the cursor after it: an outage costs one page per round, and entries that can
 // never be sent block no others.
@@ -158,20 +108,38 @@ func (o *Orchestrator) relayPage(ctx context.Context, entries []execution.Entry,
 	}
 	rand.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] }) // replicas start on different entries
 	round.read += len(entries)
-	concurrently(entries, func(entry execution.Entry) {
+	_ = inParallel(len(entries), dispatchConcurrency, func(i int) error { // round collects the errors
+		entry := entries[i]
 		if round.read >= minBacklog {
 			err := o.Store.Reserve(ctx, entry)
 			if errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrNotFound) {
-				return // another replica has it; any other failure risks only a duplicate
+				return nil // another replica has it; any other failure risks only a duplicate
 			}
 		}
-		stored, err := load[entry.ExecutionID]()
-		if err != nil {
+		if stored, err := load[entry.ExecutionID](); err != nil {
 			round.add(0, fmt.Errorf("load %s: %w", entry.ExecutionID, err))
-			return
+		} else {
+			round.add(outboxAge(entry, stored), o.relayEntry(ctx, entry, stored))
 		}
-		round.add(outboxAge(entry, stored), o.resendFor(ctx, entry, stored))
+		return nil
 	})
+}
+
+// relayEntry carries out one outbox entry. A task is sent with the execution's current ETag.
+func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, current execution.Stored) error {
+	e := current.Execution
+	ctx = withTraceparent(ctx, e.TraceParent)
+	switch {
+	case entry.Notice != nil:
+		return o.relayNotice(ctx, e, entry)
+	case entry.Child != "":
+		return o.startChild(ctx, e, entry)
+	case e.Run < entry.Run: // the replica lags; the entry may be the only record of the task (E6)
+		return fmt.Errorf("relay run %d of %s: %w: read a stale version at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)
+	case e.Run > entry.Run || e.Status != execution.Running: // the run no longer needs its task
+		return o.Store.Sent(ctx, entry)
+	}
+	return o.dispatch(ctx, e, entry, current.ETag)
 }
 
 // outboxAge is how long an entry has waited.
@@ -187,15 +155,39 @@ func outboxAge(entry execution.Entry, stored execution.Stored) time.Duration {
 	return 0
 }
 
-// readConcurrency limits the parallel Cosmos DB operations of one command.
-const readConcurrency = 16
+// relayRound collects the results of one round.
+type relayRound struct {
+	lane execution.Lane
+	read int // entries
 
-// inParallel calls do for 0 to n-1, at most limit at a time, and returns the first error.
-func inParallel(n, limit int, do func(i int) error) error {
-	var group errgroup.Group
-	group.SetLimit(limit)
-	for i := range n {
-		group.Go(func() error { return do(i) })
+	mu           sync.Mutex
+	sent, failed int
+	err          error         // the first one
+	oldest       time.Duration // the longest that an entry has waited
+}
+
+func (r *relayRound) add(waited time.Duration, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.oldest, r.err = max(r.oldest, waited), cmp.Or(r.err, err)
+	if err != nil {
+		r.failed++
+	} else {
+		r.sent++
 	}
-	return group.Wait()
+}
+
+// outboxAges holds the longest wait in each lane.
+type outboxAges struct {
+	mu     sync.Mutex
+	oldest [execution.Lanes]time.Duration
+}
+
+// report records the longest wait of all lanes.
+func (a *outboxAges) report(ctx context.Context, counters Counters, lane execution.Lane, oldest time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.oldest[lane] = oldest; counters.outboxAge != nil {
+		counters.outboxAge.Record(ctx, slices.Max(a.oldest[:]).Seconds())
+	}
 }

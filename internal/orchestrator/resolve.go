@@ -59,7 +59,9 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 	}
 	ctx, stop := r.followUp(ctx)
 	defer stop()
-	r.joinNow(ctx, e)
+	if err := r.joinChild(ctx, e); err != nil {
+		r.warn(ctx, parentNotUpdated, e.ExecutionID, err)
+	}
 	return stored, nil
 }
 

@@ -36,14 +36,14 @@ var ofExecutions = []variant{
 		"execution.TestJoin_DuplicateFinishesParent",
 	},
 	{
-		"E4", "parts that have all ended end nothing where that was cut off", "orchestrator/join.go",
-		`	errs := []error{o.conclude(ctx, stands)}`, `	var errs []error`,
+		"E4", "parts that have all ended end nothing where that was cut off", "orchestrator/checks.go",
+		`	errs := []error{r.conclude(ctx, parent)}`, `	var errs []error`,
 		"orchestrator.TestAnEndThatWasCutOffIsMadeGood",
 	},
 	{
-		"E6", "a part that was begun is taken for sent", "orchestrator/join.go",
-		`	case part.Status == execution.Running && part.Run == entry.Run:
-		return o.dispatch(ctx, part, entry, stands.ETag)
+		"E6", "a part that was begun is taken for sent", "orchestrator/fanout.go",
+		`	case child.Status == execution.Running && child.Run == entry.Run:
+		return o.dispatch(ctx, child, entry, stored.ETag)
 `, ``,
 		"orchestrator.TestAPartThatWasBegunAndNotSentIsSentByTheRelay",
 	},
@@ -55,8 +55,8 @@ var ofExecutions = []variant{
 		"orchestrator.TestACancelThatMeetsTheFanOutCancelsEveryPart",
 	},
 	{
-		"E8", "parts whose cancel was cut off run on", "orchestrator/reconcile.go",
-		`	if err != nil || whole.Execution.Status != execution.Cancelled {`, `	if err != nil || whole.Execution.Status != execution.Failed {`,
+		"E8", "parts whose cancel was cut off run on", "orchestrator/checks.go",
+		`	if parent.Status != execution.Cancelled {`, `	if parent.Status != execution.Failed {`,
 		"orchestrator.TestTheReconcilerCancelsThePartsOfWhatWasCancelled",
 	},
 	{
@@ -75,7 +75,7 @@ var ofExecutions = []variant{
 		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
-		"E2", "a contradiction is settled without a trace", "orchestrator/orchestrator.go",
+		"E2", "a contradiction is settled without a trace", "orchestrator/event.go",
 		`		return delivery.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")`,
 		`		return delivery.Done()`,
 		"orchestrator.TestAnEventIsSettledByWhatItDoes",
@@ -97,27 +97,27 @@ var ofExecutions = []variant{
 		"orchestrator.TestEveryEventInEveryStateUnderEveryTicket",
 	},
 	{
-		"E4", "what says nothing about an execution fails it", "orchestrator/reconcile.go",
-		`if slices.Contains(innocent, d.Reason) {`, `if slices.Contains(innocent, d.Reason) && d.Body == nil {`,
+		"E4", "what says nothing about an execution fails it", "orchestrator/checks.go",
+		`if slices.Contains(unrelatedReasons, d.Reason) {`, `if slices.Contains(unrelatedReasons, d.Reason) && d.Body == nil {`,
 		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
 	},
 	{
-		"E4", "a dead letter of an earlier run fails this one", "orchestrator/reconcile.go",
+		"E4", "a dead letter of an earlier run fails this one", "orchestrator/checks.go",
 		`	case task.Run < e.Run:
 		return nil
 `, ``,
 		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
 	},
 	{
-		"E4", "a dead letter of another payload fails the innocent", "orchestrator/reconcile.go",
+		"E4", "a dead letter of another payload fails the innocent", "orchestrator/checks.go",
 		`if !deadletter.IsTaskOf(`, `if false && !deadletter.IsTaskOf(`,
 		"orchestrator.TestADeadLetterOfNobodyKnowsWhatEndsNothing",
 	},
 	{
-		"E4", "a message that nobody can read fails whom it names", "orchestrator/reconcile.go",
-		`		_, err = r.look(ctx, stands, "")
+		"E4", "a message that nobody can read fails whom it names", "orchestrator/checks.go",
+		`		_, err = r.checkClaim(ctx, current, "")
 		return err
-	case task.Run`, `		_, err = r.look(ctx, stands, reasonOf(d))
+	case task.Run`, `		_, err = r.checkClaim(ctx, current, reasonOf(d))
 		return err
 	case task.Run`,
 		"orchestrator.TestADeadLetterOfNobodyKnowsWhatEndsNothing",
@@ -128,19 +128,19 @@ var ofExecutions = []variant{
 		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
 	},
 	{
-		"E4", "the failed ones behind the first hundred are never looked at", "orchestrator/sweep.go",
+		"E4", "the failed ones behind the first hundred are never looked at", "orchestrator/reconciler.go",
 		`	r.failed = next
 `, `	_ = next
 `,
 		"orchestrator.TestFailedExecutionsAreLookedAtInTurn",
 	},
 	{
-		"E4", "a dead letter is forgotten while the store is away", "orchestrator/sweep.go",
+		"E4", "a dead letter is forgotten while the store is away", "orchestrator/reconciler.go",
 		`if err == nil && len(r.checked) < maxRemembered {`, `if len(r.checked) < maxRemembered {`,
 		"orchestrator.TestADeadLetterIsNotForgottenWhileTheStoreIsAway",
 	},
 	{
-		"E4", "a dead letter that nothing fits keeps the others waiting", "orchestrator/sweep.go",
+		"E4", "a dead letter that nothing fits keeps the others waiting", "orchestrator/reconciler.go",
 		`errors.Is(err, message.ErrRefused) || errors.Is(err, errLaterRun) {`, `errors.Is(err, message.ErrRefused) {`,
 		"orchestrator.TestReconcile_ReachesDeepAndLateDeadLetters",
 	},
@@ -150,15 +150,15 @@ var ofExecutions = []variant{
 		"orchestrator.TestFanOut_GroupsJoinOnceUnderFaults",
 	},
 	{
-		"E5", "what is alive is sent again too", "orchestrator/reconcile.go",
+		"E5", "what is alive is sent again too", "orchestrator/checks.go",
 		`	if found != claim.FoundAbandoned {
 		return nil
 	}
-	return r.redispatch(ctx, stands)`, `	return r.redispatch(ctx, stands)`,
+	return r.redispatch(ctx, current)`, `	return r.redispatch(ctx, current)`,
 		"orchestrator.TestAnOldExecutionIsEndedByItsClaimOrSentAgain",
 	},
 	{
-		"E5", "every process sends again", "orchestrator/reconcile.go",
+		"E5", "every process sends again", "orchestrator/checks.go",
 		`	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict) {
 		return nil // another process counts it, and sends
 	}
@@ -199,7 +199,7 @@ var ofExecutions = []variant{
 		"api.TestResolveClosesClaimAndExecutionWithoutACall",
 	},
 	{
-		"E7", "the reconciler ignores an interrupted resolve", "orchestrator/reconcile.go",
+		"E7", "the reconciler ignores an interrupted resolve", "orchestrator/checks.go",
 		`if c != nil && c.AwaitsRun() != nil {`, `if false {`,
 		"orchestrator.TestResolve_InterruptedAfterTheClaimWrite",
 	},
@@ -220,7 +220,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E8", "a cancelled execution's claim is left to whoever comes", "orchestrator/cancel.go",
-		`manager.Cancel(ctx, look(e))`, `manager.Read(ctx, e.ID)`,
+		`manager.Cancel(ctx, claimFacts(e))`, `manager.Read(ctx, e.ID)`,
 		"api.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{
@@ -229,8 +229,8 @@ var ofExecutions = []variant{
 		"orchestrator.TestWhatAnOperatorEndsIsJoinedAtOnce",
 	},
 	{
-		"E4", "a part that recovered is not joined", "orchestrator/reconcile.go",
-		`	return r.joinEnded(ctx, event.ExecutionID())`, `	return nil`,
+		"E4", "a part that recovered is not joined", "orchestrator/checks.go",
+		`	return r.joinStored(ctx, event.ExecutionID())`, `	return nil`,
 		"orchestrator.TestAPartThatTheReconcilerRecoversIsJoined",
 	},
 	{
@@ -260,7 +260,7 @@ var ofExecutions = []variant{
 		"api.TestBulk_ReplaysOnlyWhatIsSafe",
 	},
 	{
-		"O7", "a scheduled task is sent at once", "orchestrator/send.go",
+		"O7", "a scheduled task is sent at once", "orchestrator/dispatch.go",
 		`!e.RunAt.IsZero()`, `false`,
 		"api.TestSchedule_EverySendIsScheduled",
 	},
@@ -310,12 +310,12 @@ var ofExecutions = []variant{
 		"api.TestAKeyMakesOneExecution",
 	},
 	{
-		"O1", "another request under a key is answered with the first", "orchestrator/create.go",
+		"O1", "another request under a key is answered with the first", "orchestrator/submit.go",
 		`!stored.Execution.SameRequest(e)`, `false`,
 		"api.TestAKeyMakesOneExecution",
 	},
 	{
-		"O2", "a creation that did not happen is answered as done", "orchestrator/create.go",
+		"O2", "a creation that did not happen is answered as done", "orchestrator/submit.go",
 		`false, errors.Join(cause, message.ErrTransient)`, `true, nil`,
 		"api.TestALostAnswerToTheCreationIsAnsweredFromWhatStands",
 	},

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"time"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/requestunits"
@@ -23,10 +23,10 @@ const ReconcileBudget = time.Minute
 const DefaultReconcileRU = 500
 
 const (
-	deadPage      = 100       // dead letters requested at once
-	recheckEvery  = 12        // sweeps after which checked dead letters are checked again
-	maxRemembered = 1_000_000 // checked dead letters; further ones are checked in every sweep
-	maxOutages    = 3         // consecutive executions without a response that end a sweep
+	deadLetterPage = 100       // dead letters requested at once
+	recheckEvery   = 12        // sweeps after which checked dead letters are checked again
+	maxRemembered  = 1_000_000 // checked dead letters; further ones are checked in every sweep
+	maxOutages     = 3         // consecutive executions without a response that end a sweep
 )
 
 // Reconcile repairs what no event did, until ctx is cancelled. It reads the claims of
@@ -49,8 +49,9 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 		{name: "old executions", page: r.sweepOld},
 		{name: "failed executions", page: r.sweepFailed},
 	}
+	interval := backoff.Policy{Min: o.ReconcilePeriod, Max: o.ReconcilePeriod, Early: 1.0 / 8} // replicas drift apart
 	for {
-		period := o.ReconcilePeriod - rand.N(o.ReconcilePeriod/8+1) // replicas drift apart
+		period := interval.Delay(0)
 		for _, s := range sweeps {
 			if time.Now().Before(s.due) {
 				continue
@@ -79,9 +80,9 @@ type reconciler struct {
 	cost   requestunits.Counter
 	paidAt time.Time // when the budget will have covered everything spent so far
 
-	letters      int64          // the next dead letter
-	letterSweeps int            // completed so far
-	checked      map[int64]bool // dead letters, by sequence number
+	nextDeadLetter   int64          // sequence number of the next dead letter
+	deadLetterSweeps int            // completed so far
+	checked          map[int64]bool // dead letters, by sequence number
 
 	running, failed execution.Cursor
 	typeStates      func() (typestate.States, error) // reads once per page
@@ -111,17 +112,17 @@ func paced[T any](ctx context.Context, r *reconciler, check func(context.Context
 // sweepDeadLetters checks one page. Every sweep starts at the head of the queue: a dead
 // letter keeps its sequence number, so a late one appears among those already checked.
 func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error) {
-	page, err := r.DeadLetters.Browse(ctx, r.letters, deadPage)
+	page, err := r.DeadLetters.Browse(ctx, r.nextDeadLetter, deadLetterPage)
 	if err != nil {
 		return false, err
 	}
 	var failures sweepFailures
 	for _, d := range page {
-		r.letters = d.Sequence + 1
+		r.nextDeadLetter = d.Sequence + 1
 		if r.checked[d.Sequence] {
 			continue
 		}
-		err := paced(ctx, r, r.lookAtDeadLetter, d)
+		err := paced(ctx, r, r.checkDeadLetter, d)
 		if !failures.add(d.MessageID, err) {
 			return false, failures.err()
 		}
@@ -129,9 +130,9 @@ func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error
 			r.checked[d.Sequence] = true
 		}
 	}
-	if more = len(page) == deadPage; !more {
-		r.letters = 0
-		if r.letterSweeps++; r.letterSweeps%recheckEvery == 0 {
+	if more = len(page) == deadLetterPage; !more {
+		r.nextDeadLetter = 0
+		if r.deadLetterSweeps++; r.deadLetterSweeps%recheckEvery == 0 {
 			r.checked = map[int64]bool{}
 		}
 	}
@@ -140,8 +141,8 @@ func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error
 
 // sweepOld checks one page of the executions that have been running for long (E5).
 func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
-	const ever = 100 * 365 * 24 * time.Hour
-	ids, next, err := r.Store.Unchanged(ctx, execution.Running, r.ReconcileAge, ever, r.running)
+	const forever = 100 * 365 * 24 * time.Hour
+	ids, next, err := r.Store.Unchanged(ctx, execution.Running, r.ReconcileAge, forever, r.running)
 	r.running = next // the start, after an error: a cursor can expire
 	if err != nil {
 		return false, err
@@ -152,18 +153,18 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 		}
 		return r.TypeStates(ctx)
 	})
-	available, err := r.checkEach(ctx, ids, r.lookAtOldOne)
+	available, err := r.checkEach(ctx, ids, r.checkOld)
 	return available && next != "", err
 }
 
-// sweepFailed looks for FAILED executions whose claim is COMPLETED (E4), after a lost
-// event or an interrupted resolve. Failed executions are no backlog, since checking does
-// not reduce them, so it takes one page per period. Those older than their claims are skipped.
+// sweepFailed checks one page of FAILED executions for a COMPLETED claim (E4), which a
+// lost event or an interrupted resolve leaves. Checking does not reduce their number, so
+// it reads only one page per period. It skips those whose claims have expired.
 func (r *reconciler) sweepFailed(ctx context.Context) (more bool, err error) {
 	ids, next, err := r.Store.Unchanged(ctx, execution.Failed, 0, 2*r.Claims.Retention, r.failed)
 	r.failed = next
 	if err == nil {
-		_, err = r.checkEach(ctx, ids, r.recover)
+		_, err = r.checkEach(ctx, ids, r.checkFailed)
 	}
 	return false, err
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"time"
 
-	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -16,19 +15,22 @@ import (
 // accepts any version.
 type Precondition func(execution.ETag) bool
 
-// operation is one operator action. next decides from the stored execution, and apply
+// A decider is a pure decision of package execution.
+type decider func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error)
+
+// operation is one operator command. next decides from the stored execution, and apply
 // writes the decision.
 type operation struct {
 	name  string
 	match Precondition
-	next  func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error)
+	next  decider
 	apply func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error)
 }
 
 // operate reads, decides and writes under the ETag. After a conflict or a lost response it
 // reads again, and finds its own write as a no-op. done reports whether this call wrote.
 func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (current execution.Stored, done bool, err error) {
-	for range maxRaces {
+	for range maxConflicts {
 		current, err = o.Store.LoadLatest(ctx, id)
 		if err != nil {
 			return current, false, err
@@ -54,11 +56,11 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 			o.wake(id)
 			return execution.Stored{Execution: current.Execution.With(change), ETag: etag, At: current.At}, true, nil
 		}
-		if !lookAgain(err) && !errors.Is(err, message.ErrExists) {
+		if !needsRead(err) && !errors.Is(err, message.ErrExists) {
 			return current, false, fmt.Errorf("%s %s: %w", op.name, id, err)
 		}
 	}
-	return current, false, fmt.Errorf("%s %s: gave up after %d write conflicts: %w", op.name, id, maxRaces, message.ErrTransient)
+	return current, false, fmt.Errorf("%s %s: gave up after %d write conflicts: %w", op.name, id, maxConflicts, message.ErrTransient)
 }
 
 // stampLocally records an operator's change by this process's clock, like the events
@@ -71,14 +73,9 @@ func stampLocally(change *execution.Change) {
 	}
 }
 
-// change writes a transition that nothing has to be sent for.
+// change is the apply of an operation that needs no outbox entry.
 func (o *Orchestrator) change(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
 	return o.Store.Change(ctx, current.Execution.ExecutionID, *change, current.ETag)
-}
-
-// look returns the facts about an execution that decisions on its claim need.
-func look(e execution.Execution) claim.Execution {
-	return claim.Execution{ID: e.ExecutionID, TaskType: e.Type, Fingerprint: e.Request, Run: e.Run, NotAfter: e.NotAfter, Now: time.Now().UTC()}
 }
 
 // Discard dismisses the dead letters of a failed execution. The claim is not touched.

@@ -3,19 +3,19 @@ package orchestrator
 import (
 	"context"
 	"errors"
-	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
 
-// Counters are what an operator watches: how often an event was no news, and how
-// often executions had to be healed. The zero value counts nothing.
+// Counters are the orchestrator's metrics. The zero value records nothing.
 type Counters struct {
 	events       metric.Int64Counter // by type and decision
 	reconciled   metric.Int64Counter // by hint and finding
@@ -24,23 +24,23 @@ type Counters struct {
 	outboxAge    metric.Float64Gauge
 }
 
-// NewCounters makes the counters of a meter.
+// NewCounters creates the orchestrator's metrics.
 func NewCounters(meter metric.Meter) (Counters, error) {
 	var c Counters
 	for name, counter := range map[string]struct {
-		what string
-		in   *metric.Int64Counter
+		text       string
+		instrument *metric.Int64Counter
 	}{
 		"oneeffect.orchestrator.events":       {"Task events handled, by decision; no-op means a duplicate.", &c.events},
 		"oneeffect.orchestrator.reconciled":   {"Claims checked by the reconciler, by finding.", &c.reconciled},
 		"oneeffect.orchestrator.redispatched": {"Tasks resent because no worker was running them.", &c.redispatched},
 		"oneeffect.orchestrator.conflicts":    {"Execution updates retried after a concurrent write or a lost response.", &c.conflicts},
 	} {
-		made, err := meter.Int64Counter(name, metric.WithDescription(counter.what))
+		created, err := meter.Int64Counter(name, metric.WithDescription(counter.text))
 		if err != nil {
 			return Counters{}, err
 		}
-		*counter.in = made
+		*counter.instrument = created
 	}
 	var err error
 	c.outboxAge, err = meter.Float64Gauge("oneeffect.orchestrator.outbox_age", metric.WithUnit("s"),
@@ -48,7 +48,7 @@ func NewCounters(meter metric.Meter) (Counters, error) {
 	return c, err
 }
 
-// What spans and measurements of an orchestrator say. docs/tracing.md lists them.
+// Attributes of spans and metrics. docs/tracing.md lists them.
 const (
 	keyTask     = attribute.Key("oneeffect.task")
 	keyRun      = attribute.Key("oneeffect.run")
@@ -58,14 +58,14 @@ const (
 	keyStatus   = attribute.Key("oneeffect.status")
 )
 
-// event counts one delivery of an event, and says in its span what came of it.
+// event counts one delivery of an event and adds its result to the span.
 func (c Counters) event(ctx context.Context, e message.Event, d execution.Decision, err error) {
-	what := d.String()
+	text := d.String()
 	if err != nil {
-		what = "error"
+		text = "error"
 	}
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		span.SetAttributes(keyTask.String(e.ExecutionID()), keyRun.Int(e.Run()), keyEvent.String(e.Type()), keyDecision.String(what))
+		span.SetAttributes(keyTask.String(e.ExecutionID()), keyRun.Int(e.Run()), keyEvent.String(e.Type()), keyDecision.String(text))
 		if e.Failed != nil {
 			span.SetAttributes(keyReason.String(e.Failed.Reason))
 		}
@@ -74,11 +74,11 @@ func (c Counters) event(ctx context.Context, e message.Event, d execution.Decisi
 			span.SetStatus(codes.Error, message.Line(err.Error()))
 		}
 	}
-	count(ctx, c.events, keyEvent.String(e.Type()), keyDecision.String(what))
+	count(ctx, c.events, keyEvent.String(e.Type()), keyDecision.String(text))
 }
 
-// lookingAgain counts a transition that did not fit what stood.
-func (c Counters) lookingAgain(ctx context.Context, err error) {
+// conflict counts a transition whose write must be retried after a read.
+func (c Counters) conflict(ctx context.Context, err error) {
 	cause := "unknown"
 	switch {
 	case errors.Is(err, message.ErrConflict):
@@ -89,39 +89,46 @@ func (c Counters) lookingAgain(ctx context.Context, err error) {
 	count(ctx, c.conflicts, keyReason.String(cause))
 }
 
-// waiting shows how long the oldest entry of the outbox has waited.
-func (c Counters) waiting(ctx context.Context, oldest time.Duration) {
-	if c.outboxAge != nil {
-		c.outboxAge.Record(ctx, oldest.Seconds())
-	}
+// reconcile counts one finding of the reconciler. hint is what prompted the check.
+func (c Counters) reconcile(ctx context.Context, hint string, found claim.Finding) {
+	count(ctx, c.reconciled, attribute.String("oneeffect.hint", hint), attribute.String("oneeffect.found", found.String()))
 }
 
-// Annotate says in a request's span which execution it was about. A request that did not
-// begin it, as one that is repeated, or a replay, links to the one that did.
+// Annotate adds an execution to a request's span. A later request, such as a retry or a
+// replay, is linked to the one that created the execution.
 func Annotate(ctx context.Context, e execution.Execution) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(keyTask.String(e.ExecutionID), keyRun.Int(e.Run), keyStatus.String(string(e.Status)))
-		linkTo(span, e)
+		linkToOrigin(ctx, e)
 	}
 }
 
-// suppressed links a delivery that changed nothing to the request whose execution it
-// repeats.
-func suppressed(ctx context.Context, stands execution.Execution) {
-	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		linkTo(span, stands)
+// linkToOrigin links the current span to the request that created e.
+func linkToOrigin(ctx context.Context, e execution.Execution) {
+	span := trace.SpanFromContext(ctx)
+	if !span.IsRecording() {
+		return
 	}
-}
-
-func linkTo(span trace.Span, e execution.Execution) {
 	origin := trace.SpanContextFromContext(withTraceparent(context.Background(), e.TraceParent))
 	if origin.IsValid() && origin.SpanID() != span.SpanContext().SpanID() {
 		span.AddLink(trace.Link{SpanContext: origin})
 	}
 }
 
-func count(ctx context.Context, in metric.Int64Counter, attributes ...attribute.KeyValue) {
-	if in != nil && in.Enabled(ctx) {
-		in.Add(ctx, 1, metric.WithAttributes(attributes...))
+func count(ctx context.Context, instrument metric.Int64Counter, attributes ...attribute.KeyValue) {
+	if instrument != nil && instrument.Enabled(ctx) {
+		instrument.Add(ctx, 1, metric.WithAttributes(attributes...))
 	}
+}
+
+// traceparent returns the W3C header of the current trace. It is stored with the
+// execution, so that a message that the relay sends later belongs to the same trace.
+func traceparent(ctx context.Context) string {
+	header := propagation.MapCarrier{}
+	propagation.TraceContext{}.Inject(ctx, header)
+	return header["traceparent"]
+}
+
+func withTraceparent(ctx context.Context, traceparent string) context.Context {
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": traceparent})
 }

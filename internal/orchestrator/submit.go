@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -17,8 +16,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// besidePayload is an upper limit on the size of a task message without its payload.
-const besidePayload = 2 << 10
+// maxEnvelope is an upper limit on the size of a task message without its payload.
+const maxEnvelope = 2 << 10
 
 // Submission requests one task, or a fan-out of several.
 type Submission struct {
@@ -56,13 +55,13 @@ func (o *Orchestrator) Submit(ctx context.Context, req Submission) (stored execu
 		o.fanOut(ctx, e, entries)
 	} else if err := o.dispatch(ctx, e, entries[0], etag); err != nil {
 		// The execution and its outbox entry are stored, so the relay sends it (O2, E6).
-		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
+		o.warn(ctx, "task dispatch failed; the outbox relay will retry", e.ExecutionID, err)
 	}
 	return execution.Stored{Execution: e, ETag: etag}, true, nil
 }
 
-// existing decides a request from the stored execution (O1). If that is our own write,
-// whose response was lost, the relay sends its task.
+// existing responds to a submission from the stored execution (O1). If that is this
+// call's own write, whose response was lost, the relay sends its task.
 func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, cause error) (execution.Stored, bool, error) {
 	stored, err := o.Store.Load(ctx, e.ExecutionID)
 	switch {
@@ -115,10 +114,10 @@ func (o *Orchestrator) sendable(e execution.Execution, entry execution.Entry) er
 	if message.TooDeep(e.Payload) {
 		return Rejection{InvalidTask, fmt.Sprintf("the payload is nested more than %d levels deep, which Cosmos DB rejects: flatten it, or store the data elsewhere and send a reference", message.MaxDepth)}
 	}
-	if len(e.Payload)+besidePayload <= o.MaxMessage {
+	if len(e.Payload)+maxEnvelope <= o.MaxMessage {
 		return nil
 	}
-	m, err := taskFor(e, entry, execution.ETag(make([]byte, 64))) // as long as a real ETag, and longer
+	m, err := taskFor(e, entry, execution.ETag(make([]byte, 64))) // longer than any real ETag
 	if err != nil {
 		return Rejection{InvalidTask, err.Error()}
 	}
@@ -134,15 +133,15 @@ func newExecution(req Submission, now time.Time) (execution.Execution, []executi
 		return execution.Execution{}, nil, fmt.Errorf("%w; to deduplicate by arbitrary text, send it as Idempotency-Key instead", err)
 	}
 	if len(req.Tasks) > 0 || req.Tasks != nil && req.Type == "" {
-		return newOrchestration(id, req, now)
+		return newParent(id, req, now)
 	}
-	part, err := req.part()
+	child, err := req.child()
 	if err != nil {
 		return execution.Execution{}, nil, err
 	}
 	entry := execution.OutboxEntry(id, message.TaskMessageID(id, 1), 1)
-	e := execution.New(id, part.Type, part.Payload, part.Request, now)
-	e.Digits = message.Digits(part.Payload)
+	e := execution.New(id, child.Type, child.Payload, child.Request, now)
+	e.Digits = message.Digits(child.Payload)
 	return e, []execution.Entry{entry}, nil
 }
 
@@ -154,34 +153,34 @@ func CheckID(id string) error {
 	return nil
 }
 
-func newOrchestration(id string, req Submission, now time.Time) (execution.Execution, []execution.Entry, error) {
+func newParent(id string, req Submission, now time.Time) (execution.Execution, []execution.Entry, error) {
 	if req.Type != "" || req.Payload != nil && req.Payload.Kind() != 'n' {
 		return execution.Execution{}, nil, errors.New("give either type and payload, or tasks")
 	}
-	parts := make([]execution.Child, len(req.Tasks))
+	children := make([]execution.Child, len(req.Tasks))
 	for i, t := range req.Tasks {
 		var err error
-		if parts[i], err = t.part(); err != nil {
+		if children[i], err = t.child(); err != nil {
 			return execution.Execution{}, nil, fmt.Errorf("tasks[%d]: %w", i, err)
 		}
 	}
-	whole, err := json.Marshal(parts)
+	encoded, err := json.Marshal(children)
 	if err != nil {
 		return execution.Execution{}, nil, err
 	}
-	fingerprint, err := claim.Fingerprint(execution.TypeOrchestration, whole)
+	fingerprint, err := claim.Fingerprint(execution.TypeOrchestration, encoded)
 	if err != nil {
 		return execution.Execution{}, nil, err
 	}
-	e, entries, err := execution.NewOrchestration(id, parts, fingerprint, now)
-	e.Digits = message.Digits(whole)
+	e, entries, err := execution.NewOrchestration(id, children, fingerprint, now)
+	e.Digits = message.Digits(encoded)
 	return e, entries, err
 }
 
 func (t Task) hasLargeInteger() bool { return message.HasLargeInteger(t.Payload) }
 
-// part validates a task and computes its fingerprint.
-func (t Task) part() (execution.Child, error) {
+// child validates a task and computes its fingerprint.
+func (t Task) child() (execution.Child, error) {
 	if t.Payload == nil {
 		t.Payload = jsontext.Value("{}")
 	}

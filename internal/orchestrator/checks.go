@@ -1,0 +1,264 @@
+package orchestrator
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// unrelatedReasons are the dead-letter reasons that concern only the message, not the
+// execution that it names.
+var unrelatedReasons = []string{message.IdempotencyKeyReused, message.InvalidMessage, message.TooOld}
+
+// errLaterRun reports a dead letter whose run the execution has not reached, because a
+// replica lags or the database was restored. The sweep continues, and the next one checks
+// the dead letter again.
+var errLaterRun = errors.New("the dead letter belongs to a run that has not started")
+
+// checkDeadLetter checks the execution that a dead letter names (E4). An unreadable
+// message is not one of our tasks, so it prompts a check of the claim but is no reason to
+// fail the execution.
+func (r *reconciler) checkDeadLetter(ctx context.Context, d delivery.Dead) error {
+	task, err := message.ParseTask(d.Body)
+	readable := err == nil
+	if !readable {
+		if message.CheckExecutionID(d.CorrelationID) != nil {
+			return nil
+		}
+		task.ExecutionID = d.CorrelationID
+	}
+	current, err := r.Store.LoadState(ctx, task.ExecutionID)
+	if err != nil {
+		return ignoreNotFound(err)
+	}
+	r.clearing.addIfObsolete(task, current.Execution)
+	if slices.Contains(unrelatedReasons, d.Reason) {
+		return nil
+	}
+	switch e := current.Execution; {
+	case e.Status == execution.Failed:
+		return r.checkFailed(ctx, e.ExecutionID)
+	case e.Status != execution.Running:
+		return nil
+	case !readable:
+		_, err = r.checkClaim(ctx, current, "")
+		return err
+	case task.Run < e.Run:
+		return nil
+	case task.Run > e.Run:
+		return fmt.Errorf("load %s: %w: run %d, but the execution is at run %d", e.ExecutionID, errLaterRun, task.Run, e.Run)
+	}
+	if !deadletter.IsTaskOf(task, current.Execution.Request, current.Execution.Digits) {
+		return nil // another payload under the same ID, which a worker would reject (claim/C7)
+	}
+	_, err = r.checkClaim(ctx, current, deadletter.ReasonOf(d))
+	return err
+}
+
+// checkOld checks an execution that has been running for ReconcileAge (E5).
+func (r *reconciler) checkOld(ctx context.Context, id string) error {
+	current, err := r.Store.LoadState(ctx, id)
+	switch {
+	case err != nil:
+		return ignoreNotFound(err)
+	case current.Execution.Status != execution.Running:
+		return nil
+	case !current.Execution.RunAt.IsZero() && current.At.Before(current.Execution.RunAt.Add(r.ReconcileAge)):
+		_, err := r.finishParentCancel(ctx, current.Execution)
+		return err // its age counts from runAt
+	case len(current.Execution.Tasks) > 0:
+		return r.checkParent(ctx, current)
+	}
+	found, err := r.checkClaim(ctx, current, "")
+	if err != nil || found == claim.FoundCompleted || found == claim.FoundFailed {
+		return err
+	}
+	if cancelled, err := r.finishParentCancel(ctx, current.Execution); err != nil || cancelled {
+		return err
+	}
+	if found != claim.FoundAbandoned {
+		return nil
+	}
+	return r.redispatch(ctx, current)
+}
+
+// finishParentCancel cancels a running child if its parent's cancel was interrupted (E8).
+func (r *reconciler) finishParentCancel(ctx context.Context, child execution.Execution) (cancelled bool, err error) {
+	parent, err := r.parentOf(ctx, child)
+	if parent.Status != execution.Cancelled {
+		return false, err
+	}
+	return true, r.cancelChild(ctx, parent, child.ExecutionID, parent.CancelledBy())
+}
+
+// checkFailed completes a failed execution if its claim is completed, and finishes an
+// interrupted resolve.
+func (r *reconciler) checkFailed(ctx context.Context, id string) error {
+	c, err := r.Claims.Read(ctx, id)
+	if c != nil && c.AwaitsRun() != nil {
+		return r.finishResolve(ctx, c)
+	}
+	if err != nil || c != nil && c.Status != claim.StatusCompleted {
+		return err
+	}
+	if c != nil {
+		r.Counters.reconcile(ctx, "failed", claim.FoundCompleted)
+		return r.finish(ctx, completedBy(*c), execution.Stored{})
+	}
+	// A parent has no claim, but its children may have recovered.
+	parent, err := r.Store.LoadState(ctx, id)
+	if err != nil || len(parent.Execution.Tasks) == 0 || parent.Execution.Status != execution.Failed {
+		return ignoreNotFound(err)
+	}
+	return r.checkParent(ctx, parent)
+}
+
+// checkParent starts the children that never started, joins the results that were never
+// joined, and finishes the parent if all its children have finished.
+func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) error {
+	id := parent.Execution.ExecutionID
+	withPayloads := readOnce(func() (execution.Stored, error) { return r.Store.Load(ctx, id) })
+	errs := []error{r.conclude(ctx, parent)}
+	for _, recorded := range parent.Execution.Tasks {
+		if recorded.Status == execution.Completed || ctx.Err() != nil {
+			continue
+		}
+		stored, err := r.Store.LoadState(ctx, recorded.ExecutionID)
+		switch child := stored.Execution; {
+		case errors.Is(err, message.ErrNotFound) && !recorded.Unreported():
+			continue // it has expired, and must not start again
+		case errors.Is(err, message.ErrNotFound):
+			if stored, err = withPayloads(); err == nil {
+				err = r.startChild(ctx, stored.Execution, execution.ChildEntry(id, recorded.ExecutionID))
+			}
+		case err == nil && (child.Status != recorded.Status || child.Run != recorded.Run):
+			err = r.joinChild(ctx, child)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// checkClaim examines the claim of a running execution. It finishes the execution if the
+// claim is finished, or if the examination fails the claim. deadLetter is the reason of
+// the dead letter that prompted the check, or "".
+func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, deadLetter string) (claim.Finding, error) {
+	e := current.Execution
+	if current.At.IsZero() {
+		return 0, fmt.Errorf("load %s: %w: the Cosmos DB response has no Date header, which is needed to check notAfter: configure proxies to forward it", e.ExecutionID, message.ErrRefused)
+	}
+	ctx = withTraceparent(ctx, e.TraceParent) // the outcome belongs to the execution's trace
+	facts := claimFacts(e)
+	facts.DeadLetter, facts.Now = deadLetter, current.At
+	found, c, err := r.Claims.Examine(ctx, facts)
+	if err != nil {
+		return 0, err
+	}
+	hint := "age"
+	if deadLetter != "" {
+		hint = "dead letter"
+	}
+	r.Counters.reconcile(ctx, hint, found)
+	switch found {
+	case claim.FoundCompleted:
+		return found, r.finish(ctx, completedBy(c), current)
+	case claim.FoundFailed:
+		return found, r.finish(ctx, failedBy(c), current)
+	}
+	return found, nil
+}
+
+// finish applies a claim's result as if its event had arrived.
+func (r *reconciler) finish(ctx context.Context, event message.Event, current execution.Stored) error {
+	decision, err := r.transition(ctx, event, current)
+	if err != nil {
+		return err
+	}
+	level := slog.LevelInfo
+	if decision == execution.Contradiction {
+		level = slog.LevelError // claim/C2 is violated
+	}
+	r.Log.LogAttrs(ctx, level, "reconciled", slog.String("task", event.ExecutionID()), slog.String("event", event.Type()), slog.String("decision", decision.String()))
+	return r.joinStored(ctx, event.ExecutionID())
+}
+
+func completedBy(c claim.Claim) message.Event {
+	return message.Event{Completed: &message.Completed{
+		ExecutionID: c.ID, Run: c.Run, Fence: c.Fence, ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest,
+	}}
+}
+
+func failedBy(c claim.Claim) message.Event {
+	return message.Event{Failed: &message.Failed{
+		ExecutionID: c.ID, Run: c.Run, Fence: c.Fence,
+		Reason: c.Failure.Reason, Description: c.Failure.Description, Outcome: c.Failure.Outcome,
+	}}
+}
+
+// redispatch resends a task that no worker is running, if a resend is due. It writes the
+// count first, so that only one of several replicas sends. A crash between the two delays
+// the task until the next resend.
+func (r *reconciler) redispatch(ctx context.Context, current execution.Stored) error {
+	e := current.Execution
+	// A deferred task waits in the queue without a claim, and a resend would double it. The
+	// deadline limits how long a type that always defers can hide a task that was lost.
+	states, err := r.typeStates()
+	if err != nil || states.Defers(e.Type) && current.At.Before(states.Pause(e.Type).Deadline(e.Deadline, current.At)) {
+		return err
+	}
+	var before *execution.Redispatch
+	counted, err := r.Store.Redispatched(ctx, e.ExecutionID)
+	switch {
+	case err == nil:
+		before = &counted.Redispatch
+	case !errors.Is(err, message.ErrNotFound):
+		return err
+	}
+	next, due := execution.Again(e, before, counted.Age, r.ReconcileAge)
+	if !due {
+		return nil
+	}
+	withPayload, err := r.Store.Load(ctx, e.ExecutionID)
+	if err != nil {
+		return err
+	}
+	e.Payload = withPayload.Execution.Payload
+	err = r.Store.Redispatch(ctx, next, counted.ETag)
+	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict) {
+		return nil // another replica won, and sends
+	}
+	if err != nil {
+		return err
+	}
+	task := e.Task(e.Run, current.ETag)
+	task.Resent = true
+	m, err := task.Message(message.CopyMessageID(e.ExecutionID, rand.Text()), time.Now())
+	if err != nil {
+		return err
+	}
+	bounded, cancel := context.WithTimeout(withTraceparent(ctx, e.TraceParent), r.SendTimeout)
+	defer cancel()
+	if err := r.sendTask(bounded, e, m); err != nil {
+		return fmt.Errorf("send task %s: %w", m.ID, err)
+	}
+	count(ctx, r.Counters.redispatched)
+	r.Log.LogAttrs(bounded, slog.LevelInfo, "task resent", slog.String("task", e.ExecutionID), slog.Int("run", e.Run), slog.Int("times", next.Count))
+	return nil
+}
+
+func ignoreNotFound(err error) error {
+	if errors.Is(err, message.ErrNotFound) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,104 @@
+package orchestrator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// Dead-letter reasons of events.
+const (
+	ResultChanged    = "ResultChanged"    // E2: impossible while claim/C2 holds
+	UnknownExecution = "UnknownExecution" // the event's execution does not exist
+)
+
+// Handle applies one completion or failure event to its execution.
+func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
+	event, err := message.ParseEvent(d.Body)
+	if err != nil {
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
+		return delivery.Reject(message.InvalidMessage, err.Error())
+	}
+	// The event returns the ETag that its task was sent with, which usually saves a read.
+	expected := execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.ExecutionETag())}
+	decision, err := o.transition(ctx, event, expected)
+	if err == nil {
+		err = o.joinEvent(ctx, event, decision)
+	}
+	o.wake(event.ExecutionID())
+	o.Counters.event(ctx, event, decision, err)
+	o.logEvent(ctx, d, event, decision, err)
+	switch {
+	case errors.Is(err, message.ErrNotFound):
+		return delivery.Reject(UnknownExecution, "no execution has this id; it has expired, was lost in a restore, or belongs to another deployment")
+	case err != nil:
+		return delivery.Hold(d.Count)
+	case decision == execution.Contradiction:
+		return delivery.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")
+	}
+	return delivery.Done()
+}
+
+// transition decides an event from current and writes under its ETag. If there is no
+// ETag, or the write does not succeed, it reads the execution and decides again.
+func (o *Orchestrator) transition(ctx context.Context, event message.Event, current execution.Stored) (execution.Decision, error) {
+	id, now := event.ExecutionID(), time.Now().UTC()
+	var err error
+	for range maxConflicts {
+		if current.ETag == "" {
+			if current, err = o.reload(ctx, id, err); err != nil {
+				return 0, fmt.Errorf("load %s: %w", id, err)
+			}
+		}
+		change, decision := execution.Next(current.Execution, event, now)
+		if decision.Writes() {
+			_, err = o.Store.Change(ctx, id, change, current.ETag)
+		} else {
+			linkToOrigin(ctx, current.Execution)
+		}
+		if err == nil {
+			o.seen.record(event, decision, current.Execution.Status, now)
+			return decision, nil
+		}
+		if !needsRead(err) {
+			return 0, fmt.Errorf("update execution %s: %w", id, err)
+		}
+		o.Counters.conflict(ctx, err)
+		current = execution.Stored{}
+	}
+	return 0, fmt.Errorf("update execution %s: gave up after %d write conflicts: %w", id, maxConflicts, message.ErrTransient)
+}
+
+// reload reads an execution for a transition. writeErr is the error of the previous
+// write, or nil if there was none. A read may reach a lagging replica, so it returns
+// message.ErrNotFound only if the primary replica has confirmed that.
+func (o *Orchestrator) reload(ctx context.Context, id string, writeErr error) (execution.Stored, error) {
+	stored, err := o.Store.LoadState(ctx, id)
+	switch {
+	case !errors.Is(err, message.ErrNotFound), errors.Is(writeErr, message.ErrNotFound):
+		return stored, err
+	case writeErr == nil:
+		return o.Store.LoadLatest(ctx, id)
+	}
+	return stored, errNotReplicated
+}
+
+func (o *Orchestrator) logEvent(ctx context.Context, d delivery.Delivery, event message.Event, decision execution.Decision, err error) {
+	level, attrs := slog.LevelInfo, []slog.Attr{
+		slog.String("task", event.ExecutionID()), slog.String("event", event.Type()), slog.Int("delivery", d.Count),
+		slog.String("decision", decision.String()), slog.Duration("took", time.Since(d.Received)),
+	}
+	switch {
+	case err != nil:
+		level, attrs = slog.LevelWarn, append(attrs, slog.Any("err", err))
+	case decision == execution.Contradiction:
+		level = slog.LevelError // claim/C2 is violated
+	}
+	o.Log.LogAttrs(ctx, level, "handled", attrs...)
+}

@@ -1,0 +1,70 @@
+package orchestrator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// fanOut starts the children of a new parent. A child that does not start keeps its
+// outbox entry, so the relay starts it (E6).
+func (o *Orchestrator) fanOut(ctx context.Context, parent execution.Execution, entries []execution.Entry) {
+	ctx, cancel := o.followUp(ctx)
+	defer cancel()
+	_ = inParallel(len(entries), dispatchConcurrency, func(i int) error {
+		if err := o.startChild(ctx, parent, entries[i]); err != nil {
+			o.warn(ctx, "child execution dispatch failed; the outbox relay will retry", entries[i].Child, err)
+		}
+		return nil
+	})
+}
+
+// startChild creates a child's execution and dispatches it. The outbox entry is the
+// parent's, so a child costs no more than any other execution. The create decides a race
+// with a cancel, which creates the child as CANCELLED.
+func (o *Orchestrator) startChild(ctx context.Context, parent execution.Execution, entry execution.Entry) error {
+	if parent.Status == execution.Cancelled {
+		if err := o.cancelChild(ctx, parent, entry.Child, parent.CancelledBy()); err != nil {
+			return fmt.Errorf("cancel %s: %w", entry.Child, err)
+		}
+	}
+	if parent.Status != execution.Running {
+		return o.Store.Sent(ctx, entry)
+	}
+	child, err := parent.Begin(entry.Child, time.Now().UTC())
+	if err != nil {
+		return err
+	}
+	etag, err := o.Store.Create(ctx, child)
+	if errors.Is(err, message.ErrExists) {
+		return o.startExistingChild(ctx, parent.ExecutionID, entry)
+	}
+	if err != nil {
+		return fmt.Errorf("start child execution %s: %w", entry.Child, err)
+	}
+	return o.dispatch(ctx, child, entry, etag)
+}
+
+// startExistingChild handles a child whose ID exists. If the ID belongs to another
+// execution, the child has failed. If the child is running, its task may never have been
+// sent, because the outbox entry still exists (E6). Otherwise it needs no task.
+func (o *Orchestrator) startExistingChild(ctx context.Context, parentID string, entry execution.Entry) error {
+	stored, err := o.Store.Load(ctx, entry.Child)
+	if err != nil {
+		return fmt.Errorf("load %s: %w", entry.Child, err)
+	}
+	switch child := stored.Execution; {
+	case child.Orchestration != parentID:
+		failed := execution.Child{ExecutionID: entry.Child, Status: execution.Failed, Run: 1, Reason: message.IdempotencyKeyReused}
+		if err := o.join(ctx, parentID, failed); err != nil {
+			return err
+		}
+	case child.Status == execution.Running && child.Run == entry.Run:
+		return o.dispatch(ctx, child, entry, stored.ETag)
+	}
+	return o.Store.Sent(ctx, entry)
+}
