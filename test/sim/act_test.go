@@ -24,28 +24,28 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// do does one step of the plan.
+// do performs one step of the plan.
 func (pl *player) do(s step) {
 	switch s.Kind {
 	case submits, resubmits:
 		pl.background.Go(func() { pl.request(s) })
 	case stocks:
-		pl.background.Go(func() { pl.tellStock(pl.h.plan.Stock[s.N]) })
-	case copies, resends, tellsAgain, forges, garbage:
+		pl.background.Go(func() { pl.publishStock(pl.h.plan.Stock[s.N]) })
+	case copies, resends, republishes, forges, garbage:
 		pl.background.Go(func() { pl.repeat(s) })
 	case cancels:
 		pl.background.Go(func() { pl.cancel(s.Target) })
 	case schedules, pausesType, resumesType, discards:
 		pl.background.Go(func() { pl.operate(s) })
-	case attends:
-		pl.background.Go(func() { pl.attend(s.N) })
+	case triages:
+		pl.background.Go(func() { pl.triage(s.N) })
 	default:
-		pl.goWrong(s)
+		pl.inject(s)
 	}
 }
 
-// goWrong has something go wrong.
-func (pl *player) goWrong(s step) {
+// inject causes the fault of a step.
+func (pl *player) inject(s step) {
 	pl.mu.Lock()
 	r := pl.slots[s.Target]
 	pl.mu.Unlock()
@@ -66,10 +66,10 @@ func (pl *player) goWrong(s step) {
 		}
 	case jumpsAtCall:
 		pl.jumpAtCall(r, s)
-	case cancelsTaken, givesUpHeld:
-		pl.meet(s)
+	case cancelsAcquired, deadLettersLeased:
+		pl.race(s)
 	case jumpsAhead, jumpsBack:
-		synctest.Wait() // so that everybody sees it between two events
+		synctest.Wait() // so that every process sees the jump between two events
 		pl.hub.Jump(s.Jump)
 		pl.note("jump", "", s.Jump.String(), 0)
 		pl.count(s.Kind)
@@ -88,16 +88,16 @@ func (pl *player) goWrong(s step) {
 		pl.alter(s)
 	case purges:
 		pl.steal(s, tasks, delivery.Done())
-	case givesUp:
+	case deadLettersTask:
 		pl.steal(s, tasks, delivery.Reject("Broken", "by somebody else"))
-	case buries:
+	case deadLettersEvent:
 		pl.steal(s, events, delivery.Reject("Broken", "by somebody else"))
 	default:
 		pl.armFor(s, s.Target)
 	}
 }
 
-// armFor arms a step's rule for its time.
+// armFor arms a step's rule for the step's duration.
 func (pl *player) armFor(s step, slot string) (name string) {
 	rule := *s.Rule
 	pl.mu.Lock()
@@ -112,14 +112,14 @@ func (pl *player) armFor(s step, slot string) (name string) {
 		pl.reportProblem(fmt.Sprintf("%s: %v", s.Kind, err))
 		return rule.Name
 	}
-	if !slices.Contains([]string{killsAt, killsLate, cancelsTaken, givesUpHeld}, s.Kind) { // those last until somebody comes there
+	if !slices.Contains([]string{killsAt, killsLate, cancelsAcquired, deadLettersLeased}, s.Kind) { // these stay armed until they fire
 		pl.in(s.For, func() { _ = pl.hub.Disarm(rule.Name) })
 	}
 	return rule.Name
 }
 
-// endProcess kills a process, or tells it to end, and has another come after a while.
-// What is killed is cut off first: nothing of its clean-up reaches anybody.
+// endProcess kills or stops a process, and starts its successor after down. A killed process is
+// isolated first, so that its clean-up reaches no service.
 func (pl *player) endProcess(r *running, generation int, how string, down time.Duration) {
 	pl.mu.Lock()
 	if r.down || r.generation != generation {
@@ -155,15 +155,15 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	})
 }
 
-// killAt kills a process when it comes to a place. What it asked for there is lost,
-// or lands when its successor is at work already.
+// killAt kills a process at a crash point. Its request there is lost, or is applied after its
+// successor has started.
 func (pl *player) killAt(r *running, s step) {
 	pl.mu.Lock()
 	generation := r.generation
 	pl.mu.Unlock()
 	name := pl.armFor(s, s.Target)
 	pl.mu.Lock()
-	delete(pl.rules, name) // what counts is the death
+	delete(pl.rules, name) // the kill is counted, not the rule
 	pl.mu.Unlock()
 	pl.background.Go(func() {
 		if _, err := pl.hub.WaitReached(pl.ctx, name); err != nil {
@@ -174,11 +174,11 @@ func (pl *player) killAt(r *running, s step) {
 	})
 }
 
-// jumpAtCall has a process's clock jump while a call of it is not answered yet.
+// jumpAtCall makes a process's clock jump while it waits for a downstream response.
 func (pl *player) jumpAtCall(r *running, s step) {
 	name := pl.armFor(s, s.Target)
 	pl.mu.Lock()
-	delete(pl.rules, name) // what counts is the jump
+	delete(pl.rules, name) // the jump is counted, not the rule
 	id, clock := r.id, pl.clocks[r.id]
 	pl.mu.Unlock()
 	pl.background.Go(func() {
@@ -215,7 +215,7 @@ func (pl *player) pause(r *running, d time.Duration) {
 	})
 }
 
-// steal has somebody else receive for a while.
+// steal lets a foreign receiver settle messages for the step's duration.
 func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement) {
 	last := pl.hub.Last()
 	stop := pl.consume(from, as)
@@ -230,8 +230,8 @@ func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement
 	})
 }
 
-// alter changes an entity, which detaches everybody from it; or disables it for a
-// while, so that nobody may attach.
+// alter updates an entity, which detaches its links, or disables it for the step's duration, so
+// that no link can attach.
 func (pl *player) alter(s step) {
 	set := func(status admin.EntityStatus) {
 		transport := inprocess.Transport(pl.ServiceBus.Admin())
@@ -262,24 +262,24 @@ func (pl *player) alter(s step) {
 // setStatus changes a queue or topic by the management API.
 func setStatus(client *admin.Client, entity string, status admin.EntityStatus) error {
 	if entity == message.Tasks {
-		stands, err := client.GetQueue(context.Background(), entity, nil)
+		current, err := client.GetQueue(context.Background(), entity, nil)
 		if err != nil {
 			return err
 		}
-		stands.Status = &status
-		_, err = client.UpdateQueue(context.Background(), entity, stands.QueueProperties, nil)
+		current.Status = &status
+		_, err = client.UpdateQueue(context.Background(), entity, current.QueueProperties, nil)
 		return err
 	}
-	stands, err := client.GetTopic(context.Background(), entity, nil)
+	current, err := client.GetTopic(context.Background(), entity, nil)
 	if err != nil {
 		return err
 	}
-	stands.Status = &status
-	_, err = client.UpdateTopic(context.Background(), entity, stands.TopicProperties, nil)
+	current.Status = &status
+	_, err = client.UpdateTopic(context.Background(), entity, current.TopicProperties, nil)
 	return err
 }
 
-// orchestratorAPI is that of an orchestrator that runs, if any does.
+// orchestratorAPI returns the API of a running orchestrator, or nil.
 func (pl *player) orchestratorAPI() http.Handler {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -291,13 +291,13 @@ func (pl *player) orchestratorAPI() http.Handler {
 	return nil
 }
 
-// ask makes one request of an orchestrator; 0 is no answer.
-func (pl *player) ask(method, path, body, etag string) int {
+// callAPI sends one request to an orchestrator and returns the status, or 0 if none is running.
+func (pl *player) callAPI(method, path, body, etag string) int {
 	status, _ := pl.exchange(method, path, body, etag)
 	return status
 }
 
-// exchange is ask with the response's body.
+// exchange is callAPI with the response's body.
 func (pl *player) exchange(method, path, body, etag string) (status int, response []byte) {
 	api := pl.orchestratorAPI()
 	if api == nil {
@@ -315,10 +315,10 @@ func (pl *player) exchange(method, path, body, etag string) (status int, respons
 	return w.Code, w.Body.Bytes()
 }
 
-// request asks for an execution, and again while nobody has answered.
+// request submits an execution, and retries until it gets a status below 500.
 func (pl *player) request(s step) {
 	for range 20 {
-		code := pl.ask(http.MethodPost, "/v1/executions", s.Body, "")
+		code := pl.callAPI(http.MethodPost, "/v1/executions", s.Body, "")
 		pl.note(s.Kind, s.Target, "", code)
 		if code != 0 && code < 500 {
 			return
@@ -332,10 +332,10 @@ func (pl *player) cancel(id string) {
 	if !ok {
 		return
 	}
-	pl.note(cancels, id, "", pl.ask(http.MethodPost, "/v1/executions/"+id+"/cancel", `{"reason":"not needed"}`, v.doc.ETag))
+	pl.note(cancels, id, "", pl.callAPI(http.MethodPost, "/v1/executions/"+id+"/cancel", `{"reason":"not needed"}`, v.doc.ETag))
 }
 
-// deliver sends a message as somebody else would. It may be lost, like any.
+// deliver sends a message as another program would. The message may be lost.
 func (pl *player) deliver(entity string, m message.Message, err error) {
 	if err != nil {
 		pl.reportProblem(err.Error())
@@ -349,7 +349,7 @@ func (pl *player) deliver(entity string, m message.Message, err error) {
 	_ = sender.Send(context.Background(), m)
 }
 
-// repeat sends what was sent before, or what nobody should have sent.
+// repeat sends a duplicate, forged or invalid message.
 func (pl *player) repeat(s step) {
 	if s.Kind == garbage {
 		pl.deliver(message.Tasks, message.Message{ID: "junk", CorrelationID: "junk", Body: []byte(`{"specversion":"1.0"`)}, nil)
@@ -413,7 +413,7 @@ func (pl *player) repeat(s step) {
 	pl.count(s.Kind)
 }
 
-func (pl *player) tellStock(e stockPlan) {
+func (pl *player) publishStock(e stockPlan) {
 	var m message.Message
 	var err error
 	if e.Count {

@@ -32,7 +32,7 @@ var adviceChecks = []string{
 
 // expect counts a check, and records a violation unless it holds.
 func (a *adviceHistory) expect(check string, holds bool, format string, args ...any) {
-	a.checked.hold(check)
+	a.checked.exercise(check)
 	text := fmt.Sprintf(format, args...)
 	known := slices.ContainsFunc(a.checked.violations, func(v violation) bool { return v.Text == text })
 	if !holds && !known && (*onlyCheck == "" || *onlyCheck == check) {
@@ -111,7 +111,7 @@ func (a *adviceHistory) checkCause(r taskReport, requests []arrival) {
 // checkHistory runs the checks that need the whole history.
 func (a *adviceHistory) checkHistory() {
 	for _, problem := range a.h.problems {
-		a.checked.broken("SIM", "%s", problem)
+		a.checked.violate("SIM", "%s", problem)
 	}
 	for _, id := range a.executions() {
 		r := a.reports[id]
@@ -150,7 +150,7 @@ func (a *adviceHistory) checkCancelled(task string) {
 	if a.azureFails() {
 		until = until.Add(a.pace.lease)
 	}
-	a.checked.hold(checkCancel)
+	a.checked.exercise(checkCancel)
 	for _, request := range a.vendor.requests(task) {
 		early := !request.at.After(at)
 		if early != a.azureFails() && (early || allowed == "") {

@@ -58,7 +58,7 @@ func TestAdviceHistories(t *testing.T) {
 		}
 	})
 	for _, name := range adviceCoverage() {
-		n := total.Faults[name] + total.Promises[name]
+		n := total.Faults[name] + total.Invariants[name]
 		if t.Logf("%9d  %s", n, name); n == 0 && total.Histories >= 4*adviceCycle {
 			t.Errorf("never seen: %s", name)
 		}
@@ -99,7 +99,7 @@ type adviceHistory struct {
 func playAdvice(t *testing.T, p plan) *inspection {
 	h := newHistory(p)
 	a := &adviceHistory{
-		advicePlan: p.Advice, checked: &inspection{h: h, held: map[string]int{}},
+		advicePlan: p.Advice, checked: &inspection{h: h, exercised: map[string]int{}},
 		reports: map[string]taskReport{}, resolved: map[string]bool{}, submitted: map[string]bool{}, cancelled: map[string]time.Time{},
 	}
 	h.inBubble(t, a.playWith, func(c *brokeremulator.Config) {
@@ -130,7 +130,7 @@ func (a *adviceHistory) playWith(pl *player) {
 	a.playSteps(a.doStep)
 	a.background.Wait()
 	a.recoverFromTrouble()
-	for limit := time.Now().Add(patience); a.operator.round() && time.Now().Before(limit); {
+	for limit := time.Now().Add(drainTimeout); a.operator.round() && time.Now().Before(limit); {
 		time.Sleep(time.Minute)
 	}
 	time.Sleep(6 * time.Minute) // longer than any retry delay
@@ -202,7 +202,7 @@ func (a *adviceHistory) doStep(s step) {
 	case resumesType:
 		a.background.Go(func() { a.setPause(s.Target, "resume") })
 	default:
-		a.goWrong(s)
+		a.inject(s)
 	}
 }
 
@@ -233,7 +233,7 @@ func (a *adviceHistory) setPause(taskType, action string) {
 func (a *adviceHistory) cancel(id string) {
 	since, status := time.Now(), 0
 	a.insist("cancelling "+id, func() bool {
-		status = a.ask(http.MethodPost, "/v1/executions/"+id+"/cancel", `{"reason":"not needed"}`, "*")
+		status = a.callAPI(http.MethodPost, "/v1/executions/"+id+"/cancel", `{"reason":"not needed"}`, "*")
 		a.note(cancels, id, "", status)
 		return status != 0 && status < http.StatusInternalServerError
 	})

@@ -66,7 +66,7 @@ func (p *advicePlan) azureFails() bool { return p.Theme == everythingFails }
 
 var azureFaults = theme{
 	kinds:  slices.DeleteFunc(slices.Clone(faultKinds), func(k kind) bool { return k.rule.Match.Service == "downstream" }),
-	others: []string{kills, killsAt, killsAt, killsLate, pauses, terminates, givesUp},
+	others: []string{kills, killsAt, killsAt, killsLate, pauses, terminates, deadLettersTask},
 }
 
 func advicePlanOf(seed uint64) plan {

@@ -10,149 +10,148 @@ import (
 	"oneeffect/internal/message"
 )
 
-// kind is one way in which the world outside fails: a rule of the emulators, whose
-// place and time a seed chooses.
+// kind is a type of fault rule. A seed chooses where and when it applies.
 type kind struct {
-	name  string
-	ops   []string // one of them; empty: that of the rule
-	rule  control.Rule
-	least time.Duration // how long an answer is delayed, or a request is late …
-	most  time.Duration // … at most
+	name     string
+	ops      []string // a seed chooses one; empty: the rule's own
+	rule     control.Rule
+	minDelay time.Duration // minimum delay of the request or response
+	maxDelay time.Duration // maximum delay
 }
 
 var (
 	writes = []string{"create", "replace", "replace", "patch", "batch", "delete"}
-	asks   = []string{"read", "read", "query"}
-	// claiming are the operations of claims alone.
-	claiming = []string{"create", "replace", "replace"}
-	tells    = []string{"complete", "complete", "abandon", "dead-letter"}
+	reads  = []string{"read", "read", "query"}
+	// claiming has the write operations on claims.
+	claiming    = []string{"create", "replace", "replace"}
+	settlements = []string{"complete", "complete", "abandon", "dead-letter"}
 )
 
-func store(name string, ops []string, r control.Rule) kind {
+func cosmosFault(name string, ops []string, r control.Rule) kind {
 	r.Match.Service = "cosmos"
 	return kind{name: "store: " + name, ops: ops, rule: r}
 }
 
-func broker(name, operation string, r control.Rule) kind {
+func brokerFault(name, operation string, r control.Rule) kind {
 	r.Match.Service, r.Match.Operation = "servicebus", operation
 	return kind{name: "broker: " + name, rule: r}
 }
 
-func settling(name string, r control.Rule) kind {
+func settlementFault(name string, r control.Rule) kind {
 	r.Match.Service = "servicebus"
-	return kind{name: "broker: " + name, ops: tells, rule: r}
+	return kind{name: "broker: " + name, ops: settlements, rule: r}
 }
 
-func outside(name string, r control.Rule) kind {
+func downstreamFault(name string, r control.Rule) kind {
 	r.Match.Service, r.Match.Operation = "downstream", "call"
 	return kind{name: "downstream: " + name, rule: r}
 }
 
 func (k kind) lasting(least, most time.Duration) kind {
-	k.least, k.most = least, most
+	k.minDelay, k.maxDelay = least, most
 	return k
 }
 
 const second = time.Second
 
-// faultKinds are all rules that a seed may choose from.
+// faultKinds has every rule that a seed may choose.
 var faultKinds = []kind{
-	store("a write is lost", writes, control.Rule{Do: "drop"}),
-	store("a write's answer is lost", writes, control.Rule{Do: "drop", When: "after"}),
-	store("a write is not answered", writes, control.Rule{Do: "silence"}),
-	store("a write is applied and not answered", writes, control.Rule{Do: "silence", When: "after"}),
-	store("a write is slow", writes, control.Rule{Do: "delay"}).lasting(second/2, 9*second),
-	store("a write's answer is slow", writes, control.Rule{Do: "delay", When: "after"}).lasting(second/2, 9*second),
-	store("a write lands late", writes, control.Rule{Do: "delay", Late: true}).lasting(11*second, 80*second),
-	store("a write is held and lands at last", writes, control.Rule{Do: "hold", Late: true}),
-	store("503", writes, control.Rule{Do: "answer", Status: 503}),
-	store("503 after it was applied", writes, control.Rule{Do: "answer", Status: 503, When: "after"}),
-	store("408", writes, control.Rule{Do: "answer", Status: 408}),
-	store("408 after it was applied", writes, control.Rule{Do: "answer", Status: 408, When: "after"}),
-	store("a claim's write is refused", claiming, control.Rule{Match: control.Match{Entity: "claims"}, Do: "answer", Status: 403}),
-	store("429", writes, control.Rule{Do: "answer", Status: 429, RetryAfter: control.Duration(second)}),
-	store("449", []string{"replace", "patch"}, control.Rule{Do: "answer", Status: 449}),
-	store("410", writes, control.Rule{Do: "answer", Status: 410, Condition: "Gone/1002"}),
-	store("a write meets itself: 412", []string{"replace", "patch"}, control.Rule{Do: "answer", Status: 412, When: "after"}),
-	store("a write meets itself: 409", []string{"create"}, control.Rule{Do: "answer", Status: 409, When: "after"}),
-	store("a read is lost", asks, control.Rule{Do: "drop"}),
-	store("a read is not answered", asks, control.Rule{Do: "silence"}),
-	store("a read is slow", asks, control.Rule{Do: "delay"}).lasting(second/2, 9*second),
-	store("a read is answered 503", asks, control.Rule{Do: "answer", Status: 503}),
-	store("a read is throttled", asks, control.Rule{Do: "answer", Status: 429, RetryAfter: control.Duration(second)}),
-	store("a replica is behind the session", []string{"read"}, control.Rule{Do: "answer", Status: 404, Condition: "NotFound/1002"}),
+	cosmosFault("a write is lost", writes, control.Rule{Do: "drop"}),
+	cosmosFault("a write's answer is lost", writes, control.Rule{Do: "drop", When: "after"}),
+	cosmosFault("a write is not answered", writes, control.Rule{Do: "silence"}),
+	cosmosFault("a write is applied and not answered", writes, control.Rule{Do: "silence", When: "after"}),
+	cosmosFault("a write is slow", writes, control.Rule{Do: "delay"}).lasting(second/2, 9*second),
+	cosmosFault("a write's answer is slow", writes, control.Rule{Do: "delay", When: "after"}).lasting(second/2, 9*second),
+	cosmosFault("a write lands late", writes, control.Rule{Do: "delay", Late: true}).lasting(11*second, 80*second),
+	cosmosFault("a write is held and lands at last", writes, control.Rule{Do: "hold", Late: true}),
+	cosmosFault("503", writes, control.Rule{Do: "answer", Status: 503}),
+	cosmosFault("503 after it was applied", writes, control.Rule{Do: "answer", Status: 503, When: "after"}),
+	cosmosFault("408", writes, control.Rule{Do: "answer", Status: 408}),
+	cosmosFault("408 after it was applied", writes, control.Rule{Do: "answer", Status: 408, When: "after"}),
+	cosmosFault("a claim's write is refused", claiming, control.Rule{Match: control.Match{Entity: "claims"}, Do: "answer", Status: 403}),
+	cosmosFault("429", writes, control.Rule{Do: "answer", Status: 429, RetryAfter: control.Duration(second)}),
+	cosmosFault("449", []string{"replace", "patch"}, control.Rule{Do: "answer", Status: 449}),
+	cosmosFault("410", writes, control.Rule{Do: "answer", Status: 410, Condition: "Gone/1002"}),
+	cosmosFault("a write meets itself: 412", []string{"replace", "patch"}, control.Rule{Do: "answer", Status: 412, When: "after"}),
+	cosmosFault("a write meets itself: 409", []string{"create"}, control.Rule{Do: "answer", Status: 409, When: "after"}),
+	cosmosFault("a read is lost", reads, control.Rule{Do: "drop"}),
+	cosmosFault("a read is not answered", reads, control.Rule{Do: "silence"}),
+	cosmosFault("a read is slow", reads, control.Rule{Do: "delay"}).lasting(second/2, 9*second),
+	cosmosFault("a read is answered 503", reads, control.Rule{Do: "answer", Status: 503}),
+	cosmosFault("a read is throttled", reads, control.Rule{Do: "answer", Status: 429, RetryAfter: control.Duration(second)}),
+	cosmosFault("a replica is behind the session", []string{"read"}, control.Rule{Do: "answer", Status: 404, Condition: "NotFound/1002"}),
 
-	broker("a message is lost with its connection", "send", control.Rule{Do: "drop"}),
-	broker("a message is taken and its connection lost", "send", control.Rule{Do: "drop", When: "after"}),
-	broker("a message is not answered", "send", control.Rule{Do: "silence"}),
-	broker("a message is taken and not answered", "send", control.Rule{Do: "silence", When: "after"}),
-	broker("a message is slow", "send", control.Rule{Do: "delay"}).lasting(second, 15*second),
-	broker("a message is held", "send", control.Rule{Do: "hold"}),
-	broker("too busy", "send", control.Rule{Do: "answer", Condition: "com.microsoft:server-busy"}),
-	broker("full", "send", control.Rule{Do: "answer", Condition: "amqp:resource-limit-exceeded"}),
-	broker("a sender is detached", "send", control.Rule{Do: "detach", Condition: "amqp:link:detach-forced"}),
-	broker("a connection is closed", "send", control.Rule{Do: "close", Condition: "amqp:connection:forced"}),
-	settling("a settlement is lost with its connection", control.Rule{Do: "reset"}),
-	settling("a settlement is made and its connection lost", control.Rule{Do: "drop", When: "after"}),
-	settling("a settlement is not answered", control.Rule{Do: "silence"}),
-	settling("a settlement is made and not answered", control.Rule{Do: "silence", When: "after"}),
-	settling("a settlement is slow", control.Rule{Do: "delay"}).lasting(second, 12*second),
-	settling("a settlement finds its lock lost", control.Rule{Do: "lose-lock"}),
-	settling("a settlement is told that its lock is lost", control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost"}),
-	settling("a receiver is detached", control.Rule{Do: "detach", Condition: "amqp:link:detach-forced"}),
-	broker("a renewal finds its lock lost", "renew-lock", control.Rule{Do: "lose-lock"}),
-	broker("a renewal is refused for a while", "renew-lock", control.Rule{Do: "answer", Status: 503}),
-	broker("a renewal is not answered", "renew-lock", control.Rule{Do: "silence"}),
-	broker("a delivery is slow", "deliver", control.Rule{Do: "delay"}).lasting(second, 70*second),
-	broker("a delivery is lost with its connection", "deliver", control.Rule{Do: "drop"}),
-	broker("a delivery is swallowed", "deliver", control.Rule{Do: "silence"}),
-	broker("nobody may attach", "attach", control.Rule{Do: "answer", Condition: "com.microsoft:entity-disabled"}),
-	broker("a token is refused", "put-token", control.Rule{Do: "answer", Status: 401, Description: "InvalidSignature: the token has an invalid signature"}),
+	brokerFault("a message is lost with its connection", "send", control.Rule{Do: "drop"}),
+	brokerFault("a message is taken and its connection lost", "send", control.Rule{Do: "drop", When: "after"}),
+	brokerFault("a message is not answered", "send", control.Rule{Do: "silence"}),
+	brokerFault("a message is taken and not answered", "send", control.Rule{Do: "silence", When: "after"}),
+	brokerFault("a message is slow", "send", control.Rule{Do: "delay"}).lasting(second, 15*second),
+	brokerFault("a message is held", "send", control.Rule{Do: "hold"}),
+	brokerFault("too busy", "send", control.Rule{Do: "answer", Condition: "com.microsoft:server-busy"}),
+	brokerFault("full", "send", control.Rule{Do: "answer", Condition: "amqp:resource-limit-exceeded"}),
+	brokerFault("a sender is detached", "send", control.Rule{Do: "detach", Condition: "amqp:link:detach-forced"}),
+	brokerFault("a connection is closed", "send", control.Rule{Do: "close", Condition: "amqp:connection:forced"}),
+	settlementFault("a settlement is lost with its connection", control.Rule{Do: "reset"}),
+	settlementFault("a settlement is made and its connection lost", control.Rule{Do: "drop", When: "after"}),
+	settlementFault("a settlement is not answered", control.Rule{Do: "silence"}),
+	settlementFault("a settlement is made and not answered", control.Rule{Do: "silence", When: "after"}),
+	settlementFault("a settlement is slow", control.Rule{Do: "delay"}).lasting(second, 12*second),
+	settlementFault("a settlement finds its lock lost", control.Rule{Do: "lose-lock"}),
+	settlementFault("a settlement is told that its lock is lost", control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost"}),
+	settlementFault("a receiver is detached", control.Rule{Do: "detach", Condition: "amqp:link:detach-forced"}),
+	brokerFault("a renewal finds its lock lost", "renew-lock", control.Rule{Do: "lose-lock"}),
+	brokerFault("a renewal is refused for a while", "renew-lock", control.Rule{Do: "answer", Status: 503}),
+	brokerFault("a renewal is not answered", "renew-lock", control.Rule{Do: "silence"}),
+	brokerFault("a delivery is slow", "deliver", control.Rule{Do: "delay"}).lasting(second, 70*second),
+	brokerFault("a delivery is lost with its connection", "deliver", control.Rule{Do: "drop"}),
+	brokerFault("a delivery is swallowed", "deliver", control.Rule{Do: "silence"}),
+	brokerFault("nobody may attach", "attach", control.Rule{Do: "answer", Condition: "com.microsoft:entity-disabled"}),
+	brokerFault("a token is refused", "put-token", control.Rule{Do: "answer", Status: 401, Description: "InvalidSignature: the token has an invalid signature"}),
 
-	outside("a call is lost", control.Rule{Do: "drop"}),
-	outside("a call's answer is lost", control.Rule{Do: "drop", When: "after"}),
-	outside("a call is not answered", control.Rule{Do: "silence"}),
-	outside("a call is made and not answered", control.Rule{Do: "silence", When: "after"}),
-	outside("a call is slow", control.Rule{Do: "delay"}).lasting(second, 9*second),
-	outside("a call's answer is slow", control.Rule{Do: "delay", When: "after"}).lasting(second, 9*second),
-	outside("a call lands late", control.Rule{Do: "delay", Late: true}).lasting(11*second, 45*second),
-	outside("a call is held", control.Rule{Do: "hold"}),
-	outside("503", control.Rule{Do: "answer", Status: 503, RetryAfter: control.Duration(20 * second)}),
-	outside("503 for minutes", control.Rule{Do: "answer", Status: 503, RetryAfter: control.Duration(5 * time.Minute)}),
-	outside("503 after it was applied", control.Rule{Do: "answer", Status: 503, When: "after"}),
-	outside("500", control.Rule{Do: "answer", Status: 500}),
-	outside("500 after it was applied", control.Rule{Do: "answer", Status: 500, When: "after"}),
-	outside("429", control.Rule{Do: "answer", Status: 429, RetryAfter: control.Duration(5 * second)}),
-	outside("409", control.Rule{Do: "answer", Status: 409}),
-	outside("400", control.Rule{Do: "answer", Status: 400}),
+	downstreamFault("a call is lost", control.Rule{Do: "drop"}),
+	downstreamFault("a call's answer is lost", control.Rule{Do: "drop", When: "after"}),
+	downstreamFault("a call is not answered", control.Rule{Do: "silence"}),
+	downstreamFault("a call is made and not answered", control.Rule{Do: "silence", When: "after"}),
+	downstreamFault("a call is slow", control.Rule{Do: "delay"}).lasting(second, 9*second),
+	downstreamFault("a call's answer is slow", control.Rule{Do: "delay", When: "after"}).lasting(second, 9*second),
+	downstreamFault("a call lands late", control.Rule{Do: "delay", Late: true}).lasting(11*second, 45*second),
+	downstreamFault("a call is held", control.Rule{Do: "hold"}),
+	downstreamFault("503", control.Rule{Do: "answer", Status: 503, RetryAfter: control.Duration(20 * second)}),
+	downstreamFault("503 for minutes", control.Rule{Do: "answer", Status: 503, RetryAfter: control.Duration(5 * time.Minute)}),
+	downstreamFault("503 after it was applied", control.Rule{Do: "answer", Status: 503, When: "after"}),
+	downstreamFault("500", control.Rule{Do: "answer", Status: 500}),
+	downstreamFault("500 after it was applied", control.Rule{Do: "answer", Status: 500, When: "after"}),
+	downstreamFault("429", control.Rule{Do: "answer", Status: 429, RetryAfter: control.Duration(5 * second)}),
+	downstreamFault("409", control.Rule{Do: "answer", Status: 409}),
+	downstreamFault("400", control.Rule{Do: "answer", Status: 400}),
 }
 
-// What goes wrong that is no rule.
+// Faults that are not rules.
 const (
-	kills       = "a process is killed"
-	killsAt     = "a process is killed at an arrow"
-	killsLate   = "a process is killed and its request lands late"
-	pauses      = "a process is cut off for a while"
-	terminates  = "a process is told to end"
-	jumpsWorker = "a process's clock jumps"
-	jumpsAtCall = "a process's clock jumps while it calls"
-	jumpsAhead  = "the servers' clock jumps ahead"
-	jumpsBack   = "the servers' clock jumps back"
-	lagsCommits = "a replica lags by commits"
-	lagsTime    = "a replica lags by time"
-	skews       = "a process's clock is wrong"
-	drifts      = "a process's clock is slow"
-	purges      = "a task's message is taken by somebody else"
-	givesUp     = "a task's message is given up"
-	buries      = "an event is dead-lettered by somebody else"
-	changes     = "an entity is changed"
-	disables    = "an entity is disabled for a while"
+	kills            = "a process is killed"
+	killsAt          = "a process is killed at an arrow"
+	killsLate        = "a process is killed and its request lands late"
+	pauses           = "a process is cut off for a while"
+	terminates       = "a process is told to end"
+	jumpsWorker      = "a process's clock jumps"
+	jumpsAtCall      = "a process's clock jumps while it calls"
+	jumpsAhead       = "the servers' clock jumps ahead"
+	jumpsBack        = "the servers' clock jumps back"
+	lagsCommits      = "a replica lags by commits"
+	lagsTime         = "a replica lags by time"
+	skews            = "a process's clock is wrong"
+	drifts           = "a process's clock is slow"
+	purges           = "a task's message is taken by somebody else"
+	deadLettersTask  = "a task's message is given up"
+	deadLettersEvent = "an event is dead-lettered by somebody else"
+	changes          = "an entity is changed"
+	disables         = "an entity is disabled for a while"
 )
 
 var otherKinds = []string{
 	kills, kills, killsAt, killsAt, killsAt, killsAt, killsLate, killsLate, pauses, pauses, pauses, terminates,
-	jumpsWorker, jumpsAtCall, jumpsAtCall, jumpsAhead, jumpsBack, lagsCommits, lagsTime, lagsTime, purges, purges, purges, givesUp, givesUp, buries, buries, changes, disables,
-	cancelsTaken, givesUpHeld,
+	jumpsWorker, jumpsAtCall, jumpsAtCall, jumpsAhead, jumpsBack, lagsCommits, lagsTime, lagsTime, purges, purges, purges, deadLettersTask, deadLettersTask, deadLettersEvent, deadLettersEvent, changes, disables,
+	cancelsAcquired, deadLettersLeased,
 }
 
 var containers = []string{"claims", "executions", "executions", "inventory"}
@@ -165,18 +164,18 @@ func (c *choice) fault() step {
 		s.Kind, s.Fault = k.name, true
 		s.Rule = c.rule(k)
 		if s.Rule.Match.Operation == "renew-lock" {
-			s.For = c.time(4*time.Minute, 8*time.Minute) // there are few
+			s.For = c.time(4*time.Minute, 8*time.Minute) // renewals are rare
 		}
 		if c.IntN(3) > 0 || s.Rule.Match.Operation == "renew-lock" {
-			s.Target = "" // whoever it meets
+			s.Target = "" // any process
 		}
 		return s
 	}
 	s.Kind, s.Fault = c.theme.others[c.IntN(len(c.theme.others))], true
 	switch s.Kind {
 	case killsAt, killsLate:
-		s.For = c.time(second, 40*second) // down
-		s.Rule = c.arrow(s.Target, s.Kind == killsLate)
+		s.For = c.time(second, 40*second) // until the restart
+		s.Rule = c.crashPoint(s.Target, s.Kind == killsLate)
 	case kills, terminates:
 		s.For = c.time(second, 40*second)
 	case pauses:
@@ -196,20 +195,20 @@ func (c *choice) fault() step {
 	case lagsTime:
 		s.Entity, s.Jump = containers[c.IntN(len(containers))], c.time(second, 10*second)
 		if s.Entity == "executions" {
-			s.Jump, s.For = 4*s.Jump, 2*s.For // what has ended meanwhile is looked at once more
+			s.Jump, s.For = 4*s.Jump, 2*s.For // so that finished executions are reconciled again
 		}
 	case changes, disables:
 		s.Entity = []string{message.Tasks, message.TaskEvents, inventory.Topic}[c.IntN(3)]
-	case purges, givesUp, buries:
+	case purges, deadLettersTask, deadLettersEvent:
 		s.For = c.time(30*second, 2*time.Minute)
-	case cancelsTaken, givesUpHeld:
-		s.Target, s.Rule = "", meeting(s.Kind) // whoever comes there
+	case cancelsAcquired, deadLettersLeased:
+		s.Target, s.Rule = "", raceRule(s.Kind) // any process
 		s.For = c.time(70*second, 150*second)
 	}
 	return s
 }
 
-// rule puts a kind into a place.
+// rule chooses a kind's operation, entity, delay and frequency.
 func (c *choice) rule(k kind) *control.Rule {
 	r := k.rule
 	if len(k.ops) > 0 {
@@ -223,8 +222,8 @@ func (c *choice) rule(k kind) *control.Rule {
 	if r.Match.Service == "servicebus" && r.Match.Operation == "send" && c.IntN(2) == 0 {
 		r.Match.Entity = []string{message.Tasks, message.TaskEvents}[c.IntN(2)]
 	}
-	if k.most > 0 {
-		r.Delay = control.Duration(c.time(k.least, k.most))
+	if k.maxDelay > 0 {
+		r.Delay = control.Duration(c.time(k.minDelay, k.maxDelay))
 	}
 	switch c.IntN(3) { // once, a few times, or as long as it lasts
 	case 0:
@@ -239,9 +238,8 @@ func (c *choice) rule(k kind) *control.Rule {
 	return &r
 }
 
-// arrow is a place at which a process dies: before or after what it does there is
-// applied.
-func (c *choice) arrow(target string, late bool) *control.Rule {
+// crashPoint chooses an operation at which a process dies, before or after it is applied.
+func (c *choice) crashPoint(target string, late bool) *control.Rule {
 	places := map[byte][]control.Match{
 		'w': {
 			{Service: "cosmos", Operation: "create", Entity: "claims"},
@@ -279,7 +277,7 @@ func (c *choice) arrow(target string, late bool) *control.Rule {
 	return &r
 }
 
-// choice is a seed at work.
+// choice draws a plan from a seed.
 type choice struct {
 	*rand.Rand
 	plan  *plan

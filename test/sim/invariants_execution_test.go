@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// executionSeen is what was seen of one execution so far.
+// executionSeen is the state of one execution so far in the history.
 type executionSeen struct {
 	doc         *document
 	at          time.Time // of the newest version
@@ -15,7 +15,7 @@ type executionSeen struct {
 	settledOnce bool
 }
 
-// transition is one version of an execution.
+// transition checks one version of an execution.
 func (i *inspection) transition(v version, c *commit) {
 	s, known := i.runs[v.id]
 	if !known {
@@ -28,66 +28,66 @@ func (i *inspection) transition(v version, c *commit) {
 	parent := len(next.Tasks) > 0
 	outbox := slices.ContainsFunc(c.versions, func(o version) bool { return o.doc != nil && o.doc.Kind == "outbox" })
 	if old == nil {
-		whole := i.runs[next.Orchestration] // a part that had not begun when the whole was cancelled begins as CANCELLED
-		if next.Run != 1 || next.Status != "RUNNING" && (next.Status != "CANCELLED" || whole == nil || whole.doc.Status != "CANCELLED") {
-			i.broken("E1", "execution %s begins as %s of run %d", v.id, next.Status, next.Run)
+		owner := i.runs[next.Orchestration] // a child that is created after its parent's cancel starts as CANCELLED
+		if next.Run != 1 || next.Status != "RUNNING" && (next.Status != "CANCELLED" || owner == nil || owner.doc.Status != "CANCELLED") {
+			i.violate("E1", "execution %s begins as %s of run %d", v.id, next.Status, next.Run)
 		}
 		if next.Orchestration == "" && !outbox {
-			i.broken("E6", "execution %s is created without an outbox entry", v.id)
+			i.violate("E6", "execution %s is created without an outbox entry", v.id)
 		}
 		return
 	}
 	if next.Run != old.Run && (old.Status != "FAILED" || next.Status != "RUNNING") {
-		i.broken("E7", "execution %s comes to run %d from %s of run %d", v.id, next.Run, old.Status, old.Run)
+		i.violate("E7", "execution %s comes to run %d from %s of run %d", v.id, next.Run, old.Status, old.Run)
 	}
-	if n := next.ends(); n > 1 {
-		i.broken("E1", "execution %s came to COMPLETED %d times, its history says", v.id, n)
+	if n := next.completions(); n > 1 {
+		i.violate("E1", "execution %s has %d transitions to COMPLETED in its history", v.id, n)
 	}
 	if old.Status == next.Status {
 		return
 	}
 	switch old.Status + " to " + next.Status {
 	case "RUNNING to COMPLETED", "FAILED to COMPLETED":
-		i.hold("E1")
+		i.exercise("E1")
 		s.transitions++
 		if old.Status == "FAILED" {
-			i.hold("E3")
+			i.exercise("E3")
 		}
 		if parent {
 			return
 		}
 		if !claim.completed {
-			i.broken("E1", "execution %s is COMPLETED and its claim is not", v.id)
+			i.violate("E1", "execution %s is COMPLETED and its claim is not", v.id)
 		} else if next.Result == nil || next.Result.Digest != claim.digest {
-			i.broken("E2", "execution %s has another result than its claim", v.id)
+			i.violate("E2", "execution %s has another result than its claim", v.id)
 		}
-		i.hold("E2")
+		i.exercise("E2")
 	case "RUNNING to FAILED":
-		i.hold("E4")
+		i.exercise("E4")
 		if !parent && (claim.doc == nil || claim.doc.Status != "COMPLETED" && (claim.doc.Status != "FAILED" || claim.doc.Run < next.Run)) {
-			i.broken("E4", "execution %s fails in run %d, and its claim is %s", v.id, next.Run, claim.doc.short())
+			i.violate("E4", "execution %s fails in run %d, and its claim is %s", v.id, next.Run, claim.doc.short())
 		}
 	case "RUNNING to CANCELLED":
-		i.hold("E8")
+		i.exercise("E8")
 	case "FAILED to RUNNING":
-		i.hold("E7")
-		if began := i.peace; claim.completed && !began.IsZero() && claim.at.Before(began) && since.Before(began) && i.now.at.Sub(began) > 3*time.Minute {
-			i.broken("E3", "execution %s is replayed: its claim has long been COMPLETED, and it stayed FAILED", v.id)
+		i.exercise("E7")
+		if began := i.faultsEnded; claim.completed && !began.IsZero() && claim.at.Before(began) && since.Before(began) && i.now.at.Sub(began) > 3*time.Minute {
+			i.violate("E3", "execution %s is replayed: its claim has long been COMPLETED, and it stayed FAILED", v.id)
 		}
 		if next.Run != old.Run+1 || !outbox && !parent {
-			i.broken("E7", "execution %s is replayed as run %d after %d, outbox entry %t", v.id, next.Run, old.Run, outbox)
+			i.violate("E7", "execution %s is replayed as run %d after %d, outbox entry %t", v.id, next.Run, old.Run, outbox)
 		}
 	default:
-		promise := "E1"
+		invariant := "E1"
 		if old.Status == "CANCELLED" {
-			promise = "E8"
+			invariant = "E8"
 		}
-		i.broken(promise, "execution %s was %s and is %s", v.id, old.Status, next.Status)
+		i.violate(invariant, "execution %s was %s and is %s", v.id, old.Status, next.Status)
 	}
 }
 
-// ends are how often a document's history says that it came to COMPLETED.
-func (d *document) ends() (n int) {
+// completions counts the transitions to COMPLETED in a document's history.
+func (d *document) completions() (n int) {
 	for _, note := range d.History {
 		if note.To == "COMPLETED" {
 			n++
@@ -96,9 +96,9 @@ func (d *document) ends() (n int) {
 	return n
 }
 
-// forgotten: an entry of the outbox goes when its message is in the queue, or nobody
-// wants it any more.
-func (i *inspection) forgotten(v version) {
+// outboxDeleted checks that an outbox entry is deleted only when its message is in the queue or no
+// longer needed.
+func (i *inspection) outboxDeleted(v version) {
 	e := i.outbox[v.id]
 	delete(i.outbox, v.id)
 	if e == nil || i.events.sent[e.MessageID] || i.events.scheduled[e.MessageID] {
@@ -108,27 +108,27 @@ func (i *inspection) forgotten(v version) {
 	x := i.runs[task]
 	another := false
 	for _, other := range i.outbox {
-		another = another || other.MessageID == e.MessageID // a part's own, in its own partition
+		another = another || other.MessageID == e.MessageID // a child's own entry, in its own partition
 	}
 	if x != nil && x.doc.Status == "RUNNING" && x.doc.Run == e.Run && !another {
-		i.broken("E6", "the outbox entry of %s is forgotten, and it was never in the queue", e.MessageID)
+		i.violate("E6", "the outbox entry of %s is deleted, but its message was never in the queue", e.MessageID)
 	}
 }
 
-// redispatched: what is alive is left. A replica that lags may hide that, and what is
-// sent then is only a message more.
+// redispatched checks that an active task is not sent again. A lagging replica may hide the claim,
+// and the extra message is then harmless.
 func (i *inspection) redispatched(v version) {
 	s := i.claims[v.doc.ExecutionID]
 	if s == nil || len(i.jumps) > 0 || slices.ContainsFunc(i.h.plan.Steps, func(p step) bool { return p.Entity == "claims" }) {
 		return
 	}
-	// A store that is slow or silent may have answered of half a minute ago.
-	if s.lives(i.now.at.Add(30*second)) && i.now.at.Sub(s.alive) > time.Minute {
-		i.broken("E5", "the task of %s is sent again, and its claim is %s", v.doc.ExecutionID, s.doc.short())
+	// A slow Cosmos DB response may be half a minute old.
+	if s.active(i.now.at.Add(30*second)) && i.now.at.Sub(s.alive) > time.Minute {
+		i.violate("E5", "the task of %s is sent again, and its claim is %s", v.doc.ExecutionID, s.doc.short())
 	}
 }
 
-// end looks at what stands when nothing goes wrong any more.
+// end checks the final state.
 func (i *inspection) end() {
 	for _, id := range slices.Sorted(maps.Keys(i.runs)) {
 		i.ended(id, i.runs[id])
@@ -137,14 +137,14 @@ func (i *inspection) end() {
 		i.effects(task, i.h.effects[task])
 	}
 	if i.h.stuck {
-		i.broken("W3", "%v after the last fault there are messages left: %v, and %d executions RUNNING", patience, i.h.left, i.h.running())
+		i.violate("W3", "%v after the last fault there are messages left: %v, and %d executions RUNNING", drainTimeout, i.h.left, i.h.running())
 	}
-	i.stockEnds()
+	i.checkFinalStock()
 	i.schedulesKept()
 	i.pausesKept()
 	i.discardsKept()
 	for _, p := range i.h.problems {
-		i.broken("SIM", "%s", p)
+		i.violate("SIM", "%s", p)
 	}
 }
 
@@ -152,34 +152,34 @@ func (i *inspection) ended(id string, s *executionSeen) {
 	claim := i.claimOf(id)
 	switch {
 	case s.doc.Status == "RUNNING":
-		i.broken("E4", "execution %s is RUNNING for ever; its claim is %s", id, claim.doc.short())
+		i.violate("E4", "execution %s is RUNNING for ever; its claim is %s", id, claim.doc.short())
 	case s.doc.Status == "FAILED" && claim.completed:
-		i.broken("E4", "execution %s is FAILED and its claim COMPLETED", id)
+		i.violate("E4", "execution %s is FAILED and its claim COMPLETED", id)
 	case s.doc.Status == "FAILED":
-		i.hold("E4")
+		i.exercise("E4")
 	}
 	if s.transitions > 1 {
-		i.broken("E1", "execution %s was COMPLETED %d times", id, s.transitions)
+		i.violate("E1", "execution %s was COMPLETED %d times", id, s.transitions)
 	}
 	if len(s.doc.Tasks) > 0 {
 		i.joined(id, s)
 		return
 	}
 	if i.events.tasks[id] > 0 {
-		i.hold("E6")
+		i.exercise("E6")
 	} else if s.doc.Status != "CANCELLED" {
-		i.broken("E6", "the task of %s was never in the queue", id)
+		i.violate("E6", "the task of %s was never in the queue", id)
 	}
 }
 
-// joined: a whole is what its parts are.
+// joined checks that a parent's status follows from its children's.
 func (i *inspection) joined(id string, s *executionSeen) {
 	want := "COMPLETED"
-	for _, part := range s.doc.Tasks {
-		child := i.runs[part.ExecutionID]
+	for _, entry := range s.doc.Tasks {
+		child := i.runs[entry.ExecutionID]
 		if child == nil {
 			if s.doc.Status != "CANCELLED" {
-				i.broken("E6", "part %s of %s was never begun", part.ExecutionID, id)
+				i.violate("E6", "child %s of %s was never created", entry.ExecutionID, id)
 			}
 			continue
 		}
@@ -188,28 +188,27 @@ func (i *inspection) joined(id string, s *executionSeen) {
 		}
 	}
 	if s.doc.Status != want && s.doc.Status != "CANCELLED" {
-		i.broken("E4", "orchestration %s is %s, by its parts %s", id, s.doc.Status, want)
+		i.violate("E4", "orchestration %s is %s, but its children make it %s", id, s.doc.Status, want)
 	}
-	i.hold("E9")
+	i.exercise("E9")
 }
 
-// effects are what it is all about: each once, and where an end says how many there
-// are, as many.
+// effects checks that no effect is repeated, and that a finished claim reports the right number.
 func (i *inspection) effects(task string, effects map[string]int) {
 	total := 0
 	for where, n := range effects {
 		total += min(n, 1)
 		if n > 1 {
-			i.broken("ONE", "%s of %s had %d effects", where, task, n)
+			i.violate("ONE", "%s of %s had %d effects", where, task, n)
 		}
 		if n == 1 {
-			i.hold("ONE")
+			i.exercise("ONE")
 		}
 	}
 	s := i.claims[task]
 	if s == nil || s.doc == nil {
 		if total > 0 {
-			i.broken("ONE", "%s had an effect and has no claim", task)
+			i.violate("ONE", "%s had an effect and has no claim", task)
 		}
 		return
 	}
@@ -218,9 +217,9 @@ func (i *inspection) effects(task string, effects map[string]int) {
 	switch d := s.doc; {
 	case d.Status == "COMPLETED" && !strings.HasPrefix(d.Result.Ref, "/seen/"):
 		if want := len(callsOf[i.h.plan.Tasks[task]]); total != want {
-			i.broken("ONE", "%s is completed and had %d of %d effects: %v", task, total, want, effects)
+			i.violate("ONE", "%s is completed and had %d of %d effects: %v", task, total, want, effects)
 		}
 	case d.Status == "FAILED" && d.Failure.Outcome == "none" && total > 0:
-		i.broken("ONE", "%s failed without any effect, it says, and had %v", task, effects)
+		i.violate("ONE", "%s reports a failure without effect, but had %v", task, effects)
 	}
 }

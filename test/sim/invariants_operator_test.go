@@ -13,10 +13,10 @@ import (
 
 // cancelRequested is the write that marks a leased claim.
 func (i *inspection) cancelRequested(id string, old, next *document, by string) {
-	i.hold("C12")
+	i.exercise("C12")
 	i.claimOf(id).authorised = true
 	if !isOrchestrator(by) || next.short() != old.short() || next.W != old.W {
-		i.broken("C12", "%s disturbs the holder of claim %s: %s, was %s", by, id, next.short(), old.short())
+		i.violate("C12", "%s disturbs the holder of claim %s: %s, was %s", by, id, next.short(), old.short())
 	}
 }
 
@@ -26,11 +26,11 @@ func (i *inspection) cancelReturned(e *control.Event) {
 		if e.Status != http.StatusOK || id != e.Key && x.doc.Orchestration != e.Key || len(x.doc.Tasks) > 0 || x.doc.Status != "CANCELLED" {
 			continue
 		}
-		i.hold("C12")
+		i.exercise("C12")
 		s := i.claimOf(id)
 		s.stopped = true
 		if d := s.doc; d != nil && (d.Status == "IN_PROGRESS" && !d.CancelRequested || d.Status == "FAILED" && d.Run < x.doc.Run) {
-			i.broken("C12", "the cancel of %s has returned, and its claim is %s", id, d.short())
+			i.violate("C12", "the cancel of %s has returned, and its claim is %s", id, d.short())
 		}
 	}
 }
@@ -38,7 +38,7 @@ func (i *inspection) cancelReturned(e *control.Event) {
 // calledAfterCancel allows the one call that was authorised before a cancel.
 func (i *inspection) calledAfterCancel(c *call, s *claimSeen) {
 	if (s.stopped || s.doc.CancelRequested) && !s.authorised {
-		i.broken("C12", "%s calls for %s after its cancel", c.client, c.task)
+		i.violate("C12", "%s calls for %s after its cancel", c.client, c.task)
 	}
 	s.authorised = false
 }
@@ -48,9 +48,9 @@ func (i *inspection) reportedEffect(id string, d *document, effects map[string]i
 	if d == nil || d.effect != "none" && d.effect != "partial" {
 		return
 	}
-	i.hold("C13")
+	i.exercise("C13")
 	if unrecorded(d, effects) || d.effect == "none" && len(d.Steps) > 0 {
-		i.broken("C13", "claim %s reports effect %s, and the downstream has %v: %s", id, d.effect, effects, d.short())
+		i.violate("C13", "claim %s reports effect %s, and the downstream has %v: %s", id, d.effect, effects, d.short())
 	}
 }
 
@@ -74,7 +74,7 @@ const safeReplay = "safe replay"
 
 // replayedSafely notes a safe replay that no fault can keep from running.
 func (i *inspection) replayedSafely(e *control.Event) {
-	if !i.peace.IsZero() && e.Status == http.StatusOK {
+	if !i.faultsEnded.IsZero() && e.Status == http.StatusOK {
 		i.claimOf(e.Key).mustRun, _ = strconv.Atoi(e.Reason)
 	}
 }
@@ -85,9 +85,9 @@ func (i *inspection) replayRan(id string, s *claimSeen) {
 	if s.mustRun == 0 {
 		return
 	}
-	i.hold("C14")
+	i.exercise("C14")
 	changed := s.doc != nil && s.doc.Failure != nil && s.doc.Failure.Reason == "HandlerChanged" // C11 forbids the call
 	if !s.completed && !changed && !slices.Contains(s.calledIn, s.mustRun) {
-		i.broken("C14", "the safe replay of %s made no call: %s", id, s.doc.short())
+		i.violate("C14", "the safe replay of %s made no call: %s", id, s.doc.short())
 	}
 }

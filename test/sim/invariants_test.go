@@ -10,49 +10,49 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// violation is a promise that a history breaks, and where.
+// violation is an invariant that a history breaks, and where.
 type violation struct {
-	Promise string
-	Seq     uint64 // the event at which it shows
-	Text    string
+	Invariant string
+	Seq       uint64 // the event at which it shows
+	Text      string
 }
 
-// moment is one thing that was seen, whoever saw it.
+// moment is one event, commit or call.
 type moment struct {
 	seq    uint64
-	at     time.Time // by a clock that is right
+	at     time.Time // by a correct clock
 	event  *control.Event
 	commit *commit
 	call   *call
 }
 
-// jump is one of the servers' clock.
+// jump is a change of the servers' clock.
 type jump struct {
 	at time.Time
 	by time.Duration
 }
 
-// inspection goes once through a history and holds it against the promises. It knows
-// the words of the documents and of the events, and none of the code that makes them.
+// inspection checks a history against the invariants in one pass. It knows the fields of documents
+// and events, and none of the code that writes them.
 type inspection struct {
 	h          *history
-	held       map[string]int // how often what a promise is about has happened
+	exercised  map[string]int // how often each invariant was exercised
 	violations []violation
 
-	now    moment
-	jumps  []jump
-	peace  time.Time                // since when nothing goes wrong any more
-	wrote  map[string]control.Event // by the version that a request made
-	claims map[string]*claimSeen
-	runs   map[string]*executionSeen
-	outbox map[string]*document
-	stock  map[string]*stockSeen
-	events eventsSeen
+	now         moment
+	jumps       []jump
+	faultsEnded time.Time                // the end of the fault phase
+	wrote       map[string]control.Event // requests, by the ETag that they produced
+	claims      map[string]*claimSeen
+	runs        map[string]*executionSeen
+	outbox      map[string]*document
+	stock       map[string]*stockSeen
+	events      eventsSeen
 }
 
 func inspect(h *history) *inspection {
 	i := &inspection{
-		h: h, held: map[string]int{}, wrote: map[string]control.Event{},
+		h: h, exercised: map[string]int{}, wrote: map[string]control.Event{},
 		claims: map[string]*claimSeen{}, runs: map[string]*executionSeen{}, outbox: map[string]*document{}, stock: map[string]*stockSeen{}, events: newEventsSeen(),
 	}
 	for _, e := range h.events {
@@ -64,18 +64,18 @@ func inspect(h *history) *inspection {
 		i.now = m
 		switch {
 		case m.call != nil:
-			i.calls(m.call)
+			i.checkCall(m.call)
 		case m.commit != nil:
 			i.commits(m.commit)
 		case m.event.Service == "sim" && m.event.Kind == "jump":
 			d, _ := time.ParseDuration(m.event.Reason)
 			i.jumps = append(i.jumps, jump{m.at, d})
 		case m.event.Service == "sim":
-			i.outside(m.event)
+			i.playerAction(m.event)
 		case m.event.Kind == "rule-reached":
 			i.disturbed(m.event.Client, m.event.Operation)
 		case m.event.Kind == "peer-gone":
-			i.gaveUp(m.event)
+			i.writeAbandoned(m.event)
 		case m.event.Service == "servicebus":
 			i.message(m.event)
 		case m.event.Service == "cosmos":
@@ -111,7 +111,7 @@ func (h *history) moments() []moment {
 		case m.call != nil:
 			return m.call.n
 		}
-		return -1 // an event comes before what was seen after it
+		return -1 // an event precedes the commits and calls with its sequence number
 	}
 	slices.SortFunc(all, func(a, b moment) int {
 		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(place(a), place(b)))
@@ -119,17 +119,17 @@ func (h *history) moments() []moment {
 	return all
 }
 
-func (i *inspection) broken(promise, format string, args ...any) {
-	i.violations = append(i.violations, violation{promise, i.now.seq, fmt.Sprintf(format, args...)})
+func (i *inspection) violate(invariant, format string, args ...any) {
+	i.violations = append(i.violations, violation{invariant, i.now.seq, fmt.Sprintf(format, args...)})
 }
 
-func (i *inspection) hold(promises ...string) {
-	for _, p := range promises {
-		i.held[p]++
+func (i *inspection) exercise(ids ...string) {
+	for _, p := range ids {
+		i.exercised[p]++
 	}
 }
 
-// jumped is whether the servers' clock has jumped in a direction in the time before now.
+// jumped reports whether the servers' clock has jumped in a direction within ago.
 func (i *inspection) jumped(ago time.Duration, ahead bool) bool {
 	return slices.ContainsFunc(i.jumps, func(j jump) bool {
 		return (j.by > 0) == ahead && i.now.at.Sub(j.at) <= ago
@@ -140,13 +140,13 @@ func (i *inspection) commits(c *commit) {
 	for _, v := range c.versions {
 		switch {
 		case v.container == "claims":
-			i.claimed(v)
+			i.checkClaim(v)
 		case v.container == "executions" && v.doc != nil && v.doc.Kind == "execution":
 			i.transition(v, c)
 		case v.container == "executions" && v.doc != nil && v.doc.Kind == "outbox":
 			i.outbox[v.id] = v.doc
 		case v.container == "executions" && v.doc == nil && strings.HasPrefix(v.id, "outbox:"):
-			i.forgotten(v)
+			i.outboxDeleted(v)
 		case v.container == "executions" && v.doc != nil && v.doc.Kind == "redispatch":
 			i.redispatched(v)
 		}
@@ -156,13 +156,13 @@ func (i *inspection) commits(c *commit) {
 	}
 }
 
-// pod is the process that an owner's name begins with.
+// pod returns the process id in an owner's name.
 func pod(owner string) string {
 	name, _, _ := strings.Cut(owner, "/")
 	return name
 }
 
-// short is a document in a few words.
+// short summarises a claim.
 func (d *document) short() string {
 	if d == nil {
 		return "nothing"

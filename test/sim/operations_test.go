@@ -57,13 +57,13 @@ func (pl *player) operate(s step) {
 		s.Kind, s.Body = submits, fmt.Sprintf(`{"executionId":%q,"runAt":%q,%s}`, s.Target, runAt, s.Body)
 		pl.request(s)
 	case pausesType:
-		pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/types/"+pausedType+"/pause", `{"reason":"maintenance"}`, ""))
+		pl.note(s.Kind, "", "", pl.callAPI(http.MethodPost, "/v1/types/"+pausedType+"/pause", `{"reason":"maintenance"}`, ""))
 	case resumesType:
 		pl.note(s.Kind, "", "", 0) // it can take effect before it returns
-		pl.ask(http.MethodPost, "/v1/types/"+pausedType+"/resume", "", "")
+		pl.callAPI(http.MethodPost, "/v1/types/"+pausedType+"/resume", "", "")
 	case discards: // a dead letter that may have had an effect must be selected by its verdict
 		for _, filter := range []string{`{}`, `{"verdict":"outcome unknown"}`, `{"verdict":"horizon expired"}`, `{"verdict":"handler changed"}`, `{"verdict":"inert"}`} {
-			pl.note(s.Kind, "", "", pl.ask(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, ""))
+			pl.note(s.Kind, "", "", pl.callAPI(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, ""))
 		}
 	}
 }
@@ -93,9 +93,9 @@ func (i *inspection) schedulesKept() {
 		}
 		runAt, err := time.Parse(time.RFC3339, e.Reason)
 		if n := slices.IndexFunc(i.h.calls, func(c call) bool { return c.task == e.Key }); n >= 0 {
-			i.hold("O7")
+			i.exercise("O7")
 			if at := i.h.calls[n].at.Add(ahead); err != nil || at.Before(runAt) {
-				i.broken("O7", "%s is called at %v, before its runAt %s", e.Key, at, e.Reason)
+				i.violate("O7", "%s is called at %v, before its runAt %s", e.Key, at, e.Reason)
 			}
 		}
 	}
@@ -124,9 +124,9 @@ func (i *inspection) pausesKept() {
 			if reads[e.Client] < 3 || isOrchestrator(e.Client) {
 				continue
 			}
-			i.hold("PAUSE")
+			i.exercise("PAUSE")
 			if e.Entity == "claims" && e.Operation == "create" {
-				i.broken("PAUSE", "%s starts p0 while its type is paused", e.Client)
+				i.violate("PAUSE", "%s starts p0 while its type is paused", e.Client)
 			}
 		}
 	}
@@ -137,8 +137,8 @@ func (i *inspection) pausesKept() {
 func (i *inspection) discardsKept() {
 	for _, e := range i.h.events {
 		if e.Kind == finalDiscard {
-			if i.hold("DISCARD"); e.Reason != "0" {
-				i.broken("DISCARD", "%s dead letters are left after discarding all", e.Reason)
+			if i.exercise("DISCARD"); e.Reason != "0" {
+				i.violate("DISCARD", "%s dead letters are left after discarding all", e.Reason)
 			}
 		}
 	}

@@ -13,22 +13,22 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// How long things go wrong, and how long after that everything may take to end.
+// How long faults occur, and how long the remaining work may take afterwards.
 const (
-	faultPhase = 15 * time.Minute
-	patience   = 3 * time.Hour
+	faultPhase   = 15 * time.Minute
+	drainTimeout = 3 * time.Hour
 )
 
-// fastPace is the pace of the simulation: the relations of the diagram's numbers, and
-// more of them in a quarter of an hour.
+// fastPace keeps the constraints between the diagram's durations, but fits more of them into the
+// fault phase.
 var fastPace = pace{
 	lock: time.Minute, lease: time.Minute, publish: 15 * time.Second, grace: 40 * time.Second,
 	reconcileAge: 3 * time.Minute, reconcilePeriod: time.Minute, relayAge: 25 * time.Second, relayPeriod: 30 * time.Second,
 	replaySettle: 3 * time.Minute,
 }
 
-// simHandlers are what its workers can do. The key of customer.brief is soon taken to
-// be forgotten.
+// simHandlers are the handlers of the random histories. The key window of customer.brief expires
+// within a history.
 const simHandlers = printer + `
 - type: customer.create
   request: { method: POST, url: "http://crm.example/customers", timeout: 10s }
@@ -67,27 +67,26 @@ const simHandlers = printer + `
       idempotency: { honoured: true, window: 24h, inProgress: 409, replayedHeader: Idempotent-Replayed }
 `
 
-// What happens from outside and is no fault, or hardly.
+// Actions of clients and operators.
 const (
-	submits    = "a request"
-	resubmits  = "a request comes again"
-	copies     = "a task's message comes again"
-	resends    = "a task is sent again by its id"
-	tellsAgain = "an event comes again"
-	forges     = "another payload under the same id"
-	garbage    = "a message that nobody can read"
-	cancels    = "an operator cancels"
-	attends    = "an operator looks at what has failed"
-	stocks     = "an event about stock"
+	submits     = "a request"
+	resubmits   = "a request comes again"
+	copies      = "a task's message comes again"
+	resends     = "a task is sent again by its id"
+	republishes = "an event comes again"
+	forges      = "another payload under the same id"
+	garbage     = "a message that nobody can read"
+	cancels     = "an operator cancels"
+	triages     = "an operator looks at what has failed"
+	stocks      = "an event about stock"
 )
 
-// step is one thing that happens from outside. Those that are droppable are what a
-// history that fails is made shorter by.
+// step is one action or fault. Shortening a failed history removes only droppable steps.
 type step struct {
 	At        time.Duration
 	For       time.Duration `json:",omitempty"`
 	Kind      string
-	Fault     bool          `json:",omitempty"` // one of the faults, which are counted
+	Fault     bool          `json:",omitempty"` // counted in the tally
 	Droppable bool          `json:",omitempty"`
 	Target    string        `json:",omitempty"` // a process, an execution
 	Body      string        `json:",omitempty"`
@@ -97,19 +96,19 @@ type step struct {
 	N         int           `json:",omitempty"`
 }
 
-// wrongClock is what is wrong with a process's clock from the beginning.
-type wrongClock struct {
+// clockError is the error of a process's clock from its start.
+type clockError struct {
 	Skew  time.Duration
-	Drift int // millionths that its monotonic clock is slow
+	Drift int // parts per million by which its monotonic clock is slow
 }
 
-// plan is all that a seed fixes: who runs, what is asked for, what goes wrong. It
-// does not fix the scheduler.
+// plan is everything that a seed fixes: processes, requests and faults. It does not fix the
+// scheduler.
 type plan struct {
 	Seed                               uint64
 	Workers, Orchestrators, Projectors int
 	Slots                              int
-	Clocks                             map[string]wrongClock
+	Clocks                             map[string]clockError
 	Steps                              []step
 	Tasks                              map[string]string // execution → type
 	Payloads                           map[string]string // as submitted, by task
@@ -117,7 +116,7 @@ type plan struct {
 	Advice                             *advicePlan // nil unless it is an advice history
 }
 
-// stockPlan is one event about stock, under its transport's id.
+// stockPlan is one stock event. Transport is its message id.
 type stockPlan struct {
 	Transport string
 	SKU       string
@@ -128,17 +127,17 @@ type stockPlan struct {
 }
 
 func planOf(seed uint64) plan {
-	p := plan{Seed: seed, Clocks: map[string]wrongClock{}, Tasks: map[string]string{}}
+	p := plan{Seed: seed, Clocks: map[string]clockError{}, Tasks: map[string]string{}}
 	c := &choice{Rand: rand.New(rand.NewPCG(seed, 0x0e)), plan: &p}
 	c.theme = themes[c.IntN(len(themes))]
 	p.Workers, p.Orchestrators, p.Projectors = 2+c.IntN(4), 1+c.IntN(3), 1+c.IntN(3)
-	if c.IntN(4) > 0 { // most histories are of few processes: the rest costs time
+	if c.IntN(4) > 0 { // most histories have few processes, which is faster
 		p.Workers, p.Orchestrators, p.Projectors = 2+c.IntN(2), 1+c.IntN(2), 1+c.IntN(2)
 	}
 	p.Slots = 1 + c.IntN(4)
 	for _, process := range p.processes() {
 		if c.IntN(2) == 0 {
-			p.Clocks[process] = wrongClock{Skew: c.time(-10*time.Minute, 10*time.Minute), Drift: c.IntN(501)}
+			p.Clocks[process] = clockError{Skew: c.time(-10*time.Minute, 10*time.Minute), Drift: c.IntN(501)}
 		}
 	}
 	c.requests()
@@ -153,7 +152,7 @@ func planOf(seed uint64) plan {
 	return p
 }
 
-// A history that failed is found again by its seed.
+// A failed history must be reproducible from its seed.
 func TestPlan_IsFixedByItsSeed(t *testing.T) {
 	for n := range uint64(50) {
 		p := planOf(n)
@@ -178,7 +177,7 @@ func (p *plan) processes() (all []string) {
 	return all
 }
 
-// process is one of those that run; workers more often than others.
+// process chooses a process, and favours workers.
 func (c *choice) process() string {
 	all := c.plan.processes()
 	if c.IntN(2) == 0 {
@@ -194,7 +193,7 @@ var taskTypes = []string{
 	"customer.brief", "customer.move", "customer.welcome", "customer.greet", "customer.greet",
 }
 
-// requests are executions, and what befalls each of them.
+// requests adds the executions, and what happens to each.
 func (c *choice) requests() {
 	for n := range 6 + c.IntN(7) {
 		id := fmt.Sprintf("e%d", n)
@@ -223,12 +222,12 @@ func (c *choice) requests() {
 			c.add(step{At: at + c.time(0, 3*second)<<c.IntN(6), Kind: cancels, Target: id, Droppable: true})
 		}
 		for _, task := range ids {
-			c.befalls(task, at)
+			c.addDuplicatesAndCancels(task, at)
 		}
 	}
 	c.add(step{At: c.time(0, faultPhase), Kind: garbage, Droppable: true})
 	for at := c.time(3*time.Minute, 6*time.Minute); at < faultPhase; at += c.time(2*time.Minute, 4*time.Minute) {
-		c.add(step{At: at, Kind: attends, Droppable: true, N: c.IntN(3)})
+		c.add(step{At: at, Kind: triages, Droppable: true, N: c.IntN(3)})
 	}
 }
 
@@ -256,13 +255,13 @@ func (c *choice) task(id string) string {
 	return fmt.Sprintf(`"type":%q,"payload":%s`, kind, c.plan.Payloads[id])
 }
 
-func (c *choice) befalls(task string, at time.Duration) {
+func (c *choice) addDuplicatesAndCancels(task string, at time.Duration) {
 	for _, what := range []struct {
 		kind string
 		of   int
 		most time.Duration
 	}{
-		{copies, 3, 3 * time.Minute}, {copies, 4, 30 * second}, {resends, 6, 8 * time.Minute}, {tellsAgain, 5, 6 * time.Minute},
+		{copies, 3, 3 * time.Minute}, {copies, 4, 30 * second}, {resends, 6, 8 * time.Minute}, {republishes, 5, 6 * time.Minute},
 		{forges, 6, 4 * time.Minute}, {cancels, 14, 2 * time.Minute},
 	} {
 		if c.IntN(what.of) == 0 {
@@ -271,8 +270,8 @@ func (c *choice) befalls(task string, at time.Duration) {
 	}
 }
 
-// stock is one sku or two, whose events come in any order, again, late, with other
-// content, and not at all.
+// stock adds one or two SKUs, whose events may be reordered, repeated, late, conflicting or
+// missing.
 func (c *choice) stock() {
 	for s := range 1 + c.IntN(2) {
 		sku := fmt.Sprintf("sku-%d", s)

@@ -206,13 +206,13 @@ func (pl *player) quiesce() {
 		if pl.h.plan.hasOperations() {
 			pl.operate(step{Kind: resumesType})
 		}
-		pl.attend(0)
+		pl.triage(0)
 		if pl.h.plan.mixed() {
 			pl.rollOut()
 		}
 	})
 	pl.background.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	left := map[string]int{}
 	_, err := pl.hub.WaitEvent(ctx, 0, func(e control.Event) bool {
@@ -269,7 +269,7 @@ func (pl *player) finish() {
 			pl.h.faults[kind]++
 		}
 	}
-	pl.h.problems = append(pl.h.problems, pl.h.wrong...)
+	pl.h.problems = append(pl.h.problems, pl.h.decodeErrors...)
 }
 
 // logger records a process's log in the history.

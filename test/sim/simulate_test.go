@@ -187,11 +187,11 @@ func (i *inspection) report(t *testing.T) string {
 			fmt.Fprintf(&text, "and %d more\n", len(i.violations)-n)
 			break
 		}
-		fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Promise, v.Seq, v.Text)
+		fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Invariant, v.Seq, v.Text)
 	}
 	fmt.Fprintf(&text, "again: %s\n", i.h.plan.repeatCommand())
 	shorter, runs := i.shortened(t)
-	path, err := shorter.keep(*keepIn)
+	path, err := shorter.save(*keepIn)
 	fmt.Fprintf(&text, "history: %s %v\n", path, errOrNothing(err))
 	if runs > 0 {
 		fmt.Fprintf(&text, "shortened from %d to %d steps in %d runs\n", len(i.h.plan.Steps), len(shorter.h.plan.Steps), runs)
@@ -209,7 +209,7 @@ func errOrNothing(err error) string {
 // shortened removes steps that the violation does not need, in at most -shorten runs. Steps are
 // removed if the rest violates the same invariant in one of two runs.
 func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
-	invariant := i.violations[0].Promise
+	invariant := i.violations[0].Invariant
 	shorter = i
 	for size := len(i.h.plan.Steps) / 2; size > 0; size /= 2 {
 		for from := 0; from < len(shorter.h.plan.Steps); {
@@ -225,7 +225,7 @@ func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
 				}
 				runs++
 				next := candidate.run(t)
-				if broken = slices.ContainsFunc(next.violations, func(v violation) bool { return v.Promise == invariant }); broken {
+				if broken = slices.ContainsFunc(next.violations, func(v violation) bool { return v.Invariant == invariant }); broken {
 					shorter = next
 					break
 				}

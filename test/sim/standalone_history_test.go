@@ -96,7 +96,7 @@ func (h *standaloneHistory) restart(i int) {
 func (h *standaloneHistory) round(round int) {
 	c, from := h.random, h.hub.Last()
 	for _, id := range h.workers {
-		crash := c.arrow(id, c.IntN(4) == 0)
+		crash := c.crashPoint(id, c.IntN(4) == 0)
 		crash.Name = fmt.Sprint("crash-", id, "-", round)
 		for _, rule := range []*control.Rule{crash, c.rule(faultKinds[c.IntN(len(faultKinds))]), c.rule(faultKinds[c.IntN(len(faultKinds))])} {
 			rule.Match.Client, rule.Match.Entity = id, ""

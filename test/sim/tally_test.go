@@ -13,24 +13,24 @@ import (
 	"time"
 )
 
-// tally is what a number of histories have shown.
+// tally has the counts of a number of histories.
 type tally struct {
 	mu         sync.Mutex
 	Histories  int
 	Violations int
-	Leaks      int // of azservicebus, see forgive
+	Leaks      int // by azservicebus; see tolerateSDKLeak
 	Virtual    time.Duration
 	Faults     map[string]int
 	Verdicts   map[string]int
-	Promises   map[string]int
+	Invariants map[string]int
 }
 
 func newTally() *tally {
-	return &tally{Faults: map[string]int{}, Verdicts: map[string]int{}, Promises: map[string]int{}}
+	return &tally{Faults: map[string]int{}, Verdicts: map[string]int{}, Invariants: map[string]int{}}
 }
 
-// verdicts are the ends that a delivery can come to, as the processes say them. They
-// are counted, and believed by nobody. Contradictions there must be none of.
+// verdicts are the results of a delivery that the processes must log at least once. They are only
+// counted; no invariant relies on them. A contradiction must never occur, so it is not listed.
 var verdicts = []string{
 	"worker: done", "worker: over", "worker: busy", "worker: withdrawn", "worker: refused", "worker: undecided",
 	"orchestrator: transition", "orchestrator: record", "orchestrator: no-op",
@@ -39,17 +39,17 @@ var verdicts = []string{
 	"projector: undecided",
 }
 
-// promises are those that are looked at. ONE is what they are for; W3 includes that
-// everything ends; E9 is that a whole is what its parts are.
-var promises = []string{
+// invariants are those that must be exercised. ONE is that no effect is repeated; W3 includes that
+// all work finishes; E9 is that a parent's status follows from its children's.
+var invariants = []string{
 	"C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C10", "C11", "C12", "C13", "C14", "D1", "W1", "W2", "W3", "W4", "W5", "S4",
 	"E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "O7", "PAUSE", "DISCARD",
 	"R1", "R2", "R3", "R4", "R5", "R6", "R8", "P1", "P2", "P3", "ONE",
 }
 
-// kindsOfFaults are all that have to happen.
+// kindsOfFaults returns the faults that must occur.
 func kindsOfFaults() []string {
-	all := []string{skews, drifts, copies, resends, tellsAgain, forges, garbage}
+	all := []string{skews, drifts, copies, resends, republishes, forges, garbage}
 	for _, k := range faultKinds {
 		all = append(all, k.name)
 	}
@@ -68,7 +68,7 @@ func (t *tally) count(i *inspection) {
 		t.Leaks++
 	}
 	sum(t.Faults, i.h.faults)
-	sum(t.Promises, i.held)
+	sum(t.Invariants, i.exercised)
 	for _, s := range i.h.logLines {
 		if v := s.verdict(); v != "" {
 			t.Verdicts[v]++
@@ -76,7 +76,7 @@ func (t *tally) count(i *inspection) {
 	}
 }
 
-// verdict is what a line of a log says of a delivery, if it is about one.
+// verdict returns the result of a delivery that a log line reports, if any.
 func (s logLine) verdict() (v string) {
 	role, _, _ := strings.Cut(s.process, "-")
 	switch s.record.Message {
@@ -104,7 +104,7 @@ func (t *tally) add(other *tally) {
 	t.Virtual += other.Virtual
 	sum(t.Faults, other.Faults)
 	sum(t.Verdicts, other.Verdicts)
-	sum(t.Promises, other.Promises)
+	sum(t.Invariants, other.Invariants)
 }
 
 func sum(to, from map[string]int) {
@@ -113,13 +113,13 @@ func sum(to, from map[string]int) {
 	}
 }
 
-// never are the things that should have happened and have not.
+// never returns the faults, verdicts and invariants that did not occur.
 func (t *tally) never() (all []string) {
 	for _, of := range []struct {
 		what   string
 		counts map[string]int
 		wanted []string
-	}{{"fault", t.Faults, kindsOfFaults()}, {"verdict", t.Verdicts, verdicts}, {"promise", t.Promises, promises}} {
+	}{{"fault", t.Faults, kindsOfFaults()}, {"verdict", t.Verdicts, verdicts}, {"promise", t.Invariants, invariants}} {
 		for _, name := range of.wanted {
 			if of.counts[name] == 0 {
 				all = append(all, of.what+" "+name)
@@ -129,14 +129,14 @@ func (t *tally) never() (all []string) {
 	return all
 }
 
-// print is the table of all counts.
+// print writes the table of all counts.
 func (t *tally) print(w io.Writer) {
 	fmt.Fprintf(w, "histories at whose end azservicebus left a link's renewals running: %d\n", t.Leaks)
 	for _, of := range []struct {
 		what   string
 		counts map[string]int
 		wanted []string
-	}{{"faults", t.Faults, kindsOfFaults()}, {"verdicts", t.Verdicts, verdicts}, {"promises exercised", t.Promises, promises}} {
+	}{{"faults", t.Faults, kindsOfFaults()}, {"verdicts", t.Verdicts, verdicts}, {"promises exercised", t.Invariants, invariants}} {
 		fmt.Fprintf(w, "%s:\n", of.what)
 		names := slices.AppendSeq(slices.Clone(of.wanted), maps.Keys(of.counts))
 		slices.Sort(names)

@@ -2,19 +2,18 @@ package sim
 
 import "slices"
 
-// theme is what the faults of a history are chosen from. Most histories have all of
-// them. Some concentrate on one part of the story: what takes two faults in the same
-// place would hardly ever come up otherwise.
+// theme is the set from which a history's faults are chosen. Most histories use all faults. Some
+// concentrate on one area, because two faults would otherwise rarely occur in the same place.
 type theme struct {
 	kinds  []kind
-	others []string // what is no rule
-	claims bool     // the store fails where claims are written
+	others []string // faults that are not rules
+	claims bool     // Cosmos DB faults apply only to writes of claims
 }
 
 var (
 	anything = theme{kinds: faultKinds, others: otherKinds}
 
-	// around calls: the claim before and after them, the call, and whoever makes it
+	// Faults around calls: in the claim writes before and after, the call, and the worker.
 	calling = theme{
 		claims: true,
 		kinds: slices.Concat(
@@ -23,16 +22,16 @@ var (
 			}),
 			slices.DeleteFunc(slices.Clone(faultKinds), func(k kind) bool { return k.rule.Match.Service != "downstream" }),
 		),
-		others: []string{kills, killsAt, killsAt, killsLate, pauses, pauses, jumpsAtCall, jumpsAtCall, cancelsTaken, givesUpHeld},
+		others: []string{kills, killsAt, killsAt, killsLate, pauses, pauses, jumpsAtCall, jumpsAtCall, cancelsAcquired, deadLettersLeased},
 	}
 
-	// around messages: what is sent and not taken, taken and not answered, and settled
+	// Faults around messages: in sending, lock renewal and settlement.
 	sending = theme{
 		kinds: slices.DeleteFunc(slices.Clone(faultKinds), func(k kind) bool {
-			ofMessages := len(k.ops) > 0 || k.rule.Match.Operation == "send" || k.rule.Match.Operation == "renew-lock" // those that have ops settle
+			ofMessages := len(k.ops) > 0 || k.rule.Match.Operation == "send" || k.rule.Match.Operation == "renew-lock" // kinds with ops are settlements
 			return k.rule.Match.Service != "servicebus" || !ofMessages
 		}),
-		others: []string{killsAt, killsAt, killsLate, pauses, terminates, purges, givesUp, buries, changes, disables, givesUpHeld},
+		others: []string{killsAt, killsAt, killsLate, pauses, terminates, purges, deadLettersTask, deadLettersEvent, changes, disables, deadLettersLeased},
 	}
 
 	themes = []theme{anything, anything, anything, calling, sending}

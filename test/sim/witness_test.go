@@ -18,8 +18,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// document is an item of any container as the witness reads it. It is written down
-// here once more, since a witness believes no package that it looks at.
+// document is an item of any container. Its fields are declared again here, so that the checks do
+// not depend on the code that they check.
 type document struct {
 	ID     string `json:"id"`
 	ETag   string `json:"_etag"`
@@ -53,7 +53,7 @@ type document struct {
 
 	CancelRequested bool `json:"cancelRequested"`
 
-	// What the product reports about this version of a claim: checked, not believed.
+	// What the product reports about this version of a claim. Both are checked against the ledger.
 	effect string
 	replay func(time.Time) claim.Eligibility
 
@@ -93,15 +93,15 @@ type version struct {
 	effects       map[string]int // of a claim: its task's ledger at that moment
 }
 
-// commit is what one request has changed, all at once.
+// commit has the changes of one request, which are atomic.
 type commit struct {
 	n        int       // its place among commits and calls
 	seq      uint64    // of the newest event before it
-	at       time.Time // by a clock that is right
+	at       time.Time // by a correct clock
 	versions []version
 }
 
-// call is one request as it came to the downstream's door.
+// call is one request as the downstream received it.
 type call struct {
 	n                             int
 	seq                           uint64
@@ -110,25 +110,25 @@ type call struct {
 	ended                         time.Time // zero: never
 }
 
-// witness sees what the emulators do, and nothing of what the processes say.
+// witness records what the emulators do. It uses nothing that the processes report.
 type witness struct {
 	hub *control.Hub
 
-	mu      sync.Mutex
-	commits []commit
-	calls   []call
-	newest  map[string]version // of executions
-	open    map[string]bool    // executions that have not ended
-	shops   map[string]*downstreamemulator.Server
-	closed  bool
-	wrong   []string
+	mu           sync.Mutex
+	commits      []commit
+	calls        []call
+	newest       map[string]version // of executions
+	open         map[string]bool    // executions that have not ended
+	downstreams  map[string]*downstreamemulator.Server
+	closed       bool
+	decodeErrors []string
 }
 
 func newWitness() *witness {
-	return &witness{newest: map[string]version{}, open: map[string]bool{}, shops: map[string]*downstreamemulator.Server{}}
+	return &witness{newest: map[string]version{}, open: map[string]bool{}, downstreams: map[string]*downstreamemulator.Server{}}
 }
 
-// committed is the store's Options.Committed.
+// committed is the Cosmos DB emulator's Options.Committed.
 func (w *witness) committed(container string, versions []cosmosemulator.Version) {
 	if len(versions) == 1 && strings.HasPrefix(versions[0].ID, "~") {
 		return // the format version, pauses or breakers: not a claim
@@ -141,15 +141,15 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 		if v.Text != nil {
 			seen.doc = new(document)
 			if err := json.Unmarshal(v.Text, seen.doc); err != nil {
-				w.wrong = append(w.wrong, fmt.Sprintf("%s of %s cannot be read: %v", v.ID, container, err))
+				w.decodeErrors = append(w.decodeErrors, fmt.Sprintf("%s of %s cannot be read: %v", v.ID, container, err))
 			}
 		}
 		if container == "claims" && seen.doc != nil {
 			var stored claim.Claim
 			if err := message.Decode(v.Text, &stored); err != nil {
-				w.wrong = append(w.wrong, err.Error())
+				w.decodeErrors = append(w.decodeErrors, err.Error())
 			}
-			seen.doc.effect, seen.doc.replay, seen.effects = stored.Effect(), stored.Replay, effectsAt(w.shops[v.ID])
+			seen.doc.effect, seen.doc.replay, seen.effects = stored.Effect(), stored.Replay, effectsAt(w.downstreams[v.ID])
 		}
 		c.versions = append(c.versions, seen)
 		if container == "executions" && seen.doc != nil && seen.doc.Kind == "execution" {
@@ -160,7 +160,7 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 	w.commits = append(w.commits, c)
 }
 
-// execution is the newest version of one, by the store itself.
+// execution returns the newest committed version of an execution.
 func (w *witness) execution(id string) (version, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -182,7 +182,7 @@ func (w *witness) claim(id string) *version {
 	return nil
 }
 
-// failed are the executions of one task that stand FAILED, and since when.
+// failed returns the FAILED executions that have no children, with the time of their last write.
 func (w *witness) failed() map[string]time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -213,8 +213,8 @@ func (w *witness) running() int {
 	return n
 }
 
-// RoundTrip sends each task's calls to a downstream of its own, so that effects are
-// told apart where no key does it.
+// RoundTrip sends each task's calls to a downstream of its own, so that effects without a key can
+// be attributed to their task.
 func (w *witness) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -235,16 +235,17 @@ func (w *witness) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	client, _, _ := strings.Cut(r.UserAgent(), "/")
-	shop, ended := w.shop(payload.For, &call{client: client, task: payload.For, path: r.URL.Path, key: originalKey(r.Header.Get("Idempotency-Key")), body: string(body)})
-	if shop == nil {
+	server, ended := w.downstreamFor(payload.For, &call{client: client, task: payload.For, path: r.URL.Path, key: originalKey(r.Header.Get("Idempotency-Key")), body: string(body)})
+	if server == nil {
 		return nil, io.ErrClosedPipe
 	}
 	defer ended()
-	return shop.Transport().RoundTrip(r)
+	return server.Transport().RoundTrip(r)
 }
 
-// shop is the downstream of a task, which a call is made to until it has ended.
-func (w *witness) shop(task string, c *call) (at *downstreamemulator.Server, ended func()) {
+// downstreamFor records a call and returns its task's downstream. The caller calls ended when the
+// call returns.
+func (w *witness) downstreamFor(task string, c *call) (at *downstreamemulator.Server, ended func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -261,18 +262,18 @@ func (w *witness) shop(task string, c *call) (at *downstreamemulator.Server, end
 			w.calls[n].ended = time.Now()
 		}
 	}
-	s, ok := w.shops[task]
+	s, ok := w.downstreams[task]
 	if !ok {
 		s = downstreamemulator.New(w.hub)
-		w.shops[task] = s
+		w.downstreams[task] = s
 	}
 	return s, ended
 }
 
-// effects are those of a task, by path and key.
+// effects returns a task's effects, by path and key.
 func (w *witness) effects(task string) map[string]int {
 	w.mu.Lock()
-	s := w.shops[task]
+	s := w.downstreams[task]
 	w.mu.Unlock()
 	return effectsAt(s)
 }
@@ -292,7 +293,7 @@ func (w *witness) close() error {
 	defer w.mu.Unlock()
 	w.closed = true
 	var first error
-	for _, s := range w.shops {
+	for _, s := range w.downstreams {
 		if err := s.Close(); err != nil && first == nil {
 			first = err
 		}

@@ -11,13 +11,13 @@ import (
 	"strings"
 )
 
-// keep writes a whole history into a file, for people: the plan, what was broken, and
-// everything that was seen, in its order.
-func (i *inspection) keep(folder string) (path string, err error) {
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+// save writes a history to a file in readable form: the violations, the plan and the whole record,
+// in order.
+func (i *inspection) save(dir string) (path string, err error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	path = filepath.Join(folder, fmt.Sprintf("history-%d.txt", i.h.plan.Seed))
+	path = filepath.Join(dir, fmt.Sprintf("history-%d.txt", i.h.plan.Seed))
 	file, err := os.Create(path)
 	if err != nil {
 		return "", err
@@ -29,7 +29,7 @@ func (i *inspection) keep(folder string) (path string, err error) {
 
 func (i *inspection) write(w *bufio.Writer) {
 	for _, v := range i.violations {
-		fmt.Fprintf(w, "violation: %s at %d: %s\n", v.Promise, v.Seq, v.Text)
+		fmt.Fprintf(w, "violation: %s at %d: %s\n", v.Invariant, v.Seq, v.Text)
 	}
 	p := i.h.plan
 	fmt.Fprintf(w, "plan: seed %d, %d workers of %d slots, %d orchestrators, %d projectors, clocks %v, tasks %v\n",
@@ -38,11 +38,11 @@ func (i *inspection) write(w *bufio.Writer) {
 		text, _ := json.Marshal(s)
 		fmt.Fprintf(w, "step: %v for %v: %s\n", s.At, s.For, text)
 	}
-	said := i.h.logLines
+	lines := i.h.logLines
 	for _, m := range i.h.moments() {
-		for len(said) > 0 && said[0].seq < m.seq {
-			said[0].write(w)
-			said = said[1:]
+		for len(lines) > 0 && lines[0].seq < m.seq {
+			lines[0].write(w)
+			lines = lines[1:]
 		}
 		fmt.Fprintf(w, "%6d %s ", m.seq, m.at.Format("15:04:05.000"))
 		switch {
@@ -57,7 +57,7 @@ func (i *inspection) write(w *bufio.Writer) {
 			}
 		}
 	}
-	for _, s := range said {
+	for _, s := range lines {
 		s.write(w)
 	}
 }
@@ -68,5 +68,5 @@ func (s logLine) write(w *bufio.Writer) {
 		fmt.Fprintf(&attrs, " %s=%v", a.Key, a.Value)
 		return true
 	})
-	fmt.Fprintf(w, "%6d %s says %s %s: %s%s\n", s.seq, s.record.Time.Format("15:04:05.000"), s.process, s.record.Level, s.record.Message, attrs.String())
+	fmt.Fprintf(w, "%6d %s log %s %s: %s%s\n", s.seq, s.record.Time.Format("15:04:05.000"), s.process, s.record.Level, s.record.Message, attrs.String())
 }

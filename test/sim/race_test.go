@@ -8,17 +8,17 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// What goes wrong here is two things at once, each of them ordinary: chance would
-// hardly ever bring them to the same moment of one task.
+// Each of these is a race between two ordinary actions, which chance would rarely bring to the same
+// moment of one task.
 const (
-	cancelsTaken = "an operator cancels while a claim is taken"
-	givesUpHeld  = "a task's message is given up while it is worked on"
+	cancelsAcquired   = "an operator cancels while a claim is taken"
+	deadLettersLeased = "a task's message is given up while it is worked on"
 )
 
-// meeting is the place that both come to.
-func meeting(kind string) *control.Rule {
-	if kind == cancelsTaken {
-		// The claim stands, its owner is not answered yet, and there was no call.
+// raceRule returns the rule that holds the first action of a race.
+func raceRule(kind string) *control.Rule {
+	if kind == cancelsAcquired {
+		// The claim is stored, but its owner has had no response and has made no call.
 		return &control.Rule{
 			Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims", Body: map[string]any{"/taskType": "letter.print", "/status": "IN_PROGRESS"}},
 			Do:    "delay", When: "after", Delay: control.Duration(9 * second), Times: 1,
@@ -27,30 +27,30 @@ func meeting(kind string) *control.Rule {
 	return &control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "hold", Times: 1}
 }
 
-// meet waits until the one comes to the place, and has the other happen then.
-func (pl *player) meet(s step) {
+// race waits until the first action reaches its rule, then performs the second.
+func (pl *player) race(s step) {
 	name := pl.armFor(s, s.Target)
 	pl.mu.Lock()
-	delete(pl.rules, name) // what counts is that they met
+	delete(pl.rules, name) // the race is counted, not the rule
 	pl.mu.Unlock()
 	pl.background.Go(func() {
 		reached, err := pl.hub.WaitReached(pl.ctx, name)
 		if err != nil {
 			return
 		}
-		if s.Kind == cancelsTaken {
+		if s.Kind == cancelsAcquired {
 			pl.cancel(reached.Op.Key)
 			pl.count(s.Kind)
 			return
 		}
-		pl.giveUpHeld(s, reached.Op)
+		pl.deadLetterLeased(s, reached.Op)
 		pl.in(s.For, func() { _ = pl.hub.Disarm(name) })
 	})
 }
 
-// giveUpHeld cuts off whoever makes a call, and has somebody else give up what comes
-// of the same task meanwhile: a dead letter, beside a claim whose lease stands.
-func (pl *player) giveUpHeld(s step, op control.Op) {
+// deadLetterLeased isolates a worker during its call while a foreign receiver dead-letters
+// duplicates of the task. That leaves a dead letter whose claim is still leased.
+func (pl *player) deadLetterLeased(s step, op control.Op) {
 	var payload struct {
 		For string `json:"for"`
 	}

@@ -8,9 +8,9 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// attend is an operator who looks at what has failed, tells the truth and waits as
-// long as is asked. how is what there is a choice of.
-func (pl *player) attend(how int) {
+// triage is an operator who handles failed executions, asserts only what is true and waits for the
+// replay settle time. With how 1 the operator prefers resolving; with 2, does nothing.
+func (pl *player) triage(how int) {
 	for id, since := range pl.h.failed() {
 		if time.Since(since) < pl.pace.replaySettle || how == 2 {
 			continue
@@ -26,21 +26,21 @@ func (pl *player) attend(how int) {
 		path := "/v1/executions/" + id
 		switch {
 		case !uncertain && !nothing && all && how == 1:
-			pl.note("resolve", id, "", pl.ask(http.MethodPost, path+"/resolve", `{"reason":"it is there","resultRef":"/seen/`+id+`"}`, ""))
+			pl.note("resolve", id, "", pl.callAPI(http.MethodPost, path+"/resolve", `{"reason":"it is there","resultRef":"/seen/`+id+`"}`, ""))
 		case eligibility == claim.ReplaySafe:
-			pl.note(safeReplay, id, strconv.Itoa(v.doc.Run+1), pl.ask(http.MethodPost, path+"/replay", `{"reason":"try again"}`, ""))
+			pl.note(safeReplay, id, strconv.Itoa(v.doc.Run+1), pl.callAPI(http.MethodPost, path+"/replay", `{"reason":"try again"}`, ""))
 		case !uncertain:
-			pl.note("replay", id, "", pl.ask(http.MethodPost, path+"/replay", `{"reason":"try again"}`, ""))
+			pl.note("replay", id, "", pl.callAPI(http.MethodPost, path+"/replay", `{"reason":"try again"}`, ""))
 		case nothing:
-			pl.note("replay", id, "asserted", pl.ask(http.MethodPost, path+"/replay", `{"reason":"nothing there","assertNothingApplied":true}`, ""))
+			pl.note("replay", id, "asserted", pl.callAPI(http.MethodPost, path+"/replay", `{"reason":"nothing there","assertNothingApplied":true}`, ""))
 		case all:
-			pl.note("resolve", id, "", pl.ask(http.MethodPost, path+"/resolve", `{"reason":"it is there","resultRef":"/seen/`+id+`"}`, ""))
+			pl.note("resolve", id, "", pl.callAPI(http.MethodPost, path+"/resolve", `{"reason":"it is there","resultRef":"/seen/`+id+`"}`, ""))
 		}
 	}
 }
 
-// applied is what an operator sees downstream: whether every effect has its result in
-// the claim, and whether everything is done.
+// applied reports what an operator finds downstream: whether the claim records every effect, and
+// whether every step has had one.
 func (pl *player) applied(id string) (nothing, all bool) {
 	effects := pl.h.witness.effects(id)
 	nothing = !unrecorded(pl.h.claim(id).doc, effects)
@@ -51,12 +51,12 @@ func (pl *player) applied(id string) (nothing, all bool) {
 	return nothing, count == len(callsOf[pl.h.plan.Tasks[id]])
 }
 
-// stepsOf are the steps of those types that have several, in their order.
+// stepsOf has the steps of each multi-step type, in order.
 var stepsOf = map[string][]string{
 	"customer.move": {"invoice", "address"}, "customer.welcome": {"customer", "letter"}, "customer.greet": {"letter", "customer"},
 }
 
-// callsOf are the paths that each type of task calls, in their order.
+// callsOf has the paths that each type calls, in order.
 var callsOf = map[string][]string{
 	"customer.create": {"/customers"}, "customer.brief": {"/customers"}, "letter.print": {"/letters"}, "customer.greet": {"/letters", "/customers"},
 	polledLetter: {"/letters"}, lookedUpLetter: {"/letters"}, longLetter: {"/letters"},

@@ -1,0 +1,175 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+)
+
+// acquisition is a write that acquired a claim. Its writer may not know that it succeeded.
+type acquisition struct {
+	by       string
+	at       time.Time
+	readBack bool // its owner has read it back
+	used     bool
+	excused  bool // a fault may have kept its owner from using it
+}
+
+// used records that the owner has called or written.
+func (i *inspection) used(id, by string) {
+	if g := i.claimOf(id).acquisition; g != nil && g.by == by {
+		if g.readBack && !g.used {
+			i.exercise("C9")
+		}
+		g.used = true
+	}
+}
+
+// claimRead records a read of a claim, which confirms an acquisition by the same client.
+func (i *inspection) claimRead(e *control.Event) {
+	s := i.claims[e.Key]
+	if s == nil || s.acquisition == nil || s.acquisition.by != e.Client || s.acquisition.readBack {
+		return
+	}
+	g := s.acquisition
+	if e.Status != 200 || e.Rule != "" || i.now.at.Sub(g.at) > 15*second {
+		g.excused = true
+		return
+	}
+	g.readBack = true
+}
+
+// disturbed records a fault of a client, which excuses its unused acquisitions. A write fault
+// before the read-back does not: it may be the reason for that read.
+func (i *inspection) disturbed(client, operation string) {
+	for _, s := range i.claims {
+		if g := s.acquisition; g != nil && (client == "" || g.by == client) && (g.readBack || !slices.Contains(claiming, operation)) {
+			g.excused = true
+		}
+	}
+}
+
+// deliveredAgain excuses an unconfirmed acquisition, because the next read may belong to the new
+// delivery.
+func (i *inspection) deliveredAgain(e *control.Event, id string) {
+	if s := i.claims[id]; s != nil && s.acquisition != nil && s.acquisition.by == e.Client && !s.acquisition.readBack {
+		s.acquisition.excused = true
+	}
+}
+
+// writeAbandoned records that a process has stopped waiting for a held write. Its next acquisition
+// may be that write, whose delivery has ended, so a later read by the process confirms nothing.
+func (i *inspection) writeAbandoned(e *control.Event) {
+	if e.Service == "cosmos" && e.Entity == "claims" && slices.Contains(claiming, e.Operation) {
+		s := i.claimOf(e.Key)
+		s.abandonedBy = append(s.abandonedBy, e.Client)
+	}
+}
+
+// checkUsed checks, when an expired lease is taken over, that an owner that had confirmed its
+// acquisition also used it.
+func (i *inspection) checkUsed(id string, old *document) {
+	g := i.claimOf(id).acquisition
+	if g == nil || old.Status != "IN_PROGRESS" || old.Released || !g.readBack || g.by != pod(old.Owner) {
+		return
+	}
+	clocks := slices.ContainsFunc(i.h.plan.Steps, func(s step) bool {
+		return s.Entity == "claims" || s.Target == slotOf(g.by) && (s.Kind == jumpsWorker || s.Kind == jumpsAtCall)
+	})
+	if g.excused || clocks || i.h.gone[g.by] || len(i.jumps) > 0 {
+		return
+	}
+	if !g.used {
+		i.violate("C9", "%s acquired claim %s and read it back, but let its lease expire unused", g.by, id)
+	}
+}
+
+// checkStepOrder checks that a step is called only when the claim has the results of all earlier
+// steps.
+func (i *inspection) checkStepOrder(c *call, d *document) {
+	step := "letter"
+	if c.path != "/letters" {
+		_, step, _ = strings.Cut(c.key, "/")
+	}
+	for _, earlier := range stepsOf[i.h.plan.Tasks[c.task]] {
+		if earlier == step {
+			return
+		}
+		invariant := "W2"
+		if earlier == "letter" {
+			invariant = "W1"
+		}
+		i.exercise(invariant)
+		if !d.hasResult(earlier) {
+			i.violate(invariant, "%s makes step %s of %s, and the claim has no result of step %s", c.client, step, c.task, earlier)
+		}
+	}
+}
+
+// playerAction handles an action of the player.
+func (i *inspection) playerAction(e *control.Event) {
+	switch e.Kind {
+	case "peace":
+		i.faultsEnded = i.now.at
+	case cancels:
+		i.cancelReturned(e)
+	case safeReplay:
+		i.replayedSafely(e)
+	case ledgerRead:
+		i.exercise(e.Reason)
+	case "cut off":
+		i.disturbed(e.Key, "")
+	case "forged":
+		i.events.forged[e.Key] = true
+	case "clock jump":
+		i.clockJumped(e)
+	}
+}
+
+// clockJumped checks that a process whose clock jumps past the end of its lease cancels its call
+// within half its margin.
+func (i *inspection) clockJumped(e *control.Event) {
+	if d, _ := time.ParseDuration(e.Reason); d < leaseTime {
+		return
+	}
+	for n := range i.h.calls {
+		c := &i.h.calls[n]
+		if c.client != e.Key || !c.at.Before(i.now.at) || !c.ended.After(i.now.at) {
+			continue
+		}
+		invariant := "W2"
+		if c.key == "" {
+			invariant = "W1"
+		}
+		i.exercise(invariant)
+		if took := c.ended.Sub(i.now.at); took > margin/2+2*second {
+			i.violate(invariant, "the call of %s for %s continues for %v after its lease expired by its clock", c.client, c.task, took)
+		}
+	}
+}
+
+// An owner that confirms its acquisition and then does nothing violates C9, unless the acquisition
+// may be an abandoned write.
+func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) { // C9
+	for _, abandoned := range []bool{false, true} {
+		i := inspect(&history{witness: &witness{}})
+		event := control.Event{Service: "cosmos", Entity: "claims", Client: "worker-1", Key: "82f3"}
+		if abandoned {
+			held := event
+			held.Kind, held.Operation = "peer-gone", "replace"
+			i.writeAbandoned(&held)
+		}
+		next := &document{Status: "IN_PROGRESS", Owner: "worker-1/5e/a0", Fence: 1, Starts: 1}
+		i.acquired("82f3", nil, next, "worker-1")
+		read := event
+		read.Kind, read.Operation, read.Status = "request", "read", 200
+		i.claimRead(&read)
+		i.checkUsed("82f3", next)
+		if found := len(i.violations) == 1 && i.violations[0].Invariant == "C9"; found == abandoned {
+			t.Errorf("abandoned %t: %+v", abandoned, i.violations)
+		}
+	}
+}
