@@ -110,7 +110,7 @@ var rings = map[string]ring{
 		rule: "a test helper does not depend on the product",
 	},
 	"command": {
-		may:  []string{"service", "extension", "client", "internal/cli", "internal/cli/command", "test/harness", "cmd/internal/process", "api", "access", "process", "story", "picture", "page", "adapter", "guard", "leaf", "support", "evidence"},
+		may:  []string{"service", "extension", "client", "internal/cli", "internal/cli/command", "internal/cli/drill", "test/harness", "cmd/internal/process", "api", "access", "process", "story", "picture", "page", "adapter", "guard", "leaf", "support", "evidence"},
 		rule: "a command wires what stands in internal/ and never the emulator, which it starts as a process or reaches over the wire",
 	},
 	"worker's benchmark": {
@@ -201,6 +201,7 @@ var architecture = []row{
 	{pkg: "cmd/taskctl", ring: "command"},
 	{pkg: "internal/cli", ring: "command"},
 	{pkg: "internal/cli/command", ring: "command"},
+	{pkg: "internal/cli/drill", ring: "command"},
 	{pkg: "cmd/local", ring: "command"},
 	{pkg: "test/otel", ring: "command"},
 	{pkg: "test/bench", ring: "worker's benchmark"},
@@ -296,7 +297,7 @@ var libraries = []struct {
 	{"github.com/coreos/go-oidc/v3", []string{"internal/auth"}, "who asks is found out in one place"},
 	{"github.com/go-jose/go-jose/v4", []string{"internal/auth"}, "who asks is found out in one place"},
 	{"golang.org/x/oauth2", []string{"internal/auth", "internal/yamlhandler"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
-	{"github.com/spf13/cobra", []string{"internal/cli", "internal/cli/command"}, "the operator's command line alone has commands within commands"},
+	{"github.com/spf13/cobra", []string{"internal/cli", "internal/cli/command", "internal/cli/drill"}, "the operator's command line alone has commands within commands"},
 	{"github.com/tmaxmax/go-sse", []string{"client"}, "only the API client reads the event stream"},
 	{"golang.org/x/sys/unix", []string{"internal/cli/command"}, "the operator's command line alone asks how wide a terminal is"},
 	{"golang.org/x/sync", []string{"internal/concurrency", "command", "embedding", "service", "process", "story", "api", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},

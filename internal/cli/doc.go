@@ -1,6 +1,6 @@
 // Package cli implements taskctl, the operator's command line.
 //
-// Each command is a file in this directory and a line in root.go. A command returns
-// its error with what to do next (errors.go), prints through output.go, reaches the
-// orchestrator's API through api.go, and Service Bus and Cosmos DB through app.
+// Commands are registered in root.go. They call the orchestrator through package client
+// (api.go), and print and report errors through package command. Package drill has the
+// commands that test a deployment.
 package cli

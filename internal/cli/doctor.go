@@ -97,8 +97,8 @@ func deriveTiming(s constraints.Settings) constraints.Settings {
 
 // examine reads the real entities and containers.
 func (a *app) examine(ctx context.Context) (patient, error) {
-	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return patient{}, command.Usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
+	if err := a.CheckEndpoints(); err != nil {
+		return patient{}, err
 	}
 	o, err := a.BrokerOptions()
 	if err != nil {
@@ -279,11 +279,9 @@ func (a *app) diagnose(p patient) error {
 		return err
 	}
 	line := fmt.Sprintf("doctor: %d checks of %d entities and containers, %d broken", len(findings), len(p.looked), len(bad))
-	if a.Output != command.JSON {
-		fmt.Fprintln(a.Stdout, line)
-	}
+	a.Summarize(line)
 	if len(bad) == 0 {
 		return nil
 	}
-	return command.Failed(errors.Join(append([]error{errors.New(line)}, bad...)...), "correct the listed settings; docs/configuration.md lists the constraints")
+	return command.Failed(command.WithSummary(line, bad), "correct the listed settings; docs/configuration.md lists the constraints")
 }

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/cli/drill"
 
 	"github.com/spf13/cobra"
 )
@@ -71,13 +72,10 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 		a.claims(),
 		a.deadLetters(),
 		a.doctor(),
-		a.drill(),
-		a.evidence(),
 		a.get(),
 		a.handlers(),
 		a.list(),
 		a.pauseType(),
-		a.preflight(),
 		a.resolve(),
 		a.resumeType(),
 		a.setup(),
@@ -90,6 +88,7 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 		a.version(),
 		a.watch(),
 	)
+	root.AddCommand(drill.Commands(&a.App)...)
 	return root
 }
 

@@ -44,6 +44,11 @@ func Failed(err error, next string) error { return &Error{ExitFailed, err, next}
 // Unreachable reports an endpoint that did not respond, so that its state is unknown.
 func Unreachable(err error, next string) error { return &Error{ExitUnreachable, err, next} }
 
+// WithSummary lists failures under the summary line of a check.
+func WithSummary(summary string, failures []error) error {
+	return errors.Join(errors.New(summary), errors.Join(failures...))
+}
+
 // EndpointError classifies an error from Service Bus or Cosmos DB. It returns nil for nil.
 func EndpointError(endpoint string, err error) error {
 	switch {

@@ -39,7 +39,7 @@ const (
 	Lock         = 5 * time.Second // of the subscription: how long a killed process keeps its message
 )
 
-// Probes are the six. Its fields are its wiring, filled in by internal/cli.
+// Probes are the six. Its fields are its wiring, filled in by internal/cli/drill.
 type Probes struct {
 	Bus                 *servicebus.Client
 	Topic, Subscription string

@@ -1,4 +1,4 @@
-package cli
+package drill
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"time"
 
 	"oneeffect/internal/cli/command"
@@ -20,27 +20,23 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (a *app) evidence() *cobra.Command {
-	return command.Group("evidence", "Test the receipt guarantees and verify the recorded results", a.evidenceRun(), a.evidenceVerify(), a.evidenceAttempt())
-}
-
-// place is where the probes act.
-type place struct {
+// probeTarget is the entities and the database that the probes use.
+type probeTarget struct {
 	topic, subscription, database string
 	lock                          time.Duration
 	preflight                     bool
-	queue                         string // of the preflight's own
+	queue                         string // for the preflight
 }
 
-func (p *place) register(c *cobra.Command) {
+func (p *probeTarget) register(c *cobra.Command) {
 	c.Flags().StringVar(&p.topic, "topic", probe.Topic, "dedicated topic for the probes")
 	c.Flags().StringVar(&p.subscription, "subscription", probe.Subscription, "dedicated subscription for the probes, with no other receivers")
 	c.Flags().DurationVar(&p.lock, "lock", probe.Lock, "configured lock duration of the probe subscription")
 	c.Flags().StringVar(&p.database, "evidence-database", probe.Database, "dedicated database for the probes")
 }
 
-// check keeps the probes out of the system's own data.
-func (p *place) check(a *app) error {
+// check keeps the probes out of the application's data.
+func (p *probeTarget) check(a *app) error {
 	if p.database == a.Database {
 		return command.Usage(fmt.Errorf("--evidence-database %q is the application's database, and the probes deliberately write incorrect stock levels", p.database), "set --evidence-database to a separate database")
 	}
@@ -50,11 +46,11 @@ func (p *place) check(a *app) error {
 	return nil
 }
 
-// evidenceBound is how long all probes together may take.
-const evidenceBound = 10 * time.Minute
+// evidenceTimeout limits all probes together.
+const evidenceTimeout = 10 * time.Minute
 
 func (a *app) evidenceRun() *cobra.Command {
-	var at place
+	var target probeTarget
 	var dir string
 	c := &cobra.Command{
 		Use: "run", Short: "Run the six probes and write their evidence", Args: cobra.NoArgs,
@@ -66,43 +62,38 @@ The probes use a dedicated topic and database. On an emulator, the database is c
 automatically. On Azure, the topic, database and containers must already exist;
 taskctl setup --cosmos-database NAME lists the missing containers.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := at.check(a); err != nil {
+			if err := target.check(a); err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), evidenceBound)
+			ctx, cancel := context.WithTimeout(c.Context(), evidenceTimeout)
 			defer cancel()
-			return a.gather(ctx, at, dir)
+			return a.runProbes(ctx, target, dir)
 		},
 	}
-	at.register(c)
-	c.Flags().BoolVar(&at.preflight, "preflight", true, "run taskctl preflight first; a failed preflight invalidates the run")
-	c.Flags().StringVar(&at.queue, "preflight-queue", "", "existing empty queue for the preflight, if you cannot manage the namespace")
+	target.register(c)
+	c.Flags().BoolVar(&target.preflight, "preflight", true, "run taskctl preflight first; a failed preflight invalidates the run")
+	c.Flags().StringVar(&target.queue, "preflight-queue", "", "existing empty queue for the preflight, if you cannot manage the namespace")
 	c.Flags().StringVar(&dir, "dir", "evidence", "parent directory for the results")
 	return c
 }
 
-// gather runs the probes, and then reads what they have written as a stranger would.
-func (a *app) gather(ctx context.Context, at place, dir string) (err error) {
-	p, end, err := a.probes(ctx, at)
+// runProbes runs the probes, then verifies their records as evidence verify would.
+func (a *app) runProbes(ctx context.Context, target probeTarget, dir string) (err error) {
+	p, closeAll, err := a.openProbes(ctx, target)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, end()) }()
-	version, revision := command.BuildInfo()
-	run, err := evidence.NewRun(dir, evidence.About{
-		Purpose: evidence.PurposeProbes, Program: fmt.Sprintf("taskctl %s, revision %s, %s", version, revision, runtime.Version()),
-		ServiceBus: fmt.Sprintf("%s, topic %s, subscription %s", a.BrokerHost(), at.topic, at.subscription),
-		CosmosDB:   fmt.Sprintf("%s, database %s", a.Endpoint, at.database), Machine: runtime.GOOS + "/" + runtime.GOARCH,
-	})
+	defer func() { err = errors.Join(err, closeAll()) }()
+	run, err := a.newRun(dir, evidence.PurposeProbes, fmt.Sprintf("%s, topic %s, subscription %s", a.BrokerHost(), target.topic, target.subscription), target.database)
 	if err != nil {
 		return command.FileError(err)
 	}
-	if at.preflight {
-		verdicts, err := a.fly(ctx, at.database, at.queue)
+	if target.preflight {
+		verdicts, err := a.runPreflight(ctx, target.database, target.queue)
 		if err != nil {
 			return err
 		}
-		for _, r := range flown(verdicts) {
+		for _, r := range preflightRecords(verdicts) {
 			if err := run.Append(r); err != nil {
 				return command.FileError(err)
 			}
@@ -121,92 +112,82 @@ func (a *app) gather(ctx context.Context, at place, dir string) (err error) {
 	if err != nil {
 		return command.FileError(err)
 	}
-	return a.conclude(results, report, page)
+	return a.finishRun(results, report, page)
 }
 
-// noEvidence is what to do where a probe of the preflight does not hold.
-const noEvidence = "fix the failures that taskctl preflight reports before recording evidence"
+const preflightAdvice = "fix the failures that taskctl preflight reports before recording evidence"
 
-// conclude prints what has come of it, and fails if that is not what must.
-func (a *app) conclude(results []probe.Result, report evidence.Report, page string) error {
-	if err := a.tellRecords(report, page); err != nil {
+// finishRun prints the results, and fails unless every probe was as expected.
+func (a *app) finishRun(results []probe.Result, report evidence.Report, page string) error {
+	if err := a.printRecords(report, page); err != nil {
 		return err
 	}
 	var failures []error
-	silent := false
-	good := report.Probes().AsExpected
+	noResponse := false
+	asExpected := report.Probes().AsExpected
 	for _, r := range results {
 		if r.Err != nil {
 			failures = append(failures, r.Err)
-			silent = silent || command.NoResponse(r.Err)
+			noResponse = noResponse || command.NoResponse(r.Err)
 		}
 	}
-	for _, problem := range report.Problems {
-		failures = append(failures, errors.New(problem.String()))
-	}
-	chain := "chain intact"
-	if !report.Intact() {
-		chain = "chain broken"
-	}
-	line := fmt.Sprintf("evidence: %d probes, %d as expected, %s", len(results), good, chain)
+	failures = append(failures, problems(report)...)
+	line := fmt.Sprintf("evidence: %d probes, %d as expected, %s", len(results), asExpected, chainState(report))
 	if len(report.Invalid()) > 0 {
 		line += ", invalid"
 	}
-	if a.Output != command.JSON {
-		fmt.Fprintln(a.Stdout, line)
-	}
-	if good == len(results) && report.Passes() && len(failures) == 0 {
+	a.Summarize(line)
+	if asExpected == len(results) && report.Passes() && len(failures) == 0 {
 		return nil
 	}
-	err := errors.Join(append([]error{errors.New(line)}, failures...)...)
-	if silent {
+	err := command.WithSummary(line, failures)
+	if noResponse {
 		return command.Unreachable(err, "check the endpoint, topic and subscription, then retry; partial results are in "+page)
 	}
 	if len(report.Invalid()) > 0 {
-		return command.Failed(err, noEvidence+"; the results are in "+page)
+		return command.Failed(err, preflightAdvice+"; the results are in "+page)
 	}
 	return command.Failed(err, "see "+page+" for the observed results")
 }
 
-// probes wires them as cmd/projector wires the projector.
-func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func() error, err error) {
-	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return nil, nil, command.Usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
+// openProbes wires the probes as the projector service wires the projector.
+func (a *app) openProbes(ctx context.Context, target probeTarget) (_ *probe.Probes, _ func() error, err error) {
+	if err := a.CheckEndpoints(); err != nil {
+		return nil, nil, err
 	}
 	t, err := telemetry.Start(ctx, telemetry.Options{Service: "taskctl", Instance: a.ID, Getenv: a.Env.Get})
 	if err != nil {
 		return nil, nil, command.Usage(err, "correct the OTEL_ variables")
 	}
-	ends := []func() error{func() error { return t.Shutdown(context.WithoutCancel(ctx)) }}
-	end = func() error {
+	closers := []func() error{func() error { return t.Shutdown(context.WithoutCancel(ctx)) }}
+	closeAll := func() error {
 		var errs []error
-		for i := len(ends) - 1; i >= 0; i-- {
-			errs = append(errs, ends[i]())
+		for _, closer := range slices.Backward(closers) {
+			errs = append(errs, closer())
 		}
 		return errors.Join(errs...)
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, end())
+			err = errors.Join(err, closeAll())
 		}
 	}()
-	o, err := a.StoreOptions()
+	o, err := a.storeOptions(target.database)
 	if err != nil {
-		return nil, nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
+		return nil, nil, err
 	}
-	o.Database = at.database
 	db, err := cosmos.Open(o)
 	if err != nil {
 		return nil, nil, command.Usage(err, "correct --cosmos-endpoint, --evidence-database or COSMOS_KEY")
 	}
-	ends = append(ends, func() error { db.Close(); return nil })
+	closers = append(closers, func() error { db.Close(); return nil })
 	unguarded, err := probe.OpenUnguarded(o)
 	if err != nil {
 		return nil, nil, command.Usage(err, "correct --cosmos-endpoint, --evidence-database or COSMOS_KEY")
 	}
-	ends = append(ends, func() error { unguarded.Close(); return nil })
+	closers = append(closers, func() error { unguarded.Close(); return nil })
 	if err := db.Setup(ctx); errors.Is(err, cosmos.ErrDiffers) {
-		return nil, nil, command.Failed(err, "create the database "+at.database+" with the required containers: taskctl setup --cosmos-database "+at.database)
+		return nil, nil, command.Failed(err, "create the database "+target.database+" with the required containers: taskctl setup --cosmos-database "+target.database)
 	} else if err != nil {
 		return nil, nil, command.EndpointError(a.Endpoint, err)
 	}
@@ -214,7 +195,7 @@ func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func()
 	if err != nil {
 		return nil, nil, err
 	}
-	ends = append(ends, func() error {
+	closers = append(closers, func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.StoreLimit)
 		defer cancel()
 		return bus.Close(ctx)
@@ -224,14 +205,14 @@ func (a *app) probes(ctx context.Context, at place) (p *probe.Probes, end func()
 		return nil, nil, err
 	}
 	return &probe.Probes{
-		Bus: bus, Topic: at.topic, Subscription: at.subscription, Lock: at.lock,
+		Bus: bus, Topic: target.topic, Subscription: target.subscription, Lock: target.lock,
 		Inventory: db.Receipts(inventory.Layout), Webhooks: db.Webhooks(), Unguarded: unguarded,
-		Timeout: a.StoreLimit, Counters: counters, Log: a.Log(), Attempt: a.attempt(at),
-	}, end, nil
+		Timeout: a.StoreLimit, Counters: counters, Log: a.Log(), Attempt: a.attempt(target),
+	}, closeAll, nil
 }
 
-// tellRecords prints a report's records. page is that of the run, if there is one.
-func (a *app) tellRecords(report evidence.Report, page string) error {
+// printRecords prints the records of a report. page is the path of its HTML page, if any.
+func (a *app) printRecords(report evidence.Report, page string) error {
 	type line struct {
 		Sequence int            `json:"sequence"`
 		What     string         `json:"what"`

@@ -1,6 +1,6 @@
 //go:build unix
 
-package cli
+package drill
 
 import (
 	"errors"
@@ -8,12 +8,12 @@ import (
 	"syscall"
 )
 
-// signalContinue wakes what standStill has stopped.
+// signalContinue resumes a suspended process.
 const signalContinue = syscall.SIGCONT
 
-// standStill stops a child of this process by SIGSTOP, and returns when it stands still: the
-// signal takes effect when the child is given a processor.
-func standStill(pid int) error {
+// suspend sends SIGSTOP to a child process and waits until it has stopped, because the signal
+// takes effect only when the child is next scheduled.
+func suspend(pid int) error {
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("suspend the worker: %w", err)
 	}

@@ -1,10 +1,9 @@
-package cli
+package drill
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"time"
 
 	"oneeffect/internal/cli/command"
@@ -14,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// preflightBound is how long all probes together may take.
-const preflightBound = 10 * time.Minute
+// preflightTimeout limits all probes together.
+const preflightTimeout = 10 * time.Minute
 
 func (a *app) preflight() *cobra.Command {
 	var queue, dir string
@@ -30,17 +29,17 @@ container if that does not exist. They create and delete a queue, which requires
 Service Bus Data Owner. Without that role, pass --queue with an empty queue that has
 LockDuration PT5S, MaxDeliveryCount 3 and a duplicate detection window of PT20S.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(c.Context(), preflightBound)
+			ctx, cancel := context.WithTimeout(c.Context(), preflightTimeout)
 			defer cancel()
-			verdicts, err := a.fly(ctx, a.Database, queue)
+			verdicts, err := a.runPreflight(ctx, a.Database, queue)
 			if err != nil {
 				return err
 			}
-			kept, err := a.keep(dir, verdicts)
+			saved, err := a.savePreflight(dir, verdicts)
 			if err != nil {
 				return err
 			}
-			return a.land(verdicts, kept)
+			return a.printPreflight(verdicts, saved)
 		},
 	}
 	c.Flags().StringVar(&queue, "queue", "", "existing empty queue for the probes (default: create a temporary one)")
@@ -48,16 +47,15 @@ LockDuration PT5S, MaxDeliveryCount 3 and a duplicate detection window of PT20S.
 	return c
 }
 
-// fly asks the endpoints, in a database that is set up.
-func (a *app) fly(ctx context.Context, database, queue string) ([]preflight.Verdict, error) {
-	if err := errors.Join(a.CheckBroker(), a.CheckStore()); err != nil {
-		return nil, command.Usage(err, "set both the Service Bus and Cosmos DB endpoints, or neither to use oneeffect dev")
+// runPreflight runs the probes in an existing database.
+func (a *app) runPreflight(ctx context.Context, database, queue string) ([]preflight.Verdict, error) {
+	if err := a.CheckEndpoints(); err != nil {
+		return nil, err
 	}
-	store, err := a.StoreOptions()
+	store, err := a.storeOptions(database)
 	if err != nil {
-		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
+		return nil, err
 	}
-	store.Database = database
 	broker, err := a.BrokerOptions()
 	if err != nil {
 		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
@@ -69,9 +67,8 @@ func (a *app) fly(ctx context.Context, database, queue string) ([]preflight.Verd
 	return verdicts, nil
 }
 
-// flown are verdicts as they are kept with the evidence: a run that has one which
-// does not hold is invalid.
-func flown(verdicts []preflight.Verdict) []evidence.Record {
+// preflightRecords converts verdicts to evidence. A failed verdict invalidates its run.
+func preflightRecords(verdicts []preflight.Verdict) []evidence.Record {
 	records := make([]evidence.Record, len(verdicts))
 	for i, v := range verdicts {
 		records[i] = evidence.Record{Kind: evidence.KindPreflight, Expected: evidence.Held, Preflight: &evidence.Verdict{
@@ -81,21 +78,18 @@ func flown(verdicts []preflight.Verdict) []evidence.Record {
 	return records
 }
 
-// keep writes a run of its own, if there is a folder for it, and says where.
-func (a *app) keep(dir string, verdicts []preflight.Verdict) (kept string, err error) {
+// savePreflight writes the verdicts as a run of their own if dir is set, and returns its
+// location.
+func (a *app) savePreflight(dir string, verdicts []preflight.Verdict) (saved string, err error) {
 	if dir == "" {
 		return "", nil
 	}
-	version, revision := command.BuildInfo()
-	run, err := evidence.NewRun(dir, evidence.About{
-		Purpose: "preflight", Program: fmt.Sprintf("taskctl %s, revision %s, %s", version, revision, runtime.Version()),
-		ServiceBus: a.BrokerHost(), CosmosDB: a.Endpoint + ", database " + a.Database, Machine: runtime.GOOS + "/" + runtime.GOARCH,
-	})
+	run, err := a.newRun(dir, "preflight", a.BrokerHost(), a.Database)
 	if err != nil {
 		return "", command.FileError(err)
 	}
 	var errs []error
-	for _, r := range flown(verdicts) {
+	for _, r := range preflightRecords(verdicts) {
 		errs = append(errs, run.Append(r))
 	}
 	head, err := run.Close()
@@ -105,16 +99,16 @@ func (a *app) keep(dir string, verdicts []preflight.Verdict) (kept string, err e
 	return run.Dir() + " (head " + head + ")", nil
 }
 
-// land prints the verdicts, and fails if one does not hold.
-func (a *app) land(verdicts []preflight.Verdict, kept string) error {
+// printPreflight prints the verdicts, and fails if a probe failed.
+func (a *app) printPreflight(verdicts []preflight.Verdict, saved string) error {
 	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(verdicts))
-	hold := 0
+	passed := 0
 	var failures []error
 	for i, v := range verdicts {
 		state := paint(command.Red, "BROKEN")
 		if v.Holds {
-			hold++
+			passed++
 			state = paint(command.Green, "holds")
 		} else {
 			failures = append(failures, fmt.Errorf("%s: %s\n  sent: %s\n  expected: %s\n  observed: %s", v.Probe, v.Reliance, v.Sent, v.Expected, v.Seen))
@@ -124,15 +118,13 @@ func (a *app) land(verdicts []preflight.Verdict, kept string) error {
 	if err := a.Print(verdicts, []string{"PROBE", "STATE", "OBSERVED"}, rows); err != nil {
 		return err
 	}
-	line := fmt.Sprintf("preflight: %d probes, %d hold", len(verdicts), hold)
-	if a.Output != command.JSON {
-		if kept != "" {
-			fmt.Fprintln(a.Stdout, "saved in", kept)
-		}
-		fmt.Fprintln(a.Stdout, line)
+	line := fmt.Sprintf("preflight: %d probes, %d hold", len(verdicts), passed)
+	if saved != "" {
+		a.Summarize("saved in " + saved)
 	}
+	a.Summarize(line)
 	if len(failures) == 0 {
 		return nil
 	}
-	return command.Failed(errors.Join(append([]error{errors.New(line)}, failures...)...), "do not deploy to these endpoints or record evidence on them until every probe passes")
+	return command.Failed(command.WithSummary(line, failures), "do not deploy to these endpoints or record evidence on them until every probe passes")
 }

@@ -1,7 +1,6 @@
-package cli
+package drill
 
 import (
-	"errors"
 	"fmt"
 
 	"oneeffect/internal/cli/command"
@@ -26,24 +25,20 @@ the chain was not rewritten.`,
 			if err != nil {
 				return command.FileError(err)
 			}
-			return a.judge(report)
+			return a.printVerification(report)
 		},
 	}
 	c.Flags().StringVar(&head, "head", "", "expected chain head, as printed by evidence run: sha256:…")
 	return c
 }
 
-// judge prints a report, and fails if it does not pass.
-func (a *app) judge(report evidence.Report) error {
-	if err := a.tellRecords(report, ""); err != nil {
+// printVerification prints a report, and fails if it does not pass.
+func (a *app) printVerification(report evidence.Report) error {
+	if err := a.printRecords(report, ""); err != nil {
 		return err
 	}
-	chain := "chain intact"
-	if !report.Intact() {
-		chain = "chain broken"
-	}
 	probes := report.Probes()
-	line := fmt.Sprintf("verify: %d records, %d of %d probes as expected, %s", len(report.Records), probes.AsExpected, probes.Of, chain)
+	line := fmt.Sprintf("verify: %d records, %d of %d probes as expected, %s", len(report.Records), probes.AsExpected, probes.Of, chainState(report))
 	for _, kind := range []struct {
 		kind evidence.Kind
 		name string
@@ -55,18 +50,13 @@ func (a *app) judge(report evidence.Report) error {
 	if len(report.Invalid()) > 0 {
 		line += ", invalid"
 	}
-	if a.Output != command.JSON {
-		fmt.Fprintln(a.Stdout, line)
-	}
+	a.Summarize(line)
 	if report.Passes() {
 		return nil
 	}
-	errs := []error{errors.New(line)}
-	for _, p := range report.Problems {
-		errs = append(errs, errors.New(p.String()))
-	}
+	err := command.WithSummary(line, problems(report))
 	if len(report.Invalid()) > 0 {
-		return command.Failed(errors.Join(errs...), "do not rely on this file, and "+noEvidence)
+		return command.Failed(err, "do not rely on this file, and "+preflightAdvice)
 	}
-	return command.Failed(errors.Join(errs...), "do not rely on this file: get a new copy from its source, or rerun the probes")
+	return command.Failed(err, "do not rely on this file: get a new copy from its source, or rerun the probes")
 }

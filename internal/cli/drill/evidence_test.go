@@ -1,7 +1,6 @@
-package cli
+package drill_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -11,16 +10,32 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/cli"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/cli/drill"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/evidence/probe"
 	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/test/fixture"
 
 	"github.com/go-json-experiment/json"
 )
 
-// cells is the folder of a run that is not about probes, and its head.
-func cells(t *testing.T, observed evidence.Counts) (dir, head string) {
+type result struct {
+	code        int
+	out, errOut string
+}
+
+func taskctl(t *testing.T, env process.Environment, args ...string) result {
+	t.Helper()
+	var out, errOut strings.Builder
+	code := cli.Run(t.Context(), args, env, &out, &errOut)
+	return result{code, out.String(), errOut.String()}
+}
+
+// writeCellRun writes a run with one crash-test cell and no probes.
+func writeCellRun(t *testing.T, observed evidence.Counts) (dir, head string) {
 	t.Helper()
 	run, err := evidence.NewRun(t.TempDir(), evidence.About{Purpose: "test", Program: "test", ServiceBus: "nowhere", CosmosDB: "nowhere", Machine: "test"})
 	if err != nil {
@@ -44,9 +59,9 @@ func cells(t *testing.T, observed evidence.Counts) (dir, head string) {
 	return run.Dir(), head
 }
 
-func TestVerifyTellsByItsExitCode(t *testing.T) {
-	good, head := cells(t, evidence.Counts{Effects: 1, Completions: 1})
-	bad, _ := cells(t, evidence.Counts{Effects: 2, Completions: 1})
+func TestEvidenceVerify_ExitCodes(t *testing.T) {
+	good, head := writeCellRun(t, evidence.Counts{Effects: 1, Completions: 1})
+	bad, _ := writeCellRun(t, evidence.Counts{Effects: 2, Completions: 1})
 	file := filepath.Join(good, evidence.RecordsFile)
 	for _, c := range []struct {
 		args []string
@@ -65,7 +80,7 @@ func TestVerifyTellsByItsExitCode(t *testing.T) {
 			t.Errorf("%v: exit %d, want %d and %q\n%s%s", c.args, got.code, c.code, c.want, got.out, got.errOut)
 		}
 	}
-	// A copy under another name, without its manifest, is named as it is.
+	// A renamed copy without a manifest is reported under its own path.
 	records, err := os.ReadFile(filepath.Join(good, evidence.RecordsFile))
 	if err != nil {
 		t.Fatal(err)
@@ -75,17 +90,17 @@ func TestVerifyTellsByItsExitCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := taskctl(t, nil, "evidence", "verify", copied, "--head", head); !strings.Contains(got.out, "records  "+copied+"\n") {
-		t.Errorf("of %s it says\n%s", copied, got.out)
+		t.Errorf("output for %s:\n%s", copied, got.out)
 	}
 	got := taskctl(t, nil, "evidence", "verify", good, "--output=json")
-	var told struct {
+	var printed struct {
 		Head    string `json:"head"`
 		Passes  bool   `json:"passes"`
 		Records []struct {
 			Observed string `json:"observed"`
 		} `json:"records"`
 	}
-	if err := json.Unmarshal([]byte(got.out), &told); err != nil || told.Head != head || !told.Passes || len(told.Records) != 1 || told.Records[0].Observed != "HELD" {
+	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || printed.Head != head || !printed.Passes || len(printed.Records) != 1 || printed.Records[0].Observed != "HELD" {
 		t.Errorf("as JSON: %v\n%s", err, got.out)
 	}
 }
@@ -93,13 +108,13 @@ func TestVerifyTellsByItsExitCode(t *testing.T) {
 func TestEvidence_PassesAfterTheReviewDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the clock starts in 2000
 		counts := evidence.Counts{Effects: 1, Completions: 1}
-		earlier, _ := cells(t, counts)
+		earlier, _ := writeCellRun(t, counts)
 		if got := taskctl(t, nil, "evidence", "verify", earlier); got.code != command.ExitOK || strings.Contains(got.out, "notice") {
 			t.Errorf("before the review date: %+v", got)
 		}
 
 		time.Sleep(time.Until(time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)))
-		later, head := cells(t, counts)
+		later, head := writeCellRun(t, counts)
 		for _, dir := range []string{earlier, later} {
 			got := taskctl(t, nil, "evidence", "verify", dir)
 			if got.code != command.ExitOK || strings.Count(got.out, "\nnotice ") != len(evidence.Sources()) || !strings.HasSuffix(got.out, "1 of 1 cells as expected\n") {
@@ -111,15 +126,13 @@ func TestEvidence_PassesAfterTheReviewDate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var out bytes.Buffer
-		a := &app{App: command.App{Stdout: &out, Stderr: &out}}
-		if err := a.conclude(nil, report, "page"); err != nil || !strings.HasSuffix(out.String(), "as expected, chain intact\n") {
-			t.Errorf("the end of evidence run: %v\n%s", err, &out)
+		if code, out, errOut := drill.FinishRun(nil, report); code != command.ExitOK || !strings.HasSuffix(out+errOut, "as expected, chain intact\n") {
+			t.Errorf("the end of evidence run: exit %d\n%s%s", code, out, errOut)
 		}
 	})
 }
 
-func TestTheProbesKeepOutOfTheSystemsOwnData(t *testing.T) {
+func TestEvidenceRun_RejectsUnsafeOrInvalidTarget(t *testing.T) {
 	for _, args := range [][]string{
 		{"evidence", "run", "--evidence-database=oneeffect"},
 		{"evidence", "run", "--topic="},
@@ -132,34 +145,40 @@ func TestTheProbesKeepOutOfTheSystemsOwnData(t *testing.T) {
 		}
 	}
 	if got := taskctl(t, nil, "evidence", "--help"); got.code != command.ExitOK || strings.Contains(got.out, "attempt") {
-		t.Errorf("the process that kills itself is shown as a command:\n%s", got.out)
+		t.Errorf("the help lists the hidden attempt command:\n%s", got.out)
 	}
 }
 
-// What keeps a probe from being carried out is told from what it has shown.
-func TestAProbeThatCouldNotBeCarriedOutIsNotOneThatFailed(t *testing.T) {
-	dir, head := cells(t, evidence.Counts{Effects: 1, Completions: 1})
+func TestEvidenceRun_DistinguishesOutageFromFailure(t *testing.T) {
+	dir, head := writeCellRun(t, evidence.Counts{Effects: 1, Completions: 1})
 	report, err := evidence.Verify(dir, head)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for cause, want := range map[error]int{message.ErrUnknown: command.ExitUnreachable, message.ErrRefused: command.ExitFailed, errors.New("else"): command.ExitFailed} {
-		var out, errOut bytes.Buffer
-		a := &app{App: command.App{Stdout: &out, Stderr: &errOut}}
-		code := a.Exit(a.conclude([]probe.Result{{Name: evidence.Baseline, Err: fmt.Errorf("send: %w", cause)}}, report, "page"))
-		if code != want || !strings.HasSuffix(out.String(), "evidence: 1 probes, 0 as expected, chain intact\n") {
-			t.Errorf("%v: exit %d, want %d\n%s%s", cause, code, want, out.String(), errOut.String())
+		code, out, errOut := drill.FinishRun([]probe.Result{{Name: evidence.Baseline, Err: fmt.Errorf("send: %w", cause)}}, report)
+		if code != want || !strings.HasSuffix(out, "evidence: 1 probes, 0 as expected, chain intact\n") {
+			t.Errorf("%v: exit %d, want %d\n%s%s", cause, code, want, out, errOut)
 		}
 	}
 }
 
-func TestAnUnwritableFolderIsSaid(t *testing.T) {
-	at := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(at, nil, 0o600); err != nil {
+func TestEvidenceRun_UnwritableDirectoryIsUsageError(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := evidence.NewRun(at, evidence.About{})
+	_, err := evidence.NewRun(path, evidence.About{})
 	if p, ok := errors.AsType[*command.Error](command.FileError(err)); !ok || p.Code != command.ExitUsage || p.Next == "" {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestEvidenceRun_ReportsFailedSetup(t *testing.T) {
+	f := fixture.New(t, fixture.Options{NoDatabase: true})
+	env := process.Environment{"SERVICEBUS_CONNECTION_STRING=" + f.ListenServiceBus(), "COSMOS_KEY=a2V5"}
+	got := taskctl(t, env, "evidence", "run", "--cosmos-endpoint="+f.ListenHTTP(f.Cosmos), "--dir="+t.TempDir())
+	if got.code != command.ExitFailed || !strings.Contains(got.errOut, "\nnext: ") {
+		t.Errorf("with a wrong key: %+v, want exit 1 and advice", got)
 	}
 }

@@ -1,4 +1,4 @@
-# The handlers of the zombie drill's worker: two that the workers of handlers.yaml have too.
+# Handlers of the zombie drill's worker. The sample handlers.yaml has the same types.
 - type: customer.create
   request: { url: "${CRM_URL}/customers", timeout: 6s }
   idempotency: { honoured: true, window: 24h, inProgress: 409, replayedHeader: Idempotent-Replayed }

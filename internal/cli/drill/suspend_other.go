@@ -1,6 +1,6 @@
 //go:build !unix
 
-package cli
+package drill
 
 import (
 	"errors"
@@ -9,7 +9,6 @@ import (
 
 const signalContinue = syscall.Signal(0)
 
-// standStill cannot be done here, and says so.
-func standStill(int) error {
+func suspend(int) error {
 	return errors.New("this operating system cannot suspend a process: run the drill on Linux or macOS")
 }

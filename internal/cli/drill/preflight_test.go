@@ -1,7 +1,6 @@
-package cli
+package drill_test
 
 import (
-	"bytes"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -10,26 +9,26 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/cli/drill"
 	"oneeffect/internal/evidence"
 	"oneeffect/internal/evidence/probe"
+	"oneeffect/internal/process"
+	"oneeffect/test/fixture"
 )
 
-// The probes themselves are tested in virtual time, in internal/preflight. Here they
-// are refused at once.
-func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
-	s := startSystem(t, nil, "")
-	s.setUp(t)
-	if _, err := s.hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden}); err != nil {
-		t.Fatal(err)
-	}
+// internal/preflight tests the probes in virtual time. Here they are rejected at once.
+func TestPreflight_FailureIsSavedAndInvalidatesEvidence(t *testing.T) {
+	f := fixture.New(t, fixture.Options{ServiceBus: fixture.Deployed(t)})
+	env := process.Environment{"SERVICEBUS_CONNECTION_STRING=" + f.ListenServiceBus(), "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + f.ListenHTTP(f.Cosmos)}
+	f.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "inventory"}, Do: "answer", Status: http.StatusForbidden})
 	dir := t.TempDir()
-	got := taskctl(t, s.env, "preflight", "--queue=tasks", "--dir="+dir)
+	got := taskctl(t, env, "preflight", "--queue=tasks", "--dir="+dir)
 	if got.code != command.ExitFailed || !strings.HasSuffix(got.out, "\npreflight: 21 probes, 0 hold\n") || !strings.Contains(got.out, "saved in "+dir) {
 		t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 	}
 	for _, text := range []string{"batch-rollback: a rejected batch is rolled back completely", "expected: ", "queue tasks is used by oneeffect itself", "until every probe passes"} {
 		if !strings.Contains(got.errOut, text) {
-			t.Errorf("it does not say %q:\n%s", text, got.errOut)
+			t.Errorf("stderr lacks %q:\n%s", text, got.errOut)
 		}
 	}
 	runs, err := os.ReadDir(dir)
@@ -50,23 +49,21 @@ func TestAPreflightThatFailsIsSaidAndKeptAndMakesEvidenceInvalid(t *testing.T) {
 	}
 	for _, text := range []string{named, "batch-rollback: a rejected batch is rolled back completely; expected: ", "and fix the failures that taskctl preflight reports"} {
 		if !strings.Contains(checked.errOut, text) {
-			t.Errorf("verify does not say %q:\n%s", text, checked.errOut)
+			t.Errorf("verify's stderr lacks %q:\n%s", text, checked.errOut)
 		}
 	}
-	var out, errOut bytes.Buffer
-	a := &app{App: command.App{Stdout: &out, Stderr: &errOut}}
-	code := a.Exit(a.conclude([]probe.Result{{Name: evidence.Baseline}}, report, "index.html"))
-	if code != command.ExitFailed || !strings.HasSuffix(out.String(), ", invalid\n") || !strings.Contains(errOut.String(), named) || !strings.Contains(errOut.String(), "fix the failures that taskctl preflight reports") {
-		t.Errorf("a run of the probes: exit %d\n%s%s", code, out.String(), errOut.String())
+	code, out, errOut := drill.FinishRun([]probe.Result{{Name: evidence.Baseline}}, report)
+	if code != command.ExitFailed || !strings.HasSuffix(out, ", invalid\n") || !strings.Contains(errOut, named) || !strings.Contains(errOut, "fix the failures that taskctl preflight reports") {
+		t.Errorf("a run of the probes: exit %d\n%s%s", code, out, errOut)
 	}
-	for _, e := range s.hub.Events(0) {
+	for _, e := range f.Hub.Events(0) {
 		if e.Kind == "enqueued" {
 			t.Errorf("a message was sent to %s", e.Entity)
 		}
 	}
 }
 
-func TestAPreflightWithoutEndpointsIsAMistake(t *testing.T) {
+func TestPreflight_RequiresBothEndpoints(t *testing.T) {
 	if got := taskctl(t, nil, "preflight", "--cosmos-endpoint=https://a.example"); got.code != command.ExitUsage || !strings.Contains(got.errOut, "no Service Bus") {
 		t.Errorf("exit %d\n%s", got.code, got.errOut)
 	}

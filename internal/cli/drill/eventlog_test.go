@@ -1,0 +1,41 @@
+package drill
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"oneeffect/emulator/control"
+)
+
+// A dropped event may be the awaited one, so waiting longer is pointless. Skipped events may
+// be dropped.
+func TestEventLog_ReportsDroppedEvents(t *testing.T) {
+	if testing.Short() {
+		t.Skip("overflows the event log")
+	}
+	const capacity = 65536
+	hub := control.New()
+	defer hub.Close()
+	server := httptest.NewServer(hub.Handler())
+	defer server.Close()
+	record := func(events int, kind string) {
+		for range events {
+			hub.Record(control.Event{Kind: kind})
+		}
+	}
+	record(capacity+10, "before")
+	log := eventLog{base: server.URL}
+	if err := log.skip(t.Context()); err != nil {
+		t.Fatalf("skip: %v", err)
+	}
+	record(1, "wanted")
+	if s, err := log.await(t.Context(), "the wanted event", func(s event) bool { return s.Kind == "wanted" }); err != nil || s.Seq != capacity+11 {
+		t.Errorf("the next event is %+v, %v", s, err)
+	}
+	record(capacity+2, "after")
+	_, err := log.await(t.Context(), "a later event", func(s event) bool { return s.Kind == "after" })
+	if err == nil || !strings.Contains(err.Error(), "events 65548 to 65549 were dropped from the event log before they were read") {
+		t.Errorf("with events missing: %v", err)
+	}
+}

@@ -1,0 +1,17 @@
+package drill
+
+import (
+	"strings"
+
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/evidence"
+	"oneeffect/internal/evidence/probe"
+)
+
+// FinishRun runs the last stage of evidence run and returns what taskctl would print.
+func FinishRun(results []probe.Result, report evidence.Report) (code int, stdout, stderr string) {
+	var out, errOut strings.Builder
+	a := &app{&command.App{Stdout: &out, Stderr: &errOut}}
+	code = a.Exit(a.finishRun(results, report, "index.html"))
+	return code, out.String(), errOut.String()
+}
