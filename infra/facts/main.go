@@ -84,7 +84,7 @@ func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 	s.ExecutionID = constraints.Constant("the execution ID length", message.MaxExecutionID)
 	s.MessageIDSuffix = constraints.Constant("the MessageID suffix of a retry", len(message.CopyMessageID("", rand.Text())))
 	s.Orchestrator.Reconciler = constraints.Constant("the reconciler", true)
-	s.Orchestrator.ReconcileBudget = constraints.Constant("a round of the reconciler", orchestrator.ReconcileBudget)
+	s.Orchestrator.ReconcileBudget = constraints.Constant("a round of the reconciler", orchestrator.ReconcileTimeout)
 	s.Orchestrator.ReplayAge = constraints.Constant("the maximum replay age", execution.NotAfterAfter) // past notAfter it refuses
 	decoder := json.NewDecoder(from)
 	decoder.DisallowUnknownFields()

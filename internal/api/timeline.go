@@ -45,10 +45,10 @@ func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
 // unsentTasks returns an execution's outbox entries. A child's first one is stored with its parent.
 func (srv *Server) unsentTasks(ctx context.Context, e execution.Execution) ([]execution.Entry, error) {
 	entries, err := srv.Views.Outbox(ctx, e.ExecutionID)
-	if err != nil || e.Orchestration == "" {
+	if err != nil || e.ParentID == "" {
 		return entries, err
 	}
-	parentEntries, err := srv.Views.Outbox(ctx, e.Orchestration)
+	parentEntries, err := srv.Views.Outbox(ctx, e.ParentID)
 	for _, entry := range parentEntries {
 		if entry.Child == e.ExecutionID {
 			entries = append(entries, entry)
@@ -90,7 +90,7 @@ func claimSummary(s claim.Stored) *diagram.Claim {
 // dispatches lists one task message per run. A parent has none: each child has its own.
 func dispatches(e execution.Execution, unsent []execution.Entry) []diagram.Dispatch {
 	list := make([]diagram.Dispatch, 0, e.Run)
-	if len(e.Tasks) > 0 {
+	if len(e.Children) > 0 {
 		return list
 	}
 	for run := 1; run <= min(e.Run, execution.MaxRuns); run++ {

@@ -68,7 +68,7 @@ func (v *View) warn(warning string) {
 // view reads the claim and adds it. After an error it returns the stored view.
 func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	v, e, now := storedView(s), s.Execution, orchestrator.StoreTime(s)
-	if len(e.Tasks) > 0 {
+	if len(e.Children) > 0 {
 		return srv.parentView(ctx, v)
 	}
 	stored, err := srv.claimWithResult(ctx, e, now)
@@ -160,9 +160,9 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	if v.Status != execution.Failed && v.Status != execution.Cancelled {
 		return v, nil
 	}
-	effects := make([]string, len(v.Tasks))
+	effects := make([]string, len(v.Children))
 	err := concurrency.ForEach(len(effects), readConcurrency, func(i int) (err error) {
-		effects[i], err = srv.childEffect(ctx, v.Tasks[i])
+		effects[i], err = srv.childEffect(ctx, v.Children[i])
 		return err
 	})
 	switch {

@@ -275,7 +275,7 @@ func (b batch) preview(e execution.Execution, status client.Execution) (result, 
 	switch verdict := deadletter.Verdict(status.Replay.Verdict); {
 	case e.Status != execution.Failed:
 		return left, "the execution is " + string(e.Status) + ", not FAILED"
-	case len(e.Tasks) > 0:
+	case len(e.Children) > 0:
 		return left, "this is a parent execution: replay its failed children"
 	case verdict == deadletter.HorizonExpired, verdict == deadletter.Inert:
 		return left, status.Replay.Why

@@ -115,10 +115,10 @@ func (a *app) show(response client.Execution, err error) error {
 		rows = append(rows, []string{label, plain(fmt.Sprintf("%s, effect: %s: %s", e.Failure.Reason, e.Failure.Outcome, e.Failure.Description))})
 	}
 	rows = append(rows, statusRows(e.status)...)
-	if e.Orchestration != "" {
-		rows = append(rows, []string{"parent", plain(e.Orchestration)})
+	if e.ParentID != "" {
+		rows = append(rows, []string{"parent", plain(e.ParentID)})
 	}
-	for _, p := range e.Tasks {
+	for _, p := range e.Children {
 		rows = append(rows, []string{"task", plain(fmt.Sprintf("%s  %s  ", p.ExecutionID, p.Type)) + paint(colourOf(p.Status), plain(string(p.Status)))})
 	}
 	rows = append(rows, []string{"etag", plain(e.etag)})

@@ -49,10 +49,10 @@ func childGroupID(index int) string {
 
 func (d *executionDocument) newChildGroups() ([][]byte, error) {
 	var groups [][]byte
-	for first := execution.GroupSize; first < len(d.Tasks); first += execution.GroupSize {
+	for first := execution.GroupSize; first < len(d.Children); first += execution.GroupSize {
 		group, err := encode(childGroup{
 			companion: companionOf(d.Execution, childGroupID(first), kindChildGroup),
-			First:     first, Results: make([]*childResult, min(execution.GroupSize, len(d.Tasks)-first)),
+			First:     first, Results: make([]*childResult, min(execution.GroupSize, len(d.Children)-first)),
 		})
 		if err != nil {
 			return nil, err
@@ -66,12 +66,12 @@ func (d *executionDocument) newChildGroups() ([][]byte, error) {
 // Join records a child's first result in one conditional patch, without reading first.
 // It returns the parent, or the zero value if it already knows of a running sibling.
 func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined, n execution.Note) (execution.Stored, error) {
-	name := "join " + j.Part.ExecutionID + " into"
-	if err := message.CheckExecutionID(j.Part.ExecutionID); err != nil { // it is quoted in a condition
+	name := "join " + j.Child.ExecutionID + " into"
+	if err := message.CheckExecutionID(j.Child.ExecutionID); err != nil { // it is quoted in a condition
 		return execution.Stored{}, fmt.Errorf("%s %s: %w: %w", name, id, message.ErrRefused, err)
 	}
 	r := s.newRead(id)
-	if j.Index >= execution.GroupSize && j.Part.ExecutionID == id+":"+strconv.Itoa(j.Index) {
+	if j.Index >= execution.GroupSize && j.Child.ExecutionID == id+":"+strconv.Itoa(j.Index) {
 		full, err := r.joinGroup(ctx, name, j, n)
 		if full {
 			return r.run(ctx, r.readMain, r.readChildGroups)
@@ -82,13 +82,13 @@ func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined
 	}
 	var p patchBuilder
 	child := "c.tasks[" + strconv.Itoa(j.Index) + "]"
-	p.SetCondition("FROM c WHERE " + child + ".run <= " + strconv.Itoa(j.Part.Run) + " AND " + child + ".executionId = '" + j.Part.ExecutionID + "' AND " + child + ".status = '" + string(execution.Running) + "'")
+	p.SetCondition("FROM c WHERE " + child + ".run <= " + strconv.Itoa(j.Child.Run) + " AND " + child + ".executionId = '" + j.Child.ExecutionID + "' AND " + child + ".status = '" + string(execution.Running) + "'")
 	p.join(j)
 	p.note(n)
 	if err := r.patch(ctx, name, id, p, r.decodeMain); err != nil {
 		return execution.Stored{}, err
 	}
-	running := slices.IndexFunc(r.doc.Tasks, func(p execution.Child) bool { return p.Status == execution.Running })
+	running := slices.IndexFunc(r.doc.Children, func(p execution.Child) bool { return p.Status == execution.Running })
 	if r.doc.ChildGroups > 0 && 0 <= running && running < execution.GroupSize {
 		return execution.Stored{}, nil
 	}
@@ -99,7 +99,7 @@ func (r *executionRead) joinGroup(ctx context.Context, name string, j execution.
 	var p patchBuilder
 	slot := strconv.Itoa(j.Index % execution.GroupSize)
 	p.SetCondition("FROM c WHERE IS_NULL(c.results[" + slot + "])")
-	p.set("/results/"+slot, childResult{Status: j.Part.Status, Run: j.Part.Run, Ref: j.Part.Ref, Digest: j.Part.Digest, Reason: j.Part.Reason, Note: n})
+	p.set("/results/"+slot, childResult{Status: j.Child.Status, Run: j.Child.Run, Ref: j.Child.Ref, Digest: j.Child.Digest, Reason: j.Child.Reason, Note: n})
 	var group childGroup
 	err = r.patch(ctx, name, childGroupID(j.Index), p, func(response azcosmos.ItemResponse) error { return unmarshal(response.Value, &group) })
 	return err == nil && !slices.Contains(group.Results, nil), err
@@ -135,7 +135,7 @@ func (r *executionRead) readChildGroups(ctx context.Context) error {
 	merged := 0
 	for _, group := range groups {
 		for slot, result := range group.Results {
-			if i := group.First + slot; result != nil && 0 <= i && i < len(r.doc.Tasks) {
+			if i := group.First + slot; result != nil && 0 <= i && i < len(r.doc.Children) {
 				r.doc.merge(i, *result)
 				merged++
 			}
@@ -151,7 +151,7 @@ func (r *executionRead) readChildGroups(ctx context.Context) error {
 }
 
 func (d *executionDocument) merge(i int, result childResult) {
-	if p := &d.Tasks[i]; p.Status == execution.Running && p.Run <= result.Run {
+	if p := &d.Children[i]; p.Status == execution.Running && p.Run <= result.Run {
 		p.Status, p.Run, p.Ref, p.Digest, p.Reason = result.Status, result.Run, result.Ref, result.Digest, result.Reason
 	}
 	if result.Note == (execution.Note{}) {

@@ -218,14 +218,14 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 		}
 	},
 	"a join": func(t *testing.T, w *world) func() error {
-		parent, entries, err := execution.NewOrchestration("e1", make([]execution.Child, 1), "sha256:00", time.Now().UTC())
+		parent, entries, err := execution.NewParent("e1", make([]execution.Child, 1), "sha256:00", time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := w.db.Executions().Create(t.Context(), parent, entries...); err != nil {
 			t.Fatal(err)
 		}
-		joined, note, _ := execution.Unseen("e1", execution.Child{ExecutionID: "e1:0", Status: execution.Completed, Run: 1}, time.Now().UTC())
+		joined, note, _ := execution.FirstJoin("e1", execution.Child{ExecutionID: "e1:0", Status: execution.Completed, Run: 1}, time.Now().UTC())
 		return func() error {
 			_, err := w.db.Executions().Join(t.Context(), "e1", joined, note)
 			return err
@@ -234,16 +234,16 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 	"the removal of an outbox entry": func(t *testing.T, w *world) func() error {
 		w.create("e1")
 		_, entry := sampleExecution("e1")
-		return func() error { return w.db.Executions().Sent(t.Context(), entry) }
+		return func() error { return w.db.Executions().DeleteEntry(t.Context(), entry) }
 	},
 	"the first count": func(t *testing.T, w *world) func() error {
 		w.create("e1")
-		first, _ := execution.Again(w.load("e1").Execution, nil, 0, time.Minute)
+		first, _ := execution.NextRedispatch(w.load("e1").Execution, nil, 0, time.Minute)
 		return func() error { return w.db.Executions().Redispatch(t.Context(), first, "") }
 	},
 	"another count": func(t *testing.T, w *world) func() error {
 		w.create("e1")
-		first, _ := execution.Again(w.load("e1").Execution, nil, 0, time.Minute)
+		first, _ := execution.NextRedispatch(w.load("e1").Execution, nil, 0, time.Minute)
 		if err := w.db.Executions().Redispatch(t.Context(), first, ""); err != nil {
 			t.Fatal(err)
 		}

@@ -149,11 +149,11 @@ func (p *patchBuilder) note(n execution.Note) {
 
 func (p *patchBuilder) join(j execution.Joined) {
 	child := "/tasks/" + strconv.Itoa(j.Index)
-	p.set(child+"/status", j.Part.Status)
-	p.set(child+"/run", j.Part.Run)
-	p.set(child+"/resultRef", j.Part.Ref)
-	p.set(child+"/resultDigest", j.Part.Digest)
-	p.set(child+"/reason", j.Part.Reason)
+	p.set(child+"/status", j.Child.Status)
+	p.set(child+"/run", j.Child.Run)
+	p.set(child+"/resultRef", j.Child.Ref)
+	p.set(child+"/resultDigest", j.Child.Digest)
+	p.set(child+"/reason", j.Child.Reason)
 }
 
 // patchFor converts a change to patch operations, of which Cosmos DB allows ten. The
@@ -221,9 +221,9 @@ func (s *ExecutionStore) patchEntry(ctx context.Context, verb string, entry exec
 	})
 }
 
-// Sent deletes an outbox entry. If the entry is gone, another process has sent the same
+// DeleteEntry deletes an outbox entry. If the entry is gone, another process has sent the same
 // message.
-func (s *ExecutionStore) Sent(ctx context.Context, entry execution.Entry) error {
+func (s *ExecutionStore) DeleteEntry(ctx context.Context, entry execution.Entry) error {
 	o := &operation{name: "remove outbox entry " + entry.ID, write: true}
 	err := s.do(ctx, o, entry.ExecutionID, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.DeleteItem(ctx, azcosmos.NewPartitionKeyString(entry.ExecutionID), entry.ID, nil)

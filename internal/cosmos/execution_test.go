@@ -72,7 +72,7 @@ func TestExecutionStore_FailedCreateWritesNothing(t *testing.T) { // E6
 		w := newWorld(t)
 		etag := w.create("e1")
 		again, entry := sampleExecution("e1")
-		if err := w.db.Executions().Sent(t.Context(), entry); err != nil {
+		if err := w.db.Executions().DeleteEntry(t.Context(), entry); err != nil {
 			t.Fatal(err)
 		}
 		again.Request = "sha256:another"
@@ -188,7 +188,7 @@ func TestExecutionStore_ChangeMatchesWith(t *testing.T) { // E3 E7
 func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) { // E1
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		parent, entries, err := execution.NewOrchestration("e1", make([]execution.Child, execution.GroupSize), "sha256:00", time.Now().UTC())
+		parent, entries, err := execution.NewParent("e1", make([]execution.Child, execution.GroupSize), "sha256:00", time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -198,14 +198,14 @@ func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) { // E1
 		for _, i := range []int{execution.GroupSize - 1, 0} {
 			w.wire.reset()
 			end := execution.Child{ExecutionID: fmt.Sprintf("e1:%d", i), Status: execution.Completed, Run: 1, Ref: "/c/<1>", Digest: "sha256:1"}
-			joined, note, _ := execution.Unseen("e1", end, time.Now().UTC())
+			joined, note, _ := execution.FirstJoin("e1", end, time.Now().UTC())
 			returned, err := w.db.Executions().Join(t.Context(), "e1", joined, note)
 			if err != nil {
 				t.Fatal(err)
 			}
 			w.wire.wantOperations(t, 1)
 			stored := w.load("e1")
-			if text(t, stored) != text(t, returned) || returned.Execution.Tasks[i].Ref != "/c/<1>" || returned.Execution.History[len(returned.Execution.History)-1] != note {
+			if text(t, stored) != text(t, returned) || returned.Execution.Children[i].Ref != "/c/<1>" || returned.Execution.History[len(returned.Execution.History)-1] != note {
 				t.Errorf("child %d: returned %s\nstored %s", i, text(t, returned), text(t, stored))
 			}
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
@@ -213,7 +213,7 @@ func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) { // E1
 			joined.Index++
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
 			wantError(t, err, message.ErrConflict) // another child has that index
-			joined.Part.ExecutionID = "' OR '' = '"
+			joined.Child.ExecutionID = "' OR '' = '"
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
 			wantError(t, err, message.ErrRefused)
 			if again := w.load("e1"); again.ETag != returned.ETag {
@@ -307,7 +307,7 @@ func TestExecutionStore_RedispatchKeepsExecutionETag(t *testing.T) { // E5
 		created := w.create("e1")
 		_, err := w.db.Executions().Redispatched(t.Context(), "e1")
 		wantError(t, err, message.ErrNotFound)
-		first, _ := execution.Again(w.load("e1").Execution, nil, 0, time.Minute)
+		first, _ := execution.NextRedispatch(w.load("e1").Execution, nil, 0, time.Minute)
 		if err := w.db.Executions().Redispatch(t.Context(), first, ""); err != nil {
 			t.Fatal(err)
 		}

@@ -78,14 +78,14 @@ func TestOutbox_DeletingMissingEntrySucceeds(t *testing.T) { // E6
 		w.create("e1")
 		_, entry := sampleExecution("e1")
 		for range 2 {
-			if err := w.db.Executions().Sent(t.Context(), entry); err != nil {
+			if err := w.db.Executions().DeleteEntry(t.Context(), entry); err != nil {
 				t.Fatal(err)
 			}
 		}
 		w.wantUnsent(0)
 
 		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "delete"}, Do: "answer", Status: 404, Condition: "NotFound/1002"})
-		err := w.db.Executions().Sent(t.Context(), entry)
+		err := w.db.Executions().DeleteEntry(t.Context(), entry)
 		wantError(t, err, message.ErrTransient) // this 404 comes from a lagging replica
 	})
 }

@@ -58,12 +58,12 @@ type payloadDocument struct {
 
 // payloads points at the execution's payload, or at those of its children.
 func (d *executionDocument) payloads() []*jsontext.Value {
-	if len(d.Tasks) == 0 {
+	if len(d.Children) == 0 {
 		return []*jsontext.Value{&d.Payload}
 	}
-	all := make([]*jsontext.Value, len(d.Tasks))
-	for i := range d.Tasks {
-		all[i] = &d.Tasks[i].Payload
+	all := make([]*jsontext.Value, len(d.Children))
+	for i := range d.Children {
+		all[i] = &d.Children[i].Payload
 	}
 	return all
 }
@@ -78,7 +78,7 @@ func (d *executionDocument) respell(numbers []string) {
 
 // documents encodes a new execution and its companions.
 func (s *ExecutionStore) documents(ctx context.Context, e execution.Execution) (main []byte, companions [][]byte, err error) {
-	e.Tasks = slices.Clone(e.Tasks)
+	e.Children = slices.Clone(e.Children)
 	d, size := executionDocument{Execution: e}, 0
 	if e.RunAt.After(e.CreatedAt) {
 		d.TTL = int64((executionRetention + e.RunAt.Sub(e.CreatedAt)) / time.Second)
@@ -90,7 +90,7 @@ func (s *ExecutionStore) documents(ctx context.Context, e execution.Execution) (
 		d.Numbers = nil
 	}
 	format := Format1 // a small execution is the same in both versions
-	if size > maxInlinePayload || len(e.Tasks) > execution.GroupSize {
+	if size > maxInlinePayload || len(e.Children) > execution.GroupSize {
 		if format, err = s.d.Format(ctx); err != nil {
 			return nil, nil, err
 		}

@@ -50,7 +50,7 @@ func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
 		w := newUnmarkedWorld(t, "claims")
 		children := make([]execution.Child, 12)
 		children[11].Payload = fmt.Appendf(nil, `[10.50,%q]`, strings.Repeat("x", 20_000))
-		e, entries, err := execution.NewOrchestration("e1", children, "sha256:00", time.Now().UTC())
+		e, entries, err := execution.NewParent("e1", children, "sha256:00", time.Now().UTC())
 		if err == nil {
 			_, err = w.db.Executions().Create(t.Context(), e, entries...)
 		}
@@ -60,16 +60,16 @@ func TestFormat1_FanOutStaysInOneDocument(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		joined, note, _ := execution.Unseen("e1", execution.Child{ExecutionID: "e1:11", Status: execution.Completed, Run: 1}, time.Now().UTC())
+		joined, note, _ := execution.FirstJoin("e1", execution.Child{ExecutionID: "e1:11", Status: execution.Completed, Run: 1}, time.Now().UTC())
 		if _, err := w.db.Executions().Join(t.Context(), "e1", joined, note); err != nil {
 			t.Fatal(err)
 		}
 		raw, err := w.sdk("executions").ReadItem(t.Context(), azcosmos.NewPartitionKeyString("e1"), "e1", nil)
 		var old execution.Execution // as the first release reads it
-		if err != nil || json.Unmarshal(raw.Value, &old) != nil || old.Tasks[11].Status != execution.Completed || !strings.HasPrefix(string(old.Tasks[11].Payload), `[10.5,"xx`) {
+		if err != nil || json.Unmarshal(raw.Value, &old) != nil || old.Children[11].Status != execution.Completed || !strings.HasPrefix(string(old.Children[11].Payload), `[10.5,"xx`) {
 			t.Errorf("stored as %.2000s (%v)", raw.Value, err)
 		}
-		if got := w.load("e1").Execution.Tasks[11].Payload; string(got) != string(children[11].Payload) {
+		if got := w.load("e1").Execution.Children[11].Payload; string(got) != string(children[11].Payload) {
 			t.Errorf("loaded as %.20s", string(got))
 		}
 	})

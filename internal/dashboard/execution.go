@@ -42,7 +42,7 @@ func (p executionPage) CanRunAgain() bool {
 // CancelCondition is the If-Match of the cancel form. A parent's ETag changes with every
 // child that finishes, which must not prevent its cancel.
 func (p executionPage) CancelCondition() string {
-	if len(p.Execution.Tasks) > 0 {
+	if len(p.Execution.Children) > 0 {
 		return "*"
 	}
 	return p.ETag

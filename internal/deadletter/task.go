@@ -131,7 +131,7 @@ func (r Record) Verdict() (Verdict, string) {
 
 // WhyBarred explains why a failed child of a cancelled parent is not replayed.
 func (r Record) WhyBarred() string {
-	why := fmt.Sprintf("its parent %q was cancelled, so it never runs again", r.Execution.Orchestration)
+	why := fmt.Sprintf("its parent %q was cancelled, so it never runs again", r.Execution.ParentID)
 	if r.Effect == claim.EffectUnknown {
 		why += "; a call may have succeeded: check the downstream, and resolve the execution if it did"
 	}

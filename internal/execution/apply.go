@@ -24,8 +24,8 @@ func (e Execution) With(c Change) Execution {
 		}
 	}
 	if j := c.Joined; j != nil {
-		e.Tasks = slices.Clone(e.Tasks)
-		e.Tasks[j.Index] = j.Part
+		e.Children = slices.Clone(e.Children)
+		e.Children[j.Index] = j.Child
 	}
 	if c.Note != (Note{}) {
 		e.History = append(slices.Clip(e.History), c.Note)

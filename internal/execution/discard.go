@@ -10,7 +10,7 @@ import (
 // execution stays FAILED, and can still be replayed or resolved.
 func Discard(current Execution, o Operator, now time.Time) (Change, Decision, error) {
 	switch {
-	case len(current.Tasks) > 0:
+	case len(current.Children) > 0:
 		return Change{}, Refusal, errIsParent
 	case current.Status != Failed:
 		return Change{}, Refusal, fmt.Errorf("it is %s, not FAILED; to remove a leftover dead letter, discard it by its sequence number", current.Status)

@@ -34,26 +34,26 @@ const (
 // Execution is one document in the executions container. ExecutionID is its partition key
 // and equals its ID.
 type Execution struct {
-	ID            string         `json:"id"`
-	ExecutionID   string         `json:"executionId"`
-	Kind          string         `json:"kind"` // KindExecution
-	Type          string         `json:"type"`
-	Payload       jsontext.Value `json:"payload"`
-	Request       string         `json:"request"` // fingerprint of type and payload, to recognise a repeated request
-	Status        Status         `json:"status"`
-	Run           int            `json:"run"`
-	CreatedAt     time.Time      `json:"createdAt"`
-	Deadline      time.Time      `json:"deadline"`
-	NotAfter      time.Time      `json:"notAfter"`
-	Asserted      bool           `json:"asserted,omitzero"`        // for this run, an operator asserted that earlier runs had no effect
-	Orchestration string         `json:"orchestrationId,omitzero"` // the parent's ID, if this is a child
-	Tasks         []Child        `json:"tasks,omitzero"`           // the children, if this is a parent
-	TraceParent   string         `json:"traceparent,omitzero"`     // of the request, for messages that the relay sends later
-	EndedAt       time.Time      `json:"endedAt,omitzero"`
-	Result        *Result        `json:"result,omitzero"`
-	Failure       *Failure       `json:"failure,omitzero"`
-	History       []Note         `json:"history"`
-	Unknown       jsontext.Value `json:",embed"`
+	ID          string         `json:"id"`
+	ExecutionID string         `json:"executionId"`
+	Kind        string         `json:"kind"` // KindExecution
+	Type        string         `json:"type"`
+	Payload     jsontext.Value `json:"payload"`
+	Request     string         `json:"request"` // fingerprint of type and payload, to recognise a repeated request
+	Status      Status         `json:"status"`
+	Run         int            `json:"run"`
+	CreatedAt   time.Time      `json:"createdAt"`
+	Deadline    time.Time      `json:"deadline"`
+	NotAfter    time.Time      `json:"notAfter"`
+	Asserted    bool           `json:"asserted,omitzero"`        // for this run, an operator asserted that earlier runs had no effect
+	ParentID    string         `json:"orchestrationId,omitzero"` // the parent's ID, if this is a child
+	Children    []Child        `json:"tasks,omitzero"`           // the children, if this is a parent
+	TraceParent string         `json:"traceparent,omitzero"`     // of the request, for messages that the relay sends later
+	EndedAt     time.Time      `json:"endedAt,omitzero"`
+	Result      *Result        `json:"result,omitzero"`
+	Failure     *Failure       `json:"failure,omitzero"`
+	History     []Note         `json:"history"`
+	Unknown     jsontext.Value `json:",embed"`
 
 	Digits string    `json:"digits,omitzero"` // message.Digits of the request
 	RunAt  time.Time `json:"runAt,omitzero"`  // the earliest start
@@ -99,7 +99,7 @@ func (e Execution) Task(run int, etag ETag) message.Task {
 	return message.Task{
 		ExecutionID: e.ExecutionID, Run: run, Type: e.Type, Payload: e.Payload,
 		ExecutionETag: string(etag), Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
-		Orchestration: e.Orchestration, NewKey: e.NewKey,
+		Orchestration: e.ParentID, NewKey: e.NewKey,
 	}
 }
 

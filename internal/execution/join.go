@@ -43,9 +43,9 @@ type Child struct {
 // Unreported reports whether the parent has recorded nothing of the child since its creation.
 func (c Child) Unreported() bool { return c.Status == Running && c.Run == 1 }
 
-// NewOrchestration returns the parent of a fan-out and its children's outbox entries. A
+// NewParent returns the parent of a fan-out and its children's outbox entries. A
 // parent has no task of its own.
-func NewOrchestration(id string, children []Child, request string, now time.Time) (Execution, []Entry, error) {
+func NewParent(id string, children []Child, request string, now time.Time) (Execution, []Entry, error) {
 	if len(children) == 0 || len(children) > MaxChildren {
 		return Execution{}, nil, fmt.Errorf("%d tasks: a fan-out must have 1 to %d", len(children), MaxChildren)
 	}
@@ -56,7 +56,7 @@ func NewOrchestration(id string, children []Child, request string, now time.Time
 	entries := make([]Entry, len(children))
 	for i, c := range children {
 		child := id + ":" + strconv.Itoa(i)
-		e.Tasks = append(e.Tasks, Child{ExecutionID: child, Type: c.Type, Payload: c.Payload, Request: c.Request, Status: Running, Run: 1})
+		e.Children = append(e.Children, Child{ExecutionID: child, Type: c.Type, Payload: c.Payload, Request: c.Request, Status: Running, Run: 1})
 		entries[i] = ChildEntry(id, child)
 	}
 	return e, entries, nil
@@ -73,12 +73,12 @@ func ChildEntry(parentID, child string) Entry {
 // TypeOrchestration is the type of a parent execution. It is not a valid task type.
 const TypeOrchestration = "+orchestration"
 
-// Begin returns the execution of one of e's children.
-func (e Execution) Begin(child string, now time.Time) (Execution, error) {
-	for _, c := range e.Tasks {
+// NewChild returns the execution of one of e's children.
+func (e Execution) NewChild(child string, now time.Time) (Execution, error) {
+	for _, c := range e.Children {
 		if c.ExecutionID == child {
 			created := New(child, c.Type, c.Payload, c.Request, now)
-			created.Orchestration, created.TraceParent = e.ExecutionID, e.TraceParent
+			created.ParentID, created.TraceParent = e.ExecutionID, e.TraceParent
 			created.Deadline, created.NotAfter, created.RunAt = e.Deadline, e.NotAfter, e.RunAt
 			return created, nil
 		}
@@ -107,7 +107,7 @@ func (e Execution) AsChild() (Child, bool) {
 // Joined is a child's new state, and its index in the parent.
 type Joined struct {
 	Index int
-	Part  Child
+	Child Child
 }
 
 // ChildFailed is the failure reason of a parent with a failed child.
@@ -115,10 +115,10 @@ const ChildFailed = "PartFailed"
 
 var errNotAChild = errors.New("it is not a child of this execution")
 
-// Unseen prepares a join without reading the parent. The store must write it only if the
+// FirstJoin prepares a join without reading the parent. The store must write it only if the
 // parent has that child as RUNNING. The index comes from the child's ID, and ok is false
 // if the ID contains none.
-func Unseen(parentID string, child Child, now time.Time) (j Joined, n Note, ok bool) {
+func FirstJoin(parentID string, child Child, now time.Time) (j Joined, n Note, ok bool) {
 	index, ok := strings.CutPrefix(child.ExecutionID, parentID+":")
 	i, err := strconv.Atoi(index)
 	if !ok || err != nil || i < 0 || i >= MaxChildren || strconv.Itoa(i) != index {
@@ -134,11 +134,11 @@ func noteOf(child Child, now time.Time) Note {
 // Join decides how a child's new state changes its parent (E9). A state that is already
 // recorded, or older than the recorded one, only concludes the parent.
 func Join(parent Execution, child Child, now time.Time) (Change, Decision, error) {
-	i := slices.IndexFunc(parent.Tasks, func(c Child) bool { return c.ExecutionID == child.ExecutionID })
+	i := slices.IndexFunc(parent.Children, func(c Child) bool { return c.ExecutionID == child.ExecutionID })
 	if i < 0 {
 		return Change{}, Contradiction, fmt.Errorf("join %s into %s: %w", child.ExecutionID, parent.ExecutionID, errNotAChild)
 	}
-	old := parent.Tasks[i]
+	old := parent.Children[i]
 	child.Type, child.Payload, child.Request = old.Type, old.Payload, old.Request
 	switch {
 	case old.Status == Completed && child.Status == Completed && old.Digest != child.Digest:
@@ -148,12 +148,12 @@ func Join(parent Execution, child Child, now time.Time) (Change, Decision, error
 		return change, d, nil
 	}
 	joined := parent
-	joined.Tasks = slices.Clone(parent.Tasks)
-	joined.Tasks[i] = child
+	joined.Children = slices.Clone(parent.Children)
+	joined.Children[i] = child
 	change, d := Conclude(joined, now)
 	if d == NoOp {
 		change, d = Change{From: parent.Status, Status: parent.Status, EndedAt: parent.EndedAt}, Record
-		if _, failed := statusOf(joined.Tasks); parent.Status == Failed {
+		if _, failed := statusOf(joined.Children); parent.Status == Failed {
 			change.Failure = childrenFailed(failed)
 		}
 	}
@@ -184,8 +184,8 @@ func (c Child) supersedes(old Child) bool {
 // runs, then COMPLETED if all are, and otherwise FAILED. A FAILED parent runs again under
 // its next run number. A cancelled parent never changes.
 func Conclude(parent Execution, now time.Time) (Change, Decision) {
-	status, failed := statusOf(parent.Tasks)
-	if len(parent.Tasks) == 0 || parent.Status == Cancelled || status == parent.Status {
+	status, failed := statusOf(parent.Children)
+	if len(parent.Children) == 0 || parent.Status == Cancelled || status == parent.Status {
 		return Change{}, NoOp
 	}
 	change := Change{
@@ -197,7 +197,7 @@ func Conclude(parent Execution, now time.Time) (Change, Decision) {
 		change.EndedAt, change.Reopened = time.Time{}, &Reopened{Run: parent.Run + 1}
 		change.Note.Run++
 	case Completed:
-		change.Result = &Result{Ref: "/v1/executions/" + parent.ExecutionID, Digest: digestOf(parent.Tasks)}
+		change.Result = &Result{Ref: "/v1/executions/" + parent.ExecutionID, Digest: digestOf(parent.Children)}
 	default:
 		change.Failure = childrenFailed(failed)
 	}

@@ -15,7 +15,7 @@ func newParent(t *testing.T, n int) execution.Execution {
 	for i := range children {
 		children[i] = execution.Child{Type: "letter.print", Payload: []byte(`{}`)}
 	}
-	e, entries, err := execution.NewOrchestration("82f3", children, "sha256:req", created)
+	e, entries, err := execution.NewParent("82f3", children, "sha256:req", created)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,13 +122,13 @@ func TestJoin_WithoutReadEqualsJoinAfterRead(t *testing.T) { // E1
 				t.Fatal(err)
 			}
 			seen = seen.With(change)
-			joined, note, ok := execution.Unseen("82f3", child(i, status, 1), now)
+			joined, note, ok := execution.FirstJoin("82f3", child(i, status, 1), now)
 			if !ok || joined.Index != i {
 				t.Fatalf("child %d: %+v, %t", i, joined, ok)
 			}
-			kept := unseen.Tasks[i]
-			kept.Status, kept.Run, kept.Ref, kept.Digest, kept.Reason = joined.Part.Status, joined.Part.Run, joined.Part.Ref, joined.Part.Digest, joined.Part.Reason
-			unseen.Tasks[i], unseen.History = kept, append(unseen.History, note)
+			kept := unseen.Children[i]
+			kept.Status, kept.Run, kept.Ref, kept.Digest, kept.Reason = joined.Child.Status, joined.Child.Run, joined.Child.Ref, joined.Child.Digest, joined.Child.Reason
+			unseen.Children[i], unseen.History = kept, append(unseen.History, note)
 			end, d := execution.Conclude(unseen, now)
 			if last := i == 1; (d == execution.Transition) != last {
 				t.Errorf("%v: after child %d: %s", ends, i, d)
@@ -150,7 +150,7 @@ func TestJoin_IndexComesFromChildID(t *testing.T) {
 	for id, want := range map[string]int{
 		"82f3:0": 0, "82f3:89": 89, "82f3:90": -1, "82f3:-1": -1, "82f3:+1": -1, "82f3:01": -1, "82f3:": -1, "82f3": -1, "82f4:1": -1, "82f3:1:1": -1,
 	} {
-		joined, _, ok := execution.Unseen("82f3", execution.Child{ExecutionID: id, Status: execution.Completed}, now)
+		joined, _, ok := execution.FirstJoin("82f3", execution.Child{ExecutionID: id, Status: execution.Completed}, now)
 		if ok != (want >= 0) || ok && joined.Index != want {
 			t.Errorf("%s: %d, %t", id, joined.Index, ok)
 		}
@@ -160,7 +160,7 @@ func TestJoin_IndexComesFromChildID(t *testing.T) {
 // The process that joined the last child crashed before it finished the parent.
 func TestJoin_DuplicateFinishesParent(t *testing.T) { // E1 E4
 	e := newParent(t, 1)
-	e.Tasks[0] = child(0, execution.Completed, 1)
+	e.Children[0] = child(0, execution.Completed, 1)
 	change, d, err := execution.Join(e, child(0, execution.Completed, 1), now)
 	if d != execution.Transition || err != nil || change.Status != execution.Completed || change.Joined != nil {
 		t.Errorf("%s, %v, %+v", d, err, change)
@@ -179,8 +179,8 @@ func TestJoin_LimitsHistory(t *testing.T) {
 			e = e.With(change)
 		}
 	}
-	if len(e.History) > 64+execution.MaxChildren || e.Tasks[89].Run != 10 || e.Status != execution.Failed {
-		t.Errorf("%d notes, %s, %+v", len(e.History), e.Status, e.Tasks[89])
+	if len(e.History) > 64+execution.MaxChildren || e.Children[89].Run != 10 || e.Status != execution.Failed {
+		t.Errorf("%d notes, %s, %+v", len(e.History), e.Status, e.Children[89])
 	}
 }
 
@@ -202,24 +202,24 @@ func TestNext_EventForParentIsContradiction(t *testing.T) { // E2
 
 func TestParent_LimitsChildrenAndID(t *testing.T) {
 	for n, valid := range map[int]bool{0: false, 1: true, 90: true, 91: false} {
-		_, _, err := execution.NewOrchestration("82f3", make([]execution.Child, n), "", created)
+		_, _, err := execution.NewParent("82f3", make([]execution.Child, n), "", created)
 		if (err == nil) != valid {
 			t.Errorf("%d children: %v", n, err)
 		}
 	}
 	for length, valid := range map[int]bool{93: true, 94: false} {
-		e, _, err := execution.NewOrchestration(strings.Repeat("x", length), make([]execution.Child, 90), "", created)
+		e, _, err := execution.NewParent(strings.Repeat("x", length), make([]execution.Child, 90), "", created)
 		if (err == nil) != valid {
 			t.Errorf("an id of %d characters: %v", length, err)
 		}
 		if valid {
-			started, err := e.Begin(e.Tasks[89].ExecutionID, now)
-			if err != nil || started.Orchestration != e.ExecutionID || !started.NotAfter.Equal(e.NotAfter) || len(started.ExecutionID) > 96 {
+			started, err := e.NewChild(e.Children[89].ExecutionID, now)
+			if err != nil || started.ParentID != e.ExecutionID || !started.NotAfter.Equal(e.NotAfter) || len(started.ExecutionID) > 96 {
 				t.Errorf("the last child: %+v, %v", started, err)
 			}
 		}
 	}
-	if _, err := newParent(t, 1).Begin("82f3:1", now); err == nil {
+	if _, err := newParent(t, 1).NewChild("82f3:1", now); err == nil {
 		t.Error("got an execution for an unknown child")
 	}
 }

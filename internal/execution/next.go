@@ -55,7 +55,7 @@ func (d Decision) String() string {
 // Next decides what an event does to an execution. For Transition and Record, the caller
 // must write change on the condition that the execution is unchanged.
 func Next(current Execution, ev message.Event, now time.Time) (change Change, d Decision) {
-	if len(current.Tasks) > 0 {
+	if len(current.Children) > 0 {
 		return Change{}, Contradiction // a parent has no task: Join finishes it
 	}
 	if ev.Completed != nil {

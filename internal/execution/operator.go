@@ -67,7 +67,7 @@ const MaxRuns = 1000
 // call may still take effect. A second replay finds the run started and is a no-op.
 func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration, now time.Time) (Change, Decision, error) {
 	switch {
-	case len(current.Tasks) > 0:
+	case len(current.Children) > 0:
 		return Change{}, Refusal, errIsParent
 	case current.Status == Running && current.Run > 1:
 		return Change{}, NoOp, nil
@@ -135,7 +135,7 @@ func KeepFailed(current Execution, step string, f Failure, o Operator, now time.
 // applied. Nothing is called.
 func Resolve(current Execution, c message.Completed, o Operator, now time.Time) (Change, Decision, error) {
 	switch {
-	case len(current.Tasks) > 0:
+	case len(current.Children) > 0:
 		return Change{}, Refusal, errIsParent
 	case current.Status == Completed && current.Result != nil && current.Result.Digest == c.ResultDigest:
 		return Change{}, NoOp, nil

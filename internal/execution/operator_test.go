@@ -22,7 +22,7 @@ func TestOperator_EveryActionInEveryStatus(t *testing.T) { // E7 E8
 	first := inStatus(execution.Running)
 	first.Run = 1
 	parent := inStatus(execution.Failed)
-	parent.Tasks = []execution.Child{{ExecutionID: "82f3:0", Status: execution.Failed}}
+	parent.Children = []execution.Child{{ExecutionID: "82f3:0", Status: execution.Failed}}
 	completed := message.Completed{ExecutionID: "82f3", Run: 2, Fence: 9, ResultRef: "/customers/7", ResultDigest: "sha256:first"}
 	type decisions struct{ cancel, replay, assert, resolve execution.Decision }
 	const move, nothing, refused = execution.Transition, execution.NoOp, execution.Refusal

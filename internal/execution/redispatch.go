@@ -23,10 +23,10 @@ const RedispatchID = "~redispatch"
 // maxRedispatchWait ensures that a task is sent again within a day after a long outage.
 const maxRedispatchWait = 24 * time.Hour
 
-// Again decides whether a run's task is sent again, and returns the new count (E5).
+// NextRedispatch decides whether a run's task is sent again, and returns the new count (E5).
 // counted is nil before the first re-dispatch, which is always due. age is the time since
 // the last one. The waits double, starting with first.
-func Again(current Execution, counted *Redispatch, age, first time.Duration) (next Redispatch, due bool) {
+func NextRedispatch(current Execution, counted *Redispatch, age, first time.Duration) (next Redispatch, due bool) {
 	next = Redispatch{ID: RedispatchID, ExecutionID: current.ExecutionID, Kind: KindRedispatch, Run: current.Run, Count: 1}
 	if counted == nil || counted.Run < current.Run {
 		return next, true

@@ -29,7 +29,7 @@ func TestRedispatch_WaitDoubles(t *testing.T) { // E5
 		{"a new run starts at 1", counted(1, 7), 0, 1},
 		{"a later run than the one that was read", counted(3, 1), 24 * time.Hour, 0},
 	} {
-		next, due := execution.Again(current, test.counted, test.age, first)
+		next, due := execution.NextRedispatch(current, test.counted, test.age, first)
 		if due != (test.want > 0) || next.Count != test.want {
 			t.Errorf("%s: count %d, due %v, want %d", test.what, next.Count, due, test.want)
 		}

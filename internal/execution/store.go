@@ -44,8 +44,8 @@ type Store interface {
 	// Reserve resets the age of an outbox entry, so that other relays skip it:
 	// message.ErrConflict if one of them reserved it since it was listed.
 	Reserve(ctx context.Context, entry Entry) error
-	// Sent deletes an outbox entry. A missing entry is not an error.
-	Sent(ctx context.Context, entry Entry) error
+	// DeleteEntry deletes an outbox entry. A missing entry is not an error.
+	DeleteEntry(ctx context.Context, entry Entry) error
 	// Unsent lists outbox entries older than age by the store's clock: about a hundred at
 	// a time, in no order.
 	Unsent(ctx context.Context, age time.Duration, after Cursor) ([]Entry, Cursor, error)

@@ -33,7 +33,7 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 	if written && o.publish != nil {
 		o.queueNotice(ctx, notice, subjectOf(stored.Execution))
 	} else if written {
-		_ = o.Store.Sent(ctx, notice) // otherwise the relay deletes it
+		_ = o.Store.DeleteEntry(ctx, notice) // otherwise the relay deletes it
 	}
 	return stored, nil
 }
@@ -50,8 +50,8 @@ func (o *Orchestrator) cancelling(by execution.Operator, match Precondition) ope
 // stopWork marks the claim of a cancelled execution, or cancels its children. It is safe
 // to repeat.
 func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) error {
-	if len(e.Tasks) > 0 {
-		return o.cancelChildren(ctx, e, e.Tasks, e.CancelledBy())
+	if len(e.Children) > 0 {
+		return o.cancelChildren(ctx, e, e.Children, e.CancelledBy())
 	}
 	if err := o.stopClaim(ctx, e); err != nil {
 		return err
@@ -98,7 +98,7 @@ func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution
 		return nil, nil
 	}
 	child, err := o.loadOrCreateCancelled(ctx, parent, recorded.ExecutionID, by)
-	if err != nil || child.Orchestration != parent.ExecutionID || child.Status == execution.Completed {
+	if err != nil || child.ParentID != parent.ExecutionID || child.Status == execution.Completed {
 		return nil, err
 	}
 	if err := o.stopClaim(ctx, child); err != nil {
@@ -119,7 +119,7 @@ func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent executi
 			return stored.Execution, err
 		}
 		now := time.Now().UTC()
-		child, err := parent.Begin(id, now)
+		child, err := parent.NewChild(id, now)
 		if err != nil {
 			return child, err
 		}
@@ -151,8 +151,8 @@ func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Executi
 // joinCancelled records a cancelled child in its parent. It uses the write that needs no
 // ETag, so that children cancelled together do not conflict.
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
-	if child, ok := e.AsChild(); ok && e.Orchestration != "" {
-		if err := o.joinWithoutRead(ctx, e.Orchestration, child); err != nil {
+	if child, ok := e.AsChild(); ok && e.ParentID != "" {
+		if err := o.joinWithoutRead(ctx, e.ParentID, child); err != nil {
 			o.warn(ctx, parentNotUpdated, e.ExecutionID, err)
 		}
 	}
@@ -167,9 +167,9 @@ func (o *Orchestrator) parentCancelled(ctx context.Context, e execution.Executio
 // parentOf returns e's parent. The result is zero if e has none, or if the parent has
 // expired or not replicated yet.
 func (o *Orchestrator) parentOf(ctx context.Context, e execution.Execution) (execution.Execution, error) {
-	if e.Orchestration == "" {
+	if e.ParentID == "" {
 		return execution.Execution{}, nil
 	}
-	parent, err := o.Store.LoadState(ctx, e.Orchestration)
+	parent, err := o.Store.LoadState(ctx, e.ParentID)
 	return parent.Execution, ignoreNotFound(err)
 }

@@ -76,7 +76,7 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 	case !current.Execution.RunAt.IsZero() && current.At.Before(current.Execution.RunAt.Add(r.ReconcileAge)):
 		_, err := r.finishParentCancel(ctx, current.Execution)
 		return err // its age counts from runAt
-	case len(current.Execution.Tasks) > 0:
+	case len(current.Execution.Children) > 0:
 		return r.checkParent(ctx, current)
 	}
 	found, err := r.checkClaim(ctx, current, "")
@@ -117,7 +117,7 @@ func (r *reconciler) checkFailed(ctx context.Context, id string) error {
 	}
 	// A parent has no claim, but its children may have recovered.
 	parent, err := r.Store.LoadState(ctx, id)
-	if err != nil || len(parent.Execution.Tasks) == 0 || parent.Execution.Status != execution.Failed {
+	if err != nil || len(parent.Execution.Children) == 0 || parent.Execution.Status != execution.Failed {
 		return ignoreNotFound(err)
 	}
 	return r.checkParent(ctx, parent)
@@ -129,7 +129,7 @@ func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) e
 	id := parent.Execution.ExecutionID
 	withPayloads := readOnce(func() (execution.Stored, error) { return r.Store.Load(ctx, id) })
 	errs := []error{r.conclude(ctx, parent)}
-	for _, recorded := range parent.Execution.Tasks {
+	for _, recorded := range parent.Execution.Children {
 		if recorded.Status == execution.Completed || ctx.Err() != nil {
 			continue
 		}
@@ -224,7 +224,7 @@ func (r *reconciler) redispatch(ctx context.Context, current execution.Stored) e
 	case !errors.Is(err, message.ErrNotFound):
 		return err
 	}
-	next, due := execution.Again(e, before, counted.Age, r.ReconcileAge)
+	next, due := execution.NextRedispatch(e, before, counted.Age, r.ReconcileAge)
 	if !due {
 		return nil
 	}

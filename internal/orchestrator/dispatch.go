@@ -25,19 +25,19 @@ func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entr
 	}
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
-	if e.Orchestration != "" && entry.Run > 1 {
+	if e.ParentID != "" && entry.Run > 1 {
 		cancelled, err := o.reopenParent(ctx, e)
 		if err != nil {
 			return err
 		}
 		if cancelled {
-			return o.Store.Sent(ctx, entry)
+			return o.Store.DeleteEntry(ctx, entry)
 		}
 	}
 	if err := o.sendTask(ctx, e, m); err != nil {
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
-	if err := o.Store.Sent(ctx, entry); err != nil {
+	if err := o.Store.DeleteEntry(ctx, entry); err != nil {
 		return fmt.Errorf("delete outbox entry %s: %w", entry.ID, err) // the relay will send it twice, which is harmless
 	}
 	return nil

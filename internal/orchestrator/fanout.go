@@ -33,9 +33,9 @@ func (o *Orchestrator) startChild(ctx context.Context, parent execution.Executio
 		}
 	}
 	if parent.Status != execution.Running {
-		return o.Store.Sent(ctx, entry)
+		return o.Store.DeleteEntry(ctx, entry)
 	}
-	child, err := parent.Begin(entry.Child, time.Now().UTC())
+	child, err := parent.NewChild(entry.Child, time.Now().UTC())
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (o *Orchestrator) startExistingChild(ctx context.Context, parentID string, 
 		return fmt.Errorf("load %s: %w", entry.Child, err)
 	}
 	switch child := stored.Execution; {
-	case child.Orchestration != parentID:
+	case child.ParentID != parentID:
 		failed := execution.Child{ExecutionID: entry.Child, Status: execution.Failed, Run: 1, Reason: message.IdempotencyKeyReused}
 		if err := o.join(ctx, parentID, failed); err != nil {
 			return err
@@ -66,5 +66,5 @@ func (o *Orchestrator) startExistingChild(ctx context.Context, parentID string, 
 	case child.Status == execution.Running && child.Run == entry.Run:
 		return o.dispatch(ctx, child, entry, stored.ETag)
 	}
-	return o.Store.Sent(ctx, entry)
+	return o.Store.DeleteEntry(ctx, entry)
 }

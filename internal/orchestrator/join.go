@@ -33,7 +33,7 @@ func (o *Orchestrator) joinEvent(ctx context.Context, event message.Event, d exe
 // joinWithoutRead records a child's first result without reading the parent. If the
 // write's condition fails or its outcome is unknown, it falls back to join.
 func (o *Orchestrator) joinWithoutRead(ctx context.Context, id string, child execution.Child) error {
-	joined, note, ok := execution.Unseen(id, child, time.Now().UTC())
+	joined, note, ok := execution.FirstJoin(id, child, time.Now().UTC())
 	if !ok {
 		return o.join(ctx, id, child)
 	}
@@ -111,8 +111,8 @@ func (o *Orchestrator) updateParent(ctx context.Context, current execution.Store
 // results are also stored in group documents that the parent's ETag does not cover. If
 // those may imply another status, it returns the parent to conclude, and otherwise zero.
 func (o *Orchestrator) writeParent(ctx context.Context, current execution.Stored, change execution.Change, d execution.Decision) (execution.Stored, error) {
-	id, grouped := current.Execution.ExecutionID, len(current.Execution.Tasks) > execution.GroupSize
-	if j := change.Joined; j != nil && grouped && current.Execution.Tasks[j.Index].Unreported() {
+	id, grouped := current.Execution.ExecutionID, len(current.Execution.Children) > execution.GroupSize
+	if j := change.Joined; j != nil && grouped && current.Execution.Children[j.Index].Unreported() {
 		// Only Store.Join finds out which child was last.
 		note := change.Note
 		note.From, note.To = "", ""
@@ -141,10 +141,10 @@ func (o *Orchestrator) joinStored(ctx context.Context, id string) error {
 // joinChild records a child in its parent, if it has finished or runs again.
 func (o *Orchestrator) joinChild(ctx context.Context, e execution.Execution) error {
 	child, changed := e.AsChild()
-	if e.Orchestration == "" || !changed {
+	if e.ParentID == "" || !changed {
 		return nil
 	}
-	return o.join(ctx, e.Orchestration, child)
+	return o.join(ctx, e.ParentID, child)
 }
 
 // reopenParent records a child's new run in its parent (E9), or cancels the child if the
@@ -152,7 +152,7 @@ func (o *Orchestrator) joinChild(ctx context.Context, e execution.Execution) err
 func (o *Orchestrator) reopenParent(ctx context.Context, child execution.Execution) (cancelled bool, err error) {
 	state, _ := child.AsChild()
 	var parent execution.Execution
-	err = o.updateParent(ctx, execution.Stored{}, child.Orchestration, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
+	err = o.updateParent(ctx, execution.Stored{}, child.ParentID, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		if parent = e; e.Status == execution.Cancelled {
 			return execution.Change{}, execution.NoOp, nil
 		}

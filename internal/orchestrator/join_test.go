@@ -61,7 +61,7 @@ func TestRacingCompletionsEndAnOrchestrationOnce(t *testing.T) { // E1
 		if e.Status != execution.Completed || ends != 1 || e.Result == nil {
 			t.Errorf("%s after %d ends, result %+v", e.Status, ends, e.Result)
 		}
-		for _, p := range e.Tasks {
+		for _, p := range e.Children {
 			if p.Status != execution.Completed || p.Digest != "sha256:"+p.ExecutionID {
 				t.Errorf("part %+v", p)
 			}
@@ -138,15 +138,15 @@ func TestTheReconcilerLooksAfterOrchestrations(t *testing.T) { // E4 E5
 		env.Deliver(event, 1)
 		storeFanOut(t, env, "lost", 1)
 		for _, entry := range env.Outbox() {
-			if err := env.Store.Sent(t.Context(), entry); err != nil {
+			if err := env.Store.DeleteEntry(t.Context(), entry); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(env.ReconcileAge)
 		env.ReconcileFor(2 * env.ReconcilePeriod)
 		e := env.Load("82f3").Execution
-		if i := slices.IndexFunc(e.Tasks, func(p execution.Child) bool { return p.Status == execution.Completed }); e.Status != execution.Running || i != 0 {
-			t.Errorf("%s, parts %+v: want the first joined", e.Status, e.Tasks)
+		if i := slices.IndexFunc(e.Children, func(p execution.Child) bool { return p.Status == execution.Completed }); e.Status != execution.Running || i != 0 {
+			t.Errorf("%s, parts %+v: want the first joined", e.Status, e.Children)
 		}
 		if _, begun := sentTasks(t, env)["lost:0"]; !begun {
 			t.Error("a part that never began was not begun")
@@ -166,7 +166,7 @@ func TestAPartThatTheReconcilerRecoversIsJoined(t *testing.T) { // E4
 		env.Deliver(ending(sentTasks(t, env)[ids[0]], message.AttemptsExhausted), 1)
 		env.PutClaim(ids[0], apitest.Completed)
 		env.ReconcileFor(time.Minute)
-		if p := env.Load("82f3").Execution.Tasks[0]; p.Status != execution.Completed || p.Ref != "/c/1" {
+		if p := env.Load("82f3").Execution.Children[0]; p.Status != execution.Completed || p.Ref != "/c/1" {
 			t.Errorf("%+v", p)
 		}
 	})
@@ -180,7 +180,7 @@ func TestWhatAnOperatorEndsIsJoinedAtOnce(t *testing.T) { // E7 E8
 		if w := env.Do(http.MethodPost, "/v1/executions/"+ids[0]+"/resolve", `{"reason":"it is there","resultRef":"tray/7"}`); w.Code != http.StatusOK {
 			t.Fatalf("resolve: %d %s", w.Code, w.Body)
 		}
-		if p := env.Load("82f3").Execution.Tasks[0]; p.Status != execution.Completed || p.Ref != "tray/7" {
+		if p := env.Load("82f3").Execution.Children[0]; p.Status != execution.Completed || p.Ref != "tray/7" {
 			t.Errorf("the resolved part stands as %+v", p)
 		}
 		cancelExecution(t, env, ids[1])
@@ -213,8 +213,8 @@ func TestAnEndThatWasCutOffIsMadeGood(t *testing.T) { // E1 E4
 				if s := env.Deliver(event, 1); s.Action == delivery.Complete {
 					t.Fatalf("%s, although the whole has not ended", s.Action)
 				}
-				if e := env.Load("82f3").Execution; e.Status != execution.Running || e.Tasks[0].Status != execution.Completed {
-					t.Fatalf("%s, %+v", e.Status, e.Tasks)
+				if e := env.Load("82f3").Execution; e.Status != execution.Running || e.Children[0].Status != execution.Completed {
+					t.Fatalf("%s, %+v", e.Status, e.Children)
 				}
 				env.Fixture.Disarm("end")
 				heal(t, env, event)

@@ -62,7 +62,7 @@ type noticeSubject struct {
 }
 
 func subjectOf(e execution.Execution) *noticeSubject {
-	return &noticeSubject{taskType: e.Type, parent: e.Orchestration, run: e.Run}
+	return &noticeSubject{taskType: e.Type, parent: e.ParentID, run: e.Run}
 }
 
 // queuedNotice is a stored notice that is published without waiting for the relay's next round.
@@ -128,7 +128,7 @@ func (o *Orchestrator) relayNotice(ctx context.Context, e execution.Execution, e
 		return err
 	}
 	if o.publish == nil {
-		return o.Store.Sent(ctx, entry)
+		return o.Store.DeleteEntry(ctx, entry)
 	}
 	err := o.Store.MarkStopped(ctx, entry)
 	if errors.Is(err, message.ErrNotFound) {
@@ -153,7 +153,7 @@ func (o *Orchestrator) publishNotice(ctx context.Context, entry execution.Entry,
 			return fmt.Errorf("publish notification %s: %w", entry.MessageID, err)
 		}
 	}
-	return o.Store.Sent(ctx, entry)
+	return o.Store.DeleteEntry(ctx, entry)
 }
 
 func notification(entry execution.Entry, subject *noticeSubject) message.Finished {

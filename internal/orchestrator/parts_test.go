@@ -23,7 +23,7 @@ func storeFanOut(t *testing.T, env *apitest.Env, id string, n int) {
 	for i := range parts {
 		parts[i] = execution.Child{Type: "letter.print", Payload: []byte(fmt.Sprintf(`{"page":%d}`, i))}
 	}
-	e, entries, err := execution.NewOrchestration(id, parts, "sha256:00", time.Now().UTC())
+	e, entries, err := execution.NewParent(id, parts, "sha256:00", time.Now().UTC())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,8 +133,8 @@ func TestAPartWhoseIDIsTakenHasFailed(t *testing.T) { // C7
 		env.Deliver(apitest.Completion(ids[1], ticket, "sha256:another"), 1)
 		env.Deliver(ending(sentTasks(t, env)[ids[0]], ""), 1)
 		e := env.Load("82f3").Execution
-		if e.Status != execution.Failed || e.Tasks[1].Reason != message.IdempotencyKeyReused {
-			t.Errorf("the whole is %s, its parts %+v", e.Status, e.Tasks)
+		if e.Status != execution.Failed || e.Children[1].Reason != message.IdempotencyKeyReused {
+			t.Errorf("the whole is %s, its parts %+v", e.Status, e.Children)
 		}
 	})
 }
@@ -151,7 +151,7 @@ func TestCancellingTheWholeCancelsItsPartsAndTheirClaims(t *testing.T) { // E8
 		env.Fixture.Disarm("cut-off")
 		cancelExecution(t, env, "82f3") // once more goes on
 		for i, id := range ids {
-			p := env.Load("82f3").Execution.Tasks[i]
+			p := env.Load("82f3").Execution.Children[i]
 			if s, c := env.Load(id).Execution.Status, env.Claim(id).Status; s != execution.Cancelled || p.Status != execution.Cancelled || c != claim.StatusCancelled {
 				t.Errorf("%s is %s, in the whole %s, its claim %q", id, s, p.Status, c)
 			}
@@ -179,7 +179,7 @@ func TestACancelThatMeetsTheFanOutCancelsEveryPart(t *testing.T) { // E8 E6
 					t.Errorf("answered %d", code)
 				}
 				env.RelayFor(2 * time.Minute)
-				for i, p := range env.Load("82f3").Execution.Tasks {
+				for i, p := range env.Load("82f3").Execution.Children {
 					if s := env.Load(p.ExecutionID).Execution.Status; s != execution.Cancelled || p.Status != execution.Cancelled {
 						t.Errorf("part %d is %s, in the whole %s", i, s, p.Status)
 					}

@@ -16,8 +16,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// ReconcileBudget limits the time for reconciling one execution.
-const ReconcileBudget = time.Minute
+// ReconcileTimeout limits the time for reconciling one execution.
+const ReconcileTimeout = time.Minute
 
 // DefaultReconcileRU is a tenth of the request units per second of a serverless partition.
 const DefaultReconcileRU = 500
@@ -104,7 +104,7 @@ func paced[T any](ctx context.Context, r *reconciler, check func(context.Context
 	if err := message.Pause(ctx, r.debt()); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, ReconcileBudget)
+	ctx, cancel := context.WithTimeout(ctx, ReconcileTimeout)
 	defer cancel()
 	return check(ctx, item)
 }

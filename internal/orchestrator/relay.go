@@ -137,7 +137,7 @@ func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, cu
 	case e.Run < entry.Run: // the replica lags; the entry may be the only record of the task (E6)
 		return fmt.Errorf("relay run %d of %s: %w: read a stale version at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)
 	case e.Run > entry.Run || e.Status != execution.Running: // the run no longer needs its task
-		return o.Store.Sent(ctx, entry)
+		return o.Store.DeleteEntry(ctx, entry)
 	}
 	return o.dispatch(ctx, e, entry, current.ETag)
 }

@@ -72,7 +72,7 @@ func (o *Orchestrator) startRun(ctx context.Context, stored execution.Stored) ex
 	if err := o.dispatch(withTraceparent(ctx, e.TraceParent), e, runEntry(e.ExecutionID, e.Run), stored.ETag); err != nil {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
-	if e.Orchestration != "" {
+	if e.ParentID != "" {
 		if latest, err := o.Store.Load(ctx, e.ExecutionID); err == nil && latest.Execution.Status == execution.Cancelled {
 			return latest
 		}
@@ -90,7 +90,7 @@ func (o *Orchestrator) replayRecord(ctx context.Context, e execution.Execution, 
 // running again (E8). c is its claim, or nil. The claim has no mark yet while the cancel
 // is in progress, and none at all if an older orchestrator carried it out.
 func (o *Orchestrator) barredByCancel(ctx context.Context, e execution.Execution, c *claim.Claim) (bool, error) {
-	if e.Status != execution.Failed || e.Orchestration == "" {
+	if e.Status != execution.Failed || e.ParentID == "" {
 		return false, nil
 	}
 	if c != nil && c.CancelRequested {

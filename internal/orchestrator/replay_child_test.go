@@ -158,7 +158,7 @@ func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 
 				env.Post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
 				env.Deliver(firstFailure, 2)
-				if e := wantState(t, env, "82f3", execution.Running, 2); e.Failure != nil || !e.EndedAt.IsZero() || e.Tasks[size-1].Status != execution.Running {
+				if e := wantState(t, env, "82f3", execution.Running, 2); e.Failure != nil || !e.EndedAt.IsZero() || e.Children[size-1].Status != execution.Running {
 					t.Errorf("the running parent is %+v", e)
 				}
 				env.Deliver(ending(sentTasks(t, env)[last], message.AttemptsExhausted), 1)

@@ -128,11 +128,11 @@ func TestFanOut_GroupProgressChangesTheETagAndCancelAcceptsIt(t *testing.T) {
 		before := env.Do(http.MethodGet, "/v1/executions/parent", "").Header().Get("ETag")
 		env.Deliver(ending(sentTasks(t, env)["parent:11"], ""), 1)
 		w := env.Do(http.MethodGet, "/v1/executions/parent", "", "If-None-Match", before)
-		if p := apitest.Decode[execution.Execution](t, w, http.StatusOK).Tasks[11]; p.Ref != "/letters/parent:11" {
+		if p := apitest.Decode[execution.Execution](t, w, http.StatusOK).Children[11]; p.Ref != "/letters/parent:11" {
 			t.Errorf("child 11: %+v", p)
 		}
 		apitest.Decode[execution.Execution](t, env.Do(http.MethodPost, "/v1/executions/parent/cancel", `{"reason":"r"}`, "If-Match", w.Header().Get("ETag")), http.StatusOK)
-		if p := env.Load("parent").Execution.Tasks[10]; p.Status != execution.Cancelled {
+		if p := env.Load("parent").Execution.Children[10]; p.Status != execution.Cancelled {
 			t.Errorf("child 10: %+v", p)
 		}
 	})

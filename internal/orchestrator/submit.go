@@ -51,7 +51,7 @@ func (o *Orchestrator) Submit(ctx context.Context, req Submission) (stored execu
 	if err != nil {
 		return stored, false, err
 	}
-	if len(e.Tasks) > 0 {
+	if len(e.Children) > 0 {
 		o.fanOut(ctx, e, entries)
 	} else if err := o.dispatch(ctx, e, entries[0], etag); err != nil {
 		// The execution and its outbox entry are stored, so the relay sends it (O2, E6).
@@ -99,8 +99,8 @@ func (o *Orchestrator) validate(ctx context.Context, req Submission) (execution.
 	e.TraceParent, e.History[0].By = traceparent(ctx), req.By
 	for i, entry := range entries {
 		sent := e
-		if len(e.Tasks) > 0 {
-			sent.ExecutionID, sent.Type, sent.Payload, sent.Orchestration = entry.Child, e.Tasks[i].Type, e.Tasks[i].Payload, e.ExecutionID
+		if len(e.Children) > 0 {
+			sent.ExecutionID, sent.Type, sent.Payload, sent.ParentID = entry.Child, e.Children[i].Type, e.Children[i].Payload, e.ExecutionID
 		}
 		if err := o.sendable(sent, entry); err != nil {
 			return none, nil, err
@@ -172,7 +172,7 @@ func newParent(id string, req Submission, now time.Time) (execution.Execution, [
 	if err != nil {
 		return execution.Execution{}, nil, err
 	}
-	e, entries, err := execution.NewOrchestration(id, children, fingerprint, now)
+	e, entries, err := execution.NewParent(id, children, fingerprint, now)
 	e.Digits = message.Digits(encoded)
 	return e, entries, err
 }

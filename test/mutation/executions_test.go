@@ -61,7 +61,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E8", "whoever had a part's id before is cancelled with the whole", "orchestrator/cancel.go",
-		` || child.Orchestration != parent.ExecutionID`, ``,
+		` || child.ParentID != parent.ExecutionID`, ``,
 		"orchestrator.TestCancellingTheWholeLeavesWhoeverHadAPartsIDBefore",
 	},
 	{
@@ -117,7 +117,7 @@ var ofExecutions = []variant{
 		"E4", "a message that nobody can read fails whom it names", "orchestrator/checks.go",
 		`		_, err = r.checkClaim(ctx, current, "")
 		return err
-	case task.Run`, `		_, err = r.checkClaim(ctx, current, reasonOf(d))
+	case task.Run`, `		_, err = r.checkClaim(ctx, current, deadletter.ReasonOf(d))
 		return err
 	case task.Run`,
 		"orchestrator.TestADeadLetterOfNobodyKnowsWhatEndsNothing",
@@ -146,7 +146,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E1", "a child's first result bypasses its group", "orchestrator/join.go",
-		`Tasks) > execution.GroupSize`, `Tasks) > execution.MaxChildren`,
+		`Children) > execution.GroupSize`, `Children) > execution.MaxChildren`,
 		"orchestrator.TestFanOut_GroupsJoinOnceUnderFaults",
 	},
 	{
@@ -286,7 +286,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E9", "a late failure overwrites a child's later run", "cosmos/children.go",
-		`".run <= " + strconv.Itoa(j.Part.Run)`, `".run >= 1"`,
+		`".run <= " + strconv.Itoa(j.Child.Run)`, `".run >= 1"`,
 		"orchestrator.TestParent_IgnoresFailureThatAReplayOvertook",
 	},
 	{

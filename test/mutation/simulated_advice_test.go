@@ -53,7 +53,7 @@ var ofAdviceHistories = []variant{
 	},
 	{
 		promises: advice + "NOTICE", says: "a notification that the topic rejects is dropped", file: "orchestrator/notify.go",
-		good: `return fmt.Errorf("publish notification %s: %w", entry.MessageID, err)`, broken: `return o.Store.Sent(context.WithoutCancel(ctx), entry)`,
+		good: `return fmt.Errorf("publish notification %s: %w", entry.MessageID, err)`, broken: `return o.Store.DeleteEntry(context.WithoutCancel(ctx), entry)`,
 	},
 	{
 		promises: advice + "PARENT", says: "a parent is FAILED while its replayed child runs", file: "execution/join.go",

@@ -171,7 +171,7 @@ func (c *Config) Constraints() constraints.Settings {
 			Reconciler:      constraints.Constant("the reconciler", true),
 			ReconcileAge:    constraints.Is("-reconcile-age", c.ReconcileAge),
 			ReconcilePeriod: constraints.Is("-reconcile-period", c.ReconcilePeriod),
-			ReconcileBudget: constraints.Constant("the reconciler round timeout", orchestrator.ReconcileBudget),
+			ReconcileBudget: constraints.Constant("the reconciler round timeout", orchestrator.ReconcileTimeout),
 			FirstRedispatch: constraints.Is("-reconcile-age", c.ReconcileAge),
 
 			UnknownReplayAge: constraints.Is("-replay-settle", c.ReplaySettle),
