@@ -27,7 +27,7 @@ var rings = map[string]ring{
 		rule: "message is the leaf: it says what travels, knows nobody and does nothing",
 	},
 	"guard": {
-		may: []string{"leaf"}, not: impure,
+		may: []string{"internal/journal", "leaf"}, not: impure,
 		rule: "a guard decides purely: it knows messages only, and does no I/O and no logging",
 	},
 	"picture": {
@@ -165,6 +165,7 @@ var architecture = []row{
 	{pkg: "internal/typestate", ring: "leaf"},
 
 	{pkg: "internal/claim", ring: "guard"},
+	{pkg: "internal/journal", ring: "guard"},
 	{pkg: "internal/execution", ring: "guard"},
 	{pkg: "internal/receipt", ring: "guard"},
 

@@ -42,9 +42,9 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 		// No injected fault is a rejection, so the handler cannot know that a call failed.
 		return fmt.Sprintf("the task failed as not applied, and the downstream applied %d of %d effects: %s", o.effects, want, o.failure()),
 			finalAfterLoss
-	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Keyed && rejectedWithoutResponse(c) }):
+	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Plan.Idempotent && rejectedWithoutResponse(c) }):
 		return "an idempotent task was not retried after a lost response: " + o.failure(), finalAfterLoss
-	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Status == claim.StatusFailed && c.Keyed }):
+	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Status == claim.StatusFailed && c.Plan.Idempotent }):
 		return "an idempotent task failed after one fault: " + o.failure(),
 			"the handler does not accept the downstream's response to a repeated key, or it has too few attempts."
 	case failed == 0 && len(o.dead) > 0:
@@ -97,7 +97,7 @@ func (o *observation) whyRepeated() string {
 		first, second, found = o.pair(func(a, b Call) bool { return a.URL.Path == b.URL.Path })
 	}
 	switch {
-	case (!found || first.key() == "") && slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return !c.Keyed && c.Fence == 1 }):
+	case (!found || first.key() == "") && slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return !c.Plan.Idempotent && c.Fence == 1 }):
 		return "an at-most-once handler retries by itself. Remove its retry loop, and turn off retries in its SDK."
 	case !found:
 		return "a retry was not deduplicated. Pass Task.IdempotencyKey to the downstream, and check that it honours the key."

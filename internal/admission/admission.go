@@ -20,14 +20,15 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/worker"
 )
 
 // Options configure a Controller.
 type Options struct {
-	Handlers map[string]message.Handler // by task type
-	Slots    int                        // the worker's concurrency
+	Handlers map[string]*handler.Handler // by task type
+	Slots    int                         // the worker's concurrency
 
 	Store  Store         // nil: no pauses are read and nothing is reported
 	Poll   time.Duration // how often Store is read; zero means DefaultPoll
@@ -37,7 +38,7 @@ type Options struct {
 	Meter metric.Meter // optional
 }
 
-// Controller implements [message.Admission] for one worker process.
+// Controller implements [worker.Admission] for one worker process.
 type Controller struct {
 	options     Options
 	instruments instruments

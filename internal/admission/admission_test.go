@@ -4,37 +4,40 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 	"oneeffect/internal/worker"
 )
 
 // stub is a handler with an idempotent and a non-idempotent step. It is never called.
-type stub struct {
-	message.Handler
-	probe error
+type stub struct{ probe error }
+
+var steps = []handler.Step{{Name: "reserve", Idempotent: true}, {Name: "print"}}
+
+func (s *stub) handler() *handler.Handler {
+	h := &handler.Handler{Steps: slices.Clone(steps)}
+	for i := range h.Steps {
+		h.Steps[i].Probe = func(context.Context, message.FailureClass) error { return s.probe }
+	}
+	return h
 }
 
-var steps = []message.Step{{Name: "reserve", Keyed: true}, {Name: "print"}}
-
-func (*stub) Declaration() message.Declaration { return message.Declaration{Steps: steps} }
-
-func (s *stub) Probe(context.Context, string, message.FailureClass) error { return s.probe }
-
 var (
-	applied = message.Outcome{Effect: message.EffectApplied}
-	refused = message.Outcome{Effect: message.EffectNotApplied, Class: message.FailureConnection}
+	applied = handler.Outcome{Kind: handler.Applied}
+	refused = handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Class: message.FailureConnection}}
 )
 
 func newController(t *testing.T, h *stub, store Store) *Controller {
 	t.Helper()
-	c, err := New(Options{Handlers: map[string]message.Handler{"t": h}, Slots: 8, Store: store})
+	c, err := New(Options{Handlers: map[string]*handler.Handler{"t": h.handler()}, Slots: 8, Store: store})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,13 +51,13 @@ func admit(t *testing.T, c *Controller, id int) worker.Permit {
 }
 
 // try runs a task whose second step has the given outcome, and reports whether it was admitted.
-func try(t *testing.T, c *Controller, id int, second message.Outcome) bool {
+func try(t *testing.T, c *Controller, id int, second handler.Outcome) bool {
 	p := admit(t, c, id)
 	if p == nil {
 		return false
 	}
 	defer p.Done()
-	for i, o := range []message.Outcome{applied, second} {
+	for i, o := range []handler.Outcome{applied, second} {
 		if wait := p.Before(t.Context(), steps[i]); wait > 0 {
 			t.Errorf("admitted task %d must wait %v", id, wait)
 		}
@@ -136,7 +139,7 @@ func TestThrottle_IsLimitedAndNotRenewedByOneTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, began := newController(t, &stub{}, nil), time.Now()
 		for range 2 {
-			try(t, c, 1, message.Outcome{Effect: message.EffectNotApplied, Class: message.FailureThrottled, After: 24 * time.Hour})
+			try(t, c, 1, handler.Outcome{Kind: handler.NotApplied, Report: handler.Report{Class: message.FailureThrottled}, After: 24 * time.Hour})
 			c.Gate(t.Context())
 		}
 		if took := time.Since(began); took != maxThrottle {

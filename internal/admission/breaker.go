@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -24,7 +25,7 @@ const (
 // breaker is the circuit breaker of one step. Unlike a general-purpose breaker, it
 // knows which tasks have failed, so that a poison task cannot block the others.
 type breaker struct {
-	step      message.Step
+	step      handler.Step
 	threshold int
 
 	failures int                  // consecutive
@@ -42,9 +43,9 @@ type breaker struct {
 	outageAt time.Time // the start of an outage that only a poll has ended so far
 }
 
-func newBreaker(step message.Step, slots int) *breaker {
+func newBreaker(step handler.Step, slots int) *breaker {
 	n := threshold
-	if !step.Keyed {
+	if !step.Idempotent {
 		n = nonIdempotentThreshold
 	}
 	// A type that hangs in every slot must open its breaker within one timeout.
@@ -126,7 +127,7 @@ func (b *breaker) failTrial(now time.Time, task string) {
 func (b *breaker) postpone(due time.Time) { b.due, b.suspectDue = due, due }
 
 func (b *breaker) trialInterval(now time.Time) time.Duration {
-	if b.step.Keyed {
+	if b.step.Idempotent {
 		return b.probeInterval(now)
 	}
 	return min(max(now.Sub(b.openedAt), minRisk), maxRisk)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/delivery"
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
 )
 
 const (
@@ -37,14 +37,14 @@ type limiter struct {
 	timer   *time.Timer // serves the queue when only time has to pass
 }
 
-func newLimiter(d message.Declaration) limiter {
+func newLimiter(h *handler.Handler) limiter {
 	l := limiter{limit: math.MaxInt}
-	if d.Limits.Concurrency > 0 {
-		l.limit = d.Limits.Concurrency
+	if h.Limits.Concurrency > 0 {
+		l.limit = h.Limits.Concurrency
 	}
-	if d.Limits.Rate > 0 {
-		l.calls.interval = time.Duration(min(float64(time.Second)/d.Limits.Rate, float64(24*time.Hour)))
-		l.starts.interval = l.calls.interval * time.Duration(len(d.Calls()))
+	if h.Limits.Rate > 0 {
+		l.calls.interval = time.Duration(min(float64(time.Second)/h.Limits.Rate, float64(24*time.Hour)))
+		l.starts.interval = l.calls.interval * time.Duration(len(h.Steps))
 	}
 	return l
 }

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
 const probeTimeout = 5 * time.Second
 
-// permit implements [message.Permit] for one delivery.
+// permit implements [worker.Permit] for one delivery.
 type permit struct {
 	*taskType
 	ctx     context.Context // of the delivery, for logs
@@ -52,7 +53,7 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	for i, b := range p.breakers {
 		if b.open() {
 			b.trial = p
-			if (!b.step.Keyed || i > 0 && !b.suspects[p.task]) && p.prober != nil {
+			if (!b.step.Idempotent || i > 0 && !b.suspects[p.task]) && b.step.Probe != nil {
 				p.probes = append(p.probes, b)
 			}
 		}
@@ -68,7 +69,7 @@ func (p *permit) probe(ctx context.Context) hold {
 		cause, since := b.cause, b.openedAt
 		p.c.mu.Unlock()
 		bounded, cancel := context.WithTimeout(ctx, probeTimeout)
-		err := p.prober.Probe(bounded, b.step.Name, cause)
+		err := b.step.Probe(bounded, cause)
 		cancel()
 		if err == nil || errors.Is(err, message.ErrNoProbe) {
 			continue
@@ -95,7 +96,7 @@ func (p *permit) overdue(deadline time.Time) bool {
 }
 
 // Before paces a request, or returns how long the task must wait instead.
-func (p *permit) Before(ctx context.Context, step message.Step) time.Duration {
+func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 	wait := p.check(step)
 	if wait > 0 || p.calls.interval == 0 {
 		return wait
@@ -108,7 +109,7 @@ func (p *permit) Before(ctx context.Context, step message.Step) time.Duration {
 
 // check returns how long the task must wait before it may continue with step. The
 // breakers of later steps count too: a task does not start what it cannot finish.
-func (p *permit) check(step message.Step) time.Duration {
+func (p *permit) check(step handler.Step) time.Duration {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	now, pending := time.Now(), p.stepIndex(step)
@@ -154,28 +155,28 @@ func (p *permit) pace(ctx context.Context) time.Duration {
 
 // Observe feeds the outcome of a call to its breaker, and reports whether a failure
 // costs no attempt.
-func (p *permit) Observe(step message.Step, o message.Outcome) (free bool) {
+func (p *permit) Observe(step handler.Step, o handler.Outcome) (free bool) {
 	return p.observe(step, o, false)
 }
 
 // ObservePoll feeds the outcome of a poll to the breaker of its step.
-func (p *permit) ObservePoll(step message.Step, o message.Outcome) { p.observe(step, o, true) }
+func (p *permit) ObservePoll(step handler.Step, o handler.Outcome) { p.observe(step, o, true) }
 
-func (p *permit) observe(step message.Step, o message.Outcome, poll bool) (free bool) {
+func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free bool) {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	defer p.c.notify()
 	b, now := p.breakers[p.stepIndex(step)], time.Now()
-	if !o.NoCall {
+	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
 	}
-	throttled := p.observeThrottle(now, b, o, step.Keyed || poll)
+	throttled := p.observeThrottle(now, b, o, step.Idempotent || poll)
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		return o.Class != ""
-	case o.Class == "" && o.NoCall:
+	case o.Class == "" && o.Cause == handler.NotSent:
 		return false
-	case o.Class == "" && o.Effect != message.EffectUnknown: // a rejection, too, comes from a working downstream
+	case o.Class == "" && o.Kind != handler.Unknown: // a rejection, too, comes from a working downstream
 		if b.open() {
 			p.log(slog.LevelInfo, "circuit breaker closed", b, slog.Duration("after", now.Sub(b.openedAt)))
 			p.rampAt, p.heldAt = message.Latest(p.rampAt, now), now
@@ -198,12 +199,12 @@ func (p *permit) observe(step message.Step, o message.Outcome, poll bool) (free 
 				slog.Int("failures", b.failures), slog.String("call", o.Description))
 		}
 	}
-	return (o.Class != "" || o.Retry) && b.excuses(o.Class)
+	return (o.Class != "" || o.Retry != handler.Final) && b.excuses(o.Class)
 }
 
 // observeThrottle applies a Retry-After to the type. It reports whether the response is
 // a 429 that the breaker must ignore, because a delay already answers it.
-func (p *permit) observeThrottle(now time.Time, b *breaker, o message.Outcome, repeatable bool) bool {
+func (p *permit) observeThrottle(now time.Time, b *breaker, o handler.Outcome, repeatable bool) bool {
 	asked := o.Class != "" && o.After > 0
 	if !asked && o.Class != message.FailureThrottled {
 		return false
@@ -244,7 +245,7 @@ func (p *permit) endTrials(breakers []*breaker) {
 	}
 }
 
-func (p *permit) stepIndex(step message.Step) int {
+func (p *permit) stepIndex(step handler.Step) int {
 	return max(slices.IndexFunc(p.breakers, func(b *breaker) bool { return b.step.Name == step.Name }), 0)
 }
 

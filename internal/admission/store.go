@@ -69,7 +69,7 @@ func (c *Controller) poll(ctx context.Context, operation string, do func(context
 		if failing = err != nil; failing {
 			wait = min(wait, DefaultPoll)
 		}
-		if message.Pause(ctx, jitter(wait)) != nil {
+		if message.Pause(ctx, spread(wait)) != nil {
 			return
 		}
 	}

@@ -4,7 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/backoff"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/typestate"
 )
 
@@ -37,8 +38,7 @@ const (
 type taskType struct {
 	c        *Controller
 	name     string
-	prober   message.Prober // may be nil
-	breakers []*breaker     // one for each step
+	breakers []*breaker // one for each step
 	limiter
 
 	pause      typestate.Pause
@@ -51,11 +51,9 @@ type taskType struct {
 	heldAt time.Time // when tasks were last held back
 }
 
-func newTaskType(c *Controller, name string, h message.Handler) *taskType {
-	d := h.Declaration()
-	t := &taskType{c: c, name: name, limiter: newLimiter(d)}
-	t.prober, _ = h.(message.Prober)
-	for _, step := range d.Calls() {
+func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
+	t := &taskType{c: c, name: name, limiter: newLimiter(h)}
+	for _, step := range h.Steps {
 		t.breakers = append(t.breakers, newBreaker(step, c.options.Slots))
 	}
 	return t
@@ -109,17 +107,16 @@ func (t *taskType) deferral(h hold, count int) time.Duration {
 	if h.reason == ReasonPaused {
 		// An operator expects a quick resume, so only a long pause or many tasks wait long.
 		t.nextReturn = now.Add(min(max(t.nextReturn.Sub(now), 0)+pausedSpacing, maxDeferral))
-		return jitter(min(max(2*minDeferral, now.Sub(h.since)/10, t.nextReturn.Sub(now)), maxDeferral))
+		return spread(min(max(2*minDeferral, now.Sub(h.since)/10, t.nextReturn.Sub(now)), maxDeferral))
 	}
-	delay := minDeferral
-	for ; count > 0 && delay < maxDeferral; count-- {
-		delay *= 3
-	}
+	delay := backoff.Policy{Min: minDeferral, Max: maxDeferral, Factor: 3}.Delay(count)
 	if !h.since.IsZero() {
 		delay = max(delay, now.Sub(h.since))
 	}
-	return max(jitter(min(delay, maxDeferral)), h.left+rand.N(h.left/5+1))
+	return max(spread(min(delay, maxDeferral)), h.left+rand.N(h.left/5+1))
 }
 
-// jitter shortens d by up to a fifth.
-func jitter(d time.Duration) time.Duration { return d - rand.N(d/5+1) }
+// spread shortens d by up to a fifth.
+func spread(d time.Duration) time.Duration {
+	return backoff.Policy{Min: d, Max: d, Early: 0.2}.Delay(0)
+}

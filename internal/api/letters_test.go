@@ -25,9 +25,11 @@ func TestADeadLetterIsToldWhatAReplayWouldComeTo(t *testing.T) { // E7 O4
 	}{
 		"failed without an effect": {func(env *apitest.Env) { env.FailPrint("82f3", message.DownstreamRejected) }, 1, same, "safe", 200},
 		"a call may be made":       {func(env *apitest.Env) { env.FailPrint("82f3", message.OutcomeUnknown) }, 1, same, "outcome unknown", 409},
-		"a call was started":       {func(env *apitest.Env) { env.PutPrintClaim("82f3", func(c *claim.Claim) { c.CallStarted = true }) }, 1, same, "outcome unknown", 409},
-		"still running":            {func(env *apitest.Env) {}, 1, same, "inert", 409},
-		"another payload":          {func(env *apitest.Env) { env.FailPrint("82f3", message.DownstreamRejected) }, 1, `{"to":"Bob"}`, "payload conflict", 200},
+		"a call was started": {func(env *apitest.Env) {
+			env.PutPrintClaim("82f3", func(c *claim.Claim) { c.Pending.CallStarted = true })
+		}, 1, same, "outcome unknown", 409},
+		"still running":   {func(env *apitest.Env) {}, 1, same, "inert", 409},
+		"another payload": {func(env *apitest.Env) { env.FailPrint("82f3", message.DownstreamRejected) }, 1, `{"to":"Bob"}`, "payload conflict", 200},
 		"past notAfter": {func(env *apitest.Env) {
 			env.FailPrint("82f3", message.OutcomeUnknown)
 			time.Sleep(execution.NotAfterAfter + time.Minute)

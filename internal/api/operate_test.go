@@ -68,7 +68,7 @@ func TestACancelWhoseAnswerWasLostWithdrawsTheClaimToo(t *testing.T) { // E8
 func TestCancelLeavesAClaimUnderWhichACallMayHaveBeenMade(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.CreatePrint("82f3")
-		env.PutPrintClaim("82f3", func(c *claim.Claim) { c.CallStarted = true })
+		env.PutPrintClaim("82f3", func(c *claim.Claim) { c.Pending.CallStarted = true })
 		if w := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag); w.Code != http.StatusOK {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}

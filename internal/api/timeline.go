@@ -69,8 +69,8 @@ func claimSummary(s claim.Stored) *diagram.Claim {
 	c := s.Claim
 	v := &diagram.Claim{
 		Status: c.Status, Run: c.Run, Fence: c.Fence, Owner: c.Owner, LeaseSeconds: c.LeaseSeconds, AgeSeconds: int64(s.Age / time.Second),
-		Keyed: c.Keyed, KeylessStep: c.KeylessStep, CallStarted: c.CallStarted, Released: c.Released,
-		Starts: c.Starts, Answered: c.Answered, FirstCallAt: c.FirstCallAt, NotBefore: c.NotBefore,
+		Keyed: c.Plan.Idempotent, KeylessStep: c.Plan.NonIdempotent, CallStarted: c.Pending.CallStarted, Released: c.Released,
+		Starts: c.Starts, Answered: c.Pending.Failures, FirstCallAt: c.Pending.FirstCallAt, NotBefore: c.NotBefore,
 	}
 	if c.Result != nil {
 		v.ResultRef = c.Result.Ref

@@ -20,7 +20,7 @@ import (
 )
 
 func retrying(c *claim.Claim) {
-	c.Released, c.NotBefore, c.CleanFence = true, time.Now().Add(time.Hour), c.Fence
+	c.Released, c.NotBefore, c.Pending.Unrecorded = true, time.Now().Add(time.Hour), 0
 	c.Attempts = []claim.Attempt{{Fence: c.Fence, End: claim.EndReleased, Calls: []claim.CallRecord{{Status: 503, Error: "503 Service Unavailable", Excerpt: "<b>down"}}}}
 }
 
@@ -37,7 +37,7 @@ func TestView_ExplainsWaitingAndEffect(t *testing.T) {
 			"step":     {func(c *claim.Claim) { retrying(c); c.Steps = claim.Steps{"a": {Ref: "/a"}} }, "retrying partial partial"},
 			"done":     {apitest.Completed, " applied applied"},
 			"unhandled": {func(c *claim.Claim) {
-				c.Fence, c.Released, c.Waiting = 0, true, &claim.Waiting{Reason: claim.WaitNoHandler}
+				c.Fence, c.Pending.Unrecorded, c.Released, c.Waiting = 0, 0, true, &claim.Waiting{Reason: claim.WaitNoHandler}
 			}, "no-handler none none"},
 		} {
 			env.CreateRunning(id, 1)

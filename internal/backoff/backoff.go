@@ -9,18 +9,22 @@ import (
 // Policy is an exponential backoff with jitter.
 type Policy struct {
 	Min, Max time.Duration // the first and the longest wait, before jitter
+	Factor   int           // by which each retry multiplies the wait; at least 2
 
 	// Jitter spreads retries that failed together. A wait is up to Early shorter and up
 	// to Late longer, as fractions of its length.
 	Early, Late float64
 }
 
-// Delay returns the wait after the given number of earlier retries: Min, doubled for
+// Delay returns the wait after the given number of earlier retries: Min, multiplied for
 // each of them, up to Max, with jitter.
-func (p Policy) Delay(retries int) time.Duration {
-	wait := p.Max
-	if retries = max(retries, 0); p.Min <= p.Max>>retries {
-		wait = p.Min << retries
+func (p Policy) Delay(retries int) time.Duration { return p.At(retries, rand.Float64()) }
+
+// At is Delay for a caller that supplies the random number, in [0, 1).
+func (p Policy) At(retries int, random float64) time.Duration {
+	wait := min(p.Min, p.Max)
+	for ; retries > 0 && 0 < wait && wait < p.Max; retries-- {
+		wait = min(wait*time.Duration(max(p.Factor, 2)), p.Max)
 	}
-	return wait + time.Duration(float64(wait)*(rand.Float64()*(p.Early+p.Late)-p.Early))
+	return wait + time.Duration(float64(wait)*(random*(p.Early+p.Late)-p.Early))
 }

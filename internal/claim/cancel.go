@@ -8,44 +8,44 @@ import (
 
 // Cancel decides how to stop the task of a cancelled execution (C12). Its arguments
 // and results are as for Examine.
-func Cancel(current *Claim, age time.Duration, l Execution, owner string, t Policy) (next Claim, write bool) {
+func Cancel(current *Claim, age time.Duration, e Execution, owner string, p Policy) (next Claim, write bool) {
 	if current == nil {
-		return cancelled(l.unclaimed(owner, t), owner, t), true
+		return cancelled(e.unclaimed(owner, p), owner, p), true
 	}
 	old := *current
 	switch {
 	case old.Status == StatusCompleted, old.Status == StatusCancelled:
 		return old, false
-	case old.Status == StatusFailed && old.Run >= l.Run:
-		// The claim stays FAILED, so that it can be resolved. Take rejects any later run.
+	case old.Status == StatusFailed && old.Run >= e.Run:
+		// The claim stays FAILED, so that it can be resolved. Acquire rejects any later run.
 		old.CancelRequested = true
 		return old, !current.CancelRequested
-	case old.leased(age, t):
+	case old.leased(age, p):
 		// Owner, fence and nonce are unchanged, so the holder can record its result.
 		// Its next write conflicts, and it finds the request when it reads back.
 		old.CancelRequested = true
 		return old, !current.CancelRequested
 	}
-	return cancelled(old, owner, t), true
+	return cancelled(old, owner, p), true
 }
 
 // cancelled finishes a claim that no worker holds. An earlier run's Failure stays,
 // as the record of its effect.
-func cancelled(old Claim, owner string, t Policy) Claim {
-	next := seize(old, owner, EndCancelled, t)
+func cancelled(old Claim, owner string, p Policy) Claim {
+	next := seize(old, owner, EndCancelled, p)
 	next.Status = StatusCancelled
 	return next
 }
 
 // Cancel stops a task and returns its claim. A worker that holds the claim keeps its
 // lease and may record the result of one call. Repeating Cancel is harmless.
-func (d *Manager) Cancel(ctx context.Context, l Execution) (Claim, error) {
-	current, err := d.overrule(ctx, l.ID, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
-		next, write := Cancel(current, age, l, owner, d.Policy)
+func (m *Manager) Cancel(ctx context.Context, e Execution) (Claim, error) {
+	current, err := m.update(ctx, e.ID, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
+		next, write := Cancel(current, age, e, owner, m.Policy)
 		return next, write, nil
 	})
 	if err != nil {
-		return Claim{}, fmt.Errorf("cancel claim %s: %w", l.ID, err)
+		return Claim{}, fmt.Errorf("cancel claim %s: %w", e.ID, err)
 	}
 	return current, nil
 }

@@ -19,7 +19,7 @@ import (
 
 func TestAClaimIsOneDocument(t *testing.T) {
 	c := held()
-	c.W = "91bd"
+	c.Nonce = "91bd"
 	text, err := json.Marshal(c)
 	if err != nil {
 		t.Fatal(err)

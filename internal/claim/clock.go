@@ -1,16 +1,17 @@
 package claim
 
-import "time"
+import (
+	"time"
+)
 
-// Clock tells how much time has passed in this process (C5). What it shows is
-// compared with itself alone, never with another process or a server (C6).
+// Clock measures elapsed time in this process (C5). Its readings are compared only with
+// each other, never with another process or a server (C6).
 type Clock func() Reading
 
-// Reading is what a machine's two clocks show at one moment. The monotonic one
-// stands still while the machine sleeps, the wall clock may be set: the larger of
-// the two differences is how much time may have passed elsewhere.
+// Reading is both of a machine's clocks at one moment. The monotonic clock stops while the
+// machine sleeps, and the wall clock can be set, so the larger difference counts.
 type Reading struct {
-	Monotonic time.Time // for differences alone
+	Monotonic time.Time // only for differences
 	Wall      time.Time // without a monotonic reading
 }
 
@@ -18,9 +19,9 @@ func (r Reading) since(earlier Reading) time.Duration {
 	return max(r.Monotonic.Sub(earlier.Monotonic), r.Wall.Sub(earlier.Wall))
 }
 
-func (d *Manager) read() Reading {
-	if d.Clock != nil {
-		return d.Clock()
+func (m *Manager) now() Reading {
+	if m.Clock != nil {
+		return m.Clock()
 	}
 	now := time.Now()
 	return Reading{Monotonic: now, Wall: now.Round(0)}

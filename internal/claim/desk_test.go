@@ -26,10 +26,10 @@ func TestTheFirstGrantIsOneCreateAndNoRead(t *testing.T) { // C1, C3
 		if left := lease.Remaining(); left != trust {
 			t.Errorf("trusted for %v, want the lease less the owner's margin", left)
 		}
-		if c := lease.Claim(); !strings.HasPrefix(c.Owner, "worker-1/") || strings.Count(c.Owner, "/") != 2 || len(c.W) != 16 || strings.Contains(c.Owner, c.W) {
-			t.Errorf("owner %q, w %q, want two nonces", c.Owner, c.W)
+		if c := lease.Claim(); !strings.HasPrefix(c.Owner, "worker-1/") || strings.Count(c.Owner, "/") != 2 || len(c.Nonce) != 16 || strings.Contains(c.Owner, c.Nonce) {
+			t.Errorf("owner %q, w %q, want two nonces", c.Owner, c.Nonce)
 		}
-		if stored := w.stands().Claim; stored.W != lease.Claim().W || stored.Owner != lease.Claim().Owner {
+		if stored := w.stands().Claim; stored.Nonce != lease.Claim().Nonce || stored.Owner != lease.Claim().Owner {
 			t.Errorf("the lease holds %+v\nbut stored is %+v", lease.Claim(), stored)
 		}
 	})
@@ -159,7 +159,7 @@ func TestACompletedClaimIsToldAgainAndNeverChanged(t *testing.T) { // C2, C10
 func TestAKeylessCallThatMayHaveBeenMadeIsFailedOnce(t *testing.T) { // C10
 	inWorld(t, func(t *testing.T, w *world) {
 		first := w.grant(w.desk("worker-1"), task(withoutKey))
-		if err := first.CallStarting(t.Context()); err != nil {
+		if err := first.StartCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		w.hub.Isolate("worker-1")

@@ -1,15 +1,16 @@
 // Package claim decides which worker may run a task. A lease lets another worker
 // take over from a dead one, and a fencing token rejects a stalled worker's writes.
 //
-//	          ┌── release ──┐
-//	          ▼             │
-//	free ──take──▶ IN_PROGRESS ──complete──▶ COMPLETED
-//	                 │  ▲   ├──cancel──▶ CANCELLED
-//	         expires └──┘   └──fail──▶ FAILED ──take by a later run──▶ IN_PROGRESS
-//	     take by any worker, fence + 1
+//	             ┌── release ──┐
+//	             ▼             │
+//	none ──acquire──▶ IN_PROGRESS ──complete──▶ COMPLETED
+//	                    │  ▲   ├──cancel──▶ CANCELLED
+//	            expires └──┘   └──fail──▶ FAILED ──acquire in a later run──▶ IN_PROGRESS
+//	     acquired by any worker, fence + 1
 //
-// Each task has one claim, and every write is conditional on its ETag. Take, Examine,
-// Cancel and Resolve are pure decisions; Desk and Lease carry them out.
+// Each task has one claim, which also stores its journal. Every write is conditional on
+// the claim's ETag. The functions Acquire, Examine, Cancel and Resolve are pure decisions;
+// Manager and Lease carry them out.
 //
 //	C1   A claim has at most one holder with a valid lease. Work that outlives its
 //	     lease is stopped by C5 and, as a last resort, by the idempotency key.

@@ -109,7 +109,7 @@ func TestStepsThatAreKeptAreNotNothing(t *testing.T) { // E4
 
 func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) { // C12 C13 E8
 	const live, expired = 305 * time.Second, 306 * time.Second
-	clean := func(c *claim.Claim) { c.CleanFence = c.Fence }
+	clean := func(c *claim.Claim) { c.Pending.Unrecorded = 0 }
 	for name, test := range map[string]struct {
 		current *claim.Claim
 		age     time.Duration
@@ -172,7 +172,7 @@ func TestWhatIsDecidedOverAClaimIsWrittenOnce(t *testing.T) { // C9 C10 E4
 			w.arm(fault)
 			now := time.Now()
 			found, stands, err := w.desk("orchestrator").Examine(t.Context(), look(deadLetter, func(l *claim.Execution) { l.Now, l.NotAfter = now, now.Add(time.Hour) }))
-			if err != nil || found != claim.FoundFailed || w.stands().Claim.W != stands.W || stands.Fence != 1 {
+			if err != nil || found != claim.FoundFailed || w.stands().Claim.Nonce != stands.Nonce || stands.Fence != 1 {
 				t.Errorf("%s %s: %s, %+v, %v", fault.When, fault.Do, found, stands, err)
 			}
 		})

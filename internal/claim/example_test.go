@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture"
 )
@@ -18,7 +19,7 @@ func ExampleTake() {
 	terms := claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour}
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	ask := claim.Request{
-		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Keyed: true, KeyWindow: 24 * time.Hour,
+		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
 		NotAfter: now.Add(21 * 24 * time.Hour), Now: func() time.Time { return now },
 	}
 
@@ -72,7 +73,7 @@ func ExampleDesk() {
 		}
 	}
 	ask := claim.Request{
-		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Keyed: true, KeyWindow: 24 * time.Hour,
+		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
 		NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -91,7 +92,7 @@ func TestNoFaultGivesAClaimTwoOwners(t *testing.T) { // C1, C2, C3, C5, C9
 // worker wants the claim until it is completed.
 func (r *register) worker(ctx context.Context, d *claim.Manager, name string, random *rand.Rand) {
 	for range 4000 {
-		lease, v, err := d.Acquire(ctx, task(again, func(a *claim.Request) { a.KeyWindow = 10_000 * time.Hour }))
+		lease, v, err := d.Acquire(ctx, task(again, func(a *claim.Request) { a.Key.Length = 10_000 * time.Hour }))
 		switch {
 		case err != nil:
 			time.Sleep(10 * time.Second)
@@ -129,7 +130,7 @@ func (r *register) work(ctx context.Context, lease *claim.Lease, name string, ra
 		r.ends(name)
 	}
 	if end < 3 {
-		if err := lease.Release(ctx, claim.Release{}); err != nil && !errors.Is(err, claim.ErrLost) && !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := lease.Release(ctx, journal.Pause{}); err != nil && !errors.Is(err, claim.ErrLost) && !errors.Is(err, context.DeadlineExceeded) {
 			r.t.Errorf("%s releases: %v", name, err)
 		}
 		return

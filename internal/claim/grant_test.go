@@ -55,7 +55,7 @@ func TestAGrantWhoseAnswerIsLostIsRecognisedByItsOwner(t *testing.T) { // C9
 					w.arm(lost)
 					asked := time.Now()
 					lease := w.grant(w.desk("worker-1"), ask)
-					if c := lease.Claim(); c.Fence != g.fence || c.W != w.stands().Claim.W {
+					if c := lease.Claim(); c.Fence != g.fence || c.Nonce != w.stands().Claim.Nonce {
 						t.Errorf("granted %+v", c)
 					}
 					sent := w.requests("worker-1")
@@ -81,7 +81,7 @@ func TestAGrantThatWasNotAppliedIsSentAgain(t *testing.T) { // C9
 				ask := w.prepared(g.old)
 				w.arm(control.Rule{Match: control.Match{Operation: g.operation}, Do: "drop", Times: 2})
 				lease := w.grant(w.desk("worker-1"), ask)
-				if c := lease.Claim(); c.Fence != g.fence || c.Starts != int(g.fence) || c.W != w.stands().Claim.W {
+				if c := lease.Claim(); c.Fence != g.fence || c.Starts != int(g.fence) || c.Nonce != w.stands().Claim.Nonce {
 					t.Errorf("granted %+v", c)
 				}
 				if sent := w.requests("worker-1"); sent[len(sent)-1] != g.ok {
@@ -119,7 +119,7 @@ func TestAGrantThatLandsLateIsNeverMistaken(t *testing.T) { // C9, C3
 						t.Fatalf("%s, %v", got.verdict.Kind, got.err)
 					}
 					stands := w.stands().Claim
-					if c := got.lease.Claim(); c.Fence != g.fence || c.Starts != int(g.fence) || c.W != stands.W || c.Owner != stands.Owner {
+					if c := got.lease.Claim(); c.Fence != g.fence || c.Starts != int(g.fence) || c.Nonce != stands.Nonce || c.Owner != stands.Owner {
 						t.Errorf("the lease holds %+v\nbut stored is %+v", c, stands)
 					}
 					if left, want := got.lease.Remaining(), trust-time.Since(asked); left != want {
@@ -259,7 +259,7 @@ func TestEveryOperationIsBounded(t *testing.T) {
 				lease := w.grant(d, task(again))
 				if operation == "replace" {
 					begun = time.Now()
-					if err := lease.CallWithdrawn(t.Context()); err != nil {
+					if err := lease.WithdrawCall(t.Context()); err != nil {
 						t.Fatal(err)
 					}
 				}

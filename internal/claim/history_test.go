@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 )
 
 // history is one claim in a store that replaces only what has not changed, with
@@ -48,7 +49,7 @@ func (h *history) step(n int) (what string, fromTake bool) {
 	}
 	ask := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 1 + h.random.IntN(4),
-		Keyed: h.random.IntN(3) > 0, KeyWindow: keyWindow, KeyMargin: keyMargin,
+		Plan: journal.Plan{Idempotent: h.random.IntN(3) > 0}, Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin},
 		NotAfter: begun.Add(20 * time.Hour), Asserted: h.random.IntN(4) == 0, Now: func() time.Time { return h.now },
 	}
 	h.asserted = ask.Asserted
@@ -74,13 +75,13 @@ func (h *history) ownerWrites(c *claim.Claim) string {
 		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: claim.DownstreamRejected, Outcome: []string{claim.EffectNone, claim.EffectUnknown}[h.random.IntN(2)]}
 		return "fail"
 	case 2, 3:
-		if c.CallStarted {
+		if c.Pending.CallStarted {
 			return "renew"
 		}
 		c.Released, c.NotBefore, c.Starts = true, h.now.Add(time.Minute), c.Starts-1
 		return "release"
 	case 4:
-		c.CallStarted = !c.Keyed
+		c.Pending.CallStarted = !c.Plan.Idempotent
 		return "call starting"
 	}
 	return "renew"
@@ -113,7 +114,7 @@ func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 		return "C2: a completed claim changed"
 	case after.Fingerprint != before.Fingerprint || after.ID != before.ID:
 		return "C7: the fingerprint changed"
-	case after.Keyed && !before.Keyed && (before.Status != claim.StatusFailed && before.CallStarted || before.Status == claim.StatusFailed && !asserted && before.Failure.Outcome != claim.EffectNone):
+	case after.Plan.Idempotent && !before.Plan.Idempotent && (before.Status != claim.StatusFailed && before.Pending.CallStarted || before.Status == claim.StatusFailed && !asserted && before.Failure.Outcome != claim.EffectNone):
 		return "keyless became keyed while a call without a key may have had an effect"
 	case after.Run < before.Run:
 		return "a run never goes back"
@@ -121,7 +122,7 @@ func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 		return "a failed claim was granted to the same run"
 	case after.Status == claim.StatusInProgress && after.Starts > terms.MaxAttempts:
 		return "C8: more starts than are allowed"
-	case fromTake && before.Status == claim.StatusInProgress && before.CallStarted && after.Status == claim.StatusInProgress:
+	case fromTake && before.Status == claim.StatusInProgress && before.Pending.CallStarted && after.Status == claim.StatusInProgress:
 		return "a claim was granted whose keyless call had started"
 	}
 	return ""

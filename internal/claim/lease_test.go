@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -31,17 +32,23 @@ var writes = []struct {
 	{
 		"renew", nil,
 		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.Ensure(ctx, 240*time.Second) },
-		func(c claim.Claim) bool { return c.Status == claim.StatusInProgress && !c.Released && !c.CallStarted },
+		func(c claim.Claim) bool {
+			return c.Status == claim.StatusInProgress && !c.Released && !c.Pending.CallStarted
+		},
 	},
 	{
 		"record that the call starts", map[string]any{"/callStarted": true},
-		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.CallStarting(ctx) },
-		func(c claim.Claim) bool { return c.Status == claim.StatusInProgress && !c.Released && c.CallStarted },
+		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.StartCall(ctx) },
+		func(c claim.Claim) bool {
+			return c.Status == claim.StatusInProgress && !c.Released && c.Pending.CallStarted
+		},
 	},
 	{
 		"record that no call was made", map[string]any{"/callStarted": false},
-		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.CallWithdrawn(ctx) },
-		func(c claim.Claim) bool { return c.Status == claim.StatusInProgress && !c.Released && !c.CallStarted },
+		func(_ *testing.T, ctx context.Context, l *claim.Lease) error { return l.WithdrawCall(ctx) },
+		func(c claim.Claim) bool {
+			return c.Status == claim.StatusInProgress && !c.Released && !c.Pending.CallStarted
+		},
 	},
 	{
 		"complete", map[string]any{"/status": "COMPLETED"},
@@ -73,10 +80,11 @@ var writes = []struct {
 	{
 		"release", map[string]any{"/released": true},
 		func(_ *testing.T, ctx context.Context, l *claim.Lease) error {
-			return l.Release(ctx, claim.Release{Counted: true})
+			_, err := l.Release(ctx, journal.Pause{Counted: true})
+			return err
 		},
 		func(c claim.Claim) bool {
-			return c.Status == claim.StatusInProgress && c.Released && c.Starts == int(c.Fence)-1 && c.Answered == 1 && c.Attempts[len(c.Attempts)-1].End == "released"
+			return c.Status == claim.StatusInProgress && c.Released && c.Starts == int(c.Fence)-1 && c.Pending.Failures == 1 && c.Attempts[len(c.Attempts)-1].End == "released"
 		},
 	},
 }
@@ -97,7 +105,7 @@ func TestEveryWriteOfAnOwnerIsOneRequest(t *testing.T) {
 					t.Fatal(err)
 				}
 				w.wantRequests("worker-1", "replace 200")
-				if c := w.stands().Claim; !write.stands(c) || c.Fence != 1 || c.W != lease.Claim().W {
+				if c := w.stands().Claim; !write.stands(c) || c.Fence != 1 || c.Nonce != lease.Claim().Nonce {
 					t.Errorf("it left %+v", c)
 				}
 			})
@@ -116,13 +124,13 @@ func TestALeaseIsRenewedForAsLongAsItIsHeld(t *testing.T) { // C1, C5
 			t.Errorf("%v left, %v", left, context.Cause(lease.Context()))
 		}
 		last := lease.Claim()
-		if last.W == first.W {
+		if last.Nonce == first.Nonce {
 			t.Error("the renewals share a nonce")
 		}
 		if v := w.answer(w.desk("worker-2"), task(again)); v.Kind != claim.Busy || v.Wait < 300*time.Second {
 			t.Errorf("after an hour: %s for %v, want busy", v.Kind, v.Wait)
 		}
-		last.W = first.W
+		last.Nonce = first.Nonce
 		if !reflect.DeepEqual(last, first) {
 			t.Errorf("the renewals changed\n%+v\nto %+v", first, last)
 		}
@@ -155,7 +163,7 @@ func TestAnyWriteIsARenewal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		lease := w.grant(w.desk("worker-1"), task(withoutKey))
 		time.Sleep(90 * time.Second)
-		if err := lease.CallStarting(t.Context()); err != nil {
+		if err := lease.StartCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if left := lease.Remaining(); left != trust {
@@ -166,7 +174,7 @@ func TestAnyWriteIsARenewal(t *testing.T) {
 		w.wantRequests("worker-1")
 		time.Sleep(2 * time.Second)
 		w.wantRequests("worker-1", "replace 200")
-		if !w.stands().Claim.CallStarted {
+		if !w.stands().Claim.Pending.CallStarted {
 			t.Error("the renewal took the call back")
 		}
 	})
@@ -196,7 +204,7 @@ func TestACallStartsOnlyAfterProof(t *testing.T) { // C9
 		held := w.arm(control.Rule{Match: match(map[string]any{"/callStarted": true}), When: "after", Do: "hold", Times: 1})
 		reads := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "worker-1"}, Do: "drop"})
 		ctx, cancel := context.WithCancelCause(t.Context())
-		wait := going(func() error { return lease.CallStarting(ctx) })
+		wait := going(func() error { return lease.StartCall(ctx) })
 		w.reached(held)
 		w.release(held, "drop") // written, but nobody says so, and nothing can be read
 		time.Sleep(time.Minute)
@@ -205,15 +213,15 @@ func TestACallStartsOnlyAfterProof(t *testing.T) { // C9
 		if err := wait(); !errors.Is(err, stopping) || !errors.Is(err, message.ErrUnknown) {
 			t.Fatalf("%v, want it told that nothing is known", err)
 		}
-		if !w.stands().Claim.CallStarted {
+		if !w.stands().Claim.Pending.CallStarted {
 			t.Fatal("it was not written")
 		}
 		w.disarm(reads)
 		// The call was never made, and that can be said.
-		if err := lease.CallWithdrawn(t.Context()); err != nil {
+		if err := lease.WithdrawCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if w.stands().Claim.CallStarted {
+		if w.stands().Claim.Pending.CallStarted {
 			t.Error("it stands, although it was taken back")
 		}
 	})
@@ -224,18 +232,18 @@ func TestACallStartsOnlyAfterProof(t *testing.T) { // C9
 func TestAClaimWhoseKeylessCallMayHaveBeenMadeIsNotReleased(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		lease := w.grant(w.desk("worker-1"), task(withoutKey))
-		if err := lease.CallStarting(t.Context()); err != nil {
+		if err := lease.StartCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		before := w.stands()
-		if err := lease.Release(t.Context(), claim.Release{}); !errors.Is(err, message.ErrRefused) {
+		if _, err := lease.Release(t.Context(), journal.Pause{}); !errors.Is(err, message.ErrRefused) {
 			t.Errorf("release: %v, want it refused", err)
 		}
 		w.wantVersion(before)
-		if err := lease.CallWithdrawn(t.Context()); err != nil {
+		if err := lease.WithdrawCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := lease.Release(t.Context(), claim.Release{}); err != nil {
+		if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 			t.Errorf("release after the call was taken back: %v", err)
 		}
 	})
@@ -248,7 +256,7 @@ func TestAReleaseTakesBackACallThatWasNeverMade(t *testing.T) { // C9
 	starting := func(t *testing.T, w *world, l *claim.Lease) {
 		held := w.arm(control.Rule{Match: match(map[string]any{"/callStarted": true}), When: "after", Do: "hold", Times: 1})
 		ctx, cancel := context.WithCancel(t.Context())
-		wait := going(func() error { return l.CallStarting(ctx) })
+		wait := going(func() error { return l.StartCall(ctx) })
 		w.reached(held)
 		cancel()
 		if err := wait(); !errors.Is(err, context.Canceled) {
@@ -260,18 +268,18 @@ func TestAReleaseTakesBackACallThatWasNeverMade(t *testing.T) { // C9
 		"after a renewal has found it": func(t *testing.T, w *world, l *claim.Lease) {
 			starting(t, w, l)
 			time.Sleep(101 * time.Second)
-			if !l.Claim().CallStarted {
+			if !l.Claim().Pending.CallStarted {
 				t.Fatal("the renewal has not found it")
 			}
 		},
 		"after it was withdrawn in vain": func(t *testing.T, w *world, l *claim.Lease) {
-			if err := l.CallStarting(t.Context()); err != nil {
+			if err := l.StartCall(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			silence := w.arm(control.Rule{Match: control.Match{Client: "worker-1"}, When: "after", Do: "silence"})
 			ctx, cancel := context.WithTimeout(t.Context(), aMinute)
 			defer cancel()
-			if err := l.CallWithdrawn(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			if err := l.WithdrawCall(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatal(err)
 			}
 			w.disarm(silence)
@@ -281,12 +289,12 @@ func TestAReleaseTakesBackACallThatWasNeverMade(t *testing.T) { // C9
 			inWorld(t, func(t *testing.T, w *world) {
 				lease := w.grant(w.desk("worker-1"), task(withoutKey))
 				before(t, w, lease)
-				if err := lease.Release(t.Context(), claim.Release{}); err != nil {
+				if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 					t.Fatal(err)
 				}
 				lease.Close()
 				c := w.grant(w.desk("worker-2"), task(withoutKey, again)).Claim()
-				if c.Fence != 2 || c.CallStarted || c.Starts != 1 {
+				if c.Fence != 2 || c.Pending.CallStarted || c.Starts != 1 {
 					t.Errorf("granted %+v", c)
 				}
 			})
@@ -298,7 +306,7 @@ func TestAReleasedClaimPassesOnAtItsTime(t *testing.T) { // C3, C8
 	inWorld(t, func(t *testing.T, w *world) {
 		first := w.grant(w.desk("worker-1"), task())
 		notBefore := time.Now().Add(2 * time.Minute)
-		if err := first.Release(t.Context(), claim.Release{NotBefore: notBefore, Counted: true}); err != nil {
+		if _, err := first.Release(t.Context(), journal.Pause{Until: notBefore, Counted: true}); err != nil {
 			t.Fatal(err)
 		}
 		first.Close()
@@ -309,7 +317,7 @@ func TestAReleasedClaimPassesOnAtItsTime(t *testing.T) { // C3, C8
 		}
 		time.Sleep(v.Wait)
 		c := w.grant(second, task(again)).Claim()
-		if c.Fence != 2 || c.Starts != 1 || c.Answered != 1 || c.Released || !c.NotBefore.IsZero() || c.Attempts[0].End != "released" {
+		if c.Fence != 2 || c.Starts != 1 || c.Pending.Failures != 1 || c.Released || !c.NotBefore.IsZero() || c.Attempts[0].End != "released" {
 			t.Errorf("granted %+v", c)
 		}
 	})
@@ -320,11 +328,11 @@ func TestStartsThatWereSurvivedAreGivenBack(t *testing.T) { // C8
 		d := w.desk("worker-1")
 		for round := range 3 * terms.MaxAttempts {
 			lease := w.grant(d, task(again))
-			if err := lease.Release(t.Context(), claim.Release{}); err != nil {
+			if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 				t.Fatal(err)
 			}
 			lease.Close()
-			if c := w.stands().Claim; c.Starts != 0 || c.Answered != 0 || c.Fence != int64(round+1) {
+			if c := w.stands().Claim; c.Starts != 0 || c.Pending.Failures != 0 || c.Fence != int64(round+1) {
 				t.Fatalf("round %d left %+v", round, c)
 			}
 		}

@@ -36,7 +36,7 @@ func TestAWriteWhoseAnswerIsLostIsRecognisedByItsNonce(t *testing.T) { // C9
 					if requests[0] != "replace 200" || requests[len(requests)-1] != "read 200" || strings.Count(strings.Join(requests, " "), "replace") != 1 {
 						t.Errorf("sent %q, want one write, read back", requests)
 					}
-					if c := w.stands().Claim; !write.stands(c) || c.W != lease.Claim().W {
+					if c := w.stands().Claim; !write.stands(c) || c.Nonce != lease.Claim().Nonce {
 						t.Errorf("it left %+v", c)
 					}
 					if left, want := lease.Remaining(), trust-time.Since(sent); left != want {
@@ -68,7 +68,7 @@ func TestAWriteThatWasNotAppliedIsSentAgain(t *testing.T) { // C9
 					if err := write.write(t, t.Context(), lease); err != nil {
 						t.Fatal(err)
 					}
-					if c := w.stands().Claim; !write.stands(c) || c.W != lease.Claim().W {
+					if c := w.stands().Claim; !write.stands(c) || c.Nonce != lease.Claim().Nonce {
 						t.Errorf("it left %+v", c)
 					}
 				})
@@ -104,7 +104,7 @@ func TestAWriteThatLandsLateIsNeverMistaken(t *testing.T) { // C9
 					if err := wait(); err != nil {
 						t.Fatal(err)
 					}
-					if c := w.stands().Claim; !write.stands(c) || c.Fence != 1 || c.W != lease.Claim().W {
+					if c := w.stands().Claim; !write.stands(c) || c.Fence != 1 || c.Nonce != lease.Claim().Nonce {
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 					}
 					if left, want := lease.Remaining(), trust-time.Since(sent); left != want {
@@ -146,9 +146,9 @@ func TestAWriteThatLandsDuringTheNextOneIsNeverMistaken(t *testing.T) { // C9
 					}
 					stands := next.stands(w.stands().Claim)
 					if first.says == "record that the call starts" && next.says == "renew" {
-						stands = w.stands().Claim.CallStarted // a renewal takes nothing back
+						stands = w.stands().Claim.Pending.CallStarted // a renewal takes nothing back
 					}
-					if c := w.stands().Claim; !stands || c.W != lease.Claim().W || c.Fence != 1 {
+					if c := w.stands().Claim; !stands || c.Nonce != lease.Claim().Nonce || c.Fence != 1 {
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 					}
 				})
@@ -187,14 +187,14 @@ func TestManyWritesAtOnceOvertakeNoOther(t *testing.T) { // C4, C9
 		w.arm(control.Rule{Match: match(nil), Do: "drop", Probability: 0.3, Seed: 11})
 		var results []func() error
 		for range 20 {
-			results = append(results, going(func() error { return lease.CallWithdrawn(t.Context()) }))
+			results = append(results, going(func() error { return lease.WithdrawCall(t.Context()) }))
 		}
 		for _, result := range results {
 			if err := result(); err != nil {
 				t.Error(err)
 			}
 		}
-		if c := w.stands().Claim; c.W != lease.Claim().W || c.Fence != 1 || c.Starts != 1 {
+		if c := w.stands().Claim; c.Nonce != lease.Claim().Nonce || c.Fence != 1 || c.Starts != 1 {
 			t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 		}
 	})

@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 )
 
 // The answer to CallStarting was lost for good, so no call was made. A renewal finds
@@ -18,20 +19,20 @@ func TestAClaimIsReleasedThoughARenewalFoundACallThatWasNeverProved(t *testing.T
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "replace", Client: "worker-1"}, When: "after", Do: "drop"})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if err := lease.CallStarting(ctx); err == nil {
+		if err := lease.StartCall(ctx); err == nil {
 			t.Fatal("proved, and nothing could be read")
 		}
 		w.disarm(unread)
 		w.disarm(lost)
 		time.Sleep(2 * time.Minute) // a renewal
-		if !lease.Claim().CallStarted {
+		if !lease.Claim().Pending.CallStarted {
 			t.Fatal("the renewal has not found the write: this test shows nothing")
 		}
-		if err := lease.Release(t.Context(), claim.Release{}); err != nil {
+		if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 			t.Fatalf("released: %v", err)
 		}
-		if c := w.stands().Claim; c.CallStarted || !c.Released || c.Status != claim.StatusInProgress {
-			t.Errorf("callStarted %t, released %t, %s, want it given back", c.CallStarted, c.Released, c.Status)
+		if c := w.stands().Claim; c.Pending.CallStarted || !c.Released || c.Status != claim.StatusInProgress {
+			t.Errorf("callStarted %t, released %t, %s, want it given back", c.Pending.CallStarted, c.Released, c.Status)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -30,11 +31,11 @@ func (c *Claim) Replay(now time.Time) Eligibility {
 	switch {
 	case c.Status != StatusFailed:
 		return ReplayNotFailed
-	case c.Failure.Reason == OutcomeUnknown, c.Failure.Reason == KeyWindowPassed:
+	case c.Failure.Reason == message.OutcomeUnknown, c.Failure.Reason == message.KeyWindowPassed:
 		return ReplayNeedsAssertion
-	case c.inDoubt() && (!c.repeatable() || c.Failure.StoredRejection || !now.Before(c.KeyExpiresAt())):
+	case c.InDoubt() && (!c.Repeatable() || c.Failure.StoredRejection || !now.Before(c.KeyExpiresAt())):
 		return ReplayNeedsAssertion
-	case c.Failure.Reason == HandlerChanged:
+	case c.Failure.Reason == message.HandlerChanged:
 		return ReplayNeedsHandler
 	case c.Failure.StoredRejection:
 		return ReplayNeedsNewKey
@@ -53,10 +54,10 @@ func (c *Claim) PendingCall() string {
 // HandlerAdvice explains what an operator can do about ReplayNeedsHandler.
 func (c *Claim) HandlerAdvice() string {
 	const restore = "the handler has changed: deploy the previous one and replay, or "
-	if c.Accepted != nil {
+	if c.Pending.Accepted != nil {
 		return restore + "resolve the operation once it has succeeded; do not assert while it may still finish, because an assertion abandons it and calls again"
 	}
-	if c.Effect() == EffectUnknown {
+	if c.Effect() == journal.EffectUnknown {
 		return restore + "check whether " + c.PendingCall() + " succeeded, then resolve it or assert that it was not applied"
 	}
 	return restore + "apply the remaining steps yourself and resolve all of them"
@@ -64,32 +65,27 @@ func (c *Claim) HandlerAdvice() string {
 
 // SafeAdvice returns what an operator must know before a safe replay, or "".
 func (c *Claim) SafeAdvice() string {
-	if c.Accepted != nil {
+	if c.Pending.Accepted != nil {
 		return "the downstream has accepted the operation, and a replay resumes polling; do not assert while it may still finish, because an assertion abandons it and calls again"
 	}
 	return c.inputAdvice()
 }
 
-// repeatable reports whether the pending step is known to be idempotent.
-func (c *Claim) repeatable() bool {
-	return c.Keyed || c.Plan != nil && !c.CallStarted && !c.announces()
-}
-
 // KeyExpiresAt is when a call with an unknown outcome can no longer be repeated.
 func (c *Claim) KeyExpiresAt() time.Time {
-	return c.FirstCallAt.Add(cmp.Or(time.Duration(c.KeySeconds)*time.Second, defaultKeyLife))
+	return c.Pending.FirstCallAt.Add(cmp.Or(time.Duration(c.KeySeconds)*time.Second, defaultKeyLife))
 }
 
 // NewKeyAllowed reports whether a replay may use a new idempotency key: the claim
 // has failed, and no call of the pending step can have been applied.
 func (c *Claim) NewKeyAllowed() bool {
-	return c.Status == StatusFailed && c.Accepted == nil && !c.inDoubt()
+	return c.Status == StatusFailed && c.Pending.Accepted == nil && !c.InDoubt()
 }
 
 // StoredError reports whether the downstream repeats an error under a key whose call may
 // have been applied. Only an asserted replay under a new key can then run the step.
 func (c *Claim) StoredError() bool {
-	return c.Status == StatusFailed && c.Failure.StoredRejection && c.inDoubt()
+	return c.Status == StatusFailed && c.Failure.StoredRejection && c.InDoubt()
 }
 
 // PermitsNewKey reports whether an operator may request a new key. An assertion suffices
@@ -111,26 +107,18 @@ func (c *Claim) ReplayDelay(base time.Duration) time.Duration {
 }
 
 // reopen turns a failed claim into an unfinished one that no worker holds.
-func reopen(old Claim, ask *Request) Claim {
+func reopen(old Claim, req *Request) Claim {
 	next := old
-	next.Status, next.Failure, next.Waiting = StatusInProgress, nil, nil
-	next.Starts, next.Answered, next.Lookups, next.CallStarted = 0, 0, 0, false
-	next.CleanFence, next.Retries = old.Fence, 0
+	next.Status, next.Failure, next.Waiting, next.Starts = StatusInProgress, nil, nil, 0
+	next.Pending = journal.Pending{}
 	switch {
-	case ask.NewKey && (old.NewKeyAllowed() || ask.Asserted):
-		next.KeyRun, next.Accepted, next.FirstCallAt = ask.Run, nil, time.Time{}
-	case ask.Asserted:
-		next.Accepted, next.FirstCallAt = nil, time.Time{}
-	case old.inDoubt():
-		next.CleanFence = 0
+	case req.NewKey && (old.NewKeyAllowed() || req.Asserted):
+		next.KeyRun = req.Run
+	case !req.Asserted: // the earlier calls still count
+		next.Pending.Accepted, next.Pending.FirstCallAt = old.Pending.Accepted, old.Pending.FirstCallAt
+		if old.InDoubt() {
+			next.Pending.Unrecorded = int(old.Fence)
+		}
 	}
 	return next
-}
-
-// Key returns the idempotency key of a step.
-func (c *Claim) Key(step string) string {
-	if c.KeyRun == 0 {
-		return message.Key(c.ID, step)
-	}
-	return message.Key(c.ID, step) + "/key/" + strconv.Itoa(c.KeyRun)
 }

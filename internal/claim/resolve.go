@@ -6,19 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"oneeffect/internal/message"
-
 	"github.com/go-json-experiment/json/jsontext"
-)
 
-// Resolution records that an operator supplied the result of a step.
-type Resolution struct {
-	Run    int       `json:"run"` // the failed run; the next one continues the task
-	Step   string    `json:"step"`
-	By     string    `json:"by,omitzero"`
-	Reason string    `json:"reason,omitzero"`
-	At     time.Time `json:"at"`
-}
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
 
 // ResolveRequest is an operator's statement that a failed run's step was applied.
 type ResolveRequest struct {
@@ -63,13 +55,13 @@ func cannotResolve(format string, args ...any) error {
 // step, or with r.All, the claim is COMPLETED. Otherwise it stays FAILED with a partial
 // effect, so that a worker of any version runs the remaining steps in the next run.
 // A repeated request returns the claim unchanged.
-func Resolve(current Claim, r ResolveRequest, owner string, t Policy) (next Claim, write bool, err error) {
+func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Claim, write bool, err error) {
 	result, err := NewResult(r.Ref, r.Value, "")
 	if err != nil {
 		return current, false, err
 	}
 	if earlier := current.Repeats(r); earlier != nil {
-		return resolveAgain(current, earlier.Step, r, result, t)
+		return resolveAgain(current, earlier.Step, r, result, p)
 	}
 	switch {
 	case current.Status == StatusCompleted:
@@ -77,7 +69,7 @@ func Resolve(current Claim, r ResolveRequest, owner string, t Policy) (next Clai
 	case current.Status != StatusFailed || current.Run != r.Run:
 		return current, false, cannotResolve("its claim is %s in run %d, want FAILED in run %d", current.Status, current.Run, r.Run)
 	case r.All:
-		return completeByOperator(current, result, owner, t), true, nil
+		return completeByOperator(current, result, owner, p), true, nil
 	case current.AwaitsRun() != nil:
 		return current, false, cannotResolve("step %q of run %d is already resolved: if its verdict is safe, replay the task to run its remaining steps; or apply them yourself and resolve with all", current.AwaitsRun().Step, r.Run)
 	}
@@ -95,19 +87,19 @@ func Resolve(current Claim, r ResolveRequest, owner string, t Policy) (next Clai
 	case r.Step != "" && r.Step != step:
 		return current, false, cannotResolve("run %d failed at step %q, not at %q", r.Run, step, r.Step)
 	}
-	if meant := current.Repeats(ResolveRequest{Ref: r.Ref}); meant != nil && current.Effect() == EffectPartial {
+	if meant := current.Repeats(ResolveRequest{Ref: r.Ref}); meant != nil && current.Effect() == journal.EffectPartial {
 		return current, false, cannotResolve("step %q was not applied, and the result reference is that of step %q: to correct that step's value, name it; if you have applied step %q yourself, use its own reference",
 			step, meant.Step, step)
 	}
-	if step == "" || current.Plan != nil && len(current.Unfinished()) == 1 {
-		return completeByOperator(current, result, owner, t), true, nil
+	if step == "" || current.Plan.Steps != nil && len(current.Unfinished()) == 1 {
+		return completeByOperator(current, result, owner, p), true, nil
 	}
-	return storeResolved(current, step, r, t), true, nil
+	return storeResolved(current, step, r, p), true, nil
 }
 
 // Repeats returns the earlier resolve that a request is about, or nil: that of the step
 // it names or, if it names none, the one with its result reference.
-func (c *Claim) Repeats(r ResolveRequest) *Resolution {
+func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 	for _, earlier := range slices.Backward(c.Resolutions) {
 		if !r.All && (earlier.Step == r.Step || r.Step == "" && c.Steps[earlier.Step].Ref == r.Ref) {
 			return &earlier
@@ -118,7 +110,7 @@ func (c *Claim) Repeats(r ResolveRequest) *Resolution {
 
 // resolveAgain decides on a step that an operator has resolved before. Its reference
 // never changes. Its value can be corrected while no call that may be applied is pending.
-func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t Policy) (Claim, bool, error) {
+func resolveAgain(current Claim, step string, r ResolveRequest, result Result, p Policy) (Claim, bool, error) {
 	stored := current.Steps[step]
 	was, err := NewResult(stored.Ref, stored.Value, "")
 	switch {
@@ -128,32 +120,32 @@ func resolveAgain(current Claim, step string, r ResolveRequest, result Result, t
 		return current, false, cannotResolve("step %q was resolved with this result reference and another value: name the step that you mean", step)
 	case stored.Ref != r.Ref, r.Value == nil:
 		return current, false, cannotResolve("step %q is already resolved with another result", step)
-	case current.Status != StatusFailed || current.Run != r.Run || current.Effect() != EffectPartial:
+	case current.Status != StatusFailed || current.Run != r.Run || current.Effect() != journal.EffectPartial:
 		return current, false, cannotResolve("the value of step %q can be corrected only after a later step has failed without an effect", step)
 	}
-	return storeResolved(current, step, r, t), true, nil
+	return storeResolved(current, step, r, p), true, nil
 }
 
-func storeResolved(current Claim, step string, r ResolveRequest, t Policy) Claim {
+func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim {
 	next := current
-	Keeping(step, message.StepResult{Ref: r.Ref, Value: r.Value})(&next)
+	next.Finish(step, message.StepResult{Ref: r.Ref, Value: r.Value})
 	// No call of the next step was applied, so its key window starts now.
-	next.CleanFence, next.FirstCallAt, next.TTL = next.Fence, r.Now, t.ttl()
-	next.Failure = &Failure{Reason: StepResolved, Outcome: EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
-	next.Resolutions = append(slices.Clip(next.Resolutions), Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
+	next.Pending.Unrecorded, next.Pending.FirstCallAt, next.TTL = 0, r.Now, p.ttl()
+	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
+	next.Resolutions = append(slices.Clip(next.Resolutions), journal.Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next
 }
 
-func completeByOperator(current Claim, r Result, owner string, t Policy) Claim {
+func completeByOperator(current Claim, r Result, owner string, p Policy) Claim {
 	next := current
-	next.Status, next.Result, next.Failure, next.Accepted = StatusCompleted, &r, nil, nil
-	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, t.ttl()
+	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
+	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, p.ttl()
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
 }
 
 // AwaitsRun returns the resolve after which no worker has started the next run, or nil.
-func (c *Claim) AwaitsRun() *Resolution {
+func (c *Claim) AwaitsRun() *journal.Resolution {
 	if n := len(c.Resolutions); n > 0 && c.Status == StatusFailed && c.Resolutions[n-1].Run == c.Run {
 		return &c.Resolutions[n-1]
 	}
@@ -171,22 +163,17 @@ func (c *Claim) inputAdvice() string {
 		c.PendingCall(), c.Resolutions[n-1].Step)
 }
 
-// Resolved reports whether an operator supplied the result of a step.
-func (c *Claim) Resolved(step string) bool {
-	return slices.ContainsFunc(c.Resolutions, func(r Resolution) bool { return r.Step == step })
-}
-
 // FailedStep returns the first step without a result. Its name is empty for a handler
 // without steps. A claim without a plan identifies only a non-idempotent call.
 func (c *Claim) FailedStep() (name string, known bool) {
 	switch {
-	case c.Plan != nil:
-		step, _ := c.Plan.pending(c.Steps)
+	case c.Plan.Steps != nil:
+		step, _ := c.PendingStep()
 		return step.Name, true
-	case c.KeylessStep != "" && c.CallStarted:
-		return c.KeylessStep, true
+	case c.Plan.NonIdempotent != "" && c.Pending.CallStarted:
+		return c.Plan.NonIdempotent, true
 	}
-	return "", !c.Keyed && c.KeylessStep == "" && (c.CallStarted || c.Starts > 0)
+	return "", !c.Plan.Idempotent && c.Plan.NonIdempotent == "" && (c.Pending.CallStarted || c.Starts > 0)
 }
 
 // StepToResolve names, for an operator, the step that a resolve of the claim's run applies
@@ -201,7 +188,7 @@ func (c *Claim) StepToResolve() string {
 
 // Unfinished returns the names of the planned steps that have no result, in order.
 func (c *Claim) Unfinished() (names []string) {
-	for _, step := range c.Plan {
+	for _, step := range c.Plan.Steps {
 		if _, done := c.Steps[step.Name]; !done && step.Name != "" && c.Status != StatusCompleted {
 			names = append(names, step.Name)
 		}
@@ -210,12 +197,12 @@ func (c *Claim) Unfinished() (names []string) {
 }
 
 // Resolve stores the result of a failed run's step, and returns the claim.
-func (d *Manager) Resolve(ctx context.Context, id string, r ResolveRequest) (Claim, error) {
-	return d.overrule(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
+func (m *Manager) Resolve(ctx context.Context, id string, r ResolveRequest) (Claim, error) {
+	return m.update(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
 		if current == nil {
 			return Claim{}, false, ErrNoClaim
 		}
-		return Resolve(*current, r, owner, d.Policy)
+		return Resolve(*current, r, owner, m.Policy)
 	})
 }
 

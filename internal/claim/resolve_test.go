@@ -4,16 +4,17 @@ import (
 	"testing"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
 // A claim without a plan cannot check the step that an operator names, so the worker does.
 func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
-	ask := asking(ofRun(2), func(a *claim.Request) { a.Plan = claim.Plan{{Name: "charge"}, {Name: "ship"}} })
-	failed := claim.Claim{
+	ask := asking(ofRun(2), func(a *claim.Request) { a.Plan.Steps = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}} })
+	failed := claim.Document{
 		Status: claim.StatusFailed, Run: 1, Fence: 1, Starts: 1, Keyed: true, Fingerprint: ask.Fingerprint,
 		Failure: &claim.Failure{Reason: claim.KeyWindowPassed, Outcome: claim.EffectUnknown},
-	}
+	}.Claim()
 	for step, want := range map[string]claim.Kind{"charge": claim.Acquired, "ship": claim.Failed, "misspelt": claim.Failed} {
 		resolved, _, err := claim.Resolve(failed, claim.ResolveRequest{Run: 1, Step: step, Ref: "r", Now: ask.Now()}, "operator", terms)
 		if err != nil {
@@ -27,11 +28,11 @@ func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
 
 // An operator who corrects a value may leave the failed step's name in a form or command.
 func TestResolve_EarlierReferenceDoesNotResolveAStepWithoutAnEffect(t *testing.T) { // C15
-	failed := claim.Claim{
-		Status: claim.StatusFailed, Run: 2, Fence: 2, Starts: 1, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+	failed := claim.Document{
+		Status: claim.StatusFailed, Run: 2, Fence: 2, Starts: 1, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
 		Steps:       claim.Steps{"charge": {Ref: "ch_1"}},
 		Resolutions: []claim.Resolution{{Run: 1, Step: "charge"}},
-	}
+	}.Claim()
 	for _, test := range []struct {
 		effect, step, ref string
 		want              claim.Status // empty: rejected

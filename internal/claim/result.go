@@ -13,18 +13,17 @@ type Result struct {
 	Ref     string         `json:"ref"`
 	Digest  string         `json:"digest"` // sha256:… over the canonical form of {ref, value, omitted}
 	Value   jsontext.Value `json:"value,omitzero"`
-	Omitted string         `json:"omitted,omitzero"` // instead of a value that is too large: its digest, sha256:…
+	Omitted string         `json:"omitted,omitzero"` // sha256:… of a value that is too large to store
 }
 
-// MaxValue is the largest value that is kept in a claim; of a larger one the
-// digest is.
+// MaxValue is the largest result value that a claim stores. A larger one is replaced by its digest.
 const MaxValue = 64 << 10
 
-// MaxStepValue is the largest value of one step that is kept for the steps after it.
+// MaxStepValue is the largest value that is stored for later steps.
 const MaxStepValue = 16 << 10
 
-// NewResult canonicalises and digests what a downstream gave. omitted is the
-// digest of what the caller itself found too large to hand over.
+// NewResult computes the digest of a downstream's result. omitted is the digest of a
+// value that the handler has already dropped for its size.
 func NewResult(ref string, value jsontext.Value, omitted string) (Result, error) {
 	r := Result{Ref: ref, Value: value, Omitted: omitted}
 	var whole []byte
@@ -45,8 +44,8 @@ func NewResult(ref string, value jsontext.Value, omitted string) (Result, error)
 	return r, nil
 }
 
-// canonical is the canonical form of {ref, value, omitted}, given that of the value:
-// members rise, and those that are missing are left out.
+// canonical returns the canonical form of {ref, value, omitted}, given that of the value:
+// the fields are sorted, and empty ones are left out.
 func (r *Result) canonical(value []byte) (text []byte, err error) {
 	text = append(make([]byte, 0, len(`{"ref":"","value":}`)+len(r.Ref)+len(value)), '{')
 	if r.Omitted != "" {

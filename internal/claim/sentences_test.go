@@ -5,15 +5,16 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 )
 
 // held is a claim of run 1 that somebody has just been granted, keyed.
 func held(change ...func(*claim.Claim)) *claim.Claim {
-	c := &claim.Claim{
+	c := new(claim.Document{
 		ID: "82f3", Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: theirs, LeaseSeconds: 300, TaskType: "customer.create",
 		Keyed: true, Fingerprint: "sha256:asked", FirstCallAt: begun, Starts: 1,
 		Attempts: []claim.Attempt{{Fence: 1, Owner: theirs, At: begun}}, TTL: 2592000, Version: 1,
-	}
+	}.Claim())
 	for _, f := range change {
 		f(c)
 	}
@@ -28,8 +29,8 @@ func failed(c *claim.Claim) {
 }
 func cancelled(c *claim.Claim)   { c.Status = claim.StatusCancelled }
 func released(c *claim.Claim)    { c.Released = true }
-func keyless(c *claim.Claim)     { c.Keyed = false }
-func callStarted(c *claim.Claim) { c.CallStarted = true }
+func keyless(c *claim.Claim)     { c.Plan.Idempotent = false }
+func callStarted(c *claim.Claim) { c.Pending.CallStarted = true }
 func otherTask(c *claim.Claim)   { c.Fingerprint = "sha256:other" }
 
 func until(notBefore time.Time) func(*claim.Claim) {
@@ -37,7 +38,7 @@ func until(notBefore time.Time) func(*claim.Claim) {
 }
 func started(n int) func(*claim.Claim) { return func(c *claim.Claim) { c.Starts = n } }
 func firstCall(at time.Time) func(*claim.Claim) {
-	return func(c *claim.Claim) { c.FirstCallAt = at }
+	return func(c *claim.Claim) { c.Pending.FirstCallAt = at }
 }
 
 // asking is a keyed ask of run 1 that is well in time.
@@ -51,7 +52,7 @@ func asking(change ...func(*claim.Request)) claim.Request {
 
 func tooLate(a *claim.Request)       { a.NotAfter = asked.Add(-time.Second) }
 func atLastMoment(a *claim.Request)  { a.NotAfter = asked }
-func withoutKey(a *claim.Request)    { a.Keyed = false }
+func withoutKey(a *claim.Request)    { a.Plan.Idempotent = false }
 func withAssertion(a *claim.Request) { a.Asserted = true }
 func ofRun(n int) func(*claim.Request) {
 	return func(a *claim.Request) { a.Run = n }
@@ -138,17 +139,17 @@ func TestTake(t *testing.T) {
 
 func TestALaterRunBeginsAnew(t *testing.T) { // C8
 	ended := held(failed, started(8), callStarted, firstCall(begun))
-	ended.Answered = 5
+	ended.Pending.Failures = 5
 	next, _, _ := claim.Acquire(ended, 0, asking(ofRun(2)), ours, terms)
-	if next.Run != 2 || next.Starts != 1 || next.Answered != 0 || next.CallStarted || next.Failure != nil || next.Status != claim.StatusInProgress {
+	if next.Run != 2 || next.Starts != 1 || next.Pending.Failures != 0 || next.Pending.CallStarted || next.Failure != nil || next.Status != claim.StatusInProgress {
 		t.Errorf("re-opened as %+v", next)
 	}
-	if !next.FirstCallAt.Equal(begun) {
-		t.Errorf("firstCallAt became %v: the downstream has known the key since %v", next.FirstCallAt, begun)
+	if !next.Pending.FirstCallAt.Equal(begun) {
+		t.Errorf("firstCallAt became %v: the downstream has known the key since %v", next.Pending.FirstCallAt, begun)
 	}
 	next, _, _ = claim.Acquire(ended, 0, asking(ofRun(2), withAssertion), ours, terms)
-	if !next.FirstCallAt.Equal(asked) {
-		t.Errorf("firstCallAt is %v: nothing was applied, so the key is used first at %v", next.FirstCallAt, asked)
+	if !next.Pending.FirstCallAt.Equal(asked) {
+		t.Errorf("firstCallAt is %v: nothing was applied, so the key is used first at %v", next.Pending.FirstCallAt, asked)
 	}
 }
 
@@ -165,8 +166,8 @@ func TestFirstCallAtIsKeptOverTakeovers(t *testing.T) {
 	c := held(firstCall(begun))
 	for fence := int64(2); fence < 6; fence++ {
 		next, v, _ := claim.Acquire(c, time.Hour, asking(withAssertion), ours, terms)
-		if v.Kind != claim.Acquired || next.Fence != fence || !next.FirstCallAt.Equal(begun) {
-			t.Fatalf("%s, fence %d, firstCallAt %v", v.Kind, next.Fence, next.FirstCallAt)
+		if v.Kind != claim.Acquired || next.Fence != fence || !next.Pending.FirstCallAt.Equal(begun) {
+			t.Fatalf("%s, fence %d, firstCallAt %v", v.Kind, next.Fence, next.Pending.FirstCallAt)
 		}
 		c = &next
 	}
@@ -197,14 +198,14 @@ func TestWindowPassed(t *testing.T) {
 		{"at the end", keyWindow, true},
 		{"long after", 100 * keyWindow, true},
 	} {
-		if got := claim.WindowPassed(begun, begun.Add(test.now), keyWindow, keyMargin); got != test.want {
+		if got := (journal.KeyWindow{Length: keyWindow, Margin: keyMargin}).Passed(begun, begun.Add(test.now)); got != test.want {
 			t.Errorf("%s: %t, want %t", test.says, got, test.want)
 		}
 	}
-	if !claim.WindowPassed(time.Time{}, begun, keyWindow, keyMargin) {
+	if !(journal.KeyWindow{Length: keyWindow, Margin: keyMargin}).Passed(time.Time{}, begun) {
 		t.Error("a claim that does not say when its key was first used would be called again")
 	}
-	if !claim.WindowPassed(begun, begun, 0, keyMargin) {
+	if !(journal.KeyWindow{Length: 0, Margin: keyMargin}).Passed(begun, begun) {
 		t.Error("a downstream that remembers nothing would be called again")
 	}
 }

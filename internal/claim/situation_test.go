@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -98,16 +99,16 @@ func (s situation) claim() *claim.Claim {
 	if s.stands == "" {
 		return nil
 	}
-	c := &claim.Claim{
-		ID: "82f3", Status: s.stands, Run: 2, Fence: 4, Owner: theirs, W: "91bd", LeaseSeconds: 300,
+	c := new(claim.Document{
+		ID: "82f3", Status: s.stands, Run: 2, Fence: 4, Owner: theirs, Nonce: "91bd", LeaseSeconds: 300,
 		TaskType: "customer.create", Keyed: s.recordedKey, Fingerprint: "sha256:asked", CallStarted: s.callStarted,
 		FirstCallAt: s.window.time().Add(keyMargin - keyWindow), Starts: s.starts, Answered: 1,
 		NotBefore: s.notBefore.time(), Released: s.released,
 		Attempts: []claim.Attempt{{Fence: 1, Owner: theirs, At: begun, End: "lease expired"}, {Fence: 4, Owner: theirs, At: begun.Add(time.Minute)}},
 		TTL:      7, Version: 1, Unknown: jsontext.Value(`{"later":{}}`),
-	}
+	}.Claim())
 	if !s.recordedKey {
-		c.KeylessStep = s.step.recorded()
+		c.Plan.NonIdempotent = s.step.recorded()
 	}
 	if s.step == sameStepLater {
 		c.Steps = claim.Steps{"customer": {Ref: "/customers/7"}}
@@ -132,19 +133,19 @@ func (s situation) claim() *claim.Claim {
 func (s situation) ask() claim.Request {
 	return claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: s.run,
-		Keyed: s.declaredKey, KeyWindow: keyWindow, KeyMargin: keyMargin,
+		Key:      journal.KeyWindow{Length: keyWindow, Margin: keyMargin},
 		NotAfter: s.notAfter.time(), Asserted: s.asserted, Now: func() time.Time { return asked },
-		KeylessStep: s.declaredStep(), Plan: s.plan(),
+		Plan: journal.Plan{Steps: s.plan(), Idempotent: s.declaredKey, NonIdempotent: s.declaredStep()},
 	}
 }
 
 // plan is what the handler declares. The stored claim has none, as if a version 1
 // worker had written it.
-func (s situation) plan() claim.Plan {
+func (s situation) plan() []journal.PlannedStep {
 	if s.step == noSteps {
-		return claim.Plan{{}}
+		return []journal.PlannedStep{{}}
 	}
-	return claim.Plan{{Name: "customer"}, {Name: "letter"}, {Name: "mail"}}
+	return []journal.PlannedStep{{Name: "customer"}, {Name: "letter"}, {Name: "mail"}}
 }
 
 func (s situation) declaredStep() string {

@@ -5,30 +5,37 @@ import (
 	"time"
 )
 
-// ETag names one version of a record; only a store makes one.
+// ETag identifies one version of a claim. Only a Store creates one.
 type ETag string
 
-// Stored is a record as one response of the store showed it.
+// Stored is a claim as one response returned it.
 type Stored struct {
 	Claim Claim
 	ETag  ETag
-	Age   time.Duration // Date less _ts of that response (C6)
+	Age   time.Duration // the response's Date minus the document's _ts (C6)
 }
 
-// Store is what the guard asks of a database. Every call is one operation whose
-// error is one of message.Err…; a call without a response is message.ErrUnknown.
+// claim returns the first two arguments of a decision. s may be nil.
+func (s *Stored) claim() (*Claim, time.Duration) {
+	if s == nil {
+		return nil, 0
+	}
+	return &s.Claim, s.Age
+}
+
+// Store holds claims. Its errors wrap those of package message; an operation without a
+// response returns message.ErrUnknown.
 type Store interface {
-	// Record opens the conversation about one key. It remembers the session token
-	// of the last response, errors included, so that each read sees at least what the
-	// conversation has seen before.
+	// Record opens a session on one claim. It passes on the session token of each response,
+	// including errors, so that a read returns at least what the session has already seen.
 	Record(id string) Record
 }
 
-// Record is one key's record. It is used by one goroutine at a time.
+// Record reads and writes one claim. It is used by one goroutine at a time.
 type Record interface {
 	Read(ctx context.Context) (Stored, error)
-	// Create writes the first version, or message.ErrExists.
+	// Create writes the first version, or returns message.ErrExists.
 	Create(ctx context.Context, c Claim) (ETag, error)
-	// Replace writes over the version that the ETag names, or message.ErrConflict.
+	// Replace overwrites the version with the given ETag, or returns message.ErrConflict.
 	Replace(ctx context.Context, c Claim, unchanged ETag) (ETag, error)
 }

@@ -129,30 +129,30 @@ var verdicts = []row{
 // written is what a row writes: the record that stood, and what changes in it.
 func (s situation) written(a answer) claim.Claim {
 	if a.writes == "first" {
-		return claim.Claim{
+		return claim.Document{
 			ID: "82f3", Status: claim.StatusInProgress, Run: s.run, Fence: 1, Owner: ours, LeaseSeconds: 300, TaskType: "customer.create",
 			Keyed: s.declaredKey, KeylessStep: s.declaredStep(), Fingerprint: "sha256:asked", FirstCallAt: asked, Starts: 1,
 			Attempts: []claim.Attempt{{Fence: 1, Owner: ours, At: asked}}, TTL: 2592000, Version: 1, Plan: s.plan(), KeySeconds: 85500,
-		}
+		}.Claim()
 	}
 	c := *s.claim()
 	if a.writes == "" {
 		return c
 	}
-	c.Owner, c.Fence, c.TTL = ours, 5, 2592000
+	c.Owner, c.Fence, c.Pending.Unrecorded, c.TTL = ours, 5, 5, 2592000
 	c.Released, c.NotBefore = false, time.Time{}
 	end := &c.Attempts[1].End
 	if a.writes == "fail again" {
 		c.Run = s.run
 		if a.reason == claim.KeyWindowPassed {
-			c.Starts, c.Answered, c.CallStarted = 0, 0, false
+			c.Starts, c.Pending.Failures, c.Pending.CallStarted = 0, 0, false
 		}
 		return c
 	}
 	if a.writes == "fail" {
 		c.Status = claim.StatusFailed
 		if !s.doubtful() {
-			c.CleanFence = 5
+			c.Pending.Unrecorded = 0
 		}
 		if *end == "" {
 			*end = "failed: " + a.reason
@@ -162,16 +162,16 @@ func (s situation) written(a answer) claim.Claim {
 	if *end == "" {
 		*end = "lease expired"
 	}
-	c.Keyed, c.KeylessStep, c.Plan, c.KeySeconds = s.declaredKey, s.declaredStep(), s.plan(), 85500
+	c.Plan.Idempotent, c.Plan.NonIdempotent, c.Plan.Steps, c.KeySeconds = s.declaredKey, s.declaredStep(), s.plan(), 85500
 	if s.clean() {
-		c.CleanFence, c.FirstCallAt = 4, asked // more than half of the window has passed
+		c.Pending.Unrecorded, c.Pending.FirstCallAt = 1, asked // more than half of the window has passed
 	}
 	c.Run = max(2, s.run)
 	c.Starts++
 	c.Attempts = append(c.Attempts, claim.Attempt{Fence: 5, Owner: ours, At: asked})
 	if a.writes == "re-open" {
 		c.Status, c.Failure = claim.StatusInProgress, nil
-		c.Starts, c.Answered, c.CallStarted = 1, 0, false
+		c.Starts, c.Pending.Failures, c.Pending.CallStarted = 1, 0, false
 	}
 	return c
 }

@@ -125,7 +125,7 @@ func TestTrustThatHasEndedIsNotRegained(t *testing.T) { // C5
 		if err := lease.Ensure(t.Context(), time.Second); !errors.Is(err, claim.ErrLost) {
 			t.Errorf("ensure: %v, want ErrLost", err)
 		}
-		if err := lease.CallStarting(t.Context()); !errors.Is(err, claim.ErrLost) {
+		if err := lease.StartCall(t.Context()); !errors.Is(err, claim.ErrLost) {
 			t.Errorf("call starting: %v, want ErrLost", err)
 		}
 		time.Sleep(time.Hour)

@@ -12,6 +12,7 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture"
 )
@@ -53,7 +54,7 @@ func (w *world) desk(name string) *claim.Manager {
 func task(change ...func(*claim.Request)) claim.Request {
 	a := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 1,
-		Keyed: true, KeyWindow: keyWindow, KeyMargin: keyMargin, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
+		Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 	for _, f := range change {
 		f(&a)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 )
 
 func TestAZombieChangesNothing(t *testing.T) { // C4
@@ -57,7 +58,7 @@ func TestAZombieIsFencedByWhateverStands(t *testing.T) { // C4, C9
 			}
 		},
 		"a release": func(t *testing.T, _ *world, owner *claim.Lease) {
-			if err := owner.Release(t.Context(), claim.Release{}); err != nil {
+			if _, err := owner.Release(t.Context(), journal.Pause{}); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -110,7 +111,7 @@ func TestAFencedOwnerAsksTheStoreNoMore(t *testing.T) { // C4
 		if err := zombie.Ensure(t.Context(), time.Second); !errors.Is(err, claim.ErrFenced) {
 			t.Errorf("ensure: %v, want ErrFenced", err)
 		}
-		if err := zombie.CallStarting(t.Context()); !errors.Is(err, claim.ErrFenced) {
+		if err := zombie.StartCall(t.Context()); !errors.Is(err, claim.ErrFenced) {
 			t.Errorf("call starting: %v, want ErrFenced", err)
 		}
 		w.wantRequests("worker-1")

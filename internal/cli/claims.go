@@ -78,13 +78,13 @@ func (a *app) showClaim(s claim.Stored) error {
 		{"owner", plain(c.Owner)},
 		{"age", s.Age.Round(time.Second).String()},
 		{"lease", standing(s)},
-		{"idempotent", strconv.FormatBool(c.Keyed)},
+		{"idempotent", strconv.FormatBool(c.Plan.Idempotent)},
 		{"effect", plain(c.Effect())},
-		{"first call", formatTime(c.FirstCallAt)},
+		{"first call", formatTime(c.Pending.FirstCallAt)},
 		{"starts", strconv.Itoa(c.Starts)},
 	}
 	// Idempotent calls never set CallStarted, and a recorded result makes it meaningless.
-	if c.Status == claim.StatusInProgress && c.CallStarted {
+	if c.Status == claim.StatusInProgress && c.Pending.CallStarted {
 		rows = append(rows, []string{"call", "started, with no result recorded yet"})
 	}
 	if w := c.WaitingFor(); w != nil {

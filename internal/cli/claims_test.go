@@ -14,11 +14,11 @@ func TestShowClaim_ReportsTheEffectAndOnlyAPendingCall(t *testing.T) {
 		effect  string
 		pending bool
 	}{
-		{claim.Claim{Status: claim.StatusCompleted, Keyed: true}, "applied", false},
-		{claim.Claim{Status: claim.StatusCompleted, CallStarted: true}, "applied", false},
-		{claim.Claim{Status: claim.StatusInProgress, Keyed: true, Fence: 1}, "unknown", false},
+		{claim.Document{Status: claim.StatusCompleted, Keyed: true}.Claim(), "applied", false},
+		{claim.Document{Status: claim.StatusCompleted, CallStarted: true}.Claim(), "applied", false},
+		{claim.Document{Status: claim.StatusInProgress, Keyed: true, Fence: 1}.Claim(), "unknown", false},
 		{claim.Claim{Status: claim.StatusInProgress, Fence: 1}, "none", false},
-		{claim.Claim{Status: claim.StatusInProgress, Fence: 1, CallStarted: true}, "unknown", true},
+		{claim.Document{Status: claim.StatusInProgress, Fence: 1, CallStarted: true}.Claim(), "unknown", true},
 	} {
 		var out strings.Builder
 		if err := (&app{App: command.App{Stdout: &out}}).showClaim(claim.Stored{Claim: c.claim}); err != nil {

@@ -104,13 +104,13 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	check(err)
 	defer db.Close()
 	untyped := standalone.ClaimID("orders", "", "12")
-	_, err = db.Claims().Record(untyped).Create(ctx, claim.Claim{ID: untyped, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1})
+	_, err = db.Claims().Record(untyped).Create(ctx, claim.Document{ID: untyped, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1}.Claim())
 	check(err)
 	polled := standalone.ClaimID("orders", "", "13")
-	_, err = db.Claims().Record(polled).Create(ctx, claim.Claim{
-		ID: polled, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+	_, err = db.Claims().Record(polled).Create(ctx, claim.Document{
+		ID: polled, Status: claim.StatusInProgress, TaskType: "ship", Run: 1, Fence: 1, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
 		Released: true, Waiting: &claim.Waiting{Reason: claim.WaitPolling, Description: "the operation is running", Fence: 1},
-	})
+	}.Claim())
 	check(err)
 
 	bus, err := servicebus.Dial(servicebus.Options{ConnectionString: cfg.ConnectionString})
@@ -217,10 +217,10 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	changed := standalone.ClaimID("shop/subscriptions/shipping", "order", "changed")
 	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
 	check(err)
-	_, err = db.Claims().Record(changed).Create(ctx, claim.Claim{
-		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", W: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+	_, err = db.Claims().Record(changed).Create(ctx, claim.Document{
+		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
 		Failure: &claim.Failure{Reason: claim.HandlerChanged, Outcome: claim.EffectPartial},
-	})
+	}.Claim())
 	check(err)
 	check(topic.Send(ctx, message.Message{ID: "changed", Subject: "order", Body: []byte(`{"id":"changed"}`)}))
 	await(10, "shop/subscriptions/shipping")

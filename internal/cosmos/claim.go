@@ -68,11 +68,11 @@ func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
 }
 
 func storedClaim(response azcosmos.ItemResponse) (claim.Stored, error) {
-	stored := claim.Stored{ETag: claim.ETag(response.ETag)}
-	if err := decode(response.Value, &stored.Claim, &stored.Claim.Unknown); err != nil {
+	var document claim.Document
+	if err := decode(response.Value, &document, &document.Unknown); err != nil {
 		return claim.Stored{}, err
 	}
-	stored.Claim.Restore()
+	stored := claim.Stored{Claim: document.Claim(), ETag: claim.ETag(response.ETag)}
 	var err error
 	if stored.Age, err = age(response.RawResponse.Header, response.Value); err != nil {
 		return claim.Stored{}, err

@@ -44,12 +44,12 @@ func wantError(t *testing.T, err, want error) {
 
 func sample(id string) claim.Claim {
 	at := time.Date(2026, 11, 30, 17, 0, 0, 123456789, time.UTC)
-	return claim.Claim{
-		ID: id, Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: "worker-1/5f3a/77aa", W: "91bd",
+	return claim.Document{
+		ID: id, Status: claim.StatusInProgress, Run: 1, Fence: 1, Owner: "worker-1/5f3a/77aa", Nonce: "91bd",
 		LeaseSeconds: 300, TaskType: "customer.create", Keyed: true, Fingerprint: "sha256:00",
 		FirstCallAt: at, Starts: 1, Attempts: []claim.Attempt{{Fence: 1, Owner: "worker-1/5f3a/77aa", At: at}},
 		TTL: 2592000, Version: 1,
-	}
+	}.Claim()
 }
 
 func TestClaimStore_RoundTripAndConditionalReplace(t *testing.T) { // C1, C4
@@ -78,7 +78,7 @@ func TestClaimStore_RoundTripAndConditionalReplace(t *testing.T) { // C1, C4
 		}
 
 		second := stored.Claim
-		second.Fence, second.W = 2, "77e1"
+		second.Fence, second.Nonce = 2, "77e1"
 		newer, err := theirs.Replace(t.Context(), second, stored.ETag)
 		if err != nil {
 			t.Fatal(err)
@@ -134,7 +134,7 @@ func TestClaimStore_PreservesUnknownFields(t *testing.T) { // K6
 			t.Errorf("unknown fields are %s, want %s", got, want)
 		}
 		w.wire.reset()
-		stored.Claim.W = "next"
+		stored.Claim.Nonce = "next"
 		if _, err := record.Replace(t.Context(), stored.Claim, stored.ETag); err != nil {
 			t.Fatal(err)
 		}
@@ -218,12 +218,12 @@ func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
 
 		rule = w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "replace", Key: "82f3"}, When: "after", Do: "hold"})
 		wait = w.whileHeld(rule, control.Release{Action: "answer", Status: 503})
-		stored.Claim.W = "renewed"
+		stored.Claim.Nonce = "renewed"
 		_, err = record.Replace(t.Context(), stored.Claim, stored.ETag)
 		wait()
 		wantError(t, err, message.ErrUnknown)
-		if stored, err = record.Read(t.Context()); err != nil || stored.Claim.W != "renewed" {
-			t.Errorf("w is %q and the error %v, want the write that was answered with 503", stored.Claim.W, err)
+		if stored, err = record.Read(t.Context()); err != nil || stored.Claim.Nonce != "renewed" {
+			t.Errorf("w is %q and the error %v, want the write that was answered with 503", stored.Claim.Nonce, err)
 		}
 	})
 }

@@ -213,7 +213,7 @@ func TestWrite_LostResponseOverTCPIsUnknown(t *testing.T) { // C9, K1, K2
 		t.Errorf("the create was sent %d times, want once", n)
 	}
 	stored, err := record.Read(t.Context())
-	if err != nil || stored.Claim.W != sample("82f3").W {
+	if err != nil || stored.Claim.Nonce != sample("82f3").Nonce {
 		t.Errorf("the write was not applied: %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -17,10 +18,10 @@ func TestResolveForm(t *testing.T) {
 		for _, id := range []string{"step", "all"} {
 			b.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
 			b.fail(id, message.OutcomeUnknown)
-			if _, err := b.Claims.Store.Record(id).Create(t.Context(), claim.Claim{
-				ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+			if _, err := b.Claims.Store.Record(id).Create(t.Context(), claim.Document{
+				ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
 				Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
-			}); err != nil {
+			}.Claim()); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -50,10 +51,10 @@ func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
 		b.submit(`{"executionId":"p","tasks":[{"type":"order","payload":{}},{"type":"order","payload":{}}]}`)
 		etag := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(b.do(http.MethodGet, "/executions/p", nil).Body.String())[1]
 		b.fail("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded
-		if _, err := b.Claims.Store.Record("p:0").Create(t.Context(), claim.Claim{
-			ID: "p:0", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: claim.Plan{{Name: "charge"}, {Name: "ship"}},
+		if _, err := b.Claims.Store.Record("p:0").Create(t.Context(), claim.Document{
+			ID: "p:0", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
 			Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
-		}); err != nil {
+		}.Claim()); err != nil {
 			t.Fatal(err)
 		}
 		if w := b.do(http.MethodPost, "/executions/p/cancel", url.Values{"etag": {html.UnescapeString(etag)}}); w.Code != http.StatusSeeOther {

@@ -73,7 +73,7 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return Inert, whyInert
 	case m.Unidentified:
 		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
-	case c != nil && c.Status == claim.StatusInProgress && c.CallStarted:
+	case c != nil && c.Status == claim.StatusInProgress && c.Pending.CallStarted:
 		return OutcomeUnknown, c.PendingCall() + " was started, and a worker may still be making it"
 	case !m.failed():
 		return Safe, "the worker checks its claim before any call"

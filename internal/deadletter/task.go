@@ -121,7 +121,7 @@ func (r Record) Verdict() (Verdict, string) {
 	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed): // not a failure that was already replayed
 	case e.Uncertain():
 		return OutcomeUnknown, w.outcomeUnknown
-	case c.Status == claim.StatusInProgress && c.CallStarted && (!c.Keyed || c.KeylessStep != ""):
+	case c.Status == claim.StatusInProgress && c.Pending.CallStarted && (!c.Plan.Idempotent || c.Plan.NonIdempotent != ""):
 		return OutcomeUnknown, "a non-idempotent call was started"
 	case e.Status == execution.Running:
 		return Inert, fmt.Sprintf("run %d has not finished: the reconciler decides it from the claim", e.Run)

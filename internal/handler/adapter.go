@@ -12,9 +12,6 @@ import (
 func Adapt(h message.Handler) *Handler {
 	d := h.Declaration()
 	adapted := &Handler{Type: d.Type, Limits: d.Limits, Retry: RetryPolicy{Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax}}
-	if prober, ok := h.(message.Prober); ok {
-		adapted.Probe = prober.Probe
-	}
 	for _, s := range d.Calls() {
 		step := Step{
 			Name: s.Name, Idempotent: s.Keyed, KeyWindow: min(s.KeyWindow, cmp.Or(d.KeyWindow, s.KeyWindow)), Timeout: s.Timeout,
@@ -25,6 +22,9 @@ func Adapt(h message.Handler) *Handler {
 		}
 		if lookuper, ok := h.(message.Lookuper); ok && s.Lookup {
 			step.Lookup = adaptFunc(lookuper.Lookup)
+		}
+		if prober, ok := h.(message.Prober); ok {
+			step.Probe = func(ctx context.Context, after message.FailureClass) error { return prober.Probe(ctx, s.Name, after) }
 		}
 		adapted.Steps = append(adapted.Steps, step)
 	}

@@ -17,11 +17,6 @@ type Handler struct {
 	Steps  []Step // a handler that makes one call has one step, without a name
 	Retry  RetryPolicy
 	Limits message.Limits
-
-	// Probe, if set, checks a step's downstream without risking a task. It returns nil if
-	// the downstream has recovered from failures of the given class, and
-	// message.ErrNoProbe if it cannot check for that class.
-	Probe func(ctx context.Context, step string, after message.FailureClass) error
 }
 
 // RetryPolicy limits and spaces the calls of a run.
@@ -60,6 +55,11 @@ type Step struct {
 	// Lookup, if set, checks whether the effect exists, without causing it. It returns
 	// Applied with the result, NotApplied if it found nothing, or Unknown after an error.
 	Lookup Func
+
+	// Probe, if set, checks the step's downstream without risking a task. It returns nil if
+	// the downstream has recovered from failures of the given class, and
+	// message.ErrNoProbe if it cannot check for that class.
+	Probe func(ctx context.Context, after message.FailureClass) error
 }
 
 // Func sends one request to the downstream. The cause of a cancelled context tells it

@@ -95,6 +95,11 @@ func (r Report) Text() string {
 	return message.Outcome{Description: r.Description, Detail: r.Detail}.Words()
 }
 
+// Definite reports whether the downstream itself has finally responded that there is no effect.
+func (o Outcome) Definite() bool {
+	return o.Kind == NotApplied && o.Retry == Final && o.Cause != NotSent
+}
+
 // Storable returns the outcome of a request for step in a form that fits a claim. It
 // drops what does not fit, because an effect must not be lost over its description.
 func (o Outcome) Storable(step Step) Outcome {

@@ -371,7 +371,7 @@ func TestADeadLetterIsNotForgottenWhileTheStoreIsAway(t *testing.T) { // E4
 }
 
 // Further arguments of PutClaim.
-func keyless(c *claim.Claim)   { c.Keyed = false }
-func called(c *claim.Claim)    { c.Keyed, c.CallStarted = false, true }
+func keyless(c *claim.Claim)   { c.Plan.Idempotent = false }
+func called(c *claim.Claim)    { c.Plan.Idempotent, c.Pending.CallStarted = false, true }
 func waits(c *claim.Claim)     { c.Released, c.NotBefore = true, time.Now().Add(24*time.Hour).UTC() }
 func cancelled(c *claim.Claim) { c.Status = claim.StatusCancelled }

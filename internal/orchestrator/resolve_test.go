@@ -16,6 +16,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -23,7 +24,7 @@ const chargeFound = `{"reason":"found","resultRef":"ch_1"}`
 
 // lostCharge is the claim of a task that failed in the first of two steps.
 func lostCharge(c *claim.Claim) {
-	c.Plan, c.Keyed, c.KeylessStep, c.CallStarted = claim.Plan{{Name: "charge"}, {Name: "ship"}}, false, "charge", true
+	c.Plan.Steps, c.Plan.Idempotent, c.Plan.NonIdempotent, c.Pending.CallStarted = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}, false, "charge", true
 	c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown}
 }
 
@@ -43,7 +44,7 @@ func wantContinued(t *testing.T, env *apitest.Env, id string) {
 	if e.Status != execution.Running || e.Run != 2 || task.Run != 2 || task.Asserted {
 		t.Errorf("execution %s in run %d, task %+v: want run 2 to be sent", e.Status, e.Run, task)
 	}
-	if len(c.Steps) != 1 || c.Steps["charge"].Ref != "ch_1" || c.Effect() != claim.EffectPartial || c.Accepted != nil || c.Replay(time.Now()) != claim.ReplaySafe {
+	if len(c.Steps) != 1 || c.Steps["charge"].Ref != "ch_1" || c.Effect() != claim.EffectPartial || c.Pending.Accepted != nil || c.Replay(time.Now()) != claim.ReplaySafe {
 		t.Errorf("claim %+v: want only the charge", c)
 	}
 }
@@ -75,7 +76,7 @@ func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) { // E7 C15
 func TestResolve_LostResponseOfEitherWrite(t *testing.T) { // E7 C15
 	for _, operation := range []string{"replace", "batch"} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-			failWith(t, env, lostCharge, func(c *claim.Claim) { c.Accepted = &claim.Accepted{Step: "charge"} })
+			failWith(t, env, lostCharge, func(c *claim.Claim) { c.Pending.Accepted = &claim.Accepted{Step: "charge"} })
 			env.ArmExecutions(control.Rule{Match: control.Match{Operation: operation}, When: "after", Do: "drop", Times: 1})
 			env.Post("/v1/executions/82f3/resolve", chargeFound, http.StatusOK, `"remainingSteps":["ship"]`)
 			env.RelayFor(5 * time.Minute)
@@ -113,7 +114,7 @@ func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) { // C15
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
 		env.PutClaim("82f3", func(c *claim.Claim) {
-			c.Plan, c.Keyed = claim.Plan{{Name: "charge"}, {Name: "ship"}}, true
+			c.Plan.Steps, c.Plan.Idempotent = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}, true
 			c.Steps = claim.Steps{"charge": {Ref: "ch_1", Value: []byte(`"wrong"`)}}
 			c.Resolutions = []claim.Resolution{{Step: "charge"}}
 			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.InvalidPayload, Outcome: claim.EffectPartial}
@@ -137,12 +138,12 @@ func TestResolve_ClaimWithoutAPlan(t *testing.T) { // C15
 		known bool
 	}{
 		"non-idempotent step was started": {func(*claim.Claim) {}, true},
-		"idempotent":                      {func(c *claim.Claim) { c.Keyed, c.KeylessStep, c.CallStarted = true, "", false }, false},
-		"no worker had it":                {func(c *claim.Claim) { c.KeylessStep, c.CallStarted, c.Starts = "", false, 0 }, false},
+		"idempotent":                      {func(c *claim.Claim) { c.Plan.Idempotent, c.Plan.NonIdempotent, c.Pending.CallStarted = true, "", false }, false},
+		"no worker had it":                {func(c *claim.Claim) { c.Plan.NonIdempotent, c.Pending.CallStarted, c.Starts = "", false, 0 }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-				failWith(t, env, lostCharge, func(c *claim.Claim) { c.Plan = nil }, test.claim)
+				failWith(t, env, lostCharge, func(c *claim.Claim) { c.Plan.Steps = nil }, test.claim)
 				body := chargeFound
 				if !test.known {
 					env.Post("/v1/executions/82f3/resolve", body, http.StatusConflict, "does not list the handler's steps")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -28,12 +27,8 @@ import (
 // validation requires claims to be retained for longer.
 const MaxAge = execution.NotAfterAfter
 
-// Consumer decodes deliveries and routes them to a handler or a projection.
+// Consumer decodes the messages of an existing queue, and routes each to a handler or a projection.
 type Consumer struct {
-	// Set these before the first call to Handle.
-	Worker     *worker.Worker
-	Projectors map[string]*projector.Projector // by container
-
 	options    Options
 	format     format
 	expression *jq.Expr
@@ -82,80 +77,103 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 	return c, errors.Join(errs...)
 }
 
-// Handle processes one delivery.
-func (c *Consumer) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-	m, err := c.decode(ctx, d)
+// Decode is the worker's Decode function for this queue.
+func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task, error) {
+	m, err := c.read(d)
 	if err != nil {
-		s := c.reject(ctx, d, err)
-		if errors.Is(err, errNoHandler) && m.key != "" {
-			s.Claim = ClaimID(c.options.Consumer, m.messageType, m.key)
-		}
-		return s
+		return worker.Task{}, err
 	}
-	if p := c.routes[m.route]; p != nil {
-		event, err := p.event(m.payload, m.messageType, m.key)
+	if !c.routed(m.route) {
+		return worker.Task{}, c.noHandler(ctx, d, m)
+	}
+	key, err := c.key(ctx, d, m.text, m.envelope)
+	if err != nil {
+		return worker.Task{}, err
+	}
+	fingerprint, err := claim.Fingerprint("", m.payload) // without the handler's name
+	if err != nil {
+		return worker.Task{}, invalid(err, "the payload is invalid"+seeDeadLetter)
+	}
+	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
+	notAfter := d.OriginalEnqueuedAt.Add(MaxAge)
+	return worker.Task{
+		Task: message.Task{
+			ExecutionID: ClaimID(c.options.Consumer, m.messageType, key), Type: m.route, Payload: m.payload,
+			// An earlier deadline would fail a queue's old backlog at the first 429.
+			Deadline: notAfter, NotAfter: notAfter,
+			Run: max(run, 1), Asserted: property(d.Properties, delivery.PropertyAsserted) == "true", NewKey: property(d.Properties, delivery.PropertyNewKey) == "true",
+		},
+		Fingerprint: fingerprint,
+		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(key), MessageID: storable(d.OriginalID)},
+		Advice:      advice,
+	}, nil
+}
+
+// advice replaces the worker's own descriptions, which are about executions.
+var advice = map[string]string{
+	message.TooOld:               "the message was first enqueued more than 21 days ago, so its claim may have expired: check the downstream, then replay it with an assertion or discard it",
+	message.IdempotencyKeyReused: "an earlier message had the same type and key but a different payload: discard this one if it is a resend, or use a more specific -key",
+}
+
+// WithProjections returns a function that applies the messages of projections, and passes
+// all others to w. projectors are by container.
+func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*projector.Projector) func(context.Context, delivery.Delivery) delivery.Settlement {
+	return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
+		m, err := c.read(d)
+		p := c.routes[m.route]
+		if err != nil || p == nil {
+			return w.Handle(ctx, d)
+		}
+		var key string
+		if !p.OwnKey {
+			if key, err = c.key(ctx, d, m.text, m.envelope); err != nil {
+				return w.Reject(ctx, d, err)
+			}
+		}
+		event, err := p.event(m.payload, m.messageType, key)
 		if err != nil {
-			return c.reject(ctx, d, privateError{err, "the message is not a valid event for projection " + p.Container + seeDeadLetter})
+			return w.Reject(ctx, d, invalid(err, "the message is not a valid event for projection "+p.Container+seeDeadLetter))
 		}
-		return c.Projectors[p.Container].Apply(ctx, d, event)
+		return projectors[p.Container].Apply(ctx, d, event)
 	}
-	in, err := c.input(d, m)
-	if err != nil {
-		return c.reject(ctx, d, err)
-	}
-	s := c.Worker.Process(ctx, d, in)
-	if s.Action == delivery.DeadLetter {
-		s.Claim = in.Task.ExecutionID
-		switch s.Reason { // the worker's advice is about executions
-		case message.TooOld:
-			s.Description = "the message was first enqueued more than 21 days ago, so its claim may have expired: check the downstream, then replay it with an assertion or discard it"
-		case message.IdempotencyKeyReused:
-			s.Description = "an earlier message had the same type and key but a different payload: discard this one if it is a resend, or use a more specific -key"
-		}
-	}
-	return s
 }
 
-// decoded is a message that has a route.
-type decoded struct {
-	route       string
+// parsed is a message whose envelope has been read.
+type parsed struct {
+	envelope
+	text        []byte // the body as UTF-8
 	messageType string // the first listed type
-	key         string
-	payload     jsontext.Value
+	route       string // the name of its handler or projection, if it has one
 }
 
-var errNoHandler = errors.New("no handler")
+func (c *Consumer) read(d delivery.Delivery) (m parsed, err error) {
+	m.text = toUTF8(d.Body, d.ContentType)
+	if m.envelope, err = c.format.read(d, m.text); err != nil {
+		return parsed{}, invalid(fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format "+c.options.Format+seeDeadLetter)
+	}
+	if m.payload == nil {
+		m.payload = jsontext.Value("null")
+	}
+	if len(m.types) > 0 {
+		m.messageType = m.types[0]
+	}
+	m.route = cmp.Or(c.options.Type, c.route(m.types))
+	return m, nil
+}
 
-func (c *Consumer) decode(ctx context.Context, d delivery.Delivery) (decoded, error) {
-	text := toUTF8(d.Body, d.ContentType)
-	e, err := c.format.read(d, text)
-	if err != nil {
-		return decoded{}, privateError{
-			fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format " + c.options.Format + seeDeadLetter,
+func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed) error {
+	why := fmt.Sprintf("no handler for type %q: add a handler named %s, or set -type", m.messageType, handlerName(m.messageType))
+	if m.messageType == "" {
+		why = fmt.Sprintf("no handler: the message has no %s: set -type to choose a handler", c.format.typeSource)
+	}
+	s := delivery.Reject(message.UnknownTaskType, message.Line(why))
+	if seenBefore := d.Count > 1 || d.MessageID != d.OriginalID; seenBefore {
+		// A worker that had the handler may have started the task. Without a key, none has.
+		if key, _ := c.key(ctx, d, m.text, m.envelope); key != "" {
+			s.Claim = ClaimID(c.options.Consumer, m.messageType, key)
 		}
 	}
-	if e.payload == nil {
-		e.payload = jsontext.Value("null")
-	}
-	m := decoded{payload: e.payload}
-	if len(e.types) > 0 {
-		m.messageType = e.types[0]
-	}
-	m.route = cmp.Or(c.options.Type, c.route(e.types))
-	p, ok := c.routes[m.route]
-	switch {
-	case !ok && m.messageType == "":
-		err = fmt.Errorf("%w: the message has no %s: set -type to choose a handler", errNoHandler, c.format.typeSource)
-	case !ok:
-		err = fmt.Errorf("%w for type %q: add a handler named %s, or set -type", errNoHandler, m.messageType, handlerName(m.messageType))
-	case p == nil || !p.OwnKey:
-		m.key, err = c.key(ctx, d, text, e)
-	}
-	if seenBefore := d.Count > 1 || d.MessageID != d.OriginalID; !ok && seenBefore {
-		// A worker that had the handler may have started the task. Without a key, none has.
-		m.key, _ = c.key(ctx, d, text, e)
-	}
-	return m, err
+	return &worker.DecodeError{DeadLetter: s, Summary: s.Description}
 }
 
 // route returns the route of the first type that has one, or "".
@@ -188,22 +206,6 @@ func handlerName(messageType string) string {
 	}), ".")
 }
 
-func (c *Consumer) input(d delivery.Delivery, m decoded) (worker.Input, error) {
-	fingerprint, err := claim.Fingerprint("", m.payload) // without the handler's name
-	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
-	notAfter := d.OriginalEnqueuedAt.Add(MaxAge)
-	return worker.Input{
-		Task: message.Task{
-			ExecutionID: ClaimID(c.options.Consumer, m.messageType, m.key), Type: m.route, Payload: m.payload,
-			// An earlier deadline would fail a queue's old backlog at the first 429.
-			Deadline: notAfter, NotAfter: notAfter,
-			Run: max(run, 1), Asserted: property(d.Properties, delivery.PropertyAsserted) == "true", NewKey: property(d.Properties, delivery.PropertyNewKey) == "true",
-		},
-		Fingerprint: fingerprint,
-		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(m.key), MessageID: storable(d.OriginalID)},
-	}, err
-}
-
 // storable returns text unchanged, unless it is too long for a claim or not UTF-8.
 func storable(text string) string {
 	if len(text) <= message.MaxDescription && utf8.ValidString(text) {
@@ -212,25 +214,12 @@ func storable(text string) string {
 	return message.Line(text)
 }
 
-// privateError is an error that may quote the message, with a summary that does not.
-type privateError struct {
-	error
-	summary string
+// invalid returns the error of a message that can never be processed. The cause may quote
+// the message, so only the dead letter gets it, and the log gets the summary.
+func invalid(cause error, summary string) error {
+	s := delivery.Reject(message.InvalidMessage, message.Line(cause.Error()))
+	s.Private = true
+	return &worker.DecodeError{DeadLetter: s, Summary: summary}
 }
 
 const seeDeadLetter = ": see the dead letter"
-
-// reject dead-letters a message that reached neither a claim nor a receipt.
-func (c *Consumer) reject(ctx context.Context, d delivery.Delivery, err error) delivery.Settlement {
-	s := delivery.Reject(message.UnknownTaskType, message.Line(err.Error()))
-	if !errors.Is(err, errNoHandler) {
-		s.Reason, s.Private = message.InvalidMessage, true // the cause may quote the body
-	}
-	description := s.Public()
-	if private, ok := errors.AsType[privateError](err); ok {
-		description = private.summary
-	}
-	c.Worker.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID),
-		slog.String("settlement", s.Action.String()), slog.String("reason", s.Reason), slog.String("description", description))
-	return s
-}

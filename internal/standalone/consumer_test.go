@@ -2,8 +2,8 @@ package standalone
 
 import (
 	"context"
+	"io"
 	"log/slog"
-	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,7 +17,6 @@ import (
 
 	"github.com/Azure/go-amqp"
 	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 type properties = map[string]any
@@ -37,8 +36,13 @@ func consumer(t testing.TB, o Options, handlers ...string) *Consumer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Worker = &worker.Worker{Log: slog.New(slog.DiscardHandler)}
 	return c
+}
+
+// handle passes a message through a worker that has the consumer's decoder and no handlers.
+func handle(t *testing.T, c *Consumer, d delivery.Delivery, log io.Writer) delivery.Settlement {
+	w := &worker.Worker{Decode: c.Decode, Log: slog.New(slog.NewTextHandler(log, nil))}
+	return w.Handle(t.Context(), d)
 }
 
 const (
@@ -84,9 +88,9 @@ var samples = []struct {
 
 func TestDecode_Formats(t *testing.T) {
 	for _, test := range samples {
-		got, err := consumer(t, Options{Format: test.format}, "Placed").decode(t.Context(), test.delivery)
-		if want := (decoded{"Placed", test.messageType, test.key, jsontext.Value(test.payload)}); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s, %s: got %v, %v; want %v", test.format, test.name, got, err, want)
+		got, err := consumer(t, Options{Format: test.format}, "Placed").Decode(t.Context(), test.delivery)
+		if err != nil || got.Type != "Placed" || got.Origin.Type != test.messageType || got.Origin.Key != test.key || string(got.Payload) != test.payload {
+			t.Errorf("%s, %s: got %+v from %+v, %v; want type %s, key %s, payload %s", test.format, test.name, got, got.Origin, err, test.messageType, test.key, test.payload)
 		}
 	}
 }
@@ -117,7 +121,7 @@ func TestHandle_DeadLettersWithTheCause(t *testing.T) {
 		{FormatMassTransit, "", `{"messageId":null,"message":{}}`, "messageId is missing"},
 		{FormatNServiceBus, "", order, "NServiceBus.MessageId is missing"},
 	} {
-		s := consumer(t, Options{Format: test.format, Key: test.key, Type: "ship"}, "ship").Handle(t.Context(), newDelivery(test.body, "application/json; charset=utf-8", nil))
+		s := handle(t, consumer(t, Options{Format: test.format, Key: test.key, Type: "ship"}, "ship"), newDelivery(test.body, "application/json; charset=utf-8", nil), io.Discard)
 		if s.Action != delivery.DeadLetter || s.Reason != message.InvalidMessage || !s.Private || !strings.Contains(s.Description, test.want) {
 			t.Errorf("%s %s: got %+v, want a dead letter about %q", test.format, test.body, s, test.want)
 		}
@@ -134,8 +138,8 @@ func TestKey_AnyTextOrNumber(t *testing.T) {
 		".properties.n": "4611686018427387905", ".properties.guid": "01000000-0000-0000-0000-000000000000",
 		`.properties | keys | join(",")`: "guid,n", ".messageId + .subject + .correlationId + .sessionId": "m1Placedc1s1", ".body.none // .messageId": "m1",
 	} {
-		if got, err := consumer(t, Options{Format: FormatJSON, Key: expression}, "Placed").decode(cancelled, d); err != nil || got.key != want {
-			t.Errorf("%s: got %q, %v; want %q", expression, got.key, err, want)
+		if got, err := consumer(t, Options{Format: FormatJSON, Key: expression}, "Placed").Decode(cancelled, d); err != nil || got.Origin.Key != want {
+			t.Errorf("%s: got %+v, %v; want %q", expression, got.Origin, err, want)
 		}
 	}
 }
@@ -145,18 +149,14 @@ func TestKey_Function(t *testing.T) {
 	if a, b := inputOf(t, c, newDelivery("\xfe", "", nil)), inputOf(t, c, newDelivery("\xff", "", nil)); a.Task.ExecutionID == b.Task.ExecutionID || !utf8.ValidString(a.Origin.Key) {
 		t.Errorf("binary keys gave %+v and %+v", a, b)
 	}
-	if s := c.Handle(t.Context(), newDelivery("", "", nil)); s.Reason != message.InvalidMessage || !strings.Contains(s.Description, "panic") {
+	if s := handle(t, c, newDelivery("", "", nil), io.Discard); s.Reason != message.InvalidMessage || !strings.Contains(s.Description, "panic") {
 		t.Errorf("a panic gave %+v", s)
 	}
 }
 
-func inputOf(t *testing.T, c *Consumer, d delivery.Delivery) worker.Input {
+func inputOf(t *testing.T, c *Consumer, d delivery.Delivery) worker.Task {
 	t.Helper()
-	m, err := c.decode(t.Context(), d)
-	if err != nil {
-		t.Fatal(err)
-	}
-	in, err := c.input(d, m)
+	in, err := c.Decode(t.Context(), d)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +196,7 @@ func TestInput_IgnoresHandlersAndEnvelope(t *testing.T) {
 
 func TestHandle_FaultIsNotItsArgument(t *testing.T) {
 	fault := `{"messageId":"7","messageType":["urn:message:MassTransit:Fault[[Shop:Placed]]"],"message":{}}`
-	s := consumer(t, Options{Format: FormatMassTransit}, "Placed", "Shop.Placed").Handle(t.Context(), newDelivery(fault, "", nil))
+	s := handle(t, consumer(t, Options{Format: FormatMassTransit}, "Placed", "Shop.Placed"), newDelivery(fault, "", nil), io.Discard)
 	if s.Reason != message.UnknownTaskType || !strings.Contains(s.Description, "named MassTransit.Fault.Shop.Placed") {
 		t.Errorf("got %+v", s)
 	}
@@ -243,12 +243,12 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body, contentType, header string) {
 		d := newDelivery(body, contentType, properties{nServiceBusID: header, nServiceBusTypes: header})
 		for _, c := range consumers {
-			m, err := c.decode(t.Context(), d)
+			m, err := c.Decode(t.Context(), d)
 			if string(d.Body) != body {
 				t.Fatalf("%s modified the body", c.options.Format)
 			}
-			if in, inputErr := c.input(d, m); err == nil && inputErr == nil {
-				if _, err := json.Marshal(in); err != nil || m.key == "" {
+			if err == nil {
+				if _, err := json.Marshal(m); err != nil || m.Origin.Key == "" {
 					t.Fatalf("%s accepted %+v: %v", c.options.Format, m, err)
 				}
 			}
@@ -266,8 +266,7 @@ func TestHandle_LogsTheCauseWithoutThePayload(t *testing.T) {
 	} {
 		var log strings.Builder
 		c := consumer(t, Options{Format: FormatJSON, Key: test.key}, "Placed")
-		c.Worker.Log = slog.New(slog.NewTextHandler(&log, nil))
-		c.Handle(t.Context(), newDelivery(test.body, "", nil))
+		handle(t, c, newDelivery(test.body, "", nil), &log)
 		if got := log.String(); !strings.Contains(got, test.want) || strings.Contains(got, "private") {
 			t.Errorf("%s: log = %s, want %q and no payload", test.body, got, test.want)
 		}

@@ -67,7 +67,7 @@ func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e 
 	}
 	switch {
 	case err != nil:
-		return "", privateError{fmt.Errorf("the message has no key: %s: %w", source, err), "the message has no key: " + source + " is invalid for this message" + seeDeadLetter}
+		return "", invalid(fmt.Errorf("the message has no key: %s: %w", source, err), "the message has no key: "+source+" is invalid for this message"+seeDeadLetter)
 	case strings.TrimSpace(key) == "":
 		return "", noKey(source + " is missing, null or empty")
 	}
@@ -77,7 +77,7 @@ func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e 
 // noKey returns an error that is logged in full, so cause must not quote the message.
 func noKey(cause string) error {
 	text := "the message has no key: " + cause
-	return privateError{errors.New(text), text}
+	return invalid(errors.New(text), text)
 }
 
 // keyInputs describes the input that evalKey builds.

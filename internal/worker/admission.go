@@ -2,17 +2,21 @@ package worker
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"time"
 
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
-// Admission decides whether a worker may start a task now. It is asked before the
+// Admission decides whether a worker may start a task now. It is called before the
 // claim is acquired, so a deferral costs no attempt and no key window.
 type Admission interface {
 	// Admit returns a permit, or nil and the settlement that defers the delivery. It is
-	// not asked about a task that has no handler or is past its notAfter.
+	// not called for a task that has no handler or is past its notAfter.
 	Admit(ctx context.Context, t message.Task, d delivery.Delivery) (Permit, delivery.Settlement)
 }
 
@@ -21,14 +25,57 @@ type Admission interface {
 type Permit interface {
 	// Deadline is the task's deadline, as a pause of its type has moved it.
 	Deadline() time.Time
-	// Before is asked before each call or poll, and may block briefly to pace it. A positive
+	// Before is called before each call or poll, and may block briefly to pace it. A positive
 	// wait skips the request and releases the claim for that long, at no cost in attempts.
-	Before(ctx context.Context, step message.Step) (wait time.Duration)
+	Before(ctx context.Context, step handler.Step) (wait time.Duration)
 	// Observe receives the outcome of each call. If it returns true for a failed
 	// idempotent call, the call is retried at no cost in attempts.
-	Observe(step message.Step, o message.Outcome) (free bool)
+	Observe(step handler.Step, o handler.Outcome) (free bool)
 	// ObservePoll receives the outcome of each poll.
-	ObservePoll(step message.Step, o message.Outcome)
+	ObservePoll(step handler.Step, o handler.Outcome)
 	// Done is called exactly once, when the delivery makes no more calls.
 	Done()
+}
+
+// admit reports whether the delivery may request its claim. If not, it returns the settlement.
+func (a *attempt) admit(ctx context.Context) (deferral delivery.Settlement, admitted bool) {
+	expired := a.untilNotAfter() < 0
+	switch {
+	case a.handler == nil && (expired || !a.upgraded(ctx)):
+		// Otherwise the claim records that no handler exists. A version 1 worker would treat
+		// such a claim as non-idempotent.
+		return a.postponeUnknownType(ctx, nil), false
+	case a.handler != nil && a.handler.Polls() && !a.upgraded(ctx):
+		// A version 1 worker would miss the accepted operation and call again.
+		return a.postpone(ctx, "UpgradeRequired", fmt.Sprintf("the handler of %q declares poll, which requires database format 2: stop all older processes, then run taskctl upgrade", a.task.Type)), false
+	case a.handler == nil, expired, a.Admission == nil:
+		return deferral, true // the claim decides
+	}
+	if a.permit, deferral = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
+		return deferral, true
+	}
+	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, deferral, deferral.Description)
+	return a.beforeNotAfter(deferral), false
+}
+
+func (w *Worker) upgraded(ctx context.Context) bool { return w.Upgraded == nil || w.Upgraded(ctx) }
+
+// heldBack waits for the rate limit, and reports whether the request must be skipped.
+func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Observation, held bool) {
+	if a.permit == nil {
+		return o, false
+	}
+	wait := a.permit.Before(ctx, step)
+	if wait <= 0 {
+		return o, false
+	}
+	o = skipped("the task type is paused or rate-limited, or a downstream that the task needs is unavailable")
+	o.After = wait
+	return o, true
+}
+
+func (a *attempt) returnPermit() {
+	if a.permit != nil {
+		a.permit.Done()
+	}
 }

@@ -12,6 +12,8 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture"
 
@@ -77,7 +79,8 @@ func (b *bench) another(name string) *Worker {
 			Store: b.open(name).Claims(), Process: name + "/" + claim.Nonce(), Timeout: storeTimeout,
 			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
 		},
-		Handlers: map[string]message.Handler{"t": b},
+		Decode:   DecodeTask,
+		Handlers: map[string]*handler.Handler{"t": handler.Adapt(b)},
 		Publish: func(_ context.Context, m message.Message) error {
 			b.published = append(b.published, m)
 			return nil
@@ -85,6 +88,14 @@ func (b *bench) another(name string) *Worker {
 		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, SettleTimeout: 10 * time.Second, KeyMargin: 15 * time.Minute,
 		Log: slog.New(slog.DiscardHandler),
 	}
+}
+
+// Handle runs the worker with the handler as the test has declared it by now.
+func (b *bench) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
+	if b.Handlers != nil {
+		b.Handlers = map[string]*handler.Handler{"t": handler.Adapt(b)}
+	}
+	return b.Worker.Handle(ctx, d)
 }
 
 // keyless makes the handler one whose downstream honours no key.
@@ -129,7 +140,7 @@ func (b *bench) takenBy(ctx context.Context, d *claim.Manager) (*claim.Lease, er
 		return nil, err
 	}
 	lease, v, err := d.Acquire(ctx, claim.Request{
-		ID: "82f3", TaskType: "t", Fingerprint: fingerprint, Run: 1, Plan: claim.Plan{{}}, Keyed: true, KeyWindow: 24 * time.Hour,
+		ID: "82f3", TaskType: "t", Fingerprint: fingerprint, Run: 1, Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
 		NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
 	})
 	if err == nil && lease == nil {

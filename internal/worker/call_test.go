@@ -23,8 +23,8 @@ func TestAKeylessCallIsMadeOnlyAfterTheClaimSaysSo(t *testing.T) { // W1
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.keyless()
 		b.answer = func(_ context.Context, c message.Call) message.Outcome {
-			if stands := b.stands(); !stands.CallStarted || stands.Keyed {
-				t.Errorf("during the call the claim says callStarted %t, keyed %t", stands.CallStarted, stands.Keyed)
+			if stands := b.stands(); !stands.Pending.CallStarted || stands.Plan.Idempotent {
+				t.Errorf("during the call the claim says callStarted %t, keyed %t", stands.Pending.CallStarted, stands.Plan.Idempotent)
 			}
 			if c.Key != "" {
 				t.Errorf("a key %q for a downstream that honours none", c.Key)
@@ -85,7 +85,7 @@ func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
 				b.keyless()
 				ctx, stop := context.WithCancelCause(t.Context())
 				b.afterWrite(func(c claim.Claim) {
-					if c.CallStarted {
+					if c.Pending.CallStarted {
 						stop(errors.New("stopping"))
 					}
 				})
@@ -96,8 +96,8 @@ func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
 				if s.Action != delivery.ScheduleRetry || len(b.calls) > 0 {
 					t.Fatalf("%s %s after %d calls, want it put off and none", s.Action, s.Reason, len(b.calls))
 				}
-				if stands := b.stands(); stands.CallStarted || !stands.Released || stands.Starts != 0 {
-					t.Errorf("callStarted %t, released %t, starts %d, want it given back", stands.CallStarted, stands.Released, stands.Starts)
+				if stands := b.stands(); stands.Pending.CallStarted || !stands.Released || stands.Starts != 0 {
+					t.Errorf("callStarted %t, released %t, starts %d, want it given back", stands.Pending.CallStarted, stands.Released, stands.Starts)
 				}
 				if lost {
 					if err := b.hub.Disarm("withdrawal"); err != nil {

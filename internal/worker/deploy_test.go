@@ -102,7 +102,7 @@ func TestDeploy_ClaimWithoutAPlan(t *testing.T) { // C11 W1
 			b.deploy("a b -c")
 			b.script(succeeded, timedOut)
 			b.deliver(t.Context(), 1)
-			b.edit(func(c *claim.Claim) { c.Plan = nil })
+			b.edit(func(c *claim.Claim) { c.Plan.Steps = nil })
 			b.deploy(after)
 			if adopted {
 				b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 4)
@@ -141,8 +141,8 @@ func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
 		b.wantWaiting(claim.WaitNoHandler)
 		time.Sleep(48 * time.Hour)
 		b.Handlers = handlers
-		if c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1); c.Fence != 1 || !c.Keyed {
-			t.Errorf("fence %d, keyed %t: want an ordinary first attempt", c.Fence, c.Keyed)
+		if c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1); c.Fence != 1 || !c.Plan.Idempotent {
+			t.Errorf("fence %d, keyed %t: want an ordinary first attempt", c.Fence, c.Plan.Idempotent)
 		}
 		b.Handlers = nil
 		b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1)

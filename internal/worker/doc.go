@@ -1,6 +1,6 @@
-// Package worker runs each delivery through one sequence:
+// Package worker runs each delivery through one sequence, which Worker.Handle shows:
 //
-//	deliver ─▶ acquire the claim ─▶ call ─▶ complete the claim ─▶ publish ─▶ settle
+//	decode ─▶ admit ─▶ acquire ─▶ run ─▶ record ─▶ publish ─▶ settle
 //
 // Settling is always last, so an unsettled message serves as the outbox. A redelivery
 // after a crash follows the same sequence: a completed claim skips the call and
@@ -17,7 +17,7 @@
 //	    the lease is valid. A call of any length runs while the lease is renewed.
 //	W3  Waiting spends no delivery count and always ends. No retry is scheduled after
 //	    notAfter, except behind a valid lease, and consecutive failures back off.
-//	    A copy from the reconciler does not wait beside the message that it copies.
+//	    A message that the reconciler has resent does not wait in addition to its original.
 //	W4  Once an accepted operation is saved, its call is not repeated. An error while
 //	    polling never counts as "not applied".
 //	W5  A lookup completes a step only if it finds the effect, and never leads to

@@ -57,7 +57,7 @@ func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) { // C13
 	inBubble(t, func(t *testing.T, b *bench) {
 		b.script(throttled, rejected)
 		b.deliver(t.Context(), 1)
-		b.edit(func(c *claim.Claim) { c.Fence++ })
+		b.edit(func(c *claim.Claim) { c.Fence++; c.Pending.Unrecorded++ })
 		b.wantEnd(taskOfRun(1), claim.DownstreamRejected, claim.EffectUnknown, 2)
 	})
 }

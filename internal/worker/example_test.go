@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/worker"
 	"oneeffect/test/fixture"
@@ -41,7 +42,8 @@ func ExampleWorker_Handle() {
 			Store: f.OpenCosmos("worker-1").Claims(), Process: "worker-1/" + claim.Nonce(), Timeout: 10 * time.Second,
 			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
 		},
-		Handlers: map[string]message.Handler{"customer.create": clerk{}},
+		Decode:   worker.DecodeTask,
+		Handlers: map[string]*handler.Handler{"customer.create": handler.Adapt(clerk{})},
 		Publish: func(_ context.Context, m message.Message) error {
 			fmt.Println("publish", m.ID)
 			return nil

@@ -11,6 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -67,8 +68,8 @@ func TestAStopGivesTheClaimBack(t *testing.T) { // C8 W3
 			t.Errorf("it took %v, want the call to end when the process stops", took)
 		}
 		c := b.stands()
-		if s.Action != delivery.ScheduleRetry || !c.Released || c.Starts != 0 || c.Answered != 1 {
-			t.Errorf("%s; released %t, starts %d, answered %d, want it put off, given back, and one answer lost", s.Action, c.Released, c.Starts, c.Answered)
+		if s.Action != delivery.ScheduleRetry || !c.Released || c.Starts != 0 || c.Pending.Failures != 1 {
+			t.Errorf("%s; released %t, starts %d, answered %d, want it put off, given back, and one answer lost", s.Action, c.Released, c.Starts, c.Pending.Failures)
 		}
 		b.answer = answer
 		time.Sleep(s.Delay)
@@ -119,10 +120,9 @@ func TestACallEndsWithItsLeaseAndItsResultDoesNotCount(t *testing.T) { // C4 C5 
 	})
 }
 
-// Another has taken the claim over and given it back by the time that the first owner
-// writes: it is granted the claim once more, and does not call once more. What it has to
-// say comes with a copy, and nothing of it counts.
-func TestWhoeverIsFencedAndGrantedTheClaimAgainGivesItBack(t *testing.T) { // C4 C8
+// Another worker has acquired and released the claim by the time that the first one writes.
+// The first one writes nothing more, and leaves the task to a scheduled retry.
+func TestRecord_FencedWorkerDoesNotAcquireAgain(t *testing.T) { // C4 C8
 	inBothWays(t, func(t *testing.T, b *bench) {
 		other := b.another("worker-2").Claims
 		var err error
@@ -130,7 +130,7 @@ func TestWhoeverIsFencedAndGrantedTheClaimAgainGivesItBack(t *testing.T) { // C4
 			b.hub.Jump(10 * time.Minute) // to the store this owner is silent
 			var theirs *claim.Lease
 			if theirs, err = b.takenBy(t.Context(), other); err == nil {
-				err = theirs.Release(t.Context(), claim.Release{})
+				_, err = theirs.Release(t.Context(), journal.Pause{})
 				theirs.Close()
 			}
 			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
@@ -142,8 +142,8 @@ func TestWhoeverIsFencedAndGrantedTheClaimAgainGivesItBack(t *testing.T) { // C4
 		if s.Action != delivery.ScheduleRetry || len(b.calls) != 1 || len(b.published) > 0 {
 			t.Errorf("%s after %d calls, published %v, want it put off after 1 and nothing told", s.Action, len(b.calls), b.published)
 		}
-		if c := b.stands(); c.Fence != 3 || !c.Released || c.Answered != 0 || c.Starts != 1 {
-			t.Errorf("fence %d, released %t, answered %d, starts %d, want fence 3 given back, and only the first start counted", c.Fence, c.Released, c.Answered, c.Starts)
+		if c := b.stands(); c.Fence != 2 || !c.Released || c.Pending.Failures != 0 || c.Starts != 1 {
+			t.Errorf("fence %d, released %t, answered %d, starts %d, want fence 2 released, and only the first start counted", c.Fence, c.Released, c.Pending.Failures, c.Starts)
 		}
 	})
 }

@@ -49,8 +49,8 @@ func TestAHandlerThatPanicsEndsItsOwnCallAlone(t *testing.T) { // W1 W2 C8
 					}
 					return
 				}
-				if stands := b.stands(); s.Action != delivery.ScheduleRetry || !stands.Released || stands.Answered != 1 {
-					t.Errorf("%s, released %t, answered %d, want it put off and counted", s.Action, stands.Released, stands.Answered)
+				if stands := b.stands(); s.Action != delivery.ScheduleRetry || !stands.Released || stands.Pending.Failures != 1 {
+					t.Errorf("%s, released %t, answered %d, want it put off and counted", s.Action, stands.Released, stands.Pending.Failures)
 				}
 			})
 		})

@@ -39,8 +39,8 @@ func TestLongCall_RunsUnderARenewedLease(t *testing.T) { // W1 W2
 func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) { // C5 W2
 	inBubble(t, func(t *testing.T, b *bench) {
 		withShortLease(b.Worker)
-		other := withShortLease(b.another("worker-2"))
 		b.declared.Timeout = time.Hour
+		other := withShortLease(b.another("worker-2"))
 		cut, done := make(chan error), make(chan delivery.Settlement)
 		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
 			<-ctx.Done()

@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -25,11 +26,11 @@ func (g *fakeGate) Admit(context.Context, message.Task, delivery.Delivery) (Perm
 	return g, delivery.Settlement{}
 }
 
-func (g *fakeGate) Before(context.Context, message.Step) time.Duration { return g.wait }
+func (g *fakeGate) Before(context.Context, handler.Step) time.Duration { return g.wait }
 func (g *fakeGate) Done()                                              { g.permits-- }
 func (g *fakeGate) Deadline() time.Time                                { return time.Now().Add(time.Hour) }
-func (g *fakeGate) ObservePoll(message.Step, message.Outcome)          {}
-func (g *fakeGate) Observe(_ message.Step, o message.Outcome) bool {
+func (g *fakeGate) ObservePoll(handler.Step, handler.Outcome)          {}
+func (g *fakeGate) Observe(_ handler.Step, o handler.Outcome) bool {
 	return o.Class == message.FailureTimeout
 }
 

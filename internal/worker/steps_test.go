@@ -166,7 +166,7 @@ func TestTheClaimSaysThatACallStartsAroundTheKeylessStepAlone(t *testing.T) { //
 		succeed := b.answer
 		started := map[string]bool{}
 		b.answer = func(ctx context.Context, c message.Call) message.Outcome {
-			started[c.Step] = b.stands().CallStarted
+			started[c.Step] = b.stands().Pending.CallStarted
 			return succeed(ctx, c)
 		}
 		from := b.hub.Last()
@@ -179,8 +179,8 @@ func TestTheClaimSaysThatACallStartsAroundTheKeylessStepAlone(t *testing.T) { //
 		if got := b.writes(from); got != 5 {
 			t.Errorf("%d writes for 3 steps with a keyless one, the budget is 5", got)
 		}
-		if stands := b.stands(); stands.Keyed || stands.KeylessStep != "letter" {
-			t.Errorf("the claim says keyed %t, keyless step %q", stands.Keyed, stands.KeylessStep)
+		if stands := b.stands(); stands.Plan.Idempotent || stands.Plan.NonIdempotent != "letter" {
+			t.Errorf("the claim says keyed %t, keyless step %q", stands.Plan.Idempotent, stands.Plan.NonIdempotent)
 		}
 	})
 }

@@ -216,8 +216,8 @@ func (h *byHand) guard(ctx context.Context, t task, done *completed) error {
 	now := time.Now()
 	owner := h.process + "/" + claim.Nonce()
 	key := azcosmos.NewPartitionKeyString(t.Data.ExecutionID)
-	c := claim.Claim{
-		ID: t.Data.ExecutionID, Status: claim.StatusInProgress, Run: t.Data.Run, Fence: 1, Owner: owner, W: claim.Nonce(),
+	c := claim.Document{
+		ID: t.Data.ExecutionID, Status: claim.StatusInProgress, Run: t.Data.Run, Fence: 1, Owner: owner, Nonce: claim.Nonce(),
 		LeaseSeconds: int(h.lease.Seconds()), TaskType: t.Data.Type, Keyed: true, Fingerprint: digest(t.Data.Payload), FirstCallAt: now, Starts: 1,
 		Attempts: []claim.Attempt{{Fence: 1, Owner: owner, At: now}}, TTL: int(h.keep.Seconds()), Version: 1,
 	}
@@ -248,7 +248,7 @@ func (h *byHand) guard(ctx context.Context, t task, done *completed) error {
 		return err
 	}
 	done.ResultRef, done.ResultDigest = location, digest(value)
-	c.Status, c.W = claim.StatusCompleted, claim.Nonce()
+	c.Status, c.Nonce = claim.StatusCompleted, claim.Nonce()
 	c.Result = &claim.Result{Ref: location, Digest: done.ResultDigest, Value: value}
 	c.Attempts[0].End = claim.EndCompleted
 	if err := write(); err != nil {

@@ -56,7 +56,7 @@ func misresolve(alter func(*claim.Claim, *claim.ResolveRequest)) func(*rules) {
 	}
 }
 
-var ignorePlan = misread(func(c *claim.Claim, ask claim.Request) { c.Plan = ask.Plan })
+var ignorePlan = misread(func(c *claim.Claim, ask claim.Request) { c.Plan.Steps = ask.Plan.Steps })
 
 var variants = []variant{
 	{"a read-back goes by owner and fence alone", func(r *rules) {
@@ -101,15 +101,15 @@ var variants = []variant{
 	{"the recorded keyless step is not compared", func(r *rules) {
 		r.take = func(stands *claim.Claim, age time.Duration, ask claim.Request, owner string, t claim.Policy) (claim.Claim, claim.State, bool) {
 			if stands != nil {
-				ask.KeylessStep = stands.KeylessStep
+				ask.Plan.NonIdempotent = stands.Plan.NonIdempotent
 			}
 			return claim.Acquire(stands, age, ask, owner, t)
 		}
 	}, "steps, another one keyless", 1, secondEffect},
 	{"a claim that began with a key goes on without", func(r *rules) {
 		r.take = func(stands *claim.Claim, age time.Duration, ask claim.Request, owner string, t claim.Policy) (claim.Claim, claim.State, bool) {
-			if stands != nil && !ask.Keyed {
-				stands.Keyed = false
+			if stands != nil && !ask.Plan.Idempotent {
+				stands.Plan.Idempotent = false
 			}
 			return claim.Acquire(stands, age, ask, owner, t)
 		}
@@ -147,7 +147,7 @@ var variants = []variant{
 			return execution.Next(stands, ev, at)
 		}
 	}, "keyed", 3, noEnd},
-	{"the key window restarts on every attempt", misread(func(c *claim.Claim, _ claim.Request) { c.FirstCallAt = now }), "steps, one keyless and none", 2, secondEffect},
+	{"the key window restarts on every attempt", misread(func(c *claim.Claim, _ claim.Request) { c.Pending.FirstCallAt = now }), "steps, one keyless and none", 2, secondEffect},
 	{"a renamed step goes unnoticed", ignorePlan, "a step is renamed", 1, secondEffect},
 	{"new steps go unnoticed", ignorePlan, "one call becomes steps", 1, secondEffect},
 	{"a changed request goes unnoticed", ignorePlan, "the key moves", 1, secondEffect},
@@ -169,7 +169,7 @@ var variants = []variant{
 		r.take = func(current *claim.Claim, age time.Duration, ask claim.Request, owner string, t claim.Policy) (claim.Claim, claim.State, bool) {
 			next, v, write := claim.Acquire(current, age, ask, owner, t)
 			if current != nil {
-				next.FirstCallAt = current.FirstCallAt
+				next.Pending.FirstCallAt = current.Pending.FirstCallAt
 			}
 			return next, v, write
 		}
@@ -179,7 +179,7 @@ var variants = []variant{
 			c.KeyRun = ask.Run
 		}
 	}), "keyed", 3, secondEffect},
-	{"the accepted operation is dropped", misread(func(c *claim.Claim, _ claim.Request) { c.Accepted = nil }), "poll, keyless", 0, secondEffect},
+	{"the accepted operation is dropped", misread(func(c *claim.Claim, _ claim.Request) { c.Pending.Accepted = nil }), "poll, keyless", 0, secondEffect},
 	{"a failed poll means not applied", func(r *rules) { r.pollTimeout = rejectedOutcome + 2 }, "poll, keyed", 1, effectDenied},
 	{"a lookup that finds nothing allows a call", func(r *rules) { r.notFound = opWithdraw }, "lookup, keyless, on one worker", 1, secondEffect},
 	// A keyed task ends for a reason that Replay asks no assertion for. Nothing is

@@ -163,7 +163,7 @@ func (m *model) replayIsFutile(of id) bool {
 	}
 	r := m.records.list[of]
 	for w, d := range m.declared {
-		if m.rules.eligible(r.claim(), now) != claim.ReplaySafe || r.plan != 0 && (r.plan != planIndex(claim.PlanOf(d.Calls())) || r.keyed != d.Keyed || r.keyless != d.KeylessStep()) {
+		if m.rules.eligible(r.claim(), now) != claim.ReplaySafe || r.plan != 0 && (r.plan != planIndex(planOf(d).Steps) || r.keyed != d.Keyed || r.keyless != d.KeylessStep()) {
 			continue
 		}
 		a := m.take(takeAsk{stands: of, run: r.run + 1, worker: uint8(w)})

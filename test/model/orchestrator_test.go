@@ -210,7 +210,7 @@ func (m *model) resolve(s state, stands claim.Claim, run uint8) {
 	if err != nil || !write {
 		return
 	}
-	next.W = names[overruled]
+	next.Nonce = names[overruled]
 	to := m.records.id(abstract(next))
 	m.fault(s, "an operator resolves the claim", noWorker, func(t *state) {
 		m.apply(t, to)

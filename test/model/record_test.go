@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -31,7 +32,7 @@ type record struct {
 	reason   string
 	outcome  string
 	plan     int   // index in plans
-	doubt    uint8 // how far CleanFence is behind the fence: 0, 1, or more
+	doubt    uint8 // Pending.Unrecorded: 0, 1, or more
 	keyRun   uint8
 	cancel   bool // CancelRequested
 	accepted bool
@@ -119,30 +120,30 @@ func (r record) claim() *claim.Claim {
 	if r.status == "" {
 		return nil
 	}
-	c := &claim.Claim{
-		ID: taskID, Status: r.status, Run: int(r.run), Fence: int64(r.fence), Owner: names[r.owner], W: names[r.w],
+	c := new(claim.Document{
+		ID: taskID, Status: r.status, Run: int(r.run), Fence: int64(r.fence), Owner: names[r.owner], Nonce: names[r.w],
 		LeaseSeconds: int(lease / time.Second), Keyed: r.keyed, KeylessStep: r.keyless, Fingerprint: fingerprint,
 		CallStarted: r.started, FirstCallAt: now, Starts: int(r.starts), Answered: int(r.answered), Released: r.released,
-	}
+	}.Claim())
 	if r.passed {
-		c.FirstCallAt = now.Add(-window)
+		c.Pending.FirstCallAt = now.Add(-window)
 	}
 	if r.waiting {
 		c.NotBefore = later
 	}
 	for i, step := range stepNames {
 		if r.made&(1<<i) != 0 {
-			claim.Keeping(step, message.StepResult{})(c)
+			c.Finish(step, message.StepResult{})
 		}
 	}
 	if r.resolved.run != 0 {
-		claim.Keeping(r.resolved.step, message.StepResult{Ref: resolvedRef})(c)
+		c.Finish(r.resolved.step, message.StepResult{Ref: resolvedRef})
 		c.Resolutions = []claim.Resolution{{Run: int(r.resolved.run), Step: r.resolved.step}}
 	}
-	c.CallStarted, c.CleanFence = r.started, int64(r.fence-r.doubt)
-	c.Plan, c.KeyRun, c.CancelRequested = plans[r.plan], int(r.keyRun), r.cancel
+	c.Pending.CallStarted, c.Pending.Unrecorded = r.started, int(r.doubt)
+	c.Plan.Steps, c.KeyRun, c.CancelRequested = plans[r.plan], int(r.keyRun), r.cancel
 	if r.accepted {
-		c.Accepted = &claim.Accepted{}
+		c.Pending.Accepted = &claim.Accepted{}
 	}
 	if r.parked {
 		c.Waiting = &claim.Waiting{Reason: claim.WaitHandlerChanged, Fence: c.Fence}
@@ -160,10 +161,10 @@ func (r record) claim() *claim.Claim {
 // is one for each write that completes.
 func abstract(c claim.Claim) record {
 	r := record{
-		status: c.Status, run: uint8(c.Run), fence: uint8(c.Fence), owner: named(c.Owner), w: named(c.W),
-		keyed: c.Keyed, keyless: c.KeylessStep, started: c.CallStarted, passed: claim.WindowPassed(c.FirstCallAt, now, window, 0),
-		waiting: c.NotBefore.After(now), released: c.Released, starts: uint8(c.Starts), answered: uint8(c.Answered),
-		plan: planIndex(c.Plan), doubt: uint8(min(c.Fence-c.CleanFence, 2)), keyRun: uint8(c.KeyRun), cancel: c.CancelRequested, accepted: c.Accepted != nil,
+		status: c.Status, run: uint8(c.Run), fence: uint8(c.Fence), owner: named(c.Owner), w: named(c.Nonce),
+		keyed: c.Plan.Idempotent, keyless: c.Plan.NonIdempotent, started: c.Pending.CallStarted, passed: (journal.KeyWindow{Length: window, Margin: 0}).Passed(c.Pending.FirstCallAt, now),
+		waiting: c.NotBefore.After(now), released: c.Released, starts: uint8(c.Starts), answered: uint8(c.Pending.Failures),
+		plan: planIndex(c.Plan.Steps), doubt: uint8(min(c.Pending.Unrecorded, 2)), keyRun: uint8(c.KeyRun), cancel: c.CancelRequested, accepted: c.Pending.Accepted != nil,
 		parked: c.Waiting != nil && c.Waiting.Reason == claim.WaitHandlerChanged, effect: c.Effect(),
 	}
 	for i, step := range stepNames {
@@ -181,10 +182,10 @@ func abstract(c claim.Claim) record {
 }
 
 // plans numbers the plans that occur, so that a record is comparable.
-var plans = []claim.Plan{nil}
+var plans = [][]journal.PlannedStep{nil}
 
-func planIndex(p claim.Plan) int {
-	if i := slices.IndexFunc(plans, func(known claim.Plan) bool { return slices.Equal(known, p) }); i >= 0 {
+func planIndex(p []journal.PlannedStep) int {
+	if i := slices.IndexFunc(plans, func(known []journal.PlannedStep) bool { return slices.Equal(known, p) }); i >= 0 {
 		return i
 	}
 	plans = append(plans, p)

@@ -5,6 +5,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -111,14 +112,14 @@ func (m *model) take(a takeAsk) takeAnswer {
 	}
 	d := m.declared[a.worker]
 	ask := claim.Request{
-		ID: taskID, Fingerprint: fingerprint, Run: int(a.run), Keyed: d.Keyed, KeylessStep: d.KeylessStep(),
-		Plan: claim.PlanOf(d.Calls()), Deadline: notAfter(a.overdue), NewKey: a.newKey,
-		KeyWindow: window, NotAfter: notAfter(a.tooOld), Asserted: a.asserted, Now: func() time.Time { return now },
+		ID: taskID, Fingerprint: fingerprint, Run: int(a.run),
+		Plan: planOf(d), Deadline: notAfter(a.overdue), NewKey: a.newKey,
+		Key: journal.KeyWindow{Length: window}, NotAfter: notAfter(a.tooOld), Asserted: a.asserted, Now: func() time.Time { return now },
 	}
 	next, v, write := m.rules.take(m.records.list[a.stands].claim(), age(a.stale), ask, names[1+a.worker], terms)
 	answer := takeAnswer{kind: v.Kind, write: write, inert: v.Reason == claim.TooOld || v.Kind == claim.Failed && v.Claim.Failure.Reason == claim.TooOld}
 	if write {
-		next.W = names[1+a.worker]
+		next.Nonce = names[1+a.worker]
 		answer.next = m.records.id(abstract(next))
 	}
 	m.takes[a] = answer
@@ -140,7 +141,7 @@ func (m *model) examine(a lookAsk) lookAnswer {
 	next, found, write := m.rules.examine(m.records.list[a.stands].claim(), age(a.stale), m.look(a), names[overruled], terms)
 	answer := lookAnswer{found: found, write: write}
 	if write {
-		next.W = names[overruled]
+		next.Nonce = names[overruled]
 		answer.next = m.records.id(abstract(next))
 	}
 	m.looks[a] = answer
@@ -155,7 +156,7 @@ func (m *model) withdraw(a lookAsk) lookAnswer {
 	answer := lookAnswer{write: write}
 	if write {
 		if next.Owner == names[overruled] {
-			next.W = names[overruled]
+			next.Nonce = names[overruled]
 		}
 		answer.next = m.records.id(abstract(next))
 	}
@@ -171,27 +172,27 @@ func (m *model) changed(a changeAsk) id {
 	c := *m.records.list[a.of].claim()
 	switch a.op {
 	case opStart:
-		claim.Starting(&c)
+		c.StartCall()
 	case opWithdraw:
-		claim.NotStarting(&c)
+		c.WithdrawCall()
 	case opKeep:
-		claim.Keeping(stepNames[a.step], message.StepResult{})(&c)
+		c.Finish(stepNames[a.step], message.StepResult{})
 	case opComplete:
-		claim.Completing(claim.Result{})(&c)
+		c.Complete(claim.Result{})
 	case opFail:
-		claim.Failing(failures[a.fail])(&c)
+		c.Fail(failures[a.fail])
 	case opRelease:
-		claim.Releasing(claim.Release{NotBefore: later, NothingApplied: true})(&c)
+		c.Release(journal.Pause{Until: later, NothingApplied: true})
 	case opCounted:
-		claim.Releasing(claim.Release{NotBefore: later, Counted: true})(&c)
+		c.Release(journal.Pause{Until: later, Counted: true})
 	case opDoubtful:
-		claim.Releasing(claim.Release{NotBefore: later})(&c)
+		c.Release(journal.Pause{Until: later})
 	case opAccept:
-		claim.Releasing(claim.Release{NotBefore: later, Accepted: &claim.Accepted{}})(&c)
+		c.Release(journal.Pause{Until: later, Accepted: &claim.Accepted{}})
 	case opLookup:
-		claim.Releasing(claim.Release{NotBefore: later, Lookup: true})(&c)
+		c.Release(journal.Pause{Until: later, Lookup: true})
 	}
-	c.W = names[1+a.worker]
+	c.Nonce = names[1+a.worker]
 	next := m.records.id(abstract(c))
 	m.changes[a] = next
 	return next
@@ -339,4 +340,13 @@ func (s *state) change(c execution.Change, digest uint8) {
 	if c.Reopened != nil {
 		s.run, s.asserted, s.outbox = uint8(c.Reopened.Run), c.Reopened.Asserted, uint8(c.Reopened.Run)
 	}
+}
+
+// planOf is the plan of a declared handler.
+func planOf(d message.Declaration) journal.Plan {
+	plan := journal.Plan{Idempotent: d.Keyed, NonIdempotent: d.KeylessStep()}
+	for _, s := range d.Calls() {
+		plan.Steps = append(plan.Steps, journal.PlannedStep{Name: s.Name, Digest: s.Plan, Lookup: s.Lookup})
+	}
+	return plan
 }

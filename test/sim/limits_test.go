@@ -95,8 +95,8 @@ func TestOutage_IdempotentTaskWaits(t *testing.T) { // W3 C8
 		w.wantCompleted("82f3")
 		w.wantCount(0, "a dead letter", func(e control.Event) bool { return e.Kind == "dead-lettered" })
 		w.wantCount(0, "a redelivery", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery > 1 })
-		if c := w.claim("82f3"); c.Answered != 0 || c.Starts != 1 {
-			t.Errorf("claim: %d responses counted and %d starts, want 0 and 1", c.Answered, c.Starts)
+		if c := w.claim("82f3"); c.Pending.Failures != 0 || c.Starts != 1 {
+			t.Errorf("claim: %d responses counted and %d starts, want 0 and 1", c.Pending.Failures, c.Starts)
 		}
 	})
 }

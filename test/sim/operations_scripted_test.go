@@ -83,7 +83,7 @@ func TestIncident_PauseRepairReplayDiscard(t *testing.T) { // O6
 			}
 		}
 		left, err := w.bus.DeadLetters(message.Tasks).Browse(t.Context(), 0, 10)
-		if e := w.execution("l0").Execution; err != nil || len(left) > 0 || e.Status != execution.Failed || !e.Discarded() || w.claim("l0").W != before.W {
+		if e := w.execution("l0").Execution; err != nil || len(left) > 0 || e.Status != execution.Failed || !e.Discarded() || w.claim("l0").Nonce != before.Nonce {
 			t.Errorf("%d dead letters are left, %v; l0 is %+v", len(left), err, e)
 		}
 	})

@@ -99,7 +99,7 @@ func TestTakeover_RejectsLateWriteOfOldOwner(t *testing.T) { // C4 C9
 		synctest.Wait()
 
 		after := w.claim("82f3")
-		if after.W != before.W || after.Fence != 2 || after.Result.Digest != before.Result.Digest {
+		if after.Nonce != before.Nonce || after.Fence != 2 || after.Result.Digest != before.Result.Digest {
 			t.Errorf("the claim changed: %+v, was %+v", after, before)
 		}
 		w.wantCount(0, "an event by worker 1", by("worker-1", onBroker("enqueued", message.TaskEvents, "82f3/completed")))

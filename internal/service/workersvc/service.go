@@ -21,6 +21,8 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -38,6 +40,7 @@ type Service struct {
 	transport *http.Transport // nil if the caller supplied one
 	yaml      yamlhandler.Loaded
 	handlers  map[string]message.Handler
+	decode    func(context.Context, delivery.Delivery) (worker.Task, error)
 	publish   func(context.Context, message.Message) error // nil: no events are published
 	counters  worker.Counters
 	admission *admission.Controller
@@ -93,7 +96,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 // wire creates everything that does not depend on the lock duration.
 func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	meter := s.deps.Telemetry.Metrics.Meter("oneeffect/worker")
-	options := admission.Options{Handlers: s.handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
+	options := admission.Options{Handlers: s.adapted(), Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
 	if s.cfg.PausePoll > 0 {
 		options.Store = s.conns.Cosmos.Types()
 	}
@@ -107,13 +110,21 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	if err != nil {
 		return err
 	}
-	s.publish = events.Send
+	s.decode, s.publish = worker.DecodeTask, events.Send
 	s.receiver = servicebus.Receiver{
 		Client: s.conns.ServiceBus, Queue: s.cfg.QueueName(), Slots: s.cfg.Slots,
 		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	return s.wireStandalone()
+}
+
+func (s *Service) adapted() map[string]*handler.Handler {
+	adapted := map[string]*handler.Handler{}
+	for name, h := range s.handlers {
+		adapted[name] = handler.Adapt(h)
+	}
+	return adapted
 }
 
 // handlerFor returns the function that handles deliveries. The first call builds the
@@ -123,9 +134,8 @@ func (s *Service) handlerFor(ctx context.Context, lock time.Duration) servicebus
 		s.timing = s.timingFor(ctx, lock)
 		s.worker = s.newWorker(s.timing)
 		s.handle = s.worker.Handle
-		if s.consumer != nil {
-			s.consumer.Worker = s.worker
-			s.handle = s.consumer.Handle
+		if len(s.projectors) > 0 {
+			s.handle = s.consumer.WithProjections(s.worker, s.projectors)
 		}
 	})
 	return s.handle
@@ -168,7 +178,8 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 			},
 			Renewed: s.counters.Renewed,
 		},
-		Handlers:  s.handlers,
+		Decode:    s.decode,
+		Handlers:  s.adapted(),
 		Publish:   s.publish,
 		Admission: s.admission,
 		Upgraded: func(ctx context.Context) bool {

@@ -61,9 +61,10 @@ func (c *Config) newConsumer(handlers map[string]message.Handler) (*standalone.C
 
 // standaloneParts are the parts of a Service that are zero outside standalone mode.
 type standaloneParts struct {
-	consumer *standalone.Consumer
-	retries  servicebus.Attachment           // of the retry queue's receiver
-	stores   map[string]*cosmos.ReceiptStore // by container
+	consumer   *standalone.Consumer
+	retries    servicebus.Attachment           // of the retry queue's receiver
+	stores     map[string]*cosmos.ReceiptStore // by container
+	projectors map[string]*projector.Projector // by container
 }
 
 // keepReceipts is the retention of a versioned projection's receipts. After it, the
@@ -75,6 +76,7 @@ func (s *Service) wireStandalone() error {
 	if s.consumer == nil {
 		return nil
 	}
+	s.decode = s.consumer.Decode
 	r := &s.receiver
 	r.Queue, r.Topic, r.Subscription, r.RetryQueue = s.cfg.Queue, s.cfg.Topic, s.cfg.Subscription, s.cfg.RetryQueue
 	r.Sessions, r.AnyBody, r.RetryInPlace = true, true, true
@@ -86,12 +88,12 @@ func (s *Service) wireStandalone() error {
 	}
 	r.Gate = nil // projections run even while no handler can
 	counters, err := projector.NewCounters(s.deps.Telemetry.Metrics.Meter("oneeffect/projector"))
-	s.stores, s.consumer.Projectors = map[string]*cosmos.ReceiptStore{}, map[string]*projector.Projector{}
+	s.stores, s.projectors = map[string]*cosmos.ReceiptStore{}, map[string]*projector.Projector{}
 	for _, p := range s.cfg.Projections {
 		store := s.conns.Cosmos.Receipts(p.Layout())
 		book := &receipt.Recorder{Store: store, Timeout: s.timing.StoreTimeout, Retention: keepReceipts}
 		s.stores[p.Container] = store
-		s.consumer.Projectors[p.Container] = &projector.Projector{Name: p.Container, Recorder: book, Counters: counters, Log: s.deps.Log}
+		s.projectors[p.Container] = &projector.Projector{Name: p.Container, Recorder: book, Counters: counters, Log: s.deps.Log}
 	}
 	return err
 }

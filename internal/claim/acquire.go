@@ -1,0 +1,221 @@
+package claim
+
+import (
+	"fmt"
+	"time"
+
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// clockResolution is that of Cosmos DB: Date and _ts are whole seconds, so an age is wrong
+// by less than one. The challenger's margin covers that in one direction, and the wait of
+// a Busy state in the other.
+const clockResolution = time.Second
+
+// Acquire decides whether the caller may acquire the claim. current is the stored claim,
+// or nil if none exists. age is the time since its last write, measured by Cosmos DB.
+// If write is true, the state is valid only once next has conditionally replaced current.
+func Acquire(current *Claim, age time.Duration, req Request, owner string, p Policy) (next Claim, s State, write bool) {
+	a := acquisition{req: req, owner: owner, now: req.Now(), age: age, policy: p}
+	if current == nil {
+		if a.tooOld() {
+			return Claim{}, State{Kind: Rejected, Reason: message.TooOld}, false
+		}
+		return a.create()
+	}
+	old := *current
+	switch {
+	case old.Fingerprint != req.Fingerprint, !message.SameDigits(old.Digits, req.Digits):
+		return old, State{Kind: Rejected, Reason: message.IdempotencyKeyReused, Claim: old}, false
+	case old.Status == StatusCompleted:
+		return old, State{Kind: Completed, Claim: old}, false
+	case old.Status == StatusCancelled:
+		return old, State{Kind: Cancelled, Claim: old}, false
+	case old.Status == StatusFailed && req.Run <= old.Run:
+		return old, State{Kind: Failed, Claim: old}, false
+	case old.leased(age, p):
+		// A negative age means that the clock of Cosmos DB was set back. It does not
+		// make the lease longer.
+		return old, State{Kind: Busy, Wait: old.takeoverAge(p) - max(age, 0) + clockResolution, Claim: old}, false
+	case old.CancelRequested:
+		next = cancelled(old, owner, p)
+		return next, State{Kind: Cancelled, Claim: next}, true
+	case old.Status == StatusFailed:
+		return a.replay(old)
+	case old.Released && a.now.Before(old.NotBefore):
+		return old, State{Kind: Busy, Wait: old.NotBefore.Sub(a.now), Claim: old}, false
+	}
+	return a.resume(old)
+}
+
+// acquisition holds the inputs of one Acquire. Its decisions return what Acquire returns.
+type acquisition struct {
+	req    Request
+	owner  string
+	now    time.Time
+	age    time.Duration
+	policy Policy
+}
+
+func (a *acquisition) tooOld() bool { return a.now.After(a.req.NotAfter) }
+
+func (a *acquisition) create() (Claim, State, bool) {
+	c := Claim{
+		ID: a.req.ID, Status: StatusInProgress, Run: a.req.Run, TaskType: a.req.TaskType,
+		Fingerprint: a.req.Fingerprint, Digits: a.req.Digits, Origin: a.req.Origin, TTL: a.policy.ttl(), Version: 1,
+	}
+	if why := a.obstacle(&c); why != nil {
+		c.Released, c.Waiting = true, why // fence 0: no worker has held it
+		return c, State{Kind: Busy, Reason: why.Reason, Claim: c}, true
+	}
+	return a.start(a.adopt(c))
+}
+
+// replay decides on a later run of a failed claim.
+func (a *acquisition) replay(old Claim) (Claim, State, bool) {
+	if a.tooOld() {
+		return old, State{Kind: Rejected, Reason: message.TooOld, Claim: old}, false
+	}
+	old.Run = a.req.Run
+	if !a.req.Asserted && old.InDoubt() && (!old.Repeatable() || !a.req.NoHandler && old.KeyDropped(a.req.Plan)) {
+		return a.fail(old, unknown("an earlier run may have had an effect, and the replay does not assert that it had none"))
+	}
+	next := reopen(old, &a.req)
+	if why := a.obstacle(&next); why != nil && why.Reason == WaitHandlerChanged {
+		return a.fail(next, next.handlerChanged(why)) // the operator is waiting for the result
+	}
+	return a.resume(next)
+}
+
+// resume decides on an unfinished claim that is due and that no worker holds.
+func (a *acquisition) resume(old Claim) (Claim, State, bool) {
+	if why := a.obstacle(&old); why != nil {
+		return a.park(old, why)
+	}
+	next := a.adopt(old)
+	exhausted := old.Starts >= a.policy.MaxAttempts
+	lookup := next.CanLookUp() && !a.tooOld() && !exhausted
+	switch {
+	case old.Pending.CallStarted && (!lookup || !next.AtMostOnce()):
+		return a.fail(old, unknown(callStarted))
+	case old.KeyDropped(a.req.Plan):
+		return a.fail(old, unknown("a call may have been made with an idempotency key that the handler no longer declares"))
+	case next.InDoubt() && !lookup && a.req.Key.Passed(old.Pending.FirstCallAt, a.now):
+		return a.fail(old, journal.Failure{Reason: message.KeyWindowPassed, Description: "an earlier call may have been applied, and its idempotency key may have expired", Outcome: journal.EffectUnknown})
+	case a.tooOld():
+		return a.fail(old, journal.Failure{Reason: message.TooOld, Description: "past notAfter", Outcome: old.Effect()})
+	case exhausted:
+		return a.fail(old, journal.Failure{Reason: message.AttemptsExhausted, Description: "too many attempts lost their lease without a result (-max-attempts)", Outcome: old.Effect()})
+	}
+	return a.start(next)
+}
+
+const callStarted = "a non-idempotent call was started and its outcome is unknown; a second call could repeat the effect"
+
+func unknown(description string) journal.Failure {
+	return journal.Failure{Reason: message.OutcomeUnknown, Description: description, Outcome: journal.EffectUnknown}
+}
+
+// park leaves the claim to a worker with another handler, and records why.
+func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
+	overdue := a.tooOld() || a.req.Run >= old.Run && a.now.After(a.req.Deadline)
+	switch recorded := old.WaitingFor(); {
+	case old.Pending.CallStarted && !old.CanLookUp():
+		return a.fail(old, unknown(callStarted))
+	case overdue && why.Reason == WaitHandlerChanged && old.Pending.Accepted != nil: // a plain replay resumes polling
+		return a.fail(old, old.handlerChanged(why))
+	case overdue && why.Reason == WaitHandlerChanged:
+		return a.fail(old, unknown(why.Description))
+	case recorded != nil && recorded.Reason == WaitHandlerChanged && why.Reason == WaitHandlerChanged && a.req.Origin != nil && a.age >= HandlerWait:
+		return a.fail(old, old.handlerChanged(why))
+	case recorded != nil && recorded.Reason == why.Reason:
+		return old, State{Kind: Busy, Reason: why.Reason, Claim: old}, false
+	}
+	next := seize(old, a.owner, EndExpired, a.policy)
+	why.Fence = next.Fence
+	next.Released, next.Waiting = true, why
+	return next, State{Kind: Busy, Reason: why.Reason, Claim: next}, true
+}
+
+// start starts a new attempt.
+func (a *acquisition) start(old Claim) (Claim, State, bool) {
+	next := seize(old, a.owner, EndExpired, a.policy)
+	next.Pending.Unrecorded = max(next.Pending.Unrecorded, 1) // the new attempt has recorded nothing yet
+	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.policy.leaseSeconds() {
+		next.Attempts[n-1].Lease = old.LeaseSeconds
+	}
+	if !old.InDoubt() && old.Pending.Accepted == nil && a.windowHalfSpent(old.Pending.FirstCallAt) {
+		next.Pending.FirstCallAt = a.now
+	}
+	next.Run = max(old.Run, a.req.Run)
+	next.Starts++
+	next.LeaseSeconds = a.policy.leaseSeconds()
+	next.startAttempt(Attempt{Fence: next.Fence, Owner: next.Owner, At: a.now, Trace: a.req.Trace, Busy: seconds(a.req.Waited)})
+	return next, State{Kind: Acquired, Claim: next}, true
+}
+
+// windowHalfSpent reports whether a key window that protects no effect should restart.
+// It does not restart on every attempt, because requests may contain FirstCallAt.
+func (a *acquisition) windowHalfSpent(start time.Time) bool {
+	return start.IsZero() || a.req.Key.Length > 0 && a.now.Sub(start) >= a.req.Key.Usable()/2
+}
+
+func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
+	next := seize(old, a.owner, EndFailed+f.Reason, a.policy)
+	next.Status, next.Failure = StatusFailed, &f
+	return next, State{Kind: Failed, Claim: next}, true
+}
+
+// seize fences every earlier holder, and preserves what is known about their calls.
+// end describes the newest attempt, if that has not recorded its own end.
+func seize(old Claim, owner, end string, p Policy) Claim {
+	next := old
+	next.endAttempt(end)
+	next.Owner, next.Fence = owner, old.Fence+1
+	if next.Pending.Unrecorded++; !old.InDoubt() {
+		next.Pending.Unrecorded = 0
+	}
+	next.Released, next.NotBefore, next.Waiting, next.TTL = false, time.Time{}, nil, p.ttl()
+	return next
+}
+
+// obstacle returns why the requesting worker must not continue the task, or nil (C11).
+func (a *acquisition) obstacle(c *Claim) *Waiting {
+	if a.req.NoHandler {
+		return &Waiting{Reason: WaitNoHandler, Description: fmt.Sprintf("the worker that received the task has no handler for type %q: deploy one", a.req.TaskType)}
+	}
+	step, changed := c.ChangedStep(a.req.Plan)
+	if !changed {
+		return nil
+	}
+	what := "the call"
+	if step != "" {
+		what = fmt.Sprintf("step %q", step)
+	}
+	advice := "run a worker with the previous handler"
+	if a.req.Origin != nil {
+		advice += "; with sessions, or a subscription without a retry queue, also stop the other workers, which hold the message"
+	}
+	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler changed after " + what + " may have been applied, so a call could repeat the effect: " + advice}
+}
+
+// HandlerWait limits how long a message of an existing queue waits for its previous
+// handler. Such a wait appears in no list, so it lasts only as long as a deployment may.
+const HandlerWait = time.Hour
+
+// handlerChanged is the failure of a task that stops waiting for its previous handler.
+func (c *Claim) handlerChanged(why *Waiting) journal.Failure {
+	return journal.Failure{Reason: message.HandlerChanged, Description: why.Description, Outcome: c.Effect()}
+}
+
+// adopt returns the claim under the requesting worker's handler.
+func (a *acquisition) adopt(c Claim) Claim {
+	c.Adopt(a.req.Plan)
+	c.KeySeconds = int(max(a.req.Key.Usable(), 0) / time.Second)
+	c.CallSeconds = max(c.CallSeconds, seconds(a.req.Timeout))
+	return c
+}
+
+// seconds rounds up.
+func seconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }

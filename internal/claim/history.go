@@ -1,0 +1,65 @@
+package claim
+
+import (
+	"slices"
+	"time"
+)
+
+// Attempt is one acquisition of the claim. It is for display: no decision reads it.
+type Attempt struct {
+	Fence int64     `json:"fence"`
+	Owner string    `json:"owner"`
+	At    time.Time `json:"at"`                    // broker time
+	End   string    `json:"end"`                   // EndCompleted and so on; empty while it runs
+	Trace string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
+	Busy  int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
+	Lease int       `json:"leaseSeconds,omitzero"` // its lease, if the next attempt's differs
+
+	Calls []CallRecord `json:"calls,omitzero"`
+}
+
+// The ways in which an attempt ends.
+const (
+	EndCompleted = "completed"
+	EndReleased  = "released"
+	EndExpired   = "lease expired" // and the claim was taken over
+	EndCancelled = "cancelled"
+	EndResolved  = "resolved" // by an operator; no worker ran this attempt
+	EndFailed    = "failed: " // followed by the reason
+)
+
+// CallRecord describes one request to the downstream, for display.
+type CallRecord struct {
+	Step    string `json:"step,omitzero"`
+	Kind    string `json:"kind,omitzero"`   // KindCall, KindPoll or KindLookup
+	Status  int    `json:"status,omitzero"` // HTTP status, if there was a response
+	Millis  int64  `json:"ms"`
+	Effect  string `json:"effect"` // a handler.Kind, as text
+	Error   string `json:"error,omitzero"`
+	Excerpt string `json:"excerpt,omitzero"` // of the error body: never log or trace it
+}
+
+// The kinds of request.
+const (
+	KindCall   = ""
+	KindPoll   = "poll"
+	KindLookup = "lookup"
+)
+
+// maxAttemptsKept limits the history to the first attempt and the newest 31.
+const maxAttemptsKept = 32
+
+// startAttempt and endAttempt copy the history, because other copies of the claim share it.
+func (c *Claim) startAttempt(a Attempt) {
+	c.Attempts = append(slices.Clip(c.Attempts), a)
+	if len(c.Attempts) > maxAttemptsKept {
+		c.Attempts = append(c.Attempts[:1:1], c.Attempts[len(c.Attempts)-maxAttemptsKept+1:]...)
+	}
+}
+
+func (c *Claim) endAttempt(how string) {
+	c.Attempts = slices.Clone(c.Attempts)
+	if n := len(c.Attempts); n > 0 && c.Attempts[n-1].End == "" {
+		c.Attempts[n-1].End = how
+	}
+}

@@ -1,0 +1,248 @@
+package claim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"oneeffect/internal/backoff"
+	"oneeffect/internal/message"
+)
+
+// Manager carries out the decisions of this package for one process.
+type Manager struct {
+	Store   Store
+	Process string        // pod / process nonce: the first two parts of every owner
+	Timeout time.Duration // of one Cosmos DB operation, including its retries
+	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
+	Clock   Clock         // nil: this machine's
+	Policy
+	// Fenced, if set, is called for every write that finds a newer holder (C4).
+	Fenced func(ctx context.Context, id string)
+	// Renewed, if set, is called with the result of every background renewal.
+	Renewed func(ctx context.Context, err error)
+
+	mu      sync.Mutex
+	running map[string]chan struct{} // ids in use in this process; closed when one becomes free
+}
+
+// maxRounds limits the lost races and lost responses of one decision.
+const maxRounds = 8
+
+// Acquire requests a claim. Only the state Acquired comes with a Lease, which the caller
+// must close. After an error the caller holds nothing: a write that arrives late can only
+// create a lease that expires.
+func (m *Manager) Acquire(ctx context.Context, req Request) (*Lease, State, error) {
+	if other := m.enter(req.ID); other != nil {
+		state, err := m.duplicate(ctx, req, other)
+		return nil, state, err
+	}
+	a := acquirer{manager: m, req: req, owner: m.Process + "/" + Nonce(), record: m.Store.Record(req.ID)}
+	state, err := a.run(ctx)
+	if err != nil || state.Kind != Acquired {
+		m.leave(req.ID)
+		return nil, state, err
+	}
+	return newLease(ctx, a, state.Claim), state, nil
+}
+
+// Peek returns the state that Acquire would return if that needs no write, and otherwise
+// Busy, with a short wait.
+func (m *Manager) Peek(ctx context.Context, req Request) (State, error) {
+	return m.peek(ctx, req, clockResolution)
+}
+
+func (m *Manager) peek(ctx context.Context, req Request, wait time.Duration) (State, error) {
+	s, err := m.read(ctx, m.Store.Record(req.ID))
+	if err != nil {
+		return State{}, fmt.Errorf("read claim %s: %w", req.ID, err)
+	}
+	if s != nil {
+		if _, state, write := Acquire(&s.Claim, s.Age, req, "", m.Policy); !write {
+			return state, nil
+		}
+	}
+	return State{Kind: Busy, Wait: wait}, nil
+}
+
+// duplicate decides on a task that another delivery in this process is handling. It
+// never acquires the claim, but reports a finished one, so that duplicates of a
+// completed task settle together.
+func (m *Manager) duplicate(ctx context.Context, req Request, other <-chan struct{}) (State, error) {
+	wholeLease := m.Lease + m.ChallengerMargin
+	select {
+	case <-other:
+		return m.Peek(ctx, req)
+	case <-time.After(req.DuplicateWait):
+		return m.peek(ctx, req, wholeLease)
+	case <-ctx.Done():
+		return State{Kind: Busy, Wait: wholeLease}, nil
+	}
+}
+
+// enter reserves an id and returns nil, or returns the channel of its current user.
+func (m *Manager) enter(id string) <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if other, used := m.running[id]; used {
+		return other
+	}
+	if m.running == nil {
+		m.running = map[string]chan struct{}{}
+	}
+	m.running[id] = make(chan struct{})
+	return nil
+}
+
+func (m *Manager) leave(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	close(m.running[id])
+	delete(m.running, id)
+}
+
+// acquirer is one Acquire. It reads, decides and writes conditionally until a write
+// succeeds or none is needed.
+type acquirer struct {
+	manager *Manager
+	req     Request
+	owner   string // new for each Acquire (C9)
+	record  Record
+
+	sent Reading // before the first write: the lease is counted from here (C5)
+	etag ETag    // of the acquired claim
+}
+
+func (a *acquirer) run(ctx context.Context) (State, error) {
+	var current *Stored
+	var conflicted ETag
+	var last error
+	// A first delivery skips the read, unless its create could outlive notAfter.
+	readFirst := a.req.ReadFirst || a.req.Now().After(a.req.NotAfter)
+	for round := range maxRounds {
+		if last != nil {
+			if err := pause(ctx, round); err != nil {
+				return State{}, fmt.Errorf("acquire claim %s: %w", a.req.ID, errors.Join(last, err))
+			}
+		}
+		if readFirst || round > 0 {
+			existed := errors.Is(last, message.ErrExists)
+			if current, last = a.manager.read(ctx, a.record); last == nil && current == nil && existed {
+				last = fmt.Errorf("%w: %w", message.ErrExists, message.ErrNotFound) // a lagging replica
+			}
+			if errors.Is(last, message.ErrRefused) {
+				return State{}, fmt.Errorf("read claim %s: %w", a.req.ID, last)
+			}
+			if last != nil {
+				continue
+			}
+		}
+		if current != nil && AcquiredBy(current.Claim, a.owner) {
+			a.etag = current.ETag
+			return State{Kind: Acquired, Claim: current.Claim}, nil // our own write, whose response was lost
+		}
+		old, age := current.claim()
+		next, state, write := Acquire(old, age, a.req, a.owner, a.manager.Policy)
+		if !write {
+			return state, nil
+		}
+		if current != nil && current.ETag == conflicted {
+			// A lagging replica returned the version that a write has found outdated. It hides
+			// another worker's write, so the claim is busy, and another read would only spin.
+			return State{Kind: Busy, Wait: clockResolution, Claim: current.Claim}, nil
+		}
+		if a.sent.Wall.IsZero() {
+			a.sent = a.manager.now()
+		}
+		next.Nonce = Nonce()
+		state.Claim = next
+		a.etag, last = a.manager.write(ctx, a.record, current, next)
+		switch {
+		case last == nil:
+			return state, nil
+		case errors.Is(last, message.ErrRefused):
+			return State{}, fmt.Errorf("write claim %s: %w", a.req.ID, last)
+		case errors.Is(last, message.ErrConflict) && current != nil:
+			conflicted = current.ETag
+		}
+	}
+	return State{}, fmt.Errorf("acquire claim %s: gave up after %d attempts: %w", a.req.ID, maxRounds, last)
+}
+
+// Read returns a claim, or nil if none exists.
+func (m *Manager) Read(ctx context.Context, id string) (*Claim, error) {
+	s, err := m.read(ctx, m.Store.Record(id))
+	if err != nil {
+		return nil, fmt.Errorf("read claim %s: %w", id, err)
+	}
+	current, _ := s.claim()
+	return current, nil
+}
+
+// update carries out a decision of the orchestrator or an operator. It needs no read-back:
+// after a lost response it decides again, and each such decision leaves its own result alone.
+func (m *Manager) update(ctx context.Context, id string, decide func(current *Claim, age time.Duration, owner string) (Claim, bool, error)) (Claim, error) {
+	record, owner := m.Store.Record(id), m.Process+"/"+Nonce()
+	var last error
+	for round := range maxRounds {
+		if last != nil {
+			if err := pause(ctx, round); err != nil {
+				return Claim{}, errors.Join(last, err)
+			}
+		}
+		current, err := m.read(ctx, record)
+		if err == nil && current == nil && errors.Is(last, message.ErrExists) {
+			err = message.ErrTransient // a create has just found the claim, so this replica lags
+		}
+		if errors.Is(err, message.ErrRefused) {
+			return Claim{}, err
+		}
+		if last = err; err != nil {
+			continue
+		}
+		old, age := current.claim()
+		next, write, err := decide(old, age, owner)
+		if err != nil || !write {
+			return next, err
+		}
+		if next.Owner == owner { // a cancel request must preserve the holder's nonce (C9)
+			next.Nonce = Nonce()
+		}
+		if _, last = m.write(ctx, record, current, next); last == nil || errors.Is(last, message.ErrRefused) {
+			return next, last
+		}
+	}
+	return Claim{}, fmt.Errorf("gave up after %d attempts: %w", maxRounds, last)
+}
+
+// read returns the stored claim, or nil if none exists.
+func (m *Manager) read(ctx context.Context, record Record) (*Stored, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
+	defer cancel()
+	s, err := record.Read(ctx)
+	switch {
+	case errors.Is(err, message.ErrNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return &s, s.Claim.check()
+}
+
+// write stores next, on the condition that current is still the stored claim.
+func (m *Manager) write(ctx context.Context, record Record, current *Stored, next Claim) (ETag, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
+	defer cancel()
+	if current == nil {
+		return record.Create(ctx, next)
+	}
+	return record.Replace(ctx, next, current.ETag)
+}
+
+var roundBackoff = backoff.Policy{Min: 50 * time.Millisecond, Max: 1600 * time.Millisecond, Early: 0.5}
+
+func pause(ctx context.Context, round int) error {
+	return message.Pause(ctx, roundBackoff.Delay(round-1))
+}

@@ -1,0 +1,92 @@
+package claim
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"time"
+
+	"oneeffect/internal/journal"
+)
+
+// A holder's write is a change to the claim that it last wrote or read. After a conflict,
+// the same change is applied to the claim that was read back.
+
+// StartCall records that a non-idempotent call is about to be made, unless the task
+// was cancelled.
+func (c *Claim) StartCall() { c.Pending.CallStarted = !c.CancelRequested }
+
+// WithdrawCall records that the call was not made after all.
+func (c *Claim) WithdrawCall() { c.Pending.CallStarted = false }
+
+// Complete stores the task's result.
+func (c *Claim) Complete(r Result) {
+	c.Status, c.Result, c.Pending.Accepted = StatusCompleted, &r, nil
+	c.endAttempt(EndCompleted)
+}
+
+// Fail ends the run without a result.
+func (c *Claim) Fail(f journal.Failure) {
+	c.Status = StatusFailed
+	c.Journal.Fail(f)
+	c.stopIfCancelled()
+	c.endAttempt(EndFailed + f.Reason)
+}
+
+// Release gives up the claim before its lease expires, and refunds the start (C8).
+func (c *Claim) Release(p journal.Pause) {
+	c.Pause(p)
+	waiting := Waiting{Reason: WaitRetrying, Description: p.Description, Fence: c.Fence}
+	switch {
+	case c.Pending.Accepted != nil:
+		waiting.Reason = WaitPolling
+	case p.Lookup:
+		waiting.Reason = WaitLookup
+	}
+	c.Released, c.NotBefore, c.Waiting = true, p.Until, &waiting
+	c.Starts--
+	c.stopIfCancelled()
+	c.endAttempt(EndReleased)
+}
+
+func (c *Claim) stopIfCancelled() {
+	if c.CancelRequested {
+		c.Status, c.Released, c.NotBefore, c.Waiting = StatusCancelled, false, time.Time{}, nil
+		c.endAttempt(EndCancelled)
+	}
+}
+
+// Proof is what reading the claim back proves about a holder's write (C9).
+type Proof int
+
+// The zero value is no proof.
+const (
+	_       Proof = iota
+	Applied       // the write is stored
+	NotYet        // it is not, but may still arrive: send it again with the ETag just read
+	Fenced        // it never will be: the claim has another holder, or is finished
+)
+
+// ReadBack decides what became of a write by the holder with the given owner and fence.
+// Only a nonce of that write proves it, because the holder has also written earlier.
+func ReadBack(current *Claim, owner string, fence int64, mine func(nonce string) bool) Proof {
+	switch {
+	case current != nil && mine(current.Nonce):
+		return Applied
+	case current != nil && current.Status == StatusInProgress && current.Owner == owner && current.Fence == fence:
+		return NotYet
+	}
+	return Fenced
+}
+
+// AcquiredBy reports whether an acquisition has succeeded, even if its response was lost.
+// Each acquisition has a new owner, so no other can have written it (C9).
+func AcquiredBy(current Claim, owner string) bool {
+	return current.Owner == owner && current.Status == StatusInProgress && !current.Released
+}
+
+// Nonce returns 64 random bits in hex, enough to distinguish the writes of one claim.
+func Nonce() string {
+	var b [8]byte
+	rand.Read(b[:]) // never fails (crypto/rand)
+	return hex.EncodeToString(b[:])
+}

@@ -1,0 +1,233 @@
+package journal
+
+import (
+	"cmp"
+	"time"
+
+	"oneeffect/internal/backoff"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+)
+
+// Observation is what an attempt has learned about the pending step.
+type Observation struct {
+	handler.Outcome // of the poll if the step is being polled, and otherwise of its call
+
+	Excused      bool // the downstream is down for every task, so the failure costs no attempt
+	StillRunning bool // the handler has ignored the cancellation of its context
+
+	Lookup      string // the report of a lookup that did not find the effect
+	RetryLookup bool   // a later lookup might still find it
+}
+
+// Conditions are the other inputs of Decide. Their times are broker time.
+type Conditions struct {
+	Now      time.Time
+	Deadline time.Time // ends the retries that cost no attempt
+	NotAfter time.Time // ends every wait
+
+	LastStep     bool // the step's result is the task's
+	Retry        handler.RetryPolicy
+	Key          KeyWindow
+	LastCallLead time.Duration // the last retry is due this long before Key has passed
+
+	LostLeases int     // earlier attempts that ended without a write; they lengthen the backoff
+	Stopping   bool    // the worker is shutting down
+	Random     float64 // in [0, 1), for jitter
+}
+
+// Action is one of the four decisions.
+type Action int
+
+// The zero value means that no step has run.
+const (
+	_        Action = iota
+	Continue        // store the step's result and run the next step
+	Wait            // release the claim and retry later
+	Fail            // end the run without a result
+	Complete        // store the task's result
+)
+
+// Decision is what an attempt does after a request.
+type Decision struct {
+	Action  Action
+	Result  handler.Result // for Continue and Complete
+	Pause   Pause          // for Wait
+	Failure Failure        // for Fail
+
+	// LookUp advises a lookup and then a new decision, because the run would otherwise fail
+	// with an unknown effect.
+	LookUp bool
+
+	// The outcome as the journal's rules read it, for logs and metrics.
+	Outcome     handler.Kind
+	Description string
+}
+
+// Pause describes how long a task waits, and what the attempt has left behind.
+type Pause struct {
+	Delay          time.Duration
+	Until          time.Time  // the end of Delay; zero for at once
+	Counted        bool       // the call cost an attempt
+	NothingApplied bool       // this attempt did not apply the pending step
+	Accepted       *Operation // the next attempt polls this operation
+	Lookup         bool       // the next attempt looks up the effect
+	Description    string
+
+	// KeepLease leaves the lease to expire instead, because the handler is still running.
+	KeepLease bool
+}
+
+const (
+	// MaxSummary limits the descriptions that a claim stores for every attempt.
+	MaxSummary = 256
+	// maxLookups limits how often a failing lookup is tried for one step.
+	maxLookups = 5
+)
+
+var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early: 0.25, Late: 0.25}
+
+// Decide returns what follows from an observation of the pending step.
+func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
+	o.Outcome = j.interpret(step, o)
+	d := Decision{Action: Wait, Outcome: o.Kind, Description: o.Description}
+	if o.Kind == handler.Applied {
+		d.Action, d.Result = Continue, o.Result
+		if c.LastStep {
+			d.Action = Complete
+		}
+		return d
+	}
+	polling, effect, reason := j.Pending.Accepted != nil, j.effectAfter(o.Kind), j.failureReason(step, o, c)
+	d.LookUp = reason != "" && effect == EffectUnknown && !polling && step.Lookup != nil
+	switch {
+	case o.StillRunning && step.Idempotent:
+		d.Pause.KeepLease = true
+	case reason == "" && (polling || o.Kind == handler.Accepted):
+		d.Pause = j.untilPoll(step, o, c)
+	case reason == "":
+		d.Pause = j.untilRetry(o, c)
+	case o.RetryLookup && j.Pending.Lookups+1 < maxLookups && (j.Pending.CallStarted || reason == message.KeyWindowPassed):
+		// In both cases the next attempt can only look up, not call.
+		d.Pause = Pause{Delay: lookupBackoff.At(j.Pending.Lookups, c.Random), Lookup: true, Description: o.Lookup}
+	default:
+		d.Action = Fail
+		d.Failure = Failure{Reason: reason, Description: o.summary(), Outcome: effect, StoredRejection: o.Cause == handler.Stored && step.Idempotent}
+		return d
+	}
+	// Every wait lasts at least a second, and is cut short by the deadline and notAfter.
+	d.Pause.Delay = max(min(d.Pause.Delay, max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax), c.NotAfter.Sub(c.Now)), time.Second)
+	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)
+	return d
+}
+
+// interpret overrules a handler's advice where the journal knows more than the handler.
+func (j *Journal) interpret(step handler.Step, observed Observation) handler.Outcome {
+	o := observed.Outcome
+	switch {
+	case o.Kind == handler.Applied:
+	case j.Pending.Accepted != nil:
+		return interpretPoll(o)
+	case o.Kind == handler.Accepted:
+	case !step.Idempotent:
+		if o.Cause != handler.NotSent {
+			o.Retry = handler.Final // a second call could be a second effect
+		}
+	case o.Cause == handler.Conflict && j.earlierDoubt():
+		o.Kind, o.Retry = handler.Unknown, handler.Counted // the earlier call may still be running
+	case observed.Excused:
+		o.Retry = handler.Free
+	}
+	return o
+}
+
+// interpretPoll reads a poll as "not applied" only if the downstream reports that the
+// operation failed (worker/W4). Polls cost no attempts.
+func interpretPoll(o handler.Outcome) handler.Outcome {
+	if o.Definite() {
+		o.Cause = handler.Stored // the same key would return the same failed operation
+		return o
+	}
+	if o.Cause = 0; o.Kind == handler.NotApplied {
+		o.Kind = handler.Unknown
+	}
+	if o.Kind == handler.Accepted || o.Retry != handler.Final {
+		o.Retry = handler.Free
+	}
+	return o
+}
+
+// failureReason returns why a step that was not applied fails the run, or "" if it can
+// continue later.
+func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) string {
+	polling := j.Pending.Accepted != nil
+	switch {
+	case o.Kind == handler.Accepted && !polling:
+		return ""
+	case o.Kind == handler.Unknown && o.Retry == handler.Final && (polling || !step.Idempotent):
+		return message.OutcomeUnknown
+	case o.Retry == handler.Final && o.Cause == handler.NotSent:
+		return message.InvalidPayload
+	case o.Retry == handler.Final:
+		return message.DownstreamRejected
+	// Checked before the deadline, because this reason makes a replay require an assertion.
+	case !polling && step.Idempotent && c.Key.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.Key.Usable() <= 0):
+		return message.KeyWindowPassed
+	case o.Retry == handler.Free && c.Now.After(c.Deadline):
+		return message.DeadlinePassed
+	case o.Retry == handler.Counted && j.Pending.Failures+1 >= c.Retry.Attempts:
+		return message.AttemptsExhausted
+	}
+	return ""
+}
+
+// effectAfter returns what is known about all calls so far, not only the last.
+func (j *Journal) effectAfter(last handler.Kind) string {
+	if last != handler.NotApplied {
+		return EffectUnknown
+	}
+	return j.EffectIfNotApplied()
+}
+
+// untilRetry schedules another call. The backoff grows with every earlier attempt at the
+// pending step, including those that cost nothing.
+func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
+	policy := backoff.Policy{Min: cmp.Or(c.Retry.BackoffMin, c.Retry.BackoffMax), Max: c.Retry.BackoffMax, Early: 0.25, Late: 0.25}
+	wait := max(policy.At(j.Pending.Retries+c.LostLeases, c.Random), o.After)
+	if o.Cause == handler.NotSent && o.After == 0 && c.Stopping {
+		wait = 0 // nothing failed
+	}
+	if c.Key.Length > 0 && j.effectAfter(o.Kind) == EffectUnknown {
+		// Make a last call while the key is valid, even if Retry-After asks for longer.
+		if last := j.Pending.FirstCallAt.Add(c.Key.Usable() - c.LastCallLead).Sub(c.Now); last >= time.Second {
+			wait = min(wait, last)
+		}
+	}
+	return Pause{Delay: wait, Counted: o.Retry == handler.Counted, NothingApplied: o.Kind == handler.NotApplied, Description: o.Description}
+}
+
+// untilPoll schedules a poll. Without Retry-After, polls slow down from one a second to
+// one a minute.
+func (j *Journal) untilPoll(step handler.Step, o Observation, c Conditions) Pause {
+	operation := *cmp.Or(j.Pending.Accepted, &Operation{Step: step.Name, At: c.Now})
+	p := Pause{Delay: cmp.Or(o.After, min(c.Now.Sub(operation.At)/4, time.Minute)), Description: o.Description}
+	if o.Kind == handler.Accepted {
+		if o.Operation.Ref != "" {
+			operation.Operation, operation.Digest = o.Operation.Ref, o.Operation.Digest
+		}
+		p.Accepted = &operation
+	}
+	return p
+}
+
+// summary describes a failure for the claim, the event and the dead letter.
+func (o Observation) summary() string {
+	text := o.Text()
+	if text == "" && o.Kind == handler.Accepted {
+		text = "the accepted operation is still running"
+	}
+	if o.Lookup == "" {
+		return message.Line(text)
+	}
+	return message.Clip(text, message.MaxDescription/2) + "; " + message.Clip(o.Lookup, message.MaxDescription/2-2)
+}

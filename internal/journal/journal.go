@@ -1,0 +1,136 @@
+// Package journal records what a task has done, and decides what it does next. It
+// performs no I/O and reads no clock.
+//
+// A journal is the finished steps and at most one pending step. A request for the pending
+// step has one of four outcomes, which Decide turns into one of four decisions:
+//
+//	applied      ─▶ Continue with the next step, or Complete after the last
+//	accepted     ─▶ Wait, then poll
+//	not applied  ─▶ Wait, then call again; or Fail
+//	unknown      ─▶ Wait, then repeat the call with the same key; or look up; or Fail
+//
+// Decide sees only the pending step, so a handler may choose its steps as it runs.
+// Package claim stores the journal and states its invariants (claim/C11, C13 and C14).
+package journal
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// Journal is the progress of one task. Its times are broker time. Its methods copy maps
+// and slices before changing them, so that a copy of a Journal is independent.
+type Journal struct {
+	Steps   Steps // the finished steps
+	Pending Pending
+	Failure *Failure // set if the run has ended without a result
+
+	Plan        Plan         // the handler that ran the task last
+	Resolutions []Resolution // the finished steps whose results an operator supplied
+	KeyRun      int          // the run that chose new idempotency keys, or 0
+}
+
+// Steps are results by step name.
+type Steps map[string]message.StepResult
+
+// Pending is the state of the first step that has no result.
+type Pending struct {
+	// CallStarted is saved before a non-idempotent call, so that no later attempt repeats it.
+	CallStarted bool
+	// Unrecorded counts the newest attempts, including a running one, that may have made an
+	// idempotent call without recording that it was not applied. Such a call needs no write
+	// before it, so an attempt that ends silently must be assumed to have made it.
+	Unrecorded int
+	// Accepted is set while the step is being polled. Its call is then never repeated.
+	Accepted *Operation
+
+	Lookups int // lookups that failed
+	Retries int // attempts that ended in a wait; sets the backoff
+
+	// The steps of a fixed list share these two, so Finish leaves them unchanged.
+	FirstCallAt time.Time // start of the key window
+	Failures    int       // calls of this run that cost an attempt
+}
+
+// Operation is a long-running operation that the downstream has accepted.
+type Operation struct {
+	Step      string    `json:"step,omitzero"`
+	Operation string    `json:"operation"` // may be a signed URL: do not display it
+	At        time.Time `json:"at"`
+	Digest    string    `json:"digest,omitzero"` // handler.Operation.Digest
+}
+
+// Failure explains why a run ended without a result.
+type Failure struct {
+	Reason      string `json:"reason"`
+	Description string `json:"description"`
+	Outcome     string `json:"outcome"` // EffectNone, EffectUnknown or EffectPartial
+
+	// StoredRejection reports that the downstream repeats the rejection under this key.
+	StoredRejection bool `json:"storedRejection,omitzero"`
+}
+
+// Resolution records that an operator supplied the result of a step.
+type Resolution struct {
+	Run    int       `json:"run"` // the failed run; the next one continues the task
+	Step   string    `json:"step"`
+	By     string    `json:"by,omitzero"`
+	Reason string    `json:"reason,omitzero"`
+	At     time.Time `json:"at"`
+}
+
+// Finish stores the result of the pending step, which accounts for all its calls. The
+// running attempt may go on to call the next step.
+func (j *Journal) Finish(step string, r message.StepResult) {
+	steps := make(Steps, len(j.Steps)+1)
+	maps.Copy(steps, j.Steps)
+	steps[step] = r
+	j.Steps, j.Pending = steps, Pending{Unrecorded: 1, FirstCallAt: j.Pending.FirstCallAt, Failures: j.Pending.Failures}
+}
+
+// Pause records an attempt that ended with the decision to wait.
+func (j *Journal) Pause(p Pause) {
+	pending := &j.Pending
+	switch {
+	case p.Accepted != nil:
+		pending.Accepted, pending.CallStarted = p.Accepted, false
+	case p.Lookup:
+		pending.Lookups++
+	case !j.earlierDoubt():
+		pending.CallStarted = false // set by an unconfirmed write, which no call followed
+		if p.NothingApplied {
+			pending.Unrecorded = 0
+		}
+	}
+	if pending.Accepted == nil {
+		pending.Retries++
+	}
+	if p.Counted {
+		pending.Failures++
+	}
+}
+
+// Fail ends the run.
+func (j *Journal) Fail(f Failure) {
+	j.Failure = &f
+	if f.Outcome != EffectUnknown {
+		j.Pending.Accepted = nil // the operation itself failed
+	}
+}
+
+// Key returns the idempotency key of a step of the given task.
+func (j *Journal) Key(task, step string) string {
+	if j.KeyRun == 0 {
+		return message.Key(task, step)
+	}
+	return message.Key(task, step) + "/key/" + strconv.Itoa(j.KeyRun)
+}
+
+// Resolved reports whether an operator supplied the result of a step.
+func (j *Journal) Resolved(step string) bool {
+	return slices.ContainsFunc(j.Resolutions, func(r Resolution) bool { return r.Step == step })
+}

@@ -1,0 +1,116 @@
+package journal
+
+import (
+	"maps"
+	"slices"
+
+	"oneeffect/internal/handler"
+)
+
+// Plan describes a handler's steps. It lets a worker detect that the handler has changed
+// under a half-finished task, and tells an operator which steps remain.
+type Plan struct {
+	Steps []PlannedStep // nil in a claim of format version 1
+
+	Idempotent    bool   // every step is idempotent
+	NonIdempotent string // the name of the step that is not, if the steps have names
+}
+
+// PlannedStep identifies the request of one step.
+type PlannedStep struct {
+	Name   string `json:"name,omitzero"`
+	Digest string `json:"digest,omitzero"` // handler.Step.Digest
+	Lookup bool   `json:"lookup,omitzero"` // not part of the step's identity
+}
+
+// PlanOf returns the plan of a list of steps.
+func PlanOf(steps []handler.Step) Plan {
+	plan := Plan{Steps: make([]PlannedStep, len(steps)), Idempotent: true}
+	for i, s := range steps {
+		plan.Steps[i] = PlannedStep{Name: s.Name, Digest: s.Digest, Lookup: s.Lookup != nil}
+		if !s.Idempotent {
+			plan.Idempotent, plan.NonIdempotent = false, s.Name
+		}
+	}
+	return plan
+}
+
+func (p Plan) index(name string) int {
+	return slices.IndexFunc(p.Steps, func(s PlannedStep) bool { return s.Name == name })
+}
+
+// firstUnfinished returns the first of steps that has no result. A step starts only after
+// the previous result is stored, so no other step can have an unrecorded effect.
+func (j *Journal) firstUnfinished(steps []PlannedStep) (PlannedStep, bool) {
+	for _, step := range steps {
+		if _, finished := j.Steps[step.Name]; !finished {
+			return step, true
+		}
+	}
+	return PlannedStep{}, false
+}
+
+// PendingStep returns the pending step, if the plan identifies it.
+func (j *Journal) PendingStep() (PlannedStep, bool) { return j.firstUnfinished(j.Plan.Steps) }
+
+// AtMostOnce reports whether the pending step is known to be non-idempotent, so that
+// CallStarted is saved before its call.
+func (j *Journal) AtMostOnce() bool {
+	if j.Plan.Idempotent || j.Plan.NonIdempotent == "" {
+		return !j.Plan.Idempotent
+	}
+	step, ok := j.PendingStep()
+	return ok && step.Name == j.Plan.NonIdempotent
+}
+
+// Repeatable reports whether the pending step is known to be idempotent.
+func (j *Journal) Repeatable() bool {
+	return j.Plan.Idempotent || j.Plan.Steps != nil && !j.Pending.CallStarted && !j.AtMostOnce()
+}
+
+// CanLookUp reports whether the pending step declares a lookup.
+func (j *Journal) CanLookUp() bool {
+	step, _ := j.PendingStep()
+	return step.Lookup
+}
+
+// Adopt continues the task under another handler's plan.
+func (j *Journal) Adopt(p Plan) {
+	if !j.InDoubt() {
+		j.Pending.Unrecorded = 0 // the old plan proves this, but the new one might not
+	}
+	j.Plan = p
+}
+
+// ChangedStep returns a step that was or may have been applied, and that a handler with
+// plan p would not recognise (claim/C11).
+func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
+	if len(j.Steps) > 0 { // sorting allocates
+		for _, finished := range slices.Sorted(maps.Keys(j.Steps)) {
+			was, is := j.Plan.index(finished), p.index(finished)
+			if is < 0 || was >= 0 && p.Steps[is].Digest != j.Plan.Steps[was].Digest && !j.Resolved(finished) {
+				return finished, true
+			}
+		}
+	}
+	if n := len(j.Resolutions); j.Plan.Steps == nil && n > 0 {
+		// Without a plan, the operator may have named a later step than the failed one.
+		if skipped, ok := j.firstUnfinished(p.Steps[:p.index(j.Resolutions[n-1].Step)+1]); ok {
+			return skipped.Name, true
+		}
+	}
+	was, planned := j.PendingStep()
+	if !planned || !j.InDoubt() && j.Pending.Accepted == nil {
+		return "", false
+	}
+	next := *j
+	next.Adopt(p)
+	is, declared := next.PendingStep()
+	return was.Name, !declared || is.Name != was.Name || is.Digest != was.Digest || next.AtMostOnce() != j.AtMostOnce()
+}
+
+// KeyDropped reports, for a task without planned steps, that a call may have been made
+// with a key and that a handler with plan p might repeat it without one.
+func (j *Journal) KeyDropped(p Plan) bool {
+	return j.Plan.Steps == nil && j.InDoubt() && !p.Idempotent && (j.Plan.Idempotent || j.Plan.NonIdempotent != p.NonIdempotent)
+}

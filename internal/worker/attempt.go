@@ -1,0 +1,147 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// attempt is the state of one delivery on its way through Worker.Handle.
+type attempt struct {
+	*Worker
+	delivery delivery.Delivery
+	task     Task
+	handler  *handler.Handler  // nil if this worker has none for the type
+	key      journal.KeyWindow // shared by all steps of a fixed list
+
+	permit   Permit           // set by admit; may be nil
+	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
+	decision journal.Decision // set by record
+	fenced   int64            // the fence under which a write was rejected, or 0
+}
+
+func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
+	a := &attempt{Worker: w, delivery: d, task: task, handler: w.Handlers[task.Type]}
+	a.traceTask(ctx)
+	if a.handler == nil {
+		return a
+	}
+	a.key.Length = a.handler.KeyWindow()
+	for _, step := range a.handler.Steps {
+		if step.Idempotent { // the whole call must fit into the window
+			a.key.Margin = max(a.key.Margin, w.KeyMargin+step.Timeout)
+		}
+	}
+	return a
+}
+
+// duplicateWait is how long a duplicate waits for its original in the same process.
+const duplicateWait = 2 * time.Second
+
+// acquire requests the claim, and waits up to BusyWait for it: a redelivery arrives
+// shortly before the dead worker's lease expires.
+func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
+	req := a.claimRequest(ctx)
+	if a.handler == nil {
+		_, state, err = a.Claims.Acquire(ctx, req) // records why the task waits
+		return state, err
+	}
+	for {
+		a.lease, state, err = a.Claims.Acquire(ctx, req)
+		expiresSoon := state.Kind == claim.Busy && state.Reason == "" && req.Waited+state.Wait <= a.BusyWait
+		if !expiresSoon || !a.delivery.Slot.Wait(ctx, state.Wait) {
+			break
+		}
+		req.Waited += max(state.Wait, time.Millisecond)
+		req.ReadFirst, req.DuplicateWait = true, 0
+	}
+	a.reportClaim(ctx, state, err)
+	if a.lease == nil {
+		a.returnPermit()
+	}
+	return state, err
+}
+
+func (a *attempt) claimRequest(ctx context.Context) claim.Request {
+	t := &a.task
+	req := claim.Request{
+		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: message.Digits(t.Payload), Origin: t.Origin,
+		Run: t.Run, Deadline: a.runDeadline(), NotAfter: t.NotAfter, Asserted: t.Asserted, NewKey: t.NewKey,
+		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerNow, Trace: traceparent(ctx),
+	}
+	if a.handler != nil {
+		req.Plan, req.Key, req.Timeout = journal.PlanOf(a.handler.Steps), a.key, a.handler.Timeout()
+		req.DuplicateWait = min(duplicateWait, a.BusyWait)
+	}
+	return req
+}
+
+// record writes the last decision to the claim, even during shutdown, and closes the lease.
+// If another worker has taken over, it returns the state of that worker's claim.
+func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.State, err error) {
+	defer a.lease.Close()
+	ctx, a.decision = context.WithoutCancel(ctx), d // the lease limits each write
+	switch {
+	case d.Action == journal.Complete:
+		state, err = a.complete(ctx, d.Result)
+	case d.Action == journal.Fail:
+		state, err = a.lease.Fail(ctx, d.Failure)
+	case d.Pause.KeepLease: // the start stays counted, as after a crash
+		state = claim.State{Kind: claim.Busy, Wait: a.lease.Remaining() + a.Claims.OwnerMargin + a.Claims.ChallengerMargin, Claim: a.lease.Claim()}
+	default:
+		state, err = a.lease.Release(ctx, d.Pause)
+		state.Wait = d.Pause.Delay
+	}
+	if errors.Is(err, claim.ErrFenced) {
+		a.fenced = a.lease.Claim().Fence
+		return a.Claims.Peek(ctx, a.claimRequest(ctx))
+	}
+	return state, err
+}
+
+func (a *attempt) complete(ctx context.Context, r handler.Result) (claim.State, error) {
+	result, err := claim.NewResult(r.Ref, r.Value, r.Omitted)
+	if err != nil { // the value is not JSON, but the effect exists
+		result, err = claim.NewResult(r.Ref, nil, r.Omitted)
+	}
+	if err != nil {
+		return claim.State{}, err
+	}
+	return a.lease.Complete(ctx, result)
+}
+
+func (a *attempt) untilNotAfter() time.Duration { return a.task.NotAfter.Sub(a.delivery.BrokerNow()) }
+
+// deadline ends the free retries of the claim's run. A leftover message of an earlier
+// run does not know that deadline, so notAfter applies.
+func (a *attempt) deadline(c *claim.Claim) time.Time {
+	if a.task.Run < c.Run {
+		return a.task.NotAfter
+	}
+	return message.Latest(a.runDeadline(), c.Deadline)
+}
+
+// runDeadline is the task's deadline, as a pause of its type has moved it.
+func (a *attempt) runDeadline() time.Time {
+	if a.permit == nil {
+		return a.task.Deadline
+	}
+	return a.permit.Deadline()
+}
+
+// extendDeadline gives a task that has had an effect the time to finish, if it has spent
+// more than half of its time waiting (W7).
+func (a *attempt) extendDeadline() {
+	now, current := a.delivery.BrokerNow(), a.lease.Claim()
+	enqueued := cmp.Or(a.delivery.OriginalEnqueuedAt, now)
+	if deadline := a.deadline(&current); deadline.Before(a.task.NotAfter) && deadline.Sub(now) < min(now.Sub(enqueued), message.DeadlineAfter/2) {
+		a.lease.Extend(now.Add(min(message.DeadlineAfter, a.untilNotAfter())))
+	}
+}

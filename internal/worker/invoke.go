@@ -1,0 +1,121 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"runtime/debug"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// ErrCancelled is the cause of a handler's context when its execution is cancelled.
+var ErrCancelled = errors.New("the execution was cancelled")
+
+// errTimeout is the cause of a handler's context when the step's timeout has passed.
+type errTimeout time.Duration
+
+func (e errTimeout) Error() string { return fmt.Sprintf("no response within %v", time.Duration(e)) }
+
+// invoke runs a step's Call, Poll or Lookup, and adds the request to the claim's history. The
+// function's context is cancelled by a lost lease, the timeout, shutdown or a cancel request.
+func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f handler.Func) journal.Observation {
+	callCtx, cancel := context.WithCancelCause(a.lease.Context())
+	defer cancel(nil)
+	callCtx, stopTimer := context.WithTimeoutCause(callCtx, step.Timeout, errTimeout(step.Timeout))
+	defer stopTimer()
+	defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
+	input := a.input(step)
+	if step.Idempotent || kind != claim.KindCall {
+		a.lease.OnCancel(func() { cancel(ErrCancelled) })
+	} else { // cutting off a non-idempotent call would lose its outcome
+		input.Barred = func() string { return a.barred(ctx) }
+	}
+
+	start := time.Now()
+	o := a.await(callCtx, step, f, input)
+	o.Outcome = o.Storable(step)
+	if o.Kind == handler.Unknown && o.Class == "" && errors.Is(context.Cause(callCtx), errTimeout(step.Timeout)) {
+		o.Class = message.FailureTimeout
+	}
+
+	record := claim.CallRecord{Step: step.Name, Kind: kind, Status: o.Status, Millis: time.Since(start).Milliseconds(), Effect: o.Kind.String()}
+	if o.Kind == handler.NotApplied || o.Kind == handler.Unknown {
+		record.Error, record.Excerpt = message.Clip(o.Description, journal.MaxSummary), message.Clip(cmp.Or(o.Excerpt, o.Detail), message.MaxExcerpt)
+	}
+	a.lease.Record(record, o.Warning)
+	if o.Warning != "" {
+		a.logStep(ctx, slog.LevelWarn, "result warning", step.Name, slog.String("warning", o.Warning))
+	}
+	return o
+}
+
+func (a *attempt) input(step handler.Step) handler.Call {
+	current := a.lease.Claim()
+	c := handler.Call{
+		Task: a.task.ExecutionID, Type: a.task.Type, Step: step.Name, Payload: a.task.Payload,
+		Results: maps.Clone(current.Steps), FirstCallAt: current.Pending.FirstCallAt.UTC(),
+	}
+	if step.Idempotent {
+		c.Key = current.Key(current.ID, step.Name)
+	} else if current.KeyRun != 0 {
+		c.NewKey = current.Key(current.ID, step.Name)
+	}
+	if operation := current.Pending.Accepted; operation != nil {
+		c.Operation, c.OperationDigest = operation.Operation, operation.Digest
+	}
+	if a.task.Origin != nil {
+		c.OriginalKey = a.task.Origin.Key
+	}
+	return c
+}
+
+// await runs f, and abandons it if it ignores the cancellation of ctx.
+func (a *attempt) await(ctx context.Context, step handler.Step, f handler.Func, c handler.Call) journal.Observation {
+	if step.Prompt {
+		return a.recovered(ctx, f, c)
+	}
+	done := make(chan journal.Observation, 1)
+	a.calls.Go(func() { done <- a.recovered(ctx, f, c) })
+	select {
+	case o := <-done:
+		return o
+	case <-ctx.Done():
+	}
+	select {
+	case o := <-done:
+		return o
+	case <-time.After(a.SettleTimeout):
+	}
+	a.logStep(ctx, slog.LevelError, "handler did not return after cancellation", c.Step,
+		slog.String("remedy", "make the handler return when its context is cancelled, and restart this worker"))
+	o := unknown(handler.Counted, fmt.Sprintf("the handler did not return within %v of its context being cancelled: %v", a.SettleTimeout, context.Cause(ctx)))
+	o.StillRunning = true
+	return o
+}
+
+// recovered calls f. A panic ends only this request, and its outcome is unknown.
+func (a *attempt) recovered(ctx context.Context, f handler.Func, c handler.Call) (o journal.Observation) {
+	defer func() {
+		p := recover()
+		if p == nil {
+			return
+		}
+		what := fmt.Sprintf("a %T", p) // any other value may be the payload
+		switch p.(type) {
+		case error, string:
+			what = message.Line(fmt.Sprint(p))
+		}
+		a.Counters.panicked(ctx, c.Type)
+		a.logStep(ctx, slog.LevelError, "handler panicked", c.Step, slog.String("panic", what), slog.String("stack", string(debug.Stack())))
+		o = unknown(handler.Counted, "the handler panicked: "+what)
+	}()
+	return journal.Observation{Outcome: f(ctx, c)}
+}

@@ -1,0 +1,168 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"oneeffect/internal/backoff"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+)
+
+// The backoffs of deliveries that make no progress. An outage of an hour costs a task about
+// twenty scheduled retries, and its end is noticed within five minutes.
+var (
+	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}      // for a worker that has the handler
+	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25} // after an error of Cosmos DB or the topic
+	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
+)
+
+// publishAndSettle publishes the claim's final state, if it has one, and chooses the
+// settlement. err is that of acquiring or writing the claim.
+func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err error) delivery.Settlement {
+	if a.handler == nil && (err != nil || state.Kind == claim.Busy) {
+		return a.postponeUnknownType(ctx, err)
+	}
+	if err == nil {
+		err = a.publish(ctx, state)
+	}
+	s := a.settlement(state, err)
+	a.reportDelivery(ctx, state, s, err)
+	return s
+}
+
+// publish sends the event of a completed or failed claim. Repeating it is harmless,
+// because its id and content come from the claim.
+func (a *attempt) publish(ctx context.Context, state claim.State) error {
+	event, final := a.event(state)
+	if !final || a.Publish == nil {
+		return nil
+	}
+	m, err := event.Message(a.delivery.BrokerNow())
+	if err != nil {
+		return err
+	}
+	if state.Kind == claim.Completed {
+		a.delivery.Slot.Release() // the next task can start while this one is published and settled
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.PublishTimeout)
+	defer cancel()
+	for retries := 0; ; retries++ {
+		err := a.Publish(ctx, m)
+		if err == nil || errors.Is(err, message.ErrRefused) {
+			return err
+		}
+		if message.Pause(ctx, publishBackoff.Delay(retries)) != nil {
+			return fmt.Errorf("publish %s: %w", m.ID, err)
+		}
+	}
+}
+
+func (a *attempt) event(state claim.State) (event message.Event, final bool) {
+	c, t := &state.Claim, &a.task
+	switch state.Kind {
+	case claim.Completed:
+		return message.Event{Completed: &message.Completed{
+			ExecutionID: c.ID, Run: c.Run, Fence: c.Fence, Fenced: a.fenced, ExecutionETag: t.ExecutionETag, Orchestration: t.Orchestration,
+			ResultRef: c.Result.Ref, ResultDigest: c.Result.Digest, Warning: c.Warning,
+		}}, true
+	case claim.Failed:
+		return message.Event{Failed: &message.Failed{
+			ExecutionID: c.ID, Run: c.Run, Fence: c.Fence, Fenced: a.fenced, ExecutionETag: t.ExecutionETag, Orchestration: t.Orchestration,
+			Reason: c.Failure.Reason, Description: c.Failure.Description, Outcome: c.Failure.Outcome,
+		}}, true
+	}
+	return event, false
+}
+
+// settlement maps the claim's state, or an error, to what Service Bus does with the message.
+func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
+	switch {
+	case err != nil && a.untilNotAfter() < 0:
+		// Retries must end even if Cosmos DB or the topic never recovers (W3). The task's result,
+		// if any, is in the claim, so this dead letter does not state one (D1).
+		return a.deadLetter(message.TooOld, "past notAfter; last error: "+err.Error())
+	case err != nil:
+		return a.retryWith(outageBackoff) // an outage spends no delivery count
+	case state.Kind == claim.Completed, state.Kind == claim.Cancelled:
+		return delivery.Done()
+	case state.Kind == claim.Failed:
+		s := a.deadLetter(state.Claim.Failure.Reason, state.Claim.Failure.Description)
+		s.Private = true // the description includes the downstream's detail
+		return s
+	case state.Kind == claim.Rejected:
+		return a.deadLetter(state.Reason, rejections[state.Reason])
+	case state.Kind != claim.Busy:
+		return delivery.Settlement{} // a bug: the receiver logs it and lets the lock expire
+	case a.redundant() && state.Reason != claim.WaitHandlerChanged:
+		// After a handler change, only retries reach the one worker that may still fit.
+		return delivery.Done()
+	case state.Reason != "": // the task waits for another worker
+		return a.retryWith(outageBackoff)
+	}
+	return a.beforeNotAfter(delivery.RetryAfter(state.Wait))
+}
+
+var rejections = map[string]string{
+	message.TooOld:               "past notAfter: no worker will run the task; start a new execution",
+	message.IdempotencyKeyReused: "this execution id is already used for another task type or payload; choose a new id",
+}
+
+// postponeUnknownType leaves a task to a worker that has its handler.
+func (a *attempt) postponeUnknownType(ctx context.Context, err error) delivery.Settlement {
+	description := fmt.Sprintf("no handler for task type %q here: declare one, or wait for a worker that has it", a.task.Type)
+	if err != nil {
+		description = message.Line(description + "; " + err.Error())
+	}
+	return a.postpone(ctx, message.UnknownTaskType, description)
+}
+
+// postpone retries a task that this worker cannot run, until its notAfter (W3).
+func (a *attempt) postpone(ctx context.Context, reason, description string) delivery.Settlement {
+	s := a.retryWith(handlerBackoff)
+	if a.redundant() {
+		s = delivery.Done()
+	}
+	s.Reason, s.Description = reason, description
+	if a.untilNotAfter() < 0 {
+		s = a.deadLetter(message.TooOld, description)
+	}
+	a.reportNotRun(ctx, slog.LevelWarn, a.delivery, s, description)
+	return s
+}
+
+// redundant reports whether the message was resent by the reconciler, has just arrived and
+// could not run. It is not retried: the original is probably still scheduled, and otherwise
+// the reconciler resends it again (W3).
+func (a *attempt) redundant() bool {
+	d := &a.delivery
+	return a.task.Resent && a.lease == nil && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0
+}
+
+// retryWith schedules a retry after a delivery that made no progress.
+func (a *attempt) retryWith(p backoff.Policy) delivery.Settlement {
+	s := delivery.RetryAfter(p.Delay(a.delivery.ConsecutiveFailures))
+	s.ConsecutiveFailures = a.delivery.ConsecutiveFailures + 1
+	return a.beforeNotAfter(s)
+}
+
+// beforeNotAfter brings a retry forward, so that it is due by the task's notAfter.
+func (a *attempt) beforeNotAfter(s delivery.Settlement) delivery.Settlement {
+	if left := a.untilNotAfter(); left >= 0 {
+		s.Delay = max(min(s.Delay, left), time.Second)
+	}
+	return s
+}
+
+func (a *attempt) deadLetter(reason, description string) delivery.Settlement {
+	s := delivery.Reject(reason, cmp.Or(a.task.Advice[reason], description))
+	if a.task.Origin != nil {
+		s.Claim = a.task.ExecutionID
+	}
+	return s
+}

@@ -1,0 +1,209 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// run runs the handler's steps in order, and returns the first decision other than Continue.
+// It is the only function that iterates over them: runStep sees one step at a time.
+func (a *attempt) run(ctx context.Context) (d journal.Decision) {
+	defer a.returnPermit()
+	for i, step := range a.handler.Steps {
+		if d = a.runStep(ctx, step, i == len(a.handler.Steps)-1); d.Action != journal.Continue {
+			break
+		}
+	}
+	return d
+}
+
+// runStep advances one step as far as this attempt can. If it returns Continue, the step's
+// result is stored. The result of the last step is stored by record, in the write that
+// completes the claim.
+func (a *attempt) runStep(ctx context.Context, step handler.Step, last bool) journal.Decision {
+	var o journal.Observation
+	done := a.lease.Claim().Journal
+	if r, finished := done.Steps[step.Name]; finished {
+		o.Kind, o.Result = handler.Applied, handler.Result{Ref: r.Ref, Value: r.Value}
+		return a.decide(step, last, o)
+	}
+	switch {
+	case done.Pending.Accepted != nil:
+		o = a.poll(ctx, step)
+	case done.Pending.CallStarted: // the claim was acquired only for a lookup (W5)
+		o = unknown(handler.Final, "an earlier attempt started a non-idempotent call and recorded no result")
+	default:
+		o = a.call(ctx, step)
+	}
+	d := a.decide(step, last, o)
+	if d.Outcome == handler.Unknown && done.Pending.Accepted == nil && !done.Pending.CallStarted {
+		a.Counters.unknownOutcome(ctx, a.task.Type)
+	}
+	if d.LookUp {
+		d = a.decide(step, last, a.lookUp(ctx, step, o))
+	}
+	if d.Action == journal.Continue || d.Pause.Accepted != nil && done.Pending.Accepted == nil {
+		a.extendDeadline()
+	}
+	if d.Action == journal.Continue {
+		if err := a.saveResult(ctx, step, d.Result); err != nil {
+			// An idempotent step is repeated. For any other, callStarted is still set.
+			o = unknown(handler.Free, "the step was applied, but its result may not be saved: "+err.Error())
+			o.RetryLookup = step.Lookup != nil
+			return a.decide(step, last, o)
+		}
+	}
+	return d
+}
+
+// decide supplies journal.Decide with the current journal, time and limits.
+func (a *attempt) decide(step handler.Step, last bool, o journal.Observation) journal.Decision {
+	current := a.lease.Claim()
+	return journal.Decide(&current.Journal, step, o, journal.Conditions{
+		Now: a.delivery.BrokerNow(), Deadline: a.deadline(&current), NotAfter: a.task.NotAfter,
+		LastStep: last, Retry: a.handler.Retry, Key: a.key, LastCallLead: a.handler.Timeout() + a.BusyWait + a.Claims.Timeout,
+		LostLeases: current.Starts - 1, Stopping: a.delivery.Stopping(), Random: rand.Float64(),
+	})
+}
+
+// call makes the step's downstream call, if admission and the lease allow it.
+func (a *attempt) call(ctx context.Context, step handler.Step) journal.Observation {
+	if o, held := a.heldBack(ctx, step); held {
+		return o
+	}
+	if why := a.authorise(ctx, step); why != "" {
+		return skipped(why)
+	}
+	o := a.invoke(ctx, step, claim.KindCall, step.Call)
+	o.Excused = a.permit != nil && a.permit.Observe(step, o.Outcome)
+	if !step.Idempotent && o.Cause == handler.NotSent {
+		a.withdrawCall(ctx)
+	}
+	return o
+}
+
+// authorise returns why the step must not be called now, or "" (W1, W2). For a
+// non-idempotent step, it first saves callStarted.
+func (a *attempt) authorise(ctx context.Context, step handler.Step) string {
+	// The lease covers a short call whole, so that it survives an outage of Cosmos DB. A long
+	// call relies on renewals.
+	cover := min(step.Timeout, (a.Claims.Lease-a.Claims.OwnerMargin)/2)
+	if err := a.lease.Ensure(ctx, cover+a.Claims.Timeout); err != nil {
+		return "the lease could not be renewed: " + err.Error()
+	}
+	if why := a.barred(ctx); why != "" {
+		return why
+	}
+	if step.Idempotent {
+		if a.key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow()) {
+			return "the idempotency key may expire during the call"
+		}
+		return ""
+	}
+	if err := a.lease.StartCall(ctx); err != nil {
+		return "could not confirm that callStarted was saved to the claim: " + err.Error()
+	}
+	// The write took time, and may have found a cancel request.
+	why := a.barred(ctx)
+	if why == "" && a.lease.Remaining() < cover {
+		why = "the lease became too short for the call"
+	}
+	if why != "" {
+		a.withdrawCall(ctx)
+	}
+	return why
+}
+
+// interrupted returns why the attempt must make no more requests, or "".
+func (a *attempt) interrupted(ctx context.Context) string {
+	switch {
+	case a.lease.Claim().CancelRequested:
+		return ErrCancelled.Error()
+	case ctx.Err() != nil:
+		return fmt.Sprint("the delivery was interrupted: ", context.Cause(ctx))
+	}
+	return ""
+}
+
+// barred returns why no call may start, or "". A stopping worker starts none, because
+// the end of its grace period could cut the call off (W6).
+func (a *attempt) barred(ctx context.Context) string {
+	why := a.interrupted(ctx)
+	if why == "" && a.delivery.Stopping() {
+		return "the worker is stopping, so another worker continues the task"
+	}
+	return why
+}
+
+// withdrawCall clears callStarted. If the write fails, the release that follows clears it.
+func (a *attempt) withdrawCall(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.SettleTimeout)
+	defer cancel()
+	if err := a.lease.WithdrawCall(ctx); err != nil {
+		a.Log.LogAttrs(ctx, slog.LevelWarn, "could not clear callStarted after a skipped call", slog.String("task", a.task.ExecutionID), slog.Any("err", err))
+	}
+}
+
+// poll reads the state of the accepted operation once (W4), under the type's limits and the
+// step's circuit breaker.
+func (a *attempt) poll(ctx context.Context, step handler.Step) journal.Observation {
+	if why := a.interrupted(ctx); why != "" {
+		return skipped(why)
+	}
+	if step.Poll == nil {
+		return skipped("the downstream accepted the call, but this worker's handler declares no poll")
+	}
+	if o, held := a.heldBack(ctx, step); held {
+		return o
+	}
+	o := a.invoke(ctx, step, claim.KindPoll, step.Poll)
+	if a.permit != nil {
+		a.permit.ObservePoll(step, o.Outcome)
+	}
+	return o
+}
+
+// lookUp queries the downstream for the effect of a call whose outcome is unknown (W5). If
+// the effect exists, that replaces the observation. Otherwise it is added to it.
+func (a *attempt) lookUp(ctx context.Context, step handler.Step, o journal.Observation) journal.Observation {
+	if why := a.interrupted(ctx); why != "" {
+		o.Lookup, o.RetryLookup = "lookup skipped: "+why, true
+		return o
+	}
+	switch found := a.invoke(ctx, step, claim.KindLookup, step.Lookup); {
+	case found.Kind == handler.Applied:
+		return found
+	case found.Definite():
+		o.Lookup = "lookup did not find the effect, but the call may still take effect"
+	default:
+		o.Lookup, o.RetryLookup = "lookup failed: "+message.Clip(found.Description, journal.MaxSummary), true
+	}
+	return o
+}
+
+// saveResult stores a step's result, even during shutdown.
+func (a *attempt) saveResult(ctx context.Context, step handler.Step, r handler.Result) error {
+	if len(r.Value) > claim.MaxStepValue || message.CheckCanonical(r.Value) != nil {
+		r.Value = nil
+	}
+	return a.lease.FinishStep(context.WithoutCancel(ctx), step.Name, message.StepResult{Ref: r.Ref, Value: r.Value})
+}
+
+// skipped is the observation of a request that was not made. It costs no attempt.
+func skipped(why string) (o journal.Observation) {
+	o.Kind, o.Cause, o.Retry = handler.NotApplied, handler.NotSent, handler.Free
+	o.Description = message.Line("downstream call skipped: " + why)
+	return o
+}
+
+func unknown(retry handler.Retry, description string) (o journal.Observation) {
+	o.Kind, o.Retry, o.Description = handler.Unknown, retry, description
+	return o
+}
