@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
 
 	"github.com/spf13/cobra"
 )
@@ -62,7 +63,7 @@ func (a *app) deadLettersDiscard() *cobra.Command {
 	var all bool
 	c := &cobra.Command{
 		Use: "discard [EXECUTION...]", Short: "Permanently remove dead letters; their executions stay FAILED",
-		Args: cobra.MaximumNArgs(maxLetters), ValidArgsFunction: a.completeIDs("FAILED"),
+		Args: cobra.MaximumNArgs(maxDeadLetters), ValidArgsFunction: a.completeIDs("FAILED"),
 		Long: `Permanently remove dead letters. Their executions stay FAILED.
 
 The verdicts "outcome unknown" and "horizon expired" are skipped unless you select
@@ -102,21 +103,26 @@ func (a *app) discard(ctx context.Context, id, reason string) error {
 	if err != nil {
 		return err
 	}
-	return a.Print(e.document, nil, [][]string{{plain(id), "discarded", "the execution stays FAILED with " + plain(reasonOf(e.Execution))}})
+	return a.Print(e.document, nil, [][]string{{plain(id), "discarded", "the execution stays FAILED with " + plain(e.failureReason())}})
 }
 
-func (a *app) replayFiltered(c *cobra.Command, b batch, f client.Filter) error {
+func (a *app) replayFiltered(c *cobra.Command, b replayBatch, f client.Filter) error {
 	if len(b.ids) > 0 || slices.ContainsFunc([]string{"through", "run", "assert-not-applied", "new-key"}, c.Flags().Changed) {
 		return command.Usage(errors.New("filters cannot be combined with ids, --through, --run, --assert-not-applied or --new-key"), "find the execution ids with taskctl dead-letters list, and pass them without filters")
 	}
-	return a.bulk(c.Context(), client.BulkRequest{Filter: f, Reason: b.reason, DryRun: b.dry, From: b.from}, "replayed", (*client.Client).ReplayDeadLetters)
+	return a.bulk(c.Context(), client.BulkRequest{Filter: f, Reason: b.reason, DryRun: b.dryRun, From: b.from}, "replayed", (*client.Client).ReplayDeadLetters)
+}
+
+func pastTense(done string, dryRun bool) string {
+	if dryRun {
+		return "would be " + done
+	}
+	return done
 }
 
 // bulk applies an action page by page. It reports the completed pages even if a later one fails.
 func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act func(*client.Client, context.Context, client.BulkRequest) (client.BulkResponse, error)) error {
-	if r.DryRun {
-		done = "would be " + done
-	}
+	done = pastTense(done, r.DryRun)
 	var err error
 	total, line := client.BulkResponse{DryRun: r.DryRun}, a.progress()
 	for next := &r; next != nil && err == nil; {
@@ -130,11 +136,11 @@ func (a *app) bulk(ctx context.Context, r client.BulkRequest, done string, act f
 	}
 	line.clear()
 	var rows [][]string
-	for _, l := range total.Results {
-		if l.Result == "done" {
-			l.Result = done
+	for _, result := range total.Results {
+		if result.Result == string(deadletter.Done) {
+			result.Result = done
 		}
-		rows = append(rows, []string{strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Verdict), plain(l.Result), flagNames.Replace(plain(l.Detail))})
+		rows = append(rows, []string{strconv.FormatInt(result.Sequence, 10), plain(result.ExecutionID), plain(result.Verdict), plain(result.Result), flagNames.Replace(plain(result.Detail))})
 	}
 	if err := a.Print(total, []string{"SEQUENCE", "EXECUTION", "VERDICT", "RESULT", "DETAIL"}, rows); err != nil {
 		return err

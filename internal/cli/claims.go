@@ -46,8 +46,7 @@ take over an expired lease after its -challenger-margin has passed.`,
 	}
 }
 
-// standing says what the owner of a claim has of its lease.
-func standing(s claim.Stored) string {
+func leaseState(s claim.Stored) string {
 	lease := time.Duration(s.Claim.LeaseSeconds) * time.Second
 	switch {
 	case s.Claim.Status != claim.StatusInProgress:
@@ -77,7 +76,7 @@ func (a *app) showClaim(s claim.Stored) error {
 		{"fence", strconv.FormatInt(c.Fence, 10)},
 		{"owner", plain(c.Owner)},
 		{"age", s.Age.Round(time.Second).String()},
-		{"lease", standing(s)},
+		{"lease", leaseState(s)},
 		{"idempotent", strconv.FormatBool(c.Plan.Idempotent)},
 		{"effect", plain(c.Effect())},
 		{"first call", formatTime(c.Pending.FirstCallAt)},
@@ -107,8 +106,8 @@ func (a *app) showClaim(s claim.Stored) error {
 		rows = append(rows, []string{"resolved", plain("step " + r.Step + by(r.By) + detail(r.Reason))})
 	}
 	rows = append(rows, []string{"etag", plain(string(s.ETag))})
-	for _, g := range c.Attempts {
-		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", g.Fence, formatTime(g.At), g.Owner, g.End))})
+	for _, attempt := range c.Attempts {
+		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", attempt.Fence, formatTime(attempt.At), attempt.Owner, attempt.End))})
 	}
 	return a.Print(struct {
 		Claim      claim.Claim `json:"claim"`

@@ -10,22 +10,19 @@ import (
 	"oneeffect/client"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
 
 	"github.com/spf13/cobra"
 )
 
-// verdicts are those of the API: docs/api.md says what each means.
-var verdicts = []deadletter.Verdict{
-	deadletter.Safe, deadletter.AlreadyDone, deadletter.OutcomeUnknown, deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.HorizonExpired, deadletter.PayloadConflict, deadletter.Inert,
+// listVerdicts is in the order in which "dead-letters list" offers them.
+var listVerdicts = []string{
+	string(deadletter.Safe), string(deadletter.AlreadyDone), string(deadletter.OutcomeUnknown), string(deadletter.RejectionStored),
+	string(deadletter.HandlerChanged), string(deadletter.HorizonExpired), string(deadletter.PayloadConflict), string(deadletter.Inert),
 }
 
-// What is read of the dead-letter queue: a page of the API, and one command.
-const (
-	lettersPage = 100
-	maxLetters  = 10_000
-)
-
-type letter = client.DeadLetter
+// maxDeadLetters is the most that one command reads from a queue.
+const maxDeadLetters = 10_000
 
 func (a *app) deadLetters() *cobra.Command {
 	return command.Group("dead-letters", "List, replay and discard dead letters", a.deadLettersList(), a.deadLettersReplay(), a.deadLettersDiscard())
@@ -33,44 +30,37 @@ func (a *app) deadLetters() *cobra.Command {
 
 func (a *app) deadLettersList() *cobra.Command {
 	var from int64
-	var verdict, taskType, failure string
-	limit := lettersPage
+	var f deadletter.Filter
+	limit := deadletter.MaxPage
 	c := &cobra.Command{
 		Use: "list", Short: "List dead letters with their replay verdicts", Args: cobra.NoArgs,
 		Long:    `List dead letters by their sequence numbers, with their replay verdicts.`,
 		Example: `  taskctl dead-letters list --verdict safe`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if limit < 1 || limit > maxLetters {
-				return command.Usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxLetters), "use --from to page through the list")
+			if limit < 1 || limit > maxDeadLetters {
+				return command.Usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxDeadLetters), "use --from to page through the list")
 			}
-			if verdict != "" && !slices.Contains(verdicts, deadletter.Verdict(verdict)) {
-				return command.Usage(fmt.Errorf("--verdict %q: must be one of %q", verdict, verdicts), "docs/api.md describes each verdict")
+			if f.Verdict != "" && !slices.Contains(listVerdicts, string(f.Verdict)) {
+				return command.Usage(fmt.Errorf("--verdict %q: must be one of %q", f.Verdict, listVerdicts), "docs/api.md describes each verdict")
 			}
-			found, next, err := a.letters(c.Context(), from, 0, limit)
+			found, next, err := a.readDeadLetters(c.Context(), from, 0, limit)
 			if err != nil {
 				return err
 			}
-			found = slices.DeleteFunc(found, func(l letter) bool {
-				return excludes(verdict, l.Verdict) || excludes(taskType, l.Type) || excludes(failure, l.Reason)
+			found = slices.DeleteFunc(found, func(d client.DeadLetter) bool {
+				return !f.Matches(delivery.Dead{Reason: d.Reason}, d.Type) || !f.MatchesVerdict(deadletter.Verdict(d.Verdict))
 			})
-			return a.showLetters(found, next)
+			return a.showDeadLetters(found, next)
 		},
 	}
 	c.Flags().Int64Var(&from, "from", 0, "first sequence number to list")
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of dead letters to examine")
-	c.Flags().StringVar(&verdict, "verdict", "", "list only dead letters with this replay verdict")
-	c.Flags().StringVar(&taskType, "type", "", "list only dead letters of this task type")
-	c.Flags().StringVar(&failure, "failure", "", "list only dead letters with this reason, such as DownstreamRejected")
-	names := make([]string, len(verdicts))
-	for i, v := range verdicts {
-		names[i] = string(v)
-	}
-	_ = c.RegisterFlagCompletionFunc("verdict", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	c.Flags().StringVar((*string)(&f.Verdict), "verdict", "", "list only dead letters with this replay verdict")
+	c.Flags().StringVar(&f.Type, "type", "", "list only dead letters of this task type")
+	c.Flags().StringVar(&f.Reason, "failure", "", "list only dead letters with this reason, such as DownstreamRejected")
+	_ = c.RegisterFlagCompletionFunc("verdict", cobra.FixedCompletions(listVerdicts, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	return c
 }
-
-// excludes reports whether a filter is set and differs from value.
-func excludes(filter, value string) bool { return filter != "" && filter != value }
 
 // flagNames replaces the API's field names in its advice by the corresponding flags.
 var flagNames = strings.NewReplacer(
@@ -79,23 +69,22 @@ var flagNames = strings.NewReplacer(
 	"by sequence number, verdict or failure reason", "with --sequence, --verdict or --failure",
 )
 
-// letters reads dead letters from one sequence number to another, 0: to the end. next
-// is where there is more, else 0.
-func (a *app) letters(ctx context.Context, from, through int64, limit int) (found []letter, next int64, err error) {
-	found = []letter{}
+// readDeadLetters reads the sequence numbers from to through, or to the end if through is
+// 0. next is where to continue if limit was reached, and otherwise 0.
+func (a *app) readDeadLetters(ctx context.Context, from, through int64, limit int) (found []client.DeadLetter, next int64, err error) {
 	line := a.progress()
 	defer line.clear()
 	for {
-		page, err := a.api.ListDeadLetters(ctx, from, min(limit-len(found), lettersPage))
+		page, err := a.api.ListDeadLetters(ctx, from, min(limit-len(found), deadletter.MaxPage))
 		if err != nil {
 			return nil, 0, a.apiError(err)
 		}
-		for _, l := range page.DeadLetters {
-			if through > 0 && l.Sequence > through {
+		for _, d := range page.DeadLetters {
+			if through > 0 && d.Sequence > through {
 				return found, 0, nil
 			}
-			found = append(found, l)
-			from = l.Sequence + 1
+			found = append(found, d)
+			from = d.Sequence + 1
 		}
 		line.update("%d dead letters read", len(found))
 		if page.Next == "" || len(page.DeadLetters) == 0 {
@@ -107,25 +96,25 @@ func (a *app) letters(ctx context.Context, from, through int64, limit int) (foun
 	}
 }
 
-func (a *app) showLetters(found []letter, next int64) error {
+func (a *app) showDeadLetters(found []client.DeadLetter, next int64) error {
 	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(found))
-	for i, l := range found {
+	for i, d := range found {
 		colour := command.Yellow
-		switch deadletter.Verdict(l.Verdict) {
+		switch deadletter.Verdict(d.Verdict) {
 		case deadletter.Safe:
 			colour = command.Green
 		case deadletter.OutcomeUnknown:
 			colour = command.Red
 		}
 		rows[i] = []string{
-			strconv.FormatInt(l.Sequence, 10), plain(l.ExecutionID), plain(l.Type), runOf(l), plain(l.Reason), paint(colour, plain(l.Verdict)),
-			flagNames.Replace(plain(l.Why)), truncate(plain(l.Description), 160),
+			strconv.FormatInt(d.Sequence, 10), plain(d.ExecutionID), plain(d.Type), formatRun(d.Run), plain(d.Reason), paint(colour, plain(d.Verdict)),
+			flagNames.Replace(plain(d.Why)), truncate(plain(d.Description), 160),
 		}
 	}
 	err := a.Print(struct {
-		DeadLetters []letter `json:"deadLetters"`
-		Next        int64    `json:"next,omitzero"`
+		DeadLetters []client.DeadLetter `json:"deadLetters"`
+		Next        int64               `json:"next,omitzero"`
 	}{found, next}, []string{"SEQUENCE", "EXECUTION", "TYPE", "RUN", "REASON", "VERDICT", "WHY", "ERROR"}, rows)
 	if err == nil && next > 0 {
 		fmt.Fprintf(a.Stderr, "more results: continue with --from %d\n", next)
@@ -133,9 +122,9 @@ func (a *app) showLetters(found []letter, next int64) error {
 	return err
 }
 
-func runOf(l letter) string {
-	if l.Run == 0 {
+func formatRun(run int) string {
+	if run == 0 {
 		return "-"
 	}
-	return strconv.Itoa(l.Run)
+	return strconv.Itoa(run)
 }

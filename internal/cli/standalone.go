@@ -10,9 +10,11 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
 
 	"github.com/spf13/cobra"
@@ -26,18 +28,21 @@ type standaloneCommand struct {
 	source   standalone.Source
 	consumer string
 
-	from             int64
-	limit            int
-	verdict, failure string
-	taskType         string
-	all, dryRun      bool
-	reason           string
+	filter      deadletter.Filter
+	from        int64
+	limit       int
+	all, dryRun bool
+	reason      string
 
 	// oneRun rejects a claim id that selects the dead letters of several runs.
 	oneRun bool
 
-	// skipByDefault, if set, returns why a bulk action leaves out a verdict, or "".
-	skipByDefault func(deadletter.Verdict) string
+	// includes, if set, limits a bulk action to some verdicts, for the reason in whyExcluded.
+	includes    func(deadletter.Verdict) bool
+	whyExcluded string
+
+	bus    *servicebus.Client // open during withDeadLetters, like claims
+	claims *cosmos.ClaimStore
 }
 
 func (a *app) standalone() *cobra.Command {
@@ -67,9 +72,9 @@ func (s *standaloneCommand) checkSource() error {
 func (s *standaloneCommand) filterFlags(c *cobra.Command) *cobra.Command {
 	c.Flags().Int64Var(&s.from, "from", 0, "first sequence number to read")
 	c.Flags().IntVar(&s.limit, "limit", 1000, "maximum number of dead letters to read from each queue")
-	c.Flags().StringVar(&s.verdict, "verdict", "", "select only dead letters with this verdict")
-	c.Flags().StringVar(&s.taskType, "type", "", "select only dead letters with this value in the TYPE column")
-	c.Flags().StringVar(&s.failure, "failure", "", "select only dead letters with this dead-letter reason")
+	c.Flags().StringVar((*string)(&s.filter.Verdict), "verdict", "", "select only dead letters with this verdict")
+	c.Flags().StringVar(&s.filter.Type, "type", "", "select only dead letters with this value in the TYPE column")
+	c.Flags().StringVar(&s.filter.Reason, "failure", "", "select only dead letters with this dead-letter reason")
 	return c
 }
 
@@ -77,7 +82,7 @@ func (s *standaloneCommand) actionFlags(c *cobra.Command) *cobra.Command {
 	c.Flags().StringVar(&s.reason, "reason", "", "why you are taking this action")
 	c.Flags().BoolVar(&s.dryRun, "dry-run", false, "print what would happen and change nothing")
 	c.PreRunE = func(c *cobra.Command, ids []string) error {
-		s.all = s.all || len(ids) == 0 && cmp.Or(s.taskType, s.failure, s.verdict) != ""
+		s.all = s.all || len(ids) == 0 && cmp.Or(s.filter.Type, s.filter.Reason, string(s.filter.Verdict)) != ""
 		return checkAction(c, ids)
 	}
 	return s.filterFlags(c)
@@ -89,7 +94,7 @@ func (s *standaloneCommand) list() *cobra.Command {
 		Long:    "List dead letters and whether each is safe to replay. For a message without a claim,\nsuch as a malformed one, JSON output includes the start of its body.",
 		Example: "  taskctl standalone list --queue orders",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return s.withLetters(c.Context(), nil, func(_ standaloneClients, letters []standaloneLetter) error { return s.print(letters, "VERDICT") })
+			return s.withDeadLetters(c.Context(), nil, func(rows []*messageRow) error { return s.print(rows, "VERDICT") })
 		},
 	})
 }
@@ -108,19 +113,19 @@ func (s *standaloneCommand) replay() *cobra.Command {
 				return command.Usage(errors.New("a replay cannot be sent to the topic, where other subscribers would receive it"), useRetryQueue)
 			case s.all && o.Asserted:
 				return command.Usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
-			case s.all && s.verdict == "":
-				s.skipByDefault = s.skipUnlessSafe
+			case s.all && s.filter.Verdict == "":
+				s.includes, s.whyExcluded = s.filter.Replays, "only safe ones are replayed by default: select others by ID or --verdict"
 			case o.Asserted && o.Settle < defaultReplaySettle:
 				fmt.Fprintf(s.app.Stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
 			}
 			o.Reason, s.oneRun = s.reason, o.Asserted || o.NewKey
-			return s.act(c.Context(), ids, "replayed", func(clients standaloneClients, l *standaloneLetter) (func() error, error) {
-				m, err := l.Replay(o)
+			return s.act(c.Context(), ids, "replayed", func(row *messageRow) (func() error, error) {
+				m, err := row.Replay(o)
 				return func() error {
-					if err := l.FailAbandoned(c.Context(), clients.claims, s.app.StoreLimit, s.app.ID); err != nil {
+					if err := row.FailAbandoned(c.Context(), s.claims, s.app.StoreLimit, s.app.ID); err != nil {
 						return s.claimError(err)
 					}
-					return s.resubmit(c.Context(), clients, m)
+					return s.resubmit(c.Context(), m)
 				}, err
 			})
 		},
@@ -144,8 +149,8 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 				return err
 			}
 			r.By, r.Reason, r.Now = s.app.ID, s.reason, time.Now().UTC()
-			return s.act(c.Context(), ids, "resolved", func(clients standaloneClients, l *standaloneLetter) (func() error, error) {
-				next, err := l.PlanResolve(r)
+			return s.act(c.Context(), ids, "resolved", func(row *messageRow) (func() error, error) {
+				next, err := row.PlanResolve(r)
 				if err != nil {
 					return nil, err
 				}
@@ -157,16 +162,16 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 					fmt.Fprintln(s.app.Stderr, "warning: no completion event is published, because that needs a retry queue")
 					announce = false
 				}
-				l.remaining = next.Unfinished()
+				row.remaining = next.Unfinished()
 				return func() error {
-					m, err := l.Resolve(c.Context(), clients.claims, s.app.StoreLimit, r)
+					m, err := row.Resolve(c.Context(), s.claims, s.app.StoreLimit, r)
 					if err == nil && announce {
-						return s.resubmit(c.Context(), clients, l.Resubmission(s.reason))
+						return s.resubmit(c.Context(), row.Resubmission(s.reason))
 					}
 					if m == nil {
 						return s.claimError(err)
 					}
-					if err = s.resubmit(c.Context(), clients, *m); err != nil {
+					if err = s.resubmit(c.Context(), *m); err != nil {
 						fmt.Fprintln(s.app.Stderr, "warning: the step is resolved, but the remaining steps have not started: repeat the command")
 					}
 					return err
@@ -191,8 +196,8 @@ const useRetryQueue = "create a queue, start the worker with -retry-queue, and p
 // target is the queue that receives resubmitted messages, or "" if there is none.
 func (s *standaloneCommand) target() string { return cmp.Or(s.source.Queue, s.source.RetryQueue) }
 
-func (s *standaloneCommand) resubmit(ctx context.Context, clients standaloneClients, m delivery.Dead) error {
-	sender, err := clients.bus.Sender(s.target())
+func (s *standaloneCommand) resubmit(ctx context.Context, m delivery.Dead) error {
+	sender, err := s.bus.Sender(s.target())
 	if err == nil {
 		err = sender.Resubmit(ctx, m)
 	}
@@ -215,28 +220,15 @@ The verdicts "outcome unknown", "handler changed" and "horizon expired" are skip
 unless you select them by ID, --verdict or --failure.`,
 		Example: "  taskctl standalone discard --queue orders --all --verdict 'already done' --reason duplicates",
 		RunE: func(c *cobra.Command, ids []string) error {
-			if s.all && s.verdict == "" && s.failure == "" {
-				s.skipByDefault = skipUnknownOutcome
+			if s.all {
+				s.includes = func(v deadletter.Verdict) bool { return s.filter.Discards(v.NeedsCheck()) }
+				s.whyExcluded = "a call may have succeeded: check the downstream, then resolve them, or select them by ID, --verdict or --failure"
 			}
-			return s.act(c.Context(), ids, "discarded", func(standaloneClients, *standaloneLetter) (func() error, error) { return nil, nil })
+			return s.act(c.Context(), ids, "discarded", func(*messageRow) (func() error, error) { return nil, nil })
 		},
 	})
 	c.Flags().BoolVar(&s.all, "all", false, "discard every dead letter that matches the filters; unknown outcomes need --verdict or --failure")
 	return c
-}
-
-func (s *standaloneCommand) skipUnlessSafe(v deadletter.Verdict) string {
-	if v == deadletter.Safe || v == deadletter.HandlerChanged && s.failure != "" {
-		return ""
-	}
-	return "only safe ones are replayed by default: select others by ID or --verdict"
-}
-
-func skipUnknownOutcome(v deadletter.Verdict) string {
-	if v != deadletter.OutcomeUnknown && v != deadletter.HorizonExpired && v != deadletter.HandlerChanged {
-		return ""
-	}
-	return "a call may have succeeded: check the downstream, then resolve them, or select them by ID, --verdict or --failure"
 }
 
 func (s *standaloneCommand) claim() *cobra.Command {

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/client"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/deadletter"
 
@@ -275,7 +276,7 @@ func (p *programs) wantLetters(t *testing.T, ids []string, run int) (there []str
 	p.until(t, "dead letters", func() bool {
 		got := taskctl(t, p.env, "dead-letters", "list", "-o=json")
 		var page struct {
-			DeadLetters []letter `json:"deadLetters"`
+			DeadLetters []client.DeadLetter `json:"deadLetters"`
 		}
 		if err := json.Unmarshal([]byte(got.out), &page); err != nil {
 			t.Fatalf("%v: %+v", err, got)

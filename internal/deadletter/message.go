@@ -17,6 +17,7 @@ import (
 // one moment. Package standalone finds the claim.
 type Message struct {
 	delivery.Dead
+	ID           string // by which an operator selects it
 	Run          int    // the run that the message requested
 	ClaimID      string // empty if the message names none and none was found
 	Unidentified bool   // the message may have a claim that could not be found
