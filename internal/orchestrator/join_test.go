@@ -15,8 +15,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ending is the event that a worker publishes for a task.
-func ending(t message.Task, reason string) message.Event {
+// eventFor returns the event that a worker publishes for a task: a failure with reason,
+// or a completion if reason is empty.
+func eventFor(t message.Task, reason string) message.Event {
 	if reason == "" {
 		return message.Event{Completed: &message.Completed{
 			ExecutionID: t.ExecutionID, Run: t.Run, Fence: 1, ResultRef: "/letters/" + t.ExecutionID, ResultDigest: "sha256:" + t.ExecutionID,
@@ -28,15 +29,13 @@ func ending(t message.Task, reason string) message.Event {
 	}}
 }
 
-// Ninety completions at once, in any order: each part is joined once, and the last
-// one ends the whole.
-func TestRacingCompletionsEndAnOrchestrationOnce(t *testing.T) { // E1
+func TestJoin_ConcurrentCompletionsFinishParentOnce(t *testing.T) { // E1
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", execution.MaxChildren)
 		env.RelayFor(2 * time.Minute)
 		var delivering sync.WaitGroup
 		for _, task := range sentTasks(t, env) {
-			m, err := ending(task, "").Message(time.Now())
+			m, err := eventFor(task, "").Message(time.Now())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -59,37 +58,37 @@ func TestRacingCompletionsEndAnOrchestrationOnce(t *testing.T) { // E1
 			}
 		}
 		if e.Status != execution.Completed || ends != 1 || e.Result == nil {
-			t.Errorf("%s after %d ends, result %+v", e.Status, ends, e.Result)
+			t.Errorf("%s after %d transitions, result %+v", e.Status, ends, e.Result)
 		}
 		for _, p := range e.Children {
 			if p.Status != execution.Completed || p.Digest != "sha256:"+p.ExecutionID {
-				t.Errorf("part %+v", p)
+				t.Errorf("child %+v", p)
 			}
 		}
 	})
 }
 
-func TestAFailedPartIsNamedAndItsReplayRecoversTheWhole(t *testing.T) { // E3 E7
+func TestJoin_FailedChildIsNamedAndReplayRecoversParent(t *testing.T) { // E3 E7
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 2)
 		env.RelayFor(2 * time.Minute)
 		tasks := sentTasks(t, env)
-		env.Deliver(ending(tasks["82f3:0"], message.DownstreamRejected), 1)
+		env.Deliver(eventFor(tasks["82f3:0"], message.DownstreamRejected), 1)
 		if e := env.Load("82f3").Execution; e.Status != execution.Running {
-			t.Errorf("%s while a part runs", e.Status)
+			t.Errorf("%s while a child runs", e.Status)
 		}
-		env.Deliver(ending(tasks["82f3:1"], ""), 1)
+		env.Deliver(eventFor(tasks["82f3:1"], ""), 1)
 		e := env.Load("82f3").Execution
 		if e.Status != execution.Failed || e.Failure.Reason != execution.ChildFailed || e.Failure.Description != "failed: 82f3:0" {
 			t.Fatalf("%s %+v", e.Status, e.Failure)
 		}
-		stands := env.Load("82f3:0")
-		change, _, err := execution.Replay(stands.Execution, execution.Operator{Name: "ada"}, false, 0, time.Now().UTC())
+		stored := env.Load("82f3:0")
+		change, _, err := execution.Replay(stored.Execution, execution.Operator{Name: "ada"}, false, 0, time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
 		again := execution.OutboxEntry("82f3:0", message.TaskMessageID("82f3:0", 2), 2)
-		if _, err := env.Store.Reopen(t.Context(), "82f3:0", change, again, stands.ETag); err != nil {
+		if _, err := env.Store.Reopen(t.Context(), "82f3:0", change, again, stored.ETag); err != nil {
 			t.Fatal(err)
 		}
 		env.RelayFor(2 * time.Minute)
@@ -97,27 +96,26 @@ func TestAFailedPartIsNamedAndItsReplayRecoversTheWhole(t *testing.T) { // E3 E7
 		if second.Run != 2 || second.Orchestration != "82f3" {
 			t.Fatalf("sent %+v", second)
 		}
-		env.Deliver(ending(second, ""), 1)
+		env.Deliver(eventFor(second, ""), 1)
 		if e := env.Load("82f3").Execution; e.Status != execution.Completed {
 			t.Errorf("%s after the replay", e.Status)
 		}
 	})
 }
 
-// The orchestrator dies between the end of a part and its join: the redelivery
-// finds the part ended, and joins it all the same.
-func TestAJoinThatWasCutOffIsMadeByTheRedelivery(t *testing.T) { // E1 E4
+// The child's transition succeeds and its join fails.
+func TestJoin_RedeliveryFinishesInterruptedJoin(t *testing.T) { // E1 E4
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 1)
 		env.RelayFor(2 * time.Minute)
 		task := sentTasks(t, env)["82f3:0"]
 		rule := control.Rule{Name: "join", Match: control.Match{Service: "cosmos", Operation: "patch", Key: "82f3"}, Do: "answer", Status: 403}
 		env.ArmExecutions(rule)
-		if s := env.Deliver(ending(task, ""), 1); s.Action == delivery.Complete {
+		if s := env.Deliver(eventFor(task, ""), 1); s.Action == delivery.Complete {
 			t.Fatalf("%s, although it is not joined", s.Action)
 		}
 		env.Fixture.Disarm("join")
-		if s := env.Deliver(ending(task, ""), 2); s.Action != delivery.Complete {
+		if s := env.Deliver(eventFor(task, ""), 2); s.Action != delivery.Complete {
 			t.Errorf("%s %s", s.Action, s.Reason)
 		}
 		if e := env.Load("82f3").Execution; e.Status != execution.Completed {
@@ -126,15 +124,13 @@ func TestAJoinThatWasCutOffIsMadeByTheRedelivery(t *testing.T) { // E1 E4
 	})
 }
 
-// Nothing is left of the events: the reconciler joins what has ended, and begins
-// what never began.
-func TestTheReconcilerLooksAfterOrchestrations(t *testing.T) { // E4 E5
+func TestReconcile_JoinsAndStartsChildren(t *testing.T) { // E4 E5
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 2)
 		env.RelayFor(2 * time.Minute)
 		task := sentTasks(t, env)["82f3:0"]
-		event := ending(task, "")
-		event.Completed.Orchestration = "" // so that nobody joins it
+		event := eventFor(task, "")
+		event.Completed.Orchestration = "" // so that the event is not joined
 		env.Deliver(event, 1)
 		storeFanOut(t, env, "lost", 1)
 		for _, entry := range env.Outbox() {
@@ -146,24 +142,24 @@ func TestTheReconcilerLooksAfterOrchestrations(t *testing.T) { // E4 E5
 		env.ReconcileFor(2 * env.ReconcilePeriod)
 		e := env.Load("82f3").Execution
 		if i := slices.IndexFunc(e.Children, func(p execution.Child) bool { return p.Status == execution.Completed }); e.Status != execution.Running || i != 0 {
-			t.Errorf("%s, parts %+v: want the first joined", e.Status, e.Children)
+			t.Errorf("%s, children %+v: want the first joined", e.Status, e.Children)
 		}
-		if _, begun := sentTasks(t, env)["lost:0"]; !begun {
-			t.Error("a part that never began was not begun")
+		if _, started := sentTasks(t, env)["lost:0"]; !started {
+			t.Error("a child without an outbox entry was not started")
 		}
 		for id, task := range sentTasks(t, env) {
 			if id == "82f3" || id == "lost" || task.Type == execution.TypeOrchestration {
-				t.Errorf("a task was sent for an orchestration: %+v", task)
+				t.Errorf("a task was sent for a parent: %+v", task)
 			}
 		}
 	})
 }
 
-// The event of its completion was lost, and a dead letter had failed it before.
-func TestAPartThatTheReconcilerRecoversIsJoined(t *testing.T) { // E4
+// The child failed, and the event of its later completion was lost.
+func TestReconcile_JoinsRecoveredChild(t *testing.T) { // E4
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(2)
-		env.Deliver(ending(sentTasks(t, env)[ids[0]], message.AttemptsExhausted), 1)
+		env.Deliver(eventFor(sentTasks(t, env)[ids[0]], message.AttemptsExhausted), 1)
 		env.PutClaim(ids[0], apitest.Completed)
 		env.ReconcileFor(time.Minute)
 		if p := env.Load("82f3").Execution.Children[0]; p.Status != execution.Completed || p.Ref != "/c/1" {
@@ -172,28 +168,28 @@ func TestAPartThatTheReconcilerRecoversIsJoined(t *testing.T) { // E4
 	})
 }
 
-func TestWhatAnOperatorEndsIsJoinedAtOnce(t *testing.T) { // E7 E8
+func TestJoin_AfterResolveAndCancel(t *testing.T) { // E7 E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(2)
 		env.PutClaim(ids[0], apitest.Failed)
-		env.Deliver(ending(sentTasks(t, env)[ids[0]], message.OutcomeUnknown), 1)
+		env.Deliver(eventFor(sentTasks(t, env)[ids[0]], message.OutcomeUnknown), 1)
 		if w := env.Do(http.MethodPost, "/v1/executions/"+ids[0]+"/resolve", `{"reason":"it is there","resultRef":"tray/7"}`); w.Code != http.StatusOK {
 			t.Fatalf("resolve: %d %s", w.Code, w.Body)
 		}
 		if p := env.Load("82f3").Execution.Children[0]; p.Status != execution.Completed || p.Ref != "tray/7" {
-			t.Errorf("the resolved part stands as %+v", p)
+			t.Errorf("the parent has the resolved child as %+v", p)
 		}
 		cancelExecution(t, env, ids[1])
 		if e := env.Load("82f3").Execution; e.Status != execution.Failed || e.Failure.Description != "failed: "+ids[1] {
-			t.Errorf("the whole is %s, %+v", e.Status, e.Failure)
+			t.Errorf("the parent is %s, %+v", e.Status, e.Failure)
 		}
 	})
 }
 
-// The end of the whole is not written with its last part: the redelivery writes it, or
-// the reconciler if there is none.
-func TestAnEndThatWasCutOffIsMadeGood(t *testing.T) { // E1 E4
-	for name, heal := range map[string]func(t *testing.T, env *apitest.Env, event message.Event){
+// The parent's transition is a separate write after the last join. If it fails, the
+// redelivery or the reconciler repeats it.
+func TestJoin_InterruptedConclusionIsRepaired(t *testing.T) { // E1 E4
+	for name, repair := range map[string]func(t *testing.T, env *apitest.Env, event message.Event){
 		"by the redelivery": func(t *testing.T, env *apitest.Env, event message.Event) {
 			if s := env.Deliver(event, 2); s.Action != delivery.Complete {
 				t.Errorf("%s %s", s.Action, s.Reason)
@@ -206,18 +202,18 @@ func TestAnEndThatWasCutOffIsMadeGood(t *testing.T) { // E1 E4
 	} {
 		t.Run(name, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-				part := env.CreateFanOut(1)[0]
-				event := ending(sentTasks(t, env)[part], "")
-				// Its second patch is the end of the whole.
+				child := env.CreateFanOut(1)[0]
+				event := eventFor(sentTasks(t, env)[child], "")
+				// The second patch is the parent's transition.
 				env.ArmExecutions(control.Rule{Name: "end", Match: control.Match{Operation: "patch", Key: "82f3"}, Nth: 2, Do: "answer", Status: 403})
 				if s := env.Deliver(event, 1); s.Action == delivery.Complete {
-					t.Fatalf("%s, although the whole has not ended", s.Action)
+					t.Fatalf("%s, although the parent has not finished", s.Action)
 				}
 				if e := env.Load("82f3").Execution; e.Status != execution.Running || e.Children[0].Status != execution.Completed {
 					t.Fatalf("%s, %+v", e.Status, e.Children)
 				}
 				env.Fixture.Disarm("end")
-				heal(t, env, event)
+				repair(t, env, event)
 				if e := env.Load("82f3").Execution; e.Status != execution.Completed {
 					t.Errorf("%s", e.Status)
 				}
@@ -226,13 +222,12 @@ func TestAnEndThatWasCutOffIsMadeGood(t *testing.T) { // E1 E4
 	}
 }
 
-// The answer to a join is lost, before or after it was made: it is made once.
-func TestALostAnswerToAJoinIsOneJoin(t *testing.T) { // E1
+func TestJoin_LostResponseIsOneJoin(t *testing.T) { // E1
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-				part := env.CreateFanOut(1)[0]
-				event := ending(sentTasks(t, env)[part], "")
+				child := env.CreateFanOut(1)[0]
+				event := eventFor(sentTasks(t, env)[child], "")
 				env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch", Key: "82f3"}, When: when, Do: "drop", Times: 1})
 				if s := env.Deliver(event, 1); s.Action != delivery.Complete {
 					t.Errorf("%s, want it completed", s.Action)
@@ -252,18 +247,19 @@ func TestALostAnswerToAJoinIsOneJoin(t *testing.T) { // E1
 	}
 }
 
-// A read that finds nothing may have asked a replica that lags: the event stays.
-func TestAJoinIsNotThrownAwayForWhatAReplicaDoesNotKnowYet(t *testing.T) { // E1
+// A 404 from a read may come from a lagging replica, so it must not dead-letter the
+// event.
+func TestJoin_RetriesUnconfirmedNotFound(t *testing.T) { // E1
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		part := env.CreateFanOut(1)[0]
-		event := ending(sentTasks(t, env)[part], "")
+		child := env.CreateFanOut(1)[0]
+		event := eventFor(sentTasks(t, env)[child], "")
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "drop", Times: 1})
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "read", Key: "82f3"}, Do: "answer", Status: http.StatusNotFound, Times: 1})
 		if s := env.Deliver(event, 1); s.Action != delivery.ScheduleRetry {
-			t.Errorf("%s %s, want it put off", s.Action, s.Reason)
+			t.Errorf("%s %s, want a retry", s.Action, s.Reason)
 		}
 		if s := env.Deliver(event, 2); s.Action != delivery.Complete || env.Load("82f3").Execution.Status != execution.Completed {
-			t.Errorf("%s %s, the whole is %s", s.Action, s.Reason, env.Load("82f3").Execution.Status)
+			t.Errorf("%s %s, the parent is %s", s.Action, s.Reason, env.Load("82f3").Execution.Status)
 		}
 	})
 }

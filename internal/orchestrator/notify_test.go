@@ -94,10 +94,10 @@ func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) { // O5 O8
 		env, topic := c.Replica(), &fullEntity{}
 		env.Notify(topic.send)
 		c.Go(env.Relay)
-		children, ticket := env.CreateFanOut(execution.MaxChildren), env.Create("single")
+		children, etag := env.CreateFanOut(execution.MaxChildren), env.Create("single")
 		start := time.Now()
 		cancelExecution(t, env, "82f3")
-		if s := env.Deliver(apitest.Completion("single", ticket, "sha256:one"), 1); s.Action != delivery.Complete || time.Since(start) > time.Second {
+		if s := env.Deliver(apitest.Completion("single", etag, "sha256:one"), 1); s.Action != delivery.Complete || time.Since(start) > time.Second {
 			t.Errorf("the completion is settled by %s after %v", s.Action, time.Since(start))
 		}
 		for _, id := range children {
@@ -132,8 +132,8 @@ func TestRelay_StuckLaneDelaysNoOther(t *testing.T) { // O8 E6 E8
 				}
 				for i := range backlog {
 					id := fmt.Sprint("e", i)
-					if ticket := env.Create(id); stuck == "notifications" {
-						env.Deliver(apitest.Completion(id, ticket, "sha256:one"), 1)
+					if etag := env.Create(id); stuck == "notifications" {
+						env.Deliver(apitest.Completion(id, etag, "sha256:one"), 1)
 					}
 				}
 				env.FailSends(message.ErrTransient)

@@ -17,7 +17,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestTheRelayLeavesWhatIsYoungToWhoeverMadeIt(t *testing.T) { // E6
+func TestRelay_SkipsYoungEntries(t *testing.T) { // E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrTransient)
 		env.Create("82f3")
@@ -33,16 +33,14 @@ func TestTheRelayLeavesWhatIsYoungToWhoeverMadeIt(t *testing.T) { // E6
 	})
 }
 
-// Whoever asked may be gone before the queue has answered, and a queue that does not
-// answer keeps nobody for longer than a send may take.
-func TestADispatchOutlivesItsRequestAndHasABound(t *testing.T) { // E6
+func TestDispatch_OutlivesRequestAndTimesOut(t *testing.T) { // E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ctx, gone := context.WithCancel(t.Context())
 		env.Ctx = ctx
 		env.Send = func(ctx context.Context, m message.Message) error {
 			gone()
 			if ctx.Err() != nil {
-				t.Errorf("ended with its request: %v", ctx.Err())
+				t.Errorf("cancelled with its request: %v", ctx.Err())
 			}
 			return env.RecordSend(ctx, m)
 		}
@@ -56,22 +54,22 @@ func TestADispatchOutlivesItsRequestAndHasABound(t *testing.T) { // E6
 			<-ctx.Done()
 			return message.ErrUnknown
 		}
-		began := time.Now()
+		start := time.Now()
 		env.Create("82f4")
-		if took := time.Since(began); took != env.SendTimeout {
-			t.Errorf("answered after %v, want %v", took, env.SendTimeout)
+		if took := time.Since(start); took != env.SendTimeout {
+			t.Errorf("responded after %v, want %v", took, env.SendTimeout)
 		}
 	})
 }
 
-func TestTheRelayForgetsARunThatHasEndedAndNoneThatAReplicaDoesNotKnow(t *testing.T) { // E6
+func TestRelay_DeletesOnlyObsoleteEntries(t *testing.T) { // E6
 	for _, test := range []struct {
 		what string
 		run  int
 		end  bool
 		left int
 	}{
-		{"the execution has ended", 1, true, 0},
+		{"the execution has finished", 1, true, 0},
 		{"the execution is read as it was before the entry's run", 2, false, 1},
 	} {
 		t.Run(test.what, func(t *testing.T) {
@@ -94,8 +92,8 @@ func TestTheRelayForgetsARunThatHasEndedAndNoneThatAReplicaDoesNotKnow(t *testin
 	}
 }
 
-// A hundred tasks that nobody can send, and one behind them that anybody can.
-func TestWhatCannotBeSentKeepsNothingElseWaiting(t *testing.T) { // E6
+// A full page of tasks that cannot be sent precedes one that can.
+func TestRelay_UnsendableEntriesBlockNoOther(t *testing.T) { // E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrRefused)
 		for i := range 101 {
@@ -123,7 +121,7 @@ func TestWhatCannotBeSentKeepsNothingElseWaiting(t *testing.T) { // E6
 	})
 }
 
-func TestTheRelaySendsWhatTheQueueDidNotTake(t *testing.T) { // E6
+func TestRelay_SendsAfterQueueOutage(t *testing.T) { // E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(errors.New("no queue today"))
 		if w := env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"t"}`); w.Code != http.StatusCreated {
@@ -145,7 +143,7 @@ func TestTheRelaySendsWhatTheQueueDidNotTake(t *testing.T) { // E6
 		}
 		task, err := message.ParseTask(env.Sent()[0].Body)
 		if etag := env.Load("82f3").ETag; err != nil || task.ExecutionETag != string(etag) {
-			t.Errorf("ticket %q, the execution's ETag is %q (%v)", task.ExecutionETag, etag, err)
+			t.Errorf("the task has the ETag %q, the execution %q (%v)", task.ExecutionETag, etag, err)
 		}
 		if left := env.Outbox(); len(left) > 0 {
 			t.Errorf("outbox: %v", left)

@@ -24,7 +24,7 @@ func failChild(t *testing.T, env *apitest.Env, id, reason, outcome string) {
 	env.PutClaim(id, func(c *claim.Claim) {
 		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: reason, Outcome: outcome}
 	})
-	event := ending(sentTasks(t, env)[id], reason)
+	event := eventFor(sentTasks(t, env)[id], reason)
 	event.Failed.Outcome = outcome
 	env.Deliver(event, 1)
 	env.DeadLetter(id, 1, reason)
@@ -144,9 +144,9 @@ func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 				env.Notify(topic.RecordSend)
 				children := env.CreateFanOut(size)
 				first, last := children[0], children[size-1]
-				firstFailure := ending(sentTasks(t, env)[last], message.DownstreamRejected)
+				firstFailure := eventFor(sentTasks(t, env)[last], message.DownstreamRejected)
 				for _, id := range children[1 : size-1] {
-					env.Deliver(ending(sentTasks(t, env)[id], ""), 1)
+					env.Deliver(eventFor(sentTasks(t, env)[id], ""), 1)
 				}
 				failChild(t, env, first, message.OutcomeUnknown, claim.EffectUnknown)
 				failChild(t, env, last, message.DownstreamRejected, claim.EffectNone)
@@ -161,7 +161,7 @@ func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 				if e := wantState(t, env, "82f3", execution.Running, 2); e.Failure != nil || !e.EndedAt.IsZero() || e.Children[size-1].Status != execution.Running {
 					t.Errorf("the running parent is %+v", e)
 				}
-				env.Deliver(ending(sentTasks(t, env)[last], message.AttemptsExhausted), 1)
+				env.Deliver(eventFor(sentTasks(t, env)[last], message.AttemptsExhausted), 1)
 				wantState(t, env, "82f3", execution.Failed, 2)
 
 				// This replay cannot update the parent, so the relay does, and then sends the task.
@@ -169,7 +169,7 @@ func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 				env.Post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
 				env.RelayFor(2 * time.Minute)
 				wantState(t, env, "82f3", execution.Running, 3)
-				env.Deliver(ending(sentTasks(t, env)[last], ""), 1)
+				env.Deliver(eventFor(sentTasks(t, env)[last], ""), 1)
 				wantState(t, env, "82f3", execution.Completed, 3)
 
 				env.RelayFor(time.Second)
@@ -195,7 +195,7 @@ func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) { // E9
 				children := env.CreateFanOut(size)
 				last := children[size-1]
 				for _, id := range children[:size-1] {
-					env.Deliver(ending(sentTasks(t, env)[id], ""), 1)
+					env.Deliver(eventFor(sentTasks(t, env)[id], ""), 1)
 				}
 				env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: document}, Do: "hold", Times: 1})
 				var handling sync.WaitGroup
@@ -207,7 +207,7 @@ func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) { // E9
 				}
 				handling.Wait()
 				wantState(t, env, "82f3", execution.Running, 1)
-				env.Deliver(ending(sentTasks(t, env)[last], ""), 1)
+				env.Deliver(eventFor(sentTasks(t, env)[last], ""), 1)
 				wantState(t, env, "82f3", execution.Completed, 1)
 			})
 		})
@@ -219,15 +219,15 @@ func TestParent_FinishesWhenReplayedChildRacesWithSibling(t *testing.T) { // E9
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		children := env.CreateFanOut(21)
 		for _, id := range slices.Concat(children[:10], children[11:20]) {
-			env.Deliver(ending(sentTasks(t, env)[id], ""), 1)
+			env.Deliver(eventFor(sentTasks(t, env)[id], ""), 1)
 		}
 		failChild(t, env, children[10], message.DownstreamRejected, claim.EffectNone)
 		env.Post("/v1/executions/"+children[10]+"/replay", `{"reason":"r"}`, 200, "")
 		env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "hold", Times: 1})
 		var handling sync.WaitGroup
-		handling.Go(func() { env.Deliver(ending(sentTasks(t, env)[children[10]], ""), 1) })
+		handling.Go(func() { env.Deliver(eventFor(sentTasks(t, env)[children[10]], ""), 1) })
 		synctest.Wait()
-		env.Deliver(ending(sentTasks(t, env)[children[20]], ""), 1)
+		env.Deliver(eventFor(sentTasks(t, env)[children[20]], ""), 1)
 		if err := env.Fixture.Hub.Release("slow", control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
 		}

@@ -166,7 +166,7 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
 		"its parent was cancelled": func(t *testing.T, env *apitest.Env) string {
 			id := env.CreateFanOut(2)[0]
 			env.PutClaim(id, lostCharge)
-			env.Deliver(ending(sentTasks(t, env)[id], message.OutcomeUnknown), 1)
+			env.Deliver(eventFor(sentTasks(t, env)[id], message.OutcomeUnknown), 1)
 			cancelExecution(t, env, "82f3")
 			return id
 		},

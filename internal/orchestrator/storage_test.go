@@ -40,7 +40,7 @@ func costOf(c *apitest.Cluster, env *apitest.Env, body string) float64 {
 	units, _ := c.Cost(func() {
 		submitIn(c, env, body)
 		for _, task := range sentTasks(c.T, env) {
-			env.Deliver(ending(task, ""), 1)
+			env.Deliver(eventFor(task, ""), 1)
 		}
 	})
 	return units
@@ -110,12 +110,12 @@ func TestFanOut_GroupsJoinOnceUnderFaults(t *testing.T) { // E1
 			}
 			tasks := sentTasks(t, a)
 			for i := range 23 {
-				event := ending(tasks[fmt.Sprint("parent:", i)], map[int]string{15: message.AttemptsExhausted}[i])
+				event := eventFor(tasks[fmt.Sprint("parent:", i)], map[int]string{15: message.AttemptsExhausted}[i])
 				deliver(a, event)
 				deliver(env, event)
 			}
 			want(execution.Failed, 23)
-			deliver(env, ending(tasks["parent:15"], ""))
+			deliver(env, eventFor(tasks["parent:15"], ""))
 			want(execution.Completed, 24)
 		})
 	}
@@ -126,7 +126,7 @@ func TestFanOut_GroupProgressChangesTheETagAndCancelAcceptsIt(t *testing.T) {
 		env := c.Replica()
 		submitIn(c, env, fanOutOf(12, 10))
 		before := env.Do(http.MethodGet, "/v1/executions/parent", "").Header().Get("ETag")
-		env.Deliver(ending(sentTasks(t, env)["parent:11"], ""), 1)
+		env.Deliver(eventFor(sentTasks(t, env)["parent:11"], ""), 1)
 		w := env.Do(http.MethodGet, "/v1/executions/parent", "", "If-None-Match", before)
 		if p := apitest.Decode[execution.Execution](t, w, http.StatusOK).Children[11]; p.Ref != "/letters/parent:11" {
 			t.Errorf("child 11: %+v", p)
@@ -162,7 +162,7 @@ func TestPayload_IsExactWhenSentAgain(t *testing.T) {
 			env.ReconcileFor(20 * time.Minute)
 			check("the reconciler", 6)
 			for id, task := range sentTasks(t, env) {
-				env.Deliver(ending(task, message.DownstreamRejected), 1)
+				env.Deliver(eventFor(task, message.DownstreamRejected), 1)
 				env.Do(http.MethodPost, "/v1/executions/"+id+"/replay", `{"reason":"r"}`)
 			}
 			check("a replay", 9)

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// tracesOfLines is a log that keeps in which trace each message was written last.
+// tracesOfLines records the trace in which each log message was last written.
 type tracesOfLines struct {
 	slog.Handler
 	of map[string]string
@@ -23,8 +23,8 @@ func (l tracesOfLines) Handle(ctx context.Context, r slog.Record) error {
 	return l.Handler.Handle(ctx, r)
 }
 
-// No event carries the trace on where the broker has dead-lettered a task, or lost it.
-func TestTheReconcilerGoesOnInTheTraceOfTheRequest(t *testing.T) { // E4, E5
+// If a task was dead-lettered or lost, no event carries its trace.
+func TestReconcile_ContinuesTraceOfRequest(t *testing.T) { // E4, E5
 	const id = "0af7651916cd43dd8448eb211c80319c"
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		lines := tracesOfLines{slog.NewTextHandler(t.Output(), nil), map[string]string{}}

@@ -15,54 +15,54 @@ var ofExecutions = []variant{
 		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
-		"E1", "a ticket decides by itself", "cosmos/execution.go",
+		"E1", "a matching ETag is the only condition", "cosmos/execution.go",
 		`		condition := "FROM c WHERE c.status = '" + string(change.From) + "'"`, `		condition := "FROM c WHERE true"`,
 		"cosmos.TestExecutionStore_ChangeChecksStatusAndRun",
 	},
 	{
-		"E1", "a transition whose answer was lost is not looked after", "orchestrator/orchestrator.go",
+		"E1", "a transition is not read back after a lost response", "orchestrator/orchestrator.go",
 		`errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrUnknown) ||`, `errors.Is(err, message.ErrConflict) ||`,
-		"orchestrator.TestALostAnswerToATransitionIsOneTransition",
+		"orchestrator.TestHandle_LostResponseIsOneTransition",
 	},
 	{
-		"E1", "a part is joined whether it has ended before or not", "cosmos/children.go",
+		"E1", "a child is joined twice", "cosmos/children.go",
 		` + "' AND " + child + ".status = '" + string(execution.Running) + "'")`, ` + "'")`,
 		"cosmos.TestExecutionStore_JoinAppliesOnceWithoutRead",
 	},
 	{
-		"E1", "whoever joins the last part again ends nothing", "execution/join.go",
+		"E1", "a repeated join does not finish the parent", "execution/join.go",
 		`		change, d := Conclude(parent, now)
 		return change, d, nil`, `		return Change{}, NoOp, nil`,
 		"execution.TestJoin_DuplicateFinishesParent",
 	},
 	{
-		"E4", "parts that have all ended end nothing where that was cut off", "orchestrator/checks.go",
+		"E4", "the reconciler does not finish a parent whose children have finished", "orchestrator/checks.go",
 		`	errs := []error{r.conclude(ctx, parent)}`, `	var errs []error`,
-		"orchestrator.TestAnEndThatWasCutOffIsMadeGood",
+		"orchestrator.TestJoin_InterruptedConclusionIsRepaired",
 	},
 	{
-		"E6", "a part that was begun is taken for sent", "orchestrator/fanout.go",
+		"E6", "an existing child is assumed to be sent", "orchestrator/fanout.go",
 		`	case child.Status == execution.Running && child.Run == entry.Run:
 		return o.dispatch(ctx, child, entry, stored.ETag)
 `, ``,
-		"orchestrator.TestAPartThatWasBegunAndNotSentIsSentByTheRelay",
+		"orchestrator.TestRelay_SendsTaskOfExistingChild",
 	},
 	{
-		"E8", "a part that had not begun runs although the whole is cancelled", "orchestrator/cancel.go",
+		"E8", "an unstarted child of a cancelled parent runs", "orchestrator/cancel.go",
 		`		if !errors.Is(err, message.ErrNotFound) {
 			return stored.Execution, err`, `		if err == nil || errors.Is(err, message.ErrNotFound) {
 			return stored.Execution, nil`,
-		"orchestrator.TestACancelThatMeetsTheFanOutCancelsEveryPart",
+		"orchestrator.TestCancel_DuringFanOutCancelsEveryChild",
 	},
 	{
-		"E8", "parts whose cancel was cut off run on", "orchestrator/checks.go",
+		"E8", "children keep running after an interrupted cancel", "orchestrator/checks.go",
 		`	if parent.Status != execution.Cancelled {`, `	if parent.Status != execution.Failed {`,
-		"orchestrator.TestTheReconcilerCancelsThePartsOfWhatWasCancelled",
+		"orchestrator.TestReconcile_CancelsChildrenOfCancelledParent",
 	},
 	{
-		"E8", "whoever had a part's id before is cancelled with the whole", "orchestrator/cancel.go",
+		"E8", "an unrelated execution with a child's id is cancelled", "orchestrator/cancel.go",
 		` || child.ParentID != parent.ExecutionID`, ``,
-		"orchestrator.TestCancellingTheWholeLeavesWhoeverHadAPartsIDBefore",
+		"orchestrator.TestCancel_SkipsUnrelatedExecutionWithChildID",
 	},
 	{
 		"E7", "a dead letter that asks for something else is removed too", "orchestrator/clear.go",
@@ -78,7 +78,7 @@ var ofExecutions = []variant{
 		"E2", "a contradiction is settled without a trace", "orchestrator/event.go",
 		`		return delivery.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")`,
 		`		return delivery.Done()`,
-		"orchestrator.TestAnEventIsSettledByWhatItDoes",
+		"orchestrator.TestHandle_SettlesByDecision",
 	},
 	{
 		"E3", "a failure wins over a completion", "execution/next.go",
@@ -92,55 +92,55 @@ var ofExecutions = []variant{
 		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
-		"E3", "a failure of an earlier run fails this one where its ticket fits", "cosmos/execution.go",
+		"E3", "a failure of an earlier run fails this one if its ETag matches", "cosmos/execution.go",
 		`		if change.FromRun > 0 {`, `		if change.FromRun > 1<<20 {`,
-		"orchestrator.TestEveryEventInEveryStateUnderEveryTicket",
+		"orchestrator.TestHandle_EveryEventStatusAndETag",
 	},
 	{
-		"E4", "what says nothing about an execution fails it", "orchestrator/checks.go",
+		"E4", "a dead letter with an unrelated reason fails the execution", "orchestrator/checks.go",
 		`if slices.Contains(unrelatedReasons, d.Reason) {`, `if slices.Contains(unrelatedReasons, d.Reason) && d.Body == nil {`,
-		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
+		"orchestrator.TestReconcile_DeadLetterByClaimState",
 	},
 	{
 		"E4", "a dead letter of an earlier run fails this one", "orchestrator/checks.go",
 		`	case task.Run < e.Run:
 		return nil
 `, ``,
-		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
+		"orchestrator.TestReconcile_DeadLetterByClaimState",
 	},
 	{
-		"E4", "a dead letter of another payload fails the innocent", "orchestrator/checks.go",
+		"E4", "a dead letter of another payload fails the execution", "orchestrator/checks.go",
 		`if !deadletter.IsTaskOf(`, `if false && !deadletter.IsTaskOf(`,
-		"orchestrator.TestADeadLetterOfNobodyKnowsWhatEndsNothing",
+		"orchestrator.TestReconcile_UnrelatedDeadLetterFailsNothing",
 	},
 	{
-		"E4", "a message that nobody can read fails whom it names", "orchestrator/checks.go",
+		"E4", "an unreadable dead letter fails the execution that it names", "orchestrator/checks.go",
 		`		_, err = r.checkClaim(ctx, current, "")
 		return err
 	case task.Run`, `		_, err = r.checkClaim(ctx, current, deadletter.ReasonOf(d))
 		return err
 	case task.Run`,
-		"orchestrator.TestADeadLetterOfNobodyKnowsWhatEndsNothing",
+		"orchestrator.TestReconcile_UnrelatedDeadLetterFailsNothing",
 	},
 	{
 		"E4", "an execution fails although its claim may still be granted", "claim/examine.go",
 		`	return next, FoundFailed, true`, `	return next, FoundFailed, false`,
-		"orchestrator.TestADeadLetterIsAHintToReadTheClaim",
+		"orchestrator.TestReconcile_DeadLetterByClaimState",
 	},
 	{
-		"E4", "the failed ones behind the first hundred are never looked at", "orchestrator/reconciler.go",
+		"E4", "only the first page of failed executions is checked", "orchestrator/reconciler.go",
 		`	r.failed = next
 `, `	_ = next
 `,
-		"orchestrator.TestFailedExecutionsAreLookedAtInTurn",
+		"orchestrator.TestReconcile_PagesThroughFailedExecutions",
 	},
 	{
-		"E4", "a dead letter is forgotten while the store is away", "orchestrator/reconciler.go",
+		"E4", "a dead letter counts as checked during an outage", "orchestrator/reconciler.go",
 		`if err == nil && len(r.checked) < maxRemembered {`, `if len(r.checked) < maxRemembered {`,
-		"orchestrator.TestADeadLetterIsNotForgottenWhileTheStoreIsAway",
+		"orchestrator.TestReconcile_RechecksDeadLetterAfterOutage",
 	},
 	{
-		"E4", "a dead letter that nothing fits keeps the others waiting", "orchestrator/reconciler.go",
+		"E4", "dead letters of a later run stop the sweep", "orchestrator/reconciler.go",
 		`errors.Is(err, message.ErrRefused) || errors.Is(err, errLaterRun) {`, `errors.Is(err, message.ErrRefused) {`,
 		"orchestrator.TestReconcile_ReachesDeepAndLateDeadLetters",
 	},
@@ -150,12 +150,12 @@ var ofExecutions = []variant{
 		"orchestrator.TestFanOut_GroupsJoinOnceUnderFaults",
 	},
 	{
-		"E5", "what is alive is sent again too", "orchestrator/checks.go",
+		"E5", "an active task is resent", "orchestrator/checks.go",
 		`	if found != claim.FoundAbandoned {
 		return nil
 	}
 	return r.redispatch(ctx, current)`, `	return r.redispatch(ctx, current)`,
-		"orchestrator.TestAnOldExecutionIsEndedByItsClaimOrSentAgain",
+		"orchestrator.TestReconcile_OldExecutionByClaimState",
 	},
 	{
 		"E5", "every process sends again", "orchestrator/checks.go",
@@ -166,7 +166,7 @@ var ofExecutions = []variant{
 		return err
 	}
 	copied`, `	copied`,
-		"orchestrator.TestOfSeveralProcessesAtOnceOneSendsAgain",
+		"orchestrator.TestReconcile_OnlyOneReplicaResends",
 	},
 	{
 		"E5", "a re-dispatch waits as long every time", "execution/redispatch.go",
@@ -174,14 +174,14 @@ var ofExecutions = []variant{
 		"execution.TestRedispatch_WaitDoubles",
 	},
 	{
-		"E6", "an entry is forgotten although its task was not sent", "orchestrator/dispatch.go",
+		"E6", "an outbox entry is deleted although its task was not sent", "orchestrator/dispatch.go",
 		`o.sendTask(ctx, e, m); err != nil`, `o.sendTask(ctx, e, m); false`,
-		"orchestrator.TestTheRelaySendsWhatTheQueueDidNotTake",
+		"orchestrator.TestRelay_SendsAfterQueueOutage",
 	},
 	{
-		"E6", "the relay begins with the same hundred every time", "orchestrator/relay.go",
+		"E6", "the relay always starts at the first page", "orchestrator/relay.go",
 		`from = o.drainOutbox(ctx, from, &round)`, `_ = o.drainOutbox(ctx, from, &round)`,
-		"orchestrator.TestWhatCannotBeSentKeepsNothingElseWaiting",
+		"orchestrator.TestRelay_UnsendableEntriesBlockNoOther",
 	},
 	{
 		"E7", "a replay after an unknown outcome needs no assertion", "execution/operator.go",
@@ -219,19 +219,19 @@ var ofExecutions = []variant{
 		"api.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{
-		"E8", "a cancelled execution's claim is left to whoever comes", "orchestrator/cancel.go",
+		"E8", "a cancelled execution's claim is not marked", "orchestrator/cancel.go",
 		`manager.Cancel(ctx, claimFacts(e))`, `manager.Read(ctx, e.ID)`,
 		"api.TestCancelTakesTheVersionThatWasSeen",
 	},
 	{
-		"E8", "a cancelled part runs on in its orchestration", "orchestrator/cancel.go",
+		"E8", "a cancelled child stays RUNNING in its parent", "orchestrator/cancel.go",
 		`o.joinCancelled(ctx, e)`, ``,
-		"orchestrator.TestWhatAnOperatorEndsIsJoinedAtOnce",
+		"orchestrator.TestJoin_AfterResolveAndCancel",
 	},
 	{
-		"E4", "a part that recovered is not joined", "orchestrator/checks.go",
+		"E4", "a recovered child is not joined", "orchestrator/checks.go",
 		`	return r.joinStored(ctx, event.ExecutionID())`, `	return nil`,
-		"orchestrator.TestAPartThatTheReconcilerRecoversIsJoined",
+		"orchestrator.TestReconcile_JoinsRecoveredChild",
 	},
 	{
 		"E8", "a cancelled execution is completed after all", "execution/next.go",

@@ -40,12 +40,12 @@ var ofReceipts = []variant{
 		"receipt.TestRecord_IdentifiesOwnReceiptByNonce",
 	},
 	{
-		"R7", "a refusal is not looked into", "receipt/recorder.go",
+		"R7", "the receipt is not read after a write reports it", "receipt/recorder.go",
 		`r.readReceipt, r.receiptExists = true, true`, `r.readReceipt, r.receiptExists = false, true`,
 		"receipt.TestRecord_CorrectWithLaggingReplica",
 	},
 	{
-		"R8", "any reservation begins an item", "inventory/inventory.go",
+		"R8", "any reservation creates an item", "inventory/inventory.go",
 		`r.Version != 1`, `r.Version < 1`,
 		"receipt.TestDecide_ReservationCreatesItemOnlyAtVersion1",
 	},
@@ -55,12 +55,12 @@ var ofReceipts = []variant{
 		"receipt.TestRecord_StoresGapInNextReceipt",
 	},
 	{
-		"R9", "whoever has waited longest is next, whatever its version", "receipt/locks.go",
+		"R9", "the oldest waiter goes next, regardless of its version", "receipt/locks.go",
 		`return cmp.Compare(a.version, b.version)`, `return cmp.Compare(a.version, a.version)`,
 		"receipt.TestRecord_SerialisesEntityByVersion",
 	},
 	{
-		"R9", "a turn hands nothing on", "receipt/recorder.go",
+		"R9", "the lock does not pass the item on", "receipt/recorder.go",
 		`unlock(e.Entity, r.current)`, `unlock(e.Entity, nil)`,
 		"receipt.TestRecord_SerialisesEntityByVersion",
 	},
@@ -80,7 +80,7 @@ var ofReceipts = []variant{
 		"receipt.TestRecord_RejectsOnlyFromCurrentData",
 	},
 	{
-		"P1 P3", "a message is completed although nothing is known", "projector/projector.go",
+		"P1 P3", "a message is completed although its result is unknown", "projector/projector.go",
 		`delivery.Hold(m.Count + m.ConsecutiveFailures)`, `delivery.Done()`,
 		"projector.TestHandle_RetriesUnconfirmedWrite",
 	},
@@ -92,12 +92,12 @@ var ofReceipts = []variant{
 		"projector.TestHandle_DeadLettersWithReason",
 	},
 	{
-		"P3", "nobody waits for the beginning of a sku", "projector/projector.go",
+		"P3", "an event does not wait for its item", "projector/projector.go",
 		`d.Retries < d.Count`, `d.Retries < 0`,
 		"projector.TestHandle_RetriesMissingItemAndOutage",
 	},
 	{
-		"P3", "the beginning of a sku is waited for no longer after an outage", "projector/projector.go",
+		"P3", "the wait for an item does not grow after an outage", "projector/projector.go",
 		`d.Retries < d.Count`, `d.Retries < 1`,
 		"../test/sim.TestProjector_WaitsForOpeningCountDelayedByOutage",
 	},
@@ -140,7 +140,7 @@ var ofReceipts = []variant{
 		"projector.TestWebhook_RequiresValidSignature",
 	},
 	{
-		"P6", "a conflict is told as success", "projector/webhook.go",
+		"P6", "a conflict is reported as success", "projector/webhook.go",
 		`case d.Class == receipt.Conflict:`, `case d.Class == "":`,
 		"projector.TestWebhook_ReusedRequestIDIsConflict",
 	},

@@ -14,20 +14,20 @@ import (
 	"oneeffect/internal/orchestrator"
 )
 
-func TestAnEventIsSettledByWhatItDoes(t *testing.T) { // E1 E2
+func TestHandle_SettlesByDecision(t *testing.T) { // E1 E2
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		ticket := env.Create("82f3")
+		etag := env.Create("82f3")
 		for _, step := range []struct {
 			what   string
 			event  message.Event
 			want   delivery.Action
 			reason string
 		}{
-			{"the completion", apitest.Completion("82f3", ticket, "sha256:one"), delivery.Complete, ""},
-			{"the same once more", apitest.Completion("82f3", ticket, "sha256:one"), delivery.Complete, ""},
-			{"without a ticket", apitest.Completion("82f3", "", "sha256:one"), delivery.Complete, ""},
-			{"another result", apitest.Completion("82f3", ticket, "sha256:two"), delivery.DeadLetter, orchestrator.ResultChanged},
-			{"of nothing that stands", apitest.Completion("none", ticket, "sha256:one"), delivery.DeadLetter, orchestrator.UnknownExecution},
+			{"the completion", apitest.Completion("82f3", etag, "sha256:one"), delivery.Complete, ""},
+			{"the same once more", apitest.Completion("82f3", etag, "sha256:one"), delivery.Complete, ""},
+			{"without an ETag", apitest.Completion("82f3", "", "sha256:one"), delivery.Complete, ""},
+			{"another result", apitest.Completion("82f3", etag, "sha256:two"), delivery.DeadLetter, orchestrator.ResultChanged},
+			{"an unknown execution", apitest.Completion("none", etag, "sha256:one"), delivery.DeadLetter, orchestrator.UnknownExecution},
 		} {
 			if s := env.Deliver(step.event, 1); s.Action != step.want || s.Reason != step.reason {
 				t.Errorf("%s: %s %q, want %s %q", step.what, s.Action, s.Reason, step.want, step.reason)
@@ -42,14 +42,13 @@ func TestAnEventIsSettledByWhatItDoes(t *testing.T) { // E1 E2
 	})
 }
 
-// The answer is lost, before or after the transition was made: it is made once.
-func TestALostAnswerToATransitionIsOneTransition(t *testing.T) { // E1
+func TestHandle_LostResponseIsOneTransition(t *testing.T) { // E1
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-				ticket := env.Create("82f3")
+				etag := env.Create("82f3")
 				env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch"}, When: when, Do: "drop", Times: 1})
-				if s := env.Deliver(apitest.Completion("82f3", ticket, "sha256:one"), 1); s.Action != delivery.Complete {
+				if s := env.Deliver(apitest.Completion("82f3", etag, "sha256:one"), 1); s.Action != delivery.Complete {
 					t.Errorf("%s, want it completed", s.Action)
 				}
 				if e := env.Load("82f3").Execution; e.Status != execution.Completed || len(e.History) != 2 {
@@ -60,30 +59,30 @@ func TestALostAnswerToATransitionIsOneTransition(t *testing.T) { // E1
 	}
 }
 
-// A read that finds nothing may have asked a replica that lags. Only a write knows.
-func TestAnEventIsNotThrownAwayForWhatAReplicaDoesNotKnowYet(t *testing.T) { // E3 E6
+// A 404 from a read may come from a lagging replica, so it must not dead-letter the
+// event.
+func TestHandle_RetriesUnconfirmedNotFound(t *testing.T) { // E3 E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		ticket := env.Create("82f3")
+		etag := env.Create("82f3")
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch"}, Do: "drop", Times: 1})
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusNotFound, Times: 1})
-		if s := env.Deliver(apitest.Completion("82f3", ticket, "sha256:one"), 1); s.Action != delivery.ScheduleRetry {
-			t.Errorf("%s %s, want it put off", s.Action, s.Reason)
+		if s := env.Deliver(apitest.Completion("82f3", etag, "sha256:one"), 1); s.Action != delivery.ScheduleRetry {
+			t.Errorf("%s %s, want a retry", s.Action, s.Reason)
 		}
-		if s := env.Deliver(apitest.Completion("82f3", ticket, "sha256:one"), 2); s.Action != delivery.Complete {
+		if s := env.Deliver(apitest.Completion("82f3", etag, "sha256:one"), 2); s.Action != delivery.Complete {
 			t.Errorf("%s %s, want it completed", s.Action, s.Reason)
 		}
 	})
 }
 
-// Ten deliveries are what an event has. They must outlast an outage that people
-// need time to end.
-func TestTheDeliveriesOfAnEventOutlastAnOutageOfTheStore(t *testing.T) {
+// An event has ten deliveries, which must outlast an outage that needs an operator.
+func TestHandle_DeliveriesOutlastOutage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		ticket := env.Create("82f3")
+		etag := env.Create("82f3")
 		env.ArmExecutions(control.Rule{Match: control.Match{Client: "orchestrator"}, Do: "answer", Status: http.StatusTooManyRequests})
 		var waited, last time.Duration
 		for count := 1; count <= 10; count++ {
-			s := env.Deliver(apitest.Completion("82f3", ticket, "sha256:one"), count)
+			s := env.Deliver(apitest.Completion("82f3", etag, "sha256:one"), count)
 			if s.Action != delivery.ScheduleRetry || s.Delay < last*8/10 || s.Delay > 10*time.Minute {
 				t.Fatalf("delivery %d: %s after %v, want a longer wait than %v, and no more than ten minutes", count, s.Action, s.Delay, last)
 			}

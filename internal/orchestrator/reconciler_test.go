@@ -21,16 +21,16 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Every row of E4: what a dead letter of a running execution comes to.
-func TestADeadLetterIsAHintToReadTheClaim(t *testing.T) { // E4
-	const broken = "MaxDeliveryCountExceeded"
+// Every case of E4 for a running execution.
+func TestReconcile_DeadLetterByClaimState(t *testing.T) { // E4
+	const exhausted = "MaxDeliveryCountExceeded"
 	for _, test := range []struct {
 		what   string
 		run    int // of the execution; 0: 1
 		letter int // run of the dead letter; 0: the same
 		reason string
-		stands func(*claim.Claim)
-		later  time.Duration // from the claim's last write to the look
+		stored func(*claim.Claim)
+		later  time.Duration // from the claim's last write to the check
 
 		status  execution.Status
 		failure string // of the execution
@@ -38,18 +38,18 @@ func TestADeadLetterIsAHintToReadTheClaim(t *testing.T) { // E4
 		claim   claim.Status // afterwards
 		fence   int64
 	}{
-		{"completed", 0, 0, broken, apitest.Completed, 0, execution.Completed, "", "", claim.StatusCompleted, 3},
-		{"failed", 0, 0, broken, apitest.Failed, 0, execution.Failed, "DownstreamRejected", "none", claim.StatusFailed, 3},
-		{"the lease stands", 0, 0, broken, apitest.Held, apitest.Lease, execution.Running, "", "", claim.StatusInProgress, 3},
-		{"released, and its time is to come", 0, 0, broken, waits, time.Hour, execution.Running, "", "", claim.StatusInProgress, 3},
+		{"completed", 0, 0, exhausted, apitest.Completed, 0, execution.Completed, "", "", claim.StatusCompleted, 3},
+		{"failed", 0, 0, exhausted, apitest.Failed, 0, execution.Failed, "DownstreamRejected", "none", claim.StatusFailed, 3},
+		{"active lease", 0, 0, exhausted, apitest.Held, apitest.Lease, execution.Running, "", "", claim.StatusInProgress, 3},
+		{"released, with a retry scheduled", 0, 0, exhausted, waits, time.Hour, execution.Running, "", "", claim.StatusInProgress, 3},
 		{"none", 0, 0, "TTLExpiredException", nil, 0, execution.Failed, "TTLExpiredException", "none", claim.StatusFailed, 1},
-		{"stale, keyed", 0, 0, broken, apitest.Held, 2 * apitest.Lease, execution.Failed, broken, "unknown", claim.StatusFailed, 4},
-		{"stale, keyless, no call", 0, 0, broken, keyless, 2 * apitest.Lease, execution.Failed, broken, "none", claim.StatusFailed, 4},
-		{"stale, keyless, the call began", 0, 0, broken, called, 2 * apitest.Lease, execution.Failed, message.OutcomeUnknown, "unknown", claim.StatusFailed, 4},
-		{"released", 0, 0, broken, apitest.Released, 0, execution.Failed, broken, "unknown", claim.StatusFailed, 4},
-		{"failed of an earlier run", 2, 0, broken, apitest.Failed, 0, execution.Failed, broken, "none", claim.StatusFailed, 4},
+		{"stale, idempotent", 0, 0, exhausted, apitest.Held, 2 * apitest.Lease, execution.Failed, exhausted, "unknown", claim.StatusFailed, 4},
+		{"stale, non-idempotent, no call", 0, 0, exhausted, keyless, 2 * apitest.Lease, execution.Failed, exhausted, "none", claim.StatusFailed, 4},
+		{"stale, non-idempotent, call started", 0, 0, exhausted, called, 2 * apitest.Lease, execution.Failed, message.OutcomeUnknown, "unknown", claim.StatusFailed, 4},
+		{"released", 0, 0, exhausted, apitest.Released, 0, execution.Failed, exhausted, "unknown", claim.StatusFailed, 4},
+		{"failed of an earlier run", 2, 0, exhausted, apitest.Failed, 0, execution.Failed, exhausted, "none", claim.StatusFailed, 4},
 		{"by hand, without a reason", 0, 0, "", nil, 0, execution.Failed, "DeadLettered", "none", claim.StatusFailed, 1},
-		{"of an earlier run", 2, 1, broken, apitest.Failed, 0, execution.Running, "", "", claim.StatusFailed, 3},
+		{"of an earlier run", 2, 1, exhausted, apitest.Failed, 0, execution.Running, "", "", claim.StatusFailed, 3},
 		{"a key reused", 0, 0, message.IdempotencyKeyReused, nil, 0, execution.Running, "", "", "", 0},
 		{"invalid", 0, 0, message.InvalidMessage, nil, 0, execution.Running, "", "", "", 0},
 		{"too old", 0, 0, message.TooOld, nil, 0, execution.Running, "", "", "", 0},
@@ -59,7 +59,7 @@ func TestADeadLetterIsAHintToReadTheClaim(t *testing.T) { // E4
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				run := max(test.run, 1)
 				env.CreateRunning("82f3", run)
-				env.PutClaim("82f3", test.stands)
+				env.PutClaim("82f3", test.stored)
 				time.Sleep(test.later)
 				env.DeadLetter("82f3", cmp.Or(test.letter, run), test.reason)
 				env.ReconcileAge = 24 * time.Hour
@@ -80,15 +80,14 @@ func TestADeadLetterIsAHintToReadTheClaim(t *testing.T) { // E4
 	}
 }
 
-// What says nothing about an execution, and what looks like a hint and is none.
-func TestADeadLetterOfNobodyKnowsWhatEndsNothing(t *testing.T) { // E4
+func TestReconcile_UnrelatedDeadLetterFailsNothing(t *testing.T) { // E4
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ReconcileAge = 24 * time.Hour
 		env.CreateRunning("82f3", 1)
 		env.CreateRunning("done", 1)
 		env.PutClaim("done", apitest.Completed)
 		env.DLQ.Messages = []delivery.Dead{
-			{Sequence: 1, CorrelationID: "82f3", Body: []byte("no event"), Reason: "MaxDeliveryCountExceeded"}, // the innocent one's name, and nobody's message
+			{Sequence: 1, CorrelationID: "82f3", Body: []byte("no event"), Reason: "MaxDeliveryCountExceeded"}, // a real execution's ID on an unreadable message
 			{Sequence: 2, CorrelationID: "done", Body: nil, Reason: "TTLExpiredException"},
 			{Sequence: 3, CorrelationID: "not an id", Body: []byte("{}"), Reason: "TTLExpiredException"},
 			{Sequence: 4, CorrelationID: "unknown", Body: []byte("{}"), Reason: "TTLExpiredException"},
@@ -97,7 +96,7 @@ func TestADeadLetterOfNobodyKnowsWhatEndsNothing(t *testing.T) { // E4
 		env.DeadLetter("unknown", 1, "TTLExpiredException")
 		env.ReconcileFor(apitest.OneSweep)
 		if e := env.Load("82f3").Execution; e.Status != execution.Running || env.Claim("82f3").ID != "" {
-			t.Errorf("the innocent execution is %s with the claim %+v", e.Status, env.Claim("82f3"))
+			t.Errorf("the unrelated execution is %s with the claim %+v", e.Status, env.Claim("82f3"))
 		}
 		if e := env.Load("done").Execution; e.Status != execution.Completed {
 			t.Errorf("the execution whose claim is completed is %s", e.Status)
@@ -108,15 +107,15 @@ func TestADeadLetterOfNobodyKnowsWhatEndsNothing(t *testing.T) { // E4
 	})
 }
 
-// Every row of E5: what becomes of an execution that has been running for long.
-func TestAnOldExecutionIsEndedByItsClaimOrSentAgain(t *testing.T) { // E5
+// Every case of E5.
+func TestReconcile_OldExecutionByClaimState(t *testing.T) { // E5
 	const notAfter = execution.NotAfterAfter + time.Hour
 	for _, test := range []struct {
 		what    string
 		run     int
-		stands  func(*claim.Claim)
+		stored  func(*claim.Claim)
 		after   time.Duration // from creation to the claim's last write
-		later   time.Duration // from there to the look
+		later   time.Duration // from then to the check
 		status  execution.Status
 		failure string
 		claim   claim.Status
@@ -125,28 +124,28 @@ func TestAnOldExecutionIsEndedByItsClaimOrSentAgain(t *testing.T) { // E5
 	}{
 		{"completed", 1, apitest.Completed, 0, 0, execution.Completed, "", claim.StatusCompleted, 3, 0},
 		{"failed", 1, apitest.Failed, 0, 0, execution.Failed, "DownstreamRejected", claim.StatusFailed, 3, 0},
-		{"the lease stands", 1, apitest.Held, 14 * time.Minute, 4 * time.Minute, execution.Running, "", claim.StatusInProgress, 3, 0},
-		{"released, and its time is to come", 1, waits, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 0},
-		{"keyless, the call began", 1, called, 0, 0, execution.Failed, message.OutcomeUnknown, claim.StatusFailed, 4, 0},
+		{"active lease", 1, apitest.Held, 14 * time.Minute, 4 * time.Minute, execution.Running, "", claim.StatusInProgress, 3, 0},
+		{"released, with a retry scheduled", 1, waits, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 0},
+		{"non-idempotent, call started", 1, called, 0, 0, execution.Failed, message.OutcomeUnknown, claim.StatusFailed, 4, 0},
 		{"past notAfter, none", 1, nil, notAfter, 0, execution.Failed, message.TooOld, claim.StatusFailed, 1, 0},
 		{"past notAfter, stale", 1, apitest.Held, notAfter, 2 * apitest.Lease, execution.Failed, message.TooOld, claim.StatusFailed, 4, 0},
 		{"none", 1, nil, 0, 0, execution.Running, "", "", 0, 1},
 		{"failed of an earlier run", 2, apitest.Failed, 0, 0, execution.Running, "", claim.StatusFailed, 3, 1},
 		{"released", 1, apitest.Released, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
-		{"stale, keyed", 1, apitest.Held, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
-		{"stale, keyless, no call", 1, keyless, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
-		{"cancelled, which its execution must have been", 1, cancelled, 0, 0, execution.Running, "", claim.StatusCancelled, 3, 0},
+		{"stale, idempotent", 1, apitest.Held, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
+		{"stale, non-idempotent, no call", 1, keyless, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
+		{"cancelled", 1, cancelled, 0, 0, execution.Running, "", claim.StatusCancelled, 3, 0},
 	} {
 		t.Run(test.what, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-				ticket := env.CreateRunning("82f3", test.run).ETag
+				etag := env.CreateRunning("82f3", test.run).ETag
 				time.Sleep(test.after)
-				env.PutClaim("82f3", test.stands)
+				env.PutClaim("82f3", test.stored)
 				time.Sleep(test.later)
 				if rest := env.ReconcileAge - test.after - test.later; rest > 0 {
 					env.ReconcileFor(time.Second)
-					if len(env.Sent()) > 0 || env.Load("82f3").ETag != ticket {
-						t.Errorf("younger than %v, it was looked at", env.ReconcileAge)
+					if len(env.Sent()) > 0 || env.Load("82f3").ETag != etag {
+						t.Errorf("it was checked before the age of %v", env.ReconcileAge)
 					}
 					time.Sleep(rest)
 				}
@@ -163,8 +162,8 @@ func TestAnOldExecutionIsEndedByItsClaimOrSentAgain(t *testing.T) { // E5
 				}
 				for _, m := range env.Sent() {
 					task, err := message.ParseTask(m.Body)
-					if err != nil || task.Run != test.run || task.ExecutionETag != string(ticket) || task.Type != "t" || !task.Deadline.Equal(e.Deadline) || !task.NotAfter.Equal(e.NotAfter) {
-						t.Errorf("%v: %+v, want run %d under the ticket %s", err, task, test.run, ticket)
+					if err != nil || task.Run != test.run || task.ExecutionETag != string(etag) || task.Type != "t" || !task.Deadline.Equal(e.Deadline) || !task.NotAfter.Equal(e.NotAfter) {
+						t.Errorf("%v: %+v, want run %d with the ETag %s", err, task, test.run, etag)
 					}
 					if !strings.HasPrefix(m.ID, "82f3/copy/") || m.CorrelationID != "82f3" {
 						t.Errorf("sent as %s of %s", m.ID, m.CorrelationID)
@@ -175,14 +174,14 @@ func TestAnOldExecutionIsEndedByItsClaimOrSentAgain(t *testing.T) { // E5
 	}
 }
 
-func TestATaskIsSentAgainAtDoublingAgesAndByOneOfSeveral(t *testing.T) { // E5
+func TestReconcile_ResendsAtDoublingAges(t *testing.T) { // E5
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ReconcilePeriod = time.Minute
-		begun := time.Now()
-		ticket := env.CreateRunning("82f3", 1).ETag
+		start := time.Now()
+		etag := env.CreateRunning("82f3", 1).ETag
 		var ages []time.Duration
 		env.Send = func(ctx context.Context, m message.Message) error {
-			ages = append(ages, time.Since(begun).Round(time.Minute))
+			ages = append(ages, time.Since(start).Round(time.Minute))
 			return env.RecordSend(ctx, m)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -210,20 +209,19 @@ func TestATaskIsSentAgainAtDoublingAgesAndByOneOfSeveral(t *testing.T) { // E5
 			ids[m.ID] = true
 		}
 		if len(ids) != len(want) {
-			t.Errorf("one id for several copies: %v", ids)
+			t.Errorf("resent tasks share a message id: %v", ids)
 		}
-		if env.Load("82f3").ETag != ticket {
-			t.Error("counting has changed the ticket")
+		if env.Load("82f3").ETag != etag {
+			t.Error("counting changed the execution's ETag")
 		}
 		if left := env.Outbox(); len(left) > 0 {
-			t.Errorf("the relay would take %v", left)
+			t.Errorf("the outbox has %v", left)
 		}
 	})
 }
 
-// A dead letter of a run that its execution does not know, as after a restore of the
-// store, keeps none of those behind it waiting.
-func TestADeadLetterThatNothingFitsKeepsNoOtherWaiting(t *testing.T) { // E4
+// After a restore, a dead letter may belong to a run that its execution has not reached.
+func TestReconcile_LaterRunBlocksNoOtherDeadLetter(t *testing.T) { // E4
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("restored", 1)
 		env.CreateRunning("82f3", 1)
@@ -231,16 +229,16 @@ func TestADeadLetterThatNothingFitsKeepsNoOtherWaiting(t *testing.T) { // E4
 		env.DeadLetter("82f3", 1, "MaxDeliveryCountExceeded")
 		env.ReconcileFor(apitest.OneSweep)
 		if s := env.Load("82f3").Execution.Status; s != execution.Failed {
-			t.Errorf("it is %s, want the dead letter behind the other seen", s)
+			t.Errorf("it is %s, want the second dead letter checked", s)
 		}
 		if s := env.Load("restored").Execution.Status; s != execution.Running {
-			t.Errorf("what was restored is %s", s)
+			t.Errorf("the restored execution is %s", s)
 		}
 	})
 }
 
-// All of them have read that it was never sent again before the first one counts.
-func TestOfSeveralProcessesAtOnceOneSendsAgain(t *testing.T) { // E5
+// All replicas read the missing count before the first one writes it.
+func TestReconcile_OnlyOneReplicaResends(t *testing.T) { // E5
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		time.Sleep(env.ReconcileAge)
@@ -271,7 +269,7 @@ func TestOfSeveralProcessesAtOnceOneSendsAgain(t *testing.T) { // E5
 	})
 }
 
-func TestNoExecutionIsFailedWhoseClaimIsCompleted(t *testing.T) { // E4
+func TestReconcile_CompletesFailedExecutionFromClaim(t *testing.T) { // E4
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for _, id := range []string{"healed", "letter", "failed", "gone"} {
 			env.CreateRunning(id, 1)
@@ -281,21 +279,21 @@ func TestNoExecutionIsFailedWhoseClaimIsCompleted(t *testing.T) { // E4
 		env.PutClaim("letter", apitest.Completed)
 		env.PutClaim("failed", apitest.Failed)
 		env.DeadLetter("letter", 1, "MaxDeliveryCountExceeded")
-		stands := env.Load("failed").ETag
+		stored := env.Load("failed").ETag
 		env.ReconcileFor(2 * env.ReconcilePeriod)
 		for _, id := range []string{"healed", "letter"} {
 			if e := env.Load(id).Execution; e.Status != execution.Completed || e.History[len(e.History)-1].What != "recovered" {
 				t.Errorf("%s is %s, %+v", id, e.Status, e.History)
 			}
 		}
-		if env.Load("failed").ETag != stands || env.Load("gone").Execution.Status != execution.Failed || env.Claim("gone").ID != "" {
-			t.Error("a failed execution was touched whose claim says nothing else")
+		if env.Load("failed").ETag != stored || env.Load("gone").Execution.Status != execution.Failed || env.Claim("gone").ID != "" {
+			t.Error("a failed execution without a completed claim was changed")
 		}
 	})
 }
 
-// More failed executions than one round looks at, and the last one is to be healed.
-func TestFailedExecutionsAreLookedAtInTurn(t *testing.T) { // E4
+// The execution to repair is on the second page.
+func TestReconcile_PagesThroughFailedExecutions(t *testing.T) { // E4
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for i := range 130 {
 			id := fmt.Sprintf("e%03d", i)
@@ -322,9 +320,8 @@ func TestFailedExecutionsAreLookedAtInTurn(t *testing.T) { // E4
 	})
 }
 
-// A round in which there is nothing to do costs one look at the dead letters, and
-// one query for each of the two states.
-func TestARoundWithNothingToDoCostsThreeLooks(t *testing.T) {
+// One peek at the dead-letter queue, and one query each for RUNNING and FAILED.
+func TestReconcile_IdleRoundCostsThreeRequests(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		before := env.Fixture.Hub.Last()
 		env.ReconcileFor(apitest.OneSweep)
@@ -335,13 +332,12 @@ func TestARoundWithNothingToDoCostsThreeLooks(t *testing.T) {
 			}
 		}
 		if requests != 2 || env.DLQ.Browses() != 1 {
-			t.Errorf("%d requests of the store and %d looks at the dead letters, want 2 and 1", requests, env.DLQ.Browses())
+			t.Errorf("%d Cosmos DB requests and %d peeks, want 2 and 1", requests, env.DLQ.Browses())
 		}
 	})
 }
 
-// What a round could not look at, since the store was away, the next one does.
-func TestADeadLetterIsNotForgottenWhileTheStoreIsAway(t *testing.T) { // E4
+func TestReconcile_RechecksDeadLetterAfterOutage(t *testing.T) { // E4
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ReconcileAge = 24 * time.Hour
 		env.CreateRunning("82f3", 1)
@@ -353,7 +349,7 @@ func TestADeadLetterIsNotForgottenWhileTheStoreIsAway(t *testing.T) { // E4
 		time.Sleep(env.ReconcilePeriod / 2)
 		env.Fixture.Disarm("away")
 		if e := env.Load("82f3").Execution; e.Status != execution.Running {
-			t.Errorf("%s while the store is away", e.Status)
+			t.Errorf("%s during the outage", e.Status)
 		}
 		time.Sleep(env.ReconcilePeriod)
 		synctest.Wait()
@@ -365,7 +361,7 @@ func TestADeadLetterIsNotForgottenWhileTheStoreIsAway(t *testing.T) { // E4
 			t.Errorf("%s, want FAILED", e.Status)
 		}
 		if env.DLQ.Browses() != 2 {
-			t.Errorf("%d looks", env.DLQ.Browses())
+			t.Errorf("%d peeks, want 2", env.DLQ.Browses())
 		}
 	})
 }

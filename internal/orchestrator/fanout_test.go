@@ -15,15 +15,15 @@ import (
 	"oneeffect/internal/message"
 )
 
-// storeFanOut makes an orchestration as the API does, up to its batch: the relay
-// has to begin its parts.
+// storeFanOut stores a parent and its outbox entries, and leaves the children to the
+// relay.
 func storeFanOut(t *testing.T, env *apitest.Env, id string, n int) {
 	t.Helper()
-	parts := make([]execution.Child, n)
-	for i := range parts {
-		parts[i] = execution.Child{Type: "letter.print", Payload: []byte(fmt.Sprintf(`{"page":%d}`, i))}
+	children := make([]execution.Child, n)
+	for i := range children {
+		children[i] = execution.Child{Type: "letter.print", Payload: []byte(fmt.Sprintf(`{"page":%d}`, i))}
 	}
-	e, entries, err := execution.NewParent(id, parts, "sha256:00", time.Now().UTC())
+	e, entries, err := execution.NewParent(id, children, "sha256:00", time.Now().UTC())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func storeFanOut(t *testing.T, env *apitest.Env, id string, n int) {
 	}
 }
 
-// sentTasks are the tasks that were sent, by execution.
+// sentTasks returns the sent tasks by execution.
 func sentTasks(t *testing.T, env *apitest.Env) map[string]message.Task {
 	t.Helper()
 	all := map[string]message.Task{}
@@ -46,7 +46,7 @@ func sentTasks(t *testing.T, env *apitest.Env) map[string]message.Task {
 	return all
 }
 
-// cancelExecution has an operator cancel an execution.
+// cancelExecution cancels an execution through the API.
 func cancelExecution(t *testing.T, env *apitest.Env, id string) {
 	t.Helper()
 	if w := env.Do(http.MethodPost, "/v1/executions/"+id+"/cancel", `{"reason":"no more"}`, "If-Match", "*"); w.Code != http.StatusOK {
@@ -54,7 +54,7 @@ func cancelExecution(t *testing.T, env *apitest.Env, id string) {
 	}
 }
 
-func TestTheRelayBeginsThePartsOfAnOrchestration(t *testing.T) { // E6
+func TestRelay_StartsChildren(t *testing.T) { // E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 3)
 		env.RelayFor(2 * time.Minute)
@@ -72,7 +72,7 @@ func TestTheRelayBeginsThePartsOfAnOrchestration(t *testing.T) { // E6
 	})
 }
 
-func TestARequestMayAskForSeveralTasks(t *testing.T) { // O1 O2 E6
+func TestFanOut_SubmitAndCancel(t *testing.T) { // O1 O2 E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const body = `{"executionId":"82f3","tasks":[{"type":"customer.create","payload":{"name":"Ada"}},{"type":"letter.print"}]}`
 		for _, want := range []int{http.StatusCreated, http.StatusOK} {
@@ -84,18 +84,18 @@ func TestARequestMayAskForSeveralTasks(t *testing.T) { // O1 O2 E6
 		if len(tasks) != 2 || len(env.Sent()) != 2 || tasks["82f3:0"].Type != "customer.create" || tasks["82f3:1"].Orchestration != "82f3" || len(env.Outbox()) > 0 {
 			t.Errorf("sent %+v, %d entries left", tasks, len(env.Outbox()))
 		}
-		for says, wrong := range map[string]string{
+		for name, wrong := range map[string]string{
 			"another request":   `{"executionId":"82f3","tasks":[{"type":"letter.print"}]}`,
 			"both":              `{"type":"letter.print","tasks":[{"type":"letter.print"}]}`,
 			"none":              `{"tasks":[]}`,
 			"a task of no type": `{"tasks":[{"payload":{}}]}`,
 		} {
 			if w := env.Do(http.MethodPost, "/v1/executions", wrong); w.Code != http.StatusUnprocessableEntity {
-				t.Errorf("%s: %d %s", says, w.Code, w.Body)
+				t.Errorf("%s: %d %s", name, w.Code, w.Body)
 			}
 		}
-		stands := env.Load("82f3")
-		if w := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", `{"reason":"no more"}`, "If-Match", string(stands.ETag), "Content-Type", "application/json"); w.Code != http.StatusOK {
+		stored := env.Load("82f3")
+		if w := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", `{"reason":"no more"}`, "If-Match", string(stored.ETag), "Content-Type", "application/json"); w.Code != http.StatusOK {
 			t.Errorf("cancel: %d %s", w.Code, w.Body)
 		}
 		for _, id := range []string{"82f3", "82f3:0", "82f3:1"} {
@@ -106,9 +106,8 @@ func TestARequestMayAskForSeveralTasks(t *testing.T) { // O1 O2 E6
 	})
 }
 
-// A crash between the begin of a part and its task leaves the orchestration's entry,
-// and with it the relay sends.
-func TestAPartThatWasBegunAndNotSentIsSentByTheRelay(t *testing.T) { // E6
+// The child exists but its task was not sent, so the parent's outbox entry remains.
+func TestRelay_SendsTaskOfExistingChild(t *testing.T) { // E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrTransient)
 		ids := env.CreateFanOut(2)
@@ -125,22 +124,21 @@ func TestAPartThatWasBegunAndNotSentIsSentByTheRelay(t *testing.T) { // E6
 	})
 }
 
-// Whoever had the id before keeps it, and how that ends is no end of the part.
-func TestAPartWhoseIDIsTakenHasFailed(t *testing.T) { // C7
+// The earlier execution keeps the ID, and its result does not count for the child.
+func TestFanOut_ChildWithUsedIDFails(t *testing.T) { // C7
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		ticket := env.Create("82f3:1")
+		etag := env.Create("82f3:1")
 		ids := env.CreateFanOut(2)
-		env.Deliver(apitest.Completion(ids[1], ticket, "sha256:another"), 1)
-		env.Deliver(ending(sentTasks(t, env)[ids[0]], ""), 1)
+		env.Deliver(apitest.Completion(ids[1], etag, "sha256:another"), 1)
+		env.Deliver(eventFor(sentTasks(t, env)[ids[0]], ""), 1)
 		e := env.Load("82f3").Execution
 		if e.Status != execution.Failed || e.Children[1].Reason != message.IdempotencyKeyReused {
-			t.Errorf("the whole is %s, its parts %+v", e.Status, e.Children)
+			t.Errorf("the parent is %s, its children %+v", e.Status, e.Children)
 		}
 	})
 }
 
-// Nobody can take the tasks of an orchestration that was cancelled.
-func TestCancellingTheWholeCancelsItsPartsAndTheirClaims(t *testing.T) { // E8
+func TestCancel_ParentCancelsChildrenAndClaims(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(2)
 		env.ArmExecutions(control.Rule{Name: "cut-off", Match: control.Match{Operation: "patch", Key: ids[1]}, Do: "answer", Status: 403})
@@ -149,21 +147,20 @@ func TestCancellingTheWholeCancelsItsPartsAndTheirClaims(t *testing.T) { // E8
 			t.Fatalf("%s is %s", ids[1], s)
 		}
 		env.Fixture.Disarm("cut-off")
-		cancelExecution(t, env, "82f3") // once more goes on
+		cancelExecution(t, env, "82f3") // a repeated cancel finishes the job
 		for i, id := range ids {
 			p := env.Load("82f3").Execution.Children[i]
 			if s, c := env.Load(id).Execution.Status, env.Claim(id).Status; s != execution.Cancelled || p.Status != execution.Cancelled || c != claim.StatusCancelled {
-				t.Errorf("%s is %s, in the whole %s, its claim %q", id, s, p.Status, c)
+				t.Errorf("%s is %s, in the parent %s, its claim %q", id, s, p.Status, c)
 			}
 		}
 	})
 }
 
-// Somebody cancels an orchestration while its parts are being begun. One create
-// decides for each of them, and none runs.
-func TestACancelThatMeetsTheFanOutCancelsEveryPart(t *testing.T) { // E8 E6
+// For each child, one create decides between the fan-out and the cancel. None runs.
+func TestCancel_DuringFanOutCancelsEveryChild(t *testing.T) { // E8 E6
 	for _, when := range []string{"before", "after"} {
-		t.Run("the second part is begun, "+when, func(t *testing.T) {
+		t.Run("held "+when+" the second child's create", func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "batch", Key: "82f3:1"}, When: when, Do: "hold", Times: 1})
 				created := make(chan int, 1)
@@ -176,15 +173,15 @@ func TestACancelThatMeetsTheFanOutCancelsEveryPart(t *testing.T) { // E8 E6
 					t.Fatal(err)
 				}
 				if code := <-created; code != http.StatusCreated {
-					t.Errorf("answered %d", code)
+					t.Errorf("got status %d", code)
 				}
 				env.RelayFor(2 * time.Minute)
 				for i, p := range env.Load("82f3").Execution.Children {
 					if s := env.Load(p.ExecutionID).Execution.Status; s != execution.Cancelled || p.Status != execution.Cancelled {
-						t.Errorf("part %d is %s, in the whole %s", i, s, p.Status)
+						t.Errorf("child %d is %s, in the parent %s", i, s, p.Status)
 					}
 					if task, sent := sentTasks(t, env)[p.ExecutionID]; sent && env.Claim(p.ExecutionID).Status != claim.StatusCancelled {
-						t.Errorf("somebody may run %+v", task)
+						t.Errorf("a worker could run %+v", task)
 					}
 				}
 				if left := env.Outbox(); len(left) > 0 {
@@ -195,16 +192,16 @@ func TestACancelThatMeetsTheFanOutCancelsEveryPart(t *testing.T) { // E8 E6
 	}
 }
 
-// Whoever cancelled it died before its parts: the relay meets their entries.
-func TestTheRelayCancelsThePartsOfWhatWasCancelled(t *testing.T) { // E8 E6
+// The cancel was interrupted before it reached the children, whose entries remain.
+func TestRelay_CancelsChildrenOfCancelledParent(t *testing.T) { // E8 E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 2)
-		stands := env.Load("82f3")
-		change, _, err := execution.Cancel(stands.Execution, execution.Operator{Name: "ada", Reason: "no more"}, time.Now().UTC())
+		stored := env.Load("82f3")
+		change, _, err := execution.Cancel(stored.Execution, execution.Operator{Name: "ada", Reason: "no more"}, time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := env.Store.Change(t.Context(), "82f3", change, stands.ETag); err != nil {
+		if _, err := env.Store.Change(t.Context(), "82f3", change, stored.ETag); err != nil {
 			t.Fatal(err)
 		}
 		env.RelayFor(2 * time.Minute)
@@ -220,20 +217,20 @@ func TestTheRelayCancelsThePartsOfWhatWasCancelled(t *testing.T) { // E8 E6
 	})
 }
 
-// Whoever cancelled it died, and no entry is left that the relay could meet: a part
-// that is old is cancelled with its whole, and not sent again.
-func TestTheReconcilerCancelsThePartsOfWhatWasCancelled(t *testing.T) { // E8 E5
+// The cancel was interrupted, and no outbox entry remains. The reconciler cancels an old
+// child instead of resending it.
+func TestReconcile_CancelsChildrenOfCancelledParent(t *testing.T) { // E8 E5
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(4)
 		env.PutClaim(ids[1], apitest.Completed)
 		env.PutClaim(ids[2], waits)
 		sent := len(sentTasks(t, env))
-		stands := env.Load("82f3")
-		change, _, err := execution.Cancel(stands.Execution, execution.Operator{Name: "ada", Reason: "no more"}, time.Now().UTC())
+		stored := env.Load("82f3")
+		change, _, err := execution.Cancel(stored.Execution, execution.Operator{Name: "ada", Reason: "no more"}, time.Now().UTC())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := env.Store.Change(t.Context(), "82f3", change, stands.ETag); err != nil {
+		if _, err := env.Store.Change(t.Context(), "82f3", change, stored.ETag); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(env.ReconcileAge)
@@ -252,7 +249,7 @@ func TestTheReconcilerCancelsThePartsOfWhatWasCancelled(t *testing.T) { // E8 E5
 			}
 		}
 		if c := env.Claim(ids[0]); c.Status != claim.StatusCancelled {
-			t.Errorf("the claim of %s is %s: somebody may run it", ids[0], c.Status)
+			t.Errorf("the claim of %s is %s: a worker could run it", ids[0], c.Status)
 		}
 		if again := len(env.Sent()) - sent; again > 0 {
 			t.Errorf("%d tasks were sent again", again)
@@ -260,17 +257,16 @@ func TestTheReconcilerCancelsThePartsOfWhatWasCancelled(t *testing.T) { // E8 E5
 	})
 }
 
-// An execution that had the id of a part before is somebody else's.
-func TestCancellingTheWholeLeavesWhoeverHadAPartsIDBefore(t *testing.T) { // E8 C7
+func TestCancel_SkipsUnrelatedExecutionWithChildID(t *testing.T) { // E8 C7
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3:1")
 		env.CreateFanOut(2)
 		cancelExecution(t, env, "82f3")
 		if s := env.Load("82f3:1").Execution.Status; s != execution.Running {
-			t.Errorf("the other's execution is %s", s)
+			t.Errorf("the unrelated execution is %s", s)
 		}
 		if s := env.Load("82f3:0").Execution.Status; s != execution.Cancelled {
-			t.Errorf("the part is %s", s)
+			t.Errorf("the child is %s", s)
 		}
 	})
 }

@@ -20,17 +20,15 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-// A second completion, and what else changes nothing, is settled, and it is counted and
-// said in the span of its delivery.
-func TestWhatBecameOfEventsIsCountedAndTraced(t *testing.T) { // E1 E2 E3
+func TestTelemetry_EventsByDecision(t *testing.T) { // E1 E2 E3
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reader, spans := withMetrics(t, env), tracetest.NewSpanRecorder()
 		tracer := trace.NewTracerProvider(trace.WithSpanProcessor(spans)).Tracer("test")
-		ticket := env.Create("82f3")
+		etag := env.Create("82f3")
 		failure := message.Event{Failed: &message.Failed{ExecutionID: "82f3", Run: 1, Fence: 1, Reason: message.DownstreamRejected, Outcome: "none"}}
 		for _, e := range []message.Event{
-			apitest.Completion("82f3", ticket, "sha256:one"), apitest.Completion("82f3", ticket, "sha256:one"), apitest.Completion("82f3", ticket, "sha256:one"),
-			apitest.Completion("82f3", ticket, "sha256:two"), failure, apitest.Completion("nobody", ticket, "sha256:one"),
+			apitest.Completion("82f3", etag, "sha256:one"), apitest.Completion("82f3", etag, "sha256:one"), apitest.Completion("82f3", etag, "sha256:one"),
+			apitest.Completion("82f3", etag, "sha256:two"), failure, apitest.Completion("nobody", etag, "sha256:one"),
 		} {
 			m, err := e.Message(time.Now())
 			if err != nil {
@@ -56,7 +54,7 @@ func TestWhatBecameOfEventsIsCountedAndTraced(t *testing.T) { // E1 E2 E3
 			events + "TaskCompleted transition": 1, events + "TaskCompleted no-op": 2, events + "TaskCompleted contradiction": 1,
 			events + "TaskFailed record": 1, events + "TaskCompleted error": 1,
 		}
-		got := told(t, reader)
+		got := collect(t, reader)
 		maps.DeleteFunc(got, func(name string, _ float64) bool { return !strings.HasPrefix(name, events) })
 		if !maps.Equal(got, want) {
 			t.Errorf("counted %v, want %v", got, want)
@@ -64,9 +62,8 @@ func TestWhatBecameOfEventsIsCountedAndTraced(t *testing.T) { // E1 E2 E3
 	})
 }
 
-// How long the oldest unsent task has waited is told by every round of the relay, and is
-// nothing when the queue has taken it.
-func TestTheAgeOfTheOutboxIsTold(t *testing.T) { // E6
+// Each round of the relay reports the age of the oldest entry, or 0 if there is none.
+func TestTelemetry_OutboxAge(t *testing.T) { // E6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const age = "oneeffect.orchestrator.outbox_age"
 		reader := withMetrics(t, env)
@@ -74,33 +71,33 @@ func TestTheAgeOfTheOutboxIsTold(t *testing.T) { // E6
 		env.Create("82f3")
 		time.Sleep(10 * time.Second)
 		env.Create("82f4")
-		env.RelayFor(2 * env.RelayPeriod) // and so there are rounds after 10, 40 and 70 seconds
-		if got := told(t, reader)[age]; got != 70 {
+		env.RelayFor(2 * env.RelayPeriod) // rounds run after 10, 40 and 70 seconds
+		if got := collect(t, reader)[age]; got != 70 {
 			t.Errorf("the oldest has waited %vs, want 70s", got)
 		}
 		env.FailSends(nil)
 		env.RelayFor(2 * env.RelayPeriod)
-		if got, found := told(t, reader)[age]; got != 0 || !found {
+		if got, found := collect(t, reader)[age]; got != 0 || !found {
 			t.Errorf("all is sent, and the oldest has waited %vs", got)
 		}
 	})
 }
 
-func TestTasksThatAreSentAgainAreCounted(t *testing.T) { // E5
+func TestTelemetry_CountsResends(t *testing.T) { // E5
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reader := withMetrics(t, env)
 		env.CreateRunning("82f3", 1)
 		for times, age := range []time.Duration{env.ReconcileAge, 2 * env.ReconcileAge} {
 			time.Sleep(age)
 			env.ReconcileFor(apitest.OneSweep)
-			if got := told(t, reader)["oneeffect.orchestrator.redispatched"]; got != float64(times+1) {
+			if got := collect(t, reader)["oneeffect.orchestrator.redispatched"]; got != float64(times+1) {
 				t.Errorf("%v tasks were sent again, want %d", got, times+1)
 			}
 		}
 	})
 }
 
-// withMetrics has the bench count from now on.
+// withMetrics starts recording the orchestrator's metrics.
 func withMetrics(t *testing.T, env *apitest.Env) metric.Reader {
 	t.Helper()
 	reader := metric.NewManualReader()
@@ -111,8 +108,8 @@ func withMetrics(t *testing.T, env *apitest.Env) metric.Reader {
 	return reader
 }
 
-// told is what a reader sees: by name, event and decision.
-func told(t *testing.T, reader metric.Reader) map[string]float64 {
+// collect returns the metrics by name, event and decision.
+func collect(t *testing.T, reader metric.Reader) map[string]float64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
 	if err := reader.Collect(t.Context(), &all); err != nil {
@@ -121,8 +118,8 @@ func told(t *testing.T, reader metric.Reader) map[string]float64 {
 	values := map[string]float64{}
 	add := func(name string, by attribute.Set, value float64) {
 		for _, key := range []attribute.Key{"oneeffect.event", "oneeffect.decision"} {
-			if said, ok := by.Value(key); ok {
-				name += " " + said.AsString()
+			if attr, ok := by.Value(key); ok {
+				name += " " + attr.AsString()
 			}
 		}
 		values[name] += value

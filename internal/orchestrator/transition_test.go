@@ -17,15 +17,15 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// effect is what an event does: how it is settled, and what then stands.
+// effect is the settlement of an event and the execution's state afterwards.
 type effect struct {
 	reason string // of the dead letter; empty: it is completed
 	status execution.Status
-	note   string // that is added to the history; empty: none is
+	note   string // added to the history, or empty
 }
 
-// effects say what each event does in each state, of an earlier run, of the one that
-// stands, and of a later one. The digest is that of the result that stands, or another.
+// effects lists, by status and event, the effect of an event of an earlier, the current
+// and a later run. The digest is the stored result's or another.
 var effects = map[string][3]effect{
 	"RUNNING Completed same":    always("", execution.Completed, "completed"),
 	"RUNNING Completed other":   always("", execution.Completed, "completed"),
@@ -46,10 +46,9 @@ func always(reason string, status execution.Status, note string) [3]effect {
 	return [3]effect{e, e, e}
 }
 
-// Every state × event × digest × run × ticket, generated from the states and the kinds
-// of events: a new one has no row and fails. A ticket that fits, one that does not and
-// none come to the same, since a ticket decides nothing by itself.
-func TestEveryEventInEveryStateUnderEveryTicket(t *testing.T) { // E1 E2 E3 E8
+// The cases are generated from the statuses and kinds of event, so a new one without a
+// row fails. A matching, a stale and a missing ETag all have the same effect.
+func TestHandle_EveryEventStatusAndETag(t *testing.T) { // E1 E2 E3 E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		n, covered := 0, map[string]bool{}
 		for _, state := range execution.Statuses() {
@@ -58,35 +57,35 @@ func TestEveryEventInEveryStateUnderEveryTicket(t *testing.T) { // E1 E2 E3 E8
 					_, name := eventOf(t, "", kind, digest, 1)
 					covered[string(state)+" "+name] = true
 					for run := 1; run <= 3; run++ {
-						for _, ticket := range []string{"fresh", "stale", "none"} {
+						for _, etag := range []string{"fresh", "stale", "none"} {
 							n++
-							checkEvent(t, env, fmt.Sprintf("e%d", n), state, kind, digest, run, ticket)
+							checkEvent(t, env, fmt.Sprintf("e%d", n), state, kind, digest, run, etag)
 						}
 					}
 				}
 			}
 		}
 		if len(effects) > len(covered) {
-			t.Errorf("%d rows, of which %d are of a case", len(effects), len(covered))
+			t.Errorf("%d rows, but only %d cases", len(effects), len(covered))
 		}
 	})
 }
 
 // checkEvent delivers one event of a run to an execution of run 2 in a state.
-func checkEvent(t *testing.T, env *apitest.Env, id string, state execution.Status, kind int, digest string, run int, ticket string) {
+func checkEvent(t *testing.T, env *apitest.Env, id string, state execution.Status, kind int, digest string, run int, etag string) {
 	t.Helper()
 	event, name := eventOf(t, id, kind, digest, run)
 	row, ok := effects[string(state)+" "+name]
 	if !ok {
-		t.Errorf("no row says what %s does to what is %s", name, state)
+		t.Errorf("no row for %s in status %s", name, state)
 		return
 	}
 	fresh, stale := putInState(t, env, id, state)
-	tickets := map[string]string{"fresh": fresh, "stale": stale, "none": ""}
+	etags := map[string]string{"fresh": fresh, "stale": stale, "none": ""}
 	if c := event.Completed; c != nil {
-		c.ExecutionETag = tickets[ticket]
+		c.ExecutionETag = etags[etag]
 	} else {
-		event.Failed.ExecutionETag = tickets[ticket]
+		event.Failed.ExecutionETag = etags[etag]
 	}
 	want, before := row[run-1], env.Load(id).Execution
 	settled := env.Deliver(event, 1)
@@ -99,23 +98,22 @@ func checkEvent(t *testing.T, env *apitest.Env, id string, state execution.Statu
 		action = delivery.DeadLetter
 	}
 	if got != want || settled.Action != action {
-		t.Errorf("%s of run %d under a ticket that is %s, to what is %s: %s %+v, want %s %+v", name, run, ticket, state, settled.Action, got, action, want)
+		t.Errorf("%s of run %d with a %s ETag in status %s: %s %+v, want %s %+v", name, run, etag, state, settled.Action, got, action, want)
 	}
 	if again := env.Deliver(event, 2); again.Action != action || again.Reason != want.reason || env.Load(id).Execution.Status != want.status {
-		t.Errorf("%s of run %d to what is %s, once more: %s %s", name, run, state, again.Action, again.Reason)
+		t.Errorf("%s of run %d in status %s, redelivered: %s %s", name, run, state, again.Action, again.Reason)
 	}
 }
 
-// putInState makes an execution of run 2 in a state, and returns the ETag that it has and one
-// that it had.
+// putInState stores an execution in run 2, and returns its current and an earlier ETag.
 func putInState(t *testing.T, env *apitest.Env, id string, state execution.Status) (fresh, stale string) {
 	t.Helper()
 	now := time.Now().UTC()
-	print, err := claim.Fingerprint("t", jsontext.Value(`{}`))
+	fingerprint, err := claim.Fingerprint("t", jsontext.Value(`{}`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := execution.New(id, "t", jsontext.Value(`{}`), print, now)
+	e := execution.New(id, "t", jsontext.Value(`{}`), fingerprint, now)
 	e.Status, e.Run = state, 2
 	switch state {
 	case execution.Completed:
@@ -151,10 +149,9 @@ func eventOf(t *testing.T, id string, kind int, digest string, run int) (message
 	}
 }
 
-// An event of a later version is taken if it only says more. One of a kind that this
-// version does not know is nobody's to guess at: it is evidence, and the execution is
-// ended by what stands in the claim.
-func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
+// An event with additional fields is accepted. One of an unknown kind is dead-lettered,
+// and the reconciler finishes its execution from the claim.
+func TestHandle_EventOfLaterVersion(t *testing.T) { // E4 E5
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		handle := func(body string) delivery.Settlement {
@@ -163,10 +160,10 @@ func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 		const data = `"taskExecutionId":"82f3","run":1,"fence":1,"resultRef":"/c/1","resultDigest":"sha256:1"`
 		before := env.Load("82f3").ETag
 		for what, body := range map[string]string{
-			"an unknown kind":          `{"specversion":"1.0","id":"x","source":"/w","type":"TaskPaused","data":{` + data + `}}`,
-			"a later kind of event":    `{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted.v2","data":{` + data + `}}`,
-			"a later CloudEvents":      `{"specversion":"2.0","id":"x","source":"/w","type":"TaskCompleted","data":{` + data + `}}`,
-			"a member of another type": `{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted","data":{` + data + `,"executionEtag":{"of":"82f3"}}}`,
+			"an unknown kind":         `{"specversion":"1.0","id":"x","source":"/w","type":"TaskPaused","data":{` + data + `}}`,
+			"a later kind of event":   `{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted.v2","data":{` + data + `}}`,
+			"a later CloudEvents":     `{"specversion":"2.0","id":"x","source":"/w","type":"TaskCompleted","data":{` + data + `}}`,
+			"a field of another type": `{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted","data":{` + data + `,"executionEtag":{"of":"82f3"}}}`,
 		} {
 			if s := handle(body); s.Action != delivery.DeadLetter || s.Reason != message.InvalidMessage || s.Description == "" {
 				t.Errorf("%s: %s %s", what, s.Action, s.Reason)
@@ -185,25 +182,24 @@ func TestAnEventOfAFutureVersionLosesNothing(t *testing.T) { // E4 E5
 		env.CreateRunning("4711", 1)
 		s := handle(`{"specversion":"1.0","id":"x","source":"/w","type":"TaskCompleted","priority":7,"data":{"taskExecutionId":"4711","run":1,"fence":1,"resultRef":"/c/1","resultDigest":"sha256:1","emissions":{"grams":3}}}`)
 		if e := env.Load("4711").Execution; s.Action != delivery.Complete || e.Status != execution.Completed {
-			t.Errorf("one that says more: %s %s, the execution is %s", s.Action, s.Reason, e.Status)
+			t.Errorf("with additional fields: %s %s, the execution is %s", s.Action, s.Reason, e.Status)
 		}
 	})
 }
 
-// A completion for nobody is evidence too: of an execution that the store does not have,
-// and of a part whose orchestration it does not have. The part itself has ended.
-func TestACompletionForNobodyIsEvidence(t *testing.T) { // E1 E3
+// A child whose parent does not exist still completes, but its event is dead-lettered.
+func TestHandle_DeadLettersUnknownExecutionOrParent(t *testing.T) { // E1 E3
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		if s := env.Deliver(apitest.Completion("nobody", `"00000000-0000-0000-0000-000000000000"`, "sha256:1"), 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
-			t.Errorf("of nobody: %s %s", s.Action, s.Reason)
+			t.Errorf("an unknown execution: %s %s", s.Action, s.Reason)
 		}
 		event := apitest.Completion("gone:0", env.Create("gone:0"), "sha256:1")
 		event.Completed.Orchestration = "gone"
 		if s := env.Deliver(event, 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
-			t.Errorf("of a part of nothing: %s %s", s.Action, s.Reason)
+			t.Errorf("an unknown parent: %s %s", s.Action, s.Reason)
 		}
 		if s := env.Load("gone:0").Execution.Status; s != execution.Completed {
-			t.Errorf("the part is %s", s)
+			t.Errorf("the child is %s", s)
 		}
 	})
 }
