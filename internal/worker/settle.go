@@ -32,7 +32,8 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 		err = a.publish(ctx, state)
 	}
 	s := a.settlement(state, err)
-	a.reportDelivery(ctx, state, s, err)
+	a.measureDelivery(ctx, state, s, err)
+	a.logDelivery(ctx, state, s, err)
 	return s
 }
 

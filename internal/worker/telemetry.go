@@ -49,9 +49,8 @@ func (w *Worker) reportClaim(ctx context.Context, state claim.State, err error) 
 	}
 }
 
-// reportDelivery counts, traces and logs how a delivery ended.
-func (a *attempt) reportDelivery(ctx context.Context, state claim.State, s delivery.Settlement, err error) {
-	a.logDelivery(ctx, state, s, err)
+// measureDelivery counts and traces how a delivery ended.
+func (a *attempt) measureDelivery(ctx context.Context, state claim.State, s delivery.Settlement, err error) {
 	verdict := state.Kind.String()
 	if err != nil {
 		verdict = "error"

@@ -96,8 +96,8 @@ func TestACellWhoseRuleNeverFiresFails(t *testing.T) {
 // doubling are the words of a worker that calls again where nobody can know, and whose
 // key is new for every grant.
 var doubling = map[string][2]string{
-	"claim/take.go":  {"next := old.adopt(&a.ask)", "old.CallStarted = false; next := old.adopt(&a.ask)"},
-	"worker/call.go": {"c.Key = current.Key(step.Name)", "c.Key = current.Key(fmt.Sprint(step.Name, current.Fence))"},
+	"claim/acquire.go": {"next := a.adopt(old)", "old.Pending.CallStarted = false; next := a.adopt(old)"},
+	"worker/invoke.go": {"c.Key = current.Key(current.ID, step.Name)", "c.Key = current.Key(current.ID, fmt.Sprint(step.Name, current.Fence))"},
 }
 
 // Either of its two mistakes is two effects, and the cells say so.

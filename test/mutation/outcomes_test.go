@@ -3,43 +3,43 @@ package mutation
 // ofOutcomes are the mutants of deploys, cancel, effects, replay, poll and lookup.
 var ofOutcomes = []variant{
 	{
-		"C11", "a changed handler continues the task", "claim/plan.go",
+		"C11", "a changed handler continues the task", "claim/acquire.go",
 		`if !changed {`, `if !changed || true {`,
 		"worker.TestDeploy_IncompatibleHandlerMakesNoCall",
 	},
 	{
-		"C11 W1", "a step may lose its key", "claim/plan.go",
-		`next.announces() != c.announces()`, `next.ID != c.ID`,
+		"C11 W1", "a step may lose its key", "journal/plan.go",
+		`next.AtMostOnce() != j.AtMostOnce()`, `false`,
 		"worker.TestDeploy_IncompatibleHandlerMakesNoCall",
 	},
 	{
 		"C12", "a cancel leaves a waiting claim alone", "claim/cancel.go",
-		`return cancelled(old, owner, t), true`, `return old, false`,
+		`return cancelled(old, owner, p), true`, `return old, false`,
 		"worker.TestCancel_WaitingTaskMakesNoCall",
 	},
 	{
-		"C12", "the holder calls after a cancel", "worker/steps.go",
-		`case lease.Claim().CancelRequested:`, `case false:`,
+		"C12", "the holder calls after a cancel", "worker/step.go",
+		`case a.lease.Claim().CancelRequested:`, `case false:`,
 		"worker.TestCancel_RunningCallRecordsItsResultAndIsTheLast",
 	},
 	{
-		"C12", "a cancel cuts off a non-idempotent call", "worker/call.go",
-		`step.Keyed || kind != ""`, `true`,
+		"C12", "a cancel cuts off a non-idempotent call", "worker/invoke.go",
+		`step.Idempotent || kind != claim.KindCall`, `true`,
 		"worker.TestCancel_InterruptsOnlyAnIdempotentCall",
 	},
 	{
-		"C13", "a timeout counts as not applied", "claim/change.go",
-		`if r.NothingApplied {`, `if true {`,
+		"C13", "a timeout counts as not applied", "journal/journal.go",
+		`if p.NothingApplied {`, `if true {`,
 		"worker.TestEffect_AccountsForEveryAttempt",
 	},
 	{
-		"C13", "a conflict after a timeout is a rejection", "worker/steps.go",
-		`case o.Conflict &&`, `case false &&`,
+		"C13", "a conflict after a timeout is a rejection", "journal/decide.go",
+		`case o.Cause == handler.Conflict &&`, `case false &&`,
 		"worker.TestEffect_AccountsForEveryAttempt",
 	},
 	{
-		"C14", "the key window never restarts", "claim/take.go",
-		`a.ask.KeyWindow > 0`, `false`,
+		"C14", "the key window never restarts", "claim/acquire.go",
+		`a.req.Key.Length > 0`, `false`,
 		"worker.TestReplay_RunsExactlyWhenReportedSafe",
 	},
 	{
@@ -49,27 +49,27 @@ var ofOutcomes = []variant{
 	},
 	{
 		"C14", "a new key is used although a call may have applied", "claim/replay.go",
-		`ask.NewKey && (old.NewKeyAllowed() || ask.Asserted)`, `ask.NewKey`,
+		`req.NewKey && (old.NewKeyAllowed() || req.Asserted)`, `req.NewKey`,
 		"worker.TestReplay_NewKeyOnlyIfNothingCanHaveApplied",
 	},
 	{
-		"W4", "an accepted call is repeated", "worker/steps.go",
-		`case current.Accepted != nil:`, `case false:`,
+		"W4", "an accepted call is repeated", "worker/step.go",
+		`case done.Pending.Accepted != nil:`, `case false:`,
 		"worker.TestPoll_NeverRepeatsTheCall",
 	},
 	{
-		"W4", "a throttled poll counts as not applied", "worker/query.go",
-		`(o.Retry || o.NoCall)`, `o.NoCall`,
+		"W4", "a throttled poll counts as not applied", "journal/decide.go",
+		`if o.Definite() {`, `if o.Kind == handler.NotApplied && o.Cause != handler.NotSent {`,
 		"worker.TestPoll_NeverRepeatsTheCall",
 	},
 	{
-		"W5", "a claim acquired for a lookup is called", "worker/steps.go",
-		`case current.CallStarted:`, `case false:`,
+		"W5", "a claim acquired for a lookup is called", "worker/step.go",
+		`case done.Pending.CallStarted:`, `case false:`,
 		"worker.TestLookup_NeverRepeatsTheCall",
 	},
 	{
-		"W6", "a stopping worker starts the next step", "worker/steps.go",
-		`j.delivery.Stopping()`, `false`,
+		"W6", "a stopping worker starts the next step", "worker/step.go",
+		`why == "" && a.delivery.Stopping()`, `false`,
 		"worker.TestShutdown_ReleasesTheClaimBetweenSteps",
 	},
 	{
@@ -89,8 +89,8 @@ var ofOutcomes = []variant{
 		"admission.TestDeadline_HeldBackTasksStartNoStep",
 	},
 	{
-		"W7", "a late start gets no time to finish", "worker/steps.go",
-		`j.extendDeadline(lease)`, ``,
+		"W7", "a late start gets no time to finish", "worker/step.go",
+		`a.extendDeadline()`, ``,
 		"worker.TestDeadline_RestartsWhenAnOperationIsAcceptedLate",
 	},
 	{
@@ -99,13 +99,13 @@ var ofOutcomes = []variant{
 		"admission.TestPause_UsesUpNoDeadline",
 	},
 	{
-		"W3", "a copy from the reconciler waits beside its original", "worker/job.go",
-		`j.task.Resent &&`, `false &&`,
+		"W3", "a copy from the reconciler waits beside its original", "worker/settle.go",
+		`a.task.Resent &&`, `false &&`,
 		"worker.TestResentCopy_DoesNotWaitBesideItsOriginal",
 	},
 	{
 		"C2", "results are read as Cosmos DB rewrote them", "cosmos/claim.go",
-		`stored.Claim.Restore()`, ``,
+		`stored := claim.Stored{Claim: document.Claim(),`, `document.Exact = nil; stored := claim.Stored{Claim: document.Claim(),`,
 		"worker.TestResults_AreStoredExactly",
 	},
 }

@@ -28,7 +28,7 @@ var ofAdviceHistories = []variant{
 	},
 	{
 		promises: advice + "ONCE", says: "a new key is offered after an unknown outcome", file: "claim/replay.go",
-		good: `c.Accepted == nil && !c.inDoubt()`, broken: `c.Accepted == nil`,
+		good: `c.Pending.Accepted == nil && !c.InDoubt()`, broken: `c.Pending.Accepted == nil`,
 	},
 	{
 		promises: advice + "STEPS", says: "a resolve completes the whole task", file: "claim/resolve.go",
@@ -64,12 +64,12 @@ var ofAdviceHistories = []variant{
 		good: `return &out, nil`, broken: `return nil, nil`,
 	},
 	{
-		promises: advice + "MESSAGES", says: "each copy from the reconciler waits for a handler", file: "worker/job.go",
-		good: `j.task.Resent &&`, broken: `false &&`,
+		promises: advice + "MESSAGES", says: "each copy from the reconciler waits for a handler", file: "worker/settle.go",
+		good: `a.task.Resent &&`, broken: `false &&`,
 	},
 	{
-		promises: advice + "STOP", says: "a stopping worker starts a step and cuts it off", file: "worker/steps.go",
-		good: `j.delivery.Stopping()`, broken: `false`,
+		promises: advice + "STOP", says: "a stopping worker starts a step and cuts it off", file: "worker/step.go",
+		good: `why == "" && a.delivery.Stopping()`, broken: `false`,
 	},
 	{
 		promises: advice + "DEADLINE", says: "a held-back task starts its first step at the deadline", file: "admission/permit.go",

@@ -85,12 +85,12 @@ var byHistories = []string{
 // ownOfHistories are variants of whole rules, which no single test is about.
 var ownOfHistories = []variant{
 	{
-		promises: "D1", says: "messages are settled before their event is published", file: "worker/worker.go",
-		good: `		err = w.publish(ctx, job, verdict) // 11`,
-		broken: `		job.delivery.Slot = nil // only the handler's own goroutine may use it
+		promises: "D1", says: "messages are settled before their event is published", file: "worker/settle.go",
+		good: `		err = a.publish(ctx, state)`,
+		broken: `		a.delivery.Slot = nil // only the handler's own goroutine may use it
 		go func() {
 			time.Sleep(20 * time.Second)
-			_ = w.publish(context.WithoutCancel(ctx), job, verdict)
+			_ = a.publish(context.WithoutCancel(ctx), state)
 		}()`,
 	},
 	{
@@ -99,13 +99,16 @@ var ownOfHistories = []variant{
 		broken: `&azcosmos.ItemOptions{IfMatchEtag: map[bool]*azcore.ETag{true: condition}[false]})`,
 	},
 	{
-		promises: "C6", says: "a lease is stale by the challenger's own clock", file: "claim/desk.go",
-		good:   `return Acquire(&t.current.Claim, t.current.Age, t.ask,`,
-		broken: `return Acquire(&t.current.Claim, t.manager.read().Wall.Sub(t.current.Claim.Attempts[len(t.current.Claim.Attempts)-1].At), t.ask,`,
+		promises: "C6", says: "a lease is stale by the challenger's own clock", file: "claim/manager.go",
+		good:   `next, state, write := Acquire(old, age, a.req,`,
+		broken: `if old != nil {
+			age = a.manager.now().Wall.Sub(old.Attempts[len(old.Attempts)-1].At)
+		}
+		next, state, write := Acquire(old, age, a.req,`,
 	},
 	{
-		promises: "W1", says: "a takeover forgets that a call was started", file: "claim/take.go",
-		good: `next := old.adopt(&a.ask)`, broken: `old.CallStarted = false; next := old.adopt(&a.ask)`,
+		promises: "W1", says: "a takeover forgets that a call was started", file: "claim/acquire.go",
+		good: `next := a.adopt(old)`, broken: `old.Pending.CallStarted = false; next := a.adopt(old)`,
 	},
 	{
 		promises: "S4", says: "a copy bears its original's id", file: "servicebus/retry.go",
@@ -117,15 +120,15 @@ var ownOfHistories = []variant{
 	},
 	{
 		promises: "E8", says: "a claim that is held is cancelled", file: "claim/cancel.go",
-		good: `old.leased(age, t)`, broken: `false`,
+		good: `old.leased(age, p)`, broken: `false`,
 	},
 	{
 		promises: "E4", says: "a claim that is held is failed for a dead letter", file: "claim/examine.go",
-		good: `old.leased(age, t)`, broken: `false`,
+		good: `old.leased(age, p)`, broken: `false`,
 	},
 	{
-		promises: "W2", says: "a keyed call has a new key every time", file: "worker/call.go",
-		good: `c.Key = current.Key(step.Name)`, broken: `c.Key = message.Key(j.task.ExecutionID, claim.Nonce())`,
+		promises: "W2", says: "a keyed call has a new key every time", file: "worker/invoke.go",
+		good: `c.Key = current.Key(current.ID, step.Name)`, broken: `c.Key = message.Key(a.task.ExecutionID, claim.Nonce())`,
 	},
 }
 

@@ -8,54 +8,54 @@ var table = slices.Concat(ofWork, ofHTTPCalls, ofYAMLHandlers, ofOutcomes, ofExe
 // ofWork are the variants of what workers promise.
 var ofWork = []variant{
 	{
-		"C1", "a lease that stands is taken over", "claim/take.go",
-		`case old.leased(age, t):`, `case old.leased(age, t) && age < 0:`,
+		"C1", "a lease that stands is taken over", "claim/acquire.go",
+		`case old.leased(age, p):`, `case old.leased(age, p) && age < 0:`,
 		"claim.TestAClaimThatSomebodyHoldsIsBusy",
 	},
 	{
-		"C1", "two deliveries in one process share the claim", "claim/desk.go",
-		`if other := d.enter(ask.ID); other != nil {`, `if other := d.enter(ask.ID); other != nil && false {`,
+		"C1", "two deliveries in one process share the claim", "claim/manager.go",
+		`if other := m.enter(req.ID); other != nil {`, `if other := m.enter(req.ID); other != nil && false {`,
 		"claim.TestTwoDeliveriesInOneProcessShareNothing",
 	},
 	{
-		"C2", "a completed claim is granted again", "claim/take.go",
-		`case old.Status == StatusCompleted:`, `case old.Status == StatusCompleted && ask.Run > 1:`,
+		"C2", "a completed claim is granted again", "claim/acquire.go",
+		`case old.Status == StatusCompleted:`, `case old.Status == StatusCompleted && req.Run > 1:`,
 		"claim.TestACompletedClaimIsToldAgainAndNeverChanged",
 	},
 	{
-		"C2", "a completed claim is renewed", "claim/lease.go",
+		"C2", "a completed claim is renewed", "claim/write.go",
 		`if l.claim.Status != StatusInProgress || l.claim.Released || l.ctx.Err() != nil {`, `if l.ctx.Err() != nil {`,
 		"claim.TestAFinalStateIsNotRenewed",
 	},
 	{
-		"C3", "a takeover keeps the fence", "claim/take.go",
+		"C3", "a takeover keeps the fence", "claim/acquire.go",
 		`next.Starts++`, `next.Starts, next.Fence = next.Starts+1, max(old.Fence, 1)`,
 		"claim.TestAClaimPassesOnWhenItsOwnerIsSilent",
 	},
 	{
-		"C4", "a zombie adopts the grant that it finds", "claim/change.go",
+		"C4", "a zombie adopts the grant that it finds", "claim/update.go",
 		`current.Status == StatusInProgress && current.Owner == owner && current.Fence == fence`, `current.Status == StatusInProgress`,
 		"claim.TestAZombieChangesNothing",
 	},
 	{
-		"C5", "trust is counted from when the answer came", "claim/lease.go",
-		`l.adopt(next, etag, sent)`, `l.adopt(next, etag, l.manager.read())`,
+		"C5", "trust is counted from when the answer came", "claim/write.go",
+		`l.adopt(next, etag, sent)`, `l.adopt(next, etag, l.manager.now())`,
 		"claim.TestTrustIsCountedFromBeforeTheRequestWasSent",
 	},
 	{
 		"C5", "an owner trusts its lease to the end", "claim/lease.go",
-		`return l.manager.Lease - l.manager.OwnerMargin - l.elapsed(l.asked)`, `return l.manager.Lease - l.elapsed(l.asked)`,
+		`return l.manager.Lease - l.manager.OwnerMargin - l.elapsed(l.renewedAt)`, `return l.manager.Lease - l.elapsed(l.renewedAt)`,
 		"claim.TestTrustEndsBeforeAnyoneElseMayTakeTheClaim",
 	},
 	{
-		"C5", "nothing renews a lease", "claim/lease.go",
+		"C5", "nothing renews a lease", "claim/write.go",
 		`	err := l.apply(ctx, func(*Claim) {})
 	if l.manager`, `	err := ctx.Err()
 	if l.manager`,
 		"claim.TestALeaseIsRenewedForAsLongAsItIsHeld",
 	},
 	{
-		"C5", "trust that was lost is regained", "claim/lease.go",
+		"C5", "trust that was lost is regained", "claim/write.go",
 		`	if l.ctx.Err() != nil {
 		return context.Cause(l.ctx)
 	}
@@ -77,40 +77,37 @@ var ofWork = []variant{
 	},
 	{
 		"C6", "a challenger waits for no margin", "claim/claim.go",
-		`c.lease()+t.ChallengerMargin`, `c.lease()-t.OwnerMargin`,
+		`c.lease() + p.ChallengerMargin`, `c.lease() - p.OwnerMargin`,
 		"claim.TestNoClockIsComparedWithAnother",
 	},
 	{
-		"C7", "another payload passes", "claim/take.go",
-		`old.Fingerprint != ask.Fingerprint`, `old.TaskType != ask.TaskType`,
+		"C7", "another payload passes", "claim/acquire.go",
+		`old.Fingerprint != req.Fingerprint`, `old.TaskType != req.TaskType`,
 		"claim.TestAnotherPayloadIsRefusedAndNothingIsWritten",
 	},
 	{
-		"C7", "a fingerprint leaves the payload out", "claim/claim.go",
+		"C7", "a fingerprint leaves the payload out", "claim/fingerprint.go",
 		`slices.Concat([]byte(taskType), []byte{0}, canonicalPayload)`, `slices.Concat([]byte(taskType), []byte{0}, canonicalPayload[:1])`,
 		"claim.TestDifferentRequestsHaveDifferentFingerprints",
 	},
 	{
-		"C8", "a takeover counts no start", "claim/take.go",
+		"C8", "a takeover counts no start", "claim/acquire.go",
 		`	next.Starts++
 `, ``,
 		"claim.TestATaskThatKillsItsWorkersEnds",
 	},
 	{
-		"C8", "a release keeps the start", "claim/change.go",
-		`		c.Starts--
-`, ``,
+		"C8", "a release keeps the start", "claim/update.go",
+		`c.Starts--`, ``,
 		"claim.TestStartsThatWereSurvivedAreGivenBack",
 	},
 	{
-		"C9", "holding the claim is taken for having written", "claim/lease.go",
-		`		l.adopt(s.Claim, s.ETag, Reading{})
-		return false, nil`, `		l.adopt(s.Claim, s.ETag, Reading{})
-		return true, nil`,
+		"C9", "holding the claim is taken for having written", "claim/write.go",
+		`case proof == Applied:`, `case proof == Applied, proof == NotYet:`,
 		"claim.TestAWriteThatWasNotAppliedIsSentAgain",
 	},
 	{
-		"C9", "a lost answer is taken for a write", "claim/lease.go",
+		"C9", "a lost answer is taken for a write", "claim/write.go",
 		`		if errors.Is(err, message.ErrRefused) {
 			return err
 		}
@@ -125,133 +122,134 @@ var ofWork = []variant{
 		"claim.TestACallStartsOnlyAfterProof",
 	},
 	{
-		"C9", "a grant whose answer was lost is somebody's", "claim/desk.go",
-		`s != nil && AcquiredBy(s.Claim, t.owner)`, `s != nil && s.Claim.W == t.held.W && s.Claim.Status == StatusInProgress`,
+		"C9", "a grant whose answer was lost is somebody's", "claim/manager.go",
+		`current != nil && AcquiredBy(current.Claim, a.owner)`, `current != nil && false`,
 		"claim.TestAGrantWhoseAnswerIsLostIsRecognisedByItsOwner",
 	},
 	{
-		"C9", "one owner for all grants of a process", "claim/desk.go",
-		`owner: d.Process + "/" + Nonce()`, `owner: d.Process`,
+		"C9", "one owner for all grants of a process", "claim/manager.go",
+		`owner: m.Process + "/" + Nonce()`, `owner: m.Process`,
 		"claim.TestAGrantOfNobodyEndsByItself",
 	},
 	{
-		"C10", "a failure is told before it is written", "claim/take.go",
+		"C10", "a failure is told before it is written", "claim/acquire.go",
 		`State{Kind: Failed, Claim: next}, true`, `State{Kind: Failed, Claim: next}, false`,
 		"claim.TestAKeylessCallThatMayHaveBeenMadeIsFailedOnce",
 	},
 	{
-		"D1", "a failure is told and dead-lettered, and no claim knows", "worker/conclude.go",
-		`return lease.Fail(ctx, f)`, `current.Failure = &f; return claim.State{Kind: claim.Failed, Claim: current}, nil`,
+		"D1", "a failure is told and dead-lettered, and no claim knows", "worker/attempt.go",
+		`state, err = a.lease.Fail(ctx, d.Failure)`, `state = claim.State{Kind: claim.Failed, Claim: a.lease.Claim()}; state.Claim.Failure = &d.Failure`,
 		"worker.TestTheFirstFailureOfAKeylessHandlerIsFinal",
 	},
 	{
-		"D1", "a message is settled although its event was not taken", "worker/worker.go",
-		`err = w.publish(ctx, job, verdict)`, `_ = w.publish(ctx, job, verdict)`,
+		"D1", "a message is settled although its event was not taken", "worker/settle.go",
+		`err = a.publish(ctx, state)`, `_ = a.publish(ctx, state)`,
 		"worker.TestAnEventThatIsNotTakenIsToldByTheNextDelivery",
 	},
 	{
-		"D1", "what says nothing about the execution is told", "worker/publish.go",
+		"D1", "what says nothing about the execution is told", "worker/settle.go",
 		`	case claim.Failed:
 		return message.Event{`, `	case claim.Failed, claim.Rejected:
 		return message.Event{`,
 		"worker.TestOnlyVerdictsThatEndSomethingAreTold",
 	},
 	{
-		"W1", "a keyless call is made without a word in the claim", "worker/steps.go",
-		`lease.CallStarting(ctx)`, `error(nil)`,
+		"W1", "a keyless call is made without a word in the claim", "worker/step.go",
+		`a.lease.StartCall(ctx)`, `error(nil)`,
 		"worker.TestAKeylessCallIsMadeOnlyAfterTheClaimSaysSo",
 	},
 	{
-		"W1", "a keyless call is made although that word was not proved", "worker/steps.go",
-		`lease.CallStarting(ctx); err != nil`, `lease.CallStarting(ctx); false`,
+		"W1", "a keyless call is made although that word was not proved", "worker/step.go",
+		`a.lease.StartCall(ctx); err != nil`, `a.lease.StartCall(ctx); false`,
 		"worker.TestACallThatCannotBeAnnouncedIsNotMade",
 	},
 	{
-		"W1", "a keyless call is made again after a failure", "worker/steps.go",
-		`o.Retry, o.Free = false, false`, ``,
+		"W1", "a keyless call is made again after a failure", "journal/decide.go",
+		`if o.Cause != handler.NotSent {`, `if false {`,
 		"worker.TestTheFirstFailureOfAKeylessHandlerIsFinal",
 	},
 	{
-		"W1", "a call that was not made stays announced", "worker/steps.go",
-		`if why != "" {`, `if false {`,
+		"W1", "a call that was not made stays announced", "worker/step.go",
+		`if why != "" {
+		a.withdrawCall`, `if false {
+		a.withdrawCall`,
 		"worker.TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater",
 	},
 	{
-		"C8 W3", "a prompt call goes on although the process stops", "worker/call.go",
-		`defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()`, ``,
+		"C8 W3", "a prompt call goes on although the process stops", "worker/invoke.go",
+		`defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()`, ``,
 		"worker.TestAStopGivesTheClaimBack",
 	},
 	{
-		"W1", "the result of a keyless step is not kept", "worker/steps.go",
-		`	return lease.StepDone(ctx, step.Name, r)`, `	_ = r
-	return nil`,
+		"W1", "the result of a keyless step is not kept", "worker/step.go",
+		`return a.lease.FinishStep(context.WithoutCancel(ctx), step.Name, message.StepResult{Ref: r.Ref, Value: r.Value})`, `return nil`,
 		"worker.TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept",
 	},
 	{
-		"W1 E4", "a run that nobody took makes an earlier one's effect known", "claim/effect.go",
-		`return c.Failure.Outcome
+		"W1 E4", "a run that nobody took makes an earlier one's effect known", "journal/effect.go",
+		`return j.Failure.Outcome
 `, `return EffectNone
 `,
 		"claim.TestADeadRunDoesNotForgetWhatAnEarlierOneMayHaveDone",
 	},
 	{
-		"W1", "another version's keyless step is gone on with", "claim/take.go",
-		`case old.keyDropped(&a.ask):`, `case false:`,
+		"W1", "another version's keyless step is gone on with", "claim/acquire.go",
+		`case old.KeyDropped(a.req.Plan):`, `case false:`,
 		"worker.TestDeploy_ClaimWithoutAPlan",
 	},
 	{
-		"W1", "a replay calls again without a key although nobody vouches", "claim/take.go",
-		`!a.ask.Asserted && old.inDoubt()`, `false`,
+		"W1", "a replay calls again without a key although nobody vouches", "claim/acquire.go",
+		`!a.req.Asserted && old.InDoubt()`, `false`,
 		"worker.TestAReplayCallsAgainWithoutAKeyOnlyIfSomebodyVouches",
 	},
 	{
-		"W2", "a keyed call is made after the downstream may have forgotten", "worker/steps.go",
-		`j.keyExpired(lease.Claim().FirstCallAt)`, `false`,
+		"W2", "a keyed call is made after the downstream may have forgotten", "worker/step.go",
+		`a.key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow())`, `false`,
 		"worker.TestACallThatOutlastsTheKeyWindowIsNotMade",
 	},
 	{
-		"W2", "the fence is in the key", "worker/call.go",
-		`c.Key = current.Key(step.Name)`, `c.Key = message.Key(fmt.Sprint(current.ID, "-", current.Fence), step.Name)`,
+		"W2", "the fence is in the key", "worker/invoke.go",
+		`c.Key = current.Key(current.ID, step.Name)`, `c.Key = message.Key(fmt.Sprint(current.ID, "-", current.Fence), step.Name)`,
 		"worker.TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept",
 	},
 	{
-		"W2", "a step that is kept is made again", "worker/steps.go",
-		`made, kept := lease.Claim().Steps[step.Name]; kept {`, `made, kept := lease.Claim().Steps[""]; kept {`,
+		"W2", "a step that is kept is made again", "worker/step.go",
+		`done.Steps[step.Name]; finished {`, `done.Steps[""]; finished {`,
 		"worker.TestAStepThatIsKeptIsNotMadeAgain",
 	},
 	{
-		"W1", "the last step is made again although another version has kept it", "worker/steps.go",
-		`made, kept := lease.Claim().Steps[step.Name]; kept {`, `made, kept := lease.Claim().Steps[step.Name]; kept && i < len(j.steps)-1 {`,
+		"W1", "the last step is made again although another version has kept it", "worker/step.go",
+		`done.Steps[step.Name]; finished {`, `done.Steps[step.Name]; finished && !last {`,
 		"worker.TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow",
 	},
 	{
-		"W2", "a call goes on after its lease", "worker/call.go",
-		`context.WithCancelCause(lease.Context())`, `context.WithCancelCause(context.WithoutCancel(lease.Context()))`,
+		"W2", "a call goes on after its lease", "worker/invoke.go",
+		`context.WithCancelCause(a.lease.Context())`, `context.WithCancelCause(context.WithoutCancel(a.lease.Context()))`,
 		"worker.TestACallEndsWithItsLeaseAndItsResultDoesNotCount",
 	},
 	{
-		"W3", "waiting spends a delivery", "worker/publish.go",
-		`		return by(delivery.RetryAfter(v.Wait), left)`, `		return delivery.Redeliver()`,
+		"W3", "waiting spends a delivery", "worker/settle.go",
+		`return a.beforeNotAfter(delivery.RetryAfter(state.Wait))`, `return delivery.Redeliver()`,
 		"worker.TestEveryVerdictHasASettlement",
 	},
 	{
-		"W3", "what comes to nothing comes back as soon as ever", "worker/publish.go",
-		`min(first<<min(inVain, 16), longestDelay)`, `min(first, longestDelay)`,
+		"W3", "what comes to nothing comes back as soon as ever", "worker/settle.go",
+		`p.Delay(a.delivery.ConsecutiveFailures)`, `p.Delay(0)`,
 		"worker.TestWhatComesToNothingComesBackLaterEveryTime",
 	},
 	{
-		"W3", "a downstream may ask for more time than there is", "worker/conclude.go",
-		`wait = min(wait, j.task.NotAfter.Sub(now))`, ``,
+		"W3", "a downstream may ask for more time than there is", "journal/decide.go",
+		`, c.NotAfter.Sub(c.Now))`, `)`,
 		"worker.TestNoCopyComesAfterNotAfter",
 	},
 	{
-		"W3", "a run is ended by the deadline of an earlier one", "worker/job.go",
-		`j.task.Run < c.Run`, `false`,
+		"W3", "a run is ended by the deadline of an earlier one", "worker/attempt.go",
+		`a.task.Run < c.Run`, `false`,
 		"worker.TestARunIsNotEndedByTheDeadlineOfAnEarlierOne",
 	},
 	{
-		"W3", "unknown answers are not counted", "worker/conclude.go",
-		`c.Answered+1 >= j.declared.Attempts`, `false`,
+		"W3", "unknown answers are not counted", "journal/decide.go",
+		`j.Pending.Failures+1 >= c.Retry.Attempts`, `false`,
 		"worker.TestNothingIsTriedForEver",
 	},
 }

@@ -157,6 +157,9 @@ func TestEveryPromiseHasABrokenVariant(t *testing.T) {
 	for _, v := range table {
 		for number := range strings.FieldsSeq(v.promises) {
 			broken[filepath.Dir(v.file)+" "+number] = true
+			if filepath.Dir(v.file) == "journal" { // its rules serve the invariants of these two
+				broken["claim "+number], broken["worker "+number] = true, true
+			}
 		}
 	}
 	for _, pkg := range promised {
