@@ -39,7 +39,7 @@ type formatCache struct {
 }
 
 // get returns the cached version. Once one is known, only one caller per
-// FormatRefresh is told to refresh it.
+// FormatRefresh gets refresh == true.
 func (c *formatCache) get() (version int, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -34,7 +34,11 @@ func NextRedispatch(current Execution, counted *Redispatch, age, first time.Dura
 	if counted.Run > current.Run {
 		return Redispatch{}, false // current came from a lagging replica: a later run has started
 	}
-	if age < (backoff.Policy{Min: first, Max: maxRedispatchWait}).Delay(counted.Count-1) {
+	wait := first // even if it exceeds maxRedispatchWait
+	if counted.Count > 1 {
+		wait = backoff.Policy{Min: first, Max: maxRedispatchWait}.Delay(counted.Count - 1)
+	}
+	if age < wait {
 		return Redispatch{}, false
 	}
 	next.Count = counted.Count + 1

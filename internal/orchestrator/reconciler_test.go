@@ -44,7 +44,7 @@ func TestReconcile_DeadLetterByClaimState(t *testing.T) { // E4
 		{"released, with a retry scheduled", 0, 0, exhausted, waits, time.Hour, execution.Running, "", "", claim.StatusInProgress, 3},
 		{"none", 0, 0, "TTLExpiredException", nil, 0, execution.Failed, "TTLExpiredException", "none", claim.StatusFailed, 1},
 		{"stale, idempotent", 0, 0, exhausted, apitest.Held, 2 * apitest.Lease, execution.Failed, exhausted, "unknown", claim.StatusFailed, 4},
-		{"stale, non-idempotent, no call", 0, 0, exhausted, keyless, 2 * apitest.Lease, execution.Failed, exhausted, "none", claim.StatusFailed, 4},
+		{"stale, non-idempotent, no call", 0, 0, exhausted, nonIdempotent, 2 * apitest.Lease, execution.Failed, exhausted, "none", claim.StatusFailed, 4},
 		{"stale, non-idempotent, call started", 0, 0, exhausted, called, 2 * apitest.Lease, execution.Failed, message.OutcomeUnknown, "unknown", claim.StatusFailed, 4},
 		{"released", 0, 0, exhausted, apitest.Released, 0, execution.Failed, exhausted, "unknown", claim.StatusFailed, 4},
 		{"failed of an earlier run", 2, 0, exhausted, apitest.Failed, 0, execution.Failed, exhausted, "none", claim.StatusFailed, 4},
@@ -133,7 +133,7 @@ func TestReconcile_OldExecutionByClaimState(t *testing.T) { // E5
 		{"failed of an earlier run", 2, apitest.Failed, 0, 0, execution.Running, "", claim.StatusFailed, 3, 1},
 		{"released", 1, apitest.Released, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
 		{"stale, idempotent", 1, apitest.Held, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
-		{"stale, non-idempotent, no call", 1, keyless, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
+		{"stale, non-idempotent, no call", 1, nonIdempotent, 0, 0, execution.Running, "", claim.StatusInProgress, 3, 1},
 		{"cancelled", 1, cancelled, 0, 0, execution.Running, "", claim.StatusCancelled, 3, 0},
 	} {
 		t.Run(test.what, func(t *testing.T) {
@@ -367,7 +367,7 @@ func TestReconcile_RechecksDeadLetterAfterOutage(t *testing.T) { // E4
 }
 
 // Further arguments of PutClaim.
-func keyless(c *claim.Claim)   { c.Plan.Idempotent = false }
-func called(c *claim.Claim)    { c.Plan.Idempotent, c.Pending.CallStarted = false, true }
-func waits(c *claim.Claim)     { c.Released, c.NotBefore = true, time.Now().Add(24*time.Hour).UTC() }
-func cancelled(c *claim.Claim) { c.Status = claim.StatusCancelled }
+func nonIdempotent(c *claim.Claim) { c.Plan.Idempotent = false }
+func called(c *claim.Claim)        { c.Plan.Idempotent, c.Pending.CallStarted = false, true }
+func waits(c *claim.Claim)         { c.Released, c.NotBefore = true, time.Now().Add(24*time.Hour).UTC() }
+func cancelled(c *claim.Claim)     { c.Status = claim.StatusCancelled }

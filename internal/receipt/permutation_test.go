@@ -143,11 +143,11 @@ func playAll(t *testing.T, sets [][]arrival, all int, store receipt.Store, docum
 func play(t *testing.T, store receipt.Store, documents documentsFunc, sku string, order []arrival) (classes []string) {
 	t.Helper()
 	m := &model{stock: 100, version: 8, seen: map[string]arrival{}, effects: map[string]int64{}}
-	begin := event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:" + sku + ":count:8", SKU: sku, Version: 8, Stock: 100}})
+	initial := event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:" + sku + ":count:8", SKU: sku, Version: 8, Stock: 100}})
 	recorder := func() *receipt.Recorder {
 		return &receipt.Recorder{Store: store, Timeout: timeout, Retention: retention}
 	}
-	if d, err := recorder().Record(t.Context(), begin, receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
+	if d, err := recorder().Record(t.Context(), initial, receipt.Delivery{}); err != nil || d.Class != receipt.Applied {
 		t.Fatalf("create the item: %s, %v", d.Class, err)
 	}
 	for i, d := range order {
@@ -162,7 +162,7 @@ func play(t *testing.T, store receipt.Store, documents documentsFunc, sku string
 	if item == nil || *item.Stock != m.stock || item.Version != m.version {
 		t.Fatalf("%v: stored %+v, want stock %d at version %d", order, item, m.stock, m.version)
 	}
-	delete(receipts, begin.Key)
+	delete(receipts, initial.Key)
 	effects := map[string]int64{}
 	for key, r := range receipts {
 		if r.Outcome == "applied" {

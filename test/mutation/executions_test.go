@@ -170,7 +170,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E5", "a re-dispatch waits as long every time", "execution/redispatch.go",
-		`.Delay(counted.Count-1)`, `.Delay(0)`,
+		`.Delay(counted.Count - 1)`, `.Delay(0)`,
 		"execution.TestRedispatch_WaitDoubles",
 	},
 	{

@@ -66,8 +66,8 @@ var byHistories = []string{
 	"a second completion is a second transition",
 	"a failure wins over a completion",
 	"an execution fails although its claim may still be granted",
-	"what is alive is sent again too",
-	"an entry is forgotten although its task was not sent",
+	"an active task is resent",
+	"an outbox entry is deleted although its task was not sent",
 	"an execution is resolved and its claim is not",
 	"a cancelled execution is completed after all",
 	"the effect first, and then the receipt",
@@ -76,9 +76,9 @@ var byHistories = []string{
 	"other content is taken for a duplicate",
 	"two events share a receipt",
 	"a gap leaves no trace",
-	"a message is completed although nothing is known",
+	"a message is completed although its result is unknown",
 	"a conflict is completed",
-	"nobody waits for the beginning of a sku",
+	"an event does not wait for its item",
 	"the message's id is in the key",
 }
 
