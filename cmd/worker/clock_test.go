@@ -13,9 +13,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// A proxy that takes the Date out of every answer: no lease would ever be seen to
-// end, so the worker does not start.
-func TestAWorkerDoesNotStartWithoutTheStoresClock(t *testing.T) { // C6
+// Without the Date header no lease would ever be seen to expire.
+func TestWorker_RequiresCosmosDateHeader(t *testing.T) { // C6
 	f := fixture.New(t, fixture.Options{})
 	direct, err := url.Parse(f.ListenHTTP(f.Cosmos))
 	f.Must(err)
@@ -24,7 +23,7 @@ func TestAWorkerDoesNotStartWithoutTheStoresClock(t *testing.T) { // C6
 		ModifyResponse: func(r *http.Response) error { r.Header.Del("Date"); return nil },
 	}
 	front := f.ListenHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header()["Date"] = nil // or the server would tell its own
+		w.Header()["Date"] = nil // otherwise the server adds its own
 		proxy.ServeHTTP(w, r)
 	}))
 	env := []string{
@@ -33,6 +32,6 @@ func TestAWorkerDoesNotStartWithoutTheStoresClock(t *testing.T) { // C6
 	}
 	err = run(t.Context(), []string{"-id=worker-1", "-handlers=../../handlers.yaml", "-cosmos-endpoint=" + front}, env, io.Discard, t.Output())
 	if !errors.Is(err, cosmos.ErrNoClock) {
-		t.Errorf("run ended with %v, want ErrNoClock", err)
+		t.Errorf("run returned %v, want ErrNoClock", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/process"
 )
 
-func TestAWorkerWithoutBrokerAndStoreLivesAndIsNotReadyAndEndsWell(t *testing.T) {
+func TestWorker_IsLiveButNotReadyWithoutDependencies(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
@@ -37,18 +37,18 @@ func TestAWorkerWithoutBrokerAndStoreLivesAndIsNotReadyAndEndsWell(t *testing.T)
 		address = strings.TrimPrefix(lines.Text(), "probes ")
 	}
 	for path, want := range map[string]int{"/livez": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/debug/pprof/": http.StatusNotFound} {
-		answer, err := http.Get("http://" + address + path)
+		response, err := http.Get("http://" + address + path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer.Body.Close()
-		if answer.StatusCode != want {
-			t.Errorf("GET %s: %d, want %d", path, answer.StatusCode, want)
+		response.Body.Close()
+		if response.StatusCode != want {
+			t.Errorf("GET %s: %d, want %d", path, response.StatusCode, want)
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()
 	end()
 	if err := <-ended; err != nil {
-		t.Errorf("its end: %v", err)
+		t.Errorf("run returned %v", err)
 	}
 }

@@ -2,17 +2,16 @@ package delivery
 
 import "time"
 
-// Dead is a message that was given up. Of the execution that it was about it
-// is a hint and no more: a worker or the broker wrote the reason, and the body may
-// be anything.
+// Dead is a message in a dead-letter queue. It is only a hint about its execution: a worker or
+// Service Bus wrote the reason, and the body may be invalid.
 type Dead struct {
 	Metadata
-	Sequence      int64 // the broker's number of it, in the dead-letter queue
+	Sequence      int64 // its sequence number in the dead-letter queue
 	MessageID     string
 	CorrelationID string
 	Body          []byte
 	Reason        string
 	Description   string
-	EnqueuedAt    time.Time // broker time, of the message and not of its end
+	EnqueuedAt    time.Time // when the message was enqueued, not when it was dead-lettered
 	DeliveryCount int
 }

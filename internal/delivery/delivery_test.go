@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestASettlementSaysWhatBecomesOfTheMessage(t *testing.T) {
+func TestSettlement_Constructors(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		got  delivery.Settlement
@@ -18,12 +18,12 @@ func TestASettlementSaysWhatBecomesOfTheMessage(t *testing.T) {
 	}{
 		{"the zero value is no settlement", delivery.Settlement{}, delivery.Settlement{}, "undecided"},
 		{"done completes", delivery.Done(), delivery.Settlement{Action: delivery.Complete}, "complete"},
-		{"retry gives back at once", delivery.Redeliver(), delivery.Settlement{Action: delivery.Abandon}, "abandon"},
-		{"later schedules a copy", delivery.RetryAfter(time.Minute), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Minute}, "copy later"},
-		{"later is never at once: that would be a hot loop", delivery.RetryAfter(0), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
-		{"nor in the past", delivery.RetryAfter(-time.Hour), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
-		{"reject says why", delivery.Reject("TooOld", "past notAfter"), delivery.Settlement{Action: delivery.DeadLetter, Reason: "TooOld", Description: "past notAfter"}, "dead-letter"},
-		{"let expire asks nothing", delivery.LetExpire(), delivery.Settlement{Action: delivery.Leave}, "leave"},
+		{"redeliver abandons", delivery.Redeliver(), delivery.Settlement{Action: delivery.Abandon}, "abandon"},
+		{"retry after schedules a retry", delivery.RetryAfter(time.Minute), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Minute}, "copy later"},
+		{"a zero delay would be a hot loop", delivery.RetryAfter(0), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
+		{"a negative delay", delivery.RetryAfter(-time.Hour), delivery.Settlement{Action: delivery.ScheduleRetry, Delay: time.Second}, "copy later"},
+		{"reject has a reason", delivery.Reject("TooOld", "past notAfter"), delivery.Settlement{Action: delivery.DeadLetter, Reason: "TooOld", Description: "past notAfter"}, "dead-letter"},
+		{"let expire leaves", delivery.LetExpire(), delivery.Settlement{Action: delivery.Leave}, "leave"},
 	} {
 		if test.got != test.want {
 			t.Errorf("%s: %+v, want %+v", test.name, test.got, test.want)
@@ -34,7 +34,7 @@ func TestASettlementSaysWhatBecomesOfTheMessage(t *testing.T) {
 	}
 }
 
-func TestTheZeroActionIsNoneOfTheActions(t *testing.T) {
+func TestAction_ZeroIsDistinct(t *testing.T) {
 	actions := []delivery.Action{delivery.Complete, delivery.Abandon, delivery.DeadLetter, delivery.ScheduleRetry, delivery.Leave}
 	seen := map[string]bool{delivery.Action(0).String(): true}
 	for _, a := range actions {
@@ -45,22 +45,22 @@ func TestTheZeroActionIsNoneOfTheActions(t *testing.T) {
 	}
 }
 
-func TestBrokerNowMovesAtOurOwnRateAndNeverComparesClocks(t *testing.T) { // C6
+func TestBrokerNow_IgnoresClockSkew(t *testing.T) { // C6
 	synctest.Test(t, func(t *testing.T) {
 		// The broker's clock is an hour behind ours.
-		taken := time.Now().Add(-time.Hour)
-		d := delivery.Delivery{LockedAt: taken, Received: time.Now()}
-		if got := d.BrokerNow(); !got.Equal(taken) {
-			t.Errorf("at receipt %v, want %v", got, taken)
+		lockedAt := time.Now().Add(-time.Hour)
+		d := delivery.Delivery{LockedAt: lockedAt, Received: time.Now()}
+		if got := d.BrokerNow(); !got.Equal(lockedAt) {
+			t.Errorf("at receipt %v, want %v", got, lockedAt)
 		}
 		time.Sleep(7 * time.Minute)
-		if got, want := d.BrokerNow(), taken.Add(7*time.Minute); !got.Equal(want) {
+		if got, want := d.BrokerNow(), lockedAt.Add(7*time.Minute); !got.Equal(want) {
 			t.Errorf("seven minutes later %v, want %v", got, want)
 		}
 	})
 }
 
-func TestEffectsHaveNames(t *testing.T) {
+func TestEffect_String(t *testing.T) {
 	for effect, want := range map[message.Effect]string{
 		0: "undecided", message.EffectApplied: "applied", message.EffectNotApplied: "not applied", message.EffectUnknown: "unknown",
 	} {
@@ -70,13 +70,13 @@ func TestEffectsHaveNames(t *testing.T) {
 	}
 }
 
-func TestAHeldMessageWaitsTwiceAsLongEachTimeUpToABound(t *testing.T) {
-	for count, most := range map[int]time.Duration{
+func TestHold_DoublesUpToLimit(t *testing.T) {
+	for count, limit := range map[int]time.Duration{
 		-1: 10 * time.Second, 0: 10 * time.Second, 1: 10 * time.Second, 2: 20 * time.Second, 3: 40 * time.Second,
 		6: 320 * time.Second, 7: 10 * time.Minute, 64: 10 * time.Minute, 1 << 30: 10 * time.Minute,
 	} {
-		if s := delivery.Hold(count); s.Action != delivery.ScheduleRetry || s.Delay > most || s.Delay < most*9/10 {
-			t.Errorf("after %d: %s in %v, want within a tenth of %v", count, s.Action, s.Delay, most)
+		if s := delivery.Hold(count); s.Action != delivery.ScheduleRetry || s.Delay > limit || s.Delay < limit*9/10 {
+			t.Errorf("after %d: %s in %v, want within a tenth of %v", count, s.Action, s.Delay, limit)
 		}
 	}
 }

@@ -36,26 +36,24 @@ func canonicalWith(text []byte, format func(literal string) string) ([]byte, err
 	return append(form, sorted[copied:]...), nil
 }
 
-// plainForm is the canonical form of a text that is plain all through.
+// plainForm is the fast path of Canonical.
 func plainForm(text []byte) (form []byte, ok bool) {
-	p := plain{rest: text, form: make([]byte, 0, len(text))}
+	p := fastPath{rest: text, form: make([]byte, 0, len(text))}
 	if !p.value(0) || p.peek() != 0 || len(p.rest) > 0 {
 		return nil, false
 	}
 	return p.form, true
 }
 
-// plain makes the canonical form of what nearly all texts are: ASCII without escapes,
-// numbers of few digits. It is the text itself without its whitespace, members in the
-// order of their bytes, fractions without zeros at their end. Whatever else there is,
-// a text that is no JSON too, it leaves to the library.
-type plain struct{ rest, form []byte }
+// fastPath canonicalises the common case: ASCII without escapes, and short numbers. It removes
+// whitespace and trailing zeros of fractions, and sorts members by their bytes. Its methods
+// return false for anything else, including invalid JSON, which is left to the library.
+type fastPath struct{ rest, form []byte }
 
-// plainDepth is how many levels plain goes down.
+// plainDepth limits the nesting on the fast path.
 const plainDepth = 32
 
-// value takes one value, or says that it does not.
-func (p *plain) value(depth int) bool {
+func (p *fastPath) value(depth int) bool {
 	switch c := p.peek(); {
 	case depth > plainDepth:
 		return false
@@ -76,8 +74,8 @@ func (p *plain) value(depth int) bool {
 	return false
 }
 
-// peek is the next byte that is no whitespace, and zero at the end.
-func (p *plain) peek() byte {
+// peek skips whitespace and returns the next byte, or 0 at the end.
+func (p *fastPath) peek() byte {
 	for len(p.rest) > 0 {
 		switch c := p.rest[0]; c {
 		case ' ', '\n', '\t', '\r':
@@ -89,13 +87,13 @@ func (p *plain) peek() byte {
 	return 0
 }
 
-// take takes n bytes as they are.
-func (p *plain) take(n int) bool {
+// take copies n bytes to the form.
+func (p *fastPath) take(n int) bool {
 	p.form, p.rest = append(p.form, p.rest[:n]...), p.rest[n:]
 	return true
 }
 
-func (p *plain) quoted() bool {
+func (p *fastPath) quoted() bool {
 	for i := 1; i < len(p.rest); i++ {
 		switch c := p.rest[i]; {
 		case c == '"':
@@ -107,10 +105,9 @@ func (p *plain) quoted() bool {
 	return false
 }
 
-// number takes zero, and one that begins with another digit and has no exponent. With
-// so few digits it is the shortest text of its float64, but for zeros at the end of a
-// fraction, and its size is one that is written without an exponent.
-func (p *plain) number() bool {
+// number accepts 0, and numbers without a leading zero or exponent. With at most plainDigits
+// digits, such a literal without its trailing fraction zeros is already the RFC 8785 form.
+func (p *fastPath) number() bool {
 	if p.rest[0] == '0' && (len(p.rest) == 1 || bytes.IndexByte([]byte("0123456789.eE"), p.rest[1]) < 0) {
 		return p.take(1)
 	}
@@ -141,7 +138,7 @@ func (p *plain) number() bool {
 	return true
 }
 
-func (p *plain) array(depth int) bool {
+func (p *fastPath) array(depth int) bool {
 	p.take(1)
 	if p.peek() == ']' {
 		return p.take(1)
@@ -159,18 +156,18 @@ func (p *plain) array(depth int) bool {
 	return false
 }
 
-// part is a member in a form: its name begins at from, and ends before colon.
-type part struct{ from, colon, to int }
+// member holds the offsets of an object member in the form.
+type member struct{ from, colon, to int }
 
-func (p *plain) object(depth int) bool {
+func (p *fastPath) object(depth int) bool {
 	p.take(1)
 	if p.peek() == '}' {
 		return p.take(1)
 	}
-	var room [12]part // more are rare
-	parts := room[:0]
+	var buffer [12]member // more are rare
+	members := buffer[:0]
 	for p.peek() == '"' {
-		m := part{from: len(p.form)}
+		m := member{from: len(p.form)}
 		if !p.quoted() || p.peek() != ':' {
 			return false
 		}
@@ -180,12 +177,12 @@ func (p *plain) object(depth int) bool {
 			return false
 		}
 		m.to = len(p.form)
-		parts = append(parts, m)
+		members = append(members, m)
 		switch p.peek() {
 		case ',':
 			p.take(1)
 		case '}':
-			return p.sort(parts) && p.take(1)
+			return p.sort(members) && p.take(1)
 		default:
 			return false
 		}
@@ -193,26 +190,26 @@ func (p *plain) object(depth int) bool {
 	return false
 }
 
-// sort brings the members of the object that has just been read into their order.
-func (p *plain) sort(parts []part) bool {
-	begin := parts[0].from
+// sort orders the members of the object that was just read.
+func (p *fastPath) sort(members []member) bool {
+	begin := members[0].from
 	before := p.form[begin:]
-	name := func(m part) []byte { return before[m.from-begin+1 : m.colon-begin-1] }
-	order := func(a, b part) int { return bytes.Compare(name(a), name(b)) }
-	if !slices.IsSortedFunc(parts, order) {
-		slices.SortFunc(parts, order)
-		before = bytes.Clone(before) // where they stand until they are moved; no more than them, since there may be many objects
+	name := func(m member) []byte { return before[m.from-begin+1 : m.colon-begin-1] }
+	order := func(a, b member) int { return bytes.Compare(name(a), name(b)) }
+	if !slices.IsSortedFunc(members, order) {
+		slices.SortFunc(members, order)
+		before = bytes.Clone(before) // only this object: cloning the whole form would be quadratic
 		p.form = p.form[:begin]
-		for i, m := range parts {
+		for i, m := range members {
 			if i > 0 {
 				p.form = append(p.form, ',')
 			}
 			p.form = append(p.form, before[m.from-begin:m.to-begin]...)
 		}
 	}
-	for i := 1; i < len(parts); i++ {
-		if bytes.Equal(name(parts[i-1]), name(parts[i])) {
-			return false // twice: the library says where
+	for i := 1; i < len(members); i++ {
+		if bytes.Equal(name(members[i-1]), name(members[i])) {
+			return false // a duplicate name, which the library reports
 		}
 	}
 	return true

@@ -7,10 +7,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// What is made here without the library is what the library makes, and what nearly
-// all texts are is made here: otherwise the first half would show nothing.
-func TestThePlainFormIsTheLibrarys(t *testing.T) { // C7
-	for text, here := range map[string]bool{
+// The test also checks which texts take the fast path, or the comparison could be vacuous.
+func TestCanonical_FastPathMatchesLibrary(t *testing.T) { // C7
+	for text, fast := range map[string]bool{
 		`{"name":"Ada","address":{"zip":"SW1Y 4JH","city":"London"},"tags":["b","a"],"limit":2500.50,"n":7,"x":null,"y":true,"z":false}`: true,
 		" { \"b\" : [ ] ,\n\t\"a\" : { } ,\r\"a b\":1,\"a!\":2,\"ab\":3} ":                                                               true,
 		`{"a1":1,"b":2,"c":3,"d":4,"e":5,"f":6,"g":7,"h":8,"i":9,"j":1,"k":2,"l":3,"m":4,"a":5}`:                                         true,
@@ -23,8 +22,8 @@ func TestThePlainFormIsTheLibrarys(t *testing.T) { // C7
 		``: false, ` `: false, `[`: false, `{`: false, `{"a":1`: false, `]`: false, "[1]\x00": false,
 	} {
 		form, ok := plainForm([]byte(text))
-		if ok != here {
-			t.Errorf("%q: %q, %t, want %t", text, form, ok, here)
+		if ok != fast {
+			t.Errorf("%q: %q, %t, want %t", text, form, ok, fast)
 		}
 		library := jsontext.Value(text)
 		if err := library.Canonicalize(); ok && (err != nil || !bytes.Equal(form, library)) {
@@ -33,7 +32,7 @@ func TestThePlainFormIsTheLibrarys(t *testing.T) { // C7
 	}
 }
 
-// FuzzPlainForm: so it is whatever the text.
+// FuzzPlainForm compares the fast path with the library.
 func FuzzPlainForm(f *testing.F) {
 	for _, seed := range []string{`{"b":[1,2.50],"a":{"d":null,"c":true}}`, `[-1,100.00,1e3]`, `{"a b":1,"a":2,"a!":3}`, `[1,]`, `{"a":1,"a":2}`, `1.0000000000000`} {
 		f.Add([]byte(seed))

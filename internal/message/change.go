@@ -14,19 +14,19 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Change is what a webhook brings: the state of a resource at a version.
+// Change is the body of a webhook: the state of a resource at a version.
 type Change struct {
-	RequestID string         `json:"requestId"` // the same for every repetition
+	RequestID string         `json:"requestId"` // the same in every retry
 	Resource  string         `json:"resource"`
 	Version   int64          `json:"version"`
-	State     jsontext.Value `json:"state"` // an object, the sender's business alone
+	State     jsontext.Value `json:"state"` // an object; opaque to the projector
 	Unknown   jsontext.Value `json:",embed"`
 }
 
 // maxStateDepth leaves three of the 128 levels of Cosmos DB to the batch, its operation and the item.
 const maxStateDepth = 125
 
-// ParseChange reads the body of a webhook, or says with ErrPoison what is wrong.
+// ParseChange decodes and validates the body of a webhook. Its errors wrap ErrPoison.
 func ParseChange(body []byte) (Change, error) {
 	var c Change
 	body = UTF8(body)
@@ -71,7 +71,7 @@ const (
 	MaxVersion = 1<<53 - 1 // Cosmos DB stores numbers as float64
 )
 
-// CheckVersion says what is wrong with the version of an entity.
+// CheckVersion validates the version of an entity.
 func CheckVersion(version int64) error {
 	if version < 1 || version > MaxVersion {
 		return fmt.Errorf("version is %d, or missing: it must be from 1 to %d", version, MaxVersion)
@@ -79,9 +79,8 @@ func CheckVersion(version int64) error {
 	return nil
 }
 
-// CheckEntity says what is wrong with the name of something that events are
-// about. It may be written in any script and contain blanks and slashes, but no
-// colon, which ends it in the keys of its events.
+// CheckEntity validates the name of an entity. It may use any script and contain spaces and
+// slashes, but no colon, which is the separator in event keys.
 func CheckEntity(what, name string) error {
 	if name == "" {
 		return fmt.Errorf("%s is missing", what)
@@ -92,15 +91,14 @@ func CheckEntity(what, name string) error {
 	return CheckText(what, name, MaxName)
 }
 
-// maxPlane is the last character that a partition key may have: the store's
-// client writes those beyond it as no JSON parser reads them.
+// maxPlane is the highest character allowed in a partition key. The Cosmos DB SDK encodes
+// higher ones as invalid JSON.
 const maxPlane = 0xFFFF
 
-// CheckText bounds a name that is kept and shown. It counts bytes, since the
-// store does.
-func CheckText(what, text string, longest int) error {
-	if len(text) > longest {
-		return fmt.Errorf("%s has %d bytes, but the limit is %d", what, len(text), longest)
+// CheckText validates a name that is stored and displayed. It counts bytes, as Cosmos DB does.
+func CheckText(what, text string, limit int) error {
+	if len(text) > limit {
+		return fmt.Errorf("%s has %d bytes, but the limit is %d", what, len(text), limit)
 	}
 	for _, r := range text {
 		if !unicode.IsPrint(r) || r == utf8.RuneError || r > maxPlane {
@@ -110,8 +108,6 @@ func CheckText(what, text string, longest int) error {
 	return nil
 }
 
-// checkRequestID says what is wrong with the name that a sender of webhooks
-// gives to one request and to all its repetitions.
 func checkRequestID(id string) error {
 	if id == "" {
 		return errors.New("requestId is missing")

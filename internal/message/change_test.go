@@ -10,14 +10,14 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestAWebhookBodyIsReadOrRefusedWithItsCause(t *testing.T) { // M1, M2, M3
+func TestParseChange_AcceptsOrNamesCause(t *testing.T) { // M1, M2, M3
 	whole := members{"requestId": `"req-4401"`, "resource": `"invoice-7"`, "version": `3`, "state": `{"paid":true}`}
 	got, err := message.ParseChange([]byte(whole.with(members{"later": "1"}).object()))
 	want := message.Change{RequestID: "req-4401", Resource: "invoice-7", Version: 3, State: jsontext.Value(`{"paid":true}`), Unknown: jsontext.Value(`{"later":1}`)}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v, %v\nwant %+v", got, err, want)
 	}
-	refuses(t, message.ParseChange, []refusal{
+	rejects(t, message.ParseChange, []rejection{
 		{"nothing", "", "EOF"},
 		{"no object", "[]", "JSON array"},
 		{"two values", whole.object() + "{}", "after top-level value"},

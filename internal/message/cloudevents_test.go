@@ -10,8 +10,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/event"
 )
 
-// The envelope is ours; the CloudEvents SDK says whether it is one.
-func TestOurEnvelopeIsACloudEventToTheSDK(t *testing.T) {
+func TestEnvelope_IsValidForCloudEventsSDK(t *testing.T) {
 	at := time.Date(2026, 11, 30, 12, 0, 0, 123456789, time.UTC)
 	task := message.Task{
 		ExecutionID: "82f3", Run: 1, Type: "customer.create", Payload: []byte(`{"name":"Ada"}`),
@@ -43,12 +42,12 @@ func TestOurEnvelopeIsACloudEventToTheSDK(t *testing.T) {
 			t.Errorf("%s: the SDK reads %v", test.kind, e)
 		}
 		if m.ID != test.id || m.Subject != test.kind || m.CorrelationID != "82f3" {
-			t.Errorf("%s: beside the body: %+v", test.kind, m)
+			t.Errorf("%s: message properties: %+v", test.kind, m)
 		}
 	}
 }
 
-func TestAnEventMadeByTheSDKIsRead(t *testing.T) {
+func TestParseEvent_AcceptsCloudEventsSDK(t *testing.T) {
 	e := event.New()
 	e.SetID("x")
 	e.SetSource("/elsewhere")

@@ -1,6 +1,6 @@
 package message
 
-// The entities of the broker. A subscription has its consumer's name.
+// The default Service Bus entities. A subscription is named after its consumer.
 const (
 	Tasks        = "tasks"        // queue: Task
 	TaskEvents   = "task-events"  // topic without duplicate detection: Completed, Failed

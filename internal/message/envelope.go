@@ -19,17 +19,16 @@ const (
 	TypeFailed    = "TaskFailed"
 )
 
-// Message is one message on its way out: body and the properties beside it.
+// Message is an outgoing message.
 type Message struct {
 	ID            string // MessageID
 	CorrelationID string // the execution
 	Subject       string // the event type
-	Session       string // SessionID: what its order is kept within, if it is received by session
+	Session       string // SessionID, for ordered delivery; may be empty
 	Body          []byte
 }
 
-// envelope is a CloudEvents 1.0 event. Its context attributes are fixed by that
-// specification; data is ours, as text or as what it is read into.
+// envelope is a CloudEvents 1.0 event. T is raw JSON or the type of its data.
 type envelope[T any] struct {
 	SpecVersion     string         `json:"specversion"`
 	ID              string         `json:"id"`
@@ -54,30 +53,21 @@ func (t *eventTime) UnmarshalJSON(text []byte) (err error) {
 	return json.Unmarshal(text, &t.Time)
 }
 
-// SealEvent wraps data in a structured CloudEvent.
+// SealEvent wraps data in a structured CloudEvent. subject also becomes the CorrelationID.
 func SealEvent[T any](id, source, eventType, subject string, at time.Time, data T) (Message, error) {
-	return seal(id, source, eventType, subject, at, data)
-}
-
-// OpenEvent returns the type and the data object of a structured CloudEvent.
-// Its errors wrap ErrPoison.
-func OpenEvent(body []byte) (eventType string, data jsontext.Value, err error) { return open(body) }
-
-// seal puts data into an envelope. The subject is the execution: the one thing
-// that every event of ours is about.
-func seal[T any](id, source, eventType, executionID string, at time.Time, data T) (Message, error) {
-	body, err := json.Marshal(&envelope[T]{ // its address, or the library copies it
-		SpecVersion: "1.0", ID: id, Source: source, Type: eventType, Subject: executionID,
+	body, err := json.Marshal(&envelope[T]{ // a pointer, to avoid a copy
+		SpecVersion: "1.0", ID: id, Source: source, Type: eventType, Subject: subject,
 		Time: eventTime{at.UTC()}, DataContentType: "application/json", Data: data,
 	})
 	if err != nil {
 		return Message{}, fmt.Errorf("encode %s: %w", eventType, err)
 	}
-	return Message{ID: id, CorrelationID: executionID, Subject: eventType, Body: body}, nil
+	return Message{ID: id, CorrelationID: subject, Subject: eventType, Body: body}, nil
 }
 
-// open reads the envelope and hands back its type and data, or ErrPoison.
-func open(body []byte) (eventType string, data jsontext.Value, err error) {
+// OpenEvent returns the type and the data object of a structured CloudEvent. Its errors wrap
+// ErrPoison.
+func OpenEvent(body []byte) (eventType string, data jsontext.Value, err error) {
 	var e envelope[jsontext.Value]
 	if err := Decode(UTF8(body), &e); err != nil {
 		return "", nil, fmt.Errorf("%w: not a CloudEvents event: %w", ErrPoison, err)
@@ -109,8 +99,8 @@ func (e *envelope[T]) check() error {
 	return nil
 }
 
-// openAs is open and openData at once, for the event that is expected. Of any other
-// body it says nothing: open does.
+// openAs decodes an event of the expected type in one pass. If it fails, OpenEvent and
+// openData report why.
 func openAs[T any](body []byte, eventType string) (data T, ok bool) {
 	var e envelope[*T] // nil where data is missing or null
 	if Decode(UTF8(body), &e) != nil || e.check() != nil || e.Type != eventType || e.Data == nil {
@@ -119,7 +109,7 @@ func openAs[T any](body []byte, eventType string) (data T, ok bool) {
 	return *e.Data, true
 }
 
-// openData reads the data of one event type into v.
+// openData decodes an event's data into v.
 func openData(eventType string, data jsontext.Value, v any) error {
 	if err := json.Unmarshal(data, v); err != nil {
 		return fmt.Errorf("%w: data of %s: %w", ErrPoison, eventType, err)

@@ -8,9 +8,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// FuzzOneReadingIsTwo: what is read at once is what envelope and data say that are
-// read one after the other, and those accept nothing that is not read at once.
-func FuzzOneReadingIsTwo(f *testing.F) {
+// FuzzOpenAs checks that openAs accepts and decodes exactly what OpenEvent and
+// openData do.
+func FuzzOpenAs(f *testing.F) {
 	at := time.Unix(0, 0)
 	good, err := Task{ExecutionID: "82f3", Run: 1, Type: "a", Payload: jsontext.Value(`{"b":1}`), Deadline: at, NotAfter: at}.Message("82f3", at)
 	if err != nil {
@@ -29,7 +29,7 @@ func FuzzOneReadingIsTwo(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		once, ok := openAs[Task](body, TypeTask)
 		var twice Task
-		eventType, data, err := open(body)
+		eventType, data, err := OpenEvent(body)
 		if err == nil {
 			err = openData(eventType, data, &twice)
 		}

@@ -2,23 +2,25 @@ package message
 
 import "errors"
 
-// What is known after a call to another system. An adapter translates once, at
-// the border; everything above it asks errors.Is.
+// The classes of errors from other systems. Adapters wrap their errors in one of these, and
+// callers use errors.Is.
 var (
-	// ErrExists: a create found a record under that key. Nothing was written.
+	// ErrExists means that a create found a record under its key. Nothing was written.
 	ErrExists = errors.New("already exists")
-	// ErrNotFound: there is no such record, or none visible yet at that replica.
+	// ErrNotFound means that the record does not exist, or is not yet visible on this replica.
 	ErrNotFound = errors.New("not found")
-	// ErrConflict: the record is not the one the condition named. Nothing was written.
+	// ErrConflict means that the record's ETag has changed. Nothing was written.
 	ErrConflict = errors.New("modified concurrently")
-	// ErrTransient: not applied, and worth another try: throttled, or refused for now.
+	// ErrTransient means that the operation was not applied and may be retried, as after
+	// throttling.
 	ErrTransient = errors.New("not applied, try again")
-	// ErrUnknown: the answer was lost. It may have been applied, or may be still.
+	// ErrUnknown means that the response was lost. The operation may have been applied, or may
+	// still be.
 	ErrUnknown = errors.New("outcome unknown")
-	// ErrRefused: not applied, and no repetition will change that: a bad request,
-	// missing rights, a record too large.
+	// ErrRefused means that the operation was not applied and a retry cannot help: a bad
+	// request, missing rights or a record that is too large.
 	ErrRefused = errors.New("refused")
-	// ErrPoison: the message itself can never be processed.
+	// ErrPoison means that the message can never be processed.
 	ErrPoison = errors.New("poison message")
 	// ErrUpgradeRequired rejects a feature that processes of the first release would
 	// mishandle, for as long as they may share the database.

@@ -10,7 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestAnEventIsReadAsItWasWritten(t *testing.T) {
+func TestParseEvent_ReadsAllFields(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		body string
@@ -21,7 +21,7 @@ func TestAnEventIsReadAsItWasWritten(t *testing.T) {
 			message.Event{Completed: &message.Completed{ExecutionID: "82f3", Run: 1, Fence: 2, ResultRef: "/customers/7", ResultDigest: "sha256:ab", ExecutionETag: `"0x1"`}},
 		},
 		{
-			"a completion whose result has no place of its own", envelopeOf(message.TypeCompleted, completedData.with(members{"resultRef": ""})).object(),
+			"a completion without a result reference", envelopeOf(message.TypeCompleted, completedData.with(members{"resultRef": ""})).object(),
 			message.Event{Completed: &message.Completed{ExecutionID: "82f3", Run: 1, Fence: 2, ResultDigest: "sha256:ab", ExecutionETag: `"0x1"`}},
 		},
 		{
@@ -38,14 +38,14 @@ func TestAnEventIsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-func TestAnEventThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
+func TestParseEvent_RejectsWithCause(t *testing.T) { // M1, M3
 	const counts = "both must be at least 1"
 	completed := func(m members) string { return envelopeOf(message.TypeCompleted, completedData.with(m)).object() }
 	failed := func(m members) string { return envelopeOf(message.TypeFailed, failedData.with(m)).object() }
 	for eventType, data := range map[string]members{message.TypeCompleted: completedData, message.TypeFailed: failedData} {
-		t.Run(eventType, func(t *testing.T) { refuses(t, message.ParseEvent, envelopeRefusals(eventType, data)) })
+		t.Run(eventType, func(t *testing.T) { rejects(t, message.ParseEvent, envelopeRejections(eventType, data)) })
 	}
-	refuses(t, message.ParseEvent, []refusal{
+	rejects(t, message.ParseEvent, []rejection{
 		{"another event type", envelopeOf(message.TypeTask, taskData).object(), `type is "TaskRequested", want TaskCompleted or TaskFailed`},
 		{"a completion of run 0", completed(members{"run": "0"}), "run 0 and fence 2: " + counts},
 		{"a completion without a run", completed(members{"run": ""}), "run 0 and fence 2: " + counts},
@@ -61,7 +61,7 @@ func TestAnEventThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
 	})
 }
 
-func TestAnEventTravelsAsACloudEventAndComesBack(t *testing.T) {
+func TestEvent_RoundTrips(t *testing.T) {
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, test := range []struct {
 		name  string
@@ -76,7 +76,7 @@ func TestAnEventTravelsAsACloudEventAndComesBack(t *testing.T) {
 					`"data":{"taskExecutionId":"82f3","run":3,"fence":5,"resultRef":"/customers/7","resultDigest":"sha256:ab","executionEtag":"\"0x1\""}}`)},
 		},
 		{
-			"a completion by a worker that was refused a write",
+			"a completion by a worker that was fenced",
 			message.Event{Completed: &message.Completed{ExecutionID: "82f3", Run: 3, Fence: 5, ResultDigest: "sha256:ab", Fenced: 4}},
 			message.Message{ID: "82f3/completed", CorrelationID: "82f3", Subject: "TaskCompleted", Body: []byte(
 				`{"specversion":"1.0","id":"82f3/completed","source":"/oneeffect/worker","type":"TaskCompleted","subject":"82f3","time":"2026-01-01T00:00:00Z","datacontenttype":"application/json",` +
@@ -96,7 +96,7 @@ func TestAnEventTravelsAsACloudEventAndComesBack(t *testing.T) {
 				t.Fatalf("got  %+v, %v\n     %s\nwant %s", m, err, m.Body, test.want.Body)
 			}
 			if m.Subject != test.event.Type() || m.CorrelationID != test.event.ExecutionID() {
-				t.Errorf("the event says %s of %s, the message %s of %s", test.event.Type(), test.event.ExecutionID(), m.Subject, m.CorrelationID)
+				t.Errorf("the event is %s of %s, the message %s of %s", test.event.Type(), test.event.ExecutionID(), m.Subject, m.CorrelationID)
 			}
 			again, err := message.ParseEvent(m.Body)
 			if err != nil || !reflect.DeepEqual(again, test.event) {
@@ -106,19 +106,19 @@ func TestAnEventTravelsAsACloudEventAndComesBack(t *testing.T) {
 	}
 }
 
-func TestAnEventSaysWhatItIsAbout(t *testing.T) {
-	completed := message.Event{Completed: &message.Completed{ExecutionID: "c", Run: 3, ExecutionETag: "ticket c"}}
-	failed := message.Event{Failed: &message.Failed{ExecutionID: "f", Run: 4, ExecutionETag: "ticket f"}}
-	if completed.ExecutionID() != "c" || completed.Run() != 3 || completed.ExecutionETag() != "ticket c" || completed.Type() != message.TypeCompleted {
-		t.Errorf("a completion is read as %s, run %d, ticket %s, type %s", completed.ExecutionID(), completed.Run(), completed.ExecutionETag(), completed.Type())
+func TestEvent_Accessors(t *testing.T) {
+	completed := message.Event{Completed: &message.Completed{ExecutionID: "c", Run: 3, ExecutionETag: "etag c"}}
+	failed := message.Event{Failed: &message.Failed{ExecutionID: "f", Run: 4, ExecutionETag: "etag f"}}
+	if completed.ExecutionID() != "c" || completed.Run() != 3 || completed.ExecutionETag() != "etag c" || completed.Type() != message.TypeCompleted {
+		t.Errorf("a completion is read as %s, run %d, etag %s, type %s", completed.ExecutionID(), completed.Run(), completed.ExecutionETag(), completed.Type())
 	}
-	if failed.ExecutionID() != "f" || failed.Run() != 4 || failed.ExecutionETag() != "ticket f" || failed.Type() != message.TypeFailed {
-		t.Errorf("a failure is read as %s, run %d, ticket %s, type %s", failed.ExecutionID(), failed.Run(), failed.ExecutionETag(), failed.Type())
+	if failed.ExecutionID() != "f" || failed.Run() != 4 || failed.ExecutionETag() != "etag f" || failed.Type() != message.TypeFailed {
+		t.Errorf("a failure is read as %s, run %d, etag %s, type %s", failed.ExecutionID(), failed.Run(), failed.ExecutionETag(), failed.Type())
 	}
 }
 
-// A redelivery publishes again what the claim holds: the same bytes, but for the time.
-func TestAnEventPublishedAgainHasTheSameID(t *testing.T) {
+// A redelivery publishes the same event from the claim, with only another time.
+func TestEvent_KeepsIDWhenRepublished(t *testing.T) {
 	event := message.Event{Failed: &message.Failed{ExecutionID: "82f3", Run: 1, Fence: 2, Reason: "TooOld"}}
 	first, err := event.Message(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 	if err != nil {

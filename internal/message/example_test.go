@@ -6,8 +6,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The key names the work, and nothing of who does it or how often: every worker and
-// every run sends the same one.
+// Every worker and every run sends the same key.
 func ExampleKey() {
 	fmt.Println(message.Key("82f3", ""))
 	fmt.Println(message.Key("82f3", "charge"))

@@ -21,5 +21,5 @@ var finishedTypes = map[string]string{
 
 // Message returns the notification as a CloudEvent.
 func (f Finished) Message(id string) (Message, error) {
-	return seal(id, "/oneeffect/orchestrator", finishedTypes[f.Status], f.ExecutionID, f.EndedAt, f)
+	return SealEvent(id, "/oneeffect/orchestrator", finishedTypes[f.Status], f.ExecutionID, f.EndedAt, f)
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// FuzzCanonical holds Canonical against the standard library's decoder, which
-// shares no code with it: whatever has a canonical form means the same as that
-// form, and the form is its own canonical form.
+// FuzzCanonical checks Canonical against the standard library's independent decoder: a text
+// and its canonical form decode equally, and Canonical is idempotent.
 func FuzzCanonical(f *testing.F) {
 	for _, seed := range []string{
 		`{"b":[1,2.50,-0,1e30],"a":{"d":null,"c":true}}`, `"\u20ac$\u000F\u000aA'\u0042\u0022\u005c\\\"\/"`, `{"\ud83d\ude00":1,"\ufb33":2}`,
@@ -32,7 +31,7 @@ func FuzzCanonical(f *testing.F) {
 		}
 		if err != nil {
 			if canonical != nil {
-				t.Fatalf("refused with %v, and yet there is %s", err, canonical)
+				t.Fatalf("rejected with %v, but returned %s", err, canonical)
 			}
 			return
 		}
@@ -41,13 +40,13 @@ func FuzzCanonical(f *testing.F) {
 		}
 		var before, after, decoded any
 		if err := stdjson.Unmarshal(text, &before); err != nil {
-			t.Fatalf("%q has a canonical form, but the standard library refuses it: %v", text, err)
+			t.Fatalf("%q has a canonical form, but the standard library rejects it: %v", text, err)
 		}
 		if err := stdjson.Unmarshal(canonical, &after); err != nil {
 			t.Fatal(err)
 		}
 		if err := message.Decode(text, &decoded); err != nil {
-			t.Fatalf("%q has a canonical form, but Decode refuses it: %v", text, err)
+			t.Fatalf("%q has a canonical form, but Decode rejects it: %v", text, err)
 		}
 		if !reflect.DeepEqual(before, after) || !reflect.DeepEqual(before, decoded) {
 			t.Fatalf("%q means\n%#v, its canonical form\n%#v, decoded\n%#v", text, before, after, decoded)
@@ -56,8 +55,7 @@ func FuzzCanonical(f *testing.F) {
 	})
 }
 
-// checkSorted reads one value and finds members that do not rise by their UTF-16
-// code units.
+// checkSorted reads one value and checks that members are sorted by UTF-16 code units.
 func checkSorted(t *testing.T, d *jsontext.Decoder) {
 	var last []uint16
 	token, err := d.ReadToken()
@@ -99,31 +97,31 @@ func lessUTF16(a, b []uint16) bool {
 	return len(a) < len(b)
 }
 
-// seeds are bodies to begin with: good ones, and every one that the tables refuse.
+// seeds adds valid bodies and every invalid one from the tables.
 func seeds(f *testing.F) {
 	for eventType, data := range map[string]members{message.TypeTask: taskData, message.TypeCompleted: completedData, message.TypeFailed: failedData} {
 		f.Add([]byte(envelopeOf(eventType, data).object()))
 		f.Add([]byte(envelopeOf(eventType, data.with(members{"x": `{"y":[1.50]}`, "asserted": "true"})).with(members{"z": `"1"`}).object()))
-		for _, r := range envelopeRefusals(eventType, data) {
+		for _, r := range envelopeRejections(eventType, data) {
 			f.Add([]byte(r.body))
 		}
 	}
 }
 
-// FuzzParseTask: a body is refused as poison, or read into a task that is whole
-// and comes back the same after it has travelled (M1, M2).
+// FuzzParseTask checks that a body is either poison, or a valid task that survives a round
+// trip (M1, M2).
 func FuzzParseTask(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		task, err := message.ParseTask(body)
 		if err != nil {
 			if !errors.Is(err, message.ErrPoison) || !reflect.DeepEqual(task, message.Task{}) {
-				t.Fatalf("refused with %v, and there is %+v", err, task)
+				t.Fatalf("rejected with %v, but returned %+v", err, task)
 			}
 			return
 		}
 		if message.CheckExecutionID(task.ExecutionID) != nil || message.CheckType(task.Type) != nil || task.Run < 1 || task.Payload == nil || task.Deadline.IsZero() || task.NotAfter.IsZero() {
-			t.Fatalf("%+v has been read", task)
+			t.Fatalf("%+v was accepted", task)
 		}
 		m, err := task.Message(message.TaskMessageID(task.ExecutionID, task.Run), time.Unix(0, 0))
 		if err != nil {
@@ -134,7 +132,7 @@ func FuzzParseTask(f *testing.F) {
 		}
 		again, err := message.ParseTask(m.Body)
 		if err != nil {
-			t.Fatalf("%s is refused: %v", m.Body, err)
+			t.Fatalf("%s is rejected: %v", m.Body, err)
 		}
 		sameTimes := again.Deadline.Equal(task.Deadline) && again.NotAfter.Equal(task.NotAfter)
 		sameTexts := canonical(t, again.Payload) == canonical(t, task.Payload) && canonical(t, again.Unknown) == canonical(t, task.Unknown)
@@ -156,20 +154,20 @@ func canonical(t *testing.T, text jsontext.Value) string {
 	return string(form)
 }
 
-// FuzzParseEvent: a body is refused as poison, or read into exactly one event
-// that comes back the same after it has travelled (M1, M2).
+// FuzzParseEvent checks that a body is either poison, or exactly one event that survives a
+// round trip (M1, M2).
 func FuzzParseEvent(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		event, err := message.ParseEvent(body)
 		if err != nil {
 			if !errors.Is(err, message.ErrPoison) || event != (message.Event{}) {
-				t.Fatalf("refused with %v, and there is %+v", err, event)
+				t.Fatalf("rejected with %v, but returned %+v", err, event)
 			}
 			return
 		}
 		if (event.Completed == nil) == (event.Failed == nil) || message.CheckExecutionID(event.ExecutionID()) != nil || event.Run() < 1 {
-			t.Fatalf("%+v has been read", event)
+			t.Fatalf("%+v was accepted", event)
 		}
 		m, err := event.Message(time.Unix(0, 0))
 		if err != nil {
@@ -180,7 +178,7 @@ func FuzzParseEvent(f *testing.F) {
 		}
 		again, err := message.ParseEvent(m.Body)
 		if err != nil {
-			t.Fatalf("%s is refused: %v", m.Body, err)
+			t.Fatalf("%s is rejected: %v", m.Body, err)
 		}
 		before, after := unknown(&event), unknown(&again)
 		if canonical(t, *before) != canonical(t, *after) {

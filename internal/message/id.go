@@ -6,17 +6,16 @@ import (
 	"strings"
 )
 
-// Limits of the names that travel. The service allows 128 characters for a
-// MessageID; the longest we make is an ExecutionID and 32 more, those of a copy.
+// Limits of names. Service Bus allows 128 characters in a MessageID, and a scheduled retry
+// adds 32 to the execution id.
 const (
 	MaxExecutionID = 96
 	MaxType        = 64
 	MaxStep        = 24
 )
 
-// CheckExecutionID says what is wrong with an execution id: 1 to 96 of
-// A-Z a-z 0-9 . _ : -, but neither "." nor "..". The id is a segment of URLs, the
-// store's and ours, and there these two are not names but ways to another place.
+// CheckExecutionID validates an execution id: 1 to 96 of A-Z a-z 0-9 . _ : -. It rejects "."
+// and "..", because the id is a path segment in the URLs of Cosmos DB and the API.
 func CheckExecutionID(id string) error {
 	if id == "." || id == ".." {
 		return fmt.Errorf("taskExecutionId is %q, which is not usable in a URL path: choose another", id)
@@ -24,17 +23,16 @@ func CheckExecutionID(id string) error {
 	return checkName("taskExecutionId", id, MaxExecutionID, "._:-")
 }
 
-// CheckType says what is wrong with a task type: 1 to 64 of A-Z a-z 0-9 . _ -
+// CheckType validates a task type: 1 to 64 of A-Z a-z 0-9 . _ -
 func CheckType(taskType string) error {
 	return checkName("task type", taskType, MaxType, "._-")
 }
 
-// CheckStep says what is wrong with a step's name: 1 to 24 of A-Z a-z 0-9 . _ -
+// CheckStep validates a step name: 1 to 24 of A-Z a-z 0-9 . _ -
 func CheckStep(name string) error { return checkName("step", name, MaxStep, "._-") }
 
-// Key is what a downstream is told to know a call by: the execution, and the step
-// if the task has several. The fence is never in it, since the same call is the
-// same whoever makes it.
+// Key returns the idempotency key of a call: the execution id, and the step if the task has
+// several. It omits the fence, so that every worker sends the same key.
 func Key(executionID, step string) string {
 	if step == "" {
 		return executionID
@@ -42,12 +40,12 @@ func Key(executionID, step string) string {
 	return executionID + "/" + step
 }
 
-func checkName(what, name string, longest int, punctuation string) error {
+func checkName(what, name string, limit int, punctuation string) error {
 	if name == "" {
-		return fmt.Errorf("%s is missing: give 1 to %d of A-Z a-z 0-9 %s", what, longest, punctuation)
+		return fmt.Errorf("%s is missing: give 1 to %d of A-Z a-z 0-9 %s", what, limit, punctuation)
 	}
-	if len(name) > longest {
-		return fmt.Errorf("%s has %d characters, but the limit is %d", what, len(name), longest)
+	if len(name) > limit {
+		return fmt.Errorf("%s has %d characters, but the limit is %d", what, len(name), limit)
 	}
 	for _, r := range name {
 		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
@@ -58,9 +56,8 @@ func checkName(what, name string, longest int, punctuation string) error {
 	return nil
 }
 
-// TaskMessageID is the MessageID of the dispatch of a run. A relay that sends
-// the same run again uses the same one, so that duplicate detection may save
-// the work; nothing relies on it.
+// TaskMessageID returns the MessageID of a run's task. A relay that sends the run again uses
+// the same id, so duplicate detection may save a delivery. Correctness does not depend on it.
 func TaskMessageID(executionID string, run int) string {
 	if run <= 1 {
 		return executionID
@@ -68,8 +65,8 @@ func TaskMessageID(executionID string, run int) string {
 	return executionID + "/run/" + strconv.Itoa(run)
 }
 
-// CopyMessageID is the MessageID of a delayed copy. It is fresh every time,
-// since a copy that duplicate detection dropped would be a lost task.
+// CopyMessageID returns the MessageID of a scheduled retry or resent task. random must be new
+// each time, or duplicate detection would drop the message and lose the task.
 func CopyMessageID(executionID, random string) string {
 	return executionID + "/copy/" + random
 }

@@ -10,11 +10,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestNamesThatTravelAreLimited(t *testing.T) {
+func TestCheckName_LimitsLengthAndAlphabet(t *testing.T) {
 	const idAlphabet = "A-Z a-z 0-9 ._:-"
 	const typeAlphabet = "A-Z a-z 0-9 ._-"
 	for _, test := range []struct {
-		name, id, taskType string // what is wrong with the name as an id, and as a type; "" for nothing
+		name, id, taskType string // the expected errors as an id and as a type; "" for none
 	}{
 		{"a", "", ""},
 		{"AZaz09._-", "", ""},
@@ -62,7 +62,7 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-func TestMessageIDs(t *testing.T) {
+func TestMessageID_Formats(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	completed, err := message.Completed{ExecutionID: "82f3", Run: 2, Fence: 7}.Message(at)
 	if err != nil {
@@ -76,7 +76,7 @@ func TestMessageIDs(t *testing.T) {
 		{"first dispatch", message.TaskMessageID("82f3", 1), "82f3"},
 		{"second run", message.TaskMessageID("82f3", 2), "82f3/run/2"},
 		{"tenth run", message.TaskMessageID("82f3", 10), "82f3/run/10"},
-		{"delayed copy", message.CopyMessageID("82f3", "5f3a9c"), "82f3/copy/5f3a9c"},
+		{"scheduled retry", message.CopyMessageID("82f3", "5f3a9c"), "82f3/copy/5f3a9c"},
 		{"completion", completed.ID, "82f3/completed"},
 		{"failure", failed.ID, "82f3/failed/7"},
 	} {
@@ -86,8 +86,8 @@ func TestMessageIDs(t *testing.T) {
 	}
 }
 
-// M4, also for ids that are made to look like parts of others.
-func TestNoTwoMessagesShareAMessageID(t *testing.T) {
+// M4, even for ids that resemble parts of others.
+func TestMessageID_NeverCollides(t *testing.T) {
 	longest := strings.Repeat("z", message.MaxExecutionID)
 	ids := []string{"a", "b", "a:", "a:completed", "a-copy-1", "copy", "run", "failed", "completed", "run:2", "2", "1", "a.run.2", longest, longest[1:]}
 	numbers := []int64{1, 2, 3, 10, 12, 1 << 53, math.MaxInt64}
@@ -122,7 +122,7 @@ func TestNoTwoMessagesShareAMessageID(t *testing.T) {
 	}
 }
 
-func TestARelayResendsARunUnderTheSameMessageID(t *testing.T) { // M4
+func TestMessageID_IsStableForRun(t *testing.T) { // M4
 	if a, b := message.TaskMessageID("82f3", 3), message.TaskMessageID("82f3", 3); a != b {
 		t.Errorf("%s, then %s", a, b)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// CheckCanonical says why a JSON text has no canonical form, without making it.
+// CheckCanonical returns the error that Canonical would, without building the form.
 func CheckCanonical(text []byte) error {
 	if err := checkNumbers(text); err != nil {
 		return err
@@ -23,7 +23,7 @@ func CheckCanonical(text []byte) error {
 	return nil
 }
 
-// Decode reads exactly one JSON text into v, as strictly as M3 says.
+// Decode decodes exactly one JSON text into v, and rejects ambiguous JSON (M3).
 func Decode(text []byte, v any, options ...json.Options) error {
 	if err := checkNumbers(text); err != nil {
 		return err
@@ -34,9 +34,8 @@ func Decode(text []byte, v any, options ...json.Options) error {
 	return nil
 }
 
-// checkNumbers rejects numbers outside the range of a float64. It walks the
-// tokens only if there may be any: whoever reads the text next finds whatever else
-// is wrong with it, and then the walk says what.
+// checkNumbers rejects numbers outside the range of a float64. It walks the tokens only if the
+// text may contain one. The caller's parser finds all other errors.
 func checkNumbers(text []byte) error {
 	if plainNumbers(text) {
 		return nil
@@ -44,8 +43,7 @@ func checkNumbers(text []byte) error {
 	return walk(text)
 }
 
-// walk reads the tokens, which finds duplicate names, bad UTF-8 and trailing bytes
-// too.
+// walk checks every token. It also finds duplicate names, invalid UTF-8 and trailing bytes.
 func walk(text []byte) error {
 	tokens := jsontext.NewDecoder(bytes.NewReader(text))
 	for {
@@ -64,13 +62,11 @@ func walk(text []byte) error {
 	}
 }
 
-// plainDigits is how many digits a number may have that is exact in a float64
-// whatever they are.
+// plainDigits is the number of decimal digits that a float64 always preserves.
 const plainDigits = 15
 
-// plainNumbers says that no number of a JSON text can be too large, by its length
-// alone: none has an exponent or many digits. Of a text that is no JSON it says
-// nothing.
+// plainNumbers reports whether no number in a JSON text has an exponent or more than
+// plainDigits digits. It does not validate the text.
 func plainNumbers(text []byte) bool {
 	digits := 0
 	for i := 0; i < len(text); i++ {
@@ -92,14 +88,14 @@ func plainNumbers(text []byte) bool {
 	return true
 }
 
-// closing is where the string ends that begins there, or the end of the text.
+// closing returns the index of the quote that closes a string, or len(text).
 func closing(text []byte, quote int) int {
 	for i := quote + 1; i < len(text); i++ {
 		switch text[i] {
 		case '"':
 			return i
 		case '\\':
-			i++ // what follows ends no string
+			i++ // skip the escaped character
 		}
 	}
 	return len(text)

@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestCanonicalFormIsTheOneOfRFC8785(t *testing.T) {
+func TestCanonical_MatchesRFC8785Examples(t *testing.T) {
 	for _, test := range []struct{ name, text, want string }{
 		{
 			"§3.2.2 and §3.2.3: primitive values and sorted members",
@@ -45,7 +45,7 @@ func TestCanonicalFormIsTheOneOfRFC8785(t *testing.T) {
 	}
 }
 
-func TestCanonicalFormIsByteForByteTheOneOfRFC8785(t *testing.T) { // §3.2.4
+func TestCanonical_MatchesRFC8785Bytes(t *testing.T) { // §3.2.4
 	const want = "7b226c69746572616c73223a5b6e756c6c2c747275652c66616c73655d2c226e756d62657273223a5b3333333333333333332e333333333333332c31652b33302c342e352c302e3030322c31652d32375d2c22737472696e67223a22e282ac245c75303030665c6e4127425c225c5c5c5c5c222f227d"
 	got, err := message.Canonical([]byte(`{"numbers":[333333333.33333329,1E30,4.50,2e-3,0.000000000000000000000000001],"string":"\u20ac$\u000F\u000aA'\u0042\u0022\u005c\\\"\/","literals":[null,true,false]}`))
 	if err != nil || hex.EncodeToString(got) != want {
@@ -53,8 +53,8 @@ func TestCanonicalFormIsByteForByteTheOneOfRFC8785(t *testing.T) { // §3.2.4
 	}
 }
 
-// Appendix B of RFC 8785: the bits of a float64 and what stands for them.
-func TestCanonicalNumbersAreTheOnesOfRFC8785(t *testing.T) {
+// The test vectors of RFC 8785, appendix B.
+func TestCanonical_MatchesRFC8785Numbers(t *testing.T) {
 	for _, test := range []struct {
 		bits uint64
 		want string
@@ -90,10 +90,10 @@ func TestCanonicalNumbersAreTheOnesOfRFC8785(t *testing.T) {
 	}
 }
 
-func TestNumbersThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // M3
+func TestCanonical_RejectsNumbersOutOfRange(t *testing.T) { // M3
 	const outOfRange = "number out of range"
-	for _, test := range []struct{ literal, refusal string }{
-		{"999999999999999", ""}, // fifteen digits: exact whatever they are
+	for _, test := range []struct{ literal, rejection string }{
+		{"999999999999999", ""}, // fifteen digits are always exact
 		{"-99999999999999.9", ""},
 		{"9007199254740991", ""},
 		{"9007199254740992", ""}, // 2^53 itself
@@ -119,26 +119,26 @@ func TestNumbersThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // 
 		{"1e400", outOfRange},
 		{"-1e400", outOfRange},
 	} {
-		refusal := test.refusal
+		rejection := test.rejection
 		for _, place := range []struct{ before, after, pointer string }{
 			{"", "", ""},
 			{`{"a":[0,{"b/c":`, `}]}`, "/a/1/b~1c"},
-			{`{"\\":"\"","a\"":[true,`, `]}`, `/a"/1`}, // strings that a careless reader ends too early or too late
+			{`{"\\":"\"","a\"":[true,`, `]}`, `/a"/1`}, // strings with escaped quotes and backslashes
 		} {
 			text := place.before + test.literal + place.after
 			canonical, err := message.Canonical([]byte(text))
 			var decoded any
 			errDecode := message.Decode([]byte(text), &decoded)
-			if refusal == "" {
+			if rejection == "" {
 				if err != nil || errDecode != nil {
-					t.Errorf("%s: Canonical: %v, Decode: %v, want both to take it", text, err, errDecode)
+					t.Errorf("%s: Canonical: %v, Decode: %v, want both to accept it", text, err, errDecode)
 				}
 				if again, err := message.Canonical(canonical); err != nil || string(again) != string(canonical) {
 					t.Errorf("%s: its canonical form %s has the canonical form %s, %v", text, canonical, again, err)
 				}
 				continue
 			}
-			want := "at " + strconv.Quote(place.pointer) + ": " + refusal
+			want := "at " + strconv.Quote(place.pointer) + ": " + rejection
 			if err == nil || err.Error() != want || errDecode == nil || errDecode.Error() != want {
 				t.Errorf("%s: Canonical: %v, Decode: %v, want %s", text, err, errDecode, want)
 			}
@@ -146,7 +146,7 @@ func TestNumbersThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // 
 	}
 }
 
-func TestTextsThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // M3
+func TestCanonical_RejectsAmbiguousJSON(t *testing.T) { // M3
 	for _, test := range []struct{ name, text, reason string }{
 		{"nothing", "", "unexpected EOF"},
 		{"only blanks", " \t\r\n", "unexpected EOF"},
@@ -168,21 +168,21 @@ func TestTextsThatTwoReadersCouldReadDifferentlyAreRefused(t *testing.T) { // M3
 		{"a leading plus", `[+1]`, "invalid character"},
 		{"not a number", `[NaN]`, "invalid character"},
 		{"a control character in a string", "\"a\nb\"", "invalid character"},
-		{"deeper than anybody reads", strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001), "exceeded max depth"},
+		{"nested too deeply", strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001), "exceeded max depth"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			if got, err := message.Canonical([]byte(test.text)); err == nil || !strings.Contains(err.Error(), test.reason) {
-				t.Errorf("Canonical = %s, %v, want a refusal that says %q", got, err, test.reason)
+				t.Errorf("Canonical = %s, %v, want an error with %q", got, err, test.reason)
 			}
 			var decoded jsontext.Value
 			if err := message.Decode([]byte(test.text), &decoded); err == nil || !strings.Contains(err.Error(), test.reason) {
-				t.Errorf("Decode = %v, want a refusal that says %q", err, test.reason)
+				t.Errorf("Decode = %v, want an error with %q", err, test.reason)
 			}
 		})
 	}
 }
 
-func TestCanonicalLeavesItsArgumentAsItWas(t *testing.T) {
+func TestCanonical_DoesNotModifyInput(t *testing.T) {
 	const text = `{ "b" : 1.0, "a" : 2 }`
 	given := []byte(text)
 	if _, err := message.Canonical(given); err != nil {

@@ -1,20 +1,19 @@
 package message
 
-// Why a message is in the dead-letter queue, for machines. A claim and a TaskFailed
-// say the same, except for the last two, which say nothing of an execution; and a
-// message that is TooOld may have no claim.
+// Dead-letter reasons. A failed claim and its TaskFailed event have the same reason. An
+// InvalidMessage has no claim, and a message that is TooOld may have none.
 const (
-	OutcomeUnknown       = "OutcomeUnknown"       // a call without a key may have been made
-	DownstreamRejected   = "DownstreamRejected"   // the downstream said no, finally
+	OutcomeUnknown       = "OutcomeUnknown"       // a non-idempotent call may have been applied
+	DownstreamRejected   = "DownstreamRejected"   // the downstream rejected the request permanently
 	InvalidPayload       = "InvalidPayload"       // the handler could not build a request from the payload
-	AttemptsExhausted    = "AttemptsExhausted"    // too many starts, or too many unknown answers
-	DeadlinePassed       = "DeadlinePassed"       // free waiting for a downstream is over
-	KeyWindowPassed      = "KeyWindowPassed"      // the downstream may have forgotten the key
-	TooOld               = "TooOld"               // past notAfter: nobody runs it any more
+	AttemptsExhausted    = "AttemptsExhausted"    // too many starts or unknown outcomes
+	DeadlinePassed       = "DeadlinePassed"       // the deadline passed while waiting for the downstream
+	KeyWindowPassed      = "KeyWindowPassed"      // the idempotency key may have expired at the downstream
+	TooOld               = "TooOld"               // the task's notAfter has passed
 	IdempotencyKeyReused = "IdempotencyKeyReused" // one execution id, two payloads
 	HandlerChanged       = "HandlerChanged"       // the handler changed after a step was or may have been applied
 	StepResolved         = "StepResolved"         // an operator resolved a step, and the next run has not started
-	InvalidMessage       = "InvalidMessage"       // nobody can read it
+	InvalidMessage       = "InvalidMessage"       // the message cannot be decoded
 )
 
 // Dead-letter reasons that occur only on an existing queue or in a projection.

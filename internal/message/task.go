@@ -8,34 +8,33 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Task asks for one piece of work. One execution is one task, whose id names it
-// everywhere: the claim's key, the downstream's Idempotency-Key, the correlation
-// of every message about it.
+// Task requests one run of an execution. The execution id is also the claim's key, the
+// downstream's idempotency key and the correlation id of every related message.
 type Task struct {
 	ExecutionID   string         `json:"taskExecutionId"`
-	Run           int            `json:"run"`           // 1, and one more per operator's replay
+	Run           int            `json:"run"`           // 1, plus one for each replay
 	Type          string         `json:"type"`          // chooses the handler
-	Payload       jsontext.Value `json:"payload"`       // the handler's business alone
-	ExecutionETag string         `json:"executionEtag"` // the ticket: brought back by the completion, decides nothing by itself
-	Deadline      time.Time      `json:"deadline"`      // ends free waiting for a downstream
-	NotAfter      time.Time      `json:"notAfter"`      // from here on nobody runs it any more
+	Payload       jsontext.Value `json:"payload"`       // opaque to the worker
+	ExecutionETag string         `json:"executionEtag"` // returned in the event, where it saves a read; never decisive by itself
+	Deadline      time.Time      `json:"deadline"`      // until then, waiting for a downstream costs no attempts
+	NotAfter      time.Time      `json:"notAfter"`      // no worker runs the task after this time
 	Asserted      bool           `json:"asserted,omitzero"`
 	NewKey        bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, if no call can have been applied
-	Orchestration string         `json:"orchestrationId,omitzero"` // the execution that this one is a part of; its events bring it back
+	Orchestration string         `json:"orchestrationId,omitzero"` // the parent execution, returned in the event
 	Resent        bool           `json:"resent,omitzero"`          // the reconciler sent this copy, and the original may still exist
 	Unknown       jsontext.Value `json:",embed"`
 }
 
-// Message is the task as it travels; id is TaskMessageID or CopyMessageID.
+// Message encodes the task. id is a TaskMessageID or CopyMessageID.
 func (t Task) Message(id string, at time.Time) (Message, error) {
-	return seal(id, "/oneeffect/orchestrator", TypeTask, t.ExecutionID, at, t)
+	return SealEvent(id, "/oneeffect/orchestrator", TypeTask, t.ExecutionID, at, t)
 }
 
-// ParseTask reads a task, or says with ErrPoison why nobody ever will.
+// ParseTask decodes and validates a task. Its errors wrap ErrPoison.
 func ParseTask(body []byte) (Task, error) {
 	t, ok := openAs[Task](body, TypeTask)
 	if !ok {
-		eventType, data, err := open(body)
+		eventType, data, err := OpenEvent(body)
 		if err != nil {
 			return Task{}, err
 		}
@@ -46,13 +45,13 @@ func ParseTask(body []byte) (Task, error) {
 			return Task{}, err
 		}
 	}
-	if err := errors.Join(CheckExecutionID(t.ExecutionID), CheckType(t.Type), t.checkRest()); err != nil {
+	if err := errors.Join(CheckExecutionID(t.ExecutionID), CheckType(t.Type), t.checkFields()); err != nil {
 		return Task{}, fmt.Errorf("%w: %w", ErrPoison, err)
 	}
 	return t, nil
 }
 
-func (t Task) checkRest() error {
+func (t Task) checkFields() error {
 	var errs []error
 	if t.Run < 1 {
 		errs = append(errs, fmt.Errorf("run is %d: it must be at least 1", t.Run))
@@ -66,28 +65,27 @@ func (t Task) checkRest() error {
 	return errors.Join(errs...)
 }
 
-// Completed says that the work of an execution is done, and where its result is.
+// Completed reports that an execution has completed, and where its result is.
 type Completed struct {
 	ExecutionID   string         `json:"taskExecutionId"`
 	Run           int            `json:"run"`
-	Fence         int64          `json:"fence"` // of the grant that completed the claim
+	Fence         int64          `json:"fence"` // of the lease that completed the claim
 	ResultRef     string         `json:"resultRef"`
 	ResultDigest  string         `json:"resultDigest"`     // sha256:… over the stored canonical result
 	Warning       string         `json:"warning,omitzero"` // a defect of the result, such as a missing declared field
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
-	Fenced        int64          `json:"fenced,omitzero"` // for people: who says this had written under this fence, and was refused
+	Fenced        int64          `json:"fenced,omitzero"` // informational: the publisher's own fence, if one of its writes was fenced
 	Unknown       jsontext.Value `json:",embed"`
 }
 
-// Message is the completion as it travels. A redelivery publishes it again under
-// the same id.
+// Message encodes the event. A redelivery publishes it again under the same id.
 func (c Completed) Message(at time.Time) (Message, error) {
-	return seal(c.ExecutionID+"/completed", "/oneeffect/worker", TypeCompleted, c.ExecutionID, at, c)
+	return SealEvent(c.ExecutionID+"/completed", "/oneeffect/worker", TypeCompleted, c.ExecutionID, at, c)
 }
 
-// Failed says that nothing more will be tried, why, and what is known of the
-// effect: Outcome is "none", "partial" (some steps were made) or "unknown".
+// Failed reports that an execution has failed finally. Outcome describes its effect: "none",
+// "partial" (some steps were applied) or "unknown".
 type Failed struct {
 	ExecutionID   string         `json:"taskExecutionId"`
 	Run           int            `json:"run"`
@@ -97,22 +95,22 @@ type Failed struct {
 	Outcome       string         `json:"outcome"`
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
-	Fenced        int64          `json:"fenced,omitzero"` // as of Completed
+	Fenced        int64          `json:"fenced,omitzero"` // as in Completed
 	Unknown       jsontext.Value `json:",embed"`
 }
 
-// Message is the failure as it travels.
+// Message encodes the event.
 func (f Failed) Message(at time.Time) (Message, error) {
-	return seal(fmt.Sprintf("%s/failed/%d", f.ExecutionID, f.Fence), "/oneeffect/worker", TypeFailed, f.ExecutionID, at, f)
+	return SealEvent(fmt.Sprintf("%s/failed/%d", f.ExecutionID, f.Fence), "/oneeffect/worker", TypeFailed, f.ExecutionID, at, f)
 }
 
-// Event is what the worker tells the orchestrator: exactly one of the two is set.
+// Event is a worker's report to the orchestrator. Exactly one field is set.
 type Event struct {
 	Completed *Completed
 	Failed    *Failed
 }
 
-// ExecutionID is the execution it is about.
+// ExecutionID returns the id of the event's execution.
 func (e Event) ExecutionID() string {
 	if e.Completed != nil {
 		return e.Completed.ExecutionID
@@ -120,7 +118,7 @@ func (e Event) ExecutionID() string {
 	return e.Failed.ExecutionID
 }
 
-// Run is the run that ended.
+// Run returns the run that finished.
 func (e Event) Run() int {
 	if e.Completed != nil {
 		return e.Completed.Run
@@ -128,7 +126,7 @@ func (e Event) Run() int {
 	return e.Failed.Run
 }
 
-// ExecutionETag is the execution's ETag as the task carried it.
+// ExecutionETag returns the ETag that the task carried.
 func (e Event) ExecutionETag() string {
 	if e.Completed != nil {
 		return e.Completed.ExecutionETag
@@ -136,7 +134,7 @@ func (e Event) ExecutionETag() string {
 	return e.Failed.ExecutionETag
 }
 
-// Orchestration is the execution that this one is a part of, if any.
+// Orchestration returns the id of the parent execution, if any.
 func (e Event) Orchestration() string {
 	if e.Completed != nil {
 		return e.Completed.Orchestration
@@ -144,8 +142,8 @@ func (e Event) Orchestration() string {
 	return e.Failed.Orchestration
 }
 
-// Fenced is the fence of its sender, if that had been refused a write before: another
-// had the claim by then. It decides nothing.
+// Fenced returns the publisher's own fence if another worker had taken over its claim, and
+// otherwise 0. It is informational.
 func (e Event) Fenced() int64 {
 	if e.Completed != nil {
 		return e.Completed.Fenced
@@ -153,7 +151,7 @@ func (e Event) Fenced() int64 {
 	return e.Failed.Fenced
 }
 
-// Type is the event type, the Subject of the message.
+// Type returns the event type, which is also the message's Subject.
 func (e Event) Type() string {
 	if e.Completed != nil {
 		return TypeCompleted
@@ -161,7 +159,7 @@ func (e Event) Type() string {
 	return TypeFailed
 }
 
-// Message is the event as it travels.
+// Message encodes the event.
 func (e Event) Message(at time.Time) (Message, error) {
 	if e.Completed != nil {
 		return e.Completed.Message(at)
@@ -169,9 +167,9 @@ func (e Event) Message(at time.Time) (Message, error) {
 	return e.Failed.Message(at)
 }
 
-// ParseEvent reads a task event, or says with ErrPoison why nobody ever will.
+// ParseEvent decodes and validates a task event. Its errors wrap ErrPoison.
 func ParseEvent(body []byte) (Event, error) {
-	eventType, data, err := open(body)
+	eventType, data, err := OpenEvent(body)
 	if err != nil {
 		return Event{}, err
 	}

@@ -30,7 +30,7 @@ func (m members) object() string {
 	return "{" + strings.Join(texts, ",") + "}"
 }
 
-// with is a copy in which some members differ.
+// with returns a copy with some members replaced.
 func (m members) with(others members) members {
 	all := maps.Clone(m)
 	maps.Copy(all, others)
@@ -57,7 +57,7 @@ func envelopeOf(eventType string, data members) members {
 	}
 }
 
-func TestATaskIsReadAsItWasWritten(t *testing.T) {
+func TestParseTask_ReadsAllFields(t *testing.T) {
 	got, err := message.ParseTask([]byte(envelopeOf(message.TypeTask, taskData.with(members{"asserted": "true"})).object()))
 	if err != nil {
 		t.Fatal(err)
@@ -71,8 +71,8 @@ func TestATaskIsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-// What no version of this program should send is still read, as CloudEvents asks.
-func TestATaskIsReadFromEveryFormThatCloudEventsAllows(t *testing.T) {
+// CloudEvents allows these forms, although oneeffect never sends them.
+func TestParseTask_AcceptsCloudEventsVariants(t *testing.T) {
 	for name, body := range map[string]members{
 		"without the optional attributes": envelopeOf(message.TypeTask, taskData).with(members{"subject": "", "time": "", "datacontenttype": ""}),
 		"with an extension attribute":     envelopeOf(message.TypeTask, taskData).with(members{"traceparent": `"00-ab"`, "partitionkey": `"a"`}),
@@ -80,7 +80,7 @@ func TestATaskIsReadFromEveryFormThatCloudEventsAllows(t *testing.T) {
 		"with a time in another zone":     envelopeOf(message.TypeTask, taskData).with(members{"time": `"2026-01-01T02:00:00.123456789+02:00"`}),
 		"with a payload of null":          envelopeOf(message.TypeTask, taskData.with(members{"payload": "null"})),
 		"with a payload that is a number": envelopeOf(message.TypeTask, taskData.with(members{"payload": "7"})),
-		"without a ticket":                envelopeOf(message.TypeTask, taskData.with(members{"executionEtag": ""})),
+		"without an ETag":                 envelopeOf(message.TypeTask, taskData.with(members{"executionEtag": ""})),
 		"with the longest id":             envelopeOf(message.TypeTask, taskData.with(members{"taskExecutionId": `"` + strings.Repeat("x", 96) + `"`})),
 		"with the longest type":           envelopeOf(message.TypeTask, taskData.with(members{"type": `"` + strings.Repeat("x", 64) + `"`})),
 		"with the largest exact integers": envelopeOf(message.TypeTask, taskData.with(members{"payload": `[9007199254740992,-9007199254740992]`})),
@@ -92,17 +92,17 @@ func TestATaskIsReadFromEveryFormThatCloudEventsAllows(t *testing.T) {
 	}
 }
 
-// refusal is one body that must be refused, and what must be said of it.
-type refusal struct {
+// rejection is an invalid body and its expected error.
+type rejection struct {
 	name string
 	body string
-	want string // what the error's text must contain; the JSON library varies the words around it
+	want string // a part of the error's text; the JSON library varies the rest
 }
 
-// envelopeRefusals are common to every event type.
-func envelopeRefusals(eventType string, data members) []refusal {
+// envelopeRejections are common to every event type.
+func envelopeRejections(eventType string, data members) []rejection {
 	good := envelopeOf(eventType, data)
-	return []refusal{
+	return []rejection{
 		{"nothing", "", "not a CloudEvents event: jsontext: unexpected EOF"},
 		{"an array", "[]", "unmarshal JSON array into Go message.envelope"},
 		{"a string", `"x"`, "unmarshal JSON string into Go message.envelope"},
@@ -139,8 +139,8 @@ func envelopeRefusals(eventType string, data members) []refusal {
 	}
 }
 
-// refuses holds a parser to M1: the reason names the cause, and nothing is read.
-func refuses[T any](t *testing.T, parse func([]byte) (T, error), tests []refusal) {
+// rejects checks M1: the error names the cause, and the result is zero.
+func rejects[T any](t *testing.T, parse func([]byte) (T, error), tests []rejection) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			got, err := parse([]byte(test.body))
@@ -148,19 +148,19 @@ func refuses[T any](t *testing.T, parse func([]byte) (T, error), tests []refusal
 				t.Fatalf("%v, want ErrPoison", err)
 			}
 			if !strings.HasPrefix(err.Error(), "poison message: ") || !strings.Contains(err.Error(), test.want) {
-				t.Errorf("refused with %q, want it to say %q", err, test.want)
+				t.Errorf("rejected with %q, want it to contain %q", err, test.want)
 			}
 			var nothing T
 			if !reflect.DeepEqual(got, nothing) {
-				t.Errorf("refused, and yet there is %+v", got)
+				t.Errorf("rejected, but returned %+v", got)
 			}
 		})
 	}
 }
 
-func TestATaskThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
+func TestParseTask_RejectsWithCause(t *testing.T) { // M1, M3
 	task := func(m members) string { return envelopeOf(message.TypeTask, taskData.with(m)).object() }
-	refuses(t, message.ParseTask, append(envelopeRefusals(message.TypeTask, taskData), []refusal{
+	rejects(t, message.ParseTask, append(envelopeRejections(message.TypeTask, taskData), []rejection{
 		{"another event type", envelopeOf(message.TypeCompleted, completedData).object(), `type is "TaskCompleted", want TaskRequested`},
 		{"an event type in another case", envelopeOf("taskrequested", taskData).object(), `type is "taskrequested", want TaskRequested`},
 		{"no run", task(members{"run": ""}), "run is 0: it must be at least 1"},
@@ -179,7 +179,7 @@ func TestATaskThatDoesNotParseIsRefusedWithItsCause(t *testing.T) { // M1, M3
 	}...))
 }
 
-func TestATaskIsToldAllItsMistakesAtOnce(t *testing.T) { // M1
+func TestParseTask_ReportsAllErrors(t *testing.T) { // M1
 	_, err := message.ParseTask([]byte(envelopeOf(message.TypeTask, members{"x": "1"}).object()))
 	const want = `poison message: taskExecutionId is missing: give 1 to 96 of A-Z a-z 0-9 ._:-
 task type is missing: give 1 to 64 of A-Z a-z 0-9 ._-
@@ -191,7 +191,7 @@ deadline and notAfter are required`
 	}
 }
 
-func TestWhatALaterVersionAddsToATaskIsKept(t *testing.T) { // M2
+func TestTask_PreservesUnknownFields(t *testing.T) { // M2
 	body := envelopeOf(message.TypeTask, taskData.with(members{"priority": `{"class":["a",1.50,null]}`, "Run": "5"})).object()
 	task, err := message.ParseTask([]byte(body))
 	if err != nil {
@@ -224,7 +224,7 @@ func dataOf(t *testing.T, body []byte) map[string]jsontext.Value {
 	return envelope.Data
 }
 
-func TestATaskTravelsAsACloudEvent(t *testing.T) {
+func TestTask_EncodesAsCloudEvent(t *testing.T) {
 	task := message.Task{
 		ExecutionID: "82f3", Run: 2, Type: "customer.create", Payload: jsontext.Value(`{"name": "Ada" }`), ExecutionETag: `"0x1"`,
 		Deadline: time.Date(2026, 1, 2, 1, 0, 0, 0, time.FixedZone("", 3600)), NotAfter: time.Date(2026, 1, 22, 0, 0, 0, 5, time.UTC),
@@ -244,20 +244,20 @@ func TestATaskTravelsAsACloudEvent(t *testing.T) {
 	}
 }
 
-func TestWhatHasNoJSONIsNotSent(t *testing.T) {
+func TestTask_RejectsUnencodableFields(t *testing.T) {
 	good := message.Task{ExecutionID: "82f3", Run: 1, Type: "a", Payload: jsontext.Value("{}")}
 	if _, err := good.Message("82f3", time.Time{}); err != nil {
 		t.Fatal(err)
 	}
-	for name, spoil := range map[string]func(*message.Task){
+	for name, corrupt := range map[string]func(*message.Task){
 		"a payload that is no JSON":      func(t *message.Task) { t.Payload = jsontext.Value("{") },
-		"a ticket that is no UTF-8":      func(t *message.Task) { t.ExecutionETag = "\xff" },
+		"an ETag that is not UTF-8":      func(t *message.Task) { t.ExecutionETag = "\xff" },
 		"a deadline after the year 9999": func(t *message.Task) { t.Deadline = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC) },
 	} {
 		task := good
-		spoil(&task)
+		corrupt(&task)
 		if m, err := task.Message("82f3", time.Time{}); err == nil || !strings.HasPrefix(err.Error(), "encode TaskRequested: ") {
-			t.Errorf("%s: %s, %v, want it refused", name, m.Body, err)
+			t.Errorf("%s: %s, %v, want an error", name, m.Body, err)
 		}
 	}
 }

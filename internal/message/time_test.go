@@ -9,9 +9,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A call ends when the nearest of all bounds does, and its caller is told of no
-// other end.
-func TestACallIsBoundedByTheNearestLimit(t *testing.T) {
+func TestWithin_UsesEarlierDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for caller, want := range map[time.Duration]time.Duration{
@@ -23,15 +21,15 @@ func TestACallIsBoundedByTheNearestLimit(t *testing.T) {
 				defer cancel()
 				ctx = allowed
 			}
-			began := time.Now()
-			bounded, cancel := message.Within(ctx, 10*time.Second)
-			<-bounded.Done()
+			start := time.Now()
+			limited, cancel := message.Within(ctx, 10*time.Second)
+			<-limited.Done()
 			cancel()
-			if took := time.Since(began); took != want {
-				t.Errorf("whose caller allows %v: ended after %v, want %v", caller, took, want)
+			if took := time.Since(start); took != want {
+				t.Errorf("caller's timeout %v: expired after %v, want %v", caller, took, want)
 			}
 			if early := caller == 0 || caller > 10*time.Second; early && ctx.Err() != nil {
-				t.Errorf("whose caller allows %v: the caller's context ended too", caller)
+				t.Errorf("caller's timeout %v: the caller's context expired too", caller)
 			}
 		}
 	})

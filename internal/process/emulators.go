@@ -5,35 +5,34 @@ import (
 	"strings"
 )
 
-// What every emulator of Cosmos DB and of Service Bus is known by. Both stand in the
-// vendor's documentation: they are good for an emulator on loopback, and no secrets.
+// The emulators' default addresses and keys. The keys are public, from Microsoft's
+// documentation.
 const (
-	emulatorKey    = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
-	emulatorStore  = "http://127.0.0.1:8081"
-	emulatorBroker = "Endpoint=sb://127.0.0.1:5672;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true;"
+	emulatorKey              = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
+	emulatorEndpoint         = "http://127.0.0.1:8081"
+	emulatorConnectionString = "Endpoint=sb://127.0.0.1:5672;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true;"
 )
 
-// OrEmulators fills in what nobody has said, for a command that a person types: the
-// emulators at the addresses that `make run` gives them. If one of broker and store
-// is elsewhere, the other is not guessed: half a command in Azure and half of it on
-// this machine is nobody's wish.
+// OrEmulators defaults an interactive command to the emulators of `make run`. If only one of
+// Service Bus and Cosmos DB is configured, and it is not local, the other stays unset, so that
+// a command never runs half in Azure.
 func (s *Settings) OrEmulators() {
-	broker := s.ConnectionString != "" || s.Namespace != ""
-	_, storeHere := OnLoopback(s.Endpoint)
-	brokerHere := strings.Contains(s.ConnectionString, "UseDevelopmentEmulator=true")
-	if !broker && (s.Endpoint == "" || storeHere) {
-		s.ConnectionString = emulatorBroker
+	hasBus := s.ConnectionString != "" || s.Namespace != ""
+	_, localCosmos := OnLoopback(s.Endpoint)
+	localBus := strings.Contains(s.ConnectionString, "UseDevelopmentEmulator=true")
+	if !hasBus && (s.Endpoint == "" || localCosmos) {
+		s.ConnectionString = emulatorConnectionString
 	}
-	if s.Endpoint == "" && (!broker || brokerHere) {
-		s.Endpoint = emulatorStore
+	if s.Endpoint == "" && (!hasBus || localBus) {
+		s.Endpoint = emulatorEndpoint
 	}
-	if scheme, here := OnLoopback(s.Endpoint); here && scheme == "http" && s.CosmosKey == "" {
+	if scheme, local := OnLoopback(s.Endpoint); local && scheme == "http" && s.CosmosKey == "" {
 		s.CosmosKey = emulatorKey
 	}
 }
 
-// CheckBroker says what is missing to reach Service Bus.
+// CheckBroker reports what is missing to connect to Service Bus.
 func (s *Settings) CheckBroker() error { return errors.Join(s.checkID(), s.checkBroker()) }
 
-// CheckStore says what is missing to reach Cosmos DB.
+// CheckStore reports what is missing to connect to Cosmos DB.
 func (s *Settings) CheckStore() error { return errors.Join(s.checkID(), s.checkStore()) }

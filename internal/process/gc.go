@@ -6,13 +6,12 @@ import (
 	"runtime/metrics"
 )
 
-// gcPercent lets the heap grow to five times what lives in it before it is collected,
-// and not to twice. What lives is a few megabytes, so at twice a busy process is at
-// collecting all the time: a quarter of the orchestrator's processor time.
+// gcPercent lets the heap grow to five times its live size. That is only a few megabytes, so
+// at Go's default the orchestrator spends a quarter of its CPU time on collection.
 const gcPercent = 400
 
-// TuneGC makes collections rarer, unless the environment says how often: GOGC, and
-// GOMEMLIMIT where memory is bounded, are read by Go's runtime itself.
+// TuneGC makes collections rarer, unless GOGC is set. The runtime reads GOGC and GOMEMLIMIT
+// itself.
 func TuneGC(env Environment) {
 	if env.Get("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-func TestCollectionsAreRarerUnlessTheOperatorSaysHowOften(t *testing.T) {
+func TestTuneGC_RespectsGOGC(t *testing.T) {
 	before := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(before)
 	for _, c := range []struct {
 		env  Environment
 		want int
 	}{
-		{Environment{"GOGC=50"}, 100}, // which the runtime has read when the process began
+		{Environment{"GOGC=50"}, 100}, // the runtime read it at startup
 		{Environment{"GOMEMLIMIT=100MiB"}, gcPercent},
 		{nil, gcPercent},
 	} {

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 )
 
-// Logger writes lines, as JSON or as text.
+// Logger returns a logger with the configured format and level.
 func (s *Settings) Logger(to io.Writer) *slog.Logger {
 	options := &slog.HandlerOptions{Level: s.LogLevel}
 	var handler slog.Handler = slog.NewJSONHandler(to, options)
@@ -16,7 +16,6 @@ func (s *Settings) Logger(to io.Writer) *slog.Logger {
 	return slog.New(handler).With("process", s.ID)
 }
 
-// logFormat is how a line of the log is written.
 type logFormat string
 
 const (

@@ -14,20 +14,20 @@ import (
 	"oneeffect/internal/message"
 )
 
-// probeLimit bounds the look that a probe takes.
-const probeLimit = 2 * time.Second
+// probeTimeout limits the checks of one readiness probe.
+const probeTimeout = 2 * time.Second
 
-// Probes adds /livez, and /readyz: nothing that is looked at has an error, and this
-// process is not about to end, which running tells.
-func Probes(running context.Context, mux *http.ServeMux, log *slog.Logger, looks ...func(context.Context) error) {
+// Probes adds /livez and /readyz. The process is ready while running is not cancelled and all
+// checks pass.
+func Probes(running context.Context, mux *http.ServeMux, log *slog.Logger, checks ...func(context.Context) error) {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), probeLimit)
+		ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 		defer cancel()
 		errs := []error{running.Err()}
 		if running.Err() == nil {
-			for _, look := range looks {
-				errs = append(errs, look(ctx))
+			for _, check := range checks {
+				errs = append(errs, check(ctx))
 			}
 		}
 		if err := errors.Join(errs...); err != nil {
@@ -39,8 +39,8 @@ func Probes(running context.Context, mux *http.ServeMux, log *slog.Logger, looks
 	})
 }
 
-// Profile serves the profiles of this process until ctx ends, if it was asked for by
-// -pprof, and only to this machine: a profile shows memory.
+// Profile serves pprof on the address of -pprof, if set, until ctx is cancelled. The address
+// must be on loopback, because profiles expose memory contents.
 func (s *Settings) Profile(ctx context.Context, log *slog.Logger) error {
 	if s.profile == "" {
 		return nil

@@ -19,31 +19,31 @@ func get(handler http.Handler, path string) int {
 	return recorder.Code
 }
 
-func TestAProbeSaysReadyWhileEverythingAnswersAndTheProcessGoesOn(t *testing.T) {
+func TestProbes_ReadyUntilCheckFailsOrShutdown(t *testing.T) {
 	ctx, end := context.WithCancel(t.Context())
 	mux := http.NewServeMux()
 	var link, store error
 	Probes(ctx, mux, (&Settings{}).Logger(io.Discard), func(context.Context) error { return link }, func(context.Context) error { return store })
-	want := func(says string, status int) {
+	want := func(name string, status int) {
 		t.Helper()
 		if got := get(mux, "/readyz"); got != status {
-			t.Errorf("%s: %d, want %d", says, got, status)
+			t.Errorf("%s: %d, want %d", name, got, status)
 		}
 		if got := get(mux, "/livez"); got != http.StatusOK {
-			t.Errorf("%s: it lives, and says %d", says, got)
+			t.Errorf("%s: /livez returned %d", name, got)
 		}
 	}
-	want("all answer", http.StatusOK)
+	want("all checks pass", http.StatusOK)
 	store = errors.New("down")
-	want("a store that does not", http.StatusServiceUnavailable)
+	want("Cosmos DB is down", http.StatusServiceUnavailable)
 	link, store = store, nil
-	want("a link that does not stand", http.StatusServiceUnavailable)
+	want("the link is down", http.StatusServiceUnavailable)
 	link = nil
 	end()
-	want("a process that ends", http.StatusServiceUnavailable)
+	want("shutting down", http.StatusServiceUnavailable)
 }
 
-// address waits for the log to tell an address.
+// address extracts the listen address from the log.
 type address struct{ found chan string }
 
 func (a address) Write(line []byte) (int, error) {
@@ -53,7 +53,7 @@ func (a address) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestProfilesAreShownToThisMachineAlone(t *testing.T) {
+func TestProfile_ServesOnlyLoopback(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for _, wide := range []string{"0.0.0.0:0", "[::]:0", ":0"} {
 		if err := (&Settings{profile: wide}).Profile(t.Context(), log); err == nil || !strings.Contains(err.Error(), "not a loopback address") {
@@ -61,7 +61,7 @@ func TestProfilesAreShownToThisMachineAlone(t *testing.T) {
 		}
 	}
 	if err := (&Settings{}).Profile(t.Context(), log); err != nil {
-		t.Errorf("not asked for: %v", err)
+		t.Errorf("without -pprof: %v", err)
 	}
 	ctx, end := context.WithCancel(t.Context())
 	at, ended := address{make(chan string, 1)}, make(chan error, 1)
@@ -84,7 +84,7 @@ func TestProfilesAreShownToThisMachineAlone(t *testing.T) {
 	}
 }
 
-func TestALogIsJSONOrText(t *testing.T) {
+func TestLogger_WritesJSONOrText(t *testing.T) {
 	for format, want := range map[logFormat]string{formatJSON: `"msg":"settled"`, formatText: "msg=settled"} {
 		var out strings.Builder
 		(&Settings{ID: "p", format: format}).Logger(&out).Info("settled")

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Serve answers until ctx ends, then lets the requests under way finish, for as
-// long as the grace lasts. Those that have not by then are cut off.
+// Serve serves HTTP until ctx is cancelled. It then waits up to grace for running requests,
+// and closes the connections of the rest.
 func Serve(ctx context.Context, listener net.Listener, handler http.Handler, grace time.Duration) error {
 	server := http.Server{
 		Handler: handler, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
@@ -18,9 +18,9 @@ func Serve(ctx context.Context, listener net.Listener, handler http.Handler, gra
 	}
 	stopped := make(chan error, 1)
 	stop := context.AfterFunc(ctx, func() {
-		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
+		drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 		defer cancel()
-		err := server.Shutdown(bounded)
+		err := server.Shutdown(drain)
 		if err != nil {
 			err = errors.Join(fmt.Errorf("requests were still running at the end of the grace period: %w", err), server.Close())
 		}

@@ -2,11 +2,10 @@ package process
 
 import "runtime/debug"
 
-// version is stamped by the linker, see Dockerfile; nothing else sets it.
+// version is set by the linker; see Dockerfile.
 var version string
 
-// Version is what this program was built of: what was stamped, or what Go knows of
-// the checkout.
+// Version returns the version set by the linker, or else the module version.
 func Version() string {
 	if version != "" {
 		return version

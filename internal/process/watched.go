@@ -9,9 +9,8 @@ import (
 	"oneeffect/internal/telemetry"
 )
 
-// Watched has a handler's requests made spans and measurements. Where neither goes
-// anywhere, none is made: a request then brings its caller's trace, which goes on in
-// whatever comes of it, and nothing else is done for it.
+// Watched adds spans and metrics to a handler. With telemetry off, it only propagates the
+// caller's trace context.
 func Watched(t telemetry.Providers, name string, next http.Handler, o ...otelhttp.Option) http.Handler {
 	if t.Unwatched() {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,0 +1,95 @@
+package delivery
+
+import (
+	"time"
+
+	"oneeffect/internal/backoff"
+)
+
+// Settlement tells the receiver what to do with a message. The zero value is logged as an
+// error, and the message's lock expires.
+type Settlement struct {
+	Action              Action
+	Delay               time.Duration // ScheduleRetry: from now
+	ConsecutiveFailures int           // ScheduleRetry: passed to the next delivery, for backoff
+	InPlace             bool          // ScheduleRetry: keep the message locked and call the handler again
+	Claim               string        // DeadLetter: if set, stored on the message with its original id and enqueue time
+	Reason              string        // DeadLetter: a reason code
+	Description         string        // DeadLetter: free text
+	Private             bool          // DeadLetter: the description may repeat the payload
+}
+
+// Public returns a description that is safe for logs and traces.
+func (s Settlement) Public() string {
+	if s.Private {
+		return "see the dead letter"
+	}
+	return s.Description
+}
+
+// Action is the kind of a Settlement.
+type Action int
+
+// The actions. ScheduleRetry sends a scheduled message under a new MessageID and then
+// completes the original, so that waiting spends no delivery count. Leave lets the lock
+// expire.
+const (
+	_ Action = iota
+	Complete
+	Abandon
+	DeadLetter
+	ScheduleRetry
+	Leave
+)
+
+func (a Action) String() string {
+	switch a {
+	case Complete:
+		return "complete"
+	case Abandon:
+		return "abandon"
+	case DeadLetter:
+		return "dead-letter"
+	case ScheduleRetry:
+		return "copy later"
+	case Leave:
+		return "leave"
+	}
+	return "undecided"
+}
+
+// Done completes the message.
+func Done() Settlement { return Settlement{Action: Complete} }
+
+// Redeliver abandons the message, which increases its delivery count.
+func Redeliver() Settlement { return Settlement{Action: Abandon} }
+
+// RetryAfter schedules a retry, at least a second from now. It spends no delivery count.
+func RetryAfter(delay time.Duration) Settlement {
+	return Settlement{Action: ScheduleRetry, Delay: max(delay, time.Second)}
+}
+
+// InPlace calls the handler again after a delay. Meanwhile the lock is renewed and the
+// concurrency slot is free. It spends no delivery count.
+func InPlace(delay time.Duration) Settlement {
+	s := RetryAfter(delay)
+	s.InPlace = true
+	return s
+}
+
+// holdBackoff lets the default of ten deliveries outlast a Cosmos DB outage of 45 minutes,
+// while a short one costs seconds. Max is two five-minute locks, the longest that a receiver
+// holds a message.
+var holdBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute, Early: 0.1}
+
+// Hold is RetryAfter for the count-th failed delivery from a subscription. A subscription
+// cannot schedule a retry, so the message waits and then spends one of its deliveries.
+func Hold(count int) Settlement { return RetryAfter(holdBackoff.Delay(count - 1)) }
+
+// Reject moves the message to the dead-letter queue.
+func Reject(reason, description string) Settlement {
+	return Settlement{Action: DeadLetter, Reason: reason, Description: description}
+}
+
+// LetExpire leaves the message locked until its lock expires.
+func LetExpire() Settlement { return Settlement{Action: Leave} }
