@@ -16,10 +16,10 @@ func NewThrottle() *Throttle { return &Throttle{make(chan error, 1)} }
 
 var errDependencyThrottled = errors.New("a dependency is throttling requests")
 
-// Pull reports that a dependency has throttled a request. It never blocks.
-func (t *Throttle) Pull() { t.signal(errDependencyThrottled) }
+// Signal reports that a dependency has throttled a request. It never blocks.
+func (t *Throttle) Signal() { t.notify(errDependencyThrottled) }
 
-func (t *Throttle) signal(cause error) {
+func (t *Throttle) notify(cause error) {
 	select {
 	case t.signals <- cause:
 	default: // a signal is already pending
@@ -56,7 +56,7 @@ func (c *Client) reportBusy(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for t := range c.throttles {
-		t.signal(err)
+		t.notify(err)
 	}
 }
 

@@ -24,8 +24,8 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
 			time.Sleep(2 * time.Minute)
 		},
 		"a throttled dependency": func(_ *world, throttle *Throttle) {
-			throttle.Pull()
-			throttle.Pull()
+			throttle.Signal()
+			throttle.Signal()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -52,7 +52,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	deps = deps.WithDefaults()
 	cfg.Concurrency = max(cfg.Concurrency, cfg.Slots+apiConcurrency)
 	throttle := servicebus.NewThrottle()
-	conns, err := cfg.Open(deps, throttle.Pull)
+	conns, err := cfg.Open(deps, throttle.Signal)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (s *Service) Run(ctx context.Context) error {
 		group.Go(func() error { return process.Receive(ctx, s.receiver, o.Handle) })
 	}
 	if s.listener != nil {
-		handler := process.Watched(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(dashboard.IsNotStream))
+		handler := process.Instrument(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(dashboard.IsNotStream))
 		group.Go(func() error { return process.Serve(ctx, s.listener, handler, s.receiver.Grace) })
 		group.Go(func() error { return s.guard.Run(ctx) })
 	}

@@ -51,7 +51,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	s := &Service{cfg: cfg, deps: deps, mux: http.NewServeMux()}
 	cfg.Concurrency = cfg.Slots + cfg.WebhookSlots
 	throttle := servicebus.NewThrottle()
-	if s.conns, err = cfg.Open(deps, throttle.Pull); err != nil {
+	if s.conns, err = cfg.Open(deps, throttle.Signal); err != nil {
 		return nil, err
 	}
 	book := func(store *cosmos.ReceiptStore) *receipt.Recorder {
@@ -72,7 +72,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		Recorder: book(resources), Secrets: cfg.Secrets, MaxBody: cfg.WebhookBody, Timeout: webhookBudget,
 		Slots: make(chan struct{}, cfg.WebhookSlots), Counters: counters, Log: deps.Log,
 	}
-	s.mux.Handle("/webhooks/", process.Watched(deps.Telemetry, "projector", webhooks.Handler()))
+	s.mux.Handle("/webhooks/", process.Instrument(deps.Telemetry, "projector", webhooks.Handler()))
 	running, cancel := context.WithCancel(context.Background())
 	s.unready = cancel
 	process.Probes(running, s.mux, deps.Log, s.Ready)

@@ -84,7 +84,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	s.timing, s.handlers = timing, handlers
 	cfg.StoreLimit, cfg.Concurrency = timing.StoreTimeout, cfg.Slots
 	throttle := servicebus.NewThrottle()
-	if s.conns, err = cfg.Open(s.deps, throttle.Pull); err != nil {
+	if s.conns, err = cfg.Open(s.deps, throttle.Signal); err != nil {
 		return nil, err
 	}
 	if err := s.wire(throttle); err != nil {

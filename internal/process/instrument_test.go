@@ -22,18 +22,18 @@ func TestInstrument_OnlyPropagatesWithTelemetryOff(t *testing.T) {
 	measured.Metrics = struct{ nometric.MeterProvider }{} // any provider other than the disabled one
 	traced.Traces = notrace.NewTracerProvider()           // likewise
 	for name, test := range map[string]struct {
-		telemetry telemetry.Providers
-		watched   bool
+		telemetry    telemetry.Providers
+		instrumented bool
 	}{"off": {off, false}, "measured": {measured, true}, "traced": {traced, true}} {
 		t.Run(name, func(t *testing.T) {
 			recorder, served := httptest.NewRecorder(), false
-			handler := Watched(test.telemetry, "test", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			handler := Instrument(test.telemetry, "test", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				served = true
-				if _, watched := otelhttp.LabelerFromContext(r.Context()); watched != test.watched {
-					t.Errorf("watched: %v, want %v", watched, test.watched)
+				if _, instrumented := otelhttp.LabelerFromContext(r.Context()); instrumented != test.instrumented {
+					t.Errorf("instrumented: %v, want %v", instrumented, test.instrumented)
 				}
-				if own := w == http.ResponseWriter(recorder); own == test.watched {
-					t.Errorf("the handler got the unwrapped writer: %v, want %v", own, !test.watched)
+				if own := w == http.ResponseWriter(recorder); own == test.instrumented {
+					t.Errorf("the handler got the unwrapped writer: %v, want %v", own, !test.instrumented)
 				}
 				if at := trace.SpanContextFromContext(r.Context()).TraceID().String(); at != "0af7651916cd43dd8448eb211c80319c" {
 					t.Errorf("the caller's trace has become %s", at)

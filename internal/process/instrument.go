@@ -9,9 +9,9 @@ import (
 	"oneeffect/internal/telemetry"
 )
 
-// Watched adds spans and metrics to a handler. With telemetry off, it only propagates the
+// Instrument adds spans and metrics to a handler. With telemetry off, it only propagates the
 // caller's trace context.
-func Watched(t telemetry.Providers, name string, next http.Handler, o ...otelhttp.Option) http.Handler {
+func Instrument(t telemetry.Providers, name string, next http.Handler, o ...otelhttp.Option) http.Handler {
 	if t.Unwatched() {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			next.ServeHTTP(w, r.WithContext(t.Propagator.Extract(r.Context(), propagation.HeaderCarrier(r.Header))))
