@@ -48,10 +48,10 @@ func wantBulk(env *apitest.Env, action string, first deadletter.BulkRequest, wan
 	}
 }
 
-// lockedLetters is a queue whose messages another receiver has locked.
-type lockedLetters struct{ *apitest.DeadLetterQueue }
+// lockedQueue is a queue whose messages another receiver has locked.
+type lockedQueue struct{ *apitest.DeadLetterQueue }
 
-func (lockedLetters) Discard(context.Context, func(delivery.Dead) bool, int) (int, error) {
+func (lockedQueue) Discard(context.Context, func(delivery.Dead) bool, int) (int, error) {
 	return 0, nil
 }
 
@@ -75,7 +75,7 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		if g := groups.Groups[0]; len(groups.Groups) != 5 || groups.Total != 8 || g.Count != 3 || g.Filter.Cause != "400 Bad Request: order # has no email" {
 			t.Fatalf("%+v", groups)
 		}
-		if page := apitest.Decode[api.LetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters?type=t&verdict=outcome+unknown&limit=1", ""), http.StatusOK); page.DeadLetters[0].ExecutionID != "unknown" {
+		if page := apitest.Decode[api.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters?type=t&verdict=outcome+unknown&limit=1", ""), http.StatusOK); page.DeadLetters[0].ExecutionID != "unknown" {
 			t.Errorf("%+v", page)
 		}
 		wantBulk(env, "replay", request{DryRun: true, Filter: &filter{}}, [4]int{4, 4, 0, 8})
@@ -83,7 +83,7 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		wantBulk(env, "discard", request{Reason: "x", Filter: &filter{Sequences: []int64{}}}, [4]int{0, 0, 0, 8})
 		wantBulk(env, "replay", request{Reason: "x", Filter: &groups.Groups[0].Filter, Limit: 2}, [4]int{3, 0, 0, 5})
 		wantBulk(env, "replay", request{Reason: "x", Filter: &filter{}}, [4]int{1, 4, 0, 4})
-		env.DeadLetters = lockedLetters{&env.DLQ}
+		env.DeadLetters = lockedQueue{&env.DLQ}
 		wantBulk(env, "discard", request{Reason: "x", Filter: &filter{Unreadable: true}}, [4]int{0, 0, 1, 4})
 		env.DeadLetters = &env.DLQ
 		wantBulk(env, "discard", request{Reason: "given up", Filter: &filter{}}, [4]int{2, 2, 0, 2})

@@ -21,8 +21,8 @@ const (
 	bulkForm           = `{"reason":…, "filter":{"type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
 )
 
-// LetterPage is the response of GET /v1/dead-letters.
-type LetterPage struct {
+// DeadLetterPage is the response of GET /v1/dead-letters.
+type DeadLetterPage struct {
 	DeadLetters []deadletter.Task `json:"deadLetters"`
 	Next        string            `json:"next,omitzero"`
 }
@@ -39,7 +39,7 @@ func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	page := LetterPage{DeadLetters: tasks}
+	page := DeadLetterPage{DeadLetters: tasks}
 	if next > 0 {
 		query := r.URL.Query()
 		query.Set("from", strconv.FormatInt(next, 10))

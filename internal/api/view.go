@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/internal/concurrency"
+	"oneeffect/internal/deadletter"
 
 	"oneeffect/internal/backoff"
 
@@ -24,15 +25,15 @@ const readConcurrency = 16
 // View is an execution as the API returns it: the stored record, and what its claim adds.
 type View struct {
 	execution.Execution
-	Result    *ResultView                `json:"result,omitzero"`
-	Effect    string                     `json:"effect,omitzero"` // none, partial, unknown or applied
-	Waiting   *Waiting                   `json:"waiting,omitzero"`
-	Attempts  []claim.Attempt            `json:"attempts,omitempty"`
-	LastError *claim.CallRecord          `json:"lastError,omitzero"`
-	Steps     claim.Steps                `json:"steps,omitempty"`
-	Warnings  []string                   `json:"warnings,omitempty"`
-	Replay    *orchestrator.ReplayAdvice `json:"replay,omitzero"` // of a FAILED task
-	Discarded bool                       `json:"discarded,omitzero"`
+	Result    *ResultView        `json:"result,omitzero"`
+	Effect    string             `json:"effect,omitzero"` // none, partial, unknown or applied
+	Waiting   *Waiting           `json:"waiting,omitzero"`
+	Attempts  []claim.Attempt    `json:"attempts,omitempty"`
+	LastError *claim.CallRecord  `json:"lastError,omitzero"`
+	Steps     claim.Steps        `json:"steps,omitempty"`
+	Warnings  []string           `json:"warnings,omitempty"`
+	Replay    *deadletter.Advice `json:"replay,omitzero"` // of a FAILED task
+	Discarded bool               `json:"discarded,omitzero"`
 
 	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve
@@ -89,9 +90,13 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
 		}
 	case execution.Failed:
-		v.Replay, err = srv.Orchestrator.AdviseReplay(ctx, e, c, now)
+		r, err := srv.Orchestrator.ReplayRecord(ctx, e, c, now)
+		if err != nil {
+			return v, err
+		}
+		v.Replay = r.Advice()
 	}
-	return v, err
+	return v, nil
 }
 
 // A replica may lack a completed claim's result for a moment, because a worker wrote it.

@@ -2,7 +2,6 @@ package claim
 
 import (
 	"cmp"
-	"strconv"
 	"time"
 
 	"oneeffect/internal/journal"
@@ -41,34 +40,6 @@ func (c *Claim) Replay(now time.Time) Eligibility {
 		return ReplayNeedsNewKey
 	}
 	return ReplaySafe
-}
-
-// PendingCall names the call at which the task stopped, for advice to an operator.
-func (c *Claim) PendingCall() string {
-	if step := c.StepToResolve(); step != "" {
-		return "the call of step " + strconv.Quote(step)
-	}
-	return "the downstream call"
-}
-
-// HandlerAdvice explains what an operator can do about ReplayNeedsHandler.
-func (c *Claim) HandlerAdvice() string {
-	const restore = "the handler has changed: deploy the previous one and replay, or "
-	if c.Pending.Accepted != nil {
-		return restore + "resolve the operation once it has succeeded; do not assert while it may still finish, because an assertion abandons it and calls again"
-	}
-	if c.Effect() == journal.EffectUnknown {
-		return restore + "check whether " + c.PendingCall() + " succeeded, then resolve it or assert that it was not applied"
-	}
-	return restore + "apply the remaining steps yourself and resolve all of them"
-}
-
-// SafeAdvice returns what an operator must know before a safe replay, or "".
-func (c *Claim) SafeAdvice() string {
-	if c.Pending.Accepted != nil {
-		return "the downstream has accepted the operation, and a replay resumes polling; do not assert while it may still finish, because an assertion abandons it and calls again"
-	}
-	return c.inputAdvice()
 }
 
 // KeyExpiresAt is when a call with an unknown outcome can no longer be repeated.

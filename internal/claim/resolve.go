@@ -152,17 +152,6 @@ func (c *Claim) AwaitsRun() *journal.Resolution {
 	return nil
 }
 
-// inputAdvice returns what to do if a step could not build its request after a resolve,
-// because the operator's value may be the cause. Otherwise it returns "".
-func (c *Claim) inputAdvice() string {
-	n := len(c.Resolutions)
-	if n == 0 || c.Failure == nil || c.Failure.Reason != message.InvalidPayload {
-		return ""
-	}
-	return fmt.Sprintf("%s could not be built, and a replay fails again: if it reads the result of step %q, resolve that step again by name, with the same reference and the right value",
-		c.PendingCall(), c.Resolutions[n-1].Step)
-}
-
 // FailedStep returns the first step without a result. Its name is empty for a handler
 // without steps. A claim without a plan identifies only a non-idempotent call.
 func (c *Claim) FailedStep() (name string, known bool) {

@@ -99,7 +99,7 @@ func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
 		deadletter.Safe, deadletter.OutcomeUnknown, deadletter.RejectionStored, deadletter.HandlerChanged,
 		deadletter.AlreadyDone, deadletter.HorizonExpired, deadletter.PayloadConflict, deadletter.Inert,
 	}
-	var list api.LetterPage
+	var list api.DeadLetterPage
 	if err == nil {
 		err = s.get(r, "/v1/dead-letters?"+query.Encode(), &list)
 	}

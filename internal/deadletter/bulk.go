@@ -1,10 +1,10 @@
 package deadletter
 
 import (
-	"context"
 	"slices"
+	"sync/atomic"
 
-	"golang.org/x/sync/errgroup"
+	"oneeffect/internal/concurrency"
 )
 
 // Outcome is what a bulk action did with one dead letter.
@@ -41,24 +41,21 @@ type Bulk[T any] struct {
 // Run returns the results in the order of items, and the error that stopped it.
 func (b Bulk[T]) Run(items []T) ([]Result[T], error) {
 	results := make([]Result[T], len(items))
-	group, running := errgroup.WithContext(context.Background())
-	group.SetLimit(max(b.Concurrency, 1))
-	for i, item := range items {
-		group.Go(func() error {
-			if running.Err() != nil {
-				return nil
-			}
-			r := b.process(item)
-			if b.After != nil {
-				if err := b.After(r); err != nil {
-					return err
-				}
-			}
-			results[i] = r
+	var stopping atomic.Bool
+	stopped := concurrency.ForEach(len(items), max(b.Concurrency, 1), func(i int) error {
+		if stopping.Load() {
 			return nil
-		})
-	}
-	stopped := group.Wait()
+		}
+		r := b.process(items[i])
+		if b.After != nil {
+			if err := b.After(r); err != nil {
+				stopping.Store(true)
+				return err
+			}
+		}
+		results[i] = r
+		return nil
+	})
 	results = slices.DeleteFunc(results, func(r Result[T]) bool { return r.Outcome == "" })
 	var done []T
 	for _, r := range results {

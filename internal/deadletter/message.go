@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/receipt"
 )
@@ -47,7 +48,7 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	case m.OfAnotherRun() && m.needsOption():
 		m.Why += "; " + m.anotherRunAdvice()
 	case m.Reason != message.UnknownTaskType || m.Verdict != Safe:
-	case m.Claim != nil && m.Claim.Effect() != claim.EffectNone:
+	case m.Claim != nil && m.Claim.Effect() != journal.EffectNone:
 		m.Verdict, m.Why = HandlerChanged, "the task has started, and the worker had no handler for it: deploy the handler and replay"
 	default:
 		m.Verdict, m.Why = Inert, whyInert
@@ -75,7 +76,7 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 	case m.Unidentified:
 		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
 	case c != nil && c.Status == claim.StatusInProgress && c.Pending.CallStarted:
-		return OutcomeUnknown, c.PendingCall() + " was started, and a worker may still be making it"
+		return OutcomeUnknown, pendingCall(c) + " was started, and a worker may still be making it"
 	case !m.failed():
 		return Safe, "the worker checks its claim before any call"
 	}
@@ -83,7 +84,7 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		safe:            "it failed with " + c.Failure.Reason,
 		rejectionStored: "the downstream has stored its rejection under the key",
 		storedError:     repeatsError(c) + ", so an assertion also needs --new-key",
-		outcomeUnknown:  c.PendingCall() + " may have succeeded (" + c.Failure.Reason + ")",
+		outcomeUnknown:  pendingCall(c) + " may have succeeded (" + c.Failure.Reason + ")",
 	})
 }
 

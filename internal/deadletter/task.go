@@ -6,6 +6,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -40,9 +41,10 @@ type Record struct {
 	Execution *execution.Execution // nil if none is stored
 	Claim     *claim.Claim         // nil if none is stored
 	ETag      execution.ETag
-	Effect    string    // of the execution
-	Barred    bool      // it is a failed child of a cancelled parent, and never runs again
-	Now       time.Time // by the Cosmos DB clock
+	Effect    string        // of the execution
+	Barred    bool          // it is a failed child of a cancelled parent, and never runs again
+	Delay     time.Duration // how long after the failure its last call may still take effect
+	Now       time.Time     // by the Cosmos DB clock
 }
 
 // judge sets the verdict from the record of the task's execution.
@@ -54,7 +56,7 @@ func (t *Task) judge(r Record) {
 		t.Claim = r.Claim.Status
 	}
 	t.Verdict, t.Why = t.verdict(r)
-	t.needsCheck = t.Verdict.NeedsCheck() || r.Barred && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == claim.EffectUnknown
+	t.needsCheck = t.Verdict.NeedsCheck() || r.Barred && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == journal.EffectUnknown
 }
 
 func (t Task) verdict(r Record) (Verdict, string) {
@@ -69,7 +71,7 @@ func (t Task) verdict(r Record) (Verdict, string) {
 	case r.Claim != nil && !r.Claim.Matches(t.Type, t.body.Payload):
 		return PayloadConflict, "the claim was created with another type or payload"
 	}
-	verdict, why := r.Verdict()
+	verdict, why := r.verdict()
 	switch {
 	case verdict == AlreadyDone:
 	case t.Run < e.Run:
@@ -86,8 +88,30 @@ func IsTaskOf(task message.Task, request, digits string) bool {
 	return err == nil && fingerprint == request && message.SameDigits(digits, message.Digits(task.Payload))
 }
 
-// Verdict returns what a replay of the execution would do, and why.
-func (r Record) Verdict() (Verdict, string) {
+// Advice describes what the replay of a FAILED execution requires.
+type Advice struct {
+	Verdict          Verdict   `json:"verdict"`
+	Why              string    `json:"why"`
+	NotBefore        time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
+	NewKeyAllowed    bool      `json:"newKeyAllowed"`
+	NewKeyIfAsserted bool      `json:"newKeyIfAsserted,omitzero"`
+}
+
+// Advice predicts a replay of the execution, which must be FAILED.
+func (r Record) Advice() *Advice {
+	a := &Advice{}
+	a.Verdict, a.Why = r.verdict()
+	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown {
+		a.NotBefore = r.Execution.EndedAt.Add(r.Delay)
+	}
+	if r.Claim != nil && a.Verdict != HorizonExpired && !r.Barred {
+		a.NewKeyAllowed, a.NewKeyIfAsserted = r.Claim.NewKeyAllowed(), r.Claim.StoredError()
+	}
+	return a
+}
+
+// verdict returns what a replay of the execution would do, and why.
+func (r Record) verdict() (Verdict, string) {
 	e, c := r.Execution, r.Claim
 	if c == nil {
 		c = &claim.Claim{}
@@ -108,7 +132,7 @@ func (r Record) Verdict() (Verdict, string) {
 	}
 	call := "a call"
 	if c.StepToResolve() != "" {
-		call = c.PendingCall()
+		call = pendingCall(c)
 	}
 	w := wording{
 		safe:            whySafe(e.Failure),
@@ -132,7 +156,7 @@ func (r Record) Verdict() (Verdict, string) {
 // WhyBarred explains why a failed child of a cancelled parent is not replayed.
 func (r Record) WhyBarred() string {
 	why := fmt.Sprintf("its parent %q was cancelled, so it never runs again", r.Execution.ParentID)
-	if r.Effect == claim.EffectUnknown {
+	if r.Effect == journal.EffectUnknown {
 		why += "; a call may have succeeded: check the downstream, and resolve the execution if it did"
 	}
 	return why
@@ -145,11 +169,11 @@ func WhyStoredError(c *claim.Claim) string {
 
 func whySafe(f *execution.Failure) string {
 	switch {
-	case f != nil && f.Reason == message.InvalidPayload && f.Outcome == claim.EffectPartial:
+	case f != nil && f.Reason == message.InvalidPayload && f.Outcome == journal.EffectPartial:
 		return "the request could not be built from the payload and the earlier steps' results: see the error; a replay fails again unless the handler has changed"
 	case f != nil && f.Reason == message.InvalidPayload:
 		return "the payload is invalid: a replay fails again unless the handler has changed"
-	case f != nil && (f.Outcome == claim.EffectNone || f.Outcome == claim.EffectPartial):
+	case f != nil && (f.Outcome == journal.EffectNone || f.Outcome == journal.EffectPartial):
 		return "the failed call was not applied"
 	}
 	return "a replay cannot repeat the effect"

@@ -85,7 +85,7 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 		req.From, response.Next = next, &req
 	}
 	var removal Removal
-	results, _ := Bulk[Task]{DryRun: req.DryRun, Concurrency: concurrency, Plan: plan, Remove: func(done []Task) {
+	results, _ := Bulk[Task]{DryRun: req.DryRun, Concurrency: maxParallel, Plan: plan, Remove: func(done []Task) {
 		sequences := map[int64]bool{}
 		for _, t := range done {
 			sequences[t.Sequence] = true

@@ -3,18 +3,17 @@ package deadletter
 import (
 	"context"
 
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // Limits of one request.
 const (
 	maxPeeked   = 10_000 // dead letters
 	maxExamined = 1000   // verdicts; each costs two reads
-	concurrency = 16     // reads or actions at a time
+	maxParallel = 16     // reads or actions at a time
 )
 
 // Source is the task queue's dead letters with their executions. Replay and Dismiss change
@@ -78,17 +77,14 @@ func matchTask(f Filter, d delivery.Dead) (Task, bool) {
 }
 
 func judgeAll(ctx context.Context, s Source, tasks []Task) error {
-	var group errgroup.Group
-	group.SetLimit(concurrency)
-	for i, t := range tasks {
-		group.Go(func() (err error) {
-			var r Record
-			if t.body != nil {
-				r, err = s.Find(ctx, t.ExecutionID)
-			}
+	return concurrency.ForEach(len(tasks), maxParallel, func(i int) (err error) {
+		var r Record
+		if tasks[i].body != nil {
+			r, err = s.Find(ctx, tasks[i].ExecutionID)
+		}
+		if err == nil {
 			tasks[i].judge(r)
-			return err
-		})
-	}
-	return group.Wait()
+		}
+		return err
+	})
 }

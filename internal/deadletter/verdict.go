@@ -1,10 +1,13 @@
 package deadletter
 
 import (
-	"cmp"
+	"fmt"
+	"strconv"
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
 // Verdict is the replay eligibility of a dead letter or a failed execution.
@@ -42,14 +45,42 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 		}
 		return OutcomeUnknown, w.outcomeUnknown
 	case claim.ReplayNeedsHandler:
-		return HandlerChanged, c.HandlerAdvice()
+		return HandlerChanged, handlerAdvice(c)
 	case claim.ReplayNeedsNewKey:
 		return RejectionStored, w.rejectionStored
 	}
-	return Safe, cmp.Or(c.SafeAdvice(), w.safe)
+	switch n := len(c.Resolutions); {
+	case c.Pending.Accepted != nil:
+		return Safe, "the downstream has accepted the operation, and a replay resumes polling" + doNotAssert
+	case n > 0 && c.Failure != nil && c.Failure.Reason == message.InvalidPayload:
+		return Safe, fmt.Sprintf("%s could not be built, and a replay fails again: if it reads the result of step %q, resolve that step again by name, with the same reference and the right value",
+			pendingCall(c), c.Resolutions[n-1].Step)
+	}
+	return Safe, w.safe
+}
+
+const doNotAssert = "; do not assert while it may still finish, because an assertion abandons it and calls again"
+
+func handlerAdvice(c *claim.Claim) string {
+	const restore = "the handler has changed: deploy the previous one and replay, or "
+	switch {
+	case c.Pending.Accepted != nil:
+		return restore + "resolve the operation once it has succeeded" + doNotAssert
+	case c.Effect() == journal.EffectUnknown:
+		return restore + "check whether " + pendingCall(c) + " succeeded, then resolve it or assert that it was not applied"
+	}
+	return restore + "apply the remaining steps yourself and resolve all of them"
+}
+
+// pendingCall names the call at which the task stopped.
+func pendingCall(c *claim.Claim) string {
+	if step := c.StepToResolve(); step != "" {
+		return "the call of step " + strconv.Quote(step)
+	}
+	return "the downstream call"
 }
 
 // repeatsError starts the advice for a claim whose StoredError is true.
 func repeatsError(c *claim.Claim) string {
-	return c.PendingCall() + " may have succeeded, and the downstream repeats its error under this key"
+	return pendingCall(c) + " may have succeeded, and the downstream repeats its error under this key"
 }

@@ -13,9 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// What was dealt with leaves the dead-letter queue; what was not, and what is evidence
-// of something else, stays.
-func TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved(t *testing.T) { // E7
+// A dead letter of another payload, run or execution stays, because it is evidence.
+func TestClear_RemovesOnlyObsoleteDeadLetters(t *testing.T) { // E7
 	const same = `{"to":"Ada"}`
 	for name, test := range map[string]struct {
 		reason, operation, body string
@@ -23,7 +22,7 @@ func TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved(t *testing.T) { // 
 	}{
 		"replayed": {message.DownstreamRejected, "replay", `{"reason":"paper is back"}`, "[another payload a later run unreadable another execution]"},
 		"resolved": {message.OutcomeUnknown, "resolve", `{"reason":"it lies there","resultRef":"tray/7"}`, "[another payload a later run unreadable another execution]"},
-		"refused":  {message.OutcomeUnknown, "replay", `{"reason":"again"}`, "[its run another payload a later run unreadable another execution]"},
+		"rejected": {message.OutcomeUnknown, "replay", `{"reason":"again"}`, "[its run another payload a later run unreadable another execution]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -35,8 +34,8 @@ func TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved(t *testing.T) { // 
 				env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: 9, Body: []byte("82f3"), Reason: "unreadable"})
 				env.DeadLetter("4711", 1, "another execution")
 				ctx, cancel := context.WithCancel(t.Context())
-				ended := make(chan error, 1)
-				go func() { ended <- env.Clear(ctx) }()
+				exited := make(chan error, 1)
+				go func() { exited <- env.Clear(ctx) }()
 				env.Do(http.MethodPost, "/v1/executions/82f3/"+test.operation, test.body)
 				synctest.Wait()
 				var left []string
@@ -47,7 +46,7 @@ func TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved(t *testing.T) { // 
 					t.Errorf("left %q, want %s", left, test.left)
 				}
 				cancel()
-				if err := <-ended; err != nil {
+				if err := <-exited; err != nil {
 					t.Error(err)
 				}
 			})

@@ -37,7 +37,7 @@ func (s taskSource) Find(ctx context.Context, id string) (deadletter.Record, err
 	if err != nil || missing {
 		return deadletter.Record{Claim: c}, err
 	}
-	r, err := s.o.replayRecord(ctx, stored.Execution, c, StoreTime(stored))
+	r, err := s.o.ReplayRecord(ctx, stored.Execution, c, StoreTime(stored))
 	r.ETag = stored.ETag
 	return r, err
 }

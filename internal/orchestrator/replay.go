@@ -44,12 +44,11 @@ func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.
 			if err != nil {
 				return execution.Change{}, 0, err
 			}
-			if r, err := o.replayRecord(ctx, current, c, now); err != nil {
+			r, err := o.ReplayRecord(ctx, current, c, now)
+			if err != nil {
 				return execution.Change{}, 0, err
-			} else if r.Barred {
-				return execution.Change{}, execution.Refusal, errors.New(r.WhyBarred())
 			}
-			return o.decideReplay(current, c, by, req, now)
+			return decideReplay(r, by, req)
 		},
 		apply: func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
 			return o.Store.Reopen(ctx, id, *change, runEntry(id, change.Reopened.Run), current.ETag)
@@ -80,10 +79,14 @@ func (o *Orchestrator) startRun(ctx context.Context, stored execution.Stored) ex
 	return stored
 }
 
-// replayRecord collects what the verdict on a replay depends on. c is e's claim, or nil.
-func (o *Orchestrator) replayRecord(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (deadletter.Record, error) {
+// ReplayRecord collects what the verdict on a replay depends on. c is e's claim, or nil.
+func (o *Orchestrator) ReplayRecord(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (deadletter.Record, error) {
+	delay := o.ReplaySettle
+	if c != nil {
+		delay = c.ReplayDelay(delay)
+	}
 	barred, err := o.barredByCancel(ctx, e, c)
-	return deadletter.Record{Execution: &e, Claim: c, Effect: EffectOf(e, c), Barred: barred, Now: now}, err
+	return deadletter.Record{Execution: &e, Claim: c, Effect: EffectOf(e, c), Barred: barred, Delay: delay, Now: now}, err
 }
 
 // barredByCancel reports whether e is a FAILED child that its parent's cancel bars from
@@ -100,10 +103,13 @@ func (o *Orchestrator) barredByCancel(ctx context.Context, e execution.Execution
 }
 
 // decideReplay applies the execution's rules and then the claim's, so that the API does
-// not start a run that a worker would refuse. c is nil if there is no claim.
-func (o *Orchestrator) decideReplay(e execution.Execution, c *claim.Claim, by execution.Operator, req ReplayOptions, now time.Time) (execution.Change, execution.Decision, error) {
-	change, decision, err := execution.Replay(e, by, req.AssertNothingApplied, o.replayDelay(c), now)
+// not start a run that a worker would reject.
+func decideReplay(r deadletter.Record, by execution.Operator, req ReplayOptions) (execution.Change, execution.Decision, error) {
+	e, c, now := *r.Execution, r.Claim, r.Now
+	change, decision, err := execution.Replay(e, by, req.AssertNothingApplied, r.Delay, now)
 	switch {
+	case r.Barred:
+		return execution.Change{}, execution.Refusal, errors.New(r.WhyBarred())
 	case e.Uncertain() && decision == execution.Refusal:
 		err = atStep(c, err)
 	case decision != execution.Transition:
@@ -126,39 +132,4 @@ func atStep(c *claim.Claim, refusal error) error {
 		return refusal
 	}
 	return fmt.Errorf("at step %q, %w", c.StepToResolve(), refusal)
-}
-
-// replayDelay is how long after a failure the last call may still take effect.
-func (o *Orchestrator) replayDelay(c *claim.Claim) time.Duration {
-	if c == nil {
-		return o.ReplaySettle
-	}
-	return c.ReplayDelay(o.ReplaySettle)
-}
-
-// ReplayAdvice describes what a replay requires.
-type ReplayAdvice struct {
-	Verdict       deadletter.Verdict `json:"verdict"`
-	Why           string             `json:"why"`
-	NotBefore     time.Time          `json:"notBefore,omitzero"` // the earliest time for an assertion
-	NewKeyAllowed bool               `json:"newKeyAllowed"`
-
-	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
-}
-
-// AdviseReplay predicts a replay of a FAILED execution. c is its claim, or nil.
-func (o *Orchestrator) AdviseReplay(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (*ReplayAdvice, error) {
-	r, err := o.replayRecord(ctx, e, c, now)
-	if err != nil {
-		return nil, err
-	}
-	a := &ReplayAdvice{}
-	a.Verdict, a.Why = r.Verdict()
-	if a.Verdict == deadletter.OutcomeUnknown || a.Verdict == deadletter.HandlerChanged && c.Effect() == claim.EffectUnknown {
-		a.NotBefore = e.EndedAt.Add(o.replayDelay(c))
-	}
-	if c != nil && a.Verdict != deadletter.HorizonExpired && !r.Barred {
-		a.NewKeyAllowed, a.NewKeyIfAsserted = c.NewKeyAllowed(), c.StoredError()
-	}
-	return a, nil
 }

@@ -198,7 +198,7 @@ func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) { // O4
 			env.PutClaim("82f3", called)
 			env.DeadLetter("82f3", 1, reason)
 			for _, status := range []execution.Status{execution.Running, execution.Failed} {
-				page := apitest.Decode[api.LetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
+				page := apitest.Decode[api.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
 				if l := page.DeadLetters[0]; l.Status != status || l.Verdict != deadletter.OutcomeUnknown {
 					t.Errorf("%s: %s with verdict %q, want %s and an unknown outcome", reason, l.Status, l.Verdict, status)
 				}

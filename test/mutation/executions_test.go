@@ -65,9 +65,9 @@ var ofExecutions = []variant{
 		"orchestrator.TestCancel_SkipsUnrelatedExecutionWithChildID",
 	},
 	{
-		"E7", "a dead letter that asks for something else is removed too", "orchestrator/clear.go",
+		"E7", "a dead letter with another payload is removed too", "orchestrator/clear.go",
 		` && deadletter.IsTaskOf(task, h.request, h.digits)`, ``,
-		"orchestrator.TestTheDeadLettersOfWhatWasReplayedOrResolvedAreRemoved",
+		"orchestrator.TestClear_RemovesOnlyObsoleteDeadLetters",
 	},
 	{
 		"E2", "another result is taken for the same", "execution/next.go",
@@ -245,9 +245,9 @@ var ofExecutions = []variant{
 		"api.TestTheNewestExecutionsAreListedFirstAsTheyStand",
 	},
 	{
-		"O4", "a dead letter whose outcome is unknown is said to be safe", "deadletter/task.go",
+		"O4", "a dead letter with an unknown outcome gets the verdict safe", "deadletter/task.go",
 		`return OutcomeUnknown, w.outcomeUnknown`, `return Safe, w.outcomeUnknown`,
-		"api.TestADeadLetterIsToldWhatAReplayWouldComeTo",
+		"api.TestVerdict_PredictsTheReplay",
 	},
 	{
 		"O5", "a final state is written without a notice", "orchestrator/notify.go",

@@ -60,7 +60,7 @@ var ofAdviceHistories = []variant{
 		good: `|| status == parent.Status {`, broken: `|| status == parent.Status || status == Running {`,
 	},
 	{
-		promises: advice + "ENDS", says: "a resolve on an existing queue starts no new run", file: "deadletter/message_resolve.go",
+		promises: advice + "ENDS", says: "a resolve on an existing queue starts no new run", file: "deadletter/message_actions.go",
 		good: `return &out, nil`, broken: `return nil, nil`,
 	},
 	{

@@ -13,18 +13,17 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Each verdict, and that it says what a replay then does.
-func TestADeadLetterIsToldWhatAReplayWouldComeTo(t *testing.T) { // E7 O4
+func TestVerdict_PredictsTheReplay(t *testing.T) { // E7 O4
 	const same = `{"to":"Ada"}`
 	for name, test := range map[string]struct {
-		stands  func(env *apitest.Env)
+		arrange func(env *apitest.Env)
 		run     int
 		payload string
 		verdict string
-		replay  int // its status, without an assertion
+		replay  int // the HTTP status of a replay without an assertion
 	}{
-		"failed without an effect": {func(env *apitest.Env) { env.FailPrint("82f3", message.DownstreamRejected) }, 1, same, "safe", 200},
-		"a call may be made":       {func(env *apitest.Env) { env.FailPrint("82f3", message.OutcomeUnknown) }, 1, same, "outcome unknown", 409},
+		"failed without an effect":  {func(env *apitest.Env) { env.FailPrint("82f3", message.DownstreamRejected) }, 1, same, "safe", 200},
+		"a call may have succeeded": {func(env *apitest.Env) { env.FailPrint("82f3", message.OutcomeUnknown) }, 1, same, "outcome unknown", 409},
 		"a call was started": {func(env *apitest.Env) {
 			env.PutPrintClaim("82f3", func(c *claim.Claim) { c.Pending.CallStarted = true })
 		}, 1, same, "outcome unknown", 409},
@@ -51,32 +50,32 @@ func TestADeadLetterIsToldWhatAReplayWouldComeTo(t *testing.T) { // E7 O4
 		t.Run(name, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				env.CreatePrint("82f3")
-				test.stands(env)
+				test.arrange(env)
 				env.DeadLetterPrint(test.run, test.payload, "MaxDeliveryCountExceeded")
 				before := env.Load("82f3").ETag
-				answer := apitest.Decode[letterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
-				if len(answer.DeadLetters) != 1 || answer.DeadLetters[0].Verdict != test.verdict || answer.DeadLetters[0].Why == "" {
-					t.Errorf("%+v, want %s", answer, test.verdict)
+				page := apitest.Decode[deadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
+				if len(page.DeadLetters) != 1 || page.DeadLetters[0].Verdict != test.verdict || page.DeadLetters[0].Why == "" {
+					t.Errorf("%+v, want %s", page, test.verdict)
 				}
 				if env.Load("82f3").ETag != before {
-					t.Error("looking has changed the execution")
+					t.Error("listing has changed the execution")
 				}
 				if w := env.Do(http.MethodPost, "/v1/executions/82f3/replay", `{"reason":"x"}`); w.Code != test.replay {
-					t.Errorf("its replay: %d %s, want %d", w.Code, w.Body, test.replay)
+					t.Errorf("replay: %d %s, want %d", w.Code, w.Body, test.replay)
 				}
 			})
 		})
 	}
 }
 
-type letterPage struct {
+type deadLetterPage struct {
 	DeadLetters []struct {
 		Verdict, Why string
 	} `json:"deadLetters"`
 	Next string `json:"next"`
 }
 
-func TestDeadLettersArePagedByTheirSequenceNumbers(t *testing.T) {
+func TestDeadLetters_PageBySequenceNumber(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for range 5 {
 			env.DeadLetterPrint(1, `{}`, "TTLExpiredException")
@@ -84,11 +83,11 @@ func TestDeadLettersArePagedByTheirSequenceNumbers(t *testing.T) {
 		env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: 9, Body: []byte("\xff not a message")})
 		seen := 0
 		for next := "/v1/dead-letters?limit=2"; next != ""; {
-			p := apitest.Decode[letterPage](t, env.Do(http.MethodGet, next, ""), http.StatusOK)
-			for _, l := range p.DeadLetters {
+			p := apitest.Decode[deadLetterPage](t, env.Do(http.MethodGet, next, ""), http.StatusOK)
+			for _, d := range p.DeadLetters {
 				seen++
-				if l.Verdict != "inert" { // no execution has the id, or nobody can read it
-					t.Errorf("%+v", l)
+				if d.Verdict != "inert" { // without an execution, or unreadable
+					t.Errorf("%+v, want inert", d)
 				}
 			}
 			next = p.Next
