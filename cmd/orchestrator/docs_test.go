@@ -27,34 +27,34 @@ import (
 
 const webhookSecret = "known-to-everybody-loopback-only"
 
-// example is a curl of a page and what it says of the answer.
+// example is a curl command in a document, with its documented response.
 type example struct {
 	line   string
 	status int
-	body   any // what must be in it; nil: nothing is said
+	body   any // what the response must contain; nil: anything
 }
 
-// examplesOf reads the curls of the page's shell blocks, each with the line under it.
-// Lines that go on are joined, and one without an answer is a mistake of the page.
+// examplesOf reads the curl commands in a document's shell blocks. It joins continued
+// lines. Each command must be followed by a comment with its response.
 func examplesOf(t *testing.T, page string) (found []example) {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer := regexp.MustCompile(`^# (\d{3})(?: (.*))?$`)
-	shell, waits := false, false
+	responseLine := regexp.MustCompile(`^# (\d{3})(?: (.*))?$`)
+	shell, pending := false, false
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "\\\n", " ")) {
 		line = strings.TrimSpace(line)
-		switch m := answer.FindStringSubmatch(line); {
+		switch m := responseLine.FindStringSubmatch(line); {
 		case strings.HasPrefix(line, "```"):
 			shell = line == "```sh"
 		case !shell:
-		case strings.HasPrefix(line, "curl ") && waits:
-			t.Fatalf("%s: nothing is said of the answer to %s", page, found[len(found)-1].line)
+		case strings.HasPrefix(line, "curl ") && pending:
+			t.Fatalf("%s: no response is documented for %s", page, found[len(found)-1].line)
 		case strings.HasPrefix(line, "curl "):
-			found, waits = append(found, example{line: line}), true
-		case waits && m != nil:
+			found, pending = append(found, example{line: line}), true
+		case pending && m != nil:
 			e := &found[len(found)-1]
 			e.status, err = strconv.Atoi(m[1])
 			if err == nil && m[2] != "" {
@@ -63,20 +63,19 @@ func examplesOf(t *testing.T, page string) (found []example) {
 			if err != nil {
 				t.Fatalf("%s: %s: %v", page, line, err)
 			}
-			waits = false
+			pending = false
 		}
 	}
-	if waits || len(found) == 0 {
-		t.Fatalf("%s: %d curls, and an answer to the last: %t", page, len(found), !waits)
+	if pending || len(found) == 0 {
+		t.Fatalf("%s: %d curls, the last one has a response: %t", page, len(found), !pending)
 	}
 	return found
 }
 
-// a word of a shell's line: within quotes of either kind, or without blanks and quotes.
+// shellWord matches a quoted or bare word of a shell command.
 var shellWord = regexp.MustCompile(`'([^']*)'|"([^"]*)"|([^\s'"]+)`)
 
-// request is what a curl asks for. Of curl's options it knows those that the pages use;
-// another one fails.
+// request converts a curl command. It fails on options that it does not know.
 func (s *system) request(line string) *http.Request {
 	s.t.Helper()
 	var words []string
@@ -117,14 +116,14 @@ func (s *system) request(line string) *http.Request {
 	return r
 }
 
-// system is the programs that the pages are about, on ports of their own.
+// system runs the documented binaries on free ports.
 type system struct {
 	t          *testing.T
 	ctx        context.Context
 	bin        string
 	emulator   *measure.Server
-	documented map[string]string // the addresses of the pages, and those that are meant here
-	variables  map[string]string // of the pages' shell
+	documented map[string]string // from the documented addresses to the real ones
+	variables  map[string]string // shell variables of the examples
 }
 
 func (s *system) address(word string) (string, bool) {
@@ -140,16 +139,16 @@ func (s *system) expand(text string) string {
 	return os.Expand(text, func(name string) string {
 		value, ok := s.variables[name]
 		if !ok {
-			s.t.Fatalf("$%s stands for nothing here", name)
+			s.t.Fatalf("$%s is not defined", name)
 		}
 		return value
 	})
 }
 
-// newSystem builds the other programs and starts the emulator.
+// newSystem builds the other binaries and starts the emulator.
 func newSystem(t *testing.T) *system {
 	t.Helper()
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Minute, errors.New("the test is bounded to three minutes"))
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Minute, errors.New("the test timed out after three minutes"))
 	t.Cleanup(cancel)
 	s := &system{t: t, ctx: ctx, bin: t.TempDir(), documented: map[string]string{}, variables: map[string]string{}}
 	build := exec.CommandContext(ctx, "go", "build", "-o", s.bin+"/", "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/projector")
@@ -169,13 +168,13 @@ func newSystem(t *testing.T) *system {
 	return s
 }
 
-// launch starts a program, which ends with the test.
-func (s *system) launch(program string, env []string, args ...string) *measure.Server {
+// launch starts a binary, and stops it when the test ends.
+func (s *system) launch(binary string, env []string, args ...string) *measure.Server {
 	s.t.Helper()
-	if program != os.Args[0] {
-		program = filepath.Join(s.bin, program)
+	if binary != os.Args[0] {
+		binary = filepath.Join(s.bin, binary)
 	}
-	started, err := measure.Launch(context.WithoutCancel(s.ctx), env, program, args...)
+	started, err := measure.Launch(context.WithoutCancel(s.ctx), env, binary, args...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -187,10 +186,10 @@ func (s *system) launch(program string, env []string, args ...string) *measure.S
 	return started
 }
 
-// process starts one of ours.
-func (s *system) process(program string, env []string, args ...string) *measure.Server {
+// process starts a service that is connected to the emulator.
+func (s *system) process(binary string, env []string, args ...string) *measure.Server {
 	s.t.Helper()
-	return s.launch(program, append([]string{
+	return s.launch(binary, append([]string{
 		"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://" + s.emulator.AMQP + ";SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true",
 		"COSMOS_KEY=" + emulator.EmulatorKey,
 		"CRM_URL=http://" + s.emulator.Downstream, "PRINT_URL=http://" + s.emulator.Downstream,
@@ -202,29 +201,28 @@ func (s *system) orchestrator(env []string, args ...string) *measure.Server {
 	return s.process(os.Args[0], append(env, asOrchestrator+"=1"), append([]string{"-id=o", "-listen=127.0.0.1:0", "-follow-period=100ms"}, args...)...)
 }
 
-// play asks what the page asks, and holds the answer to what the page says. To look is
-// repeated when something has happened at the emulators, until the answer fits: what
-// the page shows is done by other processes, which take their time.
-func (s *system) play(client *http.Client, e example) {
+// runExample sends an example's request and checks the response. Other processes produce the
+// documented state asynchronously, so a GET is repeated after each emulator event.
+func (s *system) runExample(client *http.Client, e example) {
 	s.t.Helper()
 	for seen := uint64(0); ; {
 		r := s.request(e.line)
-		status, text := answerOf(s.t, client, r)
+		status, text := send(s.t, client, r)
 		var body any
 		if len(text) > 0 {
 			if err := json.Unmarshal(text, &body); err != nil {
-				s.t.Fatalf("%s\nis answered %d %s", e.line, status, text)
+				s.t.Fatalf("%s\nreturned %d %s", e.line, status, text)
 			}
 		}
-		if status == e.status && holds(body, e.body) {
+		if status == e.status && contains(body, e.body) {
 			return
 		}
 		if r.Method != http.MethodGet || s.ctx.Err() != nil {
-			s.t.Fatalf("%s\nis answered %d %s\nand not      %d %v (%v)", e.line, status, text, e.status, e.body, context.Cause(s.ctx))
+			s.t.Fatalf("%s\nreturned %d %s\nwant     %d %v (%v)", e.line, status, text, e.status, e.body, context.Cause(s.ctx))
 		}
 		events, err := s.emulator.Events(s.ctx, seen)
 		if err != nil {
-			s.t.Fatalf("%s\nis answered %d %s\nand not      %d %v (%v)", e.line, status, text, e.status, e.body, err)
+			s.t.Fatalf("%s\nreturned %d %s\nwant     %d %v (%v)", e.line, status, text, e.status, e.body, err)
 		}
 		for _, event := range events {
 			seen = max(seen, event.Seq)
@@ -232,7 +230,7 @@ func (s *system) play(client *http.Client, e example) {
 	}
 }
 
-func answerOf(t *testing.T, client *http.Client, r *http.Request) (status int, body []byte) {
+func send(t *testing.T, client *http.Client, r *http.Request) (status int, body []byte) {
 	t.Helper()
 	w, err := client.Do(r)
 	if err != nil {
@@ -246,16 +244,16 @@ func answerOf(t *testing.T, client *http.Client, r *http.Request) (status int, b
 	return w.StatusCode, bytes.TrimSpace(body)
 }
 
-// holds reports whether everything that is wanted is there: members of an object, and
-// elements of an array in any place. An empty array wants an empty one.
-func holds(got, want any) bool {
+// contains reports whether got has all the fields and array elements of want, in any order.
+// An empty array matches only an empty one.
+func contains(got, want any) bool {
 	switch want := want.(type) {
 	case nil:
 		return true
 	case map[string]any:
 		object, ok := got.(map[string]any)
 		for name, value := range want {
-			ok = ok && holds(object[name], value)
+			ok = ok && contains(object[name], value)
 		}
 		return ok
 	case []any:
@@ -266,7 +264,7 @@ func holds(got, want any) bool {
 		for _, value := range want {
 			found := false
 			for _, element := range array {
-				found = found || holds(element, value)
+				found = found || contains(element, value)
 			}
 			ok = ok && found
 		}
@@ -275,19 +273,17 @@ func holds(got, want any) bool {
 	return got == want
 }
 
-// The curls of both pages, from top to bottom, against the programs that they are about.
-func TestTheExamplesOfThePagesArePlayed(t *testing.T) {
+func TestDocs_CurlExamplesRun(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
 	s := newSystem(t)
-	t.Run("api.md", s.playTheAPI)
-	t.Run("runbook.md and projections.md", s.playOperations)
-	t.Run("README.md", s.playTheReadme)
+	t.Run("api.md", s.runAPIGuide)
+	t.Run("runbook.md and projections.md", s.runOperations)
+	t.Run("README.md", s.runReadme)
 }
 
-// playTheReadme plays every curl of README.md.
-func (s *system) playTheReadme(t *testing.T) {
+func (s *system) runReadme(t *testing.T) {
 	s.t = t
 	const page = "../../README.md"
 	s.documented["http://127.0.0.1:8080"] = "http://" + s.orchestrator(nil).HTTP
@@ -296,12 +292,11 @@ func (s *system) playTheReadme(t *testing.T) {
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
 	for _, e := range examplesOf(t, page) {
-		s.play(client, e)
+		s.runExample(client, e)
 	}
 }
 
-// playTheAPI plays every curl of docs/api.md.
-func (s *system) playTheAPI(t *testing.T) {
+func (s *system) runAPIGuide(t *testing.T) {
 	s.t = t
 	s.documented["http://127.0.0.1:8080"] = "http://" + s.orchestrator(nil).HTTP
 	s.process("worker", nil, "-id=worker-1", "-handlers=../../handlers.yaml")
@@ -311,25 +306,25 @@ func (s *system) playTheAPI(t *testing.T) {
 	for _, e := range examplesOf(t, "../../docs/api.md") {
 		r := s.request(e.line)
 		paths[r.Method+" "+regexp.MustCompile(`/v1/executions/[^/]+`).ReplaceAllString(r.URL.Path, "/v1/executions/{id}")]++
-		s.play(client, e)
+		s.runExample(client, e)
 	}
 	for _, shown := range []string{
 		"POST /v1/executions", "GET /v1/executions", "GET /v1/executions/{id}", "GET /v1/executions/{id}/timeline", "POST /v1/executions/{id}/cancel",
 		"POST /v1/executions/{id}/replay", "POST /v1/executions/{id}/resolve", "GET /v1/dead-letters",
 	} {
 		if paths[shown] == 0 {
-			t.Errorf("the page has no example of %s", shown)
+			t.Errorf("api.md has no example of %s", shown)
 		}
 	}
 }
 
-// playOperations plays every curl of the runbook and projections.md: one as a caller who is signed
-// in, and a webhook that is signed as the lines before it say.
-func (s *system) playOperations(t *testing.T) {
+// runOperations runs the examples of runbook.md and projections.md: an authenticated
+// request, and a webhook that is signed as the document describes.
+func (s *system) runOperations(t *testing.T) {
 	s.t = t
 	const page = "../../docs/projections.md"
 	idp := newIssuer(t)
-	s.documented["https://oneeffect.example"] = "http://" + s.orchestrator([]string{"SSL_CERT_FILE=" + idp.authority}, "-oidc-issuer="+idp.URL, "-oidc-audience=api").HTTP
+	s.documented["https://oneeffect.example"] = "http://" + s.orchestrator([]string{"SSL_CERT_FILE=" + idp.caFile}, "-oidc-issuer="+idp.URL, "-oidc-audience=api").HTTP
 	s.documented["http://127.0.0.1:8083"] = "http://" + s.process("projector", []string{"WEBHOOK_SECRET_LOCAL=" + webhookSecret}, "-id=projector", "-listen=127.0.0.1:0").HTTP
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -338,12 +333,12 @@ func (s *system) playOperations(t *testing.T) {
 	s.variables["TOKEN"] = idp.token(t, "read")
 	for _, line := range []string{`time=$(date +%s)`, `signature=$(printf '%s.%s' "$time" "$body" | openssl dgst -sha256 -hmac "$secret" -r | cut -d' ' -f1)`, `secret=` + webhookSecret} {
 		if !strings.Contains(string(text), "\n"+line) {
-			t.Fatalf("the page signs otherwise than this test: it has no line %s", line)
+			t.Fatalf("the document signs differently from this test: it has no line %s", line)
 		}
 	}
 	body := regexp.MustCompile(`(?m)^body='(.*)'$`).FindSubmatch(text)
 	if body == nil {
-		t.Fatal("the page has no body to sign")
+		t.Fatal("the document has no body to sign")
 	}
 	s.variables["body"], s.variables["time"] = string(body[1]), strconv.FormatInt(time.Now().Unix(), 10)
 	mac := hmac.New(sha256.New, []byte(webhookSecret))
@@ -351,12 +346,12 @@ func (s *system) playOperations(t *testing.T) {
 	s.variables["signature"] = hex.EncodeToString(mac.Sum(nil))
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
-	played := 0
+	ran := 0
 	for _, e := range append(examplesOf(t, "../../docs/runbook.md"), examplesOf(t, page)...) {
-		s.play(client, e)
-		played++
+		s.runExample(client, e)
+		ran++
 	}
-	if played < 2 {
-		t.Errorf("%d examples were played, want both kinds", played)
+	if ran < 2 {
+		t.Errorf("%d examples were run, want both kinds", ran)
 	}
 }

@@ -20,12 +20,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// fuzzed is a request. In it, the id running or failed stands for an execution that is
-// so when the request is sent, and "etag" in a header for its ETag.
+// fuzzed is a request. The IDs running and failed are replaced by a new execution in that
+// state, and "etag" in a header by its ETag.
 type fuzzed struct{ method, target, header, value, body string }
 
-// seeds are where FuzzAPI begins, with the status that each is answered with: all
-// resources and methods, what is done and what is refused.
+// seeds are the corpus of FuzzAPI, with their expected statuses. They cover accepted and
+// rejected requests for every route and method.
 var seeds = map[fuzzed]int{
 	{"POST", "/v1/executions", "Idempotency-Key", "k", `{"type":"t","payload":{}}`}:                                  201,
 	{"POST", "/v1/executions", "X", "y", `{"tasks":[{"type":"t"},{"type":"u","payload":[1,"\u00e9"]}]}`}:             201,
@@ -65,8 +65,8 @@ var seeds = map[fuzzed]int{
 	{"GET", "/", "X", "y", ""}:                                                                                       200,
 }
 
-// FuzzAPI: no request, however bad, is answered with a panic or blamed on us, every
-// error is a problem document, and every answer is one that openapi.json describes.
+// FuzzAPI checks that no request causes a panic or a 5xx, that every error is a problem
+// document, and that openapi.json documents every response.
 func FuzzAPI(f *testing.F) {
 	env := apitest.New(f, fixture.New(f, fixture.Options{NoDatabase: true}))
 	env.FollowPeriod, env.ReplaySettle = time.Hour, -time.Hour // no replay has to wait
@@ -85,9 +85,9 @@ func FuzzAPI(f *testing.F) {
 	})
 }
 
-// sendFuzzed sends a request, if the server would have let it come so far.
+// sendFuzzed sends a request, unless net/http would have rejected it first.
 func sendFuzzed(env *apitest.Env, f fuzzed) {
-	asked := f
+	original := f
 	for _, state := range []string{"running", "failed"} {
 		if strings.Contains(f.target, "/"+state) {
 			id, etag := createInState(env, state)
@@ -103,29 +103,29 @@ func sendFuzzed(env *apitest.Env, f fuzzed) {
 	r.Header[http.CanonicalHeaderKey(f.header)] = []string{f.value}
 	w := httptest.NewRecorder()
 	env.Handler().ServeHTTP(w, r)
-	said := fmt.Sprintf("%s %s with %s %q and %q: %d %s", f.method, f.target, f.header, f.value, f.body, w.Code, w.Body)
+	exchange := fmt.Sprintf("%s %s with %s %q and %q: %d %s", f.method, f.target, f.header, f.value, f.body, w.Code, w.Body)
 	if w.Code >= 500 {
-		env.T.Fatal(said)
+		env.T.Fatal(exchange)
 	}
-	if want, is := seeds[asked]; is && w.Code != want {
-		env.T.Errorf("%s, want %d", said, want)
+	if want, isSeed := seeds[original]; isSeed && w.Code != want {
+		env.T.Errorf("%s, want %d", exchange, want)
 	}
 	if w.Code >= 400 {
 		problemOf(env.T, w)
 	}
 	if f.method != strings.ToUpper(f.method) || at.EscapedPath() != path.Clean(at.Path) {
-		return // no resource or method of the document, though it may look like one
+		return // not a documented operation, although it may normalise to one
 	}
 	if f.method != http.MethodPost {
 		f.body = ""
 	}
 	apitest.CheckOpenAPI(env.T, r, f.body, w)
 	if env.T.Failed() {
-		env.T.Log(said)
+		env.T.Log(exchange)
 	}
 }
 
-// createInState is an execution that nobody knows yet, as it stands in a state.
+// createInState creates a running or failed execution with a random ID.
 func createInState(env *apitest.Env, state string) (id, etag string) {
 	env.T.Helper()
 	id = rand.Text()

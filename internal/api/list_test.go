@@ -48,10 +48,10 @@ func ids(p page) string {
 	return strings.Join(list, " ")
 }
 
-func TestTheNewestExecutionsAreListedFirstAsTheyStand(t *testing.T) { // O3
+func TestList_NewestFirstWithCurrentStatus(t *testing.T) { // O3
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		if w := env.Do(http.MethodGet, "/v1/executions", ""); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
-			t.Errorf("before anything was read: %d %s", w.Code, w.Body)
+			t.Errorf("before the index is loaded: %d %s", w.Code, w.Body)
 		}
 		env.Create("old")
 		defer follow(env)()
@@ -77,17 +77,17 @@ func TestTheNewestExecutionsAreListedFirstAsTheyStand(t *testing.T) { // O3
 		etag := first.Header().Get("ETag")
 		time.Sleep(time.Minute)
 		if w := env.Do(http.MethodGet, "/v1/executions", "", "If-None-Match", `"x", `+etag); w.Code != http.StatusNotModified || w.Body.Len() > 0 {
-			t.Errorf("nothing has changed: %d %s", w.Code, w.Body)
+			t.Errorf("unchanged list: %d %s", w.Code, w.Body)
 		}
 		env.Create("d")
 		time.Sleep(2 * time.Second)
 		if w := env.Do(http.MethodGet, "/v1/executions", "", "If-None-Match", etag); w.Code != http.StatusOK {
-			t.Errorf("one more: %d", w.Code)
+			t.Errorf("after a new execution: %d", w.Code)
 		}
 	})
 }
 
-func TestEveryExecutionIsOnSomePage(t *testing.T) {
+func TestList_PagesCoverEveryExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		var want []string
 		for i := range 9 {
@@ -129,7 +129,7 @@ func TestEveryExecutionIsOnSomePage(t *testing.T) {
 	})
 }
 
-func TestAListOutlivesAnOutageOfTheStore(t *testing.T) {
+func TestList_SurvivesCosmosOutage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		defer follow(env)()
 		rule, err := env.Fixture.Hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "change-feed"}, Do: "answer", Status: http.StatusServiceUnavailable})
@@ -139,7 +139,7 @@ func TestAListOutlivesAnOutageOfTheStore(t *testing.T) {
 		env.Create("a")
 		time.Sleep(10 * time.Minute)
 		if p := getPage(env, "/v1/executions"); ids(p) != "" || time.Since(p.AsOf) < 9*time.Minute {
-			t.Errorf("%+v: want what was known, and how old that is", p)
+			t.Errorf("%+v: want the stale list with its age", p)
 		}
 		env.Fixture.Disarm(rule)
 		time.Sleep(time.Minute)
@@ -149,7 +149,7 @@ func TestAListOutlivesAnOutageOfTheStore(t *testing.T) {
 	})
 }
 
-func TestAListIsAskedForExactly(t *testing.T) {
+func TestList_RejectsInvalidParameters(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		defer follow(env)()
 		next, err := url.Parse(getPage(env, "/v1/executions").Next)
@@ -170,13 +170,13 @@ func TestAListIsAskedForExactly(t *testing.T) {
 	})
 }
 
-// million is a change feed of that many executions.
-type million struct {
+// millionFeed is a change feed of a million executions, out of creation order.
+type millionFeed struct {
 	at, ends int
-	read     chan struct{} // closed when its end has been read, and looked for again
+	read     chan struct{} // closed when its end has been read twice
 }
 
-func (m *million) Changed(_ context.Context, _ time.Time, after string, limit int) ([]execution.Summary, string, bool, error) {
+func (m *millionFeed) Changed(_ context.Context, _ time.Time, after string, limit int) ([]execution.Summary, string, bool, error) {
 	if after == "" {
 		return nil, "live", true, nil // they arrive after startup
 	}
@@ -195,20 +195,19 @@ func (m *million) Changed(_ context.Context, _ time.Time, after string, limit in
 	return page, after, len(page) == 0, nil
 }
 
-func (m *million) Older(context.Context, time.Time, execution.Filter, string, int) ([]execution.Summary, string, error) {
+func (m *millionFeed) Older(context.Context, time.Time, execution.Filter, string, int) ([]execution.Summary, string, error) {
 	return nil, "", nil
 }
 
-func (m *million) Outbox(context.Context, string) ([]execution.Entry, error) { return nil, nil }
+func (m *millionFeed) Outbox(context.Context, string) ([]execution.Entry, error) { return nil, nil }
 
-// In a bubble time stands still while something is done, so that this is no
-// measurement; BenchmarkNewest is.
-func TestTheIndexIsBoundedAndHoldsTheNewest(t *testing.T) {
+// Virtual time measures no speed: BenchmarkNewest does.
+func TestIndex_RetainsOnlyTheNewest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		o := api.New(&orchestrator.Orchestrator{Log: slog.New(slog.DiscardHandler)}, api.Options{Views: &million{}, FollowPeriod: time.Second, FollowWindow: time.Hour})
+		o := api.New(&orchestrator.Orchestrator{Log: slog.New(slog.DiscardHandler)}, api.Options{Views: &millionFeed{}, FollowPeriod: time.Second, FollowWindow: time.Hour})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- o.Follow(ctx) }()
@@ -227,8 +226,8 @@ func TestTheIndexIsBoundedAndHoldsTheNewest(t *testing.T) {
 			}
 			next = p.Next
 		}
-		if seen > 10_000 || seen < 9_000 { // what is cut off is cut at a whole second
-			t.Errorf("%d are held, want nearly 10,000", seen)
+		if seen > 10_000 || seen < 9_000 { // the floor is a whole second
+			t.Errorf("%d are indexed, want nearly 10,000", seen)
 		}
 		cancel()
 		if err := <-ended; err != nil {
@@ -238,25 +237,51 @@ func TestTheIndexIsBoundedAndHoldsTheNewest(t *testing.T) {
 }
 
 func BenchmarkNewest(b *testing.B) {
-	views := &million{read: make(chan struct{})}
+	views := &millionFeed{read: make(chan struct{})}
 	o := api.New(&orchestrator.Orchestrator{Log: slog.New(slog.DiscardHandler)}, api.Options{Views: views, FollowPeriod: time.Millisecond, FollowWindow: time.Hour})
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- o.Follow(ctx) }()
 	<-views.read
-	cancel() // the list stands, and following it is not what is measured
+	cancel() // the index is loaded, and Follow is not measured
 	if err := <-ended; err != nil {
 		b.Error(err)
 	}
 	handler := o.Handler()
-	ask := func() int {
+	get := func() int {
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/executions", nil))
 		return w.Code
 	}
 	for b.Loop() {
-		if ask() != http.StatusOK {
+		if get() != http.StatusOK {
 			b.Fatal("not listed")
 		}
 	}
+}
+
+func TestList_SearchesText(t *testing.T) { // O3
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		for i := range 12 {
+			env.Create(fmt.Sprintf("e%02d", i))
+		}
+		defer follow(env)()
+		for query, want := range map[string]string{"q=e0": "e09 e08 e07 e06 e05 e04 e03 e02 e01 e00", "q=e1&status=RUNNING": "e11 e10", "q=nothing": "", "q=e1&status=FAILED": ""} {
+			if p := getPage(env, "/v1/executions?"+query); ids(p) != want || p.Next != "" {
+				t.Errorf("%s: %q, next %q; want %q", query, ids(p), p.Next, want)
+			}
+		}
+		first := getPage(env, "/v1/executions?q=e0&limit=6")
+		if second := getPage(env, first.Next); ids(first) != "e09 e08 e07 e06 e05 e04" || ids(second) != "e03 e02 e01 e00" {
+			t.Errorf("%q, then %q", ids(first), ids(second))
+		}
+		for _, query := range []string{"q=" + strings.Repeat("x", 101), "q=a&q=b", "q=%ff"} {
+			if w := env.Do(http.MethodGet, "/v1/executions?"+query, ""); problemOf(t, w).Type != "urn:oneeffect:problem:"+string(api.InvalidRequest) {
+				t.Errorf("%s: %d", query, w.Code)
+			}
+		}
+		if w := env.Do(http.MethodGet, strings.Replace(first.Next, "q=e0", "q=e1", 1), ""); w.Code != http.StatusBadRequest {
+			t.Errorf("continuation of another search: %d", w.Code)
+		}
+	})
 }

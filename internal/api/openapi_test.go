@@ -52,8 +52,7 @@ func fromAuth(r apitest.Response) bool {
 	return false
 }
 
-// What goes wrong alike for every operation is answered alike, and as described.
-func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
+func TestOpenAPI_DocumentsCommonErrorsOnEveryRoute(t *testing.T) {
 	d, err := apitest.OpenAPI()
 	if err != nil {
 		t.Fatal(err)
@@ -93,21 +92,21 @@ func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
 			}
 		}
 		older := getPage(env, "/v1/executions").Next
-		for status, answered := range map[int]int{http.StatusInternalServerError: http.StatusForbidden, http.StatusServiceUnavailable: http.StatusTooManyRequests} {
-			env.Fixture.Arm(control.Rule{Name: "away", Match: control.Match{Service: "cosmos"}, Do: "answer", Status: answered})
+		for status, injected := range map[int]int{http.StatusInternalServerError: http.StatusForbidden, http.StatusServiceUnavailable: http.StatusTooManyRequests} {
+			env.Fixture.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos"}, Do: "answer", Status: injected})
 			for path, methods := range d.Paths {
 				for method, o := range methods {
-					if _, described := o.Responses[strconv.Itoa(status)]; !described || strings.HasPrefix(path, "/v1/dead-letters") || path == "/v1/batches" || fromAuth(apitest.Response{Method: strings.ToUpper(method), Path: path, Status: status}) {
+					if _, documented := o.Responses[strconv.Itoa(status)]; !documented || strings.HasPrefix(path, "/v1/dead-letters") || path == "/v1/batches" || fromAuth(apitest.Response{Method: strings.ToUpper(method), Path: path, Status: status}) {
 						continue
 					}
 					at := path
 					if path == "/v1/executions" && method == "get" {
-						at = older // the newest are in the index, whatever the store says
+						at = older // the newest are in the index, which needs no Cosmos DB request
 					}
 					want(status, strings.ToUpper(method), at, bodies[path], "If-Match", "*")
 				}
 			}
-			env.Fixture.Disarm("away")
+			env.Fixture.Disarm("outage")
 		}
 		for status, fails := range map[int]error{http.StatusInternalServerError: message.ErrRefused, http.StatusServiceUnavailable: message.ErrTransient} {
 			env.DLQ.Err = fails
@@ -124,19 +123,19 @@ func TestWhatMayGoWrongEverywhereIsDescribedEverywhere(t *testing.T) {
 // postSlowly sends a body whose connection has passed its deadline.
 func postSlowly(env *apitest.Env, path string) {
 	env.T.Helper()
-	r := httptest.NewRequest(http.MethodPost, pathValues.Replace(path), slow{})
+	r := httptest.NewRequest(http.MethodPost, pathValues.Replace(path), slowBody{})
 	r.Header.Set("If-Match", "*")
 	w := httptest.NewRecorder()
 	env.Handler().ServeHTTP(w, r)
 	apitest.CheckOpenAPI(env.T, r, "", w)
 	if w.Code != http.StatusRequestTimeout {
-		env.T.Errorf("%s, slowly: %d %s", path, w.Code, w.Body)
+		env.T.Errorf("%s with a slow body: %d %s", path, w.Code, w.Body)
 	}
 }
 
 var pathValues = strings.NewReplacer("{id}", "82f3", "{type}", "t")
 
-func TestTheDocumentIsServed(t *testing.T) {
+func TestOpenAPI_IsServed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		text, err := os.ReadFile("openapi.json")
 		if err != nil {

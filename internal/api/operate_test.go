@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestCancelTakesTheVersionThatWasSeen(t *testing.T) { // E8
+func TestCancel_RequiresIfMatch(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.CreatePrint("82f3")
 		for _, test := range []struct {
@@ -34,27 +34,27 @@ func TestCancelTakesTheVersionThatWasSeen(t *testing.T) { // E8
 			}
 		}
 		if e := env.Load("82f3"); string(e.ETag) != etag {
-			t.Fatalf("what was refused has written: %+v", e)
+			t.Fatalf("a rejected cancel changed the execution: %+v", e)
 		}
 		w := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", `{"reason":"ordered twice"}`, "If-Match", `"another", `+etag)
 		cancelled := apitest.Decode[execution.Execution](t, w, http.StatusOK)
-		stands := env.Load("82f3")
-		last := stands.Execution.History[len(stands.Execution.History)-1]
-		if cancelled.Status != execution.Cancelled || w.Header().Get("ETag") != string(stands.ETag) || last.By != "anonymous" || last.Detail != "ordered twice" {
-			t.Errorf("answered %+v with ETag %s, stands %+v", cancelled, w.Header().Get("ETag"), stands)
+		stored := env.Load("82f3")
+		last := stored.Execution.History[len(stored.Execution.History)-1]
+		if cancelled.Status != execution.Cancelled || w.Header().Get("ETag") != string(stored.ETag) || last.By != "anonymous" || last.Detail != "ordered twice" {
+			t.Errorf("response %+v with ETag %s, stored %+v", cancelled, w.Header().Get("ETag"), stored)
 		}
-		if c := env.Claim("82f3"); c.Status != claim.StatusCancelled { // nobody can take the task any more
+		if c := env.Claim("82f3"); c.Status != claim.StatusCancelled { // no worker can acquire it
 			t.Errorf("the claim is %s", c.Status)
 		}
 		again := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag)
-		if again.Code != http.StatusOK || env.Load("82f3").ETag != stands.ETag {
-			t.Errorf("again, as after a lost answer: %d %s", again.Code, again.Body)
+		if again.Code != http.StatusOK || env.Load("82f3").ETag != stored.ETag {
+			t.Errorf("repeated cancel: %d %s", again.Code, again.Body)
 		}
 	})
 }
 
-// Once the execution is cancelled, what follows from that is done, whoever wrote it.
-func TestACancelWhoseAnswerWasLostWithdrawsTheClaimToo(t *testing.T) { // E8
+// The claim is marked even if the request finds the execution already cancelled.
+func TestCancel_LostResponseStillCancelsClaim(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.CreatePrint("82f3")
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Times: 1})
@@ -65,7 +65,7 @@ func TestACancelWhoseAnswerWasLostWithdrawsTheClaimToo(t *testing.T) { // E8
 	})
 }
 
-func TestCancelLeavesAClaimUnderWhichACallMayHaveBeenMade(t *testing.T) { // E8
+func TestCancel_OnlyMarksClaimWithStartedCall(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.CreatePrint("82f3")
 		env.PutPrintClaim("82f3", func(c *claim.Claim) { c.Pending.CallStarted = true })
@@ -78,7 +78,7 @@ func TestCancelLeavesAClaimUnderWhichACallMayHaveBeenMade(t *testing.T) { // E8
 	})
 }
 
-func TestOnlyWhatRunsCanBeCancelled(t *testing.T) { // E8
+func TestCancel_RejectsFinishedExecution(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.DownstreamRejected)
@@ -89,7 +89,7 @@ func TestOnlyWhatRunsCanBeCancelled(t *testing.T) { // E8
 	})
 }
 
-func TestAReplayIsOneMoreRunOfTheSameTraceAndASecondOneIsNone(t *testing.T) { // E7
+func TestReplay_StartsOneRunIfRepeated(t *testing.T) { // E7
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.DownstreamRejected)
@@ -106,7 +106,7 @@ func TestAReplayIsOneMoreRunOfTheSameTraceAndASecondOneIsNone(t *testing.T) { //
 		}
 		task, err := message.ParseTask(env.Sent()[1].Body)
 		if err != nil || env.Sent()[1].ID != "82f3/run/2" || task.Run != 2 || task.ExecutionETag != string(etag) || task.Asserted {
-			t.Errorf("sent %s %+v, %v; want run 2 with the ticket %s", env.Sent()[1].ID, task, err, etag)
+			t.Errorf("sent %s %+v, %v; want run 2 with ETag %s", env.Sent()[1].ID, task, err, etag)
 		}
 		if !task.NotAfter.Equal(first.NotAfter) || len(first.History) != 3 || first.History[2].By != "anonymous" || first.History[2].Detail != "paper is back" {
 			t.Errorf("%+v", first)
@@ -114,8 +114,8 @@ func TestAReplayIsOneMoreRunOfTheSameTraceAndASecondOneIsNone(t *testing.T) { //
 	})
 }
 
-// Killed at any point: before the batch, nothing; after it, the relay sends.
-func TestAReplayWhoseAnswerWasLostIsSentByTheRelay(t *testing.T) { // E6 E7
+// A failure before the batch stores nothing. After the batch, the relay sends the task.
+func TestReplay_LostResponseSendsRunOnce(t *testing.T) { // E6 E7
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -135,11 +135,11 @@ func TestAReplayWhoseAnswerWasLostIsSentByTheRelay(t *testing.T) { // E6 E7
 	}
 }
 
-func TestAReplayOfAnUnknownOutcomeNeedsTimeAndAnAssertion(t *testing.T) { // E7
+func TestReplay_UnknownOutcomeNeedsDelayAndAssertion(t *testing.T) { // E7
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.OutcomeUnknown)
-		ask := func(body string) (int, string) {
+		replay := func(body string) (int, string) {
 			w := env.Do(http.MethodPost, "/v1/executions/82f3/replay", body)
 			return w.Code, w.Body.String()
 		}
@@ -147,29 +147,29 @@ func TestAReplayOfAnUnknownOutcomeNeedsTimeAndAnAssertion(t *testing.T) { // E7
 		for body, want := range map[string]string{
 			`{"reason":"again"}`: "may have succeeded", asserted: "may still take effect",
 		} {
-			if status, text := ask(body); status != http.StatusConflict || !strings.Contains(text, want) {
+			if status, text := replay(body); status != http.StatusConflict || !strings.Contains(text, want) {
 				t.Errorf("%s: %d %s, want 409 about %q", body, status, text, want)
 			}
 		}
 		for body, want := range map[string]int{
 			`{}`: 400, `{"reason":""}`: 400, `{"reason":"x","assert":true}`: 400, `{"reason":"` + strings.Repeat("x", 501) + `"}`: 400, ``: 400, `[]`: 400,
 		} {
-			if status, text := ask(body); status != want {
+			if status, text := replay(body); status != want {
 				t.Errorf("%.40s: %d %s, want %d", body, status, text, want)
 			}
 		}
-		time.Sleep(env.ReplaySettle + time.Second) // of which the store's clock has whole ones only
-		if status, text := ask(asserted); status != http.StatusOK {
+		time.Sleep(env.ReplaySettle + time.Second) // the Cosmos DB clock has whole seconds
+		if status, text := replay(asserted); status != http.StatusOK {
 			t.Fatalf("%d %s", status, text)
 		}
 		task, err := message.ParseTask(env.Sent()[1].Body)
 		if err != nil || !task.Asserted {
-			t.Errorf("%+v, %v: want the assertion to travel", task, err)
+			t.Errorf("%+v, %v: want the assertion in the task", task, err)
 		}
 	})
 }
 
-func TestResolveClosesClaimAndExecutionWithoutACall(t *testing.T) { // E7
+func TestResolve_CompletesClaimAndExecutionWithoutCall(t *testing.T) { // E7
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.OutcomeUnknown)
@@ -194,8 +194,8 @@ func TestResolveClosesClaimAndExecutionWithoutACall(t *testing.T) { // E7
 	})
 }
 
-// A crash between the two writes leaves a completed claim; the same request goes on.
-func TestAResolveThatWasCutOffGoesOn(t *testing.T) { // E7 E4
+// A failure between the two writes leaves a completed claim, from which the request continues.
+func TestResolve_ContinuesAfterDroppedWrite(t *testing.T) { // E7 E4
 	for _, at := range []string{"replace", "patch"} {
 		for _, when := range []string{"before", "after"} {
 			t.Run(at+" "+when, func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestAResolveThatWasCutOffGoesOn(t *testing.T) { // E7 E4
 	}
 }
 
-func TestResolveRefusesWhatDidNotFail(t *testing.T) { // E7
+func TestResolve_RejectsUnlessFailed(t *testing.T) { // E7
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		w := env.Do(http.MethodPost, "/v1/executions/82f3/resolve", `{"reason":"x","resultRef":"tray/7"}`)
@@ -221,12 +221,12 @@ func TestResolveRefusesWhatDidNotFail(t *testing.T) { // E7
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 		env.FailPrint("82f3", message.DownstreamRejected)
-		stands, err := env.Claims.Store.Record("82f3").Read(t.Context())
+		stored, err := env.Claims.Store.Record("82f3").Read(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		stands.Claim.Run = 2
-		if _, err := env.Claims.Store.Record("82f3").Replace(t.Context(), stands.Claim, stands.ETag); err != nil {
+		stored.Claim.Run = 2
+		if _, err := env.Claims.Store.Record("82f3").Replace(t.Context(), stored.Claim, stored.ETag); err != nil {
 			t.Fatal(err)
 		}
 		w = env.Do(http.MethodPost, "/v1/executions/82f3/resolve", `{"reason":"x","resultRef":"tray/7"}`)
@@ -236,7 +236,7 @@ func TestResolveRefusesWhatDidNotFail(t *testing.T) { // E7
 	})
 }
 
-func TestOperationsOnNothingAreNotFound(t *testing.T) {
+func TestOperate_UnknownExecutionIs404(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for path, body := range map[string]string{"cancel": "", "replay": `{"reason":"x"}`, "resolve": `{"reason":"x","resultRef":"y"}`} {
 			if w := env.Do(http.MethodPost, "/v1/executions/none/"+path, body, "If-Match", "*"); w.Code != http.StatusNotFound {
@@ -249,23 +249,23 @@ func TestOperationsOnNothingAreNotFound(t *testing.T) {
 	})
 }
 
-// What an operation answers from memory is what the store then shows.
-func TestAnOperationAnswersWhatStands(t *testing.T) {
+// The response is built in memory, without reading the execution back.
+func TestOperate_ResponseEqualsStoredExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.DownstreamRejected)
-		for _, ask := range []string{`replay {"reason":"x"}`, `cancel {"reason":"y"}`} {
-			path, body, _ := strings.Cut(ask, " ")
-			answered := env.Do(http.MethodPost, "/v1/executions/82f3/"+path, body, "If-Match", "*")
-			shown := env.Do(http.MethodGet, "/v1/executions/82f3", "")
-			if answered.Code != http.StatusOK || sorted(t, answered.Body.Bytes()) != sorted(t, shown.Body.Bytes()) || answered.Header().Get("ETag") != shown.Header().Get("ETag") {
-				t.Errorf("%s answered %s\nshown    %s", path, answered.Body, shown.Body)
+		for _, action := range []string{`replay {"reason":"x"}`, `cancel {"reason":"y"}`} {
+			path, body, _ := strings.Cut(action, " ")
+			response := env.Do(http.MethodPost, "/v1/executions/82f3/"+path, body, "If-Match", "*")
+			fetched := env.Do(http.MethodGet, "/v1/executions/82f3", "")
+			if response.Code != http.StatusOK || canonicalJSON(t, response.Body.Bytes()) != canonicalJSON(t, fetched.Body.Bytes()) || response.Header().Get("ETag") != fetched.Header().Get("ETag") {
+				t.Errorf("%s returned %s\nGET returned %s", path, response.Body, fetched.Body)
 			}
 		}
 	})
 }
 
-func sorted(t *testing.T, text []byte) string {
+func canonicalJSON(t *testing.T, text []byte) string {
 	t.Helper()
 	form, err := message.Canonical(text)
 	if err != nil {

@@ -7,10 +7,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/go-json-experiment/json"
 
 	"oneeffect/test/fixture/apitest"
 
@@ -88,33 +89,6 @@ func TestFormat1_RejectsWhatOldProcessesMishandle(t *testing.T) {
 			{"/v1/types/t/pause", `{"reason":"x"}`},
 		} {
 			env.Post(request[0], request[1], http.StatusConflict, "taskctl upgrade")
-		}
-	})
-}
-
-func TestSchedule_EverySendIsScheduled(t *testing.T) { // O7
-	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		runAt := time.Now().Add(2 * time.Hour)
-		var scheduled sync.Map
-		env.SendLater = func(context.Context, message.Message, time.Time) error { return message.ErrTransient }
-		env.Post("/v1/executions", `{"executionId":"one","type":"t","runAt":"`+runAt.Format(time.RFC3339)+`"}`, 201, `"scheduled"`)
-		env.SendLater = func(_ context.Context, m message.Message, at time.Time) error {
-			if _, again := scheduled.Swap(m.CorrelationID, at); again || !at.Equal(runAt) {
-				t.Errorf("%s is scheduled for %v, again: %t", m.ID, at, again)
-			}
-			return nil
-		}
-		env.Post("/v1/executions", `{"executionId":"fan","tasks":[{"type":"t"}],"runAt":"`+runAt.Format(time.RFC3339)+`"}`, 201, "")
-		env.RelayFor(2 * time.Minute)
-		env.ReconcileFor(time.Hour)
-		for _, id := range []string{"one", "fan:0"} {
-			_, sent := scheduled.Load(id)
-			if v := env.View(id); !sent || !v.Waiting.Until.Equal(runAt) || v.Deadline.Sub(runAt) != execution.DeadlineAfter || v.NotAfter.Sub(runAt) != execution.NotAfterAfter {
-				t.Errorf("scheduled: %t, %+v", sent, v)
-			}
-		}
-		if len(env.Sent()) > 0 {
-			t.Errorf("%d tasks were sent at once", len(env.Sent()))
 		}
 	})
 }
@@ -219,4 +193,150 @@ func TestBatch_PreviousKeys(t *testing.T) { // O1
 		}
 		submit(`"idempotencyKey":"new","previousKeys":["unused"]`, `"status":201`)
 	})
+}
+
+func TestSubmit_SendsTaskWithExecutionETag(t *testing.T) { // O2 E6
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		w := env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
+		if w.Code != http.StatusCreated || w.Header().Get("Location") != "/v1/executions/82f3" {
+			t.Fatalf("%d, Location %q: %s", w.Code, w.Header().Get("Location"), w.Body)
+		}
+		if len(env.Sent()) != 1 || env.Sent()[0].ID != "82f3" {
+			t.Fatalf("sent %v", env.Sent())
+		}
+		task, err := message.ParseTask(env.Sent()[0].Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if task.ExecutionETag == "" || task.ExecutionETag != w.Header().Get("ETag") || task.Run != 1 {
+			t.Errorf("task has ETag %q and run %d, the execution's ETag is %q", task.ExecutionETag, task.Run, w.Header().Get("ETag"))
+		}
+		shown := env.Do(http.MethodGet, "/v1/executions/82f3", "")
+		if shown.Code != http.StatusOK || shown.Header().Get("ETag") != task.ExecutionETag {
+			t.Errorf("GET: %d with ETag %q", shown.Code, shown.Header().Get("ETag"))
+		}
+		same := env.Do(http.MethodGet, "/v1/executions/82f3", "", "If-None-Match", task.ExecutionETag)
+		if same.Code != http.StatusNotModified || same.Body.Len() > 0 {
+			t.Errorf("GET with its ETag: %d, %q", same.Code, same.Body)
+		}
+		if left := env.Outbox(); len(left) > 0 {
+			t.Errorf("outbox: %v", left)
+		}
+	})
+}
+
+func TestSubmit_KeyCreatesOneExecution(t *testing.T) { // O1
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		const body = `{"type":"customer.create","payload":{"name":"Ada","age":36}}`
+		var first, again execution.Execution
+		for _, step := range []struct {
+			body   string
+			status int
+			into   *execution.Execution
+		}{
+			{body, http.StatusCreated, &first},
+			{`{"payload":{"age":36.0,"name":"Ada"},"type":"customer.create"}`, http.StatusOK, &again}, // equal under RFC 8785
+			{`{"type":"customer.create","payload":{"name":"Bob"}}`, http.StatusUnprocessableEntity, nil},
+			{`{"type":"letter.print","payload":{"name":"Ada","age":36}}`, http.StatusUnprocessableEntity, nil},
+		} {
+			w := env.Do(http.MethodPost, "/v1/executions", step.body, "Idempotency-Key", "order 17")
+			if w.Code != step.status {
+				t.Fatalf("%s: %d, want %d: %s", step.body, w.Code, step.status, w.Body)
+			}
+			if step.into != nil {
+				if err := json.Unmarshal(w.Body.Bytes(), step.into); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		if first.ExecutionID != again.ExecutionID || len(env.Sent()) != 1 {
+			t.Errorf("executions %s and %s, %d tasks", first.ExecutionID, again.ExecutionID, len(env.Sent()))
+		}
+	})
+}
+
+func TestSubmit_RejectsInvalidRequestWithCause(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		long := strings.Repeat("x", message.MaxExecutionID+1)
+		for _, test := range []struct {
+			body   string
+			status int
+			cause  string
+		}{
+			{`{"payload":{}}`, 422, "task type is missing"},
+			{`{"type":"a b","payload":{}}`, 422, "task type contains"},
+			{`{"type":"t","executionId":"` + long + `"}`, 422, "97 characters, but the limit is 96"},
+			{`{"type":"t","executionId":"a/b"}`, 422, "executionId contains"},
+			{`{"type":"t","executionId":".."}`, 422, "which is not usable in a URL path"},
+			{`{"type":"t","payload":` + strings.Repeat("[", 101) + strings.Repeat("]", 101) + `}`, 422, "nested more than 100 levels"},
+			{`{"type":"t","payload":` + strings.Repeat(`{"a":`, 100) + `[]` + strings.Repeat("}", 100) + `}`, 422, "nested more than 100 levels"},
+			{`{"type":"t","payload":["}]\\\"]",` + strings.Repeat("[", 100) + strings.Repeat("]", 100) + `]}`, 422, "nested more than 100 levels"},
+			{`{"type":"t","payload":{"n":1e400}}`, 400, "out of range"},
+			{`{"type":"t","type":"u"}`, 400, "duplicate"},
+			{`{"type":"t"} {}`, 400, "after top-level value"},
+			{`{"type":"t","paylaod":{}}`, 400, "paylaod"},
+			{`{`, 400, "unexpected EOF"},
+			{``, 400, "unexpected EOF"},
+			{`{"type":"t","payload":"` + strings.Repeat("x", 9<<10) + `"}`, 413, "the limit is 8192"},
+			{`{"type":"t","payload":"` + strings.Repeat("x", 2<<20) + `"}`, 413, "1048576"},
+		} {
+			w := env.Do(http.MethodPost, "/v1/executions", test.body)
+			p := problemOf(t, w)
+			if w.Code != test.status || !strings.Contains(p.Detail, test.cause) {
+				t.Errorf("%.60s: %d %q, want %d about %q", test.body, w.Code, p.Detail, test.status, test.cause)
+			}
+		}
+		if w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t"}`, "Idempotency-Key", strings.Repeat("k", 257)); w.Code != http.StatusBadRequest {
+			t.Errorf("a key of 257 characters: %d", w.Code)
+		}
+		for path, status := range map[string]int{"/v1/executions/none": 404, "/v1/executions/a%2Fb": 404, "/nowhere": 404} {
+			if w := env.Do(http.MethodGet, path, ""); w.Code != status {
+				t.Errorf("GET %s: %d, want %d", path, w.Code, status)
+			}
+		}
+		if len(env.Sent()) > 0 {
+			t.Errorf("sent %v", env.Sent())
+		}
+		writes := 0
+		for _, e := range env.Fixture.Hub.Events(0) {
+			if e.Operation == "batch" {
+				writes++
+			}
+		}
+		if writes > 0 {
+			t.Errorf("%d batches were written", writes)
+		}
+	})
+}
+
+func TestSubmit_AcceptsMaximumNesting(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		for _, payload := range []string{
+			strings.Repeat(`{"a":`, 99) + `[]` + strings.Repeat("}", 99),
+			`["` + strings.Repeat("[{", 99) + `"]`,                        // brackets in a string do not count
+			`{"` + strings.Repeat(`[\"{`, 99) + `\\":["\\",{},"\u005b"]}`, // nor in a field name, however it is escaped
+			`[` + strings.Repeat(`[{}],`, 200) + `[]]`,                    // closed levels do not count
+		} {
+			if w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t","payload":`+payload+`}`); w.Code != http.StatusCreated {
+				t.Errorf("%.40s…: %d: %s", payload, w.Code, w.Body)
+			}
+		}
+	})
+}
+
+func TestSubmit_LostResponseIsDecidedByStoredExecution(t *testing.T) { // O1 O2
+	for _, when := range []string{"before", "after"} {
+		t.Run(when, func(t *testing.T) {
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				env.Fixture.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: when, Do: "drop", Times: 1})
+				post := func() int {
+					return env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"t"}`).Code
+				}
+				want := map[string]string{"before": "503 201", "after": "201 200"}[when]
+				if got := fmt.Sprint(post(), post()); got != want {
+					t.Errorf("statuses %s, want %s", got, want)
+				}
+			})
+		})
+	}
 }

@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 )
 
-func TestATimelineMergesWhatHappenedToExecutionAndClaim(t *testing.T) {
+func TestTimeline_MergesExecutionAndClaim(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Ctx = propagation.TraceContext{}.Extract(t.Context(), propagation.MapCarrier{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"})
 		env.CreatePrint("82f3")
@@ -24,7 +24,7 @@ func TestATimelineMergesWhatHappenedToExecutionAndClaim(t *testing.T) {
 		if w := env.Do(http.MethodPost, "/v1/executions/82f3/resolve", `{"reason":"seen","resultRef":"tray/7"}`); w.Code != http.StatusOK {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}
-		line := apitest.Decode[struct {
+		timeline := apitest.Decode[struct {
 			TraceID string `json:"traceId"`
 			Status  string `json:"status"`
 			Claim   struct {
@@ -38,20 +38,20 @@ func TestATimelineMergesWhatHappenedToExecutionAndClaim(t *testing.T) {
 			} `json:"entries"`
 		}](t, env.Do(http.MethodGet, "/v1/executions/82f3/timeline", ""), http.StatusOK)
 		var got []string
-		for _, e := range line.Entries {
+		for _, e := range timeline.Entries {
 			got = append(got, fmt.Sprintf("%s %s %d %s %s", e.Source, e.What, e.Fence, e.By, e.End))
 		}
 		want := []string{"execution created 0 anonymous ", "claim granted 1  ", "execution failed 1  ", "claim granted 2  resolved", "execution resolved 2 anonymous "}
 		if strings.Join(got, "\n") != strings.Join(want, "\n") {
 			t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
-		if line.TraceID != "0af7651916cd43dd8448eb211c80319c" || line.Status != "COMPLETED" || line.Claim.Status != "COMPLETED" || line.Claim.Fence != 2 || len(line.Dispatches) != 1 || line.Dispatches[0].State != "sent" {
-			t.Errorf("%+v", line)
+		if timeline.TraceID != "0af7651916cd43dd8448eb211c80319c" || timeline.Status != "COMPLETED" || timeline.Claim.Status != "COMPLETED" || timeline.Claim.Fence != 2 || len(timeline.Dispatches) != 1 || timeline.Dispatches[0].State != "sent" {
+			t.Errorf("%+v", timeline)
 		}
 	})
 }
 
-func TestATimelineShowsWhatWaitsToBeSent(t *testing.T) {
+func TestTimeline_ShowsUnsentTask(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrTransient)
 		env.CreatePrint("82f3")
@@ -62,8 +62,7 @@ func TestATimelineShowsWhatWaitsToBeSent(t *testing.T) {
 	})
 }
 
-// It has no task: those of its parts are in their own timelines.
-func TestATimelineOfAnOrchestrationShowsNoTaskOfItsOwn(t *testing.T) {
+func TestTimeline_ParentHasNoDispatch(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for id, want := range map[string]string{"82f3": `"dispatches":[]`, env.CreateFanOut(1)[0]: `"messageId":"82f3:0"`} {
 			if w := env.Do(http.MethodGet, "/v1/executions/"+id+"/timeline", ""); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), want) {
@@ -73,35 +72,110 @@ func TestATimelineOfAnOrchestrationShowsNoTaskOfItsOwn(t *testing.T) {
 	})
 }
 
-func TestATimelineShowsThatATaskWasSentAgain(t *testing.T) { // E5
+func TestTimeline_ShowsResends(t *testing.T) { // E5
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		show := func() string { return env.Do(http.MethodGet, "/v1/executions/82f3/timeline", "").Body.String() }
-		if line := show(); strings.Contains(line, "redispatched") {
-			t.Errorf("before: %s", line)
+		if timeline := show(); strings.Contains(timeline, "redispatched") {
+			t.Errorf("before: %s", timeline)
 		}
 		for times, age := range []time.Duration{env.ReconcileAge, 2 * env.ReconcileAge} {
 			time.Sleep(age)
 			env.ReconcileFor(apitest.OneSweep)
-			if line, want := show(), fmt.Sprintf(`"redispatched":{"run":1,"times":%d,"ageSeconds":`, times+1); !strings.Contains(line, want) {
-				t.Errorf("%s, want %s", line, want)
+			if timeline, want := show(), fmt.Sprintf(`"redispatched":{"run":1,"times":%d,"ageSeconds":`, times+1); !strings.Contains(timeline, want) {
+				t.Errorf("%s, want %s", timeline, want)
 			}
 		}
 	})
 }
 
-// The entry of a part stands in its orchestration.
-func TestATimelineOfAPartShowsThatItsTaskWaits(t *testing.T) {
+// A child's outbox entry is stored with its parent.
+func TestTimeline_ShowsUnsentChildTask(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrTransient)
-		part := env.CreateFanOut(2)[1]
-		if w := env.Do(http.MethodGet, "/v1/executions/"+part+"/timeline", ""); !strings.Contains(w.Body.String(), `"dispatches":[{"run":1,"messageId":"82f3:1","state":"waiting"}]`) {
+		child := env.CreateFanOut(2)[1]
+		if w := env.Do(http.MethodGet, "/v1/executions/"+child+"/timeline", ""); !strings.Contains(w.Body.String(), `"dispatches":[{"run":1,"messageId":"82f3:1","state":"waiting"}]`) {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 		env.FailSends(nil)
 		env.RelayFor(2 * time.Minute)
-		if w := env.Do(http.MethodGet, "/v1/executions/"+part+"/timeline", ""); !strings.Contains(w.Body.String(), `"state":"sent"`) {
+		if w := env.Do(http.MethodGet, "/v1/executions/"+child+"/timeline", ""); !strings.Contains(w.Body.String(), `"state":"sent"`) {
 			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	})
+}
+
+// A duplicate completion is not stored, so the timeline takes it from memory.
+func TestTimeline_ShowsNoOpEvents(t *testing.T) { // E1 E2
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Create("82f3")
+		env.Deliver(apitest.Completion("82f3", "", "sha256:1"), 1)
+		entries := func() string {
+			timeline := apitest.Decode[struct {
+				Entries []struct{ Source, What string } `json:"entries"`
+			}](t, env.Do(http.MethodGet, "/v1/executions/82f3/timeline", ""), http.StatusOK)
+			var all []string
+			for _, e := range timeline.Entries {
+				all = append(all, e.Source+" "+e.What)
+			}
+			return strings.Join(all, ", ")
+		}
+		if got, want := entries(), "execution created, execution completed"; got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+		time.Sleep(time.Second)
+		env.Deliver(apitest.Completion("82f3", "", "sha256:1"), 2)
+		time.Sleep(time.Second)
+		env.Deliver(apitest.Completion("82f3", "", "sha256:2"), 1)
+		if got, want := entries(), "execution created, execution completed, seen no-op, seen contradiction"; got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+		for range 20 {
+			env.Deliver(apitest.Completion("82f3", "", "sha256:1"), 2)
+		}
+		if got := strings.Count(entries(), "seen"); got != 8 {
+			t.Errorf("%d no-op events are retained, want the newest 8", got)
+		}
+	})
+}
+
+// A fenced worker reports that in its event. The timeline shows it once, before the
+// event's own entry, whether or not the event changed the execution.
+func TestTimeline_ShowsFencedWorker(t *testing.T) { // E1
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		entries := func(id string) string {
+			timeline := apitest.Decode[struct {
+				Entries []struct {
+					Source, What, Detail string
+					Fence                int64
+				} `json:"entries"`
+			}](t, env.Do(http.MethodGet, "/v1/executions/"+id+"/timeline", ""), http.StatusOK)
+			var all []string
+			for _, e := range timeline.Entries {
+				all = append(all, strings.TrimSpace(fmt.Sprint(e.Source, " ", e.What, " ", e.Detail)))
+				if e.Source == "seen" && e.Fence > 0 {
+					all[len(all)-1] += fmt.Sprint(" of fence ", e.Fence)
+				}
+			}
+			return strings.Join(all, ", ")
+		}
+		second := apitest.Completion("82f3", "", "sha256:1")
+		second.Completed.Fenced = 1
+		env.Create("82f3")
+		env.Deliver(apitest.Completion("82f3", "", "sha256:1"), 1)
+		time.Sleep(time.Second)
+		for range 2 {
+			env.Deliver(second, 1)
+		}
+		if got, want := entries("82f3"), "execution created, execution completed, seen fenced TaskCompleted of fence 1, seen no-op, seen no-op"; got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+		first := apitest.Completion("83f3", "", "sha256:1")
+		first.Completed.Fenced = 1
+		env.Create("83f3")
+		env.Deliver(first, 1)
+		if got, want := entries("83f3"), "execution created, execution completed, seen fenced TaskCompleted of fence 1"; got != want {
+			t.Errorf("completing event: %s, want %s", got, want)
 		}
 	})
 }

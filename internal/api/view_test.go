@@ -13,10 +13,8 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 )
 
 func retrying(c *claim.Claim) {
@@ -134,7 +132,7 @@ func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
 	})
 }
 
-func TestWait(t *testing.T) {
+func TestLongPoll_ReturnsOnFinishTimeoutOrShutdown(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.MaxWaiters = 1
 		other := apitest.New(t, env.Fixture)
@@ -165,20 +163,7 @@ func TestWait(t *testing.T) {
 	})
 }
 
-func TestHandle_EventWithoutExecutionSettlesAtOnce(t *testing.T) {
-	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		if s := env.Deliver(apitest.Completion("none", "", "sha256:one"), 1); s.Reason != orchestrator.UnknownExecution {
-			t.Errorf("%+v", s)
-		}
-		env.Create("82f3")
-		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "read"}, Do: "answer", Status: http.StatusNotFound, Times: 1})
-		if s := env.Deliver(apitest.Completion("82f3", "", "sha256:one"), 1); s.Action != delivery.Complete {
-			t.Errorf("after a stale read: %+v", s)
-		}
-	})
-}
-
-func TestOverviewAndListDetails(t *testing.T) {
+func TestOverview_CountsAndCachedListDetails(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("old", 1)
 		time.Sleep(3 * time.Hour) // older than the index

@@ -196,7 +196,7 @@ var ofExecutions = []variant{
 	{
 		"E7", "an execution is resolved and its claim is not", "orchestrator/resolve.go",
 		`c, err := r.Claims.Resolve(ctx, id, r.request)`, `c, err := r.claim, error(nil)`,
-		"api.TestResolveClosesClaimAndExecutionWithoutACall",
+		"api.TestResolve_CompletesClaimAndExecutionWithoutCall",
 	},
 	{
 		"E7", "the reconciler ignores an interrupted resolve", "orchestrator/checks.go",
@@ -216,12 +216,12 @@ var ofExecutions = []variant{
 	{
 		"E8", "a cancel does not ask for the version that was seen", "api/operate.go",
 		`match == nil`, `false`,
-		"api.TestCancelTakesTheVersionThatWasSeen",
+		"api.TestCancel_RequiresIfMatch",
 	},
 	{
 		"E8", "a cancelled execution's claim is not marked", "orchestrator/cancel.go",
 		`manager.Cancel(ctx, claimFacts(e))`, `manager.Read(ctx, e.ID)`,
-		"api.TestCancelTakesTheVersionThatWasSeen",
+		"api.TestCancel_RequiresIfMatch",
 	},
 	{
 		"E8", "a cancelled child stays RUNNING in its parent", "orchestrator/cancel.go",
@@ -242,7 +242,7 @@ var ofExecutions = []variant{
 	{
 		"O3", "the list is in the order of changes", "api/index.go",
 		`return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`, `return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`,
-		"api.TestTheNewestExecutionsAreListedFirstAsTheyStand",
+		"api.TestList_NewestFirstWithCurrentStatus",
 	},
 	{
 		"O4", "a dead letter with an unknown outcome gets the verdict safe", "deadletter/task.go",
@@ -262,7 +262,7 @@ var ofExecutions = []variant{
 	{
 		"O7", "a scheduled task is sent at once", "orchestrator/dispatch.go",
 		`!e.RunAt.IsZero()`, `false`,
-		"api.TestSchedule_EverySendIsScheduled",
+		"orchestrator.TestSchedule_EverySendIsScheduled",
 	},
 	{
 		"E8", "the relay does not finish a cancel", "orchestrator/notify.go",
@@ -307,16 +307,16 @@ var ofExecutions = []variant{
 	{
 		"O1", "a key makes an execution every time", "api/idempotency.go",
 		`EncodeToString(digest[:])`, `EncodeToString(digest[:1]) + rand.Text()`,
-		"api.TestAKeyMakesOneExecution",
+		"api.TestSubmit_KeyCreatesOneExecution",
 	},
 	{
 		"O1", "another request under a key is answered with the first", "orchestrator/submit.go",
 		`!stored.Execution.SameRequest(e)`, `false`,
-		"api.TestAKeyMakesOneExecution",
+		"api.TestSubmit_KeyCreatesOneExecution",
 	},
 	{
 		"O2", "a creation that did not happen is answered as done", "orchestrator/submit.go",
 		`false, errors.Join(cause, message.ErrTransient)`, `true, nil`,
-		"api.TestALostAnswerToTheCreationIsAnsweredFromWhatStands",
+		"api.TestSubmit_LostResponseIsDecidedByStoredExecution",
 	},
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -185,4 +186,28 @@ func (s *Service) Close(ctx context.Context) error {
 		_ = s.listener.Close() // already closed after Run
 	}
 	return s.conns.Close(ctx, s.cfg.SettleTimeout)
+}
+
+// Main runs the orchestrator command until ctx is cancelled. It prints its address and "ready"
+// to stdout, and logs to stderr.
+func Main(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) (err error) {
+	cfg, err := Parse(args, env, stderr)
+	if err != nil {
+		return err
+	}
+	deps, err := cfg.Start(ctx, "orchestrator", env, stderr)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, deps.Telemetry.Shutdown(context.WithoutCancel(ctx))) }()
+	service, err := New(cfg, deps)
+	if err != nil {
+		return err
+	}
+	address, err := service.Listen(ctx)
+	if err != nil {
+		return errors.Join(err, service.Close(ctx))
+	}
+	fmt.Fprintf(stdout, "http %s\nready\n", address)
+	return service.Run(ctx)
 }

@@ -1,7 +1,6 @@
 package orchestratorsvc_test
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -9,20 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/process"
+	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/services"
+
 	"oneeffect/emulator/control"
-	"oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus"
 	"oneeffect/internal/embedded"
-	"oneeffect/internal/embedded/connect"
 	"oneeffect/internal/service/orchestratorsvc"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // start runs a service in a deployment that uses no default entity name.
 func start(t *testing.T, change func(*orchestratorsvc.Config)) (*control.Hub, http.Handler) {
@@ -31,27 +25,13 @@ func start(t *testing.T, change func(*orchestratorsvc.Config)) (*control.Hub, ht
 	entities.AddQueue("shop-tasks", true)
 	entities.AddSubscription("shop-events", "shop")
 	entities.AddSubscription("shop-results", "billing")
-	emulators, err := embedded.Start(control.New(), servicebus.Config{Namespace: entities.Config}, cosmos.Options{})
-	must(t, err)
-	cfg := orchestratorsvc.Defaults()
-	cfg.Queue, cfg.EventsTopic, cfg.EventsSubscription, cfg.NotifyTopic = "shop-tasks", "shop-events", "shop", "shop-results"
-	setup, err := connect.Setup(t.Context(), emulators, cfg.Settings, "setup")
-	must(t, err)
-	must(t, setup.Close(t.Context(), time.Minute))
-	deps := connect.To(emulators, &cfg.Settings, "orchestrator")
-	change(&cfg)
-	service, err := orchestratorsvc.New(cfg, deps)
-	must(t, err)
-	ctx, stop := context.WithCancel(t.Context())
-	stopped := make(chan error, 1)
-	go func() { stopped <- service.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		must(t, <-stopped)
-		must(t, emulators.Close())
+	f := fixture.New(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: entities.Config}})
+	service, _ := services.StartOrchestrator(f, "orchestrator", func(cfg *orchestratorsvc.Config, _ *process.Deps) {
+		cfg.Queue, cfg.EventsTopic, cfg.EventsSubscription, cfg.NotifyTopic = "shop-tasks", "shop-events", "shop", "shop-results"
+		change(cfg)
 	})
 	time.Sleep(time.Minute)
-	return emulators.Hub, service.Handler()
+	return f.Hub, service.Handler()
 }
 
 func want(t *testing.T, h http.Handler, method, path, body string, status int, text string) {

@@ -20,10 +20,12 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/service/orchestratorsvc"
+
 	"github.com/go-jose/go-jose/v4"
 )
 
-// asOrchestrator in the environment makes the test's own program the orchestrator.
+// asOrchestrator is the environment variable that makes the test binary run main.
 const asOrchestrator = "TEST_AS_ORCHESTRATOR"
 
 func TestMain(m *testing.M) {
@@ -34,11 +36,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// issuer is an OpenID Connect issuer over TLS, and the file of its authority.
+// issuer is an OpenID Connect issuer over TLS.
 type issuer struct {
 	*httptest.Server
-	authority string
-	signer    jose.Signer
+	caFile string // the path of its CA certificate
+	signer jose.Signer
 }
 
 func newIssuer(t *testing.T) *issuer {
@@ -47,7 +49,7 @@ func newIssuer(t *testing.T) *issuer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := &issuer{authority: filepath.Join(t.TempDir(), "authority.pem")}
+	i := &issuer{caFile: filepath.Join(t.TempDir(), "caFile.pem")}
 	if i.signer, err = jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: private, KeyID: "1"}}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +63,7 @@ func newIssuer(t *testing.T) *issuer {
 	}))
 	t.Cleanup(i.Close)
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.Certificate().Raw})
-	if err := os.WriteFile(i.authority, certificate, 0o600); err != nil {
+	if err := os.WriteFile(i.caFile, certificate, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return i
@@ -86,20 +88,20 @@ func (i *issuer) token(t *testing.T, roles ...string) string {
 	return token
 }
 
-// child is an orchestrator that runs, and what it writes.
-type child struct {
+// subprocess is a running orchestrator with its log.
+type subprocess struct {
 	t       *testing.T
 	cmd     *exec.Cmd
 	address string
 	stderr  *bufio.Scanner
-	written strings.Builder
+	log     strings.Builder
 }
 
-// start starts one and returns when it says that it is ready.
-func start(t *testing.T, env []string, args ...string) *child {
+// start runs an orchestrator and waits waitForLog it prints "ready".
+func start(t *testing.T, env []string, args ...string) *subprocess {
 	t.Helper()
-	c := &child{t: t, cmd: exec.Command(os.Args[0], append(args, "-id=o", "-store-timeout=200ms", "-settle-timeout=200ms")...)}
-	c.cmd.Env = append(append(os.Environ(), asOrchestrator+"=1"), append(environment, env...)...)
+	c := &subprocess{t: t, cmd: exec.Command(os.Args[0], append(args, "-id=o", "-store-timeout=200ms", "-settle-timeout=200ms")...)}
+	c.cmd.Env = append(append(os.Environ(), asOrchestrator+"=1"), append(unavailable(t), env...)...)
 	stdout, err := c.cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +114,7 @@ func start(t *testing.T, env []string, args ...string) *child {
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // it has ended already, unless the test has failed
+	t.Cleanup(func() { // it has already exited, unless the test failed
 		_ = c.cmd.Process.Kill()
 		_ = c.cmd.Wait()
 	})
@@ -123,44 +125,44 @@ func start(t *testing.T, env []string, args ...string) *child {
 		}
 	}
 	if c.address == "" {
-		c.rest()
-		t.Fatalf("it did not start: %v\n%s", c.cmd.Wait(), c.written.String())
+		c.readLog()
+		t.Fatalf("the orchestrator did not start: %v\n%s", c.cmd.Wait(), c.log.String())
 	}
 	return c
 }
 
-// until reads the log up to a line with a text.
-func (c *child) until(text string) {
+// waitForLog reads the log up to a line that contains text.
+func (c *subprocess) waitForLog(text string) {
 	c.t.Helper()
 	for c.stderr.Scan() {
-		c.written.WriteString(c.stderr.Text() + "\n")
+		c.log.WriteString(c.stderr.Text() + "\n")
 		if strings.Contains(c.stderr.Text(), text) {
 			return
 		}
 	}
-	c.t.Fatalf("the log has nothing of %q:\n%s", text, c.written.String())
+	c.t.Fatalf("the log does not contain %q:\n%s", text, c.log.String())
 }
 
-func (c *child) rest() {
+func (c *subprocess) readLog() {
 	for c.stderr.Scan() {
-		c.written.WriteString(c.stderr.Text() + "\n")
+		c.log.WriteString(c.stderr.Text() + "\n")
 	}
 }
 
-// stop ends it as a platform does, and returns its whole log.
-func (c *child) stop() string {
+// stop sends SIGTERM and returns the whole log.
+func (c *subprocess) stop() string {
 	c.t.Helper()
 	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		c.t.Fatal(err)
 	}
-	c.rest()
+	c.readLog()
 	if err := c.cmd.Wait(); err != nil {
-		c.t.Errorf("it ended with %v\n%s", err, c.written.String())
+		c.t.Errorf("the orchestrator exited with %v\n%s", err, c.log.String())
 	}
-	return c.written.String()
+	return c.log.String()
 }
 
-func (c *child) ask(method, path, host, token string) (status int, challenge, body string) {
+func (c *subprocess) request(method, path, host, token string) (status int, challenge, body string) {
 	c.t.Helper()
 	_, port, err := net.SplitHostPort(c.address)
 	if err != nil {
@@ -186,28 +188,28 @@ func (c *child) ask(method, path, host, token string) (status int, challenge, bo
 	return w.StatusCode, w.Header.Get("WWW-Authenticate"), string(text)
 }
 
-func TestOffLoopbackItStartsWithAnIssuerOnlyAndAsksForTokens(t *testing.T) {
-	if err := run(t.Context(), []string{"-id=o", "-listen=0.0.0.0:0"}, environment, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "-oidc-issuer") {
+func TestAuth_RequiredOffLoopback(t *testing.T) {
+	if err := orchestratorsvc.Main(t.Context(), []string{"-id=o", "-listen=0.0.0.0:0"}, unavailable(t), io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "-oidc-issuer") {
 		t.Fatalf("without an issuer: %v, want an error about -oidc-issuer", err)
 	}
 	i := newIssuer(t)
-	c := start(t, []string{"SSL_CERT_FILE=" + i.authority, "ONEEFFECT_ORCHESTRATOR_OIDC_AUDIENCE=api"}, "-listen=0.0.0.0:0", "-oidc-issuer="+i.URL)
-	c.until("the issuer's keys were read")
+	c := start(t, []string{"SSL_CERT_FILE=" + i.caFile, "ONEEFFECT_ORCHESTRATOR_OIDC_AUDIENCE=api"}, "-listen=0.0.0.0:0", "-oidc-issuer="+i.URL)
+	c.waitForLog("the issuer's keys were read")
 	reader, submitter := i.token(t, "read"), i.token(t, "submit")
 	for _, test := range []struct {
 		name, method, path, token string
 		status                    int
 		body                      string
 	}{
-		{"nobody", "GET", "/v1/executions/82f3", "", 401, "sign in"},
-		{"nobody, alive?", "GET", "/livez", "", 204, ""},
+		{"no token", "GET", "/v1/executions/82f3", "", 401, "sign in"},
+		{"liveness without a token", "GET", "/livez", "", 204, ""},
 		{"a forged token", "GET", "/v1/executions/82f3", reader[:len(reader)-20] + "AAAAAAAAAAAAAAAAAAAA", 401, "signed"},
-		{"a reader looks", "GET", "/v1/executions/82f3", reader, 503, "Cosmos DB is unavailable"},
+		{"a reader reads", "GET", "/v1/executions/82f3", reader, 503, "Cosmos DB is unavailable"},
 		{"a reader submits", "POST", "/v1/executions", reader, 403, "the role submit"},
 		{"a submitter submits", "POST", "/v1/executions", submitter, 503, "Cosmos DB is unavailable"},
 		{"a submitter cancels", "POST", "/v1/executions/82f3/cancel", submitter, 403, "the role operate"},
 	} {
-		status, challenge, body := c.ask(test.method, test.path, "oneeffect.example", test.token)
+		status, challenge, body := c.request(test.method, test.path, "oneeffect.example", test.token)
 		if status != test.status || !strings.Contains(body, test.body) || (challenge != "") != (status == 401 || status == 403) {
 			t.Errorf("%s: %d %q, WWW-Authenticate %q; want %d about %q", test.name, status, body, challenge, test.status, test.body)
 		}
@@ -222,9 +224,8 @@ func TestOffLoopbackItStartsWithAnIssuerOnlyAndAsksForTokens(t *testing.T) {
 	}
 }
 
-// What the guard answers is described, for every operation: that nobody knows who asks,
-// that who asks may not, and that an open API was called by another name.
-func TestTheGuardsAnswersAreDescribed(t *testing.T) {
+// Every operation must document 401, 403 and 421.
+func TestAuth_ResponsesAreInOpenAPI(t *testing.T) {
 	text, err := os.ReadFile("../../internal/api/openapi.json")
 	if err != nil {
 		t.Fatal(err)
@@ -238,44 +239,44 @@ func TestTheGuardsAnswersAreDescribed(t *testing.T) {
 		t.Fatal(err)
 	}
 	i := newIssuer(t)
-	guarded := start(t, []string{"SSL_CERT_FILE=" + i.authority}, "-listen=0.0.0.0:0", "-oidc-issuer="+i.URL, "-oidc-audience=api")
-	guarded.until("the issuer's keys were read")
+	protected := start(t, []string{"SSL_CERT_FILE=" + i.caFile}, "-listen=0.0.0.0:0", "-oidc-issuer="+i.URL, "-oidc-audience=api")
+	protected.waitForLog("the issuer's keys were read")
 	open := start(t, nil, "-listen=127.0.0.1:0")
-	nobody := i.token(t, "nothing")
-	asked := 0
+	noRole := i.token(t, "nothing")
+	checked := 0
 	for path, methods := range document.Paths {
 		for method, o := range methods {
-			for _, ask := range []struct {
-				of          *child
+			for _, test := range []struct {
+				server      *subprocess
 				host, token string
 				want        int
 				problem     string
 			}{
-				{guarded, "oneeffect.example", "", 401, "unauthenticated"}, {guarded, "oneeffect.example", nobody, 403, "not-permitted"},
+				{protected, "oneeffect.example", "", 401, "unauthenticated"}, {protected, "oneeffect.example", noRole, 403, "not-permitted"},
 				{open, "evil.example", "", 421, "misdirected"},
 			} {
-				if (path == "/livez" || path == "/readyz") && ask.of == guarded {
-					continue // whoever asks these has no token
+				if (path == "/livez" || path == "/readyz") && test.server == protected {
+					continue // probes need no token
 				}
-				asked++
-				status, _, body := ask.of.ask(strings.ToUpper(method), strings.Replace(path, "{id}", "82f3", 1), ask.host, ask.token)
-				if _, described := o.Responses[strconv.Itoa(status)]; status != ask.want || !described || !strings.Contains(body, `"urn:oneeffect:problem:`+ask.problem+`"`) {
-					t.Errorf("%s %s: %d %s, described: %t; want %d %s", method, path, status, body, described, ask.want, ask.problem)
+				checked++
+				status, _, body := test.server.request(strings.ToUpper(method), strings.Replace(path, "{id}", "82f3", 1), test.host, test.token)
+				if _, documented := o.Responses[strconv.Itoa(status)]; status != test.want || !documented || !strings.Contains(body, `"urn:oneeffect:problem:`+test.problem+`"`) {
+					t.Errorf("%s %s: %d %s, documented: %t; want %d %s", method, path, status, body, documented, test.want, test.problem)
 				}
 			}
 		}
 	}
-	if asked < 30 {
-		t.Errorf("%d answers were looked at", asked)
+	if checked < 30 {
+		t.Errorf("only %d responses were checked", checked)
 	}
-	guarded.stop()
+	protected.stop()
 	open.stop()
 }
 
-func TestOnLoopbackItIsOpenToThisMachinesNamesAlone(t *testing.T) {
+func TestAuth_LoopbackAcceptsOnlyLocalHosts(t *testing.T) {
 	c := start(t, nil, "-listen=127.0.0.1:0")
 	for host, want := range map[string]int{"": 204, "localhost": 204, "evil.example": 421} {
-		if status, _, body := c.ask("GET", "/livez", host, ""); status != want {
+		if status, _, body := c.request("GET", "/livez", host, ""); status != want {
 			t.Errorf("Host %q: %d %s, want %d", host, status, body, want)
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-func TestEntries_StartWithCreationDespiteClockSkew(t *testing.T) {
+func TestMergeMoments_StartsWithCreationDespiteClockSkew(t *testing.T) {
 	now := time.Now()
 	got := mergeMoments([]execution.Note{{What: "created", At: now}}, []claim.Attempt{{Fence: 1, At: now.Add(-time.Millisecond)}})
 	if len(got) != 2 || got[0].What != "created" {
-		t.Errorf("entries = %+v", got)
+		t.Errorf("moments = %+v", got)
 	}
 }
 

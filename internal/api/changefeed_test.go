@@ -3,9 +3,14 @@ package api_test
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"oneeffect/emulator/control"
 
 	"oneeffect/test/fixture/apitest"
 
@@ -84,7 +89,7 @@ func TestFollow_BacksOffUntilThereIsAReader(t *testing.T) {
 
 // steadyFeed has one execution per interval, however far back it is read.
 type steadyFeed struct {
-	million
+	millionFeed
 	interval time.Duration
 	idle     time.Duration // since the last one
 	position time.Time
@@ -150,6 +155,64 @@ func TestList_FiltersByTypeAndTimeUseTheIndex(t *testing.T) {
 			if units, _ := c.Cost(func() { _, _, err := env.Views.Older(t.Context(), below, filter, "", 50); c.Must(err) }); units > 3 {
 				t.Errorf("%+v: an empty page costs %.0f RU", filter, units)
 			}
+		}
+	})
+}
+
+func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) { // O3
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		var mu sync.Mutex
+		var reported []string
+		env.Changed = func(page []execution.Summary) {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, s := range page {
+				reported = append(reported, s.ExecutionID+" "+string(s.Status))
+			}
+		}
+		env.Create("before")
+		defer follow(env)()
+		time.Sleep(3 * time.Second)
+		env.Create("after")
+		time.Sleep(3 * time.Second)
+		env.Deliver(apitest.Completion("before", "", "sha256:1"), 1)
+		time.Sleep(3 * time.Second)
+		mu.Lock()
+		defer mu.Unlock()
+		if got, want := strings.Join(reported, ", "), "after RUNNING, before COMPLETED"; got != want {
+			t.Errorf("reported %q, want %q", got, want)
+		}
+	})
+}
+
+// Changes that a reload absorbs appear on no later page of the feed, so subscribers must refresh.
+func TestFollow_ReportsEveryReload(t *testing.T) { // O3
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		reported := make(chan []execution.Summary, 100)
+		env.Changed = func(page []execution.Summary) { reported <- page }
+		reloads := func() (n int) {
+			for len(reported) > 0 {
+				if page := <-reported; len(page) == 0 {
+					n++
+				}
+			}
+			return n
+		}
+		env.Create("before")
+		defer follow(env)()
+		time.Sleep(3 * time.Second)
+		if n := reloads(); n != 1 {
+			t.Errorf("%d reloads reported at startup, want 1", n)
+		}
+		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "change-feed"}, Do: "answer", Status: http.StatusBadRequest, Times: 1})
+		env.Create("meanwhile")
+		time.Sleep(5 * time.Second)
+		if n := reloads(); n != 1 {
+			t.Errorf("%d reloads reported after the feed position was rejected, want 1", n)
+		}
+		time.Sleep(time.Minute)
+		if n := reloads(); n != 0 {
+			t.Errorf("%d further reloads reported, want 0", n)
 		}
 	})
 }
