@@ -6,7 +6,10 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"oneeffect"
@@ -130,6 +133,101 @@ func TestFilter_WithEmptyValueFails(t *testing.T) {
 			if r, err := c.DiscardDeadLetters(t.Context(), client.BulkRequest{Filter: f, DryRun: true}); err != nil || r.Done != 1 {
 				t.Errorf("%+v: got %+v, %v", f, r, err)
 			}
+		}
+	})
+}
+
+func TestIfMatch_RejectsStaleETag(t *testing.T) {
+	oneeffecttest.Run(t, oneeffecttest.Options{Register: register}, func(t *testing.T, sys *oneeffecttest.System) {
+		ctx, c := t.Context(), newClient(t, sys.API(), client.Options{})
+		created, err := c.SubmitJSON(ctx, []byte(`{"type":"job","payload":{}}`), "key")
+		if err != nil || created.Response.Status != http.StatusCreated {
+			t.Fatalf("submit: %+v, %v", created, err)
+		}
+		id, stale := created.ExecutionID, created.Response.ETag
+		sys.Wait(id)
+		sys.Drain()
+		wantStale := func(_ client.Execution, err error) {
+			t.Helper()
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Status != http.StatusPreconditionFailed {
+				t.Fatalf("with a stale ETag: %v, want 412", err)
+			}
+		}
+		wantStale(c.Replay(ctx, id, client.ReplayOptions{Reason: "r", IfMatch: stale}))
+		failed, err := c.Get(ctx, id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e, err := c.Replay(ctx, id, client.ReplayOptions{Reason: "r", IfMatch: failed.Response.ETag}); err != nil || e.Run != 2 {
+			t.Errorf("with the current ETag: %+v, %v", e, err)
+		}
+
+		later, err := c.Submit(ctx, client.Submission{Type: "job", RunAt: time.Now().Add(time.Hour)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantStale(c.CancelWith(ctx, later.ExecutionID, client.CancelOptions{IfMatch: stale}))
+	})
+}
+
+func newClient(t *testing.T, api http.Handler, o client.Options) *client.Client {
+	t.Helper()
+	o.Transport = &transport{api: api}
+	c, err := client.New("http://127.0.0.1", o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestRetry_DefaultAndCustomPolicy(t *testing.T) {
+	twice := func(tries int, _ error) (time.Duration, bool) { return time.Second, tries < 2 }
+	get := func(c *client.Client) (client.Execution, error) { return c.Get(context.Background(), "a") }
+	discard := func(c *client.Client) (client.Execution, error) { return c.Discard(context.Background(), "a", "r") }
+	for name, test := range map[string]struct {
+		retry func(int, error) (time.Duration, bool)
+		call  func(*client.Client) (client.Execution, error)
+		want  []int64 // milliseconds at which requests arrive
+	}{
+		"read":           {nil, get, []int64{0, 500, 1500, 3500}},
+		"action":         {nil, discard, []int64{0}},
+		"custom, action": {twice, discard, []int64{0, 1000}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var got []int64
+			start := time.Now()
+			_, err := test.call(newClient(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if got = append(got, time.Since(start).Milliseconds()); r.UserAgent() != "test" {
+					t.Errorf("%s: User-Agent = %q", name, r.UserAgent())
+				}
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}), client.Options{Retry: test.retry, Header: http.Header{"User-Agent": {"test"}}}))
+			if !errors.Is(err, client.ErrUnavailable) || !slices.Equal(got, test.want) {
+				t.Errorf("%s: requests at %v ms, %v; want %v", name, got, err, test.want)
+			}
+		})
+	}
+}
+
+func TestChanges_ReconnectsAfterLastEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		events := map[string]string{ // by Last-Event-ID
+			"":  "id: 7\nevent: changed\ndata: [{\"executionId\":\"a\"}]\n\n",
+			"7": "id: 8\nevent: unknown\ndata: x\n\n",
+		}
+		c := newClient(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			_, _ = io.WriteString(w, events[r.Header.Get("Last-Event-ID")])
+		}), client.Options{})
+		want := []client.Change{{Connected: true}, {Connected: true, ExecutionIDs: []string{"a"}}, {}, {Connected: true}, {Connected: true, All: true}}
+		var got []client.Change
+		for change := range c.Changes(t.Context()) {
+			if got = append(got, change); len(got) == len(want) {
+				break
+			}
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
 		}
 	})
 }

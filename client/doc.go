@@ -3,4 +3,5 @@
 // Reads, submissions and cancellations are tried up to four times. Every submission has an
 // idempotency key or an execution id, so a retry cannot submit twice. Other operator actions
 // are sent once: after [ErrUnavailable], read the current state before repeating them.
+// [Options].Retry replaces this policy.
 package client

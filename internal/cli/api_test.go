@@ -18,27 +18,27 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// answering is an API that always says the same, and what it was asked.
-func answering(t *testing.T, status int, contentType, body string) (env process.Environment, asked *atomic.Pointer[http.Request]) {
+// stubAPI serves a fixed response and records the last request.
+func stubAPI(t *testing.T, status int, contentType, body string) (env process.Environment, requested *atomic.Pointer[http.Request]) {
 	t.Helper()
-	asked = &atomic.Pointer[http.Request]{}
+	requested = &atomic.Pointer[http.Request]{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked.Store(r)
+		requested.Store(r)
 		w.Header().Set("Content-Type", contentType)
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(status)
-		_, _ = io.WriteString(w, body) // to a test's own client
+		_, _ = io.WriteString(w, body)
 	}))
 	t.Cleanup(server.Close)
-	return process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, asked
+	return process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, requested
 }
 
 func problemDocument(kind string, status int, detail string) string {
-	text, _ := json.Marshal(map[string]any{"type": "urn:oneeffect:problem:" + kind, "title": "t", "status": status, "detail": detail}) // of strings and a number, which always works
+	text, _ := json.Marshal(map[string]any{"type": "urn:oneeffect:problem:" + kind, "title": "t", "status": status, "detail": detail}) // cannot fail
 	return string(text)
 }
 
-func TestEveryProblemIsSaidWithItsDetailAndWhatToDo(t *testing.T) {
+func TestAPIError_PrintsDetailAndAdvice(t *testing.T) {
 	for kind, c := range map[string]struct{ status, code int }{
 		"invalid-request": {400, command.ExitUsage}, "unauthenticated": {401, command.ExitUsage}, "not-permitted": {403, command.ExitFailed}, "no-such-resource": {404, command.ExitFailed},
 		"not-possible": {409, command.ExitFailed}, "changed": {412, command.ExitFailed}, "misdirected": {421, command.ExitFailed}, "key-reused": {422, command.ExitFailed},
@@ -46,7 +46,7 @@ func TestEveryProblemIsSaidWithItsDetailAndWhatToDo(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			env, _ := answering(t, c.status, "application/problem+json", problemDocument(kind, c.status, "because\x1b[2J of this"))
+			env, _ := stubAPI(t, c.status, "application/problem+json", problemDocument(kind, c.status, "because\x1b[2J of this"))
 			got := taskctl(t, env, "get", "82f3")
 			want := fmt.Sprintf("taskctl: because\uFFFD[2J of this (%d %s)\nnext: ", c.status, kind)
 			if got.code != c.code || !strings.HasPrefix(got.errOut, want) || len(got.errOut) < len(want)+10 || got.out != "" {
@@ -56,7 +56,7 @@ func TestEveryProblemIsSaidWithItsDetailAndWhatToDo(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoAnswerOfTheAPIIsSaid(t *testing.T) {
+func TestAPIError_ReportsForeignResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		status      int
 		media, body string
@@ -70,7 +70,7 @@ func TestWhatIsNoAnswerOfTheAPIIsSaid(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			env, _ := answering(t, c.status, c.media, c.body)
+			env, _ := stubAPI(t, c.status, c.media, c.body)
 			if got := taskctl(t, env, "get", "82f3"); got.code != c.code || !strings.Contains(got.errOut, c.want) {
 				t.Errorf("exit %d, want %d and %q:\n%s", got.code, c.code, c.want, got.errOut)
 			}
@@ -78,42 +78,40 @@ func TestWhatIsNoAnswerOfTheAPIIsSaid(t *testing.T) {
 	}
 }
 
-// What is asked for may be asked for again, and is, when the API says "not now".
-func TestAnAPIThatIsBusyIsAskedAgain(t *testing.T) {
-	var asked atomic.Int32
+func TestAPI_RetriesAfter503(t *testing.T) {
+	var requested atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if asked.Add(1) == 1 {
+		if requested.Add(1) == 1 {
 			w.Header().Set("Content-Type", "application/problem+json")
 			w.WriteHeader(http.StatusServiceUnavailable)
-			_, _ = io.WriteString(w, problemDocument("unavailable", 503, "the index is being read")) // to a test's own client
+			_, _ = io.WriteString(w, problemDocument("unavailable", 503, "the index is being read"))
 			return
 		}
 		_, _ = io.WriteString(w, `{"executions":[],"order":"newest first"}`)
 	}))
 	defer server.Close()
-	if got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, "list"); got.code != command.ExitOK || asked.Load() != 2 {
-		t.Errorf("asked %d times; %+v", asked.Load(), got)
+	if got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, "list"); got.code != command.ExitOK || requested.Load() != 2 {
+		t.Errorf("%d requests; %+v", requested.Load(), got)
 	}
 }
 
-// Nobody knows whether a request came through whose answer is lost: it can be sent again
-// under the key that was made up for it.
-func TestASubmissionWithoutAnAnswerSaysItsKey(t *testing.T) {
-	var asked atomic.Pointer[http.Request]
+// The submission may have been accepted, so it must be repeated under the generated key.
+func TestSubmit_LostResponsePrintsItsKey(t *testing.T) {
+	var requested atomic.Pointer[http.Request]
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		asked.Store(r)
-		panic(http.ErrAbortHandler) // the answer is lost
+		requested.Store(r)
+		panic(http.ErrAbortHandler) // drop the response
 	}))
 	defer server.Close()
 	got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}, "submit", "customer.create", "{}")
-	key := asked.Load().Header.Get("Idempotency-Key")
+	key := requested.Load().Header.Get("Idempotency-Key")
 	if got.code != command.ExitUnreachable || key == "" || !strings.Contains(got.errOut, "next: submit it again with --idempotency-key "+key+", ") {
 		t.Errorf("sent under %q; exit %d\n%s", key, got.code, got.errOut)
 	}
 }
 
-func TestWhatCannotBeMeantIsAMistakeBeforeAnythingIsAsked(t *testing.T) {
-	env, asked := answering(t, http.StatusInternalServerError, "text/plain", "")
+func TestRun_RejectsInvalidArgumentsWithoutARequest(t *testing.T) {
+	env, requested := stubAPI(t, http.StatusInternalServerError, "text/plain", "")
 	for _, args := range [][]string{
 		{"submit"}, {"submit", "a.b", "{}", "more"}, {"submit", "a.b", "--tasks=[]"}, {"submit", "a.b", "{"}, {"submit", "a.b", "@nowhere.json"},
 		{"get"}, {"get", "no/id"}, {"timeline", "no id"}, {"watch"}, {"watch", "a", "--for=0s"}, {"list", "--limit=0"}, {"list", "more"},
@@ -127,14 +125,13 @@ func TestWhatCannotBeMeantIsAMistakeBeforeAnythingIsAsked(t *testing.T) {
 			t.Errorf("%v: exit %d, %q\n%s", args, got.code, got.out, got.errOut)
 		}
 	}
-	if r := asked.Load(); r != nil {
-		t.Errorf("the API was asked for %s", r.URL)
+	if r := requested.Load(); r != nil {
+		t.Errorf("unexpected request for %s", r.URL)
 	}
 }
 
-// In Azure the token is the identity's, for the audience of the API, and goes nowhere
-// where it could be read on the way.
-func TestTheAPIIsGivenATokenForItsAudience(t *testing.T) {
+// The token comes from the Azure identity, and is never sent over plain HTTP to another host.
+func TestAPI_SendsTokenForItsAudience(t *testing.T) {
 	audience := "api://" + rand.Text() // the SDK caches tokens by audience for the whole process
 	tokens := identity.New(time.Now)
 	endpoint := httptest.NewServer(tokens)
@@ -142,23 +139,32 @@ func TestTheAPIIsGivenATokenForItsAudience(t *testing.T) {
 	t.Setenv("IDENTITY_ENDPOINT", endpoint.URL+"/msi")
 	t.Setenv("IDENTITY_HEADER", "test")
 	t.Setenv("AZURE_TOKEN_CREDENTIALS", "ManagedIdentityCredential")
-	env, asked := answering(t, http.StatusOK, "application/json", `{"executions":[],"order":"newest first"}`)
+	env, requested := stubAPI(t, http.StatusOK, "application/json", `{"executions":[],"order":"newest first"}`)
 	if got := taskctl(t, env, "list", "--orchestrator-audience="+audience); got.code != command.ExitOK {
 		t.Fatalf("%+v", got)
 	}
-	token, bearer := strings.CutPrefix(asked.Load().Header.Get("Authorization"), "Bearer ")
+	token, bearer := strings.CutPrefix(requested.Load().Header.Get("Authorization"), "Bearer ")
 	if _, err := tokens.Check(token, audience); err != nil || !bearer {
 		t.Errorf("the token: %v", err)
 	}
-	if got := taskctl(t, append(env, tokenVariable+"=as-it-is"), "list"); got.code != command.ExitOK || asked.Load().Header.Get("Authorization") != "Bearer as-it-is" {
-		t.Errorf("a token as it is: %+v", got)
+	if got := taskctl(t, append(env, tokenVariable+"=as-it-is"), "list"); got.code != command.ExitOK || requested.Load().Header.Get("Authorization") != "Bearer as-it-is" {
+		t.Errorf("with %s: %+v", tokenVariable, got)
 	}
-	if got := taskctl(t, env, "list"); got.code != command.ExitOK || asked.Load().Header.Get("Authorization") != "" {
-		t.Errorf("a token for an open API: %+v", got)
+	if got := taskctl(t, env, "list"); got.code != command.ExitOK || requested.Load().Header.Get("Authorization") != "" {
+		t.Errorf("without an audience: %+v", got)
 	}
-	asked.Store(nil)
+	requested.Store(nil)
 	got := taskctl(t, process.Environment{tokenVariable + "=secret"}, "list", "--orchestrator-url=http://api.example")
 	if got.code != command.ExitUsage || !strings.Contains(got.errOut, "HTTPS is required") || strings.Contains(got.errOut, "secret") {
 		t.Errorf("over http: %+v", got)
+	}
+}
+
+func TestGet_JSONIncludesUnknownFields(t *testing.T) {
+	env, _ := stubAPI(t, http.StatusOK, "application/json", `{"executionId":"a","status":"RUNNING","added":{"n":9007199254740993}}`)
+	for _, args := range [][]string{{"get", "a"}, {"timeline", "a"}, {"cancel", "a"}, {"submit", "job"}} {
+		if got := taskctl(t, env, append(args, "-o=json")...); got.code != command.ExitOK || !strings.Contains(got.out, `"n": 9007199254740993`) {
+			t.Errorf("%q: %+v", args, got)
+		}
 	}
 }

@@ -2,21 +2,15 @@ package cli
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"net"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"oneeffect/emulator/control"
-	"oneeffect/emulator/cosmos"
 	"oneeffect/internal/cli/command"
-	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 )
 
-// result is what a run of the program left behind.
+// result is the exit code and output of one run.
 type result struct {
 	code        int
 	out, errOut string
@@ -29,8 +23,8 @@ func taskctl(t *testing.T, env process.Environment, args ...string) result {
 	return result{code, out.String(), errOut.String()}
 }
 
-// nowhere is an address of this machine at which nobody listens.
-func nowhere(t *testing.T) string {
+// unusedAddress returns a loopback address with no listener.
+func unusedAddress(t *testing.T) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -40,8 +34,8 @@ func nowhere(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestEveryMistakeIsSaidWithWhatToDoNext(t *testing.T) {
-	gone := nowhere(t)
+func TestRun_ErrorsHaveExitCodeAndAdvice(t *testing.T) {
+	unused := unusedAddress(t)
 	for _, c := range []struct {
 		args []string
 		env  process.Environment
@@ -60,11 +54,11 @@ func TestEveryMistakeIsSaidWithWhatToDoNext(t *testing.T) {
 		{args: []string{"version"}, env: process.Environment{"ONEEFFECT_TASKCTL_NONSENSE=1"}, code: command.ExitUsage, want: "ONEEFFECT_TASKCTL_NONSENSE is not a known setting"},
 		{args: []string{"setup"}, env: process.Environment{"ONEEFFECT_TASKCTL_SERVICEBUS_NAMESPACE=n.servicebus.windows.net"}, code: command.ExitUsage, want: "no Cosmos DB"},
 		{args: []string{"setup", "--cosmos-endpoint=https://a.example", "--id=much-too-long-to-be-an-id-"}, code: command.ExitUsage, want: "-id"},
-		{args: []string{"setup", "--store-timeout=300ms", "--cosmos-endpoint=http://" + gone}, code: command.ExitUnreachable, want: "no response from http://" + gone},
+		{args: []string{"setup", "--store-timeout=300ms", "--cosmos-endpoint=http://" + unused}, code: command.ExitUnreachable, want: "no response from http://" + unused},
 	} {
 		got := taskctl(t, c.env, c.args...)
 		if got.code != c.code || !strings.Contains(got.errOut, c.want) || !strings.Contains(got.errOut, "\nnext: ") {
-			t.Errorf("%v: exit %d, want %d; it says\n%s\nwant %q and what to do next", c.args, got.code, c.code, got.errOut, c.want)
+			t.Errorf("%v: exit %d, want %d; stderr:\n%s\nwant %q and advice", c.args, got.code, c.code, got.errOut, c.want)
 		}
 		if strings.Contains(got.errOut, "\x1b") || got.out != "" {
 			t.Errorf("%v: colours %q, or output %q", c.args, got.errOut, got.out)
@@ -72,19 +66,7 @@ func TestEveryMistakeIsSaidWithWhatToDoNext(t *testing.T) {
 	}
 }
 
-func TestWhatAnEndpointSaysBecomesAnExitCode(t *testing.T) {
-	for err, want := range map[error]int{
-		message.ErrTransient: command.ExitUnreachable, message.ErrUnknown: command.ExitUnreachable,
-		message.ErrRefused: command.ExitFailed, message.ErrNotFound: command.ExitFailed, errors.New("else"): command.ExitFailed,
-	} {
-		met, ok := errors.AsType[*command.Error](command.EndpointError("there", fmt.Errorf("read: %w", err)))
-		if !ok || met.Code != want || met.Next == "" {
-			t.Errorf("%v: %+v, want code %d and what to do next", err, met, want)
-		}
-	}
-}
-
-func TestVersionIsReadByPeopleAndByPrograms(t *testing.T) {
+func TestVersion_PrintsTableAndJSON(t *testing.T) {
 	if got := taskctl(t, nil, "version"); got.code != command.ExitOK || !strings.Contains(got.out, "revision") {
 		t.Errorf("as a table: %+v", got)
 	}
@@ -93,7 +75,7 @@ func TestVersionIsReadByPeopleAndByPrograms(t *testing.T) {
 	}
 }
 
-func TestShellsAreToldHowToComplete(t *testing.T) {
+func TestCompletion_PrintsScriptAndFlagValues(t *testing.T) {
 	if got := taskctl(t, nil, "completion", "bash"); got.code != command.ExitOK || !strings.Contains(got.out, "__start_taskctl") {
 		t.Errorf("bash: exit %d, %s", got.code, got.errOut)
 	}
@@ -102,31 +84,22 @@ func TestShellsAreToldHowToComplete(t *testing.T) {
 	}
 }
 
-// account is a Cosmos DB account on loopback.
-func account(t *testing.T) (url string) {
-	t.Helper()
-	hub := control.New()
-	store := cosmos.New(hub, cosmos.Options{})
-	server := httptest.NewServer(store)
-	t.Cleanup(func() {
-		server.Close()
-		hub.Close()
-		if err := store.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return server.URL
-}
-
-func TestSetupCreatesOnceAndThenCompares(t *testing.T) {
-	at := account(t)
+func TestSetup_CreatesThenValidates(t *testing.T) {
+	s := startSystem(t, nil, "")
 	for range 2 {
-		got := taskctl(t, process.Environment{"ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + at}, "setup")
+		got := taskctl(t, s.env, "setup")
 		if got.code != command.ExitOK || strings.Count(got.out, " valid\n") != 4 || !strings.Contains(got.out, "inventory") {
 			t.Fatalf("exit %d\n%s%s", got.code, got.out, got.errOut)
 		}
 	}
-	if got := taskctl(t, process.Environment{"COSMOS_KEY=a2V5"}, "setup", "--cosmos-endpoint="+at); got.code != command.ExitFailed || !strings.Contains(got.errOut, "correct COSMOS_KEY") {
+	if got := taskctl(t, append(s.env, "COSMOS_KEY=a2V5"), "setup"); got.code != command.ExitFailed || !strings.Contains(got.errOut, "correct COSMOS_KEY") {
 		t.Errorf("with another key: exit %d\n%s", got.code, got.errOut)
+	}
+}
+
+// One in 64 ids that are derived from an idempotency key starts with a hyphen.
+func TestFlagError_ExplainsAnIDWithALeadingHyphen(t *testing.T) {
+	if got := taskctl(t, nil, "get", "-Xb93HVG"); got.code != command.ExitUsage || !strings.Contains(got.errOut, "after --") {
+		t.Errorf("got %+v, want a hint about --", got)
 	}
 }

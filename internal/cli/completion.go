@@ -11,16 +11,16 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionBound is how long somebody waits who has pressed the tab key.
-const completionBound = 2 * time.Second
+// completionTimeout limits the wait after the tab key.
+const completionTimeout = 2 * time.Second
 
-// completeIDs completes ids of the newest executions, of some states if any are named.
-// An orchestrator that does not answer completes nothing.
+// completeIDs completes the ids of recent executions, optionally of some statuses. It
+// completes nothing if the orchestrator does not respond.
 func (a *app) completeIDs(statuses ...string) cobra.CompletionFunc {
-	return func(c *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
-		return a.newest(c.Context(), statuses, func(l listing) (ids []string) {
+	return func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		return a.completeFromList(c.Context(), statuses, func(l listing) (ids []string) {
 			for _, s := range l.Executions {
-				if id := plain(s.ExecutionID); strings.HasPrefix(id, begun) && !slices.Contains(args, id) {
+				if id := plain(s.ExecutionID); strings.HasPrefix(id, prefix) && !slices.Contains(args, id) {
 					ids = append(ids, fmt.Sprintf("%s\t%s %s", id, plain(s.Type), plain(string(s.Status))))
 				}
 			}
@@ -29,12 +29,12 @@ func (a *app) completeIDs(statuses ...string) cobra.CompletionFunc {
 	}
 }
 
-// completeTypes completes types of task that there have been lately.
+// completeTypes completes the task types of recent executions.
 func (a *app) completeTypes() cobra.CompletionFunc {
-	return func(c *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
-		return a.newest(c.Context(), nil, func(l listing) (types []string) {
+	return func(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		return a.completeFromList(c.Context(), nil, func(l listing) (types []string) {
 			for _, s := range l.Executions {
-				if strings.HasPrefix(s.Type, begun) {
+				if strings.HasPrefix(s.Type, prefix) {
 					types = append(types, plain(s.Type))
 				}
 			}
@@ -44,11 +44,11 @@ func (a *app) completeTypes() cobra.CompletionFunc {
 	}
 }
 
-func (a *app) newest(ctx context.Context, statuses []string, pick func(listing) []string) ([]string, cobra.ShellCompDirective) {
+func (a *app) completeFromList(ctx context.Context, statuses []string, pick func(listing) []string) ([]string, cobra.ShellCompDirective) {
 	if a.connect(http.Header{}) != nil { // cobra parses the flags of a completion after prepare
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	ctx, cancel := context.WithTimeout(ctx, completionBound)
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
 	l, err := a.listExecutions(ctx, statuses, nil, pageSize)
 	if err != nil {
@@ -57,11 +57,10 @@ func (a *app) newest(ctx context.Context, statuses []string, pick func(listing) 
 	return pick(l), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 }
 
-// wordsOfLine stands behind the script for bash, in the place of what that takes from
-// the package bash-completion, which is not on every machine: the words of the line,
-// put together again where bash has parted them at "=" and ":", since an execution's id
-// may hold the one and a flag the other.
-const wordsOfLine = `
+// bashFallback replaces the function that cobra's script needs from the bash-completion
+// package, which is not always installed. It rejoins the words that bash split at "=" and ":",
+// because flags and execution ids contain them.
+const bashFallback = `
 # Fallback for shells without bash-completion: split words only at whitespace.
 __taskctl_init_completion()
 {
@@ -86,8 +85,7 @@ __taskctl_init_completion()
 }
 `
 
-// addCompletion adds the commands that print scripts for shells, once it is known where
-// to. That for bash needs nothing but bash.
+// addCompletion adds the completion commands. Call it after SetOut: cobra captures the writer.
 func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	c, _, err := root.Find([]string{"completion", "bash"})
@@ -104,7 +102,7 @@ Execution ids are completed by querying the orchestrator.
 		if err := script(c, args); err != nil {
 			return err
 		}
-		_, err := fmt.Fprint(c.OutOrStdout(), wordsOfLine)
+		_, err := fmt.Fprint(c.OutOrStdout(), bashFallback)
 		return err
 	}
 }

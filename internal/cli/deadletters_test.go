@@ -9,7 +9,7 @@ import (
 )
 
 func TestQueueFlag_IsRejectedWhereItWouldBeIgnored(t *testing.T) {
-	env, asked := answering(t, http.StatusOK, "application/json", "{}")
+	env, asked := stubAPI(t, http.StatusOK, "application/json", "{}")
 	for _, line := range []string{"dead-letters list", "dead-letters discard --all --reason=r", "dead-letters replay --all --reason=r", "submit a.b {}", "cancel a"} {
 		got := taskctl(t, env, strings.Fields(line+" --queue=orders")...)
 		if got.code != command.ExitUsage || !strings.Contains(got.errOut, "taskctl standalone") || asked.Load() != nil {
@@ -64,7 +64,7 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 		{"get a", stored, command.ExitOK, "replay with --new-key"},
 		{"get a", `{"status":"COMPLETED","failure":{"reason":"X"}}`, command.ExitOK, "earlier failure X"},
 	} {
-		env, _ := answering(t, http.StatusOK, "application/json", c.response)
+		env, _ := stubAPI(t, http.StatusOK, "application/json", c.response)
 		got := taskctl(t, env, strings.Fields(c.line)...)
 		if got.code != c.code || !strings.Contains(strings.Join(strings.Fields(got.out+got.errOut), " "), c.want) {
 			t.Errorf("%s: %+v, want exit %d and %q", c.line, got, c.code, c.want)
@@ -73,7 +73,7 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 }
 
 func TestDeadLetters_SuggestSequenceForANumericID(t *testing.T) {
-	env, _ := answering(t, http.StatusNotFound, "application/problem+json", problemDocument("no-such-resource", 404, "not found"))
+	env, _ := stubAPI(t, http.StatusNotFound, "application/problem+json", problemDocument("no-such-resource", 404, "not found"))
 	for _, action := range []string{"replay", "discard"} {
 		if got := taskctl(t, env, "dead-letters", action, "10", "--reason=r"); got.code != command.ExitFailed || !strings.Contains(got.out+got.errOut, "--sequence 10") || strings.Contains(got.errOut, "--assert-not-applied") {
 			t.Errorf("%s: %+v", action, got)

@@ -19,8 +19,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// doctorBound is how long all the reading may take.
-const doctorBound = 2 * time.Minute
+const doctorTimeout = 2 * time.Minute
 
 func (a *app) doctor() *cobra.Command {
 	var config string
@@ -33,51 +32,53 @@ is reported with its values and a fix. Nothing is changed.
 Requires Azure Service Bus Data Owner and read access to Cosmos DB. With --config,
 doctor checks a Service Bus emulator configuration file instead.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(c.Context(), doctorBound)
+			ctx, cancel := context.WithTimeout(c.Context(), doctorTimeout)
 			defer cancel()
-			look := a.examine
+			read := a.readDeployment
 			if config != "" {
-				look = func(context.Context) (patient, error) { return a.examineFile(config) }
+				read = func(context.Context) (deployment, error) { return a.readEmulatorConfig(config) }
 			}
-			p, err := look(ctx)
+			d, err := read(ctx)
 			if err != nil {
 				return err
 			}
-			return a.diagnose(p)
+			return a.printFindings(d)
 		},
 	}
 	c.Flags().StringVar(&config, "config", "", "path of a Config.json for Microsoft's Service Bus emulator, such as emulator/config.json")
 	return c
 }
 
-// patient is what the doctor looks at.
-type patient struct {
-	settings  constraints.Settings
-	unrelated []finding // what no relation is about
-	looked    []string
+// deployment is the configuration that doctor has read.
+type deployment struct {
+	settings constraints.Settings
+	findings []finding // of the checks that package constraints does not cover
+	checked  []string
 }
 
-// finding is one line of the diagnosis.
+// finding is the result of one check.
 type finding struct {
 	Check  string `json:"check"`
 	State  string `json:"state"` // holds, broken, warning, unknown
-	Says   string `json:"says"`
+	Detail string `json:"says"`
 	Remedy string `json:"remedy,omitzero"`
 }
 
 const (
-	healthy = "holds"
-	ill     = "broken"
-	unknown = "unknown"
+	stateHolds   = "holds"
+	stateBroken  = "broken"
+	stateUnknown = "unknown"
 )
 
 // requiredEntity is a queue or subscription of a deployment.
 type requiredEntity struct {
-	topic, name string // no topic: a queue
+	topic, name string // topic is empty for a queue
 	duplicates  bool   // whether it detects duplicates
 	sessions    bool   // whether it may require sessions
 	settings    *constraints.Entity
 }
+
+func (e requiredEntity) path() string { return strings.TrimPrefix(e.topic+"/"+e.name, "/") }
 
 func (a *app) requiredEntities(s *constraints.Settings) []requiredEntity {
 	return []requiredEntity{
@@ -95,87 +96,85 @@ func deriveTiming(s constraints.Settings) constraints.Settings {
 	return s
 }
 
-// examine reads the real entities and containers.
-func (a *app) examine(ctx context.Context) (patient, error) {
+// readDeployment reads the entities and containers from the endpoints.
+func (a *app) readDeployment(ctx context.Context) (deployment, error) {
 	if err := a.CheckEndpoints(); err != nil {
-		return patient{}, err
+		return deployment{}, err
 	}
 	o, err := a.BrokerOptions()
 	if err != nil {
-		return patient{}, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
+		return deployment{}, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
 	}
 	manager, err := servicebus.Manage(o)
 	if err != nil {
-		return patient{}, command.Usage(err, "correct --servicebus-namespace or SERVICEBUS_CONNECTION_STRING")
+		return deployment{}, command.Usage(err, "correct --servicebus-namespace or SERVICEBUS_CONNECTION_STRING")
 	}
-	p := patient{settings: constraints.Defaults()}
-	for _, want := range a.requiredEntities(&p.settings) {
+	d := deployment{settings: constraints.Defaults()}
+	for _, want := range a.requiredEntities(&d.settings) {
 		var e servicebus.Entity
 		if want.topic == "" {
 			e, err = manager.Queue(ctx, want.name)
 		} else {
 			e, err = manager.Subscription(ctx, want.topic, want.name)
 		}
-		name := strings.TrimPrefix(want.topic+"/"+want.name, "/")
 		if errors.Is(err, message.ErrNotFound) {
-			p.missing(name)
+			d.addMissing(want.path())
 			continue
 		}
 		if err != nil {
-			return patient{}, command.EndpointError(a.BrokerHost(), err)
+			return deployment{}, command.EndpointError(a.BrokerHost(), err)
 		}
-		p.entity(want.duplicates, want.sessions, want.settings, e)
+		d.addEntity(want, e)
 	}
 	db, err := a.OpenStore()
 	if err != nil {
-		return patient{}, err
+		return deployment{}, err
 	}
 	defer db.Close()
-	seen, err := db.Observe(ctx)
+	observed, err := db.Observe(ctx)
 	if err != nil {
-		return patient{}, command.EndpointError(a.Endpoint, err)
+		return deployment{}, command.EndpointError(a.Endpoint, err)
 	}
-	p.database(seen)
-	return p, nil
+	d.addDatabase(observed)
+	return d, nil
 }
 
-// examineFile reads a configuration of the official emulator.
-func (a *app) examineFile(path string) (patient, error) {
+// readEmulatorConfig reads a configuration of Microsoft's Service Bus emulator.
+func (a *app) readEmulatorConfig(path string) (deployment, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return patient{}, command.FileError(err)
+		return deployment{}, command.FileError(err)
 	}
 	defer f.Close()
 	declared, err := servicebus.Declared(f)
 	if err != nil {
-		return patient{}, command.Usage(err, "correct "+path)
+		return deployment{}, command.Usage(err, "correct "+path)
 	}
-	p := patient{settings: constraints.Defaults()}
-	p.settings.Official = constraints.Constant("the official emulator", true)
-	p.settings.Store = constraints.Store{}
-	for _, want := range a.requiredEntities(&p.settings) {
-		name := strings.TrimPrefix(want.topic+"/"+want.name, "/")
-		if e, ok := declared[name]; ok {
-			p.entity(want.duplicates, want.sessions, want.settings, e)
+	d := deployment{settings: constraints.Defaults()}
+	d.settings.Official = constraints.Constant("the official emulator", true)
+	d.settings.Store = constraints.Store{}
+	for _, want := range a.requiredEntities(&d.settings) {
+		if e, ok := declared[want.path()]; ok {
+			d.addEntity(want, e)
 		} else {
-			p.missing(name)
+			d.addMissing(want.path())
 		}
 	}
-	return p, nil
+	return d, nil
 }
 
-func (p *patient) missing(name string) {
-	p.unrelated = append(p.unrelated, finding{name, ill, "is missing", "create it"})
+func (d *deployment) addMissing(name string) {
+	d.findings = append(d.findings, finding{name, stateBroken, "is missing", "create it"})
 }
 
-// tell notes something that no relation is about.
-func (p *patient) tell(name, what string, is, must bool, otherwise string) {
-	f := finding{Check: name, State: healthy, Says: fmt.Sprintf("%s is %s", what, onOff(is))}
-	if is != must {
-		f.State, f.Says = ill, f.Says+"; as a result, "+otherwise
-		f.Remedy = "recreate it with " + what + " " + onOff(must)
+// checkSetting records whether a switch of an entity has the required value.
+func (d *deployment) checkSetting(name, what string, got, want bool, otherwise string) {
+	f := finding{Check: name, State: stateHolds, Detail: fmt.Sprintf("%s is %s", what, onOff(got))}
+	if got != want {
+		f.State, f.Detail = stateBroken, f.Detail+"; as a result, "+otherwise
+		f.Remedy = "recreate it with " + what + " " + onOff(want)
 	}
-	p.unrelated = append(p.unrelated, f)
+	d.findings = append(d.findings, f)
 }
 
 func onOff(on bool) string {
@@ -185,42 +184,40 @@ func onOff(on bool) string {
 	return "off"
 }
 
-// standardMessage is what the tiers allow that do not tell it.
-const standardMessage = 256 << 10
+// standardTierMaxMessage is the size limit of the tiers that do not report one.
+const standardTierMaxMessage = 256 << 10
 
-// entity puts what was read of one into the settings.
-func (p *patient) entity(duplicates, sessions bool, into *constraints.Entity, e servicebus.Entity) {
-	p.looked = append(p.looked, e.Name)
-	*into = constraints.Entity{
+func (d *deployment) addEntity(want requiredEntity, e servicebus.Entity) {
+	d.checked = append(d.checked, e.Name)
+	*want.settings = constraints.Entity{
 		Lock: constraints.Is(e.Name+" LockDuration", e.Lock), MaxDelivery: constraints.Is(e.Name+" MaxDeliveryCount", e.MaxDelivery),
 		TTL: constraints.Is(e.Name+" DefaultMessageTimeToLive", e.TTL), DeadLetter: constraints.Is(e.Name+" DeadLetteringOnMessageExpiration", e.DeadLetterExpired),
-		MaxMessage: constraints.Is(e.Name+" MaxMessageSizeInKilobytes", cmp.Or(e.MaxMessage, standardMessage)),
+		MaxMessage: constraints.Is(e.Name+" MaxMessageSizeInKilobytes", cmp.Or(e.MaxMessage, standardTierMaxMessage)),
 	}
 	if e.DetectsDuplicates {
-		into.DuplicateWindow = constraints.Is(e.Name+" DuplicateDetectionHistoryTimeWindow", e.DuplicateWindow)
+		want.settings.DuplicateWindow = constraints.Is(e.Name+" DuplicateDetectionHistoryTimeWindow", e.DuplicateWindow)
 	}
-	if duplicates {
-		p.tell(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, true, "a task that the relay resends is delivered twice (cost only)")
+	if want.duplicates {
+		d.checkSetting(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, true, "a task that the relay resends is delivered twice (cost only)")
 	} else {
-		p.tell(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, false, "a republished event is dropped as a duplicate")
+		d.checkSetting(e.Name, "RequiresDuplicateDetection", e.DetectsDuplicates, false, "a republished event is dropped as a duplicate")
 	}
-	if !sessions {
-		p.tell(e.Name, "RequiresSession", e.RequiresSession, false, "messages are sent without a session, and Service Bus rejects them")
+	if !want.sessions {
+		d.checkSetting(e.Name, "RequiresSession", e.RequiresSession, false, "messages are sent without a session, and Service Bus rejects them")
 	}
-	p.tell(e.Name, "ForwardTo", e.Forwards, false, "messages are forwarded to another entity")
-	p.tell(e.Name, "Status ReceiveDisabled", e.DisabledForReceive, false, "no service can receive from it")
+	d.checkSetting(e.Name, "ForwardTo", e.Forwards, false, "messages are forwarded to another entity")
+	d.checkSetting(e.Name, "Status ReceiveDisabled", e.DisabledForReceive, false, "no service can receive from it")
 }
 
-// database puts what was read of the store into the settings.
-func (p *patient) database(o cosmos.Observed) {
-	p.looked = append(p.looked, cosmos.Containers()...)
+func (d *deployment) addDatabase(o cosmos.Observed) {
+	d.checked = append(d.checked, cosmos.Containers()...)
 	expires := func(container string) bool { _, on := o.Expires[container]; return on }
 	executions, on := o.Expires["executions"]
 	if !on {
-		executions = forEver
+		executions = noExpiry
 	}
-	skew := p.settings.Store.Skew
-	p.settings.Store = constraints.Store{
+	skew := d.settings.Store.Skew
+	d.settings.Store = constraints.Store{
 		Skew: skew, KeepExecutions: constraints.Is("executions defaultTtl", executions),
 		ClaimTTL: constraints.Is("claims defaultTtl", expires("claims")), InventoryTTL: constraints.Is("inventory defaultTtl", expires("inventory")),
 		WebhookTTL:     constraints.Is("webhooks defaultTtl", expires("webhooks")),
@@ -228,29 +225,29 @@ func (p *patient) database(o cosmos.Observed) {
 		Session:        constraints.Is("defaultConsistencyLevel Session (it is "+o.Consistency+")", o.Session),
 	}
 	for _, w := range o.Warnings {
-		p.unrelated = append(p.unrelated, finding{Check: "containers", State: "warning", Says: w.Error()})
+		d.findings = append(d.findings, finding{Check: "containers", State: "warning", Detail: w.Error()})
 	}
 	if len(o.Differences) == 0 {
-		p.unrelated = append(p.unrelated, finding{Check: "containers", State: healthy, Says: "have the required partition keys and TTLs"})
+		d.findings = append(d.findings, finding{Check: "containers", State: stateHolds, Detail: "have the required partition keys and TTLs"})
 		return
 	}
 	for _, difference := range o.Differences {
-		p.unrelated = append(p.unrelated, finding{"containers", ill, difference.Error(), "taskctl setup --help"})
+		d.findings = append(d.findings, finding{"containers", stateBroken, difference.Error(), "taskctl setup --help"})
 	}
 }
 
-// forEver is how long something is kept that never expires.
-const forEver = 100 * 365 * 24 * time.Hour
+// noExpiry stands for the TTL of items that never expire.
+const noExpiry = 100 * 365 * 24 * time.Hour
 
-// diagnose holds the patient to every relation and prints what comes of it.
-func (a *app) diagnose(p patient) error {
-	violations, unchecked := constraints.Check(deriveTiming(p.settings))
-	findings := p.unrelated
+// printFindings checks the constraints and prints all findings.
+func (a *app) printFindings(d deployment) error {
+	violations, unchecked := constraints.Check(deriveTiming(d.settings))
+	findings := d.findings
 	for _, r := range constraints.All() {
-		f := finding{Check: r.ID, State: healthy, Says: r.Rule}
+		f := finding{Check: r.ID, State: stateHolds, Detail: r.Rule}
 		for _, u := range unchecked {
 			if u.ID == r.ID {
-				f = finding{Check: r.ID, State: unknown, Says: u.String()}
+				f = finding{Check: r.ID, State: stateUnknown, Detail: u.String()}
 			}
 		}
 		findings = append(findings, f)
@@ -258,30 +255,30 @@ func (a *app) diagnose(p patient) error {
 			if v.ID != r.ID {
 				continue
 			}
-			if findings[len(findings)-1].State != ill {
+			if findings[len(findings)-1].State != stateBroken {
 				findings = findings[:len(findings)-1]
 			}
-			findings = append(findings, finding{r.ID, ill, fmt.Sprintf("%s %s %s; otherwise %s", v.Left, v.Must, v.Right, v.Consequence), v.Remedy})
+			findings = append(findings, finding{r.ID, stateBroken, fmt.Sprintf("%s %s %s; otherwise %s", v.Left, v.Must, v.Right, v.Consequence), v.Remedy})
 		}
 	}
 	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(findings))
-	var bad []error
+	var failures []error
 	for i, f := range findings {
 		colour := command.Green
-		if f.State == ill {
+		if f.State == stateBroken {
 			colour = command.Red
-			bad = append(bad, fmt.Errorf("%s: %s: %s", f.Check, f.Says, f.Remedy))
+			failures = append(failures, fmt.Errorf("%s: %s: %s", f.Check, f.Detail, f.Remedy))
 		}
-		rows[i] = []string{f.Check, paint(colour, f.State), f.Says}
+		rows[i] = []string{f.Check, paint(colour, f.State), f.Detail}
 	}
 	if err := a.Print(findings, []string{"CHECK", "STATE", "DETAIL"}, rows); err != nil {
 		return err
 	}
-	line := fmt.Sprintf("doctor: %d checks of %d entities and containers, %d broken", len(findings), len(p.looked), len(bad))
+	line := fmt.Sprintf("doctor: %d checks of %d entities and containers, %d broken", len(findings), len(d.checked), len(failures))
 	a.Summarize(line)
-	if len(bad) == 0 {
+	if len(failures) == 0 {
 		return nil
 	}
-	return command.Failed(command.WithSummary(line, bad), "correct the listed settings; docs/configuration.md lists the constraints")
+	return command.Failed(command.WithSummary(line, failures), "correct the listed settings; docs/configuration.md lists the constraints")
 }

@@ -20,7 +20,7 @@ type example struct {
 	state  string
 }
 
-func examplesOf(t *testing.T, page string) (found []example) {
+func readExamples(t *testing.T, page string) (found []example) {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -58,17 +58,16 @@ func examplesOf(t *testing.T, page string) (found []example) {
 	return found
 }
 
-// spaced is text with one blank where there are several.
-func spaced(text string) string { return strings.Join(strings.Fields(text), " ") }
+func collapseSpaces(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // varying matches what differs between runs: dates, times, durations, owners, ETags, the Go version, the
 // downstream's ids and a row's sequence number.
 var varying = regexp.MustCompile(`\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d(\.\d+)?|\d+ ms|/[0-9a-f]{16}|[0-9a-f-]{36}|go1\.\S+|\b100\d\b|^\d+ `)
 
-func comparableLine(line string) string { return varying.ReplaceAllString(spaced(line), "#") }
+func comparableLine(line string) string { return varying.ReplaceAllString(collapseSpaces(line), "#") }
 
-// holds reports whether a command exited with the example's code and printed its lines. An ellipsis matches any text.
-func (e example) holds(got result) bool {
+// matches reports whether a command exited with the example's code and printed its lines. An ellipsis matches any text.
+func (e example) matches(got result) bool {
 	printed := strings.Split(got.out+got.errOut, "\n")
 	for _, shown := range e.output {
 		want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(comparableLine(shown)), "…", ".*") + "$")
@@ -90,18 +89,18 @@ func TestExample_MatchesWholeLinesInOrder(t *testing.T) {
 		"status FAILED":                     false,
 		"next: try again\nstatus COMPLETED": false,
 	} {
-		if (example{output: strings.Split(shown, "\n")}).holds(got) != want {
+		if (example{output: strings.Split(shown, "\n")}).matches(got) != want {
 			t.Errorf("%q matches: %t, want %t", shown, !want, want)
 		}
 	}
-	if (example{code: command.ExitFailed}).holds(got) {
+	if (example{code: command.ExitFailed}).matches(got) {
 		t.Error("another exit code matches")
 	}
 }
 
 // submitADayTwice runs the page's recipe for recurring work as a scheduler might: twice at once, and again later.
-func (p *programs) submitADayTwice(t *testing.T) {
-	examples := examplesOf(t, manualPage)
+func (p *binaries) submitADayTwice(t *testing.T) {
+	examples := readExamples(t, manualPage)
 	i := slices.IndexFunc(examples, func(e example) bool { return strings.HasPrefix(e.line, "day=") })
 	if i < 0 {
 		t.Fatal("the page has no recipe for recurring work")
@@ -109,7 +108,7 @@ func (p *programs) submitADayTwice(t *testing.T) {
 	on := func(day string) string { return "(date() { echo " + day + "; }; " + examples[i].line + ")" }
 	first, second := on("2020-02-28"), on("2020-02-29")
 	got := p.run(t, first+" & "+first+" && wait $! && "+first+" && "+second)
-	if got.code != command.ExitOK || strings.Count(spaced(got.out), "status COMPLETED") != 4 {
+	if got.code != command.ExitOK || strings.Count(collapseSpaces(got.out), "status COMPLETED") != 4 {
 		t.Fatalf("want four results: %+v", got)
 	}
 	for _, id := range []string{"report-2020-02-28", "report-2020-02-29"} {

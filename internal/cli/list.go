@@ -53,7 +53,7 @@ included in unspecified order.`,
 	for _, s := range execution.Statuses() {
 		names = append(names, string(s))
 	}
-	_ = c.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	_ = c.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	_ = c.RegisterFlagCompletionFunc("type", a.completeTypes())
 	return c
 }

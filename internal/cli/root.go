@@ -65,7 +65,7 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 	a.SetupErr = errors.Join(a.SetupErr, a.FromEnvironment(flags, a.Env))
 	root.PersistentFlags().AddGoFlagSet(flags)
 	root.PersistentFlags().VarP(&a.Output, "output", "o", "output format: table or json")
-	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 
 	root.AddCommand(
 		a.cancel(),
@@ -127,6 +127,6 @@ func (a *app) checkQueue(c, top *cobra.Command) error {
 
 func markRequired(c *cobra.Command, flags ...string) {
 	for _, name := range flags {
-		_ = c.MarkFlagRequired(name) // the flag is there
+		_ = c.MarkFlagRequired(name) // fails only for an unknown flag
 	}
 }

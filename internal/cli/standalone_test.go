@@ -91,7 +91,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	defer func() { stop(); check(<-ended) }()
 	await := func(n int, entity string) {
 		t.Helper()
-		_, err := s.hub.WaitEvent(ctx, 0, func(e control.Event) bool {
+		_, err := s.Hub.WaitEvent(ctx, 0, func(e control.Event) bool {
 			if e.Kind == "settled" && e.Entity == entity && e.Disposition != "released" {
 				n--
 			}

@@ -20,11 +20,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// maxPayload is what the API takes of a request at most.
+// maxPayload is the API's limit for a request body.
 const maxPayload = 1 << 20
 
-// order is the body of POST /v1/executions.
-type order struct {
+// submission is the body of POST /v1/executions. Tasks stays encoded, so that the API
+// validates it.
+type submission struct {
 	ExecutionID string         `json:"executionId,omitzero"`
 	Type        string         `json:"type,omitzero"`
 	Payload     jsontext.Value `json:"payload,omitzero"`
@@ -54,11 +55,11 @@ Earlier versions of taskctl identified a line by its text. If one submitted the 
 do not reformat or reorder the fields of the lines that it accepted.`,
 		Example: `  taskctl submit customer.create '{"name":"Ada"}' --execution-id 82f3
   taskctl submit --tasks @welcome.json --watch`,
-		ValidArgsFunction: func(c *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+		ValidArgsFunction: func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
-			return a.completeTypes()(c, args, begun)
+			return a.completeTypes()(c, args, prefix)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if path != "" {
@@ -70,7 +71,7 @@ do not reformat or reorder the fields of the lines that it accepted.`,
 				}
 				return a.submitFile(c.Context(), path, c.InOrStdin(), key, runAt)
 			}
-			o, err := orderOf(args, tasks, c.InOrStdin())
+			o, err := parseSubmission(args, tasks, c.InOrStdin())
 			if err != nil {
 				return err
 			}
@@ -90,7 +91,7 @@ do not reformat or reorder the fields of the lines that it accepted.`,
 			case wait:
 				return a.awaitResult(c.Context(), e.ExecutionID)
 			case watch:
-				return a.follow(c.Context(), []string{e.ExecutionID}, watchFor)
+				return a.follow(c.Context(), []string{e.ExecutionID}, defaultWatchTime)
 			}
 			return a.show(e, nil)
 		},
@@ -129,13 +130,12 @@ func adviseResubmit(err error, key string) error {
 	return &command.Error{Code: e.Code, Err: err, Next: "submit it again with --idempotency-key " + shellWord(key) + ", which creates it once, and never without it; " + e.Next}
 }
 
-// orderOf what the command line says.
-func orderOf(args []string, tasks string, stdin io.Reader) (order, error) {
-	const form = `specify TYPE and PAYLOAD, for example: taskctl submit customer.create '{"name":"Ada"}'; or --tasks`
+func parseSubmission(args []string, tasks string, stdin io.Reader) (submission, error) {
+	const advice = `specify TYPE and PAYLOAD, for example: taskctl submit customer.create '{"name":"Ada"}'; or --tasks`
 	if (tasks == "") == (len(args) == 0) {
-		return order{}, command.Usage(errors.New("specify either a task type or --tasks"), form)
+		return submission{}, command.Usage(errors.New("specify either a task type or --tasks"), advice)
 	}
-	var o order
+	var o submission
 	var err error
 	if tasks != "" {
 		o.Tasks, err = readJSON(tasks, stdin)
@@ -148,7 +148,7 @@ func orderOf(args []string, tasks string, stdin io.Reader) (order, error) {
 	return o, err
 }
 
-// readJSON reads JSON from where an argument says.
+// readJSON reads an argument that is JSON, @FILE, or - for standard input.
 func readJSON(from string, stdin io.Reader) (jsontext.Value, error) {
 	text := []byte(from)
 	var err error

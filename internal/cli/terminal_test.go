@@ -24,22 +24,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A terminal is a pseudo terminal with a shell in it, as a person has one.
+// console is an interactive shell in a pseudo-terminal.
 type console struct {
 	t      *testing.T
 	ctx    context.Context
 	master *os.File
 
-	mu    sync.Mutex
-	shown string        // everything that it has shown
-	more  chan struct{} // closed when there is more, and made anew
-	from  int           // what was looked at already
+	mu      sync.Mutex
+	shown   string        // all output so far
+	updated chan struct{} // closed and replaced on new output
+	from    int           // offset of the output that expect has not consumed
 }
 
-// prompt ends with what nobody else prints.
+// prompt appears in no other output.
 const prompt = "<ready>"
 
-func openConsole(t *testing.T, p *programs, columns uint16) *console {
+func openConsole(t *testing.T, p *binaries, columns uint16) *console {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
@@ -62,11 +62,11 @@ func openConsole(t *testing.T, p *programs, columns uint16) *console {
 	if err := errors.Join(shell.Start(), slave.Close()); err != nil {
 		t.Fatalf("a shell: %v", err)
 	}
-	c := &console{t: t, ctx: p.ctx, master: master, more: make(chan struct{})}
+	c := &console{t: t, ctx: p.ctx, master: master, updated: make(chan struct{})}
 	var reading sync.WaitGroup
 	reading.Go(c.read)
 	t.Cleanup(func() {
-		_ = shell.Process.Kill() // it is interactive, and would not end by SIGTERM
+		_ = shell.Process.Kill() // an interactive shell ignores SIGTERM
 		_ = shell.Wait()
 		_ = master.Close()
 		reading.Wait()
@@ -76,15 +76,15 @@ func openConsole(t *testing.T, p *programs, columns uint16) *console {
 	return c
 }
 
-// read keeps what the terminal shows until nobody has it open any more.
+// read collects output until the terminal is closed.
 func (c *console) read() {
 	buffer := make([]byte, 4096)
 	for {
 		n, err := c.master.Read(buffer)
 		c.mu.Lock()
 		c.shown += string(buffer[:n])
-		close(c.more)
-		c.more = make(chan struct{})
+		close(c.updated)
+		c.updated = make(chan struct{})
 		c.mu.Unlock()
 		if err != nil {
 			return
@@ -92,23 +92,21 @@ func (c *console) read() {
 	}
 }
 
-// patience is how long anything may take that is waited for.
-const patience = 40 * time.Second
+const expectTimeout = 40 * time.Second
 
-// expect waits until some texts are shown, in this order, after what was looked at
-// already, and returns what was shown until then.
+// expect waits for texts to appear in order, and returns the output that it consumed.
 func (c *console) expect(texts ...string) string {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.ctx, patience)
+	ctx, cancel := context.WithTimeout(c.ctx, expectTimeout)
 	defer cancel()
-	for begin := c.from; len(texts) > 0; {
+	for start := c.from; len(texts) > 0; {
 		c.mu.Lock()
-		at, more := strings.Index(c.shown[c.from:], texts[0]), c.more
+		at, updated := strings.Index(c.shown[c.from:], texts[0]), c.updated
 		if at >= 0 {
 			c.from += at + len(texts[0])
 			texts = texts[1:]
 		}
-		shown := c.shown[begin:c.from]
+		shown := c.shown[start:c.from]
 		rest := c.shown[c.from:]
 		c.mu.Unlock()
 		if len(texts) == 0 {
@@ -118,15 +116,14 @@ func (c *console) expect(texts ...string) string {
 			continue
 		}
 		select {
-		case <-more:
+		case <-updated:
 		case <-ctx.Done():
-			c.t.Fatalf("%q is not shown after %q; what is: %q", texts[0], shown, rest)
+			c.t.Fatalf("%q did not appear after %q; the rest is %q", texts[0], shown, rest)
 		}
 	}
 	return ""
 }
 
-// keys presses keys.
 func (c *console) keys(text string) {
 	c.t.Helper()
 	if _, err := c.master.WriteString(text); err != nil {
@@ -139,7 +136,7 @@ func (c *console) line(text string) {
 	c.keys(text + "\n")
 }
 
-// run runs a line to its end and returns what was shown, and the exit code.
+// run runs a command and returns its output and exit code.
 func (c *console) run(line string) (shown, code string) {
 	c.t.Helper()
 	c.line(line)
@@ -151,9 +148,9 @@ func (c *console) run(line string) (shown, code string) {
 	return shown, code
 }
 
-// The script for bash completes commands, flags' values and the ids of executions, the
-// one with a colon too, and needs nothing that bash itself has not.
-func (p *programs) completeInATerminal(t *testing.T) {
+// The script completes commands, flag values and execution ids, including one with a colon,
+// without the bash-completion package.
+func (p *binaries) completeInATerminal(t *testing.T) {
 	for _, id := range []string{"pick-this", "pick:that:0"} {
 		if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id="+id, "--watch"); got.code != command.ExitOK {
 			t.Fatalf("%+v", got)
@@ -184,8 +181,8 @@ func (p *programs) completeInATerminal(t *testing.T) {
 	c.expect("pick-this", "customer.create COMPLETED")
 }
 
-// A watch shows what has happened so far while it goes on, and what happens then.
-func (p *programs) watchInATerminal(t *testing.T) {
+// A watch prints past events and then new ones.
+func (p *binaries) watchInATerminal(t *testing.T) {
 	p.rule(t, "slow", `{"entity":"/customers"}`, `"do":"hold"`)
 	if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id=seen"); got.code != command.ExitOK {
 		t.Fatalf("%+v", got)
@@ -201,7 +198,7 @@ func (p *programs) watchInATerminal(t *testing.T) {
 		t.Errorf("code %s, %q", code, shown)
 	}
 	wide := openConsole(t, p, 200)
-	for c, lifelines := range map[*console]bool{c: false, wide: true} { // each as wide as it is
+	for c, lifelines := range map[*console]bool{c: false, wide: true} { // the diagram adapts to the width
 		shown, code := c.run("taskctl timeline seen")
 		if code != "0" || !strings.Contains(shown, "Idempotency-Key: seen") || strings.Contains(shown, "│") != lifelines {
 			t.Errorf("lifelines %t: code %s\n%s", lifelines, code, shown)
@@ -209,9 +206,9 @@ func (p *programs) watchInATerminal(t *testing.T) {
 	}
 }
 
-// An interrupted batch finishes what it has begun, and says what goes on with the rest.
-// What it has replayed is replayed once, although it fails again. The same after a kill.
-func (p *programs) replayInATerminal(t *testing.T) {
+// An interrupted batch finishes the current replay and prints how to resume. Resuming does not
+// replay a task that has failed again, even after a kill.
+func (p *binaries) replayInATerminal(t *testing.T) {
 	var ids []string
 	p.rule(t, "refused", `{"entity":"/customers"}`, `"do":"answer","status":400`)
 	defer p.control(t, "DELETE", "rules/refused", "")
@@ -239,14 +236,14 @@ func (p *programs) replayInATerminal(t *testing.T) {
 	if shown, code := c.run(resume); code != "0" || !strings.Contains(shown, ids[3]) || !strings.Contains(shown, "dead-letters: 1 replayed, ") || !strings.Contains(shown, ", 0 rejected") {
 		t.Errorf("%s\ncode %s: %q", resume, code, shown)
 	}
-	ids = p.wantLetters(t, ids, 2) // now in the order in which they have failed
+	ids = p.wantLetters(t, ids, 2) // now in order of failure
 
 	var through string
 	p.holdReplayOf(t, ids[1], "peer-gone", func() {
 		c.line("taskctl dead-letters replay --all --reason again & pid=$!")
 		c.expect(prompt)
-		begun := c.expect("4 to replay; if interrupted, repeat the command with --through ", ",", ids[0], "replayed", "2 of 4: "+ids[1])
-		through = regexp.MustCompile(`--through (\d+),`).FindStringSubmatch(begun)[1]
+		started := c.expect("4 to replay; if interrupted, repeat the command with --through ", ",", ids[0], "replayed", "2 of 4: "+ids[1])
+		through = regexp.MustCompile(`--through (\d+),`).FindStringSubmatch(started)[1]
 		p.control(t, "GET", "rules/held?for=reached&wait=30s", "")
 		c.line("kill -9 $pid; wait $pid; echo over=$?.")
 		c.expect("over=137.", prompt)
@@ -258,20 +255,20 @@ func (p *programs) replayInATerminal(t *testing.T) {
 	p.wantLetters(t, ids, 3)
 }
 
-// holdReplayOf holds the write that replays an execution: begin begins it, and then,
-// when it is held or its sender has gone, something is done.
-func (p *programs) holdReplayOf(t *testing.T, id, until string, begin, then func()) {
+// holdReplayOf holds the write that replays an execution. It calls start, waits for the rule's
+// state until, and calls then.
+func (p *binaries) holdReplayOf(t *testing.T, id, until string, start, then func()) {
 	t.Helper()
 	p.rule(t, "held", fmt.Sprintf(`{"service":"cosmos","operation":"batch","entity":"executions","key":%q}`, id), `"do":"hold","times":1`)
-	begin()
+	start()
 	p.control(t, "GET", "rules/held?for="+until+"&wait=30s", "")
 	then()
 	p.control(t, "DELETE", "rules/held", "")
 }
 
-// wantLetters waits until executions have failed in a run and their dead letters are
-// there, and fails if one has had another run. It returns them as they stand there.
-func (p *programs) wantLetters(t *testing.T, ids []string, run int) (there []string) {
+// wantLetters waits for the dead letters of a run, and returns their ids in queue order. It
+// fails if an execution had a later run.
+func (p *binaries) wantLetters(t *testing.T, ids []string, run int) (found []string) {
 	t.Helper()
 	p.until(t, "dead letters", func() bool {
 		got := taskctl(t, p.env, "dead-letters", "list", "-o=json")
@@ -281,7 +278,7 @@ func (p *programs) wantLetters(t *testing.T, ids []string, run int) (there []str
 		if err := json.Unmarshal([]byte(got.out), &page); err != nil {
 			t.Fatalf("%v: %+v", err, got)
 		}
-		there = nil
+		found = nil
 		for _, l := range page.DeadLetters {
 			if !slices.Contains(ids, l.ExecutionID) {
 				continue
@@ -290,10 +287,10 @@ func (p *programs) wantLetters(t *testing.T, ids []string, run int) (there []str
 				t.Fatalf("%s has had run %d, want %d", l.ExecutionID, l.CurrentRun, run)
 			}
 			if l.Run == run && l.Verdict == string(deadletter.Safe) {
-				there = append(there, l.ExecutionID)
+				found = append(found, l.ExecutionID)
 			}
 		}
-		return len(there) == len(ids)
+		return len(found) == len(ids)
 	})
-	return there
+	return found
 }

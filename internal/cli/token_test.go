@@ -20,45 +20,45 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// tokens are of an OpenID Connect issuer over TLS.
-type tokens struct {
+// issuer is an OpenID Connect issuer over TLS.
+type issuer struct {
 	*httptest.Server
-	t         *testing.T
-	authority string // the file of its certificate
-	signer    jose.Signer
+	t        *testing.T
+	certFile string
+	signer   jose.Signer
 }
 
-func newIssuer(t *testing.T) *tokens {
+func newIssuer(t *testing.T) *issuer {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := &tokens{t: t, authority: filepath.Join(t.TempDir(), "authority.pem")}
+	i := &issuer{t: t, certFile: filepath.Join(t.TempDir(), "authority.pem")}
 	if i.signer, err = jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: private, KeyID: "1"}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.MarshalWrite(w, map[string]string{"issuer": i.URL, "jwks_uri": i.URL + "/keys"}) // to a test's own server
+		_ = json.MarshalWrite(w, map[string]string{"issuer": i.URL, "jwks_uri": i.URL + "/keys"})
 	})
 	mux.HandleFunc("GET /keys", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.MarshalWrite(w, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: private.Public(), KeyID: "1", Algorithm: "ES256", Use: "sig"}}}) // to a test's own server
+		_ = json.MarshalWrite(w, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: private.Public(), KeyID: "1", Algorithm: "ES256", Use: "sig"}}})
 	})
 	i.Server = httptest.NewTLSServer(mux)
 	t.Cleanup(i.Close)
-	if err := os.WriteFile(i.authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.Certificate().Raw}), 0o600); err != nil {
+	if err := os.WriteFile(i.certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return i
 }
 
-// token is somebody's, for the orchestrator's API; life may be over.
-func (i *tokens) token(life time.Duration, audience string, roles ...string) string {
+// token issues an access token. A negative lifetime makes it expired.
+func (i *issuer) token(lifetime time.Duration, audience string, roles ...string) string {
 	i.t.Helper()
-	claims, err := json.Marshal(map[string]any{"iss": i.URL, "aud": audience, "sub": "ada", "roles": roles, "exp": time.Now().Add(life).Unix()})
+	claims, err := json.Marshal(map[string]any{"iss": i.URL, "aud": audience, "sub": "ada", "roles": roles, "exp": time.Now().Add(lifetime).Unix()})
 	if err != nil {
 		i.t.Fatal(err)
 	}
@@ -73,19 +73,19 @@ func (i *tokens) token(life time.Duration, audience string, roles ...string) str
 	return token
 }
 
-// An orchestrator that asks for tokens does what the token's roles say, also while it
-// tells of changes; without one, or with one that is no good, it is said what to do.
-func (p *programs) bringTokens(t *testing.T) {
+// The token's roles decide what is allowed, including a watch. A missing or invalid token gets
+// advice.
+func (p *binaries) authenticate(t *testing.T) {
 	i := newIssuer(t)
-	asking := *p
-	asking.t, asking.env = t, append(asking.env[:len(asking.env):len(asking.env)], "SSL_CERT_FILE="+i.authority)
-	guarded := asking.launch("orchestrator", "-cosmos-endpoint=http://"+p.emulator.Cosmos, "-log-level=error", "-id=guarded", "-listen=127.0.0.1:0", "-follow-period=100ms",
+	trusting := *p
+	trusting.t, trusting.env = t, append(trusting.env[:len(trusting.env):len(trusting.env)], "SSL_CERT_FILE="+i.certFile)
+	secured := trusting.launch("orchestrator", "-cosmos-endpoint=http://"+p.emulator.Cosmos, "-log-level=error", "-id=guarded", "-listen=127.0.0.1:0", "-follow-period=100ms",
 		"-oidc-issuer="+i.URL, "-oidc-audience=api")
-	at := "--orchestrator-url=http://" + guarded.HTTP
+	at := "--orchestrator-url=http://" + secured.HTTP
 	with := func(token string) process.Environment {
 		return append(p.env[:len(p.env):len(p.env)], tokenVariable+"="+token)
 	}
-	// Until the issuer's keys are read it can only be said to try again, which is done.
+	// The API responds with 503 until it has the issuer's keys, and taskctl retries.
 	everything := with(i.token(time.Hour, "api", "read", "submit", "operate"))
 	if got := taskctl(t, everything, "submit", "customer.create", "--execution-id=by-token", "--watch", at); got.code != command.ExitOK || !strings.Contains(got.out, "RUNNING by ada") || !strings.Contains(got.out, "COMPLETED") {
 		t.Fatalf("%+v", got)
@@ -94,25 +94,25 @@ func (p *programs) bringTokens(t *testing.T) {
 		token string
 		args  []string
 		code  int
-		says  string
+		want  string
 		next  string
 	}{
-		"no token":            {"", []string{"get", "by-token"}, command.ExitUsage, "sign in: send a bearer token", "next: sign in: set --orchestrator-audience"},
-		"expired":             {i.token(-time.Hour, "api", "read"), []string{"get", "by-token"}, command.ExitUsage, "the token has expired: request a new one", "a token in " + tokenVariable},
-		"expired, watched":    {i.token(-time.Hour, "api", "read"), []string{"watch", "by-token"}, command.ExitUsage, "the token has expired", "a token in " + tokenVariable},
-		"for somebody else":   {i.token(time.Hour, "another", "read"), []string{"list"}, command.ExitUsage, "the token is for another audience", "a token in " + tokenVariable},
-		"no token at all":     {"not-a-token", []string{"list"}, command.ExitUsage, "the token is not a JWT", "a token in " + tokenVariable},
-		"may read":            {i.token(time.Hour, "api", "read"), []string{"get", "by-token"}, command.ExitOK, "COMPLETED", ""},
-		"may watch":           {i.token(time.Hour, "api", "read"), []string{"watch", "by-token"}, command.ExitOK, "COMPLETED", ""},
-		"may not submit":      {i.token(time.Hour, "api", "read"), []string{"submit", "customer.create"}, command.ExitFailed, "this request requires the role submit", "ask your administrator for the named role"},
-		"may not cancel":      {i.token(time.Hour, "api", "read", "submit"), []string{"cancel", "by-token", "--reason=r"}, command.ExitFailed, "this request requires the role operate", "ask your administrator for the named role"},
-		"may not even replay": {i.token(time.Hour, "api", "read"), []string{"dead-letters", "replay", "by-token", "--reason=r"}, command.ExitFailed, "operate", "next: "},
+		"no token":         {"", []string{"get", "by-token"}, command.ExitUsage, "sign in: send a bearer token", "next: sign in: set --orchestrator-audience"},
+		"expired":          {i.token(-time.Hour, "api", "read"), []string{"get", "by-token"}, command.ExitUsage, "the token has expired: request a new one", "a token in " + tokenVariable},
+		"expired, watched": {i.token(-time.Hour, "api", "read"), []string{"watch", "by-token"}, command.ExitUsage, "the token has expired", "a token in " + tokenVariable},
+		"another audience": {i.token(time.Hour, "another", "read"), []string{"list"}, command.ExitUsage, "the token is for another audience", "a token in " + tokenVariable},
+		"not a JWT":        {"not-a-token", []string{"list"}, command.ExitUsage, "the token is not a JWT", "a token in " + tokenVariable},
+		"may read":         {i.token(time.Hour, "api", "read"), []string{"get", "by-token"}, command.ExitOK, "COMPLETED", ""},
+		"may watch":        {i.token(time.Hour, "api", "read"), []string{"watch", "by-token"}, command.ExitOK, "COMPLETED", ""},
+		"may not submit":   {i.token(time.Hour, "api", "read"), []string{"submit", "customer.create"}, command.ExitFailed, "this request requires the role submit", "ask your administrator for the named role"},
+		"may not cancel":   {i.token(time.Hour, "api", "read", "submit"), []string{"cancel", "by-token", "--reason=r"}, command.ExitFailed, "this request requires the role operate", "ask your administrator for the named role"},
+		"may not replay":   {i.token(time.Hour, "api", "read"), []string{"dead-letters", "replay", "by-token", "--reason=r"}, command.ExitFailed, "operate", "next: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := taskctl(t, with(test.token), append(test.args, at)...)
 			text := got.out + got.errOut
-			if got.code != test.code || !strings.Contains(text, test.says) || !strings.Contains(got.errOut, test.next) {
-				t.Errorf("exit %d, want %d; it says\n%s\nwant %q and %q", got.code, test.code, text, test.says, test.next)
+			if got.code != test.code || !strings.Contains(text, test.want) || !strings.Contains(got.errOut, test.next) {
+				t.Errorf("exit %d, want %d; output:\n%s\nwant %q and %q", got.code, test.code, text, test.want, test.next)
 			}
 			for part := range strings.SplitSeq(test.token, ".") {
 				if len(part) > 12 && strings.Contains(text, part) {
@@ -123,8 +123,8 @@ func (p *programs) bringTokens(t *testing.T) {
 	}
 }
 
-// nameTheTrace: a request that comes with a trace is found by it, in the picture too.
-func (p *programs) nameTheTrace(t *testing.T) {
+// The timeline shows the trace id of the submission.
+func (p *binaries) showTraceID(t *testing.T) {
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
 	r, err := http.NewRequestWithContext(p.ctx, http.MethodPost, p.env.Get("ONEEFFECT_TASKCTL_ORCHESTRATOR_URL")+"/v1/executions", strings.NewReader(`{"executionId":"traced","type":"customer.create"}`))
 	if err != nil {

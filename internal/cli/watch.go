@@ -14,24 +14,22 @@ import (
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 )
 
-// What a watch is bounded by.
 const (
-	watchFor   = 30 * time.Minute
-	watchGap   = time.Minute // without an answer
-	maxWatched = 20
+	defaultWatchTime = 30 * time.Minute
+	maxOutage        = time.Minute // how long a watch tolerates an unreachable orchestrator
+	maxWatched       = 20
 
-	// How often it is looked at what nobody has told of: claims, which change without
-	// the orchestrator, and everything where it tells nothing.
-	watchClaims = 5 * time.Second
-	watchAll    = time.Second
+	// Claims change without the orchestrator, so they are always polled. Executions are polled
+	// only while the stream is disconnected.
+	claimPollPeriod = 5 * time.Second
+	pollPeriod      = time.Second
 )
 
 func (a *app) watch() *cobra.Command {
-	bound := watchFor
+	timeout := defaultWatchTime
 	c := &cobra.Command{
 		Use: "watch ID...", Short: "Watch executions until they finish", Args: cobra.RangeArgs(1, maxWatched), ValidArgsFunction: a.completeIDs("RUNNING"),
 		Long: `Print changes to executions and their claims until the executions finish. Execution
@@ -44,115 +42,112 @@ or is still running when --for expires.`,
 		Example: `  taskctl watch 82f3
   taskctl watch 82f3 welcome-7 --for 5m -o json`,
 		RunE: func(c *cobra.Command, args []string) error {
-			if bound <= 0 {
-				return command.Usage(fmt.Errorf("--for %v: it must be positive", bound), "use a duration such as --for 5m")
+			if timeout <= 0 {
+				return command.Usage(fmt.Errorf("--for %v: it must be positive", timeout), "use a duration such as --for 5m")
 			}
-			return a.follow(c.Context(), args, bound)
+			return a.follow(c.Context(), args, timeout)
 		},
 	}
-	c.Flags().DurationVar(&bound, "for", bound, "maximum time to watch")
+	c.Flags().DurationVar(&timeout, "for", timeout, "maximum time to watch")
 	return c
 }
 
-// watched is an execution that is being watched.
 type watched struct {
-	id      string
-	stands  diagram.Timeline
-	told    map[string]bool // moments that were printed; a timeline has a bounded number of them
-	answers bool            // it was read once
+	id       string
+	timeline diagram.Timeline
+	printed  map[string]bool // a timeline has a limited number of events
+	loaded   bool            // the timeline was read at least once
 }
 
-func (w *watched) ended() bool { return w.answers && w.stands.Status != execution.Running }
+func (w *watched) finished() bool { return w.loaded && w.timeline.Status != execution.Running }
 
-// follow reads the timelines of executions until all have ended: when the orchestrator
-// tells that one has changed, and by and by, since what a worker does changes the claim
-// only, of which nobody is told.
-func (a *app) follow(ctx context.Context, ids []string, bound time.Duration) error {
+// follow prints the timelines of executions until all have finished.
+func (a *app) follow(ctx context.Context, ids []string, timeout time.Duration) error {
 	all := make([]*watched, len(ids))
 	for i, id := range ids {
-		all[i] = &watched{id: id, told: map[string]bool{}}
+		all[i] = &watched{id: id, printed: map[string]bool{}}
 	}
-	f := following{app: a, all: all, began: time.Now(), answered: time.Now(), line: a.progress()}
+	f := watcher{app: a, all: all, started: time.Now(), lastResponse: time.Now(), line: a.progress()}
 	defer f.line.clear()
-	ctx, cancel := context.WithTimeout(ctx, bound)
-	var listening sync.WaitGroup
-	defer listening.Wait()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	var streaming sync.WaitGroup
+	defer streaming.Wait()
 	defer cancel()
-	var told chan client.Change
-	for now := (client.Change{All: true}); ; {
-		switch err := f.look(ctx, now); {
+	var changes chan client.Change
+	for change := (client.Change{All: true}); ; {
+		switch err := f.refresh(ctx, change); {
 		case ctx.Err() != nil:
 			f.line.clear()
-			return a.unfinished(ctx, all, bound)
+			return a.unfinished(ctx, all, timeout)
 		case err != nil:
 			return err
-		case f.over():
+		case f.allFinished():
 			f.line.clear()
-			return conclusion(all)
+			return watchResult(all)
 		}
-		if told == nil { // what has ended before takes no stream
-			told = make(chan client.Change)
-			listening.Go(func() {
+		if changes == nil { // opened late, because finished executions need no stream
+			changes = make(chan client.Change)
+			streaming.Go(func() {
 				for change := range a.api.Changes(ctx) {
 					select {
-					case told <- change:
+					case changes <- change:
 					case <-ctx.Done():
 					}
 				}
 			})
 		}
-		now = f.next(ctx, told)
+		change = f.next(ctx, changes)
 	}
 }
 
-// following is a watch that goes on.
-type following struct {
+// watcher is the state of a running watch.
+type watcher struct {
 	*app
-	all             []*watched
-	began, answered time.Time
-	due             time.Time // when all is looked at again
-	live            bool      // the orchestrator tells of changes
-	line            *progress
+	all                   []*watched
+	started, lastResponse time.Time
+	nextPoll              time.Time // of all executions
+	connected             bool      // to the stream of changes
+	line                  *progress
 }
 
-// look reads what may have changed. That nobody answers is borne for a while.
-func (f *following) look(ctx context.Context, n client.Change) error {
+// refresh reads the executions that may have changed.
+func (f *watcher) refresh(ctx context.Context, change client.Change) error {
 	for _, w := range f.all {
-		if w.ended() || !n.Affects(w.id) {
+		if w.finished() || !change.Affects(w.id) {
 			continue
 		}
-		switch err := f.catchUp(ctx, w, f.line); {
+		switch err := f.printNewEvents(ctx, w, f.line); {
 		case err == nil:
-			f.answered = time.Now()
+			f.lastResponse = time.Now()
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case !w.answers || !isUnreachable(err) || time.Since(f.answered) > watchGap:
+		case !w.loaded || !isUnreachable(err) || time.Since(f.lastResponse) > maxOutage:
 			return err
 		}
 	}
-	if n.All {
-		f.due = time.Now().Add(watchClaims)
+	if change.All {
+		f.nextPoll = time.Now().Add(claimPollPeriod)
 	}
-	f.line.update("%s", waiting(f.all, time.Since(f.began)))
+	f.line.update("%s", statusLine(f.all, time.Since(f.started)))
 	return nil
 }
 
-func (f *following) over() bool {
-	return !slices.ContainsFunc(f.all, func(w *watched) bool { return !w.ended() })
+func (f *watcher) allFinished() bool {
+	return !slices.ContainsFunc(f.all, func(w *watched) bool { return !w.finished() })
 }
 
-// next waits until there is a reason to look.
-func (f *following) next(ctx context.Context, told <-chan client.Change) client.Change {
-	wait := time.Until(f.due)
-	if !f.live {
-		wait = min(wait, watchAll)
+// next waits for a change or the next poll.
+func (f *watcher) next(ctx context.Context, changes <-chan client.Change) client.Change {
+	wait := time.Until(f.nextPoll)
+	if !f.connected {
+		wait = min(wait, pollPeriod)
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
-	case n := <-told:
-		f.live = n.Connected
-		return n
+	case change := <-changes:
+		f.connected = change.Connected
+		return change
 	case <-timer.C:
 	case <-ctx.Done():
 	}
@@ -164,42 +159,40 @@ func isUnreachable(err error) bool {
 	return ok && p.Code == command.ExitUnreachable
 }
 
-// catchUp reads one timeline and prints what is new in it.
-func (a *app) catchUp(ctx context.Context, w *watched, line *progress) error {
+func (a *app) printNewEvents(ctx context.Context, w *watched, line *progress) error {
 	t, _, err := a.readTimeline(ctx, w.id)
 	if err != nil {
 		return err
 	}
-	w.stands, w.answers = t, true
+	w.timeline, w.loaded = t, true
 	for _, m := range t.Entries {
-		if err := a.tell(w, m, line); err != nil {
+		if err := a.printEvent(w, m, line); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// tell prints a moment once, and again when the grant that it is has ended.
-func (a *app) tell(w *watched, m diagram.Moment, line *progress) error {
+// printEvent prints an event once, and again when its attempt has ended.
+func (a *app) printEvent(w *watched, m diagram.Moment, line *progress) error {
 	key := fmt.Sprintf("%s %s %d %d %s %s", m.Source, m.What, m.Run, m.Fence, m.At, m.End)
-	if w.told[key] {
+	if w.printed[key] {
 		return nil
 	}
-	w.told[key] = true
+	w.printed[key] = true
 	line.clear()
 	if a.Output == command.JSON {
 		return a.PrintJSON(struct {
 			ExecutionID string           `json:"executionId"`
 			Status      execution.Status `json:"status"`
 			Moment      diagram.Moment   `json:"moment"`
-		}{w.id, w.stands.Status, m})
+		}{w.id, w.timeline.Status, m})
 	}
-	_, err := fmt.Fprintf(a.Stdout, "%s  %-9s  %s\n", plain(w.id), plain(m.Source), a.says(m))
+	_, err := fmt.Fprintf(a.Stdout, "%s  %-9s  %s\n", plain(w.id), plain(m.Source), a.describe(m))
 	return err
 }
 
-// says is a moment in words.
-func (a *app) says(m diagram.Moment) string {
+func (a *app) describe(m diagram.Moment) string {
 	paint := command.Painter(a.Stdout, a.Env)
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-24s  ", formatTime(m.At))
@@ -219,17 +212,16 @@ func (a *app) says(m diagram.Moment) string {
 	return b.String()
 }
 
-// waiting says what is waited for.
-func waiting(all []*watched, since time.Duration) string {
+func statusLine(all []*watched, since time.Duration) string {
 	var running []string
 	for _, w := range all {
-		if w.ended() {
+		if w.finished() {
 			continue
 		}
-		text := plain(w.id) + " " + string(w.stands.Status)
-		if c := w.stands.Claim; c != nil {
+		text := plain(w.id) + " " + string(w.timeline.Status)
+		if c := w.timeline.Claim; c != nil {
 			text += fmt.Sprintf(", claim %s, fence %d", plain(string(c.Status)), c.Fence)
-		} else if w.answers {
+		} else if w.loaded {
 			text += ", not claimed yet"
 		}
 		running = append(running, text)
@@ -237,77 +229,35 @@ func waiting(all []*watched, since time.Duration) string {
 	return truncate(fmt.Sprintf("%v  %s", since.Round(time.Second), strings.Join(running, "; ")), 79)
 }
 
-// unfinished is a watch that was ended from outside.
-func (a *app) unfinished(ctx context.Context, all []*watched, bound time.Duration) error {
+// unfinished returns the error for a watch that was interrupted or timed out.
+func (a *app) unfinished(ctx context.Context, all []*watched, timeout time.Duration) error {
 	var running []string
 	for _, w := range all {
-		if !w.ended() {
+		if !w.finished() {
 			running = append(running, w.id)
 		}
 	}
-	why := fmt.Errorf("still running after %v: %s", bound, strings.Join(running, ", "))
+	why := fmt.Errorf("still running after %v: %s", timeout, strings.Join(running, ", "))
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		why = fmt.Errorf("interrupted; still running: %s", strings.Join(running, ", "))
 	}
 	return command.Failed(why, "taskctl watch "+strings.Join(running, " ")+" resumes watching; taskctl timeline shows the history")
 }
 
-// conclusion is how the watched have ended.
-func conclusion(all []*watched) error {
-	var bad []error
+// watchResult returns an error unless every execution completed.
+func watchResult(all []*watched) error {
+	var failures []error
 	for _, w := range all {
-		if w.stands.Status != execution.Completed {
+		if w.timeline.Status != execution.Completed {
 			why := ""
-			if f := w.stands.Failure; f != nil {
+			if f := w.timeline.Failure; f != nil {
 				why = fmt.Sprintf(": %s, effect: %s", plain(f.Reason), plain(f.Outcome))
 			}
-			bad = append(bad, fmt.Errorf("%s is %s%s", plain(w.id), w.stands.Status, why))
+			failures = append(failures, fmt.Errorf("%s is %s%s", plain(w.id), w.timeline.Status, why))
 		}
 	}
-	if len(bad) == 0 {
+	if len(failures) == 0 {
 		return nil
 	}
-	return command.Failed(errors.Join(bad...), "taskctl timeline shows the history; taskctl dead-letters list shows whether a replay is safe")
-}
-
-func (a *app) timeline() *cobra.Command {
-	columns := -1
-	c := &cobra.Command{
-		Use: "timeline ID", Short: "Show an execution as a sequence diagram", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
-		Long: `Draw a sequence diagram from an execution's history and its claim's attempts. Steps
-that were not recorded are marked as inferred. If the diagram is too wide, each step
-is printed on its own line.
-
-JSON output is the API response.`,
-		Example: `  taskctl timeline 82f3
-  taskctl timeline 82f3 --columns 0 >82f3.txt`,
-		RunE: func(c *cobra.Command, args []string) error {
-			t, document, err := a.readTimeline(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			if a.Output == command.JSON {
-				return a.Print(document, nil, nil)
-			}
-			if columns < 0 {
-				columns, _ = command.Terminal(a.Stdout)
-			}
-			_, err = fmt.Fprint(a.Stdout, diagram.Text(diagram.Of(t), columns))
-			return err
-		},
-	}
-	c.Flags().IntVar(&columns, "columns", columns, "maximum diagram width; 0 for unlimited, -1 for the terminal width")
-	return c
-}
-
-func (a *app) readTimeline(ctx context.Context, id string) (t diagram.Timeline, document jsontext.Value, err error) {
-	if err := checkID(id); err != nil {
-		return t, nil, err
-	}
-	body, err := a.api.Timeline(ctx, id)
-	if err != nil {
-		return t, nil, a.apiError(err)
-	}
-	t, err = decode[diagram.Timeline](a, body)
-	return t, jsontext.Value(body), err
+	return command.Failed(errors.Join(failures...), "taskctl timeline shows the history; taskctl dead-letters list shows whether a replay is safe")
 }

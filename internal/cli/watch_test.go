@@ -26,16 +26,16 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// pipes is a network inside a bubble: what is dialled is accepted.
-type pipes struct {
+// pipeListener is an in-memory listener, for virtual time.
+type pipeListener struct {
 	accepted chan net.Conn
 	closed   chan struct{}
 
-	mu   sync.Mutex
-	ends []net.Conn
+	mu    sync.Mutex
+	conns []net.Conn
 }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.accepted:
 		return c, nil
@@ -44,10 +44,10 @@ func (p *pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *pipes) Close() error   { close(p.closed); return nil }
-func (p *pipes) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 8080} }
+func (p *pipeListener) Close() error   { close(p.closed); return nil }
+func (p *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 8080} }
 
-func (p *pipes) dial(context.Context, string, string) (net.Conn, error) {
+func (p *pipeListener) dial(context.Context, string, string) (net.Conn, error) {
 	client, server := net.Pipe()
 	select {
 	case p.accepted <- server:
@@ -56,53 +56,51 @@ func (p *pipes) dial(context.Context, string, string) (net.Conn, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ends = append(p.ends, client)
+	p.conns = append(p.conns, client)
 	return client, nil
 }
 
-// cut ends every connection.
-func (p *pipes) cut() {
+func (p *pipeListener) disconnectAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.ends {
-		_ = c.Close() // there is nothing in it any more
+	for _, c := range p.conns {
+		_ = c.Close()
 	}
-	p.ends = nil
+	p.conns = nil
 }
 
-// stage is the page, with its stream, before an execution that changes as a test says,
-// and a watch of it; all in one bubble.
-type stage struct {
-	t       *testing.T
-	page    *dashboard.Server
-	network *pipes
-	before  func(w http.ResponseWriter, r *http.Request) (done bool) // nil: nothing stands before the page
+// watchTest runs a watch against the dashboard's event stream and a stub timeline.
+type watchTest struct {
+	t         *testing.T
+	dashboard *dashboard.Server
+	network   *pipeListener
+	intercept func(w http.ResponseWriter, r *http.Request) (done bool) // optional
 
 	mu      sync.Mutex
-	stands  diagram.Timeline
-	looks   []time.Time // at which the timeline was read
-	streams []string    // the Last-Event-ID of each that was asked for
+	current diagram.Timeline
+	reads   []time.Time // of the timeline
+	streams []string    // the Last-Event-ID of each stream request
 
 	interrupt context.CancelFunc
-	ended     chan error
+	done      chan error
 	out       bytes.Buffer
 	close     func()
 }
 
-// watchOne sets the stage and begins a watch of 82f3, which runs.
-func watchOne(t *testing.T, subscribers int, before func(w http.ResponseWriter, r *http.Request) bool) *stage {
+// startWatch starts watching the running execution 82f3.
+func startWatch(t *testing.T, subscribers int, intercept func(w http.ResponseWriter, r *http.Request) bool) *watchTest {
 	t.Helper()
-	s := &stage{t: t, before: before, network: &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}, ended: make(chan error, 1)}
-	s.becomes(execution.Running, "created")
+	s := &watchTest{t: t, intercept: intercept, network: &pipeListener{accepted: make(chan net.Conn), closed: make(chan struct{})}, done: make(chan error, 1)}
+	s.setStatus(execution.Running, "created")
 	var err error
-	if s.page, err = dashboard.New(dashboard.Options{API: http.HandlerFunc(s.timeline), MaxSubscribers: subscribers, Log: slog.New(slog.DiscardHandler)}); err != nil {
+	if s.dashboard, err = dashboard.New(dashboard.Options{API: http.HandlerFunc(s.timeline), MaxSubscribers: subscribers, Log: slog.New(slog.DiscardHandler)}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { _ = s.page.Live.Run(ctx) }) // it has no error
+	running.Go(func() { _ = s.dashboard.Live.Run(ctx) }) // always nil
 	server := &http.Server{Handler: http.HandlerFunc(s.serve), ReadHeaderTimeout: time.Minute}
-	running.Go(func() { _ = server.Serve(s.network) }) // it is closed below
+	running.Go(func() { _ = server.Serve(s.network) }) // returns when closed
 	transport := &http.Transport{DialContext: s.network.dial}
 	a := &app{App: command.App{Stdout: &s.out, Stderr: io.Discard, OrchestratorURL: "http://127.0.0.1:8080"}, transport: transport}
 	if err := a.connect(http.Header{}); err != nil {
@@ -110,166 +108,163 @@ func watchOne(t *testing.T, subscribers int, before func(w http.ResponseWriter, 
 	}
 	var watching context.Context
 	watching, s.interrupt = context.WithCancel(t.Context())
-	running.Go(func() { s.ended <- a.follow(watching, []string{"82f3"}, time.Hour) })
+	running.Go(func() { s.done <- a.follow(watching, []string{"82f3"}, time.Hour) })
 	s.close = func() {
 		s.interrupt()
 		stop()
 		transport.CloseIdleConnections()
-		_ = server.Close() // its listener is a pipe's
+		_ = server.Close()
 		running.Wait()
 	}
 	return s
 }
 
-func (s *stage) serve(w http.ResponseWriter, r *http.Request) {
+func (s *watchTest) serve(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/live" {
 		s.mu.Lock()
 		s.streams = append(s.streams, r.Header.Get("Last-Event-ID"))
 		s.mu.Unlock()
 	}
-	if s.before == nil || !s.before(w, r) {
-		s.page.Handler().ServeHTTP(w, r)
+	if s.intercept == nil || !s.intercept(w, r) {
+		s.dashboard.Handler().ServeHTTP(w, r)
 	}
 }
 
-func (s *stage) timeline(w http.ResponseWriter, _ *http.Request) {
+func (s *watchTest) timeline(w http.ResponseWriter, _ *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.looks = append(s.looks, time.Now())
+	s.reads = append(s.reads, time.Now())
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.MarshalWrite(w, s.stands) // to a test's own client
+	_ = json.MarshalWrite(w, s.current)
 }
 
-// becomes changes the execution; nobody is told.
-func (s *stage) becomes(status execution.Status, what string) {
+// setStatus changes the execution without publishing the change.
+func (s *watchTest) setStatus(status execution.Status, what string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	entry := diagram.Moment{At: time.Now(), Source: diagram.FromExecution, What: what, From: s.stands.Status, To: status, Run: 1}
-	s.stands = diagram.Timeline{ExecutionID: "82f3", Status: status, Run: 1, Entries: append(slices.Clone(s.stands.Entries), entry)}
+	entry := diagram.Moment{At: time.Now(), Source: diagram.FromExecution, What: what, From: s.current.Status, To: status, Run: 1}
+	s.current = diagram.Timeline{ExecutionID: "82f3", Status: status, Run: 1, Entries: append(slices.Clone(s.current.Entries), entry)}
 }
 
-func (s *stage) tells(id string) {
-	s.page.Live.Publish([]execution.Summary{{ExecutionID: id, Status: execution.Completed}})
+func (s *watchTest) publish(id string) {
+	s.dashboard.Live.Publish([]execution.Summary{{ExecutionID: id, Status: execution.Completed}})
 }
 
-func (s *stage) seen() (looks int, streams []string) {
+func (s *watchTest) requests() (reads int, streams []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.looks), slices.Clone(s.streams)
+	return len(s.reads), slices.Clone(s.streams)
 }
 
-// wantEnd waits for the end of the watch, and holds how long that takes to a bound.
-func (s *stage) wantEnd(within time.Duration) error {
+// wantExit waits for the watch to return, and checks how long that took.
+func (s *watchTest) wantExit(within time.Duration) error {
 	s.t.Helper()
-	began := time.Now()
-	err := <-s.ended
-	if took := time.Since(began); took > within {
-		s.t.Errorf("it ended after %v, want at most %v", took, within)
+	started := time.Now()
+	err := <-s.done
+	if took := time.Since(started); took > within {
+		s.t.Errorf("the watch returned after %v, want at most %v", took, within)
 	}
 	return err
 }
 
-// What happens to an execution is told: a watch neither asks for it every second, nor
-// learns of it a second late.
-func TestAWatchIsToldOfTheEnd(t *testing.T) {
+// With a stream, a watch neither polls every second nor lags by a second.
+func TestWatch_ReactsToStreamedChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := watchOne(t, 1, nil)
+		s := startWatch(t, 1, nil)
 		defer s.close()
 		time.Sleep(7 * time.Second)
-		if looks, streams := s.seen(); looks != 3 || len(streams) != 1 { // at the beginning, when the stream began, and for the claim
-			t.Errorf("%d looks in 7 seconds, %q", looks, streams)
+		if reads, streams := s.requests(); reads != 3 || len(streams) != 1 { // at the start, on connecting, and for the claim
+			t.Errorf("%d reads in 7 seconds, %q", reads, streams)
 		}
-		s.tells("another")
+		s.publish("another")
 		time.Sleep(time.Second)
-		if looks, _ := s.seen(); looks != 3 {
-			t.Errorf("%d looks; of another execution it need not look", looks)
+		if reads, _ := s.requests(); reads != 3 {
+			t.Errorf("%d reads, want none for a change to another execution", reads)
 		}
-		s.becomes(execution.Completed, "completed")
-		s.tells("82f3")
-		if err := s.wantEnd(300 * time.Millisecond); err != nil || strings.Count(s.out.String(), "completed") != 1 {
+		s.setStatus(execution.Completed, "completed")
+		s.publish("82f3")
+		if err := s.wantExit(300 * time.Millisecond); err != nil || strings.Count(s.out.String(), "completed") != 1 {
 			t.Errorf("%v\n%s", err, s.out.String())
 		}
 	})
 }
 
-// A stream that breaks is opened again where it has ended, and what happened meanwhile
-// is looked for.
-func TestAWatchWhoseStreamBreaksMissesNothing(t *testing.T) {
+func TestWatch_ResumesABrokenStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := watchOne(t, 1, nil)
+		s := startWatch(t, 1, nil)
 		defer s.close()
 		time.Sleep(2100 * time.Millisecond)
-		s.tells("another")
+		s.publish("another")
 		time.Sleep(time.Second)
-		s.network.cut()
+		s.network.disconnectAll()
 		time.Sleep(100 * time.Millisecond)
-		s.becomes(execution.Running, "part a")
-		s.tells("82f3")
+		s.setStatus(execution.Running, "part a")
+		s.publish("82f3")
 		time.Sleep(2 * time.Second)
-		_, streams := s.seen()
+		_, streams := s.requests()
 		if len(streams) != 2 || streams[0] != "" || streams[1] == "" {
-			t.Errorf("streams after %q", streams)
+			t.Errorf("Last-Event-ID of the streams: %q", streams)
 		}
 		if !strings.Contains(s.out.String(), "part a") {
-			t.Errorf("it has missed something:\n%s", s.out.String())
+			t.Errorf("the watch missed a change:\n%s", s.out.String())
 		}
-		s.becomes(execution.Completed, "completed")
-		s.tells("82f3")
-		if err := s.wantEnd(300 * time.Millisecond); err != nil {
+		s.setStatus(execution.Completed, "completed")
+		s.publish("82f3")
+		if err := s.wantExit(300 * time.Millisecond); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// Each stream ends after ten minutes, which no watch notices; one that has gone silent
-// is given up after three heartbeats.
-func TestAWatchOutlivesItsStreams(t *testing.T) {
+// The server ends each stream after ten minutes. The client drops a silent one after three
+// missed heartbeats.
+func TestWatch_ReplacesExpiredAndSilentStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := watchOne(t, 1, nil)
+		s := startWatch(t, 1, nil)
 		defer s.close()
 		time.Sleep(25 * time.Minute)
-		if _, streams := s.seen(); len(streams) != 3 {
+		if _, streams := s.requests(); len(streams) != 3 {
 			t.Errorf("%d streams in 25 minutes", len(streams))
 		}
-		s.becomes(execution.Failed, "failed")
-		s.tells("82f3")
-		if err := s.wantEnd(300 * time.Millisecond); err == nil || !strings.Contains(err.Error(), "82f3 is FAILED") {
+		s.setStatus(execution.Failed, "failed")
+		s.publish("82f3")
+		if err := s.wantExit(300 * time.Millisecond); err == nil || !strings.Contains(err.Error(), "82f3 is FAILED") {
 			t.Error(err)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		s := watchOne(t, 1, func(w http.ResponseWriter, r *http.Request) bool {
+		s := startWatch(t, 1, func(w http.ResponseWriter, r *http.Request) bool {
 			if r.URL.Path != "/live" {
 				return false
 			}
 			w.Header().Set("Content-Type", "text/event-stream")
-			_ = http.NewResponseController(w).Flush() // a proxy that keeps back all but the header
+			_ = http.NewResponseController(w).Flush() // like a proxy that buffers the body
 			<-r.Context().Done()
 			return true
 		})
 		defer s.close()
 		time.Sleep(100 * time.Second)
-		if _, streams := s.seen(); len(streams) != 3 {
+		if _, streams := s.requests(); len(streams) != 3 {
 			t.Errorf("%d streams in 100 seconds", len(streams))
 		}
-		s.becomes(execution.Completed, "completed")
-		if err := s.wantEnd(watchClaims); err != nil {
+		s.setStatus(execution.Completed, "completed")
+		if err := s.wantExit(claimPollPeriod); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// Without a stream a watch looks every second, and an interrupted one says how to go on.
-func TestAWatchThatIsToldNothingLooks(t *testing.T) {
+// Without a stream a watch polls every second. When interrupted, it prints how to resume.
+func TestWatch_PollsWithoutAStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := watchOne(t, 0, nil) // nobody is told of changes
+		s := startWatch(t, 0, nil) // no subscribers are allowed
 		defer s.close()
 		time.Sleep(10500 * time.Millisecond)
-		if looks, streams := s.seen(); looks != 11 || len(streams) < 3 || len(streams) > 5 {
-			t.Errorf("%d looks and %d streams in 10 seconds", looks, len(streams))
+		if reads, streams := s.requests(); reads != 11 || len(streams) < 3 || len(streams) > 5 {
+			t.Errorf("%d reads and %d streams in 10 seconds", reads, len(streams))
 		}
 		s.interrupt()
-		err := s.wantEnd(0)
+		err := s.wantExit(0)
 		p, ok := errors.AsType[*command.Error](err)
 		if !ok || p.Code != command.ExitFailed || !strings.Contains(p.Error(), "interrupted; still running: 82f3") || !strings.Contains(p.Next, "taskctl watch 82f3 resumes watching") {
 			t.Errorf("%+v", err)
@@ -277,15 +272,15 @@ func TestAWatchThatIsToldNothingLooks(t *testing.T) {
 	})
 }
 
-// The orchestrator itself, behind a proxy that breaks the stream once.
-func (p *programs) watchOverAProxy(t *testing.T) {
+// watchOverAProxy uses the real orchestrator, behind a proxy that breaks the stream once.
+func (p *binaries) watchOverAProxy(t *testing.T) {
 	target, err := url.Parse(p.env.Get("ONEEFFECT_TASKCTL_ORCHESTRATOR_URL"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	first, second := make(chan struct{}), make(chan string, 1)
 	var mu sync.Mutex
-	asked := 0
+	streams := 0
 	proxy := &httputil.ReverseProxy{FlushInterval: -1, Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}
 	proxy.ModifyResponse = func(w *http.Response) error {
 		if w.Request.URL.Path != "/live" {
@@ -293,15 +288,15 @@ func (p *programs) watchOverAProxy(t *testing.T) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		switch asked++; asked {
+		switch streams++; streams {
 		case 1:
-			w.Body = &untilEvent{ReadCloser: w.Body, come: first}
+			w.Body = &firstEventReader{ReadCloser: w.Body, forwarded: first}
 		case 2:
 			second <- w.Request.Header.Get("Last-Event-ID")
 		}
 		return nil
 	}
-	proxy.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // it is cut on purpose
+	proxy.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // the disconnect is deliberate
 	server := httptest.NewServer(proxy)
 	defer server.Close()
 	p.rule(t, "slow", `{"entity":"/customers"}`, `"do":"hold"`)
@@ -320,7 +315,7 @@ func (p *programs) watchOverAProxy(t *testing.T) {
 	}
 	server.CloseClientConnections()
 	if last := <-second; last == "" {
-		t.Error("the stream is opened again without the number of the last event")
+		t.Error("the stream was reopened without Last-Event-ID")
 	}
 	p.control(t, "POST", "rules/slow/release", `{"action":"go"}`)
 	p.control(t, "DELETE", "rules/slow", "")
@@ -329,18 +324,18 @@ func (p *programs) watchOverAProxy(t *testing.T) {
 	}
 }
 
-// untilEvent is a stream that says when its first event has been handed on: when more is
-// asked for after it, since what was read before that has been written by then.
-type untilEvent struct {
+// firstEventReader signals when the proxy has forwarded the first event. The next Read proves
+// that, because the proxy writes what it has read before it reads again.
+type firstEventReader struct {
 	io.ReadCloser
-	come chan struct{}
-	read []byte
-	once sync.Once
+	forwarded chan struct{}
+	read      []byte
+	once      sync.Once
 }
 
-func (u *untilEvent) Read(into []byte) (int, error) {
-	if _, event, begun := bytes.Cut(u.read, []byte("event: ")); begun && bytes.Contains(event, []byte("\n\n")) {
-		u.once.Do(func() { close(u.come) })
+func (u *firstEventReader) Read(into []byte) (int, error) {
+	if _, event, found := bytes.Cut(u.read, []byte("event: ")); found && bytes.Contains(event, []byte("\n\n")) {
+		u.once.Do(func() { close(u.forwarded) })
 	}
 	n, err := u.ReadCloser.Read(into)
 	u.read = append(u.read, into[:n]...)

@@ -22,9 +22,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// programs are this one and those that it is about, built and running on ports of their
-// own.
-type programs struct {
+// binaries is a system of real processes on loopback, with taskctl on the PATH.
+type binaries struct {
 	t        *testing.T
 	ctx      context.Context
 	bin      string
@@ -32,11 +31,11 @@ type programs struct {
 	emulator *measure.Server
 }
 
-func startPrograms(t *testing.T) *programs {
+func startBinaries(t *testing.T) *binaries {
 	t.Helper()
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 4*time.Minute, errors.New("the test is bounded to four minutes"))
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 4*time.Minute, errors.New("the test exceeded four minutes"))
 	t.Cleanup(cancel)
-	p := &programs{t: t, ctx: ctx, bin: t.TempDir()}
+	p := &binaries{t: t, ctx: ctx, bin: t.TempDir()}
 	build := exec.CommandContext(ctx, "go", "build", "-o", p.bin+"/", "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/orchestrator", "oneeffect/cmd/taskctl")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -52,14 +51,14 @@ func startPrograms(t *testing.T) *programs {
 	if got := taskctl(t, p.env, "setup"); got.code != command.ExitOK {
 		t.Fatalf("setup: %+v", got)
 	}
-	ours := []string{"-cosmos-endpoint=http://" + p.emulator.Cosmos, "-log-level=error"}
-	orchestrator := p.launch("orchestrator", append(ours, "-id=o", "-listen=127.0.0.1:0", "-follow-period=100ms")...)
-	p.launch("worker", append(ours, "-id=worker-1", "-handlers=../../handlers.yaml")...)
+	shared := []string{"-cosmos-endpoint=http://" + p.emulator.Cosmos, "-log-level=error"}
+	orchestrator := p.launch("orchestrator", append(shared, "-id=o", "-listen=127.0.0.1:0", "-follow-period=100ms")...)
+	p.launch("worker", append(shared, "-id=worker-1", "-handlers=../../handlers.yaml")...)
 	p.env = append(p.env, "ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=http://"+orchestrator.HTTP)
 	return p
 }
 
-func (p *programs) launch(program string, args ...string) *measure.Server {
+func (p *binaries) launch(program string, args ...string) *measure.Server {
 	p.t.Helper()
 	started, err := measure.Launch(context.WithoutCancel(p.ctx), p.env, filepath.Join(p.bin, program), args...)
 	if err != nil {
@@ -73,20 +72,20 @@ func (p *programs) launch(program string, args ...string) *measure.Server {
 	return started
 }
 
-// control asks the emulators for something, which they must grant.
-func (p *programs) control(t *testing.T, method, path, body string) string {
+// control sends a request to the emulators' control interface.
+func (p *binaries) control(t *testing.T, method, path, body string) string {
 	t.Helper()
-	answer, err := p.emulator.Ask(p.ctx, method, "/control/"+path, body)
+	response, err := p.emulator.Ask(p.ctx, method, "/control/"+path, body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(answer)
+	return string(response)
 }
 
-// until tries again whenever something has happened at the emulators.
-func (p *programs) until(t *testing.T, what string, holds func() bool) {
+// until checks a condition after each event of the emulators, until it is true.
+func (p *binaries) until(t *testing.T, what string, matches func() bool) {
 	t.Helper()
-	for seen := uint64(0); !holds(); {
+	for seen := uint64(0); !matches(); {
 		events, err := p.emulator.Events(p.ctx, seen)
 		if err != nil {
 			t.Fatalf("%s: %v (%v)", what, err, context.Cause(p.ctx))
@@ -97,22 +96,22 @@ func (p *programs) until(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// What the page calls the state of the emulated downstream.
-var downstreams = map[string]func(p *programs, t *testing.T){
-	"the printer is slow":      func(p *programs, t *testing.T) { p.rule(t, "slow", `{"entity":"/letters"}`, `"do":"hold"`) },
-	"the printer is as always": func(p *programs, t *testing.T) { p.control(t, "DELETE", "rules/slow", "") },
-	"the downstream fails": func(p *programs, t *testing.T) {
+// downstreamStates implements the states that the manual names in HTML comments.
+var downstreamStates = map[string]func(p *binaries, t *testing.T){
+	"the printer is slow":  func(p *binaries, t *testing.T) { p.rule(t, "slow", `{"entity":"/letters"}`, `"do":"hold"`) },
+	"the printer recovers": func(p *binaries, t *testing.T) { p.control(t, "DELETE", "rules/slow", "") },
+	"the downstream fails": func(p *binaries, t *testing.T) {
 		p.rule(t, "refused", `{"entity":"/customers"}`, `"do":"answer","status":400`)
 		p.rule(t, "unknown", `{"entity":"/letters"}`, `"do":"answer","status":500`)
 	},
-	"the downstream is well": func(p *programs, t *testing.T) {
+	"the downstream recovers": func(p *binaries, t *testing.T) {
 		p.control(t, "DELETE", "rules/refused", "")
 		p.control(t, "DELETE", "rules/unknown", "")
 	},
 }
 
-// rule arms a rule of the downstream's, or of another service that match names.
-func (p *programs) rule(t *testing.T, name, match, do string) {
+// rule arms a fault rule, for the downstream unless match names another service.
+func (p *binaries) rule(t *testing.T, name, match, do string) {
 	t.Helper()
 	if !strings.Contains(match, `"service"`) {
 		match = strings.Replace(match, "{", `{"service":"downstream",`, 1)
@@ -120,57 +119,56 @@ func (p *programs) rule(t *testing.T, name, match, do string) {
 	p.control(t, "POST", "rules", fmt.Sprintf(`{"name":%q,"match":%s,%s}`, name, match, do))
 }
 
-// run runs a line in a shell, in the folder that the page is read in.
-func (p *programs) run(t *testing.T, line string) result {
+// run runs a shell command in the repository's root.
+func (p *binaries) run(t *testing.T, line string) result {
 	t.Helper()
 	var out, errOut bytes.Buffer
 	c := exec.CommandContext(p.ctx, "bash", "-c", line)
 	c.Dir, c.Env, c.Stdout, c.Stderr = "../..", p.env, &out, &errOut
 	err := c.Run()
-	exit, ended := errors.AsType[*exec.ExitError](err)
-	if err != nil && !ended {
+	exit, exited := errors.AsType[*exec.ExitError](err)
+	if err != nil && !exited {
 		t.Fatalf("%s: %v", line, err)
 	}
 	got := result{out: out.String(), errOut: errOut.String()}
-	if ended {
+	if exited {
 		got.code = exit.ExitCode()
 	}
 	return got
 }
 
-// What only looks, and may be tried again.
-var looks = []string{"list", "get", "timeline"}
+var readOnlyCommands = []string{"list", "get", "timeline"}
 
-// play runs an example. To look is repeated when something has happened at the
-// emulators, until it fits: what the page shows is done by other processes.
-func (p *programs) play(t *testing.T, e example) {
+// runExample runs an example. A read-only command is repeated until its output matches,
+// because other processes produce the state that it shows.
+func (p *binaries) runExample(t *testing.T, e example) {
 	t.Helper()
 	if e.state != "" {
-		change, known := downstreams[e.state]
+		change, known := downstreamStates[e.state]
 		if !known {
-			t.Fatalf("nobody here knows what it means that %s", e.state)
+			t.Fatalf("unknown downstream state %q", e.state)
 		}
 		change(p, t)
 		return
 	}
 	var got result
-	looking := slices.ContainsFunc(looks, func(name string) bool { return strings.Contains(e.line, " "+name) })
+	readOnly := slices.ContainsFunc(readOnlyCommands, func(name string) bool { return strings.Contains(e.line, " "+name) })
 	p.until(t, e.line, func() bool {
-		if got = p.run(t, e.line); e.holds(got) {
+		if got = p.run(t, e.line); e.matches(got) {
 			return true
 		}
-		if !looking || p.ctx.Err() != nil {
-			t.Fatalf("%s\nends with %d and prints\n%s%s\nand not %d and %q", e.line, got.code, got.out, got.errOut, e.code, e.output)
+		if !readOnly || p.ctx.Err() != nil {
+			t.Fatalf("%s\nexited with %d and printed\n%s%s\nwant %d and %q", e.line, got.code, got.out, got.errOut, e.code, e.output)
 		}
 		return false
 	})
 	if strings.Contains(got.out+got.errOut, "\x1b") {
-		t.Errorf("%s: colours, and nobody looks:\n%q", e.line, got.out+got.errOut)
+		t.Errorf("%s: colours without a terminal:\n%q", e.line, got.out+got.errOut)
 	}
 }
 
-// Commands whose examples are played elsewhere, since they take their time.
-var playedElsewhere = map[string]string{
+// testedElsewhere lists the commands that need no example in the manual, with their tests.
+var testedElsewhere = map[string]string{
 	"taskctl handlers validate":  "handlers_test.go",
 	"taskctl handlers render":    "handlers_test.go",
 	"taskctl handlers verify":    "handlers_test.go",
@@ -180,37 +178,36 @@ var playedElsewhere = map[string]string{
 	"taskctl standalone discard": "standalone_test.go",
 	"taskctl standalone claim":   "standalone_test.go",
 	"taskctl smoke":              "smoke_test.go",
-	"taskctl preflight":          "../local/evidence_test.go", // within the evidence
-	"taskctl evidence run":       "../local/evidence_test.go",
-	"taskctl evidence attempt":   "../local/evidence_test.go", // which evidence run starts
+	"taskctl preflight":          "../../test/harness/evidence_test.go", // as part of evidence run
+	"taskctl evidence run":       "../../test/harness/evidence_test.go",
+	"taskctl evidence attempt":   "../../test/harness/evidence_test.go", // which evidence run starts
 }
 
-// The programs themselves: the page, and then a terminal.
-func TestTheProgramsAtWork(t *testing.T) {
+func TestBinaries_EndToEnd(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and runs the binaries")
 	}
-	p := startPrograms(t)
-	t.Run("docs/taskctl.md", p.playThePage)
+	p := startBinaries(t)
+	t.Run("docs/taskctl.md", p.runManual)
 	t.Run("recurring work", p.submitADayTwice)
 	t.Run("completion in a terminal", p.completeInATerminal)
 	t.Run("watch in a terminal", p.watchInATerminal)
 	t.Run("watch over a proxy", p.watchOverAProxy)
 	t.Run("an interrupted replay in a terminal", p.replayInATerminal)
 	t.Run("an assertion", p.assertNothingApplied)
-	t.Run("the trace", p.nameTheTrace)
-	t.Run("with tokens", p.bringTokens)
+	t.Run("the trace", p.showTraceID)
+	t.Run("with tokens", p.authenticate)
 }
 
-func (p *programs) playThePage(t *testing.T) {
-	played := ""
-	for _, e := range examplesOf(t, manualPage) {
-		p.play(t, e)
-		played += e.line + "\n"
+func (p *binaries) runManual(t *testing.T) {
+	covered := ""
+	for _, e := range readExamples(t, manualPage) {
+		p.runExample(t, e)
+		covered += e.line + "\n"
 	}
 	root := (&app{}).root()
 	root.InitDefaultCompletionCmd()
-	missing := maps.Clone(playedElsewhere)
+	missing := maps.Clone(testedElsewhere)
 	eachCommand(root, func(c *cobra.Command) {
 		name := c.CommandPath()
 		if strings.HasPrefix(name, "taskctl drill ") {
@@ -218,16 +215,16 @@ func (p *programs) playThePage(t *testing.T) {
 		}
 		if _, elsewhere := missing[name]; elsewhere {
 			delete(missing, name)
-		} else if !strings.Contains(played, name+" ") && !strings.Contains(played, name+"\n") && c.Parent().Name() != "completion" {
-			t.Errorf("the page has no example of %s", name)
+		} else if !strings.Contains(covered, name+" ") && !strings.Contains(covered, name+"\n") && c.Parent().Name() != "completion" {
+			t.Errorf("the manual has no example of %s", name)
 		}
 	})
 	for name := range missing {
-		t.Errorf("there is no command %s any more", name)
+		t.Errorf("command %s no longer exists", name)
 	}
 }
 
-// eachCommand calls f for every command that does something.
+// eachCommand calls f for every runnable leaf command.
 func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
 	for _, sub := range c.Commands() {
 		if sub.HasSubCommands() {
@@ -238,12 +235,12 @@ func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
 	}
 }
 
-// Once the last call cannot be on its way any more, and somebody asserts that nothing was
-// applied, an unknown outcome is one more run.
-func (p *programs) assertNothingApplied(t *testing.T) {
-	downstreams["the downstream fails"](p, t)
+// An assertion allows a replay after an unknown outcome, once the last call can no longer take
+// effect.
+func (p *binaries) assertNothingApplied(t *testing.T) {
+	downstreamStates["the downstream fails"](p, t)
 	failed := taskctl(t, p.env, "submit", "letter.print", `{"to":"Ada"}`, "--execution-id=letter-20", "--watch")
-	downstreams["the downstream is well"](p, t)
+	downstreamStates["the downstream recovers"](p, t)
 	if failed.code != command.ExitFailed || !strings.Contains(failed.errOut, "letter-20 is FAILED: OutcomeUnknown") {
 		t.Fatalf("%+v", failed)
 	}
