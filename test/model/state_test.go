@@ -76,7 +76,6 @@ type slot struct {
 	trust      bool // the lease is trusted
 	long       bool // its call is still running
 	authorised bool // it was at work when a cancel returned, and has neither written nor called since
-	again      bool // took the claim again after losing it
 	run        uint8
 	asserted   bool
 	deliveries uint8
@@ -87,6 +86,7 @@ type control uint8
 const (
 	idle      control = iota
 	taking            // reads, decides, writes, until one verdict holds
+	peeking           // was fenced, and reads the claim once
 	held              // granted: the next step, or its announcement
 	writing           // op is to be written
 	doubt             // op was written, or not
@@ -98,7 +98,7 @@ const (
 	lookingUp         // the task fails unless a lookup finds the effect
 )
 
-var controls = [...]string{"idle", "taking", "held", "writing", "in doubt", "licensed", "calling", "telling", "settling", "copying", "looking up"}
+var controls = [...]string{"idle", "taking", "peeking", "held", "writing", "in doubt", "licensed", "calling", "telling", "settling", "copying", "looking up"}
 
 type op uint8
 

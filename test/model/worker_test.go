@@ -18,6 +18,8 @@ func (m *model) worker(s state, w int) {
 		m.deliver(s, w)
 	case taking:
 		m.taking(s, w)
+	case peeking:
+		m.fenced(s, w)
 	case held:
 		m.held(s, w)
 	case writing:
@@ -148,9 +150,6 @@ func (m *model) takesOld(t *state, w int) {
 func (m *model) grant(t *state, w int, of id, fresh bool) {
 	slot := &t.slot[w]
 	slot.ctl, slot.op, slot.view, slot.fresh, slot.fence = held, noOp, of, fresh, m.records.list[of].fence
-	if slot.again { // it does not call a second time: what it has to say comes with a copy
-		m.write(t, w, opRelease)
-	}
 }
 
 // verdict is what a Take without a grant comes to.
@@ -170,7 +169,7 @@ func (m *model) verdict(t *state, w int, a takeAnswer, of id) {
 	case claim.Rejected:
 		slot.ctl, slot.op = settling, settleInert
 	case claim.Busy:
-		neverHeld := slot.ctl == taking && !slot.again
+		neverHeld := slot.ctl == taking
 		slot.ctl, slot.op = preparing, noOp
 		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && neverHeld && !m.records.list[of].parked {
 			slot.ctl, slot.op = settling, settleDone // the reconciler's copy does not wait
@@ -311,15 +310,29 @@ func (m *model) written(t *state, w int) {
 	}
 }
 
-// lost: a newer grant. What stands in the claim by now decides.
+// fenced is the read that follows a fenced write. It writes nothing: where an acquisition
+// would write, it leaves the task to a scheduled retry.
+func (m *model) fenced(s state, w int) {
+	decide := func(t *state, of id, stale bool) {
+		answer := m.asks(t, w, of, stale)
+		if answer.write {
+			answer = takeAnswer{kind: claim.Busy}
+		}
+		m.verdict(t, w, answer, of)
+	}
+	t := s
+	decide(&t, s.cur, s.stale)
+	m.emit(t, "is fenced, and reads the claim:", w)
+	if s.prev != s.cur {
+		m.fault(s, "is fenced, and reads from a replica that lags:", w, func(t *state) { decide(t, t.prev, true) })
+	}
+	m.fault(s, "is fenced, and cannot read the claim:", w, func(t *state) { t.slot[w].ctl = preparing })
+}
+
+// lost is a write that was fenced.
 func (m *model) lost(t *state, w int) {
 	slot := &t.slot[w]
-	slot.long = false
-	if slot.again { // conclude takes again once; after that it is an error
-		slot.ctl, slot.op, slot.view, slot.trust = preparing, noOp, 0, false
-		return
-	}
-	slot.ctl, slot.op, slot.view, slot.trust, slot.again = taking, noOp, 0, true, true
+	slot.ctl, slot.op, slot.view, slot.trust, slot.long = peeking, noOp, 0, false, false
 	if m.rules.ownerPerTake {
 		m.forget(t, w, false)
 	}
