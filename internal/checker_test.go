@@ -17,18 +17,19 @@ import (
 
 const module = "oneeffect/"
 
-// source is one Go file, as far as the architecture is concerned.
+// source is what the checks need to know about one Go file.
 type source struct {
-	path    string // slash-separated, from the root of the module
-	imports []string
-	asks    []string // what it uses of net/http to ask instead of to serve
+	path       string    // slash-separated, from the root of the module
+	syntax     *ast.File // complete for commands; otherwise only the imports
+	imports    []string
+	clientUses []string // its uses of the client side of net/http
 }
 
 func (s source) pkg() string { return path.Dir(s.path) }
 func (s source) test() bool  { return strings.HasSuffix(s.path, "_test.go") }
 
-// scan parses every Go file of the module, without building anything and
-// whatever its build constraints are. Nested modules are not part of it.
+// scan parses every Go file of the module, whatever its build constraints. It skips nested
+// modules.
 func scan(root fs.FS) ([]source, error) {
 	var files []source
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -63,11 +64,15 @@ func read(root fs.FS, name string) (source, error) {
 		return source{}, err
 	}
 	set := token.NewFileSet()
-	parsed, err := parser.ParseFile(set, name, text, parser.ImportsOnly)
+	mode := parser.ImportsOnly
+	if strings.HasPrefix(name, "cmd/") {
+		mode = parser.SkipObjectResolution
+	}
+	parsed, err := parser.ParseFile(set, name, text, mode)
 	if err != nil {
 		return source{}, err
 	}
-	file := source{path: name}
+	file := source{path: name, syntax: parsed}
 	for _, spec := range parsed.Imports {
 		imported, err := strconv.Unquote(spec.Path.Value)
 		if err != nil {
@@ -81,71 +86,71 @@ func read(root fs.FS, name string) (source, error) {
 		if spec.Name != nil {
 			local = spec.Name.Name
 		}
-		whole, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
+		full, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
 		if err != nil {
 			return source{}, err
 		}
-		file.asks = asksOver(whole, local)
+		file.clientUses = httpClientUses(full, local)
 	}
 	return file, nil
 }
 
-// asksOver lists the client side of net/http that a file uses.
-func asksOver(file *ast.File, http string) (asks []string) {
+// httpClientUses lists the client side of net/http that a file uses.
+func httpClientUses(file *ast.File, http string) (clientUses []string) {
 	client := []string{"Client", "DefaultClient", "DefaultTransport", "Get", "Head", "NewRequest", "NewRequestWithContext", "Post", "PostForm", "RoundTripper", "Transport"}
 	ast.Inspect(file, func(n ast.Node) bool {
 		if use, ok := n.(*ast.SelectorExpr); ok {
 			if of, ok := use.X.(*ast.Ident); ok && of.Name == http && slices.Contains(client, use.Sel.Name) {
-				asks = append(asks, "http."+use.Sel.Name)
+				clientUses = append(clientUses, "http."+use.Sel.Name)
 			}
 		}
 		return true
 	})
-	slices.Sort(asks)
-	return slices.Compact(asks)
+	slices.Sort(clientUses)
+	return slices.Compact(clientUses)
 }
 
-// check holds every import against the architecture.
+// check returns the imports that break a rule.
 func check(files []source) (violations []string) {
 	for _, file := range files {
-		own, known := ringOf(file.pkg())
+		own, known := layerOf(file.pkg())
 		if !known {
-			continue // checkRows says so
+			continue // checkRows reports it
 		}
 		for _, imported := range file.imports {
-			if rule := refuse(file, own, imported); rule != "" {
+			if rule := brokenRule(file, own, imported); rule != "" {
 				violations = append(violations, fmt.Sprintf("%s may not import %s (%s): %s",
 					file.pkg(), strings.TrimPrefix(imported, module), file.path, rule))
 			}
 		}
-		if own == "story" && !file.test() && len(file.asks) > 0 {
-			violations = append(violations, fmt.Sprintf("%s may not use %s (%s): the story imports net/http to serve, and asks through its ports",
-				file.pkg(), strings.Join(file.asks, ", "), file.path))
+		if own == "service" && !file.test() && len(file.clientUses) > 0 {
+			violations = append(violations, fmt.Sprintf("%s may not use %s (%s): a service may serve HTTP, but sends requests only through its interfaces",
+				file.pkg(), strings.Join(file.clientUses, ", "), file.path))
 		}
 	}
 	return violations
 }
 
-// refuse says why a file of a ring may not import something; "" means it may.
-func refuse(file source, own, imported string) (rule string) {
-	pkg, ours := strings.CutPrefix(imported, module)
+// brokenRule returns the rule that an import breaks, or "". own is the file's layer.
+func brokenRule(file source, own, imported string) (rule string) {
+	pkg, inModule := strings.CutPrefix(imported, module)
 	if imported+"/" == module {
-		pkg, ours = ".", true
+		pkg, inModule = ".", true
 	}
 	first, _, _ := strings.Cut(imported, "/")
 	switch {
-	case ours:
-		return refuseOwn(file, own, pkg)
+	case inModule:
+		return brokenLayerRule(file, own, pkg)
 	case strings.Contains(first, "."):
-		return refuseLibrary(file, own, imported)
-	case !file.test() && slices.Contains(rings[own].not, imported):
-		return rings[own].rule
+		return brokenLibraryRule(file, own, imported)
+	case !file.test() && slices.Contains(layers[own].forbidden, imported):
+		return layers[own].rule
 	}
 	return ""
 }
 
-func refuseOwn(file source, own, imported string) string {
-	other, known := ringOf(imported)
+func brokenLayerRule(file source, own, imported string) string {
+	other, known := layerOf(imported)
 	switch {
 	case !known:
 		return "it has no row in the architecture"
@@ -153,16 +158,16 @@ func refuseOwn(file source, own, imported string) string {
 		if strings.HasPrefix(other, "emulator") {
 			return ""
 		}
-		return rings["emulator"].rule
+		return layers["emulator"].rule
 	case file.test() && other != "command" && other != "tests":
 		return ""
-	case imported == file.pkg(), slices.Contains(rings[own].may, other), slices.Contains(rings[own].may, imported):
+	case imported == file.pkg(), slices.Contains(layers[own].allowed, other), slices.Contains(layers[own].allowed, imported):
 		return ""
 	}
-	return rings[own].rule
+	return layers[own].rule
 }
 
-func refuseLibrary(file source, own, imported string) string {
+func brokenLibraryRule(file source, own, imported string) string {
 	found := -1
 	for i, library := range libraries {
 		if within(imported, library.path) && (found < 0 || len(library.path) > len(libraries[found].path)) {
@@ -171,7 +176,7 @@ func refuseLibrary(file source, own, imported string) string {
 	}
 	switch {
 	case found < 0:
-		return "no row of libraries names it: say in docs/adr/dependencies.md why it is worth having, then add one"
+		return "it is not in libraries: justify it in docs/adr/dependencies.md, then add a row"
 	case file.test(), slices.Contains(libraries[found].by, own), slices.Contains(libraries[found].by, file.pkg()):
 		return ""
 	}
@@ -182,96 +187,167 @@ func within(imported, library string) bool {
 	return imported == library || strings.HasPrefix(imported, library+"/")
 }
 
-func ringOf(pkg string) (string, bool) {
+func layerOf(pkg string) (string, bool) {
 	i := slices.IndexFunc(architecture, func(r row) bool { return r.pkg == pkg })
 	if i < 0 {
 		return "", false
 	}
-	return architecture[i].ring, true
+	return architecture[i].layer, true
 }
 
-// checkRows holds the rows against the packages that stand in the tree.
+// checkRows returns the packages without a row, and the rows without a package.
 func checkRows(files []source, rows []row) (violations []string) {
-	stands := map[string]bool{}
+	exists := map[string]bool{}
 	for _, file := range files {
 		hasRow := slices.ContainsFunc(rows, func(r row) bool { return r.pkg == file.pkg() })
-		if !hasRow && !stands[file.pkg()] {
-			violations = append(violations, file.pkg()+" has no row in the architecture: give it a ring")
+		if !hasRow && !exists[file.pkg()] {
+			violations = append(violations, file.pkg()+" has no row in the architecture: assign it a layer")
 		}
-		stands[file.pkg()] = true
+		exists[file.pkg()] = true
 	}
 	for _, r := range rows {
-		switch {
-		case stands[r.pkg] && r.toCome:
-			violations = append(violations, r.pkg+" stands: its row says it is still to come")
-		case !stands[r.pkg] && !r.toCome:
-			violations = append(violations, r.pkg+" has a row in the architecture and does not exist: mark it to come, or drop the row")
+		if !exists[r.pkg] {
+			violations = append(violations, r.pkg+" has a row in the architecture but does not exist: delete the row")
 		}
 	}
 	return violations
 }
 
-func TestTheCheckerFindsWhatItIsThereToFind(t *testing.T) {
+// checkCommands returns the code in cmd/NAME that belongs in internal/. A command is one
+// file that declares main and only what main itself refers to. The exception is
+// cmd/worker/own.go, where users put their handlers.
+func checkCommands(files []source) (violations []string) {
+	for _, file := range files {
+		if path.Dir(file.pkg()) != "cmd" || file.test() || file.path == "cmd/worker/own.go" {
+			continue
+		}
+		if path.Base(file.path) != "main.go" {
+			violations = append(violations, file.path+": a command has only main.go: move the file to internal/")
+			continue
+		}
+		for _, name := range unusedByMain(file.syntax) {
+			violations = append(violations, fmt.Sprintf("%s: main does not refer to %s: move it to internal/", file.path, name))
+		}
+	}
+	return violations
+}
+
+// unusedByMain returns the top-level names of a file that do not occur in its main function.
+func unusedByMain(file *ast.File) []string {
+	var declared []string
+	used := map[string]bool{}
+	for _, decl := range file.Decls {
+		fn, isFunc := decl.(*ast.FuncDecl)
+		inMain := isFunc && fn.Name.Name == "main"
+		ast.Inspect(decl, func(n ast.Node) bool {
+			if inMain {
+				if id, ok := n.(*ast.Ident); ok {
+					used[id.Name] = true
+				}
+				return true
+			}
+			switch n := n.(type) {
+			case *ast.GenDecl:
+				return true
+			case *ast.FuncDecl:
+				declared = append(declared, n.Name.Name)
+			case *ast.TypeSpec:
+				declared = append(declared, n.Name.Name)
+			case *ast.ValueSpec:
+				for _, id := range n.Names {
+					declared = append(declared, id.Name)
+				}
+			}
+			return false
+		})
+	}
+	return slices.DeleteFunc(declared, func(name string) bool { return used[name] })
+}
+
+func TestCheckCommands_AllowsOnlyMainAndWhatItUses(t *testing.T) {
+	files, err := scan(fstest.MapFS{
+		"cmd/a/main.go":       {Data: []byte("package main; var version string; func main() { run(version) }; func run(string) {}")},
+		"cmd/a/main_test.go":  {Data: []byte("package main; func helper() {}")},
+		"cmd/b/main.go":       {Data: []byte("package main; const limit = 1; type config int; func main() { run() }; func run() { parse() }; func parse() {}")},
+		"cmd/b/own.go":        {Data: []byte("package main")},
+		"cmd/internal/x/x.go": {Data: []byte("package x; type T int")},
+		"cmd/worker/own.go":   {Data: []byte("package main; func handler() {}")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"cmd/b/main.go: main does not refer to limit: move it to internal/",
+		"cmd/b/main.go: main does not refer to config: move it to internal/",
+		"cmd/b/main.go: main does not refer to parse: move it to internal/",
+		"cmd/b/own.go: a command has only main.go: move the file to internal/",
+	}
+	if got := checkCommands(files); !slices.Equal(got, want) {
+		t.Errorf("got %q\nwant %q", got, want)
+	}
+}
+
+func TestCheck_FindsViolations(t *testing.T) {
 	for name, tc := range map[string]struct {
 		path, code string
-		want       string // part of the one violation; "" means there is none
+		want       string // part of the one violation; "" for none
 	}{
-		"the story reaches for an adapter": {
+		"a service imports an adapter": {
 			"internal/worker/a.go", `import "oneeffect/internal/cosmos"`,
-			"internal/worker may not import internal/cosmos (internal/worker/a.go): the story knows guards and messages only",
+			"internal/worker may not import internal/cosmos (internal/worker/a.go): a service imports only state machines",
 		},
-		"one part of the story reaches for another": {
-			"internal/worker/a.go", `import "oneeffect/internal/orchestrator"`, "the story knows guards",
+		"a service imports another service": {
+			"internal/worker/a.go", `import "oneeffect/internal/orchestrator"`, "a service imports only",
 		},
-		"the story uses its guard": {"internal/worker/a.go", `import "oneeffect/internal/claim"`, ""},
-		"the story asks over HTTP": {
+		"a service imports its state machine": {"internal/worker/a.go", `import "oneeffect/internal/claim"`, ""},
+		"a service sends HTTP": {
 			"internal/orchestrator/a.go", `import web "net/http"; var _ = web.DefaultClient`,
 			"internal/orchestrator may not use http.DefaultClient",
 		},
-		"the story serves":         {"internal/orchestrator/a.go", `import "net/http"; var _ http.Handler = http.NewServeMux()`, ""},
-		"a test of the story asks": {"internal/orchestrator/a_test.go", `import "net/http"; var _ = http.DefaultClient`, ""},
-		"a guard reaches for a guard": {
-			"internal/claim/a.go", `import "oneeffect/internal/execution"`, "a guard decides purely",
+		"a service serves HTTP":       {"internal/orchestrator/a.go", `import "net/http"; var _ http.Handler = http.NewServeMux()`, ""},
+		"a service's test sends HTTP": {"internal/orchestrator/a_test.go", `import "net/http"; var _ = http.DefaultClient`, ""},
+		"a state machine imports a state machine": {
+			"internal/claim/a.go", `import "oneeffect/internal/execution"`, "a state machine imports only",
 		},
-		"a guard logs": {"internal/claim/a.go", `import "log/slog"`, "internal/claim may not import log/slog"},
-		"a guard traces": {
-			"internal/claim/a.go", `import "go.opentelemetry.io/otel/trace"`, "guards and messages are not traced",
+		"a state machine logs": {"internal/claim/a.go", `import "log/slog"`, "internal/claim may not import log/slog"},
+		"a state machine traces": {
+			"internal/claim/a.go", `import "go.opentelemetry.io/otel/trace"`, "state machines and shared types are not traced",
 		},
-		"the leaf knows somebody": {"internal/message/a.go", `import "oneeffect/internal/claim"`, "message is the leaf"},
-		"an adapter reaches for an adapter": {
-			"internal/cosmos/a.go", `import "oneeffect/internal/yamlhandler"`, "never another adapter",
+		"shared types import a state machine": {"internal/message/a.go", `import "oneeffect/internal/claim"`, "shared types import only each other"},
+		"an adapter imports an adapter": {
+			"internal/cosmos/a.go", `import "oneeffect/internal/yamlhandler"`, "or another adapter",
 		},
 		"an adapter uses another's SDK": {
-			"internal/cosmos/a.go", `import "` + azure + `messaging/azservicebus"`, "internal/servicebus alone speaks to the broker",
+			"internal/cosmos/a.go", `import "` + azure + `messaging/azservicebus"`, "use the Service Bus SDK",
 		},
 		"an adapter uses a package within its SDK": {
 			"internal/servicebus/a.go", `import "` + azure + `messaging/azservicebus/admin"`, "",
 		},
-		"the story sees an SDK type": {
-			"internal/worker/a.go", `import "` + azure + `azcore"`, "SDK types end in commands and adapters",
+		"a service uses an SDK type": {
+			"internal/worker/a.go", `import "` + azure + `azcore"`, "SDK types stay out of services",
 		},
 		"telemetry uses the tracing bridge":        {"internal/telemetry/a.go", `import "` + azure + `azcore/tracing"`, ""},
-		"telemetry uses the rest of the SDK":       {"internal/telemetry/a.go", `import "` + azure + `azcore/policy"`, "SDK types end"},
-		"the story sets telemetry up":              {"internal/worker/a.go", `import "go.opentelemetry.io/otel/sdk/trace"`, "telemetry alone sets"},
-		"the story reads a flag":                   {"internal/worker/a.go", `import "flag"`, "internal/worker may not import flag"},
-		"product code runs on the emulator":        {"internal/cosmos/a.go", `import "oneeffect/emulator/cosmos"`, "an adapter knows"},
-		"a test of the product runs on it":         {"internal/cosmos/a_test.go", `import "oneeffect/emulator/cosmos"`, ""},
+		"telemetry uses the rest of the SDK":       {"internal/telemetry/a.go", `import "` + azure + `azcore/policy"`, "SDK types stay out"},
+		"a service configures telemetry":           {"internal/worker/a.go", `import "go.opentelemetry.io/otel/sdk/trace"`, "only internal/telemetry"},
+		"a service reads a flag":                   {"internal/worker/a.go", `import "flag"`, "internal/worker may not import flag"},
+		"product code runs on the emulator":        {"internal/cosmos/a.go", `import "oneeffect/emulator/cosmos"`, "an adapter imports"},
+		"a test runs on the emulator":              {"internal/cosmos/a_test.go", `import "oneeffect/emulator/cosmos"`, ""},
 		"a command links the emulator":             {"test/harness/a.go", `import "oneeffect/emulator/control"`, "never the emulator"},
-		"a command wires the story":                {"cmd/worker/a.go", `import "oneeffect/internal/worker"`, ""},
-		"a command wires the simulator":            {"cmd/worker/a.go", `import "oneeffect/test/sim"`, "a command wires"},
+		"a command imports a service":              {"cmd/worker/a.go", `import "oneeffect/internal/worker"`, ""},
+		"a command imports the simulator":          {"cmd/worker/a.go", `import "oneeffect/test/sim"`, "a command imports"},
 		"the simulator is linked":                  {"test/sim/a.go", `import "oneeffect/internal/worker"`, "has only tests"},
-		"the simulator tests the story":            {"test/sim/a_test.go", `import "oneeffect/internal/worker"; import "oneeffect/emulator/control"`, ""},
-		"a test of the story uses the simulator":   {"internal/worker/a_test.go", `import "oneeffect/test/sim"`, "the story knows"},
-		"the envelope is read by the oracle":       {"internal/message/a.go", `import "github.com/cloudevents/sdk-go/v2/event"`, "an oracle for its tests"},
-		"the emulator shares code":                 {"emulator/cosmos/a.go", `import "oneeffect/internal/message"`, "independent witness"},
-		"the emulator shares code in a test":       {"emulator/cosmos/a_test.go", `import "oneeffect/internal/message"`, "independent witness"},
-		"the emulator uses the SDK":                {"emulator/cosmos/a.go", `import "` + azure + `data/azcosmos"`, "internal/cosmos alone"},
-		"the emulator uses the client's codec":     {"emulator/amqp/a.go", `import "github.com/Azure/go-amqp"`, "a codec of its own"},
+		"the simulator tests a service":            {"test/sim/a_test.go", `import "oneeffect/internal/worker"; import "oneeffect/emulator/control"`, ""},
+		"a service's test uses the simulator":      {"internal/worker/a_test.go", `import "oneeffect/test/sim"`, "a service imports only"},
+		"product code imports a test oracle":       {"internal/message/a.go", `import "github.com/cloudevents/sdk-go/v2/event"`, "only a test oracle"},
+		"the emulator shares code":                 {"emulator/cosmos/a.go", `import "oneeffect/internal/message"`, "the emulator is independent"},
+		"the emulator shares code in a test":       {"emulator/cosmos/a_test.go", `import "oneeffect/internal/message"`, "the emulator is independent"},
+		"the emulator uses the SDK":                {"emulator/cosmos/a.go", `import "` + azure + `data/azcosmos"`, "use the Cosmos DB SDK"},
+		"the emulator uses the client's codec":     {"emulator/amqp/a.go", `import "github.com/Azure/go-amqp"`, "its own codec"},
 		"a test of the emulator uses the SDK":      {"emulator/cosmos/a_test.go", `import "` + azure + `data/azcosmos"`, ""},
-		"the AMQP layer learns of Service Bus":     {"emulator/amqp/a.go", `import "oneeffect/emulator/servicebus"`, "stands alone"},
-		"a library that nobody argued for":         {"internal/worker/a_test.go", `import "github.com/stretchr/testify/assert"`, "docs/adr/dependencies.md"},
-		"a library whose name begins as another's": {"internal/yamlhandler/a.go", `import "go.yaml.in/yaml/v4extra"`, "docs/adr/dependencies.md"},
-		"an import behind a build constraint":      {"internal/worker/a.go", "//go:build never\n\npackage x; import \"oneeffect/internal/cosmos\"", "the story knows"},
+		"the AMQP layer imports Service Bus":       {"emulator/amqp/a.go", `import "oneeffect/emulator/servicebus"`, "a base package of the emulator"},
+		"an unlisted library":                      {"internal/worker/a_test.go", `import "github.com/stretchr/testify/assert"`, "docs/adr/dependencies.md"},
+		"a listed library's path is only a prefix": {"internal/yamlhandler/a.go", `import "go.yaml.in/yaml/v4extra"`, "docs/adr/dependencies.md"},
+		"an import behind a build constraint":      {"internal/worker/a.go", "//go:build never\n\npackage x; import \"oneeffect/internal/cosmos\"", "a service imports only"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code := tc.code
@@ -285,28 +361,27 @@ func TestTheCheckerFindsWhatItIsThereToFind(t *testing.T) {
 			got := check(files)
 			switch {
 			case tc.want == "" && len(got) > 0:
-				t.Errorf("refused: %q", got)
+				t.Errorf("got %q, want no violation", got)
 			case tc.want != "" && (len(got) != 1 || !strings.Contains(got[0], tc.want)):
-				t.Errorf("said %q, want one violation with %q", got, tc.want)
+				t.Errorf("got %q, want one violation with %q", got, tc.want)
 			}
 		})
 	}
 }
 
-func TestARowAndAPackageAreMissedWhenTheyAreMissing(t *testing.T) {
-	rows := []row{{pkg: "is"}, {pkg: "has/come", toCome: true}, {pkg: "is/to/come", toCome: true}, {pkg: "has/gone"}}
-	got := checkRows([]source{{path: "is/a.go"}, {path: "has/come/a.go"}, {path: "util/a.go"}, {path: "util/b.go"}}, rows)
+func TestCheckRows_FindsMissingRowsAndPackages(t *testing.T) {
+	rows := []row{{pkg: "present"}, {pkg: "deleted"}}
+	got := checkRows([]source{{path: "present/a.go"}, {path: "util/a.go"}, {path: "util/b.go"}}, rows)
 	want := []string{
-		"util has no row in the architecture: give it a ring",
-		"has/come stands: its row says it is still to come",
-		"has/gone has a row in the architecture and does not exist: mark it to come, or drop the row",
+		"util has no row in the architecture: assign it a layer",
+		"deleted has a row in the architecture but does not exist: delete the row",
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("said %q\nwant %q", got, want)
+		t.Errorf("got %q\nwant %q", got, want)
 	}
 }
 
-func TestNestedModulesAndTestdataAreNotPartOfTheTree(t *testing.T) {
+func TestScan_SkipsNestedModulesAndTestdata(t *testing.T) {
 	files, err := scan(fstest.MapFS{
 		"a.go":                   {Data: []byte("package x")},
 		"web/go.mod":             {Data: []byte("module web")},
@@ -315,32 +390,32 @@ func TestNestedModulesAndTestdataAreNotPartOfTheTree(t *testing.T) {
 		".local/d.go":            {Data: []byte("package x")},
 	})
 	if err != nil || len(files) != 1 || files[0].path != "a.go" {
-		t.Errorf("found %v (%v), want a.go alone", files, err)
+		t.Errorf("found %v (%v), want only a.go", files, err)
 	}
 }
 
-func TestEveryRingIsNamedWhereItIsUsed(t *testing.T) {
+func TestLayers_UseOnlyDefinedNames(t *testing.T) {
 	known := func(name string) bool {
-		_, isRing := rings[name]
-		_, isPackage := ringOf(name)
-		return isRing || isPackage
+		_, isLayer := layers[name]
+		_, isPackage := layerOf(name)
+		return isLayer || isPackage
 	}
-	for name, r := range rings {
-		for _, may := range r.may {
-			if !known(may) {
-				t.Errorf("ring %s may import %q, which is neither a ring nor a package", name, may)
+	for name, r := range layers {
+		for _, allowed := range r.allowed {
+			if !known(allowed) {
+				t.Errorf("layer %s may import %q, which is neither a layer nor a package", name, allowed)
 			}
 		}
 	}
 	for _, row := range architecture {
-		if _, ok := rings[row.ring]; !ok {
-			t.Errorf("%s is in ring %q, which does not exist", row.pkg, row.ring)
+		if _, ok := layers[row.layer]; !ok {
+			t.Errorf("%s is in layer %q, which does not exist", row.pkg, row.layer)
 		}
 	}
 	for _, library := range libraries {
 		for _, by := range library.by {
 			if !known(by) {
-				t.Errorf("%s may be imported by %q, which is neither a ring nor a package", library.path, by)
+				t.Errorf("%s may be imported by %q, which is neither a layer nor a package", library.path, by)
 			}
 		}
 	}

@@ -1,321 +1,315 @@
-// Package internal_test holds the architecture: which package may import which,
-// as data, and a test that reads the tree and says where it differs.
+// Package internal_test enforces the layers in docs/architecture.md. This file lists which
+// package may import which, and checker_test.go compares the module with that list.
 //
-//	cmd ──▶ story ──▶ guards ──▶ message     (diagram: the story's picture, pure)
-//	 │                  ▲           ▲
-//	 └────▶ adapters ───┴───────────┘         emulator: knows none of them
+//	command ──▶ wiring ──▶ service ──▶ state machine ──▶ shared types
+//	              │                          ▲                 ▲
+//	              └──────▶ adapter ──────────┴─────────────────┘
 //
-// Test files may go further, since a test of the story wires real adapters to
-// real emulators; the witness, emulator/, stays blind to internal/ even there.
+// Test files may import more, because they connect real adapters to the emulators. The
+// emulators never import internal/, even in tests, so that they stay an independent check.
 package internal_test
 
 import (
 	"os"
+	"slices"
 	"testing"
 )
 
-// A ring is what packages at one depth of the architecture have in common.
-type ring struct {
-	may  []string // rings and packages of this module that it may import
-	not  []string // packages of the standard library that do not belong in it
-	rule string   // the sentence that a failure ends with
+// A layer is a group of packages with the same import rules.
+type layer struct {
+	allowed   []string // layers and packages of this module
+	forbidden []string // packages of the standard library
+	rule      string   // the reason that a failure gives
 }
 
-var rings = map[string]ring{
-	"leaf": {
-		may: []string{"leaf"}, not: impure,
-		rule: "message is the leaf: it says what travels, knows nobody and does nothing",
+var layers = map[string]layer{
+	"shared types": {
+		allowed: []string{"shared types"}, forbidden: impure,
+		rule: "shared types import only each other, and do no I/O or logging",
 	},
-	"guard": {
-		may: []string{"internal/journal", "leaf"}, not: impure,
-		rule: "a guard decides purely: it knows messages only, and does no I/O and no logging",
+	"state machine": {
+		allowed: []string{"internal/journal", "shared types"}, forbidden: impure,
+		rule: "a state machine imports only shared types and the journal, and does no I/O or logging",
 	},
-	"picture": {
-		may: []string{"guard", "leaf"}, not: impure,
-		rule: "a picture is drawn from what is given: it knows the guards' words, and does no I/O and no logging",
-	},
-	"story": {
-		may: []string{"internal/worker", "internal/deadletter", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
-		rule: "the story knows guards and messages only, and the picture that it shows of itself",
-	},
-	"api": {
-		may: []string{"story", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
-		rule: "the API translates HTTP into the orchestrator's commands, and uses no adapter",
-	},
-	"page": {
-		may: []string{"api", "story", "picture", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
-		rule: "the page shows the orchestrator's answers and its pictures, and reaches nothing else",
-	},
-	"adapter": {
-		may: []string{"internal/httpcall", "guard", "leaf"}, not: onlyCommands,
-		rule: "an adapter knows guards, messages and its SDK, never the story and never another adapter",
-	},
-	"support": {
-		not:  onlyCommands,
-		rule: "telemetry and horizon stand alone: commands pass on what they make",
-	},
-	"evidence": {
-		may: []string{"extension", "story", "adapter", "guard", "leaf", "evidence"}, not: onlyCommands,
-		rule: "evidence probes the story, its guards and its adapters",
-	},
-	"process": {
-		may:  []string{"adapter", "support", "leaf"},
-		rule: "what all processes do alike is to read settings, to connect, to serve and to receive: it knows adapters, support and messages, never the story",
-	},
-	"access": {
-		may:  []string{"api", "leaf"},
-		rule: "access finds out who asks, and tells the story, which says what they may",
-	},
-	"extension": {
-		may: []string{"story", "guard", "leaf"}, not: []string{"flag", "net", "os", "os/signal"},
-		rule: "message formats and the sample projection build on the worker and projector, never on an adapter",
+	"diagram": {
+		allowed: []string{"state machine", "shared types"}, forbidden: impure,
+		rule: "diagram imports only state machines and shared types, and does no I/O or logging",
 	},
 	"service": {
-		may:  []string{"api", "access", "process", "extension", "story", "page", "adapter", "guard", "leaf", "support"},
-		rule: "a service wires product packages and never the emulator",
+		allowed: []string{"internal/worker", "internal/deadletter", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
+		rule: "a service imports only state machines, shared types and diagram, never an adapter",
 	},
-	"library": {
-		may:  []string{"internal/service/workersvc", "internal/standalone", "process", "adapter", "guard", "leaf", "support"},
-		rule: "the library wraps the worker service and links neither the emulator nor the sample projection",
+	"api": {
+		allowed: []string{"service", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
+		rule: "the API translates HTTP into the orchestrator's commands, and uses no adapter",
+	},
+	"dashboard": {
+		allowed: []string{"api", "service", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
+		rule: "the dashboard renders the responses of the API, and uses no adapter",
+	},
+	"adapter": {
+		allowed: []string{"internal/httpcall", "state machine", "shared types"}, forbidden: onlyCommands,
+		rule: "an adapter imports state machines, shared types and its SDK, never a service or another adapter",
+	},
+	"support": {
+		forbidden: onlyCommands,
+		rule:      "telemetry and constraints import nothing from this module",
+	},
+	"evidence": {
+		allowed: []string{"extension", "service", "adapter", "state machine", "shared types", "evidence"}, forbidden: onlyCommands,
+		rule: "evidence and preflight test the services, state machines and adapters, without the wiring",
+	},
+	"process": {
+		allowed: []string{"adapter", "support", "shared types"},
+		rule:    "process holds the start-up code that the binaries share, and never imports a service",
+	},
+	"auth": {
+		allowed: []string{"api", "shared types"},
+		rule:    "auth identifies the caller and passes it to the API, which defines the roles",
+	},
+	"extension": {
+		allowed: []string{"service", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
+		rule: "message formats and the sample projection build on the worker and projector, never on an adapter",
+	},
+	"wiring": {
+		allowed: []string{"api", "auth", "process", "extension", "service", "dashboard", "adapter", "state machine", "shared types", "support"},
+		rule:    "wiring connects product packages and never imports the emulator",
+	},
+	"public API": {
+		allowed: []string{"internal/service/workersvc", "internal/standalone", "process", "adapter", "state machine", "shared types", "support"},
+		rule:    "the public API wraps the worker, and links neither the emulator nor the sample projection",
 	},
 	"client": {
-		may:  []string{"leaf"},
-		rule: "the API client speaks HTTP and links no service code",
+		allowed: []string{"shared types"},
+		rule:    "the API client speaks HTTP and links no service code",
 	},
 	"example": {
-		may:  []string{"library", "client"},
-		rule: "an example uses only public packages",
+		allowed: []string{"public API", "client"},
+		rule:    "an example uses only public packages",
 	},
 	"embedding": {
-		may:  []string{"embedding", "embedded emulators", "emulator", "emulator layer", "example", "library", "client", "service", "process", "extension", "story", "picture", "adapter", "guard", "leaf", "support"},
-		rule: "the test kit and the dev command run the services on embedded emulators",
+		allowed: []string{"embedding", "embedded emulators", "emulator", "emulator layer", "example", "public API", "client", "wiring", "process", "extension", "service", "diagram", "adapter", "state machine", "shared types", "support"},
+		rule:    "the test kit and the dev command run the services on embedded emulators",
 	},
 	"embedded emulators": {
-		may:  []string{"emulator", "emulator layer"},
-		rule: "the embedded emulators import no product code, so that the tests of any package can use them",
+		allowed: []string{"emulator", "emulator layer"},
+		rule:    "the embedded emulators import no product code, so that the tests of any package can use them",
 	},
 	"fixture": {
-		may:  []string{"embedded emulators", "emulator", "emulator layer", "internal/cosmos"},
-		rule: "the fixture imports only the emulators and internal/cosmos, so that in-package tests can use it without an import cycle",
+		allowed: []string{"embedded emulators", "emulator", "emulator layer", "internal/cosmos"},
+		rule:    "the fixture imports only the emulators and internal/cosmos, so that in-package tests can use it without an import cycle",
 	},
 	"fixture services": {
-		may:  []string{"fixture", "internal/embedded/connect", "service", "process", "adapter", "leaf"},
-		rule: "the fixture starts the services through their constructors, as the commands do",
+		allowed: []string{"fixture", "internal/embedded/connect", "wiring", "process", "adapter", "shared types"},
+		rule:    "the fixture starts the services through their constructors, as the commands do",
 	},
 	"fixture API": {
-		may:  []string{"fixture", "api", "story", "guard", "leaf", "internal/cosmos", "emulator", "emulator layer"},
-		rule: "apitest runs the orchestrator and its API on the fixture, without the rest of the service",
+		allowed: []string{"fixture", "api", "service", "state machine", "shared types", "internal/cosmos", "emulator", "emulator layer"},
+		rule:    "apitest runs the orchestrator and its API on the fixture, without the rest of the service",
 	},
 	"test support": {
 		rule: "a test helper does not depend on the product",
 	},
 	"command": {
-		may:  []string{"service", "extension", "client", "internal/cli", "internal/cli/command", "internal/cli/drill", "test/harness", "cmd/internal/process", "api", "access", "process", "story", "picture", "page", "adapter", "guard", "leaf", "support", "evidence"},
-		rule: "a command wires what stands in internal/ and never the emulator, which it starts as a process or reaches over the wire",
+		allowed: []string{"wiring", "extension", "client", "internal/cli", "internal/cli/command", "internal/cli/drill", "test/harness", "cmd/internal/process", "api", "auth", "process", "service", "diagram", "dashboard", "adapter", "state machine", "shared types", "support", "evidence"},
+		rule:    "a command imports product packages and never the emulator, which it runs as a separate process",
 	},
-	"worker's benchmark": {
-		may:  []string{"library", "client", "service", "extension", "process", "story", "adapter", "guard", "leaf", "support", "measure", "test support"},
-		rule: "a benchmark of the product wires it as a command does, and starts the emulator as a process",
+	"worker benchmark": {
+		allowed: []string{"public API", "client", "wiring", "extension", "process", "service", "adapter", "state machine", "shared types", "support", "measure", "test support"},
+		rule:    "the worker benchmark imports what a command does, and runs the emulator as a separate process",
 	},
 	"facts": {
-		may:  []string{"extension", "story", "adapter", "guard", "leaf", "support", "evidence"},
-		rule: "facts tells the check of infra/ what the code relies on: it reads internal/ and wires nothing",
+		allowed: []string{"extension", "service", "adapter", "state machine", "shared types", "support", "evidence"},
+		rule:    "facts reports the values that infra/check needs, and imports no wiring",
 	},
 	"emulator layer": {
-		not:  onlyCommands,
-		rule: "this layer of the emulator stands alone: nothing of Service Bus, Cosmos DB or this product is in it",
+		forbidden: onlyCommands,
+		rule:      "a base package of the emulator imports nothing from this module",
 	},
 	"emulator": {
-		may:  []string{"emulator", "emulator layer"},
-		rule: "the emulator is an independent witness: the standard library, its own packages and the libraries named for it",
+		allowed: []string{"emulator", "emulator layer"},
+		rule:    "the emulator is independent: it imports only its own packages and the libraries listed for it",
 	},
 	"benchmark": {
-		may:  []string{"emulator layer", "measure"},
-		rule: "a benchmark is a client: it meets the emulator over the wire only, by an SDK or by the emulator's own codec",
+		allowed: []string{"emulator layer", "measure"},
+		rule:    "the emulator benchmark connects over the network, with an SDK or the emulator's codec",
 	},
 	"measure": {
-		rule: "what both benchmarks share knows neither side: it looks at processes and makes a table",
+		rule: "measure is shared by both benchmarks and imports neither the product nor the emulator",
 	},
 	"tests": {
-		rule: "this package has only tests: nobody imports it, and what is no test in it imports nothing of ours",
+		rule: "this package has only tests: nothing imports it, and its other files import nothing from this module",
 	},
 }
 
 var (
-	onlyCommands = []string{"flag", "os/signal"} // flags and signals are read in cmd alone
+	onlyCommands = []string{"flag", "os/signal"} // only start-up code reads flags and signals
 	impure       = []string{"flag", "log", "log/slog", "net", "net/http", "os", "os/exec", "os/signal"}
 )
 
-type row struct {
-	pkg, ring string
-	toCome    bool
-}
+type row struct{ pkg, layer string }
 
-// architecture has one row for each package of the tree. A package without a
-// row fails; a row without a package fails too, unless its package is to come.
+// architecture assigns a layer to each package. A missing or stale row fails the test.
 var architecture = []row{
-	{pkg: "internal", ring: "tests"},
-	{pkg: "docs", ring: "tests"},
-	{pkg: "internal/message", ring: "leaf"},
-	{pkg: "internal/delivery", ring: "leaf"},
-	{pkg: "internal/handler", ring: "leaf"},
-	{pkg: "internal/backoff", ring: "leaf"},
-	{pkg: "internal/concurrency", ring: "leaf"},
-	{pkg: "internal/requestunits", ring: "leaf"},
-	{pkg: "internal/typestate", ring: "leaf"},
+	{pkg: "internal", layer: "tests"},
+	{pkg: "docs", layer: "tests"},
+	{pkg: "internal/message", layer: "shared types"},
+	{pkg: "internal/delivery", layer: "shared types"},
+	{pkg: "internal/handler", layer: "shared types"},
+	{pkg: "internal/backoff", layer: "shared types"},
+	{pkg: "internal/concurrency", layer: "shared types"},
+	{pkg: "internal/requestunits", layer: "shared types"},
+	{pkg: "internal/typestate", layer: "shared types"},
 
-	{pkg: "internal/claim", ring: "guard"},
-	{pkg: "internal/journal", ring: "guard"},
-	{pkg: "internal/execution", ring: "guard"},
-	{pkg: "internal/receipt", ring: "guard"},
+	{pkg: "internal/claim", layer: "state machine"},
+	{pkg: "internal/journal", layer: "state machine"},
+	{pkg: "internal/execution", layer: "state machine"},
+	{pkg: "internal/receipt", layer: "state machine"},
 
-	{pkg: "internal/diagram", ring: "picture"},
+	{pkg: "internal/diagram", layer: "diagram"},
 
-	{pkg: "internal/dashboard", ring: "page"},
+	{pkg: "internal/dashboard", layer: "dashboard"},
 
-	{pkg: "internal/worker", ring: "story"},
-	{pkg: "internal/orchestrator", ring: "story"},
-	{pkg: "internal/deadletter", ring: "story"},
-	{pkg: "internal/api", ring: "api"},
-	{pkg: "internal/projector", ring: "story"},
+	{pkg: "internal/worker", layer: "service"},
+	{pkg: "internal/orchestrator", layer: "service"},
+	{pkg: "internal/deadletter", layer: "service"},
+	{pkg: "internal/api", layer: "api"},
+	{pkg: "internal/projector", layer: "service"},
 
-	{pkg: "internal/servicebus", ring: "adapter"},
-	{pkg: "internal/cosmos", ring: "adapter"},
-	{pkg: "internal/yamlhandler", ring: "adapter"},
-	{pkg: "internal/httpcall", ring: "adapter"},
+	{pkg: "internal/servicebus", layer: "adapter"},
+	{pkg: "internal/cosmos", layer: "adapter"},
+	{pkg: "internal/yamlhandler", layer: "adapter"},
+	{pkg: "internal/httpcall", layer: "adapter"},
 
-	{pkg: "internal/telemetry", ring: "support"},
-	{pkg: "internal/constraints", ring: "support"},
-	{pkg: "internal/evidence", ring: "evidence"},
-	{pkg: "internal/evidence/probe", ring: "evidence"},
-	{pkg: "internal/preflight", ring: "evidence"},
-	{pkg: "test/sim", ring: "tests"},
-	{pkg: "test/paths", ring: "tests"},
-	{pkg: "test/model", ring: "tests"},
-	{pkg: "test/mutation", ring: "tests"},
+	{pkg: "internal/telemetry", layer: "support"},
+	{pkg: "internal/constraints", layer: "support"},
+	{pkg: "internal/evidence", layer: "evidence"},
+	{pkg: "internal/evidence/probe", layer: "evidence"},
+	{pkg: "internal/preflight", layer: "evidence"},
+	{pkg: "test/sim", layer: "tests"},
+	{pkg: "test/paths", layer: "tests"},
+	{pkg: "test/model", layer: "tests"},
+	{pkg: "test/mutation", layer: "tests"},
 
-	{pkg: "internal/auth", ring: "access"},
-	{pkg: "internal/process", ring: "process"},
-	{pkg: "cmd/worker", ring: "command"},
-	{pkg: "cmd/orchestrator", ring: "command"},
-	{pkg: "cmd/projector", ring: "command"},
-	{pkg: "cmd/taskctl", ring: "command"},
-	{pkg: "internal/cli", ring: "command"},
-	{pkg: "internal/cli/command", ring: "command"},
-	{pkg: "internal/cli/drill", ring: "command"},
-	{pkg: "cmd/local", ring: "command"},
-	{pkg: "test/otel", ring: "command"},
-	{pkg: "test/bench", ring: "worker's benchmark"},
+	{pkg: "internal/auth", layer: "auth"},
+	{pkg: "internal/process", layer: "process"},
+	{pkg: "cmd/worker", layer: "command"},
+	{pkg: "cmd/orchestrator", layer: "command"},
+	{pkg: "cmd/projector", layer: "command"},
+	{pkg: "cmd/taskctl", layer: "command"},
+	{pkg: "internal/cli", layer: "command"},
+	{pkg: "internal/cli/command", layer: "command"},
+	{pkg: "internal/cli/drill", layer: "command"},
+	{pkg: "cmd/local", layer: "command"},
+	{pkg: "test/otel", layer: "command"},
+	{pkg: "test/bench", layer: "worker benchmark"},
 
-	{pkg: "internal/jq", ring: "leaf"},
-	{pkg: "internal/admission", ring: "story"},
-	{pkg: "internal/standalone", ring: "extension"},
-	{pkg: "internal/inventory", ring: "extension"},
-	{pkg: "internal/service/workersvc", ring: "service"},
-	{pkg: "internal/service/orchestratorsvc", ring: "service"},
-	{pkg: "internal/service/projectorsvc", ring: "service"},
-	{pkg: ".", ring: "library"},
-	{pkg: "client", ring: "client"},
-	{pkg: "examples", ring: "example"},
-	{pkg: "examples/balance", ring: "example"},
-	{pkg: "examples/orders", ring: "example"},
-	{pkg: "examples/quickstart", ring: "example"},
-	{pkg: "examples/steps", ring: "example"},
-	{pkg: "internal/embedded", ring: "embedded emulators"},
-	{pkg: "internal/embedded/connect", ring: "embedding"},
-	{pkg: "test/fixture", ring: "fixture"},
-	{pkg: "test/fixture/apitest", ring: "fixture API"},
-	{pkg: "test/fixture/services", ring: "fixture services"},
-	{pkg: "oneeffecttest", ring: "embedding"},
-	{pkg: "internal/devtool", ring: "embedding"},
-	{pkg: "cmd/oneeffect", ring: "embedding"},
-	{pkg: "cmd/internal/process", ring: "command"},
-	{pkg: "test/harness", ring: "command"},
-	{pkg: "internal/service", ring: "tests"},
-	{pkg: "test/compat", ring: "tests"},
-	{pkg: "test/latency", ring: "test support"},
-	{pkg: "test/patch", ring: "test support"},
-	{pkg: "test/released", ring: "test support"},
+	{pkg: "internal/jq", layer: "shared types"},
+	{pkg: "internal/admission", layer: "service"},
+	{pkg: "internal/standalone", layer: "extension"},
+	{pkg: "internal/inventory", layer: "extension"},
+	{pkg: "internal/service/workersvc", layer: "wiring"},
+	{pkg: "internal/service/orchestratorsvc", layer: "wiring"},
+	{pkg: "internal/service/projectorsvc", layer: "wiring"},
+	{pkg: ".", layer: "public API"},
+	{pkg: "client", layer: "client"},
+	{pkg: "examples", layer: "example"},
+	{pkg: "examples/balance", layer: "example"},
+	{pkg: "examples/orders", layer: "example"},
+	{pkg: "examples/quickstart", layer: "example"},
+	{pkg: "examples/steps", layer: "example"},
+	{pkg: "internal/embedded", layer: "embedded emulators"},
+	{pkg: "internal/embedded/connect", layer: "embedding"},
+	{pkg: "test/fixture", layer: "fixture"},
+	{pkg: "test/fixture/apitest", layer: "fixture API"},
+	{pkg: "test/fixture/services", layer: "fixture services"},
+	{pkg: "oneeffecttest", layer: "embedding"},
+	{pkg: "internal/devtool", layer: "embedding"},
+	{pkg: "cmd/oneeffect", layer: "embedding"},
+	{pkg: "cmd/internal/process", layer: "command"},
+	{pkg: "test/harness", layer: "command"},
+	{pkg: "internal/service", layer: "tests"},
+	{pkg: "test/compat", layer: "tests"},
+	{pkg: "test/latency", layer: "test support"},
+	{pkg: "test/patch", layer: "test support"},
+	{pkg: "test/released", layer: "test support"},
 
-	{pkg: "measure", ring: "measure"},
-	{pkg: "infra/facts", ring: "facts"},
+	{pkg: "measure", layer: "measure"},
+	{pkg: "infra/facts", layer: "facts"},
 
-	{pkg: "emulator", ring: "emulator"},
-	{pkg: "emulator/conformance", ring: "emulator"},
-	{pkg: "emulator/bench", ring: "benchmark"},
-	{pkg: "emulator/broken", ring: "emulator"},
-	{pkg: "emulator/amqp", ring: "emulator layer"},
-	{pkg: "emulator/authority", ring: "emulator layer"},
-	{pkg: "emulator/control", ring: "emulator layer"},
-	{pkg: "emulator/disk", ring: "emulator layer"},
-	{pkg: "emulator/door", ring: "emulator layer"},
-	{pkg: "emulator/identity", ring: "emulator layer"},
-	{pkg: "emulator/inprocess", ring: "emulator layer"},
-	{pkg: "emulator/late", ring: "emulator layer"},
-	{pkg: "emulator/servicebus", ring: "emulator"},
-	{pkg: "emulator/servicebus/atom", ring: "emulator layer"},
-	{pkg: "emulator/servicebus/broker", ring: "emulator"},
-	{pkg: "emulator/servicebus/journal", ring: "emulator"},
-	{pkg: "emulator/servicebus/rule", ring: "emulator layer"},
-	{pkg: "emulator/cosmos", ring: "emulator"},
-	{pkg: "emulator/downstream", ring: "emulator"},
+	{pkg: "emulator", layer: "emulator"},
+	{pkg: "emulator/conformance", layer: "emulator"},
+	{pkg: "emulator/bench", layer: "benchmark"},
+	{pkg: "emulator/broken", layer: "emulator"},
+	{pkg: "emulator/amqp", layer: "emulator layer"},
+	{pkg: "emulator/authority", layer: "emulator layer"},
+	{pkg: "emulator/control", layer: "emulator layer"},
+	{pkg: "emulator/disk", layer: "emulator layer"},
+	{pkg: "emulator/door", layer: "emulator layer"},
+	{pkg: "emulator/identity", layer: "emulator layer"},
+	{pkg: "emulator/inprocess", layer: "emulator layer"},
+	{pkg: "emulator/late", layer: "emulator layer"},
+	{pkg: "emulator/servicebus", layer: "emulator"},
+	{pkg: "emulator/servicebus/atom", layer: "emulator layer"},
+	{pkg: "emulator/servicebus/broker", layer: "emulator"},
+	{pkg: "emulator/servicebus/journal", layer: "emulator"},
+	{pkg: "emulator/servicebus/rule", layer: "emulator layer"},
+	{pkg: "emulator/cosmos", layer: "emulator"},
+	{pkg: "emulator/downstream", layer: "emulator"},
 }
 
 const azure = "github.com/Azure/azure-sdk-for-go/sdk/"
 
-// libraries names every module that is imported, and who may: rings and
-// packages. The longest path that fits decides. Test files may import all of
-// them. docs/adr/dependencies.md says why each is worth having.
+// libraries lists each third-party module and the layers and packages that may import it. The
+// longest matching path applies. Test files may import all of them. docs/adr/dependencies.md
+// justifies each one.
 var libraries = []struct {
 	path string
 	by   []string
 	rule string
 }{
-	{azure + "messaging/azservicebus", []string{"internal/servicebus", "internal/preflight", "oneeffecttest", "fixture", "benchmark", "worker's benchmark"}, "internal/servicebus alone speaks to the broker, and what measures or probes it"},
-	{"github.com/Azure/go-amqp", []string{"internal/servicebus"}, "internal/servicebus alone sees the broker's errors, and the emulator has a codec of its own"},
-	{azure + "data/azcosmos", []string{"internal/cosmos", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker's benchmark"}, "internal/cosmos alone speaks to the store, what measures or probes it, and the broken variant among the probes, which does what internal/cosmos has no method for"},
-	{azure + "azidentity", []string{"command", "process", "adapter"}, "credentials are made in commands and adapters"},
-	{azure + "azcore", []string{"library", "oneeffecttest", "service", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker's benchmark"}, "SDK types end in commands and adapters"},
-	{azure + "azcore/tracing", []string{"command", "process", "adapter", "internal/telemetry"}, "the tracing bridge is telemetry's"},
+	{azure + "messaging/azservicebus", []string{"internal/servicebus", "internal/preflight", "oneeffecttest", "fixture", "benchmark", "worker benchmark"}, "only internal/servicebus, probes, benchmarks and test kits use the Service Bus SDK"},
+	{"github.com/Azure/go-amqp", []string{"internal/servicebus"}, "only internal/servicebus handles AMQP errors, and the emulator has its own codec"},
+	{azure + "data/azcosmos", []string{"internal/cosmos", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker benchmark"}, "only internal/cosmos, probes, benchmarks and the fixture use the Cosmos DB SDK"},
+	{azure + "azidentity", []string{"command", "process", "adapter"}, "only commands and adapters create credentials"},
+	{azure + "azcore", []string{"public API", "oneeffecttest", "wiring", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker benchmark"}, "SDK types stay out of services and state machines"},
+	{azure + "azcore/tracing", []string{"command", "process", "adapter", "internal/telemetry"}, "only start-up code and adapters trace the SDKs"},
 
-	{"go.opentelemetry.io/otel", []string{"api", "library", "service", "command", "process", "story", "adapter", "internal/telemetry", "worker's benchmark"}, "guards and messages are not traced, those who use them are"},
-	{"go.opentelemetry.io/otel/sdk", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
-	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
-	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/telemetry"}, "internal/telemetry alone sets telemetry up"},
-	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"api", "service", "command", "process", "story", "internal/yamlhandler"}, "HTTP is spoken by commands, the story and internal/yamlhandler"},
-	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"fixture API", "internal/evidence"}, "only evidence holds what it reads to a schema, and tests hold answers to theirs"},
-	{"github.com/cloudevents/sdk-go/v2", nil, "the envelope is our own, and the SDK an oracle for its tests"},
-	{"go.opentelemetry.io/proto/otlp", nil, "only tests read what was exported"},
-	{"google.golang.org/grpc", nil, "only tests receive what was exported"},
-	{"google.golang.org/protobuf", nil, "only tests read what was exported"},
+	{"go.opentelemetry.io/otel", []string{"api", "public API", "wiring", "command", "process", "service", "adapter", "internal/telemetry", "worker benchmark"}, "state machines and shared types are not traced; their callers are"},
+	{"go.opentelemetry.io/otel/sdk", []string{"internal/telemetry"}, "only internal/telemetry configures telemetry"},
+	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/telemetry"}, "only internal/telemetry configures telemetry"},
+	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/telemetry"}, "only internal/telemetry configures telemetry"},
+	{"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp", []string{"api", "wiring", "command", "process", "service", "internal/yamlhandler"}, "only packages that serve or send HTTP instrument it"},
+	{"github.com/santhosh-tekuri/jsonschema/v6", []string{"fixture API", "internal/evidence"}, "only evidence and tests validate JSON against a schema"},
+	{"github.com/cloudevents/sdk-go/v2", nil, "the CloudEvents SDK is only a test oracle for our own envelope"},
+	{"go.opentelemetry.io/proto/otlp", nil, "only tests decode exported telemetry"},
+	{"google.golang.org/grpc", nil, "only tests receive exported telemetry"},
+	{"google.golang.org/protobuf", nil, "only tests decode exported telemetry"},
 
-	{"github.com/go-json-experiment/json", []string{"fixture API", "library", "client", "extension", "service", "embedding", "leaf", "guard", "story", "api", "page", "adapter", "evidence", "command", "worker's benchmark", "emulator", "emulator/control"}, "JSON is no business of this package"},
-	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "handlers are declared in YAML and nothing else is"},
+	{"github.com/go-json-experiment/json", []string{"fixture API", "public API", "client", "extension", "wiring", "embedding", "shared types", "state machine", "service", "api", "dashboard", "adapter", "evidence", "command", "worker benchmark", "emulator", "emulator/control"}, "this package does not handle JSON"},
+	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "only handlers.yaml is YAML"},
 	{"golang.org/x/net/http", []string{"internal/yamlhandler", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
-	{"golang.org/x/net/html/charset", []string{"library"}, "the library decodes responses for Go handlers"},
+	{"golang.org/x/net/html/charset", []string{"public API"}, "only the public API decodes responses for Go handlers"},
 	{"golang.org/x/text", []string{"adapter", "internal/standalone", "emulator/servicebus", "internal/cli"}, "text is decoded where it enters"},
 	{"github.com/itchyny/gojq", []string{"internal/jq"}, "internal/jq sets the limits of every expression"},
-	{"github.com/coreos/go-oidc/v3", []string{"internal/auth"}, "who asks is found out in one place"},
-	{"github.com/go-jose/go-jose/v4", []string{"internal/auth"}, "who asks is found out in one place"},
+	{"github.com/coreos/go-oidc/v3", []string{"internal/auth"}, "only internal/auth validates tokens"},
+	{"github.com/go-jose/go-jose/v4", []string{"internal/auth"}, "only internal/auth validates tokens"},
 	{"golang.org/x/oauth2", []string{"internal/auth", "internal/yamlhandler"}, "OAuth2 serves dashboard sign-in and downstream tokens"},
-	{"github.com/spf13/cobra", []string{"internal/cli", "internal/cli/command", "internal/cli/drill"}, "the operator's command line alone has commands within commands"},
+	{"github.com/spf13/cobra", []string{"internal/cli", "internal/cli/command", "internal/cli/drill"}, "only taskctl has nested subcommands"},
 	{"github.com/tmaxmax/go-sse", []string{"client"}, "only the API client reads the event stream"},
-	{"golang.org/x/sys/unix", []string{"internal/cli/command"}, "the operator's command line alone asks how wide a terminal is"},
-	{"golang.org/x/sync", []string{"internal/concurrency", "command", "embedding", "service", "process", "story", "api", "adapter", "worker's benchmark"}, "pure packages start no goroutines"},
-	{"github.com/coder/websocket", []string{"emulator/door"}, "AMQP over WebSocket enters by emulator/door alone"},
-	{"github.com/tidwall/jsonc", []string{"emulator", "internal/servicebus"}, "comments in JSON stand only in the emulator's configuration, which internal/servicebus reads for taskctl doctor"},
+	{"golang.org/x/sys/unix", []string{"internal/cli/command"}, "only taskctl needs the terminal width"},
+	{"golang.org/x/sync", []string{"internal/concurrency", "command", "embedding", "wiring", "process", "service", "api", "adapter", "worker benchmark"}, "pure packages start no goroutines"},
+	{"github.com/coder/websocket", []string{"emulator/door"}, "only emulator/door accepts AMQP over WebSocket"},
+	{"github.com/tidwall/jsonc", []string{"emulator", "internal/servicebus"}, "only the emulator's configuration has comments in JSON; internal/servicebus reads it for taskctl doctor"},
 	{"github.com/sosodev/duration", []string{"emulator", "internal/servicebus", "internal/yamlhandler"}, "ISO 8601 durations appear only in Service Bus settings and handlers.yaml"},
 }
 
-func TestEveryPackageImportsOnlyWhatItsRingMay(t *testing.T) {
+func TestImports_FollowTheLayers(t *testing.T) {
 	files, err := scan(os.DirFS(".."))
 	if err != nil {
 		t.Fatalf("read the tree: %v", err)
 	}
-	for _, violation := range check(files) {
-		t.Error(violation)
-	}
-	for _, violation := range checkRows(files, architecture) {
+	for _, violation := range slices.Concat(check(files), checkRows(files, architecture), checkCommands(files)) {
 		t.Error(violation)
 	}
 }
