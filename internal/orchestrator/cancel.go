@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -27,7 +29,7 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 	ctx, stop := o.followUp(ctx)
 	defer stop()
 	if err := o.stopWork(ctx, stored.Execution); err != nil {
-		o.warn(ctx, "cancellation incomplete; the outbox relay will retry", id, err)
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
 		return stored, Rejection{Incomplete, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed: repeat the cancel"}
 	}
 	if written && o.publish != nil {
@@ -78,11 +80,11 @@ func (o *Orchestrator) cancelChild(ctx context.Context, parent execution.Executi
 // because only a claim stops a worker. An error for one child does not spare the others.
 func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Execution, recorded []execution.Child, by execution.Operator) error {
 	children := make([]*execution.Execution, len(recorded))
-	stopErr := inParallel(len(recorded), dispatchConcurrency, func(i int) (err error) {
+	stopErr := concurrency.ForEach(len(recorded), dispatchConcurrency, func(i int) (err error) {
 		children[i], err = o.stopChild(ctx, parent, recorded[i], by)
 		return err
 	})
-	return errors.Join(stopErr, inParallel(len(recorded), readConcurrency, func(i int) error {
+	return errors.Join(stopErr, concurrency.ForEach(len(recorded), readConcurrency, func(i int) error {
 		if children[i] == nil {
 			return nil
 		}
@@ -153,7 +155,7 @@ func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Executi
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
 	if child, ok := e.AsChild(); ok && e.ParentID != "" {
 		if err := o.joinWithoutRead(ctx, e.ParentID, child); err != nil {
-			o.warn(ctx, parentNotUpdated, e.ExecutionID, err)
+			o.Log.LogAttrs(ctx, slog.LevelWarn, parentNotUpdated, slog.String("task", e.ExecutionID), slog.Any("err", err))
 		}
 	}
 }

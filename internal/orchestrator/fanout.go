@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -15,9 +17,9 @@ import (
 func (o *Orchestrator) fanOut(ctx context.Context, parent execution.Execution, entries []execution.Entry) {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
-	_ = inParallel(len(entries), dispatchConcurrency, func(i int) error {
+	_ = concurrency.ForEach(len(entries), dispatchConcurrency, func(i int) error {
 		if err := o.startChild(ctx, parent, entries[i]); err != nil {
-			o.warn(ctx, "child execution dispatch failed; the outbox relay will retry", entries[i].Child, err)
+			o.Log.LogAttrs(ctx, slog.LevelWarn, "child execution dispatch failed; the outbox relay will retry", slog.String("task", entries[i].Child), slog.Any("err", err))
 		}
 		return nil
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -111,7 +112,7 @@ func (o *Orchestrator) tryNotice(ctx context.Context, n queuedNotice) {
 		err = o.publishNotice(ctx, n.entry, n.subject)
 	}
 	if err != nil && ctx.Err() == nil {
-		o.warn(ctx, "notification failed; the outbox relay will retry", n.entry.ExecutionID, err)
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "notification failed; the outbox relay will retry", slog.String("task", n.entry.ExecutionID), slog.Any("err", err))
 	}
 }
 

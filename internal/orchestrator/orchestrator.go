@@ -77,11 +77,6 @@ func (o *Orchestrator) CheckUpgrade(ctx context.Context, feature string) error {
 	return o.RequireUpgrade(ctx, feature)
 }
 
-// warn logs a failure that the relay or the reconciler will repair.
-func (o *Orchestrator) warn(ctx context.Context, msg, id string, err error) {
-	o.Log.LogAttrs(ctx, slog.LevelWarn, msg, slog.String("task", id), slog.Any("err", err))
-}
-
 // maxConflicts limits the attempts of one conditional write.
 const maxConflicts = 8
 

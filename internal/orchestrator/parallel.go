@@ -1,21 +1,9 @@
 package orchestrator
 
-import "golang.org/x/sync/errgroup"
-
 const (
 	dispatchConcurrency = 64 // sends of one relay page or one fan-out
 	readConcurrency     = 16 // Cosmos DB operations of one command
 )
-
-// inParallel calls do for 0 to n-1, at most limit at a time, and returns the first error.
-func inParallel(n, limit int, do func(i int) error) error {
-	var group errgroup.Group
-	group.SetLimit(limit)
-	for i := range n {
-		group.Go(func() error { return do(i) })
-	}
-	return group.Wait()
-}
 
 // readOnce returns a function that calls read once and gives every caller that result.
 // Concurrent callers wait on a channel. With sync.OnceValues they would wait on a mutex,

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 )
@@ -108,7 +109,7 @@ func (o *Orchestrator) relayPage(ctx context.Context, entries []execution.Entry,
 	}
 	rand.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] }) // replicas start on different entries
 	round.read += len(entries)
-	_ = inParallel(len(entries), dispatchConcurrency, func(i int) error { // round collects the errors
+	_ = concurrency.ForEach(len(entries), dispatchConcurrency, func(i int) error { // round collects the errors
 		entry := entries[i]
 		if round.read >= minBacklog {
 			err := o.Store.Reserve(ctx, entry)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -60,7 +61,7 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 	ctx, stop := r.followUp(ctx)
 	defer stop()
 	if err := r.joinChild(ctx, e); err != nil {
-		r.warn(ctx, parentNotUpdated, e.ExecutionID, err)
+		r.Log.LogAttrs(ctx, slog.LevelWarn, parentNotUpdated, slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
 	return stored, nil
 }

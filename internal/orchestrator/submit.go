@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -55,7 +56,7 @@ func (o *Orchestrator) Submit(ctx context.Context, req Submission) (stored execu
 		o.fanOut(ctx, e, entries)
 	} else if err := o.dispatch(ctx, e, entries[0], etag); err != nil {
 		// The execution and its outbox entry are stored, so the relay sends it (O2, E6).
-		o.warn(ctx, "task dispatch failed; the outbox relay will retry", e.ExecutionID, err)
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
 	return execution.Stored{Execution: e, ETag: etag}, true, nil
 }
