@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -47,15 +48,14 @@ func TestOptions_StepsInheritFromTheirTask(t *testing.T) {
 	steps := HandleSteps[int](w, "t", WithVersion("1"), WithTimeout(time.Minute))
 	AddStep(steps, "a", Idempotent(time.Hour), fn)
 	AddStep(steps, "b", AtMostOnce(), fn, WithVersion("2"), WithHealthCheck(func(context.Context) error { return down }))
-	h := w.handlers[0]
-	if err := h.declare(); err != nil {
+	if err := w.handlers[0].check(); err != nil {
 		t.Fatal(err)
 	}
-	d := h.Declaration()
-	if a, b := d.Steps[0], d.Steps[1]; a.Plan == "" || a.Plan == b.Plan || b.Timeout != time.Minute || d.Attempts != 8 {
-		t.Errorf("declaration = %+v", d)
+	h := w.handlers[0].WithDefaults()
+	if a, b := h.Steps[0], h.Steps[1]; a.Digest == "" || a.Digest == b.Digest || b.Timeout != time.Minute || h.Retry.Attempts != 8 {
+		t.Errorf("handler = %+v", h)
 	}
-	if a, b := h.Probe(t.Context(), "a", ""), h.Probe(t.Context(), "b", ""); !errors.Is(a, message.ErrNoProbe) || !errors.Is(b, down) {
+	if a, b := h.Steps[0].Probe(t.Context(), ""), h.Steps[1].Probe(t.Context(), ""); !errors.Is(a, message.ErrNoProbe) || !errors.Is(b, down) {
 		t.Errorf("probes = %v, %v", a, b)
 	}
 }
@@ -72,18 +72,18 @@ func TestHTTPClient_AtMostOnceNeverReusesAConnection(t *testing.T) {
 	Handle(w, "t", AtMostOnce(), func(ctx context.Context, t Task[int]) (int, error) {
 		return PostJSON[int](ctx, t, server.URL, t.Payload)
 	})
-	h := w.handlers[0]
-	call := message.Call{Payload: []byte("1")}
+	h := w.handlers[0].Steps[0]
+	call := handler.Call{Payload: []byte("1")}
 	for range 3 {
-		if o := h.Call(t.Context(), call); o.Effect != message.EffectApplied {
+		if o := h.Call(t.Context(), call); o.Kind != handler.Applied {
 			t.Errorf("outcome = %+v", o)
 		}
 	}
 	server.Close()
-	if o := h.Call(t.Context(), call); o.Effect != message.EffectNotApplied || o.Class != message.FailureConnection {
+	if o := h.Call(t.Context(), call); o.Kind != handler.NotApplied || o.Class != message.FailureConnection {
 		t.Errorf("outcome of a refused connection = %+v", o)
 	}
-	if err := h.Probe(t.Context(), "", message.FailureConnection); !strings.Contains(fmt.Sprint(err), server.Listener.Addr().String()) {
+	if err := h.Probe(t.Context(), message.FailureConnection); !strings.Contains(fmt.Sprint(err), server.Listener.Addr().String()) {
 		t.Errorf("probe = %v, want a failure to connect to the same server", err)
 	}
 }

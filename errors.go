@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -19,7 +20,7 @@ import (
 //
 // The result is never nil, and it keeps its meaning when wrapped with %w.
 func Permanent(err error) error {
-	return classify(err, "the call was rejected", message.Outcome{Effect: message.EffectNotApplied})
+	return classify(err, "the call was rejected", handler.Outcome{Kind: handler.NotApplied})
 }
 
 // RetryAfter reports that the call was not applied and should be retried after at least d.
@@ -29,13 +30,13 @@ func Permanent(err error) error {
 //
 // The result is never nil, and it keeps its meaning when wrapped with %w.
 func RetryAfter(d time.Duration, err error) error {
-	return classify(err, "the handler asked for a retry", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true, After: max(d, 0)})
+	return classify(err, "the handler asked for a retry", handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free, After: max(d, 0)})
 }
 
 // classifiedError carries what is known about the effect of a failed call.
 type classifiedError struct {
 	err     error
-	outcome message.Outcome
+	outcome handler.Outcome
 }
 
 func (e *classifiedError) Error() string { return e.err.Error() }
@@ -50,13 +51,13 @@ type redactedError struct {
 func (e redactedError) Error() string { return e.text }
 func (e redactedError) Unwrap() error { return e.cause }
 
-func classify(err error, fallback string, o message.Outcome) error {
+func classify(err error, fallback string, o handler.Outcome) error {
 	if err == nil {
 		err = errors.New(fallback)
 	}
 	if inner, ok := errors.AsType[*classifiedError](err); ok {
 		o.Status, o.Excerpt, o.Detail = inner.outcome.Status, inner.outcome.Excerpt, inner.outcome.Detail
-		if o.Retry {
+		if o.Retry != handler.Final {
 			o.Class = inner.outcome.Class
 		}
 	}
@@ -64,8 +65,8 @@ func classify(err error, fallback string, o message.Outcome) error {
 }
 
 // failure converts a handler's error to an outcome.
-func failure(err error) message.Outcome {
-	o := message.Outcome{Effect: message.EffectUnknown, Retry: true}
+func failure(err error) handler.Outcome {
+	o := handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}
 	if classified, ok := errors.AsType[*classifiedError](err); ok {
 		o = classified.outcome
 	} else if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {

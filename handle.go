@@ -42,13 +42,13 @@ type Task[P any] struct {
 // The result is stored as JSON. If it is a string, or has a method ResultRef() string, that
 // value also becomes the reference in the completion event.
 func Handle[P, R any](w *Worker, taskType string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) {
-	h := w.newHandler(taskType, opts)
-	h.steps = append(h.steps, newStep(h, "", idempotency, fn, h.options))
+	r := w.register(taskType, opts)
+	addStep(r, "", idempotency, fn, r.options)
 }
 
 // Steps is a task type that makes several calls in order.
 type Steps[P any] struct {
-	handler *handler
+	registration *registration
 }
 
 // HandleSteps registers a task type whose calls are then added with [AddStep]. Each result
@@ -57,20 +57,20 @@ type Steps[P any] struct {
 //
 // [WithTimeout], [WithVersion] and [WithHealthCheck] set defaults for the steps.
 func HandleSteps[P any](w *Worker, taskType string, opts ...Option) *Steps[P] {
-	h := w.newHandler(taskType, opts)
-	h.stepwise = true
-	h.options.require(h.options.lookup == nil, "WithLookup applies to one step: pass it to AddStep")
-	return &Steps[P]{handler: h}
+	r := w.register(taskType, opts)
+	r.stepwise = true
+	r.options.require(r.options.lookup == nil, "WithLookup applies to one step: pass it to AddStep")
+	return &Steps[P]{registration: r}
 }
 
 // AddStep appends a step. At most one step of a task may be [AtMostOnce]. The name is part
 // of the step's idempotency key, so do not change it while tasks are in progress.
 func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) Step[P, R] {
-	s.handler.worker.checkNotStarted()
-	h := s.handler
-	o := options{timeout: h.options.timeout, plan: h.options.plan, health: h.options.health}.with(opts)
+	r := s.registration
+	r.worker.checkNotStarted()
+	o := options{timeout: r.options.timeout, digest: r.options.digest, health: r.options.health}.with(opts)
 	o.require(o.task == taskOptions{}, "attempts, backoff and limits apply to the whole task: pass them to HandleSteps")
-	h.steps = append(h.steps, newStep(h, name, idempotency, fn, o))
+	addStep(r, name, idempotency, fn, o)
 	return Step[P, R]{name: name}
 }
 

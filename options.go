@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -33,7 +34,7 @@ type Option func(*options)
 type options struct {
 	task    taskOptions
 	timeout time.Duration
-	plan    string
+	digest  string
 	health  func(context.Context) error
 	lookup  any // a lookupFunc, whose type arguments only the step knows
 	err     error
@@ -41,9 +42,8 @@ type options struct {
 
 // taskOptions apply to a whole task and not to one step.
 type taskOptions struct {
-	attempts               int
-	backoffMin, backoffMax time.Duration
-	limits                 message.Limits
+	retry  handler.RetryPolicy
+	limits message.Limits
 }
 
 func (o options) with(opts []Option) options {
@@ -72,7 +72,7 @@ func WithTimeout(d time.Duration) Option {
 // fails. The default is 8.
 func WithAttempts(n int) Option {
 	return func(o *options) {
-		o.task.attempts = n
+		o.task.retry.Attempts = n
 		o.require(n > 0, "WithAttempts(%d): there must be at least 1 attempt", n)
 	}
 }
@@ -81,7 +81,7 @@ func WithAttempts(n int) Option {
 // defaults are 2 seconds and 5 minutes. The worker waits at least one second.
 func WithBackoff(first, limit time.Duration) Option {
 	return func(o *options) {
-		o.task.backoffMin, o.task.backoffMax = first, limit
+		o.task.retry.BackoffMin, o.task.retry.BackoffMax = first, limit
 		o.require(first > 0 && first <= limit, "WithBackoff(%v, %v): the first wait must be positive and at most the limit", first, limit)
 	}
 }
@@ -106,7 +106,7 @@ func WithRate(n int, period time.Duration) Option {
 // the endpoint, the body or the way the key is sent. A task that may already have called
 // the downstream is then retried only by a worker with its original version.
 func WithVersion(version string) Option {
-	return func(o *options) { o.plan = message.PlanDigest(version) }
+	return func(o *options) { o.digest = message.PlanDigest(version) }
 }
 
 // WithHealthCheck sets a read-only check of the downstream. During an outage, the worker

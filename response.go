@@ -9,9 +9,10 @@ import (
 	"io"
 	"net/http"
 
-	"golang.org/x/net/html/charset"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
 
-	"oneeffect/internal/yamlhandler"
+	"golang.org/x/net/html/charset"
 )
 
 // CheckResponse classifies the results of [http.Client.Do] by the rules of YAML handlers.
@@ -29,11 +30,7 @@ func CheckResponse(resp *http.Response, err error) error {
 	if err == nil && resp.StatusCode/100 == 2 {
 		return nil
 	}
-	o := yamlhandler.Classify(resp, err)
-	if err == nil {
-		err = errors.New(o.Description)
-	}
-	return &classifiedError{err: err, outcome: o}
+	return fromOutcome(httpcall.Classify(resp, err), err)
 }
 
 // FromStatus classifies an SDK's error by the rules of [CheckResponse]. status and header are
@@ -48,7 +45,11 @@ func FromStatus(status int, header http.Header, err error) error {
 	case status == 0:
 		return CheckResponse(nil, err)
 	}
-	o := yamlhandler.Classify(&http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil)
+	return fromOutcome(httpcall.Classify(&http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil), err)
+}
+
+// fromOutcome attaches o to err, or to o's description if err is nil.
+func fromOutcome(o handler.Outcome, err error) error {
 	if err == nil {
 		err = errors.New(o.Description)
 	}

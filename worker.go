@@ -17,7 +17,7 @@ type Worker struct {
 	cfg         Config
 	calls       *httpcall.Client
 	client      *http.Client // of calls
-	handlers    []*handler
+	handlers    []*registration
 	projections []standalone.Projection
 	started     atomic.Bool
 	running     atomic.Pointer[workersvc.Service]
@@ -47,9 +47,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	defer w.client.CloseIdleConnections()
 	cfg := w.cfg.service()
 	cfg.Projections = w.projections
-	for _, h := range w.handlers {
-		err = errors.Join(err, h.declare())
-		cfg.Handlers = append(cfg.Handlers, h)
+	for _, r := range w.handlers {
+		err = errors.Join(err, r.check())
+		cfg.Handlers = append(cfg.Handlers, &r.Handler)
 	}
 	if err != nil {
 		return err

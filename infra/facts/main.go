@@ -20,7 +20,7 @@ import (
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/evidence/probe"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/httpcall"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -93,24 +93,12 @@ func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 		return s, fmt.Errorf("settings: %w", err)
 	}
 	s = deployment.Settings
-	file, err := os.Open(handlers)
+	loaded, err := yamlhandler.LoadFile(handlers, yamlhandler.Options{Getenv: anywhere})
 	if err != nil {
 		return s, err
 	}
-	defer file.Close()
-	declared, err := yamlhandler.ReadHandlers(file, anywhere)
-	if err != nil {
-		return s, fmt.Errorf("%s: %w", handlers, err)
-	}
-	for _, d := range declared {
-		if d.Go {
-			continue // what it declares is in its own code: the worker holds it when it starts
-		}
-		h, err := d.Handler(yamlhandler.Options{Transport: httpcall.NewPool(0), Getenv: anywhere})
-		if err != nil {
-			return s, fmt.Errorf("%s: %w", handlers, err)
-		}
-		s.Handlers = append(s.Handlers, declaredHandler(h.Declaration()))
+	for _, h := range loaded.Handlers { // a worker validates its Go handlers when it starts
+		s.Handlers = append(s.Handlers, declaredHandler(h))
 	}
 	s.Worker = s.Worker.WithTiming(deployment.Timing.Derive(s.Handlers))
 	return s, nil
@@ -119,13 +107,13 @@ func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 // anywhere answers for every variable: where downstreams are affects no constraint.
 func anywhere(string) string { return "https://downstream.example" }
 
-func declaredHandler(d message.Declaration) constraints.Handler {
+func declaredHandler(h *handler.Handler) constraints.Handler {
 	return constraints.Handler{
-		Type: d.Type, Keyed: d.Keyed,
-		Call: constraints.Is(d.Type+" request.timeout", d.Timeout), Calls: constraints.Constant(d.Type+" steps", len(d.Calls())),
-		KeyWindow:  constraints.Is(d.Type+" idempotency.window", d.KeyWindow),
-		Attempts:   constraints.Is(d.Type+" retry.attempts", d.Attempts),
-		BackoffMax: constraints.Is(d.Type+" retry.backoff", d.BackoffMax),
+		Type: h.Type, Keyed: h.Idempotent(),
+		Call: constraints.Is(h.Type+" request.timeout", h.Timeout()), Calls: constraints.Constant(h.Type+" steps", len(h.Steps)),
+		KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),
+		Attempts:   constraints.Is(h.Type+" retry.attempts", h.Retry.Attempts),
+		BackoffMax: constraints.Is(h.Type+" retry.backoff", h.Retry.BackoffMax),
 		Result:     constraints.Constant("the maximum stored result size", claim.MaxValue),
 	}
 }

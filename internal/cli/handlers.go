@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/yamlhandler"
 )
@@ -48,7 +49,7 @@ lines. The variables and secret files that it names must exist. No request is se
 				Warnings []string `json:"warnings"`
 			}{loaded.GoTypes, loaded.Warnings}
 			for _, h := range loaded.Handlers {
-				report.Types = append(report.Types, h.Declaration().Type)
+				report.Types = append(report.Types, h.Type)
 			}
 			for _, warning := range loaded.Warnings {
 				fmt.Fprintln(a.Stderr, "warning:", warning)
@@ -63,7 +64,7 @@ type sampleTask struct {
 	id, step, earlier string // flags
 
 	requests []yamlhandler.Request
-	task     message.Call
+	task     handler.Call
 }
 
 func (s *sampleTask) register(c *cobra.Command) {
@@ -88,7 +89,7 @@ func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payloa
 	for _, warning := range declared[i].Warnings {
 		fmt.Fprintf(a.Stderr, "warning: %s: %s\n", path, warning)
 	}
-	s.task = message.Call{Task: s.id, Type: taskType, FirstCallAt: time.Now(), Results: map[string]message.StepResult{}}
+	s.task = handler.Call{Task: s.id, Type: taskType, FirstCallAt: time.Now(), Results: map[string]message.StepResult{}}
 	if s.task.Payload, err = readJSON(payload, c.InOrStdin()); err != nil {
 		return err
 	}
@@ -113,7 +114,7 @@ func (a *app) loadSample(c *cobra.Command, s *sampleTask, path, taskType, payloa
 	return nil
 }
 
-func (s *sampleTask) call(r yamlhandler.Request) message.Call {
+func (s *sampleTask) call(r yamlhandler.Request) handler.Call {
 	c := s.task
 	c.Step, c.Key = r.Step, message.Key(c.Task, r.Step)
 	return c

@@ -41,7 +41,7 @@ PAYLOAD is JSON, @FILE, or - for standard input.`,
 			if len(s.requests) > 1 {
 				return command.Usage(fmt.Errorf("%s has several steps", args[0]), "verify each one, starting with --step "+request.Step)
 			}
-			if !request.Keyed {
+			if !request.Idempotent {
 				return command.Usage(errors.New("the call has honoured: false, so it sends no key"), "declare how the API accepts a key, then verify it")
 			}
 			target, err := request.Render(c.Context(), s.call(request))

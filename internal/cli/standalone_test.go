@@ -17,6 +17,7 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
@@ -80,9 +81,9 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	cfg, err := workersvc.Parse(append(source, "-format=json", "-key=.body.id", "-handlers=", "-slots=1", "-cosmos-endpoint", s.env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT")),
 		append(s.env, "COSMOS_KEY="+cosmosemulator.EmulatorKey), io.Discard)
 	check(err)
-	handler := &failsOnce{}
+	ship := &failsOnce{}
 	order := lostCharge{make(chan string, 2)}
-	cfg.Handlers = []message.Handler{handler, order}
+	cfg.Handlers = []*handler.Handler{handler.Adapt(ship), handler.Adapt(order)}
 	service, err := workersvc.New(cfg, process.Deps{})
 	check(err)
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -181,7 +182,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		{"list -o json", command.ExitOK, `"deadLetters": []`},
 	})
 	await(2, "retry")
-	if n := handler.effects.Load(); n != 2 {
+	if n := ship.effects.Load(); n != 2 {
 		t.Errorf("%d replays took effect, want 2", n)
 	}
 

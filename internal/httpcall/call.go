@@ -6,9 +6,9 @@ import (
 	"net/url"
 	"sync"
 
-	"go.opentelemetry.io/otel/trace"
+	"oneeffect/internal/handler"
 
-	"oneeffect/internal/message"
+	"go.opentelemetry.io/otel/trace"
 )
 
 // Step describes what a call belongs to.
@@ -48,20 +48,20 @@ func callOf(ctx context.Context) *Call {
 	return call
 }
 
-// Judge corrects a handler's outcome by the requests that the call made. It turns "not
+// Correct checks a handler's outcome against the requests that the call made. It turns "not
 // applied" into unknown if they contradict it (H2), without changing whether the task is
 // retried. It adds the last status for the circuit breaker and the backoff.
-func (c *Call) Judge(o message.Outcome) message.Outcome {
+func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if doubt := c.evidence.doubt(); doubt != "" && o.Effect == message.EffectNotApplied {
-		o.Effect, o.NoCall = message.EffectUnknown, false
-		o.Description = "the effect is unknown, because " + doubt + ": " + o.Description
-		// The conflict may be with the earlier request, whose result a retry then fetches.
-		o.Retry = o.Retry || o.Conflict
+	if doubt := c.evidence.doubt(); doubt != "" && o.Kind == handler.NotApplied {
+		o.Kind, o.Description = handler.Unknown, "the effect is unknown, because "+doubt+": "+o.Description
+		if o.Cause == handler.Conflict { // possibly with the earlier request, whose result a retry then fetches
+			o.Retry = cmp.Or(o.Retry, handler.Counted)
+		}
 	}
 	// A class on a final outcome would let an open breaker retry it.
-	if o.Status = cmp.Or(o.Status, c.last.status); o.Retry && o.Status == c.last.status {
+	if o.Status = cmp.Or(o.Status, c.last.status); o.Retry != handler.Final && o.Status == c.last.status {
 		o.Class, o.After = cmp.Or(o.Class, c.last.class), max(o.After, c.last.after)
 	}
 	return o
@@ -75,7 +75,7 @@ func (c *Call) Unreachable() string {
 }
 
 // End finishes the call. The span of its last request receives the outcome.
-func (c *Call) End(o message.Outcome) {
+func (c *Call) End(o handler.Outcome) {
 	if c.onEnd != nil {
 		c.onEnd()
 	}
@@ -89,8 +89,8 @@ func (c *Call) End(o message.Outcome) {
 	}
 }
 
-// holdSpan keeps s open until the next request or the call ends.
-func (c *Call) holdSpan(s *span) {
+// retainSpan keeps s open until the next request or the call ends.
+func (c *Call) retainSpan(s *span) {
 	c.mu.Lock()
 	if !c.ended {
 		c.span, s = s, c.span
@@ -114,7 +114,7 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 	defer c.mu.Unlock()
 	// Two tasks may send the same request at once, and so may two uploads that only start alike.
 	if c.step.AtMostOnce && r.effectful && c.evidence.repeats(r.identity, own && r.exact) {
-		c.evidence.refuse()
+		c.evidence.blockRepeat()
 		return nil, false
 	}
 	c.urls = append(c.urls[max(len(c.urls)-maxURLs+1, 0):], r.URL)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
 )
 
 // byPath responds with the status at the end of the path, and fails for any other path.
@@ -20,31 +20,31 @@ var byPath = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
 })
 
-func TestJudge_OverrulesNotApplied(t *testing.T) { // H2
+func TestCorrect_OverrulesNotApplied(t *testing.T) { // H2
 	for _, test := range []struct {
 		paths []string
-		want  message.Effect
+		want  handler.Kind
 	}{
-		{[]string{"200"}, message.EffectNotApplied},
-		{[]string{"429", "400"}, message.EffectNotApplied},
-		{[]string{"lost"}, message.EffectUnknown},
-		{[]string{"200", "400"}, message.EffectUnknown},
+		{[]string{"200"}, handler.NotApplied},
+		{[]string{"429", "400"}, handler.NotApplied},
+		{[]string{"lost"}, handler.Unknown},
+		{[]string{"200", "400"}, handler.Unknown},
 	} {
 		ctx, call := Begin(t.Context(), Step{})
 		for _, p := range test.paths {
 			_, _ = do(ctx, New(byPath, Options{}), "POST", "http://api/"+p, "{}", "")
 		}
 		// Neither a class nor a retry may revive a final outcome.
-		if o := call.Judge(message.Outcome{Effect: message.EffectNotApplied}); o.Effect != test.want || o.Retry || o.Class != "" {
+		if o := call.Correct(handler.Outcome{Kind: handler.NotApplied}); o.Kind != test.want || o.Retry != handler.Final || o.Class != "" {
 			t.Errorf("%v: %+v, want %v", test.paths, o, test.want)
 		}
-		if o := call.Judge(message.Outcome{Effect: message.EffectApplied}); o.Effect != message.EffectApplied {
-			t.Errorf("%v: a success became %v", test.paths, o.Effect)
+		if o := call.Correct(handler.Outcome{Kind: handler.Applied}); o.Kind != handler.Applied {
+			t.Errorf("%v: a success became %v", test.paths, o.Kind)
 		}
 	}
 }
 
-func TestCall_RefusesARepeatOnlyIfAtMostOnce(t *testing.T) { // H3
+func TestCall_BlocksARepeatOnlyIfAtMostOnce(t *testing.T) { // H3
 	for _, atMostOnce := range []bool{false, true} {
 		ctx, _ := Begin(t.Context(), Step{AtMostOnce: atMostOnce})
 		via := New(byPath, Options{})

@@ -1,11 +1,12 @@
-// Package httpcall sends, traces and records the HTTP requests of Go and YAML handlers.
+// Package httpcall sends, classifies and traces the HTTP requests of Go and YAML handlers.
 //
 // A [Call] is one invocation of a handler. A [Transport] adds each request to the call in
 // the request's context. A [Client] also finds the call of a request without that context.
+// [Rules] turn a response into an outcome, and [Secrets] are removed from its text.
 //
 // Invariants:
 //
-//	H1  net/http never resends a request that it has begun to write, unless the request
+//	H1  net/http never resends a request that it has started to write, unless the request
 //	    is a read without an idempotency key.
 //	H2  A call is not reported as "not applied" if one of its requests has no response, or
 //	    may have been applied and is not the one whose response the handler interprets.

@@ -75,9 +75,9 @@ func (e *evidence) lose(n entry, reason string) {
 	e.remember(n)
 }
 
-// refuse records a repeat that was not sent. The handler's error then stems from the
-// refusal, and interprets no response.
-func (e *evidence) refuse() {
+// blockRepeat records a repeat that was not sent. The handler's error is then about that,
+// and interprets no response.
+func (e *evidence) blockRepeat() {
 	e.reason = cmp.Or(e.reason, "the handler tried to repeat a request that may have been applied")
 }
 

@@ -1,6 +1,8 @@
 package httpcall
 
 import (
+	"errors"
+	"net/url"
 	"regexp"
 	"strings"
 )
@@ -32,4 +34,13 @@ func (c *Call) Redact(text string) string {
 		}
 	}
 	return absoluteURL.ReplaceAllString(text, "$1$2")
+}
+
+// WithoutURL removes the URL, which may contain a secret, from an error of net/url or
+// http.Client.
+func WithoutURL(err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		return e.Err
+	}
+	return err
 }

@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"net"
 	"net/http"
-	"strconv"
-	"strings"
 	"time"
 
 	"oneeffect/internal/message"
@@ -20,13 +17,13 @@ type result struct {
 	status      int // 0 without a response
 	class       message.FailureClass
 	after       time.Duration
-	unreachable string // the address that refused a connection
+	unreachable string // the address that could not be connected to
 }
 
 func newResult(r *request, resp *http.Response, sent bool, err error) result {
 	got := result{sent: sent}
 	if err != nil {
-		if got.class = ErrorClass(r.Context(), err, sent); IsDialError(err) {
+		if got.class = errorClass(r.Context(), err, sent); isDialError(err) {
 			got.unreachable = net.JoinHostPort(r.URL.Hostname(), cmp.Or(r.URL.Port(), r.URL.Scheme))
 		}
 		return got
@@ -37,7 +34,7 @@ func newResult(r *request, resp *http.Response, sent bool, err error) result {
 	return got
 }
 
-// redirected reports whether the downstream asked for the same request at another URL.
+// redirected reports whether the downstream requires the same request at another URL.
 func (r result) redirected() bool {
 	return r.status == http.StatusTemporaryRedirect || r.status == http.StatusPermanentRedirect
 }
@@ -57,21 +54,21 @@ func (e unsentError) Timeout() bool {
 	return ok && network.Timeout()
 }
 
-// Unsent reports whether a [Transport] failed with err before the request left this
+// unsent reports whether a [Transport] failed with err before the request left this
 // process. No other error proves that: even a dial error can follow a redirect or a resend.
-func Unsent(err error) bool {
-	_, unsent := errors.AsType[unsentError](err)
-	return unsent
+func unsent(err error) bool {
+	_, marked := errors.AsType[unsentError](err)
+	return marked
 }
 
-// IsDialError reports whether err is a failure to connect.
-func IsDialError(err error) bool {
+// isDialError reports whether err is a failure to connect.
+func isDialError(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial"
 }
 
-// ErrorClass classifies a request without a response. It is empty for a cancellation.
-func ErrorClass(ctx context.Context, err error, sent bool) message.FailureClass {
+// errorClass classifies a request without a response. It is empty for a cancellation.
+func errorClass(ctx context.Context, err error, sent bool) message.FailureClass {
 	network, _ := errors.AsType[net.Error](err)
 	timedOut := errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), ErrTimeout) || network != nil && network.Timeout()
 	switch {
@@ -85,50 +82,3 @@ func ErrorClass(ctx context.Context, err error, sent bool) message.FailureClass 
 
 // ErrTimeout is the cause of a context that is cancelled when a call's time is up.
 var ErrTimeout = errors.New("the call took longer than its timeout")
-
-// StatusText returns a status with its name, such as "404 Not Found".
-func StatusText(status int) string {
-	return strings.TrimSpace(strconv.Itoa(status) + " " + http.StatusText(status))
-}
-
-// StatusClass is empty unless the status concerns the downstream as a whole.
-func StatusClass(status int) message.FailureClass {
-	switch status {
-	case http.StatusUnauthorized:
-		return message.FailureUnauthorized
-	case http.StatusTooManyRequests:
-		return message.FailureThrottled
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return message.FailureUnavailable
-	}
-	return ""
-}
-
-// longestAfter limits Retry-After. The task's deadline and key window also apply.
-const longestAfter = 30 * 24 * time.Hour
-
-// RetryAfter reads Retry-After (RFC 9110 §10.2.3): seconds, or a date, which is
-// compared with the Date of the same response, so that our clock stays out of it.
-func RetryAfter(header http.Header, now time.Time) time.Duration {
-	value := strings.TrimSpace(header.Get("Retry-After"))
-	if value == "" {
-		return 0
-	}
-	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
-		return time.Duration(min(seconds, uint64(longestAfter/time.Second))) * time.Second
-	}
-	if n, err := strconv.ParseFloat(value, 64); err == nil { // not standard, but some servers send it
-		if math.IsNaN(n) || n <= 0 {
-			return 0
-		}
-		return time.Duration(min(math.Ceil(n), longestAfter.Seconds())) * time.Second
-	}
-	until, err := http.ParseTime(value)
-	if err != nil {
-		return 0
-	}
-	if date, err := http.ParseTime(header.Get("Date")); err == nil {
-		now = date
-	}
-	return min(max(until.Sub(now), 0), longestAfter)
-}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRetryAfterIsSecondsOrADateOfTheSameClock(t *testing.T) {
+func TestRetryAfter_ParsesSecondsOrADateByTheServersClock(t *testing.T) {
 	now := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		after, date string
@@ -37,10 +37,10 @@ func TestRetryAfterIsSecondsOrADateOfTheSameClock(t *testing.T) {
 	}
 }
 
-func TestNewPool_HoldsAConnectionPerTask(t *testing.T) {
+func TestNewPool_RetainsAConnectionPerTask(t *testing.T) {
 	for concurrency, want := range map[int]int{0: 256, 512: 512} {
 		if got := NewPool(concurrency).MaxIdleConnsPerHost; got != want {
-			t.Errorf("concurrency %d: the pool holds %d connections, want %d", concurrency, got, want)
+			t.Errorf("concurrency %d: the pool retains %d connections, want %d", concurrency, got, want)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	notrace "go.opentelemetry.io/otel/trace/noop"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -25,7 +26,7 @@ import (
 const Scope = "oneeffect/downstream"
 
 // Telemetry traces and measures requests. otelhttp is not used because it records the
-// whole URL, which may hold secrets and payload values.
+// whole URL, which may contain secrets and payload values.
 type Telemetry struct {
 	tracer     trace.Tracer
 	duration   metric.Float64Histogram
@@ -127,10 +128,10 @@ func (s *span) stop(got result) {
 }
 
 // describe adds the outcome of the call whose last request this is.
-func (s *span) describe(o message.Outcome) {
-	effect := cmp.Or(o.Effect, message.EffectUnknown)
-	s.SetAttributes(keyEffect.String(effect.String()))
-	if failed := effect != message.EffectApplied && effect != message.EffectAccepted; failed && (s.effectful || s.failure != "") {
+func (s *span) describe(o handler.Outcome) {
+	kind := cmp.Or(o.Kind, handler.Unknown)
+	s.SetAttributes(keyEffect.String(kind.String()))
+	if failed := kind != handler.Applied && kind != handler.Accepted; failed && (s.effectful || s.failure != "") {
 		s.failure = cmp.Or(message.Line(o.Description), s.failure)
 	}
 }

@@ -102,7 +102,7 @@ func (t *Transport) send(original *http.Request, by owners) (*http.Response, err
 		record.finish(got, by.sameStep())
 	}
 	if by.certain {
-		by.calls[0].holdSpan(span)
+		by.calls[0].retainSpan(span)
 	} else {
 		span.end()
 	}

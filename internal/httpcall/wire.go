@@ -42,7 +42,7 @@ func sendOnce(base http.RoundTripper, r *request, bodyFailed func()) (resp *http
 //
 // net/http resends a request with an Idempotency-Key header if a reused HTTP/1 connection
 // breaks, and any request after some HTTP/2 stream errors. It has no setting against that,
-// and removing GetBody does not cover a request without a body. Every resend asks for a
+// and removing GetBody does not cover a request without a body. Every resend requests a
 // connection first, so the hooks stop it there. A request of which nothing was written may
 // still move to another connection.
 type wire struct {
@@ -50,10 +50,10 @@ type wire struct {
 	resendable bool
 	standard   bool // the transport is an *http.Transport, not a wrapper
 
-	requested atomic.Bool // net/http looked for a connection
+	requested atomic.Bool // net/http requested a connection
 	connected atomic.Bool // it has one
 	shared    atomic.Bool // that connection uses HTTP/2
-	written   atomic.Bool // it began to write a request
+	written   atomic.Bool // it started to write a request
 	awaiting  atomic.Bool // another try would be a resend
 	stopped   atomic.Bool // it tried to resend
 }
@@ -105,7 +105,7 @@ func (w *wire) sent(ctx context.Context, err error) bool {
 	case w.requested.Load():
 		return false
 	}
-	return !IsDialError(err) // from a transport that calls no hooks
+	return !isDialError(err) // from a transport that calls no hooks
 }
 
 func isHTTP2(conn net.Conn) bool {

@@ -80,8 +80,8 @@ func TestTransport_DoesNotResendOnHTTP1(t *testing.T) { // H1
 			}
 			_, err := do(t.Context(), via, test.method, server.URL+"/break", test.body, test.key)
 			server.Close() // waits for a resend that is still on its way
-			if resent := requests.Load() > 1; resent != test.resent || (err == nil) != test.resent || Unsent(err) {
-				t.Errorf("%d requests, error %v, unsent %t", requests.Load(), err, Unsent(err))
+			if resent := requests.Load() > 1; resent != test.resent || (err == nil) != test.resent || unsent(err) {
+				t.Errorf("%d requests, error %v, unsent %t", requests.Load(), err, unsent(err))
 			}
 		})
 	}
@@ -137,7 +137,7 @@ func TestTransport_DoesNotResendOnHTTP2(t *testing.T) { // H1
 					via, want = New(via, Options{}), 1
 				}
 				_, err := do(t.Context(), via, "POST", server.URL, body, "")
-				if streams.Load() != want || (err != nil) != guarded || Unsent(err) {
+				if streams.Load() != want || (err != nil) != guarded || unsent(err) {
 					t.Errorf("%s, body %q, guarded %t: %d requests, error %v", name, body, guarded, streams.Load(), err)
 				}
 				if status, err := do(t.Context(), via, "POST", server.URL, body, ""); status != 200 || streams.Load() != want+1 {
@@ -190,8 +190,8 @@ func TestTransport_StaleConnectionLosesNoRequest(t *testing.T) {
 			}})
 			// net/http moves the request to a new connection only if it has a key.
 			_, err := do(closesIdle, via, "POST", "http://api", "{}", key)
-			if requests.Load() != wantRequests || key != "" && err != nil || key == "" && !Unsent(err) {
-				t.Errorf("key %q: %d requests, error %v, unsent %t", key, requests.Load(), err, Unsent(err))
+			if requests.Load() != wantRequests || key != "" && err != nil || key == "" && !unsent(err) {
+				t.Errorf("key %q: %d requests, error %v, unsent %t", key, requests.Load(), err, unsent(err))
 			}
 		})
 	}

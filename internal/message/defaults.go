@@ -21,11 +21,17 @@ func (d Declaration) WithDefaults() Declaration {
 		}
 	}
 	d.Timeout = cmp.Or(d.Timeout, DefaultTimeout)
-	if slices.ContainsFunc(d.Calls(), func(s Step) bool { return s.Keyed || s.Polls || s.Lookup }) {
-		d.Attempts = cmp.Or(d.Attempts, 8)
-		d.BackoffMax = cmp.Or(d.BackoffMax, max(d.BackoffMin, 5*time.Minute))
-		d.BackoffMin = cmp.Or(d.BackoffMin, min(d.BackoffMax, 2*time.Second))
-	}
-	d.Attempts = cmp.Or(d.Attempts, 1)
+	retries := slices.ContainsFunc(d.Calls(), func(s Step) bool { return s.Keyed || s.Polls || s.Lookup })
+	d.Attempts, d.BackoffMin, d.BackoffMax = RetryDefaults(retries, d.Attempts, d.BackoffMin, d.BackoffMax)
 	return d
+}
+
+// RetryDefaults returns the attempts and the first and longest backoff, with defaults for
+// those that are zero. A handler that never retries has one attempt and needs no backoff.
+func RetryDefaults(retries bool, attempts int, first, longest time.Duration) (int, time.Duration, time.Duration) {
+	if !retries {
+		return cmp.Or(attempts, 1), first, longest
+	}
+	longest = cmp.Or(longest, max(first, 5*time.Minute))
+	return cmp.Or(attempts, 8), cmp.Or(first, min(longest, 2*time.Second)), longest
 }

@@ -22,8 +22,8 @@ import (
 
 // Auth is how a call authenticates. At most one method is set.
 type Auth struct {
-	Env    string  `yaml:"env"`   // the variable that holds a token
-	File   string  `yaml:"file"`  // the file that holds a token
+	Env    string  `yaml:"env"`   // the variable that contains a token
+	File   string  `yaml:"file"`  // the file that contains a token
 	Scope  string  `yaml:"entra"` // the scope of a Microsoft Entra ID token
 	Basic  *Basic  `yaml:"basic"`
 	OAuth2 *OAuth2 `yaml:"oauth2"`
@@ -31,7 +31,7 @@ type Auth struct {
 	Header string `yaml:"header"` // carries the bare token, instead of Authorization: Bearer
 }
 
-// Basic holds credentials for HTTP Basic authentication.
+// Basic contains credentials for HTTP Basic authentication.
 type Basic struct {
 	Username string `yaml:"username"`
 	Password string `yaml:"password"`
@@ -93,8 +93,8 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 		if *a.Basic == (Basic{}) || strings.Contains(a.Basic.Username, ":") {
 			p.errorf(n.Line, "auth.basic needs a username without a colon, a password, or both")
 		}
-		p.secrets = p.secrets.with(cmp.Or(a.Basic.Password, a.Basic.Username))
-		p.secrets.suspects = append(p.secrets.suspects, a.Basic.Username) // often an API key
+		p.secrets.Add(cmp.Or(a.Basic.Password, a.Basic.Username))
+		p.secrets.Suspects = append(p.secrets.Suspects, a.Basic.Username) // often an API key
 	case a.OAuth2 != nil:
 		if u, err := url.Parse(a.OAuth2.TokenURL); err != nil || !isHTTP(u) {
 			p.errorf(at(n, "oauth2", "tokenUrl"), "auth.oauth2.tokenUrl is not of the form http(s)://host/path")
@@ -104,7 +104,7 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 		if a.OAuth2.ClientID == "" {
 			p.errorf(at(n, "oauth2"), "auth.oauth2.clientId is missing")
 		}
-		p.secrets = p.secrets.with(a.OAuth2.ClientSecret)
+		p.secrets.Add(a.OAuth2.ClientSecret)
 	}
 	return a
 }

@@ -18,20 +18,20 @@ func TestOAuth2_CachesAndRefreshes(t *testing.T) {
 		var issued atomic.Int64
 		status, tokenStatus := 200, 200
 		h := load(t, `request: {url: "http://api"}, idempotency: {honoured: false}, auth: {oauth2: {tokenUrl: "http://login", clientId: c, clientSecret: "${S}"}}`,
-			Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+			Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 				if r.URL.Host == "api" {
-					return answer(status, "", "Location", r.Header.Get("Authorization")), nil
+					return newResponse(status, "", "Location", r.Header.Get("Authorization")), nil
 				}
 				if time.Sleep(time.Second); tokenStatus != 200 {
-					return answer(tokenStatus, secret), nil
+					return newResponse(tokenStatus, secret), nil
 				}
-				return answer(200, fmt.Sprintf(`{"access_token":"t%d","expires_in":3600}`, issued.Add(1))), nil
+				return newResponse(200, fmt.Sprintf(`{"access_token":"t%d","expires_in":3600}`, issued.Add(1))), nil
 			})})
 		after := func(wait time.Duration, want string) {
 			time.Sleep(wait)
 			o := h.Call(t.Context(), task(`{}`))
-			if expect(t, o, want); strings.Contains(o.Words(), "s3cret") {
-				t.Errorf("the secret is repeated: %s", o.Words())
+			if expect(t, o, want); strings.Contains(o.Text(), "s3cret") {
+				t.Errorf("the secret is repeated: %s", o.Text())
 			}
 		}
 		var group sync.WaitGroup
@@ -47,7 +47,7 @@ func TestOAuth2_CachesAndRefreshes(t *testing.T) {
 		after(0, "applied Bearer t3")
 		tokenStatus = 503
 		after(50*time.Minute, "applied Bearer t3") // still valid
-		after(10*time.Minute, "not applied unauthorized retry free nocall")
+		after(10*time.Minute, "not applied unauthorized retry free notsent")
 	})
 }
 
@@ -61,7 +61,7 @@ func writeFile(t *testing.T, path string, content []byte) {
 func TestAuth_ReadsRotatedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	writeFile(t, path, []byte("first"))
-	s := script(t, plainCall+fmt.Sprintf(`auth: {file: %q, header: X-API-Key}`, path))
+	s := script(t, simpleCall+fmt.Sprintf(`auth: {file: %q, header: X-API-Key}`, path))
 	for i, token := range []string{"old", "new"} {
 		writeFile(t, path, []byte("\ufeff"+token+"\r\n"))
 		if s.Call(t.Context(), task(`{}`)); s.requests[i].Header.Get("X-API-Key") != token {
@@ -69,5 +69,5 @@ func TestAuth_ReadsRotatedFile(t *testing.T) {
 		}
 	}
 	writeFile(t, path, nil)
-	expect(t, s.Call(t.Context(), task(`{}`)), "not applied unauthorized retry free nocall")
+	expect(t, s.Call(t.Context(), task(`{}`)), "not applied unauthorized retry free notsent")
 }

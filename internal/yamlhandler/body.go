@@ -13,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
@@ -48,7 +49,7 @@ func (p *parser) body(e requestEntry, d *Request) {
 	d.body = p.compile(s.line, p.source(s), requestInputs, jq.CompileStrict)
 }
 
-func (d Request) renderBody(ctx context.Context, c message.Call, in input) (body []byte, err error) {
+func (d Request) renderBody(ctx context.Context, c handler.Call, in input) (body []byte, err error) {
 	switch d.encoding {
 	case noBody:
 		return nil, nil
@@ -88,7 +89,7 @@ func (d Request) encodeBody(v jq.Value, key string) (_ []byte, err error) {
 	return jq.Encode(v), nil
 }
 
-func (d Request) payload(c message.Call) ([]byte, error) {
+func (d Request) payload(c handler.Call) ([]byte, error) {
 	if !d.Results {
 		return c.Payload, nil
 	}

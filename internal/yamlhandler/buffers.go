@@ -23,25 +23,25 @@ var errNoMemory = errors.New("other calls were using the memory for large bodies
 // the limit: the effect has happened, and other calls must not make its outcome unknown.
 type bufferLimits struct {
 	requests *semaphore.Weighted
-	units    chan struct{} // reserved as a response arrives, so a slow one holds little
-	overflow chan struct{} // lets one response finish when partial ones hold all units
+	units    chan struct{} // reserved as a response arrives, so a slow one reserves little
+	overflow chan struct{} // lets one response finish when partial ones have reserved all units
 }
 
 func newBufferLimits() *bufferLimits {
 	return &bufferLimits{semaphore.NewWeighted(requestBuffers), make(chan struct{}, responseBuffers/unreserved), make(chan struct{}, 1)}
 }
 
-// reservation is what one exchange holds of the limits.
+// reservation is one exchange's share of the limits.
 type reservation struct {
-	limits   *bufferLimits
-	deadline time.Time // of the exchange
-	done     <-chan struct{}
-	waitEnds <-chan time.Time // set by the first wait of the response
-	request  int64
-	units    int
-	overflow bool
-	exempt   bool // the response has waited long enough
-	read     int
+	limits      *bufferLimits
+	deadline    time.Time // of the exchange
+	done        <-chan struct{}
+	waitTimeout <-chan time.Time // set by the first wait of the response
+	request     int64
+	units       int
+	overflow    bool
+	exempt      bool // the response has waited long enough
+	read        int
 }
 
 func (l *bufferLimits) open(ctx context.Context) *reservation {
@@ -87,13 +87,8 @@ func (r *reservation) ifNeeded(needed bool) *reservation {
 	return r
 }
 
-// readAll reads up to limit bytes. A nil reservation is for a limit below unreserved.
-func (r *reservation) readAll(body io.Reader, limit int) ([]byte, error) {
-	if body = io.LimitReader(body, int64(limit)); r != nil {
-		body = reservingReader{r, body}
-	}
-	return io.ReadAll(body)
-}
+// reader returns a reader that reserves memory as the body arrives.
+func (r *reservation) reader(body io.Reader) io.Reader { return reservingReader{r, body} }
 
 type reservingReader struct {
 	*reservation
@@ -116,15 +111,15 @@ func (r *reservation) grow() {
 		return
 	default:
 	}
-	if r.waitEnds == nil {
-		r.waitEnds = time.After(time.Until(r.deadline) / 2)
+	if r.waitTimeout == nil {
+		r.waitTimeout = time.After(time.Until(r.deadline) / 2)
 	}
 	select {
 	case r.limits.units <- struct{}{}:
 		r.units++
 	case r.limits.overflow <- struct{}{}:
 		r.overflow = true
-	case <-r.waitEnds:
+	case <-r.waitTimeout:
 		r.exempt = true
 	case <-r.done: // reading fails, unless the body has arrived
 		r.exempt = true

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
 )
 
 // list returns a JSON object of about size bytes, which takes 30 times as much decoded.
@@ -22,24 +22,24 @@ func list(size int) string {
 	return `{"ok":true,"items":[` + strings.Repeat(row, size/len(row)) + `{}],"id":"c7"}`
 }
 
-// slowBody counts the bytes that its reader holds until Close, and ends after a delay.
+// slowBody counts the bytes that its reader retains until Close, and ends after a delay.
 type slowBody struct {
 	io.Reader
-	read int64
-	held *atomic.Int64
+	read     int64
+	retained *atomic.Int64
 }
 
 func (b *slowBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	b.read += int64(n)
-	if b.held.Add(int64(n)); err != nil {
+	if b.retained.Add(int64(n)); err != nil {
 		time.Sleep(100 * time.Millisecond)
 	}
 	return n, err
 }
 
 func (b *slowBody) Close() error {
-	b.held.Add(-b.read)
+	b.retained.Add(-b.read)
 	return nil
 }
 
@@ -49,15 +49,15 @@ func TestCall_LargeBodiesWaitForEachOther(t *testing.T) {
 	for name, request := range map[string]string{"responses": `1`, "requests": fmt.Sprintf(`"x" * %d`, size)} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var held atomic.Int64
+				var retained atomic.Int64
 				h := load(t, idempotent+`request: {url: "http://api", json: '`+request+`'}, response: {success: .body.ok}`, Options{
-					Transport: transport(func(r *http.Request) (*http.Response, error) {
-						response := answer(200, `{"ok":true}`)
+					Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
+						response := newResponse(200, `{"ok":true}`)
 						if name == "responses" {
-							response.Body = &slowBody{Reader: strings.NewReader(body), held: &held}
+							response.Body = &slowBody{Reader: strings.NewReader(body), retained: &retained}
 							return response, nil
 						}
-						sent := &slowBody{Reader: r.Body, held: &held}
+						sent := &slowBody{Reader: r.Body, retained: &retained}
 						defer sent.Close()
 						_, err := io.Copy(io.Discard, sent)
 						return response, err
@@ -66,14 +66,14 @@ func TestCall_LargeBodiesWaitForEachOther(t *testing.T) {
 				var calls sync.WaitGroup
 				for range slots {
 					calls.Go(func() {
-						if o := h.Call(t.Context(), task(`{}`)); o.Effect != message.EffectApplied {
-							t.Errorf("outcome %s: %s", summary(o), o.Words())
+						if o := h.Call(t.Context(), task(`{}`)); o.Kind != handler.Applied {
+							t.Errorf("outcome %s: %s", summary(o), o.Text())
 						}
 					})
 				}
 				synctest.Wait()
-				if got := held.Load(); got < size || got > slots*size/2 {
-					t.Errorf("the calls hold %d bytes of %d", got, slots*size)
+				if got := retained.Load(); got < size || got > slots*size/2 {
+					t.Errorf("the calls retain %d bytes of %d", got, slots*size)
 				}
 				calls.Wait()
 			})
@@ -86,7 +86,7 @@ func TestCall_InterruptedExpressionIsRetried(t *testing.T) { // D6
 		s := script(t, `request: {url: "http://api", json: '{a: 1}'}, idempotency: {honoured: `+honoured+`}`)
 		ctx, cancel := context.WithDeadline(t.Context(), time.Now())
 		o := s.Call(ctx, task(`{}`))
-		if expect(t, o, "not applied retry free nocall"); !strings.Contains(o.Description, "raise the timeout") {
+		if expect(t, o, "not applied retry free notsent"); !strings.Contains(o.Description, "raise the timeout") {
 			t.Errorf("the outcome names no fix: %s", o.Description)
 		}
 		if cancel(); len(s.requests) > 0 {
@@ -98,8 +98,8 @@ func TestCall_InterruptedExpressionIsRetried(t *testing.T) { // D6
 func TestCall_ExpressionBeyondItsLimitFailsTheTask(t *testing.T) {
 	s := script(t, idempotent+`request: {url: "http://api", json: '"x" * .payload.n'}`)
 	o := s.Call(t.Context(), task(`{"n":1500000000}`))
-	if expect(t, o, "not applied nocall"); !strings.Contains(o.Description, "48 MiB") || !strings.Contains(o.Description, "simplify") {
-		t.Errorf("the outcome does not name the limit: %s", o.Words())
+	if expect(t, o, "not applied notsent"); !strings.Contains(o.Description, "48 MiB") || !strings.Contains(o.Description, "simplify") {
+		t.Errorf("the outcome does not name the limit: %s", o.Text())
 	}
 }
 
@@ -108,7 +108,7 @@ func TestResponse_DescriptionNamesTheLimitAndTheFix(t *testing.T) {
 		{`'"x" * .body.n == ""'`, `{"n":1e9}`, "48 MiB", "simplify the expression"},
 		{`.body.ok`, list(5e6), "4194304 bytes", "request a smaller response"},
 	} {
-		o := script(t, plainCall+`response: {success: `+c.success+`}`, respond(200, c.body)).Call(t.Context(), task(`{}`))
+		o := script(t, simpleCall+`response: {success: `+c.success+`}`, respond(200, c.body)).Call(t.Context(), task(`{}`))
 		if expect(t, o, "unknown retry"); !strings.Contains(o.Description, c.limit) || !strings.Contains(o.Description, c.fix) {
 			t.Errorf("%s: %s", c.success, o.Description)
 		}
@@ -135,8 +135,8 @@ func TestCall_StalledBodiesDoNotFailAnotherCall(t *testing.T) {
 		const rest = `idempotency: {honoured: false}, response: {success: .body.ok}`
 		body := `{"ok":true,"a":"` + strings.Repeat("x", 3e6) + `"}`
 		loaded, err := Load("f", strings.NewReader(`[{type: slow, request: {url: "http://slow", timeout: 60s}, `+rest+`},
-			{type: fast, request: {url: "http://fast", timeout: 5s}, `+rest+`}]`), Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
-			response, arriving := answer(201, ""), arrivingBody{Reader: strings.NewReader(body), err: r.Context().Err}
+			{type: fast, request: {url: "http://fast", timeout: 5s}, `+rest+`}]`), Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
+			response, arriving := newResponse(201, ""), arrivingBody{Reader: strings.NewReader(body), err: r.Context().Err}
 			if r.URL.Host == "slow" {
 				arriving.stall = 14 * time.Second
 			}
@@ -148,10 +148,10 @@ func TestCall_StalledBodiesDoNotFailAnotherCall(t *testing.T) {
 		}
 		var slow sync.WaitGroup
 		for range 7 {
-			slow.Go(func() { expect(t, loaded.Handlers[0].Call(t.Context(), task(`{}`)), "applied") })
+			slow.Go(func() { expect(t, loaded.Handlers[0].Steps[0].Call(t.Context(), task(`{}`)), "applied") })
 		}
 		synctest.Wait()
-		expect(t, loaded.Handlers[1].Call(t.Context(), task(`{}`)), "applied")
+		expect(t, loaded.Handlers[1].Steps[0].Call(t.Context(), task(`{}`)), "applied")
 		slow.Wait()
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
@@ -32,9 +33,12 @@ type caller struct {
 func (d Request) caller(o Options) (*caller, error) {
 	origin, err := url.Parse(d.URL)
 	if err != nil {
-		return nil, withoutURL(err)
+		return nil, httpcall.WithoutURL(err)
 	}
 	address := d.secrets.redact(cmp.Or(d.secrets.address, shownURL(d.URL)))
+	if o.buffers == nil {
+		o.buffers = newBufferLimits()
+	}
 	h := &caller{declared: d, origin: origin, target: d.Method + " " + address, buffers: o.buffers, userAgent: o.UserAgent}
 	if o.Transport == nil {
 		o.Transport = httpcall.Unpooled(httpcall.NewPool(0))
@@ -58,37 +62,60 @@ func (d Request) caller(o Options) (*caller, error) {
 	return h, err
 }
 
+func (h *caller) step() handler.Step {
+	d := &h.declared
+	s := handler.Step{
+		Name: d.Step, Idempotent: d.Idempotent, KeyWindow: d.KeyWindow, Timeout: d.Timeout, Digest: d.digest,
+		Prompt: true, // requests stop when their context is cancelled
+		Call:   h.wrap(h.call), Probe: h.probe,
+	}
+	if d.poll != nil {
+		s.Poll = h.wrap(h.poll)
+	}
+	if d.lookup != nil {
+		s.Lookup = h.wrap(h.lookup)
+	}
+	return s
+}
+
 // exchange is the state of one call, poll, lookup or health check.
 type exchange struct {
-	message.Call
+	handler.Call
 	secrets secrets // the declared ones, and the token that was sent
 	buffers *reservation
 	status  int // of the response, or 0
 }
 
-// run gives an exchange its timeout, and removes secrets from its outcome.
-func (h *caller) run(ctx context.Context, c message.Call, do func(context.Context, *exchange) message.Outcome) message.Outcome {
-	ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, httpcall.ErrTimeout)
-	defer cancel()
-	ctx, call := httpcall.Begin(ctx, httpcall.Step{Task: c.Task, AtMostOnce: !h.declared.Keyed})
-	x := &exchange{Call: c, secrets: h.declared.secrets, buffers: h.buffers.open(ctx)}
-	defer x.buffers.release()
-	o := do(ctx, x)
-	o = x.secrets.clean(o)
-	o.Status = x.status
-	call.End(o)
+// wrap gives each exchange its timeout, and removes secrets from its outcome.
+func (h *caller) wrap(do func(context.Context, *exchange) handler.Outcome) handler.Func {
+	return func(ctx context.Context, c handler.Call) handler.Outcome {
+		ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, httpcall.ErrTimeout)
+		defer cancel()
+		ctx, call := httpcall.Begin(ctx, httpcall.Step{Task: c.Task, AtMostOnce: !h.declared.Idempotent})
+		x := &exchange{Call: c, secrets: h.declared.secrets, buffers: h.buffers.open(ctx)}
+		defer x.buffers.release()
+		o := do(ctx, x)
+		o = x.secrets.clean(o)
+		o.Status = x.status
+		call.End(o)
+		return o
+	}
+}
+
+// notSent is the outcome of a call that attempted no request.
+func notSent(m httpcall.Meaning, reason string) handler.Outcome {
+	o := m.Outcome("nothing sent: " + reason)
+	o.Cause = handler.NotSent
 	return o
 }
 
-func (h *caller) call(ctx context.Context, x *exchange) (o message.Outcome) {
+func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 	d := &h.declared
-	if d.Keyed && x.Key == "" {
-		return permanent.outcome("nothing sent: the handler needs a key and the task has none")
+	if d.Idempotent && x.Key == "" {
+		return httpcall.Rejected.Outcome("nothing sent: the handler needs a key and the task has none")
 	}
 	if hidden := d.hiddenInput(x.Call); hidden != "" {
-		o = permanent.outcome("nothing sent: " + hidden + ", and replay")
-		o.NoCall = true
-		return o
+		return notSent(httpcall.Rejected, hidden+", and replay")
 	}
 	var in input
 	if d.hasExpressions() || h.checks != nil {
@@ -103,16 +130,20 @@ func (h *caller) call(ctx context.Context, x *exchange) (o message.Outcome) {
 		defer raw.Body.Close()
 		o = h.classify(ctx, x, readResponse(raw, d.Result, x.buffers.ifNeeded(d.rules != nil || d.poll != nil)), request.url, in)
 	}
-	return d.restrict(o)
+	if !d.Idempotent && o.Cause != handler.NotSent { // the first failure is final
+		if o.Retry = handler.Final; o.Cause == handler.Conflict {
+			o.Cause = 0
+		}
+	}
+	return o
 }
 
 // send authenticates and sends one request. It returns the response, or nil and the
 // outcome of the failure.
-func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTripper, r outgoing, name string) (*http.Response, message.Outcome) {
+func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTripper, r outgoing, name string) (*http.Response, handler.Outcome) {
 	token, err := h.authenticate(ctx, r)
 	if err != nil {
-		o := notYet.outcome("nothing sent: " + reason(ctx, err))
-		o.NoCall = true
+		o := notSent(httpcall.Deferred, httpcall.Reason(ctx, err))
 		if ctx.Err() == nil {
 			o.Class = message.FailureUnauthorized
 		}
@@ -120,24 +151,22 @@ func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTrip
 	}
 	if x.Barred != nil {
 		if why := x.Barred(); why != "" {
-			o := notYet.outcome("nothing sent: " + why)
-			o.NoCall = true
-			return nil, o
+			return nil, notSent(httpcall.Deferred, why)
 		}
 	}
-	x.secrets = x.secrets.with(token)
+	x.secrets.Add(token)
 	request := (&http.Request{Method: r.method, URL: r.url, Header: r.header, Body: http.NoBody}).WithContext(ctx)
 	if len(r.body) > 0 {
 		request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
 	}
 	response, err := transport.RoundTrip(request)
 	if err != nil {
-		return nil, noResponse(ctx, name, err, httpcall.Unsent(err))
+		return nil, httpcall.NoResponse(ctx, name, err)
 	}
 	if x.status = response.StatusCode; x.status == http.StatusUnauthorized && token != "" {
 		h.tokens.invalidate(token)
 	}
-	return response, message.Outcome{}
+	return response, handler.Outcome{}
 }
 
 func (h *caller) authenticate(ctx context.Context, r outgoing) (string, error) {
@@ -161,20 +190,20 @@ type read struct {
 	result  string
 }
 
-// get returns the response, or nil and an unknown outcome: a failed read says nothing
+// get returns the response, or nil and an unknown outcome: a failed read shows nothing
 // about the effect. Only the call's origin receives its headers and credentials.
-func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*response, message.Outcome) {
+func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*response, handler.Outcome) {
 	request, transport := outgoing{method: http.MethodGet, url: r.url, header: baseHeader(h.userAgent)}, h.foreign
 	own := sameOrigin(r.url, h.origin)
 	if own {
 		transport = h.reads
 	}
 	if err := renderHeaders(ctx, h.declared.readHeaders(r, own, in), in, request.header); err != nil {
-		return nil, unbuilt(again.outcome(r.name+": cannot build the request"), err)
+		return nil, unbuilt(httpcall.UnknownRetry.Outcome(r.name+": cannot build the request"), err)
 	}
 	raw, o := h.send(ctx, x, transport, request, "GET")
 	if raw == nil {
-		return nil, again.outcome(r.name + ": " + o.Description)
+		return nil, httpcall.UnknownRetry.Outcome(r.name + ": " + o.Description)
 	}
 	defer raw.Body.Close()
 	return readResponse(raw, r.result, x.buffers), o

@@ -16,49 +16,49 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"go.opentelemetry.io/otel/trace"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
-func keyedAt(url string) Request {
+func idempotentAt(url string) Request {
 	return Request{
-		Method: "POST", URL: url, Timeout: time.Minute, Keyed: true, Header: "Idempotency-Key", Form: Bare,
-		Window: time.Hour, InProgress: 409, ReplayedHeader: "Idempotent-Replayed", Result: "/id",
+		Method: "POST", URL: url, Timeout: time.Minute, Idempotent: true, Header: "Idempotency-Key", Form: Bare,
+		KeyWindow: time.Hour, Statuses: httpcall.Rules{InProgress: 409, ReplayedHeader: "Idempotent-Replayed"}, Result: "/id",
 	}
 }
 
-func keylessAt(url string) Request {
+func nonIdempotentAt(url string) Request {
 	return Request{Method: "POST", URL: url, Timeout: time.Minute}
 }
 
-func handlerOf(t *testing.T, d Request, o Options) message.Handler {
+func newStep(t *testing.T, d Request, o Options) handler.Step {
 	t.Helper()
-	h, err := Declared{Type: "t", Requests: []Request{d}, Attempts: 8}.Handler(o)
+	c, err := d.caller(o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h
+	return c.step()
 }
 
-func call(t *testing.T, d Request, o Options) message.Outcome {
+func call(t *testing.T, d Request, o Options) handler.Outcome {
 	t.Helper()
-	return handlerOf(t, d, o).Call(t.Context(), message.Call{Key: "82f3", Type: "t", Payload: []byte(`{"name":"Ada"}`)})
+	return newStep(t, d, o).Call(t.Context(), handler.Call{Key: "82f3", Type: "t", Payload: []byte(`{"name":"Ada"}`)})
 }
 
-// want checks what decides; descriptions are checked where they matter.
-func want(t *testing.T, got message.Outcome, effect message.Effect, retry, free bool) {
+// checkOutcome checks the kind and the retry advice, but not the description.
+func checkOutcome(t *testing.T, got handler.Outcome, kind handler.Kind, retry handler.Retry) {
 	t.Helper()
-	if got.Effect != effect || got.Retry != retry || got.Free != free {
-		t.Errorf("outcome is %v (retry %v, free %v): %s; want %v (retry %v, free %v)",
-			got.Effect, got.Retry, got.Free, got.Description, effect, retry, free)
+	if got.Kind != kind || got.Retry != retry {
+		t.Errorf("outcome %q, want %q: %s", summary(got), summary(handler.Outcome{Kind: kind, Retry: retry}), got.Description)
 	}
 }
 
-type transport func(*http.Request) (*http.Response, error)
+type roundTripFunc func(*http.Request) (*http.Response, error)
 
-func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func answer(status int, body string, header ...string) *http.Response {
+func newResponse(status int, body string, header ...string) *http.Response {
 	r := &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}
 	for i := 0; i+1 < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
@@ -66,32 +66,32 @@ func answer(status int, body string, header ...string) *http.Response {
 	return r
 }
 
-type credential func(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error)
+type credentialFunc func(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error)
 
-func (f credential) GetToken(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
+func (f credentialFunc) GetToken(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
 	return f(ctx, o)
 }
 
-func TestAKeyedCallSaysWhoAsksForWhatUnderWhichKey(t *testing.T) {
+func TestCall_SendsKeyCredentialsAndTraceContext(t *testing.T) {
 	var got *http.Request
 	var body string
-	d := keyedAt("http://crm/customers?api=2")
+	d := idempotentAt("http://crm/customers?api=2")
 	d.Auth = Auth{Env: "TOKEN"}
 	parent := trace.NewSpanContext(trace.SpanContextConfig{TraceID: [16]byte{1}, SpanID: [8]byte{2}, TraceFlags: trace.FlagsSampled})
-	h := handlerOf(t, d, Options{
+	h := newStep(t, d, Options{
 		UserAgent: "worker-1",
 		Getenv:    env("TOKEN", "secret"),
-		Transport: transport(func(r *http.Request) (*http.Response, error) {
+		Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			got = r
 			text, _ := io.ReadAll(r.Body)
 			body = string(text)
-			return answer(201, "", "Location", "/customers/7"), nil
+			return newResponse(201, "", "Location", "/customers/7"), nil
 		}),
 	})
-	o := h.Call(trace.ContextWithSpanContext(t.Context(), parent), message.Call{Key: "82f3", Payload: []byte(`{"a":1}`)})
-	want(t, o, message.EffectApplied, false, false)
-	if o.Ref != "/customers/7" {
-		t.Errorf("ref is %q", o.Ref)
+	o := h.Call(trace.ContextWithSpanContext(t.Context(), parent), handler.Call{Key: "82f3", Payload: []byte(`{"a":1}`)})
+	checkOutcome(t, o, handler.Applied, handler.Final)
+	if o.Result.Ref != "/customers/7" {
+		t.Errorf("ref is %q", o.Result.Ref)
 	}
 	if body != `{"a":1}` || got.ContentLength != 7 || got.GetBody != nil {
 		t.Errorf("body %q, length %d, GetBody set: %v", body, got.ContentLength, got.GetBody != nil)
@@ -112,16 +112,16 @@ func TestAKeyedCallSaysWhoAsksForWhatUnderWhichKey(t *testing.T) {
 	}
 }
 
-func TestAKeylessCallCarriesNoKey(t *testing.T) { // D2
+func TestCall_NonIdempotentSendsNoKey(t *testing.T) { // D2
 	var got http.Header
-	o := call(t, keylessAt("http://print/letters"), Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+	o := call(t, nonIdempotentAt("http://print/letters"), Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		got = r.Header
 		if r.GetBody != nil {
 			t.Error("the body could be sent twice")
 		}
-		return answer(202, ""), nil
+		return newResponse(202, ""), nil
 	})})
-	want(t, o, message.EffectApplied, false, false)
+	checkOutcome(t, o, handler.Applied, handler.Final)
 	for name := range got {
 		if strings.Contains(name, "Idempotency") {
 			t.Errorf("%s is sent", name)
@@ -129,132 +129,132 @@ func TestAKeylessCallCarriesNoKey(t *testing.T) { // D2
 	}
 }
 
-func TestAQuotedKeyIsAStructuredFieldString(t *testing.T) {
-	d := keyedAt("http://h/")
+func TestCall_QuotedKeyIsAStructuredFieldString(t *testing.T) {
+	d := idempotentAt("http://h/")
 	d.Form, d.Header = Quoted, "X-Key"
-	o := call(t, d, Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+	o := call(t, d, Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		if got := r.Header.Get("X-Key"); got != `"82f3"` {
 			t.Errorf("the key is %s", got)
 		}
-		return answer(200, ""), nil
+		return newResponse(200, ""), nil
 	})})
-	want(t, o, message.EffectApplied, false, false)
+	checkOutcome(t, o, handler.Applied, handler.Final)
 	if got := Quoted.write(`a"b\c`); got != `"a\"b\\c"` {
 		t.Errorf("escaped: %s", got)
 	}
 }
 
-func TestWithoutAKeyAKeyedHandlerSendsNothing(t *testing.T) {
-	h := handlerOf(t, keyedAt("http://h/"), Options{Transport: transport(func(*http.Request) (*http.Response, error) {
+func TestCall_IdempotentWithoutAKeySendsNothing(t *testing.T) {
+	h := newStep(t, idempotentAt("http://h/"), Options{Transport: roundTripFunc(func(*http.Request) (*http.Response, error) {
 		t.Error("sent")
 		return nil, errors.New("sent")
 	})})
-	want(t, h.Call(t.Context(), message.Call{}), message.EffectNotApplied, false, false)
+	checkOutcome(t, h.Call(t.Context(), handler.Call{}), handler.NotApplied, handler.Final)
 }
 
-func TestATokenIsAskedForTheDeclaredScope(t *testing.T) {
-	d := keyedAt("http://h/")
+func TestAuth_RequestsATokenForTheDeclaredScope(t *testing.T) {
+	d := idempotentAt("http://h/")
 	d.Auth = Auth{Scope: "api://crm/.default"}
 	sent := ""
-	o := Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+	o := Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		sent = r.Header.Get("Authorization")
-		return answer(200, ""), nil
+		return newResponse(200, ""), nil
 	})}
-	if _, err := (Declared{Type: "t", Requests: []Request{d}}).Handler(o); err == nil {
-		t.Error("a handler without its credential is made")
+	if err := new(Loaded).add(Declared{Type: "t", Requests: []Request{d}}, o); err == nil {
+		t.Error("a handler was created without its credential")
 	}
-	o.Credential = credential(func(_ context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	o.Credential = credentialFunc(func(_ context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
 		return azcore.AccessToken{Token: "for " + strings.Join(o.Scopes, ",")}, nil
 	})
-	want(t, call(t, d, o), message.EffectApplied, false, false)
+	checkOutcome(t, call(t, d, o), handler.Applied, handler.Final)
 	if sent != "Bearer for api://crm/.default" {
 		t.Errorf("Authorization is %q", sent)
 	}
-	o.Credential = credential(func(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	o.Credential = credentialFunc(func(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {
 		return azcore.AccessToken{}, errors.New("identity is down")
 	})
 	sent = ""
-	want(t, call(t, d, o), message.EffectNotApplied, true, true)
+	checkOutcome(t, call(t, d, o), handler.NotApplied, handler.Free)
 	if sent != "" {
 		t.Error("sent without a token")
 	}
 }
 
-func TestACallEndsWithItsTimeoutOrItsContextAndSaysWhich(t *testing.T) { // D3
+func TestCall_ReportsItsTimeoutOrCancellation(t *testing.T) { // D3
 	errLost := errors.New("the lease is lost")
-	hang := transport(func(r *http.Request) (*http.Response, error) {
+	hang := roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	})
 	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		o := call(t, keyedAt("http://h/"), Options{Transport: hang})
-		want(t, o, message.EffectUnknown, true, false)
-		if took := time.Since(began); took != time.Minute || !strings.Contains(o.Description, httpcall.ErrTimeout.Error()) {
+		started := time.Now()
+		o := call(t, idempotentAt("http://h/"), Options{Transport: hang})
+		checkOutcome(t, o, handler.Unknown, handler.Counted)
+		if took := time.Since(started); took != time.Minute || !strings.Contains(o.Description, httpcall.ErrTimeout.Error()) {
 			t.Errorf("after %v: %s", took, o.Description)
 		}
 		ctx, cancel := context.WithCancelCause(t.Context())
 		time.AfterFunc(time.Second, func() { cancel(errLost) })
-		o = handlerOf(t, keylessAt("http://h/"), Options{Transport: hang}).Call(ctx, message.Call{})
-		want(t, o, message.EffectUnknown, false, false)
+		o = newStep(t, nonIdempotentAt("http://h/"), Options{Transport: hang}).Call(ctx, handler.Call{})
+		checkOutcome(t, o, handler.Unknown, handler.Final)
 		if !strings.Contains(o.Description, errLost.Error()) {
-			t.Errorf("the cause is not said: %s", o.Description)
+			t.Errorf("the description lacks the cause: %s", o.Description)
 		}
 	})
 }
 
-func TestReplies(t *testing.T) {
+func TestResponse_ResultAndDescription(t *testing.T) {
 	const asJSON = "application/json; charset=utf-8"
 	for _, c := range []struct {
-		name   string
-		reply  *http.Response
-		ref    string
-		value  string
-		effect message.Effect
-		after  time.Duration
-		says   string
-		detail string
-		digest bool
+		name        string
+		response    *http.Response
+		ref         string
+		value       string
+		kind        handler.Kind
+		after       time.Duration
+		description string
+		detail      string
+		digest      bool
 	}{
-		{name: "the Location is the reference", reply: answer(201, `{"id":"c-7"}`, "Content-Type", asJSON, "Location", "/customers/7"),
-			effect: message.EffectApplied, ref: "/customers/7", value: `{"id":"c-7"}`, says: "201 Created"},
-		{name: "else the declared pointer finds it", reply: answer(200, `{"id":"c-7"}`, "Content-Type", asJSON),
-			effect: message.EffectApplied, ref: "c-7", value: `{"id":"c-7"}`, says: "200 OK"},
-		{name: "a number is a reference too", reply: answer(200, `{"id":7}`, "Content-Type", "application/vnd.x+json"),
-			effect: message.EffectApplied, ref: "7", value: `{"id":7}`},
-		{name: "nothing found, applied all the same", reply: answer(200, `{}`, "Content-Type", asJSON),
-			effect: message.EffectApplied, value: `{}`},
-		{name: "JSON is recognised whatever its content type", reply: answer(200, `{"id":1}`, "Content-Type", "text/plain"),
-			effect: message.EffectApplied, ref: "1", value: `{"id":1}`},
-		{name: "two readers could differ: not kept", reply: answer(200, `{"a":1,"a":2}`, "Content-Type", asJSON),
-			effect: message.EffectApplied, says: "response not stored"},
-		{name: "a number no float64 holds: not kept", reply: answer(200, `{"n":1e400}`, "Content-Type", asJSON),
-			effect: message.EffectApplied, says: "response not stored"},
-		{name: "larger than the limit: not kept", reply: answer(200, `"`+strings.Repeat("x", maxStored)+`"`, "Content-Type", asJSON, "Location", "/l"),
-			effect: message.EffectApplied, ref: "/l", says: "larger than", digest: true},
-		{name: "larger than is read: not even digested", reply: answer(200, `"`+strings.Repeat("x", maxStored+maxDigested)+`"`, "Content-Type", asJSON),
-			effect: message.EffectApplied, says: "larger than"},
-		{name: "a reference without end is none", reply: answer(200, "", "Location", strings.Repeat("x", message.MaxRef+1)),
-			effect: message.EffectApplied},
-		{name: "a problem is shown to people, and its detail to those who may read the task", reply: answer(422, `{"title":"Key reused","detail":"other\npayload"}`, "Content-Type", "application/problem+json"),
-			effect: message.EffectNotApplied, says: "POST http://crm/customers: 422 Unprocessable Entity: Key reused", detail: "other payload"},
-		{name: "Retry-After is obeyed", reply: answer(503, "", "Retry-After", "7"),
-			effect: message.EffectUnknown, after: 7 * time.Second},
-		{name: "and ignored where nothing is retried", reply: answer(500, "", "Retry-After", "7", "Idempotent-Replayed", "true"),
-			effect: message.EffectUnknown},
+		{name: "the Location is the reference", response: newResponse(201, `{"id":"c-7"}`, "Content-Type", asJSON, "Location", "/customers/7"),
+			kind: handler.Applied, ref: "/customers/7", value: `{"id":"c-7"}`, description: "201 Created"},
+		{name: "without a Location, the declared pointer finds the reference", response: newResponse(200, `{"id":"c-7"}`, "Content-Type", asJSON),
+			kind: handler.Applied, ref: "c-7", value: `{"id":"c-7"}`, description: "200 OK"},
+		{name: "a number is a reference too", response: newResponse(200, `{"id":7}`, "Content-Type", "application/vnd.x+json"),
+			kind: handler.Applied, ref: "7", value: `{"id":7}`},
+		{name: "a call without a reference is still applied", response: newResponse(200, `{}`, "Content-Type", asJSON),
+			kind: handler.Applied, value: `{}`},
+		{name: "JSON is recognised whatever its content type", response: newResponse(200, `{"id":1}`, "Content-Type", "text/plain"),
+			kind: handler.Applied, ref: "1", value: `{"id":1}`},
+		{name: "duplicate field names are not stored", response: newResponse(200, `{"a":1,"a":2}`, "Content-Type", asJSON),
+			kind: handler.Applied, description: "response not stored"},
+		{name: "a number beyond float64 is not stored", response: newResponse(200, `{"n":1e400}`, "Content-Type", asJSON),
+			kind: handler.Applied, description: "response not stored"},
+		{name: "a body above the storage limit is only digested", response: newResponse(200, `"`+strings.Repeat("x", maxStored)+`"`, "Content-Type", asJSON, "Location", "/l"),
+			kind: handler.Applied, ref: "/l", description: "larger than", digest: true},
+		{name: "a body above the read limit is not digested", response: newResponse(200, `"`+strings.Repeat("x", maxStored+maxDigested)+`"`, "Content-Type", asJSON),
+			kind: handler.Applied, description: "larger than"},
+		{name: "a reference that is too long is dropped", response: newResponse(200, "", "Location", strings.Repeat("x", message.MaxRef+1)),
+			kind: handler.Applied},
+		{name: "a problem's title is logged, and its detail is only stored", response: newResponse(422, `{"title":"Key reused","detail":"other\npayload"}`, "Content-Type", "application/problem+json"),
+			kind: handler.NotApplied, description: "POST http://crm/customers: 422 Unprocessable Entity: Key reused", detail: "other payload"},
+		{name: "Retry-After is obeyed", response: newResponse(503, "", "Retry-After", "7"),
+			kind: handler.Unknown, after: 7 * time.Second},
+		{name: "Retry-After is ignored for a final outcome", response: newResponse(500, "", "Retry-After", "7", "Idempotent-Replayed", "true"),
+			kind: handler.Unknown},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			o := call(t, keyedAt("http://crm/customers"), Options{Transport: transport(func(*http.Request) (*http.Response, error) {
-				return c.reply, nil
+			o := call(t, idempotentAt("http://crm/customers"), Options{Transport: roundTripFunc(func(*http.Request) (*http.Response, error) {
+				return c.response, nil
 			})})
-			if o.Effect != c.effect || o.Ref != c.ref || string(o.Value) != c.value || o.After != c.after {
-				t.Errorf("got %v, ref %q, value %s, after %v", o.Effect, o.Ref, o.Value, o.After)
+			if o.Kind != c.kind || o.Result.Ref != c.ref || string(o.Result.Value) != c.value || o.After != c.after {
+				t.Errorf("got %v, ref %q, value %s, after %v", o.Kind, o.Result.Ref, o.Result.Value, o.After)
 			}
-			if digested := strings.HasPrefix(o.Omitted, "sha256:"); digested != c.digest {
-				t.Errorf("digest %q, want one: %t", o.Omitted, c.digest)
+			if digested := strings.HasPrefix(o.Result.Omitted, "sha256:"); digested != c.digest {
+				t.Errorf("digest %q, want one: %t", o.Result.Omitted, c.digest)
 			}
-			if !strings.Contains(o.Description, c.says) || o.Detail != c.detail {
-				t.Errorf("description is %q, want %q in it; detail is %q, want %q", o.Description, c.says, o.Detail, c.detail)
+			if !strings.Contains(o.Description, c.description) || o.Detail != c.detail {
+				t.Errorf("description is %q, want %q in it; detail is %q, want %q", o.Description, c.description, o.Detail, c.detail)
 			}
 			if c.detail != "" && strings.Contains(o.Description, c.detail) {
 				t.Errorf("the description, which is logged, repeats the detail: %q", o.Description)
@@ -263,7 +263,7 @@ func TestReplies(t *testing.T) {
 	}
 }
 
-func TestAPointerFindsWhatRFC6901Says(t *testing.T) {
+func TestFind_FollowsRFC6901(t *testing.T) {
 	const doc = `{"a":{"b/c":[10,{"~":"x"}]},"n":null}`
 	for pointer, ref := range map[string]string{
 		"/a/b~1c/1/~0": "x", "/a/b~1c/0": "10", "/a/b~1c": `[10,{"~":"x"}]`, "/n": "",
@@ -275,19 +275,19 @@ func TestAPointerFindsWhatRFC6901Says(t *testing.T) {
 	}
 }
 
-func TestARedirectIsNotFollowed(t *testing.T) { // D1
+func TestCall_DoesNotFollowARedirect(t *testing.T) { // D1
 	target := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("followed") }))
 	defer target.Close()
-	for status, effect := range map[int]message.Effect{302: message.EffectUnknown, 303: message.EffectUnknown, 307: message.EffectNotApplied, 308: message.EffectNotApplied} {
+	for status, kind := range map[int]handler.Kind{302: handler.Unknown, 303: handler.Unknown, 307: handler.NotApplied, 308: handler.NotApplied} {
 		server := httptest.NewServer(http.RedirectHandler(target.URL, status))
-		want(t, call(t, keyedAt(server.URL), Options{}), effect, false, false)
-		want(t, call(t, keylessAt(server.URL), Options{}), effect, false, false)
+		checkOutcome(t, call(t, idempotentAt(server.URL), Options{}), kind, handler.Final)
+		checkOutcome(t, call(t, nonIdempotentAt(server.URL), Options{}), kind, handler.Final)
 		server.Close()
 	}
 }
 
-func TestAnEndlessBodyEndsAtTheLimit(t *testing.T) { // D4
-	ended := make(chan struct{}, 2)
+func TestResponse_EndlessBodyIsReadUpToTheLimit(t *testing.T) { // D4
+	stopped := make(chan struct{}, 2)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", "/customers/7")
 		w.WriteHeader(201)
@@ -295,20 +295,20 @@ func TestAnEndlessBodyEndsAtTheLimit(t *testing.T) { // D4
 		for err == nil {
 			_, err = fmt.Fprint(w, strings.Repeat("x", 4096))
 		}
-		ended <- struct{}{}
+		stopped <- struct{}{}
 	}))
 	defer server.Close()
-	for _, d := range []Request{keyedAt(server.URL), keylessAt(server.URL)} {
+	for _, d := range []Request{idempotentAt(server.URL), nonIdempotentAt(server.URL)} {
 		o := call(t, d, Options{})
-		want(t, o, message.EffectApplied, false, false)
-		if o.Ref != "/customers/7" {
-			t.Errorf("ref is %q", o.Ref)
+		checkOutcome(t, o, handler.Applied, handler.Final)
+		if o.Result.Ref != "/customers/7" {
+			t.Errorf("ref is %q", o.Result.Ref)
 		}
-		<-ended // the server would write without end to whoever reads without end
+		<-stopped // the server stops writing only when the client stops reading
 	}
 }
 
-func TestABodyThatBreaksOffTakesNothingFromItsStatus(t *testing.T) { // D4
+func TestResponse_TruncatedBodyDoesNotChangeTheOutcome(t *testing.T) { // D4
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Length", "100")
 		w.WriteHeader(201)
@@ -319,8 +319,8 @@ func TestABodyThatBreaksOffTakesNothingFromItsStatus(t *testing.T) { // D4
 		panic(http.ErrAbortHandler)
 	}))
 	defer server.Close()
-	o := call(t, keyedAt(server.URL), Options{})
-	want(t, o, message.EffectApplied, false, false)
+	o := call(t, idempotentAt(server.URL), Options{})
+	checkOutcome(t, o, handler.Applied, handler.Final)
 	if !strings.Contains(o.Description, "response not stored") {
 		t.Errorf("description is %q", o.Description)
 	}

@@ -16,20 +16,20 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
-// server is a listener whose connections are handled by hand, so that they can
-// break where they should.
+// server gives a test raw connections, so that it can break them at a chosen point.
 type server struct {
 	url         string
 	connections atomic.Int64
 	requests    atomic.Int64
 }
 
-// serve calls handle for every request, with its number; handle answers on the
-// connection, or breaks it by returning false.
+// serve calls handle for every request, with its number. handle responds on the
+// connection, or resets it by returning false.
 func serve(t *testing.T, handle func(n int64, c net.Conn, r *http.Request) bool) *server {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -65,81 +65,81 @@ func serve(t *testing.T, handle func(n int64, c net.Conn, r *http.Request) bool)
 	return s
 }
 
-func ok(c net.Conn) bool {
+func respondOK(c net.Conn) bool {
 	_, err := fmt.Fprint(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 	return err == nil
 }
 
-// plain hides that it is an *http.Transport, so that a keyless handler keeps its connections alive.
-type plain struct{ *http.Transport }
+// wrappedPool hides its *http.Transport, so that a non-idempotent call also reuses connections.
+type wrappedPool struct{ *http.Transport }
 
-func pooled(t *testing.T) plain {
-	p := plain{httpcall.NewPool(0)}
+func pooled(t *testing.T) wrappedPool {
+	p := wrappedPool{httpcall.NewPool(0)}
 	t.Cleanup(p.CloseIdleConnections)
 	return p
 }
 
-func TestARefusedConnectionIsNotApplied(t *testing.T) { // D3
+func TestConnection_RefusedIsNotApplied(t *testing.T) { // D3
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	taken, err := net.Dial("tcp", l.Addr().String())
+	outgoing, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer taken.Close()
-	url := "http://" + taken.LocalAddr().String() // nobody listens at a port that a connection goes out from, nor can begin to
+	defer outgoing.Close()
+	url := "http://" + outgoing.LocalAddr().String() // no process can listen on the source port of an open connection
 	for name, given := range map[string]http.RoundTripper{"own": nil, "pooled": httpcall.NewPool(0), "wrapped": pooled(t)} {
 		t.Run(name, func(t *testing.T) {
-			o := call(t, keyedAt(url), Options{Transport: given})
-			want(t, o, message.EffectNotApplied, true, true)
+			o := call(t, idempotentAt(url), Options{Transport: given})
+			checkOutcome(t, o, handler.NotApplied, handler.Free)
 			if !strings.HasPrefix(o.Description, "nothing sent: ") || !strings.Contains(o.Description, "refused") {
 				t.Errorf("description is %q", o.Description)
 			}
-			want(t, call(t, keylessAt(url), Options{Transport: given}), message.EffectNotApplied, false, false)
+			checkOutcome(t, call(t, nonIdempotentAt(url), Options{Transport: given}), handler.NotApplied, handler.Final)
 		})
 	}
 }
 
-func TestAnUnknownHostIsNotApplied(t *testing.T) { // D3
+func TestConnection_UnknownHostIsNotApplied(t *testing.T) { // D3
 	errNoHost := &net.DNSError{Err: "no such host", Name: "crm.invalid", IsNotFound: true}
 	p := pooled(t)
 	p.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errNoHost}
 	}
-	want(t, call(t, keyedAt("http://crm.invalid/"), Options{Transport: p}), message.EffectNotApplied, true, true)
-	want(t, call(t, keyedAt("http://crm.invalid/"), Options{Transport: transport(func(*http.Request) (*http.Response, error) {
+	checkOutcome(t, call(t, idempotentAt("http://crm.invalid/"), Options{Transport: p}), handler.NotApplied, handler.Free)
+	checkOutcome(t, call(t, idempotentAt("http://crm.invalid/"), Options{Transport: roundTripFunc(func(*http.Request) (*http.Response, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errNoHost}
-	})}), message.EffectNotApplied, true, true)
+	})}), handler.NotApplied, handler.Free)
 }
 
-func TestATransportThatSaysNothingOfDiallingIsNotBelieved(t *testing.T) { // D3
-	o := call(t, keyedAt("http://h/"), Options{Transport: transport(func(*http.Request) (*http.Response, error) {
+func TestConnection_ErrorOfACustomTransportIsUnknown(t *testing.T) { // D3
+	o := call(t, idempotentAt("http://h/"), Options{Transport: roundTripFunc(func(*http.Request) (*http.Response, error) {
 		return nil, errors.New("something broke")
 	})})
-	want(t, o, message.EffectUnknown, true, false)
+	checkOutcome(t, o, handler.Unknown, handler.Counted)
 }
 
-func TestAResetAfterSendingIsUnknown(t *testing.T) { // D1, D3
+func TestConnection_ResetAfterSendingIsUnknown(t *testing.T) { // D1, D3
 	s := serve(t, func(int64, net.Conn, *http.Request) bool { return false })
-	want(t, call(t, keyedAt(s.url), Options{}), message.EffectUnknown, true, false)
-	want(t, call(t, keylessAt(s.url), Options{}), message.EffectUnknown, false, false)
+	checkOutcome(t, call(t, idempotentAt(s.url), Options{}), handler.Unknown, handler.Counted)
+	checkOutcome(t, call(t, nonIdempotentAt(s.url), Options{}), handler.Unknown, handler.Final)
 	if n := s.requests.Load(); n != 2 {
 		t.Errorf("%d requests for 2 calls", n)
 	}
 }
 
-func TestAHalfReplyIsUnknown(t *testing.T) { // D3
+func TestConnection_PartialStatusLineIsUnknown(t *testing.T) { // D3
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		fmt.Fprint(c, "HTTP/1.1 20")
 		return false
 	})
-	want(t, call(t, keyedAt(s.url), Options{}), message.EffectUnknown, true, false)
+	checkOutcome(t, call(t, idempotentAt(s.url), Options{}), handler.Unknown, handler.Counted)
 }
 
-func TestACallGivenUpWhileItRunsIsUnknown(t *testing.T) { // D3
+func TestCall_CancelledAfterSendingIsUnknown(t *testing.T) { // D3
 	arrived := make(chan struct{})
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		close(arrived)
@@ -150,18 +150,18 @@ func TestACallGivenUpWhileItRunsIsUnknown(t *testing.T) { // D3
 	ctx, cancel := context.WithCancelCause(t.Context())
 	var waiter sync.WaitGroup
 	waiter.Go(func() { <-arrived; cancel(errStopping) })
-	o := handlerOf(t, keyedAt(s.url), Options{}).Call(ctx, message.Call{Key: "k", Payload: []byte("{}")})
+	o := newStep(t, idempotentAt(s.url), Options{}).Call(ctx, handler.Call{Key: "k", Payload: []byte("{}")})
 	waiter.Wait()
-	want(t, o, message.EffectUnknown, true, false)
+	checkOutcome(t, o, handler.Unknown, handler.Counted)
 	if !strings.Contains(o.Description, "stopping") {
 		t.Errorf("description is %q", o.Description)
 	}
 }
 
-// The danger is real: net/http sends a request twice by itself if it carries the
-// key, can be read again, and its kept-alive connection is reset.
-func TestNetHTTPSendsARequestWithAKeyAgain(t *testing.T) {
-	s := serve(t, func(n int64, c net.Conn, _ *http.Request) bool { return n != 2 && ok(c) })
+// The reason for D1: net/http resends a request that has a key and a rewindable body if
+// its reused connection is reset.
+func TestNetHTTP_ResendsARequestWithAKey(t *testing.T) {
+	s := serve(t, func(n int64, c net.Conn, _ *http.Request) bool { return n != 2 && respondOK(c) })
 	p := pooled(t)
 	for range 2 {
 		r, err := http.NewRequestWithContext(t.Context(), "POST", s.url, strings.NewReader("{}"))
@@ -176,18 +176,19 @@ func TestNetHTTPSendsARequestWithAKeyAgain(t *testing.T) {
 		response.Body.Close()
 	}
 	if n := s.requests.Load(); n != 3 {
-		t.Errorf("%d requests for 2 calls, expected net/http to make it 3", n)
+		t.Errorf("%d requests for 2 calls, want 3 with the resend", n)
 	}
 }
 
-func TestNothingIsSentTwiceWhenAReusedConnectionIsReset(t *testing.T) { // D1, D2
-	for name, declared := range map[string]func(string) Request{"keyed": keyedAt, "keyless": keylessAt} {
+func TestConnection_ResetOfAReusedOneCausesNoResend(t *testing.T) { // D1, D2
+	afterReset := map[string]handler.Retry{"idempotent": handler.Counted, "non-idempotent": handler.Final}
+	for name, declared := range map[string]func(string) Request{"idempotent": idempotentAt, "non-idempotent": nonIdempotentAt} {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, func(n int64, c net.Conn, _ *http.Request) bool { return n != 2 && ok(c) })
-			h := handlerOf(t, declared(s.url), Options{Transport: pooled(t)})
-			c := message.Call{Key: "k", Payload: []byte("{}")}
-			want(t, h.Call(t.Context(), c), message.EffectApplied, false, false)
-			want(t, h.Call(t.Context(), c), message.EffectUnknown, name == "keyed", false)
+			s := serve(t, func(n int64, c net.Conn, _ *http.Request) bool { return n != 2 && respondOK(c) })
+			h := newStep(t, declared(s.url), Options{Transport: pooled(t)})
+			c := handler.Call{Key: "k", Payload: []byte("{}")}
+			checkOutcome(t, h.Call(t.Context(), c), handler.Applied, handler.Final)
+			checkOutcome(t, h.Call(t.Context(), c), handler.Unknown, afterReset[name])
 			if s.connections.Load() != 1 || s.requests.Load() != 2 {
 				t.Errorf("%d connections and %d requests, want 1 reused for 2", s.connections.Load(), s.requests.Load())
 			}
@@ -195,19 +196,19 @@ func TestNothingIsSentTwiceWhenAReusedConnectionIsReset(t *testing.T) { // D1, D
 	}
 }
 
-func TestAKeylessCallHasAConnectionOfItsOwn(t *testing.T) { // D2
+func TestConnection_NonIdempotentCallOpensItsOwn(t *testing.T) { // D2
 	var closing atomic.Int64
 	s := serve(t, func(_ int64, c net.Conn, r *http.Request) bool {
 		if r.Close {
 			closing.Add(1)
 		}
-		return ok(c)
+		return respondOK(c)
 	})
 	shared := httpcall.NewPool(0)
 	t.Cleanup(shared.CloseIdleConnections)
-	h := handlerOf(t, keylessAt(s.url), Options{Transport: shared})
+	h := newStep(t, nonIdempotentAt(s.url), Options{Transport: shared})
 	for range 3 {
-		want(t, h.Call(t.Context(), message.Call{Payload: []byte("{}")}), message.EffectApplied, false, false)
+		checkOutcome(t, h.Call(t.Context(), handler.Call{Payload: []byte("{}")}), handler.Applied, handler.Final)
 	}
 	if s.connections.Load() != 3 || closing.Load() != 3 {
 		t.Errorf("%d connections, %d of them announced as closing, want 3", s.connections.Load(), closing.Load())
@@ -217,8 +218,8 @@ func TestAKeylessCallHasAConnectionOfItsOwn(t *testing.T) { // D2
 	}
 }
 
-// A connection of HTTP/2 is shared, and a request that it refused is sent again.
-func TestAKeylessCallIsMadeByHTTP1(t *testing.T) { // D2
+// HTTP/2 shares its connections, and net/http resends a request whose stream was refused.
+func TestConnection_NonIdempotentCallUsesHTTP1(t *testing.T) { // D2
 	var major atomic.Int64
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { major.Store(int64(r.ProtoMajor)) }))
 	server.EnableHTTP2 = true
@@ -230,35 +231,35 @@ func TestAKeylessCallIsMadeByHTTP1(t *testing.T) { // D2
 	for _, c := range []struct {
 		declared Request
 		major    int64
-	}{{keyedAt(server.URL), 2}, {keylessAt(server.URL), 1}, {keyedAt(server.URL), 2}} {
-		want(t, call(t, c.declared, Options{Transport: shared}), message.EffectApplied, false, false)
+	}{{idempotentAt(server.URL), 2}, {nonIdempotentAt(server.URL), 1}, {idempotentAt(server.URL), 2}} {
+		checkOutcome(t, call(t, c.declared, Options{Transport: shared}), handler.Applied, handler.Final)
 		if got := major.Load(); got != c.major {
-			t.Errorf("keyed %t: by HTTP/%d, want HTTP/%d", c.declared.Keyed, got, c.major)
+			t.Errorf("idempotent %t: used HTTP/%d, want HTTP/%d", c.declared.Idempotent, got, c.major)
 		}
 	}
 }
 
-// A reply of 101 hands over the connection, which then neither ends nor is closed
-// with the call's context.
-func TestASwitchOfProtocolsDoesNotHoldTheCall(t *testing.T) { // D4
-	over := make(chan struct{})
+// After a 101 the body is the connection. It has no end, and cancelling the call's
+// context does not close it.
+func TestResponse_SwitchingProtocolsDoesNotBlockTheCall(t *testing.T) { // D4
+	done := make(chan struct{})
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		fmt.Fprint(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n")
-		<-over
+		<-done
 		return false
 	})
-	defer close(over)
-	want(t, call(t, keylessAt(s.url), Options{UserAgent: "w"}), message.EffectUnknown, false, false)
+	defer close(done)
+	checkOutcome(t, call(t, nonIdempotentAt(s.url), Options{UserAgent: "w"}), handler.Unknown, handler.Final)
 }
 
-// What net/http says of a broken header repeats it.
-func TestAReplyThatIsNoTextIsDescribedAsText(t *testing.T) {
+// net/http's error for a malformed header quotes the header.
+func TestResponse_BinaryHeaderGetsAValidDescription(t *testing.T) {
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		fmt.Fprint(c, "HTTP/1.1 200 OK\r\n\xff\xfe"+strings.Repeat("x", 10_000)+"\r\n\r\n")
 		return false
 	})
-	o := call(t, keyedAt(s.url), Options{UserAgent: "w"})
-	want(t, o, message.EffectUnknown, true, false)
+	o := call(t, idempotentAt(s.url), Options{UserAgent: "w"})
+	checkOutcome(t, o, handler.Unknown, handler.Counted)
 	if !utf8.ValidString(o.Description) || len(o.Description) > message.MaxDescription {
 		t.Errorf("%d bytes: %.100q, want one short line of text", len(o.Description), o.Description)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -83,7 +84,7 @@ var tagNames = map[string]string{
 	"!!str": "text", "!!int": "a number", "!!float": "a decimal number", "!!bool": "a boolean", "!!seq": aList, "!!map": aMapping,
 }
 
-// fieldExamples has a valid value for each key. Any other key holds free text.
+// fieldExamples has a valid value for each key. Any other key accepts free text.
 var fieldExamples = map[string]string{
 	"type": "customer.create", "method": "POST", "result": "/id", "bodyField": "/requestId", "scheme": "natural", "form": "uuid",
 	"go": "true", "honoured": "false", "results": "true", "attempts": "8", "concurrency": "4", "inProgress": "409",
@@ -112,7 +113,7 @@ func wrongType(path, tag, goType string) (text, expected string) {
 		expected = "true or false"
 	case "int":
 		expected = "a whole number"
-	case "string", "downstream.Scheme", "downstream.Form":
+	case "string", reflect.TypeFor[Scheme]().String(), reflect.TypeFor[Form]().String():
 		expected = "text"
 	default:
 		if strings.HasPrefix(goType, "[]") {

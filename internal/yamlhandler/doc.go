@@ -1,8 +1,7 @@
-// Package yamlhandler turns the entries of handlers.yaml into handlers that call HTTP
-// APIs, and classifies their responses.
+// Package yamlhandler turns the entries of handlers.yaml into handlers that call HTTP APIs.
 //
-//	handlers.yaml ──ReadHandlers──▶ Declared ──Handler──▶ message.Handler
-//	message.Call  ──templates──▶ request ──▶ response ──rules──▶ message.Outcome
+//	handlers.yaml ──parse──▶ Declared ──Load──▶ handler.Handler
+//	handler.Call  ──templates──▶ request ──▶ response ──rules──▶ handler.Outcome
 //
 // Invariants:
 //

@@ -6,68 +6,56 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	emulator "oneeffect/emulator/downstream"
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
+	"oneeffect/test/fixture"
 )
 
-// world is the downstream that the demo uses, in this process.
-func world(t *testing.T) (*control.Hub, Options) {
-	hub := control.New()
-	server := emulator.New(hub)
-	t.Cleanup(func() { hub.Close(); server.Close() })
-	return hub, Options{UserAgent: "worker-1", Transport: server.Transport()}
+func emulated(f *fixture.Fixture) Options {
+	return Options{UserAgent: "worker-1", Transport: f.Downstream.Transport()}
 }
 
-func TestOneKeyHasOneResource(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, o := world(t)
-		h := handlerOf(t, keyedAt("http://crm/customers"), o)
-		c := message.Call{Key: "82f3", Payload: []byte(`{"name":"Ada"}`)}
+func TestEmulator_OneKeyCreatesOneResource(t *testing.T) {
+	fixture.Run(t, fixture.Options{NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
+		h := newStep(t, idempotentAt("http://crm/customers"), emulated(f))
+		c := handler.Call{Key: "82f3", Payload: []byte(`{"name":"Ada"}`)}
 		first, second := h.Call(t.Context(), c), h.Call(t.Context(), c)
-		want(t, first, message.EffectApplied, false, false)
-		want(t, second, message.EffectApplied, false, false)
-		if first.Ref == "" || first.Ref != second.Ref {
-			t.Errorf("two calls, references %q and %q", first.Ref, second.Ref)
+		checkOutcome(t, first, handler.Applied, handler.Final)
+		checkOutcome(t, second, handler.Applied, handler.Final)
+		if first.Result.Ref == "" || first.Result.Ref != second.Result.Ref {
+			t.Errorf("two calls, references %q and %q", first.Result.Ref, second.Result.Ref)
 		}
 		c.Payload = []byte(`{"name":"Bob"}`)
-		want(t, h.Call(t.Context(), c), message.EffectNotApplied, false, false)
+		checkOutcome(t, h.Call(t.Context(), c), handler.NotApplied, handler.Final)
 	})
 }
 
-func TestALostReplyIsUnknownAndTheNextCallBringsTheResource(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hub, o := world(t)
-		if _, err := hub.Arm(control.Rule{Do: "drop", When: "after", Match: control.Match{Service: "downstream"}, Times: 1}); err != nil {
-			t.Fatal(err)
-		}
-		h := handlerOf(t, keyedAt("http://crm/customers"), o)
-		c := message.Call{Key: "82f3", Payload: []byte(`{"name":"Ada"}`)}
-		want(t, h.Call(t.Context(), c), message.EffectUnknown, true, false)
-		want(t, h.Call(t.Context(), c), message.EffectApplied, false, false)
+func TestEmulator_RetryAfterALostResponseReturnsTheResource(t *testing.T) {
+	fixture.Run(t, fixture.Options{NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
+		f.Arm(control.Rule{Do: "drop", When: "after", Match: control.Match{Service: "downstream"}, Times: 1})
+		h := newStep(t, idempotentAt("http://crm/customers"), emulated(f))
+		c := handler.Call{Key: "82f3", Payload: []byte(`{"name":"Ada"}`)}
+		checkOutcome(t, h.Call(t.Context(), c), handler.Unknown, handler.Counted)
+		checkOutcome(t, h.Call(t.Context(), c), handler.Applied, handler.Final)
 	})
 }
 
-func TestWhileTheFirstCallRunsTheSecondIsToldToWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		hub, o := world(t)
-		if _, err := hub.Arm(control.Rule{Do: "delay", When: "after", Delay: control.Duration(time.Second), Match: control.Match{Service: "downstream"}, Times: 1}); err != nil {
-			t.Fatal(err)
-		}
-		h := handlerOf(t, keyedAt("http://crm/customers"), o)
-		c := message.Call{Key: "82f3", Payload: []byte(`{"name":"Ada"}`)}
-		first := make(chan message.Outcome)
+func TestEmulator_SecondCallWaitsWhileTheFirstRuns(t *testing.T) {
+	fixture.Run(t, fixture.Options{NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
+		f.Arm(control.Rule{Do: "delay", When: "after", Delay: control.Duration(time.Second), Match: control.Match{Service: "downstream"}, Times: 1})
+		h := newStep(t, idempotentAt("http://crm/customers"), emulated(f))
+		c := handler.Call{Key: "82f3", Payload: []byte(`{"name":"Ada"}`)}
+		first := make(chan handler.Outcome)
 		go func() { first <- h.Call(t.Context(), c) }()
 		synctest.Wait()
-		want(t, h.Call(t.Context(), c), message.EffectUnknown, true, true)
-		want(t, <-first, message.EffectApplied, false, false)
+		checkOutcome(t, h.Call(t.Context(), c), handler.Unknown, handler.Free)
+		checkOutcome(t, <-first, handler.Applied, handler.Final)
 	})
 }
 
-func TestAKeylessFailureIsFinal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, o := world(t)
-		h := handlerOf(t, keylessAt("http://print/letters"), o)
-		want(t, h.Call(t.Context(), message.Call{Payload: []byte(`{"fail":500}`)}), message.EffectUnknown, false, false)
-		want(t, h.Call(t.Context(), message.Call{Payload: []byte(`{"to":"Ada"}`)}), message.EffectApplied, false, false)
+func TestEmulator_NonIdempotentFailureIsFinal(t *testing.T) {
+	fixture.Run(t, fixture.Options{NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
+		h := newStep(t, nonIdempotentAt("http://print/letters"), emulated(f))
+		checkOutcome(t, h.Call(t.Context(), handler.Call{Payload: []byte(`{"fail":500}`)}), handler.Unknown, handler.Final)
+		checkOutcome(t, h.Call(t.Context(), handler.Call{Payload: []byte(`{"to":"Ada"}`)}), handler.Applied, handler.Final)
 	})
 }

@@ -11,17 +11,14 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"go.yaml.in/yaml/v4"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
 const (
-	defaultMethod     = http.MethodPost
-	defaultTimeout    = 20 * time.Second
-	defaultHeader     = "Idempotency-Key"
-	defaultWindow     = 24 * time.Hour
-	defaultAttempts   = 8
-	defaultBackoffMin = 2 * time.Second
-	defaultBackoffMax = 5 * time.Minute
+	defaultMethod = http.MethodPost
+	defaultHeader = "Idempotency-Key"
+	defaultWindow = 24 * time.Hour
 )
 
 // entry is a handler as written in the file. handlers.schema.json has the same fields.
@@ -133,7 +130,7 @@ func (p *parser) steps(item *yaml.Node, e entry) []Request {
 		p.errorf(at(item, "steps"), "steps must be a list of at least one call, each starting with \"- name: NAME\"")
 		return nil
 	}
-	requests := make([]Request, len(e.Steps))
+	requests, steps := make([]Request, len(e.Steps)), make([]handler.Step, len(e.Steps))
 	for i, step := range e.Steps {
 		if err := message.CheckStep(step.Name); err != nil {
 			p.errorf(at(nodes[i], "name"), "%v", err)
@@ -142,10 +139,11 @@ func (p *parser) steps(item *yaml.Node, e entry) []Request {
 			p.errorf(at(nodes[i], "request", "results"), "there are no results before the first step")
 		}
 		requests[i] = p.request(nodes[i], step)
+		steps[i] = handler.Step{Name: step.Name, Idempotent: requests[i].Idempotent}
 		linkSteps(requests[:i], &requests[i], p.exprs)
 		p.earlier = append(p.earlier, step.Name)
 	}
-	if _, err := (Declared{Type: e.Type, Requests: requests}).declaration(); err != nil {
+	if err := handler.CheckSteps(steps); err != nil && steps[0].Name != "" { // a missing name has its own error
 		p.errorf(at(item, "steps"), "%v", err)
 	}
 	return requests
@@ -157,7 +155,7 @@ func (p *parser) request(item *yaml.Node, e callEntry) Request {
 		Step:    e.Name,
 		Method:  cmp.Or(e.Request.Method, defaultMethod),
 		Results: e.Request.Results,
-		Timeout: cmp.Or(time.Duration(e.Request.Timeout), defaultTimeout),
+		Timeout: cmp.Or(time.Duration(e.Request.Timeout), message.DefaultTimeout),
 		Auth:    p.auth(&e.Auth),
 		TLS:     e.TLS,
 		Result:  p.pointer(at(item, "result"), e.Result),
@@ -181,7 +179,7 @@ func (p *parser) request(item *yaml.Node, e callEntry) Request {
 	p.idempotency(item, e.Idempotency, &d)
 	p.checkHeaders(item, d)
 	p.showAddress(address.source)
-	d.plan, d.secrets = p.plan(e.Request, d, address), p.secrets
+	d.digest, d.secrets = p.digest(e.Request, d, address), p.secrets
 	return d
 }
 
@@ -222,23 +220,19 @@ func (p *parser) pointer(line int, text string) string {
 // retry reads the attempts of idempotent calls. The backoff also spaces requests for
 // a token. Polls and lookups have intervals of their own.
 func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
-	waits := func(r Request) bool { return r.Keyed || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0 }
+	waits := func(r Request) bool { return r.Idempotent || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0 }
 	if slices.ContainsFunc(d.Requests, waits) {
-		d.BackoffMin = cmp.Or(time.Duration(e.Retry.Backoff.from), defaultBackoffMin)
-		d.BackoffMax = cmp.Or(time.Duration(e.Retry.Backoff.to), defaultBackoffMax)
+		d.Retry = handler.RetryPolicy{BackoffMin: time.Duration(e.Retry.Backoff.from), BackoffMax: time.Duration(e.Retry.Backoff.to)}.WithDefaults(true)
 	}
-	if !slices.ContainsFunc(d.Requests, func(r Request) bool { return r.Keyed }) {
-		d.Attempts = 1
+	switch idempotent := slices.ContainsFunc(d.Requests, func(r Request) bool { return r.Idempotent }); {
+	case !idempotent:
+		d.Retry.Attempts = 1
 		if retry := field(item, "retry"); retry != nil {
 			p.errorf(retry.Line, "retry has no meaning without honoured: true: the first failure is final")
 		}
-		return
-	}
-	d.Attempts = defaultAttempts
-	if e.Retry.Attempts != nil {
-		d.Attempts = *e.Retry.Attempts
-	}
-	if d.Attempts < 1 {
-		p.errorf(at(item, "retry", "attempts"), "attempts is %d: set at least 1", d.Attempts)
+	case e.Retry.Attempts != nil:
+		if d.Retry.Attempts = *e.Retry.Attempts; d.Retry.Attempts < 1 {
+			p.errorf(at(item, "retry", "attempts"), "attempts is %d: set at least 1", d.Retry.Attempts)
+		}
 	}
 }

@@ -24,7 +24,7 @@ func ExampleReadHandlers() {
   request: { url: "https://print.example/letters" }
   idempotency: { honoured: false }
 `), func(string) string { return "" })
-	fmt.Println(declared[0].Type, declared[0].Requests[0].Keyed, err)
+	fmt.Println(declared[0].Type, declared[0].Requests[0].Idempotent, err)
 	// Output:
 	// read handlers: line 3: the variable CRM_URL is not set
 	// line 3: request.timeout: "soon" is not a positive duration such as 20s, 5m, 30d or PT20S

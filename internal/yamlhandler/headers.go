@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"oneeffect/internal/httpcall"
+
 	"go.yaml.in/yaml/v4"
 	"golang.org/x/net/http/httpguts"
 )
@@ -49,8 +51,8 @@ func (p *parser) headers(line int, entries map[string]scalar) []header {
 			p.errorf(s.line, "header %s contains a line break or control character", name)
 		}
 		p.hideVariables(h.value.source)
-		if credentialName.MatchString(name) && len(h.value.exprs) == 0 {
-			p.secrets = p.secrets.with(*last)
+		if httpcall.CredentialName.MatchString(name) && len(h.value.exprs) == 0 {
+			p.secrets.Add(*last)
 		}
 		headers = append(headers, h)
 	}
@@ -70,7 +72,7 @@ func (p *parser) checkHeaders(item *yaml.Node, d Request) {
 			p.errorf(line, "header %s is set by idempotency: remove it, or use scheme: natural to write the key yourself", h.name)
 		case h.name == d.Auth.header() && d.Auth.methods() > 0:
 			p.errorf(line, "header %s is set by auth: remove one of them", h.name)
-		case !d.Keyed && strings.TrimPrefix(h.name, "X-") == defaultHeader:
+		case !d.Idempotent && strings.TrimPrefix(h.name, "X-") == defaultHeader:
 			p.errorf(line, "header %s lets HTTP clients resend the request: declare it as idempotency.header, with honoured: true", h.name)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"oneeffect/internal/httpcall"
+
 	"go.yaml.in/yaml/v4"
 )
 
@@ -24,7 +26,7 @@ func syntaxError(text string, err error) error {
 	if !ok {
 		return err
 	}
-	// The parser may notice a mistake only on the following line.
+	// The parser may notice an error only on the following line.
 	lines := strings.Split(text, "\n")
 	for n := min(cause.Mark.Line, len(lines)); n >= max(cause.Mark.Line-1, 1); n-- {
 		switch line := strings.TrimLeft(lines[n-1], " "); {
@@ -101,7 +103,7 @@ func (places fieldPlaces) add(t reflect.Type, prefix string) {
 var (
 	// authReference matches the env:NAME and file:PATH forms of auth, but not a file URL.
 	authReference = regexp.MustCompile(`^(?:Bearer |Basic )?(env|file):/?[^/]`)
-	// likelyVariable tells env:TENANT from a tag such as env:prod.
+	// likelyVariable distinguishes env:TENANT from a tag such as env:prod.
 	likelyVariable = regexp.MustCompile(`^env:[A-Z][A-Z0-9_]*$`)
 )
 
@@ -124,7 +126,7 @@ func (p *parser) checkReferences(n *yaml.Node, parent string) {
 			continue
 		}
 		report, fix := p.errorf, `write "${NAME}" to use an environment variable`
-		freeText := slices.Contains([]string{"headers", "params", "scopes", "<<"}, parent) && !credentialName.MatchString(key)
+		freeText := slices.Contains([]string{"headers", "params", "scopes", "<<"}, parent) && !httpcall.CredentialName.MatchString(key)
 		switch {
 		case freeText && !likelyVariable.MatchString(text):
 			continue

@@ -57,7 +57,7 @@ func TestReadHandlers_ExplainsInvalidValues(t *testing.T) {
 }
 
 func TestReadHandlers_ReportsAWrongTypeOnce(t *testing.T) {
-	for _, text := range []string{"- a", "- {type: a, request: 'http://h/'}", "- {type: a, " + plainCall + "auth: {oauth2: x}}"} {
+	for _, text := range []string{"- a", "- {type: a, request: 'http://h/'}", "- {type: a, " + simpleCall + "auth: {oauth2: x}}"} {
 		if _, errs := parse(strings.NewReader(text), env()); len(errs) != 1 {
 			t.Errorf("%q: errors = %q, want one", text, errs)
 		}

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 	"golang.org/x/net/http/httpguts"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
@@ -34,7 +35,7 @@ func (f Form) write(key string) string {
 		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
 	case UUID:
 		b := sha256.Sum256([]byte("oneeffect:" + key))
-		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // marked as version 4, which payment APIs ask for
+		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // marked as version 4, which payment APIs require
 		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
 	}
 	return key
@@ -52,7 +53,6 @@ const (
 const (
 	repeatabilityID        = "Repeatability-Request-Id"
 	repeatabilityFirstSent = "Repeatability-First-Sent"
-	repeatabilityResult    = "Repeatability-Result"
 )
 
 type idempotencyEntry struct {
@@ -89,10 +89,10 @@ func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 
 func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 	line := func(name string) int { return at(item, "idempotency", name) }
-	d.Keyed, d.Header, d.Scheme, d.Form = true, e.Header, e.Scheme, cmp.Or(e.Form, Bare)
+	d.Idempotent, d.Header, d.Scheme, d.Form = true, e.Header, e.Scheme, cmp.Or(e.Form, Bare)
 	d.BodyField = p.pointer(line("bodyField"), e.BodyField)
-	d.Window = cmp.Or(time.Duration(e.Window), defaultWindow)
-	d.InProgress, d.ReplayedHeader = e.InProgress, e.ReplayedHeader
+	d.KeyWindow = cmp.Or(time.Duration(e.Window), defaultWindow)
+	d.Statuses = httpcall.Rules{InProgress: e.InProgress, ReplayedHeader: e.ReplayedHeader, Repeatability: e.Scheme == Repeatability}
 	switch {
 	case e.Scheme != "" && e.Header+e.BodyField != "":
 		p.errorf(line("scheme"), "scheme decides where the key goes: remove header and bodyField")
@@ -112,21 +112,21 @@ func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 	if slices.Contains(slices.Concat(reservedHeaders, standardHeaders), http.CanonicalHeaderKey(d.Header)) {
 		p.errorf(line("header"), "%s is a reserved header and cannot carry the key: choose another idempotency.header", d.Header)
 	}
-	if d.ReplayedHeader != "" && !httpguts.ValidHeaderFieldName(d.ReplayedHeader) {
-		p.errorf(line("replayedHeader"), "%q is not a header name", d.ReplayedHeader)
+	if e.ReplayedHeader != "" && !httpguts.ValidHeaderFieldName(e.ReplayedHeader) {
+		p.errorf(line("replayedHeader"), "%q is not a header name", e.ReplayedHeader)
 	}
 	if d.Form != Bare && d.Form != Quoted && d.Form != UUID {
 		p.errorf(line("form"), "form is %q: use %s, %s or %s", d.Form, Bare, Quoted, UUID)
 	}
-	if d.InProgress != 0 && (d.InProgress < 400 || d.InProgress > 499) {
-		p.errorf(line("inProgress"), "inProgress is %d: use a status from 400 to 499, usually 409", d.InProgress)
+	if e.InProgress != 0 && (e.InProgress < 400 || e.InProgress > 499) {
+		p.errorf(line("inProgress"), "inProgress is %d: use a status from 400 to 499, usually 409", e.InProgress)
 	}
 }
 
-// plan digests what identifies a request to the downstream. It uses the templates
+// digest hashes what identifies a request to the downstream. It uses the templates
 // before variables are substituted, so that rotating a secret does not change it.
 // Claims store the result: a change to this function stalls unfinished tasks.
-func (p *parser) plan(e requestEntry, d Request, address *template) string {
+func (p *parser) digest(e requestEntry, d Request, address *template) string {
 	parts := []string{
 		d.Method, address.source, jq.Normalize(p.source(e.JSON)), jq.Normalize(p.source(e.Form)), strconv.FormatBool(d.Results),
 		http.CanonicalHeaderKey(d.Header), d.BodyField, string(d.Scheme), string(d.Form),

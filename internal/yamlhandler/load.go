@@ -8,14 +8,18 @@ import (
 	"os"
 	"sync"
 
-	"oneeffect/internal/message"
+	"golang.org/x/net/http/httpguts"
+
+	"oneeffect/internal/handler"
 )
 
 // Loaded is the content of a handlers file.
 type Loaded struct {
-	Handlers []message.Handler
+	Handlers []*handler.Handler
 	GoTypes  []string // the task types with "go: true"
 	Warnings []string // each with file and line
+
+	callers []*caller
 }
 
 // LoadFile is Load for the file at path.
@@ -43,10 +47,8 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 		}
 		if d.Go {
 			l.GoTypes = append(l.GoTypes, d.Type)
-		} else if h, err := d.Handler(o); err != nil {
+		} else if err := l.add(d, o); err != nil {
 			errs = append(errs, err)
-		} else {
-			l.Handlers = append(l.Handlers, h)
 		}
 	}
 	for i, err := range errs {
@@ -58,13 +60,34 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 	return l, nil
 }
 
+// add creates a declared handler. It reads secret and certificate files, but sends no request.
+func (l *Loaded) add(d Declared, o Options) error {
+	o.taskType = d.Type
+	h := &handler.Handler{Type: d.Type, Retry: d.Retry, Limits: d.Limits}
+	var errs []error
+	if !httpguts.ValidHeaderFieldValue(o.UserAgent) {
+		errs = append(errs, fmt.Errorf("user agent %q cannot be used in a header", o.UserAgent))
+	}
+	for i, r := range d.Requests {
+		c, err := r.caller(o)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("line %d: %w", r.line, err))
+			continue
+		}
+		if i == 0 {
+			c.checks = d.payloadChecks()
+		}
+		h.Steps, l.callers = append(h.Steps, c.step()), append(l.callers, c)
+	}
+	l.Handlers = append(l.Handlers, h)
+	return errors.Join(errs...)
+}
+
 // Close closes the idle connections of the handlers that have their own tls settings.
 func (l Loaded) Close() {
-	for _, h := range l.Handlers {
-		for _, c := range h.(*handler).callers {
-			if t, ok := c.pool.(*http.Transport); ok && c.declared.TLS != (TLS{}) {
-				t.CloseIdleConnections()
-			}
+	for _, c := range l.callers {
+		if t, ok := c.pool.(*http.Transport); ok && c.declared.TLS != (TLS{}) {
+			t.CloseIdleConnections()
 		}
 	}
 }

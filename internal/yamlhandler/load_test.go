@@ -27,11 +27,11 @@ func TestLoad_OrdinarySpellings(t *testing.T) {
 - { type: b, steps: *steps }
 - { <<: *first, type: c }
 `, "\n", "\r\n")), variables)
-	if err != nil || len(d) != 3 || d[2].Attempts != 3 || d[2].Limits != (message.Limits{Concurrency: 3, Rate: 1.5}) {
+	if err != nil || len(d) != 3 || d[2].Retry.Attempts != 3 || d[2].Limits != (message.Limits{Concurrency: 3, Rate: 1.5}) {
 		t.Fatalf("%+v, %v", d, err)
 	}
 	for _, one := range d {
-		if r := one.Requests[0]; r.Step != "3" || r.Timeout != 80*time.Second || r.Window != 720*time.Hour {
+		if r := one.Requests[0]; r.Step != "3" || r.Timeout != 80*time.Second || r.KeyWindow != 720*time.Hour {
 			t.Errorf("%s: %+v", one.Type, r)
 		}
 	}
@@ -51,13 +51,13 @@ var problems = map[string]string{
 	idempotent + `request: {url: "http://h", timeout: P1M}`:                                       "not a positive duration",
 	idempotent + `request: {url: "http://h", timeout: -PT1S}`:                                     "not a positive duration",
 	`idempotency: {honoured: false}, request: {url: "http://h", headers: {x-idempotency-key: a}}`: "resend",
-	plainCall + `auth: {basic: "${S}"}`:                                                           "auth.basic must be a mapping",
-	plainCall + `auth: "env:${S}"`:                                                                "write env:NAME",
-	plainCall + `auth: "file:absent"`:                                                             "open absent",
-	plainCall + `tls: {ca: "${S}"}`:                                                               "path of a PEM file",
-	plainCall + `poll: `:                                                                          "poll.done is missing",
-	plainCall + `lookup: {url: "http://h"}`:                                                       "lookup.found is missing",
-	plainCall + `limits: {rate: 20}`:                                                              "not a rate",
+	simpleCall + `auth: {basic: "${S}"}`:                                                          "auth.basic must be a mapping",
+	simpleCall + `auth: "env:${S}"`:                                                               "write env:NAME",
+	simpleCall + `auth: "file:absent"`:                                                            "open absent",
+	simpleCall + `tls: {ca: "${S}"}`:                                                              "path of a PEM file",
+	simpleCall + `poll: `:                                                                         "poll.done is missing",
+	simpleCall + `lookup: {url: "http://h"}`:                                                      "lookup.found is missing",
+	simpleCall + `limits: {rate: 20}`:                                                             "not a rate",
 }
 
 func TestLoad_ReportsProblemWithFileAndLine(t *testing.T) { // D5
@@ -86,16 +86,16 @@ func FuzzReadHandlers(f *testing.F) {
 	})
 }
 
-func TestPlan_ChangesOnlyWithWhatIdentifiesTheRequest(t *testing.T) {
+func TestDigest_ChangesOnlyWithWhatIdentifiesTheRequest(t *testing.T) {
 	const file = `- {type: t, request: {url: "http://${V}/a/{{.id}}", json: '{a: "${V}"}', timeout: 1s}, idempotency: {honoured: true, window: 1h}}`
-	plan := func(file, value string) string {
+	digest := func(file, value string) string {
 		loaded, err := Load("f", strings.NewReader(file), Options{Getenv: env("V", value)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return loaded.Handlers[0].Declaration().Plan
+		return loaded.Handlers[0].Steps[0].Digest
 	}
-	// Claims store the plan, so neither a refactoring nor a new gojq may change it.
+	// Claims store the digest, so neither a refactoring nor a new gojq may change it.
 	stored := message.PlanDigest("POST", "http://${V}/a/{{.id}}", `{ a: "${V}" }`, "", "false", "Idempotency-Key", "", "", "bare")
 	for edit, changes := range map[[2]string]bool{
 		{"1s", "9s, method: POST"}: false, {"1h", "2h, header: idempotency-key"}: false, {"{{.id}}", "{{ .id }}"}: false, {"{a: ", "{  a:"}: false,
@@ -103,8 +103,8 @@ func TestPlan_ChangesOnlyWithWhatIdentifiesTheRequest(t *testing.T) {
 		{"/a/", "/b/"}: true, {"{a:", "{b:"}: true, {"json", "form"}: true, {"1s", "1s, method: PUT"}: true, {"1s", "1s, headers: {X: '{{.key}}'}"}: true,
 		{"1h", "1h, form: uuid"}: true, {"1h", "1h, header: X"}: true, {"1h", "1h, bodyField: /k"}: true, {"1h", "1h, scheme: natural"}: true,
 	} {
-		if got := plan(strings.Replace(file, edit[0], edit[1], 1), "rotated") != stored; got != changes {
-			t.Errorf("%q changes the plan: %v, want %v", edit, got, changes)
+		if got := digest(strings.Replace(file, edit[0], edit[1], 1), "rotated") != stored; got != changes {
+			t.Errorf("%q changes the digest: %v, want %v", edit, got, changes)
 		}
 	}
 }

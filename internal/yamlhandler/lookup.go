@@ -8,9 +8,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
-	"oneeffect/internal/message"
 )
 
 type lookupEntry struct {
@@ -49,26 +49,26 @@ func escapeLookup(before, value string) (string, error) {
 	return escapeURL(before, value)
 }
 
-func (h *caller) lookup(ctx context.Context, x *exchange) message.Outcome {
+func (h *caller) lookup(ctx context.Context, x *exchange) handler.Outcome {
 	if hidden := h.declared.hiddenInput(x.Call); hidden != "" {
-		return final.outcome("lookup: " + hidden)
+		return httpcall.UnknownFinal.Outcome("lookup: " + hidden)
 	}
 	l, in := h.declared.lookup, h.declared.input(x.Call)
 	u, err := l.url.renderURL(context.WithoutCancel(ctx), in, escapeLookup)
 	if err != nil {
-		return unbuilt(final.outcome("lookup: cannot build the URL"), err)
+		return unbuilt(httpcall.UnknownFinal.Outcome("lookup: cannot build the URL"), err)
 	}
 	pointer := cmp.Or(l.result, h.declared.Result)
 	r, o := h.get(ctx, x, read{name: "lookup", url: u, headers: l.headers, result: pointer}, in)
 	if r == nil {
 		return o
 	}
-	description := "lookup: " + httpcall.StatusText(r.status)
-	if r.status == http.StatusNotFound {
-		return permanent.outcome(description)
+	description := "lookup: " + httpcall.StatusText(r.Status)
+	if r.Status == http.StatusNotFound {
+		return httpcall.Rejected.Outcome(description)
 	}
 	if !r.successful() || r.isHTML() {
-		return r.failed(again, description)
+		return r.Failed(httpcall.UnknownRetry, description)
 	}
 	r.addTo(in)
 	found, err := r.test(ctx, l.found, in)
@@ -76,7 +76,7 @@ func (h *caller) lookup(ctx context.Context, x *exchange) message.Outcome {
 		return r.unevaluated(description, "lookup.found", err)
 	}
 	if !found {
-		return permanent.outcome(description + ": not found")
+		return httpcall.Rejected.Outcome(description + ": not found")
 	}
-	return r.applied(description+": found", cmp.Or(r.found, r.header.Get("Location")), pointer)
+	return r.applied(description+": found", cmp.Or(r.found, r.Header.Get("Location")), pointer)
 }

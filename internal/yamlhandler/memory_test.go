@@ -30,7 +30,7 @@ func TestResponse_LargeBodyNeedsLittleMemory(t *testing.T) {
 		"long string":     {``, `{"a":"` + strings.Repeat(`\u00e9\"\\x`, 2e6) + `","id":"c7"}`, "applied c7", mib},
 		"long result":     {``, `{"id":` + list(2e7) + `}`, "applied warning", 2 * mib},
 	} {
-		s := script(t, plainCall+`result: /id, response: {`+c.rules+`}`, respond(200, c.body))
+		s := script(t, simpleCall+`result: /id, response: {`+c.rules+`}`, respond(200, c.body))
 		if got := allocatedBy(func() { expect(t, s.Call(t.Context(), task(`{}`)), c.want) }); got > c.most {
 			t.Errorf("%s: allocated %d bytes, want at most %d", name, got, c.most)
 		}

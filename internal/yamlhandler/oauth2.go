@@ -37,7 +37,7 @@ type oauth2Source struct {
 	client *http.Client
 	cached atomic.Pointer[cachedToken]
 
-	refreshing chan struct{} // holds a value during a refresh, and guards the fields below
+	refreshing chan struct{} // is full during a refresh, and guards the fields below
 	failure    error
 	retryAt    time.Time
 }
@@ -69,7 +69,7 @@ func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oau
 }
 
 // current returns the cached token unless it has expired, and whether it is too
-// young to refresh.
+// new to refresh.
 func (s *oauth2Source) current() (token string, fresh bool) {
 	if c, now := s.cached.Load(), time.Now(); c != nil && now.Before(c.expiresAt) {
 		return c.value, now.Before(c.refreshAt)
@@ -110,7 +110,7 @@ func (s *oauth2Source) refresh(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s: check auth.oauth2", strings.TrimSpace(httpcall.StatusText(rejected.Response.StatusCode)+" "+rejected.ErrorCode))
 	}
 	if err != nil {
-		return "", withoutURL(err)
+		return "", httpcall.WithoutURL(err)
 	}
 	token, err := usableToken("access_token", t.AccessToken)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
@@ -64,30 +65,30 @@ func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
 }
 
 func (r *response) operationHeader() string {
-	return cmp.Or(r.header.Get("Operation-Location"), r.header.Get("Azure-AsyncOperation"))
+	return cmp.Or(r.Header.Get("Operation-Location"), r.Header.Get("Azure-AsyncOperation"))
 }
 
-func (r *response) monitor() string { return cmp.Or(r.operationHeader(), r.header.Get("Location")) }
+func (r *response) monitor() string { return cmp.Or(r.operationHeader(), r.Header.Get("Location")) }
 
 // startsOperation is true for a 202, and for any 2xx that names a status monitor.
 func (r *response) startsOperation() bool {
-	return r.status == http.StatusAccepted || r.successful() && r.operationHeader() != ""
+	return r.Status == http.StatusAccepted || r.successful() && r.operationHeader() != ""
 }
 
 // accepted returns the outcome of a call that started an operation. Its Operation is
-// the poll URL. The fragment holds the result's reference, if the response had one.
-func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *url.URL, in input, description string) message.Outcome {
+// the poll URL. The fragment carries the result's reference, if the response had one.
+func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *url.URL, in input, description string) handler.Outcome {
 	p := h.declared.poll
 	u, err := p.locate(ctx, r, sent, in)
 	if err != nil {
 		return r.unevaluated(description, "poll.url", err)
 	}
 	ref := r.found
-	if location := r.header.Get("Location"); location != "" && location != r.monitor() {
+	if location := r.Header.Get("Location"); location != "" && location != r.monitor() {
 		ref = location
 	}
 	u.Fragment, u.RawFragment = x.secrets.redactRef(usableRef(ref)), ""
-	u.RawQuery = unsafeInURL.ReplaceAllStringFunc(u.RawQuery, percentEncode)
+	u.RawQuery = httpcall.EscapeUnsafe(u.RawQuery)
 	operation := u.String()
 	if h.declaredOrigin(u) {
 		operation = x.secrets.concealOperation(u)
@@ -97,10 +98,10 @@ func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *u
 		digest = digestURL(*u)
 	}
 	if len(operation)+len(digest) > message.MaxOperation {
-		return r.failed(final, fmt.Sprintf("%s: the poll URL is longer than %d bytes", description, message.MaxOperation))
+		return r.Failed(httpcall.UnknownFinal, fmt.Sprintf("%s: the poll URL is longer than %d bytes", description, message.MaxOperation))
 	}
 	o := p.running(r, description)
-	o.Operation, o.OperationDigest = operation, digest
+	o.Operation = handler.Operation{Ref: operation, Digest: digest}
 	return o
 }
 
@@ -130,8 +131,9 @@ func (h *caller) declaredOrigin(u *url.URL) bool {
 	return sameOrigin(u, h.origin)
 }
 
-func (p *poll) running(r *response, description string) message.Outcome {
-	return message.Outcome{Effect: message.EffectAccepted, Description: description, After: max(httpcall.RetryAfter(r.header, time.Now()), p.interval)}
+func (p *poll) running(r *response, description string) handler.Outcome {
+	after := max(httpcall.RetryAfter(r.Header, time.Now()), p.interval)
+	return handler.Outcome{Kind: handler.Accepted, After: after, Report: handler.Report{Description: description}}
 }
 
 // digestURL identifies a poll URL. It is too short to help in guessing a secret.
@@ -143,7 +145,7 @@ func digestURL(u url.URL) string {
 
 // changedVariables returns the variables of the stored poll URL, unless u, which was built
 // with their current values, is known to be the URL that the downstream gave.
-func changedVariables(c message.Call, u url.URL) string {
+func changedVariables(c handler.Call, u url.URL) string {
 	stored, _, _ := strings.Cut(c.Operation, "#")
 	if c.OperationDigest == digestURL(u) {
 		return ""
@@ -157,14 +159,14 @@ func changedVariables(c message.Call, u url.URL) string {
 
 var storedVariable = regexp.MustCompile(`\$\{[^}]*\}`)
 
-func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
+func (h *caller) poll(ctx context.Context, x *exchange) handler.Outcome {
 	d, p := &h.declared, h.declared.poll
 	u, err := x.secrets.revealOperation(x.Operation, h.declaredOrigin)
 	if err != nil || !isHTTP(u) {
-		return final.outcome("poll: the stored operation is not an HTTP URL")
+		return httpcall.UnknownFinal.Outcome("poll: the stored operation is not an HTTP URL")
 	}
 	if hidden := d.hiddenInput(x.Call); hidden != "" {
-		return again.outcome("poll: " + hidden)
+		return httpcall.UnknownRetry.Outcome("poll: " + hidden)
 	}
 	in, pointer, acceptedRef := d.input(x.Call), cmp.Or(p.result, d.Result), u.Fragment
 	u.Fragment, u.RawFragment = "", ""
@@ -172,26 +174,26 @@ func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
 	if r == nil {
 		return o
 	}
-	description := "poll: " + httpcall.StatusText(r.status)
-	readable := r.status == http.StatusSeeOther || r.successful() && !r.isHTML()
+	description := "poll: " + httpcall.StatusText(r.Status)
+	readable := r.Status == http.StatusSeeOther || r.successful() && !r.isHTML()
 	changed := changedVariables(x.Call, *u)
 	if changed != "" && !readable { // the error may concern a URL that the operation never had
 		description += fmt.Sprintf(" for a URL that depends on %s: restore the name and value that it had when the operation started", changed)
 	}
-	if readable || slices.Contains(p.failedWith, r.status) && !r.isHTML() && changed == "" {
+	if readable || slices.Contains(p.failedWith, r.Status) && !r.isHTML() && changed == "" {
 		r.addTo(in)
 		// Many APIs mark a failed operation as done, so failed is tested first.
 		if failed, err := r.test(ctx, p.failed, in); err != nil {
 			return r.unevaluated(description, "poll.failed", err)
 		} else if failed {
-			return r.failed(permanent, description+": the operation failed")
+			return r.Failed(httpcall.Rejected, description+": the operation failed")
 		}
 	}
 	if !readable {
 		if !sameOrigin(u, h.origin) {
 			description += " from " + u.Host + ", which is not the request's origin and receives no credentials"
 		}
-		return r.failed(again, description)
+		return r.Failed(httpcall.UnknownRetry, description)
 	}
 	if done, err := r.test(ctx, p.done, in); err != nil {
 		return r.unevaluated(description, "poll.done", err)
@@ -201,5 +203,5 @@ func (h *caller) poll(ctx context.Context, x *exchange) message.Outcome {
 	if p.result != "" {
 		return r.applied(description, r.found, pointer)
 	}
-	return r.applied(description, cmp.Or(r.found, r.header.Get("Location"), find(bytes.NewBuffer(r.body), "/resourceLocation"), acceptedRef), pointer)
+	return r.applied(description, cmp.Or(r.found, r.Header.Get("Location"), find(bytes.NewBuffer(r.Body), "/resourceLocation"), acceptedRef), pointer)
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 
 func TestPoll_Outcomes(t *testing.T) {
 	for _, c := range []struct {
-		reply
+		cannedResponse
 		want string
 	}{
 		{respond(200, `{"done":false}`), "accepted"},
@@ -27,16 +27,16 @@ func TestPoll_Outcomes(t *testing.T) {
 		{respond(200, `<html>`), "unknown retry"},
 		{respond(200, `[]`), "unknown retry"},
 	} {
-		s := script(t, authenticated+`poll: {`+conditions+`}`, respond(202, "", "Operation-Location", "/op", "Location", "/things/1", "Retry-After", "7"), c.reply)
+		s := script(t, authenticated+`poll: {`+conditions+`}`, respond(202, "", "Operation-Location", "/op", "Location", "/things/1", "Retry-After", "7"), c.cannedResponse)
 		call := task(`{}`)
 		o := s.Call(t.Context(), call)
 		if expect(t, o, "accepted"); o.After != 7*time.Second {
 			t.Errorf("first poll after %v", o.After)
 		}
-		call.Operation = o.Operation
+		call.Operation = o.Operation.Ref
 		expect(t, s.Poll(t.Context(), call), c.want)
 	}
-	expect(t, script(t, plainCall+`poll: {`+conditions+`}`, respond(202, "")).Call(t.Context(), task(`{}`)), "unknown retry")
+	expect(t, script(t, simpleCall+`poll: {`+conditions+`}`, respond(202, "")).Call(t.Context(), task(`{}`)), "unknown retry")
 }
 
 func TestPoll_CredentialsStayWithTheOrigin(t *testing.T) {
@@ -52,7 +52,7 @@ func TestPoll_CredentialsStayWithTheOrigin(t *testing.T) {
 		{`url: "http://api/op/{{ .body.link }}?code=${S}"`, "", "api/op/a%2Fb?code=" + secret, true},
 	} {
 		s, call := script(t, authenticated+`poll: {`+conditions+`, `+c.url+`}`, respond(202, `{"link":"a/b"}`, "Location", c.location)), task(`{}`)
-		call.Operation = s.Call(t.Context(), call).Operation
+		call.Operation = s.Call(t.Context(), call).Operation.Ref
 		expect(t, s.Poll(t.Context(), call), "accepted")
 		r := s.requests[1]
 		if r.Method != "GET" || r.Host+r.RequestURI != c.want || strings.Contains(call.Operation, "s3cret") || r.Header.Get("Idempotency-Key") != "" ||
@@ -65,7 +65,7 @@ func TestPoll_CredentialsStayWithTheOrigin(t *testing.T) {
 func TestLookup_Outcomes(t *testing.T) {
 	for _, c := range []struct {
 		found string
-		reply
+		cannedResponse
 		want string
 	}{
 		{".body | length > 0", respond(200, `[{"id":7}]`), "applied 7 value"},
@@ -75,7 +75,7 @@ func TestLookup_Outcomes(t *testing.T) {
 		{".status == 200", respond(200, `<html>Sign in`), "unknown retry"},
 		{".body | length", respond(200, `[]`), "unknown retry"},
 	} {
-		s := script(t, authenticated+`lookup: {url: "http://api?r={{.id}}", result: /0/id, found: '`+c.found+`'}`, c.reply)
+		s := script(t, authenticated+`lookup: {url: "http://api?r={{.id}}", result: /0/id, found: '`+c.found+`'}`, c.cannedResponse)
 		if expect(t, s.Lookup(t.Context(), task(`{}`)), c.want); len(s.requests) != 1 || s.requests[0].Method+s.requests[0].RequestURI != "GET/?r=e1" {
 			t.Errorf("sent %+v", s.requests)
 		}
@@ -99,11 +99,11 @@ func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) { // D7
 		`IN(.status; 401, 403, 429, 503)`:      {403},
 	} {
 		for _, status := range []int{302, 400, 401, 403, 404, 408, 409, 410, 422, 429, 500, 502, 503, 504} {
-			s := script(t, plainCall+`poll: {done: 'true', failed: '`+failed+`'}`, respond(status, `{"status":400,"error":"x"}`), respond(status, `<html>Blocked`))
+			s := script(t, simpleCall+`poll: {done: 'true', failed: '`+failed+`'}`, respond(status, `{"status":400,"error":"x"}`), respond(status, `<html>Blocked`))
 			call := task(`{}`)
 			call.Operation = "http://api/op"
 			for _, fails := range []bool{slices.Contains(want, status), false} {
-				if o := s.Poll(t.Context(), call); fails && summary(o) != "not applied" || !fails && (o.Effect != message.EffectUnknown || !o.Retry) {
+				if o := s.Poll(t.Context(), call); fails && summary(o) != "not applied" || !fails && (o.Kind != handler.Unknown || o.Retry == handler.Final) {
 					t.Errorf("failed: %s, status %d: %s, want failed = %v", failed, status, summary(o), fails)
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
@@ -27,7 +28,7 @@ func (p *parser) health(s scalar) string {
 func (h *caller) probe(ctx context.Context, after message.FailureClass) error {
 	switch {
 	case h.declared.Health != "":
-		if o := h.run(ctx, message.Call{}, h.checkHealth); o.Effect != message.EffectApplied {
+		if o := h.wrap(h.checkHealth)(ctx, handler.Call{}); o.Kind != handler.Applied {
 			return errors.New(o.Description)
 		}
 		return nil
@@ -41,19 +42,19 @@ func (h *caller) probe(ctx context.Context, after message.FailureClass) error {
 	return message.ErrNoProbe
 }
 
-func (h *caller) checkHealth(ctx context.Context, x *exchange) message.Outcome {
+func (h *caller) checkHealth(ctx context.Context, x *exchange) handler.Outcome {
 	u, err := url.Parse(h.declared.Health)
 	if err != nil {
-		return final.outcome("health: " + withoutURL(err).Error())
+		return httpcall.UnknownFinal.Outcome("health: " + httpcall.WithoutURL(err).Error())
 	}
 	r, o := h.get(ctx, x, read{name: "health", url: u}, nil)
 	switch {
 	case r == nil:
 		return o
 	case r.successful():
-		return applied.outcome("")
+		return httpcall.Succeeded.Outcome("")
 	}
-	return again.outcome("health: " + httpcall.StatusText(r.status))
+	return httpcall.UnknownRetry.Outcome("health: " + httpcall.StatusText(r.Status))
 }
 
 // connect opens and closes a connection to the origin, without sending a request.
@@ -64,7 +65,7 @@ func (h *caller) connect(ctx context.Context) error {
 	}
 	if t.Proxy != nil {
 		if proxy, err := t.Proxy(&http.Request{URL: h.origin}); proxy != nil || err != nil {
-			return message.ErrNoProbe // reaching the proxy says nothing about the downstream
+			return message.ErrNoProbe // reaching the proxy shows nothing about the downstream
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout)

@@ -7,7 +7,8 @@ import (
 	"net/url"
 	"strings"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
 )
 
 // Rendered is a request with its secrets masked.
@@ -23,10 +24,10 @@ type Rendered struct {
 }
 
 // Render builds the request for a call without sending it or getting a token.
-func (d Request) Render(ctx context.Context, c message.Call) (Rendered, error) {
+func (d Request) Render(ctx context.Context, c handler.Call) (Rendered, error) {
 	origin, err := url.Parse(d.URL)
 	if err != nil {
-		return Rendered{}, withoutURL(err)
+		return Rendered{}, httpcall.WithoutURL(err)
 	}
 	r, err := (&caller{declared: d, origin: origin}).build(ctx, c, d.input(c))
 	if err != nil {
@@ -36,7 +37,7 @@ func (d Request) Render(ctx context.Context, c message.Call) (Rendered, error) {
 }
 
 // RenderAll is like Render, and adds the poll and lookup requests.
-func (d Request) RenderAll(ctx context.Context, c message.Call) (Rendered, error) {
+func (d Request) RenderAll(ctx context.Context, c handler.Call) (Rendered, error) {
 	shown, err := d.Render(ctx, c)
 	if err != nil {
 		return Rendered{}, err
@@ -70,7 +71,7 @@ func (d Request) renderPoll(ctx context.Context, in input) (*Rendered, error) {
 func (d Request) renderGet(ctx context.Context, address *template, extra []header, in input) (*Rendered, error) {
 	origin, err := url.Parse(d.URL)
 	if err != nil {
-		return nil, withoutURL(err)
+		return nil, httpcall.WithoutURL(err)
 	}
 	r := outgoing{method: http.MethodGet, header: baseHeader("")}
 	if r.url, err = address.renderURL(ctx, in, escapeLookup); err != nil {
@@ -93,12 +94,12 @@ func (d Request) masked(r outgoing, declared []header, authenticated bool) Rende
 		}
 	}
 	for _, h := range declared {
-		if credentialName.MatchString(h.name) {
-			shown.Headers[h.name] = mask
+		if httpcall.CredentialName.MatchString(h.name) {
+			shown.Headers[h.name] = httpcall.Mask
 		}
 	}
 	if authenticated && d.Auth.methods() > 0 {
-		shown.Headers[d.Auth.header()] = d.Auth.prefix() + mask
+		shown.Headers[d.Auth.header()] = d.Auth.prefix() + httpcall.Mask
 	}
 	return shown
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
@@ -25,7 +27,7 @@ var (
 	linkInputs     = jq.Inputs{Fields: []string{"status", "headers", "body"}, Data: "body"} // see poll.locate
 )
 
-func (d Request) input(c message.Call) input {
+func (d Request) input(c handler.Call) input {
 	steps := make(input, len(c.Results))
 	for name, result := range c.Results {
 		step := input{}
@@ -91,18 +93,17 @@ func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, 
 
 // unprepared is the outcome of an error from prepare. Only an error that every attempt
 // would repeat fails the task.
-func unprepared(err error) message.Outcome {
-	o := permanent.outcome("nothing sent: cannot build the request from the payload")
+func unprepared(err error) handler.Outcome {
+	o := notSent(httpcall.Rejected, "cannot build the request from the payload")
 	if errors.Is(err, jq.ErrInterrupted) || errors.Is(err, errNoMemory) {
-		o = notYet.outcome("nothing sent: the worker is stopping, or could not build the request in half of request.timeout: if this repeats, simplify the expression or raise the timeout")
+		o = notSent(httpcall.Deferred, "the worker is stopping, or could not build the request in half of request.timeout: if this repeats, simplify the expression or raise the timeout")
 	}
-	o.NoCall = true
 	return unbuilt(o, err)
 }
 
 // unbuilt adds the error of building a request. Only a limit goes into the description,
 // which is logged: the rest may quote the payload or a variable.
-func unbuilt(o message.Outcome, err error) message.Outcome {
+func unbuilt(o handler.Outcome, err error) handler.Outcome {
 	o.Detail = err.Error()
 	if errors.Is(err, jq.ErrLimit) {
 		where, limit, _ := strings.Cut(o.Detail, jq.ErrLimit.Error())
@@ -113,7 +114,7 @@ func unbuilt(o message.Outcome, err error) message.Outcome {
 }
 
 // build returns the same request on every attempt. Its errors may quote the payload.
-func (h *caller) build(ctx context.Context, c message.Call, in input) (r outgoing, err error) {
+func (h *caller) build(ctx context.Context, c handler.Call, in input) (r outgoing, err error) {
 	d := &h.declared
 	r = outgoing{method: d.Method, url: h.origin, header: baseHeader(h.userAgent)}
 	if d.url != nil {
@@ -130,7 +131,7 @@ func (h *caller) build(ctx context.Context, c message.Call, in input) (r outgoin
 	case payloadBody, jsonBody:
 		r.header.Set("Content-Type", "application/json")
 	}
-	if d.Keyed && d.Header != "" {
+	if d.Idempotent && d.Header != "" {
 		r.header.Set(d.Header, d.Form.write(c.Key))
 	}
 	if d.Scheme == Repeatability {

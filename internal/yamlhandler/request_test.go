@@ -12,26 +12,26 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/jq"
-	"oneeffect/internal/message"
 )
 
 const (
 	secret     = "s3cret+/value"
 	idempotent = `idempotency: {honoured: true}, `
-	plainCall  = `request: {url: "http://api/things"}, ` + idempotent
+	simpleCall = `request: {url: "http://api/things"}, ` + idempotent
 )
 
 var variables = env("S", secret, "N", "3", "YES", "true", "TEXT", `"{{ .id }}\(1)`)
 
-// scripted is a handler whose requests are recorded as a server would parse them.
+// scripted is a step whose requests are recorded as a server would parse them.
 type scripted struct {
-	*handler
+	handler.Step
 	requests []*http.Request
 	bodies   []string
 }
 
-func load(t *testing.T, fields string, o Options) *handler {
+func load(t *testing.T, fields string, o Options) handler.Step {
 	t.Helper()
 	o.Getenv = variables
 	loaded, err := Load("f", strings.NewReader("- {type: t, "+fields+"}"), o)
@@ -39,14 +39,14 @@ func load(t *testing.T, fields string, o Options) *handler {
 		t.Fatal(err)
 	}
 	t.Cleanup(loaded.Close)
-	return loaded.Handlers[0].(*handler)
+	return loaded.Handlers[0].Steps[0]
 }
 
 // script responds with the responses in order, and then with an empty 200.
-func script(t *testing.T, fields string, responses ...reply) *scripted {
+func script(t *testing.T, fields string, responses ...cannedResponse) *scripted {
 	t.Helper()
 	s := &scripted{}
-	s.handler = load(t, fields, Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+	s.Step = load(t, fields, Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		var wire bytes.Buffer
 		if err := r.Write(&wire); err != nil {
 			t.Fatal(err)
@@ -61,21 +61,23 @@ func script(t *testing.T, fields string, responses ...reply) *scripted {
 		if len(responses) > 0 {
 			next, responses = responses[0], responses[1:]
 		}
-		return answer(next.status, next.body, next.header...), err
+		return newResponse(next.status, next.body, next.header...), err
 	})})
 	return s
 }
 
-type reply struct {
+type cannedResponse struct {
 	status int
 	body   string
 	header []string
 }
 
-func respond(status int, body string, header ...string) reply { return reply{status, body, header} }
+func respond(status int, body string, header ...string) cannedResponse {
+	return cannedResponse{status, body, header}
+}
 
-func task(payload string) message.Call {
-	return message.Call{Task: "e1", Key: "e1", Payload: []byte(payload), FirstCallAt: time.Unix(86400, 0)}
+func task(payload string) handler.Call {
+	return handler.Call{Task: "e1", Key: "e1", Payload: []byte(payload), FirstCallAt: time.Unix(86400, 0)}
 }
 
 func TestRequest_BodyAndKey(t *testing.T) {
@@ -90,7 +92,7 @@ func TestRequest_BodyAndKey(t *testing.T) {
 		{`headers: {X-A: "{{ {a: {b: .id}} | tojson }}"}`, ``, payload, "X-A", `{"a":{"b":"e1"}}`},
 	} {
 		s := script(t, `request: {url: "http://api", `+c.request+`}, idempotency: {honoured: true, `+c.idempotency+`}`)
-		want(t, s.Call(t.Context(), task(payload)), message.EffectApplied, false, false)
+		checkOutcome(t, s.Call(t.Context(), task(payload)), handler.Applied, handler.Final)
 		if got := s.requests[0].Header.Get(c.header); s.bodies[0] != c.body || got != c.value {
 			t.Errorf("%+v: sent %s with %s %q", c, s.bodies[0], c.header, got)
 		}
@@ -109,7 +111,7 @@ func TestRequest_PayloadTextStaysText(t *testing.T) {
 		s.requests, s.bodies = nil, nil
 		o := s.Call(t.Context(), task(string(jq.Encode(text))))
 		if text == "" || text == "." || text == ".." || strings.ContainsAny(text, "\n\x00") {
-			if !o.NoCall || o.Retry || len(s.requests) > 0 {
+			if o.Cause != handler.NotSent || o.Retry != handler.Final || len(s.requests) > 0 {
 				t.Fatalf("%q was not rejected: %+v", text, o)
 			}
 			continue
@@ -126,14 +128,15 @@ func TestRequest_PayloadTextStaysText(t *testing.T) {
 }
 
 func TestRequest_BadPayloadFailsBeforeTheFirstCall(t *testing.T) {
-	const steps = `steps: [{name: a, ` + plainCall + `lookup: {url: "http://api?r={{.payload.r}}", found: "true"}}, {name: b, ` + idempotent + `
+	const steps = `steps: [{name: a, ` + simpleCall + `lookup: {url: "http://api?r={{.payload.r}}", found: "true"}}, {name: b, ` + idempotent + `
     request: {url: "http://api/{{.steps.a.ref}}/{{.payload.u}}", json: '{a: .steps.a.value.id, b: {c: .payload.j}}'}}]`
 	for payload, detail := range map[string]string{
 		`{"r":1,"u":1,"j":null}`: "", `{"r":1,"u":1}`: "step b: body: .payload.j is missing", `{"r":1,"u":null,"j":1}`: "the value is null", `{"r":"","u":1,"j":1}`: "lookup.url",
 	} {
 		s, c := script(t, steps), task(payload)
 		c.Step = "a"
-		if o := s.Call(t.Context(), c); o.NoCall != (detail != "") || o.NoCall == (len(s.requests) > 0) || !strings.Contains(o.Detail, detail) {
+		o := s.Call(t.Context(), c)
+		if notSent := o.Cause == handler.NotSent; notSent != (detail != "") || notSent == (len(s.requests) > 0) || !strings.Contains(o.Detail, detail) {
 			t.Errorf("%s: %+v after %d requests, want %q", payload, o, len(s.requests), detail)
 		}
 	}
@@ -141,7 +144,7 @@ func TestRequest_BadPayloadFailsBeforeTheFirstCall(t *testing.T) {
 
 func TestRequest_KeyOfANonIdempotentCallFollowsANewKey(t *testing.T) {
 	for newKey, want := range map[string]string{"": "e1", "e1/key/2": "e1/key/2"} {
-		if got := (Request{}).input(message.Call{Task: "e1", NewKey: newKey})["key"]; got != want {
+		if got := (Request{}).input(handler.Call{Task: "e1", NewKey: newKey})["key"]; got != want {
 			t.Errorf(".key is %v, want %s", got, want)
 		}
 	}

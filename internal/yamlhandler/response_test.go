@@ -2,33 +2,31 @@ package yamlhandler
 
 import (
 	"compress/gzip"
-	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"strings"
 	"testing"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
 // summary lists the fields of an outcome that the worker acts on.
-func summary(o message.Outcome) string {
-	words := []string{o.Effect.String(), o.Ref, string(o.Class)}
-	for i, set := range []bool{o.Retry, o.Free, o.Conflict, o.StoredRejection, o.NoCall, o.Value != nil, o.Warning != ""} {
+func summary(o handler.Outcome) string {
+	words := []string{o.Kind.String(), o.Result.Ref, string(o.Class)}
+	for i, set := range []bool{o.Retry != handler.Final, o.Retry == handler.Free, o.Cause == handler.Conflict, o.Cause == handler.Stored, o.Cause == handler.NotSent, o.Result.Value != nil, o.Warning != ""} {
 		if set {
-			words = append(words, []string{"retry", "free", "conflict", "stored", "nocall", "value", "warning"}[i])
+			words = append(words, []string{"retry", "free", "conflict", "stored", "notsent", "value", "warning"}[i])
 		}
 	}
 	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
 }
 
-func expect(t *testing.T, o message.Outcome, want string) {
+func expect(t *testing.T, o handler.Outcome, want string) {
 	t.Helper()
 	if got := summary(o); got != want {
-		t.Errorf("outcome %q, want %q: %s", got, want, o.Words())
+		t.Errorf("outcome %q, want %q: %s", got, want, o.Text())
 	}
 }
 
@@ -43,80 +41,66 @@ func TestResponse_Outcomes(t *testing.T) {
 	large := `{"a":"` + strings.Repeat("x", maxEvaluated) + `","id":"c7"}`
 	for name, c := range map[string]struct {
 		fields string
-		reply
+		cannedResponse
 		want string
 	}{
-		"int64":          {"", respond(201, `{"id":1234567890123456789}`), "applied 1234567890123456789 value"},
-		"int64 beside":   {"", respond(201, `{"t":638712864000000000,"id":"c7"}`), "applied c7 value"},
-		"BOM":            {"", respond(201, "\ufeff"+`{"id":"c7"}`), "applied c7 value"},
-		"UTF-16":         {"", respond(201, "\xff\xfe"+strings.Join(strings.Split(`{"id":7}`, ""), "\x00")+"\x00"), "applied 7 value"},
-		"gzip":           {"", respond(201, zipped.String(), "Content-Encoding", "gzip"), "applied c7 value"},
-		"Latin-1":        {"", respond(201, "{\"id\":\"Zo\xeb\"}", ct, "text/json; charset=iso-8859-1"), "applied Zoë value"},
-		"mislabelled":    {"", respond(201, `{"id":"<ë>"}`, ct, "text/html; charset=iso-8859-1"), "applied <ë> value"},
-		"large":          {"", respond(201, large), "applied c7"},
-		"deep":           {"", respond(201, `{"a":`+strings.Repeat("[", 130)+strings.Repeat("]", 130)+`,"id":"c7"}`), "applied c7"},
-		"cut number":     {"", respond(201, `{"id":123`), "applied warning"},
-		"other case":     {"", respond(201, `{"Id":"c7"}`), "applied value warning"},
-		"null":           {"", respond(201, `{"id":null}`), "applied value warning"},
-		"XML":            {"", respond(201, `<a>c7</a>`, ct, "application/xml"), "applied warning"},
-		"HTML":           {"", respond(200, `<h1>Sign in</h1>`, ct, "text/html"), "unknown retry"},
-		"HTML, Location": {"", respond(201, `<h1>Done</h1>`, ct, "text/html", "Location", "/7"), "applied /7"},
-		"202, no poll":   {"", respond(202, ``, "Location", "/op"), "applied /op warning"},
-		"401":            {"", respond(401, ``), "not applied unauthorized retry free"},
-		"409":            {"", respond(409, ``), "not applied conflict"},
-		"stored 402":     {"", respond(402, ``, "Replayed", "true"), "not applied stored"},
-		"stored 500":     {"", respond(500, ``, "Replayed", "true"), "unknown stored"},
-		"500":            {"", respond(500, ``, "Replayed", "false"), "unknown retry"},
-		"504":            {"", respond(504, ``), "unknown unavailable retry"},
-		"success":        {rules, respond(409, `{"s":"ok","id":7}`, "X-Busy", "1"), "applied 7 value"},
-		"rejected":       {rules, respond(200, `{"s":"no"}`), "not applied"},
-		"retry":          {rules, respond(200, `{}`, "X-Busy", "1"), "not applied retry free"},
-		"no match":       {rules, respond(200, `{"id":7}`), "unknown retry"},
-		"no match, 400":  {rules, respond(400, `{}`), "not applied"},
-		"rule fails":     {rules, respond(400, `[]`), "unknown retry"},
-		"gateway page":   {rules, respond(429, `slow down`), "not applied throttled retry free"},
-		"empty 503":      {`response: {success: '.body.error == null'}`, respond(503, ``), "unknown unavailable retry free"},
-		"unread body":    {`response: {rejected: '.body.id == null'}`, respond(200, large), "unknown retry"},
+		"int64":                  {"", respond(201, `{"id":1234567890123456789}`), "applied 1234567890123456789 value"},
+		"int64 in another field": {"", respond(201, `{"t":638712864000000000,"id":"c7"}`), "applied c7 value"},
+		"BOM":                    {"", respond(201, "\ufeff"+`{"id":"c7"}`), "applied c7 value"},
+		"UTF-16":                 {"", respond(201, "\xff\xfe"+strings.Join(strings.Split(`{"id":7}`, ""), "\x00")+"\x00"), "applied 7 value"},
+		"gzip":                   {"", respond(201, zipped.String(), "Content-Encoding", "gzip"), "applied c7 value"},
+		"Latin-1":                {"", respond(201, "{\"id\":\"Zo\xeb\"}", ct, "text/json; charset=iso-8859-1"), "applied Zoë value"},
+		"mislabelled":            {"", respond(201, `{"id":"<ë>"}`, ct, "text/html; charset=iso-8859-1"), "applied <ë> value"},
+		"large":                  {"", respond(201, large), "applied c7"},
+		"deep":                   {"", respond(201, `{"a":`+strings.Repeat("[", 130)+strings.Repeat("]", 130)+`,"id":"c7"}`), "applied c7"},
+		"cut number":             {"", respond(201, `{"id":123`), "applied warning"},
+		"other case":             {"", respond(201, `{"Id":"c7"}`), "applied value warning"},
+		"null":                   {"", respond(201, `{"id":null}`), "applied value warning"},
+		"XML":                    {"", respond(201, `<a>c7</a>`, ct, "application/xml"), "applied warning"},
+		"HTML":                   {"", respond(200, `<h1>Sign in</h1>`, ct, "text/html"), "unknown retry"},
+		"HTML, Location":         {"", respond(201, `<h1>Done</h1>`, ct, "text/html", "Location", "/7"), "applied /7"},
+		"202, no poll":           {"", respond(202, ``, "Location", "/op"), "applied /op warning"},
+		"401":                    {"", respond(401, ``), "not applied unauthorized retry free"},
+		"409":                    {"", respond(409, ``), "not applied conflict"},
+		"stored 402":             {"", respond(402, ``, "Replayed", "true"), "not applied stored"},
+		"stored 500":             {"", respond(500, ``, "Replayed", "true"), "unknown stored"},
+		"500":                    {"", respond(500, ``, "Replayed", "false"), "unknown retry"},
+		"504":                    {"", respond(504, ``), "unknown unavailable retry"},
+		"success":                {rules, respond(409, `{"s":"ok","id":7}`, "X-Busy", "1"), "applied 7 value"},
+		"rejected":               {rules, respond(200, `{"s":"no"}`), "not applied"},
+		"retry":                  {rules, respond(200, `{}`, "X-Busy", "1"), "not applied retry free"},
+		"no match":               {rules, respond(200, `{"id":7}`), "unknown retry"},
+		"no match, 400":          {rules, respond(400, `{}`), "not applied"},
+		"rule fails":             {rules, respond(400, `[]`), "unknown retry"},
+		"gateway page":           {rules, respond(429, `slow down`), "not applied throttled retry free"},
+		"empty 503":              {`response: {success: '.body.error == null'}`, respond(503, ``), "unknown unavailable retry free"},
+		"unread body":            {`response: {rejected: '.body.id == null'}`, respond(200, large), "unknown retry"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := script(t, `request: {url: "http://api"}, idempotency: {honoured: true, replayedHeader: Replayed}, result: /id, `+c.fields, c.reply)
+			s := script(t, `request: {url: "http://api"}, idempotency: {honoured: true, replayedHeader: Replayed}, result: /id, `+c.fields, c.cannedResponse)
 			expect(t, s.Call(t.Context(), task(`{}`)), c.want)
 		})
 	}
 }
 
 func TestResponse_ErrorBodyIsStoredButNotLogged(t *testing.T) {
-	o := script(t, plainCall, respond(400, `{"error":{"message":"email is missing"}}`+strings.Repeat("x", 9000))).Call(t.Context(), task(`{}`))
-	if o.Status != 400 || !strings.Contains(o.Words(), "email is missing") || len(o.Excerpt) != message.MaxExcerpt || strings.Contains(o.Description, "email") {
+	o := script(t, simpleCall, respond(400, `{"error":{"message":"email is missing"}}`+strings.Repeat("x", 9000))).Call(t.Context(), task(`{}`))
+	if o.Status != 400 || !strings.Contains(o.Text(), "email is missing") || len(o.Excerpt) != message.MaxExcerpt || strings.Contains(o.Description, "email") {
 		t.Errorf("%+v", o)
 	}
 }
 
 func TestResponse_EchoedSecretIsMasked(t *testing.T) {
 	for _, fields := range []string{
-		plainCall + `auth: "env:S"`, plainCall + `auth: {basic: {username: u, password: "${S}"}}`,
+		simpleCall + `auth: "env:S"`, simpleCall + `auth: {basic: {username: u, password: "${S}"}}`,
 		idempotent + `request: {url: "http://api", headers: {X-API-Key: "${S}"}}`, idempotent + `request: {url: "http://api?api_key=${S}"}`,
 	} {
 		for _, status := range []int{200, 400} {
-			body := fmt.Sprintf(`{"title":%q,"id":%q}`, secret, percentEncode(secret))
+			body := fmt.Sprintf(`{"title":%q,"id":%q}`, secret, httpcall.PercentEncode(secret))
 			o := script(t, fields+", result: /id", respond(status, body)).Call(t.Context(), task(`{}`))
-			if text := fmt.Sprint(o, string(o.Value)); strings.Contains(text, "s3cret") || !strings.Contains(text, mask) && !strings.Contains(text, "${S}") {
+			if text := fmt.Sprint(o, string(o.Result.Value)); strings.Contains(text, "s3cret") || !strings.Contains(text, httpcall.Mask) && !strings.Contains(text, "${S}") {
 				t.Errorf("%s: %s", fields, text)
 			}
-		}
-	}
-}
-
-func TestClassify_TrustsOnlyATrackedDialError(t *testing.T) { // D3
-	refused := transport(func(*http.Request) (*http.Response, error) {
-		return nil, &net.OpError{Op: "dial", Err: errors.New("refused")}
-	})
-	tracked := httpcall.New(refused, httpcall.Options{})
-	throttled := transport(func(*http.Request) (*http.Response, error) { return answer(429, ""), nil })
-	for want, via := range map[string]http.RoundTripper{"unknown connection retry free": refused, "not applied connection retry free": tracked, "not applied throttled retry free": throttled} {
-		o := Classify((&http.Client{Transport: via}).Get("http://api?code=s3cret"))
-		if expect(t, o, want); strings.Contains(o.Words(), "s3cret") {
-			t.Errorf("the URL is repeated: %s", o.Words())
 		}
 	}
 }

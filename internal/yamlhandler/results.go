@@ -8,8 +8,9 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
-	"oneeffect/internal/message"
 )
 
 // reader reports whether a later step can observe a part of a step's result, such as
@@ -26,8 +27,8 @@ func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 			return all || slices.ContainsFunc(exprs, func(e *jq.Expr) bool { return e.MayRead(append([]string{"steps", step}, path...)...) })
 		}}
 		for _, r := range s.namedInResults() {
-			if !slices.Contains(in.names, r.with) {
-				in.names = append(in.names, r.with)
+			if !slices.Contains(in.names, r.With) {
+				in.names = append(in.names, r.With)
 			}
 		}
 		s.readers, later.inputs = append(s.readers, in.reads), append(later.inputs, in)
@@ -35,14 +36,14 @@ func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 }
 
 // namedInResults returns the secret variables that a result shows by their names.
-func (s secrets) namedInResults() (all []replacement) {
+func (s secrets) namedInResults() (all []httpcall.Replacement) {
 	for _, part := range s.parts {
 		if part.inResults {
-			all = append(all, replacement{part.value, part.shown})
+			all = append(all, httpcall.Replacement{Value: part.value, With: part.shown})
 		}
 	}
 	for _, reference := range s.credentialVariables {
-		all = append(all, replacement{s.variables[reference], reference})
+		all = append(all, httpcall.Replacement{Value: s.variables[reference], With: reference})
 	}
 	return all
 }
@@ -53,20 +54,20 @@ func (s secrets) readLater(path ...string) bool {
 
 // redactRef hides only what is certain to be a secret, because a result is data.
 func (s secrets) redactRef(ref string) string {
-	all := masks(s.credentials)
+	all := httpcall.Masks(s.Credentials)
 	if !s.readLater("ref") {
 		all = append(all, s.namedInResults()...)
 	}
-	return replaceSecrets(ref, all, minMaskedInResult)
+	return httpcall.ReplaceSecrets(ref, all, httpcall.MinMaskedInResult)
 }
 
 // redactValue is redactRef for a result's value. It returns nil if no valid JSON remains.
 func (s secrets) redactValue(value jsontext.Value) jsontext.Value {
 	named, text := s.namedInResults(), string(value)
 	if len(s.readers) == 0 {
-		text = replaceSecrets(text, append(masks(s.credentials), named...), minMaskedInResult)
+		text = httpcall.ReplaceSecrets(text, append(httpcall.Masks(s.Credentials), named...), httpcall.MinMaskedInResult)
 	} else {
-		text = s.redactUnread(replaceSecrets(text, masks(s.credentials), minMaskedInResult), named)
+		text = s.redactUnread(httpcall.ReplaceSecrets(text, httpcall.Masks(s.Credentials), httpcall.MinMaskedInResult), named)
 	}
 	if text == string(value) {
 		return value
@@ -78,15 +79,15 @@ func (s secrets) redactValue(value jsontext.Value) jsontext.Value {
 }
 
 // redactUnread replaces secrets in the strings of a JSON text that no later step reads.
-func (s secrets) redactUnread(text string, named []replacement) string {
-	if replaceSecrets(text, named, minMaskedInResult) == text {
+func (s secrets) redactUnread(text string, named []httpcall.Replacement) string {
+	if httpcall.ReplaceSecrets(text, named, httpcall.MinMaskedInResult) == text {
 		return text
 	}
 	return mapStrings(text, func(path []string, raw string) string {
 		if s.readLater(path...) {
 			return raw
 		}
-		return replaceSecrets(raw, named, minMaskedInResult)
+		return httpcall.ReplaceSecrets(raw, named, httpcall.MinMaskedInResult)
 	})
 }
 
@@ -118,7 +119,7 @@ type resultInput struct {
 // hiddenInput describes a part of a stored result that the step reads, and that has a
 // variable's name instead of its value. It returns "" unless the handler has changed since
 // that result was stored.
-func (d Request) hiddenInput(c message.Call) string {
+func (d Request) hiddenInput(c handler.Call) string {
 	for _, in := range d.inputs {
 		result := c.Results[in.step]
 		for _, name := range in.names {

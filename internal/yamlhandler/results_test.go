@@ -6,24 +6,25 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
 const hookResponse = `{"id":"1", "url":"https://a.example/hooks/1","links":["https://a.example/hooks/2"]}`
 
 // twoSteps returns a handler whose step a calls a secret URL, and the bodies that step b sends.
-func twoSteps(t *testing.T, later string) (message.Handler, *[]string) {
+func twoSteps(t *testing.T, later string) (*handler.Handler, *[]string) {
 	t.Helper()
 	sent := new([]string)
 	loaded, err := Load("f", strings.NewReader(`[{type: t, steps: [{name: a, `+idempotent+`result: /url, request: {url: "${WEBHOOK_API}"}},
 		{name: b, `+idempotent+`request: {`+later+`}}]}]`), Options{
 		Getenv: env("WEBHOOK_API", "https://a.example/hooks"),
-		Transport: transport(func(r *http.Request) (*http.Response, error) {
+		Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			if r.URL.Host == "b.example" {
 				body, _ := io.ReadAll(r.Body)
 				*sent = append(*sent, string(body))
 			}
-			return answer(201, hookResponse), nil
+			return newResponse(201, hookResponse), nil
 		}),
 	})
 	if err != nil {
@@ -32,13 +33,14 @@ func twoSteps(t *testing.T, later string) (message.Handler, *[]string) {
 	return loaded.Handlers[0], sent
 }
 
-func callStep(t *testing.T, h message.Handler, step, payload string, earlier message.Outcome) message.Outcome {
+func callStep(t *testing.T, h *handler.Handler, step, payload string, earlier handler.Outcome) handler.Outcome {
 	t.Helper()
 	call := task(payload)
-	if call.Step = step; step == "b" {
-		call.Results = map[string]message.StepResult{"a": {Ref: earlier.Ref, Value: earlier.Value}}
+	if call.Step = step; step == "a" {
+		return h.Steps[0].Call(t.Context(), call)
 	}
-	return h.Call(t.Context(), call)
+	call.Results = map[string]message.StepResult{"a": {Ref: earlier.Result.Ref, Value: earlier.Result.Value}}
+	return h.Steps[1].Call(t.Context(), call)
 }
 
 func TestResult_RetainsASecretOnlyWhereALaterStepReadsIt(t *testing.T) {
@@ -64,11 +66,11 @@ func TestResult_RetainsASecretOnlyWhereALaterStepReadsIt(t *testing.T) {
 			return "${WEBHOOK_API}"
 		}
 		h, sent := twoSteps(t, `url: "https://b.example", `+later)
-		a := callStep(t, h, "a", `{}`, message.Outcome{})
-		if want := `{"id":"1", "url":"` + shown("url") + `/1","links":["` + shown("links") + `/2"]}`; string(a.Value) != want || a.Ref != shown("ref")+"/1" {
-			t.Errorf("%s: step a stores %s and %s, want the secret only in %q", later, a.Ref, a.Value, retained)
+		a := callStep(t, h, "a", `{}`, handler.Outcome{})
+		if want := `{"id":"1", "url":"` + shown("url") + `/1","links":["` + shown("links") + `/2"]}`; string(a.Result.Value) != want || a.Result.Ref != shown("ref")+"/1" {
+			t.Errorf("%s: step a stores %s and %s, want the secret only in %q", later, a.Result.Ref, a.Result.Value, retained)
 		}
-		if b := callStep(t, h, "b", `{}`, a); b.Effect != message.EffectApplied || len(*sent) != 1 || strings.Contains((*sent)[0], "${") {
+		if b := callStep(t, h, "b", `{}`, a); b.Kind != handler.Applied || len(*sent) != 1 || strings.Contains((*sent)[0], "${") {
 			t.Errorf("%s: step b sent %q: %+v", later, *sent, b)
 		}
 	}
@@ -76,7 +78,7 @@ func TestResult_RetainsASecretOnlyWhereALaterStepReadsIt(t *testing.T) {
 
 func TestResult_ChangedStepNeverReadsAVariablesName(t *testing.T) {
 	before, _ := twoSteps(t, `url: "https://b.example", json: .payload`)
-	a := callStep(t, before, "a", `{}`, message.Outcome{})
+	a := callStep(t, before, "a", `{}`, handler.Outcome{})
 	for _, changed := range []string{
 		`url: "https://b.example", json: .steps.a.value`,
 		`url: "https://b.example", form: '{url: .steps.a.value.url}'`,
@@ -89,12 +91,18 @@ func TestResult_ChangedStepNeverReadsAVariablesName(t *testing.T) {
 	} {
 		h, sent := twoSteps(t, changed)
 		b := callStep(t, h, "b", `{}`, a)
-		if len(*sent) > 0 || !b.NoCall || b.Retry || !strings.Contains(b.Description, "the name ${WEBHOOK_API}") || !strings.HasSuffix(b.Description, "and replay") {
+		if len(*sent) > 0 || b.Cause != handler.NotSent || b.Retry != handler.Final || !strings.Contains(b.Description, "the name ${WEBHOOK_API}") || !strings.HasSuffix(b.Description, "and replay") {
 			t.Errorf("%s: sent %q: %+v", changed, *sent, b)
 		}
 		call := task(`{}`)
-		call.Step, call.Results = "b", map[string]message.StepResult{"a": {Ref: a.Ref, Value: a.Value}}
-		if o := h.(message.Lookuper).Lookup(t.Context(), call); o.Effect != message.EffectUnknown || len(*sent) > 0 {
+		call.Step, call.Results = "b", map[string]message.StepResult{"a": {Ref: a.Result.Ref, Value: a.Result.Value}}
+		lookup := h.Steps[1].Lookup
+		if declared := strings.Contains(changed, "lookup"); declared != (lookup != nil) {
+			t.Fatalf("%s: has a lookup: %t", changed, !declared)
+		} else if !declared {
+			continue
+		}
+		if o := lookup(t.Context(), call); o.Kind != handler.Unknown || len(*sent) > 0 {
 			t.Errorf("%s: the lookup sent %q: %+v", changed, *sent, o)
 		}
 	}
@@ -110,9 +118,9 @@ func TestResult_ChangedStepNeverReadsAVariablesName(t *testing.T) {
 
 func TestResult_HidesACredentialFromTheBody(t *testing.T) {
 	for name, want := range map[string]string{"MAIL_API_KEY": "${MAIL_API_KEY}", "DB_PASSWORD": "${DB_PASSWORD}", "PARTITION_KEY": "s3cret0123"} {
-		h, _ := exchangeWith(t, `request: {url: "https://a.example", json: '{key: "${`+name+`}"}'}`, env(name, "s3cret0123"), 201, `{"key":"s3cret0123"}`)
-		if o := h.Call(t.Context(), task(`{}`)); string(o.Value) != `{"key":"`+want+`"}` {
-			t.Errorf("%s: the result is %s, want %s in it", name, o.Value, want)
+		h, _ := fixedResponse(t, `request: {url: "https://a.example", json: '{key: "${`+name+`}"}'}`, env(name, "s3cret0123"), 201, `{"key":"s3cret0123"}`)
+		if o := h.Call(t.Context(), task(`{}`)); string(o.Result.Value) != `{"key":"`+want+`"}` {
+			t.Errorf("%s: the result is %s, want %s in it", name, o.Result.Value, want)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (p *parser) rules(e responseEntry) (rules []rule) {
 func (d Request) match(ctx context.Context, r *response, in input, polls bool) (string, error) {
 	// A gateway's error page is not the body that the rules were written for:
 	// '.body.error == null' must not turn an empty 503 into a success.
-	gateway := (r.status >= 500 || httpcall.StatusClass(r.status) != "") && !r.structured()
+	gateway := (r.Status >= 500 || httpcall.StatusClass(r.Status) != "") && !r.structured()
 	for _, rule := range d.rules {
 		if polls && rule.name == ruleSuccess || gateway && rule.bodyOnly {
 			continue
@@ -62,15 +62,15 @@ func (d Request) match(ctx context.Context, r *response, in input, polls bool) (
 // addTo adds status, headers and body to the input of expressions. A body that is
 // not JSON is a string, and an empty one is null.
 func (r *response) addTo(in input) {
-	headers := make(input, len(r.header))
-	for name, values := range r.header {
+	headers := make(input, len(r.Header))
+	for name, values := range r.Header {
 		headers[strings.ToLower(name)] = strings.Join(values, ", ")
 	}
-	in["status"], in["headers"] = r.status, headers
-	if r.err != nil || len(r.body) == 0 {
+	in["status"], in["headers"] = r.Status, headers
+	if r.err != nil || len(r.Body) == 0 {
 		return
 	}
-	in["body"], _ = jq.Lazy(r.body)
+	in["body"], _ = jq.Lazy(r.Body)
 }
 
 // test evaluates an optional condition.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -26,43 +27,45 @@ const welcome = `
       idempotency: { honoured: true, window: 1h, form: quoted }
 `
 
-func TestATaskMayHaveSeveralSteps(t *testing.T) {
-	declared, err := ReadHandlers(strings.NewReader(welcome), env())
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestSteps_EachSendsItsOwnRequest(t *testing.T) {
 	type sent struct{ target, key, body string }
 	var got []sent
-	h, err := settings(declared)[0].Handler(Options{Transport: transport(func(r *http.Request) (*http.Response, error) {
+	loaded, err := Load("f", strings.NewReader(welcome), Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return nil, err
 		}
 		got = append(got, sent{r.URL.String(), r.Header.Get("Idempotency-Key"), string(body)})
-		return answer(201, "", "Location", "/made"), nil
+		return newResponse(201, "", "Location", "/created"), nil
 	})})
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantDeclared := message.Declaration{
-		Type: "customer.welcome", KeyWindow: time.Hour, Timeout: 20 * time.Second, Prompt: true,
-		Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
-		Steps: []message.Step{
-			{Name: "customer", Keyed: true, KeyWindow: 48 * time.Hour, Timeout: 10 * time.Second},
-			{Name: "letter", Timeout: 20 * time.Second},
-			{Name: "mail", Keyed: true, KeyWindow: time.Hour, Timeout: 5 * time.Second},
-		},
+	h := loaded.Handlers[0]
+	retry := handler.RetryPolicy{Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}
+	if h.Type != "customer.welcome" || h.Retry != retry || h.Limits != (message.Limits{}) || h.Idempotent() || h.KeyWindow() != time.Hour || h.Timeout() != 20*time.Second {
+		t.Errorf("handler = %+v", h)
 	}
-	if d := h.Declaration(); !reflect.DeepEqual(d, wantDeclared) {
-		t.Errorf("declares %+v\nwant %+v", d, wantDeclared)
+	wantSteps := []handler.Step{
+		{Name: "customer", Idempotent: true, KeyWindow: 48 * time.Hour, Timeout: 10 * time.Second, Prompt: true},
+		{Name: "letter", Timeout: 20 * time.Second, Prompt: true},
+		{Name: "mail", Idempotent: true, KeyWindow: time.Hour, Timeout: 5 * time.Second, Prompt: true},
+	}
+	var steps []handler.Step
+	for _, s := range h.Steps {
+		s.Digest, s.Call, s.Probe = "", nil, nil
+		steps = append(steps, s)
+	}
+	if !reflect.DeepEqual(steps, wantSteps) {
+		t.Errorf("steps = %+v\nwant %+v", steps, wantSteps)
 	}
 	results := map[string]message.StepResult{"customer": {Ref: "/customers/7"}}
-	for _, step := range wantDeclared.Steps {
-		c := message.Call{Step: step.Name, Payload: []byte(`{"name":"Ada"}`), Results: results}
-		if step.Keyed {
+	for _, step := range h.Steps {
+		c := handler.Call{Step: step.Name, Payload: []byte(`{"name":"Ada"}`), Results: results}
+		if step.Idempotent {
 			c.Key = message.Key("82f3", step.Name)
 		}
-		want(t, h.Call(t.Context(), c), message.EffectApplied, false, false)
+		checkOutcome(t, step.Call(t.Context(), c), handler.Applied, handler.Final)
 	}
 	wantSent := []sent{
 		{"http://crm/customers", "82f3/customer", `{"name":"Ada"}`},
@@ -72,39 +75,35 @@ func TestATaskMayHaveSeveralSteps(t *testing.T) {
 	if !reflect.DeepEqual(got, wantSent) {
 		t.Errorf("sent %q\nwant %q", got, wantSent)
 	}
-	want(t, h.Call(t.Context(), message.Call{Step: "other"}), message.EffectNotApplied, false, false)
-	if len(got) != 3 {
-		t.Error("a step that is not declared was sent")
-	}
 }
 
-func TestEveryMistakeInStepsIsNamedWithItsLine(t *testing.T) { // D5
+func TestSteps_ErrorsAreReportedWithTheirLines(t *testing.T) { // D5
 	for text, want := range map[string]string{
-		"- type: t\n  steps: []\n":                                                                    "line 2: steps must be a list of at least one call",
-		"- type: t\n  steps: 7\n":                                                                     "line 2: steps must be a list, not a number",
-		"- type: t\n  auth: none\n" + step("a", true):                                                 "line 2: auth belongs in each step",
-		"- type: t\n" + step("a/b", true):                                                             "line 3: step contains '/'",
-		"- type: t\n" + step("", true):                                                                "line 3: step is missing",
-		"- type: t\n" + step("a", true) + more("a", true):                                             "line 3: step a is declared twice",
-		"- type: t\n" + step("a", false) + more("b", false):                                           "line 3: steps a and b are both non-idempotent, but at most one step may be",
-		"- type: t\n  retry: {attempts: 3}\n" + step("a", false):                                      "line 2: retry has no meaning without honoured: true",
-		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":     "line 2: name applies only to steps",
-		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n": "line 2: request.results applies only to steps",
+		"- type: t\n  steps: []\n":                                                                                               "line 2: steps must be a list of at least one call",
+		"- type: t\n  steps: 7\n":                                                                                                "line 2: steps must be a list, not a number",
+		"- type: t\n  auth: none\n" + firstStep("a", true):                                                                       "line 2: auth belongs in each step",
+		"- type: t\n" + firstStep("a/b", true):                                                                                   "line 3: step contains '/'",
+		"- type: t\n" + firstStep("", true):                                                                                      "line 3: step is missing",
+		"- type: t\n" + firstStep("a", true) + nextStep("a", true):                                                               "line 3: step a is declared twice",
+		"- type: t\n" + firstStep("a", false) + nextStep("b", false):                                                             "line 3: steps a and b are both non-idempotent, but at most one step may be",
+		"- type: t\n  retry: {attempts: 3}\n" + firstStep("a", false):                                                            "line 2: retry has no meaning without honoured: true",
+		"- type: t\n  name: x\n  request: {url: \"http://h\"}\n  idempotency: {honoured: true}\n":                                "line 2: name applies only to steps",
+		"- type: t\n  request: {url: \"http://h\", results: true}\n  idempotency: {honoured: true}\n":                            "line 2: request.results applies only to steps",
 		"- type: t\n  steps:\n  - name: a\n    request: {url: \"http://h\", results: true}\n    idempotency: {honoured: true}\n": "line 4: there are no results before the first step",
 	} {
 		_, err := ReadHandlers(strings.NewReader(text), env())
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s\nsaid %v\nwant %s", text, err, want)
+			t.Errorf("%s\ngot %v\nwant %s", text, err, want)
 		}
 	}
 }
 
-// step begins a list of steps, more adds one.
-func step(name string, keyed bool) string { return "  steps:\n" + more(name, keyed) }
+// firstStep starts a list of steps, and nextStep appends to it.
+func firstStep(name string, idempotent bool) string { return "  steps:\n" + nextStep(name, idempotent) }
 
-func more(name string, keyed bool) string {
+func nextStep(name string, idempotent bool) string {
 	honoured := "false"
-	if keyed {
+	if idempotent {
 		honoured = "true"
 	}
 	return "  - name: \"" + name + "\"\n    request: {url: \"http://h\"}\n    idempotency: {honoured: " + honoured + "}\n"

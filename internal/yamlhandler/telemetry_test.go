@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/handler"
+
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -15,30 +17,28 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
-
-	"oneeffect/internal/message"
 )
 
-func TestACallIsASpanThatTellsNoSecretAndIsMeasured(t *testing.T) {
+func TestTelemetry_CallHasASpanAndAMetricWithoutSecrets(t *testing.T) {
 	spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
 	var sent http.Header
-	replies := []func() (*http.Response, error){
-		func() (*http.Response, error) { return answer(http.StatusCreated, `{"id":"c-1"}`), nil },
+	responses := []func() (*http.Response, error){
+		func() (*http.Response, error) { return newResponse(http.StatusCreated, `{"id":"c-1"}`), nil },
 		func() (*http.Response, error) {
-			return answer(http.StatusInternalServerError, `{"title":"No","detail":"s3cret of the task"}`, "Content-Type", "application/problem+json"), nil
+			return newResponse(http.StatusInternalServerError, `{"title":"No","detail":"s3cret of the task"}`, "Content-Type", "application/problem+json"), nil
 		},
 		func() (*http.Response, error) {
 			return nil, &net.OpError{Op: "read", Err: errors.New("connection reset")}
 		},
 	}
-	h := handlerOf(t, keyedAt("http://crm:8082/customers?code=s3cret"), Options{
+	h := newStep(t, idempotentAt("http://crm:8082/customers?code=s3cret"), Options{
 		Tracer: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test"),
 		Meter:  sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"),
-		Transport: transport(func(r *http.Request) (*http.Response, error) {
+		Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			sent = r.Header
-			reply := replies[0]
-			replies = replies[1:]
-			return reply()
+			next := responses[0]
+			responses = responses[1:]
+			return next()
 		}),
 	})
 	for i, want := range []struct {
@@ -49,11 +49,11 @@ func TestACallIsASpanThatTellsNoSecretAndIsMeasured(t *testing.T) {
 		{status: "500", class: "500", effect: "unknown", code: codes.Error},
 		{class: "no_reply", effect: "unknown", code: codes.Error},
 	} {
-		h.Call(t.Context(), message.Call{Key: "82f3/charge", Task: "82f3", Type: "t", Payload: []byte(`{}`)})
+		h.Call(t.Context(), handler.Call{Key: "82f3/charge", Task: "82f3", Type: "t", Payload: []byte(`{}`)})
 		s := spans.Ended()[i]
-		said := map[attribute.Key]string{}
+		attrs := map[attribute.Key]string{}
 		for _, a := range s.Attributes() {
-			said[a.Key] = a.Value.String()
+			attrs[a.Key] = a.Value.String()
 			if strings.Contains(a.Value.String(), "s3cret") {
 				t.Errorf("%s is %s", a.Key, a.Value.String())
 			}
@@ -62,15 +62,15 @@ func TestACallIsASpanThatTellsNoSecretAndIsMeasured(t *testing.T) {
 			"http.request.method": "POST", "url.full": "http://crm:8082/customers", "server.address": "crm", "server.port": "8082",
 			"network.peer.address": "crm", "http.response.status_code": want.status, "error.type": want.class, "oneeffect.effect": want.effect, "oneeffect.task": "82f3",
 		} {
-			if said[key] != value {
-				t.Errorf("call %d: %s is %q, want %q", i+1, key, said[key], value)
+			if attrs[key] != value {
+				t.Errorf("call %d: %s is %q, want %q", i+1, key, attrs[key], value)
 			}
 		}
 		if strings.Contains(fmt.Sprint(s.Status(), s.Events()), "s3cret") {
-			t.Errorf("call %d ended as %v with %v", i+1, s.Status(), s.Events())
+			t.Errorf("call %d has status %v with %v", i+1, s.Status(), s.Events())
 		}
 		if s.SpanKind() != trace.SpanKindClient || s.Name() != "POST" || s.Status().Code != want.code || len(s.Events()) != int(want.code) {
-			t.Errorf("call %d: %v %s ended as %v with %v", i+1, s.SpanKind(), s.Name(), s.Status(), s.Events())
+			t.Errorf("call %d: %v %s has status %v with %v", i+1, s.SpanKind(), s.Name(), s.Status(), s.Events())
 		}
 		if got := sent.Get("traceparent"); !strings.Contains(got, s.SpanContext().SpanID().String()) {
 			t.Errorf("call %d: traceparent is %q, want the call's own span", i+1, got)
@@ -91,7 +91,7 @@ func TestACallIsASpanThatTellsNoSecretAndIsMeasured(t *testing.T) {
 		name + "error.type=no_reply,http.request.method=POST" + at,
 	} {
 		if got[series] != 1 {
-			t.Errorf("%s is not 1; there is %v", series, got)
+			t.Errorf("%s is not 1: got %v", series, got)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 )
 
@@ -47,7 +48,7 @@ func (p *parser) template(s scalar, inputs jq.Inputs) *template {
 func (p *parser) expressionEnd(text string) int {
 	for i, tries := 0, 0; i < len(text) && tries < 16; i++ {
 		if strings.HasPrefix(text[i:], "}}") {
-			if _, err := jq.Compile(p.substitute(text[:i], escapeJSON)); err == nil {
+			if _, err := jq.Compile(p.substitute(text[:i], httpcall.EscapeJSON)); err == nil {
 				return i
 			}
 			tries++
@@ -61,7 +62,7 @@ func (p *parser) substitute(text string, escape func(string) string) string {
 		name := variable.FindStringSubmatch(reference)[1]
 		if secretVariable.MatchString(name) {
 			p.hideVariables(reference)
-			if credentialName.MatchString(name) && !slices.Contains(p.secrets.credentialVariables, reference) {
+			if httpcall.CredentialName.MatchString(name) && !slices.Contains(p.secrets.credentialVariables, reference) {
 				p.secrets.credentialVariables = append(p.secrets.credentialVariables, reference)
 			}
 		}
@@ -69,20 +70,15 @@ func (p *parser) substitute(text string, escape func(string) string) string {
 	})
 }
 
-func escapeJSON(text string) string {
-	quoted := jq.Encode(text)
-	return string(quoted[1 : len(quoted)-1])
-}
-
 var stepReference = regexp.MustCompile(`\B\.steps\.(\w+)`)
 
 // compile returns nil after reporting an error.
 func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
-	e, err := compile(p.substitute(source, escapeJSON))
+	e, err := compile(p.substitute(source, httpcall.EscapeJSON))
 	character, mistyped := errors.AsType[jq.CharacterError](err)
 	switch {
 	case mistyped && strings.ContainsRune(source, character.Char):
-		// Count the position in the expression as written, whatever the variables hold.
+		// Count the position in the expression as written, whatever the variables contain.
 		blanked := variable.ReplaceAllStringFunc(source, func(name string) string { return strings.Repeat("x", len(name)) })
 		_, asWritten := compile(blanked)
 		p.errorf(line, "%v, in: %s", cmp.Or(asWritten, err), source)

@@ -75,7 +75,7 @@ func (t TLS) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) 
 	return &pair, nil
 }
 
-// withoutPath omits the path, in case the field holds the key itself by mistake.
+// withoutPath omits the path, in case the field contains the key itself by mistake.
 func withoutPath(err error) error {
 	if e, ok := errors.AsType[*os.PathError](err); ok {
 		return fmt.Errorf("%w: set it to the path of a PEM file", e.Err)

@@ -37,19 +37,19 @@ func TestTLS_ClientCertificateAndPrivateCA(t *testing.T) {
 	trusting, other := load(t, fields+`tls: {ca: cert, cert: cert, key: key}`, Options{Transport: httpcall.NewPool(0)}), load(t, fields, Options{})
 	expect(t, trusting.Call(t.Context(), task(`{}`)), "applied")
 	expect(t, other.Call(t.Context(), task(`{}`)), "not applied connection")
-	up, down := trusting.Probe(t.Context(), "", message.FailureConnection), other.Probe(t.Context(), "", message.FailureConnection)
+	up, down := trusting.Probe(t.Context(), message.FailureConnection), other.Probe(t.Context(), message.FailureConnection)
 	if up != nil || down == nil || errors.Is(down, message.ErrNoProbe) || requests.Load() != 1 {
 		t.Errorf("probes returned %v and %v after %d requests", up, down, requests.Load())
 	}
 }
 
 func TestProbe_UsesHealthURL(t *testing.T) {
-	s := script(t, plainCall+`health: "http://api/up"`, respond(503, ""))
-	down, up := s.Probe(t.Context(), "", message.FailureUnavailable), s.Probe(t.Context(), "", message.FailureConnection)
+	s := script(t, simpleCall+`health: "http://api/up"`, respond(503, ""))
+	down, up := s.Probe(t.Context(), message.FailureUnavailable), s.Probe(t.Context(), message.FailureConnection)
 	if down == nil || up != nil || s.requests[1].Method+s.requests[1].RequestURI != "GET/up" {
 		t.Errorf("probes returned %v and %v", down, up)
 	}
-	if err := script(t, plainCall).Probe(t.Context(), "", message.FailureTimeout); !errors.Is(err, message.ErrNoProbe) {
+	if err := script(t, simpleCall).Probe(t.Context(), message.FailureTimeout); !errors.Is(err, message.ErrNoProbe) {
 		t.Errorf("without a health URL: %v", err)
 	}
 }
@@ -68,7 +68,7 @@ func TestTransport_HonoursProxyVariables(t *testing.T) {
 		return nil, errors.New("no network")
 	}
 	for host, want := range map[string]string{"api.test": "proxy.test:3128", "direct.test": "direct.test:443"} {
-		expect(t, call(t, keylessAt("https://"+host), Options{Transport: via}), "not applied connection")
+		expect(t, call(t, nonIdempotentAt("https://"+host), Options{Transport: via}), "not applied connection")
 		if got := <-dialled; got != want {
 			t.Errorf("%s: dialled %s, want %s", host, got, want)
 		}

@@ -8,15 +8,16 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+
+	"oneeffect/internal/httpcall"
 )
 
 var (
 	completeHost = regexp.MustCompile(`^[^/]*//[^/?]*[/?]`)
 	placeholder  = regexp.MustCompile(`\{([A-Za-z_][\w.-]*)\}`)
-	unsafeInURL  = regexp.MustCompile(`[^\w\-.~!$&'()*+,;=:@\[\]/?%]+`)
 )
 
-// url parses a URL template. Its errors omit the URL, which may hold a secret.
+// url parses a URL template. Its errors omit the URL, which may contain a secret.
 func (p *parser) url(line int, s scalar) *template {
 	return p.checkURL(line, p.template(s, requestInputs))
 }
@@ -41,14 +42,14 @@ func (p *parser) checkURL(line int, t *template) *template {
 	}
 	_, query, _ := strings.Cut(t.source, "?")
 	p.hideVariables(query)
-	p.secrets.addQuery(u)
+	p.secrets.AddQuery(u)
 	p.hideURL(t.source, u, true)
 	if len(t.exprs) > 0 {
 		// One unescaped character makes net/url encode the path again from its decoded
 		// form, which would turn an escaped slash from the payload into a separator.
 		t.literals[0] = t.literals[0][len(host):]
 		for i, literal := range t.literals {
-			t.literals[i] = unsafeInURL.ReplaceAllStringFunc(literal, percentEncode)
+			t.literals[i] = httpcall.EscapeUnsafe(literal)
 		}
 		t.literals[0] = host + t.literals[0]
 	}
@@ -59,13 +60,11 @@ func isHTTP(u *url.URL) bool {
 	return (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && u.User == nil
 }
 
-func percentEncode(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
-
 func escapeURL(before, value string) (string, error) {
 	if inPath := !strings.Contains(before, "?"); inPath && (value == "" || value == "." || value == "..") {
 		return "", errors.New(`a value in the path must not be empty, "." or ".."`)
 	}
-	return percentEncode(value), nil
+	return httpcall.PercentEncode(value), nil
 }
 
 func (t *template) renderURL(ctx context.Context, in input, escape escaper) (*url.URL, error) {
@@ -74,16 +73,7 @@ func (t *template) renderURL(ctx context.Context, in input, escape escaper) (*ur
 		return nil, err
 	}
 	u, err := url.Parse(text)
-	return u, withoutURL(err)
-}
-
-// withoutURL removes the URL, which may hold a secret, from an error of net/url or
-// http.Client.
-func withoutURL(err error) error {
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return e.Err
-	}
-	return err
+	return u, httpcall.WithoutURL(err)
 }
 
 func hostPort(u *url.URL) string {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"oneeffect/internal/httpcall"
 )
 
 var (
@@ -86,12 +88,12 @@ func splitVariable(name, value string, inHost, secret bool) []urlPart {
 	}
 	path, query, _ := strings.Cut(rest, "?")
 	for _, form := range []string{strings.TrimSuffix(value, "?"+query), rest, path, query} {
-		if len(form) >= minMaskedInResult && form != value {
+		if len(form) >= httpcall.MinMaskedInResult && form != value {
 			parts = append(parts, urlPart{value: form, shown: reference})
 		}
 	}
 	for i, piece := range strings.FieldsFunc(rest, func(r rune) bool { return strings.ContainsRune("/?&=", r) }) {
-		if token := tokenLike.MatchString(piece); len(piece) >= minMaskedInResult && piece != value && (token || secret) {
+		if token := tokenLike.MatchString(piece); len(piece) >= httpcall.MinMaskedInResult && piece != value && (token || secret) {
 			part := urlPart{value: piece, shown: reference, inResults: secret && token}
 			if secret {
 				part.stored = fmt.Sprintf("${%s:%d}", name, i)
@@ -133,8 +135,8 @@ func (s secrets) shownHost(u *url.URL) string {
 	return host
 }
 
-// hostAlias stands for a secret host in telemetry and in a stored poll URL. It is a valid name that never
-// resolves, so a worker that does not know it only fails to poll.
+// hostAlias stands for a secret host in telemetry and in a stored poll URL. It is a
+// valid name that never resolves, so a worker that does not know it only fails to poll.
 type hostAlias struct{ host, alias string }
 
 // concealOperation returns a poll URL on a declared origin, with the names of secret
@@ -143,8 +145,8 @@ type hostAlias struct{ host, alias string }
 func (s secrets) concealOperation(u *url.URL) string {
 	rest := strings.TrimPrefix(u.String(), u.Scheme+"://"+u.Host)
 	for _, r := range s.storedForms() {
-		if len(r.value) >= minMaskedInResult {
-			rest = strings.ReplaceAll(strings.ReplaceAll(rest, r.value, r.with), escapePath(r.value), r.with)
+		if len(r.Value) >= httpcall.MinMaskedInResult {
+			rest = strings.ReplaceAll(strings.ReplaceAll(rest, r.Value, r.With), httpcall.EscapePath(r.Value), r.With)
 		}
 	}
 	return u.Scheme + "://" + s.shownHost(u) + rest
@@ -165,22 +167,20 @@ func (s secrets) revealOperation(operation string, declared func(*url.URL) bool)
 		return u, nil
 	}
 	for _, r := range s.storedForms() {
-		operation = strings.ReplaceAll(operation, r.with, r.value)
+		operation = strings.ReplaceAll(operation, r.With, r.Value)
 	}
 	return url.Parse(operation)
 }
 
-func (s secrets) storedForms() (forms []replacement) {
+func (s secrets) storedForms() (forms []httpcall.Replacement) {
 	for reference, value := range s.variables {
-		forms = append(forms, replacement{value, reference})
+		forms = append(forms, httpcall.Replacement{Value: value, With: reference})
 	}
-	slices.SortFunc(forms, func(a, b replacement) int { return cmp.Compare(a.with, b.with) })
+	slices.SortFunc(forms, func(a, b httpcall.Replacement) int { return cmp.Compare(a.With, b.With) })
 	for _, part := range s.parts {
 		if part.stored != "" {
-			forms = append(forms, replacement{part.value, part.stored})
+			forms = append(forms, httpcall.Replacement{Value: part.value, With: part.stored})
 		}
 	}
-	return longestFirst(forms)
+	return httpcall.LongestFirst(forms)
 }
-
-func escapePath(text string) string { return (&url.URL{Path: text}).EscapedPath() }

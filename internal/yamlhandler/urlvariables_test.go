@@ -12,6 +12,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
@@ -23,41 +24,41 @@ func TestURLVariable_NetworkErrorsShowItsName(t *testing.T) {
 		host, _, _ := net.SplitHostPort(address)
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: host}}
 	}
-	call := func(h *handler) string { return h.Call(t.Context(), task(`{}`)).Words() }
-	probe := func(h *handler) string { return fmt.Sprint(h.Probe(t.Context(), "", message.FailureConnection)) }
+	call := func(h handler.Step) string { return h.Call(t.Context(), task(`{}`)).Text() }
+	probe := func(h handler.Step) string { return fmt.Sprint(h.Probe(t.Context(), message.FailureConnection)) }
 	for _, value := range []string{"https://s3cret.example/x", "http://s3cret:8080", "http://s3cret"} {
 		for _, c := range []struct {
 			fields string
-			run    func(*handler) string
+			run    func(handler.Step) string
 		}{
 			{idempotent + `request: {url: "${V}/a"}`, call},
 			{idempotent + `request: {url: "${V}/a"}`, probe},
-			{plainCall + `health: "${V}"`, probe},
-			{plainCall + `auth: {oauth2: {tokenUrl: "${V}/token", clientId: c}}`, call},
+			{simpleCall + `health: "${V}"`, probe},
+			{simpleCall + `auth: {oauth2: {tokenUrl: "${V}/token", clientId: c}}`, call},
 		} {
 			loaded, err := Load("f", strings.NewReader(`[{type: t, `+c.fields+`}]`), Options{Transport: unresolved, Getenv: env("V", value)})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := c.run(loaded.Handlers[0].(*handler)); strings.Contains(got, "s3cret") || !strings.Contains(got, "lookup ${V}: no such host") {
+			if got := c.run(loaded.Handlers[0].Steps[0]); strings.Contains(got, "s3cret") || !strings.Contains(got, "lookup ${V}: no such host") {
 				t.Errorf("%s with %s: %s", c.fields, value, got)
 			}
 		}
 	}
 }
 
-// exchangeWith returns a handler whose downstream always gives one response, and the URLs requested.
-func exchangeWith(t *testing.T, fields string, variables func(string) string, status int, body string, header ...string) (*handler, *[]string) {
+// fixedResponse returns a step whose downstream always sends one response, and the URLs requested.
+func fixedResponse(t *testing.T, fields string, variables func(string) string, status int, body string, header ...string) (handler.Step, *[]string) {
 	t.Helper()
 	var urls []string
-	loaded, err := Load("f", strings.NewReader(`[{type: t, `+idempotent+fields+`}]`), Options{Getenv: variables, Transport: transport(func(r *http.Request) (*http.Response, error) {
+	loaded, err := Load("f", strings.NewReader(`[{type: t, `+idempotent+fields+`}]`), Options{Getenv: variables, Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		urls = append(urls, r.URL.String())
-		return answer(status, body, header...), nil
+		return newResponse(status, body, header...), nil
 	})})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return loaded.Handlers[0].(*handler), &urls
+	return loaded.Handlers[0].Steps[0], &urls
 }
 
 func TestURLVariable_StoredPollURL(t *testing.T) {
@@ -68,9 +69,9 @@ func TestURLVariable_StoredPollURL(t *testing.T) {
 		{"https://api.example/${HOOK_ID}", "HOOK_ID", "s3cret0123", "https://api.example/s3cret0123/op", "https://api.example/${HOOK_ID}/op"},
 		{"${HOOK}", "HOOK", "https://s3cret.example:8443/s3cret0123", "https://s3cret.example:8443/s3cret0123/op", "https://hook.invalid/${HOOK:0}/op"},
 	} {
-		h, urls := exchangeWith(t, `request: {url: "`+c.url+`"}, poll: {done: "false"}`, env(c.name, c.value), 202, `{}`, "Location", c.location)
+		h, urls := fixedResponse(t, `request: {url: "`+c.url+`"}, poll: {done: "false"}`, env(c.name, c.value), 202, `{}`, "Location", c.location)
 		call := task(`{}`)
-		if call.Operation = h.Call(t.Context(), call).Operation; call.Operation != c.stored {
+		if call.Operation = h.Call(t.Context(), call).Operation.Ref; call.Operation != c.stored {
 			t.Errorf("stored %s, want %s", call.Operation, c.stored)
 		}
 		h.Poll(t.Context(), call)
@@ -90,19 +91,19 @@ func TestURLVariable_ChangedValueCannotFailAnOperation(t *testing.T) {
 		{`{url: "https://api.example/x", headers: {X-Tenant: "${TENANT}"}}`, "TENANT", "/first-2024/op"},
 		{`{url: "https://${HOOK}.example/x"}`, "HOOK", "/op"},
 	} {
-		first, _ := exchangeWith(t, `request: `+c.request+poll, env(c.name, "first-2024"), 202, `{}`, "Location", c.location)
+		first, _ := fixedResponse(t, `request: `+c.request+poll, env(c.name, "first-2024"), 202, `{}`, "Location", c.location)
 		accepted := first.Call(t.Context(), task(`{}`))
 		for _, status := range []int{400, 404, 422} {
 			for _, later := range []struct {
 				value, digest string
 				fails         bool
-			}{{"first-2024", accepted.OperationDigest, true}, {"second-2025", accepted.OperationDigest, false}, {"first-2024", "", false}} {
-				h, _ := exchangeWith(t, `request: `+c.request+poll, env(c.name, later.value), status, `{}`)
+			}{{"first-2024", accepted.Operation.Digest, true}, {"second-2025", accepted.Operation.Digest, false}, {"first-2024", "", false}} {
+				h, _ := fixedResponse(t, `request: `+c.request+poll, env(c.name, later.value), status, `{}`)
 				call := task(`{}`)
-				call.Operation, call.OperationDigest = accepted.Operation, later.digest
+				call.Operation, call.OperationDigest = accepted.Operation.Ref, later.digest
 				o := h.Poll(t.Context(), call)
-				if (o.Effect == message.EffectNotApplied) != later.fails || o.Retry == later.fails || strings.Contains(o.Description, "restore") == later.fails {
-					t.Errorf("%d from %s with %+v: %+v", status, accepted.Operation, later, o)
+				if (o.Kind == handler.NotApplied) != later.fails || (o.Retry == handler.Final) != later.fails || strings.Contains(o.Description, "restore") == later.fails {
+					t.Errorf("%d from %s with %+v: %+v", status, accepted.Operation.Ref, later, o)
 				}
 			}
 		}
@@ -121,12 +122,12 @@ func TestURLVariable_TelemetryHasAHost(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		loaded, err := Load("f", strings.NewReader(`[{type: t, `+idempotent+`request: {url: "`+c.url+`"}}]`), Options{
 			Getenv: env(c.name, c.value), Tracer: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test"),
-			Transport: transport(func(*http.Request) (*http.Response, error) { return answer(201, `{}`), nil }),
+			Transport: roundTripFunc(func(*http.Request) (*http.Response, error) { return newResponse(201, `{}`), nil }),
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		loaded.Handlers[0].Call(t.Context(), task(`{}`))
+		loaded.Handlers[0].Steps[0].Call(t.Context(), task(`{}`))
 		attrs := attribute.NewSet(spans.Ended()[0].Attributes()...)
 		full, _ := attrs.Value("url.full")
 		host, _ := attrs.Value("server.address")
@@ -136,17 +137,17 @@ func TestURLVariable_TelemetryHasAHost(t *testing.T) {
 	}
 }
 
-func TestURLVariable_OrdinaryValuesStayInResultsAndWords(t *testing.T) {
+func TestURLVariable_OrdinaryValuesStayInResultsAndDescriptions(t *testing.T) {
 	const (
 		fields = `request: {url: "${API}/${REGION}/${ACCOUNT}/orders"}, health: "${HEALTH}"`
 		body   = `{"title":"at least two orders","account":"AC12345678"}`
 	)
 	variables := env("API", "http://orders", "REGION", "east", "ACCOUNT", "AC12345678", "HEALTH", "http://orders/up")
-	h, _ := exchangeWith(t, fields, variables, 201, body, "Location", "http://orders/east/AC12345678/orders/1")
-	if o := h.Call(t.Context(), task(`{}`)); o.Ref != "http://orders/east/AC12345678/orders/1" || string(o.Value) != body {
-		t.Errorf("result = %s %s", o.Ref, o.Value)
+	h, _ := fixedResponse(t, fields, variables, 201, body, "Location", "http://orders/east/AC12345678/orders/1")
+	if o := h.Call(t.Context(), task(`{}`)); o.Result.Ref != "http://orders/east/AC12345678/orders/1" || string(o.Result.Value) != body {
+		t.Errorf("result = %s %s", o.Result.Ref, o.Result.Value)
 	}
-	h, _ = exchangeWith(t, fields, variables, 400, body)
+	h, _ = fixedResponse(t, fields, variables, 400, body)
 	if got, want := h.Call(t.Context(), task(`{}`)).Description, "POST ${API}/${REGION}/${ACCOUNT}/orders: 400 Bad Request: at least two orders"; got != want {
 		t.Errorf("description = %s, want %s", got, want)
 	}
@@ -154,9 +155,9 @@ func TestURLVariable_OrdinaryValuesStayInResultsAndWords(t *testing.T) {
 
 func TestURLVariable_SecretNamesAreHiddenInResults(t *testing.T) {
 	for _, name := range []string{"HOOK", "WEBHOOKS_URL", "HOOKURL", "SECRETS_URL"} {
-		h, _ := exchangeWith(t, `request: {url: "${`+name+`}"}`, env(name, "https://a.example/s3cret0123"), 201, `{"url":"https://a.example/s3cret0123"}`)
-		if o := h.Call(t.Context(), task(`{}`)); string(o.Value) != `{"url":"${`+name+`}"}` {
-			t.Errorf("%s: the result is %s", name, o.Value)
+		h, _ := fixedResponse(t, `request: {url: "${`+name+`}"}`, env(name, "https://a.example/s3cret0123"), 201, `{"url":"https://a.example/s3cret0123"}`)
+		if o := h.Call(t.Context(), task(`{}`)); string(o.Result.Value) != `{"url":"${`+name+`}"}` {
+			t.Errorf("%s: the result is %s", name, o.Result.Value)
 		}
 	}
 }

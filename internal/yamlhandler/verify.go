@@ -11,7 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
 )
 
 // Finding is the result of Verify.
@@ -43,8 +44,8 @@ type Trial struct {
 // Verify sends a call concurrently, then sequentially, under one key, and compares
 // the results. The concurrent requests come first, because an API that checks for
 // the key before it stores it fails only while the key is new.
-func (d Request) Verify(ctx context.Context, o Options, c message.Call, concurrent, sequential int) (Verification, error) {
-	if !d.Keyed {
+func (d Request) Verify(ctx context.Context, o Options, c handler.Call, concurrent, sequential int) (Verification, error) {
+	if !d.Idempotent {
 		return Verification{}, errors.New("the call has honoured: false, so it must not be repeated")
 	}
 	sent, err := d.Render(ctx, c)
@@ -56,12 +57,13 @@ func (d Request) Verify(ctx context.Context, o Options, c message.Call, concurre
 		return Verification{}, err
 	}
 	v := Verification{Trials: make([]Trial, concurrent+sequential)}
+	call := h.wrap(h.call)
 	send := func(i int) {
-		result := h.run(ctx, c, h.call)
-		t := Trial{Concurrent: i < concurrent, Status: result.Status, Ref: cmp.Or(result.Ref, result.Operation)}
-		if result.Effect != message.EffectApplied && result.Effect != message.EffectAccepted {
-			t.Error = result.Words()
-			t.Unknown = result.Effect == message.EffectUnknown && (t.Status == 0 || t.Status != d.InProgress)
+		o := call(ctx, c)
+		t := Trial{Concurrent: i < concurrent, Status: o.Status, Ref: cmp.Or(o.Result.Ref, o.Operation.Ref)}
+		if o.Kind != handler.Applied && o.Kind != handler.Accepted {
+			t.Error = o.Text()
+			t.Unknown = o.Kind == handler.Unknown && (t.Status == 0 || t.Status != d.Statuses.InProgress)
 		}
 		v.Trials[i] = t
 	}
@@ -73,15 +75,15 @@ func (d Request) Verify(ctx context.Context, o Options, c message.Call, concurre
 	for i := range sequential {
 		send(concurrent + i)
 	}
-	v.Finding, v.Reason = conclude(v.Trials, func(id string) bool { return sent.contains(id) || d.secrets.redact(id) != id })
+	v.Finding, v.Reason = compareTrials(v.Trials, func(id string) bool { return sent.contains(id) || d.secrets.redact(id) != id })
 	for i := range v.Trials {
 		v.Trials[i].Ref = d.secrets.redact(v.Trials[i].Ref)
 	}
 	return v, ctx.Err()
 }
 
-// conclude compares the trials. inRequest reports whether an id is a value that was sent.
-func conclude(trials []Trial, inRequest func(id string) bool) (Finding, string) {
+// compareTrials returns the finding and its reason. inRequest reports whether an id is a value that was sent.
+func compareTrials(trials []Trial, inRequest func(id string) bool) (Finding, string) {
 	refs := map[string]int{}
 	var ref string
 	var successes, created, unknown int
@@ -126,6 +128,6 @@ func (r Rendered) contains(id string) bool {
 	if len(id) < 3 {
 		return strings.HasSuffix(r.URL, "/"+id) || strings.Contains(r.Body, `:"`+id+`"`)
 	}
-	whole := regexp.MustCompile(`(^|\W)(` + regexp.QuoteMeta(id) + `|` + regexp.QuoteMeta(percentEncode(id)) + `)(\W|$)`)
+	whole := regexp.MustCompile(`(^|\W)(` + regexp.QuoteMeta(id) + `|` + regexp.QuoteMeta(httpcall.PercentEncode(id)) + `)(\W|$)`)
 	return whole.MatchString(fmt.Sprintln(r.URL, r.Headers, r.Body))
 }

@@ -15,17 +15,17 @@ var ofHTTPCalls = []variant{
 	{
 		"H2", "a request without a response is no evidence", "httpcall/evidence.go",
 		`e.lose(n, "a request received no response")`, `e.remember(n)`,
-		"httpcall.TestJudge_OverrulesNotApplied",
+		"httpcall.TestCorrect_OverrulesNotApplied",
 	},
 	{
 		"H2", "an earlier applied request is no evidence", "httpcall/evidence.go",
 		`e.started++`, `e.started, e.reason = e.started+1, ""`,
-		"httpcall.TestJudge_OverrulesNotApplied",
+		"httpcall.TestCorrect_OverrulesNotApplied",
 	},
 	{
 		"H3", "an at-most-once call repeats a request after a 5xx", "httpcall/evidence.go",
 		`if got.status/100 != 2 {`, `if got.status/100 == 3 {`,
-		"httpcall.TestCall_RefusesARepeatOnlyIfAtMostOnce",
+		"httpcall.TestCall_BlocksARepeatOnlyIfAtMostOnce",
 	},
 	{
 		"H4", "an error keeps the paths of its URLs", "httpcall/redact.go",

@@ -16,7 +16,7 @@ const failedChildrenRun = "the failed children of a cancelled parent can be repl
 var ofAdviceHistories = []variant{
 	{
 		promises: advice + "NONE", says: "a handler is believed that nothing was applied", file: "httpcall/call.go",
-		good: `doubt != "" && o.Effect == message.EffectNotApplied`, broken: `false`,
+		good: `doubt != "" && o.Kind == handler.NotApplied`, broken: `false`,
 	},
 	{
 		promises: advice + "NONE", says: "net/http resends a request on a reused connection", file: "httpcall/wire.go",

@@ -9,7 +9,7 @@ var ofYAMLHandlers = []variant{
 	},
 	{
 		"D7", "poll.failed is tested on every error status", "yamlhandler/poll.go",
-		`slices.Contains(p.failedWith, r.status)`, `!slices.Contains(p.failedWith, 0)`,
+		`slices.Contains(p.failedWith, r.Status)`, `!slices.Contains(p.failedWith, 0)`,
 		"yamlhandler.TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests",
 	},
 	{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/yamlhandler"
@@ -29,7 +30,7 @@ const printer = `
 var letterTypes = []string{"letter.print", polledLetter, "letter.print", lookedUpLetter, "letter.print", longLetter, lookedUpLetter}
 
 type letterHandler struct {
-	message.Handler
+	print   handler.Func
 	kind    string
 	process string
 	witness *witness
@@ -37,56 +38,55 @@ type letterHandler struct {
 
 // withLetters adds the variations to a worker.
 func (pl *player) withLetters(id string) func(*workersvc.Config) {
-	declared, err := yamlhandler.ReadHandlers(strings.NewReader(printer), func(string) string { return "" })
-	if err != nil {
-		pl.t.Fatal(err)
-	}
-	h, err := declared[0].Handler(yamlhandler.Options{Transport: pl.calls, UserAgent: id})
+	loaded, err := yamlhandler.Load("printer", strings.NewReader(printer), yamlhandler.Options{Transport: pl.calls, UserAgent: id})
 	if err != nil {
 		pl.t.Fatal(err)
 	}
 	return func(cfg *workersvc.Config) {
 		for _, kind := range []string{polledLetter, lookedUpLetter, longLetter} {
-			cfg.Handlers = append(cfg.Handlers, letterHandler{h, kind, id, pl.h.witness})
+			h := *loaded.Handlers[0]
+			step := h.Steps[0]
+			l := letterHandler{step.Call, kind, id, pl.h.witness}
+			switch step.Call, step.Probe = l.Call, nil; kind {
+			case polledLetter:
+				step.Poll = l.Poll
+			case lookedUpLetter:
+				step.Lookup = l.Lookup
+			case longLetter:
+				step.Timeout = 2 * leaseTime
+			}
+			h.Type, h.Steps = kind, []handler.Step{step}
+			cfg.Handlers = append(cfg.Handlers, &h)
 		}
 	}
 }
 
-func (l letterHandler) Declaration() message.Declaration {
-	d := l.Handler.Declaration()
-	d.Type, d.Polls, d.Lookup = l.kind, l.kind == polledLetter, l.kind == lookedUpLetter
-	if l.kind == longLetter {
-		d.Timeout = 2 * leaseTime
-	}
-	return d
-}
-
-func (l letterHandler) Call(ctx context.Context, c message.Call) message.Outcome {
+func (l letterHandler) Call(ctx context.Context, c handler.Call) handler.Outcome {
 	request, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
-	o := l.Handler.Call(request, c)
+	o := l.print(request, c)
 	switch {
-	case o.Effect != message.EffectApplied:
+	case o.Kind != handler.Applied:
 	case l.kind == polledLetter:
-		return message.Outcome{Effect: message.EffectAccepted, Operation: time.Now().Add(20 * second).Format(time.RFC3339), After: 10 * second}
+		return handler.Outcome{Kind: handler.Accepted, Operation: handler.Operation{Ref: time.Now().Add(20 * second).Format(time.RFC3339)}, After: 10 * second}
 	case l.kind == longLetter && message.Pause(ctx, leaseTime+15*second) != nil:
-		return message.Outcome{Effect: message.EffectUnknown, Description: "cut off"}
+		return handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "cut off"}}
 	}
 	return o
 }
 
 // Poll is throttled until the time in the operation.
-func (l letterHandler) Poll(_ context.Context, c message.Call) message.Outcome {
+func (l letterHandler) Poll(_ context.Context, c handler.Call) handler.Outcome {
 	if ready, err := time.Parse(time.RFC3339, c.Operation); err != nil || time.Now().Before(ready) {
-		return message.Outcome{Effect: message.EffectNotApplied, Retry: true, Status: http.StatusTooManyRequests, After: 10 * second}
+		return handler.Outcome{Kind: handler.NotApplied, Retry: handler.Counted, Report: handler.Report{Status: http.StatusTooManyRequests}, After: 10 * second}
 	}
 	return l.read("W4", c)
 }
 
 // Lookup fails in one second of three.
-func (l letterHandler) Lookup(_ context.Context, c message.Call) message.Outcome {
+func (l letterHandler) Lookup(_ context.Context, c handler.Call) handler.Outcome {
 	if time.Now().Unix()%3 == 0 {
-		return message.Outcome{Effect: message.EffectUnknown, Description: "unavailable"}
+		return handler.Outcome{Kind: handler.Unknown, Report: handler.Report{Description: "unavailable"}}
 	}
 	return l.read("W5", c)
 }
@@ -94,14 +94,14 @@ func (l letterHandler) Lookup(_ context.Context, c message.Call) message.Outcome
 // ledgerRead is the note of a poll or lookup. Its reason is the invariant it exercises.
 const ledgerRead = "ledger read"
 
-func (l letterHandler) read(invariant string, c message.Call) message.Outcome {
+func (l letterHandler) read(invariant string, c handler.Call) handler.Outcome {
 	var payload struct{ For string }
 	if json.Unmarshal(c.Payload, &payload) != nil || l.witness.hub.Isolated(l.process) {
-		return message.Outcome{Effect: message.EffectUnknown, Retry: true, Description: "unreachable"}
+		return handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted, Report: handler.Report{Description: "unreachable"}}
 	}
 	l.witness.hub.Record(control.Event{Service: "sim", Kind: ledgerRead, Key: payload.For, Reason: invariant})
 	if unrecorded(nil, l.witness.effects(payload.For)) {
-		return message.Outcome{Effect: message.EffectApplied, Ref: "/letters/found"}
+		return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: "/letters/found"}}
 	}
-	return message.Outcome{Effect: message.EffectNotApplied}
+	return handler.Outcome{Kind: handler.NotApplied}
 }

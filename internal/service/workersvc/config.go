@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/admission"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 )
@@ -20,10 +21,10 @@ type Config struct {
 	constraints.Timing // zero durations are derived; a zero Lock is discovered
 	Standalone
 
-	HandlersFile string            // path of handlers.yaml; empty: none
-	HandlersYAML []byte            // used instead of reading HandlersFile
-	Handlers     []message.Handler // Go handlers that always run
-	Optional     []message.Handler // Go handlers that run if the YAML lists them with "go: true"
+	HandlersFile string             // path of handlers.yaml; empty: none
+	HandlersYAML []byte             // used instead of reading HandlersFile
+	Handlers     []*handler.Handler // Go handlers that always run; New applies the defaults
+	Optional     []message.Handler  // from cmd/worker/own.go; they run if the YAML lists them with "go: true"
 
 	Probes      string // address for /livez and /readyz; empty: no port is opened
 	Slots       int

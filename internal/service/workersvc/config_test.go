@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"oneeffect/internal/constraints"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 )
@@ -56,8 +57,9 @@ func configure(t *testing.T, change func(*Config), args ...string) (*Service, st
 	return s, log.String(), nil
 }
 
+// withHandler adds d as cmd/worker/own.go does.
 func withHandler(d declared) func(*Config) {
-	return func(c *Config) { c.Handlers = []message.Handler{d} }
+	return func(c *Config) { c.HandlersYAML, c.Optional = []byte("[{ type: t, go: true }]"), []message.Handler{d} }
 }
 
 func withYAML(text string) func(*Config) {
@@ -253,8 +255,8 @@ func TestHandlers_UnsetOptionsGetDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := s.handlers["t"].Declaration()
-	if d.Timeout != 20*time.Second || d.Attempts != 8 || d.BackoffMin != 2*time.Second || d.BackoffMax != 5*time.Minute || strings.Contains(log, "WARN") {
-		t.Errorf("declaration = %+v, log:\n%s", d, log)
+	h := s.handlers["t"]
+	if h.Timeout() != 20*time.Second || h.Retry != (handler.RetryPolicy{Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute}) || strings.Contains(log, "WARN") {
+		t.Errorf("handler = %+v, log:\n%s", h, log)
 	}
 }

@@ -10,27 +10,35 @@ import (
 	"os"
 	"slices"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
-	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/yamlhandler"
 )
 
 // loadHandlers returns the Go and YAML handlers by task type.
-func (c *Config) loadHandlers(loaded yamlhandler.Loaded) (map[string]message.Handler, error) {
-	fromYAML, err := c.yamlHandlers(loaded)
-	if err != nil {
-		return nil, err
-	}
-	handlers := map[string]message.Handler{}
+func (c *Config) loadHandlers(loaded yamlhandler.Loaded) (map[string]*handler.Handler, error) {
+	var all []*handler.Handler
 	var errs []error
-	for _, h := range slices.Concat(c.Handlers, fromYAML) {
-		d := h.Declaration()
-		if handlers[d.Type] != nil {
-			errs = append(errs, fmt.Errorf("task type %s has more than one handler: remove one", d.Type))
+	for _, h := range c.Handlers {
+		all = append(all, h.WithDefaults())
+	}
+	for _, taskType := range loaded.GoTypes {
+		for _, own := range c.Optional {
+			if d := own.Declaration(); d.Type == taskType {
+				all, errs = append(all, handler.Adapt(own).WithDefaults()), append(errs, d.WithDefaults().Check())
+			}
 		}
-		handlers[d.Type] = h
-		errs = append(errs, d.Check())
+		if n := len(slices.DeleteFunc(slices.Clone(all), func(h *handler.Handler) bool { return h.Type != taskType })); n != 1 {
+			return nil, fmt.Errorf(`%s: %s has "go: true", but %d Go handlers have that type: register one with oneeffect.Handle or in cmd/worker/own.go`, cmp.Or(c.HandlersFile, "handlers"), taskType, n)
+		}
+	}
+	handlers := map[string]*handler.Handler{}
+	for _, h := range append(all, loaded.Handlers...) {
+		if handlers[h.Type] != nil {
+			errs = append(errs, fmt.Errorf("task type %s has more than one handler: remove one", h.Type))
+		}
+		handlers[h.Type] = h
 	}
 	if len(handlers)+len(c.Projections) == 0 {
 		errs = append(errs, errors.New("the worker has no handlers: register one in Go, or set -handlers to a YAML file"))
@@ -58,21 +66,4 @@ func (c *Config) loadYAML(deps process.Deps) (loaded yamlhandler.Loaded, err err
 		deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "handlers file has a likely error", slog.String("warning", warning))
 	}
 	return loaded, err
-}
-
-// yamlHandlers returns the file's handlers, and the optional Go handlers that it enables.
-func (c *Config) yamlHandlers(loaded yamlhandler.Loaded) ([]message.Handler, error) {
-	handlers := slices.Clone(loaded.Handlers)
-	for _, taskType := range loaded.GoTypes {
-		optional := ofType(c.Optional, taskType)
-		if n := len(optional) + len(ofType(c.Handlers, taskType)); n != 1 {
-			return nil, fmt.Errorf(`%s: %s has "go: true", but %d Go handlers have that type: register one with oneeffect.Handle or in cmd/worker/own.go`, cmp.Or(c.HandlersFile, "handlers"), taskType, n)
-		}
-		handlers = append(handlers, optional...)
-	}
-	return handlers, nil
-}
-
-func ofType(handlers []message.Handler, taskType string) []message.Handler {
-	return slices.DeleteFunc(slices.Clone(handlers), func(h message.Handler) bool { return h.Declaration().Type != taskType })
 }

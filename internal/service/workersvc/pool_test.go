@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
 )
 
 func TestNew_PoolsOneDownstreamConnectionPerConcurrentCall(t *testing.T) {
@@ -47,7 +47,7 @@ func TestNew_PoolsOneDownstreamConnectionPerConcurrentCall(t *testing.T) {
 		var calls sync.WaitGroup
 		for range concurrency {
 			calls.Go(func() {
-				if o := s.handlers["t"].Call(t.Context(), message.Call{Key: "k", Payload: []byte("{}")}); o.Effect != message.EffectApplied {
+				if o := s.handlers["t"].Steps[0].Call(t.Context(), handler.Call{Key: "k", Payload: []byte("{}")}); o.Kind != handler.Applied {
 					t.Error(o.Description)
 				}
 			})

@@ -39,7 +39,7 @@ type Service struct {
 	conns     process.Connections
 	transport *http.Transport // nil if the caller supplied one
 	yaml      yamlhandler.Loaded
-	handlers  map[string]message.Handler
+	handlers  map[string]*handler.Handler
 	decode    func(context.Context, delivery.Delivery) (worker.Task, error)
 	publish   func(context.Context, message.Message) error // nil: no events are published
 	counters  worker.Counters
@@ -65,8 +65,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		s.transport = httpcall.NewPool(cfg.Slots)
 		s.deps.HTTPTransport = s.transport
 	}
-	cfg.Handlers, cfg.Optional = withDefaults(cfg.Handlers), withDefaults(cfg.Optional)
-	var handlers map[string]message.Handler
+	var handlers map[string]*handler.Handler
 	var err error
 	if s.yaml, err = cfg.loadYAML(s.deps); err == nil {
 		handlers, err = cfg.loadHandlers(s.yaml)
@@ -96,7 +95,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 // wire creates everything that does not depend on the lock duration.
 func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	meter := s.deps.Telemetry.Metrics.Meter("oneeffect/worker")
-	options := admission.Options{Handlers: s.adapted(), Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
+	options := admission.Options{Handlers: s.handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
 	if s.cfg.PausePoll > 0 {
 		options.Store = s.conns.Cosmos.Types()
 	}
@@ -117,14 +116,6 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	return s.wireStandalone()
-}
-
-func (s *Service) adapted() map[string]*handler.Handler {
-	adapted := map[string]*handler.Handler{}
-	for name, h := range s.handlers {
-		adapted[name] = handler.Adapt(h)
-	}
-	return adapted
 }
 
 // handlerFor returns the function that handles deliveries. The first call builds the
@@ -179,7 +170,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 			Renewed: s.counters.Renewed,
 		},
 		Decode:    s.decode,
-		Handlers:  s.adapted(),
+		Handlers:  s.handlers,
 		Publish:   s.publish,
 		Admission: s.admission,
 		Upgraded: func(ctx context.Context) bool {

@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/projector"
 	"oneeffect/internal/receipt"
@@ -43,7 +44,7 @@ func (c *Config) source() standalone.Source {
 }
 
 // newConsumer returns nil for a worker that receives the orchestrator's tasks.
-func (c *Config) newConsumer(handlers map[string]message.Handler) (*standalone.Consumer, error) {
+func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*standalone.Consumer, error) {
 	o := c.Options
 	if o.Format == "" && len(handlers) == 0 && len(o.Projections) > 0 {
 		o.Format = standalone.FormatJSON

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/message"
+	"oneeffect/internal/handler"
 )
 
 // timing derives and validates the durations for a lock duration. It returns warnings for
@@ -88,16 +88,16 @@ func (c *Config) constraints(t constraints.Timing, handlers []constraints.Handle
 }
 
 // declarations returns the handlers' durations and counts, sorted by task type.
-func declarations(handlers map[string]message.Handler) (all []constraints.Handler) {
+func declarations(handlers map[string]*handler.Handler) (all []constraints.Handler) {
 	for _, taskType := range slices.Sorted(maps.Keys(handlers)) {
-		d := handlers[taskType].Declaration()
+		h := handlers[taskType]
 		all = append(all, constraints.Handler{
-			Type: d.Type, Keyed: d.Keyed,
-			Call:       constraints.Is(d.Type+" request.timeout", d.Timeout),
-			Calls:      constraints.Constant(d.Type+" steps", len(d.Calls())),
-			KeyWindow:  constraints.Is(d.Type+" idempotency.window", d.KeyWindow),
-			Attempts:   constraints.Is(d.Type+" retry.attempts", d.Attempts),
-			BackoffMax: constraints.Is(d.Type+" retry.backoff", d.BackoffMax),
+			Type: h.Type, Keyed: h.Idempotent(),
+			Call:       constraints.Is(h.Type+" request.timeout", h.Timeout()),
+			Calls:      constraints.Constant(h.Type+" steps", len(h.Steps)),
+			KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),
+			Attempts:   constraints.Is(h.Type+" retry.attempts", h.Retry.Attempts),
+			BackoffMax: constraints.Is(h.Type+" retry.backoff", h.Retry.BackoffMax),
 			Result:     constraints.Constant("the stored result size", claim.MaxValue),
 		})
 	}

@@ -61,7 +61,7 @@ func (e lineError) Error() string { return fmt.Sprintf("line %d: %s", e.line, e.
 
 type position struct{ line, column int }
 
-// parser holds the state of reading one file.
+// parser is the state of reading one file.
 type parser struct {
 	getenv  func(string) string
 	types   map[string]int      // the line that declares each task type

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
 )
 
 func env(pairs ...string) func(string) string {
@@ -24,13 +27,13 @@ func settings(all []Declared) []Declared {
 	for _, d := range all {
 		for i := range d.Requests {
 			r := &d.Requests[i]
-			r.line, r.plan, r.secrets = 0, "", secrets{}
+			r.line, r.digest, r.secrets = 0, "", secrets{}
 		}
 	}
 	return all
 }
 
-func TestTheRepositorysHandlersAreTheTwoOfTheDemo(t *testing.T) {
+func TestReadHandlers_RepositoryFileDeclaresTheDemoHandlers(t *testing.T) {
 	file, err := os.Open("../../handlers.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -44,22 +47,22 @@ func TestTheRepositorysHandlersAreTheTwoOfTheDemo(t *testing.T) {
 		Type: "customer.create",
 		Requests: []Request{{
 			Method: "POST", URL: "http://crm/customers", Timeout: 20 * time.Second,
-			Keyed: true, Header: "Idempotency-Key", Form: Bare, Window: 24 * time.Hour,
-			InProgress: 409, ReplayedHeader: "Idempotent-Replayed", Result: "/id",
+			Idempotent: true, Header: "Idempotency-Key", Form: Bare, KeyWindow: 24 * time.Hour,
+			Statuses: httpcall.Rules{InProgress: 409, ReplayedHeader: "Idempotent-Replayed"}, Result: "/id",
 		}},
-		Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
+		Retry: handler.RetryPolicy{Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute},
 	}, {
 		Type:     "letter.print",
 		Requests: []Request{{Method: "POST", URL: "https://print:8443/v1/letters", Timeout: 20 * time.Second}},
-		Attempts: 1,
+		Retry:    handler.RetryPolicy{Attempts: 1},
 	}}
 	if !reflect.DeepEqual(settings(got), want) {
 		t.Errorf("got\n%+v, want\n%+v", got, want)
 	}
 }
 
-// The example of steps in the repository's handlers is a comment, and is right.
-func TestTheRepositorysExampleOfStepsIsTaken(t *testing.T) {
+// The example is commented out in handlers.yaml, so nothing else parses it.
+func TestReadHandlers_RepositoryExampleOfStepsIsValid(t *testing.T) {
 	text, err := os.ReadFile("../../handlers.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +78,7 @@ func TestTheRepositorysExampleOfStepsIsTaken(t *testing.T) {
 	}
 }
 
-func TestEverythingSaidIsTaken(t *testing.T) {
+func TestReadHandlers_ExplicitValuesOverrideDefaults(t *testing.T) {
 	got, err := ReadHandlers(strings.NewReader(`
 - type: order.place
   request: { method: PUT, url: "http://h/o?v=${V}", timeout: 1500ms }
@@ -91,25 +94,24 @@ func TestEverythingSaidIsTaken(t *testing.T) {
 		Type: "order.place",
 		Requests: []Request{{
 			Method: "PUT", URL: "http://h/o?v=2", Timeout: 1500 * time.Millisecond,
-			Keyed: true, Header: "X-Request-Id", Form: Quoted, Window: 48 * time.Hour, InProgress: 423, ReplayedHeader: "X-Replay",
+			Idempotent: true, Header: "X-Request-Id", Form: Quoted, KeyWindow: 48 * time.Hour, Statuses: httpcall.Rules{InProgress: 423, ReplayedHeader: "X-Replay"},
 			Auth: Auth{Scope: "api://orders/.default"}, Result: "/a/0",
 		}},
-		Attempts: 3, BackoffMin: time.Second, BackoffMax: time.Minute,
+		Retry: handler.RetryPolicy{Attempts: 3, BackoffMin: time.Second, BackoffMax: time.Minute},
 	}
 	if len(got) != 1 || !reflect.DeepEqual(settings(got)[0], want) {
 		t.Errorf("got\n%+v, want\n%+v", got, want)
 	}
 }
 
-// An entry may say that the handler is written in Go, and then it says nothing else.
-func TestAnEntryMaySayThatItsHandlerIsWrittenInGo(t *testing.T) { // D5
+func TestReadHandlers_GoEntryHasNoOtherFields(t *testing.T) { // D5
 	read := func(file string) ([]Declared, error) { return ReadHandlers(strings.NewReader(file), env()) }
 	declared, err := read("- type: report.write\n  go: true\n")
 	if err != nil || len(declared) != 1 || !declared[0].Go || declared[0].Type != "report.write" {
 		t.Fatalf("%+v, %v", declared, err)
 	}
-	if _, err := declared[0].Handler(Options{}); err == nil {
-		t.Error("a handler is made of an entry that declares none")
+	if l, err := Load("f", strings.NewReader("[{type: report.write, go: true}]"), Options{}); err != nil || len(l.Handlers) > 0 || len(l.GoTypes) != 1 {
+		t.Errorf("loaded %+v, %v, want only a Go type", l, err)
 	}
 	for file, want := range map[string]string{
 		"- type: report.write\n  go: false\n":                                         "line 2: go must be true",
@@ -119,12 +121,12 @@ func TestAnEntryMaySayThatItsHandlerIsWrittenInGo(t *testing.T) { // D5
 		"- type: a\n  go: true\n  steps: [ { name: x } ]\n  retry: { attempts: 3 }\n": "line 4: retry cannot be combined with go: true",
 	} {
 		if _, err := read(file); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s\nsaid %v, want %q", file, err, want)
+			t.Errorf("%s\ngot %v, want %q", file, err, want)
 		}
 	}
 }
 
-func TestEveryMistakeIsNamedAtOnceWithItsLine(t *testing.T) { // D5
+func TestReadHandlers_ReportsAllErrorsWithTheirLines(t *testing.T) { // D5
 	_, err := ReadHandlers(strings.NewReader(`# line 1
 - type: a b
   request: { method: GET, url: "ftp://x" }
@@ -172,27 +174,27 @@ func TestEveryMistakeIsNamedAtOnceWithItsLine(t *testing.T) { // D5
 		`line 17: auth: the variable MISSING is not set`,
 	} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("not said: %s", want)
+			t.Errorf("missing error: %s", want)
 		}
 	}
 	if t.Failed() {
-		t.Logf("said:\n%v", err)
+		t.Logf("errors:\n%v", err)
 	}
 }
 
-func TestAVariableCannotChangeTheFilesStructure(t *testing.T) {
+func TestReadHandlers_VariableCannotChangeTheStructure(t *testing.T) {
 	got, err := ReadHandlers(strings.NewReader("- type: a\n  request: { url: \"${U}\" }\n  idempotency: { honoured: false }\n"),
 		env("U", "http://h/\" }\n- type: b"))
 	if err == nil || !strings.Contains(err.Error(), "line 2: url") {
-		t.Errorf("taken: %+v, %v", got, err)
+		t.Errorf("accepted: %+v, %v", got, err)
 	}
 }
 
-func TestWhatIsNoListOfHandlersIsRefused(t *testing.T) {
+func TestReadHandlers_RejectsAFileThatIsNotAListOfHandlers(t *testing.T) {
 	const one = "- type: a\n  request: { url: \"http://h/\" }\n  idempotency: { honoured: false }\n"
 	filled := one + "#" + strings.Repeat("x", maxFile-len(one)-1)
 	if got, err := ReadHandlers(strings.NewReader(filled), env()); err != nil || len(got) != 1 {
-		t.Errorf("a list as large as may be: %+v, %v", got, err)
+		t.Errorf("a file of the maximum size: %+v, %v", got, err)
 	}
 	for text, want := range map[string]string{
 		"": "no documents in stream",
@@ -208,9 +210,8 @@ func TestWhatIsNoListOfHandlersIsRefused(t *testing.T) {
 	}
 }
 
-// A secret that is written where it does not belong is a mistake, and not told to
-// whoever reads the log.
-func TestAMistakeDoesNotRepeatASecret(t *testing.T) {
+// Errors are logged, and a misplaced value may be a secret.
+func TestReadHandlers_ErrorDoesNotQuoteASecret(t *testing.T) {
 	for name, text := range map[string]string{
 		"credentials in a URL": "- type: t\n  request: { url: \"http://user:${SECRET}@h/\" }\n  idempotency: { honoured: true }\n",
 		"a query in a bad URL": "- type: t\n  request: { url: \"http://h/?code=${SECRET}#x\" }\n  idempotency: { honoured: true }\n",
@@ -224,7 +225,7 @@ func TestAMistakeDoesNotRepeatASecret(t *testing.T) {
 	}
 }
 
-func TestAKeyDoesNotGoWhereItWouldNotArrive(t *testing.T) { // D5
+func TestReadHandlers_RejectsAReservedHeaderForTheKey(t *testing.T) { // D5
 	for _, header := range []string{"Host", "content-length", "Authorization", "Transfer-Encoding"} {
 		text := "- type: t\n  request: { url: \"http://h/\" }\n  idempotency: { honoured: true, header: " + header + " }\n"
 		if _, err := ReadHandlers(strings.NewReader(text), env()); err == nil || !strings.Contains(err.Error(), "line 3: "+header+" is a reserved header") {

@@ -1,0 +1,83 @@
+package oneeffect
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync/atomic"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
+	"oneeffect/internal/message"
+)
+
+// downstream tracks the requests of one step, and probes their target.
+type downstream struct {
+	worker      *Worker
+	name        string
+	atMostOnce  bool
+	health      func(context.Context) error
+	unreachable atomic.Pointer[string] // the address that the last at-most-once call could not connect to
+}
+
+// method is the call, the lookup or the health check of a step.
+type method func(context.Context, handler.Call, *httpcall.Call) handler.Outcome
+
+// wrap runs m as one call of the worker's HTTP client, and removes URLs from its outcome.
+func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
+	return func(ctx context.Context, c handler.Call) (o handler.Outcome) {
+		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce})
+		defer func() {
+			requests.End(o)
+			switch p := recover(); p.(type) { // the worker logs a panic's text, with the original stack
+			case nil:
+			case error, string:
+				panic(requests.Redact(fmt.Sprint(p)))
+			default:
+				panic(p)
+			}
+		}()
+		o = m(ctx, c, requests)
+		o.Description, o.Detail, o.Excerpt = requests.Redact(o.Description), requests.Redact(o.Detail), requests.Redact(o.Excerpt)
+		return o
+	}
+}
+
+func (d *downstream) noteUnreachable(requests *httpcall.Call) {
+	if d.atMostOnce && d.worker.cfg.HTTPTransport == nil { // a probe uses the default dialer
+		d.unreachable.Store(new(requests.Unreachable()))
+	}
+}
+
+func (d *downstream) probe(ctx context.Context, after message.FailureClass) error {
+	if d.health != nil {
+		return d.checkHealth(ctx)
+	}
+	address := d.unreachable.Load()
+	if address == nil || *address == "" || after != message.FailureConnection {
+		return message.ErrNoProbe
+	}
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", *address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+func (d *downstream) checkHealth(ctx context.Context) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the health check panicked: %v", p)
+		}
+	}()
+	o := d.wrap(false, func(ctx context.Context, _ handler.Call, _ *httpcall.Call) handler.Outcome {
+		if err = d.health(ctx); err != nil {
+			return failure(err)
+		}
+		return handler.Outcome{Kind: handler.Applied}
+	})(ctx, handler.Call{})
+	if err != nil {
+		return redactedError{text: o.Description, cause: err}
+	}
+	return nil
+}

@@ -1,0 +1,32 @@
+package httpcall
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+)
+
+func TestClassify_TrustsOnlyATrackedDialError(t *testing.T) { // yamlhandler/D3
+	refused := roundTripFunc(func(*http.Request) (*http.Response, error) {
+		return nil, &net.OpError{Op: "dial", Err: errors.New("refused")}
+	})
+	for name, test := range map[string]struct {
+		via   http.RoundTripper
+		kind  handler.Kind
+		class message.FailureClass
+	}{
+		"untracked": {refused, handler.Unknown, message.FailureConnection},
+		"tracked":   {New(refused, Options{}), handler.NotApplied, message.FailureConnection},
+		"throttled": {byPath, handler.NotApplied, message.FailureThrottled},
+	} {
+		o := Classify((&http.Client{Transport: test.via}).Get("http://api/429?code=s3cret"))
+		if o.Kind != test.kind || o.Class != test.class || o.Retry != handler.Free || o.Cause != 0 || strings.Contains(o.Text(), "s3cret") {
+			t.Errorf("%s: %+v", name, o)
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package httpcall
+
+import (
+	"bytes"
+	"compress/gzip"
+	"compress/zlib"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// Response is an HTTP response with the start of its body, decompressed and in UTF-8.
+type Response struct {
+	Status int
+	Header http.Header
+	Body   []byte
+}
+
+// ReadResponse reads up to limit+1 bytes of the body, through wrap if it is set. rest
+// continues after them, and is nil if there is no body to read. An error means that Body
+// is incomplete.
+func ReadResponse(raw *http.Response, limit int, wrap func(io.Reader) io.Reader) (r Response, rest io.Reader, err error) {
+	r = Response{Status: raw.StatusCode, Header: raw.Header}
+	if r.Status == http.StatusSwitchingProtocols || raw.Body == nil || raw.Body == http.NoBody {
+		return r, nil, nil // after 101 the body is the connection, which outlives the call's context
+	}
+	if rest, err = decompress(raw); err != nil {
+		return r, nil, fmt.Errorf("decompress the body: %w", err)
+	}
+	read := func(body io.Reader) ([]byte, error) {
+		if body = io.LimitReader(body, int64(limit+1)); wrap != nil {
+			body = wrap(body)
+		}
+		return io.ReadAll(body)
+	}
+	r.Body, err = read(rest)
+	if decoder := r.charset(len(r.Body) <= limit); decoder != nil && err == nil {
+		rest = transform.NewReader(io.MultiReader(bytes.NewReader(r.Body), rest), decoder)
+		r.Body, err = read(rest)
+	}
+	return r, rest, err
+}
+
+func decompress(raw *http.Response) (io.Reader, error) {
+	switch name := strings.ToLower(raw.Header.Get("Content-Encoding")); name {
+	case "gzip", "x-gzip":
+		return gzip.NewReader(raw.Body)
+	case "deflate":
+		return zlib.NewReader(raw.Body)
+	case "br", "zstd":
+		return nil, fmt.Errorf("%s is not supported: send Accept-Encoding: gzip", name)
+	}
+	return raw.Body, nil
+}
+
+// charset returns a decoder to UTF-8, or nil if the body needs none. Valid UTF-8
+// overrides the declared charset, which is often a server's default.
+func (r *Response) charset(complete bool) transform.Transformer {
+	if complete && utf8.Valid(r.Body) && !bytes.HasPrefix(r.Body, []byte("\ufeff")) && !bytes.ContainsRune(r.Body, 0) {
+		return nil
+	}
+	_, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // an invalid type has no charset
+	declared, err := htmlindex.Get(params["charset"])
+	if err != nil {
+		declared = unicode.UTF8
+	}
+	return unicode.BOMOverride(declared.NewDecoder())
+}

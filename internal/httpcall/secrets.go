@@ -1,0 +1,148 @@
+package httpcall
+
+import (
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+)
+
+// Mask stands for a secret that has no name.
+const Mask = "***"
+
+// Shorter values occur in ordinary text by chance.
+const (
+	MinMasked         = 4
+	MinMaskedInResult = 8
+)
+
+// CredentialName matches the name of a header, query parameter or variable with a credential.
+var CredentialName = regexp.MustCompile(`(?i)(api|access|auth|subscription|functions).?key|token$|secret|password|authorization|cookie|^sig$`)
+
+// Secrets are values of a request that a response or an error may repeat.
+type Secrets struct {
+	Credentials []string // masked everywhere, results included
+	Suspects    []string // may be ordinary settings, so results keep them
+}
+
+// secretsOf returns the secrets of a Go handler's request, which may be nil.
+func secretsOf(r *http.Request) (s Secrets) {
+	if r == nil || r.URL == nil {
+		return s
+	}
+	s.AddQuery(r.URL)
+	if path := r.URL.EscapedPath(); len(path) >= minRedacted { // before the excerpt is cut within it
+		s.Suspects = append(s.Suspects, path)
+	}
+	for name := range r.Header {
+		if CredentialName.MatchString(name) {
+			s.Add(r.Header.Get(name))
+		}
+	}
+	return s
+}
+
+// AddQuery adds the query parameters that are named like a secret.
+func (s *Secrets) AddQuery(u *url.URL) {
+	for pair := range strings.SplitSeq(u.RawQuery, "&") {
+		name, raw, _ := strings.Cut(pair, "=")
+		values := []string{raw, u.Query().Get(name)}
+		if CredentialName.MatchString(name) {
+			s.Credentials = append(s.Credentials, values...)
+		} else if name == "code" || name == "key" {
+			s.Suspects = append(s.Suspects, values...)
+		}
+	}
+}
+
+// Add adds a credential, whatever scheme precedes it. It does not affect copies of s.
+func (s *Secrets) Add(credential string) {
+	for _, scheme := range []string{"Bearer ", "Basic ", "Token "} {
+		credential = strings.TrimPrefix(credential, scheme)
+	}
+	if credential != "" {
+		s.Credentials = append(slices.Clip(s.Credentials), credential)
+	}
+}
+
+func (s Secrets) redact(text string) string {
+	return ReplaceSecrets(text, Masks(s.Credentials, s.Suspects), MinMasked)
+}
+
+// Clean redacts a report and then shortens it, so that no part of a secret remains.
+func Clean(r handler.Report, redact func(string) string) handler.Report {
+	r.Description, r.Detail = message.Line(redact(r.Description)), message.Line(redact(r.Detail))
+	r.Warning, r.Excerpt = message.Line(redact(r.Warning)), message.Clip(redact(r.Excerpt), message.MaxExcerpt)
+	return r
+}
+
+// Replacement is a value to hide, and the text that stands for it.
+type Replacement struct{ Value, With string }
+
+// LongestFirst sorts values of which one may contain another.
+func LongestFirst(all []Replacement) []Replacement {
+	slices.SortStableFunc(all, func(a, b Replacement) int { return len(b.Value) - len(a.Value) })
+	return all
+}
+
+// Masks replaces each value with [Mask].
+func Masks(values ...[]string) (all []Replacement) {
+	for _, value := range slices.Concat(values...) {
+		all = append(all, Replacement{value, Mask})
+	}
+	return all
+}
+
+// ReplaceSecrets replaces values of at least the shortest length, in their usual encodings.
+func ReplaceSecrets(text string, all []Replacement, shortest int) string {
+	for _, r := range LongestFirst(all) {
+		if len(r.Value) < shortest || !strings.Contains(text, longestRun(r.Value)) {
+			continue
+		}
+		escaped := EscapeJSON(r.Value)
+		for _, form := range []string{
+			escaped, r.Value, url.QueryEscape(r.Value), PercentEncode(r.Value),
+			EscapePath(r.Value), EscapeUnsafe(r.Value),
+			strings.ReplaceAll(escaped, "/", `\/`), strings.ReplaceAll(escaped, "+", `\u002B`), // as PHP and .NET write JSON
+		} {
+			if r.With != Mask && len(r.Value) < MinMaskedInResult {
+				text = replaceWord(text, form, r.With) // a setting such as "east" is part of "least"
+			} else {
+				text = strings.ReplaceAll(text, form, r.With)
+			}
+		}
+	}
+	return text
+}
+
+// longestRun returns the longest run of ASCII letters and digits, which no encoding changes.
+func longestRun(value string) (longest string) {
+	for run := range strings.FieldsFuncSeq(value, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
+		if len(run) > len(longest) {
+			longest = run
+		}
+	}
+	return longest
+}
+
+// replaceWord replaces the occurrences of word that no letter precedes or follows.
+func replaceWord(text, word, with string) string {
+	pieces := strings.Split(text, word)
+	var b strings.Builder
+	for i, before := range pieces[:len(pieces)-1] {
+		previous, _ := utf8.DecodeLastRuneInString(before)
+		next, _ := utf8.DecodeRuneInString(pieces[i+1])
+		if b.WriteString(before); unicode.IsLetter(previous) || unicode.IsLetter(next) {
+			b.WriteString(word)
+		} else {
+			b.WriteString(with)
+		}
+	}
+	return b.String() + pieces[len(pieces)-1]
+}
