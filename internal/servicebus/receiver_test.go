@@ -295,3 +295,25 @@ func TestReceiver_RejectsInvalidConfiguration(t *testing.T) {
 		}
 	})
 }
+
+func TestRunWith_CreatesHandlerOnceForObservedLock(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		r := w.receiver()
+		r.Queue, r.Slots = "orders", 4
+		var locks []time.Duration
+		stop := w.Go(func(ctx context.Context) error {
+			return r.RunWith(ctx, func(_ context.Context, lock time.Duration) Handle {
+				locks = append(locks, lock)
+				return complete
+			})
+		})
+		ids := numbered("m", 8)
+		w.send("orders", ids...)
+		for _, id := range ids {
+			w.settled(id)
+		}
+		if stop(); len(locks) != 1 || locks[0] != time.Minute {
+			t.Errorf("handlers were created for locks %v, want one for 1m", locks)
+		}
+	})
+}

@@ -92,9 +92,9 @@ func (s *Service) wireStandalone() error {
 	s.stores, s.projectors = map[string]*cosmos.ReceiptStore{}, map[string]*projector.Projector{}
 	for _, p := range s.cfg.Projections {
 		store := s.conns.Cosmos.Receipts(p.Layout())
-		book := &receipt.Recorder{Store: store, Timeout: s.timing.StoreTimeout, Retention: keepReceipts}
+		recorder := &receipt.Recorder{Store: store, Timeout: s.timing.StoreTimeout, Retention: keepReceipts}
 		s.stores[p.Container] = store
-		s.projectors[p.Container] = &projector.Projector{Name: p.Container, Recorder: book, Counters: counters, Log: s.deps.Log}
+		s.projectors[p.Container] = &projector.Projector{Name: p.Container, Recorder: recorder, Counters: counters, Log: s.deps.Log}
 	}
 	return err
 }
