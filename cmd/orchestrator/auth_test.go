@@ -20,9 +20,9 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/service/orchestratorsvc"
-
 	"github.com/go-jose/go-jose/v4"
+
+	"oneeffect/internal/service/orchestratorsvc"
 )
 
 // asOrchestrator is the environment variable that makes the test binary run main.

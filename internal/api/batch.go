@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"oneeffect/internal/concurrency"
-
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/concurrency"
 )
 
 const (

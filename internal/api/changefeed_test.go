@@ -11,10 +11,8 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/internal/execution"
+	"oneeffect/test/fixture/apitest"
 )
 
 // listAll follows every link, and counts the executions on sorted pages and on all pages.

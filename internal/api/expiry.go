@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"oneeffect/internal/concurrency"
-
 	"oneeffect/internal/claim"
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"

@@ -12,12 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/test/fixture"
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/apitest"
 )
 
 // fuzzed is a request. The IDs running and failed are replaced by a new execution in that

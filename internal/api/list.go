@@ -14,10 +14,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json"
+
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Limits of a list request.

@@ -13,12 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/test/fixture/apitest"
 )
 
 type page struct {

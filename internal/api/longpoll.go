@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"oneeffect/internal/backoff"
-
 	"oneeffect/internal/execution"
 )
 

@@ -11,10 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture/apitest"
 )
 
 // TestMain checks that the package's tests together receive every documented response,

@@ -6,12 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture/apitest"
 )
 
 func TestCancel_RequiresIfMatch(t *testing.T) { // E8

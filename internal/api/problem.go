@@ -1,17 +1,17 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net/http"
 
-	"oneeffect/internal/deadletter"
-	"oneeffect/internal/orchestrator"
-
-	"oneeffect/internal/message"
-
 	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/message"
+	"oneeffect/internal/orchestrator"
 )
 
 // Problem is a problem type (RFC 9457). Its value is the end of the type URI. Clients
@@ -44,42 +44,29 @@ const (
 // problemType is the prefix of every type URI.
 const problemType = "urn:oneeffect:problem:"
 
-// Status returns the HTTP status of a problem type.
-func (p Problem) Status() int {
-	switch p {
-	case InvalidRequest:
-		return http.StatusBadRequest
-	case Unauthenticated:
-		return http.StatusUnauthorized
-	case NotPermitted, CrossOrigin:
-		return http.StatusForbidden
-	case NoSuchResource:
-		return http.StatusNotFound
-	case NoSuchMethod:
-		return http.StatusMethodNotAllowed
-	case NotAcceptable:
-		return http.StatusNotAcceptable
-	case SlowBody:
-		return http.StatusRequestTimeout
-	case NotPossible, UpgradeRequired:
-		return http.StatusConflict
-	case Changed:
-		return http.StatusPreconditionFailed
-	case BodyTooLarge:
-		return http.StatusRequestEntityTooLarge
-	case NotJSON:
-		return http.StatusUnsupportedMediaType
-	case Misdirected:
-		return http.StatusMisdirectedRequest
-	case InvalidExecution, KeyReused:
-		return http.StatusUnprocessableEntity
-	case PreconditionRequired:
-		return http.StatusPreconditionRequired
-	case Unavailable:
-		return http.StatusServiceUnavailable
-	}
-	return http.StatusInternalServerError
+var problemStatuses = map[Problem]int{
+	InvalidRequest:       http.StatusBadRequest,
+	Unauthenticated:      http.StatusUnauthorized,
+	NotPermitted:         http.StatusForbidden,
+	CrossOrigin:          http.StatusForbidden,
+	NoSuchResource:       http.StatusNotFound,
+	NoSuchMethod:         http.StatusMethodNotAllowed,
+	NotAcceptable:        http.StatusNotAcceptable,
+	SlowBody:             http.StatusRequestTimeout,
+	NotPossible:          http.StatusConflict,
+	UpgradeRequired:      http.StatusConflict,
+	Changed:              http.StatusPreconditionFailed,
+	BodyTooLarge:         http.StatusRequestEntityTooLarge,
+	NotJSON:              http.StatusUnsupportedMediaType,
+	Misdirected:          http.StatusMisdirectedRequest,
+	InvalidExecution:     http.StatusUnprocessableEntity,
+	KeyReused:            http.StatusUnprocessableEntity,
+	PreconditionRequired: http.StatusPreconditionRequired,
+	Unavailable:          http.StatusServiceUnavailable,
 }
+
+// Status returns the HTTP status of a problem type.
+func (p Problem) Status() int { return cmp.Or(problemStatuses[p], http.StatusInternalServerError) }
 
 // ProblemDocument is the body of an error response.
 type ProblemDocument struct {

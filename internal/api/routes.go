@@ -126,8 +126,7 @@ func (res resource) allowed() string {
 }
 
 // checkAccept rejects a request that does not accept JSON. It ignores malformed media ranges.
-func checkAccept(r *http.Request) error {
-	var rejection error
+func checkAccept(r *http.Request) (rejection error) {
 	for text := range strings.SplitSeq(strings.Join(r.Header.Values("Accept"), ","), ",") {
 		mediaType, parameters, err := mime.ParseMediaType(text)
 		if err != nil {

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"oneeffect/test/fixture/apitest"
+	"github.com/go-json-experiment/json"
 
 	"oneeffect/emulator/control"
-
-	"github.com/go-json-experiment/json"
+	"oneeffect/test/fixture/apitest"
 )
 
 // problemDocument is declared apart from the product's, so that a changed field name fails.

@@ -4,9 +4,8 @@ import (
 	"context"
 	"time"
 
-	"oneeffect/internal/concurrency"
-
 	"oneeffect/internal/claim"
+	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
 )
 

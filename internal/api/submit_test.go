@@ -13,13 +13,12 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
+	"oneeffect/test/fixture/apitest"
 )
 
 func format1(context.Context, string) error { return message.ErrUpgradeRequired }

@@ -7,11 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/test/fixture/apitest"
+	"go.opentelemetry.io/otel/propagation"
 
 	"oneeffect/internal/message"
-
-	"go.opentelemetry.io/otel/propagation"
+	"oneeffect/test/fixture/apitest"
 )
 
 func TestTimeline_MergesExecutionAndClaim(t *testing.T) {

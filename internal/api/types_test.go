@@ -9,13 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
+	"oneeffect/test/fixture/apitest"
 )
 
 func TestTypes_PauseWarnsBeforeLimitsExpire(t *testing.T) {

@@ -5,18 +5,15 @@ import (
 	"slices"
 	"time"
 
-	"oneeffect/internal/concurrency"
-	"oneeffect/internal/deadletter"
-
-	"oneeffect/internal/backoff"
-
-	"oneeffect/internal/orchestrator"
-
 	"github.com/go-json-experiment/json/jsontext"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/concurrency"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/orchestrator"
 )
 
 // readConcurrency limits the parallel Cosmos DB operations of one request.

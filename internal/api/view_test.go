@@ -7,14 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/test/fixture/apitest"
 )
 
 func retrying(c *claim.Claim) {

@@ -214,7 +214,7 @@ var ofExecutions = []variant{
 		"orchestrator.TestResolve_InterruptedAfterTheClaimWrite",
 	},
 	{
-		"E8", "a cancel does not ask for the version that was seen", "api/operate.go",
+		"E8", "a cancel does not require If-Match", "api/operate.go",
 		`match == nil`, `false`,
 		"api.TestCancel_RequiresIfMatch",
 	},
@@ -305,7 +305,7 @@ var ofExecutions = []variant{
 		"orchestrator.TestRelay_StuckLaneDelaysNoOther",
 	},
 	{
-		"O1", "a key makes an execution every time", "api/idempotency.go",
+		"O1", "a repeated key creates another execution", "api/idempotency.go",
 		`EncodeToString(digest[:])`, `EncodeToString(digest[:1]) + rand.Text()`,
 		"api.TestSubmit_KeyCreatesOneExecution",
 	},

@@ -13,10 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/test/fixture/apitest"
-
 	"oneeffect/internal/auth"
 	"oneeffect/internal/process"
+	"oneeffect/test/fixture/apitest"
 )
 
 // pipeListener accepts in-memory connections, so that a client can be slow in virtual time.

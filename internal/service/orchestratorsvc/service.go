@@ -11,11 +11,10 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"oneeffect/internal/api"
-
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"golang.org/x/sync/errgroup"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/auth"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/constraints"

@@ -8,14 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"oneeffect/internal/process"
-	"oneeffect/test/fixture"
-	"oneeffect/test/fixture/services"
-
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/services"
 )
 
 // start runs a service in a deployment that uses no default entity name.
