@@ -197,31 +197,31 @@ var offLoopback = &net.TCPAddr{IP: net.IPv4(10, 0, 0, 4), Port: 8080}
 // transport is nil.
 func newTestAuth(t testing.TB, i *issuer, transport http.RoundTripper, address net.Addr) *testAuth {
 	t.Helper()
-	b := &testAuth{issuer: i, t: t, rsa: rsaKey(t, "rsa-1"), ec: ecKey(t, "ec-1"), log: &fixture.Log{}}
-	i.set(func() { i.published = []any{b.rsa.public(), b.ec.public()} })
+	a := &testAuth{issuer: i, t: t, rsa: rsaKey(t, "rsa-1"), ec: ecKey(t, "ec-1"), log: &fixture.Log{}}
+	i.set(func() { i.published = []any{a.rsa.public(), a.ec.public()} })
 	if transport == nil {
 		transport = i
 	}
 	middleware, err := New(Options{
 		Settings: Settings{Issuer: i.url, Audience: audience, RolesClaim: "roles"}, Address: address,
-		Transport: transport, Log: slog.New(slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Transport: transport, Log: slog.New(slog.NewJSONHandler(a.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.middleware = middleware
-	return b
+	a.middleware = middleware
+	return a
 }
 
 // run refreshes the keys until stop is called.
-func (b *testAuth) run() (stop func()) {
-	ctx, cancel := context.WithCancel(b.t.Context())
+func (a *testAuth) run() (stop func()) {
+	ctx, cancel := context.WithCancel(a.t.Context())
 	done := make(chan error, 1)
-	go func() { done <- b.middleware.Run(ctx) }()
+	go func() { done <- a.middleware.Run(ctx) }()
 	return func() {
 		cancel()
 		if err := <-done; err != nil {
-			b.t.Error(err)
+			a.t.Error(err)
 		}
 	}
 }
@@ -233,16 +233,16 @@ func startWithTLSIssuer(t *testing.T) *testAuth {
 	server := httptest.NewTLSServer(i)
 	t.Cleanup(server.Close)
 	i.url = server.URL
-	b := newTestAuth(t, i, server.Client().Transport, offLoopback)
-	t.Cleanup(b.run())
-	b.middleware.keys.mu.Lock()
-	first := b.middleware.keys.refreshed
-	known := b.middleware.keys.set != nil
-	b.middleware.keys.mu.Unlock()
+	a := newTestAuth(t, i, server.Client().Transport, offLoopback)
+	t.Cleanup(a.run())
+	a.middleware.keys.mu.Lock()
+	first := a.middleware.keys.refreshed
+	known := a.middleware.keys.set != nil
+	a.middleware.keys.mu.Unlock()
 	if !known {
 		<-first
 	}
-	return b
+	return a
 }
 
 // echoCaller responds with the caller and the Authorization header that it received.
@@ -251,24 +251,24 @@ var echoCaller = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"name": p.Name, "roles": p.Roles, "authorization": r.Header.Get("Authorization")})
 })
 
-func (b *testAuth) do(method, path string, authorization ...string) *httptest.ResponseRecorder {
-	r := httptest.NewRequestWithContext(b.t.Context(), method, path, nil)
+func (a *testAuth) do(method, path string, authorization ...string) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(a.t.Context(), method, path, nil)
 	for _, value := range authorization {
 		r.Header.Add("Authorization", value)
 	}
 	w := httptest.NewRecorder()
-	b.middleware.Handler(echoCaller).ServeHTTP(w, r)
+	a.middleware.Handler(echoCaller).ServeHTTP(w, r)
 	return w
 }
 
 // getWithToken lists the executions with a bearer token.
-func (b *testAuth) getWithToken(token string) *httptest.ResponseRecorder {
-	return b.do(http.MethodGet, "/v1/executions", "Bearer "+token)
+func (a *testAuth) getWithToken(token string) *httptest.ResponseRecorder {
+	return a.do(http.MethodGet, "/v1/executions", "Bearer "+token)
 }
 
 // assertNoLeak fails if part of the token is in the log or the response.
-func (b *testAuth) assertNoLeak(token string, w *httptest.ResponseRecorder) {
-	b.t.Helper()
+func (a *testAuth) assertNoLeak(token string, w *httptest.ResponseRecorder) {
+	a.t.Helper()
 	response := w.Body.String()
 	for _, values := range w.Header() {
 		response += strings.Join(values, "\n")
@@ -277,15 +277,15 @@ func (b *testAuth) assertNoLeak(token string, w *httptest.ResponseRecorder) {
 		if len(part) < 12 {
 			continue
 		}
-		if strings.Contains(b.log.String(), part[:12]) || strings.Contains(response, part[:12]) {
-			b.t.Errorf("a part of the token is in the log or in the response:\n%s\n%s", b.log, response)
+		if strings.Contains(a.log.String(), part[:12]) || strings.Contains(response, part[:12]) {
+			a.t.Errorf("a part of the token is in the log or in the response:\n%s\n%s", a.log, response)
 		}
 	}
 }
 
 // problemOf reads a problem document.
-func (b *testAuth) problemOf(w *httptest.ResponseRecorder) (detail string) {
-	b.t.Helper()
+func (a *testAuth) problemOf(w *httptest.ResponseRecorder) (detail string) {
+	a.t.Helper()
 	var p struct {
 		Type, Title, Detail string
 		Status              int
@@ -293,7 +293,7 @@ func (b *testAuth) problemOf(w *httptest.ResponseRecorder) (detail string) {
 	body, _ := io.ReadAll(w.Result().Body)
 	kind := map[int]string{401: "unauthenticated", 403: "not-permitted", 421: "misdirected", 503: "unavailable"}[w.Code]
 	if err := json.Unmarshal(body, &p); err != nil || p.Type != "urn:oneeffect:problem:"+kind || w.Header().Get("Content-Type") != "application/problem+json" || p.Status != w.Code {
-		b.t.Errorf("%d %s is not a problem document: %s (%v)", w.Code, w.Header().Get("Content-Type"), body, err)
+		a.t.Errorf("%d %s is not a problem document: %s (%v)", w.Code, w.Header().Get("Content-Type"), body, err)
 	}
 	return p.Detail
 }

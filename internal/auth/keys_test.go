@@ -11,13 +11,13 @@ import (
 )
 
 // inBubble runs a test in virtual time, with a working issuer.
-func inBubble(t *testing.T, test func(t *testing.T, b *testAuth)) {
+func inBubble(t *testing.T, test func(t *testing.T, a *testAuth)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := newTestAuth(t, &issuer{url: "https://issuer.example"}, nil, offLoopback)
-		defer b.run()()
+		a := newTestAuth(t, &issuer{url: "https://issuer.example"}, nil, offLoopback)
+		defer a.run()()
 		synctest.Wait()
-		test(t, b)
+		test(t, a)
 	})
 }
 
@@ -171,23 +171,23 @@ func TestMiddleware_StartsWithoutTheIssuer(t *testing.T) { // A3
 }
 
 func TestKeys_LimitWaitingRequests(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testAuth) {
-		b.set(func() { b.hold = make(chan struct{}) })
+	inBubble(t, func(t *testing.T, a *testAuth) {
+		a.set(func() { a.hold = make(chan struct{}) })
 		time.Sleep(minRefreshGap)
-		forged, started := ecKey(t, "ec-1").token(t, b.url, nil), time.Now()
+		forged, started := ecKey(t, "ec-1").token(t, a.url, nil), time.Now()
 		var wg sync.WaitGroup
 		for range maxWaiting {
 			wg.Go(func() {
-				if w := b.getWithToken(forged); w.Code != http.StatusServiceUnavailable {
+				if w := a.getWithToken(forged); w.Code != http.StatusServiceUnavailable {
 					t.Errorf("%d, want 503", w.Code)
 				}
 			})
 		}
 		synctest.Wait()
-		if w := b.getWithToken(forged); w.Code != http.StatusServiceUnavailable || time.Since(started) > 0 {
+		if w := a.getWithToken(forged); w.Code != http.StatusServiceUnavailable || time.Since(started) > 0 {
 			t.Errorf("one more: %d after %v, want 503 at once", w.Code, time.Since(started))
 		}
-		if w := b.getWithToken(b.rsa.token(t, b.url, nil)); w.Code != http.StatusOK || time.Since(started) > 0 {
+		if w := a.getWithToken(a.rsa.token(t, a.url, nil)); w.Code != http.StatusOK || time.Since(started) > 0 {
 			t.Errorf("a known key meanwhile: %d after %v", w.Code, time.Since(started))
 		}
 		wg.Wait()

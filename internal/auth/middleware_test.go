@@ -116,8 +116,8 @@ func TestToken_InvalidIsRejectedWithoutLeaking(t *testing.T) { // A1 A4
 }
 
 func TestToken_RequiresOneAuthorizationHeader(t *testing.T) {
-	b := startWithTLSIssuer(t)
-	token := b.rsa.token(t, b.url, nil)
+	a := startWithTLSIssuer(t)
+	token := a.rsa.token(t, a.url, nil)
 	huge := strings.Repeat(token, 1+maxToken/len(token))
 	for name, test := range map[string]struct {
 		path      string
@@ -144,31 +144,31 @@ func TestToken_RequiresOneAuthorizationHeader(t *testing.T) {
 		if test.challenge != "" {
 			want += `, error="` + test.challenge + `"`
 		}
-		w := b.do(http.MethodGet, test.path, test.headers...)
+		w := a.do(http.MethodGet, test.path, test.headers...)
 		if w.Code != http.StatusUnauthorized || w.Header().Get("WWW-Authenticate") != want {
 			t.Errorf("%s: %d, WWW-Authenticate %q, want 401 and %q", name, w.Code, w.Header().Get("WWW-Authenticate"), want)
 		}
-		b.problemOf(w)
-		b.assertNoLeak(token, w)
+		a.problemOf(w)
+		a.assertNoLeak(token, w)
 	}
 	for _, header := range []string{"bearer " + token, "BEARER  " + token} {
-		if w := b.do(http.MethodGet, "/v1/executions", header); w.Code != http.StatusOK {
+		if w := a.do(http.MethodGet, "/v1/executions", header); w.Code != http.StatusOK {
 			t.Errorf("%.8s: %d %s", header, w.Code, w.Body)
 		}
 	}
 }
 
 func TestRoles_NoneImpliesAnother(t *testing.T) {
-	b := startWithTLSIssuer(t)
+	a := startWithTLSIssuer(t)
 	routes := map[api.Role][2]string{
 		api.Read:    {http.MethodGet, "/v1/executions/82f3"},
 		api.Submit:  {http.MethodPost, "/v1/executions"},
 		api.Operate: {http.MethodPost, "/v1/executions/82f3/replay"},
 	}
 	for has := range routes {
-		token := b.ec.token(t, b.url, map[string]any{"roles": []string{string(has)}})
+		token := a.ec.token(t, a.url, map[string]any{"roles": []string{string(has)}})
 		for needs, route := range routes {
-			w := b.do(route[0], route[1], "Bearer "+token)
+			w := a.do(route[0], route[1], "Bearer "+token)
 			if has == needs {
 				if w.Code != http.StatusOK {
 					t.Errorf("%s with %s: %d %s", route, has, w.Code, w.Body)
@@ -176,75 +176,75 @@ func TestRoles_NoneImpliesAnother(t *testing.T) {
 				continue
 			}
 			want := `Bearer realm="oneeffect", error="insufficient_scope", scope="` + string(needs) + `"`
-			if w.Code != http.StatusForbidden || w.Header().Get("WWW-Authenticate") != want || !strings.Contains(b.problemOf(w), "the role "+string(needs)) {
+			if w.Code != http.StatusForbidden || w.Header().Get("WWW-Authenticate") != want || !strings.Contains(a.problemOf(w), "the role "+string(needs)) {
 				t.Errorf("%s with %s: %d, %q", route, has, w.Code, w.Header().Get("WWW-Authenticate"))
 			}
-			b.assertNoLeak(token, w)
+			a.assertNoLeak(token, w)
 		}
 	}
 	for name, roles := range map[string]any{"no claim": nil, "no role": []string{}, "unknown roles": []string{"admin", "READ"}, "empty string": ""} {
-		if w := b.getWithToken(b.ec.token(t, b.url, map[string]any{"roles": roles})); w.Code != http.StatusForbidden {
+		if w := a.getWithToken(a.ec.token(t, a.url, map[string]any{"roles": roles})); w.Code != http.StatusForbidden {
 			t.Errorf("%s: %d, want 403", name, w.Code)
 		}
 	}
 }
 
 func TestRoles_ClaimNameIsConfigurable(t *testing.T) {
-	b := startWithTLSIssuer(t)
-	b.middleware.opts.RolesClaim = "scp"
-	if w := b.getWithToken(b.rsa.token(t, b.url, map[string]any{"roles": nil, "scp": "read submit"})); w.Code != http.StatusOK {
+	a := startWithTLSIssuer(t)
+	a.middleware.opts.RolesClaim = "scp"
+	if w := a.getWithToken(a.rsa.token(t, a.url, map[string]any{"roles": nil, "scp": "read submit"})); w.Code != http.StatusOK {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
-	if w := b.getWithToken(b.rsa.token(t, b.url, nil)); w.Code != http.StatusForbidden {
+	if w := a.getWithToken(a.rsa.token(t, a.url, nil)); w.Code != http.StatusForbidden {
 		t.Errorf("roles in the default claim: %d", w.Code)
 	}
 }
 
 func TestToken_ConcurrentCallersStaySeparate(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *testAuth) {
+	inBubble(t, func(t *testing.T, a *testAuth) {
 		forged := ecKey(t, "ec-1")
-		before := b.keyRequests()
+		before := a.keyRequests()
 		var wg sync.WaitGroup
 		for n := range 64 {
 			wg.Go(func() {
 				name := fmt.Sprintf("caller-%d", n)
-				good := b.ec.token(t, b.url, map[string]any{"sub": name})
-				if w := b.getWithToken(good); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"`+name+`"`) {
+				good := a.ec.token(t, a.url, map[string]any{"sub": name})
+				if w := a.getWithToken(good); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"`+name+`"`) {
 					t.Errorf("%s: %d %s", name, w.Code, w.Body)
 				}
-				if w := b.getWithToken(forged.token(t, b.url, map[string]any{"sub": name})); w.Code != http.StatusUnauthorized {
+				if w := a.getWithToken(forged.token(t, a.url, map[string]any{"sub": name})); w.Code != http.StatusUnauthorized {
 					t.Errorf("a forged token of %s: %d", name, w.Code)
 				}
 			})
 		}
 		wg.Wait()
-		if got := b.keyRequests() - before; got > 0 {
+		if got := a.keyRequests() - before; got > 0 {
 			t.Errorf("64 forged tokens caused %d refreshes right after the first", got)
 		}
 	})
 }
 
 func TestMiddleware_OnlyProbesArePublic(t *testing.T) {
-	b := startWithTLSIssuer(t)
+	a := startWithTLSIssuer(t)
 	for path, want := range map[string]int{
 		"/livez": 200, "/readyz": 200, "/": 401, "/openapi.json": 401, "/v1/executions": 401, "/livez/": 401, "//livez": 401, "/nowhere": 401,
 	} {
-		if w := b.do(http.MethodGet, path); w.Code != want {
+		if w := a.do(http.MethodGet, path); w.Code != want {
 			t.Errorf("GET %s: %d, want %d", path, w.Code, want)
 		}
 	}
-	if w := b.do(http.MethodGet, "/livez"); !strings.Contains(w.Body.String(), `"name":"","roles":null`) {
+	if w := a.do(http.MethodGet, "/livez"); !strings.Contains(w.Body.String(), `"name":"","roles":null`) {
 		t.Errorf("the caller of /livez reached the handler as %s", w.Body)
 	}
 }
 
 func TestMiddleware_OpenAPIIsPublicOnLoopback(t *testing.T) {
 	i := &issuer{url: "https://issuer.example"}
-	b := newTestAuth(t, i, nil, &net.TCPAddr{IP: net.IPv6loopback, Port: 8080})
+	a := newTestAuth(t, i, nil, &net.TCPAddr{IP: net.IPv6loopback, Port: 8080})
 	for request, want := range map[[2]string]int{
 		{http.MethodGet, "/openapi.json"}: 200, {http.MethodPost, "/openapi.json"}: 401, {http.MethodGet, "/v1/executions"}: 401,
 	} {
-		if w := b.do(request[0], request[1]); w.Code != want {
+		if w := a.do(request[0], request[1]); w.Code != want {
 			t.Errorf("%v: %d, want %d", request, w.Code, want)
 		}
 	}

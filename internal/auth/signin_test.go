@@ -14,15 +14,15 @@ import (
 // startWithSignIn returns a Middleware with browser sign-in configured.
 func startWithSignIn(t *testing.T) *testAuth {
 	t.Helper()
-	b := startWithTLSIssuer(t)
-	b.middleware.opts.Client, b.middleware.opts.Scope, b.middleware.opts.PageURL, b.middleware.opts.Secret = "page", "api://oneeffect/.default", "https://tasks.example/", "secret"
-	return b
+	a := startWithTLSIssuer(t)
+	a.middleware.opts.Client, a.middleware.opts.Scope, a.middleware.opts.PageURL, a.middleware.opts.Secret = "page", "api://oneeffect/.default", "https://tasks.example/", "secret"
+	return a
 }
 
 // browse sends a request as a browser would, and updates its cookie jar.
-func (b *testAuth) browse(method, path string, jar map[string]*http.Cookie, header ...string) *httptest.ResponseRecorder {
-	b.t.Helper()
-	r := httptest.NewRequestWithContext(b.t.Context(), method, path, nil)
+func (a *testAuth) browse(method, path string, jar map[string]*http.Cookie, header ...string) *httptest.ResponseRecorder {
+	a.t.Helper()
+	r := httptest.NewRequestWithContext(a.t.Context(), method, path, nil)
 	r.Header.Set("Accept", "text/html")
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
@@ -31,10 +31,10 @@ func (b *testAuth) browse(method, path string, jar map[string]*http.Cookie, head
 		r.AddCookie(c)
 	}
 	w := httptest.NewRecorder()
-	b.middleware.Handler(echoCaller).ServeHTTP(w, r)
+	a.middleware.Handler(echoCaller).ServeHTTP(w, r)
 	for _, c := range w.Result().Cookies() {
 		if !c.Secure || !c.HttpOnly || c.SameSite != http.SameSiteLaxMode || c.Path != "/" || c.Domain != "" || !strings.HasPrefix(c.Name, "__Host-") {
-			b.t.Errorf("insecure cookie: %s", c.Name)
+			a.t.Errorf("insecure cookie: %s", c.Name)
 		}
 		if delete(jar, c.Name); c.MaxAge > 0 {
 			jar[c.Name] = c
@@ -45,16 +45,16 @@ func (b *testAuth) browse(method, path string, jar map[string]*http.Cookie, head
 
 // startSignIn opens a page, follows the redirects and returns the authorization request's
 // query.
-func (b *testAuth) startSignIn(path string, jar map[string]*http.Cookie) url.Values {
-	b.t.Helper()
-	w := b.browse(http.MethodGet, path, jar)
+func (a *testAuth) startSignIn(path string, jar map[string]*http.Cookie) url.Values {
+	a.t.Helper()
+	w := a.browse(http.MethodGet, path, jar)
 	if w.Code != http.StatusSeeOther || !strings.HasPrefix(w.Header().Get("Location"), signInPath+"?to=") {
-		b.t.Fatalf("%s: %d to %q", path, w.Code, w.Header().Get("Location"))
+		a.t.Fatalf("%s: %d to %q", path, w.Code, w.Header().Get("Location"))
 	}
-	w = b.browse(http.MethodGet, w.Header().Get("Location"), jar)
+	w = a.browse(http.MethodGet, w.Header().Get("Location"), jar)
 	at, err := url.Parse(w.Header().Get("Location"))
-	if err != nil || w.Code != http.StatusSeeOther || !strings.HasPrefix(at.String(), b.url+"/authorize") {
-		b.t.Fatalf("%d to %q (%v)", w.Code, at, err)
+	if err != nil || w.Code != http.StatusSeeOther || !strings.HasPrefix(at.String(), a.url+"/authorize") {
+		a.t.Fatalf("%d to %q (%v)", w.Code, at, err)
 	}
 	return at.Query()
 }
@@ -132,8 +132,8 @@ func TestSignIn_RejectsAnInvalidCallback(t *testing.T) { // A6
 	}
 }
 
-func (b *testAuth) tokenEndpoint(change map[string]any) func(url.Values) (int, any) {
-	token := b.ec.token(b.t, b.url, change)
+func (a *testAuth) tokenEndpoint(change map[string]any) func(url.Values) (int, any) {
+	token := a.ec.token(a.t, a.url, change)
 	return func(url.Values) (int, any) {
 		return http.StatusOK, map[string]any{"access_token": token, "token_type": "Bearer"}
 	}

@@ -11,13 +11,13 @@ import (
 )
 
 func TestPages_ShowAnIncident(t *testing.T) {
-	withDashboard(t, func(t *testing.T, b *testDashboard) {
-		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
-		b.submit(`{"executionId":"b","type":"letter.print","payload":{}}`)
-		b.fail("a", message.DownstreamRejected)
-		b.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
-		b.fail("c", message.OutcomeUnknown)
-		b.dead = []delivery.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
+		d.submit(`{"executionId":"b","type":"letter.print","payload":{}}`)
+		d.fail("a", message.DownstreamRejected)
+		d.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
+		d.fail("c", message.OutcomeUnknown)
+		d.DLQ.Messages = []delivery.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
 		for _, step := range []struct {
 			path string
 			form url.Values
@@ -43,7 +43,7 @@ func TestPages_ShowAnIncident(t *testing.T) {
 			if step.form != nil {
 				method = http.MethodPost
 			}
-			if w := b.do(method, step.path, step.form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), step.want) {
+			if w := d.do(method, step.path, step.form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), step.want) {
 				t.Errorf("%s %s: want %q in\n%s", method, step.path, step.want, w.Body)
 			}
 		}
@@ -51,10 +51,10 @@ func TestPages_ShowAnIncident(t *testing.T) {
 }
 
 func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
-	withDashboard(t, func(t *testing.T, b *testDashboard) {
-		b.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
-		b.fail("a", message.OutcomeUnknown)
-		stored, err := b.Store.Load(t.Context(), "a")
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.submit(`{"executionId":"a","type":"letter.print","payload":{}}`)
+		d.fail("a", message.OutcomeUnknown)
+		stored, err := d.Store.Load(t.Context(), "a")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,12 +62,12 @@ func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.dead = []delivery.Dead{{Sequence: 1, Reason: message.OutcomeUnknown, Body: m.Body}}
+		d.DLQ.Messages = []delivery.Dead{{Sequence: 1, Reason: message.OutcomeUnknown, Body: m.Body}}
 		for request, want := range map[string]string{
 			`{"filter":{}}`:                          "0 to discard, 1 skipped",
 			`{"filter":{"reason":"OutcomeUnknown"}}`: "may have succeeded for 1 of these",
 		} {
-			body := b.do(http.MethodPost, "/dead-letters/discard", url.Values{"request": {request}}).Body.String()
+			body := d.do(http.MethodPost, "/dead-letters/discard", url.Values{"request": {request}}).Body.String()
 			if !strings.Contains(body, want) || !strings.Contains(body, "<td>outcome unknown</td>") {
 				t.Errorf("%s: want %q and the verdict in\n%s", request, want, body)
 			}

@@ -274,10 +274,10 @@ func TestLive_ReloadsOnAnotherProcessID(t *testing.T) { // P3
 func TestLive_SubscribersShareOneChangeFeed(t *testing.T) { // P3
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		requestsPerMinute := func(while func()) int {
-			last := b.hub.Last()
+			last := b.Fixture.Hub.Last()
 			while()
 			time.Sleep(time.Minute)
-			return len(b.hub.Events(last))
+			return len(b.Fixture.Hub.Events(last))
 		}
 		time.Sleep(500 * time.Millisecond) // between two polls of the change feed
 		ctx, disconnect := context.WithCancel(t.Context())

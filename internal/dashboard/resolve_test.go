@@ -14,11 +14,11 @@ import (
 )
 
 func TestResolveForm(t *testing.T) {
-	withDashboard(t, func(t *testing.T, b *testDashboard) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
 		for _, id := range []string{"step", "all"} {
-			b.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
-			b.fail(id, message.OutcomeUnknown)
-			if _, err := b.Claims.Store.Record(id).Create(t.Context(), claim.Document{
+			d.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
+			d.fail(id, message.OutcomeUnknown)
+			if _, err := d.Claims.Store.Record(id).Create(t.Context(), claim.Document{
 				ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
 				Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
 			}.Claim()); err != nil {
@@ -39,7 +39,7 @@ func TestResolveForm(t *testing.T) {
 			if test.form != "" {
 				form, _ = url.ParseQuery("reason=found&resultRef=ch_1&" + test.form)
 			}
-			if w := b.do(test.method, test.path, form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), test.want) {
+			if w := d.do(test.method, test.path, form); !strings.Contains(w.Body.String()+w.Header().Get("Location"), test.want) {
 				t.Errorf("%s %s %s: %d without %q", test.method, test.path, test.form, w.Code, test.want)
 			}
 		}
@@ -47,20 +47,20 @@ func TestResolveForm(t *testing.T) {
 }
 
 func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
-	withDashboard(t, func(t *testing.T, b *testDashboard) {
-		b.submit(`{"executionId":"p","tasks":[{"type":"order","payload":{}},{"type":"order","payload":{}}]}`)
-		etag := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(b.do(http.MethodGet, "/executions/p", nil).Body.String())[1]
-		b.fail("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded
-		if _, err := b.Claims.Store.Record("p:0").Create(t.Context(), claim.Document{
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.submit(`{"executionId":"p","tasks":[{"type":"order","payload":{}},{"type":"order","payload":{}}]}`)
+		etag := regexp.MustCompile(`name="etag" value="([^"]*)"`).FindStringSubmatch(d.do(http.MethodGet, "/executions/p", nil).Body.String())[1]
+		d.fail("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded
+		if _, err := d.Claims.Store.Record("p:0").Create(t.Context(), claim.Document{
 			ID: "p:0", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
 			Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
 		}.Claim()); err != nil {
 			t.Fatal(err)
 		}
-		if w := b.do(http.MethodPost, "/executions/p/cancel", url.Values{"etag": {html.UnescapeString(etag)}}); w.Code != http.StatusSeeOther {
+		if w := d.do(http.MethodPost, "/executions/p/cancel", url.Values{"etag": {html.UnescapeString(etag)}}); w.Code != http.StatusSeeOther {
 			t.Fatalf("cancel: %d %s", w.Code, w.Body)
 		}
-		if page := b.do(http.MethodGet, "/executions/p:0", nil).Body.String(); !strings.Contains(page, "stays FAILED without these steps: ship.") {
+		if page := d.do(http.MethodGet, "/executions/p:0", nil).Body.String(); !strings.Contains(page, "stays FAILED without these steps: ship.") {
 			t.Error(page)
 		}
 	})

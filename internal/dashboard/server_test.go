@@ -1,80 +1,49 @@
 package dashboard_test
 
 import (
-	"context"
 	"html"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
-	"oneeffect/internal/claim"
 	"oneeffect/internal/dashboard"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
-	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/apitest"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// testDashboard is a dashboard with its API, an orchestrator and a fake dead-letter queue.
+// testDashboard is a dashboard in front of an orchestrator's API.
 type testDashboard struct {
-	*orchestrator.Orchestrator
-	*api.Server
-	t      *testing.T
+	*apitest.Env
 	server *dashboard.Server
-	hub    *control.Hub
-	caller *api.Principal
-	dead   []delivery.Dead
+	caller *api.Principal // nil is anonymous
 }
 
-// Browse and Discard implement the dead-letter queue.
-func (b *testDashboard) Browse(_ context.Context, from int64, _ int) ([]delivery.Dead, error) {
-	return slices.DeleteFunc(slices.Clone(b.dead), func(d delivery.Dead) bool { return d.Sequence < from }), nil
-}
-
-func (b *testDashboard) Discard(context.Context, func(delivery.Dead) bool, int) (int, error) {
-	return 0, nil
-}
-
-func withDashboard(t *testing.T, test func(t *testing.T, b *testDashboard)) {
+// withDashboard runs a test in virtual time, with live updates running.
+func withDashboard(t *testing.T, test func(t *testing.T, d *testDashboard)) {
 	t.Helper()
-	fixture.Run(t, fixture.Options{}, func(t *testing.T, f *fixture.Fixture) {
-		db := f.OpenCosmos("orchestrator")
-		b := &testDashboard{t: t, hub: f.Hub}
-		b.Orchestrator = &orchestrator.Orchestrator{
-			Store: db.Executions(), Send: func(context.Context, message.Message) error { return nil },
-			ReplaySettle: 21 * time.Minute,
-			SendTimeout:  20 * time.Second, MaxMessage: 64 << 10,
-			Claims: &claim.Manager{Store: db.Claims(), Process: "orchestrator/" + claim.Nonce(), Timeout: 10 * time.Second,
-				Policy: claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, Retention: 30 * 24 * time.Hour}},
-			Log: slog.New(slog.DiscardHandler),
-		}
-		b.DeadLetters = b
-		b.Server = api.New(b.Orchestrator, api.Options{Views: db.Executions(), FollowPeriod: time.Second, FollowWindow: time.Hour})
-		server, err := dashboard.New(dashboard.Options{API: b.Handler(), MaxSubscribers: 3, Log: b.Log})
-		f.Must(err)
-		b.server = server
-		b.Changed, b.Watched = b.server.Live.Publish, b.server.Live.HasSubscribers
-		f.Go(b.Follow)
-		f.Go(b.server.Live.Run)
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		server, err := dashboard.New(dashboard.Options{API: env.Handler(), MaxSubscribers: 3, Log: env.Log})
+		env.Fixture.Must(err)
+		env.Changed, env.Watched = server.Live.Publish, server.Live.HasSubscribers
+		env.Fixture.Go(env.Follow)
+		env.Fixture.Go(server.Live.Run)
 		time.Sleep(2 * time.Second)
-		test(t, b)
+		test(t, &testDashboard{Env: env, server: server})
 	})
 }
 
 // do sends a request as a browser would.
-func (b *testDashboard) do(method, path string, form url.Values, header ...string) *httptest.ResponseRecorder {
-	b.t.Helper()
+func (d *testDashboard) do(method, path string, form url.Values, header ...string) *httptest.ResponseRecorder {
+	d.T.Helper()
 	r := httptest.NewRequest(method, path, strings.NewReader(form.Encode()))
 	r.Header.Set("Accept", "text/html,application/xhtml+xml,*/*;q=0.8")
 	if method == http.MethodPost {
@@ -83,50 +52,50 @@ func (b *testDashboard) do(method, path string, form url.Values, header ...strin
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
-	if b.caller != nil {
-		r = r.WithContext(api.WithPrincipal(r.Context(), *b.caller))
+	if d.caller != nil {
+		r = r.WithContext(api.WithPrincipal(r.Context(), *d.caller))
 	}
 	w := httptest.NewRecorder()
-	b.server.Handler().ServeHTTP(w, r)
+	d.server.Handler().ServeHTTP(w, r)
 	return w
 }
 
 // submit creates an execution and waits until the list shows it.
-func (b *testDashboard) submit(body string) {
-	b.t.Helper()
+func (d *testDashboard) submit(body string) {
+	d.T.Helper()
 	r := httptest.NewRequest(http.MethodPost, "/v1/executions", strings.NewReader(body))
 	w := httptest.NewRecorder()
-	b.server.Handler().ServeHTTP(w, r)
+	d.server.Handler().ServeHTTP(w, r)
 	if w.Code != http.StatusCreated {
-		b.t.Fatalf("%d %s", w.Code, w.Body)
+		d.T.Fatalf("%d %s", w.Code, w.Body)
 	}
 	time.Sleep(2 * time.Second)
 }
 
 // fail delivers a failure event for an execution.
-func (b *testDashboard) fail(id, reason string) {
-	b.t.Helper()
+func (d *testDashboard) fail(id, reason string) {
+	d.T.Helper()
 	event := message.Event{Failed: &message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Description: "the call failed", Outcome: "unknown"}}
 	m, err := event.Message(time.Now())
 	if err != nil {
-		b.t.Fatal(err)
+		d.T.Fatal(err)
 	}
-	if s := b.Handle(b.t.Context(), delivery.Delivery{Body: m.Body, MessageID: m.ID, Count: 1}); s != delivery.Done() {
-		b.t.Fatalf("%+v", s)
+	if s := d.Handle(d.T.Context(), delivery.Delivery{Body: m.Body, MessageID: m.ID, Count: 1}); s != delivery.Done() {
+		d.T.Fatalf("%+v", s)
 	}
 	time.Sleep(2 * time.Second)
 }
 
 func TestList_FiltersAndSearches(t *testing.T) {
-	withDashboard(t, func(t *testing.T, b *testDashboard) {
-		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
-		b.submit(`{"executionId":"82f4","type":"letter.print","payload":{"to":"Ada"}}`)
-		b.fail("82f4", message.OutcomeUnknown)
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.submit(`{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
+		d.submit(`{"executionId":"82f4","type":"letter.print","payload":{"to":"Ada"}}`)
+		d.fail("82f4", message.OutcomeUnknown)
 		row := regexp.MustCompile(`data-id="([^"]*)"`)
 		for path, want := range map[string]string{
 			"/": "82f4 82f3", "/?status=FAILED": "82f4", "/?type=customer.create&q=": "82f3", "/?q=Outcome": "82f4", "/?q=82f": "82f4 82f3", "/?status=CANCELLED": "",
 		} {
-			w := b.do(http.MethodGet, path, nil)
+			w := d.do(http.MethodGet, path, nil)
 			var got []string
 			for _, found := range row.FindAllStringSubmatch(w.Body.String(), -1) {
 				got = append(got, found[1])
@@ -135,16 +104,16 @@ func TestList_FiltersAndSearches(t *testing.T) {
 				t.Errorf("%s: %d %q, want %q", path, w.Code, got, want)
 			}
 		}
-		if w := b.do(http.MethodGet, "/?q=82f3", nil); w.Code != http.StatusSeeOther || w.Header().Get("Location") != "/executions/82f3" {
+		if w := d.do(http.MethodGet, "/?q=82f3", nil); w.Code != http.StatusSeeOther || w.Header().Get("Location") != "/executions/82f3" {
 			t.Errorf("exact ID: %d to %s", w.Code, w.Header().Get("Location"))
 		}
-		if w := b.do(http.MethodGet, "/?status=DONE", nil); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), `role="alert"`) || !strings.Contains(w.Body.String(), "unknown status") {
+		if w := d.do(http.MethodGet, "/?status=DONE", nil); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), `role="alert"`) || !strings.Contains(w.Body.String(), "unknown status") {
 			t.Errorf("unknown status: %d %s", w.Code, w.Body)
 		}
-		if w := b.do(http.MethodGet, "/", nil, "Accept", "*/*"); !strings.HasPrefix(w.Body.String(), "oneeffect orchestrator") {
+		if w := d.do(http.MethodGet, "/", nil, "Accept", "*/*"); !strings.HasPrefix(w.Body.String(), "oneeffect orchestrator") {
 			t.Errorf("without Accept: text/html: %s", w.Body)
 		}
-		if w := b.do(http.MethodGet, "/executions/unknown", nil); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "no execution has this id") {
+		if w := d.do(http.MethodGet, "/executions/unknown", nil); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "no execution has this id") {
 			t.Errorf("unknown execution: %d", w.Code)
 		}
 	})
@@ -204,7 +173,7 @@ func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) { // P2
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.dead = []delivery.Dead{{Sequence: 1, MessageID: m.ID, Body: m.Body, Reason: message.OutcomeUnknown}}
+		b.DLQ.Messages = []delivery.Dead{{Sequence: 1, MessageID: m.ID, Body: m.Body, Reason: message.OutcomeUnknown}}
 		time.Sleep(30 * time.Minute)
 		form := func() url.Values {
 			sent := url.Values{"reason": {"x"}, "assertNothingApplied": {"yes"}}
@@ -260,10 +229,10 @@ func TestForms_RejectCrossOriginRequests(t *testing.T) { // P2
 
 // Package auth enforces the role. The dashboard only hides the forms.
 func TestForms_AreHiddenWithoutOperateRole(t *testing.T) {
-	withDashboard(t, func(t *testing.T, b *testDashboard) {
-		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
-		b.caller = &api.Principal{Name: "ada", Roles: []api.Role{api.Read}}
-		w := b.do(http.MethodGet, "/executions/82f3", nil)
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
+		d.caller = &api.Principal{Name: "ada", Roles: []api.Role{api.Read}}
+		w := d.do(http.MethodGet, "/executions/82f3", nil)
 		if w.Code != http.StatusOK || strings.Contains(w.Body.String(), "/cancel") || !strings.Contains(w.Body.String(), "ada") {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
@@ -275,7 +244,7 @@ func TestPages_EscapeInputAndLoadOnlyOwnAssets(t *testing.T) { // P1
 		const hostile = `</script><script>alert(1)</script>\"'><img src=x onerror=alert(1)>`
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{"<script>":"` + hostile + `"}}`)
 		b.fail("82f3", message.DownstreamRejected)
-		b.dead = []delivery.Dead{{Sequence: 1, MessageID: hostile, Reason: hostile, Description: hostile, Body: []byte(hostile)}}
+		b.DLQ.Messages = []delivery.Dead{{Sequence: 1, MessageID: hostile, Reason: hostile, Description: hostile, Body: []byte(hostile)}}
 		for _, path := range []string{"/", "/overview", "/executions/82f3", "/dead-letters", "/executions/unknown", "/?q=%3Cscript%3Ealert(1)", "/executions/82f3?done=%3Cscript%3E", "/dead-letters?done=%3Cscript%3E"} {
 			w := b.do(http.MethodGet, path, nil)
 			text := w.Body.String()
