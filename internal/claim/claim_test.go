@@ -167,7 +167,7 @@ func TestNoncesAreNotGivenTwice(t *testing.T) { // C9
 	}
 }
 
-// 32 attempts and everything else is far from the 2 MB of one item (HORIZON H27).
+// 32 attempts and everything else is far from the 2 MB of one item (constraints/H27).
 func TestALongLivedClaimIsSmall(t *testing.T) {
 	c := held()
 	for range 200 {

@@ -123,7 +123,7 @@ func TestAJumpOfTheStoresClockCostsALeaseAndNoMore(t *testing.T) { // C4 C6
 }
 
 // A store whose clock was set back shows a record from its future. Nobody waits for
-// that future (HORIZON H25).
+// that future (constraints/H25).
 func TestAClockThatWasSetBackIsNotWaitedFor(t *testing.T) { // C6
 	_, v, write := claim.Acquire(held(), -24*time.Hour, asking(), "other", terms)
 	if v.Kind != claim.Busy || write || v.Wait > 306*time.Second {

@@ -194,7 +194,7 @@ func TestParse_ReportsAllErrors(t *testing.T) {
 	}
 }
 
-func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) { // HORIZON H27
+func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) { // constraints/H27
 	for steps, fits := range map[int]bool{8: true, 200: false} {
 		d := ordinary
 		for n := range steps {
