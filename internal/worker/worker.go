@@ -37,7 +37,7 @@ type Worker struct {
 }
 
 // Handle processes one delivery and returns how to settle it. The numbers are the arrows of
-// the sequence diagram in docs/architecture.md.
+// the sequence diagram in the README.
 func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement { // 1, 6
 	task, err := w.Decode(ctx, d)
 	if err != nil {
