@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
 // judge returns what is wrong with a run and its likely cause, or two empty strings. clean
@@ -30,7 +32,7 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 	for _, c := range o.claims {
 		if c.Status == claim.StatusFailed {
 			failed++
-			uncertain = uncertain || c.Effect() == claim.EffectUnknown
+			uncertain = uncertain || c.Effect() == journal.EffectUnknown
 		}
 	}
 	switch {
@@ -64,7 +66,7 @@ const finalAfterLoss = "the handler returns Permanent or RetryAfter after a time
 // rejectedWithoutResponse reports whether a handler ended its task although its last
 // request had no response.
 func rejectedWithoutResponse(c claim.Claim) bool {
-	if c.Status != claim.StatusFailed || c.Failure.Reason != claim.DownstreamRejected || len(c.Attempts) == 0 {
+	if c.Status != claim.StatusFailed || c.Failure.Reason != message.DownstreamRejected || len(c.Attempts) == 0 {
 		return false
 	}
 	calls := slices.DeleteFunc(slices.Clone(c.Attempts[len(c.Attempts)-1].Calls), func(r claim.CallRecord) bool { return r.Kind != "" })

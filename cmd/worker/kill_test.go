@@ -14,6 +14,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/downstream"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -155,7 +156,7 @@ func (l *load) audit() {
 			l.t.Errorf("%s: printed %d times", id, n)
 		case l.final[id] == "COMPLETED" && !dead && n == 1:
 			completed++
-		case l.final[id] == "FAILED" && reason == claim.OutcomeUnknown:
+		case l.final[id] == "FAILED" && reason == message.OutcomeUnknown:
 		default:
 			l.t.Errorf("%s: printed %d times, claim %s, dead letter %q", id, n, l.final[id], reason)
 		}
@@ -229,8 +230,8 @@ func TestWorker_DeadLettersTaskThatCrashesIt(t *testing.T) { // C8 D1
 	})
 	failed := s.until("FAILED", written("poison", "FAILED"))
 	survivor.terminate()
-	if dead.Reason != claim.AttemptsExhausted {
-		t.Errorf("dead-lettered as %q, want %s", dead.Reason, claim.AttemptsExhausted)
+	if dead.Reason != message.AttemptsExhausted {
+		t.Errorf("dead-lettered as %q, want %s", dead.Reason, message.AttemptsExhausted)
 	}
 	if failed.Seq > published.Seq || published.Seq > dead.Seq {
 		t.Errorf("FAILED, TaskFailed and the dead letter are events %d, %d and %d, want them in this order", failed.Seq, published.Seq, dead.Seq)
@@ -238,7 +239,7 @@ func TestWorker_DeadLettersTaskThatCrashesIt(t *testing.T) { // C8 D1
 	if dead.Client != "survivor" {
 		t.Errorf("dead-lettered by %q", dead.Client)
 	}
-	if c := s.claim("poison"); c.Starts != attempts || c.Status != claim.StatusFailed || c.Failure.Outcome != claim.EffectUnknown {
+	if c := s.claim("poison"); c.Starts != attempts || c.Status != claim.StatusFailed || c.Failure.Outcome != journal.EffectUnknown {
 		t.Errorf("claim: %d starts, %s, %+v", c.Starts, c.Status, c.Failure)
 	}
 	if n := s.count(func(e control.Event) bool { return e.Kind == "call" }); n != attempts {

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 )
@@ -125,7 +124,7 @@ func TestDeadline_HeldBackTasksStartNoStep(t *testing.T) { // worker/W7
 			w.wantEffects(15*time.Minute, 5+risked)
 			late := 0
 			for _, d := range w.deadLetters() {
-				if d.Reason == claim.DeadlinePassed && w.effects[d.CorrelationID] == 0 {
+				if d.Reason == message.DeadlinePassed && w.effects[d.CorrelationID] == 0 {
 					late++
 				}
 			}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 )
@@ -115,7 +114,7 @@ func TestOutage_FailsTasksAtTheirDeadline(t *testing.T) {
 		}
 		w.worker(healthy + nonIdempotent)
 		time.Sleep(8 * time.Second) // the tasks return when the first trial is due
-		if dead := w.deadLetters(); len(dead) != 30 || dead[29].Reason != claim.DeadlinePassed || w.callsBetween(time.Second, time.Hour) != 1 {
+		if dead := w.deadLetters(); len(dead) != 30 || dead[29].Reason != message.DeadlinePassed || w.callsBetween(time.Second, time.Hour) != 1 {
 			t.Errorf("%d dead letters after %d calls", len(dead), w.callsBetween(0, time.Hour))
 		}
 	})
@@ -197,7 +196,7 @@ func TestPoisonTasks_DoNotBlockTheirType(t *testing.T) {
 				w.submit("flaky", fmt.Sprint("f", i), 1)
 				w.wantEffects(3*time.Second, i+1)
 			}
-			if dead := w.deadLetters(); len(dead) != poison || dead[0].Reason != claim.AttemptsExhausted {
+			if dead := w.deadLetters(); len(dead) != poison || dead[0].Reason != message.AttemptsExhausted {
 				t.Errorf("%d of %d poison tasks were dead-lettered", len(dead), poison)
 			}
 		})

@@ -104,7 +104,7 @@ func TestBulk_ReplaysAChangedHandlerOnlyIfSelected(t *testing.T) { // O6
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for _, id := range []string{"a", "b", "c"} {
 			deadLettered(env, id, message.HandlerChanged, "")
-			env.PutClaim(id, func(c *claim.Claim) { apitest.Failed(c); c.Failure.Reason = claim.HandlerChanged })
+			env.PutClaim(id, func(c *claim.Claim) { apitest.Failed(c); c.Failure.Reason = message.HandlerChanged })
 		}
 		replay := func(f deadletter.Filter, dryRun bool, want [4]int) {
 			t.Helper()

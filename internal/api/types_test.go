@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 	"oneeffect/test/fixture/apitest"
@@ -53,7 +54,7 @@ func TestTypes_PauseDoesNotWarnOfTheKeyOfAPolledOperation(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", func(c *claim.Claim) {
-			c.Released, c.Pending.Accepted = true, &claim.Accepted{Operation: "https://a.example/1"}
+			c.Released, c.Pending.Accepted = true, &journal.Operation{Operation: "https://a.example/1"}
 		})
 		env.Post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true`)
 		if v := apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]; len(v.Warnings) > 0 {

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 )
@@ -27,7 +28,7 @@ type View struct {
 	Waiting   *Waiting           `json:"waiting,omitzero"`
 	Attempts  []claim.Attempt    `json:"attempts,omitempty"`
 	LastError *claim.CallRecord  `json:"lastError,omitzero"`
-	Steps     claim.Steps        `json:"steps,omitempty"`
+	Steps     journal.Steps      `json:"steps,omitempty"`
 	Warnings  []string           `json:"warnings,omitempty"`
 	Replay    *deadletter.Advice `json:"replay,omitzero"` // of a FAILED task
 	Discarded bool               `json:"discarded,omitzero"`
@@ -48,7 +49,7 @@ func storedView(s execution.Stored) View {
 	e := s.Execution
 	v := View{Execution: e, Discarded: e.Discarded()}
 	if e.Result != nil {
-		v.Result, v.Effect = &ResultView{Result: *e.Result}, claim.EffectApplied
+		v.Result, v.Effect = &ResultView{Result: *e.Result}, journal.EffectApplied
 		v.warn(e.Result.Warning)
 	}
 	if e.Status == execution.Running && e.RunAt.After(orchestrator.StoreTime(s)) {
@@ -170,14 +171,14 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	switch {
 	case err != nil:
 		return v, err
-	case slices.Contains(effects, claim.EffectUnknown):
-		v.Effect = claim.EffectUnknown
+	case slices.Contains(effects, journal.EffectUnknown):
+		v.Effect = journal.EffectUnknown
 	case len(slices.Compact(effects)) == 1:
 		v.Effect = effects[0]
 	default:
-		v.Effect = claim.EffectPartial
+		v.Effect = journal.EffectPartial
 	}
-	if v.Failure != nil && v.Effect != claim.EffectApplied {
+	if v.Failure != nil && v.Effect != journal.EffectApplied {
 		v.Failure = new(*v.Failure)
 		v.Failure.Outcome = v.Effect
 	}
@@ -187,13 +188,13 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 func (srv *Server) childEffect(ctx context.Context, child execution.Child) (string, error) {
 	switch {
 	case child.Status == execution.Completed:
-		return claim.EffectApplied, nil
+		return journal.EffectApplied, nil
 	case child.Reason == message.IdempotencyKeyReused: // the claim is another execution's
-		return claim.EffectNone, nil
+		return journal.EffectNone, nil
 	}
 	c, err := srv.Orchestrator.ReadClaim(ctx, child.ExecutionID)
 	if c == nil {
-		return claim.EffectUnknown, err
+		return journal.EffectUnknown, err
 	}
 	return c.Effect(), nil
 }

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture/apitest"
 )
@@ -31,7 +32,7 @@ func TestView_ExplainsWaitingAndEffect(t *testing.T) {
 			"calling":  {apitest.Held, " unknown unknown"},
 			"retrying": {retrying, "retrying none none"},
 			"timeout":  {apitest.Released, "retrying unknown unknown"},
-			"step":     {func(c *claim.Claim) { retrying(c); c.Steps = claim.Steps{"a": {Ref: "/a"}} }, "retrying partial partial"},
+			"step":     {func(c *claim.Claim) { retrying(c); c.Steps = journal.Steps{"a": {Ref: "/a"}} }, "retrying partial partial"},
 			"done":     {apitest.Completed, " applied applied"},
 			"unhandled": {func(c *claim.Claim) {
 				c.Fence, c.Pending.Unrecorded, c.Released, c.Waiting = 0, 0, true, &claim.Waiting{Reason: claim.WaitNoHandler}
@@ -101,9 +102,9 @@ func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
 			}
 		}
 		fail("rejected", apitest.Held)
-		fail("doubt", func(c *claim.Claim) { c.Failure.Outcome = claim.EffectUnknown })
+		fail("doubt", func(c *claim.Claim) { c.Failure.Outcome = journal.EffectUnknown })
 		fail("long", func(c *claim.Claim) {
-			c.Failure.Reason, c.Failure.Outcome, c.CallSeconds = claim.OutcomeUnknown, claim.EffectUnknown, 720
+			c.Failure.Reason, c.Failure.Outcome, c.CallSeconds = message.OutcomeUnknown, journal.EffectUnknown, 720
 		})
 		fail("stored", func(c *claim.Claim) { c.Failure.StoredRejection = true })
 

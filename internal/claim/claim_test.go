@@ -17,7 +17,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestAClaimIsOneDocument(t *testing.T) {
+func TestDocument_HasTheStoredFields(t *testing.T) {
 	c := held()
 	c.Nonce = "91bd"
 	text, err := json.Marshal(c)
@@ -32,9 +32,9 @@ func TestAClaimIsOneDocument(t *testing.T) {
 	}
 }
 
-func TestAClaimIsReadAsItWasWrittenWithWhatALaterVersionAdds(t *testing.T) {
+func TestDocument_PreservesUnknownFields(t *testing.T) {
 	for _, change := range []func(*claim.Claim){completed, failed, cancelled, released} {
-		want := held(change, until(asked))
+		want := held(change, until(requested))
 		want.Unknown = jsontext.Value(`{"later":{"charge":{"resultRef":"/c/1"}},"x":1.50}`)
 		text, err := json.Marshal(want)
 		if err != nil {
@@ -47,9 +47,8 @@ func TestAClaimIsReadAsItWasWrittenWithWhatALaterVersionAdds(t *testing.T) {
 	}
 }
 
-// The document as the store may hold it, written by somebody else: nulls for
-// what is not set.
-func TestAClaimIsReadWithNulls(t *testing.T) {
+// Another writer may store null for a field that is not set.
+func TestDocument_AcceptsNulls(t *testing.T) {
 	var got claim.Claim
 	const text = `{"id":"82f3","status":"IN_PROGRESS","run":1,"fence":1,"owner":"o","w":"w","leaseSeconds":300,"taskType":"a","keyed":true,"fingerprint":"f",` +
 		`"callStarted":false,"firstCallAt":"2026-03-01T11:00:00Z","starts":1,"answered":0,"notBefore":null,"released":false,"result":null,"failure":null,"attempts":[],"ttl":2592000,"v":1}`
@@ -58,7 +57,7 @@ func TestAClaimIsReadWithNulls(t *testing.T) {
 	}
 }
 
-func TestFingerprintIsOverTaskTypeAndCanonicalPayload(t *testing.T) { // C7
+func TestFingerprint_CoversTypeAndCanonicalPayload(t *testing.T) { // C7
 	want := digest("customer.create\x00" + `{"a":1,"b":[2,"x"]}`)
 	for _, payload := range []string{`{"a":1,"b":[2,"x"]}`, ` { "b" : [ 2.0, "\u0078" ], "a" : 1e0 } `} {
 		got, err := claim.Fingerprint("customer.create", jsontext.Value(payload))
@@ -68,7 +67,7 @@ func TestFingerprintIsOverTaskTypeAndCanonicalPayload(t *testing.T) { // C7
 	}
 }
 
-func TestDifferentRequestsHaveDifferentFingerprints(t *testing.T) { // C7
+func TestFingerprint_DiffersBetweenTasks(t *testing.T) { // C7
 	seen := map[string]string{}
 	for _, taskType := range []string{"a", "ab", "A"} {
 		for _, payload := range []string{`null`, `{}`, `[]`, `""`, `0`, `false`, `{"a":1}`, `{"a":"1"}`, `{"A":1}`, `{"a":null}`, `[1,2]`, `[2,1]`, `9007199254740992`, `9007199254740993`, `9007199254740991`, `"9007199254740993"`} {
@@ -84,7 +83,7 @@ func TestDifferentRequestsHaveDifferentFingerprints(t *testing.T) { // C7
 	}
 }
 
-func TestAPayloadWithoutACanonicalFormIsPoison(t *testing.T) { // C7
+func TestFingerprint_RejectsInvalidPayload(t *testing.T) { // C7
 	for _, payload := range []string{``, `{"a":1,"a":1}`, `1e400`, `{} {}`, "\"\xff\""} {
 		if f, err := claim.Fingerprint("a", jsontext.Value(payload)); !errors.Is(err, message.ErrPoison) || f != "" || !strings.Contains(err.Error(), "payload: ") {
 			t.Errorf("%q: %q, %v, want poison", payload, f, err)
@@ -96,7 +95,7 @@ func digest(canonical string) string {
 	return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(canonical)))
 }
 
-func TestTheDigestOfAResultIsOverItsCanonicalForm(t *testing.T) { // C2
+func TestResult_DigestCoversCanonicalForm(t *testing.T) { // C2
 	for _, test := range []struct{ name, ref, value, want string }{
 		{"a reference alone", "/customers/7", "", digest(`{"ref":"/customers/7"}`)},
 		{"nothing at all", "", "", digest(`{"ref":""}`)},
@@ -118,9 +117,9 @@ func TestTheDigestOfAResultIsOverItsCanonicalForm(t *testing.T) { // C2
 	}
 }
 
-// Of a value that is too large for the claim, and of one that its caller has found too
-// large to hand over, the digest is kept, and is part of the result's.
-func TestAValueThatIsTooLargeIsKeptAsItsDigest(t *testing.T) { // C2
+// An oversized value is replaced by its digest, whether the claim or the handler drops it. That
+// digest is part of the result's.
+func TestResult_ReplacesOversizedValueByDigest(t *testing.T) { // C2
 	text := func(size int) string { return `"` + strings.Repeat("x", size-2) + `"` }
 	most, more := text(claim.MaxValue), text(claim.MaxValue+1)
 	for _, test := range []struct{ name, value, omitted, wantValue, wantOmitted, want string }{
@@ -143,19 +142,19 @@ func TestAValueThatIsTooLargeIsKeptAsItsDigest(t *testing.T) { // C2
 	}
 }
 
-func TestAResultWithoutACanonicalFormIsRefused(t *testing.T) {
+func TestResult_RejectsInvalidValue(t *testing.T) {
 	for _, test := range []struct{ ref, value string }{{"\xff", ""}, {"", `{`}, {"", `{"a":1,"a":2}`}, {"", `1e400`}} {
 		var value jsontext.Value
 		if test.value != "" {
 			value = jsontext.Value(test.value)
 		}
 		if got, err := claim.NewResult(test.ref, value, ""); err == nil || !strings.HasPrefix(err.Error(), "hash the result: ") || !reflect.DeepEqual(got, claim.Result{}) {
-			t.Errorf("%q %s: %+v, %v, want it refused", test.ref, test.value, got, err)
+			t.Errorf("%q %s: %+v, %v, want it rejected", test.ref, test.value, got, err)
 		}
 	}
 }
 
-func TestNoncesAreNotGivenTwice(t *testing.T) { // C9
+func TestNonce_IsUnique(t *testing.T) { // C9
 	shape := regexp.MustCompile(`^[0-9a-f]{16}$`)
 	seen := map[string]bool{}
 	for range 10_000 {
@@ -167,11 +166,11 @@ func TestNoncesAreNotGivenTwice(t *testing.T) { // C9
 	}
 }
 
-// 32 attempts and everything else is far from the 2 MB of one item (constraints/H27).
-func TestALongLivedClaimIsSmall(t *testing.T) {
+// A claim with 32 attempts is far below the item limit of 2 MB (constraints/H27).
+func TestDocument_StaysSmall(t *testing.T) {
 	c := held()
 	for range 200 {
-		next, v, _ := claim.Acquire(c, time.Hour, asking(), strings.Repeat("w", 128), claim.Policy{Lease: 300 * time.Second, MaxAttempts: 1000})
+		next, v, _ := claim.Acquire(c, time.Hour, request(), strings.Repeat("w", 128), claim.Policy{Lease: 300 * time.Second, MaxAttempts: 1000})
 		if v.Kind != claim.Acquired {
 			t.Fatal(v.Kind)
 		}

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// clock is a machine's whose wall clock is wrong, and may be set.
+// clock is a machine whose wall clock is wrong and can be set.
 type clock struct{ wrong atomic.Int64 }
 
 func newClock(wrong time.Duration) *clock {
@@ -27,10 +27,9 @@ func (c *clock) read() claim.Reading {
 	return claim.Reading{Monotonic: now, Wall: now.Round(0).Add(time.Duration(c.wrong.Load()))}
 }
 
-// Two workers whose clocks are twenty minutes apart, and a store whose clock is
-// wrong as well: a live lease is busy, a dead one is taken, at the same moments as
-// with clocks that are right.
-func TestNoClockIsComparedWithAnother(t *testing.T) { // C6
+// The workers' clocks are twenty minutes apart, and that of Cosmos DB is wrong too. Leases must
+// expire at the same moments as with correct clocks.
+func TestClock_SkewDoesNotMoveExpiry(t *testing.T) { // C6
 	for _, skew := range []struct{ one, other, store time.Duration }{
 		{10 * time.Minute, -10 * time.Minute, 0},
 		{-10 * time.Minute, 10 * time.Minute, 0},
@@ -38,48 +37,47 @@ func TestNoClockIsComparedWithAnother(t *testing.T) { // C6
 		{10 * time.Minute, -10 * time.Minute, -10 * time.Minute},
 	} {
 		t.Run(fmt.Sprintf("%v %v store %v", skew.one, skew.other, skew.store), func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
+			withEnv(t, func(t *testing.T, w *env) {
 				w.hub.Jump(skew.store)
-				first, second := w.desk("worker-1"), w.desk("worker-2")
+				first, second := w.manager("worker-1"), w.manager("worker-2")
 				first.Clock, second.Clock = newClock(skew.one).read, newClock(skew.other).read
-				lease := w.grant(first, task())
-				time.Sleep(20*time.Minute + 30*time.Second) // it is renewed all the while, and not at this very moment
-				if v := w.answer(second, task(again)); v.Kind != claim.Busy {
-					t.Fatalf("%s while the lease stands", v.Kind)
+				lease := w.acquire(first, task())
+				time.Sleep(20*time.Minute + 30*time.Second) // between two renewals
+				if v := w.notAcquired(second, task(again)); v.Kind != claim.Busy {
+					t.Fatalf("%s while the lease is valid", v.Kind)
 				}
 				w.hub.Isolate("worker-1")
 				<-lease.Context().Done()
-				v := w.answer(second, task(again))
+				v := w.notAcquired(second, task(again))
 				if v.Kind != claim.Busy || v.Wait < 15*time.Second || v.Wait > 17*time.Second {
-					t.Fatalf("%s for %v the moment that trust ended, want busy for the margins", v.Kind, v.Wait)
+					t.Fatalf("%s for %v when the lease was lost, want busy for the margins", v.Kind, v.Wait)
 				}
 				time.Sleep(v.Wait)
-				if c := w.grant(second, task(again)).Claim(); c.Fence != 2 {
-					t.Errorf("granted %+v", c)
+				if c := w.acquire(second, task(again)).Claim(); c.Fence != 2 {
+					t.Errorf("acquired %+v", c)
 				}
 			})
 		})
 	}
 }
 
-// A wall clock that is suddenly ahead takes trust away, since the machine may have
-// slept, while timers stood still: the loss is found within half a margin of waking.
-// One set back gives none.
-func TestTrustSurvivesNoJumpOfTheWallClockAndGainsByNone(t *testing.T) { // C5 C6
+// A forward jump of the wall clock may mean that the machine slept, so the holder must give up its
+// lease within half a margin. A backward jump must not extend the lease.
+func TestClock_WallJumpNeverExtendsLease(t *testing.T) { // C5 C6
 	for jump, left := range map[time.Duration]time.Duration{
-		-10 * time.Minute: trust - time.Second, time.Minute: trust - time.Minute - time.Second, 10 * time.Minute: 0,
+		-10 * time.Minute: validity - time.Second, time.Minute: validity - time.Minute - time.Second, 10 * time.Minute: 0,
 	} {
 		t.Run(jump.String(), func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				desk, c := w.desk("worker-1"), newClock(0)
-				desk.Clock = c.read
-				lease := w.grant(desk, task())
+			withEnv(t, func(t *testing.T, w *env) {
+				manager, c := w.manager("worker-1"), newClock(0)
+				manager.Clock = c.read
+				lease := w.acquire(manager, task())
 				time.Sleep(time.Second)
 				c.set(jump)
 				if got := max(lease.Remaining(), 0); got != left {
 					t.Errorf("%v left, want %v", got, left)
 				}
-				time.Sleep(desk.OwnerMargin / 2)
+				time.Sleep(manager.OwnerMargin / 2)
 				if lost := lease.Context().Err() != nil; lost != (left == 0) {
 					t.Errorf("half a margin later: lost %t, %v left", lost, lease.Remaining())
 				}
@@ -88,18 +86,17 @@ func TestTrustSurvivesNoJumpOfTheWallClockAndGainsByNone(t *testing.T) { // C5 C
 	}
 }
 
-// The store's own clock jumps while a lease stands: forward, and another takes
-// over although the owner still trusts; the owner's next write is fenced, and what
-// it does under its key happens once. Time protects efficiency, not safety.
-func TestAJumpOfTheStoresClockCostsALeaseAndNoMore(t *testing.T) { // C4 C6
+// If the clock of Cosmos DB jumps forward, another worker takes over a lease that its holder
+// considers valid. The holder's next write is fenced, so safety does not depend on time.
+func TestClock_ServerJumpFencesHolder(t *testing.T) { // C4 C6
 	for _, jump := range []time.Duration{10 * time.Minute, -10 * time.Minute} {
 		t.Run(jump.String(), func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				lease := w.grant(w.desk("worker-1"), task())
+			withEnv(t, func(t *testing.T, w *env) {
+				lease := w.acquire(w.manager("worker-1"), task())
 				w.hub.Jump(jump)
-				second := w.desk("worker-2")
+				second := w.manager("worker-2")
 				if jump < 0 {
-					if v := w.answer(second, task(again)); v.Kind != claim.Busy {
+					if v := w.notAcquired(second, task(again)); v.Kind != claim.Busy {
 						t.Errorf("%s, want busy", v.Kind)
 					}
 					if _, err := lease.Complete(t.Context(), done(t)); err != nil {
@@ -107,7 +104,7 @@ func TestAJumpOfTheStoresClockCostsALeaseAndNoMore(t *testing.T) { // C4 C6
 					}
 					return
 				}
-				taken := w.grant(second, task(again))
+				taken := w.acquire(second, task(again))
 				if _, err := lease.Complete(t.Context(), done(t)); !errors.Is(err, claim.ErrFenced) {
 					t.Errorf("complete: %v, want ErrFenced", err)
 				}
@@ -122,10 +119,10 @@ func TestAJumpOfTheStoresClockCostsALeaseAndNoMore(t *testing.T) { // C4 C6
 	}
 }
 
-// A store whose clock was set back shows a record from its future. Nobody waits for
-// that future (constraints/H25).
-func TestAClockThatWasSetBackIsNotWaitedFor(t *testing.T) { // C6
-	_, v, write := claim.Acquire(held(), -24*time.Hour, asking(), "other", terms)
+// After the clock of Cosmos DB is set back, a claim has a negative age. That must not lengthen the
+// wait (constraints/H25).
+func TestClock_NegativeAgeDoesNotLengthenWait(t *testing.T) { // C6
+	_, v, write := claim.Acquire(held(), -24*time.Hour, request(), "other", policy)
 	if v.Kind != claim.Busy || write || v.Wait > 306*time.Second {
 		t.Errorf("%s for %v, want busy for a lease and its margins", v.Kind, v.Wait)
 	}

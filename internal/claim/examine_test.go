@@ -8,11 +8,13 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
-// look is what the orchestrator knows of run 2 of the execution.
-func look(change ...func(*claim.Execution)) claim.Execution {
-	l := claim.Execution{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 2, NotAfter: asked.Add(time.Hour), Now: asked}
+// executionOf is the orchestrator's view of run 2.
+func executionOf(change ...func(*claim.Execution)) claim.Execution {
+	l := claim.Execution{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 2, NotAfter: requested.Add(time.Hour), Now: requested}
 	for _, f := range change {
 		f(&l)
 	}
@@ -20,50 +22,50 @@ func look(change ...func(*claim.Execution)) claim.Execution {
 }
 
 func deadLetter(l *claim.Execution) { l.DeadLetter = "MaxDeliveryCountExceeded" }
-func late(l *claim.Execution)       { l.NotAfter = asked.Add(-time.Second) }
+func late(l *claim.Execution)       { l.NotAfter = requested.Add(-time.Second) }
 
-// The rows of E4 (a dead letter was seen) and E5 (the execution is old), the first
-// that fits; reasons of what is written are in brackets.
-func TestEveryClaimIsExaminedByTheTable(t *testing.T) { // E4 E5
-	keyed := situation{stands: claim.StatusInProgress, sameAsk: true, age: pastMargin, recordedKey: true, starts: 2, notBefore: present, window: future}
+// The cases of execution/E4 (a dead letter was seen) and E5 (the execution is overdue). The first
+// matching row applies. A written failure's reason is in brackets.
+func TestExamine_Table(t *testing.T) { // E4 E5
+	keyed := situation{status: claim.StatusInProgress, samePayload: true, age: pastMargin, recordedKey: true, starts: 2, notBefore: present, window: future}
 	with := func(change func(*situation)) *claim.Claim {
 		s := keyed
 		change(&s)
 		return s.claim()
 	}
-	earlier := with(func(s *situation) { s.stands = claim.StatusFailed })
+	earlier := with(func(s *situation) { s.status = claim.StatusFailed })
 	earlier.Run = 1
-	type verdict struct {
+	type state struct {
 		found  claim.Finding
 		writes string
 	}
 	for _, test := range []struct {
 		says       string
-		stands     *claim.Claim
+		current    *claim.Claim
 		age        age
-		reconciler verdict // E5
-		letter     verdict // E4
-		tooLate    verdict // E5, past notAfter
+		reconciler state // E5
+		letter     state // E4
+		tooLate    state // E5, past notAfter
 	}{
-		{"COMPLETED", with(func(s *situation) { s.stands = claim.StatusCompleted }), pastMargin, verdict{claim.FoundCompleted, ""}, verdict{claim.FoundCompleted, ""}, verdict{claim.FoundCompleted, ""}},
-		{"CANCELLED", with(func(s *situation) { s.stands = claim.StatusCancelled }), pastMargin, verdict{claim.FoundCancelled, ""}, verdict{claim.FoundCancelled, ""}, verdict{claim.FoundCancelled, ""}},
-		{"FAILED of this run", with(func(s *situation) { s.stands = claim.StatusFailed }), pastMargin, verdict{claim.FoundFailed, ""}, verdict{claim.FoundFailed, ""}, verdict{claim.FoundFailed, ""}},
-		{"lease stands", with(func(*situation) {}), atMarginEnd, verdict{claim.FoundRunning, ""}, verdict{claim.FoundRunning, ""}, verdict{claim.FoundRunning, ""}},
-		{"released, notBefore to come", with(func(s *situation) { s.released, s.notBefore = true, future }), pastMargin, verdict{claim.FoundRunning, ""}, verdict{claim.FoundRunning, ""}, verdict{claim.FoundRunning, ""}},
-		{"keyless and callStarted", with(func(s *situation) { s.recordedKey, s.callStarted = false, true }), pastMargin, verdict{claim.FoundFailed, claim.OutcomeUnknown}, verdict{claim.FoundFailed, claim.OutcomeUnknown}, verdict{claim.FoundFailed, claim.OutcomeUnknown}},
-		{"stale", with(func(*situation) {}), pastMargin, verdict{claim.FoundAbandoned, ""}, verdict{claim.FoundFailed, "MaxDeliveryCountExceeded"}, verdict{claim.FoundFailed, claim.TooOld}},
-		{"released", with(func(s *situation) { s.released = true }), atMarginEnd, verdict{claim.FoundAbandoned, ""}, verdict{claim.FoundFailed, "MaxDeliveryCountExceeded"}, verdict{claim.FoundFailed, claim.TooOld}},
-		{"FAILED of an earlier run", earlier, pastMargin, verdict{claim.FoundAbandoned, ""}, verdict{claim.FoundFailed, "MaxDeliveryCountExceeded"}, verdict{claim.FoundFailed, claim.TooOld}},
-		{"nothing", nil, pastMargin, verdict{claim.FoundAbandoned, ""}, verdict{claim.FoundFailed, "MaxDeliveryCountExceeded"}, verdict{claim.FoundFailed, claim.TooOld}},
+		{"COMPLETED", with(func(s *situation) { s.status = claim.StatusCompleted }), pastMargin, state{claim.FoundCompleted, ""}, state{claim.FoundCompleted, ""}, state{claim.FoundCompleted, ""}},
+		{"CANCELLED", with(func(s *situation) { s.status = claim.StatusCancelled }), pastMargin, state{claim.FoundCancelled, ""}, state{claim.FoundCancelled, ""}, state{claim.FoundCancelled, ""}},
+		{"FAILED of this run", with(func(s *situation) { s.status = claim.StatusFailed }), pastMargin, state{claim.FoundFailed, ""}, state{claim.FoundFailed, ""}, state{claim.FoundFailed, ""}},
+		{"lease is valid", with(func(*situation) {}), atMarginEnd, state{claim.FoundRunning, ""}, state{claim.FoundRunning, ""}, state{claim.FoundRunning, ""}},
+		{"released, notBefore to come", with(func(s *situation) { s.released, s.notBefore = true, future }), pastMargin, state{claim.FoundRunning, ""}, state{claim.FoundRunning, ""}, state{claim.FoundRunning, ""}},
+		{"non-idempotent and callStarted", with(func(s *situation) { s.recordedKey, s.callStarted = false, true }), pastMargin, state{claim.FoundFailed, message.OutcomeUnknown}, state{claim.FoundFailed, message.OutcomeUnknown}, state{claim.FoundFailed, message.OutcomeUnknown}},
+		{"stale", with(func(*situation) {}), pastMargin, state{claim.FoundAbandoned, ""}, state{claim.FoundFailed, "MaxDeliveryCountExceeded"}, state{claim.FoundFailed, message.TooOld}},
+		{"released", with(func(s *situation) { s.released = true }), atMarginEnd, state{claim.FoundAbandoned, ""}, state{claim.FoundFailed, "MaxDeliveryCountExceeded"}, state{claim.FoundFailed, message.TooOld}},
+		{"FAILED of an earlier run", earlier, pastMargin, state{claim.FoundAbandoned, ""}, state{claim.FoundFailed, "MaxDeliveryCountExceeded"}, state{claim.FoundFailed, message.TooOld}},
+		{"nothing", nil, pastMargin, state{claim.FoundAbandoned, ""}, state{claim.FoundFailed, "MaxDeliveryCountExceeded"}, state{claim.FoundFailed, message.TooOld}},
 	} {
 		for _, by := range []struct {
 			what string
 			look claim.Execution
-			want verdict
+			want state
 		}{
-			{"the reconciler", look(), test.reconciler}, {"a dead letter", look(deadLetter), test.letter}, {"the reconciler, too late", look(late), test.tooLate},
+			{"the reconciler", executionOf(), test.reconciler}, {"a dead letter", executionOf(deadLetter), test.letter}, {"the reconciler, too late", executionOf(late), test.tooLate},
 		} {
-			next, found, write := claim.Examine(test.stands, test.age.duration(), by.look, ours, terms)
+			next, found, write := claim.Examine(test.current, test.age.duration(), by.look, ours, policy)
 			if found != by.want.found || write != (by.want.writes != "") {
 				t.Errorf("%s, %s: %s, write %t, want %s %q", test.says, by.what, found, write, by.want.found, by.want.writes)
 				continue
@@ -74,35 +76,33 @@ func TestEveryClaimIsExaminedByTheTable(t *testing.T) { // E4 E5
 			if next.Status != claim.StatusFailed || next.Run != 2 || next.Failure.Reason != by.want.writes || next.Owner != ours {
 				t.Errorf("%s, %s: writes %+v, failure %+v", test.says, by.what, next, next.Failure)
 			}
-			if test.stands != nil && next.Fence != test.stands.Fence+1 || test.stands == nil && (next.Fence != 1 || next.Fingerprint != "sha256:asked") {
+			if test.current != nil && next.Fence != test.current.Fence+1 || test.current == nil && (next.Fence != 1 || next.Fingerprint != "sha256:asked") {
 				t.Errorf("%s, %s: fence %d, fingerprint %s", test.says, by.what, next.Fence, next.Fingerprint)
 			}
 		}
 	}
 }
 
-// A run that nobody took ends without an effect of its own, but what an earlier one
-// may have done is not known any better for it: a third run must not begin as if it
-// were.
-func TestADeadRunDoesNotForgetWhatAnEarlierOneMayHaveDone(t *testing.T) { // E4 W1
-	s := situation{stands: claim.StatusFailed, sameAsk: true, recordedKey: true, starts: 2, notBefore: present, window: future, unknown: true}
+// A run that no worker started has no effect of its own, but the doubt about an earlier run must
+// carry over to the next.
+func TestExamine_PreservesEarlierUnknownEffect(t *testing.T) { // E4 W1
+	s := situation{status: claim.StatusFailed, samePayload: true, recordedKey: true, starts: 2, notBefore: present, window: future, unknown: true}
 	earlier := s.claim()
 	earlier.Run = 1
-	for says, l := range map[string]claim.Execution{"a dead letter": look(deadLetter), "too late": look(late)} {
-		next, found, write := claim.Examine(earlier, s.age.duration(), l, ours, terms)
-		if found != claim.FoundFailed || !write || next.Failure.Outcome != claim.EffectUnknown {
+	for says, l := range map[string]claim.Execution{"a dead letter": executionOf(deadLetter), "too late": executionOf(late)} {
+		next, found, write := claim.Examine(earlier, s.age.duration(), l, ours, policy)
+		if found != claim.FoundFailed || !write || next.Failure.Outcome != journal.EffectUnknown {
 			t.Errorf("%s: %s, write %t, failure %+v, want it failed with outcome unknown", says, found, write, next.Failure)
 		}
 	}
 }
 
-// A keyless claim whose steps were announced one by one has effects, and they are
-// on record.
-func TestStepsThatAreKeptAreNotNothing(t *testing.T) { // E4
-	s := situation{stands: claim.StatusInProgress, sameAsk: true, age: pastMargin, starts: 2, notBefore: present, window: future}
+// The results of finished steps are a partial effect, even without a pending call.
+func TestExamine_FinishedStepsAreAnEffect(t *testing.T) { // E4
+	s := situation{status: claim.StatusInProgress, samePayload: true, age: pastMargin, starts: 2, notBefore: present, window: future}
 	c := s.claim()
-	c.Steps = claim.Steps{"customer": {Ref: "/customers/7"}}
-	if next, _, _ := claim.Examine(c, s.age.duration(), look(deadLetter), ours, terms); next.Failure == nil || next.Failure.Outcome == claim.EffectNone {
+	c.Steps = journal.Steps{"customer": {Ref: "/customers/7"}}
+	if next, _, _ := claim.Examine(c, s.age.duration(), executionOf(deadLetter), ours, policy); next.Failure == nil || next.Failure.Outcome == journal.EffectNone {
 		t.Errorf("failed with %+v", next.Failure)
 	}
 }
@@ -118,90 +118,90 @@ func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) { // C12 C13 E8
 		effect  string
 		write   bool
 	}{
-		"no claim":                  {nil, 0, claim.StatusCancelled, 1, claim.EffectNone, true},
-		"expired before a call":     {held(keyless), expired, claim.StatusCancelled, 2, claim.EffectNone, true},
-		"expired in a call":         {held(keyless, callStarted), expired, claim.StatusCancelled, 2, claim.EffectUnknown, true},
-		"expired, idempotent":       {held(), expired, claim.StatusCancelled, 2, claim.EffectUnknown, true},
-		"released, nothing applied": {held(released, clean), 0, claim.StatusCancelled, 2, claim.EffectNone, true},
-		"released by an old worker": {held(released), 0, claim.StatusCancelled, 2, claim.EffectUnknown, true},
-		"leased":                    {held(), live, claim.StatusInProgress, 1, claim.EffectUnknown, true},
-		"replayed":                  {held(failed), 0, claim.StatusCancelled, 2, claim.EffectNone, true},
-		"failed in this run":        {held(failed, func(c *claim.Claim) { c.Run = 2 }), 0, claim.StatusFailed, 1, claim.EffectNone, true},
-		"completed":                 {held(completed), 0, claim.StatusCompleted, 1, claim.EffectApplied, false},
+		"no claim":                  {nil, 0, claim.StatusCancelled, 1, journal.EffectNone, true},
+		"expired before a call":     {held(nonIdempotent), expired, claim.StatusCancelled, 2, journal.EffectNone, true},
+		"expired in a call":         {held(nonIdempotent, callStarted), expired, claim.StatusCancelled, 2, journal.EffectUnknown, true},
+		"expired, idempotent":       {held(), expired, claim.StatusCancelled, 2, journal.EffectUnknown, true},
+		"released, nothing applied": {held(released, clean), 0, claim.StatusCancelled, 2, journal.EffectNone, true},
+		"released by an old worker": {held(released), 0, claim.StatusCancelled, 2, journal.EffectUnknown, true},
+		"leased":                    {held(), live, claim.StatusInProgress, 1, journal.EffectUnknown, true},
+		"replayed":                  {held(failed), 0, claim.StatusCancelled, 2, journal.EffectNone, true},
+		"failed in this run":        {held(failed, func(c *claim.Claim) { c.Run = 2 }), 0, claim.StatusFailed, 1, journal.EffectNone, true},
+		"completed":                 {held(completed), 0, claim.StatusCompleted, 1, journal.EffectApplied, false},
 	} {
-		next, write := claim.Cancel(test.current, test.age, look(), ours, terms)
+		next, write := claim.Cancel(test.current, test.age, executionOf(), ours, policy)
 		if write != test.write || next.Status != test.status || next.Fence != test.fence || next.Effect() != test.effect {
 			t.Errorf("%s: write %t, %s, fence %d, effect %s", name, write, next.Status, next.Fence, next.Effect())
 		}
-		if _, again := claim.Cancel(&next, 0, look(), ours, terms); again {
+		if _, again := claim.Cancel(&next, 0, executionOf(), ours, policy); again {
 			t.Errorf("%s: a repeated cancel writes again", name)
 		}
-		if _, v, _ := claim.Acquire(&next, expired, asking(ofRun(3)), ours, terms); v.Kind == claim.Acquired || v.Kind == claim.Rejected {
+		if _, v, _ := claim.Acquire(&next, expired, request(ofRun(3)), ours, policy); v.Kind == claim.Acquired || v.Kind == claim.Rejected {
 			t.Errorf("%s: the next delivery is %s", name, v.Kind)
 		}
 	}
 }
 
-// A worker that is on its way is fenced by the orchestrator as by another worker.
-func TestTheOrchestratorsWritesCountAsANewerGrant(t *testing.T) { // C4 E4
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task())
+// The orchestrator's write fences a running worker, as a takeover would.
+func TestExamine_FencesHolder(t *testing.T) { // C4 E4
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task())
 		w.hub.Isolate("worker-1")
 		time.Sleep(10 * time.Minute)
 		w.hub.Rejoin("worker-1")
-		found, stands, err := w.desk("orchestrator").Examine(t.Context(), look(deadLetter, func(l *claim.Execution) { l.Run, l.Now, l.NotAfter = 1, time.Now(), time.Now().Add(time.Hour) }))
-		if err != nil || found != claim.FoundFailed || stands.Fence != 2 {
-			t.Fatalf("%s, fence %d, %v", found, stands.Fence, err)
+		found, current, err := w.manager("orchestrator").Examine(t.Context(), executionOf(deadLetter, func(l *claim.Execution) { l.Run, l.Now, l.NotAfter = 1, time.Now(), time.Now().Add(time.Hour) }))
+		if err != nil || found != claim.FoundFailed || current.Fence != 2 {
+			t.Fatalf("%s, fence %d, %v", found, current.Fence, err)
 		}
 		if _, err := lease.Complete(t.Context(), done(t)); !errors.Is(err, claim.ErrFenced) {
 			t.Errorf("a zombie completes what was failed: %v, want ErrFenced", err)
 		}
-		if v := w.answer(w.desk("worker-2"), task(again)); v.Kind != claim.Failed {
-			t.Errorf("%s, want the failure to be told", v.Kind)
+		if v := w.notAcquired(w.manager("worker-2"), task(again)); v.Kind != claim.Failed {
+			t.Errorf("%s, want the failure to be returned", v.Kind)
 		}
 	})
 }
 
-// Whatever becomes of the answer, it is written once.
-func TestWhatIsDecidedOverAClaimIsWrittenOnce(t *testing.T) { // C9 C10 E4
+// A lost response must not cause a second write.
+func TestExamine_WritesOnceDespiteLostResponse(t *testing.T) { // C9 C10 E4
 	for _, fault := range []control.Rule{
 		{When: "after", Do: "drop", Times: 1}, {Do: "drop", Times: 1}, {When: "after", Do: "answer", Status: http.StatusServiceUnavailable, Times: 1}, {Do: "answer", Status: http.StatusConflict, Times: 1},
 	} {
-		inWorld(t, func(t *testing.T, w *world) {
+		withEnv(t, func(t *testing.T, w *env) {
 			fault.Match = control.Match{Operation: "create", Client: "orchestrator"}
 			w.arm(fault)
 			now := time.Now()
-			found, stands, err := w.desk("orchestrator").Examine(t.Context(), look(deadLetter, func(l *claim.Execution) { l.Now, l.NotAfter = now, now.Add(time.Hour) }))
-			if err != nil || found != claim.FoundFailed || w.stands().Claim.Nonce != stands.Nonce || stands.Fence != 1 {
-				t.Errorf("%s %s: %s, %+v, %v", fault.When, fault.Do, found, stands, err)
+			found, current, err := w.manager("orchestrator").Examine(t.Context(), executionOf(deadLetter, func(l *claim.Execution) { l.Now, l.NotAfter = now, now.Add(time.Hour) }))
+			if err != nil || found != claim.FoundFailed || w.stored().Claim.Nonce != current.Nonce || current.Fence != 1 {
+				t.Errorf("%s %s: %s, %+v, %v", fault.When, fault.Do, found, current, err)
 			}
 		})
 	}
 }
 
-func TestAFailedClaimIsResolvedAsAppliedOnce(t *testing.T) { // E7
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task())
-		if _, err := lease.Fail(t.Context(), claim.Failure{Reason: claim.OutcomeUnknown, Outcome: claim.EffectUnknown}); err != nil {
+func TestResolve_CompletesFailedClaimOnce(t *testing.T) { // E7
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task())
+		if _, err := lease.Fail(t.Context(), journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}); err != nil {
 			t.Fatal(err)
 		}
-		d := w.desk("orchestrator")
-		for says, ask := range map[string]struct {
+		d := w.manager("orchestrator")
+		for says, req := range map[string]struct {
 			id  string
 			run int
-		}{"a run that has not failed": {"82f3", 2}, "what nobody has claimed": {"91aa", 1}} {
-			if _, err := d.Resolve(t.Context(), ask.id, claim.ResolveRequest{Run: ask.run, Ref: "r", All: true}); !errors.As(err, new(claim.ResolveError)) {
+		}{"a run that has not failed": {"82f3", 2}, "a task without a claim": {"91aa", 1}} {
+			if _, err := d.Resolve(t.Context(), req.id, claim.ResolveRequest{Run: req.run, Ref: "r", All: true}); !errors.As(err, new(claim.ResolveError)) {
 				t.Errorf("%s is resolved: %v, want a ResolveError", says, err)
 			}
 		}
 		for range 2 {
-			stands, err := d.Resolve(t.Context(), "82f3", claim.ResolveRequest{Run: 1, Ref: "r", All: true})
-			if err != nil || stands.Status != claim.StatusCompleted || stands.Fence != 2 || stands.Failure != nil {
-				t.Errorf("%+v, %v", stands, err)
+			current, err := d.Resolve(t.Context(), "82f3", claim.ResolveRequest{Run: 1, Ref: "r", All: true})
+			if err != nil || current.Status != claim.StatusCompleted || current.Fence != 2 || current.Failure != nil {
+				t.Errorf("%+v, %v", current, err)
 			}
 		}
-		if v := w.answer(w.desk("worker-2"), task(again)); v.Kind != claim.Completed {
-			t.Errorf("%s, want the result to be told", v.Kind)
+		if v := w.notAcquired(w.manager("worker-2"), task(again)); v.Kind != claim.Completed {
+			t.Errorf("%s, want the result to be returned", v.Kind)
 		}
 	})
 }

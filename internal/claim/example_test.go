@@ -13,27 +13,27 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// A worker is granted a task and dies. Its redelivery finds the lease standing,
-// and later stale; whoever comes after the completion is told the result.
-func ExampleTake() {
+// A worker acquires a claim and dies. A redelivery finds the lease valid, and later expired. After
+// the completion, every delivery gets the stored result.
+func ExampleAcquire() {
 	terms := claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour}
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	ask := claim.Request{
+	req := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
 		NotAfter: now.Add(21 * 24 * time.Hour), Now: func() time.Time { return now },
 	}
 
-	stands, v, _ := claim.Acquire(nil, 0, ask, "worker-1", terms)
-	fmt.Println(v.Kind, stands.Owner, stands.Fence)
+	current, v, _ := claim.Acquire(nil, 0, req, "worker-1", terms)
+	fmt.Println(v.Kind, current.Owner, current.Fence)
 
-	_, v, _ = claim.Acquire(&stands, 2*time.Minute, ask, "worker-2", terms)
+	_, v, _ = claim.Acquire(&current, 2*time.Minute, req, "worker-2", terms)
 	fmt.Println(v.Kind, v.Wait)
 
-	stands, v, _ = claim.Acquire(&stands, 6*time.Minute, ask, "worker-2", terms)
-	fmt.Println(v.Kind, stands.Owner, stands.Fence)
+	current, v, _ = claim.Acquire(&current, 6*time.Minute, req, "worker-2", terms)
+	fmt.Println(v.Kind, current.Owner, current.Fence)
 
-	stands.Status, stands.Result = claim.StatusCompleted, &claim.Result{Ref: "/customers/7"}
-	_, v, _ = claim.Acquire(&stands, time.Hour, ask, "worker-3", terms)
+	current.Status, current.Result = claim.StatusCompleted, &claim.Result{Ref: "/customers/7"}
+	_, v, _ = claim.Acquire(&current, time.Hour, req, "worker-3", terms)
 	fmt.Println(v.Kind, v.Claim.Result.Ref)
 	// Output:
 	// granted worker-1 1
@@ -42,7 +42,7 @@ func ExampleTake() {
 	// done /customers/7
 }
 
-// What is asked for is the same however it is written, and another thing is another.
+// The fingerprint ignores how the JSON is formatted, but not its values.
 func ExampleFingerprint() {
 	for _, payload := range []string{`{"name":"Ada","n":1.50}`, `{ "n": 1.5, "name": "Ada" }`, `{"name":"Bob","n":1.5}`} {
 		f, err := claim.Fingerprint("customer.create", []byte(payload))
@@ -60,9 +60,9 @@ func ExampleFingerprint() {
 	// true
 }
 
-// Two processes, one store. The first does the task and is gone before it could say
-// so; the second is told the result, and does nothing.
-func ExampleDesk() {
+// Two processes share a database. The first completes the task and exits before publishing. The
+// second gets the stored result and makes no call.
+func ExampleManager() {
 	f := fixture.ForExample(fixture.Options{})
 	defer f.Close()
 	ctx := context.Background()
@@ -72,13 +72,13 @@ func ExampleDesk() {
 			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
 		}
 	}
-	ask := claim.Request{
+	req := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
 		NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 
 	first := process("worker-1")
-	lease, v, err := first.Acquire(ctx, ask)
+	lease, v, err := first.Acquire(ctx, req)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func ExampleDesk() {
 	lease.Close()
 
 	second := process("worker-2")
-	_, v, err = second.Acquire(ctx, ask)
+	_, v, err = second.Acquire(ctx, req)
 	if err != nil {
 		log.Fatal(err)
 	}

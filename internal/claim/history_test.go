@@ -10,69 +10,68 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
-// history is one claim in a store that replaces only what has not changed, with
-// its owner's and the orchestrator's writes beside those of Take.
+// history is one claim under conditional writes by Acquire, its holder and the orchestrator.
 type history struct {
-	random *rand.Rand
-	now    time.Time
-	stands *claim.Claim
-	at     time.Time // of the last write
+	random  *rand.Rand
+	now     time.Time
+	current *claim.Claim
+	at      time.Time // of the last write
 
-	asserted bool // by the last ask
+	asserted bool // by the last request
 }
 
-// TestNoHistoryBreaksAPromise runs random histories of one claim and holds every
-// write against the promises that need no clock.
-func TestNoHistoryBreaksAPromise(t *testing.T) {
+// Every write of a random history is checked against the invariants that need no clock.
+func TestHistory_KeepsInvariants(t *testing.T) {
 	for seed := range uint64(400) {
 		h := history{random: rand.New(rand.NewPCG(seed, 0)), now: begun}
 		for step := range 150 {
-			before := h.stands
+			before := h.current
 			what, fromTake := h.step(step)
-			if problem := broken(before, h.stands, fromTake, h.asserted); problem != "" {
-				t.Fatalf("seed %d, step %d, %s: %s\nbefore %+v\nafter  %+v", seed, step, what, problem, before, h.stands)
+			if problem := broken(before, h.current, fromTake, h.asserted); problem != "" {
+				t.Fatalf("seed %d, step %d, %s: %s\nbefore %+v\nafter  %+v", seed, step, what, problem, before, h.current)
 			}
 		}
 	}
 }
 
-// step moves time and lets somebody write.
+// step advances time and makes one write.
 func (h *history) step(n int) (what string, fromTake bool) {
 	h.now = h.now.Add(time.Duration(h.random.Int64N(int64(7 * time.Minute))))
-	if h.stands != nil && h.stands.Status == claim.StatusInProgress && !h.stands.Released && h.random.IntN(2) == 0 {
-		next := *h.stands
+	if h.current != nil && h.current.Status == claim.StatusInProgress && !h.current.Released && h.random.IntN(2) == 0 {
+		next := *h.current
 		what := h.ownerWrites(&next)
 		h.write(next)
 		return what, false
 	}
-	ask := claim.Request{
+	req := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 1 + h.random.IntN(4),
 		Plan: journal.Plan{Idempotent: h.random.IntN(3) > 0}, Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin},
 		NotAfter: begun.Add(20 * time.Hour), Asserted: h.random.IntN(4) == 0, Now: func() time.Time { return h.now },
 	}
-	h.asserted = ask.Asserted
+	h.asserted = req.Asserted
 	if h.random.IntN(10) == 0 {
-		ask.Fingerprint = "sha256:other"
+		req.Fingerprint = "sha256:other"
 	}
-	next, v, write := claim.Acquire(h.stands, h.now.Sub(h.at), ask, fmt.Sprintf("worker/%d", n), terms)
+	next, v, write := claim.Acquire(h.current, h.now.Sub(h.at), req, fmt.Sprintf("worker/%d", n), policy)
 	if write {
 		h.write(next)
 	}
-	return fmt.Sprintf("take of run %d: %s", ask.Run, v.Kind), write
+	return fmt.Sprintf("acquisition of run %d: %s", req.Run, v.Kind), write
 }
 
-func (h *history) write(next claim.Claim) { h.stands, h.at = &next, h.now }
+func (h *history) write(next claim.Claim) { h.current, h.at = &next, h.now }
 
-// ownerWrites is what the owner of a standing lease may write.
+// ownerWrites makes one of the writes that the holder of a valid lease may make.
 func (h *history) ownerWrites(c *claim.Claim) string {
 	switch h.random.IntN(12) {
 	case 0:
 		c.Status, c.Result = claim.StatusCompleted, &claim.Result{Ref: fmt.Sprint(h.random.Uint32())}
 		return "complete"
 	case 1:
-		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: claim.DownstreamRejected, Outcome: []string{claim.EffectNone, claim.EffectUnknown}[h.random.IntN(2)]}
+		c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: message.DownstreamRejected, Outcome: []string{journal.EffectNone, journal.EffectUnknown}[h.random.IntN(2)]}
 		return "fail"
 	case 2, 3:
 		if c.Pending.CallStarted {
@@ -87,7 +86,7 @@ func (h *history) ownerWrites(c *claim.Claim) string {
 	return "renew"
 }
 
-// broken names the promise that a step breaks.
+// broken returns the invariant that a step breaks, if any.
 func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 	if after == nil {
 		return ""
@@ -105,41 +104,41 @@ func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 	}
 	switch {
 	case fromTake && after.Fence != before.Fence+1:
-		return "C3: every write of a Take raises the fence"
+		return "C3: every write of Acquire raises the fence"
 	case fromTake && after.Owner == before.Owner:
-		return "C9: the owner is new at every Take"
+		return "C9: the owner is new at every Acquire"
 	case after.Fence < before.Fence:
 		return "C3: a fence never falls"
 	case before.Status == claim.StatusCompleted && !reflect.DeepEqual(before, after):
 		return "C2: a completed claim changed"
 	case after.Fingerprint != before.Fingerprint || after.ID != before.ID:
 		return "C7: the fingerprint changed"
-	case after.Plan.Idempotent && !before.Plan.Idempotent && (before.Status != claim.StatusFailed && before.Pending.CallStarted || before.Status == claim.StatusFailed && !asserted && before.Failure.Outcome != claim.EffectNone):
-		return "keyless became keyed while a call without a key may have had an effect"
+	case after.Plan.Idempotent && !before.Plan.Idempotent && (before.Status != claim.StatusFailed && before.Pending.CallStarted || before.Status == claim.StatusFailed && !asserted && before.Failure.Outcome != journal.EffectNone):
+		return "non-idempotent became idempotent while a call without a key may have had an effect"
 	case after.Run < before.Run:
 		return "a run never goes back"
 	case before.Status == claim.StatusFailed && after.Status == claim.StatusInProgress && after.Run <= before.Run:
-		return "a failed claim was granted to the same run"
-	case after.Status == claim.StatusInProgress && after.Starts > terms.MaxAttempts:
+		return "a failed claim was acquired by the same run"
+	case after.Status == claim.StatusInProgress && after.Starts > policy.MaxAttempts:
 		return "C8: more starts than are allowed"
 	case fromTake && before.Status == claim.StatusInProgress && before.Pending.CallStarted && after.Status == claim.StatusInProgress:
-		return "a claim was granted whose keyless call had started"
+		return "a claim was acquired whose non-idempotent call had started"
 	}
 	return ""
 }
 
-func TestAttemptsKeepTheFirstAndTheNewest31(t *testing.T) {
-	lasting := terms
+func TestAttempts_KeepFirstAndNewest31(t *testing.T) {
+	lasting := policy
 	lasting.MaxAttempts = 1000
 	c := held()
 	for fence := int64(2); fence <= 100; fence++ {
-		next, v, _ := claim.Acquire(c, time.Hour, asking(), fmt.Sprintf("worker/%d", fence), lasting)
+		next, v, _ := claim.Acquire(c, time.Hour, request(), fmt.Sprintf("worker/%d", fence), lasting)
 		if v.Kind != claim.Acquired {
 			t.Fatalf("fence %d: %s", fence, v.Kind)
 		}
 		c = &next
 		if want := min(fence, 32); int64(len(c.Attempts)) != want {
-			t.Fatalf("after %d grants %d attempts are kept, want %d", fence, len(c.Attempts), want)
+			t.Fatalf("after %d acquisitions %d attempts are kept, want %d", fence, len(c.Attempts), want)
 		}
 	}
 	if first := c.Attempts[0]; first.Fence != 1 || first.Owner != theirs || first.End != "lease expired" {
@@ -155,14 +154,14 @@ func TestAttemptsKeepTheFirstAndTheNewest31(t *testing.T) {
 	}
 }
 
-// An owner with another lease than the one before it takes over: how long that one's
-// had been stands with its grant, and nowhere else.
-func TestAnEarlierGrantsLeaseIsKeptIfItWasAnother(t *testing.T) {
-	shorter := terms
+// When a worker with another lease length takes over, the previous length is kept with the
+// previous attempt.
+func TestAttempts_RecordChangedLease(t *testing.T) {
+	shorter := policy
 	shorter.Lease = 10 * time.Second
-	second, _, _ := claim.Acquire(held(), time.Hour, asking(), "worker/2", terms)
-	third, _, _ := claim.Acquire(&second, time.Hour, asking(), "worker/3", shorter)
-	fourth, v, _ := claim.Acquire(&third, time.Hour, asking(), "worker/4", terms)
+	second, _, _ := claim.Acquire(held(), time.Hour, request(), "worker/2", policy)
+	third, _, _ := claim.Acquire(&second, time.Hour, request(), "worker/3", shorter)
+	fourth, v, _ := claim.Acquire(&third, time.Hour, request(), "worker/4", policy)
 	if v.Kind != claim.Acquired {
 		t.Fatal(v.Kind)
 	}

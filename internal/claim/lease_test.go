@@ -16,18 +16,18 @@ import (
 	"oneeffect/internal/message"
 )
 
-// trust is how long a lease is trusted after a write of its owner was sent.
-const trust = 290 * time.Second
+// validity is how long a holder relies on its lease after sending a write.
+const validity = 290 * time.Second
 
 // aMinute passes before most writes here, so that Ensure has to renew.
 const aMinute = time.Minute
 
-// writes are all that an owner can do to its claim, each with what then stands.
+// writes are all the writes of a holder, each with a check of the stored claim.
 var writes = []struct {
-	says   string
-	body   map[string]any // tells its request from others
-	write  func(t *testing.T, ctx context.Context, l *claim.Lease) error
-	stands func(c claim.Claim) bool
+	says    string
+	body    map[string]any // distinguishes its request from others
+	write   func(t *testing.T, ctx context.Context, l *claim.Lease) error
+	current func(c claim.Claim) bool
 }{
 	{
 		"renew", nil,
@@ -66,7 +66,7 @@ var writes = []struct {
 	{
 		"fail", map[string]any{"/status": "FAILED"},
 		func(t *testing.T, ctx context.Context, l *claim.Lease) error {
-			f := claim.Failure{Reason: claim.DownstreamRejected, Description: "422", Outcome: claim.EffectNone}
+			f := journal.Failure{Reason: message.DownstreamRejected, Description: "422", Outcome: journal.EffectNone}
 			v, err := l.Fail(ctx, f)
 			if err == nil && (v.Kind != claim.Failed || *v.Claim.Failure != f) {
 				t.Errorf("failed with %s %+v", v.Kind, v.Claim.Failure)
@@ -74,7 +74,7 @@ var writes = []struct {
 			return err
 		},
 		func(c claim.Claim) bool {
-			return c.Status == claim.StatusFailed && c.Failure.Reason == claim.DownstreamRejected && c.Result == nil && c.Attempts[len(c.Attempts)-1].End == "failed: DownstreamRejected"
+			return c.Status == claim.StatusFailed && c.Failure.Reason == message.DownstreamRejected && c.Result == nil && c.Attempts[len(c.Attempts)-1].End == "failed: DownstreamRejected"
 		},
 	},
 	{
@@ -89,23 +89,23 @@ var writes = []struct {
 	},
 }
 
-// match is the rule's half that finds a write of worker-1.
+// match selects a write of worker-1 in a fault rule.
 func match(body map[string]any) control.Match {
 	return control.Match{Operation: "replace", Client: "worker-1", Body: body}
 }
 
-func TestEveryWriteOfAnOwnerIsOneRequest(t *testing.T) {
+func TestLease_EachWriteIsOneRequest(t *testing.T) {
 	for _, write := range writes {
 		t.Run(write.says, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				lease := w.grant(w.desk("worker-1"), task())
+			withEnv(t, func(t *testing.T, w *env) {
+				lease := w.acquire(w.manager("worker-1"), task())
 				time.Sleep(aMinute)
-				w.forget()
+				w.resetRequests()
 				if err := write.write(t, t.Context(), lease); err != nil {
 					t.Fatal(err)
 				}
 				w.wantRequests("worker-1", "replace 200")
-				if c := w.stands().Claim; !write.stands(c) || c.Fence != 1 || c.Nonce != lease.Claim().Nonce {
+				if c := w.stored().Claim; !write.current(c) || c.Fence != 1 || c.Nonce != lease.Claim().Nonce {
 					t.Errorf("it left %+v", c)
 				}
 			})
@@ -113,21 +113,21 @@ func TestEveryWriteOfAnOwnerIsOneRequest(t *testing.T) {
 	}
 }
 
-func TestALeaseIsRenewedForAsLongAsItIsHeld(t *testing.T) { // C1, C5
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task())
+func TestLease_RenewsWhileHeld(t *testing.T) { // C1, C5
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task())
 		first := lease.Claim()
-		w.forget()
+		w.resetRequests()
 		time.Sleep(time.Hour + time.Second)
 		w.wantRequests("worker-1", slices.Repeat([]string{"replace 200"}, 36)...)
-		if left := lease.Remaining(); left != trust-time.Second || lease.Context().Err() != nil {
+		if left := lease.Remaining(); left != validity-time.Second || lease.Context().Err() != nil {
 			t.Errorf("%v left, %v", left, context.Cause(lease.Context()))
 		}
 		last := lease.Claim()
 		if last.Nonce == first.Nonce {
 			t.Error("the renewals share a nonce")
 		}
-		if v := w.answer(w.desk("worker-2"), task(again)); v.Kind != claim.Busy || v.Wait < 300*time.Second {
+		if v := w.notAcquired(w.manager("worker-2"), task(again)); v.Kind != claim.Busy || v.Wait < 300*time.Second {
 			t.Errorf("after an hour: %s for %v, want busy", v.Kind, v.Wait)
 		}
 		last.Nonce = first.Nonce
@@ -137,59 +137,59 @@ func TestALeaseIsRenewedForAsLongAsItIsHeld(t *testing.T) { // C1, C5
 	})
 }
 
-// A slow store must not stretch the period: it is the lease that is short.
-func TestARenewalIsDueAThirdOfALeaseAfterTheLastWasSent(t *testing.T) { // C5
-	inWorld(t, func(t *testing.T, w *world) {
-		w.grant(w.desk("worker-1"), task())
+// Slow responses must not stretch the period, because the lease does not grow.
+func TestLease_RenewalPeriodCountsFromSend(t *testing.T) { // C5
+	withEnv(t, func(t *testing.T, w *env) {
+		w.acquire(w.manager("worker-1"), task())
 		w.arm(control.Rule{Match: match(nil), When: "after", Do: "delay", Delay: control.Duration(9 * time.Second)})
-		w.forget()
+		w.resetRequests()
 		time.Sleep(1010 * time.Second)
 		w.wantRequests("worker-1", slices.Repeat([]string{"replace 200"}, 10)...)
 	})
 }
 
-func TestARenewalPeriodMayBeChosen(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		d := w.desk("worker-1")
+func TestLease_RenewalPeriodIsConfigurable(t *testing.T) {
+	withEnv(t, func(t *testing.T, w *env) {
+		d := w.manager("worker-1")
 		d.Renewal = 20 * time.Second
-		w.grant(d, task())
-		w.forget()
+		w.acquire(d, task())
+		w.resetRequests()
 		time.Sleep(61 * time.Second)
 		w.wantRequests("worker-1", slices.Repeat([]string{"replace 200"}, 3)...)
 	})
 }
 
-func TestAnyWriteIsARenewal(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task(withoutKey))
+func TestLease_AnyWriteRenews(t *testing.T) {
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		time.Sleep(90 * time.Second)
 		if err := lease.StartCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if left := lease.Remaining(); left != trust {
+		if left := lease.Remaining(); left != validity {
 			t.Errorf("%v left, want all of it", left)
 		}
-		w.forget()
+		w.resetRequests()
 		time.Sleep(99 * time.Second)
 		w.wantRequests("worker-1")
 		time.Sleep(2 * time.Second)
 		w.wantRequests("worker-1", "replace 200")
-		if !w.stands().Claim.Pending.CallStarted {
-			t.Error("the renewal took the call back")
+		if !w.stored().Claim.Pending.CallStarted {
+			t.Error("the renewal cleared callStarted")
 		}
 	})
 }
 
-func TestAFinalStateIsNotRenewed(t *testing.T) { // C2
+func TestLease_FinishedClaimIsNotRenewed(t *testing.T) { // C2
 	for _, write := range writes[3:] {
 		t.Run(write.says, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				lease := w.grant(w.desk("worker-1"), task())
+			withEnv(t, func(t *testing.T, w *env) {
+				lease := w.acquire(w.manager("worker-1"), task())
 				if err := write.write(t, t.Context(), lease); err != nil {
 					t.Fatal(err)
 				}
-				before := w.stands()
-				w.forget()
+				before := w.stored()
+				w.resetRequests()
 				time.Sleep(time.Hour)
 				w.wantRequests("worker-1")
 				w.wantVersion(before)
@@ -198,81 +198,79 @@ func TestAFinalStateIsNotRenewed(t *testing.T) { // C2
 	}
 }
 
-func TestACallStartsOnlyAfterProof(t *testing.T) { // C9
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task(withoutKey))
+func TestStartCall_RequiresConfirmedWrite(t *testing.T) { // C9
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		held := w.arm(control.Rule{Match: match(map[string]any{"/callStarted": true}), When: "after", Do: "hold", Times: 1})
 		reads := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "worker-1"}, Do: "drop"})
 		ctx, cancel := context.WithCancelCause(t.Context())
-		wait := going(func() error { return lease.StartCall(ctx) })
+		wait := background(func() error { return lease.StartCall(ctx) })
 		w.reached(held)
-		w.release(held, "drop") // written, but nobody says so, and nothing can be read
+		w.release(held, "drop") // applied, but the response is lost and reads fail
 		time.Sleep(time.Minute)
 		stopping := errors.New("stopping")
 		cancel(stopping)
 		if err := wait(); !errors.Is(err, stopping) || !errors.Is(err, message.ErrUnknown) {
-			t.Fatalf("%v, want it told that nothing is known", err)
+			t.Fatalf("%v, want an unknown outcome", err)
 		}
-		if !w.stands().Claim.Pending.CallStarted {
+		if !w.stored().Claim.Pending.CallStarted {
 			t.Fatal("it was not written")
 		}
 		w.disarm(reads)
-		// The call was never made, and that can be said.
+		// The call was never made, so it can be withdrawn.
 		if err := lease.WithdrawCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if w.stands().Claim.Pending.CallStarted {
-			t.Error("it stands, although it was taken back")
+		if w.stored().Claim.Pending.CallStarted {
+			t.Error("callStarted is stored, although the call was withdrawn")
 		}
 	})
 }
 
-// A claim whose call may have started is given back only by who knows that none
-// was made.
-func TestAClaimWhoseKeylessCallMayHaveBeenMadeIsNotReleased(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task(withoutKey))
+// Only a holder that knows that it made no call may release a claim with callStarted.
+func TestRelease_RejectedAfterAuthorisedCall(t *testing.T) {
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		if err := lease.StartCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		before := w.stands()
+		before := w.stored()
 		if _, err := lease.Release(t.Context(), journal.Pause{}); !errors.Is(err, message.ErrRefused) {
-			t.Errorf("release: %v, want it refused", err)
+			t.Errorf("release: %v, want it rejected", err)
 		}
 		w.wantVersion(before)
 		if err := lease.WithdrawCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
-			t.Errorf("release after the call was taken back: %v", err)
+			t.Errorf("release after the call was withdrawn: %v", err)
 		}
 	})
 }
 
-// The answer to CallStarting was lost, so no call was made, and Release says so:
-// whether the record shows the call already or not, and also when the answer to
-// CallWithdrawn was lost too.
-func TestAReleaseTakesBackACallThatWasNeverMade(t *testing.T) { // C9
-	starting := func(t *testing.T, w *world, l *claim.Lease) {
+// The response to StartCall was lost, so no call was made. Release clears callStarted whether or
+// not it was stored, and also if the response to WithdrawCall was lost.
+func TestRelease_ClearsUnconfirmedCallStarted(t *testing.T) { // C9
+	starting := func(t *testing.T, w *env, l *claim.Lease) {
 		held := w.arm(control.Rule{Match: match(map[string]any{"/callStarted": true}), When: "after", Do: "hold", Times: 1})
 		ctx, cancel := context.WithCancel(t.Context())
-		wait := going(func() error { return l.StartCall(ctx) })
+		wait := background(func() error { return l.StartCall(ctx) })
 		w.reached(held)
 		cancel()
 		if err := wait(); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 	}
-	for says, before := range map[string]func(t *testing.T, w *world, l *claim.Lease){
+	for says, before := range map[string]func(t *testing.T, w *env, l *claim.Lease){
 		"at once": starting,
-		"after a renewal has found it": func(t *testing.T, w *world, l *claim.Lease) {
+		"after a renewal has found it": func(t *testing.T, w *env, l *claim.Lease) {
 			starting(t, w, l)
 			time.Sleep(101 * time.Second)
 			if !l.Claim().Pending.CallStarted {
 				t.Fatal("the renewal has not found it")
 			}
 		},
-		"after it was withdrawn in vain": func(t *testing.T, w *world, l *claim.Lease) {
+		"after it was withdrawn without a response": func(t *testing.T, w *env, l *claim.Lease) {
 			if err := l.StartCall(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -286,87 +284,87 @@ func TestAReleaseTakesBackACallThatWasNeverMade(t *testing.T) { // C9
 		},
 	} {
 		t.Run(says, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				lease := w.grant(w.desk("worker-1"), task(withoutKey))
+			withEnv(t, func(t *testing.T, w *env) {
+				lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 				before(t, w, lease)
 				if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 					t.Fatal(err)
 				}
 				lease.Close()
-				c := w.grant(w.desk("worker-2"), task(withoutKey, again)).Claim()
+				c := w.acquire(w.manager("worker-2"), task(withoutKey, again)).Claim()
 				if c.Fence != 2 || c.Pending.CallStarted || c.Starts != 1 {
-					t.Errorf("granted %+v", c)
+					t.Errorf("acquired %+v", c)
 				}
 			})
 		})
 	}
 }
 
-func TestAReleasedClaimPassesOnAtItsTime(t *testing.T) { // C3, C8
-	inWorld(t, func(t *testing.T, w *world) {
-		first := w.grant(w.desk("worker-1"), task())
+func TestRelease_ClaimIsDueAtNotBefore(t *testing.T) { // C3, C8
+	withEnv(t, func(t *testing.T, w *env) {
+		first := w.acquire(w.manager("worker-1"), task())
 		notBefore := time.Now().Add(2 * time.Minute)
 		if _, err := first.Release(t.Context(), journal.Pause{Until: notBefore, Counted: true}); err != nil {
 			t.Fatal(err)
 		}
 		first.Close()
-		second := w.desk("worker-2")
-		v := w.answer(second, task(again))
+		second := w.manager("worker-2")
+		v := w.notAcquired(second, task(again))
 		if v.Kind != claim.Busy || v.Wait != 2*time.Minute {
 			t.Fatalf("%s for %v, want busy until notBefore", v.Kind, v.Wait)
 		}
 		time.Sleep(v.Wait)
-		c := w.grant(second, task(again)).Claim()
+		c := w.acquire(second, task(again)).Claim()
 		if c.Fence != 2 || c.Starts != 1 || c.Pending.Failures != 1 || c.Released || !c.NotBefore.IsZero() || c.Attempts[0].End != "released" {
-			t.Errorf("granted %+v", c)
+			t.Errorf("acquired %+v", c)
 		}
 	})
 }
 
-func TestStartsThatWereSurvivedAreGivenBack(t *testing.T) { // C8
-	inWorld(t, func(t *testing.T, w *world) {
-		d := w.desk("worker-1")
-		for round := range 3 * terms.MaxAttempts {
-			lease := w.grant(d, task(again))
+func TestRelease_RefundsStart(t *testing.T) { // C8
+	withEnv(t, func(t *testing.T, w *env) {
+		d := w.manager("worker-1")
+		for round := range 3 * policy.MaxAttempts {
+			lease := w.acquire(d, task(again))
 			if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 				t.Fatal(err)
 			}
 			lease.Close()
-			if c := w.stands().Claim; c.Starts != 0 || c.Pending.Failures != 0 || c.Fence != int64(round+1) {
+			if c := w.stored().Claim; c.Starts != 0 || c.Pending.Failures != 0 || c.Fence != int64(round+1) {
 				t.Fatalf("round %d left %+v", round, c)
 			}
 		}
 	})
 }
 
-func TestATaskThatKillsItsWorkersEnds(t *testing.T) { // C8
-	inWorld(t, func(t *testing.T, w *world) {
-		for n := range terms.MaxAttempts {
-			w.grant(w.desk(fmt.Sprintf("worker-%d", n)), task(again)).Close() // no word of it: dead
+func TestAcquire_FailsAfterMaxAttempts(t *testing.T) { // C8
+	withEnv(t, func(t *testing.T, w *env) {
+		for n := range policy.MaxAttempts {
+			w.acquire(w.manager(fmt.Sprintf("worker-%d", n)), task(again)).Close() // as after a crash
 			w.hub.Jump(10 * time.Minute)
 		}
-		v := w.answer(w.desk("worker-9"), task(again))
-		if v.Kind != claim.Failed || v.Claim.Failure.Reason != claim.AttemptsExhausted || v.Claim.Starts != terms.MaxAttempts {
+		v := w.notAcquired(w.manager("worker-9"), task(again))
+		if v.Kind != claim.Failed || v.Claim.Failure.Reason != message.AttemptsExhausted || v.Claim.Starts != policy.MaxAttempts {
 			t.Errorf("%s %+v, want it ended", v.Kind, v.Claim)
 		}
 	})
 }
 
-func TestCloseEndsARenewalInFlight(t *testing.T) {
+func TestClose_CancelsRenewal(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		t.Run(fmt.Sprintf("late %t", late), func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				d := w.desk("worker-1")
-				lease := w.grant(d, task())
+			withEnv(t, func(t *testing.T, w *env) {
+				d := w.manager("worker-1")
+				lease := w.acquire(d, task())
 				renewal := w.arm(control.Rule{Match: match(nil), Do: "hold", Late: late, Times: 1})
 				w.reached(renewal)
-				before := w.stands()
+				before := w.stored()
 				asked := time.Now()
 				lease.Close()
 				if took := time.Since(asked); took != 0 {
 					t.Errorf("it took %v", took)
 				}
-				lease.Close() // once more is nothing
+				lease.Close() // a second Close does nothing
 				if cause := context.Cause(lease.Context()); !errors.Is(cause, claim.ErrLost) {
 					t.Errorf("its context ended with %v, want ErrLost", cause)
 				}
@@ -377,44 +375,44 @@ func TestCloseEndsARenewalInFlight(t *testing.T) {
 				}
 				w.wantVersion(before)
 				if late {
-					w.release(renewal, "go") // applied after all: the lease lasts longer, and ends by itself
+					w.release(renewal, "go") // applied after all: the lease lasts longer, then expires
 				}
 				w.hub.Jump(10 * time.Minute)
-				if c := w.grant(d, task(again)).Claim(); c.Fence != 2 {
-					t.Errorf("granted %+v", c)
+				if c := w.acquire(d, task(again)).Claim(); c.Fence != 2 {
+					t.Errorf("acquired %+v", c)
 				}
 			})
 		})
 	}
 }
 
-func TestCloseMayBeCalledFromEverywhereAtOnce(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task())
+func TestClose_IsSafeConcurrently(t *testing.T) {
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task())
 		var results []func() struct{}
 		for range 8 {
-			results = append(results, going(func() struct{} { lease.Close(); return struct{}{} }))
+			results = append(results, background(func() struct{} { lease.Close(); return struct{}{} }))
 		}
-		asks := going(func() error { return lease.Ensure(t.Context(), trust) })
+		asks := background(func() error { return lease.Ensure(t.Context(), validity) })
 		for _, closed := range results {
 			closed()
 		}
 		if err := asks(); err != nil && !errors.Is(err, claim.ErrLost) {
-			t.Errorf("an ask at the same moment: %v", err)
+			t.Errorf("a request at the same moment: %v", err)
 		}
 		synctest.Wait()
 	})
 }
 
 func TestClose_ConcurrentCallersWaitInVirtualTime(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task())
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task())
 		w.arm(control.Rule{Match: match(nil), Do: "delay", Delay: control.Duration(time.Second), Times: 1})
-		completed := going(func() error { _, err := lease.Complete(t.Context(), done(t)); return err })
+		completed := background(func() error { _, err := lease.Complete(t.Context(), done(t)); return err })
 		synctest.Wait()
 		start := time.Now()
 		closeLease := func() time.Duration { lease.Close(); return time.Since(start) }
-		first, second := going(closeLease), going(closeLease)
+		first, second := background(closeLease), background(closeLease)
 		if a, b := first(), second(); a != time.Second || b != time.Second {
 			t.Errorf("Close returned after %v and %v, want both after the write of 1s", a, b)
 		}

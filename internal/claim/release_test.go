@@ -10,17 +10,17 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// The answer to CallStarting was lost for good, so no call was made. A renewal finds
-// that the write was applied after all; the claim is given back all the same.
-func TestAClaimIsReleasedThoughARenewalFoundACallThatWasNeverProved(t *testing.T) { // C9
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task(withoutKey))
+// The response to StartCall was lost, so no call was made. A renewal finds that the write was
+// applied, and the claim is still released.
+func TestRelease_AfterRenewalFoundUnconfirmedCallStarted(t *testing.T) { // C9
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		unread := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "worker-1"}, Do: "drop"})
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "replace", Client: "worker-1"}, When: "after", Do: "drop"})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := lease.StartCall(ctx); err == nil {
-			t.Fatal("proved, and nothing could be read")
+			t.Fatal("confirmed, although nothing could be read")
 		}
 		w.disarm(unread)
 		w.disarm(lost)
@@ -31,8 +31,8 @@ func TestAClaimIsReleasedThoughARenewalFoundACallThatWasNeverProved(t *testing.T
 		if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 			t.Fatalf("released: %v", err)
 		}
-		if c := w.stands().Claim; c.Pending.CallStarted || !c.Released || c.Status != claim.StatusInProgress {
-			t.Errorf("callStarted %t, released %t, %s, want it given back", c.Pending.CallStarted, c.Released, c.Status)
+		if c := w.stored().Claim; c.Pending.CallStarted || !c.Released || c.Status != claim.StatusInProgress {
+			t.Errorf("callStarted %t, released %t, %s, want it released", c.Pending.CallStarted, c.Released, c.Status)
 		}
 	})
 }

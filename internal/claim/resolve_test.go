@@ -10,17 +10,17 @@ import (
 
 // A claim without a plan cannot check the step that an operator names, so the worker does.
 func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
-	ask := asking(ofRun(2), func(a *claim.Request) { a.Plan.Steps = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}} })
+	req := request(ofRun(2), func(a *claim.Request) { a.Plan.Steps = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}} })
 	failed := claim.Document{
-		Status: claim.StatusFailed, Run: 1, Fence: 1, Starts: 1, Keyed: true, Fingerprint: ask.Fingerprint,
-		Failure: &claim.Failure{Reason: claim.KeyWindowPassed, Outcome: claim.EffectUnknown},
+		Status: claim.StatusFailed, Run: 1, Fence: 1, Starts: 1, Keyed: true, Fingerprint: req.Fingerprint,
+		Failure: &journal.Failure{Reason: message.KeyWindowPassed, Outcome: journal.EffectUnknown},
 	}.Claim()
 	for step, want := range map[string]claim.Kind{"charge": claim.Acquired, "ship": claim.Failed, "misspelt": claim.Failed} {
-		resolved, _, err := claim.Resolve(failed, claim.ResolveRequest{Run: 1, Step: step, Ref: "r", Now: ask.Now()}, "operator", terms)
+		resolved, _, err := claim.Resolve(failed, claim.ResolveRequest{Run: 1, Step: step, Ref: "r", Now: req.Now()}, "operator", policy)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, v, _ := claim.Acquire(&resolved, 0, ask, "worker", terms); v.Kind != want {
+		if _, v, _ := claim.Acquire(&resolved, 0, req, "worker", policy); v.Kind != want {
 			t.Errorf("after a resolve of %s: %s, want %s", step, v.Kind, want)
 		}
 	}
@@ -30,20 +30,20 @@ func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
 func TestResolve_EarlierReferenceDoesNotResolveAStepWithoutAnEffect(t *testing.T) { // C15
 	failed := claim.Document{
 		Status: claim.StatusFailed, Run: 2, Fence: 2, Starts: 1, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
-		Steps:       claim.Steps{"charge": {Ref: "ch_1"}},
-		Resolutions: []claim.Resolution{{Run: 1, Step: "charge"}},
+		Steps:       journal.Steps{"charge": {Ref: "ch_1"}},
+		Resolutions: []journal.Resolution{{Run: 1, Step: "charge"}},
 	}.Claim()
 	for _, test := range []struct {
 		effect, step, ref string
 		want              claim.Status // empty: rejected
 	}{
-		{claim.EffectPartial, "ship", "ch_1", ""},
-		{claim.EffectPartial, "charge", "ch_1", claim.StatusFailed},
-		{claim.EffectPartial, "ship", "parcel_1", claim.StatusCompleted},
-		{claim.EffectUnknown, "ship", "ch_1", claim.StatusCompleted},
+		{journal.EffectPartial, "ship", "ch_1", ""},
+		{journal.EffectPartial, "charge", "ch_1", claim.StatusFailed},
+		{journal.EffectPartial, "ship", "parcel_1", claim.StatusCompleted},
+		{journal.EffectUnknown, "ship", "ch_1", claim.StatusCompleted},
 	} {
-		failed.Failure = &claim.Failure{Reason: message.InvalidPayload, Outcome: test.effect}
-		next, write, err := claim.Resolve(failed, claim.ResolveRequest{Run: 2, Step: test.step, Ref: test.ref, Value: []byte(`{"id":1}`)}, "operator", terms)
+		failed.Failure = &journal.Failure{Reason: message.InvalidPayload, Outcome: test.effect}
+		next, write, err := claim.Resolve(failed, claim.ResolveRequest{Run: 2, Step: test.step, Ref: test.ref, Value: []byte(`{"id":1}`)}, "operator", policy)
 		if rejected := test.want == ""; write == rejected || (err != nil) != rejected || !rejected && next.Status != test.want {
 			t.Errorf("%+v: %s, written %t, %v", test, next.Status, write, err)
 		}

@@ -5,11 +5,12 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-var terms = claim.Policy{
+var policy = claim.Policy{
 	Lease: 300 * time.Second, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second,
 	MaxAttempts: 8, Retention: 30 * 24 * time.Hour,
 }
@@ -21,17 +22,17 @@ const (
 	theirs    = "worker-1/5f3a/91"
 )
 
-// asked is the moment of an ask, by the broker's clock; begun is when the claim was first granted.
+// requested is the time of a request, and begun that of the first acquisition, in broker time.
 var (
-	asked = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	begun = asked.Add(-time.Hour)
+	requested = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	begun     = requested.Add(-time.Hour)
 )
 
-// situation is everything that a verdict depends on, as facts. The claim, if one
-// stands, is of run 2 and fence 4.
+// situation is everything that Acquire depends on. The claim, if one exists, has run 2 and fence
+// 4.
 type situation struct {
-	stands      claim.Status // "" for nothing
-	sameAsk     bool         // the fingerprints are equal
+	status      claim.Status // "" if no claim exists
+	samePayload bool         // the fingerprints are equal
 	run         int          // of the message
 	age         age
 	released    bool
@@ -39,32 +40,32 @@ type situation struct {
 	declaredKey bool
 	recordedKey bool
 	callStarted bool
-	window      moment // its end, the margin taken off
+	window      moment // its end, minus the margin
 	notAfter    moment
 	starts      int
 	asserted    bool
-	step        keylessStep
-	unknown     bool // what a failure says of the effect
+	step        stepRelation
+	unknown     bool // the effect that a failure records
 }
 
-// keylessStep is what claim and handler say of a step that honours no key.
-type keylessStep int
+// stepRelation compares the non-idempotent step of the claim with that of the handler.
+type stepRelation int
 
 const (
-	noSteps       keylessStep = iota // the task is one call
-	sameStep                         // both name the same one
-	anotherStep                      // they differ
-	sameStepLater                    // the same one, and a step before it is made
+	noSteps       stepRelation = iota // the task is one call
+	sameStep                          // both name the same one
+	anotherStep                       // they differ
+	sameStepLater                     // the same one, after a finished step
 )
 
-func (k keylessStep) recorded() string { return [...]string{"", "letter", "letter", "letter"}[k] }
-func (k keylessStep) declared() string { return [...]string{"", "letter", "mail", "letter"}[k] }
+func (k stepRelation) recorded() string { return [...]string{"", "letter", "letter", "letter"}[k] }
+func (k stepRelation) declared() string { return [...]string{"", "letter", "mail", "letter"}[k] }
 
-// age is that of the record by the store's clock, relative to its lease.
+// age is that of the stored claim, relative to its lease.
 type age int
 
 const (
-	atMarginEnd age = iota // lease and margin to the second: not stale yet
+	atMarginEnd age = iota // exactly lease plus margin: not expired yet
 	pastMargin
 )
 
@@ -74,7 +75,7 @@ func (a age) duration() time.Duration {
 	return [...]time.Duration{305 * time.Second, 306 * time.Second}[a]
 }
 
-// moment is a time relative to the ask.
+// moment is a time relative to the request.
 type moment int
 
 const (
@@ -86,21 +87,21 @@ const (
 func (m moment) time() time.Time {
 	switch m {
 	case past:
-		return asked.Add(-time.Nanosecond)
+		return requested.Add(-time.Nanosecond)
 	case present:
-		return asked
+		return requested
 	case future:
-		return asked.Add(time.Minute)
+		return requested.Add(time.Minute)
 	}
 	return time.Time{}
 }
 
 func (s situation) claim() *claim.Claim {
-	if s.stands == "" {
+	if s.status == "" {
 		return nil
 	}
 	c := new(claim.Document{
-		ID: "82f3", Status: s.stands, Run: 2, Fence: 4, Owner: theirs, Nonce: "91bd", LeaseSeconds: 300,
+		ID: "82f3", Status: s.status, Run: 2, Fence: 4, Owner: theirs, Nonce: "91bd", LeaseSeconds: 300,
 		TaskType: "customer.create", Keyed: s.recordedKey, Fingerprint: "sha256:asked", CallStarted: s.callStarted,
 		FirstCallAt: s.window.time().Add(keyMargin - keyWindow), Starts: s.starts, Answered: 1,
 		NotBefore: s.notBefore.time(), Released: s.released,
@@ -111,30 +112,30 @@ func (s situation) claim() *claim.Claim {
 		c.Plan.NonIdempotent = s.step.recorded()
 	}
 	if s.step == sameStepLater {
-		c.Steps = claim.Steps{"customer": {Ref: "/customers/7"}}
+		c.Steps = journal.Steps{"customer": {Ref: "/customers/7"}}
 	}
-	if !s.sameAsk {
+	if !s.samePayload {
 		c.Fingerprint = "sha256:other"
 	}
-	switch s.stands {
+	switch s.status {
 	case claim.StatusCompleted:
 		c.Result = &claim.Result{Ref: "/customers/7", Digest: "sha256:result"}
 		c.Attempts[1].End = "completed"
 	case claim.StatusFailed:
-		c.Failure = &claim.Failure{Reason: claim.DownstreamRejected, Description: "no", Outcome: claim.EffectNone}
+		c.Failure = &journal.Failure{Reason: message.DownstreamRejected, Description: "no", Outcome: journal.EffectNone}
 		if s.unknown {
-			c.Failure.Outcome = claim.EffectUnknown
+			c.Failure.Outcome = journal.EffectUnknown
 		}
 		c.Attempts[1].End = "failed: DownstreamRejected"
 	}
 	return c
 }
 
-func (s situation) ask() claim.Request {
+func (s situation) request() claim.Request {
 	return claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: s.run,
 		Key:      journal.KeyWindow{Length: keyWindow, Margin: keyMargin},
-		NotAfter: s.notAfter.time(), Asserted: s.asserted, Now: func() time.Time { return asked },
+		NotAfter: s.notAfter.time(), Asserted: s.asserted, Now: func() time.Time { return requested },
 		Plan: journal.Plan{Steps: s.plan(), Idempotent: s.declaredKey, NonIdempotent: s.declaredStep()},
 	}
 }
@@ -155,17 +156,17 @@ func (s situation) declaredStep() string {
 	return s.step.declared()
 }
 
-func (s situation) take() (claim.Claim, claim.State, bool) {
-	return claim.Acquire(s.claim(), s.age.duration(), s.ask(), ours, terms)
+func (s situation) acquire() (claim.Claim, claim.State, bool) {
+	return claim.Acquire(s.claim(), s.age.duration(), s.request(), ours, policy)
 }
 
-// everySituation is the product of all facts, without those that differ only in
-// facts of a record that does not stand.
+// everySituation is the product of all facts, without those that describe a claim that does not
+// exist.
 func everySituation(yield func(situation) bool) {
 	statuses := []claim.Status{"", claim.StatusInProgress, claim.StatusCompleted, claim.StatusFailed, claim.StatusCancelled}
 	both := []bool{false, true}
-	for s := range product(statuses, func(s *situation, v claim.Status) { s.stands = v },
-		dimension(both, func(s *situation, v bool) { s.sameAsk = v }),
+	for s := range product(statuses, func(s *situation, v claim.Status) { s.status = v },
+		dimension(both, func(s *situation, v bool) { s.samePayload = v }),
 		dimension([]int{1, 2, 3}, func(s *situation, v int) { s.run = v }),
 		dimension([]age{atMarginEnd, pastMargin}, func(s *situation, v age) { s.age = v }),
 		dimension(both, func(s *situation, v bool) { s.released = v }),
@@ -178,12 +179,12 @@ func everySituation(yield func(situation) bool) {
 		dimension([]int{7, 8}, func(s *situation, v int) { s.starts = v }),
 		dimension(both, func(s *situation, v bool) { s.asserted = v }),
 		dimension(both, func(s *situation, v bool) { s.unknown = v }),
-		dimension([]keylessStep{noSteps, sameStep, anotherStep, sameStepLater}, func(s *situation, v keylessStep) { s.step = v }),
+		dimension([]stepRelation{noSteps, sameStep, anotherStep, sameStepLater}, func(s *situation, v stepRelation) { s.step = v }),
 	) {
-		if s.unknown && s.stands != claim.StatusFailed {
+		if s.unknown && s.status != claim.StatusFailed {
 			continue
 		}
-		if s.stands == "" && s != s.nothing() || s.step != noSteps && (s.stands == claim.StatusCompleted || s.stands == claim.StatusCancelled) {
+		if s.status == "" && s != s.nothing() || s.step != noSteps && (s.status == claim.StatusCompleted || s.status == claim.StatusCancelled) {
 			continue
 		}
 		if !yield(s) {
@@ -192,7 +193,7 @@ func everySituation(yield func(situation) bool) {
 	}
 }
 
-// nothing is a situation without what only a record knows.
+// nothing returns the situation without the facts of a stored claim.
 func (s situation) nothing() situation {
 	return situation{run: s.run, declaredKey: s.declaredKey, notAfter: s.notAfter, asserted: s.asserted, notBefore: present, window: future, starts: 7, step: s.step}
 }

@@ -18,6 +18,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
@@ -220,7 +221,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	check(err)
 	_, err = db.Claims().Record(changed).Create(ctx, claim.Document{
 		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
-		Failure: &claim.Failure{Reason: claim.HandlerChanged, Outcome: claim.EffectPartial},
+		Failure: &journal.Failure{Reason: message.HandlerChanged, Outcome: journal.EffectPartial},
 	}.Claim())
 	check(err)
 	check(topic.Send(ctx, message.Message{ID: "changed", Subject: "order", Body: []byte(`{"id":"changed"}`)}))

@@ -20,7 +20,7 @@ func TestResolveForm(t *testing.T) {
 			d.fail(id, message.OutcomeUnknown)
 			if _, err := d.Claims.Store.Record(id).Create(t.Context(), claim.Document{
 				ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
-				Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
+				Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
 			}.Claim()); err != nil {
 				t.Fatal(err)
 			}
@@ -53,7 +53,7 @@ func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
 		d.fail("p:0", message.OutcomeUnknown) // changes the parent after its page was loaded
 		if _, err := d.Claims.Store.Record("p:0").Create(t.Context(), claim.Document{
 			ID: "p:0", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
-			Failure: &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown},
+			Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
 		}.Claim()); err != nil {
 			t.Fatal(err)
 		}

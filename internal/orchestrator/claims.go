@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -32,15 +33,15 @@ func (o *Orchestrator) ReadClaim(ctx context.Context, id string) (*claim.Claim, 
 func EffectOf(e execution.Execution, c *claim.Claim) string {
 	switch {
 	case e.Status == execution.Completed, e.CompletedAfterCancel():
-		return claim.EffectApplied
+		return journal.EffectApplied
 	case e.Failure != nil && (c == nil || c.Status != claim.StatusCompleted):
 		return e.Failure.Outcome
 	case c != nil:
 		return c.Effect()
 	case e.Status == execution.Running && e.Run == 1:
-		return claim.EffectNone
+		return journal.EffectNone
 	}
-	return claim.EffectUnknown // the claim has expired
+	return journal.EffectUnknown // the claim has expired
 }
 
 // claimFacts returns the facts about an execution that decisions on its claim need.

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/journal"
 	"oneeffect/test/fixture/apitest"
 
 	"oneeffect/emulator/control"
@@ -22,7 +23,7 @@ import (
 func failChild(t *testing.T, env *apitest.Env, id, reason, outcome string) {
 	t.Helper()
 	env.PutClaim(id, func(c *claim.Claim) {
-		c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: reason, Outcome: outcome}
+		c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: reason, Outcome: outcome}
 	})
 	event := eventFor(sentTasks(t, env)[id], reason)
 	event.Failed.Outcome = outcome
@@ -64,8 +65,8 @@ func TestReplay_RejectsChildOfCancelledParent(t *testing.T) { // E8 O4 O6
 		t.Run(name, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				env.CreateFanOut(3)
-				failChild(t, env, "82f3:0", message.DownstreamRejected, claim.EffectNone)
-				failChild(t, env, "82f3:1", message.OutcomeUnknown, claim.EffectUnknown)
+				failChild(t, env, "82f3:0", message.DownstreamRejected, journal.EffectNone)
+				failChild(t, env, "82f3:1", message.OutcomeUnknown, journal.EffectUnknown)
 				cancel(t, env)
 				env.ResetSent()
 				time.Sleep(time.Hour)
@@ -98,7 +99,7 @@ func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) { // E8 C12
 			t.Run(when+" "+write.Operation, func(t *testing.T) {
 				apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 					env.CreateFanOut(2)
-					failChild(t, env, "82f3:0", message.DownstreamRejected, claim.EffectNone)
+					failChild(t, env, "82f3:0", message.DownstreamRejected, journal.EffectNone)
 					env.ArmExecutions(control.Rule{Name: "slow", Match: write, When: when, Do: "hold", Times: 1})
 					replayed := make(chan string, 1)
 					go func() {
@@ -148,8 +149,8 @@ func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 				for _, id := range children[1 : size-1] {
 					env.Deliver(eventFor(sentTasks(t, env)[id], ""), 1)
 				}
-				failChild(t, env, first, message.OutcomeUnknown, claim.EffectUnknown)
-				failChild(t, env, last, message.DownstreamRejected, claim.EffectNone)
+				failChild(t, env, first, message.OutcomeUnknown, journal.EffectUnknown)
+				failChild(t, env, last, message.DownstreamRejected, journal.EffectNone)
 				wantState(t, env, "82f3", execution.Failed, 1)
 				env.Post("/v1/executions/"+first+"/resolve", `{"reason":"r","resultRef":"/c/2","all":true}`, 200, "")
 				if e := wantState(t, env, "82f3", execution.Failed, 1); e.Failure.Description != "failed: "+last {
@@ -199,7 +200,7 @@ func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) { // E9
 				}
 				env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: document}, Do: "hold", Times: 1})
 				var handling sync.WaitGroup
-				handling.Go(func() { failChild(t, env, last, message.DownstreamRejected, claim.EffectNone) })
+				handling.Go(func() { failChild(t, env, last, message.DownstreamRejected, journal.EffectNone) })
 				synctest.Wait()
 				env.Post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
 				if err := env.Fixture.Hub.Release("slow", control.Release{Action: "go"}); err != nil {
@@ -221,7 +222,7 @@ func TestParent_FinishesWhenReplayedChildRacesWithSibling(t *testing.T) { // E9
 		for _, id := range slices.Concat(children[:10], children[11:20]) {
 			env.Deliver(eventFor(sentTasks(t, env)[id], ""), 1)
 		}
-		failChild(t, env, children[10], message.DownstreamRejected, claim.EffectNone)
+		failChild(t, env, children[10], message.DownstreamRejected, journal.EffectNone)
 		env.Post("/v1/executions/"+children[10]+"/replay", `{"reason":"r"}`, 200, "")
 		env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "hold", Times: 1})
 		var handling sync.WaitGroup

@@ -25,7 +25,7 @@ const chargeFound = `{"reason":"found","resultRef":"ch_1"}`
 // lostCharge is the claim of a task that failed in the first of two steps.
 func lostCharge(c *claim.Claim) {
 	c.Plan.Steps, c.Plan.Idempotent, c.Plan.NonIdempotent, c.Pending.CallStarted = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}, false, "charge", true
-	c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.OutcomeUnknown, Outcome: claim.EffectUnknown}
+	c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}
 }
 
 func failWith(t *testing.T, env *apitest.Env, changes ...func(*claim.Claim)) {
@@ -44,7 +44,7 @@ func wantContinued(t *testing.T, env *apitest.Env, id string) {
 	if e.Status != execution.Running || e.Run != 2 || task.Run != 2 || task.Asserted {
 		t.Errorf("execution %s in run %d, task %+v: want run 2 to be sent", e.Status, e.Run, task)
 	}
-	if len(c.Steps) != 1 || c.Steps["charge"].Ref != "ch_1" || c.Effect() != claim.EffectPartial || c.Pending.Accepted != nil || c.Replay(time.Now()) != claim.ReplaySafe {
+	if len(c.Steps) != 1 || c.Steps["charge"].Ref != "ch_1" || c.Effect() != journal.EffectPartial || c.Pending.Accepted != nil || c.Replay(time.Now()) != claim.ReplaySafe {
 		t.Errorf("claim %+v: want only the charge", c)
 	}
 }
@@ -76,7 +76,7 @@ func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) { // E7 C15
 func TestResolve_LostResponseOfEitherWrite(t *testing.T) { // E7 C15
 	for _, operation := range []string{"replace", "batch"} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-			failWith(t, env, lostCharge, func(c *claim.Claim) { c.Pending.Accepted = &claim.Accepted{Step: "charge"} })
+			failWith(t, env, lostCharge, func(c *claim.Claim) { c.Pending.Accepted = &journal.Operation{Step: "charge"} })
 			env.ArmExecutions(control.Rule{Match: control.Match{Operation: operation}, When: "after", Do: "drop", Times: 1})
 			env.Post("/v1/executions/82f3/resolve", chargeFound, http.StatusOK, `"remainingSteps":["ship"]`)
 			env.RelayFor(5 * time.Minute)
@@ -89,7 +89,7 @@ func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) { // E
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
 		env.PutClaim("82f3", func(c *claim.Claim) {
-			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.DownstreamRejected, Outcome: claim.EffectNone}
+			c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectNone}
 		})
 		env.DeliverFailure("82f3", message.DownstreamRejected)
 		etag := string(env.Load("82f3").ETag)
@@ -115,9 +115,9 @@ func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) { // C15
 		env.Create("82f3")
 		env.PutClaim("82f3", func(c *claim.Claim) {
 			c.Plan.Steps, c.Plan.Idempotent = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}, true
-			c.Steps = claim.Steps{"charge": {Ref: "ch_1", Value: []byte(`"wrong"`)}}
-			c.Resolutions = []claim.Resolution{{Step: "charge"}}
-			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.InvalidPayload, Outcome: claim.EffectPartial}
+			c.Steps = journal.Steps{"charge": {Ref: "ch_1", Value: []byte(`"wrong"`)}}
+			c.Resolutions = []journal.Resolution{{Step: "charge"}}
+			c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: message.InvalidPayload, Outcome: journal.EffectPartial}
 		})
 		env.DeliverFailure("82f3", message.InvalidPayload)
 		if body := env.Do(http.MethodGet, "/v1/executions/82f3", "").Body.String(); !strings.Contains(body, "resolve that step again by name") {
@@ -177,7 +177,7 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
 				path := "/v1/executions/" + id + "/resolve"
 				for range 2 {
 					v := apitest.Decode[api.View](t, env.Post(path, chargeFound, http.StatusOK, why), http.StatusOK)
-					if v.Status != execution.Failed || v.Effect != claim.EffectPartial || !slices.Equal(v.RemainingSteps, []string{"ship"}) {
+					if v.Status != execution.Failed || v.Effect != journal.EffectPartial || !slices.Equal(v.RemainingSteps, []string{"ship"}) {
 						t.Errorf("%s, effect %s, remaining %q", v.Status, v.Effect, v.RemainingSteps)
 					}
 					env.ReconcileFor(time.Minute)
@@ -213,7 +213,7 @@ func TestVerdict_HandlerChanged(t *testing.T) { // O4 C11
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
 		env.PutClaim("82f3", func(c *claim.Claim) {
-			c.Status, c.Failure = claim.StatusFailed, &claim.Failure{Reason: message.HandlerChanged, Outcome: claim.EffectUnknown}
+			c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: message.HandlerChanged, Outcome: journal.EffectUnknown}
 		})
 		env.DeliverFailure("82f3", message.HandlerChanged)
 		if r := env.View("82f3").Replay; r.Verdict != deadletter.HandlerChanged || r.NotBefore.IsZero() {

@@ -11,20 +11,21 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// starting is the write that says that a keyless call starts.
+// starting matches the write that saves callStarted.
 var starting = control.Match{Operation: "replace", Body: map[string]any{"/callStarted": true, "/status": "IN_PROGRESS"}}
 
-func TestAKeylessCallIsMadeOnlyAfterTheClaimSaysSo(t *testing.T) { // W1
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.keyless()
-		b.answer = func(_ context.Context, c message.Call) message.Outcome {
-			if stands := b.stands(); !stands.Pending.CallStarted || stands.Plan.Idempotent {
-				t.Errorf("during the call the claim says callStarted %t, keyed %t", stands.Pending.CallStarted, stands.Plan.Idempotent)
+func TestAtMostOnce_CallFollowsCallStarted(t *testing.T) { // W1
+	withEnv(t, func(t *testing.T, b *env) {
+		b.nonIdempotent()
+		b.respond = func(_ context.Context, c message.Call) message.Outcome {
+			if current := b.stored(); !current.Pending.CallStarted || current.Plan.Idempotent {
+				t.Errorf("during the call the claim has callStarted %t, idempotent %t", current.Pending.CallStarted, current.Plan.Idempotent)
 			}
 			if c.Key != "" {
 				t.Errorf("a key %q for a downstream that honours none", c.Key)
@@ -37,9 +38,8 @@ func TestAKeylessCallIsMadeOnlyAfterTheClaimSaysSo(t *testing.T) { // W1
 	})
 }
 
-// Whatever becomes of that write, one call is made, or none and the next delivery
-// makes it.
-func TestALostAnswerToCallStartedCostsNoEffectAndNoSecondCall(t *testing.T) { // W1 C9
+// However that write fails, exactly one call is made: by this delivery or by the next.
+func TestAtMostOnce_LostCallStartedResponseGivesOneCall(t *testing.T) { // W1 C9
 	for _, fault := range []control.Rule{
 		{When: "before", Do: "drop", Times: 1},
 		{When: "after", Do: "drop", Times: 1},
@@ -47,8 +47,8 @@ func TestALostAnswerToCallStartedCostsNoEffectAndNoSecondCall(t *testing.T) { //
 		{When: "after", Do: "answer", Status: http.StatusRequestTimeout, Times: 1},
 	} {
 		t.Run(fmt.Sprintf("%s %s %d", fault.When, fault.Do, fault.Status), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.keyless()
+			withEnv(t, func(t *testing.T, b *env) {
+				b.nonIdempotent()
 				fault.Match = starting
 				b.arm(fault)
 				s := b.deliver(t.Context(), 1)
@@ -64,25 +64,24 @@ func TestALostAnswerToCallStartedCostsNoEffectAndNoSecondCall(t *testing.T) { //
 	}
 }
 
-// The store refuses to write that a call starts, and goes on refusing: while the
-// lease stands as well as after it, no call is made.
-func TestACallThatCannotBeAnnouncedIsNotMade(t *testing.T) { // W1
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.keyless()
+// Cosmos DB keeps rejecting the write of callStarted. No call is made, during or after the lease.
+func TestAtMostOnce_NoCallWithoutCallStarted(t *testing.T) { // W1
+	withEnv(t, func(t *testing.T, b *env) {
+		b.nonIdempotent()
 		b.arm(control.Rule{Match: starting, Do: "answer", Status: http.StatusForbidden})
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.ScheduleRetry || len(b.calls) > 0 {
-			t.Errorf("%s after %d calls, want it put off and none", s.Action, len(b.calls))
+			t.Errorf("%s after %d calls, want it retried later and none", s.Action, len(b.calls))
 		}
 	})
 }
 
-// Cancelled between "call started" and the call: nothing was called, and the claim
-// goes back so that the next delivery calls.
-func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
+// The delivery is interrupted between callStarted and the call. The claim is released, and the
+// next delivery calls.
+func TestAtMostOnce_WithdrawnCallIsMadeLater(t *testing.T) { // W1
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("withdrawal lost %t", lost), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.keyless()
+			withEnv(t, func(t *testing.T, b *env) {
+				b.nonIdempotent()
 				ctx, stop := context.WithCancelCause(t.Context())
 				b.afterWrite(func(c claim.Claim) {
 					if c.Pending.CallStarted {
@@ -94,10 +93,10 @@ func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
 				}
 				s := b.deliver(ctx, 1)
 				if s.Action != delivery.ScheduleRetry || len(b.calls) > 0 {
-					t.Fatalf("%s %s after %d calls, want it put off and none", s.Action, s.Reason, len(b.calls))
+					t.Fatalf("%s %s after %d calls, want it retried later and none", s.Action, s.Reason, len(b.calls))
 				}
-				if stands := b.stands(); stands.Pending.CallStarted || !stands.Released || stands.Starts != 0 {
-					t.Errorf("callStarted %t, released %t, starts %d, want it given back", stands.Pending.CallStarted, stands.Released, stands.Starts)
+				if current := b.stored(); current.Pending.CallStarted || !current.Released || current.Starts != 0 {
+					t.Errorf("callStarted %t, released %t, starts %d, want it released", current.Pending.CallStarted, current.Released, current.Starts)
 				}
 				if lost {
 					if err := b.hub.Disarm("withdrawal"); err != nil {
@@ -113,17 +112,16 @@ func TestAKeylessCallThatIsNotMadeAfterAllIsMadeLater(t *testing.T) { // W1
 	}
 }
 
-// A call may have been made in the first run. An operator's replay makes a second
-// only with the assertion that there was none; by mistake without it, none.
-func TestAReplayCallsAgainWithoutAKeyOnlyIfSomebodyVouches(t *testing.T) { // W1
+// The first run may have made its call, so a replay calls again only with an operator's assertion.
+func TestAtMostOnce_ReplayRequiresAssertion(t *testing.T) { // W1
 	for _, asserted := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, b *bench) {
-			b.keyless()
-			b.answer = func(context.Context, message.Call) message.Outcome {
+		withEnv(t, func(t *testing.T, b *env) {
+			b.nonIdempotent()
+			b.respond = func(context.Context, message.Call) message.Outcome {
 				return message.Outcome{Effect: message.EffectUnknown}
 			}
 			b.deliver(t.Context(), 1)
-			b.answer = func(context.Context, message.Call) message.Outcome {
+			b.respond = func(context.Context, message.Call) message.Outcome {
 				return message.Outcome{Effect: message.EffectApplied}
 			}
 			s := b.deliverTask(t.Context(), message.Task{
@@ -133,34 +131,34 @@ func TestAReplayCallsAgainWithoutAKeyOnlyIfSomebodyVouches(t *testing.T) { // W1
 			if asserted && (s.Action != delivery.Complete || len(b.calls) != 2) {
 				t.Errorf("asserted: %s %s after %d calls, want complete after 2", s.Action, s.Reason, len(b.calls))
 			}
-			if !asserted && (s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown || len(b.calls) != 1 || b.stands().Run != 2) {
+			if !asserted && (s.Action != delivery.DeadLetter || s.Reason != message.OutcomeUnknown || len(b.calls) != 1 || b.stored().Run != 2) {
 				t.Errorf("not asserted: %s %s after %d calls, want it dead-lettered after 1", s.Action, s.Reason, len(b.calls))
 			}
 		})
 	}
 }
 
-// What a handler says of retrying counts for nothing where no key is honoured.
-func TestTheFirstFailureOfAKeylessHandlerIsFinal(t *testing.T) { // W1 D1
+// A handler's advice to retry is ignored for a non-idempotent step.
+func TestAtMostOnce_FirstFailureIsFinal(t *testing.T) { // W1 D1
 	for _, test := range []struct {
 		outcome message.Outcome
 		reason  string
 		effect  string
 	}{
-		{message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, claim.DownstreamRejected, claim.EffectNone},
-		{message.Outcome{Effect: message.EffectUnknown, Retry: true}, claim.OutcomeUnknown, claim.EffectUnknown},
-		{message.Outcome{}, claim.OutcomeUnknown, claim.EffectUnknown},
+		{message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, message.DownstreamRejected, journal.EffectNone},
+		{message.Outcome{Effect: message.EffectUnknown, Retry: true}, message.OutcomeUnknown, journal.EffectUnknown},
+		{message.Outcome{}, message.OutcomeUnknown, journal.EffectUnknown},
 	} {
 		t.Run(test.outcome.Effect.String(), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
-				b.keyless()
-				b.answer = func(context.Context, message.Call) message.Outcome { return test.outcome }
+			withEnv(t, func(t *testing.T, b *env) {
+				b.nonIdempotent()
+				b.respond = func(context.Context, message.Call) message.Outcome { return test.outcome }
 				s := b.deliver(t.Context(), 1)
 				if s.Action != delivery.DeadLetter || s.Reason != test.reason || len(b.calls) != 1 {
 					t.Errorf("%s %s after %d calls, want it dead-lettered as %s after 1", s.Action, s.Reason, len(b.calls), test.reason)
 				}
-				if f := b.stands().Failure; f == nil || f.Outcome != test.effect {
-					t.Errorf("the claim says %+v, want outcome %s", f, test.effect)
+				if f := b.stored().Failure; f == nil || f.Outcome != test.effect {
+					t.Errorf("the claim has %+v, want outcome %s", f, test.effect)
 				}
 				if len(b.published) != 1 || b.published[0].ID != "82f3/failed/1" {
 					t.Errorf("published %v", b.published)
@@ -171,20 +169,20 @@ func TestTheFirstFailureOfAKeylessHandlerIsFinal(t *testing.T) { // W1 D1
 }
 
 // The window would end during the very first call.
-func TestACallThatOutlastsTheKeyWindowIsNotMade(t *testing.T) { // W2
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestKeyWindow_SkipsLongerCall(t *testing.T) { // W2
+	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = b.KeyMargin + b.declared.Timeout
-		if s := b.deliver(t.Context(), 1); s.Action != delivery.DeadLetter || s.Reason != claim.KeyWindowPassed || len(b.calls) > 0 {
-			t.Errorf("%s %s after %d calls, want it dead-lettered as %s after none", s.Action, s.Reason, len(b.calls), claim.KeyWindowPassed)
+		if s := b.deliver(t.Context(), 1); s.Action != delivery.DeadLetter || s.Reason != message.KeyWindowPassed || len(b.calls) > 0 {
+			t.Errorf("%s %s after %d calls, want it dead-lettered as %s after none", s.Action, s.Reason, len(b.calls), message.KeyWindowPassed)
 		}
 	})
 }
 
-// The window ends during the wait for the next try: no call can be sure of it any more.
-func TestNoKeyedCallIsMadeThatTheDownstreamMayNotRecognise(t *testing.T) { // W2
-	inBubble(t, func(t *testing.T, b *bench) {
+// The key window ends during the wait for the next try.
+func TestKeyWindow_NoCallAfterExpiry(t *testing.T) { // W2
+	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = time.Hour
-		b.answer = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectUnknown, Retry: true, Free: true}
 		}
 		begun := time.Now()
@@ -193,8 +191,8 @@ func TestNoKeyedCallIsMadeThatTheDownstreamMayNotRecognise(t *testing.T) { // W2
 			time.Sleep(s.Delay)
 			s = b.deliver(t.Context(), count)
 		}
-		if s.Action != delivery.DeadLetter || s.Reason != claim.KeyWindowPassed {
-			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.KeyWindowPassed)
+		if s.Action != delivery.DeadLetter || s.Reason != message.KeyWindowPassed {
+			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, message.KeyWindowPassed)
 		}
 		if took := time.Since(begun); took < 30*time.Minute || took > time.Hour {
 			t.Errorf("it ended after %v, want a moment before the window and its margin", took)
@@ -202,20 +200,19 @@ func TestNoKeyedCallIsMadeThatTheDownstreamMayNotRecognise(t *testing.T) { // W2
 	})
 }
 
-// The downstream asks for more time than it remembers the key for. It is asked once
-// more while it does.
-func TestRetryAfterIsObeyedWithinTheKeyWindow(t *testing.T) { // W2
-	inBubble(t, func(t *testing.T, b *bench) {
+// Retry-After is longer than the key window, so one last call is made before the key expires.
+func TestKeyWindow_LimitsRetryAfter(t *testing.T) { // W2
+	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = time.Hour
-		b.answer = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectUnknown, Retry: true, Free: true, After: 2 * time.Hour}
 		}
 		s := b.deliver(t.Context(), 1)
 		if s.Action != delivery.ScheduleRetry || s.Delay < 40*time.Minute || s.Delay > 45*time.Minute {
-			t.Fatalf("%s after %v, want it put off to the end of the window less its margin of a quarter of an hour", s.Action, s.Delay)
+			t.Fatalf("%s after %v, want it retried later to the end of the window less its margin of a quarter of an hour", s.Action, s.Delay)
 		}
 		time.Sleep(s.Delay)
-		b.answer = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectApplied}
 		}
 		if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete {

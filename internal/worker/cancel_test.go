@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -17,12 +17,12 @@ func TestCancel_WaitingTaskMakesNoCall(t *testing.T) { // C12
 		run    int
 		effect string
 	}{
-		{outcomes{throttled}, 1, claim.EffectNone},
-		{outcomes{timedOut}, 1, claim.EffectUnknown},
-		{outcomes{succeeded, throttled}, 1, claim.EffectPartial},
-		{outcomes{rejected}, 2, claim.EffectNone}, // cancelled after a replay
+		{outcomes{throttled}, 1, journal.EffectNone},
+		{outcomes{timedOut}, 1, journal.EffectUnknown},
+		{outcomes{succeeded, throttled}, 1, journal.EffectPartial},
+		{outcomes{rejected}, 2, journal.EffectNone}, // cancelled after a replay
 	} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", "b")
 			b.script(test.script...)
 			b.deliver(t.Context(), 1)
@@ -38,17 +38,17 @@ func TestCancel_RunningCallRecordsItsResultAndIsTheLast(t *testing.T) { // C12
 		outcome message.Outcome
 		effect  string
 	}{
-		{"", succeeded, claim.EffectApplied},
-		{"a b", succeeded, claim.EffectPartial},
-		{"a -b", succeeded, claim.EffectPartial},
-		{"", throttled, claim.EffectNone},
-		{"", rejected, claim.EffectNone},
-		{"-", timedOut, claim.EffectUnknown},
-		{"", crashed, claim.EffectUnknown},
+		{"", succeeded, journal.EffectApplied},
+		{"a b", succeeded, journal.EffectPartial},
+		{"a -b", succeeded, journal.EffectPartial},
+		{"", throttled, journal.EffectNone},
+		{"", rejected, journal.EffectNone},
+		{"-", timedOut, journal.EffectUnknown},
+		{"", crashed, journal.EffectUnknown},
 	} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(test.steps)
-			b.answer = func(context.Context, message.Call) message.Outcome {
+			b.respond = func(context.Context, message.Call) message.Outcome {
 				b.cancel(1)
 				return b.next(&outcomes{test.outcome})
 			}
@@ -58,20 +58,20 @@ func TestCancel_RunningCallRecordsItsResultAndIsTheLast(t *testing.T) { // C12
 }
 
 func TestCancel_BeforeCallStartedPreventsTheCall(t *testing.T) { // C12 W1
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.keyless()
+	withEnv(t, func(t *testing.T, b *env) {
+		b.nonIdempotent()
 		b.arm(control.Rule{Match: starting, Do: "delay", Delay: control.Duration(2 * time.Second)})
 		time.AfterFunc(time.Second, func() { b.cancel(1) })
-		b.wantEnd(taskOfRun(1), "", claim.EffectNone, 0)
+		b.wantEnd(taskOfRun(1), "", journal.EffectNone, 0)
 	})
 }
 
 func TestCancel_InterruptsOnlyAnIdempotentCall(t *testing.T) { // C12
-	for steps, effect := range map[string]string{"": claim.EffectUnknown, "-": claim.EffectApplied} {
-		inBubble(t, func(t *testing.T, b *bench) {
+	for steps, effect := range map[string]string{"": journal.EffectUnknown, "-": journal.EffectApplied} {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(steps)
 			b.declared.Timeout = time.Hour
-			b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+			b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
 				b.cancel(1)
 				if errors.Is(message.Pause(ctx, b.Claims.Lease/3+time.Second), ErrCancelled) {
 					return timedOut

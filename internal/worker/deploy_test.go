@@ -9,12 +9,13 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
 // deploy declares steps as "name" or "name:plan". An empty list is one idempotent
 // call, and "-" one that is not.
-func (b *bench) deploy(list string) {
+func (b *env) deploy(list string) {
 	var names, plans []string
 	for step := range strings.FieldsSeq(list) {
 		name, plan, _ := strings.Cut(step, ":")
@@ -48,7 +49,7 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) { // C11 W1
 	} {
 		for _, rollback := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				inBubble(t, func(t *testing.T, b *bench) {
+				withEnv(t, func(t *testing.T, b *env) {
 					b.deploy(test.before)
 					b.script(test.script...)
 					time.Sleep(b.deliver(t.Context(), 1).Delay)
@@ -59,11 +60,11 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) { // C11 W1
 					b.wantWaiting(claim.WaitHandlerChanged)
 					if rollback {
 						b.deploy(test.before)
-						b.wantEnd(taskOfRun(1), "", claim.EffectApplied, len(b.declared.Calls())+1)
+						b.wantEnd(taskOfRun(1), "", journal.EffectApplied, len(b.declared.Calls())+1)
 						return
 					}
 					from := b.hub.Last()
-					b.wantEnd(taskOfRun(1), claim.OutcomeUnknown, claim.EffectUnknown, len(test.script))
+					b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, len(test.script))
 					if n := b.writes(from); n != 1 {
 						t.Errorf("%d writes while waiting, want only the failure", n)
 					}
@@ -84,13 +85,13 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) { // C11
 		"nothing was applied":          {"", "-a b", throttled},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.deploy(test.before)
 				b.script(test.first)
 				b.deliver(t.Context(), 1)
 				b.deploy(test.after)
 				b.declared.Steps[0].Timeout /= 2
-				b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 3)
+				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 3)
 			})
 		})
 	}
@@ -98,16 +99,16 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) { // C11
 
 func TestDeploy_ClaimWithoutAPlan(t *testing.T) { // C11 W1
 	for after, adopted := range map[string]bool{"a:v2 b:v2 -c": true, "renamed b -c": false, "a -b c": false} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy("a b -c")
 			b.script(succeeded, timedOut)
 			b.deliver(t.Context(), 1)
 			b.edit(func(c *claim.Claim) { c.Plan.Steps = nil })
 			b.deploy(after)
 			if adopted {
-				b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 4)
+				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 4)
 			} else {
-				b.wantEnd(taskOfRun(1), claim.OutcomeUnknown, claim.EffectUnknown, 2)
+				b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, 2)
 			}
 		})
 	}
@@ -115,19 +116,19 @@ func TestDeploy_ClaimWithoutAPlan(t *testing.T) { // C11 W1
 
 func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) { // W2
 	for _, after := range []string{"a -b", "a b"} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy("a -b")
 			b.script(crashed)
 			b.deliver(t.Context(), 1)
 			time.Sleep(24 * time.Hour)
 			b.deploy(after)
-			b.wantEnd(taskOfRun(1), claim.KeyWindowPassed, claim.EffectUnknown, 1)
+			b.wantEnd(taskOfRun(1), message.KeyWindowPassed, journal.EffectUnknown, 1)
 		})
 	}
 }
 
 func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		handlers, from := b.Handlers, b.hub.Last()
 		b.Handlers, b.Upgraded = nil, func(context.Context) bool { return false }
 		if b.deliver(t.Context(), 1); b.writes(from) != 0 {
@@ -141,10 +142,10 @@ func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
 		b.wantWaiting(claim.WaitNoHandler)
 		time.Sleep(48 * time.Hour)
 		b.Handlers = handlers
-		if c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1); c.Fence != 1 || !c.Plan.Idempotent {
-			t.Errorf("fence %d, keyed %t: want an ordinary first attempt", c.Fence, c.Plan.Idempotent)
+		if c := b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 1); c.Fence != 1 || !c.Plan.Idempotent {
+			t.Errorf("fence %d, idempotent %t: want an ordinary first attempt", c.Fence, c.Plan.Idempotent)
 		}
 		b.Handlers = nil
-		b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1)
+		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 1)
 	})
 }

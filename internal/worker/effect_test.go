@@ -14,6 +14,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -25,20 +26,20 @@ func TestEffect_AccountsForEveryAttempt(t *testing.T) { // C13 W1
 		script         outcomes
 		reason, effect string
 	}{
-		"never applied":            {"", outcomes{throttled, throttled, rejected}, claim.DownstreamRejected, claim.EffectNone},
-		"one timeout":              {"", outcomes{timedOut, throttled, rejected}, claim.DownstreamRejected, claim.EffectUnknown},
-		"one expired attempt":      {"", outcomes{throttled, crashed, rejected}, claim.DownstreamRejected, claim.EffectUnknown},
-		"a result ends the doubt":  {"a b", outcomes{timedOut, succeeded, rejected}, claim.DownstreamRejected, claim.EffectPartial},
-		"idempotent steps retry":   {"a -b c", outcomes{timedOut, succeeded, succeeded, timedOut, succeeded}, "", claim.EffectApplied},
-		"conflict without doubt":   {"", outcomes{throttled, conflict}, claim.DownstreamRejected, claim.EffectNone},
-		"conflict after a timeout": {"", outcomes{timedOut, conflict, succeeded}, "", claim.EffectApplied},
-		"conflicts spend attempts": {"", outcomes{timedOut, conflict, conflict, conflict}, claim.AttemptsExhausted, claim.EffectUnknown},
-		"no token is no call":      {"-", outcomes{noToken, succeeded}, "", claim.EffectApplied},
-		"no request can be built":  {"-", outcomes{{Effect: message.EffectNotApplied, NoCall: true}}, message.InvalidPayload, claim.EffectNone},
-		"accepted without a poll":  {"-", outcomes{accepted}, claim.OutcomeUnknown, claim.EffectUnknown},
+		"never applied":            {"", outcomes{throttled, throttled, rejected}, message.DownstreamRejected, journal.EffectNone},
+		"one timeout":              {"", outcomes{timedOut, throttled, rejected}, message.DownstreamRejected, journal.EffectUnknown},
+		"one expired attempt":      {"", outcomes{throttled, crashed, rejected}, message.DownstreamRejected, journal.EffectUnknown},
+		"a result ends the doubt":  {"a b", outcomes{timedOut, succeeded, rejected}, message.DownstreamRejected, journal.EffectPartial},
+		"idempotent steps retry":   {"a -b c", outcomes{timedOut, succeeded, succeeded, timedOut, succeeded}, "", journal.EffectApplied},
+		"conflict without doubt":   {"", outcomes{throttled, conflict}, message.DownstreamRejected, journal.EffectNone},
+		"conflict after a timeout": {"", outcomes{timedOut, conflict, succeeded}, "", journal.EffectApplied},
+		"conflicts spend attempts": {"", outcomes{timedOut, conflict, conflict, conflict}, message.AttemptsExhausted, journal.EffectUnknown},
+		"no token is no call":      {"-", outcomes{noToken, succeeded}, "", journal.EffectApplied},
+		"no request can be built":  {"-", outcomes{{Effect: message.EffectNotApplied, NoCall: true}}, message.InvalidPayload, journal.EffectNone},
+		"accepted without a poll":  {"-", outcomes{accepted}, message.OutcomeUnknown, journal.EffectUnknown},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.deploy(test.steps)
 				b.declared.Attempts = 4
 				b.script(test.script...)
@@ -54,19 +55,19 @@ func TestEffect_AccountsForEveryAttempt(t *testing.T) { // C13 W1
 }
 
 func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) { // C13
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		b.script(throttled, rejected)
 		b.deliver(t.Context(), 1)
 		b.edit(func(c *claim.Claim) { c.Fence++; c.Pending.Unrecorded++ })
-		b.wantEnd(taskOfRun(1), claim.DownstreamRejected, claim.EffectUnknown, 2)
+		b.wantEnd(taskOfRun(1), message.DownstreamRejected, journal.EffectUnknown, 2)
 	})
 }
 
 func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) { // C13
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = 30 * time.Minute
 		b.script(throttled)
-		if s, c := b.drain(taskOfRun(1)), b.stands(); s.Reason != claim.DeadlinePassed || c.Effect() != claim.EffectNone {
+		if s, c := b.drain(taskOfRun(1)), b.stored(); s.Reason != message.DeadlinePassed || c.Effect() != journal.EffectNone {
 			t.Errorf("%s, effect %s", s.Reason, c.Effect())
 		}
 	})
@@ -86,13 +87,13 @@ func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) { // C14
 		{"", timedOut, 48 * time.Hour, false},
 		{"-", timedOut, time.Hour, false},
 	} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(test.steps)
 			b.declared.Attempts = 1
 			b.script(test.first, succeeded)
 			b.drain(taskOfRun(1))
 			time.Sleep(test.after)
-			c := b.stands()
+			c := b.stored()
 			safe := c.Replay(time.Now()) == claim.ReplaySafe
 			if s := b.drain(taskOfRun(2)); safe != test.safe || (s.Action == delivery.Complete) != safe || (len(b.calls) > 1) != safe {
 				t.Errorf("%+v: safe %t, then %s %s after %d calls", test, safe, s.Action, s.Reason, len(b.calls))
@@ -108,23 +109,23 @@ func TestReplay_NewKeyOnlyIfNothingCanHaveApplied(t *testing.T) { // C14
 		needs claim.Eligibility
 		key   string
 	}{{throttled, claim.ReplayNeedsNewKey, " 82f3/key/2"}, {timedOut, claim.ReplayNeedsAssertion, " 82f3"}} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.script(test.first, stored, timedOut, succeeded)
 			b.drain(taskOfRun(1))
-			if c := b.stands(); c.Replay(time.Now()) != test.needs {
+			if c := b.stored(); c.Replay(time.Now()) != test.needs {
 				t.Errorf("eligibility %d, want %d", c.Replay(time.Now()), test.needs)
 			}
 			replay := taskOfRun(2)
 			replay.NewKey = true
 			b.deliverTask(t.Context(), replay, 1)
 			b.drain(taskOfRun(1)) // a leftover message continues under the replay's key
-			b.wantMade(" 82f3", " 82f3", test.key, test.key)
+			b.wantCalls(" 82f3", " 82f3", test.key, test.key)
 		})
 	}
 }
 
 func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		var log strings.Builder
 		b.Log = slog.New(slog.NewTextHandler(&log, nil))
 		b.steps("a")
@@ -133,12 +134,12 @@ func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
 			{Effect: message.EffectApplied, Status: 200, Warning: "no /id"},
 		}
 		want := []claim.CallRecord{{Step: "a", Status: 500, Millis: 1000, Effect: "unknown", Error: "500", Excerpt: script[0].Excerpt[:509] + "…"}}
-		b.answer = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, message.Call) message.Outcome {
 			time.Sleep(time.Second)
 			return b.next(&script)
 		}
 		from := b.hub.Last()
-		c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 2)
+		c := b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 2)
 		if !reflect.DeepEqual(c.Attempts[0].Calls, want) || c.Attempts[1].Calls[0].Status != 200 || b.writes(from) != 4 {
 			t.Errorf("%d writes, attempts %+v", b.writes(from), c.Attempts)
 		}
@@ -152,11 +153,11 @@ func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
 
 func TestResults_AreStoredExactly(t *testing.T) { // C2
 	for _, value := range []string{`{"z":10.50,"a":"\"1.0"}`, `[9007199254740993]`, `1E2`, `-0`, `0.1234567890123456789`, strings.Repeat("[", 200) + strings.Repeat("]", 200)} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", "b")
 			result := message.Outcome{Effect: message.EffectApplied, Value: jsontext.Value(value)}
 			b.script(result, timedOut, result)
-			c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 3)
+			c := b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 3)
 			if retried := b.calls[2].Results["a"].Value; string(retried) != value || string(c.Result.Value) != value {
 				t.Errorf("%s became step value %s and result %s", value, retried, c.Result.Value)
 			}
@@ -165,18 +166,18 @@ func TestResults_AreStoredExactly(t *testing.T) { // C2
 }
 
 func TestPayloads_DifferByTheirLastDigit(t *testing.T) { // C7
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		one, other := taskOfRun(1), taskOfRun(1)
 		one.Payload, other.Payload = jsontext.Value(`0.12345678901234567891`), jsontext.Value(`0.12345678901234567892`)
 		b.drain(one)
-		b.wantEnd(other, claim.IdempotencyKeyReused, claim.EffectApplied, 1)
+		b.wantEnd(other, message.IdempotencyKeyReused, journal.EffectApplied, 1)
 		b.edit(func(c *claim.Claim) { c.Digits = "" }) // as a version 1 worker wrote it
-		b.wantEnd(one, "", claim.EffectApplied, 1)
+		b.wantEnd(one, "", journal.EffectApplied, 1)
 	})
 }
 
 func TestDuplicates_SettleTogether(t *testing.T) { // C1 C2
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		b.Publish = nil
 		b.deliver(t.Context(), 1)
 		b.arm(control.Rule{Do: "delay", Delay: control.Duration(50 * time.Millisecond)})
@@ -197,13 +198,13 @@ func TestDuplicates_SettleTogether(t *testing.T) { // C1 C2
 }
 
 func TestReplay_NewKeyReachesANonIdempotentStep(t *testing.T) { // C14
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.keyless()
+	withEnv(t, func(t *testing.T, b *env) {
+		b.nonIdempotent()
 		b.script(rejected, succeeded)
-		b.wantEnd(taskOfRun(1), claim.DownstreamRejected, claim.EffectNone, 1)
+		b.wantEnd(taskOfRun(1), message.DownstreamRejected, journal.EffectNone, 1)
 		replay := taskOfRun(2)
 		replay.NewKey = true
-		b.wantEnd(replay, "", claim.EffectApplied, 2)
+		b.wantEnd(replay, "", journal.EffectApplied, 2)
 		if first, second := b.calls[0], b.calls[1]; first.NewKey != "" || second.NewKey != "82f3/key/2" || second.Key != "" {
 			t.Errorf("calls are %+v and %+v", first, second)
 		}

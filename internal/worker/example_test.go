@@ -15,7 +15,7 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// clerk is a handler that says what it is asked to do.
+// clerk is a handler that prints its calls.
 type clerk struct{}
 
 func (clerk) Declaration() message.Declaration {
@@ -30,9 +30,8 @@ func (clerk) Call(_ context.Context, c message.Call) message.Outcome {
 	return message.Outcome{Effect: message.EffectApplied, Ref: "/customers/7"}
 }
 
-// A task is done, and its settlement is lost: it is delivered once more. Nothing is
-// called then. The same event is told again, under the same id, and the message is
-// settled as the first time.
+// A task completes, but its settlement is lost and it is delivered again. The second delivery
+// makes no call. It publishes the same event under the same id, and settles the message.
 func ExampleWorker_Handle() {
 	f := fixture.ForExample(fixture.Options{})
 	defer f.Close()

@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -18,17 +19,17 @@ func withShortLease(w *Worker) *Worker {
 
 func TestLongCall_RunsUnderARenewedLease(t *testing.T) { // W1 W2
 	for _, steps := range []string{"", "-"} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(steps)
 			withShortLease(b.Worker)
 			b.declared.Timeout = 13 * time.Minute
-			b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+			b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
 				if message.Pause(ctx, 12*time.Minute) != nil {
 					return timedOut
 				}
 				return succeeded
 			}
-			c := b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 1)
+			c := b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 1)
 			if delay := c.ReplayDelay(21 * time.Minute); delay != 34*time.Minute {
 				t.Errorf("replay delay %v, want it extended by the call timeout", delay)
 			}
@@ -37,12 +38,12 @@ func TestLongCall_RunsUnderARenewedLease(t *testing.T) { // W1 W2
 }
 
 func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) { // C5 W2
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		withShortLease(b.Worker)
 		b.declared.Timeout = time.Hour
 		other := withShortLease(b.another("worker-2"))
 		cut, done := make(chan error), make(chan delivery.Settlement)
-		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
 			<-ctx.Done()
 			cut <- context.Cause(ctx)
 			return timedOut

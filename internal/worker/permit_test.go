@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -35,7 +35,7 @@ func (g *fakeGate) Observe(_ handler.Step, o handler.Outcome) bool {
 }
 
 func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) { // W1 W3
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		gate, from := &fakeGate{closed: true, wait: 10 * time.Minute}, b.hub.Last()
 		b.steps("a", "-b")
 		b.Admission, b.declared.Attempts = gate, 1
@@ -47,14 +47,14 @@ func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 			t.Errorf("released for %v after %d calls", s.Delay, len(b.calls))
 		}
 		gate.wait = 0
-		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
 			if len(b.calls) == 3 {
 				return succeeded
 			}
 			<-ctx.Done()
 			return timedOut
 		}
-		b.wantEnd(taskOfRun(1), claim.OutcomeUnknown, claim.EffectUnknown, 4)
+		b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, 4)
 		if gate.permits != 0 {
 			t.Errorf("%d permits were not returned", gate.permits)
 		}

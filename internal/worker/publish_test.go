@@ -12,14 +12,14 @@ import (
 
 func TestPublish_FreesSlotOnlyAfterCompletedClaim(t *testing.T) {
 	for want, outcome := range []message.Outcome{timedOut, succeeded} {
-		inBubble(t, func(t *testing.T, b *bench) {
-			b.keyless()
+		withEnv(t, func(t *testing.T, b *env) {
+			b.nonIdempotent()
 			limiter := concurrency.NewLimiter(1, nil)
 			d := b.delivery(taskOfRun(1), 1)
 			d.Slot = &concurrency.Slot{Limiter: limiter}
 			limiter.Occupy(1)
 			d.Slot.Enter()
-			b.answer = func(context.Context, message.Call) message.Outcome { return outcome }
+			b.respond = func(context.Context, message.Call) message.Outcome { return outcome }
 			b.Claims.Store = beforeReplace{store: b.Claims.Store, do: func() {
 				if d.Slot.Released() {
 					t.Error("slot freed before the last write of the claim")
@@ -31,7 +31,7 @@ func TestPublish_FreesSlotOnlyAfterCompletedClaim(t *testing.T) {
 				return nil
 			}
 			b.Handle(t.Context(), d)
-			if completed := b.stands().Status == claim.StatusCompleted; completed != (want == 1) || !slices.Equal(freed, []bool{completed}) {
+			if completed := b.stored().Status == claim.StatusCompleted; completed != (want == 1) || !slices.Equal(freed, []bool{completed}) {
 				t.Errorf("claim completed: %t, slot freed at each publish: %v", completed, freed)
 			}
 		})

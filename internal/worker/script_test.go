@@ -24,11 +24,11 @@ var (
 )
 
 // script sets the outcomes of the next calls. The last one repeats.
-func (b *bench) script(outcomes ...message.Outcome) {
-	b.answer = func(context.Context, message.Call) message.Outcome { return b.next(&outcomes) }
+func (b *env) script(outcomes ...message.Outcome) {
+	b.respond = func(context.Context, message.Call) message.Outcome { return b.next(&outcomes) }
 }
 
-func (b *bench) next(outcomes *[]message.Outcome) message.Outcome {
+func (b *env) next(outcomes *[]message.Outcome) message.Outcome {
 	o := (*outcomes)[0]
 	if len(*outcomes) > 1 {
 		*outcomes = (*outcomes)[1:]
@@ -39,12 +39,12 @@ func (b *bench) next(outcomes *[]message.Outcome) message.Outcome {
 	return o
 }
 
-func (b *bench) Poll(_ context.Context, c message.Call) message.Outcome {
+func (b *env) Poll(_ context.Context, c message.Call) message.Outcome {
 	b.queries = append(b.queries, c)
 	return b.next(&b.replies)
 }
 
-func (b *bench) Lookup(ctx context.Context, c message.Call) message.Outcome { return b.Poll(ctx, c) }
+func (b *env) Lookup(ctx context.Context, c message.Call) message.Outcome { return b.Poll(ctx, c) }
 
 func taskOfRun(run int) message.Task {
 	return message.Task{
@@ -55,13 +55,13 @@ func taskOfRun(run int) message.Task {
 
 // drain delivers a task and its retries until it is settled for good. It replaces a
 // crashed worker.
-func (b *bench) drain(task message.Task) (s delivery.Settlement) {
+func (b *env) drain(task message.Task) (s delivery.Settlement) {
 	b.t.Helper()
 	for range 500 {
 		if b.hub.Isolated("worker-1") {
 			b.Worker = b.another("worker-2")
 		}
-		if s = b.deliverCopy(b.t.Context(), task, s); s.Action != delivery.ScheduleRetry {
+		if s = b.deliverRetry(b.t.Context(), task, s); s.Action != delivery.ScheduleRetry {
 			return s
 		}
 		time.Sleep(s.Delay)
@@ -71,25 +71,25 @@ func (b *bench) drain(task message.Task) (s delivery.Settlement) {
 }
 
 // wantEnd drains a task. reason is that of its dead letter, or empty.
-func (b *bench) wantEnd(task message.Task, reason, effect string, calls int) claim.Claim {
+func (b *env) wantEnd(task message.Task, reason, effect string, calls int) claim.Claim {
 	b.t.Helper()
 	s := b.drain(task)
-	c := b.stands()
+	c := b.stored()
 	if s.Reason != reason || c.Effect() != effect || len(b.calls) != calls {
-		b.t.Errorf("%s %q (%s), effect %s after calls %q; want %q, effect %s after %d calls", s.Action, s.Reason, s.Description, c.Effect(), b.made(), reason, effect, calls)
+		b.t.Errorf("%s %q (%s), effect %s after calls %q; want %q, effect %s after %d calls", s.Action, s.Reason, s.Description, c.Effect(), b.callList(), reason, effect, calls)
 	}
 	return c
 }
 
-func (b *bench) wantWaiting(reason string) {
+func (b *env) wantWaiting(reason string) {
 	b.t.Helper()
-	c := b.stands()
+	c := b.stored()
 	if why := c.WaitingFor(); why == nil || why.Reason != reason {
 		b.t.Errorf("waiting for %+v, want %s", why, reason)
 	}
 }
 
-func (b *bench) cancel(run int) {
+func (b *env) cancel(run int) {
 	b.t.Helper()
 	orchestrator := &claim.Manager{Store: b.Claims.Store, Process: "orchestrator", Timeout: storeTimeout, Policy: b.Claims.Policy}
 	if _, err := orchestrator.Cancel(b.t.Context(), claim.Execution{ID: "82f3", Run: run, Now: time.Now()}); err != nil {
@@ -98,7 +98,7 @@ func (b *bench) cancel(run int) {
 }
 
 // edit changes the stored claim directly.
-func (b *bench) edit(change func(*claim.Claim)) {
+func (b *env) edit(change func(*claim.Claim)) {
 	b.t.Helper()
 	record := b.Claims.Store.Record("82f3")
 	s, err := record.Read(b.t.Context())

@@ -12,14 +12,14 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// steps makes the handler one of several steps; those whose names begin with "-"
-// honour no key.
-func (b *bench) steps(names ...string) {
+// steps declares the handler's steps. Those whose names begin with "-" are non-idempotent.
+func (b *env) steps(names ...string) {
 	b.t.Helper()
 	var steps []message.Step
 	for _, name := range names {
@@ -35,13 +35,13 @@ func (b *bench) steps(names ...string) {
 	}
 	d.Attempts, d.BackoffMin, d.BackoffMax = 8, 2*time.Second, 5*time.Minute
 	b.declared = d
-	b.answer = func(_ context.Context, c message.Call) message.Outcome {
+	b.respond = func(_ context.Context, c message.Call) message.Outcome {
 		return message.Outcome{Effect: message.EffectApplied, Ref: "/" + c.Step}
 	}
 }
 
-// made lists the calls by their steps and keys.
-func (b *bench) made() []string {
+// callList lists the calls by step and key.
+func (b *env) callList() []string {
 	var all []string
 	for _, c := range b.calls {
 		all = append(all, c.Step+" "+c.Key)
@@ -49,15 +49,15 @@ func (b *bench) made() []string {
 	return all
 }
 
-func (b *bench) wantMade(want ...string) {
+func (b *env) wantCalls(want ...string) {
 	b.t.Helper()
-	if got := b.made(); !slices.Equal(got, want) {
+	if got := b.callList(); !slices.Equal(got, want) {
 		b.t.Errorf("called %q, want %q", got, want)
 	}
 }
 
-// writes are the requests on claims that the store has applied.
-func (b *bench) writes(after uint64) int {
+// writes counts the writes of claims that Cosmos DB has applied.
+func (b *env) writes(after uint64) int {
 	n := 0
 	for _, e := range b.hub.Events(after) {
 		if e.Kind == "request" && e.Entity == "claims" && e.Operation != "read" && e.Status < 300 {
@@ -67,39 +67,39 @@ func (b *bench) writes(after uint64) int {
 	return n
 }
 
-func TestStepsAreMadeInOrderEachUnderItsOwnKey(t *testing.T) { // W2
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestSteps_RunInOrderWithOwnKeys(t *testing.T) { // W2
+	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("customer", "account", "mail")
 		from := b.hub.Last()
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 			t.Fatalf("%s %s", s.Action, s.Description)
 		}
-		b.wantMade("customer 82f3/customer", "account 82f3/account", "mail 82f3/mail")
+		b.wantCalls("customer 82f3/customer", "account 82f3/account", "mail 82f3/mail")
 		if got := b.writes(from); got != 4 {
 			t.Errorf("%d writes for 3 steps, the budget is one and one for each", got)
 		}
 		wantBefore := map[string]message.StepResult{"customer": {Ref: "/customer"}, "account": {Ref: "/account"}}
 		if got := b.calls[2].Results; !reflect.DeepEqual(got, wantBefore) {
-			t.Errorf("the last step was told %v of those before it, want %v", got, wantBefore)
+			t.Errorf("the last step received %v of those before it, want %v", got, wantBefore)
 		}
-		stands := b.stands()
-		if !reflect.DeepEqual(stands.Steps, claim.Steps(wantBefore)) || stands.Result.Ref != "/mail" {
-			t.Errorf("the claim has steps %v and result %+v", stands.Steps, stands.Result)
+		current := b.stored()
+		if !reflect.DeepEqual(current.Steps, journal.Steps(wantBefore)) || current.Result.Ref != "/mail" {
+			t.Errorf("the claim has steps %v and result %+v", current.Steps, current.Result)
 		}
 	})
 }
 
-// Whatever a step ended with, the ones before it are not made again.
-func TestAStepThatIsKeptIsNotMadeAgain(t *testing.T) { // W2 C8
+// However a step fails, the finished ones are not called again.
+func TestSteps_FinishedStepIsNotRepeated(t *testing.T) { // W2 C8
 	for name, first := range map[string]message.Outcome{
 		"unknown":     {Effect: message.EffectUnknown, Retry: true},
 		"not applied": {Effect: message.EffectNotApplied, Retry: true, Free: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("customer", "account")
-				succeed := b.answer
-				b.answer = func(ctx context.Context, c message.Call) message.Outcome {
+				succeed := b.respond
+				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
 					if c.Step == "account" && len(b.calls) == 2 {
 						return first
 					}
@@ -107,20 +107,20 @@ func TestAStepThatIsKeptIsNotMadeAgain(t *testing.T) { // W2 C8
 				}
 				s := b.deliver(t.Context(), 1)
 				if s.Action != delivery.ScheduleRetry {
-					t.Fatalf("%s %s, want it put off", s.Action, s.Reason)
+					t.Fatalf("%s %s, want it retried later", s.Action, s.Reason)
 				}
 				time.Sleep(s.Delay)
 				if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete {
 					t.Errorf("%s %s", s.Action, s.Reason)
 				}
-				b.wantMade("customer 82f3/customer", "account 82f3/account", "account 82f3/account")
+				b.wantCalls("customer 82f3/customer", "account 82f3/account", "account 82f3/account")
 			})
 		})
 	}
 }
 
-// The worker dies in a step; another takes over when the lease has ended.
-func TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept(t *testing.T) { // W1 W2 C3
+// The worker dies in a step, and another takes over when the lease has expired.
+func TestSteps_TakeoverResumesAtPendingStep(t *testing.T) { // W1 W2 C3
 	for _, test := range []struct {
 		steps  []string
 		dies   string // in which step
@@ -131,16 +131,16 @@ func TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept(t *testing.T) { // W1 W2 
 		{[]string{"customer", "account"}, "customer", delivery.Complete, "", []string{"customer 82f3/customer", "customer 82f3/customer", "account 82f3/account"}},
 		{[]string{"customer", "account"}, "account", delivery.Complete, "", []string{"customer 82f3/customer", "account 82f3/account", "account 82f3/account"}},
 		{[]string{"customer", "-letter", "mail"}, "customer", delivery.Complete, "", []string{"customer 82f3/customer", "customer 82f3/customer", "letter ", "mail 82f3/mail"}},
-		{[]string{"customer", "-letter", "mail"}, "letter", delivery.DeadLetter, claim.OutcomeUnknown, []string{"customer 82f3/customer", "letter "}},
+		{[]string{"customer", "-letter", "mail"}, "letter", delivery.DeadLetter, message.OutcomeUnknown, []string{"customer 82f3/customer", "letter "}},
 		{[]string{"customer", "-letter", "mail"}, "mail", delivery.Complete, "", []string{"customer 82f3/customer", "letter ", "mail 82f3/mail", "mail 82f3/mail"}},
 	} {
 		t.Run(fmt.Sprintf("%v dies in %s", test.steps, test.dies), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.steps(test.steps...)
-				succeed := b.answer
-				b.answer = func(ctx context.Context, c message.Call) message.Outcome {
+				succeed := b.respond
+				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
 					if c.Step == test.dies && !b.hub.Isolated("worker-1") {
-						b.hub.Isolate("worker-1") // nothing of it gets through any more
+						b.hub.Isolate("worker-1") // drops all its requests
 						<-ctx.Done()
 						return message.Outcome{Effect: message.EffectUnknown}
 					}
@@ -153,20 +153,20 @@ func TestAnotherWorkerGoesOnAfterTheLastStepThatIsKept(t *testing.T) { // W1 W2 
 				if s.Action != test.end || s.Reason != test.reason {
 					t.Errorf("%s %s %s, want %s %s", s.Action, s.Reason, s.Description, test.end, test.reason)
 				}
-				b.wantMade(test.made...)
+				b.wantCalls(test.made...)
 			})
 		})
 	}
 }
 
-// Only around the keyless step does the claim say that a call may have been made.
-func TestTheClaimSaysThatACallStartsAroundTheKeylessStepAlone(t *testing.T) { // W1
-	inBubble(t, func(t *testing.T, b *bench) {
+// callStarted is set only around the non-idempotent step.
+func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) { // W1
+	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("customer", "-letter", "mail")
-		succeed := b.answer
+		succeed := b.respond
 		started := map[string]bool{}
-		b.answer = func(ctx context.Context, c message.Call) message.Outcome {
-			started[c.Step] = b.stands().Pending.CallStarted
+		b.respond = func(ctx context.Context, c message.Call) message.Outcome {
+			started[c.Step] = b.stored().Pending.CallStarted
 			return succeed(ctx, c)
 		}
 		from := b.hub.Last()
@@ -177,10 +177,10 @@ func TestTheClaimSaysThatACallStartsAroundTheKeylessStepAlone(t *testing.T) { //
 			t.Errorf("callStarted %v, want %v", started, want)
 		}
 		if got := b.writes(from); got != 5 {
-			t.Errorf("%d writes for 3 steps with a keyless one, the budget is 5", got)
+			t.Errorf("%d writes for 3 steps with a non-idempotent one, the budget is 5", got)
 		}
-		if stands := b.stands(); stands.Plan.Idempotent || stands.Plan.NonIdempotent != "letter" {
-			t.Errorf("the claim says keyed %t, keyless step %q", stands.Plan.Idempotent, stands.Plan.NonIdempotent)
+		if current := b.stored(); current.Plan.Idempotent || current.Plan.NonIdempotent != "letter" {
+			t.Errorf("the claim has idempotent %t, non-idempotent step %q", current.Plan.Idempotent, current.Plan.NonIdempotent)
 		}
 	})
 }
@@ -192,16 +192,16 @@ func TestSteps_FinalFailureReportsTheEffect(t *testing.T) { // W1 D1
 		reason  string
 		effect  string
 	}{
-		{"customer", message.Outcome{Effect: message.EffectNotApplied}, claim.DownstreamRejected, claim.EffectNone},
-		{"letter", message.Outcome{Effect: message.EffectUnknown, Retry: true}, claim.OutcomeUnknown, claim.EffectUnknown},
-		{"letter", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, claim.DownstreamRejected, claim.EffectPartial},
-		{"mail", message.Outcome{Effect: message.EffectNotApplied}, claim.DownstreamRejected, claim.EffectPartial},
+		{"customer", message.Outcome{Effect: message.EffectNotApplied}, message.DownstreamRejected, journal.EffectNone},
+		{"letter", message.Outcome{Effect: message.EffectUnknown, Retry: true}, message.OutcomeUnknown, journal.EffectUnknown},
+		{"letter", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, message.DownstreamRejected, journal.EffectPartial},
+		{"mail", message.Outcome{Effect: message.EffectNotApplied}, message.DownstreamRejected, journal.EffectPartial},
 	} {
 		t.Run(fmt.Sprintf("%s %s", test.fails, test.outcome.Effect), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("customer", "-letter", "mail")
-				succeed := b.answer
-				b.answer = func(ctx context.Context, c message.Call) message.Outcome {
+				succeed := b.respond
+				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
 					if c.Step == test.fails {
 						return test.outcome
 					}
@@ -211,16 +211,16 @@ func TestSteps_FinalFailureReportsTheEffect(t *testing.T) { // W1 D1
 				if s.Action != delivery.DeadLetter || s.Reason != test.reason {
 					t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, test.reason)
 				}
-				if f := b.stands().Failure; f == nil || f.Outcome != test.effect {
-					t.Errorf("the claim says %+v, want outcome %s", f, test.effect)
+				if f := b.stored().Failure; f == nil || f.Outcome != test.effect {
+					t.Errorf("the claim has %+v, want outcome %s", f, test.effect)
 				}
 			})
 		})
 	}
 }
 
-// The result of the keyless step may be stored or not: its call is never made again.
-func TestALostAnswerToTheResultOfAStepCostsNoSecondCall(t *testing.T) { // W1 C9
+// Whether or not its result was stored, a non-idempotent step is not called again.
+func TestSteps_LostWriteResponseCausesNoSecondCall(t *testing.T) { // W1 C9
 	kept := control.Match{Operation: "replace", Body: map[string]any{"/steps/letter/resultRef": "/letter", "/status": "IN_PROGRESS"}}
 	for _, fault := range []control.Rule{
 		{When: "before", Do: "drop", Times: 1},
@@ -229,21 +229,21 @@ func TestALostAnswerToTheResultOfAStepCostsNoSecondCall(t *testing.T) { // W1 C9
 		{When: "after", Do: "answer", Status: 408, Times: 1},
 	} {
 		t.Run(fmt.Sprintf("%s %s %d", fault.When, fault.Do, fault.Status), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("-letter", "mail")
 				fault.Match = kept
 				b.arm(fault)
 				if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 					t.Errorf("%s %s", s.Action, s.Description)
 				}
-				b.wantMade("letter ", "mail 82f3/mail")
+				b.wantCalls("letter ", "mail 82f3/mail")
 			})
 		})
 	}
 }
 
-func TestAResultOfAKeylessStepThatCannotBeKeptEndsTheTask(t *testing.T) { // W1 C9
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestSteps_UnsavedNonIdempotentResultFailsTask(t *testing.T) { // W1 C9
+	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-letter", "mail")
 		b.arm(control.Rule{Match: control.Match{Operation: "replace", Body: map[string]any{"/steps/letter/resultRef": "/letter"}}, Do: "drop"})
 		s := b.deliver(t.Context(), 1)
@@ -251,21 +251,21 @@ func TestAResultOfAKeylessStepThatCannotBeKeptEndsTheTask(t *testing.T) { // W1 
 			time.Sleep(s.Delay)
 			s = b.deliver(t.Context(), count)
 		}
-		if s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown {
-			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.OutcomeUnknown)
+		if s.Action != delivery.DeadLetter || s.Reason != message.OutcomeUnknown {
+			t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, message.OutcomeUnknown)
 		}
-		b.wantMade("letter ")
+		b.wantCalls("letter ")
 	})
 }
 
-// A rolling deploy that drops the steps after one that is made, or puts it last.
-func TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow(t *testing.T) { // W1
+// A rolling deployment drops the steps after a finished one, or moves it to the end.
+func TestSteps_FinishedStepIsNotRepeatedAfterReordering(t *testing.T) { // W1
 	for _, now := range [][]string{{"-letter"}, {"mail", "-letter"}} {
 		t.Run(fmt.Sprint(now), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.steps("-letter", "mail")
-				succeed := b.answer
-				b.answer = func(ctx context.Context, c message.Call) message.Outcome {
+				succeed := b.respond
+				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
 					if c.Step == "mail" {
 						return throttled
 					}
@@ -275,7 +275,7 @@ func TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow(t *testing.T) { // W1
 				b.Worker = b.another("worker-2")
 				b.steps(now...)
 				time.Sleep(10 * time.Minute)
-				if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.stands().Result.Ref != "/letter" {
+				if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.stored().Result.Ref != "/letter" {
 					t.Errorf("%s %s, want it completed with the letter that is printed", s.Action, s.Reason)
 				}
 				letters := 0
@@ -285,31 +285,31 @@ func TestAStepThatIsKeptIsNotMadeAgainWhereverItStandsNow(t *testing.T) { // W1
 					}
 				}
 				if letters != 1 {
-					t.Errorf("%d letters printed: %q", letters, b.made())
+					t.Errorf("%d letters printed: %q", letters, b.callList())
 				}
 			})
 		})
 	}
 }
 
-// Steps hand on what is small. What is larger its step has made all the same.
-func TestAStepsValueIsKeptForTheStepsAfterItUnlessItIsLarge(t *testing.T) { // C2
+// Later steps get a small value. A step with a larger one is finished too.
+func TestSteps_SmallValueReachesLaterSteps(t *testing.T) { // C2
 	for size, kept := range map[int]bool{claim.MaxStepValue: true, claim.MaxStepValue + 1: false} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("customer", "account")
 			value := jsontext.Value(`"` + strings.Repeat("x", size-2) + `"`)
-			b.answer = func(_ context.Context, c message.Call) message.Outcome {
+			b.respond = func(_ context.Context, c message.Call) message.Outcome {
 				return message.Outcome{Effect: message.EffectApplied, Ref: "/" + c.Step, Value: value}
 			}
 			if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 				t.Fatalf("%s %s", s.Action, s.Description)
 			}
-			told := b.calls[1].Results["customer"]
+			published := b.calls[1].Results["customer"]
 			if !kept {
 				value = nil
 			}
-			if told.Ref != "/customer" || string(told.Value) != string(value) || string(b.stands().Steps["customer"].Value) != string(value) {
-				t.Errorf("of %d bytes the next step was told %d, and %q", size, len(told.Value), told.Ref)
+			if published.Ref != "/customer" || string(published.Value) != string(value) || string(b.stored().Steps["customer"].Value) != string(value) {
+				t.Errorf("of %d bytes the next step received %d, and %q", size, len(published.Value), published.Ref)
 			}
 		})
 	}

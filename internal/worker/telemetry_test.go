@@ -19,10 +19,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A task that is delivered again when it is done is told apart, counted, and linked
-// to the delivery that did it.
-func TestASuppressedDeliveryLinksToTheOneThatDidTheWork(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+// A duplicate of a completed task is counted, and its span links to the delivery that ran the
+// task.
+func TestTrace_DuplicateLinksToOriginal(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
 		spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
 		tracer := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test")
 		var err error
@@ -56,30 +56,30 @@ func TestASuppressedDeliveryLinksToTheOneThatDidTheWork(t *testing.T) {
 	})
 }
 
-// What a downstream says of one task may repeat what was sent to it. Who may read the
-// task finds it in claim, event and dead letter; who reads logs and traces does not.
-func TestADetailIsInNoLogAndNoTrace(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+// A downstream's error may quote the payload. It belongs in the claim, the event and the dead
+// letter, but not in logs or traces.
+func TestTelemetry_OmitsDetail(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
 		var log strings.Builder
 		b.Log = slog.New(slog.NewTextHandler(&log, nil))
 		spans := tracetest.NewSpanRecorder()
 		tracer := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test")
-		b.answer = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectNotApplied, Description: "POST: 422: Not valid", Detail: "no customer Ada"}
 		}
-		for count := range 2 { // the second finds the claim over
+		for count := range 2 { // the second finds the claim failed
 			ctx, span := tracer.Start(t.Context(), "process tasks")
 			if s := b.deliver(ctx, count+1); s.Action != delivery.DeadLetter || s.Description != "POST: 422: Not valid: no customer Ada" || !s.Private {
 				t.Errorf("delivery %d: %+v", count+1, s)
 			}
 			span.End()
-			told := fmt.Sprint(spans.Ended()[count].Attributes(), spans.Ended()[count].Status(), spans.Ended()[count].Events())
-			if strings.Contains(told, "Ada") {
-				t.Errorf("the span of delivery %d says %s", count+1, told)
+			published := fmt.Sprint(spans.Ended()[count].Attributes(), spans.Ended()[count].Status(), spans.Ended()[count].Events())
+			if strings.Contains(published, "Ada") {
+				t.Errorf("the span of delivery %d says %s", count+1, published)
 			}
 		}
-		if said := b.stands().Failure.Description; !strings.Contains(said, "Ada") {
-			t.Errorf("the claim says %q", said)
+		if said := b.stored().Failure.Description; !strings.Contains(said, "Ada") {
+			t.Errorf("the claim has %q", said)
 		}
 		if event := string(b.published[0].Body); !strings.Contains(event, "Ada") {
 			t.Errorf("the event is %s", event)
@@ -90,10 +90,9 @@ func TestADetailIsInNoLogAndNoTrace(t *testing.T) {
 	})
 }
 
-// A message that no claim is asked for is a delivery like the others: who looks for what
-// was dead-lettered, and why, finds it.
-func TestAMessageThatIsNotTakenIsToldLikeOthers(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+// A message that never reaches its claim is counted and traced like any other delivery.
+func TestTelemetry_ReportsUnprocessedMessage(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
 		var log strings.Builder
 		b.Log = slog.New(slog.NewTextHandler(&log, nil))
 		reader, spans := sdkmetric.NewManualReader(), tracetest.NewSpanRecorder()
@@ -117,10 +116,9 @@ func TestAMessageThatIsNotTakenIsToldLikeOthers(t *testing.T) {
 	})
 }
 
-// A lease that is renewed, a renewal that does not come through, a write that finds a
-// newer grant and a handler that panics: each is counted where it happens.
-func TestWhatBefallsALeaseIsCounted(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+// A renewal, a failed renewal, a fenced write and a panic are each counted.
+func TestMetrics_CountLeaseEvents(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
 		reader := sdkmetric.NewManualReader()
 		var err error
 		if b.Counters, err = NewCounters(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")); err != nil {
@@ -131,10 +129,10 @@ func TestWhatBefallsALeaseIsCounted(t *testing.T) {
 		other := b.another("worker-2")
 		other.Counters = b.Counters
 		b.declared.Timeout = 4 * time.Minute
-		b.answer = func(ctx context.Context, _ message.Call) message.Outcome {
+		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
 			time.Sleep(101 * time.Second) // one renewal
-			b.hub.Jump(10 * time.Minute)  // to the store this owner is silent
-			b.answer = func(context.Context, message.Call) message.Outcome { panic("no") }
+			b.hub.Jump(10 * time.Minute)  // expires the lease by the clock of Cosmos DB
+			b.respond = func(context.Context, message.Call) message.Outcome { panic("no") }
 			b.Worker = other
 			b.deliver(t.Context(), 1)
 			<-ctx.Done() // with the next renewal, which is fenced
@@ -151,29 +149,29 @@ func TestWhatBefallsALeaseIsCounted(t *testing.T) {
 	})
 }
 
-// Who reads the lines of a task sees under which grant each effect was told, also of a worker
-// that was overtaken and ends by its successor's verdict.
-func TestALineHasTheFenceOfItsOwnGrant(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+// A log line has the fence of its own attempt, even if that was taken over and reports its
+// successor's result.
+func TestLog_HasFenceOfOwnAttempt(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
 		other := b.another("worker-2")
 		var log strings.Builder
 		b.Log = slog.New(slog.NewTextHandler(&log, nil))
 		applied := message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
-		b.answer = func(context.Context, message.Call) message.Outcome {
+		b.respond = func(context.Context, message.Call) message.Outcome {
 			b.hub.Jump(10 * time.Minute)
-			b.answer = func(context.Context, message.Call) message.Outcome { return applied }
+			b.respond = func(context.Context, message.Call) message.Outcome { return applied }
 			b.Worker = other
 			b.deliver(t.Context(), 2)
 			return applied
 		}
 		b.deliver(t.Context(), 1)
-		if line := log.String(); b.stands().Fence != 2 || !strings.Contains(line, "fence=1 verdict=done") || !strings.Contains(line, "effect=applied") {
-			t.Errorf("the claim has fence %d, and the first worker logged %s", b.stands().Fence, line)
+		if line := log.String(); b.stored().Fence != 2 || !strings.Contains(line, "fence=1 verdict=done") || !strings.Contains(line, "effect=applied") {
+			t.Errorf("the claim has fence %d, and the first worker logged %s", b.stored().Fence, line)
 		}
 	})
 }
 
-// wantCounted wants these series and no others.
+// wantCounted checks for exactly these series.
 func wantCounted(t *testing.T, reader sdkmetric.Reader, want map[string]int64) {
 	t.Helper()
 	var all metricdata.ResourceMetrics

@@ -5,40 +5,40 @@ import (
 	"testing"
 	"time"
 
-	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
 func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) { // W6
 	for _, second := range []string{"b", "-b"} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", second)
 			shutdown, task := make(chan struct{}), taskOfRun(1)
-			b.answer = func(context.Context, message.Call) message.Outcome {
+			b.respond = func(context.Context, message.Call) message.Outcome {
 				close(shutdown)
 				return succeeded
 			}
 			d := b.delivery(task, 1)
 			d.Shutdown = shutdown
 			if s := b.Handle(t.Context(), d); s.Action != delivery.ScheduleRetry || s.Delay != time.Second || len(b.calls) != 1 {
-				t.Fatalf("%s in %v after calls %q, want a retry in 1s after one call", s.Action, s.Delay, b.made())
+				t.Fatalf("%s in %v after calls %q, want a retry in 1s after one call", s.Action, s.Delay, b.callList())
 			}
 			b.script(succeeded)
-			b.wantEnd(task, "", claim.EffectApplied, 2)
+			b.wantEnd(task, "", journal.EffectApplied, 2)
 		})
 	}
 }
 
 func TestBackoff_CountsOnlyThePendingStep(t *testing.T) { // W3
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("a", "b")
 		b.declared.Steps[0].Polls = true
 		b.script(throttled, throttled, accepted, throttled)
 		b.replies = outcomes{pending, pending, pending, pending, succeeded}
 		var s delivery.Settlement
 		for task := taskOfRun(1); len(b.calls) < 4; time.Sleep(s.Delay) {
-			s = b.deliverCopy(t.Context(), task, s)
+			s = b.deliverRetry(t.Context(), task, s)
 		}
 		if limit := b.declared.BackoffMin * 5 / 4; s.Delay > limit {
 			t.Errorf("the first retry of the second step waits %v, want at most %v", s.Delay, limit)
@@ -47,23 +47,23 @@ func TestBackoff_CountsOnlyThePendingStep(t *testing.T) { // W3
 }
 
 func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) { // W7
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.Polls = true
 		b.script(accepted)
 		b.replies = outcomes{pending, pending, succeeded}
 		task := taskOfRun(1)
 		time.Sleep(2 * time.Hour)
-		b.wantEnd(task, "", claim.EffectApplied, 1)
+		b.wantEnd(task, "", journal.EffectApplied, 1)
 	})
 }
 
-func TestResentCopy_DoesNotWaitBesideItsOriginal(t *testing.T) { // W3
-	for name, wait := range map[string]func(*bench){
-		"retrying":             func(b *bench) { b.script(throttled) },
-		"no handler":           func(b *bench) { b.Handlers = nil },
-		"no handler, format 1": func(b *bench) { b.Handlers, b.Upgraded = nil, func(context.Context) bool { return false } },
+func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) { // W3
+	for name, wait := range map[string]func(*env){
+		"retrying":             func(b *env) { b.script(throttled) },
+		"no handler":           func(b *env) { b.Handlers = nil },
+		"no handler, format 1": func(b *env) { b.Handlers, b.Upgraded = nil, func(context.Context) bool { return false } },
 	} {
-		inBubble(t, func(t *testing.T, b *bench) {
+		withEnv(t, func(t *testing.T, b *env) {
 			wait(b)
 			b.BusyWait = 0
 			task := taskOfRun(1)
@@ -79,8 +79,8 @@ func TestResentCopy_DoesNotWaitBesideItsOriginal(t *testing.T) { // W3
 	}
 }
 
-func TestResentCopy_ReplacesALostOriginal(t *testing.T) { // W3
-	inBubble(t, func(t *testing.T, b *bench) {
+func TestResentMessage_ReplacesALostOriginal(t *testing.T) { // W3
+	withEnv(t, func(t *testing.T, b *env) {
 		b.script(throttled, succeeded)
 		task := taskOfRun(1)
 		task.Resent = true
@@ -89,6 +89,6 @@ func TestResentCopy_ReplacesALostOriginal(t *testing.T) { // W3
 		if s := b.Handle(t.Context(), d); s.Action != delivery.ScheduleRetry {
 			t.Fatalf("%s, want a scheduled retry", s.Action)
 		}
-		b.wantEnd(task, "", claim.EffectApplied, 2)
+		b.wantEnd(task, "", journal.EffectApplied, 2)
 	})
 }

@@ -14,50 +14,49 @@ import (
 	"oneeffect/internal/message"
 )
 
-// What the stories in test/sim cannot reach one by one.
+// These tests cover cases that test/sim cannot reach individually.
 
-func TestEveryVerdictHasASettlement(t *testing.T) { // D1 W3
-	failure := claim.Document{Failure: &claim.Failure{Reason: claim.OutcomeUnknown, Description: "cut off"}}.Claim()
+func TestSettlement_CoversEveryState(t *testing.T) { // D1 W3
+	failure := claim.Document{Failure: &journal.Failure{Reason: message.OutcomeUnknown, Description: "cut off"}}.Claim()
 	for _, test := range []struct {
-		verdict claim.State
-		err     error
-		want    delivery.Action
-		reason  string
+		state  claim.State
+		err    error
+		want   delivery.Action
+		reason string
 	}{
 		{claim.State{Kind: claim.Completed}, nil, delivery.Complete, ""},
 		{claim.State{Kind: claim.Cancelled}, nil, delivery.Complete, ""},
 		{claim.State{Kind: claim.Busy, Wait: time.Minute}, nil, delivery.ScheduleRetry, ""},
-		{claim.State{Kind: claim.Failed, Claim: failure}, nil, delivery.DeadLetter, claim.OutcomeUnknown},
-		{claim.State{Kind: claim.Rejected, Reason: claim.TooOld}, nil, delivery.DeadLetter, claim.TooOld},
-		{claim.State{Kind: claim.Rejected, Reason: claim.IdempotencyKeyReused}, nil, delivery.DeadLetter, claim.IdempotencyKeyReused},
-		// An error outweighs whatever verdict it came with: a completion that was not
-		// published must not be settled, a failure that was not told not dead-lettered.
+		{claim.State{Kind: claim.Failed, Claim: failure}, nil, delivery.DeadLetter, message.OutcomeUnknown},
+		{claim.State{Kind: claim.Rejected, Reason: message.TooOld}, nil, delivery.DeadLetter, message.TooOld},
+		{claim.State{Kind: claim.Rejected, Reason: message.IdempotencyKeyReused}, nil, delivery.DeadLetter, message.IdempotencyKeyReused},
+		// An error overrides the state: a result that was not published must not be settled.
 		{claim.State{Kind: claim.Completed}, errors.New("no topic"), delivery.ScheduleRetry, ""},
 		{claim.State{Kind: claim.Failed, Claim: failure}, errors.New("no topic"), delivery.ScheduleRetry, ""},
 		{claim.State{}, errors.New("no store"), delivery.ScheduleRetry, ""},
-		// A verdict that nobody thought of decides nothing.
+		// An unknown state chooses no settlement.
 		{claim.State{}, nil, 0, ""},
 	} {
-		got := attemptWith(time.Hour).settlement(test.verdict, test.err)
+		got := attemptWith(time.Hour).settlement(test.state, test.err)
 		if got.Action != test.want || got.Reason != test.reason {
-			t.Errorf("%v, %v: %v %q, want %v %q", test.verdict.Kind, test.err, got.Action, got.Reason, test.want, test.reason)
+			t.Errorf("%v, %v: %v %q, want %v %q", test.state.Kind, test.err, got.Action, got.Reason, test.want, test.reason)
 		}
-		// Past notAfter nothing else changes; but whoever does not answer is asked no more.
-		late := attemptWith(-time.Hour).settlement(test.verdict, test.err)
+		// Past notAfter, only the retries after an error end.
+		late := attemptWith(-time.Hour).settlement(test.state, test.err)
 		if test.err != nil {
-			if late.Action != delivery.DeadLetter || late.Reason != claim.TooOld {
-				t.Errorf("%v, %v past notAfter: %v %q, want it dead-lettered as %s", test.verdict.Kind, test.err, late.Action, late.Reason, claim.TooOld)
+			if late.Action != delivery.DeadLetter || late.Reason != message.TooOld {
+				t.Errorf("%v, %v past notAfter: %v %q, want it dead-lettered as %s", test.state.Kind, test.err, late.Action, late.Reason, message.TooOld)
 			}
 		} else if late != got {
-			t.Errorf("%v past notAfter: %v, want %v", test.verdict.Kind, late, got)
+			t.Errorf("%v past notAfter: %v, want %v", test.state.Kind, late, got)
 		}
 		if got.Action == delivery.DeadLetter && got.Description == "" {
-			t.Errorf("%v %s: dead-lettered without a word for people", test.verdict.Kind, got.Reason)
+			t.Errorf("%v %s: dead-lettered without a description", test.state.Kind, got.Reason)
 		}
 	}
 }
 
-func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
+func TestLog_ExplainsRetry(t *testing.T) {
 	refused := journal.Decision{Outcome: handler.NotApplied, Description: "POST: connection refused"}
 	for name, test := range map[string]struct {
 		outcome journal.Decision
@@ -86,20 +85,20 @@ func TestTheLogSaysWhyATaskComesBack(t *testing.T) {
 	}
 }
 
-func TestOnlyVerdictsThatEndSomethingAreTold(t *testing.T) { // D1
-	c := claim.Document{ID: "82f3", Run: 3, Fence: 7, Result: &claim.Result{Ref: "/c/1", Digest: "sha256:00"}, Failure: &claim.Failure{Reason: "r", Outcome: "none"}}.Claim()
+func TestEvent_OnlyForCompletedOrFailed(t *testing.T) { // D1
+	c := claim.Document{ID: "82f3", Run: 3, Fence: 7, Result: &claim.Result{Ref: "/c/1", Digest: "sha256:00"}, Failure: &journal.Failure{Reason: "r", Outcome: "none"}}.Claim()
 	task := Task{Task: message.Task{Run: 2, ExecutionETag: `"e"`}}
-	for kind, told := range map[claim.Kind]bool{claim.Completed: true, claim.Failed: true, claim.Busy: false, claim.Cancelled: false, claim.Rejected: false} {
-		event, tell := (&attempt{task: task}).event(claim.State{Kind: kind, Claim: c})
-		if tell != told {
-			t.Errorf("%v: told %v, want %v", kind, tell, told)
+	for kind, published := range map[claim.Kind]bool{claim.Completed: true, claim.Failed: true, claim.Busy: false, claim.Cancelled: false, claim.Rejected: false} {
+		event, final := (&attempt{task: task}).event(claim.State{Kind: kind, Claim: c})
+		if final != published {
+			t.Errorf("%v: published %v, want %v", kind, final, published)
 		}
-		if tell && (event.ExecutionID() != "82f3" || event.Run() != 3 || event.ExecutionETag() != `"e"`) {
+		if final && (event.ExecutionID() != "82f3" || event.Run() != 3 || event.ExecutionETag() != `"e"`) {
 			t.Errorf("%v: %+v: an event is about the claim's run, under the task's ticket", kind, event)
 		}
 		again, _ := (&attempt{task: task, fenced: 6}).event(claim.State{Kind: kind, Claim: c})
-		if tell && (event.Fenced() != 0 || again.Fenced() != 6) {
-			t.Errorf("%v: fenced is %d, after a refused write under fence 6 %d", kind, event.Fenced(), again.Fenced())
+		if final && (event.Fenced() != 0 || again.Fenced() != 6) {
+			t.Errorf("%v: fenced is %d, after a rejected write under fence 6 %d", kind, event.Fenced(), again.Fenced())
 		}
 	}
 }

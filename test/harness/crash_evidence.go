@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"oneeffect/internal/claim"
 	proof "oneeffect/internal/evidence"
 	"oneeffect/internal/message"
 )
@@ -87,7 +86,7 @@ func (s *stage) fields(saw outcome, failed error) proof.Fields {
 		f.OrderingDecision = fmt.Sprintf("%s to the inventory rejected", plural(s.refused("inventory"), "write"))
 	case s.cell.isKeyed:
 		f.ResidualRisk = append(f.ResidualRisk, "A single effect depends on the downstream, which deduplicates only while it retains the idempotency key.")
-	case s.claim.Failure != nil && s.claim.Failure.Reason == claim.OutcomeUnknown:
+	case s.claim.Failure != nil && s.claim.Failure.Reason == message.OutcomeUnknown:
 		f.ResidualRisk = append(f.ResidualRisk, "The call's outcome is unknown. An operator must check the downstream, and could be mistaken.")
 	}
 	f.Evidence = s.observations(saw, failed)

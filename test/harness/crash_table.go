@@ -58,14 +58,14 @@ type outcome struct {
 // The outcomes there are.
 var (
 	once     = outcome{Effects: 1, Status: string(execution.Completed), Completions: 1, Runs: 1}
-	rejected = outcome{Status: string(execution.Failed), Failures: 1, Runs: 1, DeadLetters: []string{claim.DownstreamRejected}}
-	again    = outcome{Effects: 1, Status: string(execution.Completed), Completions: 1, Failures: 1, Runs: 2, DeadLetters: []string{claim.DownstreamRejected}}
+	rejected = outcome{Status: string(execution.Failed), Failures: 1, Runs: 1, DeadLetters: []string{message.DownstreamRejected}}
+	again    = outcome{Effects: 1, Status: string(execution.Completed), Completions: 1, Failures: 1, Runs: 2, DeadLetters: []string{message.DownstreamRejected}}
 	applied  = outcome{Effects: 1} // to a stock
 )
 
 // unknown is a task that was given up since nobody knows what its call has done.
 func unknown(effects int) outcome {
-	return outcome{Effects: effects, Status: string(execution.Failed), Failures: 1, Runs: 1, DeadLetters: []string{claim.OutcomeUnknown}}
+	return outcome{Effects: effects, Status: string(execution.Failed), Failures: 1, Runs: 1, DeadLetters: []string{message.OutcomeUnknown}}
 }
 
 // ends are the outcomes of one point, by what becomes of the process.

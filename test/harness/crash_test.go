@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"oneeffect/internal/claim"
 	proof "oneeffect/internal/evidence"
+	"oneeffect/internal/message"
 
 	"oneeffect/test/patch"
 )
@@ -196,11 +196,11 @@ func TestNoProcessIsLeftBehind(t *testing.T) {
 func TestDeadLettersCountForTheirReasonOnly(t *testing.T) {
 	want := unknown(1)
 	other := want
-	other.DeadLetters = []string{claim.TooOld}
+	other.DeadLetters = []string{message.TooOld}
 	none := want
 	none.DeadLetters = nil
 	two := want
-	two.DeadLetters = []string{claim.OutcomeUnknown, claim.OutcomeUnknown}
+	two.DeadLetters = []string{message.OutcomeUnknown, message.OutcomeUnknown}
 	for why, saw := range map[string]outcome{"another reason": other, "none": none, "two": two} {
 		if same(saw, want) || counts(saw, want) == counts(want, want) {
 			t.Errorf("%s: %v counts as %v", why, counts(saw, want), want)

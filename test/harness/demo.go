@@ -15,6 +15,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 )
 
 // The demo scales five minutes down to five seconds. The worker validates the constraints.
@@ -253,8 +254,8 @@ func (d *demonstration) note(ctx context.Context, bound time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if calls.Calls != 1 || dead.Reason != claim.OutcomeUnknown {
-		return fmt.Errorf("non-idempotent task: %d calls and reason %q, want 1 and %s", calls.Calls, dead.Reason, claim.OutcomeUnknown)
+	if calls.Calls != 1 || dead.Reason != message.OutcomeUnknown {
+		return fmt.Errorf("non-idempotent task: %d calls and reason %q, want 1 and %s", calls.Calls, dead.Reason, message.OutcomeUnknown)
 	}
 	fmt.Fprintf(d.out, "note      %s  a non-idempotent handler failed once: dead-lettered %s (%s) after %s [Service Bus event %d, ledger, execution %s]\n",
 		dead.At.Format("15:04:05.000"), letter, dead.Reason, plural(calls.Calls, "call"), dead.Seq, execution.Failed)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 )
 
 type recipeFault string
@@ -153,8 +153,8 @@ func (s *standIn) check(e execution.Execution) error {
 	case len(s.violations) > 0:
 		return errors.Join(s.violations...)
 	case strings.HasPrefix(string(s.fault), string(rejection)):
-		if e.Failure == nil || e.Failure.Reason != claim.DownstreamRejected {
-			return fmt.Errorf("%s with failure %+v, want %s", e.Status, e.Failure, claim.DownstreamRejected)
+		if e.Failure == nil || e.Failure.Reason != message.DownstreamRejected {
+			return fmt.Errorf("%s with failure %+v, want %s", e.Status, e.Failure, message.DownstreamRejected)
 		}
 	case e.Result == nil || e.Result.Ref != s.ref || e.Result.Warning != "" || s.effects != s.api.effects:
 		return fmt.Errorf("%s with %d effects, result %+v and failure %+v, want %d effects and result %q", e.Status, s.effects, e.Result, e.Failure, s.api.effects, s.ref)

@@ -25,7 +25,7 @@ func done(key string, number int64) event {
 }
 
 func dead(key string, number int64) event {
-	return event{Service: "servicebus", Kind: "dead-lettered", Entity: message.Tasks, Key: key, Sequence: number, Reason: claim.OutcomeUnknown}
+	return event{Service: "servicebus", Kind: "dead-lettered", Entity: message.Tasks, Key: key, Sequence: number, Reason: message.OutcomeUnknown}
 }
 
 func owned(id, by string, status claim.Status) event {
@@ -99,7 +99,7 @@ func TestDeadLettersCountApart(t *testing.T) {
 		}
 		tally.take([]event{dead("l", 1)})
 		s := tally.sum()
-		if s.tasks != 0 || s.effects != 0 || s.lost != 0 || s.doubled != doubled || s.dead[claim.OutcomeUnknown] != 1 || (s.deadWith > 0) != (effects > 0) {
+		if s.tasks != 0 || s.effects != 0 || s.lost != 0 || s.doubled != doubled || s.dead[message.OutcomeUnknown] != 1 || (s.deadWith > 0) != (effects > 0) {
 			t.Errorf("%d effects: %+v", effects, s)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -92,7 +93,7 @@ var variants = []variant{
 		r.take = func(stands *claim.Claim, age time.Duration, ask claim.Request, owner string, t claim.Policy) (claim.Claim, claim.State, bool) {
 			if stands != nil && stands.Failure != nil && ask.Run > stands.Run {
 				known := *stands.Failure
-				known.Outcome = claim.EffectNone
+				known.Outcome = journal.EffectNone
 				stands.Failure = &known
 			}
 			return claim.Acquire(stands, age, ask, owner, t)
@@ -159,7 +160,7 @@ var variants = []variant{
 			return next, write && next.Status != claim.StatusFailed
 		}
 	}, "keyed", 2, calledAfterCancel},
-	{"the last call decides the effect", func(r *rules) { r.effect = func(*claim.Claim) string { return claim.EffectNone } }, "keyed", 2, effectDenied},
+	{"the last call decides the effect", func(r *rules) { r.effect = func(*claim.Claim) string { return journal.EffectNone } }, "keyed", 2, effectDenied},
 	{"every replay is offered as safe", func(r *rules) {
 		r.eligible = func(*claim.Claim, time.Time) claim.Eligibility { return claim.ReplaySafe }
 	}, "keyed", 2, futileReplay},

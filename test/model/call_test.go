@@ -3,7 +3,7 @@ package model
 import (
 	"slices"
 
-	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -172,7 +172,7 @@ func (m *model) unknown(t *state, w int, release op) {
 
 func (m *model) notApplied(t *state, w int) {
 	step, _, _ := m.next(t, w)
-	if view := m.records.list[t.slot[w].view]; step.Keyed && view.passed && m.rules.effect(view.claim()) == claim.EffectUnknown {
+	if view := m.records.list[t.slot[w].view]; step.Keyed && view.passed && m.rules.effect(view.claim()) == journal.EffectUnknown {
 		m.fail(t, w, windowOutcome)
 		return
 	}
@@ -181,13 +181,13 @@ func (m *model) notApplied(t *state, w int) {
 
 func (m *model) rejected(t *state, w int) {
 	effect := m.rules.effect(m.records.list[t.slot[w].view].claim())
-	m.fail(t, w, outcome(slices.Index(failures, claim.Failure{Reason: claim.DownstreamRejected, Outcome: effect})))
+	m.fail(t, w, outcome(slices.Index(failures, journal.Failure{Reason: message.DownstreamRejected, Outcome: effect})))
 }
 
 func (m *model) fail(t *state, w int, o outcome) {
 	t.slot[w].outcome = o
 	step, _, _ := m.next(t, w)
-	if view := m.records.list[t.slot[w].view]; step.Lookup && !view.accepted && !view.cancel && failures[o].Outcome == claim.EffectUnknown {
+	if view := m.records.list[t.slot[w].view]; step.Lookup && !view.accepted && !view.cancel && failures[o].Outcome == journal.EffectUnknown {
 		t.slot[w].ctl, t.slot[w].op = lookingUp, noOp
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -129,7 +130,7 @@ func (m *model) check(s *state) fault {
 	if s.exec == failed && r.status == claim.StatusCompleted && !s.resolved {
 		return failedOverCompleted
 	}
-	if m.checks(effectDenied) && (r.effect == claim.EffectNone && s.effects != [2]uint8{} || r.effect == claim.EffectPartial && !m.nothingUnknown(s)) {
+	if m.checks(effectDenied) && (r.effect == journal.EffectNone && s.effects != [2]uint8{} || r.effect == journal.EffectPartial && !m.nothingUnknown(s)) {
 		return effectDenied
 	}
 	if m.checks(stepSkipped) && r.status == claim.StatusCompleted && slices.Contains(s.effects[:len(plans[r.plan])], 0) {

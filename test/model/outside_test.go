@@ -2,6 +2,7 @@ package model
 
 import (
 	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
 )
 
 // tell publishes what a verdict stands for. What is told is in the claim that was
@@ -24,7 +25,7 @@ func (s *state) event(r record) {
 		s.broken = secondResult
 	case r.status == claim.StatusCompleted:
 		s.doneEvent = r.fence
-	case r.reason == claim.OutcomeUnknown || r.reason == claim.KeyWindowPassed:
+	case r.reason == message.OutcomeUnknown || r.reason == message.KeyWindowPassed:
 		s.failEvent[r.run] = 2
 	default:
 		s.failEvent[r.run] = 1

@@ -138,12 +138,12 @@ func (r record) claim() *claim.Claim {
 	}
 	if r.resolved.run != 0 {
 		c.Finish(r.resolved.step, message.StepResult{Ref: resolvedRef})
-		c.Resolutions = []claim.Resolution{{Run: int(r.resolved.run), Step: r.resolved.step}}
+		c.Resolutions = []journal.Resolution{{Run: int(r.resolved.run), Step: r.resolved.step}}
 	}
 	c.Pending.CallStarted, c.Pending.Unrecorded = r.started, int(r.doubt)
 	c.Plan.Steps, c.KeyRun, c.CancelRequested = plans[r.plan], int(r.keyRun), r.cancel
 	if r.accepted {
-		c.Pending.Accepted = &claim.Accepted{}
+		c.Pending.Accepted = &journal.Operation{}
 	}
 	if r.parked {
 		c.Waiting = &claim.Waiting{Reason: claim.WaitHandlerChanged, Fence: c.Fence}
@@ -152,7 +152,7 @@ func (r record) claim() *claim.Claim {
 		c.Result = &claim.Result{Digest: digestOf(r.fence)}
 	}
 	if r.reason != "" {
-		c.Failure = &claim.Failure{Reason: r.reason, Outcome: r.outcome}
+		c.Failure = &journal.Failure{Reason: r.reason, Outcome: r.outcome}
 	}
 	return c
 }

@@ -117,7 +117,7 @@ func (m *model) take(a takeAsk) takeAnswer {
 		Key: journal.KeyWindow{Length: window}, NotAfter: notAfter(a.tooOld), Asserted: a.asserted, Now: func() time.Time { return now },
 	}
 	next, v, write := m.rules.take(m.records.list[a.stands].claim(), age(a.stale), ask, names[1+a.worker], terms)
-	answer := takeAnswer{kind: v.Kind, write: write, inert: v.Reason == claim.TooOld || v.Kind == claim.Failed && v.Claim.Failure.Reason == claim.TooOld}
+	answer := takeAnswer{kind: v.Kind, write: write, inert: v.Reason == message.TooOld || v.Kind == claim.Failed && v.Claim.Failure.Reason == message.TooOld}
 	if write {
 		next.Nonce = names[1+a.worker]
 		answer.next = m.records.id(abstract(next))
@@ -188,7 +188,7 @@ func (m *model) changed(a changeAsk) id {
 	case opDoubtful:
 		c.Release(journal.Pause{Until: later})
 	case opAccept:
-		c.Release(journal.Pause{Until: later, Accepted: &claim.Accepted{}})
+		c.Release(journal.Pause{Until: later, Accepted: &journal.Operation{}})
 	case opLookup:
 		c.Release(journal.Pause{Until: later, Lookup: true})
 	}
@@ -199,13 +199,13 @@ func (m *model) changed(a changeAsk) id {
 }
 
 // failures are the ends that a worker writes; an outcome is a place in it.
-var failures = []claim.Failure{
-	{Reason: claim.OutcomeUnknown, Outcome: claim.EffectUnknown},
-	{Reason: claim.KeyWindowPassed, Outcome: claim.EffectUnknown},
-	{Reason: claim.AttemptsExhausted, Outcome: claim.EffectUnknown},
-	{Reason: claim.DownstreamRejected, Outcome: claim.EffectUnknown},
-	{Reason: claim.DownstreamRejected, Outcome: claim.EffectPartial},
-	{Reason: claim.DownstreamRejected, Outcome: claim.EffectNone},
+var failures = []journal.Failure{
+	{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
+	{Reason: message.KeyWindowPassed, Outcome: journal.EffectUnknown},
+	{Reason: message.AttemptsExhausted, Outcome: journal.EffectUnknown},
+	{Reason: message.DownstreamRejected, Outcome: journal.EffectUnknown},
+	{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial},
+	{Reason: message.DownstreamRejected, Outcome: journal.EffectNone},
 }
 
 const (
@@ -283,9 +283,9 @@ func (m *model) transition(s *state, q changeOf) (change execution.Change, contr
 		c := message.Completed{ExecutionID: taskID, Run: int(s.run), Fence: int64(q.withDigest), ResultDigest: digestOf(q.withDigest)}
 		change, decision = m.rules.next(s.execution(), message.Event{Completed: &c}, now)
 	case byFailed:
-		f := message.Failed{ExecutionID: taskID, Run: int(q.ofRun), Fence: 1, Reason: claim.DownstreamRejected}
+		f := message.Failed{ExecutionID: taskID, Run: int(q.ofRun), Fence: 1, Reason: message.DownstreamRejected}
 		if q.ofUncertain {
-			f.Reason = claim.OutcomeUnknown
+			f.Reason = message.OutcomeUnknown
 		}
 		change, decision = m.rules.next(s.execution(), message.Event{Failed: &f}, now)
 	case byReplay:
@@ -312,9 +312,9 @@ func (s *state) execution() execution.Execution {
 		e.Result = &execution.Result{Digest: digestOf(s.digest)}
 	}
 	if s.exec == failed {
-		e.Failure = &execution.Failure{Reason: claim.DownstreamRejected}
+		e.Failure = &execution.Failure{Reason: message.DownstreamRejected}
 		if s.uncertain {
-			e.Failure.Reason = claim.OutcomeUnknown
+			e.Failure.Reason = message.OutcomeUnknown
 		}
 	}
 	return e
@@ -336,7 +336,7 @@ func (s *state) change(c execution.Change, digest uint8) {
 	if c.Result != nil {
 		s.digest = digest
 	}
-	s.uncertain = c.Failure != nil && (c.Failure.Reason == claim.OutcomeUnknown || c.Failure.Reason == claim.KeyWindowPassed)
+	s.uncertain = c.Failure != nil && (c.Failure.Reason == message.OutcomeUnknown || c.Failure.Reason == message.KeyWindowPassed)
 	if c.Reopened != nil {
 		s.run, s.asserted, s.outbox = uint8(c.Reopened.Run), c.Reopened.Asserted, uint8(c.Reopened.Run)
 	}

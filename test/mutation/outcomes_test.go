@@ -101,7 +101,7 @@ var ofOutcomes = []variant{
 	{
 		"W3", "a copy from the reconciler waits beside its original", "worker/settle.go",
 		`a.task.Resent &&`, `false &&`,
-		"worker.TestResentCopy_DoesNotWaitBesideItsOriginal",
+		"worker.TestResentMessage_DoesNotWaitWithItsOriginal",
 	},
 	{
 		"C2", "results are read as Cosmos DB rewrote them", "cosmos/claim.go",

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 )
 
@@ -180,7 +179,7 @@ func TestCrashLoop_EndsAtMaxAttempts(t *testing.T) { // C8 D1
 		failed := w.until("FAILED", func(e control.Event) bool {
 			return request("survivor", "claims", "replace", http.StatusOK)(e) && e.BodyStatus == "FAILED"
 		})
-		if dead.Reason != claim.AttemptsExhausted || failed.Seq > published.Seq || published.Seq > dead.Seq {
+		if dead.Reason != message.AttemptsExhausted || failed.Seq > published.Seq || published.Seq > dead.Seq {
 			t.Errorf("%s; FAILED, TaskFailed and the dead letter are events %d, %d and %d", dead.Reason, failed.Seq, published.Seq, dead.Seq)
 		}
 		w.wantCount(attempts, "a call", func(e control.Event) bool { return e.Kind == "call" })

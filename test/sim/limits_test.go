@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 )
 
@@ -52,8 +51,8 @@ func TestWorker_RejectsReusedIDWithoutFailingTheExecution(t *testing.T) { // C7 
 		m, err := other.Message(message.CopyMessageID("82f3", "other"), time.Now())
 		w.send(message.Tasks, m, err)
 		dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, m.ID))
-		if dead.Reason != claim.IdempotencyKeyReused {
-			t.Errorf("reason %q, want %s", dead.Reason, claim.IdempotencyKeyReused)
+		if dead.Reason != message.IdempotencyKeyReused {
+			t.Errorf("reason %q, want %s", dead.Reason, message.IdempotencyKeyReused)
 		}
 		w.wantCount(0, "a failure event", func(e control.Event) bool { return e.Kind == "enqueued" && e.Subject == message.TypeFailed })
 		w.wantLedger("/customers", 1, 1)
@@ -72,8 +71,8 @@ func TestWorker_DeadLettersTaskPastNotAfter(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.worker("worker-1")
 		dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, "late"))
-		if dead.Reason != claim.TooOld {
-			t.Errorf("reason %q, want %s", dead.Reason, claim.TooOld)
+		if dead.Reason != message.TooOld {
+			t.Errorf("reason %q, want %s", dead.Reason, message.TooOld)
 		}
 		w.wantCount(0, "a claim of it", func(e control.Event) bool {
 			return e.Entity == "claims" && e.Key == "late" && e.Operation != "read"
@@ -109,7 +108,7 @@ func TestOutage_NonIdempotentTaskFailsAtOnce(t *testing.T) { // D1 W1
 		w.Arm(control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusServiceUnavailable})
 		w.submit(`{"executionId":"82f4","type":"letter.print","payload":{}}`)
 		dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, "82f4"))
-		if dead.Reason != claim.OutcomeUnknown {
+		if dead.Reason != message.OutcomeUnknown {
 			t.Errorf("reason %q", dead.Reason)
 		}
 		published := w.until("the failure is published", func(e control.Event) bool { return e.Kind == "enqueued" && e.Subject == message.TypeFailed })

@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 )
@@ -148,7 +149,7 @@ func TestReconciler_FailsInterruptedNonIdempotentCall(t *testing.T) { // E4 E5 W
 				time.Sleep(2 * time.Hour)
 				synctest.Wait()
 				s := w.execution("82f3").Execution
-				if s.Status != execution.Failed || s.Failure.Reason != message.OutcomeUnknown || s.Failure.Outcome != claim.EffectUnknown || len(s.History) != 2 {
+				if s.Status != execution.Failed || s.Failure.Reason != message.OutcomeUnknown || s.Failure.Outcome != journal.EffectUnknown || len(s.History) != 2 {
 					t.Errorf("the execution is %s, %+v, %+v", s.Status, s.Failure, s.History)
 				}
 				if c := w.claim("82f3"); c.Status != claim.StatusFailed || c.Fence != 2 {

@@ -14,6 +14,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -179,8 +180,8 @@ func TestNonIdempotent_FailureIsDeadLetteredAfterOneCall(t *testing.T) { // D1 W
 		w.worker("worker-1")
 		w.submit(`{"executionId":"82f4","type":"letter.print","payload":{"to":"Ada","fail":500}}`)
 		dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, "82f4"))
-		if dead.Reason != claim.OutcomeUnknown {
-			t.Errorf("dead-lettered for %q, want %s", dead.Reason, claim.OutcomeUnknown)
+		if dead.Reason != message.OutcomeUnknown {
+			t.Errorf("dead-lettered for %q, want %s", dead.Reason, message.OutcomeUnknown)
 		}
 		started := w.until("callStarted is saved", request("worker-1", "claims", "replace", http.StatusOK))
 		call := w.until("the call", func(e control.Event) bool { return e.Kind == "call" && e.Path == "/letters" })
@@ -192,7 +193,7 @@ func TestNonIdempotent_FailureIsDeadLetteredAfterOneCall(t *testing.T) { // D1 W
 			t.Errorf("call started, call, claim FAILED, TaskFailed, dead letter are events %v, want them in this order", order)
 		}
 		w.until("the execution fails", transitionOf("82f4"))
-		if e := w.execution("82f4").Execution; e.Status != execution.Failed || e.Failure.Outcome != claim.EffectUnknown {
+		if e := w.execution("82f4").Execution; e.Status != execution.Failed || e.Failure.Outcome != journal.EffectUnknown {
 			t.Errorf("execution: %s, %+v", e.Status, e.Failure)
 		}
 		time.Sleep(time.Hour)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
-	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 )
 
@@ -115,7 +114,7 @@ func TestShutdown_DeadLettersNonIdempotentCallAfterGrace(t *testing.T) { // S5 W
 		w.until("the call", func(e control.Event) bool { return e.Kind == "call" })
 		stop()
 		w.worker("worker-2")
-		if dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, "82f3")); dead.Reason != claim.OutcomeUnknown || dead.Client != "worker-1" {
+		if dead := w.until("the dead letter", onBroker("dead-lettered", message.Tasks, "82f3")); dead.Reason != message.OutcomeUnknown || dead.Client != "worker-1" {
 			t.Errorf("dead-lettered as %s by %s", dead.Reason, dead.Client)
 		}
 		time.Sleep(3 * lock)

@@ -15,6 +15,7 @@ import (
 	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/standalone"
@@ -124,7 +125,7 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 			w.resubmit(ordersQueue, w.wantDead("orders", deadletter.Safe)[0], deadletter.ReplayOptions{})
 			w.drain(ordersQueue)
 			l := w.wantDead("orders", deadletter.HandlerChanged, deadletter.HandlerChanged)[1]
-			if took := time.Since(start); took > 5*time.Second || l.Reason != message.HandlerChanged || l.Claim.Effect() != claim.EffectUnknown {
+			if took := time.Since(start); took > 5*time.Second || l.Reason != message.HandlerChanged || l.Claim.Effect() != journal.EffectUnknown {
 				t.Errorf("%s with effect %s after %v", l.Reason, l.Claim.Effect(), took)
 			}
 			if rollback {

@@ -14,6 +14,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 
@@ -172,5 +173,5 @@ func (r *zombieReport) addStep(what, format string, args ...any) {
 }
 
 func failureReason(c claim.Claim) string {
-	return cmp.Or(c.Failure, &claim.Failure{}).Reason
+	return cmp.Or(c.Failure, &journal.Failure{}).Reason
 }

@@ -311,7 +311,7 @@ func (z *zombie) countEffects(ctx context.Context) error {
 	}
 	z.report.Claim, z.report.Reason = string(stored.Claim.Status), failureReason(stored.Claim)
 	z.report.addStep("final state", "claim %s, fence %d, %d effects at the downstream", strings.TrimSpace(z.report.Claim+" "+z.report.Reason), stored.Claim.Fence, z.report.Effects)
-	if z.report.Claim == string(claim.StatusFailed) && z.report.Reason != claim.OutcomeUnknown {
+	if z.report.Claim == string(claim.StatusFailed) && z.report.Reason != message.OutcomeUnknown {
 		return errors.New("the claim failed for an unexpected reason: " + z.report.Reason)
 	}
 	return nil

@@ -20,43 +20,41 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// bench is a worker on a real claim store, with a handler and a topic that are
-// the test's.
-type bench struct {
+// env is a worker on the real claim store, with a scripted handler and a recorded topic.
+type env struct {
 	*Worker
 	t       *testing.T
 	hub     *control.Hub
 	fixture *fixture.Fixture
 
 	declared  message.Declaration
-	answer    func(ctx context.Context, c message.Call) message.Outcome
+	respond   func(ctx context.Context, c message.Call) message.Outcome
 	queries   []message.Call    // polls and lookups
 	replies   []message.Outcome // to them; the last one repeats
 	calls     []message.Call
 	published []message.Message
 }
 
-func (b *bench) Declaration() message.Declaration { return b.declared }
+func (b *env) Declaration() message.Declaration { return b.declared }
 
-func (b *bench) Call(ctx context.Context, c message.Call) message.Outcome {
+func (b *env) Call(ctx context.Context, c message.Call) message.Outcome {
 	b.calls = append(b.calls, c)
-	return b.answer(ctx, c)
+	return b.respond(ctx, c)
 }
 
 const storeTimeout = 10 * time.Second
 
-// inBubble gives a test a worker whose handler is keyed and succeeds, until the
-// test says otherwise.
-func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
+// withEnv runs a test in virtual time. By default the handler is idempotent and succeeds.
+func withEnv(t *testing.T, test func(t *testing.T, b *env)) {
 	t.Helper()
 	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}}, func(t *testing.T, f *fixture.Fixture) {
-		b := &bench{
+		b := &env{
 			t: t, hub: f.Hub, fixture: f,
 			declared: message.Declaration{
 				Type: "t", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: 20 * time.Second,
 				Attempts: 8, BackoffMin: 2 * time.Second, BackoffMax: 5 * time.Minute,
 			},
-			answer: func(context.Context, message.Call) message.Outcome {
+			respond: func(context.Context, message.Call) message.Outcome {
 				return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
 			},
 		}
@@ -65,14 +63,14 @@ func inBubble(t *testing.T, test func(t *testing.T, b *bench)) {
 	})
 }
 
-// open makes a client of the store, known to rules and events by name.
-func (b *bench) open(name string) *cosmos.Database {
+// open returns a Cosmos DB client that fault rules and events refer to by name.
+func (b *env) open(name string) *cosmos.Database {
 	b.t.Helper()
 	return b.fixture.OpenCosmos(name, func(o *cosmos.Options) { o.Timeout = storeTimeout })
 }
 
-// another is the worker of a process of its own.
-func (b *bench) another(name string) *Worker {
+// another returns the worker of a new process.
+func (b *env) another(name string) *Worker {
 	b.t.Helper()
 	return &Worker{
 		Claims: &claim.Manager{
@@ -91,18 +89,20 @@ func (b *bench) another(name string) *Worker {
 }
 
 // Handle runs the worker with the handler as the test has declared it by now.
-func (b *bench) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
+func (b *env) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	if b.Handlers != nil {
 		b.Handlers = map[string]*handler.Handler{"t": handler.Adapt(b)}
 	}
 	return b.Worker.Handle(ctx, d)
 }
 
-// keyless makes the handler one whose downstream honours no key.
-func (b *bench) keyless() { b.declared.Keyed, b.declared.KeyWindow, b.declared.Attempts = false, 0, 1 }
+// nonIdempotent declares that the downstream accepts no idempotency key.
+func (b *env) nonIdempotent() {
+	b.declared.Keyed, b.declared.KeyWindow, b.declared.Attempts = false, 0, 1
+}
 
 // deliver hands the task to the worker, as the count-th delivery.
-func (b *bench) deliver(ctx context.Context, count int) delivery.Settlement {
+func (b *env) deliver(ctx context.Context, count int) delivery.Settlement {
 	b.t.Helper()
 	task := message.Task{
 		ExecutionID: "82f3", Run: 1, Type: "t", Payload: jsontext.Value(`{}`),
@@ -111,20 +111,20 @@ func (b *bench) deliver(ctx context.Context, count int) delivery.Settlement {
 	return b.deliverTask(ctx, task, count)
 }
 
-func (b *bench) deliverTask(ctx context.Context, task message.Task, count int) delivery.Settlement {
+func (b *env) deliverTask(ctx context.Context, task message.Task, count int) delivery.Settlement {
 	b.t.Helper()
 	return b.Handle(ctx, b.delivery(task, count))
 }
 
-// deliverCopy hands the task to the worker as the copy that a settlement has made of it.
-func (b *bench) deliverCopy(ctx context.Context, task message.Task, of delivery.Settlement) delivery.Settlement {
+// deliverRetry delivers the task as the retry that a settlement has scheduled.
+func (b *env) deliverRetry(ctx context.Context, task message.Task, of delivery.Settlement) delivery.Settlement {
 	b.t.Helper()
 	d := b.delivery(task, 1)
 	d.ConsecutiveFailures = of.ConsecutiveFailures
 	return b.Handle(ctx, d)
 }
 
-func (b *bench) delivery(task message.Task, count int) delivery.Delivery {
+func (b *env) delivery(task message.Task, count int) delivery.Delivery {
 	b.t.Helper()
 	m, err := task.Message("82f3", time.Now())
 	if err != nil {
@@ -133,8 +133,8 @@ func (b *bench) delivery(task message.Task, count int) delivery.Delivery {
 	return delivery.Delivery{MessageID: m.ID, CorrelationID: m.CorrelationID, Body: m.Body, Count: count, LockedAt: time.Now(), Received: time.Now()}
 }
 
-// takenBy has the desk of another process take the claim of the task.
-func (b *bench) takenBy(ctx context.Context, d *claim.Manager) (*claim.Lease, error) {
+// acquireWith acquires the task's claim for another process.
+func (b *env) acquireWith(ctx context.Context, d *claim.Manager) (*claim.Lease, error) {
 	fingerprint, err := claim.Fingerprint("t", jsontext.Value(`{}`))
 	if err != nil {
 		return nil, err
@@ -144,14 +144,14 @@ func (b *bench) takenBy(ctx context.Context, d *claim.Manager) (*claim.Lease, er
 		NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
 	})
 	if err == nil && lease == nil {
-		err = fmt.Errorf("the claim is not granted: %s", v.Kind)
+		err = fmt.Errorf("the claim is not acquired: %s", v.Kind)
 	}
 	return lease, err
 }
 
-// afterWrite calls back when a write of the claim was applied and its answer has
-// come, before the worker sees that.
-func (b *bench) afterWrite(f func(claim.Claim)) { b.Claims.Store = watched{b.Claims.Store, f} }
+// afterWrite calls f after each successful write of the claim, before the worker sees the
+// response.
+func (b *env) afterWrite(f func(claim.Claim)) { b.Claims.Store = watched{b.Claims.Store, f} }
 
 type watched struct {
 	claim.Store
@@ -181,9 +181,8 @@ func (r watchedRecord) Replace(ctx context.Context, c claim.Claim, unchanged cla
 	return etag, err
 }
 
-// stands is the claim as it stands. Handlers ask too, in goroutines of their own, which
-// cannot end the test.
-func (b *bench) stands() claim.Claim {
+// stored reads the claim. It does not call Fatal, because handlers use it from other goroutines.
+func (b *env) stored() claim.Claim {
 	b.t.Helper()
 	s, err := b.Claims.Store.Record("82f3").Read(b.t.Context())
 	if err != nil {
@@ -192,7 +191,7 @@ func (b *bench) stands() claim.Claim {
 	return s.Claim
 }
 
-func (b *bench) arm(r control.Rule) {
+func (b *env) arm(r control.Rule) {
 	b.t.Helper()
 	r.Match.Service, r.Match.Entity = "cosmos", "claims"
 	b.fixture.Arm(r)

@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestAWriteWhoseAnswerIsLostIsRecognisedByItsNonce(t *testing.T) { // C9
+func TestWrite_RecognisedByNonceAfterLostResponse(t *testing.T) { // C9
 	for _, write := range writes {
 		for _, lost := range []control.Rule{
 			{When: "after", Do: "drop"},
@@ -22,12 +22,12 @@ func TestAWriteWhoseAnswerIsLostIsRecognisedByItsNonce(t *testing.T) { // C9
 			{When: "after", Do: "answer", Status: http.StatusServiceUnavailable},
 		} {
 			t.Run(write.says+"/"+lost.Do, func(t *testing.T) {
-				inWorld(t, func(t *testing.T, w *world) {
-					lease := w.grant(w.desk("worker-1"), task())
+				withEnv(t, func(t *testing.T, w *env) {
+					lease := w.acquire(w.manager("worker-1"), task())
 					time.Sleep(aMinute)
 					lost.Match, lost.Times = match(write.body), 1
 					w.arm(lost)
-					w.forget()
+					w.resetRequests()
 					sent := time.Now()
 					if err := write.write(t, t.Context(), lease); err != nil {
 						t.Fatal(err)
@@ -36,11 +36,11 @@ func TestAWriteWhoseAnswerIsLostIsRecognisedByItsNonce(t *testing.T) { // C9
 					if requests[0] != "replace 200" || requests[len(requests)-1] != "read 200" || strings.Count(strings.Join(requests, " "), "replace") != 1 {
 						t.Errorf("sent %q, want one write, read back", requests)
 					}
-					if c := w.stands().Claim; !write.stands(c) || c.Nonce != lease.Claim().Nonce {
+					if c := w.stored().Claim; !write.current(c) || c.Nonce != lease.Claim().Nonce {
 						t.Errorf("it left %+v", c)
 					}
-					if left, want := lease.Remaining(), trust-time.Since(sent); left != want {
-						t.Errorf("trusted for %v, want %v: since it was sent", left, want) // C5
+					if left, want := lease.Remaining(), validity-time.Since(sent); left != want {
+						t.Errorf("valid for %v, want %v: since it was sent", left, want) // C5
 					}
 				})
 			})
@@ -48,27 +48,27 @@ func TestAWriteWhoseAnswerIsLostIsRecognisedByItsNonce(t *testing.T) { // C9
 	}
 }
 
-func TestAWriteThatWasNotAppliedIsSentAgain(t *testing.T) { // C9
+func TestWrite_RetriedIfNotApplied(t *testing.T) { // C9
 	for _, write := range writes {
 		for _, cut := range []control.Rule{
 			{Do: "drop", Times: 2},
 			{Do: "silence", Times: 2},
-			{Do: "answer", Status: http.StatusTooManyRequests, Times: 2}, // the SDK's own tries outlast it
+			{Do: "answer", Status: http.StatusTooManyRequests, Times: 2}, // the SDK's own retries outlast it
 			{Do: "answer", Status: http.StatusTooManyRequests, Times: 9}, // they do not
 			{Do: "answer", Status: http.StatusServiceUnavailable, Times: 2},
 			{Do: "answer", Status: http.StatusGone, Times: 2},
 			{Do: "answer", Status: 449, Times: 2},
 		} {
 			t.Run(fmt.Sprintf("%s/%s %d for %d times", write.says, cut.Do, cut.Status, cut.Times), func(t *testing.T) {
-				inWorld(t, func(t *testing.T, w *world) {
-					lease := w.grant(w.desk("worker-1"), task())
+				withEnv(t, func(t *testing.T, w *env) {
+					lease := w.acquire(w.manager("worker-1"), task())
 					time.Sleep(aMinute)
 					cut.Match = match(write.body)
 					w.arm(cut)
 					if err := write.write(t, t.Context(), lease); err != nil {
 						t.Fatal(err)
 					}
-					if c := w.stands().Claim; !write.stands(c) || c.Nonce != lease.Claim().Nonce {
+					if c := w.stored().Claim; !write.current(c) || c.Nonce != lease.Claim().Nonce {
 						t.Errorf("it left %+v", c)
 					}
 				})
@@ -77,22 +77,21 @@ func TestAWriteThatWasNotAppliedIsSentAgain(t *testing.T) { // C9
 	}
 }
 
-// A write that was given up may still be applied, before the second one or
-// after it. Either way it counts once.
-func TestAWriteThatLandsLateIsNeverMistaken(t *testing.T) { // C9
+// An abandoned write may still be applied, before or after its retry. Either way it counts once.
+func TestWrite_AppliedLateCountsOnce(t *testing.T) { // C9
 	for _, write := range writes {
 		for _, landing := range []string{"before the second", "after the second"} {
 			t.Run(write.says+"/"+landing, func(t *testing.T) {
-				inWorld(t, func(t *testing.T, w *world) {
-					lease := w.grant(w.desk("worker-1"), task())
+				withEnv(t, func(t *testing.T, w *env) {
+					lease := w.acquire(w.manager("worker-1"), task())
 					time.Sleep(aMinute)
 					late := w.arm(control.Rule{Match: match(write.body), Do: "hold", Late: true, Times: 1})
 					second := w.arm(control.Rule{Match: match(write.body), Do: "hold", Times: 1})
 					sent := time.Now()
-					wait := going(func() error { return write.write(t, t.Context(), lease) })
-					w.reached(second) // the first was given up, and read back in vain
+					wait := background(func() error { return write.write(t, t.Context(), lease) })
+					w.reached(second) // the first was abandoned, and the read-back did not find it
 					again := time.Now()
-					w.forget()
+					w.resetRequests()
 					if landing == "before the second" {
 						w.release(late, "go")
 						w.release(second, "go")
@@ -104,11 +103,11 @@ func TestAWriteThatLandsLateIsNeverMistaken(t *testing.T) { // C9
 					if err := wait(); err != nil {
 						t.Fatal(err)
 					}
-					if c := w.stands().Claim; !write.stands(c) || c.Fence != 1 || c.Nonce != lease.Claim().Nonce {
+					if c := w.stored().Claim; !write.current(c) || c.Fence != 1 || c.Nonce != lease.Claim().Nonce {
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 					}
-					if left, want := lease.Remaining(), trust-time.Since(sent); left != want {
-						t.Errorf("trusted for %v, want %v: since the one that was applied was sent", left, want) // C5
+					if left, want := lease.Remaining(), validity-time.Since(sent); left != want {
+						t.Errorf("valid for %v, want %v: since the one that was applied was sent", left, want) // C5
 					}
 					requests := w.requests("worker-1")
 					if strings.Count(strings.Join(requests, " "), "replace 200") != 1 {
@@ -120,35 +119,35 @@ func TestAWriteThatLandsLateIsNeverMistaken(t *testing.T) { // C9
 	}
 }
 
-// A write that its caller gave up lands while the next one is on its way.
-func TestAWriteThatLandsDuringTheNextOneIsNeverMistaken(t *testing.T) { // C9
-	for _, first := range writes[:2] { // the others are the last of their lease
+// An abandoned write is applied while the next one is in flight.
+func TestWrite_AppliedDuringNextIsNotConfused(t *testing.T) { // C9
+	for _, first := range writes[:2] { // the others end their lease
 		for _, next := range writes {
 			t.Run(first.says+"/"+next.says, func(t *testing.T) {
-				inWorld(t, func(t *testing.T, w *world) {
-					lease := w.grant(w.desk("worker-1"), task())
+				withEnv(t, func(t *testing.T, w *env) {
+					lease := w.acquire(w.manager("worker-1"), task())
 					time.Sleep(aMinute)
 					late := w.arm(control.Rule{Match: match(nil), Do: "hold", Late: true, Times: 1})
 					second := w.arm(control.Rule{Match: match(nil), Do: "hold", Times: 1})
 					ctx, cancel := context.WithCancel(t.Context())
-					given := going(func() error { return first.write(t, ctx, lease) })
+					given := background(func() error { return first.write(t, ctx, lease) })
 					w.reached(late)
 					cancel()
 					if err := given(); !errors.Is(err, context.Canceled) {
 						t.Fatalf("the first: %v, want it given up", err)
 					}
-					wait := going(func() error { return next.write(t, t.Context(), lease) })
+					wait := background(func() error { return next.write(t, t.Context(), lease) })
 					w.reached(second)
 					w.release(late, "go")
 					w.release(second, "go")
 					if err := wait(); err != nil {
 						t.Fatal(err)
 					}
-					stands := next.stands(w.stands().Claim)
+					current := next.current(w.stored().Claim)
 					if first.says == "record that the call starts" && next.says == "renew" {
-						stands = w.stands().Claim.Pending.CallStarted // a renewal takes nothing back
+						current = w.stored().Claim.Pending.CallStarted // a renewal does not clear it
 					}
-					if c := w.stands().Claim; !stands || c.Nonce != lease.Claim().Nonce || c.Fence != 1 {
+					if c := w.stored().Claim; !current || c.Nonce != lease.Claim().Nonce || c.Fence != 1 {
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 					}
 				})
@@ -157,13 +156,13 @@ func TestAWriteThatLandsDuringTheNextOneIsNeverMistaken(t *testing.T) { // C9
 	}
 }
 
-func TestAWriteWaitsForTheRenewalInFlight(t *testing.T) { // C9
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task())
+func TestWrite_WaitsForRenewal(t *testing.T) { // C9
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task())
 		renewal := w.arm(control.Rule{Match: match(map[string]any{"/status": "IN_PROGRESS"}), Do: "hold", Times: 1})
 		w.reached(renewal)
-		w.forget()
-		wait := going(func() error {
+		w.resetRequests()
+		wait := background(func() error {
 			_, err := lease.Complete(t.Context(), done(t))
 			return err
 		})
@@ -174,59 +173,59 @@ func TestAWriteWaitsForTheRenewalInFlight(t *testing.T) { // C9
 			t.Fatal(err)
 		}
 		w.wantRequests("worker-1", "replace 200", "replace 200")
-		if c := w.stands().Claim; c.Status != claim.StatusCompleted {
+		if c := w.stored().Claim; c.Status != claim.StatusCompleted {
 			t.Errorf("it left %+v", c)
 		}
 	})
 }
 
-func TestManyWritesAtOnceOvertakeNoOther(t *testing.T) { // C4, C9
-	inWorld(t, func(t *testing.T, w *world) {
-		lease := w.grant(w.desk("worker-1"), task(withoutKey))
+func TestWrite_IsSerialised(t *testing.T) { // C4, C9
+	withEnv(t, func(t *testing.T, w *env) {
+		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		w.arm(control.Rule{Match: match(nil), When: "after", Do: "drop", Probability: 0.3, Seed: 7})
 		w.arm(control.Rule{Match: match(nil), Do: "drop", Probability: 0.3, Seed: 11})
 		var results []func() error
 		for range 20 {
-			results = append(results, going(func() error { return lease.WithdrawCall(t.Context()) }))
+			results = append(results, background(func() error { return lease.WithdrawCall(t.Context()) }))
 		}
 		for _, result := range results {
 			if err := result(); err != nil {
 				t.Error(err)
 			}
 		}
-		if c := w.stands().Claim; c.Nonce != lease.Claim().Nonce || c.Fence != 1 || c.Starts != 1 {
+		if c := w.stored().Claim; c.Nonce != lease.Claim().Nonce || c.Fence != 1 || c.Starts != 1 {
 			t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 		}
 	})
 }
 
-func TestAWriteThatTheStoreRefusesIsNotTriedAgain(t *testing.T) {
+func TestWrite_DoesNotRetryRejection(t *testing.T) {
 	for _, write := range writes {
 		t.Run(write.says, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				lease := w.grant(w.desk("worker-1"), task())
+			withEnv(t, func(t *testing.T, w *env) {
+				lease := w.acquire(w.manager("worker-1"), task())
 				time.Sleep(aMinute)
-				before := w.stands()
+				before := w.stored()
 				w.arm(control.Rule{Match: match(write.body), Do: "answer", Status: http.StatusRequestEntityTooLarge})
-				w.forget()
+				w.resetRequests()
 				if err := write.write(t, t.Context(), lease); !errors.Is(err, message.ErrRefused) || errors.Is(err, claim.ErrLost) {
-					t.Errorf("%v, want it refused", err)
+					t.Errorf("%v, want it rejected", err)
 				}
 				w.wantRequests("worker-1", "replace 413")
 				w.wantVersion(before)
 				if lease.Context().Err() != nil {
-					t.Error("the lease is lost, although nobody else has it")
+					t.Error("the lease is lost, although no other worker has it")
 				}
 			})
 		})
 	}
 }
 
-func TestAWriteGivesUpWithItsCaller(t *testing.T) { // C9
+func TestWrite_StopsWithContext(t *testing.T) { // C9
 	for _, write := range writes {
 		t.Run(write.says, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				lease := w.grant(w.desk("worker-1"), task())
+			withEnv(t, func(t *testing.T, w *env) {
+				lease := w.acquire(w.manager("worker-1"), task())
 				time.Sleep(aMinute)
 				w.arm(control.Rule{Match: control.Match{Client: "worker-1"}, Do: "silence"})
 				stopping := errors.New("stopping")
@@ -244,16 +243,16 @@ func TestAWriteGivesUpWithItsCaller(t *testing.T) { // C9
 	}
 }
 
-func TestAWriteIsTriedForNoLongerThanALease(t *testing.T) { // C9
+func TestWrite_GivesUpAfterOneLease(t *testing.T) { // C9
 	for _, write := range writes {
 		t.Run(write.says, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				lease := w.grant(w.desk("worker-1"), task())
+			withEnv(t, func(t *testing.T, w *env) {
+				lease := w.acquire(w.manager("worker-1"), task())
 				time.Sleep(aMinute)
 				w.arm(control.Rule{Match: control.Match{Client: "worker-1"}, Do: "drop"})
 				begun := time.Now()
 				if err := write.write(t, context.WithoutCancel(t.Context()), lease); err == nil {
-					t.Error("it was written, it says")
+					t.Error("the write reports success")
 				}
 				if took := time.Since(begun); took > 300*time.Second {
 					t.Errorf("it took %v", took)

@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -16,15 +17,15 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) { // W4
 		replies        outcomes
 		reason, effect string
 	}{
-		"succeeds":         {outcomes{pending, timedOut, throttled, succeeded}, "", claim.EffectApplied},
-		"survives a crash": {outcomes{crashed, succeeded}, "", claim.EffectApplied},
-		"fails":            {outcomes{pending, rejected}, claim.DownstreamRejected, claim.EffectNone},
-		"cannot be polled": {outcomes{{Effect: message.EffectNotApplied, NoCall: true}}, claim.OutcomeUnknown, claim.EffectUnknown},
-		"always throttled": {outcomes{throttled}, claim.DeadlinePassed, claim.EffectUnknown},
+		"succeeds":         {outcomes{pending, timedOut, throttled, succeeded}, "", journal.EffectApplied},
+		"survives a crash": {outcomes{crashed, succeeded}, "", journal.EffectApplied},
+		"fails":            {outcomes{pending, rejected}, message.DownstreamRejected, journal.EffectNone},
+		"cannot be polled": {outcomes{{Effect: message.EffectNotApplied, NoCall: true}}, message.OutcomeUnknown, journal.EffectUnknown},
+		"always throttled": {outcomes{throttled}, message.DeadlinePassed, journal.EffectUnknown},
 	} {
 		for _, steps := range []string{"", "-"} {
 			t.Run(name+steps, func(t *testing.T) {
-				inBubble(t, func(t *testing.T, b *bench) {
+				withEnv(t, func(t *testing.T, b *env) {
 					b.deploy(steps)
 					b.declared.Polls, b.declared.Attempts, b.replies = true, 1, test.replies
 					b.script(accepted)
@@ -35,9 +36,9 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) { // W4
 					if last := b.queries[len(b.queries)-1]; last.Operation != accepted.Operation {
 						t.Errorf("polled %q", last.Operation)
 					}
-					if test.reason == claim.DeadlinePassed { // a replay resumes polling
+					if test.reason == message.DeadlinePassed { // a replay resumes polling
 						b.replies = outcomes{succeeded}
-						b.wantEnd(taskOfRun(2), "", claim.EffectApplied, 1)
+						b.wantEnd(taskOfRun(2), "", journal.EffectApplied, 1)
 					}
 				})
 			})
@@ -46,7 +47,7 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) { // W4
 }
 
 func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) { // W4
-	inBubble(t, func(t *testing.T, b *bench) {
+	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-a", "b")
 		b.declared.Steps[0].Polls, b.replies = true, outcomes{succeeded}
 		b.script(accepted, succeeded)
@@ -55,7 +56,7 @@ func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) { // W4
 			t.Errorf("%+v after %d calls", s, len(b.calls))
 		}
 		b.Upgraded = nil
-		b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 2)
+		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 2)
 		if next := b.calls[1]; next.Results["a"].Ref != succeeded.Ref || next.Operation != "" {
 			t.Errorf("the next step got %+v", next)
 		}
@@ -68,9 +69,9 @@ func TestLookup_NeverRepeatsTheCall(t *testing.T) { // W5
 		call   message.Outcome
 		reason string
 	}{
-		"lost response": {"-a b", timedOut, claim.OutcomeUnknown},
-		"crash":         {"-a b", crashed, claim.OutcomeUnknown},
-		"expired key":   {"a b", timedOut, claim.KeyWindowPassed},
+		"lost response": {"-a b", timedOut, message.OutcomeUnknown},
+		"crash":         {"-a b", crashed, message.OutcomeUnknown},
+		"expired key":   {"a b", timedOut, message.KeyWindowPassed},
 	} {
 		for finding, replies := range map[string]outcomes{
 			"":                    {timedOut, succeeded},
@@ -78,7 +79,7 @@ func TestLookup_NeverRepeatsTheCall(t *testing.T) { // W5
 			"lookup failed":       {timedOut, timedOut, timedOut, timedOut, timedOut},
 		} {
 			t.Run(cause+"/"+finding, func(t *testing.T) {
-				inBubble(t, func(t *testing.T, b *bench) {
+				withEnv(t, func(t *testing.T, b *env) {
 					b.deploy(c.steps)
 					b.declared.Steps[0].Lookup, b.replies = true, replies
 					b.script(c.call, succeeded)
@@ -89,8 +90,8 @@ func TestLookup_NeverRepeatsTheCall(t *testing.T) { // W5
 					b.deliver(t.Context(), 1)
 					time.Sleep(48 * time.Hour)
 					if finding == "" {
-						b.wantEnd(taskOfRun(1), "", claim.EffectApplied, 2)
-					} else if f := b.wantEnd(taskOfRun(1), c.reason, claim.EffectUnknown, 1).Failure; f == nil || !strings.Contains(f.Description, finding) {
+						b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 2)
+					} else if f := b.wantEnd(taskOfRun(1), c.reason, journal.EffectUnknown, 1).Failure; f == nil || !strings.Contains(f.Description, finding) {
 						t.Errorf("failure %+v", f)
 					}
 					if len(b.queries) != lookups {

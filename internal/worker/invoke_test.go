@@ -16,14 +16,13 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// What handlers in Go may do that declared ones cannot.
+// These tests cover what Go handlers can do and YAML handlers cannot.
 
-// inBothWays runs a test with a handler that has a goroutine of its own, and with
-// one that declares that it needs none.
-func inBothWays(t *testing.T, test func(t *testing.T, b *bench)) {
+// inBothWays runs a test with and without Step.Prompt.
+func inBothWays(t *testing.T, test func(t *testing.T, b *env)) {
 	for _, prompt := range []bool{false, true} {
 		t.Run(fmt.Sprintf("prompt %t", prompt), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+			withEnv(t, func(t *testing.T, b *env) {
 				b.declared.Prompt = prompt
 				test(t, b)
 			})
@@ -31,44 +30,43 @@ func inBothWays(t *testing.T, test func(t *testing.T, b *bench)) {
 	}
 }
 
-func TestAHandlerThatPanicsEndsItsOwnCallAlone(t *testing.T) { // W1 W2 C8
+func TestPanic_EndsOnlyItsCall(t *testing.T) { // W1 W2 C8
 	for _, test := range []struct {
 		keyed bool
 		words any
 	}{{true, "no such customer"}, {false, "no such customer"}, {false, errors.New("no such customer")}} {
-		t.Run(fmt.Sprintf("keyed %t %T", test.keyed, test.words), func(t *testing.T) {
-			inBothWays(t, func(t *testing.T, b *bench) {
+		t.Run(fmt.Sprintf("idempotent %t %T", test.keyed, test.words), func(t *testing.T) {
+			inBothWays(t, func(t *testing.T, b *env) {
 				if !test.keyed {
-					b.keyless()
+					b.nonIdempotent()
 				}
-				b.answer = func(context.Context, message.Call) message.Outcome { panic(test.words) }
+				b.respond = func(context.Context, message.Call) message.Outcome { panic(test.words) }
 				s := b.deliver(t.Context(), 1)
 				if !test.keyed {
-					if s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown || !strings.Contains(s.Description, "no such customer") {
-						t.Errorf("%s %s %q, want it dead-lettered as %s with the panic", s.Action, s.Reason, s.Description, claim.OutcomeUnknown)
+					if s.Action != delivery.DeadLetter || s.Reason != message.OutcomeUnknown || !strings.Contains(s.Description, "no such customer") {
+						t.Errorf("%s %s %q, want it dead-lettered as %s with the panic", s.Action, s.Reason, s.Description, message.OutcomeUnknown)
 					}
 					return
 				}
-				if stands := b.stands(); s.Action != delivery.ScheduleRetry || !stands.Released || stands.Pending.Failures != 1 {
-					t.Errorf("%s, released %t, answered %d, want it put off and counted", s.Action, stands.Released, stands.Pending.Failures)
+				if current := b.stored(); s.Action != delivery.ScheduleRetry || !current.Released || current.Pending.Failures != 1 {
+					t.Errorf("%s, released %t, failures %d, want it retried later and counted", s.Action, current.Released, current.Pending.Failures)
 				}
 			})
 		})
 	}
 }
 
-// A handler that ignores the end of its context is not waited for without end.
-// What still runs is not given back: the lease ends by itself, and the start
-// stays counted. A keyless one is never made again.
-func TestAHandlerThatNeverReturnsIsLeftBehind(t *testing.T) { // C8 W1
+// A handler that ignores cancellation is abandoned. Its claim is not released: the lease expires,
+// and the start stays counted. A non-idempotent call is not repeated.
+func TestInvoke_AbandonsStuckHandler(t *testing.T) { // C8 W1
 	for _, keyed := range []bool{true, false} {
-		t.Run(fmt.Sprintf("keyed %t", keyed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, b *bench) {
+		t.Run(fmt.Sprintf("idempotent %t", keyed), func(t *testing.T) {
+			withEnv(t, func(t *testing.T, b *env) {
 				if !keyed {
-					b.keyless()
+					b.nonIdempotent()
 				}
 				begins, never := make(chan struct{}), make(chan struct{})
-				b.answer = func(context.Context, message.Call) message.Outcome {
+				b.respond = func(context.Context, message.Call) message.Outcome {
 					close(begins)
 					<-never
 					return message.Outcome{Effect: message.EffectApplied}
@@ -84,20 +82,20 @@ func TestAHandlerThatNeverReturnsIsLeftBehind(t *testing.T) { // C8 W1
 					t.Error("Wait says that no handler runs any more")
 				}
 				cancel()
-				stands := b.stands()
-				if keyed && (s.Action != delivery.ScheduleRetry || stands.Released || stands.Starts != 1 || stands.Status != claim.StatusInProgress) {
-					t.Errorf("%s, claim %+v, want it put off until the lease has ended", s.Action, stands)
+				current := b.stored()
+				if keyed && (s.Action != delivery.ScheduleRetry || current.Released || current.Starts != 1 || current.Status != claim.StatusInProgress) {
+					t.Errorf("%s, claim %+v, want it retried later until the lease has ended", s.Action, current)
 				}
-				if !keyed && (s.Action != delivery.DeadLetter || s.Reason != claim.OutcomeUnknown) {
-					t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, claim.OutcomeUnknown)
+				if !keyed && (s.Action != delivery.DeadLetter || s.Reason != message.OutcomeUnknown) {
+					t.Errorf("%s %s, want it dead-lettered as %s", s.Action, s.Reason, message.OutcomeUnknown)
 				}
 				if keyed {
-					b.answer = func(context.Context, message.Call) message.Outcome {
+					b.respond = func(context.Context, message.Call) message.Outcome {
 						return message.Outcome{Effect: message.EffectApplied}
 					}
 					time.Sleep(s.Delay)
-					if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.stands().Fence != 2 {
-						t.Errorf("%s %s, fence %d: want the next delivery to take over", s.Action, s.Reason, b.stands().Fence)
+					if s := b.deliver(t.Context(), 2); s.Action != delivery.Complete || b.stored().Fence != 2 {
+						t.Errorf("%s %s, fence %d: want the next delivery to take over", s.Action, s.Reason, b.stored().Fence)
 					}
 				}
 				close(never)
@@ -109,15 +107,15 @@ func TestAHandlerThatNeverReturnsIsLeftBehind(t *testing.T) { // C8 W1
 	}
 }
 
-func TestAResultOfMegabytesIsKeptAsItsDigest(t *testing.T) { // C2
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.answer = func(context.Context, message.Call) message.Outcome {
+func TestResults_OversizedValueBecomesDigest(t *testing.T) { // C2
+	withEnv(t, func(t *testing.T, b *env) {
+		b.respond = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1", Value: jsontext.Value(`"` + strings.Repeat("x", 5<<20) + `"`)}
 		}
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
 			t.Fatalf("%s %s", s.Action, s.Description)
 		}
-		first := *b.stands().Result
+		first := *b.stored().Result
 		if first.Value != nil || !strings.HasPrefix(first.Omitted, "sha256:") || first.Ref != "/c/1" {
 			t.Errorf("result %+.200v", first)
 		}
@@ -126,15 +124,15 @@ func TestAResultOfMegabytesIsKeptAsItsDigest(t *testing.T) { // C2
 		}
 		for _, m := range b.published {
 			if !strings.Contains(string(m.Body), first.Digest) {
-				t.Errorf("told without the digest %s: %s", first.Digest, m.Body)
+				t.Errorf("published without the digest %s: %s", first.Digest, m.Body)
 			}
 		}
 	})
 }
 
-// A handler may put anything into its words; the claim, the event and the dead
-// letter have room for a line of text.
-func TestWhateverAHandlerSaysFitsIntoClaimAndEvent(t *testing.T) { // D1 C8
+// A handler's description may be any text, but the claim, the event and the dead letter store one
+// line.
+func TestInvoke_TruncatesDescriptions(t *testing.T) { // D1 C8
 	for name, words := range map[string]string{"no text": "\xff\xfe", "megabytes": strings.Repeat("x", 3<<20), "lines": "one\r\ntwo"} {
 		for how, answer := range map[string]func() message.Outcome{
 			"refused": func() message.Outcome {
@@ -143,14 +141,14 @@ func TestWhateverAHandlerSaysFitsIntoClaimAndEvent(t *testing.T) { // D1 C8
 			"panics": func() message.Outcome { panic(words) },
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
-				inBubble(t, func(t *testing.T, b *bench) {
-					b.keyless()
-					b.answer = func(context.Context, message.Call) message.Outcome { return answer() }
+				withEnv(t, func(t *testing.T, b *env) {
+					b.nonIdempotent()
+					b.respond = func(context.Context, message.Call) message.Outcome { return answer() }
 					s := b.deliver(t.Context(), 1)
-					if s.Action != delivery.DeadLetter || b.stands().Status != claim.StatusFailed || len(b.published) != 1 {
-						t.Fatalf("%s, claim %s, %d events, want it failed, told and dead-lettered", s.Action, b.stands().Status, len(b.published))
+					if s.Action != delivery.DeadLetter || b.stored().Status != claim.StatusFailed || len(b.published) != 1 {
+						t.Fatalf("%s, claim %s, %d events, want it failed, published and dead-lettered", s.Action, b.stored().Status, len(b.published))
 					}
-					if got := b.stands().Failure.Description; len(got) > message.MaxDescription || strings.ContainsAny(got, "\r\n") {
+					if got := b.stored().Failure.Description; len(got) > message.MaxDescription || strings.ContainsAny(got, "\r\n") {
 						t.Errorf("a description of %d bytes, want one short line", len(got))
 					}
 				})
@@ -159,8 +157,8 @@ func TestWhateverAHandlerSaysFitsIntoClaimAndEvent(t *testing.T) { // D1 C8
 	}
 }
 
-// An effect that happened is not lost because its result cannot be written down.
-func TestAResultThatCannotBeKeptIsStillAResult(t *testing.T) { // C2
+// An applied effect must not be lost because its result cannot be stored.
+func TestResults_UnstorableValueStillCompletes(t *testing.T) { // C2
 	for name, o := range map[string]message.Outcome{
 		"a value that is no JSON":  {Ref: "/c/1", Value: jsontext.Value(`{"a":1,"a":2}`)},
 		"a reference that is none": {Ref: "\xff"},
@@ -168,12 +166,12 @@ func TestAResultThatCannotBeKeptIsStillAResult(t *testing.T) { // C2
 	} {
 		for _, steps := range [][]string{nil, {"customer", "mail"}} {
 			t.Run(fmt.Sprintf("%s %v", name, steps), func(t *testing.T) {
-				inBubble(t, func(t *testing.T, b *bench) {
+				withEnv(t, func(t *testing.T, b *env) {
 					if steps != nil {
 						b.steps(steps...)
 					}
 					o.Effect = message.EffectApplied
-					b.answer = func(context.Context, message.Call) message.Outcome { return o }
+					b.respond = func(context.Context, message.Call) message.Outcome { return o }
 					if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete || len(b.calls) != max(1, len(steps)) {
 						t.Errorf("%s %s after %d calls, want it completed", s.Action, s.Description, len(b.calls))
 					}
@@ -183,18 +181,18 @@ func TestAResultThatCannotBeKeptIsStillAResult(t *testing.T) { // C2
 	}
 }
 
-// A panic's value may be what the handler worked on; only words are repeated.
-func TestAPanicTellsNothingOfThePayload(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
-		b.keyless()
+// A panic's value may be the payload, so only errors and strings are reported.
+func TestPanic_DoesNotRevealPayload(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.nonIdempotent()
 		var log strings.Builder
 		b.Log = slog.New(slog.NewJSONHandler(&log, nil))
-		b.answer = func(_ context.Context, c message.Call) message.Outcome {
+		b.respond = func(_ context.Context, c message.Call) message.Outcome {
 			c.Payload = jsontext.Value(`{"card":"4111"}`)
 			panic(c)
 		}
 		s := b.deliver(t.Context(), 1)
-		for where, text := range map[string]string{"log": log.String(), "dead letter": s.Description, "claim": b.stands().Failure.Description} {
+		for where, text := range map[string]string{"log": log.String(), "dead letter": s.Description, "claim": b.stored().Failure.Description} {
 			if strings.Contains(text, "4111") || !strings.Contains(text, "a message.Call") {
 				t.Errorf("%s: %s", where, text)
 			}
@@ -202,9 +200,9 @@ func TestAPanicTellsNothingOfThePayload(t *testing.T) {
 	})
 }
 
-// What is wrong with a message may be as long as the message.
-func TestAMessageThatNobodyCanReadIsDescribedInALine(t *testing.T) {
-	inBubble(t, func(t *testing.T, b *bench) {
+// A parse error may be as long as the message.
+func TestDecode_ErrorIsOneLine(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
 		long := strings.Repeat("secret ", 10_000)
 		for name, body := range map[string]string{
 			"a name twice":   `{"` + long + `":1,"` + long + `":2}`,
