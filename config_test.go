@@ -55,7 +55,7 @@ func TestOptions_StepsInheritFromTheirTask(t *testing.T) {
 	if a, b := h.Steps[0], h.Steps[1]; a.Digest == "" || a.Digest == b.Digest || b.Timeout != time.Minute || h.Retry.Attempts != 8 {
 		t.Errorf("handler = %+v", h)
 	}
-	if a, b := h.Steps[0].Probe(t.Context(), ""), h.Steps[1].Probe(t.Context(), ""); !errors.Is(a, message.ErrNoProbe) || !errors.Is(b, down) {
+	if a, b := h.Steps[0].Probe(t.Context(), ""), h.Steps[1].Probe(t.Context(), ""); !errors.Is(a, message.ErrNoProbe) || b == nil || b.Error() != down.Error() {
 		t.Errorf("probes = %v, %v", a, b)
 	}
 }

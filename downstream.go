@@ -2,6 +2,7 @@ package oneeffect
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -71,13 +72,13 @@ func (d *downstream) checkHealth(ctx context.Context) (err error) {
 		}
 	}()
 	o := d.wrap(false, func(ctx context.Context, _ handler.Call, _ *httpcall.Call) handler.Outcome {
-		if err = d.health(ctx); err != nil {
+		if err := d.health(ctx); err != nil {
 			return failure(err)
 		}
 		return handler.Outcome{Kind: handler.Applied}
 	})(ctx, handler.Call{})
-	if err != nil {
-		return redactedError{text: o.Description, cause: err}
+	if o.Kind != handler.Applied {
+		return errors.New(o.Description)
 	}
 	return nil
 }

@@ -42,15 +42,6 @@ type classifiedError struct {
 func (e *classifiedError) Error() string { return e.err.Error() }
 func (e *classifiedError) Unwrap() error { return e.err }
 
-// redactedError is an error whose text has no URL paths.
-type redactedError struct {
-	text  string
-	cause error
-}
-
-func (e redactedError) Error() string { return e.text }
-func (e redactedError) Unwrap() error { return e.cause }
-
 func classify(err error, fallback string, o handler.Outcome) error {
 	if err == nil {
 		err = errors.New(fallback)

@@ -6,10 +6,15 @@ import (
 	"compress/zlib"
 	"fmt"
 	"io"
+	"math"
 	"mime"
 	"net/http"
+	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
+
+	"oneeffect/internal/message"
 
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
@@ -72,4 +77,51 @@ func (r *Response) charset(complete bool) transform.Transformer {
 		declared = unicode.UTF8
 	}
 	return unicode.BOMOverride(declared.NewDecoder())
+}
+
+// StatusText returns a status with its name, such as "404 Not Found".
+func StatusText(status int) string {
+	return strings.TrimSpace(strconv.Itoa(status) + " " + http.StatusText(status))
+}
+
+// StatusClass is empty unless the status concerns the downstream as a whole.
+func StatusClass(status int) message.FailureClass {
+	switch status {
+	case http.StatusUnauthorized:
+		return message.FailureUnauthorized
+	case http.StatusTooManyRequests:
+		return message.FailureThrottled
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return message.FailureUnavailable
+	}
+	return ""
+}
+
+// longestAfter limits Retry-After. The task's deadline and key window also apply.
+const longestAfter = 30 * 24 * time.Hour
+
+// RetryAfter parses Retry-After (RFC 9110 §10.2.3), which is seconds or a date. A date is
+// compared with the response's Date header, so that clock skew does not matter.
+func RetryAfter(header http.Header, now time.Time) time.Duration {
+	value := strings.TrimSpace(header.Get("Retry-After"))
+	if value == "" {
+		return 0
+	}
+	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
+		return time.Duration(min(seconds, uint64(longestAfter/time.Second))) * time.Second
+	}
+	if n, err := strconv.ParseFloat(value, 64); err == nil { // not standard, but some servers send it
+		if math.IsNaN(n) || n <= 0 {
+			return 0
+		}
+		return time.Duration(min(math.Ceil(n), longestAfter.Seconds())) * time.Second
+	}
+	until, err := http.ParseTime(value)
+	if err != nil {
+		return 0
+	}
+	if date, err := http.ParseTime(header.Get("Date")); err == nil {
+		now = date
+	}
+	return min(max(until.Sub(now), 0), longestAfter)
 }

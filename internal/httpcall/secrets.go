@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"oneeffect/internal/handler"
+	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
 
@@ -145,4 +146,21 @@ func replaceWord(text, word, with string) string {
 		}
 	}
 	return b.String() + pieces[len(pieces)-1]
+}
+
+var unsafeInURL = regexp.MustCompile(`[^\w\-.~!$&'()*+,;=:@\[\]/?%]+`)
+
+// PercentEncode escapes a value for any position in a path or a query.
+func PercentEncode(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
+
+// EscapeUnsafe escapes only the characters that a URL cannot contain.
+func EscapeUnsafe(text string) string { return unsafeInURL.ReplaceAllStringFunc(text, PercentEncode) }
+
+// EscapePath escapes a path as net/url does.
+func EscapePath(text string) string { return (&url.URL{Path: text}).EscapedPath() }
+
+// EscapeJSON escapes the content of a JSON string.
+func EscapeJSON(text string) string {
+	quoted := jq.Encode(text)
+	return string(quoted[1 : len(quoted)-1])
 }

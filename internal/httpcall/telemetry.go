@@ -40,12 +40,7 @@ func noTelemetry() *Telemetry {
 // NewTelemetry accepts nil for no spans, no metrics, and W3C trace context.
 func NewTelemetry(tracer trace.Tracer, meter metric.Meter, propagator propagation.TextMapPropagator) (*Telemetry, error) {
 	t := noTelemetry()
-	if tracer != nil {
-		t.tracer = tracer
-	}
-	if propagator != nil {
-		t.propagator = propagator
-	}
+	t.tracer, t.propagator = cmp.Or(tracer, t.tracer), cmp.Or(propagator, t.propagator)
 	if meter == nil {
 		return t, nil
 	}

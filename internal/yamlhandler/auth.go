@@ -109,18 +109,8 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 	return a
 }
 
-// tokenSource supplies the secret of each request.
-type tokenSource interface {
-	token(context.Context) (string, error)
-	// invalidate reports that the downstream responded to a token with 401.
-	invalidate(token string)
-}
-
-// tokenFunc is a tokenSource that has no cache to invalidate.
+// tokenFunc supplies the secret of each request.
 type tokenFunc func(context.Context) (string, error)
-
-func (f tokenFunc) token(ctx context.Context) (string, error) { return f(ctx) }
-func (tokenFunc) invalidate(string)                           {}
 
 func fixedToken(token string) tokenFunc {
 	return func(context.Context) (string, error) { return token, nil }
@@ -128,29 +118,40 @@ func fixedToken(token string) tokenFunc {
 
 // tokenSource returns nil for a call without authentication. It fails if a secret
 // is missing, so that a worker does not start without it.
-func (d Request) tokenSource(o Options, transport http.RoundTripper) (tokenSource, error) {
-	switch a := d.Auth; {
+func (h *caller) tokenSource(o Options) (tokenFunc, error) {
+	switch a := h.declared.Auth; {
 	case a.Env != "":
-		token, err := usableToken("the variable "+a.Env, o.getenv(a.Env))
+		token, err := usableToken("the variable "+a.Env, o.Getenv(a.Env))
 		return fixedToken(token), err
 	case a.Basic != nil:
 		return fixedToken(base64.StdEncoding.EncodeToString([]byte(a.Basic.Username + ":" + a.Basic.Password))), nil
 	case a.File != "":
 		_, err := readToken(a.File)
-		return tokenFunc(func(context.Context) (string, error) { return readToken(a.File) }), err
+		return func(context.Context) (string, error) { return readToken(a.File) }, err
 	case a.OAuth2 != nil:
-		return o.oauth2Source(*a.OAuth2, d.TLS, transport), nil
+		h.oauth2 = o.oauth2Source(*a.OAuth2, h.declared.TLS, h.reads)
+		return h.oauth2.token, nil
 	case a.Scope != "":
-		credential, err := o.credential()
-		return tokenFunc(func(ctx context.Context) (string, error) {
-			token, err := credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{a.Scope}})
-			if err != nil {
-				return "", fmt.Errorf("get a token for %s: %w", a.Scope, err)
-			}
-			return token.Token, nil
-		}), err
+		return o.entraToken(a.Scope)
 	}
 	return nil, nil
+}
+
+func (o Options) entraToken(scope string) (tokenFunc, error) {
+	if o.NewCredential == nil {
+		return nil, errors.New("auth entra: no credential is configured")
+	}
+	credential, err := o.NewCredential()
+	if err != nil {
+		return nil, fmt.Errorf("%s signs in with Entra ID: %w", cmp.Or(o.taskType, "the call"), err)
+	}
+	return func(ctx context.Context) (string, error) {
+		token, err := credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{scope}})
+		if err != nil {
+			return "", fmt.Errorf("get a token for %s: %w", scope, err)
+		}
+		return token.Token, nil
+	}, nil
 }
 
 const maxToken = 64 << 10

@@ -62,12 +62,10 @@ func (r *reservation) release() {
 }
 
 func (r *reservation) tryRequest(size int) bool {
-	n := int64(min(size, requestBuffers))
-	if !r.limits.requests.TryAcquire(n) {
-		return false
+	if n := int64(min(size, requestBuffers)); r.limits.requests.TryAcquire(n) {
+		r.request = n
 	}
-	r.request = n
-	return true
+	return r.request > 0
 }
 
 func (r *reservation) awaitRequest(ctx context.Context, size int) error {
@@ -77,14 +75,6 @@ func (r *reservation) awaitRequest(ctx context.Context, size int) error {
 	}
 	r.request = n
 	return nil
-}
-
-// ifNeeded returns nil for a response that no expression reads.
-func (r *reservation) ifNeeded(needed bool) *reservation {
-	if !needed {
-		return nil
-	}
-	return r
 }
 
 // reader returns a reader that reserves memory as the body arrives.

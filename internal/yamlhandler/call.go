@@ -20,7 +20,8 @@ type caller struct {
 	origin    *url.URL // the declared URL; only its origin receives credentials
 	target    string   // the method and URL for logs, without query or payload values
 	userAgent string
-	tokens    tokenSource // nil without authentication
+	token     tokenFunc     // nil without authentication
+	oauth2    *oauth2Source // the cache behind token, if any
 	checks    []payloadCheck
 	buffers   *bufferLimits
 
@@ -58,7 +59,7 @@ func (d Request) caller(o Options) (*caller, error) {
 	h.calls = httpcall.New(h.pool, httpcall.Options{Kind: httpcall.Effects, Telemetry: telemetry, Describe: func(*url.URL) httpcall.Target { return target }})
 	reads := httpcall.Options{Kind: httpcall.Reads, Telemetry: telemetry, Describe: d.secrets.describe}
 	h.reads, h.foreign = httpcall.New(h.pool, reads), httpcall.New(anonymous, reads)
-	h.tokens, err = d.tokenSource(o, h.reads)
+	h.token, err = h.tokenSource(o)
 	return h, err
 }
 
@@ -128,7 +129,7 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 	raw, o := h.send(ctx, x, h.calls, request, h.target)
 	if raw != nil {
 		defer raw.Body.Close()
-		o = h.classify(ctx, x, readResponse(raw, d.Result, x.buffers.ifNeeded(d.rules != nil || d.poll != nil)), request.url, in)
+		o = h.classify(ctx, x, readResponse(raw, d.Result, x.buffers, d.rules != nil || d.poll != nil), request.url, in)
 	}
 	if !d.Idempotent && o.Cause != handler.NotSent { // the first failure is final
 		if o.Retry = handler.Final; o.Cause == handler.Conflict {
@@ -163,19 +164,19 @@ func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTrip
 	if err != nil {
 		return nil, httpcall.NoResponse(ctx, name, err)
 	}
-	if x.status = response.StatusCode; x.status == http.StatusUnauthorized && token != "" {
-		h.tokens.invalidate(token)
+	if x.status = response.StatusCode; x.status == http.StatusUnauthorized && h.oauth2 != nil {
+		h.oauth2.invalidate(token)
 	}
 	return response, handler.Outcome{}
 }
 
 func (h *caller) authenticate(ctx context.Context, r outgoing) (string, error) {
-	if h.tokens == nil || r.url != h.origin && !sameOrigin(r.url, h.origin) {
+	if h.token == nil || r.url != h.origin && !sameOrigin(r.url, h.origin) {
 		return "", nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
 	defer cancel()
-	token, err := h.tokens.token(ctx)
+	token, err := h.token(ctx)
 	if err == nil {
 		r.header.Set(h.declared.Auth.header(), h.declared.Auth.prefix()+token)
 	}
@@ -206,7 +207,7 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 		return nil, httpcall.UnknownRetry.Outcome(r.name + ": " + o.Description)
 	}
 	defer raw.Body.Close()
-	return readResponse(raw, r.result, x.buffers), o
+	return readResponse(raw, r.result, x.buffers, true), o
 }
 
 // readHeaders returns the declared headers of a GET. Only the request's own origin

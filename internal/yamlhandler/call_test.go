@@ -72,6 +72,8 @@ func (f credentialFunc) GetToken(ctx context.Context, o policy.TokenRequestOptio
 	return f(ctx, o)
 }
 
+func (f credentialFunc) new() (azcore.TokenCredential, error) { return f, nil }
+
 func TestCall_SendsKeyCredentialsAndTraceContext(t *testing.T) {
 	var got *http.Request
 	var body string
@@ -163,16 +165,16 @@ func TestAuth_RequestsATokenForTheDeclaredScope(t *testing.T) {
 	if err := new(Loaded).add(Declared{Type: "t", Requests: []Request{d}}, o); err == nil {
 		t.Error("a handler was created without its credential")
 	}
-	o.Credential = credentialFunc(func(_ context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	o.NewCredential = credentialFunc(func(_ context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
 		return azcore.AccessToken{Token: "for " + strings.Join(o.Scopes, ",")}, nil
-	})
+	}).new
 	checkOutcome(t, call(t, d, o), handler.Applied, handler.Final)
 	if sent != "Bearer for api://crm/.default" {
 		t.Errorf("Authorization is %q", sent)
 	}
-	o.Credential = credentialFunc(func(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	o.NewCredential = credentialFunc(func(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {
 		return azcore.AccessToken{}, errors.New("identity is down")
-	})
+	}).new
 	sent = ""
 	checkOutcome(t, call(t, d, o), handler.NotApplied, handler.Free)
 	if sent != "" {

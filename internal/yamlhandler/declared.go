@@ -27,7 +27,7 @@ type Request struct {
 	Results bool   // the body also carries the results of earlier steps
 	Timeout time.Duration
 
-	Idempotent bool           // the call is idempotent
+	Idempotent bool
 	Header     string         // the header that carries the key, if any
 	BodyField  string         // JSON pointer to the body field that carries the key, if any
 	Scheme     Scheme         // replaces Header and BodyField, if set

@@ -8,10 +8,33 @@ import (
 	"os"
 	"sync"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/net/http/httpguts"
 
 	"oneeffect/internal/handler"
 )
+
+// Options are the handlers' dependencies.
+type Options struct {
+	// Transport sends the requests; its owner closes its idle connections. An
+	// *http.Transport is copied for tls settings and for non-idempotent calls. Any other
+	// type is used as it is, and must not resend a request. Nil means no pooling.
+	Transport http.RoundTripper
+
+	UserAgent     string
+	Getenv        func(string) string                    // for ${NAME} and auth env:NAME
+	NewCredential func() (azcore.TokenCredential, error) // for auth entra:SCOPE; called only if it is needed
+	Tracer        trace.Tracer                           // nil: no spans
+	Meter         metric.Meter                           // nil: no metrics
+	Propagator    propagation.TextMapPropagator          // nil: W3C trace context
+
+	taskType      string // for errors
+	oauth2Sources map[string]*oauth2Source
+	buffers       *bufferLimits
+}
 
 // Loaded is the content of a handlers file.
 type Loaded struct {
@@ -39,8 +62,11 @@ func Load(name string, r io.Reader, o Options) (Loaded, error) {
 	if o.NewCredential != nil {
 		o.NewCredential = sync.OnceValues(o.NewCredential)
 	}
+	if o.Getenv == nil {
+		o.Getenv = func(string) string { return "" }
+	}
 	var l Loaded
-	declared, errs := parse(r, o.getenv)
+	declared, errs := parse(r, o.Getenv)
 	for _, d := range declared {
 		for _, warning := range d.Warnings {
 			l.Warnings = append(l.Warnings, name+": "+warning)

@@ -124,6 +124,7 @@ func (s *oauth2Source) refresh(ctx context.Context) (string, error) {
 	return token, nil
 }
 
+// invalidate discards a token to which the downstream responded with 401.
 func (s *oauth2Source) invalidate(token string) {
 	if c := s.cached.Load(); c != nil && c.value == token {
 		s.cached.CompareAndSwap(c, nil)

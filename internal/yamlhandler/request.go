@@ -150,11 +150,12 @@ type payloadCheck struct {
 // payloadChecks covers lookups and the steps after the first, except for the
 // expressions that need an earlier step's result.
 func (d Declared) payloadChecks() (checks []payloadCheck) {
+	needsSteps := func(source string) bool { return strings.Contains(source, "steps") }
 	add := func(name string, t *template, escape escaper) {
 		if t == nil || len(t.exprs) == 0 {
 			return
 		}
-		t = t.withoutSteps()
+		t = t.without(needsSteps, "x")
 		checks = append(checks, payloadCheck{name, func(ctx context.Context, in input) error {
 			_, err := t.render(ctx, in, escape)
 			return err
@@ -176,7 +177,7 @@ func (d Declared) payloadChecks() (checks []payloadCheck) {
 			continue
 		}
 		for _, source := range jq.Fields(r.body.String()) {
-			if e, err := jq.CompileStrict(source); err == nil && !strings.Contains(source, "steps") {
+			if e, err := jq.CompileStrict(source); err == nil && !needsSteps(source) {
 				checks = append(checks, payloadCheck{step + "body", func(ctx context.Context, in input) error {
 					_, err := e.Eval(ctx, in)
 					return err

@@ -37,11 +37,11 @@ func (limit bodyTooLarge) Error() string {
 	return fmt.Sprintf("the body is larger than %d bytes", int(limit))
 }
 
-// readResponse decodes a body and searches it for the result pointer. With a
-// reservation, it retains as much as expressions can see.
-func readResponse(raw *http.Response, pointer string, buffers *reservation) *response {
+// readResponse decodes a body and searches it for the result pointer. If it is
+// evaluated, it reserves memory to retain as much as expressions can see.
+func readResponse(raw *http.Response, pointer string, buffers *reservation, evaluated bool) *response {
 	limit, reserve := maxStored, (func(io.Reader) io.Reader)(nil)
-	if buffers != nil {
+	if evaluated {
 		limit, reserve = maxEvaluated, buffers.reader
 	}
 	r := &response{}

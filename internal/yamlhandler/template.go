@@ -162,12 +162,6 @@ func evalText(ctx context.Context, e *jq.Expr, in input) (string, error) {
 	return text, nil
 }
 
-// withoutSteps returns a copy in which the expressions that need an earlier step are
-// constants.
-func (t *template) withoutSteps() *template {
-	return t.without(func(source string) bool { return strings.Contains(source, "steps") }, "x")
-}
-
 // without returns a copy with a placeholder for each expression that unknown selects.
 func (t *template) without(unknown func(source string) bool, placeholder string) *template {
 	known := &template{literals: []string{t.literals[0]}}
