@@ -36,7 +36,7 @@ var layers = map[string]layer{
 		rule: "diagram imports only state machines and shared types, and does no I/O or logging",
 	},
 	"service": {
-		allowed: []string{"internal/worker", "internal/deadletter", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
+		allowed: []string{"internal/observe", "internal/worker", "internal/deadletter", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
 		rule: "a service imports only state machines, shared types and diagram, never an adapter",
 	},
 	"api": {
@@ -48,12 +48,16 @@ var layers = map[string]layer{
 		rule: "the dashboard renders the responses of the API, and uses no adapter",
 	},
 	"adapter": {
-		allowed: []string{"internal/httpcall", "state machine", "shared types"}, forbidden: onlyCommands,
+		allowed: []string{"internal/observe", "internal/httpcall", "state machine", "shared types"}, forbidden: onlyCommands,
 		rule: "an adapter imports state machines, shared types and its SDK, never a service or another adapter",
 	},
 	"support": {
 		forbidden: onlyCommands,
 		rule:      "telemetry and constraints import nothing from this module",
+	},
+	"instrumentation": {
+		allowed: []string{"shared types"}, forbidden: impure,
+		rule: "observe uses only the OpenTelemetry API",
 	},
 	"evidence": {
 		allowed: []string{"extension", "service", "adapter", "state machine", "shared types", "evidence"}, forbidden: onlyCommands,
@@ -182,6 +186,7 @@ var architecture = []row{
 	{pkg: "internal/httpcall", layer: "adapter"},
 
 	{pkg: "internal/telemetry", layer: "support"},
+	{pkg: "internal/observe", layer: "instrumentation"},
 	{pkg: "internal/constraints", layer: "support"},
 	{pkg: "internal/evidence", layer: "evidence"},
 	{pkg: "internal/evidence/probe", layer: "evidence"},
@@ -275,7 +280,7 @@ var libraries = []struct {
 	{azure + "azcore", []string{"public API", "oneeffecttest", "wiring", "command", "process", "adapter", "internal/preflight", "internal/evidence/probe", "fixture", "benchmark", "worker benchmark"}, "SDK types stay out of services and state machines"},
 	{azure + "azcore/tracing", []string{"command", "process", "adapter", "internal/telemetry"}, "only start-up code and adapters trace the SDKs"},
 
-	{"go.opentelemetry.io/otel", []string{"api", "public API", "wiring", "command", "process", "service", "adapter", "internal/telemetry", "worker benchmark"}, "state machines and shared types are not traced; their callers are"},
+	{"go.opentelemetry.io/otel", []string{"api", "public API", "wiring", "command", "process", "service", "adapter", "instrumentation", "internal/telemetry", "worker benchmark"}, "state machines and shared types are not traced; their callers are"},
 	{"go.opentelemetry.io/otel/sdk", []string{"internal/telemetry"}, "only internal/telemetry configures telemetry"},
 	{"go.opentelemetry.io/contrib/exporters/autoexport", []string{"internal/telemetry"}, "only internal/telemetry configures telemetry"},
 	{"go.opentelemetry.io/contrib/bridges/otelslog", []string{"internal/telemetry"}, "only internal/telemetry configures telemetry"},

@@ -8,23 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/projectorsvc"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	process.TuneGC(os.Environ())
-	if err := run(ctx, os.Args[1:], os.Environ(), os.Stdout, os.Stderr); err != nil && !errors.Is(err, process.ErrUsage) {
-		fmt.Fprintln(os.Stderr, "projector:", err)
-		os.Exit(1)
-	}
-}
+func main() { process.Main("projector", run) }
 
 func run(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) (err error) {
 	cfg, err := projectorsvc.Parse(args, env, stderr)

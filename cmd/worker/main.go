@@ -7,23 +7,14 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/workersvc"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	process.TuneGC(os.Environ())
 	process.LimitGarbage()
-	if err := run(ctx, os.Args[1:], os.Environ(), os.Stdout, os.Stderr); err != nil && !errors.Is(err, process.ErrUsage) {
-		fmt.Fprintln(os.Stderr, "worker:", err)
-		os.Exit(1)
-	}
+	process.Main("worker", run)
 }
 
 func run(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) (err error) {

@@ -22,6 +22,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 	"oneeffect/internal/worker"
 )
 
@@ -87,7 +88,7 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	}
 	s := delivery.RetryAfter(min(t.deferral(h, d.ConsecutiveFailures), task.NotAfter.Sub(d.BrokerNow())))
 	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
-	c.instruments.deferred(ctx, t.name, h.reason)
+	observe.Count(ctx, c.instruments.deferrals, keyType.String(t.name), keyReason.String(h.reason))
 	return nil, s
 }
 

@@ -36,7 +36,7 @@ type Store interface {
 // Start reads the pauses. Until stop is called, it then polls them, reports held-back
 // types and exports the gauges. If the Store fails, the last known pauses apply.
 func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
-	gauges, err := c.options.Meter.RegisterCallback(c.observe, c.instruments.open, c.instruments.paused)
+	gauges, err := c.options.Meter.RegisterCallback(c.observeGauges, c.instruments.open, c.instruments.paused)
 	if err != nil {
 		return nil, fmt.Errorf("register admission metrics: %w", err)
 	}

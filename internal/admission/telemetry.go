@@ -2,8 +2,9 @@ package admission
 
 import (
 	"context"
-	"errors"
 	"time"
+
+	"oneeffect/internal/observe"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -24,24 +25,16 @@ type instruments struct {
 }
 
 func newInstruments(meter metric.Meter) (instruments, error) {
-	var i instruments
-	var errs [3]error
-	i.open, errs[0] = meter.Int64ObservableGauge("oneeffect.breaker.open", metric.WithUnit("{breaker}"),
-		metric.WithDescription("1 while the circuit breaker of a task type or step is open."))
-	i.paused, errs[1] = meter.Int64ObservableGauge("oneeffect.worker.paused", metric.WithUnit("{type}"),
-		metric.WithDescription("1 while a task type is paused by an operator or by a Retry-After."))
-	i.deferrals, errs[2] = meter.Int64Counter("oneeffect.worker.deferrals", metric.WithUnit("{delivery}"),
-		metric.WithDescription("Tasks deferred before their claim was acquired."))
-	return i, errors.Join(errs[:]...)
-}
-
-func (i instruments) deferred(ctx context.Context, taskType, reason string) {
-	if i.deferrals.Enabled(ctx) {
-		i.deferrals.Add(ctx, 1, metric.WithAttributes(keyType.String(taskType), keyReason.String(reason)))
+	b := observe.Builder{Meter: meter}
+	c := instruments{
+		open:      b.Gauge("oneeffect.breaker.open", "{breaker}", "1 while the circuit breaker of a task type or step is open."),
+		paused:    b.Gauge("oneeffect.worker.paused", "{type}", "1 while a task type is paused by an operator or by a Retry-After."),
+		deferrals: b.Counter("oneeffect.worker.deferrals", "{delivery}", "Tasks deferred before their claim was acquired."),
 	}
+	return c, b.Err
 }
 
-func (c *Controller) observe(_ context.Context, o metric.Observer) error {
+func (c *Controller) observeGauges(_ context.Context, o metric.Observer) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()

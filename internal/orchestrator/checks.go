@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // unrelatedReasons are the dead-letter reasons that concern only the message, not the
@@ -157,7 +158,7 @@ func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, d
 	if current.At.IsZero() {
 		return 0, fmt.Errorf("load %s: %w: the Cosmos DB response has no Date header, which is needed to check notAfter: configure proxies to forward it", e.ExecutionID, message.ErrRefused)
 	}
-	ctx = withTraceparent(ctx, e.TraceParent) // the outcome belongs to the execution's trace
+	ctx = observe.WithTraceparent(ctx, e.TraceParent) // the outcome belongs to the execution's trace
 	facts := claimFacts(e)
 	facts.DeadLetter, facts.Now = deadLetter, current.At
 	found, c, err := r.Claims.Examine(ctx, facts)
@@ -246,12 +247,12 @@ func (r *reconciler) redispatch(ctx context.Context, current execution.Stored) e
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(withTraceparent(ctx, e.TraceParent), r.SendTimeout)
+	bounded, cancel := context.WithTimeout(observe.WithTraceparent(ctx, e.TraceParent), r.SendTimeout)
 	defer cancel()
 	if err := r.sendTask(bounded, e, m); err != nil {
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
-	count(ctx, r.Counters.redispatched)
+	observe.Count(ctx, r.Counters.redispatched)
 	r.Log.LogAttrs(bounded, slog.LevelInfo, "task resent", slog.String("task", e.ExecutionID), slog.Int("run", e.Run), slog.Int("times", next.Count))
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // Dead-letter reasons of events.
@@ -60,7 +61,7 @@ func (o *Orchestrator) transition(ctx context.Context, event message.Event, curr
 		if decision.Writes() {
 			_, err = o.Store.Change(ctx, id, change, current.ETag)
 		} else {
-			linkToOrigin(ctx, current.Execution)
+			observe.Link(ctx, current.Execution.TraceParent)
 		}
 		if err == nil {
 			o.seen.record(event, decision, current.Execution.Status, now)

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 const (
@@ -78,7 +79,7 @@ type queuedNotice struct {
 // queue is full or the process exits.
 func (o *Orchestrator) queueNotice(ctx context.Context, entry execution.Entry, subject *noticeSubject) {
 	select {
-	case o.notices <- queuedNotice{entry, subject, traceparent(ctx), time.Now()}:
+	case o.notices <- queuedNotice{entry, subject, observe.Traceparent(ctx), time.Now()}:
 	default:
 	}
 }
@@ -90,7 +91,7 @@ func (o *Orchestrator) publishQueued(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case n := <-o.notices:
-			group.Go(func() error { o.tryNotice(withTraceparent(ctx, n.traceparent), n); return nil })
+			group.Go(func() error { o.tryNotice(observe.WithTraceparent(ctx, n.traceparent), n); return nil })
 		case <-ctx.Done():
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // minBacklog is the number of entries in a round from which each is reserved before it is
@@ -129,7 +130,7 @@ func (o *Orchestrator) relayPage(ctx context.Context, entries []execution.Entry,
 // relayEntry carries out one outbox entry. A task is sent with the execution's current ETag.
 func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, current execution.Stored) error {
 	e := current.Execution
-	ctx = withTraceparent(ctx, e.TraceParent)
+	ctx = observe.WithTraceparent(ctx, e.TraceParent)
 	switch {
 	case entry.Notice != nil:
 		return o.relayNotice(ctx, e, entry)

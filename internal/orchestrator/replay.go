@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // ReplayOptions are what an operator may add to a replay.
@@ -68,7 +69,7 @@ func runEntry(id string, run int) execution.Entry {
 // execution, which is CANCELLED if its parent was cancelled in the meantime.
 func (o *Orchestrator) startRun(ctx context.Context, stored execution.Stored) execution.Stored {
 	e := stored.Execution
-	if err := o.dispatch(withTraceparent(ctx, e.TraceParent), e, runEntry(e.ExecutionID, e.Run), stored.ETag); err != nil {
+	if err := o.dispatch(observe.WithTraceparent(ctx, e.TraceParent), e, runEntry(e.ExecutionID, e.Run), stored.ETag); err != nil {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 	}
 	if e.ParentID != "" {

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -97,7 +98,7 @@ func (o *Orchestrator) validate(ctx context.Context, req Submission) (execution.
 	if err != nil {
 		return none, nil, err
 	}
-	e.TraceParent, e.History[0].By = traceparent(ctx), req.By
+	e.TraceParent, e.History[0].By = observe.Traceparent(ctx), req.By
 	for i, entry := range entries {
 		sent := e
 		if len(e.Children) > 0 {

@@ -1,5 +1,5 @@
 // Package process holds what all services share: settings from flags and the
-// environment, logging, connections, health probes and the receive loop.
+// environment, logging, connections and health probes.
 //
 // Every flag has an environment variable named ONEEFFECT_COMMAND_FLAG, such as
 // ONEEFFECT_WORKER_LOG_LEVEL. A flag overrides its variable. An ONEEFFECT_ variable

@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 	"oneeffect/internal/receipt"
 )
 
@@ -36,7 +37,7 @@ func (p *Projector) Handle(ctx context.Context, d delivery.Delivery) delivery.Se
 
 // Apply records an event that was decoded from d.
 func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Event) delivery.Settlement {
-	decision, err := p.Recorder.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: traceOf(ctx), Redelivered: d.Count > 1})
+	decision, err := p.Recorder.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: observe.LinkTarget(ctx), Redelivered: d.Count > 1})
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
 		// The event that creates the item may be behind this one. An outage may have
 		// delayed it as often as this one, so wait as long as those delays took.

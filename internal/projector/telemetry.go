@@ -2,16 +2,12 @@ package projector
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 	"oneeffect/internal/receipt"
 )
 
@@ -31,30 +27,10 @@ func annotateSpan(ctx context.Context, e receipt.Event, class string, d receipt.
 		return
 	}
 	span.SetAttributes(keyEvent.String(e.Key), keyVersion.Int64(e.Version), keyClass.String(class))
-	if err != nil {
-		span.RecordError(err)
-		span.SetStatus(codes.Error, message.Line(err.Error()))
-		return
+	observe.RecordError(span, err)
+	if err == nil && d.Class != receipt.Applied {
+		observe.Link(ctx, d.Receipt.Trace)
 	}
-	if d.Class == receipt.Applied || d.Receipt.Trace == "" {
-		return
-	}
-	carrier := propagation.MapCarrier{"traceparent": d.Receipt.Trace}
-	origin := trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), carrier))
-	if origin.IsValid() && origin.SpanID() != span.SpanContext().SpanID() {
-		span.AddLink(trace.Link{SpanContext: origin})
-	}
-}
-
-// traceOf returns the traceparent to store in a receipt, or "" if the trace is not
-// sampled and so cannot be linked to.
-func traceOf(ctx context.Context) string {
-	if !trace.SpanContextFromContext(ctx).IsSampled() {
-		return ""
-	}
-	carrier := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, carrier)
-	return carrier["traceparent"]
 }
 
 // Counters are the projector's metrics.
@@ -64,15 +40,13 @@ type Counters struct {
 
 // NewCounters creates the projector's metrics.
 func NewCounters(meter metric.Meter) (*Counters, error) {
-	var c Counters
-	var errs [3]error
-	c.events, errs[0] = meter.Int64Counter("oneeffect.projector.events", metric.WithDescription("Events handled, by outcome."), metric.WithUnit("{event}"))
-	c.races, errs[1] = meter.Int64Counter("oneeffect.projector.races", metric.WithDescription("Writes that conflicted with a concurrent update of the item."), metric.WithUnit("{write}"))
-	c.gaps, errs[2] = meter.Int64Counter("oneeffect.projector.gaps", metric.WithDescription("Versions that were skipped."), metric.WithUnit("{version}"))
-	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("create counters: %w", err)
+	b := observe.Builder{Meter: meter}
+	c := &Counters{
+		events: b.Counter("oneeffect.projector.events", "{event}", "Events handled, by outcome."),
+		races:  b.Counter("oneeffect.projector.races", "{write}", "Writes that conflicted with a concurrent update of the item."),
+		gaps:   b.Counter("oneeffect.projector.gaps", "{version}", "Versions that were skipped."),
 	}
-	return &c, nil
+	return c, b.Err
 }
 
 func (c *Counters) count(ctx context.Context, source, class string, d receipt.Decision) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 	"oneeffect/internal/receipt"
 
 	"github.com/go-json-experiment/json"
@@ -86,7 +87,7 @@ func (h *Webhooks) record(w http.ResponseWriter, r *http.Request, change message
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), h.Timeout)
 	defer cancel()
 	delivery := sanitize(r.Header.Get(HeaderDelivery))
-	d, err := h.Recorder.Record(ctx, event, receipt.Delivery{ID: delivery, Trace: traceOf(ctx)})
+	d, err := h.Recorder.Record(ctx, event, receipt.Delivery{ID: delivery, Trace: observe.LinkTarget(ctx)})
 	report(ctx, h.Log, h.Counters, "webhook", event, d, err, slog.String("attempt", delivery))
 	switch _, refused := errors.AsType[*receipt.Rejection](err); {
 	case refused:

@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // instruments are the standard messaging metrics and this package's own. docs/tracing.md lists
@@ -32,22 +33,18 @@ type instruments struct {
 
 func newInstruments(meter metric.Meter) (instruments, error) {
 	var i instruments
-	var errs [9]error
+	var errs [4]error
+	b := observe.Builder{Meter: meter}
 	i.sent, errs[0] = messagingconv.NewClientSentMessages(meter)
 	i.consumed, errs[1] = messagingconv.NewClientConsumedMessages(meter)
 	i.operation, errs[2] = messagingconv.NewClientOperationDuration(meter, seconds)
 	i.process, errs[3] = messagingconv.NewProcessDuration(meter, seconds)
-	i.settlements, errs[4] = meter.Int64Counter("oneeffect.servicebus.settlements", metric.WithUnit("{message}"),
-		metric.WithDescription("Settlements, successful or failed."))
-	i.deadLetters, errs[5] = meter.Int64Counter("oneeffect.servicebus.dead_letters", metric.WithUnit("{message}"),
-		metric.WithDescription("Messages moved to the dead-letter queue by this process, by reason."))
-	i.locksLost, errs[6] = meter.Int64Counter("oneeffect.servicebus.locks_lost", metric.WithUnit("{lock}"),
-		metric.WithDescription("Locks lost while a handler was running."))
-	i.receiveFailures, errs[7] = meter.Int64Counter("oneeffect.servicebus.receive_failures", metric.WithUnit("{receive}"),
-		metric.WithDescription("Receives that ended in an error or with a dead link."))
-	i.slots, errs[8] = meter.Int64ObservableGauge("oneeffect.servicebus.slots", metric.WithUnit("{slot}"),
-		metric.WithDescription("Slots of a receiver: in use, allowed now, and configured."))
-	return i, errors.Join(errs[:]...)
+	i.settlements = b.Counter("oneeffect.servicebus.settlements", "{message}", "Settlements, successful or failed.")
+	i.deadLetters = b.Counter("oneeffect.servicebus.dead_letters", "{message}", "Messages moved to the dead-letter queue by this process, by reason.")
+	i.locksLost = b.Counter("oneeffect.servicebus.locks_lost", "{lock}", "Locks lost while a handler was running.")
+	i.receiveFailures = b.Counter("oneeffect.servicebus.receive_failures", "{receive}", "Receives that ended in an error or with a dead link.")
+	i.slots = b.Gauge("oneeffect.servicebus.slots", "{slot}", "Slots of a receiver: in use, allowed now, and configured.")
+	return i, errors.Join(append(errs[:], b.Err)...)
 }
 
 // seconds are the histogram buckets that the conventions recommend.

@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // attempt is the state of one delivery on its way through Worker.Handle.
@@ -74,7 +75,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	req := claim.Request{
 		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: message.Digits(t.Payload), Origin: t.Origin,
 		Run: t.Run, Deadline: a.runDeadline(), NotAfter: t.NotAfter, Asserted: t.Asserted, NewKey: t.NewKey,
-		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerNow, Trace: traceparent(ctx),
+		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerNow, Trace: observe.LinkTarget(ctx),
 	}
 	if a.handler != nil {
 		req.Plan, req.Key, req.Timeout = journal.PlanOf(a.handler.Steps), a.key, a.handler.Timeout()

@@ -2,8 +2,9 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"sync"
+
+	"oneeffect/internal/observe"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -44,19 +45,16 @@ type optionCache struct {
 
 // NewCounters creates the instruments.
 func NewCounters(meter metric.Meter) (Counters, error) {
-	c := Counters{cache: &optionCache{by: map[series][]metric.AddOption{}}}
-	var errs [5]error
-	c.deliveries, errs[0] = meter.Int64Counter("oneeffect.worker.deliveries", metric.WithUnit("{delivery}"),
-		metric.WithDescription("Message deliveries, by claim result (verdict) and settlement."))
-	c.claims, errs[1] = meter.Int64Counter("oneeffect.worker.claims", metric.WithUnit("{claim}"),
-		metric.WithDescription("Claim requests and fenced writes, by outcome."))
-	c.renewals, errs[2] = meter.Int64Counter("oneeffect.worker.lease_renewals", metric.WithUnit("{renewal}"),
-		metric.WithDescription("Lease renewals, by outcome: renewed or failed."))
-	c.unknown, errs[3] = meter.Int64Counter("oneeffect.worker.unknown_outcomes", metric.WithUnit("{call}"),
-		metric.WithDescription("Downstream calls with an unknown outcome."))
-	c.panics, errs[4] = meter.Int64Counter("oneeffect.worker.panics", metric.WithUnit("{panic}"),
-		metric.WithDescription("Handlers that panicked."))
-	return c, errors.Join(errs[:]...)
+	b := observe.Builder{Meter: meter}
+	c := Counters{
+		cache:      &optionCache{by: map[series][]metric.AddOption{}},
+		deliveries: b.Counter("oneeffect.worker.deliveries", "{delivery}", "Message deliveries, by claim result (verdict) and settlement."),
+		claims:     b.Counter("oneeffect.worker.claims", "{claim}", "Claim requests and fenced writes, by outcome."),
+		renewals:   b.Counter("oneeffect.worker.lease_renewals", "{renewal}", "Lease renewals, by outcome: renewed or failed."),
+		unknown:    b.Counter("oneeffect.worker.unknown_outcomes", "{call}", "Downstream calls with an unknown outcome."),
+		panics:     b.Counter("oneeffect.worker.panics", "{panic}", "Handlers that panicked."),
+	}
+	return c, b.Err
 }
 
 // series identifies a time series by one or two attributes.

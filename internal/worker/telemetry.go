@@ -5,14 +5,12 @@ import (
 	"log/slog"
 	"time"
 
-	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/handler"
-	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // traceTask names the task in the delivery's span.
@@ -44,9 +42,7 @@ func (w *Worker) reportClaim(ctx context.Context, state claim.State, err error) 
 		return
 	}
 	span.SetAttributes(keyClaim.String(outcome), keyFence.Int64(state.Claim.Fence), keyOwner.String(state.Claim.Owner))
-	if origin := spanContext(previous.Trace); origin.IsValid() {
-		span.AddLink(trace.Link{SpanContext: origin})
-	}
+	observe.Link(ctx, previous.Trace)
 }
 
 // measureDelivery counts and traces how a delivery ended.
@@ -64,10 +60,8 @@ func (a *attempt) measureDelivery(ctx context.Context, state claim.State, s deli
 	if s.Action == delivery.ScheduleRetry {
 		span.SetAttributes(keyWait.Float64(s.Delay.Seconds()))
 	}
-	if err != nil {
-		span.RecordError(err)
-		span.SetStatus(codes.Error, message.Line(err.Error()))
-	} else if state.Kind == claim.Failed {
+	observe.RecordError(span, err)
+	if err == nil && state.Kind == claim.Failed {
 		span.SetAttributes(keyReason.String(state.Claim.Failure.Reason))
 	}
 }
@@ -128,23 +122,4 @@ func (w *Worker) reportNotRun(ctx context.Context, level slog.Level, d delivery.
 func (a *attempt) logStep(ctx context.Context, level slog.Level, text, step string, attrs ...slog.Attr) {
 	names := []slog.Attr{slog.String("task", a.task.ExecutionID), slog.String("type", a.task.Type), slog.String("step", step)}
 	a.Log.LogAttrs(ctx, level, text, append(names, attrs...)...) //nolint:sloglint // every caller passes a constant
-}
-
-// traceparent returns the delivery's span for the claim's history, so that later deliveries
-// can link to it. It is empty if the trace is not sampled.
-func traceparent(ctx context.Context) string {
-	if !trace.SpanContextFromContext(ctx).IsSampled() {
-		return ""
-	}
-	carrier := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, carrier)
-	return carrier["traceparent"]
-}
-
-func spanContext(header string) trace.SpanContext {
-	if header == "" {
-		return trace.SpanContext{}
-	}
-	carrier := propagation.MapCarrier{"traceparent": header}
-	return trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), carrier))
 }

@@ -25,7 +25,8 @@ var instrumentation = map[string]map[string]string{
 	"internal/cosmos/meters.go":      {"begin": "time.Time{}, false"},
 	"internal/cosmos/connection.go":  {"mayTrace": "false"},
 	"internal/httpcall/telemetry.go": {"start": "new(span)", "stop": "", "describe": "", "end": ""},
-	"internal/worker/telemetry.go":   {"traceTask": "", "reportClaim": "", "measureDelivery": "", "traceparent": `""`},
+	"internal/worker/telemetry.go":   {"traceTask": "", "reportClaim": "", "measureDelivery": ""},
+	"internal/observe/observe.go":    {"LinkTarget": `""`},
 	"internal/telemetry/logs.go":     {"Logger": "log"},
 }
 

@@ -169,7 +169,7 @@ func (s *Service) Run(ctx context.Context) error {
 		group.Go(func() error { return s.API.Follow(ctx) })
 	}
 	if !s.cfg.NoEvents {
-		group.Go(func() error { return process.Receive(ctx, s.receiver, o.Handle) })
+		group.Go(func() error { return s.receiver.Run(ctx, o.Handle) })
 	}
 	if s.listener != nil {
 		handler := process.Instrument(s.deps.Telemetry, "orchestrator", s.guard.Handler(s.Handler()), otelhttp.WithFilter(dashboard.IsNotStream))
