@@ -2,7 +2,9 @@ package api
 
 import (
 	"cmp"
+	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"mime"
 	"net/http"
@@ -11,8 +13,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/message"
 )
 
 // Handler returns the HTTP interface that openapi.json describes. Errors are problem documents
@@ -157,5 +165,55 @@ var openAPI []byte
 func serveOpenAPI(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(openAPI) // fails only if the client has disconnected
+	return nil
+}
+
+// traceRoutes names a request's span, and labels its metrics, after the route that matched.
+func traceRoutes(mux *http.ServeMux) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mux.ServeHTTP(w, r) // sets r.Pattern
+		if r.Pattern == "" {
+			return
+		}
+		if labels, ok := otelhttp.LabelerFromContext(r.Context()); ok {
+			labels.Add(semconv.HTTPRoute(r.Pattern))
+		}
+		if span := trace.SpanFromContext(r.Context()); span.IsRecording() {
+			span.SetName(r.Method + " " + r.Pattern)
+			span.SetAttributes(semconv.HTTPRoute(r.Pattern))
+		}
+	})
+}
+
+// ready reports whether the API can accept submissions. That needs Cosmos DB but not
+// Service Bus, because tasks wait in the outbox. A missing entity is a configuration
+// error, and fails the probe so that a bad deployment stops.
+func (srv *Server) ready(w http.ResponseWriter, r *http.Request) error {
+	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
+	defer cancel()
+	if srv.Missing != nil {
+		if err := srv.Missing(); err != nil {
+			return problem{Unavailable, err.Error()}
+		}
+	}
+	if _, err := srv.Orchestrator.Store.Load(ctx, "readyz"); err != nil && !errors.Is(err, message.ErrNotFound) {
+		return err
+	}
+	var broker error
+	if srv.Orchestrator.Attached != nil {
+		broker = srv.Orchestrator.Attached(ctx)
+	}
+	switch {
+	case errors.Is(broker, message.ErrNotFound):
+		return problem{Unavailable, broker.Error()}
+	case broker != nil:
+		return writeJSON(w, http.StatusOK, map[string]string{"status": "degraded", "detail": broker.Error()})
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func serveLive(w http.ResponseWriter, _ *http.Request) error {
+	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

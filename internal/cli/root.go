@@ -2,18 +2,39 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net/http"
+	"runtime"
 	"slices"
+
+	"github.com/spf13/cobra"
 
 	"oneeffect/client"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cli/drill"
-
-	"github.com/spf13/cobra"
+	"oneeffect/internal/process"
 )
+
+// Run executes a taskctl command line and returns its exit code.
+func Run(ctx context.Context, args []string, env process.Environment, stdout, stderr io.Writer) int {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	defer transport.CloseIdleConnections()
+	a := &app{App: command.App{Env: env, Stdout: stdout, Stderr: stderr}, transport: transport}
+	root := a.root()
+	root.SetArgs(args)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	addCompletion(root)
+	c, err := root.ExecuteContextC(ctx)
+	if _, ok := errors.AsType[*command.Error](err); err != nil && !ok && c.HasParent() { // cobra rejected the arguments or flags
+		err = command.Usage(err, "use "+c.UseLine()+"; see "+c.CommandPath()+" --help for details")
+	}
+	return a.Exit(err)
+}
 
 // app is the state that the commands of this package share.
 type app struct {
@@ -128,5 +149,21 @@ func (a *app) checkQueue(c, top *cobra.Command) error {
 func markRequired(c *cobra.Command, flags ...string) {
 	for _, name := range flags {
 		_ = c.MarkFlagRequired(name) // fails only for an unknown flag
+	}
+}
+
+func (a *app) version() *cobra.Command {
+	return &cobra.Command{
+		Use: "version", Short: "Print version and build information", Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			version, revision := command.BuildInfo()
+			v := struct {
+				Version  string `json:"version"`
+				Revision string `json:"revision"`
+				Go       string `json:"go"`
+				System   string `json:"system"`
+			}{version, revision, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+			return a.Print(v, nil, [][]string{{"version", v.Version}, {"revision", v.Revision}, {"go", v.Go}, {"system", v.System}})
+		},
 	}
 }

@@ -3,15 +3,19 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
-
-	"oneeffect/client"
-	"oneeffect/internal/cli/command"
-	"oneeffect/internal/execution"
-	"oneeffect/internal/message"
+	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
+
+	"oneeffect/client"
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/diagram"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 )
 
 func colourOf(s execution.Status) string {
@@ -126,4 +130,85 @@ func (a *app) show(response client.Execution, err error) error {
 		rows = append(rows, []string{"history", formatTime(n.At) + "  " + plain(n.What) + by(n.By) + detail(n.Detail)})
 	}
 	return a.Print(e.document, nil, rows)
+}
+
+// statusRows describes what an execution has done and what it is waiting for.
+func statusRows(e client.Execution) (rows [][]string) {
+	add := func(name, text string) {
+		if text != "" {
+			rows = append(rows, []string{name, truncate(plain(text), 400)})
+		}
+	}
+	add("value", string(e.Result.Value))
+	add("value omitted", e.Result.Omitted)
+	add("effect", e.Effect)
+	add("run at", formatTime(e.RunAt))
+	add("waiting", e.Waiting.Reason+detail(e.Waiting.Description))
+	add("next attempt", formatTime(e.Waiting.Until))
+	for _, w := range e.Warnings {
+		add("warning", w)
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.Steps)) {
+		add("step", name+detail(e.Steps[name].ResultRef)+" "+string(e.Steps[name].Value))
+	}
+	add("failed step", e.FailedStep)
+	add("remaining steps", strings.Join(e.RemainingSteps, ", "))
+	for _, attempt := range e.Attempts {
+		add("attempt", formatTime(attempt.At)+by(attempt.Owner)+detail(attempt.End))
+		for _, c := range attempt.Calls {
+			status := ""
+			if c.Status != 0 {
+				status = fmt.Sprint("HTTP ", c.Status)
+			}
+			add("  call", strings.Join(strings.Fields(fmt.Sprintf("%s %s %s %d ms", c.Step, c.Kind, status, c.Ms)), " ")+detail(c.Error)+detail(c.Excerpt))
+		}
+	}
+	add("replay", e.Replay.Verdict+detail(flagNames.Replace(e.Replay.Why)))
+	add("replay after", formatTime(e.Replay.NotBefore))
+	if e.Replay.Verdict == "rejection stored" && e.Replay.NewKeyAllowed {
+		add("next", "taskctl dead-letters replay --new-key --reason TEXT -- "+e.ExecutionID)
+	}
+	return rows
+}
+
+func (a *app) timeline() *cobra.Command {
+	columns := -1
+	c := &cobra.Command{
+		Use: "timeline ID", Short: "Show an execution as a sequence diagram", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
+		Long: `Draw a sequence diagram from an execution's history and its claim's attempts. Steps
+that were not recorded are marked as inferred. If the diagram is too wide, each step
+is printed on its own line.
+
+JSON output is the API response.`,
+		Example: `  taskctl timeline 82f3
+  taskctl timeline 82f3 --columns 0 >82f3.txt`,
+		RunE: func(c *cobra.Command, args []string) error {
+			t, document, err := a.readTimeline(c.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if a.Output == command.JSON {
+				return a.Print(document, nil, nil)
+			}
+			if columns < 0 {
+				columns, _ = command.Terminal(a.Stdout)
+			}
+			_, err = fmt.Fprint(a.Stdout, diagram.Text(diagram.Of(t), columns))
+			return err
+		},
+	}
+	c.Flags().IntVar(&columns, "columns", columns, "maximum diagram width; 0 for unlimited, -1 for the terminal width")
+	return c
+}
+
+func (a *app) readTimeline(ctx context.Context, id string) (t diagram.Timeline, document jsontext.Value, err error) {
+	if err := checkID(id); err != nil {
+		return t, nil, err
+	}
+	body, err := a.api.Timeline(ctx, id)
+	if err != nil {
+		return t, nil, a.apiError(err)
+	}
+	t, err = decode[diagram.Timeline](a, body)
+	return t, jsontext.Value(body), err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/servicebus"
+	"oneeffect/test/settings"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the constraints in docs/configuration.md")
@@ -126,7 +127,7 @@ func TestEmulatorConfig_MatchesDefaults(t *testing.T) {
 	}
 	defaults := Defaults()
 	defaults.Official = file.Official
-	for _, difference := range Differences(file, defaults) {
+	for _, difference := range settings.Differences(file, defaults) {
 		if !strings.Contains(difference, "DefaultMessageTimeToLive is 1h0m0s") {
 			t.Error(difference)
 		}
@@ -144,7 +145,7 @@ func TestEmulatorConfig_MismatchIsDetected(t *testing.T) {
 	if got, want := violatedIDs(violations), []string{"H1", "H10", "H12", "H18"}; !slices.Equal(got, want) {
 		t.Errorf("violated = %v, want %v: %v", got, want, violations)
 	}
-	if got := Differences(file, Defaults()); len(got) < 4 || !strings.Contains(strings.Join(got, "\n"), "config.json tasks MaxDeliveryCount is 9, and tasks MaxDeliveryCount is 10") {
+	if got := settings.Differences(file, Defaults()); len(got) < 4 || !strings.Contains(strings.Join(got, "\n"), "config.json tasks MaxDeliveryCount is 9, and tasks MaxDeliveryCount is 10") {
 		t.Errorf("differences %q", got)
 	}
 }

@@ -7,8 +7,10 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
@@ -17,6 +19,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 	"go.opentelemetry.io/otel/trace"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/message"
 )
 
@@ -234,4 +237,30 @@ func BufferBody(r *http.Request) error {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	return nil
+}
+
+// lastAttempt is the time that must remain for another attempt. A write that the
+// deadline cuts off has an unknown outcome; one that is not sent has none.
+const lastAttempt = 100 * time.Millisecond
+
+// throttleBackoff is the least wait after a 429. Its jitter spreads throttled callers out.
+var throttleBackoff = backoff.Policy{Min: time.Millisecond, Max: 512 * time.Millisecond, Late: 1}
+
+// throttleDelay returns the wait after the nth 429 of an operation. The SDK stops after
+// three retries, however short the waits; these continue for the operation's timeout. A
+// response without a delay is left to the SDK's own backoff, which takes about as long.
+func throttleDelay(ctx context.Context, response *http.Response, n int64) (delay time.Duration, retry bool) {
+	if response == nil || response.StatusCode != http.StatusTooManyRequests {
+		return 0, false
+	}
+	requested, err := strconv.ParseFloat(response.Header.Get("X-Ms-Retry-After-Ms"), 64)
+	deadline, bounded := ctx.Deadline()
+	if err != nil || !bounded {
+		return 0, false
+	}
+	delay = max(time.Duration(requested*float64(time.Millisecond)), throttleBackoff.Delay(int(n)))
+	if time.Until(deadline) < delay+lastAttempt {
+		delay += lastAttempt
+	}
+	return delay, true
 }

@@ -1,53 +1,37 @@
 package message
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"time"
-	"unicode"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Handler does the work of one task type: one call to the world outside, or one
-// for each of its steps. What it declares about that world computes every retry,
-// takeover and dead letter.
+// Handler, with the types that follow, is the interface of handlers in cmd/worker/own.go, and
+// must not change. handler.Adapt converts it, and package handler documents the rules.
 type Handler interface {
 	Declaration() Declaration
-	// Call makes exactly one call and says what is known of it. It ends with ctx,
-	// whose cause says why: the lease was lost, the process stops, time is up.
 	Call(ctx context.Context, c Call) Outcome
 }
 
-// Poller is a Handler whose calls may return EffectAccepted (Step.Polls).
+// Poller is a Handler whose calls may return EffectAccepted. See handler.Step.Poll.
 type Poller interface {
-	// Poll reads the state of the operation c.Operation once. It returns:
-	//
-	//   - EffectApplied, with the result, if the operation succeeded;
-	//   - EffectAccepted if it is still running;
-	//   - EffectNotApplied without Retry only if the downstream reports that it failed;
-	//   - EffectUnknown with Retry after any error, to poll again until the deadline;
-	//   - EffectUnknown without Retry if polling can never succeed.
 	Poll(ctx context.Context, c Call) Outcome
 }
 
-// Lookuper is a Handler that can ask its downstream whether an effect exists
-// (Step.Lookup).
+// Lookuper is a Handler that can check whether an effect exists. See handler.Step.Lookup.
 type Lookuper interface {
-	// Lookup must be read-only. It returns EffectApplied, with the result, if the effect
-	// exists, EffectNotApplied if it was not found, and EffectUnknown after an error.
-	// "Not found" never authorises another call, since the first may still arrive.
 	Lookup(ctx context.Context, c Call) Outcome
 }
 
-// Prober is a Handler that can check its downstream without risking a task.
+// Prober is a Handler that can check its downstream. See handler.Step.Probe.
 type Prober interface {
-	// Probe returns nil if the step's downstream has recovered from failures of the
-	// given class, and ErrNoProbe if the handler has no way to find out.
 	Probe(ctx context.Context, step string, after FailureClass) error
 }
 
@@ -70,23 +54,18 @@ func PlanDigest(parts ...string) string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// Declaration is what a handler says of its downstream.
+// Declaration describes a Handler's downstream. For several steps, build it with Stepwise.
 type Declaration struct {
 	Type       string
-	Keyed      bool          // the downstream honours the key: a second call has no second effect; with steps: every one
-	KeyWindow  time.Duration // for so long after the first call; with steps: the shortest
-	Timeout    time.Duration // of one call; with steps: the longest
-	Attempts   int           // calls that may end unknown before the task fails
+	Keyed      bool          // every step is idempotent
+	KeyWindow  time.Duration // the shortest of the steps
+	Timeout    time.Duration // the longest of the steps
+	Attempts   int           // calls that may end with an unknown outcome before the task fails
 	BackoffMin time.Duration
 	BackoffMax time.Duration
-	Steps      []Step // none: the task is one call
-
-	// Prompt says that Call has returned a moment after its context ended, whatever
-	// the other side does. Only such a call may hold its delivery; any other is made
-	// in a goroutine of its own, so that it can be left behind.
-	Prompt bool
-
-	Limits Limits
+	Steps      []Step // empty if the task is one call
+	Prompt     bool   // see handler.Step.Prompt
+	Limits     Limits
 
 	// As in Step, for a task without steps.
 	Plan   string
@@ -94,23 +73,18 @@ type Declaration struct {
 	Lookup bool
 }
 
-// Step is one of several calls that a task makes, one after the other. Its result
-// is kept in the claim before the next begins, and a step that has one is not made
-// again.
+// Step is one of a Handler's calls. See handler.Step.
 type Step struct {
-	Name      string // unique within the task; part of the key
-	Keyed     bool
+	Name      string
+	Keyed     bool // idempotent
 	KeyWindow time.Duration
 	Timeout   time.Duration
-
-	// Plan is the PlanDigest of the request, or empty. A task that may have made this
-	// call continues only on a worker that declares the same Name, Keyed and Plan.
-	Plan   string
-	Polls  bool // the handler is a Poller for this step
-	Lookup bool // the handler is a Lookuper for this step
+	Plan      string // the PlanDigest of the request, or empty
+	Polls     bool   // the handler is a Poller for this step
+	Lookup    bool   // the handler is a Lookuper for this step
 }
 
-// Calls are the steps, or the one call of a task without any, which has no name.
+// Calls returns the steps. A task that is one call has one step without a name.
 func (d Declaration) Calls() []Step {
 	if len(d.Steps) > 0 {
 		return d.Steps
@@ -118,8 +92,7 @@ func (d Declaration) Calls() []Step {
 	return []Step{{Keyed: d.Keyed, KeyWindow: d.KeyWindow, Timeout: d.Timeout, Plan: d.Plan, Polls: d.Polls, Lookup: d.Lookup}}
 }
 
-// KeylessStep names the step that honours no key; empty if there is none, and if
-// the task is one call.
+// KeylessStep returns the name of the non-idempotent step, or "".
 func (d Declaration) KeylessStep() string {
 	for _, s := range d.Steps {
 		if !s.Keyed {
@@ -129,9 +102,8 @@ func (d Declaration) KeylessStep() string {
 	return ""
 }
 
-// Stepwise sums up steps: keyed if every one is, with the shortest window and the
-// longest timeout. A second keyless step is a mistake: of one the claim can say
-// that it may have been made, of two it could not say which.
+// Stepwise returns the Declaration of a list of steps. At most one may be non-idempotent,
+// because a claim can name only one.
 func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 	d := Declaration{Type: taskType, Keyed: true, Steps: steps}
 	names := map[string]bool{}
@@ -157,8 +129,8 @@ func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 	return d, nil
 }
 
-// Check says what is wrong with the steps of a declaration, which need not be made
-// by Stepwise: one that is keyed although a step is not would be made again.
+// Check validates a Declaration that may not come from Stepwise. If it claimed to be Keyed
+// although a step is not, that step could be repeated.
 func (d Declaration) Check() error {
 	if len(d.Steps) == 0 {
 		return nil
@@ -173,10 +145,10 @@ func (d Declaration) Check() error {
 	return nil
 }
 
-// Call is one call of a handler.
+// Call is the input of one request of a handler.
 type Call struct {
-	Key     string // the execution's id, and /step; empty where no key is honoured
-	Task    string // the execution's id, to be told in logs and traces: it is no key
+	Key     string // the idempotency key; empty for a non-idempotent step
+	Task    string // the execution id, for logs and traces; not a key
 	Type    string
 	Step    string // empty for a task that is one call
 	Payload jsontext.Value
@@ -196,21 +168,21 @@ type Call struct {
 	Barred func() string
 }
 
-// StepResult is what a step brought.
+// StepResult is the stored result of a finished step.
 type StepResult struct {
 	Ref   string         `json:"resultRef"`
 	Value jsontext.Value `json:"value,omitzero"`
 }
 
-// Effect is what is known of the effect of a call.
+// Effect is the kind of an Outcome. Its values are those of handler.Kind.
 type Effect int
 
-// The ways a call can end. The zero value is none of them.
+// The zero value is no effect, and is treated as EffectUnknown.
 const (
 	_                Effect = iota
-	EffectApplied           // it happened, now or at an earlier call under the same key
-	EffectNotApplied        // it did not happen, and this call cannot make it happen any more
-	EffectUnknown           // nobody here can tell
+	EffectApplied           // by this call, or an earlier one with the same key
+	EffectNotApplied        // and this call can no longer be applied
+	EffectUnknown           // it may have been applied, or may still be
 	EffectAccepted          // the downstream started an operation whose result must be polled
 )
 
@@ -218,38 +190,28 @@ func (e Effect) String() string {
 	return [...]string{"undecided", "applied", "not applied", "unknown", "accepted"}[e]
 }
 
-// Outcome is what is known after a call.
+// Outcome is the result of a Handler's request. See handler.Outcome for the meaning of its fields.
 type Outcome struct {
 	Effect      Effect
-	Ref         string         // Applied: where the result is
-	Value       jsontext.Value // Applied: the reply, if it is JSON and small
-	Omitted     string         // Applied: the digest of a reply that is too large to keep, sha256:…
-	Retry       bool           // otherwise: another call under the same key may end better
-	Free        bool           // with Retry: it costs no attempt, the downstream only asks to wait
-	After       time.Duration  // with Retry: not before (Retry-After)
-	Description string         // for people: status, error, problem title. It is logged and traced, so it has no payload in it
-	Detail      string         // for those who may read the task: it may repeat what is in it
+	Ref         string
+	Value       jsontext.Value
+	Omitted     string
+	Retry       bool // another call with the same key may succeed
+	Free        bool // with Retry: the failure costs no attempt
+	After       time.Duration
+	Description string // logged and traced, so it must not quote the payload
+	Detail      string // stored but not logged
 
-	Status    int          // HTTP status of the response, or 0
-	Warning   string       // Applied: a defect of the result. It is logged, so it has no payload in it
-	Excerpt   string       // start of an error body; stored in the claim, never in telemetry
-	Operation string       // Accepted: what Poll needs, such as a URL. From Poll, empty means unchanged
-	Class     FailureClass // set if the failure concerns the downstream and not this task
-
-	// OperationDigest is stored with Operation. A handler that leaves secrets out of
-	// Operation can check with it that it has restored them correctly.
+	Status          int
+	Warning         string
+	Excerpt         string
+	Operation       string
+	Class           FailureClass
 	OperationDigest string
 
-	// StoredRejection reports that the downstream repeats this rejection for every
-	// call under the same key.
-	StoredRejection bool
-	// Conflict marks a rejection that may also mean "an earlier call is still running",
-	// such as an undeclared 409. It is retried if an earlier call may have been applied.
-	Conflict bool
-	// NoCall, with EffectNotApplied, reports that the handler did not try to reach the
-	// downstream, for example because it got no token. Retry is then honoured for a
-	// non-idempotent step too.
-	NoCall bool
+	StoredRejection bool // handler.Stored
+	Conflict        bool // handler.Conflict
+	NoCall          bool // handler.NotSent
 }
 
 // FailureClass names a failure that counts towards opening a circuit breaker.
@@ -264,7 +226,7 @@ const (
 	FailureUnavailable  FailureClass = "unavailable"  // 502, 503, 504
 )
 
-// Words are all that is said about it, for the claim, the event and the dead letter.
+// Words returns the description with its detail.
 func (o Outcome) Words() string {
 	if o.Description == "" || o.Detail == "" {
 		return o.Description + o.Detail
@@ -272,7 +234,7 @@ func (o Outcome) Words() string {
 	return Line(o.Description + ": " + o.Detail)
 }
 
-// What there is room for in a claim, an event and a dead letter.
+// Size limits of the texts in a claim, an event and a dead letter, in bytes.
 const (
 	MaxRef         = 2048
 	MaxDescription = 1024
@@ -280,21 +242,32 @@ const (
 	MaxOperation   = 8192
 )
 
-// Line makes a text from anywhere fit to be kept, sent and logged: one line of
-// valid UTF-8, of at most MaxDescription bytes.
-func Line(text string) string { return Clip(text, MaxDescription) }
+// DefaultTimeout limits a call whose handler declares no timeout.
+const DefaultTimeout = 20 * time.Second
 
-// Clip is Line with another limit, in bytes.
-func Clip(text string, limit int) string {
-	text = strings.TrimSpace(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
+// DeadlineAfter is how long a task may wait for a downstream at no cost in attempts.
+const DeadlineAfter = 24 * time.Hour
+
+// WithDefaults returns d with defaults for its unset timeouts and retry settings.
+func (d Declaration) WithDefaults() Declaration {
+	d.Steps = slices.Clone(d.Steps)
+	for i := range d.Steps {
+		if d.Steps[i].Timeout == 0 {
+			d.Steps[i].Timeout, d.Timeout = DefaultTimeout, max(d.Timeout, DefaultTimeout)
 		}
-		return r
-	}, strings.ToValidUTF8(text, "")))
-	const cut = "…"
-	if len(text) > limit {
-		return strings.ToValidUTF8(text[:limit-len(cut)], "") + cut
 	}
-	return text
+	d.Timeout = cmp.Or(d.Timeout, DefaultTimeout)
+	retries := slices.ContainsFunc(d.Calls(), func(s Step) bool { return s.Keyed || s.Polls || s.Lookup })
+	d.Attempts, d.BackoffMin, d.BackoffMax = RetryDefaults(retries, d.Attempts, d.BackoffMin, d.BackoffMax)
+	return d
+}
+
+// RetryDefaults returns the attempts and the first and longest backoff, with defaults for
+// those that are zero. A handler that never retries has one attempt and needs no backoff.
+func RetryDefaults(retries bool, attempts int, first, longest time.Duration) (int, time.Duration, time.Duration) {
+	if !retries {
+		return cmp.Or(attempts, 1), first, longest
+	}
+	longest = cmp.Or(longest, max(first, 5*time.Minute))
+	return cmp.Or(attempts, 8), cmp.Or(first, min(longest, 2*time.Second)), longest
 }

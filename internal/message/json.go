@@ -109,3 +109,27 @@ func checkNumber(literal string) error {
 	}
 	return nil
 }
+
+// Canonical returns the RFC 8785 form of a JSON text, or an error if it has none.
+// Unlike RFC 8785 it keeps every digit of an integer beyond 2^53. Long decimals are
+// rounded; Digits tells them apart. Use the form for digests, never as a payload.
+func Canonical(text []byte) ([]byte, error) {
+	if err := checkNumbers(text); err != nil {
+		return nil, err
+	}
+	return canonicalWith(text, canonicalNumber)
+}
+
+// canonicalWith applies RFC 8785 to everything but numbers, which format rewrites.
+func canonicalWith(text []byte, format func(literal string) string) ([]byte, error) {
+	sorted := jsontext.Value(bytes.Clone(text))
+	if err := sorted.Canonicalize(jsontext.CanonicalizeRawInts(false), jsontext.CanonicalizeRawFloats(false)); err != nil {
+		return nil, cmp.Or(walk(text), fmt.Errorf("canonical form: %w", err))
+	}
+	form, copied := make([]byte, 0, len(sorted)), 0
+	for from, to := range numbers(sorted) {
+		form = append(append(form, sorted[copied:from]...), format(string(sorted[from:to]))...)
+		copied = to
+	}
+	return append(form, sorted[copied:]...), nil
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf16"
 )
 
@@ -60,4 +61,23 @@ func deeperThan(text []byte, limit int) bool {
 		}
 	}
 	return false
+}
+
+// Line makes any text safe to store, send and log: one line of valid UTF-8, of at most
+// MaxDescription bytes.
+func Line(text string) string { return Clip(text, MaxDescription) }
+
+// Clip is Line with another limit, in bytes.
+func Clip(text string, limit int) string {
+	text = strings.TrimSpace(strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, strings.ToValidUTF8(text, "")))
+	const cut = "…"
+	if len(text) > limit {
+		return strings.ToValidUTF8(text[:limit-len(cut)], "") + cut
+	}
+	return text
 }

@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -33,11 +34,6 @@ func (s *Settings) Open(d Deps, throttled func()) (c Connections, err error) {
 		return Connections{}, err
 	}
 	return c, nil
-}
-
-// Connect is Open with only telemetry and a logger injected.
-func (s *Settings) Connect(t telemetry.Providers, log *slog.Logger, throttled func()) (Connections, error) {
-	return s.Open(Deps{Log: log, Telemetry: t}, throttled)
 }
 
 // Broker creates only the Service Bus client.
@@ -137,3 +133,35 @@ func (c Connections) Close(ctx context.Context, limit time.Duration) error {
 	defer cancel()
 	return c.ServiceBus.Close(ctx)
 }
+
+// The emulators' default addresses and keys. The keys are public, from Microsoft's
+// documentation.
+const (
+	emulatorKey              = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
+	emulatorEndpoint         = "http://127.0.0.1:8081"
+	emulatorConnectionString = "Endpoint=sb://127.0.0.1:5672;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true;"
+)
+
+// OrEmulators defaults an interactive command to the emulators of `make run`. If only one of
+// Service Bus and Cosmos DB is configured, and it is not local, the other stays unset, so that
+// a command never runs half in Azure.
+func (s *Settings) OrEmulators() {
+	hasBus := s.ConnectionString != "" || s.Namespace != ""
+	_, localCosmos := OnLoopback(s.Endpoint)
+	localBus := strings.Contains(s.ConnectionString, "UseDevelopmentEmulator=true")
+	if !hasBus && (s.Endpoint == "" || localCosmos) {
+		s.ConnectionString = emulatorConnectionString
+	}
+	if s.Endpoint == "" && (!hasBus || localBus) {
+		s.Endpoint = emulatorEndpoint
+	}
+	if scheme, local := OnLoopback(s.Endpoint); local && scheme == "http" && s.CosmosKey == "" {
+		s.CosmosKey = emulatorKey
+	}
+}
+
+// CheckBroker reports what is missing to connect to Service Bus.
+func (s *Settings) CheckBroker() error { return errors.Join(s.checkID(), s.checkBroker()) }
+
+// CheckStore reports what is missing to connect to Cosmos DB.
+func (s *Settings) CheckStore() error { return errors.Join(s.checkID(), s.checkStore()) }

@@ -7,6 +7,9 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
 	"syscall"
 )
 
@@ -19,4 +22,52 @@ func Main(name string, run func(ctx context.Context, args []string, env Environm
 		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
 		os.Exit(1)
 	}
+}
+
+// gcPercent lets the heap grow to five times its live size. That is only a few megabytes, so
+// at Go's default the orchestrator spends a quarter of its CPU time on collection.
+const gcPercent = 400
+
+// TuneGC makes collections rarer, unless GOGC is set. The runtime reads GOGC and GOMEMLIMIT
+// itself.
+func TuneGC(env Environment) {
+	if env.Get("GOGC") == "" {
+		debug.SetGCPercent(gcPercent)
+	}
+}
+
+// LimitGarbage is for a process whose heap is large at times, and would then grow to five
+// times that. It sets a soft memory limit that follows the memory in use, and never
+// exceeds GOMEMLIMIT. A percentage that followed it would take effect too late.
+func LimitGarbage() { adjustLimit(debug.SetMemoryLimit(-1)) }
+
+// adjustLimit runs again after each collection.
+func adjustLimit(configured int64) {
+	inUse := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(inUse)
+	if limit := softLimit(int64(inUse[0].Value.Uint64()+inUse[1].Value.Uint64()), configured); limit != debug.SetMemoryLimit(-1) {
+		debug.SetMemoryLimit(limit)
+	}
+	runtime.AddCleanup(new([16]byte), adjustLimit, configured)
+}
+
+// softLimit stays at 208 MiB while up to 200 MiB are in use, which covers the largest jq
+// evaluation, so that the process fits in 256 MiB.
+func softLimit(inUse, configured int64) int64 {
+	grown := inUse * 7 / 4
+	return min(max(160<<20, min(grown, 208<<20), grown-144<<20), configured)
+}
+
+// version is set by the linker; see Dockerfile.
+var version string
+
+// Version returns the version set by the linker, or else the module version.
+func Version() string {
+	if version != "" {
+		return version
+	}
+	if built, ok := debug.ReadBuildInfo(); ok {
+		return built.Main.Version
+	}
+	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
@@ -178,4 +179,18 @@ func (c *Client) Sender(entity string) (*Sender, error) {
 	s := &Sender{client: c, entity: entity, telemetry: c.newEntityTelemetry(entity), sdk: sdk, attaching: make(chan struct{}, 1)}
 	c.senders[entity] = s
 	return s, nil
+}
+
+// credential records whether its last token request failed, because the SDK reports that as a
+// lost connection.
+type credential struct {
+	azcore.TokenCredential // nil with a connection string
+	failed                 atomic.Bool
+}
+
+// GetToken implements [azcore.TokenCredential].
+func (c *credential) GetToken(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
+	token, err := c.TokenCredential.GetToken(ctx, o)
+	c.failed.Store(err != nil)
+	return token, err
 }

@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // ErrCancelled is the cause of a handler's context when its execution is cancelled.
@@ -113,7 +114,7 @@ func (a *attempt) recovered(ctx context.Context, f handler.Func, c handler.Call)
 		case error, string:
 			what = message.Line(fmt.Sprint(p))
 		}
-		a.Counters.panicked(ctx, c.Type)
+		observe.Count(ctx, a.Counters.panics, keyType.String(c.Type))
 		a.logStep(ctx, slog.LevelError, "handler panicked", c.Step, slog.String("panic", what), slog.String("stack", string(debug.Stack())))
 		o = unknown(handler.Counted, "the handler panicked: "+what)
 	}()

@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
 )
 
 // run runs the handler's steps in order, and returns the first decision other than Continue.
@@ -44,7 +45,7 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, last bool) jou
 	}
 	d := a.decide(step, last, o)
 	if d.Outcome == handler.Unknown && done.Pending.Accepted == nil && !done.Pending.CallStarted {
-		a.Counters.unknownOutcome(ctx, a.task.Type)
+		observe.Count(ctx, a.Counters.unknown, keyType.String(a.task.Type))
 	}
 	if d.LookUp {
 		d = a.decide(step, last, a.lookUp(ctx, step, o))

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
 	"oneeffect/internal/claim"
@@ -12,6 +14,57 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/observe"
 )
+
+// The attributes of spans and metrics. docs/tracing.md lists them.
+const (
+	keyTask       = attribute.Key("oneeffect.task")
+	keyRun        = attribute.Key("oneeffect.run")
+	keyFence      = attribute.Key("oneeffect.fence")
+	keyOwner      = attribute.Key("oneeffect.owner")
+	keyVerdict    = attribute.Key("oneeffect.verdict")
+	keyClaim      = attribute.Key("oneeffect.claim")
+	keySettlement = attribute.Key("oneeffect.settlement")
+	keyReason     = attribute.Key("oneeffect.reason")
+	keyWait       = attribute.Key("oneeffect.wait_seconds")
+	keyType       = attribute.Key("oneeffect.task_type")
+	keyOutcome    = attribute.Key("oneeffect.outcome")
+)
+
+// Counters are the worker's metrics. The zero value counts nothing.
+type Counters struct {
+	deliveries metric.Int64Counter
+	claims     metric.Int64Counter
+	renewals   metric.Int64Counter
+	unknown    metric.Int64Counter
+	panics     metric.Int64Counter
+}
+
+// NewCounters creates the instruments.
+func NewCounters(meter metric.Meter) (Counters, error) {
+	b := observe.Builder{Meter: meter}
+	c := Counters{
+		deliveries: b.Counter("oneeffect.worker.deliveries", "{delivery}", "Message deliveries, by claim result (verdict) and settlement."),
+		claims:     b.Counter("oneeffect.worker.claims", "{claim}", "Claim requests and fenced writes, by outcome."),
+		renewals:   b.Counter("oneeffect.worker.lease_renewals", "{renewal}", "Lease renewals, by outcome: renewed or failed."),
+		unknown:    b.Counter("oneeffect.worker.unknown_outcomes", "{call}", "Downstream calls with an unknown outcome."),
+		panics:     b.Counter("oneeffect.worker.panics", "{panic}", "Handlers that panicked."),
+	}
+	return c, b.Err
+}
+
+// Renewed counts a lease renewal, for claim.Manager.
+func (c Counters) Renewed(ctx context.Context, err error) {
+	outcome := "renewed"
+	if err != nil {
+		outcome = "failed"
+	}
+	observe.Count(ctx, c.renewals, keyOutcome.String(outcome))
+}
+
+// Fenced counts a write that found a newer holder, for claim.Manager.
+func (c Counters) Fenced(ctx context.Context) {
+	observe.Count(ctx, c.claims, keyOutcome.String("fenced"))
+}
 
 // traceTask names the task in the delivery's span.
 func (a *attempt) traceTask(ctx context.Context) {
@@ -36,7 +89,7 @@ func (w *Worker) reportClaim(ctx context.Context, state claim.State, err error) 
 	} else if state.Kind == claim.Acquired && previous.End == claim.EndExpired {
 		outcome = "takeover"
 	}
-	w.Counters.count(ctx, w.Counters.claims, series{key: keyOutcome, value: outcome})
+	observe.Count(ctx, w.Counters.claims, keyOutcome.String(outcome))
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return
@@ -51,7 +104,7 @@ func (a *attempt) measureDelivery(ctx context.Context, state claim.State, s deli
 	if err != nil {
 		verdict = "error"
 	}
-	a.Counters.count(ctx, a.Counters.deliveries, series{keyVerdict, verdict, keySettlement, s.Action.String()})
+	observe.Count(ctx, a.Counters.deliveries, keyVerdict.String(verdict), keySettlement.String(s.Action.String()))
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return
@@ -113,7 +166,7 @@ func (w *Worker) reportNotRun(ctx context.Context, level slog.Level, d delivery.
 	w.Log.LogAttrs(ctx, level, "message not processed",
 		slog.String("task", d.CorrelationID), slog.String("message", d.MessageID), slog.String("settlement", s.Action.String()),
 		slog.String("reason", s.Reason), slog.String("description", description))
-	w.Counters.count(ctx, w.Counters.deliveries, series{keyVerdict, "not taken", keySettlement, s.Action.String()})
+	observe.Count(ctx, w.Counters.deliveries, keyVerdict.String("not taken"), keySettlement.String(s.Action.String()))
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(keyVerdict.String("not taken"), keySettlement.String(s.Action.String()), keyReason.String(s.Reason))
 	}

@@ -28,7 +28,7 @@ var ofHTTPCalls = []variant{
 		"httpcall.TestCall_BlocksARepeatOnlyIfAtMostOnce",
 	},
 	{
-		"H4", "an error keeps the paths of its URLs", "httpcall/redact.go",
+		"H4", "an error keeps the paths of its URLs", "httpcall/secrets.go",
 		`return absoluteURL.ReplaceAllString(text, "$1$2")`, `return text`,
 		"httpcall.TestRedact_LeavesOnlyOrigins",
 	},

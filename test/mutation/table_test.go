@@ -66,12 +66,12 @@ var ofWork = []variant{
 		"claim.TestLease_IsNotRevived",
 	},
 	{
-		"C5 C6", "a lease is counted by the monotonic clock alone", "claim/clock.go",
+		"C5 C6", "a lease is counted by the monotonic clock alone", "claim/lease.go",
 		`return max(r.Monotonic.Sub(earlier.Monotonic), r.Wall.Sub(earlier.Wall))`, `return r.Monotonic.Sub(earlier.Monotonic)`,
 		"claim.TestClock_WallJumpNeverExtendsLease",
 	},
 	{
-		"C5 C6", "a lease is counted by the wall clock alone", "claim/clock.go",
+		"C5 C6", "a lease is counted by the wall clock alone", "claim/lease.go",
 		`return max(r.Monotonic.Sub(earlier.Monotonic), r.Wall.Sub(earlier.Wall))`, `return r.Wall.Sub(earlier.Wall)`,
 		"claim.TestClock_WallJumpNeverExtendsLease",
 	},
@@ -86,7 +86,7 @@ var ofWork = []variant{
 		"claim.TestManager_RejectsOtherPayloadWithoutWrite",
 	},
 	{
-		"C7", "a fingerprint leaves the payload out", "claim/fingerprint.go",
+		"C7", "a fingerprint leaves the payload out", "claim/claim.go",
 		`slices.Concat([]byte(taskType), []byte{0}, canonicalPayload)`, `slices.Concat([]byte(taskType), []byte{0}, canonicalPayload[:1])`,
 		"claim.TestFingerprint_DiffersBetweenTasks",
 	},
@@ -186,7 +186,7 @@ var ofWork = []variant{
 		"worker.TestSteps_TakeoverResumesAtPendingStep",
 	},
 	{
-		"W1 E4", "a run that nobody took makes an earlier one's effect known", "journal/effect.go",
+		"W1 E4", "a run that nobody took makes an earlier one's effect known", "journal/journal.go",
 		`return j.Failure.Outcome
 `, `return EffectNone
 `,

@@ -13,7 +13,7 @@ var ofYAMLHandlers = []variant{
 		"yamlhandler.TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests",
 	},
 	{
-		"D7", "a range includes the errors of the poll request", "yamlhandler/poll_status.go",
+		"D7", "a range includes the errors of the poll request", "yamlhandler/poll.go",
 		`!slices.Contains(pollErrors, status) && `, ``,
 		"yamlhandler.TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests",
 	},

@@ -10,13 +10,14 @@ import (
 	"io"
 	"log/slog"
 	"net/url"
+	"runtime/debug"
+
+	"github.com/spf13/cobra"
 
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/telemetry"
-
-	"github.com/spf13/cobra"
 )
 
 // App is the environment of one run of taskctl.
@@ -104,4 +105,24 @@ func NewTrace() (traceparent, trace string) {
 	_, _ = rand.Read(random[:]) // it never fails
 	trace = hex.EncodeToString(random[:16])
 	return "00-" + trace + "-" + hex.EncodeToString(random[16:]) + "-01", trace
+}
+
+// BuildInfo returns the version and VCS revision of this binary.
+func BuildInfo() (version, revision string) {
+	version, revision = "unknown", "unknown"
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return version, revision
+	}
+	version = process.Version()
+	changed := ""
+	for _, s := range info.Settings {
+		switch {
+		case s.Key == "vcs.revision":
+			revision = s.Value
+		case s.Key == "vcs.modified" && s.Value == "true":
+			changed = "+changes"
+		}
+	}
+	return version, revision + changed
 }

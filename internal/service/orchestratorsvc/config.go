@@ -47,9 +47,6 @@ type Config struct {
 	NoList   bool        // do not follow the change feed, which lists need
 }
 
-// maxLock is the longest lock duration that Service Bus allows.
-const maxLock = 5 * time.Minute
-
 // Defaults returns the default configuration. It lacks only the connection settings.
 func Defaults() Config {
 	return Config{
@@ -149,7 +146,7 @@ func positive[T int | time.Duration](settings []setting[T]) error {
 	return errors.Join(errs...)
 }
 
-func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, maxLock) }
+func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, constraints.MaxLock) }
 
 // Constraints returns the values that the configuration constraints apply to.
 func (c *Config) Constraints() constraints.Settings {

@@ -8,6 +8,7 @@ import (
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/test/settings"
 )
 
 // environment has the required connection settings. Parse does not connect.
@@ -57,7 +58,7 @@ func TestDefaults_MatchDeploymentDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range constraints.Differences(s.Constraints(), constraints.Defaults()) {
+	for _, difference := range settings.Differences(s.Constraints(), constraints.Defaults()) {
 		t.Error(difference)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/process"
+	"oneeffect/test/settings"
 )
 
 // environment is that of a projector whose broker and store are not there.
@@ -51,7 +52,7 @@ func TestTheFlagsDefaultToWhatIsProposed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range constraints.Differences(s.constraints(), constraints.Defaults()) {
+	for _, difference := range settings.Differences(s.constraints(), constraints.Defaults()) {
 		t.Error(difference)
 	}
 }

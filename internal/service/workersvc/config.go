@@ -1,6 +1,7 @@
 package workersvc
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -94,4 +95,19 @@ func (c *Config) check() error {
 		errs = append(errs, fmt.Errorf("-max-attempts %d: must be at least 1", c.MaxAttempts))
 	}
 	return errors.Join(errs...)
+}
+
+type overrideKey struct{}
+
+// WithOverride returns a context under which the Go library passes its finished Config to
+// change. The test kit uses it for settings that the public API does not expose.
+func WithOverride(ctx context.Context, change func(*Config)) context.Context {
+	return context.WithValue(ctx, overrideKey{}, change)
+}
+
+// Override applies the function that WithOverride attached to ctx, if any.
+func (c *Config) Override(ctx context.Context) {
+	if change, ok := ctx.Value(overrideKey{}).(func(*Config)); ok {
+		change(c)
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
+	"oneeffect/test/settings"
 )
 
 func testEnv(more ...string) process.Environment {
@@ -159,7 +160,7 @@ func TestConfig_DefaultsMatchTheDeployment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range constraints.Differences(s.cfg.constraints(s.timing, declarations(s.handlers)), constraints.Defaults()) {
+	for _, difference := range settings.Differences(s.cfg.constraints(s.timing, declarations(s.handlers)), constraints.Defaults()) {
 		t.Error(difference)
 	}
 	if !regexp.MustCompile(`not fully checked by this process: run taskctl doctor.*H12.*H28`).MatchString(log) || strings.Contains(log, "H4 ") {

@@ -1,4 +1,6 @@
-package constraints
+// Package settings compares constraints.Settings in tests. It does not import that package, so
+// that its own tests can use it.
+package settings
 
 import (
 	"fmt"
@@ -7,7 +9,7 @@ import (
 
 // Differences describes each setting that is known in both a and b but has different
 // values. Tests use it to keep the copies of the defaults equal.
-func Differences(a, b Settings) []string {
+func Differences[T any](a, b T) []string {
 	var found []string
 	compare(reflect.ValueOf(a), reflect.ValueOf(b), &found)
 	return found

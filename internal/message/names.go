@@ -23,3 +23,10 @@ const (
 	StateTooLarge    = "StateTooLarge"    // its new state exceeds a limit
 	ReceiptConflict  = "ReceiptConflict"  // the event's key was recorded with other content
 )
+
+// The default Service Bus entities. A subscription is named after its consumer.
+const (
+	Tasks        = "tasks"        // queue: Task
+	TaskEvents   = "task-events"  // topic without duplicate detection: Completed, Failed
+	Orchestrator = "orchestrator" // subscription of TaskEvents
+)
