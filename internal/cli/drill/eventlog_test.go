@@ -1,11 +1,11 @@
 package drill
 
 import (
-	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"oneeffect/emulator/control"
+	"oneeffect/test/fixture"
 )
 
 // A dropped event may be the awaited one, so waiting longer is pointless. Skipped events may
@@ -15,17 +15,14 @@ func TestEventLog_ReportsDroppedEvents(t *testing.T) {
 		t.Skip("overflows the event log")
 	}
 	const capacity = 65536
-	hub := control.New()
-	defer hub.Close()
-	server := httptest.NewServer(hub.Handler())
-	defer server.Close()
+	f := fixture.New(t, fixture.Options{NoDatabase: true})
 	record := func(events int, kind string) {
 		for range events {
-			hub.Record(control.Event{Kind: kind})
+			f.Hub.Record(control.Event{Kind: kind})
 		}
 	}
 	record(capacity+10, "before")
-	log := eventLog{base: server.URL}
+	log := eventLog{base: f.ListenHTTP(f.Hub.Handler())}
 	if err := log.skip(t.Context()); err != nil {
 		t.Fatalf("skip: %v", err)
 	}
