@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// terminal reports whether the writer is a terminal. Its width is unknown here, so 0.
-func terminal(to io.Writer) (columns int, ok bool) {
+// Terminal reports whether the writer is a terminal. Its width is unknown here, so 0.
+func Terminal(to io.Writer) (columns int, ok bool) {
 	f, ok := to.(*os.File)
 	if !ok {
 		return 0, false
