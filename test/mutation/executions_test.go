@@ -246,7 +246,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"O4", "a dead letter with an unknown outcome gets the verdict safe", "deadletter/task.go",
-		`return OutcomeUnknown, w.outcomeUnknown`, `return Safe, w.outcomeUnknown`,
+		`judgeClaim(c, r.Now, w)`, `judgeClaim(c, r.Now, w); if verdict == OutcomeUnknown || e.Uncertain() { return Safe, why }`,
 		"api.TestVerdict_PredictsTheReplay",
 	},
 	{
