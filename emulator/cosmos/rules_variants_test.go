@@ -61,7 +61,7 @@ var rules = []guarded{
 	{"a continuation survives writes", "continuation", "TestAContinuationGoesOnWhereItWasWhateverIsWrittenBetween"},
 	{"queries across partitions do not order or count", "gateway", "TestTheGatewayServesNoMoreThanFiltersAcrossPartitions"},
 
-	{"a wrong key is refused", "auth", "TestOperation_WrongKeyIsRefused"},
+	{"a wrong key is refused", "auth", "TestAWrongKeyIsRefused"},
 	{"a request is signed for what it asks", "auth", "TestARequestMustBeSigned"},
 	{"a signature gets old", "date-skew", "TestARequestMustBeSigned"},
 	{"a test token expires", "token-expiry", "TestATokenIsTakenForItsTime"},

@@ -215,7 +215,7 @@ func must2[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-func TestOperation_WrongKeyIsRefused(t *testing.T) { // V5
+func TestAWrongKeyIsRefused(t *testing.T) { // V5
 	w := newWorld(t)
 	w.container("claims", "/id")
 	intruder := w.connect("intruder", "d3Jvbmcga2V5")
