@@ -215,7 +215,7 @@ var ofExecutions = []variant{
 	},
 	{
 		"E8", "a cancel does not require If-Match", "api/operate.go",
-		`match == nil`, `false`,
+		`op.match == nil`, `false`,
 		"api.TestCancel_RequiresIfMatch",
 	},
 	{
