@@ -78,10 +78,15 @@ them by execution id, --sequence, --verdict or --failure.`,
 			case r.DryRun:
 				return command.Usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
 			}
-			for i, id := range args {
-				if err := a.discard(c.Context(), id, r.Reason); err != nil {
-					return fmt.Errorf("discard %s (%d of %d): %w", plain(id), i+1, len(args), suggestSequence(id, err))
-				}
+			done, err := deadletter.Bulk[string]{
+				Plan: func(id string) (func() error, error) {
+					return func() error { return a.discard(c.Context(), id, r.Reason) }, checkID(id)
+				},
+				After: func(result deadletter.Result[string]) error { return result.Err },
+			}.Run(args)
+			if err != nil {
+				id := args[len(done)]
+				return fmt.Errorf("discard %s (%d of %d): %w", plain(id), len(done)+1, len(args), suggestSequence(id, err))
 			}
 			return nil
 		},
@@ -96,9 +101,6 @@ them by execution id, --sequence, --verdict or --failure.`,
 
 // discard removes the dead letters of one execution. JSON output is the execution.
 func (a *app) discard(ctx context.Context, id, reason string) error {
-	if err := checkID(id); err != nil {
-		return err
-	}
 	e, err := a.recordOf(a.api.Discard(ctx, id, reason))
 	if err != nil {
 		return err

@@ -146,7 +146,7 @@ func TestKey_AnyTextOrNumber(t *testing.T) {
 
 func TestKey_Function(t *testing.T) {
 	c := consumer(t, Options{Format: FormatRaw, KeyFunc: func(m Message) (string, error) { return string([]byte{m.Body[0]}), nil }}, "Placed")
-	if a, b := inputOf(t, c, newDelivery("\xfe", "", nil)), inputOf(t, c, newDelivery("\xff", "", nil)); a.Task.ExecutionID == b.Task.ExecutionID || !utf8.ValidString(a.Origin.Key) {
+	if a, b := inputOf(t, c, newDelivery("\xfe", "", nil)), inputOf(t, c, newDelivery("\xff", "", nil)); a.ExecutionID == b.ExecutionID || !utf8.ValidString(a.Origin.Key) {
 		t.Errorf("binary keys gave %+v and %+v", a, b)
 	}
 	if s := handle(t, c, newDelivery("", "", nil), io.Discard); s.Reason != message.InvalidMessage || !strings.Contains(s.Description, "panic") {
@@ -188,7 +188,7 @@ func TestInput_IgnoresHandlersAndEnvelope(t *testing.T) {
 	renamed.Type = "ship"
 	resent := newDelivery(`{"sentTime":"2020-01-01T00:00:00Z",`+massTransit[1:], "", nil)
 	for handler, c := range map[string]*Consumer{"Shop.Rush": consumer(t, o, "Shop.Placed", "Shop.Rush"), "ship": consumer(t, renamed, "ship")} {
-		if got := inputOf(t, c, resent); got.Task.Type != handler || got.Task.ExecutionID != first.Task.ExecutionID || got.Fingerprint != first.Fingerprint {
+		if got := inputOf(t, c, resent); got.Task.Type != handler || got.ExecutionID != first.ExecutionID || got.Fingerprint != first.Fingerprint {
 			t.Errorf("%s: got %+v, want the id and fingerprint of %+v", handler, got, first)
 		}
 	}

@@ -1,0 +1,36 @@
+package deadletter
+
+import (
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+func TestVerdict_SafeOnlyIfAPlainReplayAcquiresTheClaim(t *testing.T) { // O4
+	now := time.Now()
+	for name, test := range map[string]struct {
+		idempotent bool
+		sinceCall  time.Duration
+		failure    journal.Failure
+		want       Verdict
+		replay     claim.Kind
+	}{
+		"rejected":          {false, 0, journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectNone}, Safe, claim.Acquired},
+		"lost response":     {false, 0, journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}, OutcomeUnknown, claim.Failed},
+		"timeouts":          {true, time.Hour, journal.Failure{Reason: message.AttemptsExhausted, Outcome: journal.EffectUnknown}, Safe, claim.Acquired},
+		"timeouts, old key": {true, 25 * time.Hour, journal.Failure{Reason: message.AttemptsExhausted, Outcome: journal.EffectUnknown}, OutcomeUnknown, claim.Failed},
+	} {
+		plan := journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: test.idempotent}
+		c := claim.Claim{Status: claim.StatusFailed, Run: 1, Fence: 1, Journal: journal.Journal{
+			Plan: plan, Failure: &test.failure, Pending: journal.Pending{FirstCallAt: now.Add(-test.sinceCall)},
+		}}
+		verdict, _ := judgeClaim(&c, now, wording{})
+		replay := claim.Request{Run: 2, Plan: plan, Key: journal.KeyWindow{Length: 24 * time.Hour}, NotAfter: now.Add(time.Hour), Now: func() time.Time { return now }}
+		if _, state, _ := claim.Acquire(&c, 0, replay, "worker", claim.Policy{MaxAttempts: 8}); verdict != test.want || state.Kind != test.replay {
+			t.Errorf("%s: verdict %q, and the replay is %s; want %q and %s", name, verdict, state.Kind, test.want, test.replay)
+		}
+	}
+}
