@@ -75,7 +75,7 @@ variants: ## run the mutation tests (SINCE=main: changed packages and a sample o
 	@go test -count=1 ./test/model -run=TestEveryBrokenRuleIsCaught -args -deep
 
 sim-variants: ## check that the simulation catches mutants (ONLY=C9; REWRITE=1 records the result)
-	@cd test/mutation && go test -count=1 -run='TestEverySimulatedVariantIsCaught$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=60m
+	@cd test/mutation && go test -count=1 -run='TestSimulation_CatchesMutants$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=60m
 
 model: ## model-check the claim protocol (FAULTS=2 DELIVERIES=3)
 	@go test -count=1 -timeout=60m ./test/model -args -deep -faults=$(or $(FAULTS),2) -deliveries=$(or $(DELIVERIES),3)

@@ -1,10 +1,10 @@
 package mutation
 
-// ofDisk are the variants of what keeps an emulator's data, whose promises no switch
-// can break: nobody but its tests may see it broken.
-var ofDisk = []variant{
+// diskMutants break the emulators' storage. They are not runtime switches, because only its tests
+// may see it broken.
+var diskMutants = []mutant{
 	{
-		"D1", "a group is answered before the disk has it", "../emulator/disk/log.go",
+		"D1", "a group is acknowledged before it is synced", "../emulator/disk/log.go",
 		`	if err := g.file.Sync(); err != nil {
 		return err
 	}
@@ -12,12 +12,12 @@ var ofDisk = []variant{
 		"../emulator/disk.TestNothingIsAnsweredBeforeItIsOnDisk",
 	},
 	{
-		"D1", "who asks while a group is written is answered at once", "../emulator/disk/store.go",
+		"D1", "a caller does not wait for the group being written", "../emulator/disk/store.go",
 		`if s.err == nil && idle && s.inFlight == 0 {`, `if s.err == nil && idle {`,
 		"../emulator/disk.TestNothingIsAnsweredBeforeItIsOnDisk",
 	},
 	{
-		"D2", "a group is cut in the middle of operations", "../emulator/disk/commit.go",
+		"D2", "a group ends in the middle of an operation", "../emulator/disk/commit.go",
 		`	s.gate.Lock()
 	defer s.gate.Unlock()
 `, ``,
@@ -30,40 +30,40 @@ var ofDisk = []variant{
 		"../emulator/disk.TestAnOperationThatCannotBeWrittenWholeIsNotWritten",
 	},
 	{
-		"D2", "what a crash has left of a group is taken for it", "../emulator/disk/segment.go",
+		"D2", "a group torn by a crash is accepted", "../emulator/disk/segment.go",
 		`return records, crc32.Checksum(records, castagnoli) == sum`, `return records, crc32.Checksum(records, castagnoli) == sum || number > 0`,
 		"../emulator/disk.TestALastGroupThatIsNotWholeIsCutOff",
 	},
 	{
-		"D3", "cleaning brings back what was deleted", "../emulator/disk/clean.go",
+		"D3", "cleaning restores deleted values", "../emulator/disk/clean.go",
 		`if r.kind == recordPut && l.index.has(`, `if r.kind == recordPut && written > groupSize || l.index.has(`,
 		"../emulator/disk.TestWhatIsLoadedIsWhatWasPutLast",
 	},
 	{
-		"D3", "a segment is given up whose values nobody has put anew", "../emulator/disk/clean.go",
+		"D3", "a segment is removed before its live values are rewritten", "../emulator/disk/clean.go",
 		`			l.front = append(l.front, c.rest[:size]...)
 `, ``,
 		"../emulator/disk.TestWhateverACrashLeavesIsWhole",
 	},
 	{
-		"D4", "two processes have the same folder open", "../emulator/disk/lock_unix.go",
+		"D4", "two processes open the same directory", "../emulator/disk/lock_unix.go",
 		`		err = errLocked
 `, `		err = nil
 `,
 		"../emulator/disk.TestAFolderThatCannotBeUsedIsRefusedWithCauseAndRemedy",
 	},
 	{
-		"D4", "what others have written is read", "../emulator/disk/open.go",
+		"D4", "data with another schema is read", "../emulator/disk/open.go",
 		`case g.schema != l.schema:`, `case g.schema == "":`,
 		"../emulator/disk.TestAFolderThatCannotBeUsedIsRefusedWithCauseAndRemedy",
 	},
 	{
-		"D4", "damage is cut off like what a crash leaves", "../emulator/disk/open.go",
+		"D4", "corruption is truncated like a torn write", "../emulator/disk/open.go",
 		`case last.later(tail[end:], next):`, `case last.later(tail[end:], next) && end == 0:`,
 		"../emulator/disk.TestDamageIsRefused",
 	},
 	{
-		"D5", "what could not be written is answered", "../emulator/disk/commit.go",
+		"D5", "a failed write is acknowledged", "../emulator/disk/commit.go",
 		`				s.Fail(err)
 				return
 `, `				s.Fail(err)
@@ -71,17 +71,17 @@ var ofDisk = []variant{
 		"../emulator/disk.TestADiskThatTakesNoMoreEndsAllAnswers",
 	},
 	{
-		"D6", "operations begin whether there is room or not", "../emulator/disk/store.go",
+		"D6", "operations start although the buffer is full", "../emulator/disk/store.go",
 		`for s.err == nil && len(s.pending.records) >= maxPending {`, `for s.err == nil && len(s.pending.records) >= maxPending<<8 {`,
 		"../emulator/disk.TestOperationsBeginWhenThereIsRoom",
 	},
 	{
-		"D7", "a log that is written to for long grows", "../emulator/disk/clean.go",
+		"D7", "the log grows under sustained writes", "../emulator/disk/clean.go",
 		`const haste = 4`, `const haste = 1`,
 		"../emulator/disk.TestTheLogIsBoundedByWhatIsKept",
 	},
 	{
-		"D7", "a log that is opened often grows", "../emulator/disk/clean.go",
+		"D7", "the log grows when it is reopened often", "../emulator/disk/clean.go",
 		`	for l.overgrown() {
 `, `	for l.overgrown() && l.schema == "" {
 `,

@@ -1,24 +1,24 @@
 package mutation
 
-// ofEvidence are the variants of what evidence promises.
-var ofEvidence = []variant{
+// evidenceMutants break the invariants of package evidence.
+var evidenceMutants = []mutant{
 	{
 		"V1", "a record without its residual risk is written", "evidence/run.go",
 		`if missing := record.missing(); len(missing) > 0 {`, `if missing := record.missing(); len(missing) > 1 {`,
 		"evidence.TestARecordWithoutOneOfItsTenFieldsIsIncomplete",
 	},
 	{
-		"V1", "nobody looks for what a written record lacks", "evidence/verify.go",
+		"V1", "verification ignores a missing field", "evidence/verify.go",
 		`if missing := loose.missing(); len(missing) > 0 {`, `if missing := loose.missing(); len(missing) > 1 {`,
 		"evidence.TestAForgedChainMustStillAgreeWithItself",
 	},
 	{
-		"V2", "the class that a record states is believed", "evidence/verify.go",
+		"V2", "a record's stated class is trusted", "evidence/verify.go",
 		`derived != r.Observed {`, `derived != r.Observed && r.Observed == "" {`,
 		"evidence.TestAForgedChainMustStillAgreeWithItself",
 	},
 	{
-		"V2", "the projector's own word for it is not compared", "evidence/class.go",
+		"V2", "the class that the projector reported is not compared", "evidence/class.go",
 		`	if class != last.Reported {
 		return Unclassified
 	}
@@ -37,29 +37,29 @@ var ofEvidence = []variant{
 		"evidence.TestTheClassFollowsFromWhatTheStoreHeld",
 	},
 	{
-		"V3", "no hash is computed again", "evidence/verify.go",
+		"V3", "hashes are not recomputed", "evidence/verify.go",
 		`computed != hash {`, `computed != hash && hash == "" {`,
 		"evidence.TestNoValueCanBeChanged",
 	},
 	{
-		"V3", "nobody looks at the record before", "evidence/verify.go",
+		"V3", "the link to the previous record is not checked", "evidence/verify.go",
 		`if previous != v.previous {`, `if previous != v.previous && previous == "" {`,
 		"evidence.TestNoRecordCanBeRemovedAddedOrMoved",
 	},
 	{
-		"V4", "a chain without an end to compare it with passes", "evidence/verify.go",
+		"V4", "a chain passes without a manifest or an expected head", "evidence/verify.go",
 		`	if manifest == nil {
 		if head == "" {`, `	if manifest == nil {
 		if head == "" && v.Head == "" {`,
 		"evidence.TestAChainThatIsComputedAnewFailsByItsHead",
 	},
 	{
-		"V4", "the head that was told is not compared", "evidence/verify.go",
+		"V4", "the expected head is not compared", "evidence/verify.go",
 		`if head != "" && head != v.Head {`, `if head != "" && v.Head == "" {`,
 		"evidence.TestAChainThatIsComputedAnewFailsByItsHead",
 	},
 	{
-		"V5", "all runs have one folder", "evidence/run.go",
+		"V5", "all runs share one directory", "evidence/run.go",
 		`r.dir = filepath.Join(dir, r.name)`, `r.dir = filepath.Join(dir, "run")`,
 		"evidence.TestARunHasOneWriterAndAFolderOfItsOwn",
 	},
@@ -69,7 +69,7 @@ var ofEvidence = []variant{
 		"evidence.TestAForgedChainMustStillAgreeWithItself",
 	},
 	{
-		"V7", "a source that is due makes a run fail", "evidence/verify.go",
+		"V7", "a source that is due for review fails the run", "evidence/verify.go",
 		`return len(r.Problems) == 0
 }`, `return len(r.Problems) == 0 && len(r.Notices(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) == 0
 }`,
@@ -81,7 +81,7 @@ var ofEvidence = []variant{
 		"evidence.TestAnInvalidRunSaysSoFirstAndDecidesNothing",
 	},
 	{
-		"V8", "a verdict that does not hold is passed over", "evidence/verify.go",
+		"V8", "a failed preflight check is ignored", "evidence/verify.go",
 		`if record.Preflight != nil && !record.Preflight.Holds {`, `if record.Preflight != nil && record.Preflight.Reliance == "" {`,
 		"evidence.TestAnInvalidRunSaysSoFirstAndDecidesNothing",
 	},

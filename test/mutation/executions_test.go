@@ -1,8 +1,7 @@
 package mutation
 
-// ofExecutions are the variants of what is promised of executions, wherever that is
-// kept.
-var ofExecutions = []variant{
+// executionMutants break the invariants of executions, in whichever package enforces them.
+var executionMutants = []mutant{
 	{
 		"E1", "a second completion is a second transition", "execution/next.go",
 		`			return Change{}, NoOp
@@ -70,12 +69,12 @@ var ofExecutions = []variant{
 		"orchestrator.TestClear_RemovesOnlyObsoleteDeadLetters",
 	},
 	{
-		"E2", "another result is taken for the same", "execution/next.go",
+		"E2", "a different result counts as a duplicate", "execution/next.go",
 		`if current.Result != nil && current.Result.Digest == c.ResultDigest {`, `if current.Result != nil {`,
 		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
-		"E2", "a contradiction is settled without a trace", "orchestrator/event.go",
+		"E2", "a contradicting event is completed, not dead-lettered", "orchestrator/event.go",
 		`		return delivery.Reject(ResultChanged, "the execution is completed with another result; its state is unchanged")`,
 		`		return delivery.Done()`,
 		"orchestrator.TestHandle_SettlesByDecision",
@@ -123,7 +122,7 @@ var ofExecutions = []variant{
 		"orchestrator.TestReconcile_UnrelatedDeadLetterFailsNothing",
 	},
 	{
-		"E4", "an execution fails although its claim may still be granted", "claim/examine.go",
+		"E4", "an execution fails although its claim can still be acquired", "claim/examine.go",
 		`	return next, FoundFailed, true`, `	return next, FoundFailed, false`,
 		"orchestrator.TestReconcile_DeadLetterByClaimState",
 	},
@@ -158,7 +157,7 @@ var ofExecutions = []variant{
 		"orchestrator.TestReconcile_OldExecutionByClaimState",
 	},
 	{
-		"E5", "every process sends again", "orchestrator/checks.go",
+		"E5", "every replica resends the task", "orchestrator/checks.go",
 		`	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict) {
 		return nil // another process counts it, and sends
 	}
@@ -169,7 +168,7 @@ var ofExecutions = []variant{
 		"orchestrator.TestReconcile_OnlyOneReplicaResends",
 	},
 	{
-		"E5", "a re-dispatch waits as long every time", "execution/redispatch.go",
+		"E5", "the wait before a redispatch does not grow", "execution/redispatch.go",
 		`.Delay(counted.Count - 1)`, `.Delay(0)`,
 		"execution.TestRedispatch_WaitDoubles",
 	},
@@ -240,7 +239,7 @@ var ofExecutions = []variant{
 		"execution.TestNext_EveryEventInEveryStatus",
 	},
 	{
-		"O3", "the list is in the order of changes", "api/index.go",
+		"O3", "the list is in reverse order", "api/index.go",
 		`return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`, `return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(a.ExecutionID, b.ExecutionID))`,
 		"api.TestList_NewestFirstWithCurrentStatus",
 	},
@@ -310,12 +309,12 @@ var ofExecutions = []variant{
 		"api.TestSubmit_KeyCreatesOneExecution",
 	},
 	{
-		"O1", "another request under a key is answered with the first", "orchestrator/submit.go",
+		"O1", "a different request under the same key gets the first response", "orchestrator/submit.go",
 		`!stored.Execution.SameRequest(e)`, `false`,
 		"api.TestSubmit_KeyCreatesOneExecution",
 	},
 	{
-		"O2", "a creation that did not happen is answered as done", "orchestrator/submit.go",
+		"O2", "a failed creation is reported as success", "orchestrator/submit.go",
 		`false, errors.Join(cause, message.ErrTransient)`, `true, nil`,
 		"api.TestSubmit_LostResponseIsDecidedByStoredExecution",
 	},

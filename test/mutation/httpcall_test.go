@@ -1,7 +1,7 @@
 package mutation
 
-// ofHTTPCalls are the mutants of the transport that all handlers share.
-var ofHTTPCalls = []variant{
+// httpCallMutants break the transport that all handlers share.
+var httpCallMutants = []mutant{
 	{
 		"H1", "net/http may resend on HTTP/1", "httpcall/wire.go",
 		`w.awaiting.Store(!w.resendable)`, `w.awaiting.Store(false)`,

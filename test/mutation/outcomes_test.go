@@ -1,7 +1,7 @@
 package mutation
 
-// ofOutcomes are the mutants of deploys, cancel, effects, replay, poll and lookup.
-var ofOutcomes = []variant{
+// outcomeMutants break deploys, cancel, effects, replay, poll and lookup.
+var outcomeMutants = []mutant{
 	{
 		"C11", "a changed handler continues the task", "claim/acquire.go",
 		`if !changed {`, `if !changed || true {`,
@@ -99,7 +99,7 @@ var ofOutcomes = []variant{
 		"admission.TestPause_UsesUpNoDeadline",
 	},
 	{
-		"W3", "a copy from the reconciler waits beside its original", "worker/settle.go",
+		"W3", "a resent message waits together with its original", "worker/settle.go",
 		`a.task.Resent &&`, `false &&`,
 		"worker.TestResentMessage_DoesNotWaitWithItsOriginal",
 	},

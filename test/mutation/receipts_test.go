@@ -1,15 +1,14 @@
 package mutation
 
-// ofReceipts are the variants of what is promised of receipts, of the projector that
-// keeps them, and of the sessions in which it receives.
-var ofReceipts = []variant{
+// receiptMutants break receipts, the projector and the sessions that it receives from.
+var receiptMutants = []mutant{
 	{
 		"R1", "two events share a receipt", "receipt/receipt.go",
 		`sum := sha256.Sum256([]byte(key))`, `sum := sha256.Sum256([]byte(key[:min(len(key), 13)]))`,
 		"receipt.TestID_IsUniqueAndValid",
 	},
 	{
-		"R2", "the effect first, and then the receipt", "receipt/recorder.go",
+		"R2", "the effect is written before the receipt", "receipt/recorder.go",
 		`		etag, err = r.Store.Apply(ctx, entity, receipt, next, etag)
 `, `		effect := receipt
 		effect.Key += r.w
@@ -20,22 +19,22 @@ var ofReceipts = []variant{
 		"receipt.TestRecord_ReadsReceiptAfterLostResponse",
 	},
 	{
-		"R3", "an equal version passes", "receipt/receipt.go",
+		"R3", "an equal version is applied", "receipt/receipt.go",
 		`e.Version <= current.Version {`, `e.Version < current.Version {`,
 		"receipt.TestDecide_AppliesOnlyGreaterVersion",
 	},
 	{
-		"R4", "an event is known by its transport id too", "receipt/recorder.go",
+		"R4", "the transport id is part of the receipt's key", "receipt/recorder.go",
 		`receipt.W, receipt.Delivery, receipt.Trace = r.w, r.delivery.ID, r.delivery.Trace`, `receipt.W, receipt.Delivery, receipt.Trace, receipt.Key = r.w, r.delivery.ID, r.delivery.Trace, receipt.Key+r.delivery.ID`,
 		"receipt.TestRecord_AppliesOnceUnderAnyTransportID",
 	},
 	{
-		"R5", "other content is taken for a duplicate", "receipt/receipt.go",
+		"R5", "different content counts as a duplicate", "receipt/receipt.go",
 		`case current.Digest != e.Digest || current.Key != e.Key:`, `case current.Key != e.Key:`,
 		"receipt.TestRecord_ConflictChangesNothing",
 	},
 	{
-		"R6", "any receipt that is found is one's own", "receipt/receipt.go",
+		"R6", "any stored receipt counts as the writer's own", "receipt/receipt.go",
 		`case current.W != w:`, `case current.W == "":`,
 		"receipt.TestRecord_IdentifiesOwnReceiptByNonce",
 	},
@@ -50,7 +49,7 @@ var ofReceipts = []variant{
 		"receipt.TestDecide_ReservationCreatesItemOnlyAtVersion1",
 	},
 	{
-		"R8", "a gap leaves no trace", "receipt/receipt.go",
+		"R8", "a version gap is not recorded", "receipt/receipt.go",
 		`r.Gap = e.Version - current.Version - 1`, `r.Gap = 0`,
 		"receipt.TestRecord_StoresGapInNextReceipt",
 	},
@@ -102,19 +101,19 @@ var ofReceipts = []variant{
 		"../test/sim.TestProjector_WaitsForOpeningCountDelayedByOutage",
 	},
 	{
-		"R3", "broker order is taken for the version rule", "receipt/receipt.go",
+		"R3", "broker order replaces the version rule", "receipt/receipt.go",
 		`e.Version <= current.Version {`, `e.Version == current.Version {`,
 		"../test/sim.TestSessions_KeepOrderButNeedVersionRule",
 	},
 	{
-		"S11", "the next message of a session is received although the one before it is not settled", "servicebus/session.go",
+		"S11", "a session's next message is received before the previous one is settled", "servicebus/session.go",
 		`			return errUnsettled
 `, `			continue
 `,
 		"servicebus.TestSession_UnsettledMessageIsRedeliveredFirst",
 	},
 	{
-		"S11", "a session is kept for ever", "servicebus/session.go",
+		"S11", "a session is never released", "servicebus/session.go",
 		`time.Since(s.accepted) < maxSessionTime`, `maxSessionTime > 0`,
 		"servicebus.TestSession_BusyOneYieldsToOthers",
 	},
@@ -130,12 +129,12 @@ var ofReceipts = []variant{
 		"projector.TestHandle_IgnoresMessageID",
 	},
 	{
-		"P5", "a signature of the future is good", "projector/signature.go",
+		"P5", "a signature dated in the future is accepted", "projector/signature.go",
 		`at.Before(now.Add(-window)) || at.After(now.Add(window))`, `at.Before(now.Add(-window))`,
 		"projector.TestWebhook_RequiresValidSignature",
 	},
 	{
-		"P5", "a source that does not exist has a secret", "projector/signature.go",
+		"P5", "an unknown source can authenticate", "projector/signature.go",
 		`return match && known`, `return match`,
 		"projector.TestWebhook_RequiresValidSignature",
 	},

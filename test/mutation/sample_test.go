@@ -16,7 +16,7 @@ var since = flag.String("since", "", "with -variants: run only the mutants of pa
 const rotation = 10
 
 // selected returns the mutants to run.
-func selected(t *testing.T) []variant {
+func selected(t *testing.T) []mutant {
 	t.Helper()
 	if *since == "" {
 		return table
@@ -37,27 +37,27 @@ func selected(t *testing.T) []variant {
 	return sample(table, strings.Fields(string(changed)), commits)
 }
 
-func sample(all []variant, changedFiles []string, commits int) (chosen []variant) {
-	for i, v := range all {
+func sample(all []mutant, changedFiles []string, commits int) (chosen []mutant) {
+	for i, m := range all {
 		changed := slices.ContainsFunc(changedFiles, func(file string) bool {
 			dir := path.Dir(file)
-			return dir == path.Join("internal", path.Dir(v.file)) || dir == path.Join("internal", v.pkg())
+			return dir == path.Join("internal", path.Dir(m.file)) || dir == path.Join("internal", m.pkg())
 		})
 		if changed || (i+commits)%rotation == 0 {
-			chosen = append(chosen, v)
+			chosen = append(chosen, m)
 		}
 	}
 	return chosen
 }
 
 func TestSample_RotatesThroughEveryMutant(t *testing.T) {
-	var seen []variant
+	var seen []mutant
 	for commits := range rotation {
 		seen = append(seen, sample(table, nil, 500+commits)...)
 	}
-	for _, v := range table {
-		if !slices.Contains(seen, v) {
-			t.Errorf("%q is in no sample", v.says)
+	for _, m := range table {
+		if !slices.Contains(seen, m) {
+			t.Errorf("%q is in no sample", m.description)
 		}
 	}
 	if len(seen) != len(table) {
@@ -67,9 +67,9 @@ func TestSample_RotatesThroughEveryMutant(t *testing.T) {
 
 func TestSample_IncludesChangedPackages(t *testing.T) {
 	chosen := sample(table, []string{"emulator/disk/log_test.go"}, 1)
-	for _, v := range ofDisk {
-		if !slices.Contains(chosen, v) {
-			t.Errorf("%q is missing", v.says)
+	for _, m := range diskMutants {
+		if !slices.Contains(chosen, m) {
+			t.Errorf("%q is missing", m.description)
 		}
 	}
 }

@@ -6,101 +6,101 @@ import (
 	"os"
 )
 
-// advice starts the promises of a mutant that advice histories must catch. The name of
-// the check follows, and no other check counts.
+// advice prefixes the invariants of a mutant that advice histories must catch. The name of the
+// check follows, and no other check counts.
 const advice = "ADVICE "
 
 const failedChildrenRun = "the failed children of a cancelled parent can be replayed"
 
-// ofAdviceHistories revert the fix that each check guards.
-var ofAdviceHistories = []variant{
+// adviceMutants revert the fix that each check guards.
+var adviceMutants = []mutant{
 	{
-		promises: advice + "NONE", says: "a handler is believed that nothing was applied", file: "httpcall/call.go",
-		good: `doubt != "" && o.Kind == handler.NotApplied`, broken: `false`,
+		invariants: advice + "NONE", description: "a handler's report that nothing was applied is trusted", file: "httpcall/call.go",
+		original: `doubt != "" && o.Kind == handler.NotApplied`, replacement: `false`,
 	},
 	{
-		promises: advice + "NONE", says: "net/http resends a request on a reused connection", file: "httpcall/wire.go",
-		good: `w.awaiting.Store(!w.resendable)`, broken: `w.awaiting.Store(false)`,
+		invariants: advice + "NONE", description: "net/http resends a request on a reused connection", file: "httpcall/wire.go",
+		original: `w.awaiting.Store(!w.resendable)`, replacement: `w.awaiting.Store(false)`,
 	},
 	{
-		promises: advice + "ONCE", says: "an SDK may repeat an at-most-once request", file: "httpcall/call.go",
-		good: `c.step.AtMostOnce && r.effectful`, broken: `false`,
+		invariants: advice + "ONCE", description: "an SDK may repeat an at-most-once request", file: "httpcall/call.go",
+		original: `c.step.AtMostOnce && r.effectful`, replacement: `false`,
 	},
 	{
-		promises: advice + "ONCE", says: "a new key is offered after an unknown outcome", file: "claim/replay.go",
-		good: `c.Pending.Accepted == nil && !c.InDoubt()`, broken: `c.Pending.Accepted == nil`,
+		invariants: advice + "ONCE", description: "a new key is offered after an unknown outcome", file: "claim/replay.go",
+		original: `c.Pending.Accepted == nil && !c.InDoubt()`, replacement: `c.Pending.Accepted == nil`,
 	},
 	{
-		promises: advice + "STEPS", says: "a resolve completes the whole task", file: "claim/resolve.go",
-		good: `len(current.Unfinished()) == 1`, broken: `true`,
+		invariants: advice + "STEPS", description: "a resolve completes the whole task", file: "claim/resolve.go",
+		original: `len(current.Unfinished()) == 1`, replacement: `true`,
 	},
 	{
-		promises: advice + "STEPS", says: "a repeated resolve resolves the next step", file: "claim/resolve.go",
-		good: `r.Step == "" && c.Steps[earlier.Step].Ref == r.Ref`, broken: `r.Step == "" && earlier.Run == c.Run`,
+		invariants: advice + "STEPS", description: "a repeated resolve resolves the next step", file: "claim/resolve.go",
+		original: `r.Step == "" && c.Steps[earlier.Step].Ref == r.Ref`, replacement: `r.Step == "" && earlier.Run == c.Run`,
 	},
 	{
-		promises: advice + "CANCEL", says: failedChildrenRun, file: "orchestrator/cancel.go",
-		good: `child.Status == execution.Completed {`, broken: `child.Status == execution.Completed || child.Status == execution.Failed {`,
+		invariants: advice + "CANCEL", description: failedChildrenRun, file: "orchestrator/cancel.go",
+		original: `child.Status == execution.Completed {`, replacement: `child.Status == execution.Completed || child.Status == execution.Failed {`,
 	},
 	{
-		promises: advice + "CANCEL", says: "a cancel waits for its notification", file: "orchestrator/cancel.go",
-		good:   `ctx, stop := o.followUp(ctx)`,
-		broken: `o.tryNotice(ctx, queuedNotice{entry: notice, at: time.Now()}); ctx, stop := o.followUp(ctx)`,
+		invariants: advice + "CANCEL", description: "a cancel waits for its notification", file: "orchestrator/cancel.go",
+		original:    `ctx, stop := o.followUp(ctx)`,
+		replacement: `o.tryNotice(ctx, queuedNotice{entry: notice, at: time.Now()}); ctx, stop := o.followUp(ctx)`,
 	},
 	{
-		promises: advice + "STALL", says: "a full notification topic delays completions", file: "orchestrator/notify.go",
-		good: `s.o.queueNotice(ctx, entry, nil)`, broken: `s.o.tryNotice(ctx, queuedNotice{entry: entry, at: time.Now()})`,
+		invariants: advice + "STALL", description: "a full notification topic delays completions", file: "orchestrator/notify.go",
+		original: `s.o.queueNotice(ctx, entry, nil)`, replacement: `s.o.tryNotice(ctx, queuedNotice{entry: entry, at: time.Now()})`,
 	},
 	{
-		promises: advice + "NOTICE", says: "a notification that the topic rejects is dropped", file: "orchestrator/notify.go",
-		good: `return fmt.Errorf("publish notification %s: %w", entry.MessageID, err)`, broken: `return o.Store.DeleteEntry(context.WithoutCancel(ctx), entry)`,
+		invariants: advice + "NOTICE", description: "a notification that the topic rejects is dropped", file: "orchestrator/notify.go",
+		original: `return fmt.Errorf("publish notification %s: %w", entry.MessageID, err)`, replacement: `return o.Store.DeleteEntry(context.WithoutCancel(ctx), entry)`,
 	},
 	{
-		promises: advice + "PARENT", says: "a parent is FAILED while its replayed child runs", file: "execution/join.go",
-		good: `|| status == parent.Status {`, broken: `|| status == parent.Status || status == Running {`,
+		invariants: advice + "PARENT", description: "a parent is FAILED while its replayed child runs", file: "execution/join.go",
+		original: `|| status == parent.Status {`, replacement: `|| status == parent.Status || status == Running {`,
 	},
 	{
-		promises: advice + "ENDS", says: "a resolve on an existing queue starts no new run", file: "deadletter/message_actions.go",
-		good: `return &out, nil`, broken: `return nil, nil`,
+		invariants: advice + "ENDS", description: "a resolve on an existing queue starts no new run", file: "deadletter/message_actions.go",
+		original: `return &out, nil`, replacement: `return nil, nil`,
 	},
 	{
-		promises: advice + "MESSAGES", says: "each copy from the reconciler waits for a handler", file: "worker/settle.go",
-		good: `a.task.Resent &&`, broken: `false &&`,
+		invariants: advice + "MESSAGES", description: "each resent message waits for a handler", file: "worker/settle.go",
+		original: `a.task.Resent &&`, replacement: `false &&`,
 	},
 	{
-		promises: advice + "STOP", says: "a stopping worker starts a step and cuts it off", file: "worker/step.go",
-		good: `why == "" && a.delivery.Stopping()`, broken: `false`,
+		invariants: advice + "STOP", description: "a stopping worker starts a step and cuts it off", file: "worker/step.go",
+		original: `why == "" && a.delivery.Stopping()`, replacement: `false`,
 	},
 	{
-		promises: advice + "DEADLINE", says: "a held-back task starts its first step at the deadline", file: "admission/permit.go",
-		good: `|| p.held {
+		invariants: advice + "DEADLINE", description: "a held-back task starts its first step at the deadline", file: "admission/permit.go",
+		original: `|| p.held {
 		return max(h.left, minDeferral)
 	}
 	for i, b := range p.breakers[pending:] {`,
-		broken: `{
+		replacement: `{
 		return max(h.left, minDeferral)
 	}
 	for i, b := range p.breakers[pending : pending+1] {`,
 	},
 	{
-		promises: advice + "PAUSED", says: "a resume leaves the deadline unchanged", file: "typestate/typestate.go",
-		good: `return message.Latest(deadline, p.ResumedAt.Add(message.DeadlineAfter))`, broken: `return deadline`,
+		invariants: advice + "PAUSED", description: "a resume leaves the deadline unchanged", file: "typestate/typestate.go",
+		original: `return message.Latest(deadline, p.ResumedAt.Add(message.DeadlineAfter))`, replacement: `return deadline`,
 	},
 }
 
 // furtherEdits are needed to revert a fix that has several defences, each in another file.
-var furtherEdits = map[string][]variant{
+var furtherEdits = map[string][]mutant{
 	failedChildrenRun: {
-		{file: "orchestrator/replay.go", good: `return o.parentCancelled(ctx, e)`, broken: `return false, nil`},
-		{file: "orchestrator/join.go", good: `err != nil || parent.Status != execution.Cancelled`, broken: `true || parent.Status != execution.Cancelled`},
+		{file: "orchestrator/replay.go", original: `return o.parentCancelled(ctx, e)`, replacement: `return false, nil`},
+		{file: "orchestrator/join.go", original: `err != nil || parent.Status != execution.Cancelled`, replacement: `true || parent.Status != execution.Cancelled`},
 	},
 }
 
-// writeAll is write for the variant and its further edits.
-func (v variant) writeAll(folder string) (overlay string, err error) {
+// writeAll is write for the mutant and its further edits.
+func (m mutant) writeAll(dir string) (overlay string, err error) {
 	merged := map[string]string{}
-	for _, edit := range append([]variant{v}, furtherEdits[v.says]...) {
-		if overlay, err = edit.write(folder); err != nil {
+	for _, edit := range append([]mutant{m}, furtherEdits[m.description]...) {
+		if overlay, err = edit.write(dir); err != nil {
 			return "", err
 		}
 		text, err := os.ReadFile(overlay)

@@ -23,40 +23,39 @@ var (
 	rewrite   = flag.Bool("rewrite", false, "with -simulated: write what was measured into simulated.md")
 )
 
-// within is how many histories at most have to show that something is broken.
-const within = 60
+// maxHistories is how many histories may run before one must catch the mutant.
+const maxHistories = 60
 
-// byHistories are the variants that the simulation catches: of those of the table by
-// what they say, and some that no other test is about.
-var byHistories = []string{
-	"a lease that stands is taken over",
+// simulatedFromTable selects, by description, the mutants of the table that are also simulated.
+var simulatedFromTable = []string{
+	"a valid lease is taken over",
 	"two deliveries in one process share the claim",
-	"a completed claim is granted again",
+	"a completed claim is acquired again",
 	"a completed claim is renewed",
 	"a takeover keeps the fence",
-	"a zombie adopts the grant that it finds",
-	"an owner trusts its lease to the end",
-	"nothing renews a lease",
-	"another payload passes",
-	"a fingerprint leaves the payload out",
-	"a takeover counts no start",
-	"a release keeps the start",
-	"holding the claim is taken for having written",
-	"a lost answer is taken for a write",
-	"a grant whose answer was lost is somebody's",
-	"one owner for all grants of a process",
-	"a failure is told before it is written",
-	"a failure is told and dead-lettered, and no claim knows",
-	"a message is settled although its event was not taken",
-	"a keyless call is made without a word in the claim",
-	"a keyless call is made although that word was not proved",
-	"a keyless call is made again after a failure",
-	"the result of a keyless step is not kept",
-	"a replay calls again without a key although nobody vouches",
-	"a keyed call is made after the downstream may have forgotten",
+	"a stale holder adopts its successor's lease",
+	"a holder trusts its lease without a margin",
+	"a lease is never renewed",
+	"a different payload is accepted",
+	"the fingerprint omits the payload",
+	"a takeover does not count as a start",
+	"a release does not refund the start",
+	"holding the claim counts as proof of a write",
+	"a lost response counts as an applied write",
+	"a worker does not recognise its acquisition after a lost response",
+	"all acquisitions of a process share one owner",
+	"a failure is published before it is written",
+	"a failure is published and dead-lettered but not stored",
+	"a message is settled although publishing its event failed",
+	"a non-idempotent call is made without writing callStarted",
+	"a non-idempotent call is made although callStarted is unconfirmed",
+	"a non-idempotent call is repeated after a failure",
+	"the result of a non-idempotent step is not stored",
+	"a replay repeats a non-idempotent call without an assertion",
+	"an idempotent call is made after its key may have expired",
 	"the fence is in the key",
-	"a call goes on after its lease",
-	"waiting spends a delivery",
+	"a call continues after its lease is lost",
+	"waiting increases the delivery count",
 	"a changed handler continues the task",
 	"a cancel leaves a waiting claim alone",
 	"a timeout counts as not applied",
@@ -65,124 +64,123 @@ var byHistories = []string{
 	"a claim acquired for a lookup is called",
 	"a second completion is a second transition",
 	"a failure wins over a completion",
-	"an execution fails although its claim may still be granted",
+	"an execution fails although its claim can still be acquired",
 	"an active task is resent",
 	"an outbox entry is deleted although its task was not sent",
 	"an execution is resolved and its claim is not",
 	"a cancelled execution is completed after all",
-	"the effect first, and then the receipt",
-	"an equal version passes",
-	"an event is known by its transport id too",
-	"other content is taken for a duplicate",
+	"the effect is written before the receipt",
+	"an equal version is applied",
+	"the transport id is part of the receipt's key",
+	"different content counts as a duplicate",
 	"two events share a receipt",
-	"a gap leaves no trace",
+	"a version gap is not recorded",
 	"a message is completed although its result is unknown",
 	"a conflict is completed",
 	"an event does not wait for its item",
 	"the message's id is in the key",
 }
 
-// ownOfHistories are variants of whole rules, which no single test is about.
-var ownOfHistories = []variant{
+// simulationOnlyMutants break whole rules, which no single test covers.
+var simulationOnlyMutants = []mutant{
 	{
-		promises: "D1", says: "messages are settled before their event is published", file: "worker/settle.go",
-		good: `		err = a.publish(ctx, state)`,
-		broken: `		a.delivery.Slot = nil // only the handler's own goroutine may use it
+		invariants: "D1", description: "messages are settled before their event is published", file: "worker/settle.go",
+		original: `		err = a.publish(ctx, state)`,
+		replacement: `		a.delivery.Slot = nil // only the handler's own goroutine may use it
 		go func() {
 			time.Sleep(20 * time.Second)
 			_ = a.publish(context.WithoutCancel(ctx), state)
 		}()`,
 	},
 	{
-		promises: "C4", says: "claims are replaced on no condition", file: "cosmos/claim.go",
-		good:   `&azcosmos.ItemOptions{IfMatchEtag: condition})`,
-		broken: `&azcosmos.ItemOptions{IfMatchEtag: map[bool]*azcore.ETag{true: condition}[false]})`,
+		invariants: "C4", description: "claims are replaced unconditionally", file: "cosmos/claim.go",
+		original:    `&azcosmos.ItemOptions{IfMatchEtag: condition})`,
+		replacement: `&azcosmos.ItemOptions{IfMatchEtag: map[bool]*azcore.ETag{true: condition}[false]})`,
 	},
 	{
-		promises: "C6", says: "a lease is stale by the challenger's own clock", file: "claim/manager.go",
-		good:   `next, state, write := Acquire(old, age, a.req,`,
-		broken: `if old != nil {
+		invariants: "C6", description: "a lease expires by the challenger's own clock", file: "claim/manager.go",
+		original: `next, state, write := Acquire(old, age, a.req,`,
+		replacement: `if old != nil {
 			age = a.manager.now().Wall.Sub(old.Attempts[len(old.Attempts)-1].At)
 		}
 		next, state, write := Acquire(old, age, a.req,`,
 	},
 	{
-		promises: "W1", says: "a takeover forgets that a call was started", file: "claim/acquire.go",
-		good: `next := a.adopt(old)`, broken: `old.Pending.CallStarted = false; next := a.adopt(old)`,
+		invariants: "W1", description: "a takeover forgets that a call was started", file: "claim/acquire.go",
+		original: `next := a.adopt(old)`, replacement: `old.Pending.CallStarted = false; next := a.adopt(old)`,
 	},
 	{
-		promises: "S4", says: "a copy bears its original's id", file: "servicebus/retry.go",
-		good: `	id := d.retryID()`, broken: `	id := d.MessageID`,
+		invariants: "S4", description: "a scheduled retry reuses the original's message id", file: "servicebus/retry.go",
+		original: `	id := d.retryID()`, replacement: `	id := d.MessageID`,
 	},
 	{
-		promises: "S4", says: "the original is settled without a copy", file: "servicebus/retry.go",
-		good: `		if err := r.sendRetry(ctx, d, s); err != nil {`, broken: `		if err := error(nil); err != nil {`,
+		invariants: "S4", description: "the original is settled without a scheduled retry", file: "servicebus/retry.go",
+		original: `		if err := r.sendRetry(ctx, d, s); err != nil {`, replacement: `		if err := error(nil); err != nil {`,
 	},
 	{
-		promises: "E8", says: "a claim that is held is cancelled", file: "claim/cancel.go",
-		good: `old.leased(age, p)`, broken: `false`,
+		invariants: "E8", description: "a claim that is held is cancelled", file: "claim/cancel.go",
+		original: `old.leased(age, p)`, replacement: `false`,
 	},
 	{
-		promises: "E4", says: "a claim that is held is failed for a dead letter", file: "claim/examine.go",
-		good: `old.leased(age, p)`, broken: `false`,
+		invariants: "E4", description: "a claim that is held is failed for a dead letter", file: "claim/examine.go",
+		original: `old.leased(age, p)`, replacement: `false`,
 	},
 	{
-		promises: "W2", says: "a keyed call has a new key every time", file: "worker/invoke.go",
-		good: `c.Key = current.Key(current.ID, step.Name)`, broken: `c.Key = message.Key(a.task.ExecutionID, claim.Nonce())`,
+		invariants: "W2", description: "an idempotent call gets a new key on every attempt", file: "worker/invoke.go",
+		original: `c.Key = current.Key(current.ID, step.Name)`, replacement: `c.Key = message.Key(a.task.ExecutionID, claim.Nonce())`,
 	},
 }
 
-// caught is what one variant has come to.
-type caught struct {
-	variant
-	histories int // that it took
-	promise   string
+// simResult is the outcome of simulating one mutant.
+type simResult struct {
+	mutant
+	histories int // the number of the first history that failed; 0 if none did
+	invariant string
 }
 
 var (
-	breaks = regexp.MustCompile(`seed (\d+) breaks ([A-Z]+[0-9]*) at event`)
-	began  = regexp.MustCompile(`=== RUN +TestHistories/all/0/(\d+)\n`)
+	violationLine = regexp.MustCompile(`seed (\d+) breaks ([A-Z]+[0-9]*) at event`)
+	runLine       = regexp.MustCompile(`=== RUN +TestHistories/all/0/(\d+)\n`)
 )
 
-// panicked is what a history shows in which a process does not survive what is broken.
+// panicked is reported in place of an invariant when the mutant crashes a process.
 const panicked = "PANIC"
 
-// played builds the simulation with the variant in it, and plays until a history fails;
-// none is history 0.
-func (v variant) played(ctx context.Context, folder string) (caught, error) {
-	overlay, err := v.writeAll(folder)
+// simulate builds the simulation with the mutant and runs histories until one fails.
+func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
+	overlay, err := m.writeAll(dir)
 	if err != nil {
-		return caught{}, err
+		return simResult{}, err
 	}
-	binary := filepath.Join(folder, "sim.test")
+	binary := filepath.Join(dir, "sim.test")
 	build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay="+overlay, "-o", binary, "../test/sim")
 	build.Dir = root
 	if text, err := build.CombinedOutput(); err != nil {
-		return caught{}, fmt.Errorf("build: %w\n%s", err, text)
+		return simResult{}, fmt.Errorf("build: %w\n%s", err, text)
 	}
 	defer os.Remove(binary)
-	args := []string{"-test.run=^TestHistories$", "-tally=" + filepath.Join(folder, "tally")}
-	if check, ok := strings.CutPrefix(v.promises, advice); ok {
+	args := []string{"-test.run=^TestHistories$", "-tally=" + filepath.Join(dir, "tally")}
+	if check, ok := strings.CutPrefix(m.invariants, advice); ok {
 		args = []string{"-test.run=^TestAdviceHistories$", "-check=" + check}
 	}
-	command := exec.CommandContext(ctx, binary, append(args, "-test.v", "-test.timeout=20m", "-seeds="+strconv.Itoa(within), "-until", "-shorten=0", "-keep="+folder)...)
+	command := exec.CommandContext(ctx, binary, append(args, "-test.v", "-test.timeout=20m", "-seeds="+strconv.Itoa(maxHistories), "-until", "-shorten=0", "-keep="+dir)...)
 	command.Dir = "../sim"
 	command.Env = append(os.Environ(), "GOMAXPROCS=1")
 	text, err := command.CombinedOutput()
-	seed, promise, shown := shownBy(string(text))
-	if !shown && err != nil {
-		return caught{}, fmt.Errorf("histories end without showing anything: %w\n%s", err, tail(string(text)))
+	seed, invariant, caught := firstFailure(string(text))
+	if !caught && err != nil {
+		return simResult{}, fmt.Errorf("the simulation failed without reporting a violation: %w\n%s", err, tail(string(text)))
 	}
-	return caught{v, seed, promise}, nil
+	return simResult{m, seed, invariant}, nil
 }
 
-// shownBy is the history that fails, and as what.
-func shownBy(output string) (seed int, promise string, shown bool) {
-	if found := breaks.FindStringSubmatch(output); found != nil {
+// firstFailure returns the history that failed and the invariant that it violated.
+func firstFailure(output string) (seed int, invariant string, caught bool) {
+	if found := violationLine.FindStringSubmatch(output); found != nil {
 		seed, err := strconv.Atoi(found[1])
 		return seed, found[2], err == nil
 	}
-	all := began.FindAllStringSubmatch(output, -1)
+	all := runLine.FindAllStringSubmatch(output, -1)
 	if len(all) == 0 || !strings.Contains(output, "\npanic: ") || strings.Contains(output, "panic: test timed out") {
 		return 0, "", false
 	}
@@ -195,14 +193,14 @@ func tail(text string) string {
 	return strings.Join(lines[max(0, len(lines)-5):], "\n")
 }
 
-// inHistories are the variants, found in the table by what they say.
-func inHistories(t *testing.T) []variant {
+// simulatedMutants returns every mutant that is run against the simulation.
+func simulatedMutants(t *testing.T) []mutant {
 	t.Helper()
-	all := slices.Concat(ownOfHistories, ofAdviceHistories)
-	for _, says := range byHistories {
-		i := slices.IndexFunc(table, func(v variant) bool { return v.says == says })
+	all := slices.Concat(simulationOnlyMutants, adviceMutants)
+	for _, description := range simulatedFromTable {
+		i := slices.IndexFunc(table, func(m mutant) bool { return m.description == description })
 		if i < 0 {
-			t.Errorf("the table has no variant %q", says)
+			t.Errorf("the table has no mutant %q", description)
 			continue
 		}
 		all = append(all, table[i])
@@ -210,38 +208,38 @@ func inHistories(t *testing.T) []variant {
 	return all
 }
 
-// The simulation finds what is broken without being told where to look.
-func TestEverySimulatedVariantIsCaught(t *testing.T) {
+// The simulation must catch mutants without a test written for them.
+func TestSimulation_CatchesMutants(t *testing.T) {
 	if !*simulated {
-		t.Skip("each variant is a build of its own: make sim-variants runs them")
+		t.Skip("each mutant needs its own build: make sim-variants runs them")
 	}
 	var mu sync.Mutex
 	caught := 0
-	all, known := inHistories(t), documented(t)
+	all, known := simulatedMutants(t), documented(t)
 	start := time.Now()
 	t.Run("all", func(t *testing.T) {
-		for _, v := range all {
-			t.Run(v.promises+" "+v.says, func(t *testing.T) {
+		for _, m := range all {
+			t.Run(m.invariants+" "+m.description, func(t *testing.T) {
 				t.Parallel()
-				c, err := v.played(t.Context(), t.TempDir())
+				c, err := m.simulate(t.Context(), t.TempDir())
 				if err != nil {
 					t.Fatal(err)
 				}
-				// What a history has shown is shown again, unless it is measured anew: by other plans.
-				if c.histories == 0 && (v.test == "" || known[v.says].histories > 0 && !*rewrite) {
-					t.Fatalf("%d histories show nothing", within)
+				// A mutant that a history caught must stay caught, unless -rewrite records a new set of histories.
+				if c.histories == 0 && (m.test == "" || known[m.description].histories > 0 && !*rewrite) {
+					t.Fatalf("not caught by %d histories", maxHistories)
 				}
 				mu.Lock()
 				defer mu.Unlock()
 				if c.histories == 0 {
-					fmt.Printf("%d histories do not show: %s: its own test does: %s\n", within, v.says, v.test)
+					fmt.Printf("%d histories do not show: %s: its own test does: %s\n", maxHistories, m.description, m.test)
 				} else {
-					fmt.Printf("history %d breaks %s: %s\n", c.histories, c.promise, v.says)
+					fmt.Printf("history %d breaks %s: %s\n", c.histories, c.invariant, m.description)
 					caught++
 				}
 				if *rewrite {
-					known[v.says] = c
-					writeTable(t, known) // at once: a run that is cut off has not been in vain
+					known[m.description] = c
+					writeTable(t, known) // after each mutant, so that an interrupted run keeps its results
 				}
 			})
 		}
@@ -255,9 +253,8 @@ const (
 	tableEnd   = "<!-- end: simulated -->\n"
 )
 
-// writeTable puts what was measured into the documentation; what this run has not
-// tried stays.
-func writeTable(t *testing.T, known map[string]caught) {
+// writeTable rewrites the table in simulated.md. Rows of mutants that did not run are preserved.
+func writeTable(t *testing.T, known map[string]simResult) {
 	t.Helper()
 	text, err := os.ReadFile(results)
 	if err != nil {
@@ -266,19 +263,19 @@ func writeTable(t *testing.T, known map[string]caught) {
 	before, rest, begins := strings.Cut(string(text), tableBegin)
 	_, after, ends := strings.Cut(rest, tableEnd)
 	if !begins || !ends {
-		t.Fatalf("%s has no table of simulated variants", results)
+		t.Fatalf("%s has no table of simulated mutants", results)
 	}
 	rows := slices.Collect(maps.Values(known))
-	slices.SortFunc(rows, func(a, b caught) int {
-		return cmp.Or(strings.Compare(a.promises, b.promises), strings.Compare(a.says, b.says))
+	slices.SortFunc(rows, func(a, b simResult) int {
+		return cmp.Or(strings.Compare(a.invariants, b.invariants), strings.Compare(a.description, b.description))
 	})
 	var table strings.Builder
-	table.WriteString("| promise | broken on purpose | shown as | by history, or else by |\n|---|---|---|---|\n")
+	table.WriteString("| Invariant | Mutant | Violation | Caught by history or test |\n|---|---|---|---|\n")
 	for _, c := range rows {
 		if c.histories > 0 {
-			fmt.Fprintf(&table, "| %s | %s | %s | %d |\n", c.promises, c.says, c.promise, c.histories)
+			fmt.Fprintf(&table, "| %s | %s | %s | %d |\n", c.invariants, c.description, c.invariant, c.histories)
 		} else {
-			fmt.Fprintf(&table, "| %s | %s | | `%s` |\n", c.promises, c.says, c.test)
+			fmt.Fprintf(&table, "| %s | %s | | `%s` |\n", c.invariants, c.description, c.test)
 		}
 	}
 	if err := os.WriteFile(results, []byte(before+tableBegin+"\n"+table.String()+"\n"+tableEnd+after), 0o600); err != nil {
@@ -288,9 +285,8 @@ func writeTable(t *testing.T, known map[string]caught) {
 
 var tableRow = regexp.MustCompile("(?m)^\\| [A-Z][0-9A-Z ]* \\| (.*) \\| ([A-Z0-9]*) ?\\| `?([0-9]+|[a-z./]+\\.Test\\w+)`? \\|$")
 
-// documented is what the documentation says of each variant: which history shows it, or
-// that a test of its own does.
-func documented(t *testing.T) map[string]caught {
+// documented reads from simulated.md which history or test catches each mutant.
+func documented(t *testing.T) map[string]simResult {
 	t.Helper()
 	text, err := os.ReadFile(results)
 	if err != nil {
@@ -298,63 +294,62 @@ func documented(t *testing.T) map[string]caught {
 	}
 	_, table, _ := strings.Cut(string(text), tableBegin)
 	table, _, _ = strings.Cut(table, tableEnd)
-	tried := map[string]variant{}
-	for _, v := range inHistories(t) {
-		tried[v.says] = v
+	byDescription := map[string]mutant{}
+	for _, m := range simulatedMutants(t) {
+		byDescription[m.description] = m
 	}
-	known := map[string]caught{}
+	known := map[string]simResult{}
 	rows := tableRow.FindAllStringSubmatch(table, -1)
 	if lines := strings.Count(table, "\n| ") - 1; len(rows) != lines {
-		t.Errorf("of %d rows %d can be read", lines, len(rows))
+		t.Errorf("the table has %d rows, but only %d parse", lines, len(rows))
 	}
 	for _, row := range rows {
-		says, promise, by := row[1], row[2], row[3]
-		v, ok := tried[says]
+		description, invariant, by := row[1], row[2], row[3]
+		m, ok := byDescription[description]
 		if !ok {
-			t.Errorf("nobody tries %q", says)
+			t.Errorf("%q is documented but not simulated", description)
 		}
 		n, err := strconv.Atoi(by)
 		switch {
-		case err == nil && (n < 1 || n > within || promise == ""):
-			t.Errorf("%q is shown by history %d as %q, want at most %d", says, n, promise, within)
-		case err != nil && by != v.test:
-			t.Errorf("%q is shown by %s, want %s", says, by, v.test)
+		case err == nil && (n < 1 || n > maxHistories || invariant == ""):
+			t.Errorf("%q is caught by history %d as %q, want at most %d", description, n, invariant, maxHistories)
+		case err != nil && by != m.test:
+			t.Errorf("%q is caught by %s, want %s", description, by, m.test)
 		}
-		known[says] = caught{v, n, promise}
+		known[description] = simResult{m, n, invariant}
 	}
 	return known
 }
 
-// enough is how many the histories have to show.
-const enough = 25
+// minCaught is how many mutants the histories must catch.
+const minCaught = 25
 
-// What the documentation says of each variant is what is tried, of each that is tried it
-// says something, and all of it stands in the code.
-func TestTheGuaranteesNameVariantsThatAreTried(t *testing.T) {
-	known, shown := documented(t), 0
-	for _, v := range inHistories(t) {
-		if _, err := v.writeAll(t.TempDir()); err != nil {
+// simulated.md must list exactly the simulated mutants, and each must still apply.
+func TestSimulation_ResultsMatchMutants(t *testing.T) {
+	known, caught := documented(t), 0
+	for _, m := range simulatedMutants(t) {
+		if _, err := m.writeAll(t.TempDir()); err != nil {
 			t.Error(err)
 		}
-		if _, says := known[v.says]; !says {
-			t.Errorf("nothing is said of %q: make sim-variants REWRITE=1", v.says)
+		if _, ok := known[m.description]; !ok {
+			t.Errorf("%q is not documented: run make sim-variants REWRITE=1", m.description)
 		}
-		if known[v.says].histories > 0 {
-			shown++
+		if known[m.description].histories > 0 {
+			caught++
 		}
 	}
-	if shown < enough {
-		t.Errorf("%d variants are shown by histories, want at least %d", shown, enough)
+	if caught < minCaught {
+		t.Errorf("%d mutants are caught by histories, want at least %d", caught, minCaught)
 	}
 }
 
-// A process that does not survive what is broken shows it as well as a promise does.
-func TestAHistoryThatPanicsShowsAVariant(t *testing.T) {
+// A panic catches a mutant just as a violated invariant does.
+func TestFirstFailure_CountsPanic(t *testing.T) {
 	for _, c := range []struct {
-		output  string
-		seed    int
-		promise string
-		shown   bool
+		output    string
+		seed      int
+		invariant string
+		caught    bool
 	}{
 		{"=== RUN   TestHistories/all/0/3\n=== RUN   TestHistories/all/0/4\npanic: nil pointer\n", 4, panicked, true},
 		{"=== RUN   TestHistories/all/0/3\n    simulate_test.go:1: seed 3 breaks C9 at event 7: it\n", 3, "C9", true},
@@ -362,9 +357,9 @@ func TestAHistoryThatPanicsShowsAVariant(t *testing.T) {
 		{"=== RUN   TestHistories/all/0/9\npanic: test timed out after 20m0s\n", 0, "", false},
 		{"\npanic: flag redefined\n", 0, "", false},
 	} {
-		seed, promise, shown := shownBy(c.output)
-		if seed != c.seed || promise != c.promise || shown != c.shown {
-			t.Errorf("%q is history %d as %q, shown %t", c.output, seed, promise, shown)
+		seed, invariant, caught := firstFailure(c.output)
+		if seed != c.seed || invariant != c.invariant || caught != c.caught {
+			t.Errorf("%q is history %d as %q, caught %t", c.output, seed, invariant, caught)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 package mutation
 
-// ofYAMLHandlers are the mutants of the handlers that handlers.yaml declares.
-var ofYAMLHandlers = []variant{
+// yamlHandlerMutants break the handlers that handlers.yaml declares.
+var yamlHandlerMutants = []mutant{
 	{
 		"D6", "an interrupted expression fails the task", "yamlhandler/request.go",
 		`errors.Is(err, jq.ErrInterrupted) || `, ``,
