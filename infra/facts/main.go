@@ -80,12 +80,12 @@ func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 	}
 	s := constraints.Defaults()
 	s.Handlers = nil
-	s.TaskLife = constraints.Constant("the task lifetime", execution.NotAfterAfter)
+	s.TaskLife = constraints.Constant("the task lifetime", execution.TaskLifetime)
 	s.ExecutionID = constraints.Constant("the execution ID length", message.MaxExecutionID)
 	s.MessageIDSuffix = constraints.Constant("the MessageID suffix of a retry", len(message.CopyMessageID("", rand.Text())))
 	s.Orchestrator.Reconciler = constraints.Constant("the reconciler", true)
 	s.Orchestrator.ReconcileBudget = constraints.Constant("a round of the reconciler", orchestrator.ReconcileTimeout)
-	s.Orchestrator.ReplayAge = constraints.Constant("the maximum replay age", execution.NotAfterAfter) // past notAfter it refuses
+	s.Orchestrator.ReplayAge = constraints.Constant("the maximum replay age", execution.TaskLifetime) // past notAfter it refuses
 	decoder := json.NewDecoder(from)
 	decoder.DisallowUnknownFields()
 	deployment.Settings = s

@@ -163,7 +163,7 @@ func TestBulk_DiscardsUnknownOutcomesOnlyIfSelected(t *testing.T) {
 			for _, f := range []filter{{Verdict: verdict}, {Reason: message.OutcomeUnknown}, {Sequences: []int64{1}}} {
 				wantBulk(env, "discard", deadletter.BulkRequest{DryRun: true, Filter: &f}, [4]int{1, 0, 0, 1})
 			}
-			time.Sleep(execution.NotAfterAfter)
+			time.Sleep(execution.TaskLifetime)
 		}
 	})
 }

@@ -31,7 +31,7 @@ func TestVerdict_PredictsTheReplay(t *testing.T) { // E7 O4
 		"another payload": {func(env *apitest.Env) { env.FailPrint("82f3", message.DownstreamRejected) }, 1, `{"to":"Bob"}`, "payload conflict", 200},
 		"past notAfter": {func(env *apitest.Env) {
 			env.FailPrint("82f3", message.OutcomeUnknown)
-			time.Sleep(execution.NotAfterAfter + time.Minute)
+			time.Sleep(execution.TaskLifetime + time.Minute)
 		}, 1, same, "horizon expired", 409},
 		"completed": {func(env *apitest.Env) { env.Deliver(apitest.Completion("82f3", "", "sha256:1"), 1) }, 1, same, "already done", 409},
 		"its claim is completed": {func(env *apitest.Env) {

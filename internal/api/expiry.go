@@ -59,7 +59,7 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry,
 	slices.SortFunc(rows, func(a, b Row) int { return dueAt(a.Summary).Compare(dueAt(b.Summary)) })
 	rows = slices.CompactFunc(rows, func(a, b Row) bool { return a.ExecutionID == b.ExecutionID })
 	oldest := rows[0].Summary
-	expiries := []Expiry{{"notAfter", dueAt(oldest).Add(execution.NotAfterAfter), oldest.ExecutionID}}
+	expiries := []Expiry{{"notAfter", dueAt(oldest).Add(execution.TaskLifetime), oldest.ExecutionID}}
 	if srv.MessageTTL > 0 {
 		expiries = append(expiries, Expiry{"messageTTL", dueAt(oldest).Add(srv.MessageTTL), oldest.ExecutionID})
 	}

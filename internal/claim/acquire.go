@@ -40,7 +40,7 @@ type Policy struct {
 	Lease            time.Duration // whole seconds
 	OwnerMargin      time.Duration // the holder stops this long before its lease expires
 	ChallengerMargin time.Duration // another worker waits this long after it
-	MaxAttempts      int           // limit of Claim.Starts
+	MaxStarts        int           // limit of Claim.Starts
 	Retention        time.Duration // retention of a claim after its last write
 }
 
@@ -69,7 +69,7 @@ const (
 	Rejected       // dead-letter the message; the execution is unaffected
 )
 
-// String returns the value of the verdict attribute in logs and metrics.
+// String returns the verdict attribute of logs and metrics. Queries depend on these values.
 func (k Kind) String() string {
 	return [...]string{"undecided", "granted", "done", "withdrawn", "busy", "over", "refused"}[k]
 }
@@ -154,13 +154,14 @@ func (a *acquisition) replay(old Claim) (Claim, State, bool) {
 	return a.resume(next)
 }
 
-// resume decides on an unfinished claim that is due and that no worker holds.
+// resume decides on an unfinished claim that is due and that no worker holds. It fails the
+// task instead if a call of a dead worker can neither be repeated nor looked up.
 func (a *acquisition) resume(old Claim) (Claim, State, bool) {
 	if why := a.obstacle(&old); why != nil {
 		return a.park(old, why)
 	}
 	next := a.adopt(old)
-	exhausted := old.Starts >= a.policy.MaxAttempts
+	exhausted := old.Starts >= a.policy.MaxStarts
 	lookup := next.CanLookUp() && !a.tooOld() && !exhausted
 	switch {
 	case old.Pending.CallStarted && (!lookup || !next.AtMostOnce()):
@@ -207,7 +208,7 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 // start starts a new attempt.
 func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next := seize(old, a.owner, EndExpired, a.policy)
-	next.Pending.Unrecorded = max(next.Pending.Unrecorded, 1) // the new attempt has recorded nothing yet
+	next.StartAttempt()
 	if n := len(next.Attempts); n > 0 && old.LeaseSeconds != a.policy.leaseSeconds() {
 		next.Attempts[n-1].Lease = old.LeaseSeconds
 	}
@@ -217,7 +218,7 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next.Run = max(old.Run, a.req.Run)
 	next.Starts++
 	next.LeaseSeconds = a.policy.leaseSeconds()
-	next.startAttempt(Attempt{Fence: next.Fence, Owner: next.Owner, At: a.now, Trace: a.req.Trace, Busy: seconds(a.req.Waited)})
+	next.addAttempt(Attempt{Fence: next.Fence, Owner: next.Owner, At: a.now, Trace: a.req.Trace, Busy: seconds(a.req.Waited)})
 	return next, State{Kind: Acquired, Claim: next}, true
 }
 
@@ -239,9 +240,7 @@ func seize(old Claim, owner, end string, p Policy) Claim {
 	next := old
 	next.endAttempt(end)
 	next.Owner, next.Fence = owner, old.Fence+1
-	if next.Pending.Unrecorded++; !old.InDoubt() {
-		next.Pending.Unrecorded = 0
-	}
+	next.Supersede()
 	next.Released, next.NotBefore, next.Waiting, next.TTL = false, time.Time{}, nil, p.ttl()
 	return next
 }

@@ -170,7 +170,7 @@ func TestNonce_IsUnique(t *testing.T) { // C9
 func TestDocument_StaysSmall(t *testing.T) {
 	c := held()
 	for range 200 {
-		next, v, _ := claim.Acquire(c, time.Hour, request(), strings.Repeat("w", 128), claim.Policy{Lease: 300 * time.Second, MaxAttempts: 1000})
+		next, v, _ := claim.Acquire(c, time.Hour, request(), strings.Repeat("w", 128), claim.Policy{Lease: 300 * time.Second, MaxStarts: 1000})
 		if v.Kind != claim.Acquired {
 			t.Fatal(v.Kind)
 		}

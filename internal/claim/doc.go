@@ -27,7 +27,7 @@
 //	C7   The same key with another payload is rejected on every path that reads an
 //	     existing claim.
 //	C8   Starts are counted, not failures: a task that kills its worker fails after
-//	     MaxAttempts starts.
+//	     MaxStarts starts.
 //	C9   After an ambiguous response or a conflict, the holder reads the claim back, and
 //	     only the nonce proves that its write was applied. It does nothing until then.
 //	C10  Every decision that acquires, fails or reopens a claim is a conditional write.

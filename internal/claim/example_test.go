@@ -16,7 +16,7 @@ import (
 // A worker acquires a claim and dies. A redelivery finds the lease valid, and later expired. After
 // the completion, every delivery gets the stored result.
 func ExampleAcquire() {
-	terms := claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour}
+	terms := claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, MaxStarts: 8, Retention: 30 * 24 * time.Hour}
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	req := claim.Request{
 		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
@@ -69,7 +69,7 @@ func ExampleManager() {
 	process := func(name string) *claim.Manager {
 		return &claim.Manager{
 			Store: f.OpenCosmos(name).Claims(), Process: name + "/" + claim.Nonce(), Timeout: 10 * time.Second,
-			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
+			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: 8, Retention: 30 * 24 * time.Hour},
 		}
 	}
 	req := claim.Request{

@@ -72,7 +72,7 @@ func TestFaults_NeverGiveTwoHolders(t *testing.T) { // C1, C2, C3, C5, C9
 				for i := range 4 {
 					name := fmt.Sprintf("worker-%d", i)
 					d := w.manager(name)
-					d.MaxAttempts = 1000 // so that only a completion ends the task
+					d.MaxStarts = 1000 // so that only a completion ends the task
 					random := rand.New(rand.NewPCG(seed, uint64(i)))
 					all.Go(func() { r.worker(t.Context(), d, name, random) })
 				}

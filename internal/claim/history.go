@@ -49,8 +49,8 @@ const (
 // maxAttemptsKept limits the history to the first attempt and the newest 31.
 const maxAttemptsKept = 32
 
-// startAttempt and endAttempt copy the history, because other copies of the claim share it.
-func (c *Claim) startAttempt(a Attempt) {
+// addAttempt and endAttempt copy the history, because other copies of the claim share it.
+func (c *Claim) addAttempt(a Attempt) {
 	c.Attempts = append(slices.Clip(c.Attempts), a)
 	if len(c.Attempts) > maxAttemptsKept {
 		c.Attempts = append(c.Attempts[:1:1], c.Attempts[len(c.Attempts)-maxAttemptsKept+1:]...)

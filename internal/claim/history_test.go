@@ -119,7 +119,7 @@ func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 		return "a run never goes back"
 	case before.Status == claim.StatusFailed && after.Status == claim.StatusInProgress && after.Run <= before.Run:
 		return "a failed claim was acquired by the same run"
-	case after.Status == claim.StatusInProgress && after.Starts > policy.MaxAttempts:
+	case after.Status == claim.StatusInProgress && after.Starts > policy.MaxStarts:
 		return "C8: more starts than are allowed"
 	case fromTake && before.Status == claim.StatusInProgress && before.Pending.CallStarted && after.Status == claim.StatusInProgress:
 		return "a claim was acquired whose non-idempotent call had started"
@@ -129,7 +129,7 @@ func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 
 func TestAttempts_KeepFirstAndNewest31(t *testing.T) {
 	lasting := policy
-	lasting.MaxAttempts = 1000
+	lasting.MaxStarts = 1000
 	c := held()
 	for fence := int64(2); fence <= 100; fence++ {
 		next, v, _ := claim.Acquire(c, time.Hour, request(), fmt.Sprintf("worker/%d", fence), lasting)

@@ -324,7 +324,7 @@ func TestRelease_ClaimIsDueAtNotBefore(t *testing.T) { // C3, C8
 func TestRelease_RefundsStart(t *testing.T) { // C8
 	withEnv(t, func(t *testing.T, w *env) {
 		d := w.manager("worker-1")
-		for round := range 3 * policy.MaxAttempts {
+		for round := range 3 * policy.MaxStarts {
 			lease := w.acquire(d, task(again))
 			if _, err := lease.Release(t.Context(), journal.Pause{}); err != nil {
 				t.Fatal(err)
@@ -339,12 +339,12 @@ func TestRelease_RefundsStart(t *testing.T) { // C8
 
 func TestAcquire_FailsAfterMaxAttempts(t *testing.T) { // C8
 	withEnv(t, func(t *testing.T, w *env) {
-		for n := range policy.MaxAttempts {
+		for n := range policy.MaxStarts {
 			w.acquire(w.manager(fmt.Sprintf("worker-%d", n)), task(again)).Close() // as after a crash
 			w.hub.Jump(10 * time.Minute)
 		}
 		v := w.notAcquired(w.manager("worker-9"), task(again))
-		if v.Kind != claim.Failed || v.Claim.Failure.Reason != message.AttemptsExhausted || v.Claim.Starts != policy.MaxAttempts {
+		if v.Kind != claim.Failed || v.Claim.Failure.Reason != message.AttemptsExhausted || v.Claim.Starts != policy.MaxStarts {
 			t.Errorf("%s %+v, want it ended", v.Kind, v.Claim)
 		}
 	})

@@ -88,7 +88,7 @@ func reopen(old Claim, req *Request) Claim {
 	case !req.Asserted: // the earlier calls still count
 		next.Pending.Accepted, next.Pending.FirstCallAt = old.Pending.Accepted, old.Pending.FirstCallAt
 		if old.InDoubt() {
-			next.Pending.Unrecorded = int(old.Fence)
+			next.Pending.Unrecorded = int(old.Fence) // any attempt so far may have applied the step
 		}
 	}
 	return next

@@ -12,7 +12,7 @@ import (
 
 var policy = claim.Policy{
 	Lease: 300 * time.Second, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second,
-	MaxAttempts: 8, Retention: 30 * 24 * time.Hour,
+	MaxStarts: 8, Retention: 30 * 24 * time.Hour,
 }
 
 const (

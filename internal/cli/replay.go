@@ -116,8 +116,8 @@ func (row *replayRow) skip(result, why string) error {
 
 // replayReport is the JSON output of a replay.
 type replayReport struct {
-	Rows        []*replayRow   `json:"deeds"`
-	Unselected  map[string]int `json:"left"` // counts by verdict
+	Rows        []*replayRow   `json:"deeds"` // scripts depend on this name
+	Unselected  map[string]int `json:"left"`  // counts by verdict
 	Through     int64          `json:"through,omitzero"`
 	Interrupted bool           `json:"interrupted"`
 	Resume      string         `json:"resume,omitzero"`

@@ -115,8 +115,8 @@ func (s *standaloneCommand) replay() *cobra.Command {
 				return command.Usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream and pass its ID")
 			case s.all && s.filter.Verdict == "":
 				s.includes, s.whyExcluded = s.filter.Replays, "only safe ones are replayed by default: select others by ID or --verdict"
-			case o.Asserted && o.Settle < defaultReplaySettle:
-				fmt.Fprintf(s.app.Stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.Settle, defaultReplaySettle)
+			case o.Asserted && o.ReplayDelay < defaultReplaySettle:
+				fmt.Fprintf(s.app.Stderr, "warning: --replay-settle %v is shorter than the default %v: if the last call takes effect after your check, the replay doubles the effect\n", o.ReplayDelay, defaultReplaySettle)
 			}
 			o.Reason, s.oneRun = s.reason, o.Asserted || o.NewKey
 			return s.act(c.Context(), ids, "replayed", func(row *messageRow) (func() error, error) {
@@ -133,7 +133,7 @@ func (s *standaloneCommand) replay() *cobra.Command {
 	c.Flags().BoolVar(&s.all, "all", false, `replay every dead letter that matches the filters; --verdict defaults to "safe"`)
 	c.Flags().BoolVar(&o.Asserted, "assert-not-applied", false, "confirm that you checked the downstream and the call was not applied")
 	c.Flags().BoolVar(&o.NewKey, "new-key", false, "use a new idempotency key, because the downstream has stored a rejection")
-	c.Flags().DurationVar(&o.Settle, "replay-settle", defaultReplaySettle, "time after a failure during which its last call may still take effect, and an assertion is rejected")
+	c.Flags().DurationVar(&o.ReplayDelay, "replay-settle", defaultReplaySettle, "time after a failure during which its last call may still take effect, and an assertion is rejected")
 	return c
 }
 

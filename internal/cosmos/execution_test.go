@@ -22,7 +22,7 @@ func sampleExecution(id string) (execution.Execution, execution.Entry) {
 	return execution.Execution{
 		ID: id, ExecutionID: id, Kind: execution.KindExecution, Type: "customer.create",
 		Payload: jsontext.Value(`{"name":"Ada"}`), Request: "sha256:00", Status: execution.Running, Run: 1,
-		CreatedAt: at, Deadline: at.Add(execution.DeadlineAfter), NotAfter: at.Add(execution.NotAfterAfter),
+		CreatedAt: at, Deadline: at.Add(execution.DefaultDeadline), NotAfter: at.Add(execution.TaskLifetime),
 		History: []execution.Note{{At: at, What: "created", To: execution.Running, Run: 1}},
 		Unknown: jsontext.Value(`{"parent":"order-1"}`),
 	}, execution.OutboxEntry(id, message.TaskMessageID(id, 1), 1)

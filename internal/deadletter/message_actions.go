@@ -17,10 +17,10 @@ import (
 
 // ReplayOptions are an operator's input to the replay of a Message.
 type ReplayOptions struct {
-	Reason   string
-	Asserted bool          // the operator confirms that nothing was applied
-	NewKey   bool          // call with a new idempotency key
-	Settle   time.Duration // how long after a failure its last call may still take effect
+	Reason      string
+	Asserted    bool          // the operator confirms that nothing was applied
+	NewKey      bool          // call with a new idempotency key
+	ReplayDelay time.Duration // how long after a failure its last call may still take effect
 }
 
 // Replay returns the message to send for a replay, and changes nothing. The message
@@ -65,8 +65,8 @@ func (m Message) checkReplay(o ReplayOptions) error {
 		return fmt.Errorf("%s: replay with --new-key", m.Why)
 	case o.NewKey && (!m.failed() || !m.Claim.PermitsNewKey(o.Asserted)):
 		return errors.New("--new-key requires a claim that proves that no call was applied or, after a stored error, --assert-not-applied")
-	case o.Asserted && m.failed() && m.claimAge < m.Claim.ReplayDelay(o.Settle):
-		return fmt.Errorf("its last call may still take effect: check the downstream again in %v", m.Claim.ReplayDelay(o.Settle)-m.claimAge)
+	case o.Asserted && m.failed() && m.claimAge < m.Claim.ReplayDelay(o.ReplayDelay):
+		return fmt.Errorf("its last call may still take effect: check the downstream again in %v", m.Claim.ReplayDelay(o.ReplayDelay)-m.claimAge)
 	}
 	return nil
 }

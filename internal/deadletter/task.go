@@ -38,13 +38,13 @@ func (t Task) OfCurrentRun() bool { return t.Run == t.CurrentRun && t.Verdict !=
 
 // Record is what is stored about an execution.
 type Record struct {
-	Execution *execution.Execution // nil if none is stored
-	Claim     *claim.Claim         // nil if none is stored
-	ETag      execution.ETag
-	Effect    string        // of the execution
-	Barred    bool          // it is a failed child of a cancelled parent, and never runs again
-	Delay     time.Duration // how long after the failure its last call may still take effect
-	Now       time.Time     // by the Cosmos DB clock
+	Execution       *execution.Execution // nil if none is stored
+	Claim           *claim.Claim         // nil if none is stored
+	ETag            execution.ETag
+	Effect          string        // of the execution
+	ParentCancelled bool          // it is a failed child of a cancelled parent, and never runs again
+	Delay           time.Duration // how long after the failure its last call may still take effect
+	Now             time.Time     // by the Cosmos DB clock
 }
 
 // judge sets the verdict from the record of the task's execution.
@@ -56,7 +56,7 @@ func (t *Task) judge(r Record) {
 		t.Claim = r.Claim.Status
 	}
 	t.Verdict, t.Why = t.verdict(r)
-	t.needsCheck = t.Verdict.NeedsCheck() || r.Barred && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == journal.EffectUnknown
+	t.needsCheck = t.Verdict.NeedsCheck() || r.ParentCancelled && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == journal.EffectUnknown
 }
 
 func (t Task) verdict(r Record) (Verdict, string) {
@@ -104,7 +104,7 @@ func (r Record) Advice() *Advice {
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown {
 		a.NotBefore = r.Execution.EndedAt.Add(r.Delay)
 	}
-	if r.Claim != nil && a.Verdict != HorizonExpired && !r.Barred {
+	if r.Claim != nil && a.Verdict != HorizonExpired && !r.ParentCancelled {
 		a.NewKeyAllowed, a.NewKeyIfAsserted = r.Claim.NewKeyAllowed(), r.Claim.StoredError()
 	}
 	return a
@@ -121,8 +121,8 @@ func (r Record) verdict() (Verdict, string) {
 		return AlreadyDone, "the execution is COMPLETED"
 	case c.Status == claim.StatusCompleted:
 		return AlreadyDone, "the claim is COMPLETED"
-	case r.Barred:
-		return Inert, r.WhyBarred()
+	case r.ParentCancelled:
+		return Inert, r.WhyParentCancelled()
 	case e.Status == execution.Cancelled || c.Status == claim.StatusCancelled:
 		return Inert, "the execution was cancelled"
 	case r.Now.After(e.NotAfter):
@@ -153,8 +153,8 @@ func (r Record) verdict() (Verdict, string) {
 	return verdict, why
 }
 
-// WhyBarred explains why a failed child of a cancelled parent is not replayed.
-func (r Record) WhyBarred() string {
+// WhyParentCancelled explains why a failed child of a cancelled parent is not replayed.
+func (r Record) WhyParentCancelled() string {
 	why := fmt.Sprintf("its parent %q was cancelled, so it never runs again", r.Execution.ParentID)
 	if r.Effect == journal.EffectUnknown {
 		why += "; a call may have succeeded: check the downstream, and resolve the execution if it did"

@@ -28,8 +28,8 @@ func Statuses() []Status { return []Status{Running, Completed, Failed, Cancelled
 // Age limits of a task. Waiting for a downstream uses no attempts until the deadline, and
 // nothing runs after notAfter.
 const (
-	DeadlineAfter = message.DeadlineAfter
-	NotAfterAfter = 21 * 24 * time.Hour
+	DefaultDeadline = message.DefaultDeadline
+	TaskLifetime    = 21 * 24 * time.Hour
 )
 
 // Execution is one document in the executions container. ExecutionID is its partition key
@@ -65,7 +65,7 @@ type Execution struct {
 func New(id, taskType string, payload jsontext.Value, request string, now time.Time) Execution {
 	return Execution{
 		ID: id, ExecutionID: id, Kind: KindExecution, Type: taskType, Payload: payload, Request: request,
-		Status: Running, Run: 1, CreatedAt: now, Deadline: now.Add(DeadlineAfter), NotAfter: now.Add(NotAfterAfter),
+		Status: Running, Run: 1, CreatedAt: now, Deadline: now.Add(DefaultDeadline), NotAfter: now.Add(TaskLifetime),
 		History: []Note{{At: now, What: "created", To: Running, Run: 1}},
 	}
 }
@@ -168,7 +168,7 @@ func (e *Execution) Schedule(runAt time.Time) error {
 	}
 	if runAt.After(e.CreatedAt) {
 		e.RunAt = runAt.UTC()
-		e.Deadline, e.NotAfter = e.RunAt.Add(DeadlineAfter), e.RunAt.Add(NotAfterAfter)
+		e.Deadline, e.NotAfter = e.RunAt.Add(DefaultDeadline), e.RunAt.Add(TaskLifetime)
 	}
 	return nil
 }

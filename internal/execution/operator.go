@@ -95,7 +95,7 @@ func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration
 
 // nextDeadline is the deadline of a run that starts now.
 func (e Execution) nextDeadline(now time.Time) time.Time {
-	if deadline := now.Add(DeadlineAfter); deadline.Before(e.NotAfter) {
+	if deadline := now.Add(DefaultDeadline); deadline.Before(e.NotAfter) {
 		return deadline
 	}
 	return e.NotAfter

@@ -94,7 +94,7 @@ func TestReplay_DeadlineIsAtMostNotAfter(t *testing.T) { // E7
 		t.Errorf("%+v, %v: want the deadline to be notAfter", change.Reopened, err)
 	}
 	current.NotAfter = now.Add(90 * 24 * time.Hour)
-	if change, _, _ = execution.Replay(current, ada, false, 0, now); !change.Reopened.Deadline.Equal(now.Add(execution.DeadlineAfter)) {
+	if change, _, _ = execution.Replay(current, ada, false, 0, now); !change.Reopened.Deadline.Equal(now.Add(execution.DefaultDeadline)) {
 		t.Errorf("deadline %v, want a day from now", change.Reopened.Deadline)
 	}
 }

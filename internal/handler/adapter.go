@@ -15,7 +15,7 @@ func Adapt(h message.Handler) *Handler {
 	for _, s := range d.Calls() {
 		step := Step{
 			Name: s.Name, Idempotent: s.Keyed, KeyWindow: min(s.KeyWindow, cmp.Or(d.KeyWindow, s.KeyWindow)), Timeout: s.Timeout,
-			Digest: s.Plan, Prompt: d.Prompt, Call: adaptFunc(h.Call),
+			Digest: s.Plan, HonoursContext: d.Prompt, Call: adaptFunc(h.Call),
 		}
 		if poller, ok := h.(message.Poller); ok && s.Polls {
 			step.Poll = adaptFunc(poller.Poll)

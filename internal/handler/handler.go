@@ -38,9 +38,9 @@ type Step struct {
 	// made this call continues only on a worker with the same Name, Idempotent and Digest.
 	Digest string
 
-	// Prompt promises that the functions below return as soon as their context is
+	// HonoursContext promises that the functions below return as soon as their context is
 	// cancelled. Otherwise each runs in its own goroutine, so that it can be abandoned.
-	Prompt bool
+	HonoursContext bool
 
 	Call Func
 

@@ -115,8 +115,9 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 		d.Failure = Failure{Reason: reason, Description: o.summary(), Outcome: effect, StoredRejection: o.Cause == handler.Stored && step.Idempotent}
 		return d
 	}
-	// Every wait lasts at least a second, and is cut short by the deadline and notAfter.
-	d.Pause.Delay = max(min(d.Pause.Delay, max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax), c.NotAfter.Sub(c.Now)), time.Second)
+	// A wait may pass the deadline by one backoff, so that counted retries stay spaced out.
+	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax), c.NotAfter.Sub(c.Now))
+	d.Pause.Delay = max(min(d.Pause.Delay, longest), time.Second)
 	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)
 	return d
 }

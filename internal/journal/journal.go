@@ -9,7 +9,8 @@
 //	not applied  ─▶ Wait, then call again; or Fail
 //	unknown      ─▶ Wait, then repeat the call with the same key; or look up; or Fail
 //
-// Decide sees only the pending step, so a handler may choose its steps as it runs.
+// Decide sees only the pending step, never the list of steps. What an attempt leaves behind when
+// its worker dies is judged by claim.Acquire, from InDoubt and the Plan.
 // Package claim stores the journal and states its invariants (claim/C11, C13 and C14).
 package journal
 
@@ -41,9 +42,9 @@ type Steps map[string]message.StepResult
 type Pending struct {
 	// CallStarted is saved before a non-idempotent call, so that no later attempt repeats it.
 	CallStarted bool
-	// Unrecorded counts the newest attempts, including a running one, that may have made an
-	// idempotent call without recording that it was not applied. Such a call needs no write
-	// before it, so an attempt that ends silently must be assumed to have made it.
+	// Unrecorded counts the newest attempts that may have made an idempotent call without
+	// recording its outcome. No write precedes such a call, so a silent attempt may have made it.
+	// 0 means none, 1 only the running or last attempt, and more an earlier one too.
 	Unrecorded int
 	// Accepted is set while the step is being polled. Its call is then never repeated.
 	Accepted *Operation
@@ -82,6 +83,19 @@ type Resolution struct {
 	Reason string    `json:"reason,omitzero"`
 	At     time.Time `json:"at"`
 }
+
+// Supersede records that the claim gets a new fence, so its holder can record nothing more.
+// A doubt carries over to the new fence.
+func (j *Journal) Supersede() {
+	if j.InDoubt() {
+		j.Pending.Unrecorded++
+	} else {
+		j.Pending.Unrecorded = 0
+	}
+}
+
+// StartAttempt records that a worker may now call the pending step.
+func (j *Journal) StartAttempt() { j.Pending.Unrecorded = max(j.Pending.Unrecorded, 1) }
 
 // Finish stores the result of the pending step, which accounts for all its calls. The
 // running attempt may go on to call the next step.

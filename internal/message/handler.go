@@ -64,7 +64,7 @@ type Declaration struct {
 	BackoffMin time.Duration
 	BackoffMax time.Duration
 	Steps      []Step // empty if the task is one call
-	Prompt     bool   // see handler.Step.Prompt
+	Prompt     bool   // see handler.Step.HonoursContext
 	Limits     Limits
 
 	// As in Step, for a task without steps.
@@ -245,8 +245,8 @@ const (
 // DefaultTimeout limits a call whose handler declares no timeout.
 const DefaultTimeout = 20 * time.Second
 
-// DeadlineAfter is how long a task may wait for a downstream at no cost in attempts.
-const DeadlineAfter = 24 * time.Hour
+// DefaultDeadline is how long a task may wait for a downstream at no cost in attempts.
+const DefaultDeadline = 24 * time.Hour
 
 // WithDefaults returns d with defaults for its unset timeouts and retry settings.
 func (d Declaration) WithDefaults() Declaration {

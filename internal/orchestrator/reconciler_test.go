@@ -109,7 +109,7 @@ func TestReconcile_UnrelatedDeadLetterFailsNothing(t *testing.T) { // E4
 
 // Every case of E5.
 func TestReconcile_OldExecutionByClaimState(t *testing.T) { // E5
-	const notAfter = execution.NotAfterAfter + time.Hour
+	const notAfter = execution.TaskLifetime + time.Hour
 	for _, test := range []struct {
 		what    string
 		run     int

@@ -87,7 +87,7 @@ func (o *Orchestrator) ReplayRecord(ctx context.Context, e execution.Execution, 
 		delay = c.ReplayDelay(delay)
 	}
 	barred, err := o.barredByCancel(ctx, e, c)
-	return deadletter.Record{Execution: &e, Claim: c, Effect: EffectOf(e, c), Barred: barred, Delay: delay, Now: now}, err
+	return deadletter.Record{Execution: &e, Claim: c, Effect: EffectOf(e, c), ParentCancelled: barred, Delay: delay, Now: now}, err
 }
 
 // barredByCancel reports whether e is a FAILED child that its parent's cancel bars from
@@ -109,8 +109,8 @@ func decideReplay(r deadletter.Record, by execution.Operator, req ReplayOptions)
 	e, c, now := *r.Execution, r.Claim, r.Now
 	change, decision, err := execution.Replay(e, by, req.AssertNothingApplied, r.Delay, now)
 	switch {
-	case r.Barred:
-		return execution.Change{}, execution.Refusal, errors.New(r.WhyBarred())
+	case r.ParentCancelled:
+		return execution.Change{}, execution.Refusal, errors.New(r.WhyParentCancelled())
 	case e.Uncertain() && decision == execution.Refusal:
 		err = atStep(c, err)
 	case decision != execution.Transition:

@@ -160,7 +160,7 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
 	for why, prepare := range map[string]func(*testing.T, *apitest.Env) string{
 		"past its notAfter": func(t *testing.T, env *apitest.Env) string {
 			failWith(t, env, lostCharge)
-			time.Sleep(execution.NotAfterAfter + time.Hour)
+			time.Sleep(execution.TaskLifetime + time.Hour)
 			return "82f3"
 		},
 		"its parent was cancelled": func(t *testing.T, env *apitest.Env) string {

@@ -29,7 +29,7 @@ func TestSchedule_EverySendIsScheduled(t *testing.T) { // O7
 		env.ReconcileFor(time.Hour)
 		for _, id := range []string{"one", "fan:0"} {
 			_, sent := scheduled.Load(id)
-			if v := env.View(id); !sent || !v.Waiting.Until.Equal(runAt) || v.Deadline.Sub(runAt) != execution.DeadlineAfter || v.NotAfter.Sub(runAt) != execution.NotAfterAfter {
+			if v := env.View(id); !sent || !v.Waiting.Until.Equal(runAt) || v.Deadline.Sub(runAt) != execution.DefaultDeadline || v.NotAfter.Sub(runAt) != execution.TaskLifetime {
 				t.Errorf("scheduled: %t, %+v", sent, v)
 			}
 		}

@@ -22,7 +22,7 @@ import (
 const sendPause = 30 * time.Second
 
 // propertyFailures counts the unsuccessful deliveries before a scheduled retry. It determines the
-// backoff and nothing else.
+// backoff and nothing else. Queued messages carry this name, so it cannot change.
 const propertyFailures = "oneeffect-in-vain"
 
 // retryQueue is the queue that scheduled retries go to, if any. It is never the topic,

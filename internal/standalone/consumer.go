@@ -69,7 +69,7 @@ func (o Options) Enabled() bool { return o.Format != "" && o.Format != FormatTas
 
 // MaxAge is how long after its first enqueue a message may run. Configuration
 // validation requires claims to be retained for longer.
-const MaxAge = execution.NotAfterAfter
+const MaxAge = execution.TaskLifetime
 
 // Consumer decodes the messages of an existing queue, and routes each to a handler or a projection.
 type Consumer struct {

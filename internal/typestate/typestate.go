@@ -24,9 +24,9 @@ type Pause struct {
 // a resume restarts it.
 func (p Pause) Deadline(deadline, now time.Time) time.Time {
 	if p.Paused {
-		return message.Latest(deadline, now.Add(message.DeadlineAfter))
+		return message.Latest(deadline, now.Add(message.DefaultDeadline))
 	}
-	return message.Latest(deadline, p.ResumedAt.Add(message.DeadlineAfter))
+	return message.Latest(deadline, p.ResumedAt.Add(message.DefaultDeadline))
 }
 
 // The states of a Report.

@@ -13,9 +13,9 @@ import (
 )
 
 // Admission decides whether a worker may start a task now. It is called before the
-// claim is acquired, so a deferral costs no attempt and no key window.
+// claim is acquired, so postponing it costs no attempt and no key window.
 type Admission interface {
-	// Admit returns a permit, or nil and the settlement that defers the delivery. It is
+	// Admit returns a permit, or nil and the settlement that postpones the delivery. It is
 	// not called for a task that has no handler or is past its notAfter.
 	Admit(ctx context.Context, t message.Task, d delivery.Delivery) (Permit, delivery.Settlement)
 }
@@ -38,7 +38,7 @@ type Permit interface {
 }
 
 // admit reports whether the delivery may request its claim. If not, it returns the settlement.
-func (a *attempt) admit(ctx context.Context) (deferral delivery.Settlement, admitted bool) {
+func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
 	switch {
 	case a.handler == nil && (expired || !a.upgraded(ctx)):
@@ -49,13 +49,13 @@ func (a *attempt) admit(ctx context.Context) (deferral delivery.Settlement, admi
 		// A version 1 worker would miss the accepted operation and call again.
 		return a.postpone(ctx, "UpgradeRequired", fmt.Sprintf("the handler of %q declares poll, which requires database format 2: stop all older processes, then run taskctl upgrade", a.task.Type)), false
 	case a.handler == nil, expired, a.Admission == nil:
-		return deferral, true // the claim decides
+		return later, true // the claim decides
 	}
-	if a.permit, deferral = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
-		return deferral, true
+	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
+		return later, true
 	}
-	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, deferral, deferral.Description)
-	return a.beforeNotAfter(deferral), false
+	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, later, later.Description)
+	return a.beforeNotAfter(later), false
 }
 
 func (w *Worker) upgraded(ctx context.Context) bool { return w.Upgraded == nil || w.Upgraded(ctx) }

@@ -14,7 +14,8 @@ import (
 	"oneeffect/internal/observe"
 )
 
-// attempt is the state of one delivery on its way through Worker.Handle.
+// attempt is the state of one delivery on its way through Worker.Handle. If it acquires the
+// claim, the claim's history lists it as a claim.Attempt.
 type attempt struct {
 	*Worker
 	delivery delivery.Delivery
@@ -142,7 +143,7 @@ func (a *attempt) runDeadline() time.Time {
 func (a *attempt) extendDeadline() {
 	now, current := a.delivery.BrokerNow(), a.lease.Claim()
 	enqueued := cmp.Or(a.delivery.OriginalEnqueuedAt, now)
-	if deadline := a.deadline(&current); deadline.Before(a.task.NotAfter) && deadline.Sub(now) < min(now.Sub(enqueued), message.DeadlineAfter/2) {
-		a.lease.Extend(now.Add(min(message.DeadlineAfter, a.untilNotAfter())))
+	if deadline := a.deadline(&current); deadline.Before(a.task.NotAfter) && deadline.Sub(now) < min(now.Sub(enqueued), message.DefaultDeadline/2) {
+		a.lease.Extend(now.Add(min(message.DefaultDeadline, a.untilNotAfter())))
 	}
 }

@@ -75,7 +75,7 @@ func (b *env) another(name string) *Worker {
 	return &Worker{
 		Claims: &claim.Manager{
 			Store: b.open(name).Claims(), Process: name + "/" + claim.Nonce(), Timeout: storeTimeout,
-			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
+			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: 8, Retention: 30 * 24 * time.Hour},
 		},
 		Decode:   DecodeTask,
 		Handlers: map[string]*handler.Handler{"t": handler.Adapt(b)},
@@ -83,7 +83,7 @@ func (b *env) another(name string) *Worker {
 			b.published = append(b.published, m)
 			return nil
 		},
-		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, SettleTimeout: 10 * time.Second, KeyMargin: 15 * time.Minute,
+		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, CleanupTimeout: 10 * time.Second, KeyMargin: 15 * time.Minute,
 		Log: slog.New(slog.DiscardHandler),
 	}
 }

@@ -39,7 +39,7 @@ func ExampleWorker_Handle() {
 	w := &worker.Worker{
 		Claims: &claim.Manager{
 			Store: f.OpenCosmos("worker-1").Claims(), Process: "worker-1/" + claim.Nonce(), Timeout: 10 * time.Second,
-			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: 8, Retention: 30 * 24 * time.Hour},
+			Policy: claim.Policy{Lease: 5 * time.Minute, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: 8, Retention: 30 * 24 * time.Hour},
 		},
 		Decode:   worker.DecodeTask,
 		Handlers: map[string]*handler.Handler{"customer.create": handler.Adapt(clerk{})},
@@ -47,7 +47,7 @@ func ExampleWorker_Handle() {
 			fmt.Println("publish", m.ID)
 			return nil
 		},
-		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, SettleTimeout: 10 * time.Second, KeyMargin: 15 * time.Minute,
+		BusyWait: 20 * time.Second, PublishTimeout: 30 * time.Second, CleanupTimeout: 10 * time.Second, KeyMargin: 15 * time.Minute,
 		Log: slog.New(slog.DiscardHandler),
 	}
 

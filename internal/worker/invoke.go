@@ -80,7 +80,7 @@ func (a *attempt) input(step handler.Step) handler.Call {
 
 // await runs f, and abandons it if it ignores the cancellation of ctx.
 func (a *attempt) await(ctx context.Context, step handler.Step, f handler.Func, c handler.Call) journal.Observation {
-	if step.Prompt {
+	if step.HonoursContext {
 		return a.recovered(ctx, f, c)
 	}
 	done := make(chan journal.Observation, 1)
@@ -93,11 +93,11 @@ func (a *attempt) await(ctx context.Context, step handler.Step, f handler.Func, 
 	select {
 	case o := <-done:
 		return o
-	case <-time.After(a.SettleTimeout):
+	case <-time.After(a.CleanupTimeout):
 	}
 	a.logStep(ctx, slog.LevelError, "handler did not return after cancellation", c.Step,
 		slog.String("remedy", "make the handler return when its context is cancelled, and restart this worker"))
-	o := unknown(handler.Counted, fmt.Sprintf("the handler did not return within %v of its context being cancelled: %v", a.SettleTimeout, context.Cause(ctx)))
+	o := unknown(handler.Counted, fmt.Sprintf("the handler did not return within %v of its context being cancelled: %v", a.CleanupTimeout, context.Cause(ctx)))
 	o.StillRunning = true
 	return o
 }

@@ -18,7 +18,7 @@ import (
 
 // These tests cover what Go handlers can do and YAML handlers cannot.
 
-// inBothWays runs a test with and without Step.Prompt.
+// inBothWays runs a test with and without Step.HonoursContext.
 func inBothWays(t *testing.T, test func(t *testing.T, b *env)) {
 	for _, prompt := range []bool{false, true} {
 		t.Run(fmt.Sprintf("prompt %t", prompt), func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestInvoke_AbandonsStuckHandler(t *testing.T) { // C8 W1
 				begun := time.Now()
 				s := b.deliver(t.Context(), 1)
 				<-begins
-				if took := time.Since(begun); took != b.declared.Timeout+b.SettleTimeout {
+				if took := time.Since(begun); took != b.declared.Timeout+b.CleanupTimeout {
 					t.Errorf("it took %v, want timeout and settle timeout", took)
 				}
 				short, cancel := context.WithTimeout(t.Context(), time.Second)

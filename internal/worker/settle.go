@@ -17,7 +17,7 @@ import (
 // The backoffs of deliveries that make no progress. An outage of an hour costs a task about
 // twenty scheduled retries, and its end is noticed within five minutes.
 var (
-	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}      // for a worker that has the handler
+	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}      // until a worker with the handler receives the task
 	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25} // after an error of Cosmos DB or the topic
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
 )

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"time"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/handler"
@@ -13,44 +14,53 @@ import (
 	"oneeffect/internal/observe"
 )
 
-// run runs the handler's steps in order, and returns the first decision other than Continue.
-// It is the only function that iterates over them: runStep sees one step at a time.
+// run drives a fixed list of steps, and returns the first decision other than Continue.
 func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 	defer a.returnPermit()
+	at := position{key: a.key, longestCall: a.handler.Timeout()}
 	for i, step := range a.handler.Steps {
-		if d = a.runStep(ctx, step, i == len(a.handler.Steps)-1); d.Action != journal.Continue {
+		at.last = i == len(a.handler.Steps)-1
+		if d = a.runStep(ctx, step, at); d.Action != journal.Continue {
 			break
 		}
 	}
 	return d
 }
 
+// position is all that runStep knows about the other steps. It never reads their list.
+type position struct {
+	last        bool              // this step's result is the task's
+	key         journal.KeyWindow // a fixed list has one for all its steps
+	longestCall time.Duration     // must fit before the end of that window
+}
+
 // runStep advances one step as far as this attempt can. If it returns Continue, the step's
 // result is stored. The result of the last step is stored by record, in the write that
 // completes the claim.
-func (a *attempt) runStep(ctx context.Context, step handler.Step, last bool) journal.Decision {
+func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) journal.Decision {
 	var o journal.Observation
-	done := a.lease.Claim().Journal
-	if r, finished := done.Steps[step.Name]; finished {
+	before := a.lease.Claim().Journal
+	if r, finished := before.Steps[step.Name]; finished {
 		o.Kind, o.Result = handler.Applied, handler.Result{Ref: r.Ref, Value: r.Value}
-		return a.decide(step, last, o)
+		return a.decide(step, at, o)
 	}
+	polling, startedEarlier := before.Pending.Accepted != nil, before.Pending.CallStarted
 	switch {
-	case done.Pending.Accepted != nil:
+	case polling:
 		o = a.poll(ctx, step)
-	case done.Pending.CallStarted: // the claim was acquired only for a lookup (W5)
+	case startedEarlier: // the claim was acquired only for a lookup (W5)
 		o = unknown(handler.Final, "an earlier attempt started a non-idempotent call and recorded no result")
 	default:
-		o = a.call(ctx, step)
+		o = a.call(ctx, step, at.key)
 	}
-	d := a.decide(step, last, o)
-	if d.Outcome == handler.Unknown && done.Pending.Accepted == nil && !done.Pending.CallStarted {
+	d := a.decide(step, at, o)
+	if d.Outcome == handler.Unknown && !polling && !startedEarlier {
 		observe.Count(ctx, a.Counters.unknown, keyType.String(a.task.Type))
 	}
 	if d.LookUp {
-		d = a.decide(step, last, a.lookUp(ctx, step, o))
+		d = a.decide(step, at, a.lookUp(ctx, step, o))
 	}
-	if d.Action == journal.Continue || d.Pause.Accepted != nil && done.Pending.Accepted == nil {
+	if justAccepted := d.Pause.Accepted != nil && !polling; justAccepted || d.Action == journal.Continue {
 		a.extendDeadline()
 	}
 	if d.Action == journal.Continue {
@@ -58,28 +68,28 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, last bool) jou
 			// An idempotent step is repeated. For any other, callStarted is still set.
 			o = unknown(handler.Free, "the step was applied, but its result may not be saved: "+err.Error())
 			o.RetryLookup = step.Lookup != nil
-			return a.decide(step, last, o)
+			return a.decide(step, at, o)
 		}
 	}
 	return d
 }
 
 // decide supplies journal.Decide with the current journal, time and limits.
-func (a *attempt) decide(step handler.Step, last bool, o journal.Observation) journal.Decision {
+func (a *attempt) decide(step handler.Step, at position, o journal.Observation) journal.Decision {
 	current := a.lease.Claim()
 	return journal.Decide(&current.Journal, step, o, journal.Conditions{
 		Now: a.delivery.BrokerNow(), Deadline: a.deadline(&current), NotAfter: a.task.NotAfter,
-		LastStep: last, Retry: a.handler.Retry, Key: a.key, LastCallLead: a.handler.Timeout() + a.BusyWait + a.Claims.Timeout,
+		LastStep: at.last, Retry: a.handler.Retry, Key: at.key, LastCallLead: at.longestCall + a.BusyWait + a.Claims.Timeout,
 		LostLeases: current.Starts - 1, Stopping: a.delivery.Stopping(), Random: rand.Float64(),
 	})
 }
 
 // call makes the step's downstream call, if admission and the lease allow it.
-func (a *attempt) call(ctx context.Context, step handler.Step) journal.Observation {
+func (a *attempt) call(ctx context.Context, step handler.Step, key journal.KeyWindow) journal.Observation {
 	if o, held := a.heldBack(ctx, step); held {
 		return o
 	}
-	if why := a.authorise(ctx, step); why != "" {
+	if why := a.authorise(ctx, step, key); why != "" {
 		return skipped(why)
 	}
 	o := a.invoke(ctx, step, claim.KindCall, step.Call)
@@ -92,7 +102,7 @@ func (a *attempt) call(ctx context.Context, step handler.Step) journal.Observati
 
 // authorise returns why the step must not be called now, or "" (W1, W2). For a
 // non-idempotent step, it first saves callStarted.
-func (a *attempt) authorise(ctx context.Context, step handler.Step) string {
+func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.KeyWindow) string {
 	// The lease covers a short call whole, so that it survives an outage of Cosmos DB. A long
 	// call relies on renewals.
 	cover := min(step.Timeout, (a.Claims.Lease-a.Claims.OwnerMargin)/2)
@@ -103,7 +113,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step) string {
 		return why
 	}
 	if step.Idempotent {
-		if a.key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow()) {
+		if key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow()) {
 			return "the idempotency key may expire during the call"
 		}
 		return ""
@@ -145,7 +155,7 @@ func (a *attempt) barred(ctx context.Context) string {
 
 // withdrawCall clears callStarted. If the write fails, the release that follows clears it.
 func (a *attempt) withdrawCall(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.SettleTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.CleanupTimeout)
 	defer cancel()
 	if err := a.lease.WithdrawCall(ctx); err != nil {
 		a.Log.LogAttrs(ctx, slog.LevelWarn, "could not clear callStarted after a skipped call", slog.String("task", a.task.ExecutionID), slog.Any("err", err))

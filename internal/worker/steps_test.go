@@ -12,6 +12,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 
@@ -313,4 +314,32 @@ func TestSteps_SmallValueReachesLaterSteps(t *testing.T) { // C2
 			}
 		})
 	}
+}
+
+// The handler declares no steps here: each is chosen from the result of the one before it.
+func TestRunStep_NeedsNoListOfSteps(t *testing.T) { // W1 W2
+	withEnv(t, func(t *testing.T, b *env) {
+		b.Handlers["t"] = &handler.Handler{Type: "t"}
+		d := b.delivery(taskOfRun(1), 1)
+		task, err := b.Decode(t.Context(), d)
+		a := b.newAttempt(t.Context(), d, task)
+		if state, acquireErr := a.acquire(t.Context()); err != nil || acquireErr != nil || state.Kind != claim.Acquired {
+			t.Fatalf("%s: %v, %v", state.Kind, err, acquireErr)
+		}
+		var calls []string
+		call := func(_ context.Context, c handler.Call) handler.Outcome {
+			calls = append(calls, fmt.Sprint(c.Step, " key=", c.Key, " started=", b.stored().Pending.CallStarted))
+			return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: c.Step + "x"}}
+		}
+		decision := journal.Decision{Result: handler.Result{Ref: "x"}}
+		for i := range 3 {
+			step := handler.Step{Name: decision.Result.Ref, Idempotent: i == 1, Timeout: time.Second, Call: call}
+			decision = a.runStep(t.Context(), step, position{last: i == 2, key: journal.KeyWindow{Length: time.Hour}})
+		}
+		state, err := a.record(t.Context(), decision)
+		want := []string{"x key= started=true", "xx key=82f3/xx started=false", "xxx key= started=true"}
+		if c := b.stored(); err != nil || state.Kind != claim.Completed || !slices.Equal(calls, want) || len(c.Steps) != 2 || c.Result.Ref != "xxxx" {
+			t.Errorf("%s, %v after %q, with steps %v and result %+v; want completed after %q", state.Kind, err, calls, c.Steps, c.Result, want)
+		}
+	})
 }

@@ -21,14 +21,14 @@ type Worker struct {
 	Handlers map[string]*handler.Handler                        // by task type
 	Publish  func(ctx context.Context, m message.Message) error // nil: no events are published
 
-	// Admission may defer a task before its claim is acquired; nil admits every task.
+	// Admission may postpone a task before its claim is acquired; nil admits every task.
 	Admission Admission
 	// Upgraded reports whether the database has format version 2; nil means it has.
 	Upgraded func(ctx context.Context) bool
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
 	PublishTimeout time.Duration // budget of all tries to publish one event
-	SettleTimeout  time.Duration // limit for clearing callStarted, and for a cancelled handler to return
+	CleanupTimeout time.Duration // limit for clearing callStarted, and for a cancelled handler to return
 	KeyMargin      time.Duration // safety margin at the end of a key window
 
 	Log      *slog.Logger
@@ -37,23 +37,23 @@ type Worker struct {
 	calls sync.WaitGroup // running handlers, abandoned ones included
 }
 
-// Handle processes one delivery and returns how to settle it. The numbers are the arrows of
-// the sequence diagram in the README.
-func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement { // 1, 6
+// Handle processes one delivery and returns how to settle it. The numbers are the arrows of the
+// README's sequence diagram, in which a first worker (1–4) dies and a second (6–11) takes over.
+func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement { // 1, 6: deliver
 	task, err := w.Decode(ctx, d)
 	if err != nil {
 		return w.Reject(ctx, d, err)
 	}
 	a := w.newAttempt(ctx, d, task)
-	if deferral, admitted := a.admit(ctx); !admitted {
-		return deferral
+	if later, admitted := a.admit(ctx); !admitted {
+		return later
 	}
-	state, err := a.acquire(ctx) // 2, 7
+	state, err := a.acquire(ctx) // 2, 7: create the claim, or take it over
 	if state.Kind == claim.Acquired {
-		decision := a.run(ctx)               // 3–4, 8–9
-		state, err = a.record(ctx, decision) // 10
+		decision := a.run(ctx)               // 3–4, 8–9: call the downstream
+		state, err = a.record(ctx, decision) // 10: complete, fail or release the claim
 	}
-	return a.publishAndSettle(ctx, state, err) // 11
+	return a.publishAndSettle(ctx, state, err) // 11: the receiver then settles
 }
 
 // Wait returns when every handler has returned, or when ctx is cancelled. A handler that
@@ -72,13 +72,14 @@ func (w *Worker) Wait(ctx context.Context) error {
 	}
 }
 
-// Task is a decoded message. Nothing after decoding depends on which queue it came from.
+// Task is a decoded message. It carries everything that depends on the kind of queue.
 type Task struct {
 	message.Task
 	Fingerprint string // identifies the payload
 
 	// Origin is set if the id was derived from the message. It is stored in a new claim, and
-	// a dead letter then carries the id, because its body does not.
+	// a dead letter then carries the id, because its body does not. No execution lists such a
+	// task, so it waits for a previous handler only for claim.HandlerWait.
 	Origin *claim.Origin
 	// Advice replaces the description of a dead letter, by reason.
 	Advice map[string]string

@@ -67,8 +67,8 @@ func (h *caller) step() handler.Step {
 	d := &h.declared
 	s := handler.Step{
 		Name: d.Step, Idempotent: d.Idempotent, KeyWindow: d.KeyWindow, Timeout: d.Timeout, Digest: d.digest,
-		Prompt: true, // requests stop when their context is cancelled
-		Call:   h.wrap(h.call), Probe: h.probe,
+		HonoursContext: true, // requests stop when their context is cancelled
+		Call:           h.wrap(h.call), Probe: h.probe,
 	}
 	if d.poll != nil {
 		s.Poll = h.wrap(h.poll)

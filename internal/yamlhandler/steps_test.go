@@ -47,9 +47,9 @@ func TestSteps_EachSendsItsOwnRequest(t *testing.T) {
 		t.Errorf("handler = %+v", h)
 	}
 	wantSteps := []handler.Step{
-		{Name: "customer", Idempotent: true, KeyWindow: 48 * time.Hour, Timeout: 10 * time.Second, Prompt: true},
-		{Name: "letter", Timeout: 20 * time.Second, Prompt: true},
-		{Name: "mail", Idempotent: true, KeyWindow: time.Hour, Timeout: 5 * time.Second, Prompt: true},
+		{Name: "customer", Idempotent: true, KeyWindow: 48 * time.Hour, Timeout: 10 * time.Second, HonoursContext: true},
+		{Name: "letter", Timeout: 20 * time.Second, HonoursContext: true},
+		{Name: "mail", Idempotent: true, KeyWindow: time.Hour, Timeout: 5 * time.Second, HonoursContext: true},
 	}
 	var steps []handler.Step
 	for _, s := range h.Steps {

@@ -155,7 +155,7 @@ func (s *site) task(number int, payload string) (*azservicebus.Message, error) {
 	now := time.Now()
 	m, err := message.Task{
 		ExecutionID: id, Run: 1, Type: taskType, Payload: []byte(payload), ExecutionETag: `"00000000-0000-0000-0000-000000000000"`,
-		Deadline: now.Add(execution.DeadlineAfter), NotAfter: now.Add(execution.NotAfterAfter),
+		Deadline: now.Add(execution.DefaultDeadline), NotAfter: now.Add(execution.TaskLifetime),
 	}.Message(message.TaskMessageID(id, 1), now)
 	if err != nil {
 		return nil, err

@@ -81,7 +81,7 @@ const (
 )
 
 var (
-	terms = claim.Policy{Lease: lease, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxAttempts: maxStarts, Retention: 30 * 24 * time.Hour}
+	terms = claim.Policy{Lease: lease, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: maxStarts, Retention: 30 * 24 * time.Hour}
 	past  = now.Add(-time.Second)
 	later = now.Add(time.Hour)
 )

@@ -54,7 +54,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"W4", "an accepted call is repeated", "worker/step.go",
-		`case done.Pending.Accepted != nil:`, `case false:`,
+		`case polling:`, `case false:`,
 		"worker.TestPoll_NeverRepeatsTheCall",
 	},
 	{
@@ -64,7 +64,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"W5", "a claim acquired for a lookup is called", "worker/step.go",
-		`case done.Pending.CallStarted:`, `case false:`,
+		`case startedEarlier:`, `case false:`,
 		"worker.TestLookup_NeverRepeatsTheCall",
 	},
 	{
@@ -95,7 +95,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"W7", "a pause uses up the deadline", "typestate/typestate.go",
-		`return message.Latest(deadline, p.ResumedAt.Add(message.DeadlineAfter))`, `return deadline`,
+		`return message.Latest(deadline, p.ResumedAt.Add(message.DefaultDeadline))`, `return deadline`,
 		"admission.TestPause_UsesUpNoDeadline",
 	},
 	{

@@ -204,7 +204,7 @@ var workerMutants = []mutant{
 	},
 	{
 		"W2", "an idempotent call is made after its key may have expired", "worker/step.go",
-		`a.key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow())`, `false`,
+		`key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow())`, `false`,
 		"worker.TestKeyWindow_SkipsLongerCall",
 	},
 	{
@@ -214,12 +214,12 @@ var workerMutants = []mutant{
 	},
 	{
 		"W2", "a finished step is repeated", "worker/step.go",
-		`done.Steps[step.Name]; finished {`, `done.Steps[""]; finished {`,
+		`before.Steps[step.Name]; finished {`, `before.Steps[""]; finished {`,
 		"worker.TestSteps_FinishedStepIsNotRepeated",
 	},
 	{
 		"W1", "the last step is repeated although another version finished it", "worker/step.go",
-		`done.Steps[step.Name]; finished {`, `done.Steps[step.Name]; finished && !last {`,
+		`before.Steps[step.Name]; finished {`, `before.Steps[step.Name]; finished && !at.last {`,
 		"worker.TestSteps_FinishedStepIsNotRepeatedAfterReordering",
 	},
 	{

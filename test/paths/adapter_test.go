@@ -134,7 +134,7 @@ func (c taskctl) replay(order string, o replay) error {
 }
 
 func (c taskctl) sendReplay(l deadletter.Message, o replay) error {
-	m, err := l.Replay(deadletter.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, Settle: orchestratorsvc.Defaults().ReplaySettle})
+	m, err := l.Replay(deadletter.ReplayOptions{Reason: "test", Asserted: o.asserted, NewKey: o.newKey, ReplayDelay: orchestratorsvc.Defaults().ReplaySettle})
 	if err == nil {
 		err = l.FailAbandoned(c.ctx, c.conns.Cosmos.Claims(), time.Minute, "taskctl")
 	}

@@ -172,7 +172,7 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 		if l.OfAnotherRun() {
 			how = replayChoice{} // as its advice says
 		}
-		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, Settle: c.pace.replaySettle})
+		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, ReplayDelay: c.pace.replaySettle})
 		if err == nil {
 			err = l.FailAbandoned(ctx, c.db.Claims(), storeTimeout, "operator")
 		}

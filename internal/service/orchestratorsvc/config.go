@@ -179,7 +179,7 @@ func (c *Config) Constraints() constraints.Settings {
 			Keep:             constraints.Is("-keep", c.Keep),
 		},
 		Store:           constraints.Store{Skew: constraints.Constant("Cosmos DB clock skew", c.StoreSkew())},
-		TaskLife:        constraints.Constant("the task lifetime", execution.NotAfterAfter),
+		TaskLife:        constraints.Constant("the task lifetime", execution.TaskLifetime),
 		ExecutionID:     constraints.Constant("the execution id length", message.MaxExecutionID),
 		MessageIDSuffix: constraints.Constant("the retry MessageID suffix length", suffix),
 	}

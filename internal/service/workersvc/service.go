@@ -161,7 +161,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 			Renewal: t.Renewal,
 			Policy: claim.Policy{
 				Lease: t.Lease, OwnerMargin: t.OwnerMargin, ChallengerMargin: t.ChallengerMargin,
-				MaxAttempts: s.cfg.MaxAttempts, Retention: t.Keep,
+				MaxStarts: s.cfg.MaxAttempts, Retention: t.Keep,
 			},
 			Fenced: func(ctx context.Context, id string) {
 				s.counters.Fenced(ctx)
@@ -177,7 +177,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 			version, err := s.conns.Cosmos.Format(ctx)
 			return err == nil && version >= cosmos.Format2
 		},
-		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, SettleTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
+		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
 		Log:      s.deps.Log,
 		Counters: s.counters,
 	}

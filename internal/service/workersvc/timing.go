@@ -78,7 +78,7 @@ func (c *Config) constraints(t constraints.Timing, handlers []constraints.Handle
 		Worker:   t.Worker(),
 		Handlers: handlers,
 		Store:    constraints.Store{Skew: constraints.Constant("Cosmos DB clock skew", c.StoreSkew())},
-		TaskLife: constraints.Constant("the task lifetime", execution.NotAfterAfter),
+		TaskLife: constraints.Constant("the task lifetime", execution.TaskLifetime),
 	}
 	s.Worker.MaxAttempts = constraints.Is("-max-attempts", c.MaxAttempts)
 	if c.MaxDelivery != 0 {
