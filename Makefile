@@ -72,7 +72,7 @@ soak: build ## run constant load with faults, then count the effects (MINUTES=1)
 
 variants: ## run the mutation tests (SINCE=main: changed packages and a sample of the rest)
 	@cd test/mutation && go test -variants -since=$(SINCE) -parallel=2 -timeout=40m
-	@go test -count=1 ./test/model -run=TestEveryBrokenRuleIsCaught -args -deep
+	@go test -count=1 ./test/model -run=TestProtocol_MutantsAreCaught -args -deep
 
 sim-variants: ## check that the simulation catches mutants (ONLY=C9; REWRITE=1 records the result)
 	@cd test/mutation && go test -count=1 -run='TestSimulation_CatchesMutants$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=60m

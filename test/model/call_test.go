@@ -7,14 +7,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// next returns the first step without a result, and its index in stepNames.
-func (m *model) next(s *state, w int) (step message.Step, i uint8, ok bool) {
-	made := m.records.list[s.slot[w].view].made
+// pendingStep returns the first step without a result, and its index in stepNames.
+func (m *model) pendingStep(s *state, w int) (step message.Step, i uint8, ok bool) {
+	finished := m.records.list[s.slot[w].view].finishedSteps
 	for _, step := range m.declared[w].Calls() {
 		if step.Name == "" {
 			return step, 0, true
 		}
-		if i := slices.Index(stepNames[:], step.Name); made&(1<<i) == 0 {
+		if i := slices.Index(stepNames[:], step.Name); finished&(1<<i) == 0 {
 			return step, uint8(i), true
 		}
 	}
@@ -42,17 +42,17 @@ func keyOf(step message.Step, view record) keys {
 // call is the one request of a step. It may leave long after the lease was checked,
 // and the request or the response may be lost.
 func (m *model) call(s state, w int) {
-	step, i, _ := m.next(&s, w)
+	step, i, _ := m.pendingStep(&s, w)
 	effect, key := effectOf(i), keyOf(step, m.records.list[s.slot[w].view])
-	if s.stopped && !s.slot[w].authorised && m.checks(calledAfterCancel) {
-		s.broken = calledAfterCancel
+	if s.cancelReturned && !s.slot[w].authorised && m.checks(calledAfterCancel) {
+		s.violation = calledAfterCancel
 	}
 	s.slot[w].authorised = false
 	reached := s
 	reached.reach(effect, key)
-	answered := reached
-	m.answered(&answered, w)
-	m.emit(answered, "calls, and is answered:", w)
+	responded := reached
+	m.onResponse(&responded, w)
+	m.emit(responded, "calls, and gets a response:", w)
 	m.fault(reached, "calls, it is applied, and the response is lost:", w, func(f *state) { m.unknown(f, w, opCounted) })
 	if step.Timeout > lease {
 		reached.slot[w].long = true
@@ -69,8 +69,8 @@ func (m *model) call(s state, w int) {
 	}
 	m.fault(s, "calls, and the request is lost:", w, func(f *state) { m.unknown(f, w, opCounted) })
 	m.fault(s, "calls, and the request arrives late:", w, func(f *state) {
-		if f.wireKey[effect] |= key; key == 0 {
-			f.wireBare[effect]++
+		if f.sentWithKey[effect] |= key; key == 0 {
+			f.sentWithoutKey[effect]++
 		}
 		m.unknown(f, w, opCounted)
 	})
@@ -90,16 +90,16 @@ func (s *state) reach(effect uint8, key keys) {
 	s.effects[effect]++
 	s.keyKnown[effect] |= key
 	if s.effects[effect] > 1 {
-		s.broken = secondEffect
+		s.violation = secondEffect
 	}
 }
 
 // longCall continues a call after a renewal, which may have failed or found a cancel.
 func (m *model) longCall(s state, w int) {
-	step, _, _ := m.next(&s, w)
+	step, _, _ := m.pendingStep(&s, w)
 	s.slot[w].long = false
 	t := s
-	m.answered(&t, w)
+	m.onResponse(&t, w)
 	m.emit(t, "gets the response to its long call:", w)
 	if !s.slot[w].trust || step.Keyed && m.records.list[s.slot[w].view].cancel {
 		m.unknown(&s, w, opCounted)
@@ -107,8 +107,8 @@ func (m *model) longCall(s state, w int) {
 	}
 }
 
-func (m *model) answered(t *state, w int) {
-	if step, _, _ := m.next(t, w); step.Polls {
+func (m *model) onResponse(t *state, w int) {
+	if step, _, _ := m.pendingStep(t, w); step.Polls {
 		m.write(t, w, opAccept)
 		return
 	}
@@ -116,12 +116,12 @@ func (m *model) answered(t *state, w int) {
 }
 
 func (m *model) applied(t *state, w int) {
-	step, _, _ := m.next(t, w)
+	step, _, _ := m.pendingStep(t, w)
 	if all := m.declared[w].Calls(); step == all[len(all)-1] {
 		m.write(t, w, opComplete)
 		return
 	}
-	m.write(t, w, opKeep)
+	m.write(t, w, opFinishStep)
 }
 
 // poll reads the state of the accepted operation.
@@ -133,11 +133,11 @@ func (m *model) poll(s state, w int) {
 		m.rejected(&t, w)
 	}
 	m.emit(t, "polls, and the operation has finished:", w)
-	m.fault(s, "polls without a result:", w, func(f *state) { m.write(f, w, opDoubtful) })
+	m.fault(s, "polls without a result:", w, func(f *state) { m.write(f, w, opUncounted) })
 	m.fault(s, "polls without a result until the deadline:", w, func(f *state) { m.fail(f, w, m.rules.pollTimeout) })
 }
 
-// lookUp asks for the effect before the failure in the slot is written.
+// lookUp searches for the effect before the slot's failure is written.
 func (m *model) lookUp(s state, w int) {
 	t, view := s, m.records.list[s.slot[w].view]
 	if s.effects[effectOf(s.slot[w].step)] > 0 {
@@ -147,23 +147,23 @@ func (m *model) lookUp(s state, w int) {
 	}
 	m.emit(t, "looks up the effect:", w)
 	m.fault(s, "looks up the effect and gives up:", w, func(f *state) { m.write(f, w, opFail) })
-	if view.started || s.slot[w].outcome == windowOutcome {
+	if view.callStarted || s.slot[w].outcome == windowOutcome {
 		m.fault(s, "looks up the effect and will try again:", w, func(f *state) { m.write(f, w, opLookup) })
 	}
 }
 
-// unknown, notApplied and rejected are job.failureReason of package worker. release
-// is the write if the task is retried.
+// unknown, notApplied and rejected mirror journal.Decide. release is the write that is made if the
+// task is retried.
 func (m *model) unknown(t *state, w int, release op) {
-	step, _, _ := m.next(t, w)
+	step, _, _ := m.pendingStep(t, w)
 	switch view := m.records.list[t.slot[w].view]; {
 	case view.accepted:
-		m.write(t, w, opDoubtful)
+		m.write(t, w, opUncounted)
 	case !step.Keyed:
 		m.fail(t, w, unknownOutcome)
-	case view.passed:
+	case view.keyExpired:
 		m.fail(t, w, windowOutcome)
-	case release == opCounted && view.answered+1 >= maxAnswered:
+	case release == opCounted && view.failures+1 >= maxTries:
 		m.fail(t, w, exhaustedOutcome)
 	default:
 		m.write(t, w, release)
@@ -171,8 +171,8 @@ func (m *model) unknown(t *state, w int, release op) {
 }
 
 func (m *model) notApplied(t *state, w int) {
-	step, _, _ := m.next(t, w)
-	if view := m.records.list[t.slot[w].view]; step.Keyed && view.passed && m.rules.effect(view.claim()) == journal.EffectUnknown {
+	step, _, _ := m.pendingStep(t, w)
+	if view := m.records.list[t.slot[w].view]; step.Keyed && view.keyExpired && m.rules.effect(view.claim()) == journal.EffectUnknown {
 		m.fail(t, w, windowOutcome)
 		return
 	}
@@ -186,9 +186,9 @@ func (m *model) rejected(t *state, w int) {
 
 func (m *model) fail(t *state, w int, o outcome) {
 	t.slot[w].outcome = o
-	step, _, _ := m.next(t, w)
+	step, _, _ := m.pendingStep(t, w)
 	if view := m.records.list[t.slot[w].view]; step.Lookup && !view.accepted && !view.cancel && failures[o].Outcome == journal.EffectUnknown {
-		t.slot[w].ctl, t.slot[w].op = lookingUp, noOp
+		t.slot[w].phase, t.slot[w].op = lookingUp, noOp
 		return
 	}
 	m.write(t, w, opFail)

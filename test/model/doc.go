@@ -1,61 +1,71 @@
-// Package model explores the claim protocol: every state that two workers, the
-// store, the queue, the downstream and the orchestrator can come into with one
-// task, step by step, nearest first. It has tests only.
+// Package model model-checks the claim protocol. It searches, breadth first, every state that
+// two workers, Cosmos DB, the queue, the downstream and the orchestrator can reach with one
+// task. It contains only tests.
 //
-//	records   a claim without what decides nothing, and a number for each
-//	state     all that the next step can depend on, in about a hundred bytes
-//	worker    take, announce, call, poll, look up, write, read back, publish, copy, settle
-//	outside   leases, locks and windows that end, writes and requests that come late
-//	rules     claim.Take, Examine, Cancel, Resolve, ReadBack, TakenBy and what a
-//	          lease writes; execution.Next, Replay, Cancel, Resolve, Continue: the product's own
-//	          functions, asked once for each distinct question
+//	record        a claim reduced to the fields that decisions depend on
+//	state         everything that the next step can depend on, in about a hundred bytes
+//	worker, call  acquire, write, read back, call, poll, look up
+//	environment   publish, schedule a retry, settle; expiries, late writes and late requests
+//	orchestrator  the outbox, events, the reconciler and operator actions
+//	rules         the product's own functions, cached by input: claim.Acquire, Examine, Cancel,
+//	              Resolve, ReadBack, AcquiredBy and a lease's writes; execution.Next, Replay,
+//	              Cancel, Resolve and Continue
+//	explore       the search and the invariants
+//	mutants       broken rules that the search must catch
 //
-// What must hold in every state: no step has a second effect; no execution gets
-// two results; every grant has a larger fence; a completed claim does not change;
-// no execution is FAILED while its claim is COMPLETED, but between the two writes
-// of an operator's resolve; a task that is not at its end is in a message or in
-// the outbox; no call is authorised after a cancel; no effect exists that the claim
-// rules out; a replay that is offered as safe runs; a COMPLETED claim has the effect
-// of every step, also after a resolve that is repeated or interrupted.
-// And from every state in which both workers are at rest, an end is
-// reached without any further fault, by either version of the handler alone.
+// # Invariants
 //
-// A step may be: a crash anywhere; trust that ends while its owner goes on (a
-// pause); a write that is not applied, whose answer is lost, or that lands after
-// the read-back or never; a read from a replica that lags by a version, whatever
-// session tokens promise; a request that is lost, late, rejected, or not answered;
-// a lock that ends; a copy, a settlement, a publication that is lost or half done;
-// a task sent twice; an event that comes twice; a dead letter that is seen or
-// removed; the reconciler's look, also an old one, also with a crash or a late
-// write after it; cancel (also of a parent), replay (also under a new key), resolve; a renewal during a
-// call; an accepted operation that fails; a poll or lookup that fails;
-// the ends of lease, notBefore, key window
-// and notAfter.
+// In every state:
 //
-// # What is bounded, and why
+//   - No step has a second effect, and no execution has two results.
+//   - Every acquisition has a larger fence, and a completed claim never changes.
+//   - No execution is FAILED while its claim is COMPLETED, except between the two writes of
+//     an operator's resolve.
+//   - An unfinished task is in a message or in the outbox.
+//   - No call is authorised after a cancel.
+//   - No effect exists that the claim rules out.
+//   - A replay that is offered as safe runs.
+//   - A COMPLETED claim has the effect of every step, even after a repeated or interrupted resolve.
 //
-//   - Faults, acts of operators and long waits on one way: -faults. Every broken rule
-//     of the table shows itself with three or less; most with one or two.
-//   - Deliveries to each worker: -deliveries. A third process is a worker that has
-//     crashed and comes back under other names.
-//   - Three messages at once, two deliveries of one message before its dead letter,
-//     two runs, one dispatch by the reconciler beside the relay's. The ways to an end
-//     are not bounded so.
-//   - A process works on one delivery of a task at a time, which the desk holds it to.
-//   - One late write of each process at a time: a second one of the same owner has the
-//     same condition, and at most one of them can land.
-//   - Reading, deciding and writing are one step: whatever comes between read and write
-//     is what the condition finds. A write on an old condition never lands, so a
-//     version is current or of no use, and needs no number.
-//   - Time is before or after. An owner's trust ends before its lease does (C5); a
-//     request is under way for less than the margins of the key window and of an
-//     operator's look. A process that is stopped for longer than those, between the
-//     last look at its lease and the request, is beyond this model, and beyond the
-//     protocol.
-//   - Operators assert the truth: no effect without its result in the claim. Whether
-//     they also wait is a rule.
-//   - Payloads are one: another fingerprint is refused before anything else. Deadlines
-//     of free waiting are left out: they end like attempts that are exhausted.
+// From every state in which both workers are idle, either handler version can finish the task
+// alone if no further fault occurs.
+//
+// # Faults and other steps
+//
+//   - A process crashes at any point, or pauses and stops trusting its lease.
+//   - A write is not applied, loses its response, or lands after the read-back or never.
+//   - A read comes from a replica that lags by one version, regardless of session tokens.
+//   - A request is lost, late or rejected, or gets no response. An accepted operation, a poll or
+//     a lookup fails. A lease is renewed during a call.
+//   - A scheduled retry, a settlement or a publication is lost or half done. A task is sent twice,
+//     or an event is delivered twice. A dead letter is examined or removed.
+//   - The reconciler examines the claim, possibly from a stale read, and possibly followed by a
+//     crash or a late write.
+//   - An operator cancels (a task or its parent), replays (with the same or a new key) or resolves.
+//   - A lock, a lease or the key window expires; notBefore or notAfter passes.
+//
+// # Limits
+//
+//   - -faults limits the faults, operator actions and long waits on one path. Every mutant is
+//     caught with at most three, and most with one or two.
+//   - -deliveries limits the deliveries to each worker. A worker that crashes and restarts with
+//     new nonces stands in for a third process.
+//   - There are at most three messages at once, two deliveries of a message before it is
+//     dead-lettered, two runs, and one dispatch by the reconciler in addition to the relay's.
+//     The liveness check is not limited in this way.
+//   - A process handles one delivery of a task at a time, as claim.Manager enforces.
+//   - A process has one late write at a time. A second write by the same owner has the same
+//     condition, so at most one of them can land.
+//   - Read, decide and write are one step, because the write's condition detects any change in
+//     between. A write on a stale version never lands, so versions need no numbers.
+//   - Times are only ordered, not measured. A holder stops trusting its lease before the lease
+//     expires (claim/C5). A request is in flight for less than the key window's margin and the
+//     wait before an operator acts. Neither the model nor the protocol covers a process that
+//     stalls for longer between its last lease check and its request.
+//   - Operators assert that nothing was applied only if every effect has its result in the claim.
+//     Whether they also wait for calls in flight is one of the rules.
+//   - There is one payload, because a different fingerprint is rejected before anything else.
+//   - The deadline for waiting out an outage is omitted: it fails a task as exhausted attempts do.
 //
 // `make model` explores more than `make test` does.
 package model

@@ -14,16 +14,16 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Bounds that are the same for all explorations; doc.go says why they suffice.
+// Limits that all explorations share; doc.go explains them.
 const (
 	maxMessages = 3
 	maxRuns     = 2
-	maxStarts   = 3 // claim.Terms.MaxAttempts
-	maxAnswered = 2 // message.Declaration.Attempts
+	maxStarts   = 3 // claim.Policy.MaxStarts
+	maxTries    = 2 // message.Declaration.Attempts
 	maxCount    = 2 // deliveries of one message
 )
 
-// model is one exploration: rules, two declarations, bounds.
+// model is one exploration: the rules, each worker's handler, and the limits.
 type model struct {
 	rules    rules
 	declared [2]message.Declaration
@@ -31,9 +31,9 @@ type model struct {
 	maxFaults     uint8
 	maxDeliveries uint8 // of one worker
 	maxRedispatch uint8
-	oneDelivery   uint8 // what a delivery counts: nothing on the way to an end
+	deliveryCost  uint8 // what a delivery adds to its limit: 0 during the liveness check
 	faultless     bool
-	wanted        fault // of a broken rule; see checks
+	wanted        violation // the violation that a mutant must cause; see checks
 
 	records *records
 	decisions
@@ -62,43 +62,43 @@ func (a action) String() string {
 	return fmt.Sprintf("%s w%d", a.what, a.who+1)
 }
 
-// fault is a promise that a step broke.
-type fault uint8
+// violation identifies the invariant that a step broke.
+type violation uint8
 
 const (
-	noFault fault = iota
+	noViolation violation = iota
 	secondEffect
 	secondResult
 	changedResult
-	fenceFell
+	fenceNotLarger
 	failedOverCompleted
 	taskLost
-	noEnd
+	neverFinishes
 	calledAfterCancel
 	effectDenied
 	futileReplay
 	stepSkipped
 )
 
-var faults = [...]string{
-	"", "a second effect", "a second result", "a completed claim changed", "a grant without a larger fence",
-	"an execution is FAILED while its claim is COMPLETED", "the task is in no message and no outbox", "no end is reached any more",
+var violations = [...]string{
+	"", "a second effect", "a second result", "a completed claim changed", "an acquisition without a larger fence",
+	"an execution is FAILED while its claim is COMPLETED", "the task is in no message and no outbox", "the task can no longer finish",
 	"a call is authorised after a cancel", "an effect exists that the claim rules out", "a safe replay does not run",
 	"a task is COMPLETED without one of its steps",
 }
 
 func newModel(r rules, first, second message.Declaration) *model {
 	return &model{
-		rules: r, declared: [2]message.Declaration{first, second}, oneDelivery: 1,
+		rules: r, declared: [2]message.Declaration{first, second}, deliveryCost: 1,
 		records: newRecords(),
 		decisions: decisions{
-			changesOf: map[changeOf]execution.Change{}, futile: map[id]bool{},
-			takes: map[takeAsk]takeAnswer{}, looks: map[lookAsk]lookAnswer{}, withdraws: map[lookAsk]lookAnswer{}, changes: map[changeAsk]id{},
+			transitions: map[transitionInput]execution.Change{}, futile: map[id]bool{},
+			acquisitions: map[acquireInput]acquireResult{}, examinations: map[examineInput]examineResult{}, cancellations: map[examineInput]examineResult{}, writes: map[writeInput]id{},
 		},
 	}
 }
 
-// within sets the bounds of one exploration.
+// within sets the limits of one exploration.
 func (m *model) within(faults, deliveries int) *model {
 	m.maxFaults, m.maxDeliveries, m.maxRedispatch = uint8(faults), uint8(deliveries), 1
 	return m
@@ -107,14 +107,14 @@ func (m *model) within(faults, deliveries int) *model {
 func (m *model) emit(t state, what string, who int) {
 	t.sweep()
 	t.sort()
-	if t.broken == noFault {
-		t.broken = m.check(&t)
+	if t.violation == noViolation {
+		t.violation = m.check(&t)
 	}
 	m.emitted(t, action{what, who})
 }
 
-// fault emits a step that only a fault, an operator or a long wait brings; each
-// counts against the bound.
+// fault emits a step that needs a fault, an operator action or a long wait. Each counts against
+// maxFaults.
 func (m *model) fault(s state, what string, who int, change func(t *state)) {
 	if m.faultless || s.faults >= m.maxFaults {
 		return
@@ -124,13 +124,13 @@ func (m *model) fault(s state, what string, who int, change func(t *state)) {
 	m.emit(s, what, who)
 }
 
-// check looks at a state for what must never be.
-func (m *model) check(s *state) fault {
+// check returns the first safety invariant that s violates.
+func (m *model) check(s *state) violation {
 	r := m.records.list[s.cur]
 	if s.exec == failed && r.status == claim.StatusCompleted && !s.resolved {
 		return failedOverCompleted
 	}
-	if m.checks(effectDenied) && (r.effect == journal.EffectNone && s.effects != [2]uint8{} || r.effect == journal.EffectPartial && !m.nothingUnknown(s)) {
+	if m.checks(effectDenied) && (r.effect == journal.EffectNone && s.effects != [2]uint8{} || r.effect == journal.EffectPartial && !m.allEffectsRecorded(s)) {
 		return effectDenied
 	}
 	if m.checks(stepSkipped) && r.status == claim.StatusCompleted && slices.Contains(s.effects[:len(plans[r.plan])], 0) {
@@ -140,20 +140,20 @@ func (m *model) check(s *state) fault {
 		return futileReplay
 	}
 	ended := r.status == claim.StatusCompleted || r.status == claim.StatusFailed && r.run >= s.run
-	if s.exec != running || ended || s.stopped || s.purged || s.tooOld || s.outbox == s.run {
-		return noFault
+	if s.exec != running || ended || s.cancelReturned || s.purged || s.tooOld || s.outbox == s.run {
+		return noViolation
 	}
 	for _, message := range s.msg {
 		if message.place != gone && message.run >= s.run {
-			return noFault
+			return noViolation
 		}
 	}
 	return taskLost
 }
 
-// checks reports whether a violation ends the exploration. With a broken rule, a
+// checks reports whether a violation ends the exploration. With a mutant, a
 // milder violation must not hide the one that the rule exists to prevent.
-func (m *model) checks(f fault) bool { return m.wanted == noFault || m.wanted == f }
+func (m *model) checks(f violation) bool { return m.wanted == noViolation || m.wanted == f }
 
 // replayIsFutile reports whether a replay is offered as safe, although a worker with
 // the claim's plan would neither call nor poll.
@@ -164,34 +164,34 @@ func (m *model) replayIsFutile(of id) bool {
 	}
 	r := m.records.list[of]
 	for w, d := range m.declared {
-		if m.rules.eligible(r.claim(), now) != claim.ReplaySafe || r.plan != 0 && (r.plan != planIndex(planOf(d).Steps) || r.keyed != d.Keyed || r.keyless != d.KeylessStep()) {
+		if m.rules.eligible(r.claim(), now) != claim.ReplaySafe || r.plan != 0 && (r.plan != planIndex(planOf(d).Steps) || r.idempotent != d.Keyed || r.nonIdempotentStep != d.KeylessStep()) {
 			continue
 		}
-		a := m.take(takeAsk{stands: of, run: r.run + 1, worker: uint8(w)})
+		a := m.acquire(acquireInput{current: of, run: r.run + 1, worker: uint8(w)})
 		next := m.records.list[a.next]
-		futile = futile || a.kind != claim.Acquired || next.started || next.passed && !next.accepted
+		futile = futile || a.kind != claim.Acquired || next.callStarted || next.keyExpired && !next.accepted
 	}
 	m.futile[of] = futile
 	return futile
 }
 
-// steps emits everything that can happen next.
-func (m *model) steps(s state) {
+// successors emits every possible next state.
+func (m *model) successors(s state) {
 	m.worker(s, 0)
 	m.worker(s, 1)
 	m.land(s)
-	m.time(s)
+	m.elapse(s)
 	m.orchestrator(s)
 	m.operator(s)
 }
 
 var seed = maphash.MakeSeed()
 
-// table finds states by their value: open addressing over numbers into a list.
+// table is a set of states: open addressing over indexes into a list.
 type table struct {
 	states []state
 	parent []uint32
-	slots  []uint32 // number + 1
+	slots  []uint32 // index + 1
 }
 
 func (t *table) add(s state, parent uint32) bool {
@@ -220,73 +220,72 @@ func (t *table) grow() {
 	}
 }
 
-// found is what an exploration comes to.
-type found struct {
-	states, transitions, ends int
-	depth                     int
-	took                      time.Duration
-	broken                    fault
-	trace                     string
-	cut                       bool // the bound of states was reached
+// report is the result of an exploration.
+type report struct {
+	states, transitions, finishes int
+	depth                         int
+	elapsed                       time.Duration
+	violation                     violation
+	trace                         string
+	truncated                     bool // the state limit was reached
 }
 
-func (f found) String() string {
-	says := "no violation"
-	if f.broken != noFault {
-		says = faults[f.broken]
+func (f report) String() string {
+	result := "no violation"
+	if f.violation != noViolation {
+		result = violations[f.violation]
 	}
-	if f.cut {
-		says += ", cut off"
+	if f.truncated {
+		result += ", truncated"
 	}
-	return fmt.Sprintf("%d states, %d transitions, depth %d, %d runs to the end, %v: %s", f.states, f.transitions, f.depth, f.ends, f.took.Round(time.Millisecond), says)
+	return fmt.Sprintf("%d states, %d transitions, depth %d, %d runs to the end, %v: %s", f.states, f.transitions, f.depth, f.finishes, f.elapsed.Round(time.Millisecond), result)
 }
 
-// explore visits every state, nearest first, until one breaks a promise or limit
-// states are known.
-func (m *model) explore(limit int) found {
-	began := time.Now()
-	var f found
+// explore searches breadth first until a state violates an invariant or limit states are known.
+func (m *model) explore(limit int) report {
+	start := time.Now()
+	var f report
 	var known table
-	begin := state{run: 1, outbox: 1}
-	known.add(begin, 0)
-	ends := map[state]struct{}{}
+	initial := state{run: 1, outbox: 1}
+	known.add(initial, 0)
+	finishes := map[state]struct{}{}
 	var parent uint32
 	m.emitted = func(t state, _ action) {
 		f.transitions++
-		if f.broken != noFault {
+		if f.violation != noViolation {
 			return
 		}
-		if known.add(t, parent) && t.broken != noFault {
-			f.broken = t.broken
+		if known.add(t, parent) && t.violation != noViolation {
+			f.violation = t.violation
 		}
 	}
 	level := 1
-	for n := 0; n < len(known.states) && f.broken == noFault; n++ {
+	for n := 0; n < len(known.states) && f.violation == noViolation; n++ {
 		if n == level {
 			f.depth, level = f.depth+1, len(known.states)
 		}
 		if len(known.states) >= limit {
-			f.cut = true
+			f.truncated = true
 			break
 		}
 		parent = uint32(n)
 		s := known.states[n]
-		m.steps(s)
-		if f.broken == noFault && s.slot[0].ctl == idle && s.slot[1].ctl == idle {
-			if path, broken := m.end(s, ends); path != nil {
-				f.broken = broken
+		m.successors(s)
+		if f.violation == noViolation && s.slot[0].phase == idle && s.slot[1].phase == idle {
+			if path, violated := m.checkLiveness(s, finishes); path != nil {
+				f.violation = violated
 				f.trace = m.trace(&known, n) + strings.Join(path, "")
 			}
 		}
 	}
-	f.states, f.ends, f.took = len(known.states), len(ends), time.Since(began)
-	if f.broken != noFault && f.trace == "" {
+	f.states, f.finishes, f.elapsed = len(known.states), len(finishes), time.Since(start)
+	if f.violation != noViolation && f.trace == "" {
 		f.trace = m.trace(&known, len(known.states)-1)
 	}
 	return f
 }
 
-// trace tells how a state is reached, step by step.
+// trace describes the steps that lead to state n.
 func (m *model) trace(known *table, n int) string {
 	var path []int
 	for ; n != 0; n = int(known.parent[n]) {
@@ -298,58 +297,57 @@ func (m *model) trace(known *table, n int) string {
 	defer func() { m.emitted = emitted }()
 	fmt.Fprintf(&b, "     %s\n", m.describe(from))
 	for i, n := range path {
-		to, told := known.states[n], false
+		to, printed := known.states[n], false
 		m.emitted = func(t state, a action) {
-			if t == to && !told {
-				told = true
+			if t == to && !printed {
+				printed = true
 				fmt.Fprintf(&b, "%3d. %v\n     %s\n", i+1, a, m.describe(t))
 			}
 		}
-		m.steps(from)
+		m.successors(from)
 		from = to
 	}
 	return b.String()
 }
 
-// end follows the fair steps from a state in which nobody is at work, without any
-// more faults, to where nothing is left to do. Both versions of the handler must
-// be able to do the rest alone. It returns the path of what has no such end.
-func (m *model) end(s state, ends map[state]struct{}) (path []string, broken fault) {
+// checkLiveness follows fair, fault-free steps from a state in which both workers are idle. Each
+// handler version must be able to finish the task alone. If one cannot, it returns that path.
+func (m *model) checkLiveness(s state, finishes map[state]struct{}) (path []string, violated violation) {
 	for w := range s.slot {
-		if path, broken := m.endBy(s, w, ends); path != nil {
-			return path, broken
+		if path, violated := m.checkLivenessOf(s, w, finishes); path != nil {
+			return path, violated
 		}
 	}
-	return nil, noFault
+	return nil, noViolation
 }
 
-// longest bounds the way to an end: it has no more than a few deliveries in it.
-const longest = 200
+// maxLivenessSteps limits a liveness check, which needs only a few deliveries.
+const maxLivenessSteps = 200
 
-func (m *model) endBy(s state, w int, ends map[state]struct{}) (path []string, broken fault) {
-	bounds, emitted := *m, m.emitted
+func (m *model) checkLivenessOf(s state, w int, finishes map[state]struct{}) (path []string, violated violation) {
+	saved, emitted := *m, m.emitted
 	defer func() {
-		m.maxDeliveries, m.maxRedispatch, m.oneDelivery, m.faultless = bounds.maxDeliveries, bounds.maxRedispatch, bounds.oneDelivery, false
+		m.maxDeliveries, m.maxRedispatch, m.deliveryCost, m.faultless = saved.maxDeliveries, saved.maxRedispatch, saved.deliveryCost, false
 		m.emitted = emitted
 	}()
-	m.maxDeliveries, m.maxRedispatch, m.oneDelivery, m.faultless = 1, 1, 0, true
+	m.maxDeliveries, m.maxRedispatch, m.deliveryCost, m.faultless = 1, 1, 0, true
 	s.faults, s.redispatch, s.slot[0].deliveries, s.slot[1].deliveries = 0, 0, 0, 0
 	s.prev = 0 // replicas catch up
-	// The mark of who goes on is which slot is never used; it is part of what is known.
+	// Exhausting the other worker's deliveries also records in the state which worker continues.
 	s.slot[1-w].deliveries = 1
 	type step struct {
-		did action
-		to  state
+		action action
+		to     state
 	}
-	var did []step
+	var taken []step
 	var visited []state
-	for range longest {
-		if s.slot[w].ctl == idle {
-			if _, ok := ends[s]; ok || m.over(&s) {
+	for range maxLivenessSteps {
+		if s.slot[w].phase == idle {
+			if _, ok := finishes[s]; ok || m.finished(&s) {
 				for _, v := range visited {
-					ends[v] = struct{}{}
+					finishes[v] = struct{}{}
 				}
-				return nil, noFault
+				return nil, noViolation
 			}
 			visited = append(visited, s)
 		}
@@ -357,37 +355,37 @@ func (m *model) endBy(s state, w int, ends map[state]struct{}) (path []string, b
 		if !ok {
 			break
 		}
-		did = append(did, step{a, next})
-		if s = next; s.broken != noFault {
+		taken = append(taken, step{a, next})
+		if s = next; s.violation != noViolation {
 			break
 		}
 	}
-	for _, d := range did {
-		path = append(path, fmt.Sprintf("  => %v\n     %s\n", d.did, m.describe(d.to)))
+	for _, d := range taken {
+		path = append(path, fmt.Sprintf("  => %v\n     %s\n", d.action, m.describe(d.to)))
 	}
-	return path, cmp.Or(s.broken, noEnd)
+	return path, cmp.Or(s.violation, neverFinishes)
 }
 
-// fair is the step that is next if nothing goes wrong.
-func (m *model) fair(s state, w int) (next state, did action, ok bool) {
+// fair returns the next step if nothing goes wrong.
+func (m *model) fair(s state, w int) (next state, taken action, ok bool) {
 	m.emitted = func(t state, a action) {
 		if !ok && t != s {
-			next, did, ok = t, a, true
+			next, taken, ok = t, a, true
 		}
 	}
 	m.land(s)
-	m.time(s)
+	m.elapse(s)
 	m.events(s)
 	m.worker(s, w)
 	if !ok {
 		m.orchestrator(s)
 	}
 	next.prev = 0
-	return next, did, ok
+	return next, taken, ok
 }
 
-// over: nothing is left to do, and everybody knows the same.
-func (m *model) over(s *state) bool {
+// finished reports whether no work is left and the execution agrees with the claim.
+func (m *model) finished(s *state) bool {
 	r := m.records.list[s.cur]
 	for _, message := range s.msg {
 		if message.place != gone && message.place != dead {

@@ -15,66 +15,64 @@ var (
 	deep        = flag.Bool("deep", false, "also the broken rules that only three faults bring to light: minutes")
 )
 
-// deploy is the two versions of a handler that run side by side: the first
-// worker's and the second's.
+// deploy is a pair of handler versions that run side by side, one on each worker.
 type deploy struct {
-	says          string
+	description   string
 	first, second message.Declaration
 }
 
 var deploys = []deploy{
-	{"keyed", single(true), single(true)},
-	{"keyless", single(false), single(false)},
-	{"keyed and keyless", single(true), single(false)},
-	{"steps, the second keyless", steps(true, false), steps(true, false)},
-	{"steps, the first keyless", steps(false, true), steps(false, true)},
-	{"steps, another one keyless", steps(true, false), steps(false, true)},
-	{"steps, one keyless and none", steps(true, false), steps(true, true)},
-	{"steps, the keyless one taken away", steps(true, false), steps(true)},
+	{"idempotent", single(true), single(true)},
+	{"non-idempotent", single(false), single(false)},
+	{"idempotent and non-idempotent", single(true), single(false)},
+	{"steps, the second non-idempotent", steps(true, false), steps(true, false)},
+	{"steps, the first non-idempotent", steps(false, true), steps(false, true)},
+	{"steps, another one non-idempotent", steps(true, false), steps(false, true)},
+	{"steps, a non-idempotent one gains a key", steps(true, false), steps(true, true)},
+	{"steps, the non-idempotent one removed", steps(true, false), steps(true)},
 	{"a step is renamed", steps(true, true), with(steps(true, true), renamed)},
 	{"one call becomes steps", single(true), steps(true, true)},
 	{"the key moves", steps(true), with(steps(true), rekeyed)},
-	{"poll, keyed", with(steps(true), polled), with(steps(true), polled)},
-	{"poll, keyless", with(steps(false, true), polled), with(steps(false, true), polled)},
-	{"lookup, keyed", with(steps(true), lookedUp), with(steps(true), lookedUp)},
-	{"lookup, keyless, on one worker", with(steps(false, true), lookedUp), steps(false, true)},
+	{"poll, idempotent", with(steps(true), polled), with(steps(true), polled)},
+	{"poll, non-idempotent", with(steps(false, true), polled), with(steps(false, true), polled)},
+	{"lookup, idempotent", with(steps(true), lookedUp), with(steps(true), lookedUp)},
+	{"lookup, non-idempotent, on one worker only", with(steps(false, true), lookedUp), steps(false, true)},
 	{"long calls", with(steps(true), long), with(steps(false), long)},
 }
 
-// C1 to C4 and C8 to C14, W4, W5, E1 to E8 and D1, whatever happens in whatever order,
-// within the bounds.
-func TestNoWayThroughTheProtocolBreaksAPromise(t *testing.T) {
+// C1 to C4, C8 to C14, W4, W5, E1 to E8 and D1 hold in every interleaving within the limits.
+func TestProtocol_HoldsInEveryInterleaving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
 	for _, d := range deploys {
-		t.Run(d.says, func(t *testing.T) {
+		t.Run(d.description, func(t *testing.T) {
 			f := newModel(product, d.first, d.second).within(*nFaults, *nDeliveries).explore(*nStates)
-			fmt.Printf("model: %s: %v\n", d.says, f)
-			if f.broken != noFault || f.cut {
+			fmt.Printf("model: %s: %v\n", d.description, f)
+			if f.violation != noViolation || f.truncated {
 				t.Errorf("%v\n%s", f, f.trace)
 			}
 		})
 	}
 }
 
-func TestEveryBrokenRuleIsCaught(t *testing.T) {
+func TestProtocol_MutantsAreCaught(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
-	for _, v := range variants {
-		t.Run(v.says, func(t *testing.T) {
-			if v.bound > 2 && !*deep {
-				t.Skip("it takes three faults, and hundreds of thousands of states: make variants and make model run it")
+	for _, mu := range mutants {
+		t.Run(mu.description, func(t *testing.T) {
+			if mu.minFaults > 2 && !*deep {
+				t.Skip("needs three faults and hundreds of thousands of states: make variants and make model run it")
 			}
-			f := v.explored(t, v.bound)
-			fmt.Printf("model: broken: %s: %v\n", v.says, f)
-			if f.broken != v.comes {
-				t.Errorf("%v, want %s\n%s", f, faults[v.comes], f.trace)
+			f := mu.explore(t, mu.minFaults)
+			fmt.Printf("model: broken: %s: %v\n", mu.description, f)
+			if f.violation != mu.want {
+				t.Errorf("%v, want %s\n%s", f, violations[mu.want], f.trace)
 			}
-			t.Logf("%s\n%s", faults[f.broken], f.trace)
-			if v.bound > 0 && v.explored(t, v.bound-1).broken == v.comes {
-				t.Errorf("%d faults are enough, and the table says %d", v.bound-1, v.bound)
+			t.Logf("%s\n%s", violations[f.violation], f.trace)
+			if mu.minFaults > 0 && mu.explore(t, mu.minFaults-1).violation == mu.want {
+				t.Errorf("%d faults are enough, but the table specifies %d", mu.minFaults-1, mu.minFaults)
 			}
 		})
 	}

@@ -6,9 +6,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// orchestrator emits what it does by itself.
+// orchestrator emits the steps that the orchestrator takes without an operator.
 func (m *model) orchestrator(s state) {
-	ended := s.outbox != s.run || s.exec != running // then the entry is forgotten
+	ended := s.outbox != s.run || s.exec != running // then the entry is only deleted
 	if i := s.free(); s.outbox != 0 && (i >= 0 || ended) {
 		t := s
 		if !ended {
@@ -18,7 +18,7 @@ func (m *model) orchestrator(s state) {
 		t.outbox = 0
 		m.emit(t, "a task is sent from the outbox", noWorker)
 	}
-	if t := s; s.stopped && s.exec == running {
+	if t := s; s.cancelReturned && s.exec == running {
 		m.cancel(&t)
 		m.emit(t, "the child of a cancelled parent is cancelled", noWorker)
 	}
@@ -28,7 +28,7 @@ func (m *model) orchestrator(s state) {
 		if d.place != dead || i > 0 && d == s.msg[i-1] {
 			continue
 		}
-		m.peek(s, i)
+		m.peekDeadLetter(s, i)
 		m.fault(s, "a dead letter is removed by hand", noWorker, func(t *state) { t.msg[i], t.purged = msg{}, true })
 	}
 }
@@ -36,12 +36,12 @@ func (m *model) orchestrator(s state) {
 func (m *model) events(s state) {
 	if s.doneEvent != 0 {
 		t := s
-		change, contradiction := m.transition(&s, changeOf{what: byCompleted, withDigest: s.doneEvent})
+		change, contradiction := m.transition(&s, transitionInput{what: byCompleted, withDigest: s.doneEvent})
 		if contradiction {
-			t.broken = secondResult
+			t.violation = secondResult
 		}
-		t.change(change, s.doneEvent)
-		m.fault(t, "TaskCompleted is handled, and comes again", noWorker, func(*state) {})
+		t.applyChange(change, s.doneEvent)
+		m.fault(t, "TaskCompleted is handled, and redelivered", noWorker, func(*state) {})
 		t.doneEvent = 0
 		m.emit(t, "TaskCompleted is handled", noWorker)
 	}
@@ -50,36 +50,35 @@ func (m *model) events(s state) {
 			continue
 		}
 		t := s
-		change, _ := m.transition(&s, changeOf{what: byFailed, ofRun: uint8(run), ofUncertain: ev == 2})
-		t.change(change, 0)
-		m.fault(t, "TaskFailed is handled, and comes again", noWorker, func(*state) {})
+		change, _ := m.transition(&s, transitionInput{what: byFailed, ofRun: uint8(run), ofUncertain: ev == 2})
+		t.applyChange(change, 0)
+		m.fault(t, "TaskFailed is handled, and redelivered", noWorker, func(*state) {})
 		t.failEvent[run] = 0
 		m.emit(t, "TaskFailed is handled", noWorker)
 	}
 }
 
-// peek looks at a dead letter (E4).
-func (m *model) peek(s state, i int) {
+// peekDeadLetter examines the claim of a dead letter (E4).
+func (m *model) peekDeadLetter(s state, i int) {
 	if d := s.msg[i]; d.run < s.run || s.exec != running {
 		return
 	}
-	if !m.rules.deadReads {
+	if !m.rules.deadLetterReadsClaim {
 		s.exec = failed
-		m.emit(s, "a dead letter is taken for the failure", noWorker)
+		m.emit(s, "a dead letter fails the execution", noWorker)
 		return
 	}
-	m.examined(s, lookAsk{stands: s.cur, stale: s.stale, tooOld: s.tooOld, run: s.run, dead: true}, "a dead letter is seen, and the claim looked at")
+	m.runExamine(s, examineInput{current: s.cur, stale: s.stale, tooOld: s.tooOld, run: s.run, dead: true}, "the reconciler examines a dead letter's claim")
 }
 
-// reconcile looks at the claim of an execution that runs for long (E5), and at that
-// of one that failed (E4).
+// reconcile examines the claim of a long-running execution (E5) or of a failed one (E4).
 func (m *model) reconcile(s state) {
 	switch r := m.records.list[s.cur]; {
 	case s.exec == running:
-		m.examined(s, lookAsk{stands: s.cur, stale: s.stale, tooOld: s.tooOld, run: s.run}, "the reconciler looks at the claim")
+		m.runExamine(s, examineInput{current: s.cur, stale: s.stale, tooOld: s.tooOld, run: s.run}, "the reconciler examines the claim")
 		if s.prev != s.cur {
-			m.fault(s, "the reconciler looks at a replica that lags", noWorker, func(t *state) {
-				m.found(t, m.examine(lookAsk{stands: t.prev, stale: true, tooOld: t.tooOld, run: t.run}), t.prev)
+			m.fault(s, "the reconciler reads a lagging replica", noWorker, func(t *state) {
+				m.applyFinding(t, m.examine(examineInput{current: t.prev, stale: true, tooOld: t.tooOld, run: t.run}), t.prev)
 			})
 		}
 	case s.exec == failed && r.status == claim.StatusCompleted:
@@ -91,52 +90,52 @@ func (m *model) reconcile(s state) {
 	}
 }
 
-// examined carries out an examination. What follows from it in the execution comes
-// later, like an event, or never, if the orchestrator crashes.
-func (m *model) examined(s state, ask lookAsk, what string) {
-	answer := m.examine(ask)
+// runExamine carries out claim.Examine. The execution is updated later, as by an event, or never
+// if the orchestrator crashes.
+func (m *model) runExamine(s state, in examineInput, what string) {
+	result := m.examine(in)
 	t := s
-	stands := s.cur
-	if answer.write {
-		stands = answer.next
-		m.apply(&t, answer.next)
+	stored := s.cur
+	if result.write {
+		stored = result.next
+		m.apply(&t, result.next)
 		m.fault(t, what+", and it crashes", noWorker, func(*state) {})
 		if s.late[2] == 0 {
-			m.fault(s, what+", and its write lands late", noWorker, func(t *state) { t.late[2] = answer.next })
+			m.fault(s, what+", and its write lands late", noWorker, func(t *state) { t.late[2] = result.next })
 		}
 	}
-	answer.write = false
-	m.found(&t, answer, stands)
+	result.write = false
+	m.applyFinding(&t, result, stored)
 	m.emit(t, what, noWorker)
 }
 
-func (m *model) found(t *state, a lookAnswer, of id) {
+func (m *model) applyFinding(t *state, a examineResult, of id) {
 	switch {
-	case a.write: // decided from an old version: refused as changed
+	case a.write: // decided from a stale read, so the write's condition fails
 	case a.found == claim.FoundCompleted, a.found == claim.FoundFailed:
 		t.event(m.records.list[of])
 	case a.found == claim.FoundAbandoned:
 		if i := t.free(); i >= 0 && t.redispatch < m.maxRedispatch {
-			t.redispatch += m.oneDelivery
+			t.redispatch += m.deliveryCost
 			t.msg[i] = msg{place: queued, run: t.run, asserted: t.asserted, resent: true}
 		}
 	}
 }
 
-// operator emits what people ask for. They assert nothing but the truth.
+// operator emits operator actions. Their assertions are always true.
 func (m *model) operator(s state) {
-	if !s.stopped && s.exec == running {
-		m.fault(s, "an operator cancels the parent, which marks the claim first", noWorker, m.stop)
+	if !s.cancelReturned && s.exec == running {
+		m.fault(s, "an operator cancels the parent, which marks the claim first", noWorker, m.cancelClaim)
 	}
 	switch s.exec {
 	case running:
-		m.fault(s, "an operator cancels, and the claim is not looked at", noWorker, func(t *state) { m.cancel(t) })
+		m.fault(s, "an operator cancels, and the claim is not marked", noWorker, func(t *state) { m.cancel(t) })
 		m.fault(s, "an operator cancels", noWorker, func(t *state) {
 			m.cancel(t)
-			m.stop(t)
+			m.cancelClaim(t)
 		})
-		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.StatusFailed && !m.nothingUnknown(&s) {
-			m.resolve(s, *r.claim(), s.run-1) // asked for before the replay
+		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.StatusFailed && !m.allEffectsRecorded(&s) {
+			m.resolve(s, *r.claim(), s.run-1) // requested before the replay
 		}
 	case failed:
 		if s.run < maxRuns {
@@ -146,7 +145,7 @@ func (m *model) operator(s state) {
 				t.newKey = true
 				m.replay(t, false, "an operator replays under a new key")
 			}
-			if m.nothingUnknown(&s) {
+			if m.allEffectsRecorded(&s) {
 				m.replay(s, true, "an operator replays, asserting that nothing was applied")
 				if m.declared[0].Keyed {
 					t := s
@@ -157,60 +156,60 @@ func (m *model) operator(s state) {
 		}
 		r := m.records.list[s.cur]
 		// The operator has found the failed step's effect, or repeats an earlier request.
-		if r.status == claim.StatusFailed && (!m.nothingUnknown(&s) && !s.underWay() || r.resolved.run != 0) {
+		if r.status == claim.StatusFailed && (!m.allEffectsRecorded(&s) && !s.inFlight() || r.resolved.run != 0) {
 			m.resolve(s, *r.claim(), s.run)
 		}
 	}
 }
 
-// stop marks the claim for a cancel.
-func (m *model) stop(t *state) {
-	if a := m.withdraw(lookAsk{stands: t.cur, stale: t.stale, tooOld: t.tooOld, run: t.run}); a.write {
+// cancelClaim records a cancel in the claim.
+func (m *model) cancelClaim(t *state) {
+	if a := m.decideCancel(examineInput{current: t.cur, stale: t.stale, tooOld: t.tooOld, run: t.run}); a.write {
 		m.apply(t, a.next)
 	}
-	t.stopped = true
+	t.cancelReturned = true
 	for w := range t.slot {
-		t.slot[w].authorised = t.slot[w].ctl != idle
+		t.slot[w].authorised = t.slot[w].phase != idle
 	}
 }
 
 func (m *model) cancel(t *state) {
-	change, _ := m.transition(t, changeOf{what: byCancel})
-	t.change(change, 0)
+	change, _ := m.transition(t, transitionInput{what: byCancel})
+	t.applyChange(change, 0)
 }
 
 func (m *model) replay(s state, asserted bool, what string) {
-	if (asserted && m.rules.vouchWaits || s.uncertain) && s.underWay() { // not before lease, margin, call and a quarter of an hour have passed
+	if (asserted && m.rules.assertionWaits || s.uncertain) && s.inFlight() { // not before lease, margin, call and a quarter of an hour have passed
 		return
 	}
-	change, _ := m.transition(&s, changeOf{what: byReplay, vouched: asserted})
+	change, _ := m.transition(&s, transitionInput{what: byReplay, withAssertion: asserted})
 	if change.Status == "" {
 		return
 	}
-	m.fault(s, what, noWorker, func(t *state) { t.change(change, 0) })
+	m.fault(s, what, noWorker, func(t *state) { t.applyChange(change, 0) })
 	m.fault(s, what+", just after the parent's cancel", noWorker, func(t *state) {
-		m.stop(t)
-		t.change(change, 0)
+		m.cancelClaim(t)
+		t.applyChange(change, 0)
 	})
 }
 
-// nothingUnknown: every effect there is has its result in the claim.
-func (m *model) nothingUnknown(s *state) bool {
+// allEffectsRecorded reports whether every effect has its result in the claim.
+func (m *model) allEffectsRecorded(s *state) bool {
 	r := m.records.list[s.cur]
 	for step, n := range s.effects {
-		if n > 0 && (r.made|r.made>>2)&(1<<step) == 0 {
+		if n > 0 && (r.finishedSteps|r.finishedSteps>>2)&(1<<step) == 0 {
 			return false
 		}
 	}
 	return true
 }
 
-func (m *model) resolve(s state, stands claim.Claim, run uint8) {
-	next, write, err := m.rules.resolve(stands, claim.ResolveRequest{Run: int(run), Ref: resolvedRef, Now: now}, names[overruled], terms)
+func (m *model) resolve(s state, current claim.Claim, run uint8) {
+	next, write, err := m.rules.resolve(current, claim.ResolveRequest{Run: int(run), Ref: resolvedRef, Now: now}, names[orchestratorName], policy)
 	if err != nil || !write {
 		return
 	}
-	next.Nonce = names[overruled]
+	next.Nonce = names[orchestratorName]
 	to := m.records.id(abstract(next))
 	m.fault(s, "an operator resolves the claim", noWorker, func(t *state) {
 		m.apply(t, to)
@@ -227,17 +226,17 @@ func (m *model) resolve(s state, stands claim.Claim, run uint8) {
 			return
 		}
 		digest := m.records.list[to].fence
-		change, decision, err := m.rules.settle(t.execution(), message.Completed{ResultDigest: digestOf(digest)}, execution.Operator{}, now)
+		change, decision, err := m.rules.resolveExecution(t.execution(), message.Completed{ResultDigest: digestOf(digest)}, execution.Operator{}, now)
 		if err == nil && decision == execution.Transition {
-			t.change(change, digest)
+			t.applyChange(change, digest)
 		}
 	})
 }
 
-// continueAfterResolve starts the run for the steps after a resolved one, if the bounds
+// continueAfterResolve starts the run for the steps after a resolved one, if the limits
 // and notAfter allow it.
 func (m *model) continueAfterResolve(t *state) {
 	if change, decision, _ := execution.Continue(t.execution(), "", execution.Operator{}, now); decision == execution.Transition && t.run < maxRuns {
-		t.change(change, 0)
+		t.applyChange(change, 0)
 	}
 }

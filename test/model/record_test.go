@@ -12,33 +12,33 @@ import (
 	"oneeffect/internal/message"
 )
 
-// record is a claim without what decides nothing: times are before or after what
-// they are compared with, nonces are names of those who can still recognise them.
+// record is a claim reduced to the fields that decisions depend on. A time becomes "before" or
+// "after", and a nonce becomes the name of the process that can still recognise it.
 type record struct {
-	status   claim.Status // empty: there is none
-	run      uint8
-	fence    uint8
-	owner    name // of the grant
-	w        name // of the write
-	keyed    bool
-	keyless  string // the recorded keyless step
-	started  bool   // CallStarted
-	passed   bool   // the key window that began at FirstCallAt has
-	waiting  bool   // NotBefore is to come
-	released bool
-	starts   uint8
-	answered uint8
-	made     uint8 // bit i: step i has its result
-	reason   string
-	outcome  string
-	plan     int   // index in plans
-	doubt    uint8 // Pending.Unrecorded: 0, 1, or more
-	keyRun   uint8
-	cancel   bool // CancelRequested
-	accepted bool
-	parked   bool // it waits for another handler
-	resolved resolution
-	effect   string // what Claim.Effect reports
+	status            claim.Status // empty if no claim exists
+	run               uint8
+	fence             uint8
+	owner             name // of the acquisition
+	writer            name // of the last write
+	idempotent        bool
+	nonIdempotentStep string // Plan.NonIdempotent
+	callStarted       bool
+	keyExpired        bool // the key window that started at FirstCallAt has expired
+	waiting           bool // NotBefore is in the future
+	released          bool
+	starts            uint8
+	failures          uint8
+	finishedSteps     uint8 // bit i: step i has its result
+	reason            string
+	outcome           string
+	plan              int   // index in plans
+	unrecorded        uint8 // Pending.Unrecorded: 0, 1, or more
+	keyRun            uint8
+	cancel            bool // CancelRequested
+	accepted          bool
+	parked            bool // it waits for another handler
+	resolved          resolution
+	effect            string // what Claim.Effect reports
 }
 
 // resolution is the step that an operator resolved, and the run that had failed at it.
@@ -50,15 +50,15 @@ type resolution struct {
 // resolvedRef is the result reference of every resolve, so a second one repeats the first.
 const resolvedRef = "found"
 
-// name is who could still recognise a nonce: nobody, a worker's present grant or
-// write, or the orchestrator.
+// name identifies who can still recognise a nonce: no process, a worker in its current acquisition
+// or write, or the orchestrator.
 type name uint8
 
 const (
-	nobody name = iota
-	first
-	second
-	overruled // by the orchestrator
+	noName name = iota
+	worker1
+	worker2
+	orchestratorName
 )
 
 var names = [...]string{"", "w1", "w2", "orchestrator"}
@@ -71,8 +71,7 @@ func named(nonce string) name {
 	return name(i)
 }
 
-// The instants of the model. Everything is before or after; how long is nobody's
-// business here.
+// now is fixed: the model needs only the order of times, not their distance.
 var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
 const (
@@ -81,9 +80,9 @@ const (
 )
 
 var (
-	terms = claim.Policy{Lease: lease, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: maxStarts, Retention: 30 * 24 * time.Hour}
-	past  = now.Add(-time.Second)
-	later = now.Add(time.Hour)
+	policy = claim.Policy{Lease: lease, OwnerMargin: 10 * time.Second, ChallengerMargin: 5 * time.Second, MaxStarts: maxStarts, Retention: 30 * 24 * time.Hour}
+	past   = now.Add(-time.Second)
+	later  = now.Add(time.Hour)
 )
 
 const taskID, fingerprint = "task", "sha256:of-the-task"
@@ -95,19 +94,19 @@ func (r record) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s run %d fence %d owner %q", r.status, r.run, r.fence, names[r.owner])
 	for _, flag := range []struct {
-		on   bool
-		says string
-	}{{r.keyed, "keyed"}, {r.started, "callStarted"}, {r.passed, "window passed"}, {r.released, "released"}, {r.waiting, "notBefore to come"},
+		on          bool
+		description string
+	}{{r.idempotent, "idempotent"}, {r.callStarted, "callStarted"}, {r.keyExpired, "key expired"}, {r.released, "released"}, {r.waiting, "before notBefore"},
 		{r.cancel, "cancel requested"}, {r.accepted, "accepted"}, {r.parked, "handler changed"}, {r.keyRun != 0, "new key"}} {
 		if flag.on {
-			b.WriteString(", " + flag.says)
+			b.WriteString(", " + flag.description)
 		}
 	}
-	if r.keyless != "" {
-		b.WriteString(", keyless step " + r.keyless)
+	if r.nonIdempotentStep != "" {
+		b.WriteString(", non-idempotent step " + r.nonIdempotentStep)
 	}
-	if r.made != 0 {
-		fmt.Fprintf(&b, ", steps made %02b", r.made)
+	if r.finishedSteps != 0 {
+		fmt.Fprintf(&b, ", finished steps %02b", r.finishedSteps)
 	}
 	if r.reason != "" {
 		fmt.Fprintf(&b, ", %s (effect %s)", r.reason, r.outcome)
@@ -115,24 +114,24 @@ func (r record) String() string {
 	return b.String()
 }
 
-// claim is the record as the guard sees it.
+// claim expands the record into the claim that the product's functions decide on.
 func (r record) claim() *claim.Claim {
 	if r.status == "" {
 		return nil
 	}
 	c := new(claim.Document{
-		ID: taskID, Status: r.status, Run: int(r.run), Fence: int64(r.fence), Owner: names[r.owner], Nonce: names[r.w],
-		LeaseSeconds: int(lease / time.Second), Keyed: r.keyed, KeylessStep: r.keyless, Fingerprint: fingerprint,
-		CallStarted: r.started, FirstCallAt: now, Starts: int(r.starts), Answered: int(r.answered), Released: r.released,
+		ID: taskID, Status: r.status, Run: int(r.run), Fence: int64(r.fence), Owner: names[r.owner], Nonce: names[r.writer],
+		LeaseSeconds: int(lease / time.Second), Keyed: r.idempotent, KeylessStep: r.nonIdempotentStep, Fingerprint: fingerprint,
+		CallStarted: r.callStarted, FirstCallAt: now, Starts: int(r.starts), Answered: int(r.failures), Released: r.released,
 	}.Claim())
-	if r.passed {
+	if r.keyExpired {
 		c.Pending.FirstCallAt = now.Add(-window)
 	}
 	if r.waiting {
 		c.NotBefore = later
 	}
 	for i, step := range stepNames {
-		if r.made&(1<<i) != 0 {
+		if r.finishedSteps&(1<<i) != 0 {
 			c.Finish(step, message.StepResult{})
 		}
 	}
@@ -140,7 +139,7 @@ func (r record) claim() *claim.Claim {
 		c.Finish(r.resolved.step, message.StepResult{Ref: resolvedRef})
 		c.Resolutions = []journal.Resolution{{Run: int(r.resolved.run), Step: r.resolved.step}}
 	}
-	c.Pending.CallStarted, c.Pending.Unrecorded = r.started, int(r.doubt)
+	c.Pending.CallStarted, c.Pending.Unrecorded = r.callStarted, int(r.unrecorded)
 	c.Plan.Steps, c.KeyRun, c.CancelRequested = plans[r.plan], int(r.keyRun), r.cancel
 	if r.accepted {
 		c.Pending.Accepted = &journal.Operation{}
@@ -157,19 +156,19 @@ func (r record) claim() *claim.Claim {
 	return c
 }
 
-// abstract is the way back. A completed claim's result is named by its fence: there
-// is one for each write that completes.
+// abstract is the inverse of record.claim. A result is identified by its fence, which differs for
+// every write that completes a claim.
 func abstract(c claim.Claim) record {
 	r := record{
-		status: c.Status, run: uint8(c.Run), fence: uint8(c.Fence), owner: named(c.Owner), w: named(c.Nonce),
-		keyed: c.Plan.Idempotent, keyless: c.Plan.NonIdempotent, started: c.Pending.CallStarted, passed: (journal.KeyWindow{Length: window, Margin: 0}).Passed(c.Pending.FirstCallAt, now),
-		waiting: c.NotBefore.After(now), released: c.Released, starts: uint8(c.Starts), answered: uint8(c.Pending.Failures),
-		plan: planIndex(c.Plan.Steps), doubt: uint8(min(c.Pending.Unrecorded, 2)), keyRun: uint8(c.KeyRun), cancel: c.CancelRequested, accepted: c.Pending.Accepted != nil,
+		status: c.Status, run: uint8(c.Run), fence: uint8(c.Fence), owner: named(c.Owner), writer: named(c.Nonce),
+		idempotent: c.Plan.Idempotent, nonIdempotentStep: c.Plan.NonIdempotent, callStarted: c.Pending.CallStarted, keyExpired: (journal.KeyWindow{Length: window, Margin: 0}).Passed(c.Pending.FirstCallAt, now),
+		waiting: c.NotBefore.After(now), released: c.Released, starts: uint8(c.Starts), failures: uint8(c.Pending.Failures),
+		plan: planIndex(c.Plan.Steps), unrecorded: uint8(min(c.Pending.Unrecorded, 2)), keyRun: uint8(c.KeyRun), cancel: c.CancelRequested, accepted: c.Pending.Accepted != nil,
 		parked: c.Waiting != nil && c.Waiting.Reason == claim.WaitHandlerChanged, effect: c.Effect(),
 	}
 	for i, step := range stepNames {
-		if _, made := c.Steps[step]; made {
-			r.made |= 1 << i
+		if _, finished := c.Steps[step]; finished {
+			r.finishedSteps |= 1 << i
 		}
 	}
 	for _, resolved := range c.Resolutions {
@@ -207,7 +206,7 @@ type id uint16
 type renaming struct {
 	of    id
 	from  name
-	write bool // the write's name, not the grant's
+	write bool // rename the writer, not the owner
 }
 
 func newRecords() *records {
@@ -220,16 +219,16 @@ func (r *records) id(rec record) id {
 	}
 	next := id(len(r.list))
 	if int(next) != len(r.list) {
-		panic("more records than numbers: the bounds are too large")
+		panic("more records than numbers: the limits are too large")
 	}
 	r.list, r.ids[rec] = append(r.list, rec), next
 	return next
 }
 
-// rename is the record after a name is nobody's any more.
+// rename returns the record with n replaced by noName, once n cannot recognise its nonce.
 func (r *records) rename(of id, n name, write bool) id {
 	rec := r.list[of]
-	if !write && rec.owner != n || write && rec.w != n {
+	if !write && rec.owner != n || write && rec.writer != n {
 		return of
 	}
 	key := renaming{of: of, from: n, write: write}
@@ -237,9 +236,9 @@ func (r *records) rename(of id, n name, write bool) id {
 		return known
 	}
 	if write {
-		rec.w = nobody
+		rec.writer = noName
 	} else {
-		rec.owner = nobody
+		rec.owner = noName
 	}
 	to := r.id(rec)
 	r.renamed[key] = to

@@ -9,71 +9,69 @@ import (
 	"oneeffect/internal/message"
 )
 
-// rules are the decisions under exploration: the product's own, or with one of
-// them broken.
+// rules are the decisions being explored: the product's own, or those of a mutant.
 type rules struct {
-	take     func(stands *claim.Claim, age time.Duration, ask claim.Request, owner string, t claim.Policy) (claim.Claim, claim.State, bool)
-	examine  func(stands *claim.Claim, age time.Duration, l claim.Execution, owner string, t claim.Policy) (claim.Claim, claim.Finding, bool)
-	withdraw func(stands *claim.Claim, age time.Duration, l claim.Execution, owner string, t claim.Policy) (claim.Claim, bool)
-	resolve  func(stands claim.Claim, r claim.ResolveRequest, owner string, t claim.Policy) (claim.Claim, bool, error)
-	effect   func(*claim.Claim) string
-	eligible func(*claim.Claim, time.Time) claim.Eligibility
-	takenBy  func(stands claim.Claim, owner string) bool
-	readBack func(stands *claim.Claim, owner string, fence int64, mine func(string) bool) claim.Proof
-	next     func(stands execution.Execution, ev message.Event, now time.Time) (execution.Change, execution.Decision)
-	cancel   func(stands execution.Execution, o execution.Operator, now time.Time) (execution.Change, execution.Decision, error)
-	replay   func(stands execution.Execution, o execution.Operator, asserted bool, settle time.Duration, now time.Time) (execution.Change, execution.Decision, error)
-	settle   func(stands execution.Execution, c message.Completed, o execution.Operator, now time.Time) (execution.Change, execution.Decision, error)
+	acquire          func(current *claim.Claim, age time.Duration, req claim.Request, owner string, p claim.Policy) (claim.Claim, claim.State, bool)
+	examine          func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, claim.Finding, bool)
+	cancelClaim      func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, bool)
+	resolve          func(current claim.Claim, r claim.ResolveRequest, owner string, p claim.Policy) (claim.Claim, bool, error)
+	effect           func(*claim.Claim) string
+	eligible         func(*claim.Claim, time.Time) claim.Eligibility
+	acquiredBy       func(current claim.Claim, owner string) bool
+	readBack         func(current *claim.Claim, owner string, fence int64, mine func(string) bool) claim.Proof
+	next             func(current execution.Execution, ev message.Event, now time.Time) (execution.Change, execution.Decision)
+	cancel           func(current execution.Execution, o execution.Operator, now time.Time) (execution.Change, execution.Decision, error)
+	replay           func(current execution.Execution, o execution.Operator, asserted bool, settle time.Duration, now time.Time) (execution.Change, execution.Decision, error)
+	resolveExecution func(current execution.Execution, c message.Completed, o execution.Operator, now time.Time) (execution.Change, execution.Decision, error)
 
-	// What the worker and the adapters do around them.
-	announce     bool    // callStarted is written and proved before a keyless call
-	ownerPerTake bool    // every Take has an owner of its own
-	randomCopies bool    // copies have ids of their own
-	deadReads    bool    // a dead letter is a hint to read the claim
-	obeysCancel  bool    // the holder makes no call once it has read a cancel request
-	notFound     op      // what follows a lookup that finds nothing
-	pollTimeout  outcome // the failure when polling reaches the deadline
-	vouchWaits   bool    // whoever vouches waits until no call can be under way any more, whatever the reason
+	// The behaviour of the worker and the adapters around those decisions.
+	writesCallStarted    bool    // callStarted is written and confirmed before a non-idempotent call
+	ownerPerAcquire      bool    // every Acquire uses a new owner
+	uniqueRetryIDs       bool    // every scheduled retry has a new id
+	deadLetterReadsClaim bool    // a dead letter is a hint to read the claim
+	obeysCancel          bool    // the holder makes no call once it has read a cancel request
+	notFound             op      // what follows a lookup that finds nothing
+	pollTimeout          outcome // the failure when polling reaches the deadline
+	assertionWaits       bool    // a replay with an assertion waits until no call can be in flight, whatever the failure
 }
 
 var product = rules{
-	take: claim.Acquire, examine: claim.Examine, withdraw: claim.Cancel, resolve: claim.Resolve,
-	takenBy: claim.AcquiredBy, readBack: claim.ReadBack,
-	next: execution.Next, cancel: execution.Cancel, replay: execution.Replay, settle: execution.Resolve,
-	announce: true, ownerPerTake: true, randomCopies: true, deadReads: true, vouchWaits: true,
+	acquire: claim.Acquire, examine: claim.Examine, cancelClaim: claim.Cancel, resolve: claim.Resolve,
+	acquiredBy: claim.AcquiredBy, readBack: claim.ReadBack,
+	next: execution.Next, cancel: execution.Cancel, replay: execution.Replay, resolveExecution: execution.Resolve,
+	writesCallStarted: true, ownerPerAcquire: true, uniqueRetryIDs: true, deadLetterReadsClaim: true, assertionWaits: true,
 	obeysCancel: true, notFound: opFail, pollTimeout: exhaustedOutcome,
 	effect: (*claim.Claim).EffectIfNotApplied, eligible: (*claim.Claim).Replay,
 }
 
-// A decision is asked for once for each distinct question: there are thousands of
-// questions and millions of states.
+// Decisions are cached by input: there are thousands of inputs and millions of states.
 type (
-	takeAsk struct {
-		stands          id
+	acquireInput struct {
+		current         id
 		stale, tooOld   bool
 		run             uint8
 		asserted        bool
 		worker          uint8
 		overdue, newKey bool
 	}
-	takeAnswer struct {
+	acquireResult struct {
 		next  id
 		kind  claim.Kind
-		inert bool // refused, or over for its age: a dead letter that says nothing
+		inert bool // rejected or failed as too old: its dead letter does not affect the execution
 		write bool
 	}
-	lookAsk struct {
-		stands        id
+	examineInput struct {
+		current       id
 		stale, tooOld bool
 		run           uint8
 		dead          bool
 	}
-	lookAnswer struct {
+	examineResult struct {
 		next  id
 		found claim.Finding
 		write bool
 	}
-	changeAsk struct {
+	writeInput struct {
 		of     id
 		op     op
 		step   uint8
@@ -83,12 +81,12 @@ type (
 )
 
 type decisions struct {
-	changesOf map[changeOf]execution.Change // of the execution
-	takes     map[takeAsk]takeAnswer
-	looks     map[lookAsk]lookAnswer
-	withdraws map[lookAsk]lookAnswer
-	changes   map[changeAsk]id
-	futile    map[id]bool
+	transitions   map[transitionInput]execution.Change // of the execution
+	acquisitions  map[acquireInput]acquireResult
+	examinations  map[examineInput]examineResult
+	cancellations map[examineInput]examineResult
+	writes        map[writeInput]id
+	futile        map[id]bool
 }
 
 func age(stale bool) time.Duration {
@@ -105,28 +103,28 @@ func notAfter(tooOld bool) time.Time {
 	return later
 }
 
-// take asks what the worker's declaration and a message come to over a record.
-func (m *model) take(a takeAsk) takeAnswer {
-	if known, ok := m.takes[a]; ok {
+// acquire returns the decision of claim.Acquire for a worker's handler, a message and a record.
+func (m *model) acquire(a acquireInput) acquireResult {
+	if known, ok := m.acquisitions[a]; ok {
 		return known
 	}
 	d := m.declared[a.worker]
-	ask := claim.Request{
+	req := claim.Request{
 		ID: taskID, Fingerprint: fingerprint, Run: int(a.run),
 		Plan: planOf(d), Deadline: notAfter(a.overdue), NewKey: a.newKey,
 		Key: journal.KeyWindow{Length: window}, NotAfter: notAfter(a.tooOld), Asserted: a.asserted, Now: func() time.Time { return now },
 	}
-	next, v, write := m.rules.take(m.records.list[a.stands].claim(), age(a.stale), ask, names[1+a.worker], terms)
-	answer := takeAnswer{kind: v.Kind, write: write, inert: v.Reason == message.TooOld || v.Kind == claim.Failed && v.Claim.Failure.Reason == message.TooOld}
+	next, decided, write := m.rules.acquire(m.records.list[a.current].claim(), age(a.stale), req, names[1+a.worker], policy)
+	result := acquireResult{kind: decided.Kind, write: write, inert: decided.Reason == message.TooOld || decided.Kind == claim.Failed && decided.Claim.Failure.Reason == message.TooOld}
 	if write {
 		next.Nonce = names[1+a.worker]
-		answer.next = m.records.id(abstract(next))
+		result.next = m.records.id(abstract(next))
 	}
-	m.takes[a] = answer
-	return answer
+	m.acquisitions[a] = result
+	return result
 }
 
-func (m *model) look(a lookAsk) claim.Execution {
+func (m *model) executionFacts(a examineInput) claim.Execution {
 	l := claim.Execution{ID: taskID, Fingerprint: fingerprint, Run: int(a.run), NotAfter: notAfter(a.tooOld), Now: now}
 	if a.dead {
 		l.DeadLetter = "MaxDeliveryCountExceeded"
@@ -134,39 +132,39 @@ func (m *model) look(a lookAsk) claim.Execution {
 	return l
 }
 
-func (m *model) examine(a lookAsk) lookAnswer {
-	if known, ok := m.looks[a]; ok {
+func (m *model) examine(a examineInput) examineResult {
+	if known, ok := m.examinations[a]; ok {
 		return known
 	}
-	next, found, write := m.rules.examine(m.records.list[a.stands].claim(), age(a.stale), m.look(a), names[overruled], terms)
-	answer := lookAnswer{found: found, write: write}
+	next, found, write := m.rules.examine(m.records.list[a.current].claim(), age(a.stale), m.executionFacts(a), names[orchestratorName], policy)
+	result := examineResult{found: found, write: write}
 	if write {
-		next.Nonce = names[overruled]
-		answer.next = m.records.id(abstract(next))
+		next.Nonce = names[orchestratorName]
+		result.next = m.records.id(abstract(next))
 	}
-	m.looks[a] = answer
-	return answer
+	m.examinations[a] = result
+	return result
 }
 
-func (m *model) withdraw(a lookAsk) lookAnswer {
-	if known, ok := m.withdraws[a]; ok {
+func (m *model) decideCancel(a examineInput) examineResult {
+	if known, ok := m.cancellations[a]; ok {
 		return known
 	}
-	next, write := m.rules.withdraw(m.records.list[a.stands].claim(), age(a.stale), m.look(a), names[overruled], terms)
-	answer := lookAnswer{write: write}
+	next, write := m.rules.cancelClaim(m.records.list[a.current].claim(), age(a.stale), m.executionFacts(a), names[orchestratorName], policy)
+	result := examineResult{write: write}
 	if write {
-		if next.Owner == names[overruled] {
-			next.Nonce = names[overruled]
+		if next.Owner == names[orchestratorName] {
+			next.Nonce = names[orchestratorName]
 		}
-		answer.next = m.records.id(abstract(next))
+		result.next = m.records.id(abstract(next))
 	}
-	m.withdraws[a] = answer
-	return answer
+	m.cancellations[a] = result
+	return result
 }
 
-// changed is the record after one write of its owner.
-func (m *model) changed(a changeAsk) id {
-	if known, ok := m.changes[a]; ok {
+// afterWrite returns the record after one write by its holder.
+func (m *model) afterWrite(a writeInput) id {
+	if known, ok := m.writes[a]; ok {
 		return known
 	}
 	c := *m.records.list[a.of].claim()
@@ -175,7 +173,7 @@ func (m *model) changed(a changeAsk) id {
 		c.StartCall()
 	case opWithdraw:
 		c.WithdrawCall()
-	case opKeep:
+	case opFinishStep:
 		c.Finish(stepNames[a.step], message.StepResult{})
 	case opComplete:
 		c.Complete(claim.Result{})
@@ -185,7 +183,7 @@ func (m *model) changed(a changeAsk) id {
 		c.Release(journal.Pause{Until: later, NothingApplied: true})
 	case opCounted:
 		c.Release(journal.Pause{Until: later, Counted: true})
-	case opDoubtful:
+	case opUncounted:
 		c.Release(journal.Pause{Until: later})
 	case opAccept:
 		c.Release(journal.Pause{Until: later, Accepted: &journal.Operation{}})
@@ -194,11 +192,11 @@ func (m *model) changed(a changeAsk) id {
 	}
 	c.Nonce = names[1+a.worker]
 	next := m.records.id(abstract(c))
-	m.changes[a] = next
+	m.writes[a] = next
 	return next
 }
 
-// failures are the ends that a worker writes; an outcome is a place in it.
+// failures are those that a worker writes. An outcome is an index into it.
 var failures = []journal.Failure{
 	{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
 	{Reason: message.KeyWindowPassed, Outcome: journal.EffectUnknown},
@@ -212,7 +210,7 @@ const (
 	unknownOutcome outcome = iota
 	windowOutcome
 	exhaustedOutcome
-	rejectedOutcome // and two more, by what is known of the effect
+	rejectedOutcome // and two more, for the effects partial and none
 )
 
 // stepNames are two steps, and the first one under another name.
@@ -233,14 +231,14 @@ func polled(s *message.Step)   { s.Polls = true }
 func lookedUp(s *message.Step) { s.Lookup = true }
 func long(s *message.Step)     { s.Timeout = 3 * lease }
 
-// single and steps are the declarations of the handler, as its authors may change them.
-func single(keyed bool) message.Declaration {
-	return message.Declaration{Keyed: keyed, KeyWindow: window}
+// single and steps declare the handler versions that a deploy mixes.
+func single(idempotent bool) message.Declaration {
+	return message.Declaration{Keyed: idempotent, KeyWindow: window}
 }
 
-func steps(keyed ...bool) message.Declaration {
+func steps(idempotent ...bool) message.Declaration {
 	var list []message.Step
-	for i, k := range keyed {
+	for i, k := range idempotent {
 		list = append(list, message.Step{Name: stepNames[i], Keyed: k, KeyWindow: window})
 	}
 	d, err := message.Stepwise("task", list...)
@@ -250,46 +248,46 @@ func steps(keyed ...bool) message.Declaration {
 	return d
 }
 
-// changeOf is a question about the execution.
-type changeOf struct {
+// transitionInput is the input of a decision about the execution.
+type transitionInput struct {
 	exec                        status
 	run, digest                 uint8
 	asserted, uncertain, tooOld bool
-	what                        asked
+	what                        trigger
 	ofRun, withDigest           uint8
-	ofUncertain, vouched        bool
+	ofUncertain, withAssertion  bool
 }
 
-type asked uint8
+type trigger uint8
 
 const (
-	byCompleted asked = iota
+	byCompleted trigger = iota
 	byFailed
 	byReplay
 	byCancel
 )
 
-// transition asks what an event or an operator does to the execution. Its zero is
-// nothing: a no-op, a note, or a refusal. A contradiction is a second result.
-func (m *model) transition(s *state, q changeOf) (change execution.Change, contradiction bool) {
-	q.exec, q.run, q.digest, q.asserted, q.uncertain, q.tooOld = s.exec, s.run, s.digest, s.asserted, s.uncertain, s.tooOld
-	if known, ok := m.changesOf[q]; ok {
+// transition returns the change that an event or an operator makes to the execution. It is zero
+// for a no-op, a note or a rejection. A contradiction is a second result.
+func (m *model) transition(s *state, in transitionInput) (change execution.Change, contradiction bool) {
+	in.exec, in.run, in.digest, in.asserted, in.uncertain, in.tooOld = s.exec, s.run, s.digest, s.asserted, s.uncertain, s.tooOld
+	if known, ok := m.transitions[in]; ok {
 		return known, known.Note.What == contradicted
 	}
 	var decision execution.Decision
 	var err error
-	switch q.what {
+	switch in.what {
 	case byCompleted:
-		c := message.Completed{ExecutionID: taskID, Run: int(s.run), Fence: int64(q.withDigest), ResultDigest: digestOf(q.withDigest)}
+		c := message.Completed{ExecutionID: taskID, Run: int(s.run), Fence: int64(in.withDigest), ResultDigest: digestOf(in.withDigest)}
 		change, decision = m.rules.next(s.execution(), message.Event{Completed: &c}, now)
 	case byFailed:
-		f := message.Failed{ExecutionID: taskID, Run: int(q.ofRun), Fence: 1, Reason: message.DownstreamRejected}
-		if q.ofUncertain {
+		f := message.Failed{ExecutionID: taskID, Run: int(in.ofRun), Fence: 1, Reason: message.DownstreamRejected}
+		if in.ofUncertain {
 			f.Reason = message.OutcomeUnknown
 		}
 		change, decision = m.rules.next(s.execution(), message.Event{Failed: &f}, now)
 	case byReplay:
-		change, decision, err = m.rules.replay(s.execution(), execution.Operator{}, q.vouched, 0, now)
+		change, decision, err = m.rules.replay(s.execution(), execution.Operator{}, in.withAssertion, 0, now)
 	case byCancel:
 		change, decision, err = m.rules.cancel(s.execution(), execution.Operator{}, now)
 	}
@@ -299,13 +297,13 @@ func (m *model) transition(s *state, q changeOf) (change execution.Change, contr
 	if decision == execution.Contradiction {
 		change.Note.What = contradicted
 	}
-	m.changesOf[q] = change
+	m.transitions[in] = change
 	return change, decision == execution.Contradiction
 }
 
 const contradicted = "contradiction"
 
-// execution is what the orchestrator's rules see.
+// execution expands the state into the execution that the orchestrator's rules decide on.
 func (s *state) execution() execution.Execution {
 	e := execution.Execution{Status: statuses[s.exec], Run: int(s.run), NotAfter: notAfter(s.tooOld), Asserted: s.asserted}
 	if s.exec == completed {
@@ -320,13 +318,13 @@ func (s *state) execution() execution.Execution {
 	return e
 }
 
-// change carries out a transition of the execution.
-func (s *state) change(c execution.Change, digest uint8) {
+// applyChange applies a transition to the execution.
+func (s *state) applyChange(c execution.Change, digest uint8) {
 	if c.Status == "" {
 		return
 	}
 	if c.From != statuses[s.exec] {
-		panic("a change from a state that does not stand")
+		panic("a change from a status other than the current one")
 	}
 	for i, to := range statuses {
 		if c.Status == to {

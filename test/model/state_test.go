@@ -8,48 +8,48 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// state is everything that the next step can depend on. It is comparable and holds
-// no pointer, so that a million of them are a table.
+// state is everything that the next step can depend on. It is comparable and has no pointers, so
+// that millions fit in a hash table.
 type state struct {
-	// The store. Every write is conditional, so a version is either the one that
-	// stands or can never be written over again.
-	cur, prev id    // prev: what a replica that lags still shows
+	// Cosmos DB. Every write is conditional, so a write based on any version but the current one can
+	// never succeed.
+	cur, prev id    // prev is what a lagging replica returns
 	stale     bool  // the age of cur exceeds lease and margin
-	late      [3]id // a write that may still land while cur stands; 2 is the orchestrator's
+	late      [3]id // writes that may still land while cur is current; index 2 is the orchestrator's
 
 	slot [2]slot
-	msg  [maxMessages]msg // in order; the zero is none
+	msg  [maxMessages]msg // sorted; the zero value is no message
 
 	// The downstream, for each step.
-	effects   [2]uint8
-	keyKnown  [2]keys
-	wireKey   [2]keys  // requests with a key that are on their way
-	wireBare  [2]uint8 // requests without
-	windowEnd bool     // a window has passed, once
-	overdue   bool     // the deadline has passed
-	tooOld    bool     // notAfter has passed
+	effects        [2]uint8
+	keyKnown       [2]keys
+	sentWithKey    [2]keys  // requests in flight with a key
+	sentWithoutKey [2]uint8 // requests in flight without a key
+	windowExpired  bool     // the key window has expired, which happens at most once
+	overdue        bool     // the deadline has passed
+	tooOld         bool     // notAfter has passed
 
 	// The orchestrator.
-	exec       status
-	run        uint8
-	asserted   bool
-	newKey     bool  // the replay asks for one
-	stopped    bool  // a cancel has returned
-	uncertain  bool  // the failure asks for an assertion
-	digest     uint8 // of the result: the fence that completed it
-	outbox     uint8 // the run whose entry stands
-	doneEvent  uint8 // TaskCompleted on its way: its digest
-	failEvent  [maxRuns + 1]failEvent
-	resolved   bool // an operator resolved the claim
-	purged     bool // a dead letter was removed by hand
-	redispatch uint8
-	faults     uint8
+	exec           status
+	run            uint8
+	asserted       bool
+	newKey         bool  // the replay requests a new key
+	cancelReturned bool  // a cancel has returned
+	uncertain      bool  // a replay of the failure requires an assertion
+	digest         uint8 // of the result: the fence that completed it
+	outbox         uint8 // the run that has an outbox entry
+	doneEvent      uint8 // the digest of a TaskCompleted in flight
+	failEvent      [maxRuns + 1]failEvent
+	resolved       bool // an operator resolved the claim
+	purged         bool // a dead letter was removed by hand
+	redispatch     uint8
+	faults         uint8
 
-	copyIDs uint16 // ids of copies that the broker has seen: of a broken variant only
-	broken  fault  // a promise that the last step broke
+	retryIDs  uint16    // retry ids that the broker has seen; only a mutant uses them
+	violation violation // the invariant that the last step violated
 }
 
-type failEvent uint8 // 1: of a certain reason, 2: of an uncertain one
+type failEvent uint8 // 1: the outcome is certain, 2: it is uncertain
 
 // status of the execution, as a number.
 type status uint8
@@ -63,42 +63,42 @@ const (
 
 var statuses = [...]execution.Status{execution.Running, execution.Completed, execution.Failed, execution.Cancelled}
 
-// slot is what one worker does: one delivery at a time, since a process refuses a
-// second one of a task that it works on.
+// slot is one worker's state. It has one delivery at a time, because claim.Manager reports a
+// second delivery of the same task as busy.
 type slot struct {
-	ctl        control
+	phase      phase
 	op         op // the write or the settlement that is next, or in doubt
 	step       uint8
 	outcome    outcome // of a failure
 	view       id      // the record as this owner last wrote or read it
 	fence      uint8
-	fresh      bool // its version is the one that stands
+	fresh      bool // view is the current version
 	trust      bool // the lease is trusted
 	long       bool // its call is still running
-	authorised bool // it was at work when a cancel returned, and has neither written nor called since
+	authorised bool // it was active when a cancel returned, and has neither written nor called since
 	run        uint8
 	asserted   bool
 	deliveries uint8
 }
 
-type control uint8
+type phase uint8
 
 const (
-	idle      control = iota
-	taking            // reads, decides, writes, until one verdict holds
-	peeking           // was fenced, and reads the claim once
-	held              // granted: the next step, or its announcement
-	writing           // op is to be written
-	doubt             // op was written, or not
-	licensed          // the announcement is proved
-	calling           // the request leaves, or is about to
-	telling           // the verdict is to be published
-	settling          // op is what the broker is asked
-	preparing         // a copy is to be sent, then the original completed
-	lookingUp         // the task fails unless a lookup finds the effect
+	idle       phase = iota
+	acquiring        // reads, decides and writes until it has a result
+	peeking          // was fenced, and reads the claim once
+	holding          // holds the lease; next is a step or its callStarted
+	writing          // op is to be written
+	inDoubt          // op may or may not have been written
+	confirmed        // callStarted is confirmed
+	calling          // the request leaves, or is about to
+	publishing       // the event is to be published
+	settling         // op is the settlement to send
+	scheduling       // a retry is to be scheduled, then the original completed
+	lookingUp        // the task fails unless a lookup finds the effect
 )
 
-var controls = [...]string{"idle", "taking", "peeking", "held", "writing", "in doubt", "licensed", "calling", "telling", "settling", "copying", "looking up"}
+var phases = [...]string{"idle", "acquiring", "peeking", "holding", "writing", "in doubt", "confirmed", "calling", "publishing", "settling", "scheduling a retry", "looking up"}
 
 type op uint8
 
@@ -106,26 +106,26 @@ const (
 	noOp op = iota
 	opStart
 	opWithdraw
-	opKeep
+	opFinishStep
 	opComplete
 	opFail
 	opRelease
-	opCounted  // a release after a call that ended unknown
-	opDoubtful // the same, at no cost in attempts
+	opCounted   // a release after an unknown outcome
+	opUncounted // the same, without spending a try
 	opAccept
 	opLookup
 	opRenew
 	settleDone
 	settleDead  // a hint for the orchestrator
-	settleInert // a dead letter that says nothing about the execution: as good as gone
+	settleInert // a dead letter that does not affect the execution, modelled as removed
 )
 
-var ops = [...]string{"", "callStarted", "no call after all", "step's result", "COMPLETED", "FAILED", "release", "counted release", "free release in doubt", "accepted operation", "release for a lookup", "renewal", "complete", "dead-letter", "dead-letter (says nothing)"}
+var ops = [...]string{"", "callStarted", "withdrawal of the call", "step's result", "COMPLETED", "FAILED", "release", "counted release", "uncounted release", "accepted operation", "release for a lookup", "renewal", "complete", "dead-letter", "dead-letter (inert)"}
 
 // outcome is a reason and an effect in one number.
 type outcome uint8
 
-// msg is one message: of the queue, or its dead letter.
+// msg is one message in the queue or the dead-letter queue.
 type msg struct {
 	place    place
 	run      uint8
@@ -141,7 +141,7 @@ const (
 	queued
 	lockedFirst
 	lockedSecond
-	orphaned // locked by nobody who is at work on it
+	orphaned // still locked, but no worker is processing it
 	dead
 )
 
@@ -149,8 +149,7 @@ var places = [...]string{"gone", "queued", "locked by w1", "locked by w2", "lock
 
 func lockedBy(w int) place { return lockedFirst + place(w) }
 
-// sweep takes away the dead letters that are no hint any more: the execution has
-// ended, or is in a later run.
+// sweep removes the dead letters of a finished execution or of an earlier run.
 func (s *state) sweep() {
 	for i, m := range s.msg {
 		if m.place == dead && (s.exec != running || m.run < s.run) {
@@ -174,12 +173,12 @@ func (m msg) weight() int {
 	return n
 }
 
-// free is a place for one more message, or -1.
+// free returns the index of an unused message, or -1.
 func (s *state) free() int {
 	return slices.IndexFunc(s.msg[:], func(m msg) bool { return m.place == gone })
 }
 
-// at is a message that is in a place, or -1.
+// at returns the index of a message in place p, or -1.
 func (s *state) at(p place) int {
 	return slices.IndexFunc(s.msg[:], func(m msg) bool { return m.place == p })
 }
@@ -196,8 +195,8 @@ func (m *model) describe(s state) string {
 		}
 	}
 	for w, slot := range s.slot {
-		if slot.ctl != idle {
-			fmt.Fprintf(&b, " | w%d %s %s", w+1, controls[slot.ctl], ops[slot.op])
+		if slot.phase != idle {
+			fmt.Fprintf(&b, " | w%d %s %s", w+1, phases[slot.phase], ops[slot.op])
 		}
 	}
 	for _, message := range s.msg {

@@ -7,39 +7,39 @@ import (
 // worker emits every step that worker w can take next.
 func (m *model) worker(s state, w int) {
 	slot := &s.slot[w]
-	if slot.ctl != idle {
+	if slot.phase != idle {
 		m.crash(s, w)
-		if slot.trust && (slot.ctl != taking || m.records.list[s.cur].owner == name(1+w)) {
-			m.fault(s, "is slow: its lease is not trusted any more", w, func(t *state) { t.slot[w].trust = false })
+		if slot.trust && (slot.phase != acquiring || m.records.list[s.cur].owner == name(1+w)) {
+			m.fault(s, "is slow, and stops trusting its lease", w, func(t *state) { t.slot[w].trust = false })
 		}
 	}
-	switch slot.ctl {
+	switch slot.phase {
 	case idle:
 		m.deliver(s, w)
-	case taking:
-		m.taking(s, w)
+	case acquiring:
+		m.tryAcquire(s, w)
 	case peeking:
-		m.fenced(s, w)
-	case held:
-		m.held(s, w)
+		m.peekClaim(s, w)
+	case holding:
+		m.runStep(s, w)
 	case writing:
-		m.writing(s, w)
-	case doubt:
+		m.sendWrite(s, w)
+	case inDoubt:
 		m.readBack(s, w, s.cur, s.stale)
 		if s.prev != s.cur {
-			m.fault(s, "reads back from a replica that lags", w, func(t *state) { m.proved(t, w, t.prev, true) })
+			m.fault(s, "reads back from a lagging replica:", w, func(t *state) { m.applyReadBack(t, w, t.prev, true) })
 		}
-		m.fault(s, "gives up: no answer in time", w, func(t *state) { m.gaveUp(t, w) })
-	case licensed:
-		m.licensed(s, w)
+		m.fault(s, "gives up waiting for a response:", w, func(t *state) { m.onWriteTimeout(t, w) })
+	case confirmed:
+		m.recheckLease(s, w)
 	case calling:
 		m.call(s, w)
 	case lookingUp:
 		m.lookUp(s, w)
-	case telling:
-		m.tell(s, w)
-	case preparing:
-		m.copy(s, w)
+	case publishing:
+		m.publish(s, w)
+	case scheduling:
+		m.scheduleRetry(s, w)
 	case settling:
 		m.settle(s, w)
 	}
@@ -57,24 +57,24 @@ func (m *model) deliver(s state, w int) {
 		t := s
 		t.msg[i].place = lockedBy(w)
 		t.msg[i].count++
-		t.slot[w] = slot{ctl: taking, run: message.run, asserted: message.asserted, trust: true, deliveries: s.slot[w].deliveries + m.oneDelivery}
-		if m.rules.ownerPerTake {
-			m.forget(&t, w, false)
+		t.slot[w] = slot{phase: acquiring, run: message.run, asserted: message.asserted, trust: true, deliveries: s.slot[w].deliveries + m.deliveryCost}
+		if m.rules.ownerPerAcquire {
+			m.discardNonce(&t, w, false)
 		}
 		m.emit(t, "a message is delivered to", w)
 	}
 }
 
-// crash ends the process. What it sent may still land; nobody answers to its names.
+// crash exits the process. Its writes may still land, but no process recognises its nonces.
 func (m *model) crash(s state, w int) {
 	m.fault(s, "crashes", w, func(t *state) {
 		m.idle(t, w)
-		m.forget(t, w, false)
-		m.forget(t, w, true)
+		m.discardNonce(t, w, false)
+		m.discardNonce(t, w, true)
 	})
 }
 
-// idle is a worker that has nothing to do any more with what it may have locked.
+// idle resets the worker. Its message, if any, stays locked.
 func (m *model) idle(t *state, w int) {
 	if i := t.at(lockedBy(w)); i >= 0 {
 		t.msg[i].place = orphaned
@@ -82,115 +82,115 @@ func (m *model) idle(t *state, w int) {
 	t.slot[w] = slot{deliveries: t.slot[w].deliveries}
 }
 
-// forget renames what bears w's nonce: nobody can recognise it any more.
-func (m *model) forget(t *state, w int, write bool) {
+// discardNonce removes w's name from every version, because w no longer recognises that nonce.
+func (m *model) discardNonce(t *state, w int, write bool) {
 	for _, of := range []*id{&t.cur, &t.prev, &t.late[0], &t.late[1], &t.late[2], &t.slot[0].view, &t.slot[1].view} {
 		*of = m.records.rename(*of, name(1+w), write)
 	}
 }
 
-func (m *model) asks(s *state, w int, of id, stale bool) takeAnswer {
+func (m *model) decideAcquire(s *state, w int, of id, stale bool) acquireResult {
 	slot := s.slot[w]
-	return m.take(takeAsk{of, stale, s.tooOld, slot.run, slot.asserted, uint8(w), s.overdue || m.faultless, s.newKey && slot.run > 1})
+	return m.acquire(acquireInput{of, stale, s.tooOld, slot.run, slot.asserted, uint8(w), s.overdue || m.faultless, s.newKey && slot.run > 1})
 }
 
-// taking is one round of a Take: a look, a decision, a conditional write. Between
-// look and write nothing can happen that the write's condition would not find.
-func (m *model) taking(s state, w int) {
+// tryAcquire is one round of Manager.Acquire: read, decide, write conditionally. It is one step,
+// because the write's condition detects any change after the read.
+func (m *model) tryAcquire(s state, w int) {
 	if m.recognised(s.cur, w) {
 		t := s
-		m.grant(&t, w, t.cur, true)
-		m.emit(t, "reads its own grant:", w)
+		m.hold(&t, w, t.cur, true)
+		m.emit(t, "reads its own acquisition:", w)
 		return
 	}
-	answer := m.asks(&s, w, s.cur, s.stale)
+	result := m.decideAcquire(&s, w, s.cur, s.stale)
 	t := s
-	if !answer.write {
-		m.verdict(&t, w, answer, s.cur)
-		m.emit(t, "takes, without a write:", w)
+	if !result.write {
+		m.conclude(&t, w, result, s.cur)
+		m.emit(t, "tries to acquire, and decides without a write:", w)
 	} else {
-		m.apply(&t, answer.next)
+		m.apply(&t, result.next)
 		t.slot[w].authorised = false
-		if answer.kind == claim.Acquired {
-			m.grant(&t, w, answer.next, true)
+		if result.kind == claim.Acquired {
+			m.hold(&t, w, result.next, true)
 		} else {
-			m.verdict(&t, w, answer, answer.next)
+			m.conclude(&t, w, result, result.next)
 		}
-		m.emit(t, "takes:", w)
-		m.fault(s, "takes, and the answer is lost:", w, func(t *state) { m.apply(t, answer.next) })
+		m.emit(t, "tries to acquire, and writes:", w)
+		m.fault(s, "tries to acquire, and the response is lost:", w, func(t *state) { m.apply(t, result.next) })
 		if s.late[w] == 0 {
-			m.fault(s, "takes, and the write lands late:", w, func(t *state) { t.late[w] = answer.next })
+			m.fault(s, "tries to acquire, and the write lands late:", w, func(t *state) { t.late[w] = result.next })
 		}
 	}
 	if s.prev != s.cur {
-		m.fault(s, "takes from a replica that lags:", w, func(t *state) { m.takesOld(t, w) })
+		m.fault(s, "tries to acquire from a lagging replica:", w, func(t *state) { m.acquireStale(t, w) })
 	}
-	m.fault(s, "gives up taking:", w, func(t *state) { t.slot[w].ctl, t.slot[w].trust = preparing, false })
+	m.fault(s, "gives up acquiring:", w, func(t *state) { t.slot[w].phase, t.slot[w].trust = scheduling, false })
 }
 
 func (m *model) recognised(of id, w int) bool {
 	c := m.records.list[of].claim()
-	return c != nil && m.rules.takenBy(*c, names[1+w])
+	return c != nil && m.rules.acquiredBy(*c, names[1+w])
 }
 
-// takesOld decides from an old version. What it would write is refused as changed,
-// and the same version once more is taken for busy.
-func (m *model) takesOld(t *state, w int) {
+// acquireStale decides from a stale read. A write would fail its condition, and reading the same
+// version again counts as busy.
+func (m *model) acquireStale(t *state, w int) {
 	if m.recognised(t.prev, w) {
-		m.grant(t, w, t.prev, false)
+		m.hold(t, w, t.prev, false)
 		return
 	}
-	answer := m.asks(t, w, t.prev, true)
-	if answer.write {
-		answer = takeAnswer{kind: claim.Busy}
+	result := m.decideAcquire(t, w, t.prev, true)
+	if result.write {
+		result = acquireResult{kind: claim.Busy}
 	}
-	m.verdict(t, w, answer, t.prev)
+	m.conclude(t, w, result, t.prev)
 }
 
-func (m *model) grant(t *state, w int, of id, fresh bool) {
+func (m *model) hold(t *state, w int, of id, fresh bool) {
 	slot := &t.slot[w]
-	slot.ctl, slot.op, slot.view, slot.fresh, slot.fence = held, noOp, of, fresh, m.records.list[of].fence
+	slot.phase, slot.op, slot.view, slot.fresh, slot.fence = holding, noOp, of, fresh, m.records.list[of].fence
 }
 
-// verdict is what a Take without a grant comes to.
-func (m *model) verdict(t *state, w int, a takeAnswer, of id) {
+// conclude chooses the event and the settlement for a worker that holds no lease.
+func (m *model) conclude(t *state, w int, a acquireResult, of id) {
 	slot := &t.slot[w]
 	slot.view, slot.trust = of, false
 	switch a.kind {
 	case claim.Completed:
-		slot.ctl, slot.op = telling, settleDone
+		slot.phase, slot.op = publishing, settleDone
 	case claim.Failed:
-		slot.ctl, slot.op = telling, settleDead
+		slot.phase, slot.op = publishing, settleDead
 		if a.inert {
 			slot.op = settleInert
 		}
 	case claim.Cancelled:
-		slot.ctl, slot.op = settling, settleDone
+		slot.phase, slot.op = settling, settleDone
 	case claim.Rejected:
-		slot.ctl, slot.op = settling, settleInert
+		slot.phase, slot.op = settling, settleInert
 	case claim.Busy:
-		neverHeld := slot.ctl == taking
-		slot.ctl, slot.op = preparing, noOp
+		neverHeld := slot.phase == acquiring
+		slot.phase, slot.op = scheduling, noOp
 		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && neverHeld && !m.records.list[of].parked {
-			slot.ctl, slot.op = settling, settleDone // the reconciler's copy does not wait
+			slot.phase, slot.op = settling, settleDone // a resent message does not wait
 		}
 	}
-	if slot.ctl == settling || slot.ctl == preparing {
+	if slot.phase == settling || slot.phase == scheduling {
 		slot.view = 0
 	}
 }
 
-// write begins a write under the lease, with nonces of its own.
+// write starts a write under the lease, with a new nonce.
 func (m *model) write(t *state, w int, o op) {
-	t.slot[w].ctl, t.slot[w].op = writing, o
-	m.forget(t, w, true)
+	t.slot[w].phase, t.slot[w].op = writing, o
+	m.discardNonce(t, w, true)
 }
 
-// held makes the next call, or announces it, or does not.
-func (m *model) held(s state, w int) {
-	step, i, ok := m.next(&s, w)
+// runStep makes the next call, writes its callStarted, or skips it.
+func (m *model) runStep(s state, w int) {
+	step, i, ok := m.pendingStep(&s, w)
 	t := s
-	if !ok { // the version that made the last one declares more steps after it
+	if !ok { // the handler version that finished this worker's last step declares more steps
 		m.write(&t, w, opComplete)
 		m.emit(t, "has nothing left to call:", w)
 		return
@@ -204,7 +204,7 @@ func (m *model) held(s state, w int) {
 	case view.accepted:
 		m.poll(t, w)
 		return
-	case view.started:
+	case view.callStarted:
 		m.fail(&t, w, unknownOutcome)
 		m.emit(t, "does not call, an earlier attempt may have:", w)
 		return
@@ -213,62 +213,62 @@ func (m *model) held(s state, w int) {
 		m.emit(t, "does not call, its lease is lost or the task cancelled:", w)
 		return
 	}
-	m.fault(t, "does not call, it is to stop:", w, func(t *state) { m.notApplied(t, w) })
+	m.fault(t, "does not call, it is stopping:", w, func(t *state) { m.notApplied(t, w) })
 	if s.slot[w].op != opRenew { // one renewal between two steps is as good as two
 		m.fault(t, "renews:", w, func(t *state) { m.write(t, w, opRenew) })
 	}
 	t.slot[w].op = noOp
 	switch {
-	case !step.Keyed && m.rules.announce:
+	case !step.Keyed && m.rules.writesCallStarted:
 		m.write(&t, w, opStart)
-		m.emit(t, "is about to announce the call:", w)
+		m.emit(t, "is about to write callStarted:", w)
 	case !step.Keyed:
-		t.slot[w].ctl = calling
-		m.emit(t, "is about to call, unannounced:", w)
-	case view.passed:
+		t.slot[w].phase = calling
+		m.emit(t, "is about to call without callStarted:", w)
+	case view.keyExpired:
 		m.notApplied(&t, w)
-		m.emit(t, "does not call, the window has passed:", w)
+		m.emit(t, "does not call, the key has expired:", w)
 	default:
-		t.slot[w].ctl = calling
+		t.slot[w].phase = calling
 		m.emit(t, "is about to call with its key:", w)
 	}
 }
 
-// writing sends op on the condition of the version that this owner knows.
-func (m *model) writing(s state, w int) {
+// sendWrite writes op, conditional on the version that this holder knows.
+func (m *model) sendWrite(s state, w int) {
 	slot := s.slot[w]
-	if !slot.fresh { // refused as changed
+	if !slot.fresh { // the condition fails
 		m.readBack(s, w, s.cur, s.stale)
 		return
 	}
 	s.slot[w].authorised = false
-	next := m.changed(changeAsk{s.cur, slot.op, slot.step, slot.outcome, uint8(w)})
+	next := m.afterWrite(writeInput{s.cur, slot.op, slot.step, slot.outcome, uint8(w)})
 	t := s
 	m.apply(&t, next)
 	t.slot[w].fresh = true
 	m.written(&t, w)
 	m.emit(t, "writes:", w)
-	m.fault(s, "writes, and the answer is lost:", w, func(t *state) {
+	m.fault(s, "writes, and the response is lost:", w, func(t *state) {
 		m.apply(t, next)
-		t.slot[w].ctl = doubt
+		t.slot[w].phase = inDoubt
 	})
 	if s.late[w] == 0 {
 		m.fault(s, "writes, and the write lands late:", w, func(t *state) {
 			t.late[w] = next
-			t.slot[w].ctl = doubt
+			t.slot[w].phase = inDoubt
 		})
 	}
-	m.fault(s, "writes, and it is lost:", w, func(t *state) { t.slot[w].ctl = doubt })
+	m.fault(s, "writes, and the request is lost:", w, func(t *state) { t.slot[w].phase = inDoubt })
 }
 
 func (m *model) readBack(s state, w int, of id, stale bool) {
 	t := s
-	m.proved(&t, w, of, false)
+	m.applyReadBack(&t, w, of, false)
 	m.emit(t, "reads back:", w)
 }
 
-// proved is what the record that was read says of op.
-func (m *model) proved(t *state, w int, of id, old bool) {
+// applyReadBack decides from the record that was read whether op was applied.
+func (m *model) applyReadBack(t *state, w int, of id, old bool) {
 	slot := &t.slot[w]
 	mine := func(nonce string) bool { return nonce == names[1+w] }
 	switch m.rules.readBack(m.records.list[of].claim(), names[1+w], int64(slot.fence), mine) {
@@ -276,97 +276,97 @@ func (m *model) proved(t *state, w int, of id, old bool) {
 		slot.view, slot.fresh = of, !old
 		m.written(t, w)
 	case claim.NotYet:
-		slot.ctl, slot.view, slot.fresh = writing, of, !old
+		slot.phase, slot.view, slot.fresh = writing, of, !old
 	default:
-		m.lost(t, w)
+		m.onFenced(t, w)
 	}
 }
 
-// written goes on after a write that is proved.
+// written continues after a confirmed write.
 func (m *model) written(t *state, w int) {
 	slot := &t.slot[w]
 	if slot.fresh {
 		slot.view = t.cur
 	}
 	if m.records.list[slot.view].status == claim.StatusCancelled {
-		m.verdict(t, w, takeAnswer{kind: claim.Cancelled}, 0)
+		m.conclude(t, w, acquireResult{kind: claim.Cancelled}, 0)
 		return
 	}
 	switch slot.op {
 	case opStart:
-		slot.ctl = licensed
+		slot.phase = confirmed
 	case opWithdraw:
 		m.write(t, w, opRelease)
-	case opKeep:
-		slot.ctl, slot.op = held, noOp
+	case opFinishStep:
+		slot.phase, slot.op = holding, noOp
 	case opRenew:
-		slot.ctl = held
+		slot.phase = holding
 	case opComplete:
-		m.verdict(t, w, takeAnswer{kind: claim.Completed}, slot.view)
+		m.conclude(t, w, acquireResult{kind: claim.Completed}, slot.view)
 	case opFail:
-		m.verdict(t, w, takeAnswer{kind: claim.Failed}, slot.view)
-	case opRelease, opCounted, opDoubtful, opAccept, opLookup:
-		m.verdict(t, w, takeAnswer{kind: claim.Busy}, 0)
+		m.conclude(t, w, acquireResult{kind: claim.Failed}, slot.view)
+	case opRelease, opCounted, opUncounted, opAccept, opLookup:
+		m.conclude(t, w, acquireResult{kind: claim.Busy}, 0)
 	}
 }
 
-// fenced is the read that follows a fenced write. It writes nothing: where an acquisition
+// peekClaim is the read that follows a fenced write. It writes nothing: where an acquisition
 // would write, it leaves the task to a scheduled retry.
-func (m *model) fenced(s state, w int) {
+func (m *model) peekClaim(s state, w int) {
 	decide := func(t *state, of id, stale bool) {
-		answer := m.asks(t, w, of, stale)
-		if answer.write {
-			answer = takeAnswer{kind: claim.Busy}
+		result := m.decideAcquire(t, w, of, stale)
+		if result.write {
+			result = acquireResult{kind: claim.Busy}
 		}
-		m.verdict(t, w, answer, of)
+		m.conclude(t, w, result, of)
 	}
 	t := s
 	decide(&t, s.cur, s.stale)
 	m.emit(t, "is fenced, and reads the claim:", w)
 	if s.prev != s.cur {
-		m.fault(s, "is fenced, and reads from a replica that lags:", w, func(t *state) { decide(t, t.prev, true) })
+		m.fault(s, "is fenced, and reads from a lagging replica:", w, func(t *state) { decide(t, t.prev, true) })
 	}
-	m.fault(s, "is fenced, and cannot read the claim:", w, func(t *state) { t.slot[w].ctl = preparing })
+	m.fault(s, "is fenced, and cannot read the claim:", w, func(t *state) { t.slot[w].phase = scheduling })
 }
 
-// lost is a write that was fenced.
-func (m *model) lost(t *state, w int) {
+// onFenced handles a write that was fenced.
+func (m *model) onFenced(t *state, w int) {
 	slot := &t.slot[w]
-	slot.ctl, slot.op, slot.view, slot.trust, slot.long = peeking, noOp, 0, false, false
-	if m.rules.ownerPerTake {
-		m.forget(t, w, false)
+	slot.phase, slot.op, slot.view, slot.trust, slot.long = peeking, noOp, 0, false, false
+	if m.rules.ownerPerAcquire {
+		m.discardNonce(t, w, false)
 	}
 }
 
-// gaveUp is a write that was neither proved nor refused while it was waited for.
-func (m *model) gaveUp(t *state, w int) {
+// onWriteTimeout handles a write that was neither confirmed nor rejected in time.
+func (m *model) onWriteTimeout(t *state, w int) {
 	slot := &t.slot[w]
 	switch slot.op {
 	case opStart, opWithdraw:
 		m.write(t, w, opRelease)
 	case opRenew:
-		slot.ctl = held
-	case opKeep:
-		m.unknown(t, w, opDoubtful)
+		slot.phase = holding
+	case opFinishStep:
+		m.unknown(t, w, opUncounted)
 	default:
-		slot.ctl, slot.op, slot.view, slot.trust = preparing, noOp, 0, false
+		slot.phase, slot.op, slot.view, slot.trust = scheduling, noOp, 0, false
 	}
 }
 
-// licensed looks at the lease once more.
-func (m *model) licensed(s state, w int) {
+// recheckLease checks the lease once more between callStarted and the call.
+func (m *model) recheckLease(s state, w int) {
 	if m.mayCall(&s, w) {
 		t := s
-		t.slot[w].ctl, t.slot[w].op = calling, noOp
+		t.slot[w].phase, t.slot[w].op = calling, noOp
 		m.emit(t, "is about to call:", w)
-		m.fault(s, "withdraws the call, it is to stop:", w, func(t *state) { m.withdrawn(t, w) })
+		m.fault(s, "withdraws the call, it is stopping:", w, func(t *state) { m.withdrawCall(t, w) })
 		return
 	}
-	m.withdrawn(&s, w)
+	m.withdrawCall(&s, w)
 	m.emit(s, "withdraws the call, its lease is lost or the task cancelled:", w)
 }
 
-func (m *model) withdrawn(t *state, w int) {
+func (m *model) withdrawCall(t *state, w int) {
 	m.write(t, w, opWithdraw)
 }
 
