@@ -49,20 +49,3 @@ func (m *Manager) Cancel(ctx context.Context, e Execution) (Claim, error) {
 	}
 	return current, nil
 }
-
-// OnCancel registers f, in place of any earlier function, to run when the holder finds
-// a cancel request: at its next renewal at the latest. f must not block or use the lease.
-func (l *Lease) OnCancel(f func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.onCancel = f
-	l.notifyCancel()
-}
-
-// notifyCancel requires l.mu.
-func (l *Lease) notifyCancel() {
-	if l.claim.CancelRequested && l.onCancel != nil {
-		l.onCancel()
-		l.onCancel = nil
-	}
-}

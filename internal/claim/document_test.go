@@ -100,3 +100,11 @@ func TestDocument_ReleasedClaimsKeepTheirProgress(t *testing.T) { // C11 C14
 		t.Errorf("retrying: the key is %s, first used at %v", c.Key(c.ID, "charge"), c.Pending.FirstCallAt)
 	}
 }
+
+func TestDocument_ResolveLeavesCleanFence(t *testing.T) {
+	c, _ := readGolden(t, "c3542ac/outcome-unknown")
+	next, _, err := claim.Resolve(c, claim.ResolveRequest{Run: 1, Ref: "r"}, "operator", claim.Policy{})
+	if was, is := c.ForStorage(), next.ForStorage(); err != nil || is.Fence != was.Fence+1 || is.CleanFence != was.CleanFence {
+		t.Errorf("fence %d and cleanFence %d became %d and %d: %v", was.Fence, was.CleanFence, is.Fence, is.CleanFence, err)
+	}
+}

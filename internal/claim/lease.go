@@ -181,6 +181,23 @@ func (l *Lease) FinishStep(ctx context.Context, step string, r message.StepResul
 	return nil
 }
 
+// OnCancel registers f, in place of any earlier function, to run when the holder finds
+// a cancel request: at its next renewal at the latest. f must not block or use the lease.
+func (l *Lease) OnCancel(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.onCancel = f
+	l.notifyCancel()
+}
+
+// notifyCancel requires l.mu.
+func (l *Lease) notifyCancel() {
+	if l.claim.CancelRequested && l.onCancel != nil {
+		l.onCancel()
+		l.onCancel = nil
+	}
+}
+
 // Record notes a request, and a warning if there is one, for the next write to save.
 func (l *Lease) Record(call CallRecord, warning string) {
 	l.mu.Lock()

@@ -140,6 +140,7 @@ func completeByOperator(current Claim, r Result, owner string, p Policy) Claim {
 	next := current
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, p.ttl()
+	next.Pending.Unrecorded++ // leaves the stored cleanFence as it was
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
 }

@@ -97,8 +97,6 @@ func (a *app) apiError(err error) error {
 			err = cause
 		}
 		return command.Unreachable(fmt.Errorf("no response from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
-	case errors.Is(err, client.ErrInvalidResponse):
-		return command.Failed(err, "compare taskctl version with the deployed version")
 	}
 	if _, ok := errors.AsType[*jsontext.SyntacticError](err); ok { // the request could not be encoded
 		return command.Usage(errors.Unwrap(err), "provide valid JSON")
