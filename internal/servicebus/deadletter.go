@@ -72,7 +72,8 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, match func(delivery.Dead)
 	defer cancel()
 	var others []*azservicebus.ReceivedMessage
 	err = q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
-		for seen := 0; seen < limit; {
+		// A receive issues credit even if ctx is cancelled, and its messages would stay locked.
+		for seen := 0; seen < limit && ctx.Err() == nil; {
 			page, err := q.receive(ctx, sdk, min(limit-seen, discardPage))
 			if err != nil || len(page) == 0 {
 				return err
@@ -91,7 +92,7 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, match func(delivery.Dead)
 				return err
 			}
 		}
-		return nil
+		return ctx.Err()
 	})
 	q.abandon(ctx, others)
 	return removed, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -151,6 +152,29 @@ func TestDiscard_ReturnsTheOthersOverOneLink(t *testing.T) {
 			if n, err := dead.Discard(t.Context(), func(d delivery.Dead) bool { return d.MessageID == id }, 5); n != 1 || err != nil {
 				t.Errorf("discard %s: removed %d, %v; want 1", id, n, err)
 			}
+		}
+	})
+}
+
+func TestRemove_LeavesNoOtherDeadLetterLocked(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		var ids []string
+		for i := range 3 * discardPage {
+			ids = append(ids, strconv.Itoa(i))
+		}
+		w.deadLetter("OutcomeUnknown", ids...)
+		dead := w.client.DeadLetters("tasks")
+		all, err := dead.Browse(t.Context(), 0, len(ids))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range all[:discardPage] {
+			if err := dead.Remove(t.Context(), []int64{d.Sequence}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if removed, err := dead.Discard(t.Context(), func(delivery.Dead) bool { return true }, 100); err != nil || removed != 2*discardPage {
+			t.Errorf("removed %d, %v; want the remaining %d, none of them locked", removed, err, 2*discardPage)
 		}
 	})
 }
