@@ -21,6 +21,9 @@ func WithinCause(ctx context.Context, limit time.Duration, cause error) (context
 
 // Pause waits for d. If ctx is cancelled first, it returns the cause.
 func Pause(ctx context.Context, d time.Duration) error {
+	if d <= 0 { // a timer that is already due may crash the race detector under testing/synctest
+		return context.Cause(ctx)
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

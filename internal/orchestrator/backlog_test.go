@@ -85,7 +85,7 @@ func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) { // E4
 		if status := env.Load("deep").Execution.Status; status != execution.Failed {
 			t.Errorf("the execution of dead letter 7001 is %s", status)
 		}
-		env.DLQ.Messages = all
+		env.DLQ.Replace(all)
 		time.Sleep(env.ReconcilePeriod)
 		if status := env.Load("late").Execution.Status; status != execution.Failed {
 			t.Errorf("the execution of a late dead letter is %s", status)

@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"reflect"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,6 +29,9 @@ type env struct {
 	t       *testing.T
 	hub     *control.Hub
 	fixture *fixture.Fixture
+
+	adapting sync.Mutex
+	adapted  message.Declaration // the one in Handlers
 
 	declared  message.Declaration
 	respond   func(ctx context.Context, c message.Call) message.Outcome
@@ -90,9 +96,13 @@ func (b *env) another(name string) *Worker {
 
 // Handle runs the worker with the handler as the test has declared it by now.
 func (b *env) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-	if b.Handlers != nil {
+	b.adapting.Lock()
+	if b.Handlers != nil && !reflect.DeepEqual(b.adapted, b.declared) {
 		b.Handlers = map[string]*handler.Handler{"t": handler.Adapt(b)}
+		b.adapted = b.declared
+		b.adapted.Steps = slices.Clone(b.declared.Steps)
 	}
+	b.adapting.Unlock()
 	return b.Worker.Handle(ctx, d)
 }
 
