@@ -188,7 +188,7 @@ func TestInput_IgnoresHandlersAndEnvelope(t *testing.T) {
 	renamed.Type = "ship"
 	resent := newDelivery(`{"sentTime":"2020-01-01T00:00:00Z",`+massTransit[1:], "", nil)
 	for handler, c := range map[string]*Consumer{"Shop.Rush": consumer(t, o, "Shop.Placed", "Shop.Rush"), "ship": consumer(t, renamed, "ship")} {
-		if got := inputOf(t, c, resent); got.Task.Type != handler || got.ExecutionID != first.ExecutionID || got.Fingerprint != first.Fingerprint {
+		if got := inputOf(t, c, resent); got.Type != handler || got.ExecutionID != first.ExecutionID || got.Fingerprint != first.Fingerprint {
 			t.Errorf("%s: got %+v, want the id and fingerprint of %+v", handler, got, first)
 		}
 	}
