@@ -98,7 +98,7 @@ func (a *app) apiError(err error) error {
 		}
 		return command.Unreachable(fmt.Errorf("no response from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
 	}
-	if _, ok := errors.AsType[*jsontext.SyntacticError](err); ok { // the request could not be encoded
+	if _, ok := errors.AsType[*jsontext.SyntacticError](err); ok && !errors.Is(err, client.ErrInvalidResponse) { // the request could not be encoded
 		return command.Usage(errors.Unwrap(err), "provide valid JSON")
 	}
 	return command.Failed(err, "check --orchestrator-url, and compare taskctl version with the deployed version")

@@ -67,6 +67,7 @@ func TestAPIError_ReportsForeignResponses(t *testing.T) {
 		"another server": {404, "text/plain", "nothing", command.ExitFailed, "is http"},
 		"a redirect":     {302, "text/html", "", command.ExitFailed, "unexpected response 302 Found"},
 		"no JSON":        {200, "text/html", "<html>", command.ExitFailed, "invalid response from the orchestrator"},
+		"a web page":     {200, "text/html", "<html>", command.ExitFailed, "check --orchestrator-url"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
