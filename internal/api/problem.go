@@ -29,7 +29,7 @@ const (
 	NotAcceptable        Problem = "not-acceptable"
 	SlowBody             Problem = "slow-body"
 	NotPossible          Problem = "not-possible"     // in the current state
-	UpgradeRequired      Problem = "upgrade-required" // the feature needs database format 2
+	UpgradeRequired      Problem = "upgrade-required" // the feature needs a later database format
 	Changed              Problem = "changed"          // If-Match names another version
 	BodyTooLarge         Problem = "body-too-large"
 	NotJSON              Problem = "not-json"

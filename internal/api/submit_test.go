@@ -21,7 +21,7 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-func format1(context.Context, string) error { return message.ErrUpgradeRequired }
+func format1(context.Context, int, string) error { return message.ErrUpgradeRequired }
 
 func TestSubmit_OrdinaryInput(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {

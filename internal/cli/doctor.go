@@ -136,6 +136,9 @@ func (a *app) readDeployment(ctx context.Context) (deployment, error) {
 		return deployment{}, command.EndpointError(a.Endpoint, err)
 	}
 	d.addDatabase(observed)
+	if len(observed.Differences) == 0 {
+		d.addFormat(db.StoredFormat(ctx))
+	}
 	return d, nil
 }
 
@@ -233,6 +236,17 @@ func (d *deployment) addDatabase(o cosmos.Observed) {
 	}
 	for _, difference := range o.Differences {
 		d.findings = append(d.findings, finding{"containers", stateBroken, difference.Error(), "taskctl setup --help"})
+	}
+}
+
+// addFormat warns of a database that has not been upgraded.
+func (d *deployment) addFormat(version int, err error) {
+	switch {
+	case err != nil:
+		d.findings = append(d.findings, finding{Check: "format", State: stateUnknown, Detail: err.Error()})
+	case version != 0 && version < message.LatestFormat:
+		detail := fmt.Sprintf("the database is at format version %d, so the features of version %d are off: see taskctl upgrade --help", version, message.LatestFormat)
+		d.findings = append(d.findings, finding{"format", "warning", detail, message.ErrUpgradeRequired.Error()})
 	}
 }
 

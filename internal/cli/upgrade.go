@@ -6,15 +6,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/message"
 )
 
 func (a *app) upgrade() *cobra.Command {
 	return &cobra.Command{
-		Use: "upgrade", Short: "Raise the database to format version 2", Args: cobra.NoArgs,
-		Long: `Raise the database to format version 2. This enables scheduled tasks, pause,
-polling, 64-bit numbers in payloads, and cheaper storage of large payloads and fan-outs.
+		Use: "upgrade", Short: "Raise the database to format version 3", Args: cobra.NoArgs,
+		Long: `Raise the database from format version 1 or 2 to version 3. Version 3 enables
+workflows, signals, when and compensate in handlers.yaml, and handlers with several
+non-idempotent steps. It includes version 2: scheduled tasks, pause, polling, 64-bit
+numbers in payloads, and cheaper storage of large payloads and fan-outs.
 
-Run it after the last worker and orchestrator of the previous release has stopped:
+Run it after the last worker and orchestrator of every earlier release has stopped:
 they would mishandle those features. The upgrade cannot be undone.
 
 No stored task is rewritten, and running processes notice within 5 seconds. Repeating
@@ -33,7 +36,7 @@ the command is safe. It needs write access to the claims container.`,
 			if v.Changed, err = db.Upgrade(c.Context()); err != nil {
 				return command.EndpointError(a.Endpoint, err)
 			}
-			if v.Version, err = db.Format(c.Context()); err != nil {
+			if v.Version, err = db.Format(c.Context(), message.LatestFormat); err != nil {
 				return command.EndpointError(a.Endpoint, err)
 			}
 			state := "already up to date"

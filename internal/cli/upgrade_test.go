@@ -22,8 +22,11 @@ func TestUpgrade_RaisesTheVersionOnce(t *testing.T) {
 	run("setup", command.ExitOK, "claims")
 	claims, err := s.CosmosSDK("test").NewContainer("oneeffect", "claims")
 	s.Must(err)
-	_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":1}`), nil)
-	s.Must(err)
-	run("upgrade", command.ExitOK, "upgraded")
-	run("upgrade", command.ExitOK, "already up to date")
+	for _, version := range []string{"1", "2"} {
+		_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":`+version+`}`), nil)
+		s.Must(err)
+		run("doctor", command.ExitOK, "the database is at format version "+version)
+		run("upgrade", command.ExitOK, "3               upgraded")
+		run("upgrade", command.ExitOK, "3               already up to date")
+	}
 }

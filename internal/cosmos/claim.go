@@ -45,7 +45,7 @@ func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	case !o.dated:
 		return fmt.Errorf("%w: the response has no Date header: configure gateways and proxies to forward it", ErrNoClock)
 	}
-	_, err = s.d.Format(ctx)
+	err = s.d.EnsureFormat(ctx)
 	return err
 }
 

@@ -80,7 +80,7 @@ func (d *Database) Setup(ctx context.Context) error {
 	if len(o.Differences) > 0 {
 		return fmt.Errorf("%w:\n%w", ErrDiffers, errors.Join(o.Differences...))
 	}
-	_, err = d.Format(ctx)
+	err = d.EnsureFormat(ctx)
 	return err
 }
 

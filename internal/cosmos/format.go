@@ -13,13 +13,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Database format versions. The version only ever rises.
-const (
-	Format1 = 1 // processes of the first release may share the database
-	Format2 = 2 // every process understands the features added since
-)
-
-// FormatRefresh is how long a process trusts a cached version 1.
+// FormatRefresh is how long a process trusts a cached version that is lower than it wants.
 const FormatRefresh = 5 * time.Second
 
 // formatID names the format marker. It is stored with the claims, the one container
@@ -38,12 +32,12 @@ type formatCache struct {
 	checked time.Time
 }
 
-// get returns the cached version. Once one is known, only one caller per
-// FormatRefresh gets refresh == true.
-func (c *formatCache) get() (version int, refresh bool) {
+// get returns the cached version. If that is known but lower than wanted, only one caller
+// per FormatRefresh gets refresh == true.
+func (c *formatCache) get(wanted int) (version int, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.version >= Format2 || c.version == Format1 && time.Since(c.checked) < FormatRefresh {
+	if c.version >= wanted || c.version != 0 && time.Since(c.checked) < FormatRefresh {
 		return c.version, false
 	}
 	c.checked = time.Now()
@@ -57,13 +51,13 @@ func (c *formatCache) raise(version int) int {
 	return c.version
 }
 
-// Format returns the database format version. Version 2 is cached for good and
-// version 1 for FormatRefresh. It fails only until it has succeeded once.
+// Format returns the database format version. A cached version of at least wanted is
+// returned without a request; a lower one is read again after FormatRefresh. Format fails
+// only until it has succeeded once.
 //
-// A database without a version gets one: 2 if it is empty, otherwise 1. A service
-// therefore calls Format before its first write.
-func (d *Database) Format(ctx context.Context) (int, error) {
-	cached, refresh := d.format.get()
+// A database without a version gets one: the latest if it is empty, otherwise 1.
+func (d *Database) Format(ctx context.Context, wanted int) (int, error) {
+	cached, refresh := d.format.get(wanted)
 	if !refresh {
 		return cached, nil
 	}
@@ -74,15 +68,22 @@ func (d *Database) Format(ctx context.Context) (int, error) {
 	return version, err
 }
 
-// RequireFormat2 returns message.ErrUpgradeRequired, prefixed with the feature, if the
-// database is at version 1. It reads the version again before it rejects.
-func (d *Database) RequireFormat2(ctx context.Context, feature string) error {
-	if cached, _ := d.format.get(); cached >= Format2 {
+// EnsureFormat gives a database without a version one. A service calls it before its first
+// write, after which the database would no longer look empty.
+func (d *Database) EnsureFormat(ctx context.Context) error {
+	_, err := d.Format(ctx, message.Format2) // version 1 may only be assumed: see initFormat
+	return err
+}
+
+// RequireFormat returns message.ErrUpgradeRequired, prefixed with the feature, if the
+// database is below the required version. It reads the version again before it rejects.
+func (d *Database) RequireFormat(ctx context.Context, required int, feature string) error {
+	if cached, _ := d.format.get(required); cached >= required {
 		return nil
 	}
 	version, err := d.loadFormat(ctx)
-	if err == nil && version < Format2 {
-		return fmt.Errorf("cannot use %s: %w", feature, message.ErrUpgradeRequired)
+	if err == nil && version < required {
+		return message.UpgradeRequired(feature, required, version)
 	}
 	return err
 }
@@ -93,15 +94,15 @@ func (d *Database) StoredFormat(ctx context.Context) (int, error) {
 	return d.readFormat(ctx, "")
 }
 
-// Upgrade raises the database to version 2 and reports whether that changed it.
+// Upgrade raises the database to the latest version and reports whether that changed it.
 func (d *Database) Upgrade(ctx context.Context) (changed bool, err error) {
-	if version, err := d.StoredFormat(ctx); err != nil || version >= Format2 {
+	if version, err := d.StoredFormat(ctx); err != nil || version >= message.LatestFormat {
 		return false, err
 	}
-	if _, err := d.writeFormat(ctx, Format2, (*azcosmos.ContainerClient).UpsertItem); err != nil {
+	if _, err := d.writeFormat(ctx, message.LatestFormat, (*azcosmos.ContainerClient).UpsertItem); err != nil {
 		return false, err
 	}
-	d.format.raise(Format2)
+	d.format.raise(message.LatestFormat)
 	return true, nil
 }
 
@@ -132,25 +133,25 @@ func (d *Database) initFormat(ctx context.Context) (int, error) {
 	}
 	switch {
 	case errors.Is(err, errNoRole):
-		return Format1, nil
+		return message.Format1, nil
 	case errors.Is(err, message.ErrExists):
 		version, err = d.readFormat(ctx, session)
 	}
-	return max(version, Format1), err
+	return max(version, message.Format1), err
 }
 
 func (d *Database) detectFormat(ctx context.Context) (int, error) {
 	if used, err := d.hasItems(ctx, containerClaims); err != nil || used {
-		return Format1, err
+		return message.Format1, err
 	}
 	// Metadata first: a worker may read that, but not the items.
 	if found, err := d.readContainer(ctx, d.options.Containers.Executions); err != nil || found == nil {
-		return Format2, err
+		return message.LatestFormat, err
 	}
 	if used, err := d.hasItems(ctx, containerExecutions); err != nil || used {
-		return Format1, err
+		return message.Format1, err
 	}
-	return Format2, nil
+	return message.LatestFormat, nil
 }
 
 func (d *Database) hasItems(ctx context.Context, container string) (found bool, err error) {
@@ -176,8 +177,8 @@ func (d *Database) readFormat(ctx context.Context, session string) (int, error) 
 		if err != nil {
 			return err
 		}
-		if json.Unmarshal(response.Value, &marker) != nil || marker.Version < Format1 {
-			return fmt.Errorf("%w: item %s has no valid formatVersion: set it to 1 or 2", message.ErrRefused, formatID)
+		if json.Unmarshal(response.Value, &marker) != nil || marker.Version < message.Format1 {
+			return fmt.Errorf("%w: item %s has no valid formatVersion: set it to a number from 1 to %d", message.ErrRefused, formatID, message.LatestFormat)
 		}
 		return nil
 	})

@@ -35,12 +35,12 @@ func newUnmarkedWorld(t *testing.T, used ...string) *world {
 
 func wantFormat(t *testing.T, db *cosmos.Database, want int) {
 	t.Helper()
-	if got, err := db.Format(t.Context()); got != want || err != nil {
+	if got, err := db.Format(t.Context(), message.LatestFormat); got != want || err != nil {
 		t.Fatalf("format version %d, %v; want %d", got, err, want)
 	}
 }
 
-func TestFormat_EmptyDatabaseStartsAndStaysAt2(t *testing.T) {
+func TestFormat_EmptyDatabaseStartsAndStaysAt3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newUnmarkedWorld(t)
 		if err := w.db.Claims().CheckClock(t.Context()); err != nil {
@@ -49,10 +49,10 @@ func TestFormat_EmptyDatabaseStartsAndStaysAt2(t *testing.T) {
 		if _, err := w.db.Claims().Record("a").Create(t.Context(), sample("a")); err != nil {
 			t.Fatal(err)
 		}
-		wantFormat(t, w.open(nil), 2)
+		wantFormat(t, w.open(nil), 3)
 		time.Sleep(time.Hour)
 		w.wire.reset()
-		wantFormat(t, w.db, 2)
+		wantFormat(t, w.db, 3)
 		w.wire.wantOperations(t, 0)
 	})
 }
@@ -66,7 +66,7 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 			}
 			time.Sleep(time.Hour) // the data expires
 			api := w.open(nil)
-			if err := api.RequireFormat2(t.Context(), "runAt"); !errors.Is(err, message.ErrUpgradeRequired) {
+			if err := api.RequireFormat(t.Context(), message.Format2, "runAt"); !errors.Is(err, message.ErrUpgradeRequired) {
 				t.Fatalf("got %v, want ErrUpgradeRequired", err)
 			}
 			w.wire.reset()
@@ -79,13 +79,45 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 					t.Fatalf("Upgrade = %v, %v; want %v", changed, err, want)
 				}
 			}
-			if err := api.RequireFormat2(t.Context(), "runAt"); err != nil {
+			if err := api.RequireFormat(t.Context(), message.Format2, "runAt"); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(cosmos.FormatRefresh)
-			wantFormat(t, w.db, 2)
+			wantFormat(t, w.db, 3)
 		})
 	}
+}
+
+func TestFormat_Version2IsPolledOnlyFor3(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newUnmarkedWorld(t)
+		if _, err := w.sdk("claims").CreateItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":2,"ttl":-1}`), nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.db.Setup(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour)
+		w.wire.reset()
+		version, err := w.db.Format(t.Context(), message.Format2)
+		if err := errors.Join(err, w.db.EnsureFormat(t.Context()), w.db.RequireFormat(t.Context(), message.Format2, "runAt")); err != nil || version != 2 {
+			t.Fatalf("version %d, %v", version, err)
+		}
+		w.wire.wantOperations(t, 0)
+		for range 100 {
+			wantFormat(t, w.db, 2)
+		}
+		w.wire.wantOperations(t, 1)
+		err = w.db.RequireFormat(t.Context(), message.Format3, "signals")
+		if !errors.Is(err, message.ErrUpgradeRequired) || !strings.Contains(err.Error(), "signals: it requires format version 3, and the database is at format version 2") {
+			t.Errorf("got %v, want ErrUpgradeRequired with the feature and both versions", err)
+		}
+		if changed, err := w.open(nil).Upgrade(t.Context()); !changed || err != nil {
+			t.Fatalf("Upgrade = %v, %v", changed, err)
+		}
+		time.Sleep(cosmos.FormatRefresh)
+		wantFormat(t, w.db, 3)
+	})
 }
 
 // workerRole denies access to the items of the executions container.
@@ -103,9 +135,9 @@ func TestFormat_WorkerLeavesTheDecisionToTheOrchestrator(t *testing.T) {
 		w := newUnmarkedWorld(t)
 		worker := w.open(w.workerRole)
 		wantFormat(t, worker, 1)
-		wantFormat(t, w.db, 2)
+		wantFormat(t, w.db, 3)
 		time.Sleep(cosmos.FormatRefresh)
-		wantFormat(t, worker, 2)
+		wantFormat(t, worker, 3)
 	})
 }
 
@@ -116,7 +148,7 @@ func TestFormat_WorkerOnlyDatabase(t *testing.T) {
 		if err := worker.Setup(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		wantFormat(t, worker, 2)
+		wantFormat(t, worker, 3)
 		if o, err := w.db.Observe(t.Context()); err != nil || len(o.Differences) != 3 {
 			t.Errorf("want three missing containers, got %v, %v", o.Differences, err)
 		}

@@ -89,18 +89,18 @@ func (s *ExecutionStore) documents(ctx context.Context, e execution.Execution) (
 	if slices.Max(d.Numbers) == "" {
 		d.Numbers = nil
 	}
-	format := Format1 // a small execution is the same in both versions
+	format := message.Format1 // a small execution is the same in both versions
 	if size > maxInlinePayload || len(e.Children) > execution.GroupSize {
-		if format, err = s.d.Format(ctx); err != nil {
+		if format, err = s.d.Format(ctx, message.Format2); err != nil {
 			return nil, nil, err
 		}
 	}
-	if format >= Format2 {
+	if format >= message.Format2 {
 		if companions, err = d.newChildGroups(); err != nil {
 			return nil, nil, err
 		}
 	}
-	if format >= Format2 && size > maxInlinePayload {
+	if format >= message.Format2 && size > maxInlinePayload {
 		separate, err := encode(d.takePayloads())
 		if err != nil {
 			return nil, nil, err

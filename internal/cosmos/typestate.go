@@ -61,7 +61,7 @@ func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 // version 2, because older workers would ignore it.
 func (s *TypeStore) SetPause(ctx context.Context, p typestate.Pause) error {
 	if p.Paused {
-		if err := s.pauses.d.RequireFormat2(ctx, "pause"); err != nil {
+		if err := s.pauses.d.RequireFormat(ctx, message.Format2, "pause"); err != nil {
 			return err
 		}
 	}

@@ -80,6 +80,17 @@ func (h *Handler) Polls() bool {
 	return slices.ContainsFunc(h.Steps, func(s Step) bool { return s.Poll != nil })
 }
 
+// Format returns the database format version that the handler requires, and the feature
+// that workers of earlier versions would mishandle.
+func (h *Handler) Format() (required int, feature string) {
+	switch {
+	case h.Polls(): // they would miss the accepted operation and call again
+		return message.Format2, "poll"
+	default:
+		return message.Format1, ""
+	}
+}
+
 // Timeout returns the longest timeout of any step.
 func (h *Handler) Timeout() (longest time.Duration) {
 	for _, s := range h.Steps {

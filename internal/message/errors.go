@@ -22,7 +22,7 @@ var (
 	ErrRefused = errors.New("refused")
 	// ErrPoison means that the message can never be processed.
 	ErrPoison = errors.New("poison message")
-	// ErrUpgradeRequired rejects a feature that processes of the first release would
+	// ErrUpgradeRequired rejects a feature that processes of an earlier release would
 	// mishandle, for as long as they may share the database.
-	ErrUpgradeRequired = errors.New(`the database is at format version 1: replace all processes of the previous release, then run "taskctl upgrade"`)
+	ErrUpgradeRequired = errors.New(`replace all processes of the previous release, then run "taskctl upgrade"`)
 )

@@ -49,11 +49,11 @@ type Orchestrator struct {
 	// finished. It must not block, and may be nil.
 	Wake func(id string)
 
-	// Format records the version of an empty database before its first execution. It may be nil.
-	Format func(context.Context) (int, error)
+	// EnsureFormat records the version of an empty database before its first execution. It may be nil.
+	EnsureFormat func(context.Context) error
 
-	// RequireUpgrade rejects a feature unless the database is at format 2. nil allows all.
-	RequireUpgrade func(ctx context.Context, feature string) error
+	// RequireUpgrade rejects a feature unless the database has the required format version. nil allows all.
+	RequireUpgrade func(ctx context.Context, required int, feature string) error
 
 	publish     func(context.Context, message.Message) error // set by Notify
 	notices     chan queuedNotice                            // set by Notify
@@ -69,12 +69,13 @@ func (o *Orchestrator) wake(id string) {
 	}
 }
 
-// CheckUpgrade returns message.ErrUpgradeRequired if the database format lacks a feature.
-func (o *Orchestrator) CheckUpgrade(ctx context.Context, feature string) error {
+// CheckUpgrade returns message.ErrUpgradeRequired if the database is below the format version
+// that a feature requires.
+func (o *Orchestrator) CheckUpgrade(ctx context.Context, required int, feature string) error {
 	if o.RequireUpgrade == nil {
 		return nil
 	}
-	return o.RequireUpgrade(ctx, feature)
+	return o.RequireUpgrade(ctx, required, feature)
 }
 
 // maxConflicts limits the attempts of one conditional write.

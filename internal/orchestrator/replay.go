@@ -23,7 +23,7 @@ type ReplayOptions struct {
 // Replay starts another run of a failed execution, and schedules the removal of its dead letters.
 func (o *Orchestrator) Replay(ctx context.Context, id string, by execution.Operator, match Precondition, options ReplayOptions) (execution.Stored, error) {
 	if options.NewKey {
-		if err := o.CheckUpgrade(ctx, "newKey"); err != nil {
+		if err := o.CheckUpgrade(ctx, message.Format2, "newKey"); err != nil {
 			return execution.Stored{}, err
 		}
 	}

@@ -40,8 +40,8 @@ type Task struct {
 // stored it (O1). After an error, the result still names the execution if one may exist.
 func (o *Orchestrator) Submit(ctx context.Context, req Submission) (stored execution.Stored, created bool, err error) {
 	e, entries, err := o.validate(ctx, req)
-	if err == nil && o.Format != nil {
-		_, err = o.Format(ctx)
+	if err == nil && o.EnsureFormat != nil {
+		err = o.EnsureFormat(ctx)
 	}
 	if err != nil {
 		return stored, false, err
@@ -91,9 +91,9 @@ func (o *Orchestrator) validate(ctx context.Context, req Submission) (execution.
 	}
 	switch {
 	case !e.RunAt.IsZero():
-		err = o.CheckUpgrade(ctx, "runAt")
+		err = o.CheckUpgrade(ctx, message.Format2, "runAt")
 	case req.hasLargeInteger() || slices.ContainsFunc(req.Tasks, Task.hasLargeInteger):
-		err = o.CheckUpgrade(ctx, "an integer beyond 2^53")
+		err = o.CheckUpgrade(ctx, message.Format2, "an integer beyond 2^53")
 	}
 	if err != nil {
 		return none, nil, err

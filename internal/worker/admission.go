@@ -40,15 +40,19 @@ type Permit interface {
 // admit reports whether the delivery may request its claim. If not, it returns the settlement.
 func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
-	switch {
-	case a.handler == nil && (expired || !a.upgraded(ctx)):
-		// Otherwise the claim records that no handler exists. A version 1 worker would treat
-		// such a claim as non-idempotent.
-		return a.postponeUnknownType(ctx, nil), false
-	case a.handler != nil && a.handler.Polls() && !a.upgraded(ctx):
-		// A version 1 worker would miss the accepted operation and call again.
-		return a.postpone(ctx, "UpgradeRequired", fmt.Sprintf("the handler of %q declares poll, which requires database format 2: stop all older processes, then run taskctl upgrade", a.task.Type)), false
-	case a.handler == nil, expired, a.Admission == nil:
+	if a.handler == nil {
+		// The claim records that no handler exists, but a version 1 worker would treat such a
+		// claim as non-idempotent.
+		if expired || a.requireFormat(ctx, message.Format2, "no-handler") != nil {
+			return a.postponeUnknownType(ctx, nil), false
+		}
+		return later, true
+	}
+	required, feature := a.handler.Format()
+	if err := a.requireFormat(ctx, required, feature); err != nil {
+		return a.postpone(ctx, "UpgradeRequired", fmt.Sprintf("the handler of %q: %v", a.task.Type, err)), false
+	}
+	if expired || a.Admission == nil {
 		return later, true // the claim decides
 	}
 	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
@@ -58,7 +62,17 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	return a.beforeNotAfter(later), false
 }
 
-func (w *Worker) upgraded(ctx context.Context) bool { return w.Upgraded == nil || w.Upgraded(ctx) }
+// requireFormat returns an error unless the database is known to have the required version.
+func (w *Worker) requireFormat(ctx context.Context, required int, feature string) error {
+	if w.Format == nil || required == message.Format1 {
+		return nil
+	}
+	version, err := w.Format(ctx, required)
+	if err == nil && version < required {
+		return message.UpgradeRequired(feature, required, version)
+	}
+	return err
+}
 
 // heldBack waits for the rate limit, and reports whether the request must be skipped.
 func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Observation, held bool) {

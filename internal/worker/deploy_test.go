@@ -130,11 +130,11 @@ func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) { // W2
 func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
 	withEnv(t, func(t *testing.T, b *env) {
 		handlers, from := b.Handlers, b.hub.Last()
-		b.Handlers, b.Upgraded = nil, func(context.Context) bool { return false }
+		b.Handlers, b.Format = nil, atFormat(1)
 		if b.deliver(t.Context(), 1); b.writes(from) != 0 {
 			t.Error("a claim was written that version 1 workers would misread")
 		}
-		b.Upgraded = nil
+		b.Format = nil
 		b.deliver(t.Context(), 1)
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.ScheduleRetry || b.writes(from) != 1 {
 			t.Errorf("%s after %d writes, want a retry after one", s.Action, b.writes(from))
@@ -148,4 +148,9 @@ func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
 		b.Handlers = nil
 		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 1)
 	})
+}
+
+// atFormat returns a Worker.Format for a database at the given version.
+func atFormat(version int) func(context.Context, int) (int, error) {
+	return func(context.Context, int) (int, error) { return version, nil }
 }

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -51,11 +50,11 @@ func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) { // W4
 		b.steps("-a", "b")
 		b.declared.Steps[0].Polls, b.replies = true, outcomes{succeeded}
 		b.script(accepted, succeeded)
-		b.Upgraded = func(context.Context) bool { return false }
+		b.Format = atFormat(1)
 		if s := b.deliver(t.Context(), 1); len(b.calls) > 0 || s.Action != delivery.ScheduleRetry || !strings.Contains(s.Description, "taskctl upgrade") {
 			t.Errorf("%+v after %d calls", s, len(b.calls))
 		}
-		b.Upgraded = nil
+		b.Format = nil
 		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 2)
 		if next := b.calls[1]; next.Results["a"].Ref != succeeded.Ref || next.Operation != "" {
 			t.Errorf("the next step got %+v", next)

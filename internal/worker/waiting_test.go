@@ -61,7 +61,7 @@ func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) { // W3
 	for name, wait := range map[string]func(*env){
 		"retrying":             func(b *env) { b.script(throttled) },
 		"no handler":           func(b *env) { b.Handlers = nil },
-		"no handler, format 1": func(b *env) { b.Handlers, b.Upgraded = nil, func(context.Context) bool { return false } },
+		"no handler, format 1": func(b *env) { b.Handlers, b.Format = nil, atFormat(1) },
 	} {
 		withEnv(t, func(t *testing.T, b *env) {
 			wait(b)

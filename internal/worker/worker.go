@@ -23,8 +23,9 @@ type Worker struct {
 
 	// Admission may postpone a task before its claim is acquired; nil admits every task.
 	Admission Admission
-	// Upgraded reports whether the database has format version 2; nil means it has.
-	Upgraded func(ctx context.Context) bool
+	// Format returns the database's format version, which may be stale if it is at least
+	// wanted. nil means the latest.
+	Format func(ctx context.Context, wanted int) (int, error)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
 	PublishTimeout time.Duration // budget of all tries to publish one event

@@ -55,7 +55,9 @@ func testStoredData(t *testing.T, release version, upgrade bool) {
 	s.expireLocks()
 	s.taskctl(current, "setup")
 	if upgrade {
-		s.taskctl(current, "upgrade")
+		if out := s.taskctl(current, "upgrade"); !strings.HasSuffix(strings.Join(strings.Fields(out), " "), " 3 upgraded") {
+			t.Errorf("the database was not raised to format 3 by taskctl upgrade:\n%s", out)
+		}
 	}
 	api := s.start(current, "orchestrator").HTTP
 	for id, before := range finished {

@@ -127,13 +127,15 @@ func (s *system) start(v version, service string) *measure.Server {
 	return s.launch(s.environment(service), v.bin(service), append(args, fmt.Sprintf("-id=%s-%d", service, len(s.running)))...)
 }
 
-func (s *system) taskctl(v version, args ...string) {
+func (s *system) taskctl(v version, args ...string) string {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), v.bin("taskctl"), args...)
 	cmd.Env = append(os.Environ(), s.environment("taskctl")...)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		s.t.Fatalf("%s: %v\n%s", cmd, err, out)
 	}
+	return string(out)
 }
 
 // request sends "METHOD /path". header lists names and values.

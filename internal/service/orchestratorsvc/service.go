@@ -92,7 +92,7 @@ func (s *Service) newOrchestrator() (*orchestrator.Orchestrator, error) {
 		},
 		SendTimeout: cfg.SendTimeout, RelayAge: cfg.RelayAge, RelayPeriod: cfg.RelayPeriod, MaxMessage: cfg.MaxMessage,
 		ReconcileAge: cfg.ReconcileAge, ReconcilePeriod: cfg.ReconcilePeriod, ReconcileRU: cfg.ReconcileRU, TypeStates: db.Types().States,
-		ReplaySettle: cfg.ReplaySettle, SendLater: tasks.SendLater, Format: db.Format, RequireUpgrade: db.RequireFormat2,
+		ReplaySettle: cfg.ReplaySettle, SendLater: tasks.SendLater, EnsureFormat: db.EnsureFormat, RequireUpgrade: db.RequireFormat,
 		Log: s.deps.Log, Counters: counters,
 	}
 	if cfg.NotifyTopic != "" {

@@ -40,9 +40,9 @@ func (s *Service) checkStartup(ctx context.Context) error {
 func (s *Service) checkDatabase(ctx context.Context) (missing bool, err error) {
 	db := s.conns.Cosmos
 	name := cmp.Or(s.cfg.Containers.Claims, "claims")
-	_, err = db.Format(ctx) // also gives an empty database its version
+	err = db.EnsureFormat(ctx)
 	if err == nil && s.cfg.NotifyTopic != "" {
-		err = db.RequireFormat2(ctx, "-notify-topic") // an older orchestrator would drop notifications
+		err = db.RequireFormat(ctx, message.Format2, "-notify-topic") // an older orchestrator would drop notifications
 	}
 	if err == nil {
 		name = cmp.Or(s.cfg.Containers.Executions, "executions")

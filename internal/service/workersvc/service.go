@@ -173,11 +173,8 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Handlers:  s.handlers,
 		Publish:   s.publish,
 		Admission: s.admission,
-		Upgraded: func(ctx context.Context) bool {
-			version, err := s.conns.Cosmos.Format(ctx)
-			return err == nil && version >= cosmos.Format2
-		},
-		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
+		Format:    s.conns.Cosmos.Format,
+		BusyWait:  t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
 		Log:      s.deps.Log,
 		Counters: s.counters,
 	}

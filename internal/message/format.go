@@ -1,0 +1,19 @@
+package message
+
+import "fmt"
+
+// Database format versions. A feature that the processes of a release would mishandle
+// requires the next version. The version of a database only ever rises.
+const (
+	Format1 = 1 // processes of release c56e1dc may share the database
+	Format2 = 2 // processes of release c3542ac may share the database
+	Format3 = 3 // every process understands workflows and several non-idempotent steps
+
+	LatestFormat = Format3
+)
+
+// UpgradeRequired returns ErrUpgradeRequired for a feature that requires a later format
+// version than the database has.
+func UpgradeRequired(feature string, required, version int) error {
+	return fmt.Errorf("cannot use %s: it requires format version %d, and the database is at format version %d: %w", feature, required, version, ErrUpgradeRequired)
+}
