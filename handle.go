@@ -63,8 +63,8 @@ func HandleSteps[P any](w *Worker, taskType string, opts ...Option) *Steps[P] {
 	return &Steps[P]{registration: r}
 }
 
-// AddStep appends a step. At most one step of a task may be [AtMostOnce]. The name is part
-// of the step's idempotency key, so do not change it while tasks are in progress.
+// AddStep appends a step. The name is part of the step's idempotency key, so do not change
+// it while tasks are in progress. Several [AtMostOnce] steps require database format 3.
 func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) Step[P, R] {
 	r := s.registration
 	r.worker.checkNotStarted()

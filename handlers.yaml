@@ -35,7 +35,7 @@
     honoured: false
 
 # A task can have several steps, each with its own key (<execution>/<step>). A
-# finished step is not repeated. At most one step may be non-idempotent.
+# finished step is not repeated.
 #
 # - type: customer.welcome
 #   steps:

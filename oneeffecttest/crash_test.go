@@ -121,12 +121,14 @@ func TestCrashTest_PassesStepsWithLookup(t *testing.T) {
 	t.Parallel()
 	CrashTest(t, func(*testing.T) Scenario {
 		api := &FakeAPI{}
-		return Scenario{Type: "t", Payload: "a", Downstream: api, Effects: api.Effects, WantEffects: 2, Register: func(w *oneeffect.Worker) {
+		return Scenario{Type: "t", Payload: "a", Downstream: api, Effects: api.Effects, WantEffects: 3, Register: func(w *oneeffect.Worker) {
 			steps := oneeffect.HandleSteps[string](w, "t")
 			oneeffect.AddStep(steps, "first", idempotent, post)
-			oneeffect.AddStep(steps, "second", oneeffect.AtMostOnce(), post, oneeffect.WithLookup(func(context.Context, task) (created, bool, error) {
-				return created{ID: "2"}, api.Effects() == 2, nil
-			}))
+			for i, name := range []string{"second", "third"} {
+				oneeffect.AddStep(steps, name, oneeffect.AtMostOnce(), post, oneeffect.WithLookup(func(context.Context, task) (created, bool, error) {
+					return created{ID: name}, api.Effects() == 2+i, nil
+				}))
+			}
 		}}
 	})
 }

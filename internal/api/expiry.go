@@ -66,7 +66,7 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry,
 	keys := make([]Expiry, min(len(rows), expirySample))
 	err = concurrency.ForEach(len(keys), readConcurrency, func(i int) error {
 		c, err := srv.Orchestrator.ReadClaim(ctx, rows[i].ExecutionID)
-		if c != nil && (c.Plan.Idempotent || c.Plan.NonIdempotent != "") && c.Effect() == journal.EffectUnknown && c.Pending.Accepted == nil {
+		if c != nil && !c.AtMostOnce() && c.Effect() == journal.EffectUnknown && c.Pending.Accepted == nil {
 			keys[i] = Expiry{"keyWindow", c.KeyExpiresAt(), c.ID}
 		}
 		return err

@@ -75,6 +75,17 @@ func (h *Handler) Idempotent() bool {
 	return !slices.ContainsFunc(h.Steps, func(s Step) bool { return !s.Idempotent })
 }
 
+// SeveralNonIdempotent reports whether more than one of the steps is non-idempotent.
+func SeveralNonIdempotent(steps []Step) bool {
+	count := 0
+	for i := range steps {
+		if !steps[i].Idempotent {
+			count++
+		}
+	}
+	return count > 1
+}
+
 // Polls reports whether any step can poll an accepted operation.
 func (h *Handler) Polls() bool {
 	return slices.ContainsFunc(h.Steps, func(s Step) bool { return s.Poll != nil })
@@ -84,6 +95,8 @@ func (h *Handler) Polls() bool {
 // that workers of earlier versions would mishandle.
 func (h *Handler) Format() (required int, feature string) {
 	switch {
+	case SeveralNonIdempotent(h.Steps): // they would take all but the first for idempotent
+		return message.Format3, "several non-idempotent steps"
 	case h.Polls(): // they would miss the accepted operation and call again
 		return message.Format2, "poll"
 	default:
@@ -127,8 +140,7 @@ func (r RetryPolicy) WithDefaults(retries bool) RetryPolicy {
 	return r
 }
 
-// CheckSteps validates a list of named steps: the names must be valid and unique, and at
-// most one step may be non-idempotent.
+// CheckSteps validates a list of named steps: the names must be valid and unique.
 func CheckSteps(steps []Step) error {
 	declared := make([]message.Step, len(steps))
 	for i, s := range steps {

@@ -13,7 +13,7 @@ type Plan struct {
 	Steps []PlannedStep // nil in a claim of format version 1
 
 	Idempotent    bool   // every step is idempotent
-	NonIdempotent string // the name of the step that is not, if the steps have names
+	NonIdempotent string // the name of the first step that is not, if the steps have names
 }
 
 // PlannedStep identifies the request of one step.
@@ -21,14 +21,18 @@ type PlannedStep struct {
 	Name   string `json:"name,omitzero"`
 	Digest string `json:"digest,omitzero"` // handler.Step.Digest
 	Lookup bool   `json:"lookup,omitzero"` // not part of the step's identity
+
+	// AtMostOnce marks each non-idempotent step of a plan that has several.
+	AtMostOnce bool `json:"atMostOnce,omitzero"`
 }
 
 // PlanOf returns the plan of a list of steps.
 func PlanOf(steps []handler.Step) Plan {
 	plan := Plan{Steps: make([]PlannedStep, len(steps)), Idempotent: true}
+	several := handler.SeveralNonIdempotent(steps)
 	for i, s := range steps {
-		plan.Steps[i] = PlannedStep{Name: s.Name, Digest: s.Digest, Lookup: s.Lookup != nil}
-		if !s.Idempotent {
+		plan.Steps[i] = PlannedStep{Name: s.Name, Digest: s.Digest, Lookup: s.Lookup != nil, AtMostOnce: several && !s.Idempotent}
+		if !s.Idempotent && plan.Idempotent {
 			plan.Idempotent, plan.NonIdempotent = false, s.Name
 		}
 	}
@@ -60,7 +64,7 @@ func (j *Journal) AtMostOnce() bool {
 		return !j.Plan.Idempotent
 	}
 	step, ok := j.PendingStep()
-	return ok && step.Name == j.Plan.NonIdempotent
+	return ok && (step.AtMostOnce || step.Name == j.Plan.NonIdempotent)
 }
 
 // Repeatable reports whether the pending step is known to be idempotent.
@@ -112,5 +116,9 @@ func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 // KeyDropped reports, for a task without planned steps, that a call may have been made
 // with a key and that a handler with plan p might repeat it without one.
 func (j *Journal) KeyDropped(p Plan) bool {
-	return j.Plan.Steps == nil && j.InDoubt() && !p.Idempotent && (j.Plan.Idempotent || j.Plan.NonIdempotent != p.NonIdempotent)
+	return j.Plan.Steps == nil && j.InDoubt() && !p.Idempotent && (j.Plan.Idempotent || j.Plan.NonIdempotent != p.NonIdempotent || p.severalNonIdempotent())
+}
+
+func (p Plan) severalNonIdempotent() bool {
+	return slices.ContainsFunc(p.Steps, func(s PlannedStep) bool { return s.AtMostOnce })
 }

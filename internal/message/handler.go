@@ -92,7 +92,7 @@ func (d Declaration) Calls() []Step {
 	return []Step{{Keyed: d.Keyed, KeyWindow: d.KeyWindow, Timeout: d.Timeout, Plan: d.Plan, Polls: d.Polls, Lookup: d.Lookup}}
 }
 
-// KeylessStep returns the name of the non-idempotent step, or "".
+// KeylessStep returns the name of the first non-idempotent step, or "".
 func (d Declaration) KeylessStep() string {
 	for _, s := range d.Steps {
 		if !s.Keyed {
@@ -102,12 +102,11 @@ func (d Declaration) KeylessStep() string {
 	return ""
 }
 
-// Stepwise returns the Declaration of a list of steps. At most one may be non-idempotent,
-// because a claim can name only one.
+// Stepwise returns the Declaration of a list of steps. Several non-idempotent steps
+// require Format3.
 func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 	d := Declaration{Type: taskType, Keyed: true, Steps: steps}
 	names := map[string]bool{}
-	keyless := ""
 	for _, s := range steps {
 		if err := CheckStep(s.Name); err != nil {
 			return d, err
@@ -120,10 +119,8 @@ func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 		switch {
 		case s.Keyed && (d.KeyWindow == 0 || s.KeyWindow < d.KeyWindow):
 			d.KeyWindow = s.KeyWindow
-		case !s.Keyed && keyless != "":
-			return d, fmt.Errorf("steps %s and %s are both non-idempotent, but at most one step may be: split them into two task types", keyless, s.Name)
 		case !s.Keyed:
-			d.Keyed, keyless = false, s.Name
+			d.Keyed = false
 		}
 	}
 	return d, nil

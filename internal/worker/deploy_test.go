@@ -37,15 +37,16 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) { // C11 W1
 		before, after string
 		script        outcomes
 	}{
-		"finished step renamed":   {"charge mail", "payment mail", outcomes{succeeded, throttled}},
-		"finished step changed":   {"a:charge b:mail", "a:mail b:charge", outcomes{succeeded, throttled}},
-		"one call becomes steps":  {"", "charge mail", outcomes{timedOut}},
-		"steps become one call":   {"charge mail", "", outcomes{timedOut}},
-		"request changed":         {"charge:v1", "charge:v2", outcomes{timedOut}},
-		"key dropped":             {"", "-", outcomes{timedOut}},
-		"another step has no key": {"a -b", "-a b", outcomes{timedOut}},
-		"doubtful step removed":   {"a b", "a", outcomes{succeeded, timedOut}},
-		"step put first":          {"b", "a b", outcomes{timedOut}},
+		"finished step renamed":    {"charge mail", "payment mail", outcomes{succeeded, throttled}},
+		"finished step changed":    {"a:charge b:mail", "a:mail b:charge", outcomes{succeeded, throttled}},
+		"one call becomes steps":   {"", "charge mail", outcomes{timedOut}},
+		"steps become one call":    {"charge mail", "", outcomes{timedOut}},
+		"request changed":          {"charge:v1", "charge:v2", outcomes{timedOut}},
+		"key dropped":              {"", "-", outcomes{timedOut}},
+		"another step has no key":  {"a -b", "-a b", outcomes{timedOut}},
+		"a second step has no key": {"-a b", "-a -b", outcomes{succeeded, timedOut}},
+		"doubtful step removed":    {"a b", "a", outcomes{succeeded, timedOut}},
+		"step put first":           {"b", "a b", outcomes{timedOut}},
 	} {
 		for _, rollback := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
@@ -79,10 +80,11 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) { // C11
 		before, after string
 		first         message.Outcome
 	}{
-		"step appended":                {"a", "a b", timedOut},
-		"non-idempotent step appended": {"a", "a -b", timedOut},
-		"later step changed":           {"a -b:v1", "a c:v2", timedOut},
-		"nothing was applied":          {"", "-a b", throttled},
+		"step appended":                     {"a", "a b", timedOut},
+		"non-idempotent step appended":      {"a", "a -b", timedOut},
+		"two non-idempotent steps appended": {"a", "a -b -c", timedOut},
+		"later step changed":                {"a -b:v1", "a c:v2", timedOut},
+		"nothing was applied":               {"", "-a b", throttled},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
@@ -91,7 +93,7 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) { // C11
 				b.deliver(t.Context(), 1)
 				b.deploy(test.after)
 				b.declared.Steps[0].Timeout /= 2
-				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 3)
+				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, len(b.declared.Calls())+1)
 			})
 		})
 	}

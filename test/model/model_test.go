@@ -27,6 +27,8 @@ var deploys = []deploy{
 	{"idempotent and non-idempotent", single(true), single(false)},
 	{"steps, the second non-idempotent", steps(true, false), steps(true, false)},
 	{"steps, the first non-idempotent", steps(false, true), steps(false, true)},
+	{"steps, both non-idempotent", steps(false, false), steps(false, false)},
+	{"steps, the second loses its key too", steps(false, true), steps(false, false)},
 	{"steps, another one non-idempotent", steps(true, false), steps(false, true)},
 	{"steps, a non-idempotent one gains a key", steps(true, false), steps(true, true)},
 	{"steps, the non-idempotent one removed", steps(true, false), steps(true)},

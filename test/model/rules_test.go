@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -343,8 +344,9 @@ func (s *state) applyChange(c execution.Change, digest uint8) {
 // planOf is the plan of a declared handler.
 func planOf(d message.Declaration) journal.Plan {
 	plan := journal.Plan{Idempotent: d.Keyed, NonIdempotent: d.KeylessStep()}
+	several := slices.ContainsFunc(d.Steps, func(s message.Step) bool { return !s.Keyed && s.Name != plan.NonIdempotent })
 	for _, s := range d.Calls() {
-		plan.Steps = append(plan.Steps, journal.PlannedStep{Name: s.Name, Digest: s.Plan, Lookup: s.Lookup})
+		plan.Steps = append(plan.Steps, journal.PlannedStep{Name: s.Name, Digest: s.Plan, Lookup: s.Lookup, AtMostOnce: several && !s.Keyed})
 	}
 	return plan
 }

@@ -13,6 +13,11 @@ var outcomeMutants = []mutant{
 		"worker.TestDeploy_IncompatibleHandlerMakesNoCall",
 	},
 	{
+		"W1", "only the first non-idempotent step is known as one", "journal/plan.go",
+		`AtMostOnce: several && !s.Idempotent`, `AtMostOnce: several && false`,
+		"worker.TestSeveralAtMostOnce_TakeoverRepeatsNone",
+	},
+	{
 		"C12", "a cancel leaves a waiting claim alone", "claim/cancel.go",
 		`return cancelled(old, owner, p), true`, `return old, false`,
 		"worker.TestCancel_WaitingTaskMakesNoCall",

@@ -1,0 +1,108 @@
+package worker
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// eachNonIdempotentStep runs a test whose worker has died in one of three non-idempotent steps.
+func eachNonIdempotentStep(t *testing.T, lookup bool, test func(t *testing.T, b *env, step string, called int)) {
+	for step, before := range map[string]int{"charge": 0, "print": 1, "post": 3} {
+		t.Run(step, func(t *testing.T) {
+			withEnv(t, func(t *testing.T, b *env) {
+				b.steps("-charge", "-print", "record", "-post")
+				for i := range b.declared.Steps {
+					b.declared.Steps[i].Lookup = lookup
+				}
+				b.script(append(slices.Repeat(outcomes{succeeded}, before), message.Outcome{Effect: message.EffectApplied, Description: crashed.Description}, succeeded)...)
+				b.deliver(t.Context(), 1)
+				test(t, b, step, before+1)
+			})
+		})
+	}
+}
+
+func TestSeveralAtMostOnce_TakeoverRepeatsNone(t *testing.T) { // W1 C11
+	eachNonIdempotentStep(t, false, func(t *testing.T, b *env, step string, called int) {
+		c := b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, called)
+		if failed, _ := c.FailedStep(); failed != step || c.Repeatable() || c.Replay(time.Now()) != claim.ReplayNeedsAssertion {
+			t.Errorf("failed at %q, repeatable %t, eligibility %d", failed, c.Repeatable(), c.Replay(time.Now()))
+		}
+		b.wantEnd(taskOfRun(2), message.OutcomeUnknown, journal.EffectUnknown, called)
+		asserted := taskOfRun(3)
+		asserted.Asserted = true
+		b.wantEnd(asserted, "", journal.EffectApplied, 5)
+	})
+}
+
+func TestSeveralAtMostOnce_LookupFindsEach(t *testing.T) { // W5
+	eachNonIdempotentStep(t, true, func(t *testing.T, b *env, step string, _ int) {
+		b.replies = outcomes{succeeded}
+		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 4)
+		if len(b.queries) != 1 || b.queries[0].Step != step {
+			t.Errorf("lookups: %+v", b.queries)
+		}
+	})
+}
+
+func TestSeveralAtMostOnce_IdempotentStepBetweenIsRepeated(t *testing.T) { // W2
+	withEnv(t, func(t *testing.T, b *env) {
+		b.steps("-charge", "record", "-post")
+		b.script(succeeded, crashed, succeeded)
+		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 4)
+		b.wantCalls("charge ", "record 82f3/record", "record 82f3/record", "post ")
+	})
+}
+
+func TestSeveralAtMostOnce_RejectionIsSafeToReplay(t *testing.T) { // C13
+	withEnv(t, func(t *testing.T, b *env) {
+		b.steps("-charge", "-post")
+		b.script(succeeded, rejected, succeeded)
+		if c := b.wantEnd(taskOfRun(1), message.DownstreamRejected, journal.EffectPartial, 2); c.Replay(time.Now()) != claim.ReplaySafe {
+			t.Errorf("eligibility %d", c.Replay(time.Now()))
+		}
+		b.wantEnd(taskOfRun(2), "", journal.EffectApplied, 3)
+	})
+}
+
+func TestSeveralAtMostOnce_AloneNeedsFormat3AndItsFields(t *testing.T) {
+	for list, several := range map[string]bool{"a -b c": false, "a -b -c": true} {
+		withEnv(t, func(t *testing.T, b *env) {
+			b.deploy(list)
+			b.Format = atFormat(message.Format2)
+			s := b.deliver(t.Context(), 1)
+			if several {
+				if len(b.calls) > 0 || s.Action != delivery.ScheduleRetry || !strings.Contains(s.Description, "several non-idempotent steps") || !strings.Contains(s.Description, "taskctl upgrade") {
+					t.Errorf("%d calls, %s %q", len(b.calls), s.Action, s.Description)
+				}
+				b.Format = atFormat(message.Format3)
+			}
+			stored, err := json.Marshal(b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 3))
+			if err != nil || bytes.Contains(stored, []byte("atMostOnce")) != several || !bytes.Contains(stored, []byte(`"keylessStep":"b"`)) {
+				t.Errorf("%s: stored %s, %v", list, stored, err)
+			}
+		})
+	}
+}
+
+// A claim without a plan names one non-idempotent step, so any other may have had a key.
+func TestSeveralAtMostOnce_ClaimWithoutAPlanIsNotAdopted(t *testing.T) { // C11 W1
+	withEnv(t, func(t *testing.T, b *env) {
+		b.deploy("-a b")
+		b.script(succeeded, timedOut)
+		b.deliver(t.Context(), 1)
+		b.edit(func(c *claim.Claim) { c.Plan.Steps = nil })
+		b.deploy("-a -b")
+		b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, 2)
+	})
+}
