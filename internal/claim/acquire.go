@@ -18,8 +18,10 @@ type Request struct {
 	Run         int
 	Deadline    time.Time // ends the wait for a worker with the claim's plan
 	NotAfter    time.Time
-	Asserted    bool // an operator asserts that nothing was applied
-	NewKey      bool // an operator requests a new idempotency key
+	Asserted    bool   // an operator asserts that nothing was applied
+	NewKey      bool   // an operator requests a new idempotency key
+	Resumes     bool   // the message continues a workflow, so it never creates the claim
+	Carrier     string // the original id of the message, if other messages of a workflow may be dropped
 
 	// What the worker's handler declares.
 	NoHandler bool // there is none: the claim is never acquired, but records the reason
@@ -84,7 +86,13 @@ const clockResolution = time.Second
 // If write is true, the state is valid only once next has conditionally replaced current.
 func Acquire(current *Claim, age time.Duration, req Request, owner string, p Policy) (next Claim, s State, write bool) {
 	a := acquisition{req: req, owner: owner, now: req.Now(), age: age, policy: p}
+	if current != nil && current.Workflow != nil {
+		a.continueWorkflow(current)
+	}
 	if current == nil {
+		if req.Resumes && !req.Asserted {
+			return Claim{}, State{Kind: Rejected, Reason: message.ClaimMissing}, false
+		}
 		if a.tooOld() {
 			return Claim{}, State{Kind: Rejected, Reason: message.TooOld}, false
 		}
@@ -215,6 +223,7 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	if !old.InDoubt() && old.Pending.Accepted == nil && a.windowHalfSpent(old.Pending.FirstCallAt) {
 		next.Pending.FirstCallAt = a.now
 	}
+	a.carry(&next)
 	next.Run = max(old.Run, a.req.Run)
 	next.Starts++
 	next.LeaseSeconds = a.policy.leaseSeconds()
@@ -231,6 +240,7 @@ func (a *acquisition) windowHalfSpent(start time.Time) bool {
 func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
 	next := seize(old, a.owner, EndFailed+f.Reason, a.policy)
 	next.Status, next.Failure = StatusFailed, &f
+	a.carry(&next)
 	return next, State{Kind: Failed, Claim: next}, true
 }
 
@@ -241,7 +251,8 @@ func seize(old Claim, owner, end string, p Policy) Claim {
 	next.endAttempt(end)
 	next.Owner, next.Fence = owner, old.Fence+1
 	next.Supersede()
-	next.Released, next.NotBefore, next.Waiting, next.TTL = false, time.Time{}, nil, p.ttl()
+	next.Released, next.NotBefore, next.Waiting = false, time.Time{}, nil
+	next.retain(p)
 	return next
 }
 
@@ -277,9 +288,16 @@ func (c *Claim) handlerChanged(why *Waiting) journal.Failure {
 // adopt returns the claim under the requesting worker's handler.
 func (a *acquisition) adopt(c Claim) Claim {
 	c.Adopt(a.req.Plan)
-	c.KeySeconds = int(max(a.req.Key.Usable(), 0) / time.Second)
-	c.CallSeconds = max(c.CallSeconds, seconds(a.req.Timeout))
+	if a.req.Plan.Workflow && c.Workflow == nil {
+		c.Workflow, c.Pending.FirstCallAt = &journal.Workflow{StartedAt: a.now}, a.now
+	}
+	c.declare(a.req.Key, a.req.Timeout)
 	return c
+}
+
+// declare records the key window and the call timeout for replays.
+func (c *Claim) declare(key journal.KeyWindow, timeout time.Duration) {
+	c.KeySeconds, c.CallSeconds = int(max(key.Usable(), 0)/time.Second), max(c.CallSeconds, seconds(timeout))
 }
 
 // seconds rounds up.

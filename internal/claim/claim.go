@@ -45,6 +45,7 @@ type Claim struct {
 	NotBefore       time.Time // when a released claim is due
 	Waiting         *Waiting  // read it through WaitingFor
 	Deadline        time.Time // replaces an earlier deadline of the task
+	NotAfter        time.Time // replaces an earlier notAfter; read it through LastsUntil
 	CancelRequested bool      // no further call is authorised
 
 	// What it has done.
@@ -91,6 +92,8 @@ const (
 	WaitRetrying       = "retrying"
 	WaitPolling        = "polling"
 	WaitLookup         = "lookup"
+	WaitSleeping       = "sleeping"
+	WaitSignal         = "signal"
 	WaitNoHandler      = "no-handler"
 	WaitHandlerChanged = "handler-changed"
 )

@@ -46,4 +46,11 @@
 //	C15  A resolve stores the result of the failed step, once. It completes the claim only
 //	     if that step is the last, or the operator states that all were applied. A repeated
 //	     resolve never resolves another step.
+//	C16  A workflow calls a step only after a confirmed write has stored every earlier result and
+//	     named that step as pending. A function that differs from the journal makes no call.
+//	C17  A signal is stored once and consumed once. A workflow never waits for a stored signal
+//	     without a wake-up being due.
+//	C18  An unfinished workflow has a message, and its claim outlasts its last timer. A message
+//	     that continues a workflow never creates a claim.
+//	C19  A compensation starts only when no step is pending, and no other step starts after it.
 package claim

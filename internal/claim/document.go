@@ -60,6 +60,11 @@ type Document struct {
 	Warning         string                `json:"warning,omitzero"`
 	Resolutions     []journal.Resolution  `json:"resolutions,omitzero"`
 
+	// These fields require format version 3.
+	Workflow *journal.Workflow `json:"workflow,omitzero"`
+	Signals  []journal.Signal  `json:"signals,omitzero"`
+	NotAfter time.Time         `json:"notAfter,omitzero"`
+
 	Unknown jsontext.Value `json:",embed"`
 }
 
@@ -68,11 +73,11 @@ func (c *Claim) document() Document {
 	return Document{
 		ID: c.ID, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Digits: c.Digits, Origin: c.Origin, Status: c.Status, Run: c.Run,
 		Owner: c.Owner, Fence: c.Fence, Nonce: c.Nonce, LeaseSeconds: c.LeaseSeconds, Starts: c.Starts, Released: c.Released,
-		NotBefore: c.NotBefore, Waiting: c.Waiting, Deadline: c.Deadline, CancelRequested: c.CancelRequested,
+		NotBefore: c.NotBefore, Waiting: c.Waiting, Deadline: c.Deadline, NotAfter: c.NotAfter, CancelRequested: c.CancelRequested,
 		Result: c.Result, Attempts: c.Attempts, Warning: c.Warning, KeySeconds: c.KeySeconds, CallSeconds: c.CallSeconds,
 		TTL: c.TTL, Version: c.Version, Unknown: c.Unknown,
 
-		Steps: c.Steps, Failure: c.Failure, Resolutions: c.Resolutions, KeyRun: c.KeyRun,
+		Steps: c.Steps, Failure: c.Failure, Resolutions: c.Resolutions, KeyRun: c.KeyRun, Workflow: c.Workflow, Signals: c.Signals,
 		Plan: c.Plan.Steps, Keyed: c.Plan.Idempotent, KeylessStep: c.Plan.NonIdempotent,
 		CallStarted: p.CallStarted, CleanFence: c.Fence - int64(p.Unrecorded), Accepted: p.Accepted,
 		Lookups: p.Lookups, Retries: p.Retries, FirstCallAt: p.FirstCallAt, Answered: p.Failures,
@@ -92,13 +97,13 @@ func (d Document) Claim() Claim {
 	return Claim{
 		ID: d.ID, TaskType: d.TaskType, Fingerprint: d.Fingerprint, Digits: d.Digits, Origin: d.Origin, Status: d.Status, Run: d.Run,
 		Owner: d.Owner, Fence: d.Fence, Nonce: d.Nonce, LeaseSeconds: d.LeaseSeconds, Starts: d.Starts, Released: d.Released,
-		NotBefore: d.NotBefore, Waiting: d.Waiting, Deadline: d.Deadline, CancelRequested: d.CancelRequested,
+		NotBefore: d.NotBefore, Waiting: d.Waiting, Deadline: d.Deadline, NotAfter: d.NotAfter, CancelRequested: d.CancelRequested,
 		Result: d.Result, Attempts: d.Attempts, Warning: d.Warning, KeySeconds: d.KeySeconds, CallSeconds: d.CallSeconds,
 		TTL: d.TTL, Version: d.Version, Unknown: d.Unknown,
 
 		Journal: journal.Journal{
-			Steps: d.Steps, Failure: d.Failure, Resolutions: d.Resolutions, KeyRun: d.KeyRun,
-			Plan: journal.Plan{Steps: d.Plan, Idempotent: d.Keyed, NonIdempotent: d.KeylessStep},
+			Steps: d.Steps, Failure: d.Failure, Resolutions: d.Resolutions, KeyRun: d.KeyRun, Workflow: d.Workflow, Signals: d.Signals,
+			Plan: journal.Plan{Steps: d.Plan, Idempotent: d.Keyed, NonIdempotent: d.KeylessStep, Workflow: d.Workflow != nil},
 			Pending: journal.Pending{
 				CallStarted: d.CallStarted, Unrecorded: int(d.Fence - d.CleanFence), Accepted: d.Accepted,
 				Lookups: d.Lookups, Retries: d.Retries, FirstCallAt: d.FirstCallAt, Failures: d.Answered,

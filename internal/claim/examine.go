@@ -82,8 +82,10 @@ func (e Execution) unclaimed(owner string, p Policy) Claim {
 
 // abandoned returns why a claim that no worker holds must fail, if it must.
 func abandoned(c *Claim, e Execution) (journal.Failure, bool) {
-	tooOld := e.Now.After(e.NotAfter)
+	tooOld := e.Now.After(c.LastsUntil(e.NotAfter))
 	switch {
+	case e.DeadLetter == message.ClaimMissing && c.Workflow == nil:
+		return unknown("the workflow's claim was deleted, so its finished steps are not known"), true
 	case c.Status == StatusInProgress && c.Pending.CallStarted && (!c.CanLookUp() || e.DeadLetter != "" || tooOld):
 		return unknown(callStarted), true
 	case e.DeadLetter != "":

@@ -49,6 +49,9 @@ const (
 // maxAttemptsKept limits the history to the first attempt and the newest 31.
 const maxAttemptsKept = 32
 
+// maxWorkflowCalls limits the requests that one attempt of a workflow lists to the newest.
+const maxWorkflowCalls = 8
+
 // addAttempt and endAttempt copy the history, because other copies of the claim share it.
 func (c *Claim) addAttempt(a Attempt) {
 	c.Attempts = append(slices.Clip(c.Attempts), a)

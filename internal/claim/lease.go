@@ -47,6 +47,7 @@ type Lease struct {
 
 	calling  bool         // StartCall authorised a non-idempotent call, and it was not withdrawn
 	calls    []CallRecord // of this attempt; saved with every write
+	staged   []stagedChange
 	warning  string
 	deadline time.Time
 	onCancel func()
@@ -76,11 +77,11 @@ func (l *Lease) period() time.Duration { return cmp.Or(l.manager.Renewal, l.mana
 // Context is cancelled with ErrLost when the lease expires or is closed.
 func (l *Lease) Context() context.Context { return l.ctx }
 
-// Claim returns the claim as this holder last wrote or read it.
+// Claim returns the claim as this holder last wrote or read it, with the changes it has staged.
 func (l *Lease) Claim() Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.claim
+	return l.current()
 }
 
 // Remaining returns how long the holder may rely on the lease: its length minus the owner's
@@ -203,6 +204,9 @@ func (l *Lease) Record(call CallRecord, warning string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.calls, l.warning = append(l.calls, call), cmp.Or(warning, l.warning)
+	if l.claim.Workflow != nil { // its journal lists the steps, and every write pays for this list
+		l.calls = l.calls[max(len(l.calls)-maxWorkflowCalls, 0):]
+	}
 }
 
 // Extend notes a later deadline for the next write to save.
@@ -212,11 +216,11 @@ func (l *Lease) Extend(deadline time.Time) {
 	l.deadline = deadline
 }
 
-// annotated returns the claim with what Record and Extend have noted.
+// annotated returns the claim with what Stage, Record and Extend have noted.
 func (l *Lease) annotated() Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.claim
+	c := l.current()
 	if n := len(c.Attempts); n > 0 && len(l.calls) > 0 {
 		c.Attempts = slices.Clone(c.Attempts)
 		c.Attempts[n-1].Calls = slices.Clip(l.calls)
@@ -244,7 +248,8 @@ func (l *Lease) Fail(ctx context.Context, f journal.Failure) (State, error) {
 
 // Release gives up the claim after the handler has returned. After an authorised
 // non-idempotent call, it does so only for a poll or a lookup. The stored CallStarted
-// cannot decide that, because an unconfirmed write may have set it.
+// cannot decide that, because an unconfirmed write may have set it. The state is Acquired if
+// the write found the signal that the workflow was about to wait for.
 func (l *Lease) Release(ctx context.Context, p journal.Pause) (State, error) {
 	l.mu.Lock()
 	calling := l.calling
@@ -254,6 +259,9 @@ func (l *Lease) Release(ctx context.Context, p journal.Pause) (State, error) {
 	}
 	if err := l.write(ctx, func(c *Claim) { c.Release(p) }); err != nil {
 		return State{}, fmt.Errorf("release claim: %w", err)
+	}
+	if !l.Claim().Released {
+		return l.state(Acquired), nil
 	}
 	return l.state(Busy), nil
 }

@@ -120,7 +120,7 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 	var conflicted ETag
 	var last error
 	// A first delivery skips the read, unless its create could outlive notAfter.
-	readFirst := a.req.ReadFirst || a.req.Now().After(a.req.NotAfter)
+	readFirst := a.req.ReadFirst || a.req.Resumes || a.req.Now().After(a.req.NotAfter)
 	for round := range maxRounds {
 		if last != nil {
 			if err := pause(ctx, round); err != nil {

@@ -82,6 +82,9 @@ func reopen(old Claim, req *Request) Claim {
 	next := old
 	next.Status, next.Failure, next.Waiting, next.Starts = StatusInProgress, nil, nil, 0
 	next.Pending = journal.Pending{}
+	if next.Workflow != nil {
+		next.Edit().Replayed = true
+	}
 	switch {
 	case req.NewKey && (old.NewKeyAllowed() || req.Asserted):
 		next.KeyRun = req.Run

@@ -68,6 +68,8 @@ func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Clai
 		return current, false, nil
 	case current.Status != StatusFailed || current.Run != r.Run:
 		return current, false, cannotResolve("its claim is %s in run %d, want FAILED in run %d", current.Status, current.Run, r.Run)
+	case current.Workflow != nil:
+		return resolveWorkflow(current, r, result, owner, p)
 	case r.All:
 		return completeByOperator(current, result, owner, p), true, nil
 	case current.AwaitsRun() != nil:
@@ -101,7 +103,7 @@ func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Clai
 // it names or, if it names none, the one with its result reference.
 func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 	for _, earlier := range slices.Backward(c.Resolutions) {
-		if !r.All && (earlier.Step == r.Step || r.Step == "" && c.Steps[earlier.Step].Ref == r.Ref) {
+		if !r.All && (earlier.Step == journal.StoredName(r.Step) || r.Step == "" && c.ResultOf(earlier.Step).Ref == r.Ref) {
 			return &earlier
 		}
 	}
@@ -111,7 +113,7 @@ func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 // resolveAgain decides on a step that an operator has resolved before. Its reference
 // never changes. Its value can be corrected while no call that may be applied is pending.
 func resolveAgain(current Claim, step string, r ResolveRequest, result Result, p Policy) (Claim, bool, error) {
-	stored := current.Steps[step]
+	stored := current.ResultOf(step)
 	was, err := NewResult(stored.Ref, stored.Value, "")
 	switch {
 	case err != nil, was.Digest == result.Digest:
@@ -120,7 +122,9 @@ func resolveAgain(current Claim, step string, r ResolveRequest, result Result, p
 		return current, false, cannotResolve("step %q was resolved with this result reference and another value: name the step that you mean", step)
 	case stored.Ref != r.Ref, r.Value == nil:
 		return current, false, cannotResolve("step %q is already resolved with another result", step)
-	case current.Status != StatusFailed || current.Run != r.Run || current.Effect() != journal.EffectPartial:
+	case current.Workflow != nil && !current.correctable(step):
+		return current, false, cannotResolve("the workflow has continued with the value of step %q, so it can no longer be corrected", step)
+	case current.Status != StatusFailed || current.Run != r.Run || !current.correctable(step):
 		return current, false, cannotResolve("the value of step %q can be corrected only after a later step has failed without an effect", step)
 	}
 	return storeResolved(current, step, r, p), true, nil
@@ -128,9 +132,14 @@ func resolveAgain(current Claim, step string, r ResolveRequest, result Result, p
 
 func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim {
 	next := current
-	next.Finish(step, message.StepResult{Ref: r.Ref, Value: r.Value})
+	if next.Workflow != nil {
+		next.finishResolved(step, r)
+	} else {
+		next.Finish(step, message.StepResult{Ref: r.Ref, Value: r.Value})
+	}
 	// No call of the next step was applied, so its key window starts now.
-	next.Pending.Unrecorded, next.Pending.FirstCallAt, next.TTL = 0, r.Now, p.ttl()
+	next.Pending.Unrecorded, next.Pending.FirstCallAt = 0, r.Now
+	next.retain(p)
 	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
 	next.Resolutions = append(slices.Clip(next.Resolutions), journal.Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next
@@ -139,7 +148,8 @@ func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim
 func completeByOperator(current Claim, r Result, owner string, p Policy) Claim {
 	next := current
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
-	next.Fence, next.Owner, next.TTL = current.Fence+1, owner, p.ttl()
+	next.Fence, next.Owner = current.Fence+1, owner
+	next.retain(p)
 	next.Pending.Unrecorded++ // leaves the stored cleanFence as it was
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
@@ -157,6 +167,8 @@ func (c *Claim) AwaitsRun() *journal.Resolution {
 // without steps. A claim without a plan identifies only a non-idempotent call.
 func (c *Claim) FailedStep() (name string, known bool) {
 	switch {
+	case c.Workflow != nil && c.Workflow.LacksValue():
+		return c.Workflow.Entries[len(c.Workflow.Entries)-1].Name, true
 	case c.Plan.Steps != nil:
 		step, _ := c.PendingStep()
 		return step.Name, true

@@ -33,10 +33,20 @@ func (c *Claim) Fail(f journal.Failure) {
 }
 
 // Release gives up the claim before its lease expires, and refunds the start (C8).
+// It changes nothing if the signal that the holder would wait for has arrived (C17).
 func (c *Claim) Release(p journal.Pause) {
+	if p.Suspended && c.Signalled() && !c.CancelRequested {
+		return
+	}
 	c.Pause(p)
 	waiting := Waiting{Reason: WaitRetrying, Description: p.Description, Fence: c.Fence}
 	switch {
+	case p.HandlerChanged:
+		waiting.Reason = WaitHandlerChanged
+	case p.Suspended && c.Workflow.Wait.Kind == journal.KindSignal:
+		waiting.Reason = WaitSignal
+	case p.Suspended:
+		waiting.Reason = WaitSleeping
 	case c.Pending.Accepted != nil:
 		waiting.Reason = WaitPolling
 	case p.Lookup:

@@ -29,7 +29,7 @@ func Statuses() []Status { return []Status{Running, Completed, Failed, Cancelled
 // nothing runs after notAfter.
 const (
 	DefaultDeadline = message.DefaultDeadline
-	TaskLifetime    = 21 * 24 * time.Hour
+	TaskLifetime    = message.TaskLifetime
 )
 
 // Execution is one document in the executions container. ExecutionID is its partition key

@@ -1,6 +1,6 @@
 // Package handler is the contract between the worker and any handler, whether it is
-// written in Go or declared in YAML. A handler is a list of steps. Each step makes one
-// downstream call and reports one of four outcomes.
+// written in Go or declared in YAML. A handler is a list of steps, or a workflow that chooses
+// them as it runs. Each step makes one downstream call and reports one of four outcomes.
 package handler
 
 import (
@@ -18,6 +18,11 @@ type Handler struct {
 	Steps  []Step // a handler that makes one call has one step, without a name
 	Retry  RetryPolicy
 	Limits message.Limits
+
+	// Workflow, if set, decides which steps run. Steps then lists those known in advance, if any.
+	Workflow Workflow
+	// StepTimeout is the usual timeout of the steps that are not known in advance.
+	StepTimeout time.Duration
 }
 
 // RetryPolicy limits and spaces the calls of a run.
@@ -33,6 +38,10 @@ type Step struct {
 	Idempotent bool          // the downstream applies each key at most once
 	KeyWindow  time.Duration // how long the downstream retains a key
 	Timeout    time.Duration // of one request
+
+	// For a workflow's steps.
+	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow
+	NeedsValue bool // the workflow cannot continue without the result's value
 
 	// Digest identifies the request (message.PlanDigest), or is empty. A task that may have
 	// made this call continues only on a worker with the same Name, Idempotent and Digest.
@@ -70,9 +79,9 @@ type Func func(ctx context.Context, c Call) Outcome
 // Call is the input of a Func.
 type Call = message.Call
 
-// Idempotent reports whether every step is idempotent.
+// Idempotent reports whether every step is known to be idempotent.
 func (h *Handler) Idempotent() bool {
-	return !slices.ContainsFunc(h.Steps, func(s Step) bool { return !s.Idempotent })
+	return h.StepTimeout == 0 && !slices.ContainsFunc(h.Steps, func(s Step) bool { return !s.Idempotent })
 }
 
 // SeveralNonIdempotent reports whether more than one of the steps is non-idempotent.
@@ -95,6 +104,8 @@ func (h *Handler) Polls() bool {
 // that workers of earlier versions would mishandle.
 func (h *Handler) Format() (required int, feature string) {
 	switch {
+	case h.Workflow != nil: // they would not see its journal
+		return message.Format3, "a workflow"
 	case SeveralNonIdempotent(h.Steps): // they would take all but the first for idempotent
 		return message.Format3, "several non-idempotent steps"
 	case h.Polls(): // they would miss the accepted operation and call again
@@ -106,6 +117,7 @@ func (h *Handler) Format() (required int, feature string) {
 
 // Timeout returns the longest timeout of any step.
 func (h *Handler) Timeout() (longest time.Duration) {
+	longest = h.StepTimeout
 	for _, s := range h.Steps {
 		longest = max(longest, s.Timeout)
 	}
@@ -125,7 +137,7 @@ func (h *Handler) KeyWindow() (shortest time.Duration) {
 // WithDefaults returns a copy of h with defaults for its unset timeouts and retry settings.
 func (h Handler) WithDefaults() *Handler {
 	h.Steps = slices.Clone(h.Steps)
-	retries := false
+	retries := h.Workflow != nil
 	for i, s := range h.Steps {
 		h.Steps[i].Timeout = cmp.Or(s.Timeout, message.DefaultTimeout)
 		retries = retries || s.Idempotent || s.Poll != nil || s.Lookup != nil

@@ -58,6 +58,9 @@ type Decision struct {
 	// LookUp advises a lookup and then a new decision, because the run would otherwise fail
 	// with an unknown effect.
 	LookUp bool
+	// Rejection is set if the run fails because the downstream has finally refused the step and
+	// no call of it can have been applied. A workflow continues after that, and after nothing else.
+	Rejection *handler.Rejection
 
 	// The outcome as the journal's rules read it, for logs and metrics.
 	Outcome     handler.Kind
@@ -72,6 +75,8 @@ type Pause struct {
 	NothingApplied bool       // this attempt did not apply the pending step
 	Accepted       *Operation // the next attempt polls this operation
 	Lookup         bool       // the next attempt looks up the effect
+	Suspended      bool       // the workflow sleeps or waits for a signal
+	HandlerChanged bool       // the workflow function differs from the journal
 	Description    string
 
 	// KeepLease leaves the lease to expire instead, because the handler is still running.
@@ -89,6 +94,7 @@ var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early
 
 // Decide returns what follows from an observation of the pending step.
 func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
+	rejected := o.Definite() && o.Class == "" // before the rules make other failures final too
 	o.Outcome = j.interpret(step, o)
 	d := Decision{Action: Wait, Outcome: o.Kind, Description: o.Description}
 	if o.Kind == handler.Applied {
@@ -113,6 +119,12 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 	default:
 		d.Action = Fail
 		d.Failure = Failure{Reason: reason, Description: o.summary(), Outcome: effect, StoredRejection: o.Cause == handler.Stored && step.Idempotent}
+		if rejected && reason == message.DownstreamRejected && effect != EffectUnknown {
+			d.Rejection = &handler.Rejection{
+				Status: o.Status, Description: message.Clip(o.Description, MaxSummary),
+				Detail: message.Clip(cmp.Or(o.Excerpt, o.Detail), message.MaxExcerpt), Stored: d.Failure.StoredRejection,
+			}
+		}
 		return d
 	}
 	// A wait may pass the deadline by one backoff, so that counted retries stay spaced out.
@@ -130,6 +142,10 @@ func (j *Journal) interpret(step handler.Step, observed Observation) handler.Out
 	case j.Pending.Accepted != nil:
 		return interpretPoll(o)
 	case o.Kind == handler.Accepted:
+	case step.ReadOnly:
+		if o.Kind = handler.NotApplied; observed.Excused {
+			o.Retry = handler.Free
+		}
 	case !step.Idempotent:
 		if o.Cause != handler.NotSent {
 			o.Retry = handler.Final // a second call could be a second effect
@@ -172,7 +188,7 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 	case o.Retry == handler.Final:
 		return message.DownstreamRejected
 	// Checked before the deadline, because this reason makes a replay require an assertion.
-	case !polling && step.Idempotent && c.Key.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.Key.Usable() <= 0):
+	case !polling && step.Idempotent && !step.ReadOnly && c.Key.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.Key.Usable() <= 0):
 		return message.KeyWindowPassed
 	case o.Retry == handler.Free && c.Now.After(c.Deadline):
 		return message.DeadlinePassed

@@ -30,6 +30,9 @@ type Journal struct {
 	Pending Pending
 	Failure *Failure // set if the run has ended without a result
 
+	Workflow *Workflow // nil for a fixed list of steps
+	Signals  []Signal  // in order of arrival; they may precede the workflow's start
+
 	Plan        Plan         // the handler that ran the task last
 	Resolutions []Resolution // the finished steps whose results an operator supplied
 	KeyRun      int          // the run that chose new idempotency keys, or 0
@@ -69,7 +72,7 @@ type Operation struct {
 type Failure struct {
 	Reason      string `json:"reason"`
 	Description string `json:"description"`
-	Outcome     string `json:"outcome"` // EffectNone, EffectUnknown or EffectPartial
+	Outcome     string `json:"outcome"` // any effect but EffectApplied
 
 	// StoredRejection reports that the downstream repeats the rejection under this key.
 	StoredRejection bool `json:"storedRejection,omitzero"`
@@ -139,9 +142,21 @@ func (j *Journal) Fail(f Failure) {
 // Key returns the idempotency key of a step of the given task.
 func (j *Journal) Key(task, step string) string {
 	if j.KeyRun == 0 {
-		return message.Key(task, step)
+		return message.Key(task, keyName(step))
 	}
-	return message.Key(task, step) + "/key/" + strconv.Itoa(j.KeyRun)
+	return message.Key(task, keyName(step)) + "/key/" + strconv.Itoa(j.KeyRun)
+}
+
+// ResultOf returns the result of a finished step, or the zero value.
+func (j *Journal) ResultOf(step string) message.StepResult {
+	if j.Workflow != nil {
+		for _, e := range j.Workflow.Entries {
+			if e.IsStep() && e.Name == step {
+				return e.Result()
+			}
+		}
+	}
+	return j.Steps[step]
 }
 
 // Resolved reports whether an operator supplied the result of a step.
@@ -155,6 +170,8 @@ const (
 	EffectPartial = "partial" // the finished steps were applied, and no other
 	EffectUnknown = "unknown"
 	EffectApplied = "applied" // the task is complete
+
+	EffectCompensated = "compensated" // a workflow failed, and every step that it applied was undone
 )
 
 // Effect returns what the journal proves about the effect of an incomplete task (claim/C13).
@@ -178,7 +195,7 @@ func (j *Journal) EffectIfNotApplied() string {
 }
 
 func (j *Journal) finishedEffect() string {
-	if len(j.Steps) > 0 {
+	if len(j.Steps) > 0 || j.Workflow != nil && slices.ContainsFunc(j.Workflow.Entries, Entry.Applied) {
 		return EffectPartial
 	}
 	return EffectNone
@@ -188,10 +205,10 @@ func (j *Journal) finishedEffect() string {
 // accepted operation is such a record.
 func (j *Journal) InDoubt() bool {
 	switch {
-	case j.Pending.Accepted != nil:
+	case j.Pending.Accepted != nil, j.Plan.harmless():
 		return false
 	case j.Failure != nil:
-		return j.Failure.Outcome != EffectNone && j.Failure.Outcome != EffectPartial
+		return j.Failure.Outcome != EffectNone && j.Failure.Outcome != EffectPartial && j.Failure.Outcome != EffectCompensated
 	case j.Pending.CallStarted:
 		return true
 	}

@@ -14,6 +14,8 @@ type Plan struct {
 
 	Idempotent    bool   // every step is idempotent
 	NonIdempotent string // the name of the first step that is not, if the steps have names
+
+	Workflow bool // the handler is a workflow, and Steps is its pending step or empty
 }
 
 // PlannedStep identifies the request of one step.
@@ -24,6 +26,11 @@ type PlannedStep struct {
 
 	// AtMostOnce marks each non-idempotent step of a plan that has several.
 	AtMostOnce bool `json:"atMostOnce,omitzero"`
+
+	// Of a workflow's step, for the entry that a resolve makes.
+	Kind       Kind `json:"kind,omitzero"`
+	Undoes     int  `json:"of,omitzero"`
+	NeedsValue bool `json:"needsValue,omitzero"`
 }
 
 // PlanOf returns the plan of a list of steps.
@@ -37,6 +44,26 @@ func PlanOf(steps []handler.Step) Plan {
 		}
 	}
 	return plan
+}
+
+// NoStep returns the plan of a workflow without a pending step.
+func NoStep() Plan { return Plan{Steps: []PlannedStep{}, Idempotent: true, Workflow: true} }
+
+// NextStep returns the plan of a workflow whose pending step is s. undoes is as in Entry.
+func NextStep(s handler.Step, undoes int) Plan {
+	plan := PlanOf([]handler.Step{s})
+	plan.Workflow, plan.Steps[0].Undoes, plan.Steps[0].NeedsValue = true, undoes, s.NeedsValue
+	if undoes > 0 {
+		plan.Steps[0].Kind = KindUndo
+	} else if s.ReadOnly {
+		plan.Steps[0].Kind = KindRead
+	}
+	return plan
+}
+
+// harmless reports whether a workflow has nothing pending that could have an effect.
+func (p Plan) harmless() bool {
+	return p.Workflow && (len(p.Steps) == 0 || p.Steps[0].Kind == KindRead)
 }
 
 func (p Plan) index(name string) int {
@@ -83,12 +110,20 @@ func (j *Journal) Adopt(p Plan) {
 	if !j.InDoubt() {
 		j.Pending.Unrecorded = 0 // the old plan proves this, but the new one might not
 	}
-	j.Plan = p
+	if j.Plan = p; !p.Workflow {
+		j.Workflow = nil
+	}
 }
 
 // ChangedStep returns a step that was or may have been applied, and that a handler with
 // plan p would not recognise (claim/C11).
 func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
+	switch pending, _ := j.PendingStep(); {
+	case j.Workflow != nil:
+		return pending.Name, !p.Workflow && j.begun() // a workflow is compared as it runs
+	case p.Workflow:
+		return pending.Name, len(j.Steps) > 0 || j.InDoubt() || j.Pending.Accepted != nil
+	}
 	if len(j.Steps) > 0 { // sorting allocates
 		for _, finished := range slices.Sorted(maps.Keys(j.Steps)) {
 			was, is := j.Plan.index(finished), p.index(finished)

@@ -12,6 +12,7 @@ const (
 	MaxExecutionID = 96
 	MaxType        = 64
 	MaxStep        = 24
+	MaxSignal      = 48
 )
 
 // CheckExecutionID validates an execution id: 1 to 96 of A-Z a-z 0-9 . _ : -. It rejects "."
@@ -30,6 +31,15 @@ func CheckType(taskType string) error {
 
 // CheckStep validates a step name: 1 to 24 of A-Z a-z 0-9 . _ -
 func CheckStep(name string) error { return checkName("step", name, MaxStep, "._-") }
+
+// CheckSignal validates a signal name, which is a path segment of the API: 1 to 48 of
+// A-Z a-z 0-9 . _ : -
+func CheckSignal(name string) error {
+	if name == "." || name == ".." {
+		return fmt.Errorf("the signal name is %q, which is not usable in a URL path: choose another", name)
+	}
+	return checkName("the signal name", name, MaxSignal, "._:-")
+}
 
 // Key returns the idempotency key of a call: the execution id, and the step if the task has
 // several. It omits the fence, so that every worker sends the same key.

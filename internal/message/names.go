@@ -13,6 +13,9 @@ const (
 	IdempotencyKeyReused = "IdempotencyKeyReused" // one execution id, two payloads
 	HandlerChanged       = "HandlerChanged"       // the handler changed after a step was or may have been applied
 	StepResolved         = "StepResolved"         // an operator resolved a step, and the next run has not started
+	WorkflowFailed       = "WorkflowFailed"       // a workflow function returned an error of its own
+	WorkflowStopped      = "WorkflowStopped"      // a workflow function broke a rule or a limit, and nothing was compensated
+	ClaimMissing         = "ClaimMissing"         // the message continues a workflow whose claim does not exist
 	InvalidMessage       = "InvalidMessage"       // the message cannot be decoded
 )
 

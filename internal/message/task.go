@@ -8,6 +8,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
+// TaskLifetime is how long a task may run after it became due.
+const TaskLifetime = 21 * 24 * time.Hour
+
 // Task requests one run of an execution. The execution id is also the claim's key, the
 // downstream's idempotency key and the correlation id of every related message.
 type Task struct {
@@ -22,6 +25,7 @@ type Task struct {
 	NewKey        bool           `json:"newKey,omitzero"`          // this run uses a new idempotency key, if no call can have been applied
 	Orchestration string         `json:"orchestrationId,omitzero"` // the parent execution, returned in the event
 	Resent        bool           `json:"resent,omitzero"`          // the reconciler sent this copy, and the original may still exist
+	Signals       int            `json:"signals,omitzero"`         // in a workflow's wake-up: how many signals the claim held when it was sent
 	Unknown       jsontext.Value `json:",embed"`
 }
 
@@ -85,7 +89,7 @@ func (c Completed) Message(at time.Time) (Message, error) {
 }
 
 // Failed reports that an execution has failed finally. Outcome describes its effect: "none",
-// "partial" (some steps were applied) or "unknown".
+// "partial" (some steps were applied), "compensated" or "unknown".
 type Failed struct {
 	ExecutionID   string         `json:"taskExecutionId"`
 	Run           int            `json:"run"`

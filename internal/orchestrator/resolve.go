@@ -149,7 +149,7 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 // finishResolve starts the run of a resolve that was interrupted after its claim write.
 func (o *Orchestrator) finishResolve(ctx context.Context, c *claim.Claim) error {
 	resolved := c.AwaitsRun()
-	result := c.Steps[resolved.Step]
+	result := c.ResultOf(resolved.Step)
 	op := resolving{Orchestrator: o, request: claim.ResolveRequest{
 		Step: resolved.Step, Ref: result.Ref, Value: result.Value, By: resolved.By, Reason: resolved.Reason,
 	}}

@@ -36,7 +36,7 @@ var adviceMutants = []mutant{
 	},
 	{
 		invariants: advice + "STEPS", description: "a repeated resolve resolves the next step", file: "claim/resolve.go",
-		original: `r.Step == "" && c.Steps[earlier.Step].Ref == r.Ref`, replacement: `r.Step == "" && earlier.Run == c.Run`,
+		original: `r.Step == "" && c.ResultOf(earlier.Step).Ref == r.Ref`, replacement: `r.Step == "" && earlier.Run == c.Run`,
 	},
 	{
 		invariants: advice + "CANCEL", description: failedChildrenRun, file: "orchestrator/cancel.go",

@@ -1,0 +1,69 @@
+package claim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// maxSignals and maxSignalBytes keep a claim storable. The orchestrator checks the journal's lower
+// limits before it accepts a signal, but does not see those that are still in its outbox.
+const (
+	maxSignals     = 4 * journal.MaxSignals
+	maxSignalBytes = 2 * journal.MaxValues
+)
+
+// ErrTooManySignals rejects a signal that would make its claim too large.
+var ErrTooManySignals = fmt.Errorf("%w: the claim has no room for another signal", message.ErrRefused)
+
+// Signal decides how to store a signal in the claim of an execution, once (C17). current is
+// the stored claim, or nil. As with Cancel, a holder is not fenced: its next write conflicts,
+// and it finds the signal when it reads back.
+func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim, write bool, err error) {
+	if current != nil {
+		next = *current
+	} else { // fence 0: no worker has held it. A scheduled task may start long after the signal
+		next = Claim{
+			ID: e.ID, Status: StatusInProgress, Released: true, Run: e.Run, TaskType: e.TaskType, Fingerprint: e.Fingerprint,
+			TTL: p.ttl() + seconds(max(e.NotAfter.Sub(e.Now)-message.TaskLifetime, 0)), Version: 1,
+		}
+	}
+	size := len(s.Value)
+	for _, stored := range next.Signals {
+		size += len(stored.Value)
+	}
+	switch {
+	case next.Status == StatusCompleted, next.Status == StatusCancelled, next.HasSignal(s.ID):
+		return next, false, nil
+	case len(next.Signals) >= maxSignals, size > maxSignalBytes:
+		return next, false, ErrTooManySignals
+	}
+	next.Signals = append(slices.Clip(next.Signals), s)
+	if next.NeedsWakeUp() {
+		next.NotBefore = time.Time{}
+	}
+	return next, true, nil
+}
+
+// NeedsWakeUp reports whether the workflow's signal has arrived and no worker has noticed.
+// Its timer may be days away, so a message must be sent.
+func (c *Claim) NeedsWakeUp() bool {
+	waiting := c.WaitingFor()
+	return waiting != nil && waiting.Reason == WaitSignal && c.Signalled()
+}
+
+// Signal stores a signal and returns the claim. Repeating it is harmless. The caller must
+// send a wake-up if the claim NeedsWakeUp.
+func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (Claim, error) {
+	current, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
+		return Signal(current, e, s, m.Policy)
+	})
+	if err != nil {
+		return Claim{}, fmt.Errorf("store signal %q in claim %s: %w", s.Name, e.ID, err)
+	}
+	return current, nil
+}

@@ -1,0 +1,49 @@
+package claim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// stagedChange is a change to a workflow's journal that may not be stored yet.
+type stagedChange struct {
+	number int // the value of journal.Workflow.Changes once it is applied
+	apply  func(*Claim)
+}
+
+// Stage notes a change to the journal of a workflow. Lease.Claim shows it at once, and every
+// write includes it until one is confirmed. change may be called more than once.
+func (l *Lease) Stage(change func(*Claim)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	number := l.claim.Workflow.Changes + 1
+	l.staged = slices.DeleteFunc(l.staged, func(s stagedChange) bool { return s.number < number })
+	l.staged = append(l.staged, stagedChange{number + len(l.staged), change})
+	if !l.current().Pending.CallStarted {
+		l.calling = false // no write can now release the claim without the call's result
+	}
+}
+
+// current returns the claim with the staged changes that it lacks. It requires l.mu.
+func (l *Lease) current() Claim {
+	if len(l.staged) == 0 {
+		return l.claim
+	}
+	c := l.claim
+	for _, s := range l.staged {
+		if s.number > c.Workflow.Changes {
+			s.apply(&c)
+			c.Edit().Changes = s.number
+		}
+	}
+	return c
+}
+
+// Save stores the staged changes, even after the lease has expired.
+func (l *Lease) Save(ctx context.Context) error {
+	if err := l.write(ctx, func(*Claim) {}); err != nil {
+		return fmt.Errorf("save the workflow's journal: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,135 @@
+package claim
+
+import (
+	"slices"
+	"time"
+
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// A workflow's holder stages these changes (Lease.Stage), and its next write stores them.
+// The result of one step and the start of the next therefore share a write (C16).
+
+// BeginStep makes a step of a workflow the pending one.
+func (c *Claim) BeginStep(step journal.Plan, key journal.KeyWindow, timeout time.Duration, now time.Time) {
+	c.Begin(step, now)
+	c.declare(key, timeout)
+}
+
+// ContinueStep records that the function has asked for the pending step again. It may now
+// declare a lookup, or another key window.
+func (c *Claim) ContinueStep(step journal.Plan, key journal.KeyWindow, timeout time.Duration) {
+	c.CaughtUp()
+	c.Plan = step
+	c.declare(key, timeout)
+}
+
+// Record appends an entry to a workflow's journal. Only attempts that record nothing count
+// towards MaxStarts, or a long workflow would fail from unrelated crashes.
+func (c *Claim) Record(e journal.Entry) {
+	c.Append(e)
+	c.Starts = 1
+}
+
+// Suspend starts a wait of a workflow. The task's lifetime and the claim's retention then
+// count from its end, so that the claim outlasts the wait's timer (C18).
+func (c *Claim) Suspend(w journal.Timer, p Policy, now time.Time) {
+	c.BeginWait(w)
+	c.NotAfter = message.Latest(c.NotAfter, w.Until.Add(message.TaskLifetime))
+	c.TTL = max(c.TTL, p.ttl()+seconds(w.Until.Sub(now)))
+}
+
+// LastsUntil returns the time after which no worker runs the task. notAfter is that of its
+// execution or message, which a workflow's waits extend. c may be nil.
+func (c *Claim) LastsUntil(notAfter time.Time) time.Time {
+	if c == nil {
+		return notAfter
+	}
+	return message.Latest(notAfter, c.NotAfter)
+}
+
+// retain restarts the claim's retention. It never shortens one that a wait or signal has extended.
+func (c *Claim) retain(p Policy) {
+	if c.NotAfter.IsZero() && c.Signals == nil {
+		c.TTL = 0
+	}
+	c.TTL = max(c.TTL, p.ttl())
+}
+
+// continueWorkflow adjusts an acquisition to the claim of a workflow. Only running the function
+// shows whether it matches the journal, so the worker is taken to declare the recorded step.
+func (a *acquisition) continueWorkflow(c *Claim) {
+	a.req.NotAfter, a.req.Deadline = c.LastsUntil(a.req.NotAfter), message.Latest(a.req.Deadline, c.Deadline)
+	if a.req.Plan.Workflow {
+		a.req.Plan, a.req.Key, a.req.Timeout = c.Plan, journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}, 0
+	}
+}
+
+// carry makes the requesting message the one that carries a workflow.
+func (a *acquisition) carry(c *Claim) {
+	if c.Workflow != nil {
+		c.Edit().Carrier = a.req.Carrier
+	}
+}
+
+// Superseded reports whether a message can be dropped because another carries the
+// workflow (C18). The timer of a wait that a signal has ended is such a message.
+func (c *Claim) Superseded(originalID string, signals int) bool {
+	return c.Workflow != nil && c.Workflow.Carrier != "" && c.Workflow.Carrier != originalID &&
+		len(c.Signals) >= signals && !c.NeedsWakeUp() // otherwise a replica lags, or this message is the wake-up
+}
+
+// resolveWorkflow is Resolve for a workflow. The function decides what follows a step,
+// so only r.All completes the claim.
+func resolveWorkflow(current Claim, r ResolveRequest, result Result, owner string, p Policy) (Claim, bool, error) {
+	w := current.Workflow
+	step, pending := current.PendingStep()
+	switch {
+	case r.All && w.Undoing != "":
+		return current, false, cannotResolve("its compensations have started, so it can never complete: omit all to resolve a failed compensation, or discard it")
+	case r.All:
+		return completeByOperator(current, result, owner, p), true, nil
+	case current.AwaitsRun() != nil:
+		return current, false, cannotResolve("step %q of run %d is already resolved: replay the task to continue it", current.AwaitsRun().Step, r.Run)
+	case !pending && !w.LacksValue():
+		return current, false, cannotResolve("run %d did not fail at a step, so there is none to resolve: replay it after correcting the workflow, or discard it", r.Run)
+	case !pending:
+		step = journal.PlannedStep{Name: w.Entries[len(w.Entries)-1].Name, NeedsValue: true}
+	}
+	meant := current.Repeats(ResolveRequest{Ref: r.Ref})
+	switch {
+	case r.Step != "" && journal.StoredName(r.Step) != step.Name:
+		return current, false, cannotResolve("run %d failed at step %q, not at %q", r.Run, step.Name, r.Step)
+	case step.NeedsValue && r.Value == nil:
+		return current, false, cannotResolve("the workflow reads the result of step %q: supply it as the value, in JSON", step.Name)
+	case meant != nil && pending && !current.InDoubt():
+		return current, false, cannotResolve("step %q was not applied, and the result reference is that of step %q: if you have applied step %q yourself, use its own reference", step.Name, meant.Step, step.Name)
+	}
+	return storeResolved(current, step.Name, r, p), true, nil
+}
+
+// finishResolved stores the result that an operator supplied for a workflow's pending step,
+// or else replaces that of its newest entry.
+func (c *Claim) finishResolved(step string, r ResolveRequest) {
+	e := journal.Entry{Name: step, At: r.Now.Unix(), Ref: r.Ref, Value: string(r.Value)}
+	if pending, ok := c.PendingStep(); ok {
+		e.Kind, e.Undoes = pending.Kind, pending.Undoes
+	} else {
+		w := c.Edit()
+		last := len(w.Entries) - 1
+		e.Kind, e.Undoes, w.Entries = w.Entries[last].Kind, w.Entries[last].Undoes, w.Entries[:last]
+	}
+	c.Append(e)
+}
+
+// correctable reports whether an operator may replace the value of a resolved step. In a
+// workflow, nothing may have been chosen from the old value.
+func (c *Claim) correctable(step string) bool {
+	if c.Workflow == nil {
+		return c.Effect() == journal.EffectPartial
+	}
+	_, pending := c.PendingStep()
+	return !pending && c.Workflow.Wait == nil && c.Workflow.Undoing == "" &&
+		slices.IndexFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.IsStep() && e.Name == step }) == len(c.Workflow.Entries)-1
+}

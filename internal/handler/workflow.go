@@ -1,0 +1,76 @@
+package handler
+
+import (
+	"strings"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+// Workflow chooses a task's steps as it runs. The worker runs it from the top in every
+// attempt, so it must make the same requests whenever it gets the same replies, and cause
+// no effect itself. It returns an Applied outcome with the task's result, or an error,
+// which starts the compensations. Of c, only Task, Type, Payload and OriginalKey are set.
+type Workflow func(ask Ask, c Call) (Outcome, error)
+
+// Ask passes a request to the worker. If the task must wait or has failed, Ask does not
+// return: it ends the goroutine of the workflow function.
+type Ask func(Request) Reply
+
+// Request is what a workflow function asks for.
+type Request struct {
+	Kind RequestKind
+	Step Step          // for AskStep and AskCompensate. Other kinds set only its Name
+	Wait time.Duration // for AskSleep and AskSignal
+
+	// Read, if set, receives the result of a step or the value of a signal before Ask returns.
+	// An error means that the function cannot use the value. Read must not panic.
+	Read func(message.StepResult) error
+
+	Reason string // for AskStop: a dead-letter reason
+	Report Report // for AskStop
+}
+
+// RequestKind is the operation of a Request.
+type RequestKind int
+
+// The operations.
+const (
+	_             RequestKind = iota
+	AskStep                   // run Step, or return its recorded result
+	AskCompensate             // register Step to undo the last applied step
+	AskSleep                  // continue after Wait
+	AskSignal                 // continue when the named signal arrives, or after Wait
+	AskPatched                // report whether the task is new enough for the named change
+	AskStop                   // fail the task without compensations
+)
+
+// Reply is the response to a Request.
+type Reply struct {
+	Rejection *Rejection // AskStep: the downstream rejected the step, and nothing was applied
+	TimedOut  bool       // AskSignal
+	Patched   bool       // AskPatched
+
+	// Err is set if the request was ignored, because it came from another goroutine or after
+	// the function was left. The task then makes no further call.
+	Err error
+}
+
+// Rejection is the recorded form of a downstream's final refusal. A workflow function
+// that fails because of one returns an error that wraps it.
+type Rejection struct {
+	Step        string `json:"-"`
+	Status      int    `json:"status,omitzero"`
+	Description string `json:"description"`
+	Detail      string `json:"detail,omitzero"` // may quote the payload, so it is never logged
+	Stored      bool   `json:"stored,omitzero"` // the downstream repeats it under this key
+}
+
+func (r *Rejection) Error() string { return "step " + r.Step + " was rejected: " + r.Description }
+
+// Group returns the part of the step's name before its first colon. The steps of a
+// workflow's loop, such as reserve:1 and reserve:2, call the same downstream.
+func (s Step) Group() string {
+	group, _, _ := strings.Cut(s.Name, ":")
+	return group
+}

@@ -1,0 +1,76 @@
+package journal
+
+import (
+	"slices"
+	"time"
+)
+
+// MaxSignals limits the signals of one task.
+const MaxSignals = 200
+
+// Signal is a value that was sent to a workflow from outside. Signals are only ever
+// appended: the entries tell which of them have been consumed.
+type Signal struct {
+	ID    string    `json:"id"` // the same for a repeated request
+	Name  string    `json:"name"`
+	Value string    `json:"value"` // JSON as text
+	At    time.Time `json:"at"`    // when the orchestrator accepted it
+	By    string    `json:"by,omitzero"`
+}
+
+// HasSignal reports whether the signal with the given id is stored.
+func (j *Journal) HasSignal(id string) bool {
+	return slices.ContainsFunc(j.Signals, func(s Signal) bool { return s.ID == id })
+}
+
+// RoomForSignal reports whether another signal of the given size fits the limits.
+func (j *Journal) RoomForSignal(size int) bool {
+	for _, s := range j.Signals {
+		size += len(s.Value)
+	}
+	return len(j.Signals) < MaxSignals && size <= MaxValues
+}
+
+// SignalAt returns the oldest signal with the given name that no entry before the given
+// index has consumed. For the index of a consuming entry, that is the entry's signal.
+func (j *Journal) SignalAt(index int, name string) (Signal, bool) {
+	consumed := 0
+	for _, e := range j.Workflow.Entries[:index] {
+		if e.Name == name && (e.Kind == KindSignal || e.Kind == KindIgnored) {
+			consumed++
+		}
+	}
+	for _, s := range j.Signals {
+		if s.Name != name {
+			continue
+		}
+		if consumed == 0 {
+			return s, true
+		}
+		consumed--
+	}
+	return Signal{}, false
+}
+
+// Signalled reports whether the workflow waits for a signal that has arrived.
+func (j *Journal) Signalled() bool {
+	w := j.Workflow
+	if w == nil || w.Wait == nil || w.Wait.Kind != KindSignal {
+		return false
+	}
+	_, arrived := j.SignalAt(len(w.Entries), w.Wait.Name)
+	return arrived
+}
+
+// EndOfWait decides whether a wait is over, and returns the kind of its entry. A signal that
+// was accepted after the timeout does not win because a worker was late: it stays for a later wait.
+func (j *Journal) EndOfWait(w Timer, now time.Time) (kind Kind, s Signal, over bool) {
+	due := !now.Before(w.Until)
+	if w.Kind == KindSleep {
+		return KindSleep, s, due
+	}
+	if s, arrived := j.SignalAt(len(j.Workflow.Entries), w.Name); arrived && (!due || !s.At.After(w.Until)) {
+		return KindSignal, s, true
+	}
+	return KindTimeout, s, due
+}

@@ -1,0 +1,229 @@
+package journal
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"time"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+)
+
+// Limits of one workflow.
+const (
+	MaxSteps    = 200       // steps, waits and patches; compensations are counted apart, against the same limit
+	MaxValue    = 16 << 10  // of one result or signal
+	MaxValues   = 256 << 10 // of all results; signals are counted apart, against the same limit
+	MaxDuration = 366 * 24 * time.Hour
+	MaxName     = 48 // bytes of a stored name
+)
+
+// Workflow is the journal of a task that chooses its steps as it runs. It replaces
+// Journal.Steps, and the Plan then lists only the pending step. It is stored as it is.
+type Workflow struct {
+	StartedAt time.Time `json:"startedAt"`
+	Entries   []Entry   `json:"entries,omitzero"`
+	Wait      *Timer    `json:"wait,omitzero"` // pending in place of a step
+
+	// Undoing is the error of the workflow function. It is set when the first compensation
+	// starts, and no other step can run from then on.
+	Undoing string `json:"undoing,omitzero"`
+
+	// Replayed is set from an operator's replay until the function has caught up with the journal.
+	Replayed bool `json:"replayed,omitzero"`
+	// ChangedAt is when a function first differed from the journal, if none has matched since.
+	ChangedAt time.Time `json:"changedAt,omitzero"`
+
+	// Carrier is the original id of the message that acquired the claim last. That message, or
+	// a retry of it, exists until the run ends, so any other may be dropped (claim/C18).
+	Carrier string `json:"carrier,omitzero"`
+	// Changes counts what holders have staged, so that a repeated write applies nothing twice.
+	Changes int `json:"changes,omitzero"`
+}
+
+// Entry is something that a workflow has finished.
+type Entry struct {
+	Name   string `json:"name"`
+	Kind   Kind   `json:"kind,omitzero"`
+	At     int64  `json:"at"`          // Unix seconds
+	Undoes int    `json:"of,omitzero"` // KindUndo: the position of the step's entry, from 1
+
+	Ref       string             `json:"ref,omitzero"`
+	Value     string             `json:"value,omitzero"` // JSON as text, because Cosmos DB would rewrite its numbers
+	Rejection *handler.Rejection `json:"rejection,omitzero"`
+
+	// Problem says why an applied step lacks its value, or why a signal was ignored.
+	Problem string `json:"problem,omitzero"`
+}
+
+// Kind classifies an Entry or a pending step.
+type Kind string
+
+// The kinds. Only the first three are steps.
+const (
+	KindStep    Kind = ""
+	KindRead    Kind = "read" // a step without an effect
+	KindUndo    Kind = "undo" // a compensation
+	KindSleep   Kind = "sleep"
+	KindSignal  Kind = "signal"  // a wait that consumed a signal
+	KindTimeout Kind = "timeout" // a wait for a signal that did not arrive
+	KindIgnored Kind = "ignored" // a signal that the function could not read; the wait continued
+	KindPatch   Kind = "patch"
+)
+
+// Timer is a pending sleep, or a pending wait for a signal.
+type Timer struct {
+	Name  string    `json:"name"`
+	Kind  Kind      `json:"kind"` // KindSleep or KindSignal
+	Until time.Time `json:"until"`
+}
+
+// Applied reports whether the entry is a step that had an effect.
+func (e Entry) Applied() bool { return e.Kind == KindStep && e.Rejection == nil }
+
+// IsStep reports whether the entry is that of a call.
+func (e Entry) IsStep() bool { return e.Kind == KindStep || e.Kind == KindRead || e.Kind == KindUndo }
+
+// Result returns the result of a step's entry.
+func (e Entry) Result() message.StepResult {
+	if e.Value == "" {
+		return message.StepResult{Ref: e.Ref}
+	}
+	return message.StepResult{Ref: e.Ref, Value: []byte(e.Value)}
+}
+
+// StoredName returns the name under which any text is recorded: the text itself if it is
+// short and printable, and otherwise its start and a hash.
+func StoredName(name string) string {
+	if len(name) <= MaxName && message.Line(name) == name {
+		return name
+	}
+	return message.Clip(name, MaxName-17) + "~" + hash(name, 8)
+}
+
+// keyName returns the part of an idempotency key that identifies a step. A name that is
+// not safe in a header or URL is hashed; no safe name contains "~".
+func keyName(step string) string {
+	if step == "" || message.CheckStep(step) == nil {
+		return step
+	}
+	return "~" + hash(step, 11)
+}
+
+func hash(text string, bytes int) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:bytes])
+}
+
+// Edit returns the workflow for a change that no copy of the journal sees.
+func (j *Journal) Edit() *Workflow {
+	w := *j.Workflow
+	w.Entries = slices.Clip(w.Entries)
+	j.Workflow = &w
+	return &w
+}
+
+// Begin makes a step the pending one. The running attempt may then call it, and its key
+// window starts.
+func (j *Journal) Begin(step Plan, now time.Time) {
+	j.Idle()
+	j.Plan, j.Pending = step, Pending{Unrecorded: 1, FirstCallAt: now}
+}
+
+// BeginWait makes a wait pending.
+func (j *Journal) BeginWait(w Timer) {
+	j.Idle()
+	j.Workflow.Wait = &w
+}
+
+// Append records an entry. Every kind but an ignored signal ends what was pending.
+func (j *Journal) Append(e Entry) {
+	if e.Kind != KindIgnored {
+		j.Idle()
+	}
+	w := j.Edit()
+	w.Entries = append(w.Entries, e)
+}
+
+// Idle leaves nothing pending. The pending step must not be Unsettled, unless its entry follows.
+func (j *Journal) Idle() {
+	j.CaughtUp()
+	j.Workflow.Wait, j.Plan, j.Pending = nil, NoStep(), Pending{}
+}
+
+// CaughtUp records that a function has matched the whole journal.
+func (j *Journal) CaughtUp() {
+	w := j.Edit()
+	w.Replayed, w.ChangedAt = false, time.Time{}
+}
+
+// Retract removes the newest entry, which must have had no effect.
+func (j *Journal) Retract() {
+	w := j.Edit()
+	w.Entries = slices.Clip(w.Entries[:len(w.Entries)-1])
+}
+
+// MarkValue records why the function cannot use the value of the newest entry.
+func (j *Journal) MarkValue(problem string) {
+	last := j.Workflow.Entries[len(j.Workflow.Entries)-1]
+	last.Problem = problem
+	j.Retract()
+	j.Append(last)
+}
+
+// Unsettled reports whether an attempt before the running one may have applied the pending step.
+func (j *Journal) Unsettled() bool {
+	return j.earlierDoubt() || j.Pending.CallStarted || j.Pending.Accepted != nil
+}
+
+// Binding returns what is pending, if a function must ask for exactly that next (claim/C16).
+// It may ask for something else if nothing at all has happened, or if an operator has
+// replayed a step that was not applied.
+func (j *Journal) Binding() (name string, kind Kind, binding bool) {
+	w := j.Workflow
+	if w.Wait != nil {
+		return w.Wait.Name, w.Wait.Kind, !w.Replayed
+	}
+	step, pending := j.PendingStep()
+	return step.Name, step.Kind, pending && (j.Unsettled() || len(w.Entries) > 0 && !w.Replayed)
+}
+
+// Size returns the bytes of all recorded results.
+func (w *Workflow) Size() (bytes int) {
+	for _, e := range w.Entries {
+		bytes += len(e.Ref) + len(e.Value)
+	}
+	return bytes
+}
+
+// LacksValue reports whether the newest entry is a step whose value could not be stored or read.
+func (w *Workflow) LacksValue() bool {
+	n := len(w.Entries)
+	return n > 0 && w.Entries[n-1].IsStep() && w.Entries[n-1].Problem != ""
+}
+
+// Undone reports whether a compensation of the entry with the given index has been applied.
+func (w *Workflow) Undone(index int) bool {
+	return slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Undoes == index+1 })
+}
+
+// FinalEffect is the effect of a workflow that has failed and has no compensation left to run.
+func (w *Workflow) FinalEffect() string {
+	effect := EffectNone
+	for i, e := range w.Entries {
+		switch {
+		case !e.Applied():
+		case !w.Undone(i):
+			return EffectPartial
+		default:
+			effect = EffectCompensated
+		}
+	}
+	return effect
+}
+
+// begun reports whether a workflow has done, or may have done, anything at all.
+func (j *Journal) begun() bool {
+	return len(j.Workflow.Entries) > 0 || j.Workflow.Wait != nil || j.InDoubt() || j.Pending.Accepted != nil
+}
