@@ -161,6 +161,7 @@ var architecture = []row{
 	{pkg: "internal/delivery", layer: "shared types"},
 	{pkg: "internal/handler", layer: "shared types"},
 	{pkg: "internal/backoff", layer: "shared types"},
+	{pkg: "internal/workflow", layer: "shared types"},
 	{pkg: "internal/concurrency", layer: "shared types"},
 	{pkg: "internal/requestunits", layer: "shared types"},
 	{pkg: "internal/typestate", layer: "shared types"},

@@ -10,6 +10,7 @@ import (
 const (
 	PropertyOriginalID         = "oneeffect-original-id"
 	PropertyOriginalEnqueuedAt = "oneeffect-original-enqueued-at" // RFC 3339
+	PropertyNotAfter           = "oneeffect-not-after"            // RFC 3339
 	PropertyClaim              = "oneeffect-claim"
 )
 
@@ -40,6 +41,8 @@ type Delivery struct {
 	Body                []byte
 	Count               int           // 1 on the first delivery
 	ConsecutiveFailures int           // from the Settlement that scheduled this retry
+	NotAfter            time.Time     // likewise; set if the message continues a workflow
+	InPlace             bool          // every retry keeps the message locked
 	Sequence            int64         // the Service Bus sequence number
 	LockedAt            time.Time     // broker time at which the lock was acquired: LockedUntil minus Lock
 	Received            time.Time     // this process's clock at that moment, or a little later

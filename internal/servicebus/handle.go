@@ -62,11 +62,18 @@ func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (s
 	return err == nil && action != delivery.Leave
 }
 
+// longestFallback limits a wait in place of a retry that could not be scheduled.
+const longestFallback = 10 * time.Minute
+
 // handleWithRetries calls the handler, again after each retry in place, until the message can be
 // settled. It returns the handler's last settlement and the action that remains: ScheduleRetry
 // means that the retry is scheduled and the original must be completed.
 func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (delivery.Settlement, delivery.Action, error) {
 	current := d.Delivery
+	current.InPlace = r.retryQueue() == "" || d.session != nil
+	if text, ok := d.Properties[delivery.PropertyNotAfter].(string); ok {
+		current.NotAfter, _ = time.Parse(time.RFC3339, text) // an invalid value is ignored, and the claim decides
+	}
 	for {
 		s := r.callHandler(ctx, d, current)
 		if s.Action != delivery.ScheduleRetry {
@@ -82,6 +89,9 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 			return s, delivery.Abandon, nil
 		case r.retryQueue() != "" && d.session == nil && r.scheduleRetry(ctx, d, s):
 			return s, delivery.ScheduleRetry, nil
+		}
+		if !s.InPlace && !current.InPlace { // scheduling has failed: try again, and do not hold a sleeping workflow for days
+			s.Delay = min(s.Delay, longestFallback)
 		}
 		if !d.slot.Park(ctx, s.Delay) {
 			if d.slot.LockExpired() {

@@ -76,6 +76,9 @@ func (r *receiveLoop) sendRetry(ctx context.Context, d *lockedMessage, s deliver
 	if s.ConsecutiveFailures > 0 {
 		properties[propertyFailures] = int64(s.ConsecutiveFailures)
 	}
+	if !s.NotAfter.IsZero() {
+		properties[delivery.PropertyNotAfter] = s.NotAfter.UTC().Format(time.RFC3339)
+	}
 	err = sender.sendTraced(context.WithoutCancel(ctx), &azservicebus.Message{
 		MessageID:             &id,
 		CorrelationID:         d.sdk.CorrelationID,

@@ -89,7 +89,8 @@ func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Ob
 }
 
 func (a *attempt) returnPermit() {
-	if a.permit != nil {
+	if a.permit != nil && !a.permitReturned {
 		a.permit.Done()
+		a.permitReturned = true
 	}
 }

@@ -23,14 +23,18 @@ type attempt struct {
 	handler  *handler.Handler  // nil if this worker has none for the type
 	key      journal.KeyWindow // shared by all steps of a fixed list
 
+	flow     *flow            // set by acquire, if the handler is a workflow
 	permit   Permit           // set by admit; may be nil
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
 	decision journal.Decision // set by record
 	fenced   int64            // the fence under which a write was rejected, or 0
+
+	permitReturned bool
 }
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
 	a := &attempt{Worker: w, delivery: d, task: task, handler: w.Handlers[task.Type]}
+	a.task.NotAfter = message.Latest(task.NotAfter, d.NotAfter)
 	a.traceTask(ctx)
 	if a.handler == nil {
 		return a
@@ -50,6 +54,9 @@ const duplicateWait = 2 * time.Second
 // acquire requests the claim, and waits up to BusyWait for it: a redelivery arrives
 // shortly before the dead worker's lease expires.
 func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
+	if a.handler != nil && a.handler.Workflow != nil {
+		a.flow = a.startWorkflow() // so that the acquiring write can name the first step
+	}
 	req := a.claimRequest(ctx)
 	if a.handler == nil {
 		_, state, err = a.Claims.Acquire(ctx, req) // records why the task waits
@@ -65,6 +72,7 @@ func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 		req.ReadFirst, req.DuplicateWait = true, 0
 	}
 	a.reportClaim(ctx, state, err)
+	a.task.NotAfter = state.Claim.LastsUntil(a.task.NotAfter)
 	if a.lease == nil {
 		a.returnPermit()
 	}
@@ -78,17 +86,35 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Run: t.Run, Deadline: a.runDeadline(), NotAfter: t.NotAfter, Asserted: t.Asserted, NewKey: t.NewKey,
 		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerNow, Trace: observe.LinkTarget(ctx),
 	}
+	if req.Resumes = t.Signals > 0 || !a.delivery.NotAfter.IsZero(); t.Origin == nil {
+		req.Carrier = a.delivery.OriginalID // on an existing queue, no reconciler would make up for a lost one
+	}
 	if a.handler != nil {
 		req.Plan, req.Key, req.Timeout = journal.PlanOf(a.handler.Steps), a.key, a.handler.Timeout()
 		req.DuplicateWait = min(duplicateWait, a.BusyWait)
 	}
+	if a.flow != nil {
+		req.Plan, req.Key, req.Timeout = a.flow.firstStep()
+	}
 	return req
+}
+
+// close ends a workflow function that has not returned.
+func (a *attempt) close() {
+	if a.flow != nil {
+		a.flow.function.Leave()
+	}
 }
 
 // record writes the last decision to the claim, even during shutdown, and closes the lease.
 // If another worker has taken over, it returns the state of that worker's claim.
 func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.State, err error) {
-	defer a.lease.Close()
+	defer func() {
+		if state.Kind != claim.Acquired {
+			a.lease.Close()
+			a.returnPermit()
+		}
+	}()
 	ctx, a.decision = context.WithoutCancel(ctx), d // the lease limits each write
 	switch {
 	case d.Action == journal.Complete:
@@ -100,6 +126,7 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 	default:
 		state, err = a.lease.Release(ctx, d.Pause)
 		state.Wait = d.Pause.Delay
+		a.task.NotAfter = state.Claim.LastsUntil(a.task.NotAfter)
 	}
 	if errors.Is(err, claim.ErrFenced) {
 		a.fenced = a.lease.Claim().Fence

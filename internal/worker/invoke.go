@@ -15,6 +15,7 @@ import (
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/observe"
+	"oneeffect/internal/workflow"
 )
 
 // ErrCancelled is the cause of a handler's context when its execution is cancelled.
@@ -64,7 +65,7 @@ func (a *attempt) input(step handler.Step) handler.Call {
 		Task: a.task.ExecutionID, Type: a.task.Type, Step: step.Name, Payload: a.task.Payload,
 		Results: maps.Clone(current.Steps), FirstCallAt: current.Pending.FirstCallAt.UTC(),
 	}
-	if step.Idempotent {
+	if step.Idempotent && !step.ReadOnly {
 		c.Key = current.Key(current.ID, step.Name)
 	} else if current.KeyRun != 0 {
 		c.NewKey = current.Key(current.ID, step.Name)
@@ -109,11 +110,7 @@ func (a *attempt) recovered(ctx context.Context, f handler.Func, c handler.Call)
 		if p == nil {
 			return
 		}
-		what := fmt.Sprintf("a %T", p) // any other value may be the payload
-		switch p.(type) {
-		case error, string:
-			what = message.Line(fmt.Sprint(p))
-		}
+		what := workflow.PanicText(p)
 		observe.Count(ctx, a.Counters.panics, keyType.String(c.Type))
 		a.logStep(ctx, slog.LevelError, "handler panicked", c.Step, slog.String("panic", what), slog.String("stack", string(debug.Stack())))
 		o = unknown(handler.Counted, "the handler panicked: "+what)

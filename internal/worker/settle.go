@@ -32,6 +32,9 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 		err = a.publish(ctx, state)
 	}
 	s := a.settlement(state, err)
+	if s.Action == delivery.ScheduleRetry && !state.Claim.NotAfter.IsZero() {
+		s.NotAfter = a.task.NotAfter
+	}
 	a.measureDelivery(ctx, state, s, err)
 	a.logDelivery(ctx, state, s, err)
 	return s
@@ -92,6 +95,10 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 		return a.retryWith(outageBackoff) // an outage spends no delivery count
 	case state.Kind == claim.Completed, state.Kind == claim.Cancelled:
 		return delivery.Done()
+	case a.superseded(state):
+		return delivery.Done()
+	case state.Reason == message.ClaimMissing && a.delivery.ConsecutiveFailures < 2: // a replica may lag
+		return a.retryWith(publishBackoff)
 	case state.Kind == claim.Failed:
 		s := a.deadLetter(state.Claim.Failure.Reason, state.Claim.Failure.Description)
 		s.Private = true // the description includes the downstream's detail
@@ -111,6 +118,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 
 var rejections = map[string]string{
 	message.TooOld:               "past notAfter: no worker will run the task; start a new execution",
+	message.ClaimMissing:         "the message continues a workflow whose claim does not exist, so its finished steps are not known: check the downstreams before you replay it",
 	message.IdempotencyKeyReused: "this execution id is already used for another task type or payload; choose a new id",
 }
 
@@ -143,6 +151,12 @@ func (a *attempt) postpone(ctx context.Context, reason, description string) deli
 func (a *attempt) redundant() bool {
 	d := &a.delivery
 	return a.task.Resent && a.lease == nil && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0
+}
+
+// superseded reports whether another message carries the workflow, so that this one is not needed.
+func (a *attempt) superseded(state claim.State) bool {
+	waits := state.Kind == claim.Busy && state.Reason == ""
+	return (waits || state.Kind == claim.Failed) && a.task.Run <= state.Claim.Run && state.Claim.Superseded(a.delivery.OriginalID, a.task.Signals)
 }
 
 // retryWith schedules a retry after a delivery that made no progress.

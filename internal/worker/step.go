@@ -16,6 +16,9 @@ import (
 
 // run drives a fixed list of steps, and returns the first decision other than Continue.
 func (a *attempt) run(ctx context.Context) (d journal.Decision) {
+	if a.handler.Workflow != nil {
+		return a.runWorkflow(ctx)
+	}
 	defer a.returnPermit()
 	at := position{key: a.key, longestCall: a.handler.Timeout()}
 	for i, step := range a.handler.Steps {
@@ -32,6 +35,7 @@ type position struct {
 	last        bool              // this step's result is the task's
 	key         journal.KeyWindow // a fixed list has one for all its steps
 	longestCall time.Duration     // must fit before the end of that window
+	workflow    bool              // the caller stores the result, together with what follows it
 }
 
 // runStep advances one step as far as this attempt can. If it returns Continue, the step's
@@ -63,7 +67,7 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	if justAccepted := d.Pause.Accepted != nil && !polling; justAccepted || d.Action == journal.Continue {
 		a.extendDeadline()
 	}
-	if d.Action == journal.Continue {
+	if d.Action == journal.Continue && !at.workflow {
 		if err := a.saveResult(ctx, step, d.Result); err != nil {
 			// An idempotent step is repeated. For any other, callStarted is still set.
 			o = unknown(handler.Free, "the step was applied, but its result may not be saved: "+err.Error())
@@ -113,7 +117,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.
 		return why
 	}
 	if step.Idempotent {
-		if key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow()) {
+		if !step.ReadOnly && key.Passed(a.lease.Claim().Pending.FirstCallAt, a.delivery.BrokerNow()) {
 			return "the idempotency key may expire during the call"
 		}
 		return ""

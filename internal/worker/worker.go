@@ -49,8 +49,9 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 	if later, admitted := a.admit(ctx); !admitted {
 		return later
 	}
-	state, err := a.acquire(ctx) // 2, 7: create the claim, or take it over
-	if state.Kind == claim.Acquired {
+	defer a.close()
+	state, err := a.acquire(ctx)       // 2, 7: create the claim, or take it over
+	for state.Kind == claim.Acquired { // twice only if a workflow's signal arrives as it starts to wait
 		decision := a.run(ctx)               // 3–4, 8–9: call the downstream
 		state, err = a.record(ctx, decision) // 10: complete, fail or release the claim
 	}

@@ -94,7 +94,7 @@ func declarations(handlers map[string]*handler.Handler) (all []constraints.Handl
 		all = append(all, constraints.Handler{
 			Type: h.Type, Keyed: h.Idempotent(),
 			Call:       constraints.Is(h.Type+" request.timeout", h.Timeout()),
-			Calls:      constraints.Constant(h.Type+" steps", len(h.Steps)),
+			Calls:      constraints.Constant(h.Type+" steps", max(len(h.Steps), 1)),
 			KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),
 			Attempts:   constraints.Is(h.Type+" retry.attempts", h.Retry.Attempts),
 			BackoffMax: constraints.Is(h.Type+" retry.backoff", h.Retry.BackoffMax),

@@ -1,0 +1,119 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+	"oneeffect/internal/observe"
+	"oneeffect/internal/workflow"
+)
+
+// compensation is a step that undoes the entry at a position.
+type compensation struct {
+	step   handler.Step
+	undoes int
+}
+
+// register adds a compensation for the newest applied step.
+func (f *flow) register(step handler.Step) journal.Decision {
+	switch why := f.invalid(step); {
+	case why != "":
+		return f.stop("%s", why)
+	case f.applied == 0:
+		return f.stop("compensation %q has no step to undo: register it after the step has succeeded", step.Name)
+	case len(f.compensations) >= journal.MaxSteps:
+		return f.stop("compensation %q exceeds the limit of %d: split the work into several tasks", step.Name, journal.MaxSteps)
+	}
+	f.names[step.Name], f.compensations = true, append(f.compensations, compensation{step, f.applied})
+	return proceed
+}
+
+// complete decides on a function that has returned its result.
+func (f *flow) complete(o handler.Outcome) journal.Decision {
+	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
+		return d
+	}
+	o = o.Storable(handler.Step{})
+	f.lease.Stage(func(c *claim.Claim) {
+		c.Idle()
+		if o.Warning != "" {
+			c.Warning = o.Warning
+		}
+	})
+	return journal.Decision{Action: journal.Complete, Result: o.Result, Outcome: handler.Applied}
+}
+
+// fail decides on a function that has returned an error. The function cannot return while a
+// step is pending, so nothing that it compensates is in doubt (claim/C19).
+func (f *flow) fail(ctx context.Context, err error) journal.Decision {
+	failure := journal.Failure{Reason: message.WorkflowFailed, Description: err.Error()}
+	rejection, rejected := errors.AsType[*handler.Rejection](err)
+	if rejected {
+		failure.Reason, failure.Description = message.DownstreamRejected, message.Line(handler.Report{Description: err.Error(), Detail: rejection.Detail}.Text())
+	}
+	f.undoing = "the workflow failed: " + err.Error()
+	for _, c := range slices.Backward(f.compensations) {
+		if _, _, d := f.entryOf(ctx, c.step, c.undoes); d.Action != journal.Continue {
+			return d
+		}
+	}
+	if _, _, d := f.match("", journal.KindUndo); d.Action != journal.Continue {
+		return d
+	}
+	w := f.lease.Claim().Workflow
+	if n := len(w.Entries); n > 0 && w.Entries[n-1].Rejection != nil {
+		failure.StoredRejection = w.Entries[n-1].Rejection.Stored
+		f.retract()
+	} else {
+		f.lease.Stage((*claim.Claim).Idle)
+	}
+	failure.Outcome = w.FinalEffect()
+	return journal.Decision{Action: journal.Fail, Failure: failure, Outcome: handler.NotApplied, Description: err.Error()}
+}
+
+// retract makes the newest step pending again. It had no effect, so a replay may retry it.
+func (f *flow) retract() {
+	step, now := f.newest, f.delivery.BrokerNow()
+	plan, key := journal.NextStep(step, 0), f.keyWindow(step)
+	f.lease.Stage(func(c *claim.Claim) {
+		c.Retract()
+		c.BeginStep(plan, key, step.Timeout, now)
+	})
+}
+
+// stopped decides on a function that has panicked, broken a rule or asked to stop.
+func (f *flow) stopped(ctx context.Context, e workflow.Event) journal.Decision {
+	if f.newest.Name != "" {
+		e.Report.Description = fmt.Sprintf("after step %q, %s", f.newest.Name, e.Report.Description)
+	}
+	if e.Stack != "" {
+		observe.Count(ctx, f.Counters.panics, keyType.String(f.task.Type))
+		f.logStep(ctx, slog.LevelError, "handler panicked", f.newest.Name, slog.String("panic", e.Report.Description), slog.String("stack", e.Stack))
+	}
+	return f.stopWith(e.Reason, e.Report)
+}
+
+func (f *flow) stop(format string, args ...any) journal.Decision {
+	return f.stopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf(format, args...)})
+}
+
+// stopWith fails the run without compensations. The journal stays, so that a replay continues
+// the workflow once the cause is corrected.
+func (f *flow) stopWith(reason string, r handler.Report) journal.Decision {
+	current := f.lease.Claim()
+	effect := current.EffectIfNotApplied()
+	if current.Unsettled() {
+		effect = journal.EffectUnknown
+	}
+	return journal.Decision{
+		Action: journal.Fail, Outcome: handler.NotApplied, Description: message.Line(r.Description),
+		Failure: journal.Failure{Reason: reason, Description: message.Line(r.Text()), Outcome: effect},
+	}
+}

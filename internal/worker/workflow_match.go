@@ -1,0 +1,94 @@
+package worker
+
+import (
+	"cmp"
+	"fmt"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// match compares a request with the journal, by position and name (claim/C16). It returns the
+// request's entry if that is recorded. The empty name stands for the function's end.
+func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded bool, d journal.Decision) {
+	current := f.lease.Claim()
+	entries := current.Workflow.Entries
+	for f.at < len(entries) && (entries[f.at].Kind == journal.KindPatch || entries[f.at].Kind == journal.KindIgnored) {
+		f.at++ // code may stop asking about a patch once no older task runs
+	}
+	was, wasKind, binding := current.Binding()
+	if recorded = f.at < len(entries); recorded {
+		e = entries[f.at]
+		was, wasKind, binding = e.Name, e.Kind, true
+	}
+	switch {
+	case binding && (was != name || class(wasKind) != class(kind)):
+		return e, false, f.changed("the journal has %s at position %d, but the workflow function %s", describe(was, wasKind), f.at+1, asked(name, kind))
+	case recorded:
+		f.at++
+	case current.Workflow.Undoing != "" && kind != journal.KindUndo:
+		return e, false, f.changed("its compensations have started, but the workflow function now %s", asked(name, kind))
+	}
+	return e, recorded, proceed
+}
+
+// class maps the kinds that one request can produce to the same value.
+func class(kind journal.Kind) journal.Kind {
+	switch kind {
+	case journal.KindRead:
+		return journal.KindStep
+	case journal.KindTimeout:
+		return journal.KindSignal
+	}
+	return kind
+}
+
+var nouns = map[journal.Kind]string{
+	journal.KindStep: "step", journal.KindUndo: "compensation", journal.KindSleep: "sleep", journal.KindSignal: "the wait for signal",
+}
+
+func describe(name string, kind journal.Kind) string {
+	return fmt.Sprintf("%s %q", nouns[class(kind)], name)
+}
+
+func asked(name string, kind journal.Kind) string {
+	if name == "" {
+		return "returns"
+	}
+	return "asks for " + describe(name, kind)
+}
+
+// patched reports whether the task takes the new branch of a change: it does unless it
+// passed this point before the change existed.
+func (f *flow) patched(name string) bool {
+	current := f.lease.Claim()
+	for _, e := range current.Workflow.Entries[f.at:] {
+		if e.Kind != journal.KindPatch || e.Name == name {
+			return e.Kind == journal.KindPatch
+		}
+	}
+	if _, _, binding := current.Binding(); binding || current.Workflow.Undoing != "" {
+		return false
+	}
+	f.append(journal.Entry{Name: name, Kind: journal.KindPatch})
+	return true
+}
+
+// changed leaves the task to a worker whose function matches the journal (claim/C11). It
+// fails the task if an operator is waiting for a replay, or if no such worker has come.
+func (f *flow) changed(format string, args ...any) journal.Decision {
+	current, now := f.lease.Claim(), f.delivery.BrokerNow()
+	description := fmt.Sprintf(format, args...) + ": run a worker with the previous code, or guard the change with Patched"
+	since := cmp.Or(current.Workflow.ChangedAt, now)
+	if current.Workflow.Replayed || now.After(f.deadline(&current)) || f.task.Origin != nil && now.Sub(since) >= claim.HandlerWait {
+		return f.stopWith(message.HandlerChanged, handler.Report{Description: description})
+	}
+	f.lease.Stage(func(c *claim.Claim) { c.Edit().ChangedAt = since })
+	delay := outageBackoff.Delay(current.Pending.Retries)
+	return journal.Decision{
+		Action: journal.Wait, Outcome: handler.NotApplied, Description: description,
+		Pause: journal.Pause{Delay: delay, Until: now.Add(delay), NothingApplied: true, HandlerChanged: true, Description: description},
+	}
+}

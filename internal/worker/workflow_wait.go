@@ -1,0 +1,94 @@
+package worker
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// maxSleepInPlace limits a sleep that keeps its message locked.
+const maxSleepInPlace = time.Hour
+
+// wait serves a request to sleep or to wait for a signal.
+func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, journal.Decision) {
+	w := journal.Timer{Name: r.Step.Name, Kind: journal.KindSleep}
+	if r.Kind == handler.AskSignal {
+		w.Kind = journal.KindSignal
+	}
+	e, recorded, d := f.match(w.Name, w.Kind)
+	switch {
+	case d.Action != journal.Continue:
+		return handler.Reply{}, d
+	case recorded && e.Kind == journal.KindSignal:
+		current := f.lease.Claim()
+		if s, _ := current.SignalAt(f.at-1, w.Name); readSignal(r, s) != nil {
+			return handler.Reply{}, f.changed("the recorded signal %q does not decode into the type that the workflow function now expects", w.Name)
+		}
+		fallthrough
+	case recorded:
+		return handler.Reply{TimedOut: e.Kind == journal.KindTimeout}, proceed
+	}
+	current, now := f.lease.Claim(), f.delivery.BrokerNow()
+	pending := current.Workflow.Wait
+	started := pending != nil && pending.Name == w.Name && pending.Kind == w.Kind
+	if w.Until = now.Add(max(r.Wait, 0)); started {
+		w.Until = pending.Until
+	}
+	if d := f.checkWait(w, now); d.Action != journal.Continue {
+		return handler.Reply{}, d
+	}
+	for {
+		current = f.lease.Claim()
+		kind, signal, over := current.EndOfWait(w, now)
+		if !over {
+			return handler.Reply{}, f.suspend(w, now)
+		}
+		if kind == journal.KindSignal {
+			if err := readSignal(r, signal); err != nil {
+				// One malformed request must neither block the workflow nor start its compensations.
+				f.logStep(ctx, slog.LevelWarn, "signal ignored", w.Name, slog.String("remedy", "send the signal again, with a value that decodes into the type of WaitForSignal"))
+				f.append(journal.Entry{Name: w.Name, Kind: journal.KindIgnored, Problem: message.Clip(err.Error(), journal.MaxSummary)})
+				continue
+			}
+		}
+		if f.append(journal.Entry{Name: w.Name, Kind: kind}); started {
+			f.lease.Extend(now.Add(message.DefaultDeadline)) // the wait has used none of the time for retries
+		}
+		return handler.Reply{TimedOut: kind == journal.KindTimeout}, proceed
+	}
+}
+
+func readSignal(r handler.Request, s journal.Signal) error {
+	if r.Read == nil {
+		return nil
+	}
+	return r.Read(message.StepResult{Value: []byte(s.Value)})
+}
+
+// checkWait stops a workflow that asks for a wait which its queue or the limits do not allow.
+func (f *flow) checkWait(w journal.Timer, now time.Time) journal.Decision {
+	what := describe(w.Name, w.Kind)
+	switch {
+	case w.Kind == journal.KindSignal && f.task.Origin != nil:
+		return f.stop("%s needs the orchestrator, and this worker reads an existing queue: submit the task to the orchestrator, or poll with Sleep and a read-only step", what)
+	case w.Until.After(now) && w.Until.Sub(f.lease.Claim().Workflow.StartedAt) > journal.MaxDuration:
+		return f.stop("%s would end more than %d days after the workflow started: shorten it, or continue in a new task", what, journal.MaxDuration/(24*time.Hour))
+	case f.delivery.InPlace && w.Until.Sub(now) > maxSleepInPlace:
+		return f.stop("%s is longer than %v, and this worker retries in place, which keeps the message locked: give a subscription a retry queue (-retry-queue), or use a queue without sessions; then replay the message", what, maxSleepInPlace)
+	}
+	return proceed
+}
+
+// suspend releases the claim until the wait's end. The message's scheduled retry is the timer.
+func (f *flow) suspend(w journal.Timer, now time.Time) journal.Decision {
+	f.lease.Stage(func(c *claim.Claim) { c.Suspend(w, f.Claims.Policy, now) })
+	f.lease.Extend(w.Until.Add(message.DefaultDeadline))
+	return journal.Decision{Action: journal.Wait, Pause: journal.Pause{
+		Delay: w.Until.Sub(now), Until: w.Until, Suspended: true, NothingApplied: true, Description: describe(w.Name, w.Kind),
+	}}
+}

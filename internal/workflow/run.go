@@ -1,0 +1,162 @@
+// Package workflow runs a workflow function as a coroutine of its worker. The function has
+// its own goroutine, and only one of the two runs at a time:
+//
+//	worker                 function
+//	Start ───────────────▶ runs from the top
+//	       ◀── request ─── Ask
+//	Resume ─── reply ────▶ Ask returns
+//	       ◀── request ─── Ask
+//	Leave ───────────────▶ runtime.Goexit
+//
+// Goexit is the one way out of a function that its code cannot swallow, as it could a
+// panic or an error. The package knows nothing about steps: package worker serves the requests.
+package workflow
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+)
+
+// Patience is how long a function may run between two requests.
+const Patience = 30 * time.Second
+
+// Event is a request of the function, or its end.
+type Event struct {
+	handler.Request // of kind AskStop if the function broke a rule, and zero if it returned
+
+	Outcome handler.Outcome // what it returned
+	Err     error
+	Stack   string // if it panicked
+}
+
+// Run is one run of a workflow function. Its methods are for one goroutine.
+type Run struct {
+	events  chan Event
+	replies chan handler.Reply
+	left    chan struct{} // closed by Leave
+	broken  chan Event    // the first broken rule, from any goroutine
+
+	// Set by the function's goroutine.
+	goroutine string
+	skipped   string // the request that a deferred function made during a panic
+}
+
+// Start runs f until its first request. goroutines tracks it until its deferred calls have returned.
+func Start(goroutines *sync.WaitGroup, f handler.Workflow, c handler.Call) (*Run, Event) {
+	r := &Run{events: make(chan Event), replies: make(chan handler.Reply), left: make(chan struct{}), broken: make(chan Event, 1)}
+	goroutines.Go(func() {
+		end := stop("the workflow function called runtime.Goexit: return an error instead")
+		defer func() {
+			if p := recover(); p != nil {
+				end = stop("the workflow function panicked: " + PanicText(p) + "; correct it, then replay the task")
+				end.Stack = string(debug.Stack())
+			}
+			r.send(end)
+		}()
+		r.goroutine = goroutineID()
+		outcome, err := f(r.ask, c)
+		if err != nil {
+			err = &returned{message.Line(err.Error()), err} // Error is user code too
+		}
+		end = Event{Outcome: outcome, Err: err}
+	})
+	return r, r.next()
+}
+
+type returned struct {
+	text string
+	err  error
+}
+
+func (e *returned) Error() string { return e.text }
+func (e *returned) Unwrap() error { return e.err }
+
+// Resume answers the last request, and runs the function until its next one.
+func (r *Run) Resume(reply handler.Reply) Event {
+	r.replies <- reply
+	return r.next()
+}
+
+// Leave ends the function's goroutine if it has not returned. It must be called once.
+func (r *Run) Leave() { close(r.left) }
+
+func (r *Run) next() Event {
+	// The second wait lets the function catch up if the whole process was suspended.
+	for _, limit := range []time.Duration{Patience, time.Second} {
+		select {
+		case e := <-r.broken:
+			return e
+		case e := <-r.events:
+			select {
+			case e = <-r.broken:
+			default:
+			}
+			return e
+		case <-time.After(limit):
+		}
+	}
+	return stop(fmt.Sprintf("the workflow function ran for more than %v without reaching a step: wait with Sleep, and move slow work into a step", Patience))
+}
+
+func (r *Run) send(e Event) bool {
+	if r.skipped != "" && e.Kind != handler.AskStop { // the function has recovered, and believes the request was served
+		e = stop(fmt.Sprintf("the workflow function panicked, and a deferred function requested %q: correct the panic, then replay the task", message.Clip(r.skipped, 64)))
+	}
+	select {
+	case r.events <- e:
+		return true
+	case <-r.left:
+		return false
+	}
+}
+
+var errLeft = errors.New("the workflow function has been left, so this call does nothing")
+
+// ask implements handler.Ask.
+func (r *Run) ask(request handler.Request) handler.Reply {
+	select {
+	case <-r.left:
+		return handler.Reply{Err: errLeft}
+	default:
+	}
+	switch {
+	case goroutineID() != r.goroutine:
+		broken := stop(fmt.Sprintf("%q was requested from another goroutine or from inside a step: steps run one after another, so request it in the workflow function itself", message.Clip(request.Step.Name, 64)))
+		select {
+		case r.broken <- broken:
+		default:
+		}
+		return handler.Reply{Err: errors.New(broken.Report.Description)}
+	case unwinding():
+		r.skipped = request.Step.Name
+		return handler.Reply{Err: errLeft}
+	case r.send(Event{Request: request}):
+		select {
+		case reply := <-r.replies:
+			return reply
+		case <-r.left:
+		}
+	}
+	runtime.Goexit()
+	return handler.Reply{}
+}
+
+func stop(description string) Event {
+	return Event{Request: handler.Request{Kind: handler.AskStop, Reason: message.WorkflowStopped, Report: handler.Report{Description: description}}}
+}
+
+// PanicText describes the value of a panic. Any but an error or a string may be the payload.
+func PanicText(p any) string {
+	switch p.(type) {
+	case error, string:
+		return message.Line(fmt.Sprint(p))
+	}
+	return fmt.Sprintf("a %T", p)
+}
