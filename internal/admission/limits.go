@@ -44,9 +44,17 @@ func newLimiter(h *handler.Handler) limiter {
 	}
 	if h.Limits.Rate > 0 {
 		l.calls.interval = time.Duration(min(float64(time.Second)/h.Limits.Rate, float64(24*time.Hour)))
-		l.starts.interval = l.calls.interval * time.Duration(len(h.Steps))
+		l.starts.interval = l.calls.interval * time.Duration(plannedCalls(h))
 	}
 	return l
+}
+
+// plannedCalls is how many calls a task reserves when it starts. A workflow may make one and then sleep.
+func plannedCalls(h *handler.Handler) int {
+	if h.Workflow != nil {
+		return 1
+	}
+	return len(h.Steps)
 }
 
 // concurrency returns how many tasks may run now.

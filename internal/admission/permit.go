@@ -51,7 +51,7 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 		return hold{reason: ReasonLimited}
 	}
 	for i, b := range p.breakers {
-		if b.open() {
+		if b.open() && !p.workflow {
 			b.trial = p
 			if (!b.step.Idempotent || i > 0 && !b.suspects[p.task]) && b.step.Probe != nil {
 				p.probes = append(p.probes, b)
@@ -66,10 +66,10 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 func (p *permit) probe(ctx context.Context) hold {
 	for _, b := range p.probes {
 		p.c.mu.Lock()
-		cause, since := b.cause, b.openedAt
+		cause, since, probe := b.cause, b.openedAt, b.step.Probe
 		p.c.mu.Unlock()
 		bounded, cancel := context.WithTimeout(ctx, probeTimeout)
-		err := b.step.Probe(bounded, cause)
+		err := probe(bounded, cause)
 		cancel()
 		if err == nil || errors.Is(err, message.ErrNoProbe) {
 			continue
@@ -97,6 +97,11 @@ func (p *permit) overdue(deadline time.Time) bool {
 
 // Before paces a request, or returns how long the task must wait instead.
 func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
+	if p.workflow {
+		if wait := p.seekTrial(ctx, step); wait > 0 {
+			return wait
+		}
+	}
 	wait := p.check(step)
 	if wait > 0 || p.calls.interval == 0 {
 		return wait
@@ -117,7 +122,11 @@ func (p *permit) check(step handler.Step) time.Duration {
 	if h := p.suspended(now); h.reason != "" || p.held {
 		return max(h.left, minDeferral)
 	}
-	for i, b := range p.breakers[pending:] {
+	needed := p.breakers[pending:]
+	if p.workflow {
+		needed = needed[:1]
+	}
+	for i, b := range needed {
 		if b.open() && (b.trial != p || i > 0 && !p.mayRisk(now, b)) {
 			return minDeferral
 		}
@@ -166,11 +175,15 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	defer p.c.notify()
-	b, now := p.breakers[p.stepIndex(step)], time.Now()
+	i, now := p.stepIndex(step), time.Now()
+	b := p.breakers[i]
+	if p.workflow && o.Class != "" {
+		b.step.Probe = step.Probe // this one knows the address that failed
+	}
 	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
 	}
-	throttled := p.observeThrottle(now, b, o, step.Idempotent || poll)
+	throttled := p.observeThrottle(now, b, step.Name, o, step.Idempotent || poll)
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		return o.Class != ""
@@ -204,12 +217,12 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 
 // observeThrottle applies a Retry-After to the type. It reports whether the response is
 // a 429 that the breaker must ignore, because a delay already answers it.
-func (p *permit) observeThrottle(now time.Time, b *breaker, o handler.Outcome, repeatable bool) bool {
+func (p *permit) observeThrottle(now time.Time, b *breaker, step string, o handler.Outcome, repeatable bool) bool {
 	asked := o.Class != "" && o.After > 0
 	if !asked && o.Class != message.FailureThrottled {
 		return false
 	}
-	repeated := p.throttle.repeated(now, request{p.task, b.step.Name})
+	repeated := p.throttle.repeated(now, request{p.task, step})
 	if asked && !repeated {
 		if p.throttle.stop(now, o.After, repeatable) {
 			p.log(slog.LevelWarn, "task type throttled", b, slog.Duration("delay", p.throttle.until.Sub(now)))
@@ -227,7 +240,7 @@ func (p *permit) Done() {
 	if p.counted {
 		p.running--
 		p.counted = false
-		p.starts.refund(p.calls.interval * time.Duration(len(p.breakers)-p.requests))
+		p.starts.refund(p.calls.interval * time.Duration(max(p.planned-p.requests, 0)))
 	}
 	if !p.unused.IsZero() && p.unused.Equal(p.calls.next) { // a later reservation would overlap
 		p.calls.refund(p.calls.interval)
@@ -245,7 +258,11 @@ func (p *permit) endTrials(breakers []*breaker) {
 	}
 }
 
+// stepIndex returns the index of the step's breaker. The caller holds c.mu.
 func (p *permit) stepIndex(step handler.Step) int {
+	if p.workflow {
+		return p.groupIndex(step)
+	}
 	return max(slices.IndexFunc(p.breakers, func(b *breaker) bool { return b.step.Name == step.Name }), 0)
 }
 

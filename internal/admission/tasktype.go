@@ -38,7 +38,9 @@ const (
 type taskType struct {
 	c        *Controller
 	name     string
-	breakers []*breaker // one for each step
+	breakers []*breaker // one for each step; in a workflow, for each group of steps seen so far
+	workflow bool
+	planned  int // calls of one task
 	limiter
 
 	pause      typestate.Pause
@@ -52,7 +54,10 @@ type taskType struct {
 }
 
 func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
-	t := &taskType{c: c, name: name, limiter: newLimiter(h)}
+	t := &taskType{c: c, name: name, limiter: newLimiter(h), workflow: h.Workflow != nil, planned: plannedCalls(h)}
+	if t.workflow {
+		return t
+	}
 	for _, step := range h.Steps {
 		t.breakers = append(t.breakers, newBreaker(step, c.options.Slots))
 	}
@@ -81,7 +86,7 @@ func (t *taskType) suspended(now time.Time) hold {
 
 // hold returns what keeps a task from starting, limits aside.
 func (t *taskType) hold(now time.Time, task string) hold {
-	if h := t.suspended(now); h.reason != "" {
+	if h := t.suspended(now); h.reason != "" || t.workflow { // only its claim tells which step a workflow needs
 		return h
 	}
 	for _, b := range t.breakers {

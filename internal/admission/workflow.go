@@ -1,0 +1,58 @@
+package admission
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"oneeffect/internal/handler"
+)
+
+// maxGroups limits the breakers of one workflow type, whose step names may be any text.
+// The steps of further groups share one breaker, named otherGroups.
+const (
+	maxGroups   = 64
+	otherGroups = "(other)"
+)
+
+// groupIndex returns the index of the breaker for a workflow's step, and creates it if
+// necessary. The caller holds c.mu.
+func (t *taskType) groupIndex(step handler.Step) int {
+	name := step.Group()
+	i := slices.IndexFunc(t.breakers, func(b *breaker) bool { return b.step.Name == name })
+	switch {
+	case i >= 0:
+		return i
+	case len(t.breakers) > maxGroups:
+		return maxGroups
+	case len(t.breakers) == maxGroups:
+		name = otherGroups
+	}
+	t.breakers = append(t.breakers, newBreaker(handler.Step{Name: name, Idempotent: step.Idempotent, Probe: step.Probe}, t.c.options.Slots))
+	return len(t.breakers) - 1
+}
+
+// seekTrial does for one step of a workflow what Admit does for a fixed list: if the step's
+// breaker is open, it makes p the trial or returns how long to wait.
+func (p *permit) seekTrial(ctx context.Context, step handler.Step) time.Duration {
+	p.c.mu.Lock()
+	i, now := p.groupIndex(step), time.Now()
+	b := p.breakers[i]
+	p.endTrials(p.breakers)
+	p.probes = nil
+	var wait time.Duration
+	switch left := b.dueFor(p.task).Sub(now); {
+	case !b.open():
+	case b.trial != nil || left > 0:
+		wait, p.heldAt = max(left, minDeferral), now
+	default:
+		if b.trial = p; !step.Idempotent && b.step.Probe != nil {
+			p.probes = []*breaker{b}
+		}
+	}
+	p.c.mu.Unlock()
+	if p.probe(ctx).reason != "" {
+		return minDeferral
+	}
+	return wait
+}
