@@ -68,9 +68,7 @@ func HandleSteps[P any](w *Worker, taskType string, opts ...Option) *Steps[P] {
 func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) Step[P, R] {
 	r := s.registration
 	r.worker.checkNotStarted()
-	o := options{timeout: r.options.timeout, digest: r.options.digest, health: r.options.health}.with(opts)
-	o.require(o.task == taskOptions{}, "attempts, backoff and limits apply to the whole task: pass them to HandleSteps")
-	addStep(r, name, idempotency, fn, o)
+	addStep(r, name, idempotency, fn, r.stepOptions(opts, "HandleSteps"))
 	return Step[P, R]{name: name}
 }
 

@@ -34,7 +34,7 @@ func (w *Worker) register(taskType string, opts []Option) *registration {
 // check reports every invalid argument of the registration.
 func (r *registration) check() error {
 	errs := append([]error{message.CheckType(r.Type)}, r.errs...)
-	if len(r.Steps) == 0 {
+	if len(r.Steps) == 0 && r.Workflow == nil {
 		errs = append(errs, errors.New("it has no steps: add one with AddStep"))
 	} else if r.stepwise {
 		errs = append(errs, r.options.err, handler.CheckSteps(r.Steps))
@@ -45,31 +45,47 @@ func (r *registration) check() error {
 	return nil
 }
 
+// stepOptions adds a step's options to the defaults that were passed to the function parent.
+func (r *registration) stepOptions(opts []Option, parent string) options {
+	o := options{timeout: r.options.timeout, digest: r.options.digest, health: r.options.health}.with(opts)
+	o.require(o.task == taskOptions{}, "attempts, backoff and limits apply to the whole task: pass them to %s", parent)
+	return o
+}
+
 func addStep[P, R any](r *registration, name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), o options) {
+	o.require(!idempotency.readOnly, "ReadOnly() is for the steps of HandleWorkflow: pass Idempotent(window), because a read is safe to repeat")
+	step, err := newStep(r, name, idempotency, fn, o)
+	if err != nil && r.stepwise {
+		err = fmt.Errorf("step %s: %w", name, err)
+	}
+	r.Steps, r.errs = append(r.Steps, step), append(r.errs, err)
+}
+
+func newStep[P, R any](r *registration, name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), o options) (handler.Step, error) {
 	lookup, typed := o.lookup.(lookupFunc[P, R])
 	o.require(typed || o.lookup == nil, "WithLookup: the function must accept Task[%v] and return %v, like the handler", reflect.TypeFor[P](), reflect.TypeFor[R]())
 	o.require(fn != nil, "the handler function is nil")
-	o.require(idempotency.atMostOnce || idempotency.window > 0, "pass AtMostOnce(), or Idempotent(window) with the time for which the downstream retains a key")
-	if o.err != nil && r.stepwise {
-		o.err = fmt.Errorf("step %s: %w", name, o.err)
-	}
+	o.require(idempotency.atMostOnce || idempotency.readOnly || idempotency.window > 0, "pass AtMostOnce(), or Idempotent(window) with the time for which the downstream retains a key")
 	d := &downstream{worker: r.worker, name: r.Type + " " + name, atMostOnce: idempotency.atMostOnce, health: o.health}
 	step := handler.Step{
-		Name: name, Idempotent: !idempotency.atMostOnce, KeyWindow: idempotency.window, Timeout: o.timeout, Digest: o.digest,
+		Name: name, Idempotent: !idempotency.atMostOnce, KeyWindow: idempotency.window, Timeout: o.timeout, Digest: o.digest, ReadOnly: idempotency.readOnly,
 		Call: d.wrap(d.atMostOnce, callMethod(d, fn)), Probe: d.probe,
 	}
 	if typed {
 		step.Lookup = d.wrap(false, lookupMethod(d, lookup))
 	}
-	r.Steps, r.errs = append(r.Steps, step), append(r.errs, o.err)
+	return step, o.err
+}
+
+func invalidPayload[P any](err error) handler.Report {
+	return handler.Report{Description: fmt.Sprintf("the payload is not a valid %v", reflect.TypeFor[P]()), Detail: err.Error()}
 }
 
 func callMethod[P, R any](d *downstream, fn func(context.Context, Task[P]) (R, error)) method {
 	return func(ctx context.Context, c handler.Call, requests *httpcall.Call) handler.Outcome {
 		t, err := newTask[P](c, d.worker.calls.HTTP(requests))
 		if err != nil {
-			report := handler.Report{Description: fmt.Sprintf("the payload is not a valid %v", reflect.TypeFor[P]()), Detail: err.Error()}
-			return handler.Outcome{Kind: handler.NotApplied, Cause: handler.NotSent, Report: report}
+			return handler.Outcome{Kind: handler.NotApplied, Cause: handler.NotSent, Report: invalidPayload[P](err)}
 		}
 		result, err := fn(ctx, t)
 		d.noteUnreachable(requests)

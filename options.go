@@ -11,10 +11,11 @@ import (
 )
 
 // Idempotency declares how a downstream treats a repeated call. Create one with
-// [Idempotent] or [AtMostOnce].
+// [Idempotent], [AtMostOnce] or [ReadOnly].
 type Idempotency struct {
 	window     time.Duration
 	atMostOnce bool
+	readOnly   bool
 }
 
 // Idempotent declares that the downstream applies calls with the same
@@ -27,6 +28,10 @@ func Idempotent(window time.Duration) Idempotency { return Idempotency{window: w
 // and its SDK must not retry either. [Worker.HTTPClient] refuses to repeat a request whose
 // outcome is unknown, but cannot recognise a retry with another URL or body.
 func AtMostOnce() Idempotency { return Idempotency{atMostOnce: true} }
+
+// ReadOnly declares a step of a workflow that has no effect, such as a read, the time or a
+// random value. It has no key, and is repeated until its result is recorded.
+func ReadOnly() Idempotency { return Idempotency{readOnly: true} }
 
 // Option configures a handler or a step.
 type Option func(*options)

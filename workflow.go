@@ -1,0 +1,191 @@
+package oneeffect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+)
+
+// Workflow is one run of a workflow function. Use it only on that function's goroutine.
+type Workflow[P any] struct {
+	// ID, Type, Payload and MessageKey are as in [Task].
+	ID         string
+	Type       string
+	Payload    P
+	MessageKey string
+
+	ask          handler.Ask
+	registration *registration
+}
+
+// HandleWorkflow registers a task type whose function chooses its steps as it runs, with
+// [RunStep], [Workflow.Sleep] and [WaitForSignal]. It requires database format 3.
+//
+// fn runs again from the top after every wait or crash, and finished steps then return their
+// recorded results. So fn must take the same path every time: put every effect in a step, and
+// every read of the clock, of random values or of outside state in a [ReadOnly] step.
+//
+// The result of fn is the task's, as with [Handle]. If fn returns an error, the compensations
+// run and the task fails. [WithTimeout] and [WithHealthCheck] set defaults for the steps, and
+// [WithAttempts] applies to each step separately.
+func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) (R, error), opts ...Option) {
+	r := w.register(taskType, opts)
+	r.options.require(r.options.lookup == nil, "WithLookup applies to one step: pass it to RunStep")
+	r.options.require(fn != nil, "the workflow function is nil")
+	r.errs, r.StepTimeout = append(r.errs, r.options.err), cmp.Or(r.options.timeout, message.DefaultTimeout)
+	r.Workflow = func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
+		t, err := newTask[P](c, nil)
+		if err != nil {
+			ask(handler.Request{Kind: handler.AskStop, Reason: message.InvalidPayload, Report: invalidPayload[P](err)})
+		}
+		result, err := fn(&Workflow[P]{ID: t.ID, Type: t.Type, Payload: t.Payload, MessageKey: t.MessageKey, ask: ask, registration: r})
+		if err != nil {
+			return handler.Outcome{}, err
+		}
+		return applied(result), nil
+	}
+}
+
+// RunStep runs a step once and returns its result after a JSON round trip. fn and opts are
+// those of [AddStep]. The name may be any text that is unique in the workflow. Steps whose names
+// are equal up to a colon, such as "reserve:1" and "reserve:2", share a circuit breaker.
+//
+// An error is a [*StepError]: the downstream has finally rejected the step, and nothing was
+// applied. After any other failure, RunStep does not return. The worker leaves the function,
+// running its deferred calls, and retries, looks up or dead-letters the step. A workflow
+// therefore never compensates a call that may have succeeded.
+//
+// The result must encode to at most 16 KiB. Use struct{} for a step without one.
+func RunStep[P, R any](wf *Workflow[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) (result R, err error) {
+	request := handler.Request{Kind: handler.AskStep, Step: workflowStep(wf, name, idempotency, fn, opts)}
+	if request.Step.NeedsValue {
+		request.Read = into(&result)
+	}
+	reply := wf.ask(request)
+	if r := reply.Rejection; r != nil {
+		return result, &StepError{Step: name, Status: r.Status, Message: r.Description, Body: r.Detail, recorded: r}
+	}
+	return result, reply.Err
+}
+
+// Compensate registers a step that undoes the last successful step with an effect. If the
+// workflow function returns an error, the compensations run in reverse order, and like any
+// other step. One that fails is dead-lettered, and a replay continues with it. Cancelling
+// an execution runs no compensation.
+//
+// A compensation has no result, so the function of [WithLookup] returns struct{}.
+func (wf *Workflow[P]) Compensate(name string, idempotency Idempotency, fn func(context.Context, Task[P]) error, opts ...Option) {
+	var undo func(context.Context, Task[P]) (struct{}, error)
+	if fn != nil && !idempotency.readOnly {
+		undo = func(ctx context.Context, t Task[P]) (struct{}, error) { return struct{}{}, fn(ctx, t) }
+	} else {
+		wf.stop(name, errors.New("a compensation needs a function, and Idempotent(window) or AtMostOnce()"))
+	}
+	wf.ask(handler.Request{Kind: handler.AskCompensate, Step: workflowStep(wf, name, idempotency, undo, opts)})
+}
+
+// Sleep continues the workflow after d. Meanwhile the task is a scheduled message, and holds
+// no goroutine, lock or concurrency slot. A workflow may last 366 days. Where retries wait in
+// place, as in a session, one sleep may last an hour.
+func (wf *Workflow[P]) Sleep(name string, d time.Duration) {
+	wf.ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: name}, Wait: d})
+}
+
+// ErrSignalTimeout is returned by [WaitForSignal] if no signal arrived in time.
+var ErrSignalTimeout = errors.New("no signal arrived before the timeout")
+
+// WaitForSignal returns the value of the oldest signal with this name that the workflow has not
+// consumed, which may have arrived earlier. It waits like [Workflow.Sleep], and returns
+// [ErrSignalTimeout] after timeout, or at once if that is not positive. A signal that does not
+// decode into S is recorded as ignored. Signals need the orchestrator.
+func WaitForSignal[S, P any](wf *Workflow[P], name string, timeout time.Duration) (value S, err error) {
+	if err := message.CheckSignal(name); err != nil {
+		wf.stop(name, err)
+	}
+	reply := wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: timeout, Read: into(&value)})
+	if reply.TimedOut {
+		return value, ErrSignalTimeout
+	}
+	return value, reply.Err
+}
+
+// Patched reports whether the task takes the new branch of a change to the workflow function.
+// It is false for a task that passed this point before the call was added. Once no such task
+// runs, remove the call and the old branch.
+func (wf *Workflow[P]) Patched(name string) bool {
+	return wf.ask(handler.Request{Kind: handler.AskPatched, Step: handler.Step{Name: name}}).Patched
+}
+
+// StepError is a downstream's final rejection of a step. It is built from the journal in
+// every run, so it does not wrap the error that the step's function returned.
+type StepError struct {
+	Step    string
+	Status  int    // the HTTP status, or 0
+	Message string // the start of the text of the step's error
+	Body    string // the start of the response, if the error came from [CheckResponse]
+
+	recorded *handler.Rejection
+}
+
+func (e *StepError) Error() string { return fmt.Sprintf("step %q was rejected: %s", e.Step, e.Message) }
+
+// Unwrap lets the worker recognise a workflow that fails because of the rejection.
+func (e *StepError) Unwrap() error {
+	if e.recorded == nil {
+		return nil
+	}
+	return e.recorded
+}
+
+// workflowStep builds a step, or stops the workflow if its arguments are invalid.
+func workflowStep[P, R any](wf *Workflow[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts []Option) handler.Step {
+	o := wf.registration.stepOptions(opts, "HandleWorkflow")
+	step, err := newStep(wf.registration, name, idempotency, fn, o)
+	if err != nil {
+		wf.stop(name, err)
+	}
+	step.NeedsValue = reflect.TypeFor[R]() != reflect.TypeFor[struct{}]()
+	step.Call = withoutRepetition(step.Call, step.NeedsValue)
+	if step.Lookup != nil {
+		step.Lookup = withoutRepetition(step.Lookup, step.NeedsValue)
+	}
+	return step
+}
+
+// withoutRepetition keeps a step's entry small: the function reads only the value, if it has one.
+func withoutRepetition(f handler.Func, needsValue bool) handler.Func {
+	return func(ctx context.Context, c handler.Call) handler.Outcome {
+		o := f(ctx, c)
+		if o.Result.Ref = ""; !needsValue {
+			o.Result.Value = nil
+		}
+		return o
+	}
+}
+
+func (wf *Workflow[P]) stop(name string, err error) {
+	description := fmt.Sprintf("%q is declared wrongly: %v", message.Clip(name, 64), err)
+	wf.ask(handler.Request{Kind: handler.AskStop, Step: handler.Step{Name: name}, Reason: message.WorkflowStopped, Report: handler.Report{Description: description}})
+}
+
+// into returns a function that decodes a recorded value into target, or leaves it unchanged.
+func into[T any](target *T) func(message.StepResult) error {
+	return func(r message.StepResult) (err error) {
+		defer func() {
+			if recover() != nil {
+				err = fmt.Errorf("a method of %v panicked", reflect.TypeFor[T]())
+			}
+		}()
+		var value T
+		if err = decode(r.Value, &value); err == nil {
+			*target = value
+		}
+		return err
+	}
+}

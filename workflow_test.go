@@ -1,0 +1,167 @@
+package oneeffect_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"oneeffect"
+	"oneeffect/oneeffecttest"
+)
+
+type flow = oneeffect.Workflow[string]
+
+// post returns a step that calls the given path. A last segment of three digits is the status of the response.
+func post(path string) func(context.Context, oneeffect.Task[string]) (string, error) {
+	return func(ctx context.Context, t oneeffect.Task[string]) (string, error) {
+		return oneeffect.PostJSON[string](ctx, t, "https://api.example/"+path, t.Payload)
+	}
+}
+
+func undo(path string) func(context.Context, oneeffect.Task[string]) error {
+	return func(ctx context.Context, t oneeffect.Task[string]) error {
+		_, err := post(path)(ctx, t)
+		return err
+	}
+}
+
+// runWorkflow runs one task, and returns its result and the paths that were called.
+func runWorkflow(t *testing.T, fn func(*flow) (string, error), opts ...oneeffect.Option) (result oneeffecttest.Result, paths string) {
+	t.Helper()
+	var mu sync.Mutex
+	var called []string
+	o := oneeffecttest.Options{
+		Register: func(w *oneeffect.Worker) { oneeffect.HandleWorkflow(w, "t", fn, opts...) },
+		Downstream: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			mu.Lock()
+			defer mu.Unlock()
+			called = append(called, r.URL.Path[1:])
+			if status, err := strconv.Atoi(path.Base(r.URL.Path)); err == nil {
+				w.WriteHeader(status)
+			}
+			fmt.Fprintf(w, "%q", r.URL.Path[1:])
+		}),
+	}
+	oneeffecttest.Run(t, o, func(_ *testing.T, sys *oneeffecttest.System) { result = sys.Wait(sys.Submit("t", "order")) })
+	return result, strings.Join(called, " ")
+}
+
+func TestWorkflow_RunsEachStepOnceAcrossWaits(t *testing.T) {
+	runs := 0
+	result, paths := runWorkflow(t, func(wf *flow) (string, error) {
+		runs++
+		text, _ := oneeffect.RunStep(wf, "charge", idempotent, post("charge"))
+		started, _ := oneeffect.RunStep(wf, "now", oneeffect.ReadOnly(), func(context.Context, oneeffect.Task[string]) (time.Time, error) { return time.Now(), nil })
+		for _, item := range []string{"a", "b/ü"} {
+			reserved, _ := oneeffect.RunStep(wf, "reserve:"+item, oneeffect.AtMostOnce(), post("reserve"))
+			text += " " + reserved
+			wf.Sleep("pause", time.Minute)
+		}
+		_, err := oneeffect.WaitForSignal[bool](wf, "approval", time.Minute)
+		return fmt.Sprint(text, " ", time.Since(started).Round(time.Minute), " ", errors.Is(err, oneeffect.ErrSignalTimeout)), nil
+	})
+	if result.Status != oneeffecttest.Completed || result.Ref != "charge reserve reserve 3m0s true" || paths != "charge reserve reserve" || runs != 4 {
+		t.Errorf("%+v after %d runs and calls of %q", result, runs, paths)
+	}
+}
+
+func TestWorkflow_CompensatesOnlyAfterARejection(t *testing.T) {
+	for name, test := range map[string]struct {
+		idempotency oneeffect.Idempotency
+		status      string
+		want        string
+	}{
+		"rejected":              {idempotent, "422", "DownstreamRejected compensated: charge reserve ship/422 release refund"},
+		"rejected at most once": {oneeffect.AtMostOnce(), "422", "DownstreamRejected compensated: charge reserve ship/422 release refund"},
+		"unknown":               {idempotent, "500", "AttemptsExhausted unknown: charge reserve ship/500 ship/500"},
+		"unknown at most once":  {oneeffect.AtMostOnce(), "500", "OutcomeUnknown unknown: charge reserve ship/500"},
+		"401 at most once":      {oneeffect.AtMostOnce(), "401", "DownstreamRejected partial: charge reserve ship/401"},
+		"429 at most once":      {oneeffect.AtMostOnce(), "429", "DownstreamRejected partial: charge reserve ship/429"},
+		"failing read":          {oneeffect.ReadOnly(), "500", "AttemptsExhausted partial: charge reserve ship/500 ship/500"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			result, paths := runWorkflow(t, func(wf *flow) (string, error) {
+				_, _ = oneeffect.RunStep(wf, "charge", idempotent, post("charge"))
+				wf.Compensate("refund", idempotent, undo("refund"))
+				_, _ = oneeffect.RunStep(wf, "reserve", oneeffect.AtMostOnce(), post("reserve"))
+				wf.Compensate("release", oneeffect.AtMostOnce(), undo("release"))
+				return oneeffect.RunStep(wf, "ship", test.idempotency, post("ship/"+test.status))
+			}, oneeffect.WithAttempts(2))
+			if got := result.Reason + " " + result.Effect + ": " + paths; got != test.want || !strings.Contains(result.Error, `step "ship"`) {
+				t.Errorf("%s, want %s: %s", got, test.want, result.Error)
+			}
+		})
+	}
+}
+
+func TestWorkflow_BadInputMakesNoFurtherCall(t *testing.T) {
+	next := func(wf *flow) { _, _ = oneeffect.RunStep(wf, "next", idempotent, post("next")) }
+	for name, test := range map[string]struct {
+		misuse func(*flow)
+		want   string
+	}{
+		"repeated name":       {func(wf *flow) { _, _ = oneeffect.RunStep(wf, "charge", idempotent, post("again")) }, `the name "charge" is used twice`},
+		"compensation's name": {func(wf *flow) { _, _ = oneeffect.RunStep(wf, "refund", idempotent, post("again")) }, `the name "refund" is used twice`},
+		"empty name":          {func(wf *flow) { wf.Sleep("", time.Second) }, "empty name"},
+		"panic":               {func(wf *flow) { defer next(wf); panic("boom") }, `after step "charge", the workflow function panicked: boom`},
+		"recovered panic": {func(wf *flow) {
+			defer func() { _ = recover(); next(wf) }()
+			panic("boom")
+		}, `a deferred function requested "next"`},
+		"goroutine": {func(wf *flow) {
+			var wg sync.WaitGroup
+			wg.Go(func() { next(wf) })
+			wg.Wait()
+		}, `"next" was requested from another goroutine`},
+		"blocked":        {func(*flow) { time.Sleep(32 * time.Second) }, "without reaching a step"},
+		"no idempotency": {func(wf *flow) { _, _ = oneeffect.RunStep(wf, "x", oneeffect.Idempotency{}, post("x")) }, `"x" is declared wrongly: pass AtMostOnce()`},
+		"short window":   {func(wf *flow) { _, _ = oneeffect.RunStep(wf, "x", oneeffect.Idempotent(time.Second), post("x")) }, "leaves no time to retry"},
+		"signal name":    {func(wf *flow) { _, _ = oneeffect.WaitForSignal[int](wf, "a/b", time.Hour) }, "the signal name contains '/'"},
+		"too long":       {func(wf *flow) { wf.Sleep("years", 400*24*time.Hour) }, `sleep "years" would end more than 366 days`},
+		"too many steps": {func(wf *flow) {
+			for {
+				wf.Sleep("none", 0)
+			}
+		}, `"none" exceeds the limit of 200`},
+		"large value": {func(wf *flow) {
+			_, _ = oneeffect.RunStep(wf, "big", idempotent, func(context.Context, oneeffect.Task[string]) (string, error) { return strings.Repeat("x", 17<<10), nil })
+		}, `step "big" succeeded, but its result cannot be used, because it has 17410 bytes`},
+		"value that does not decode": {func(wf *flow) {
+			_, _ = oneeffect.RunStep(wf, "odd", idempotent, func(context.Context, oneeffect.Task[string]) (fmt.Stringer, error) { return time.Second, nil })
+		}, `step "odd" succeeded, but its result cannot be used, because it does not decode`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			result, paths := runWorkflow(t, func(wf *flow) (string, error) {
+				_, _ = oneeffect.RunStep(wf, "charge", oneeffect.AtMostOnce(), post("charge"))
+				wf.Compensate("refund", idempotent, undo("refund"))
+				test.misuse(wf)
+				next(wf)
+				return "", nil
+			})
+			if result.Reason != "WorkflowStopped" || result.Effect != "partial" || paths != "charge" || !strings.Contains(result.Error, test.want) {
+				t.Errorf("%+v after calls of %q, want %s", result, paths, test.want)
+			}
+		})
+	}
+}
+
+func TestWorkflow_DeferredCallsDoNothingWhenItIsLeft(t *testing.T) {
+	result, paths := runWorkflow(t, func(wf *flow) (string, error) {
+		defer func() {
+			_ = recover() // cannot stop the worker from leaving
+			_, _ = oneeffect.RunStep(wf, "cleanup", idempotent, post("cleanup"))
+		}()
+		wf.Sleep("pause", time.Minute)
+		return oneeffect.RunStep(wf, "ship", idempotent, post("ship"))
+	})
+	if result.Status != oneeffecttest.Completed || paths != "ship cleanup" {
+		t.Errorf("%+v after calls of %q", result, paths)
+	}
+}
