@@ -87,10 +87,10 @@ var outcomeMutants = []mutant{
 		`|| p.held {
 		return max(h.left, minDeferral)
 	}
-	for i, b := range p.breakers[pending:] {`, `{
+	needed := p.breakers[pending:]`, `{
 		return max(h.left, minDeferral)
 	}
-	for i, b := range p.breakers[pending : pending+1] {`,
+	needed := p.breakers[pending : pending+1]`,
 		"admission.TestDeadline_HeldBackTasksStartNoStep",
 	},
 	{

@@ -76,11 +76,11 @@ var adviceMutants = []mutant{
 		original: `|| p.held {
 		return max(h.left, minDeferral)
 	}
-	for i, b := range p.breakers[pending:] {`,
+	needed := p.breakers[pending:]`,
 		replacement: `{
 		return max(h.left, minDeferral)
 	}
-	for i, b := range p.breakers[pending : pending+1] {`,
+	needed := p.breakers[pending : pending+1]`,
 	},
 	{
 		invariants: advice + "PAUSED", description: "a resume leaves the deadline unchanged", file: "typestate/typestate.go",
