@@ -1,0 +1,325 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// flowEnv runs workflows that are written as words:
+//
+//	a    an idempotent step     !a   a non-idempotent step    -a  a compensation
+//	~a   an hour's sleep        @a   an hour's wait for a signal, which must be true or false
+//	?a   step a, if Patched     .    return an error
+type flowEnv struct {
+	*env
+	task     message.Task
+	called   []string
+	outcomes map[string]handler.Outcome // by step, for its next call
+	during   func(step string)
+	last     delivery.Settlement
+}
+
+func withFlow(t *testing.T, program string, test func(*testing.T, *flowEnv)) {
+	t.Helper()
+	withEnv(t, func(t *testing.T, b *env) {
+		f := &flowEnv{env: b, task: taskOfRun(1), outcomes: map[string]handler.Outcome{}, during: func(string) {}}
+		f.deploy(program)
+		test(t, f)
+	})
+}
+
+func (f *flowEnv) deploy(program string) {
+	step := func(name string, idempotent bool) handler.Step {
+		return handler.Step{Name: name, Idempotent: idempotent, KeyWindow: time.Hour, Call: func(context.Context, handler.Call) handler.Outcome {
+			f.called = append(f.called, name)
+			f.during(name)
+			o, scripted := f.outcomes[name]
+			if delete(f.outcomes, name); !scripted {
+				o.Kind = handler.Applied
+			}
+			return o
+		}}
+	}
+	workflow := func(ask handler.Ask, _ handler.Call) (o handler.Outcome, err error) {
+		o.Kind = handler.Applied
+		for word := range strings.FieldsSeq(program) {
+			name := strings.TrimLeft(word, "!-~@?")
+			r := handler.Request{Kind: handler.AskStep, Step: step(name, word[0] != '!'), Wait: time.Hour}
+			switch word[0] {
+			case '.':
+				return o, errors.New("declined")
+			case '-':
+				r.Kind = handler.AskCompensate
+			case '~':
+				r.Kind = handler.AskSleep
+			case '@':
+				r.Kind, r.Read = handler.AskSignal, func(r message.StepResult) error {
+					if text := string(r.Value); text != "true" && text != "false" {
+						return errors.New("not a boolean")
+					}
+					o.Result.Ref += string(r.Value) + ";"
+					return nil
+				}
+			case '?':
+				if !ask(handler.Request{Kind: handler.AskPatched, Step: r.Step}).Patched {
+					continue
+				}
+			}
+			switch reply := ask(r); {
+			case reply.Rejection != nil:
+				return o, reply.Rejection
+			case reply.TimedOut:
+				o.Result.Ref += "timeout;"
+			}
+		}
+		return o, nil
+	}
+	f.Handlers = map[string]*handler.Handler{"t": handler.Handler{Type: "t", Workflow: workflow}.WithDefaults()}
+}
+
+// receive delivers the task as the message with the given original id.
+func (f *flowEnv) receive(id string, change ...func(*delivery.Delivery)) delivery.Settlement {
+	d := f.delivery(f.task, 1)
+	d.OriginalID = id
+	for _, c := range change {
+		c(&d)
+	}
+	f.last = f.Worker.Handle(f.t.Context(), d)
+	return f.last
+}
+
+// retry delivers the scheduled retry of the last delivery, when it is due.
+func (f *flowEnv) retry(id string) delivery.Settlement {
+	time.Sleep(f.last.Delay)
+	return f.receive(id, func(d *delivery.Delivery) {
+		d.NotAfter, d.ConsecutiveFailures = f.last.NotAfter, f.last.ConsecutiveFailures
+	})
+}
+
+func (f *flowEnv) replay() delivery.Settlement {
+	f.task.Run++
+	return f.receive(fmt.Sprint("run ", f.task.Run))
+}
+
+func (f *flowEnv) signal(name, value string) claim.Claim {
+	fingerprint, _ := claim.Fingerprint("t", f.task.Payload)
+	e := claim.Execution{ID: f.task.ExecutionID, TaskType: "t", Fingerprint: fingerprint, Run: 1, NotAfter: f.task.NotAfter, Now: time.Now()}
+	c, err := f.another("orchestrator").Claims.Signal(f.t.Context(), e, journal.Signal{ID: claim.Nonce(), Name: name, Value: value, At: time.Now()})
+	if err != nil {
+		f.t.Error(err)
+	}
+	return c
+}
+
+// expect checks the last settlement, the claim's state and every call so far.
+func (f *flowEnv) expect(want string) {
+	f.t.Helper()
+	c := f.stored()
+	state := c.Effect()
+	switch waiting := c.WaitingFor(); {
+	case waiting != nil:
+		state = waiting.Reason
+	case c.Result != nil:
+		state = strings.TrimSpace("completed " + c.Result.Ref)
+	case c.Failure != nil:
+		state = c.Failure.Reason + " " + state
+	}
+	if got := fmt.Sprintf("%s, %s: %s", f.last.Action, state, strings.Join(f.called, " ")); got != want {
+		f.t.Fatalf("%s, want %s\n%+v %+v", got, want, c.Waiting, c.Failure)
+	}
+}
+
+var (
+	refusal   = handler.Outcome{Kind: handler.NotApplied}
+	lostReply = handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}
+)
+
+func TestWorkflow_IdempotentStepCostsOneWrite(t *testing.T) {
+	withFlow(t, "a b c d e", func(t *testing.T, f *flowEnv) {
+		var pending []string
+		f.afterWrite(func(c claim.Claim) {
+			step, _ := c.PendingStep()
+			pending = append(pending, fmt.Sprint(len(c.Workflow.Entries), step.Name))
+		})
+		f.receive("m")
+		f.expect("complete, completed: a b c d e")
+		if got := strings.Join(pending, " "); got != "0a 1b 2c 3d 4e 5" {
+			t.Errorf("the writes had these entries and pending steps: %s", got)
+		}
+	})
+}
+
+func TestWorkflow_ChangedFunctionMakesNoCall(t *testing.T) {
+	for changed, want := range map[string]string{
+		"b a ~s c":   `the journal has step "a" at position 1, but the workflow function asks for step "b"`,
+		"a b x ~s c": `the journal has sleep "s" at position 3, but the workflow function asks for step "x"`,
+		"a b s c":    `the journal has sleep "s" at position 3, but the workflow function asks for step "s"`,
+		"a":          `the journal has step "b" at position 2, but the workflow function returns`,
+		"a -u .":     `the journal has step "b" at position 2, but the workflow function asks for compensation "u"`,
+	} {
+		t.Run(changed, func(t *testing.T) {
+			withFlow(t, "a b ~s c", func(t *testing.T, f *flowEnv) {
+				f.receive("m")
+				f.deploy(changed)
+				f.retry("m")
+				f.expect("copy later, handler-changed: a b")
+				if got := f.stored().Waiting.Description; !strings.HasPrefix(got, want) {
+					t.Errorf("%s, want %s", got, want)
+				}
+				f.deploy("a b ~s c")
+				f.retry("m")
+				f.expect("complete, completed: a b c")
+			})
+		})
+	}
+}
+
+func TestWorkflow_StepInDoubtKeepsItsDeclaration(t *testing.T) {
+	withFlow(t, "a", func(_ *testing.T, f *flowEnv) {
+		f.outcomes["a"] = lostReply
+		f.receive("m")
+		for _, changed := range []string{"!a", "x", ""} {
+			f.deploy(changed)
+			f.retry("m")
+			f.expect("copy later, handler-changed: a")
+		}
+		f.Handlers["t"] = handler.Adapt(f.env)
+		f.retry("m")
+		f.expect("copy later, handler-changed: a")
+		f.deploy("x")
+		time.Sleep(30 * time.Minute)
+		f.task.Deadline = time.Now()
+		f.retry("m")
+		f.expect("dead-letter, HandlerChanged unknown: a")
+		f.deploy("a")
+		f.replay()
+		f.expect("complete, completed: a a")
+	})
+}
+
+func TestWorkflow_EachStepHasItsOwnKeyWindow(t *testing.T) {
+	withFlow(t, "a ~s ~s b c", func(_ *testing.T, f *flowEnv) {
+		f.outcomes["b"], f.outcomes["c"] = lostReply, lostReply
+		f.receive("m")
+		for range 3 {
+			f.retry("m")
+		}
+		f.expect("copy later, retrying: a b b c")
+		time.Sleep(time.Hour)
+		f.retry("m")
+		f.expect("dead-letter, KeyWindowPassed unknown: a b b c")
+	})
+}
+
+func TestWorkflow_PatchedSeparatesOldAndNewTasks(t *testing.T) {
+	withFlow(t, "a ~s b ~s", func(_ *testing.T, f *flowEnv) {
+		f.receive("m")
+		f.deploy("?early a ?late ~s ?new b ~s")
+		f.retry("m")
+		f.expect("copy later, sleeping: a new b")
+		f.deploy("a ~s new b ~s") // the patch is cleaned up
+		f.retry("m")
+		f.expect("complete, completed: a new b")
+	})
+}
+
+func TestWorkflow_ReplayRetriesARejectionOnlyBeforeCompensations(t *testing.T) {
+	withFlow(t, "a !b -undoB c -undoC d", func(_ *testing.T, f *flowEnv) {
+		f.outcomes["b"], f.outcomes["d"], f.outcomes["undoB"] = refusal, refusal, refusal
+		f.receive("m")
+		f.expect("dead-letter, DownstreamRejected partial: a b")
+		f.replay()
+		f.expect("dead-letter, DownstreamRejected partial: a b b c d undoC undoB")
+		f.replay()
+		f.expect("dead-letter, DownstreamRejected partial: a b b c d undoC undoB undoB") // a has no compensation
+		f.replay()
+		f.expect("dead-letter, DownstreamRejected partial: a b b c d undoC undoB undoB")
+	})
+}
+
+func TestWorkflow_RejectionAfterALostReplyIsNotCompensated(t *testing.T) {
+	withFlow(t, "a -undo b", func(_ *testing.T, f *flowEnv) {
+		f.outcomes["b"] = lostReply
+		f.receive("m")
+		f.outcomes["b"] = refusal
+		f.retry("m")
+		f.expect("dead-letter, DownstreamRejected unknown: a b b")
+	})
+}
+
+func TestWorkflow_SignalsAreConsumedOnceAndInOrder(t *testing.T) {
+	withFlow(t, "@x a @x @x @x", func(t *testing.T, f *flowEnv) {
+		f.signal("x", "true") // before the claim exists
+		f.during = func(string) { f.signal("x", `"malformed"`) }
+		f.receive("m")
+		f.expect("copy later, signal: a")
+		timer := f.last
+		if c := f.signal("x", "false"); !c.NeedsWakeUp() {
+			t.Fatal("the signal needs no wake-up")
+		}
+		time.Sleep(time.Minute)
+		f.receive("wake-up")
+		second := f.last
+		f.last = timer
+		f.last.Delay -= time.Minute
+		f.retry("m")
+		f.expect("complete, signal: a") // the timer of the ended wait is dropped
+		time.Sleep(2 * time.Minute)
+		f.signal("x", "true") // too late for the third wait
+		f.last, f.last.Delay = second, 0
+		f.retry("wake-up")
+		f.expect("complete, completed true;false;timeout;true;: a")
+	})
+}
+
+func TestWorkflow_SignalDuringTheReleaseContinues(t *testing.T) {
+	withFlow(t, "a @x b", func(_ *testing.T, f *flowEnv) {
+		f.during = func(step string) {
+			if step == "a" {
+				f.signal("x", "true") // the holder has not read the claim since
+			}
+		}
+		f.receive("m")
+		f.expect("complete, completed true;: a b")
+	})
+}
+
+func TestWorkflow_TimerWithoutAClaimIsDeadLettered(t *testing.T) {
+	withFlow(t, "a ~s b", func(t *testing.T, f *flowEnv) {
+		f.last.NotAfter = time.Now().Add(time.Hour)
+		for range 2 {
+			if s := f.retry("m"); s.Action != delivery.ScheduleRetry {
+				t.Fatalf("%+v, want a retry, because a replica may lag", s)
+			}
+			f.last.NotAfter = time.Now().Add(time.Hour)
+		}
+		if s := f.retry("m"); s.Reason != message.ClaimMissing || len(f.called) > 0 {
+			t.Errorf("%+v after calls of %q", s, f.called)
+		}
+	})
+}
+
+func TestWorkflow_SleepInPlaceIsLimited(t *testing.T) {
+	withFlow(t, "", func(t *testing.T, f *flowEnv) {
+		f.Handlers["t"].Workflow = func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+			ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: "days"}, Wait: 48 * time.Hour})
+			return handler.Outcome{Kind: handler.Applied}, nil
+		}
+		if s := f.receive("m", func(d *delivery.Delivery) { d.InPlace = true }); s.Reason != message.WorkflowStopped || !strings.Contains(s.Description, "-retry-queue") {
+			t.Errorf("%+v", s)
+		}
+		f.replay()
+		f.retry("run 2")
+		f.expect("complete, completed: ")
+	})
+}
