@@ -221,6 +221,7 @@ var architecture = []row{
 	{pkg: "client", layer: "client"},
 	{pkg: "examples", layer: "example"},
 	{pkg: "examples/balance", layer: "example"},
+	{pkg: "examples/checkout", layer: "example"},
 	{pkg: "examples/orders", layer: "example"},
 	{pkg: "examples/quickstart", layer: "example"},
 	{pkg: "examples/steps", layer: "example"},
