@@ -68,7 +68,7 @@ type sampleTask struct {
 }
 
 func (s *sampleTask) register(c *cobra.Command) {
-	c.Flags().StringVar(&s.step, "step", "", "name of one step of the handler")
+	c.Flags().StringVar(&s.step, "step", "", "name of one step or compensation of the handler")
 	c.Flags().StringVar(&s.earlier, "steps", "{}", `results of earlier steps, as JSON or @FILE: {"NAME":{"ref":"c7","value":{"id":"c7"}}}`)
 }
 
@@ -129,9 +129,9 @@ func (a *app) renderHandler(path *string) *cobra.Command {
 		Long: `Print the requests that a handler would send, with secrets masked. Nothing is sent.
 PAYLOAD is JSON, @FILE, or - for standard input.
 
-Each call is followed by its poll and lookup requests. In a poll URL, FROM-RESPONSE
-stands for a value from the call's response. If the response names another origin, the
-poll goes there, without the call's headers and credentials.`,
+Each call is followed by its poll, lookup and compensation. In a poll URL,
+FROM-RESPONSE stands for a value from the call's response. If the response names another
+origin, the poll goes there, without the call's headers and credentials.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := a.loadSample(c, &s, *path, args[0], args[1]); err != nil {
 				return err
@@ -145,7 +145,9 @@ poll goes there, without the call's headers and credentials.`,
 				if all = append(all, r); a.Output != command.JSON {
 					a.printRendered(r)
 				}
-				if _, given := s.task.Results[r.Step]; !given {
+				if _, given := s.task.Results[r.Step]; r.Skipped {
+					delete(s.task.Results, r.Step)
+				} else if !given && r.Compensates == "" {
 					s.task.Results[r.Step] = message.StepResult{Ref: "REF-OF-" + r.Step}
 				}
 			}
@@ -158,7 +160,15 @@ poll goes there, without the call's headers and credentials.`,
 }
 
 func (a *app) printRendered(r yamlhandler.Rendered) {
-	if r.Step != "" {
+	switch {
+	case r.Skipped && r.Compensates != "":
+		return
+	case r.Skipped:
+		fmt.Fprintf(a.Stdout, "### step %s is skipped: its condition is false\n", r.Step)
+		return
+	case r.Compensates != "":
+		fmt.Fprintf(a.Stdout, "### compensation %s, if a step after %s is rejected\n", r.Step, r.Compensates)
+	case r.Step != "":
 		fmt.Fprintln(a.Stdout, "### step", r.Step)
 	}
 	a.printRequest(r)

@@ -84,3 +84,28 @@ func TestHandlers_RenderShowsPollAndLookup(t *testing.T) {
 		}
 	}
 }
+
+func TestHandlers_RenderShowsSkippedStepsAndCompensations(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const file = `
+- type: t
+  steps:
+    - name: charge
+      when: .payload.amount > 0
+      request: { url: "http://h/charges" }
+      idempotency: { honoured: true }
+      compensate: { request: { url: "http://h/refunds/{{ .steps.charge.ref }}" }, idempotency: { honoured: true } }
+    - { name: ship, request: { url: 'http://h/ship/{{ .steps.charge.ref // "free" }}' }, idempotency: { honoured: false } }
+`
+	if err := os.WriteFile("handlers.yaml", []byte(file), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for payload, want := range map[string]string{
+		`{"amount":0}`: "### step charge is skipped: its condition is false\n### step ship\nPOST http://h/ship/free\n",
+		`{"amount":5}`: "### compensation undo-charge, if a step after charge is rejected\nPOST http://h/refunds/REF-OF-charge\n",
+	} {
+		if got := taskctl(t, nil, "handlers", "render", "t", payload); !strings.Contains(got.out, want) {
+			t.Errorf("%s: want %q, got %+v", payload, want, got)
+		}
+	}
+}

@@ -25,6 +25,8 @@ type caller struct {
 	checks    []payloadCheck
 	buffers   *bufferLimits
 
+	inWorkflow bool
+
 	pool    http.RoundTripper   // the connections, with the step's tls settings
 	calls   *httpcall.Transport // for the call
 	reads   *httpcall.Transport // for reads from the origin
@@ -131,7 +133,9 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 		defer raw.Body.Close()
 		o = h.classify(ctx, x, readResponse(raw, d.Result, x.buffers, d.rules != nil || d.poll != nil), request.url, in)
 	}
-	if !d.Idempotent && o.Cause != handler.NotSent { // the first failure is final
+	// The first failure is final. A workflow leaves that to the journal, which must first tell a
+	// rejection from a request to wait.
+	if !d.Idempotent && o.Cause != handler.NotSent && !h.inWorkflow {
 		if o.Retry = handler.Final; o.Cause == handler.Conflict {
 			o.Cause = 0
 		}

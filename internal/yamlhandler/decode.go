@@ -91,6 +91,7 @@ var fieldExamples = map[string]string{
 	"clientId": `"${CLIENT_ID}"`, "clientSecret": `"${SECRET}"`, "username": `"${API_USER}"`, "password": `"${PASSWORD}"`,
 
 	"steps":       "[{ name: first, request: …, idempotency: … }]",
+	"compensate":  "{ request: …, idempotency: … }",
 	"request":     `{ url: "https://example.com/orders" }`,
 	"headers":     "{ Accept: application/json }",
 	"idempotency": "{ honoured: false }",

@@ -3,6 +3,8 @@
 //	handlers.yaml ──parse──▶ Declared ──Load──▶ handler.Handler
 //	handler.Call  ──templates──▶ request ──▶ response ──rules──▶ handler.Outcome
 //
+// A handler whose steps use when or compensate becomes a handler.Workflow.
+//
 // Invariants:
 //
 //	D1  A call sends at most one request. Redirects are not followed, and neither this

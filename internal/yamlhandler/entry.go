@@ -26,7 +26,7 @@ type entry struct {
 	Type  string      `yaml:"type"`
 	Go    *bool       `yaml:"go"`      // a Go handler, or
 	Call  callEntry   `yaml:",inline"` // one call, or
-	Steps []callEntry `yaml:"steps"`   // several
+	Steps []stepEntry `yaml:"steps"`   // several
 	Retry struct {
 		Attempts *int          `yaml:"attempts"`
 		Backoff  durationRange `yaml:"backoff"`
@@ -38,7 +38,7 @@ type entry struct {
 }
 
 type callEntry struct {
-	Name        string           `yaml:"name"` // of a step
+	Name        string           `yaml:"name"` // of a step or compensation
 	Request     requestEntry     `yaml:"request"`
 	Idempotency idempotencyEntry `yaml:"idempotency"`
 	Auth        yaml.Node        `yaml:"auth"` // text or an Auth
@@ -114,39 +114,6 @@ func (p *parser) checkGo(item *yaml.Node, value bool) {
 			p.errorf(name.Line, "%s cannot be combined with go: true: configure it in the Go handler", name.Value)
 		}
 	}
-}
-
-func (p *parser) steps(item *yaml.Node, e entry) []Request {
-	for _, name := range []string{"name", "request", "idempotency", "auth", "tls", "response", "result", "poll", "lookup", "health"} {
-		if f := field(item, name); f != nil {
-			p.errorf(f.Line, "%s belongs in each step", name)
-		}
-	}
-	nodes := slices.Repeat([]*yaml.Node{item}, len(e.Steps)) // merged steps have no lines of their own
-	if list := field(item, "steps"); list != nil {
-		nodes = resolve(list).Content
-	}
-	if len(nodes) != len(e.Steps) || len(e.Steps) == 0 {
-		p.errorf(at(item, "steps"), "steps must be a list of at least one call, each starting with \"- name: NAME\"")
-		return nil
-	}
-	requests, steps := make([]Request, len(e.Steps)), make([]handler.Step, len(e.Steps))
-	for i, step := range e.Steps {
-		if err := message.CheckStep(step.Name); err != nil {
-			p.errorf(at(nodes[i], "name"), "%v", err)
-		}
-		if i == 0 && step.Request.Results {
-			p.errorf(at(nodes[i], "request", "results"), "there are no results before the first step")
-		}
-		requests[i] = p.request(nodes[i], step)
-		steps[i] = handler.Step{Name: step.Name, Idempotent: requests[i].Idempotent}
-		linkSteps(requests[:i], &requests[i], p.exprs)
-		p.earlier = append(p.earlier, step.Name)
-	}
-	if err := handler.CheckSteps(steps); err != nil && steps[0].Name != "" { // a missing name has its own error
-		p.errorf(at(item, "steps"), "%v", err)
-	}
-	return requests
 }
 
 func (p *parser) request(item *yaml.Node, e callEntry) Request {

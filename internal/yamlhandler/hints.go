@@ -59,17 +59,21 @@ func suggestField(problem string) string {
 	places := fieldPlaces{}
 	places.add(reflect.TypeFor[entry](), "")
 	places.add(reflect.TypeFor[Auth](), "auth.")
+	places["when"], places["compensate"] = []string{"to a step"}, []string{"to a step"}
 	if len(places[name]) > 0 {
 		return ": move it " + strings.Join(places[name], ", or ")
 	}
 	normal := strings.NewReplacer("_", "", "-", "", "honored", "honoured").Replace(strings.ToLower(name))
 	for known := range places {
-		if strings.ToLower(known) == normal {
+		if strings.ToLower(known) == normal || synonyms[normal] == known {
 			return ": write " + known
 		}
 	}
 	return ""
 }
+
+// synonyms maps the names that other workflow formats use to ours.
+var synonyms = map[string]string{"if": "when", "condition": "when", "compensation": "compensate", "undo": "compensate", "rollback": "compensate"}
 
 // fieldPlaces describes where each YAML field is valid.
 type fieldPlaces map[string][]string

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -104,10 +105,16 @@ func (l *Loaded) add(d Declared, o Options) error {
 			errs = append(errs, fmt.Errorf("line %d: %w", r.line, err))
 			continue
 		}
-		if i == 0 {
+		if mayBeFirst := !slices.ContainsFunc(d.Requests[:i], func(r Request) bool { return r.when == nil }); mayBeFirst && r.Compensates == "" {
 			c.checks = d.payloadChecks()
 		}
-		h.Steps, l.callers = append(h.Steps, c.step()), append(l.callers, c)
+		c.inWorkflow = d.isWorkflow()
+		step := c.step()
+		step.NeedsValue = d.decidesOn(i)
+		h.Steps, l.callers = append(h.Steps, step), append(l.callers, c)
+	}
+	if d.isWorkflow() {
+		h.Workflow = d.workflow(h.Steps)
 	}
 	l.Handlers = append(l.Handlers, h)
 	return errors.Join(errs...)
@@ -126,7 +133,7 @@ func (l Loaded) Close() {
 type Declared struct {
 	Type     string
 	Go       bool      // the handler is written in Go, and the other fields are empty
-	Requests []Request // one, or one for each step
+	Requests []Request // one, or one for each step, followed by its compensation if it has one
 	Retry    handler.RetryPolicy
 	Limits   message.Limits
 	Warnings []string // likely errors that do not prevent loading, each with its line
@@ -139,6 +146,8 @@ type Request struct {
 	URL     string // with variables substituted, and {} in place of each expression
 	Results bool   // the body also carries the results of earlier steps
 	Timeout time.Duration
+
+	Compensates string // in a compensation, the step that it undoes
 
 	Idempotent bool
 	Header     string         // the header that carries the key, if any
@@ -155,6 +164,7 @@ type Request struct {
 
 	line     int
 	digest   string    // see parser.digest
+	when     *jq.Expr  // nil if the step always runs
 	url      *template // nil if URL has no expressions
 	headers  []header
 	encoding encoding

@@ -19,6 +19,9 @@ type Rendered struct {
 	Headers map[string]string `json:"headers"`
 	Body    string            `json:"body"`
 
+	Skipped     bool   `json:"skipped,omitzero"` // the step's condition is false, so there is no request
+	Compensates string `json:"compensates,omitzero"`
+
 	Poll   *Rendered `json:"poll,omitzero"` // its URL has placeholders for what the response supplies
 	Lookup *Rendered `json:"lookup,omitzero"`
 }
@@ -36,8 +39,11 @@ func (d Request) Render(ctx context.Context, c handler.Call) (Rendered, error) {
 	return d.masked(r, d.headers, true), nil
 }
 
-// RenderAll is like Render, and adds the poll and lookup requests.
+// RenderAll is like Render, but applies the step's condition and adds the poll and lookup requests.
 func (d Request) RenderAll(ctx context.Context, c handler.Call) (Rendered, error) {
+	if runs, err := d.selected(ctx, c); !runs {
+		return Rendered{Step: d.Step, Compensates: d.Compensates, Skipped: true}, err
+	}
 	shown, err := d.Render(ctx, c)
 	if err != nil {
 		return Rendered{}, err
@@ -86,7 +92,7 @@ func (d Request) renderGet(ctx context.Context, address *template, extra []heade
 }
 
 func (d Request) masked(r outgoing, declared []header, authenticated bool) Rendered {
-	shown := Rendered{Step: d.Step, Method: r.method, Headers: map[string]string{}, Body: d.secrets.redact(string(r.body))}
+	shown := Rendered{Step: d.Step, Compensates: d.Compensates, Method: r.method, Headers: map[string]string{}, Body: d.secrets.redact(string(r.body))}
 	shown.URL = d.secrets.redact(r.url.String())
 	for name := range r.header {
 		if value := r.header.Get(name); value != "" {

@@ -74,10 +74,8 @@ func baseHeader(userAgent string) http.Header {
 func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
 	defer cancel()
-	for _, check := range h.checks {
-		if err := check.run(ctx, in); err != nil {
-			return outgoing{}, fmt.Errorf("%s: %w", check.name, err)
-		}
+	if err := checkPayload(ctx, h.checks, in); err != nil {
+		return outgoing{}, err
 	}
 	r, err := h.build(ctx, x.Call, in)
 	size := len(r.body)
@@ -147,9 +145,26 @@ type payloadCheck struct {
 	run  func(context.Context, input) error
 }
 
-// payloadChecks covers lookups and the steps after the first, except for the
-// expressions that need an earlier step's result.
+// payloadChecks covers conditions, lookups and the calls after the first, except for those
+// that the payload skips and the expressions that need an earlier step's result.
 func (d Declared) payloadChecks() (checks []payloadCheck) {
+	for i, r := range d.Requests {
+		switch own := r.payloadChecks(i > 0); {
+		case r.when == nil:
+			checks = append(checks, own...)
+		case !r.when.MayRead("steps"):
+			checks = append(checks, payloadCheck{"step " + r.Step, func(ctx context.Context, in input) error {
+				if runs, err := r.runs(ctx, in); !runs {
+					return err
+				}
+				return checkPayload(ctx, own, in)
+			}})
+		}
+	}
+	return checks
+}
+
+func (d Request) payloadChecks(withCall bool) (checks []payloadCheck) {
 	needsSteps := func(source string) bool { return strings.Contains(source, "steps") }
 	add := func(name string, t *template, escape escaper) {
 		if t == nil || len(t.exprs) == 0 {
@@ -161,29 +176,39 @@ func (d Declared) payloadChecks() (checks []payloadCheck) {
 			return err
 		}})
 	}
-	for i, r := range d.Requests {
-		if r.lookup != nil {
-			add("lookup.url", r.lookup.url, escapeLookup)
-		}
-		if i == 0 {
-			continue
-		}
-		step := "step " + r.Step + ": "
-		add(step+"url", r.url, escapeURL)
-		for _, h := range r.headers {
-			add(step+"header "+h.name, h.value, escapeHeader)
-		}
-		if r.body == nil {
-			continue
-		}
-		for _, source := range jq.Fields(r.body.String()) {
-			if e, err := jq.CompileStrict(source); err == nil && !needsSteps(source) {
-				checks = append(checks, payloadCheck{step + "body", func(ctx context.Context, in input) error {
-					_, err := e.Eval(ctx, in)
-					return err
-				}})
-			}
+	if d.lookup != nil {
+		add("lookup.url", d.lookup.url, escapeLookup)
+	}
+	if !withCall {
+		return checks
+	}
+	step := "step " + d.Step + ": "
+	if d.when != nil {
+		step = "" // the check of the condition names it
+	}
+	add(step+"url", d.url, escapeURL)
+	for _, h := range d.headers {
+		add(step+"header "+h.name, h.value, escapeHeader)
+	}
+	if d.body == nil {
+		return checks
+	}
+	for _, source := range jq.Fields(d.body.String()) {
+		if e, err := jq.CompileStrict(source); err == nil && !needsSteps(source) {
+			checks = append(checks, payloadCheck{step + "body", func(ctx context.Context, in input) error {
+				_, err := e.Eval(ctx, in)
+				return err
+			}})
 		}
 	}
 	return checks
+}
+
+func checkPayload(ctx context.Context, checks []payloadCheck, in input) error {
+	for _, check := range checks {
+		if err := check.run(ctx, in); err != nil {
+			return fmt.Errorf("%s: %w", check.name, err)
+		}
+	}
+	return nil
 }

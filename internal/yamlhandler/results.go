@@ -22,6 +22,9 @@ type reader func(path ...string) bool
 func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 	all := later.Results
 	for i := range earlier {
+		if earlier[i].Compensates != "" {
+			continue
+		}
 		step, s := earlier[i].Step, &earlier[i].secrets
 		in := resultInput{step: step, reads: func(path ...string) bool {
 			return all || slices.ContainsFunc(exprs, func(e *jq.Expr) bool { return e.MayRead(append([]string{"steps", step}, path...)...) })

@@ -81,7 +81,12 @@ func (r *response) test(ctx context.Context, e *jq.Expr, in input) (bool, error)
 	if r.err != nil && strings.Contains(e.String(), "body") {
 		return false, r.err
 	}
-	v, err := e.Eval(context.WithoutCancel(ctx), in) // waiting for other evaluations must not lose the response
+	return holds(ctx, e, in)
+}
+
+// holds evaluates a condition.
+func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
+	v, err := e.Eval(context.WithoutCancel(ctx), in) // waiting for other evaluations must not lose a response
 	// These are true in jq, but '.body.items | length' must not find an effect.
 	if _, isBool := v.(bool); !isBool && slices.Contains([]string{`0`, `""`, `[]`, `{}`}, string(jq.Encode(v))) {
 		return false, errors.New("the condition is zero or empty, which is ambiguous: compare it, as in 'length > 0'")

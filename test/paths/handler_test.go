@@ -28,6 +28,8 @@ type step struct {
 
 	lookup, health bool
 	polls, oauth2  bool   // YAML only
+	when           string // YAML only
+	undo           *step  // YAML only
 	send           sender // Go only: replaces the single request
 }
 
@@ -105,6 +107,13 @@ func (s step) yaml() []string {
 	lines.add(s.health, "health: %s/health", base)
 	lines.add(s.polls, `poll: { done: '.body.state == "done"', failed: '.status == 422 or .body.state == "failed"' }`)
 	lines.add(s.oauth2, "auth: { oauth2: { tokenUrl: %s/token, clientId: shop, clientSecret: not-a-secret } }", apiURL)
+	lines.add(s.when != "", "when: '%s'", s.when)
+	if s.undo != nil {
+		lines = append(lines, "compensate:", "  name: "+s.undo.name)
+		for _, line := range s.undo.yaml() {
+			lines = append(lines, "  "+line)
+		}
+	}
 	return append(lines, "result: /id")
 }
 
@@ -141,8 +150,8 @@ func (s step) idempotency() oneeffect.Idempotency {
 }
 
 func (s step) call(earlier map[string]oneeffect.Step[payload, resource]) func(context.Context, task) (resource, error) {
-	if s.polls || s.oauth2 {
-		panic("the scenario must declare that it needs polling or accessTokens")
+	if s.polls || s.oauth2 || s.when != "" || s.undo != nil {
+		panic("the scenario must declare that it needs polling, accessTokens or conditions")
 	}
 	return func(ctx context.Context, t task) (resource, error) {
 		if s.send != nil {

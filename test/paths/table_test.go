@@ -44,9 +44,10 @@ var (
 	awaitingHandler = &feature{"Waiting for a handler", withOrchestrator, "Dead-lettered at once as `UnknownTaskType`"}
 	polling         = &feature{"Poll", inYAML, "Poll in a later idempotent step that returns `RetryAfter`"}
 	accessTokens    = &feature{"Access tokens", inYAML, "The handler gets its own"}
+	conditions      = &feature{"`when` and `compensate`", inYAML, "Write a workflow"}
 	severalRequests = &feature{"SDKs and several requests in a step", inGo, "Each request is a step"}
 
-	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, severalRequests}
+	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, conditions, severalRequests}
 )
 
 // scenario is one row of the table.
@@ -99,6 +100,9 @@ var table = map[string][]scenario{
 	"resolve": resolveScenarios,
 	"poll":    pollScenarios,
 	"lookup":  lookupScenarios,
+
+	"when":       whenScenarios,
+	"compensate": compensateScenarios,
 }
 
 func TestMain(m *testing.M) {

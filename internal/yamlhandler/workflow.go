@@ -1,0 +1,74 @@
+package yamlhandler
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+)
+
+// isWorkflow reports whether the handler's calls depend on the task.
+func (d Declared) isWorkflow() bool {
+	return slices.ContainsFunc(d.Requests, func(r Request) bool { return r.when != nil || r.Compensates != "" })
+}
+
+// workflow asks for each step whose condition holds, and registers its compensation once it
+// is applied. The task's result is that of the last step that ran. steps[i] sends d.Requests[i].
+func (d Declared) workflow(steps []handler.Step) handler.Workflow {
+	return func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
+		var last message.StepResult
+		read := func(r message.StepResult) error { last = r; return nil }
+		c.Results = map[string]message.StepResult{}
+		for i := range d.Requests {
+			r := &d.Requests[i]
+			if r.Compensates != "" {
+				if _, applied := c.Results[r.Compensates]; applied {
+					ask(handler.Request{Kind: handler.AskCompensate, Step: withResults(steps[i], c.Results)})
+				}
+				continue
+			}
+			runs, err := r.selected(context.Background(), c)
+			if err != nil {
+				o := unbuilt(handler.Outcome{Report: handler.Report{Description: "cannot evaluate the condition of step " + r.Step}}, err)
+				ask(handler.Request{Kind: handler.AskStop, Reason: message.InvalidPayload, Report: o.Report})
+			}
+			if !runs {
+				continue
+			}
+			if reply := ask(handler.Request{Kind: handler.AskStep, Step: withResults(steps[i], c.Results), Read: read}); reply.Rejection != nil {
+				return handler.Outcome{}, reply.Rejection
+			}
+			c.Results[r.Step] = last
+		}
+		return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: last.Ref, Value: last.Value}}, nil
+	}
+}
+
+// withResults returns a step whose expressions see the results so far, and no later ones.
+func withResults(s handler.Step, results map[string]message.StepResult) handler.Step {
+	results = maps.Clone(results)
+	for _, f := range []*handler.Func{&s.Call, &s.Poll, &s.Lookup} {
+		if send := *f; send != nil {
+			*f = func(ctx context.Context, c handler.Call) handler.Outcome {
+				c.Results = results
+				return send(ctx, c)
+			}
+		}
+	}
+	return s
+}
+
+// decidesOn reports whether a later condition reads the value of request i. If that value cannot be
+// stored, the task must stop: the condition would take it for null.
+func (d Declared) decidesOn(i int) bool {
+	step := d.Requests[i].Step
+	return d.Requests[i].Compensates == "" && slices.ContainsFunc(d.Requests[i+1:], func(r Request) bool {
+		return r.when != nil && r.Compensates == "" && r.when.MayRead("steps", step, "value") && namesValue.MatchString(r.when.String())
+	})
+}
+
+// namesValue tells .steps.a.value from .steps.a != null, which may also observe the value.
+var namesValue = regexp.MustCompile(`\bvalue\b`)
