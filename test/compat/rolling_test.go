@@ -2,9 +2,12 @@ package compat
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
 // mixedSystem starts both orchestrators on a database that the release has used.
@@ -93,4 +96,43 @@ func TestRollingUpgrade_NewFeaturesWaitForUpgrade(t *testing.T) {
 			return status/100 == 2, text
 		})
 	}
+}
+
+// format3 declares handlers that the second release cannot load.
+const format3 = `
+- type: letters
+  steps:
+    - { name: print, request: { url: "${API}/print", timeout: 10s }, idempotency: { honoured: false } }
+    - { name: post, request: { url: "${API}/post", timeout: 10s }, idempotency: { honoured: false } }
+- type: checkout
+  steps:
+    - name: pay
+      request: { url: "${API}/pay", timeout: 10s }
+      idempotency: { honoured: true }
+      compensate: { request: { url: "${API}/refund", timeout: 10s }, idempotency: { honoured: true } }
+    - { name: reserve, request: { url: "${API}/reserve", timeout: 10s }, idempotency: { honoured: true } }
+`
+
+func TestRollingUpgrade_Format3HandlersWaitForUpgrade(t *testing.T) {
+	begin(t)
+	s, oldAPI, api := mixedSystem(t, second)
+	old := s.start(second, "worker")
+	s.handlers += format3
+	s.start(current, "worker")
+	s.submit(api, submission("letters", "letters"), submission("checkout", "checkout"))
+	s.submit(oldAPI, submission("order", "order"))
+	s.await(api, "COMPLETED", "first", "order")
+	s.eventually(func() (bool, string) {
+		waiting := slices.DeleteFunc(s.peek("tasks", false), func(m *azservicebus.ReceivedMessage) bool { return m.State != azservicebus.MessageStateScheduled })
+		return len(waiting) == 2, fmt.Sprintf("%d tasks are postponed, want 2", len(waiting))
+	})
+	s.wantCalls(0, "print/letters", "pay/checkout")
+
+	s.stop(old)
+	if out := s.taskctl(current, "upgrade"); !strings.HasSuffix(out, " upgraded\n") {
+		t.Errorf("the database had left format 2 before taskctl upgrade:\n%s", out)
+	}
+	s.await(api, "COMPLETED", "letters", "checkout")
+	s.wantOneEffect("print/letters", "post/letters", "pay/checkout", "reserve/checkout")
+	s.wantCalls(0, "refund/checkout")
 }
