@@ -42,6 +42,7 @@ type Step struct {
 	// For a workflow's steps.
 	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow
 	NeedsValue bool // the workflow cannot continue without the result's value
+	Pinned     bool // the Digest must stay the same after the step has finished, as in a fixed list
 
 	// Digest identifies the request (message.PlanDigest), or is empty. A task that may have
 	// made this call continues only on a worker with the same Name, Idempotent and Digest.

@@ -152,6 +152,9 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 	plan := journal.NextStep(step, undoes)
 	asked := plan.Steps[0]
 	if e, recorded, d := f.match(asked.Name, asked.Kind); recorded || d.Action != journal.Continue {
+		if recorded && e.Digest != "" && e.Digest != step.Digest {
+			d = f.changed("%s was applied, and the handler now declares another request for it", describe(e.Name, e.Kind))
+		}
 		return e, false, d
 	}
 	at := position{key: f.keyWindow(step), longestCall: step.Timeout, workflow: true}
@@ -162,6 +165,9 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 	switch d = f.runStep(ctx, step, at); {
 	case d.Action == journal.Continue:
 		e.Ref, e.Value, e.Problem = f.storableResult(step, d.Result)
+		if step.Pinned {
+			e.Digest = step.Digest
+		}
 	case d.Rejection != nil && undoes == 0:
 		e.Rejection = d.Rejection
 	case d.Action == journal.Fail:
@@ -209,6 +215,8 @@ func (f *flow) entries() []journal.Entry { return f.lease.Claim().Workflow.Entri
 // storableResult returns what the journal records of a result, and why that lacks the value.
 func (f *flow) storableResult(step handler.Step, r handler.Result) (ref, value, problem string) {
 	switch {
+	case len(r.Value) == 0 && r.Omitted != "":
+		problem = fmt.Sprintf("it is nested too deeply or exceeds the limit of %d bytes", journal.MaxValue)
 	case len(r.Value) == 0:
 		problem = "it cannot be encoded as JSON"
 	case len(r.Value) > journal.MaxValue:

@@ -80,7 +80,10 @@ func (f *flow) patched(name string) bool {
 // fails the task if an operator is waiting for a replay, or if no such worker has come.
 func (f *flow) changed(format string, args ...any) journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
-	description := fmt.Sprintf(format, args...) + ": run a worker with the previous code, or guard the change with Patched"
+	description := fmt.Sprintf(format, args...) + ": run a worker with the previous code"
+	if len(f.handler.Steps) == 0 { // a workflow that declares its steps cannot ask for a patch
+		description += ", or guard the change with Patched"
+	}
 	since := cmp.Or(current.Workflow.ChangedAt, now)
 	if current.Workflow.Replayed || now.After(f.deadline(&current)) || f.task.Origin != nil && now.Sub(since) >= claim.HandlerWait {
 		return f.stopWith(message.HandlerChanged, handler.Report{Description: description})

@@ -110,7 +110,7 @@ func (l *Loaded) add(d Declared, o Options) error {
 		}
 		c.inWorkflow = d.isWorkflow()
 		step := c.step()
-		step.NeedsValue = d.decidesOn(i)
+		step.NeedsValue, step.Pinned = d.decidesOn(i), c.inWorkflow
 		h.Steps, l.callers = append(h.Steps, step), append(l.callers, c)
 	}
 	if d.isWorkflow() {

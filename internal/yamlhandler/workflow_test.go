@@ -37,7 +37,7 @@ func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
 		stepsFile(a+`, compensate: b`, b):              "error line 3: steps[0].compensate must be a mapping",
 		stepsFile(a+`, compensate: {when: "true"}`, b): "error line 3: unknown field when: move it to a step",
 
-		stepsFile(a+`, compensate: {request: {url: "http://h/"}}`, b):  "error line 3: idempotency.honoured",
+		stepsFile(a+`, compensate: {request: {url: "http://h/"}}`, b):  "error line 3: idempotency: { honoured: true or false } is missing",
 		stepsFile(a+`, compensate: {name: "x/y", `+aCall+`}`, b):       "error line 3: compensate: step contains '/'",
 		stepsFile(a+`, compensate: {`+b+`}`, b):                        "error line 3: step b is declared twice",
 		stepsFile("name: "+strings.Repeat("a", 20)+", "+aCall+undo, b): "set compensate.name",

@@ -132,6 +132,8 @@ func TestRollingUpgrade_Format3HandlersWaitForUpgrade(t *testing.T) {
 	if out := s.taskctl(current, "upgrade"); !strings.HasSuffix(out, " upgraded\n") {
 		t.Errorf("the database had left format 2 before taskctl upgrade:\n%s", out)
 	}
+	time.Sleep(5 * time.Second) // the worker reads the format again
+	s.expireLocks()             // and the postponed tasks are due
 	s.await(api, "COMPLETED", "letters", "checkout")
 	s.wantOneEffect("print/letters", "post/letters", "pay/checkout", "reserve/checkout")
 	s.wantCalls(0, "refund/checkout")

@@ -13,6 +13,11 @@ var outcomeMutants = []mutant{
 		"worker.TestDeploy_IncompatibleHandlerMakesNoCall",
 	},
 	{
+		"C11", "a finished step of a YAML workflow may change", "worker/workflow.go",
+		`e.Digest = step.Digest`, `e.Digest = ""`,
+		"worker.TestWorkflow_PinnedStepMustNotChange",
+	},
+	{
 		"W1", "only the first non-idempotent step is known as one", "journal/plan.go",
 		`AtMostOnce: several && !s.Idempotent`, `AtMostOnce: several && false`,
 		"worker.TestSeveralAtMostOnce_TakeoverRepeatsNone",

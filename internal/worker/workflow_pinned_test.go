@@ -1,0 +1,35 @@
+package worker
+
+import (
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+)
+
+func TestWorkflow_PinnedStepMustNotChange(t *testing.T) { // C11
+	for _, pinned := range []bool{false, true} {
+		withEnv(t, func(t *testing.T, b *env) {
+			b.steps("charge", "mail")
+			b.script(succeeded, throttled, succeeded)
+			h := handler.Adapt(b)
+			h.Steps[0].Digest, h.Steps[0].Pinned = "v1", pinned
+			h.Workflow = func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+				for _, step := range h.Steps {
+					ask(handler.Request{Kind: handler.AskStep, Step: step})
+				}
+				return handler.Outcome{Kind: handler.Applied}, nil
+			}
+			b.Handlers["t"], b.adapted = h, b.declared
+			time.Sleep(b.deliver(t.Context(), 1).Delay)
+			if h.Steps[0].Digest = "v2"; pinned {
+				b.deliver(t.Context(), 1)
+				b.wantWaiting(claim.WaitHandlerChanged)
+				h.Steps[0].Digest = "v1"
+			}
+			b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 3)
+		})
+	}
+}
