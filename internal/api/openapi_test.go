@@ -65,6 +65,7 @@ func TestOpenAPI_DocumentsCommonErrorsOnEveryRoute(t *testing.T) {
 			"/v1/executions/{id}/resolve": `{"reason":"x","resultRef":"y"}`, "/v1/executions/{id}/discard": `{"reason":"x"}`,
 			"/v1/types/{type}/pause": `{"reason":"x"}`, "/v1/types/{type}/resume": `{}`, "/v1/batches": `{"executions":[{"type":"t"}]}`,
 			"/v1/dead-letters/replay": `{"reason":"x","filter":{}}`, "/v1/dead-letters/discard": `{"reason":"x","filter":{}}`,
+			"/v1/executions/{id}/signals/{name}": `true`,
 		}
 		want := func(status int, method, path, body string, header ...string) {
 			t.Helper()
@@ -86,7 +87,7 @@ func TestOpenAPI_DocumentsCommonErrorsOnEveryRoute(t *testing.T) {
 			want(http.StatusRequestEntityTooLarge, http.MethodPost, path, strings.Repeat(" ", 4<<20+1), "If-Match", "*")
 			want(http.StatusForbidden, http.MethodPost, path, body, "Origin", "http://evil.example", "If-Match", "*")
 			postSlowly(env, path)
-			if strings.Contains(path, "{id}") {
+			if strings.Contains(path, "{id}") && !strings.Contains(path, "/signals/") {
 				want(http.StatusPreconditionFailed, http.MethodPost, path, body, "If-Match", `"another"`)
 			}
 		}
@@ -132,7 +133,7 @@ func postSlowly(env *apitest.Env, path string) {
 	}
 }
 
-var pathValues = strings.NewReplacer("{id}", "82f3", "{type}", "t")
+var pathValues = strings.NewReplacer("{id}", "82f3", "{type}", "t", "{name}", "approval")
 
 func TestOpenAPI_IsServed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {

@@ -12,8 +12,8 @@ type Role string
 // The roles.
 const (
 	Read    Role = "read"    // see executions and dead letters
-	Submit  Role = "submit"  // create executions
-	Operate Role = "operate" // cancel, replay, resolve, discard, pause and resume
+	Submit  Role = "submit"  // create and signal executions
+	Operate Role = "operate" // signal, cancel, replay, resolve, discard, pause and resume
 )
 
 // Needs returns the role that a request requires, or "" for the health probes. It goes by
@@ -25,7 +25,7 @@ func Needs(r *http.Request) Role {
 		return "" // probes have no token
 	case read:
 		return Read
-	case r.Method == http.MethodPost && (r.URL.Path == "/v1/executions" || r.URL.Path == "/v1/batches"):
+	case r.Method == http.MethodPost && (r.URL.Path == "/v1/executions" || r.URL.Path == "/v1/batches"), isSignal(r):
 		return Submit
 	}
 	return Operate
@@ -40,6 +40,12 @@ type Principal struct {
 
 // May reports whether the principal has a role.
 func (p Principal) May(r Role) bool { return slices.Contains(p.Roles, r) }
+
+// MaySend reports whether the principal has the role that a request Needs. Both applications
+// and operators send signals, so Operate permits those too.
+func (p Principal) MaySend(r *http.Request) bool {
+	return p.May(Needs(r)) || isSignal(r) && p.May(Operate)
+}
 
 // Anonymous is the caller's name if authentication is off, which requires a loopback
 // address. It has every role.

@@ -149,5 +149,5 @@ func (srv *Server) problemFor(ctx context.Context, path string, err error) probl
 	if errors.Is(err, message.ErrNotFound) || errors.Is(err, message.ErrRefused) && !errors.Is(err, message.ErrUnknown) {
 		return problem{StoreRefused, service + " rejected the operation, and a retry will not help: the orchestrator's log names the cause"}
 	}
-	return problem{Unavailable, service + " is unavailable or busy: retry the request; with the same Idempotency-Key or executionId, a submission is never repeated"}
+	return problem{Unavailable, service + " is unavailable or busy: retry the request; with the same Idempotency-Key or executionId, a submission or signal is never repeated"}
 }

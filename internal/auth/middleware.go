@@ -116,7 +116,7 @@ func (m *Middleware) authorize(r *http.Request) (api.Principal, error) {
 		return api.Principal{Name: api.Anonymous, Roles: []api.Role{role}}, nil
 	}
 	caller, err := m.authenticate(r)
-	if err == nil && !caller.May(role) {
+	if err == nil && !caller.MaySend(r) {
 		err = &missingRoleError{role}
 	}
 	return caller, err

@@ -2,6 +2,7 @@ package claim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -19,6 +20,23 @@ const (
 
 // ErrTooManySignals rejects a signal that would make its claim too large.
 var ErrTooManySignals = fmt.Errorf("%w: the claim has no room for another signal", message.ErrRefused)
+
+// AcceptsSignal returns why the claim shows that a new signal would be of no use, or nil. c may be nil.
+func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
+	switch {
+	case c == nil:
+		return nil
+	case c.Fingerprint != e.Fingerprint:
+		return errors.New("its id belongs to the claim of another task, so it will not run: submit it under a new id")
+	case c.Status == StatusCompleted, c.Status == StatusCancelled:
+		return fmt.Errorf("its task is %s, so no workflow would read the signal: check the id, or submit a new execution", c.Status)
+	case c.Workflow == nil && c.Plan.Steps != nil && c.Run >= e.Run:
+		return fmt.Errorf("the handler of type %q is not a workflow, so it reads no signals: check the id, or register the type with HandleWorkflow", e.TaskType)
+	case !c.RoomForSignal(len(s.Value)):
+		return fmt.Errorf("it has %d signals, and the limits are %d signals and %d KiB in all: send fewer or smaller signals, or continue in a new execution", len(c.Signals), journal.MaxSignals, journal.MaxValues>>10)
+	}
+	return nil
+}
 
 // Signal decides how to store a signal in the claim of an execution, once (C17). current is
 // the stored claim, or nil. As with Cancel, a holder is not fenced: its next write conflicts,

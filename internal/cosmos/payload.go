@@ -30,6 +30,9 @@ type executionDocument struct {
 	Numbers []string `json:"payloadNumbers,omitzero"` // the spellings of each inline payload
 	TTL     int64    `json:"ttl,omitzero"`            // of a scheduled execution, whose retention counts from RunAt
 
+	// IdleUntil is the Unix time before which the reconciler has no reason to check the execution.
+	IdleUntil int64 `json:"idleUntil,omitzero"`
+
 	// These require format version 2.
 	SeparatePayload bool `json:"separatePayload,omitzero"`
 	ChildGroups     int  `json:"partGroups,omitzero"` // the number of childGroup documents

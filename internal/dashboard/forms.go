@@ -17,7 +17,7 @@ import (
 // Size limits of a form, in bytes.
 const (
 	maxForm     = 16 << 10
-	maxBulkForm = 64 << 10 // fits the sequence numbers of a full batch, or the value of a resolve
+	maxBulkForm = 64 << 10 // fits the sequence numbers of a full batch, or the value of a resolve or signal
 )
 
 // readForm parses a form, or writes a problem and returns false.
@@ -28,7 +28,7 @@ func readForm(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	limit := int64(maxForm)
-	if path.Dir(r.URL.Path) == deadLettersPath || path.Base(r.URL.Path) == "resolve" {
+	if path.Dir(r.URL.Path) == deadLettersPath || path.Base(r.URL.Path) == "resolve" || path.Base(r.URL.Path) == "signal" {
 		limit = maxBulkForm
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, limit)
@@ -68,6 +68,10 @@ func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, a
 		return
 	}
 	if !readForm(w, r) {
+		return
+	}
+	if action == "signal" {
+		s.submitSignal(w, r, id)
 		return
 	}
 	form := r.PostForm

@@ -18,6 +18,7 @@ var confirmations = map[string]string{
 	"resolve":         "Execution resolved as applied. No call was made.",
 	"resolve-running": "Step resolved as applied. A new run does the remaining steps.",
 	"resolve-failed":  "Step resolved as applied. The remaining steps have not been applied.",
+	"signal":          "Signal sent.",
 	"discard":         "Dead letter discarded.",
 }
 

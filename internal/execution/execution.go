@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -143,6 +144,8 @@ type Entry struct {
 
 	// Notice is set on an entry that announces a final state instead of a task.
 	Notice *Notice `json:"notice,omitzero"`
+	// Signal is set on an entry that takes a signal to the claim instead of sending a task.
+	Signal *journal.Signal `json:"signal,omitzero"`
 	// Stopped is set on the notice of a cancel whose claims are all marked.
 	Stopped bool `json:"stopped,omitzero"`
 }

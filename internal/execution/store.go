@@ -41,6 +41,12 @@ type Store interface {
 	// Reopen applies a change and creates an outbox entry in one transactional batch, or
 	// returns message.ErrConflict.
 	Reopen(ctx context.Context, id string, change Change, entry Entry, unchanged ETag) (ETag, error)
+	// Signal creates a signal's outbox entry, adds the note unless it is zero, and ends the
+	// execution's idle time, in one transactional batch. It returns message.ErrConflict
+	// unless the execution is RUNNING, and message.ErrExists if the entry exists.
+	Signal(ctx context.Context, entry Entry, n Note) (ETag, error)
+	// LoadEntry reads the outbox entry with the same ID, or returns message.ErrNotFound.
+	LoadEntry(ctx context.Context, entry Entry) (Entry, error)
 	// Reserve resets the age of an outbox entry, so that other relays skip it:
 	// message.ErrConflict if one of them reserved it since it was listed.
 	Reserve(ctx context.Context, entry Entry) error

@@ -19,8 +19,14 @@ type Signal struct {
 }
 
 // HasSignal reports whether the signal with the given id is stored.
-func (j *Journal) HasSignal(id string) bool {
-	return slices.ContainsFunc(j.Signals, func(s Signal) bool { return s.ID == id })
+func (j *Journal) HasSignal(id string) bool { return j.FindSignal(id) != nil }
+
+// FindSignal returns the stored signal with the given id, or nil.
+func (j *Journal) FindSignal(id string) *Signal {
+	if i := slices.IndexFunc(j.Signals, func(s Signal) bool { return s.ID == id }); i >= 0 {
+		return &j.Signals[i]
+	}
+	return nil
 }
 
 // RoomForSignal reports whether another signal of the given size fits the limits.

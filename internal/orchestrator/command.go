@@ -119,7 +119,7 @@ type RejectionKind int
 const (
 	InvalidArgument RejectionKind = iota + 1
 	InvalidTask                   // a submission that cannot be executed
-	TaskTooLarge                  // for the task queue
+	TaskTooLarge                  // for the task queue; or a signal, for the claim
 	IDReused                      // the ID belongs to an execution of another request
 	StaleVersion                  // the Precondition does not hold
 	WrongState                    // the execution's state does not allow the command

@@ -6,6 +6,7 @@
 //	relay.go       outbox entry left behind ─▶ send ─▶ delete the entry
 //	reconciler.go  dead letter, age or failure ─▶ read the claim ─▶ transition, or resend
 //	command.go     operator's command ─▶ read ─▶ decide ─▶ conditional write
+//	signal.go      signal ─▶ outbox entry ─▶ write the claim ─▶ wake the workflow ─▶ delete the entry
 //
 // This package applies the decisions of internal/execution (E1 to E3, E7 to E9) and
 // internal/claim. A crash at any step is repaired by the relay, which sends pending
@@ -46,4 +47,6 @@
 //	    succeeds only after marking the claim of the task or of every child. The relay
 //	    finishes an interrupted cancel. No child of a cancelled parent runs again: its
 //	    replay is rejected, and its marked claim stops a replay that was already accepted.
+//	E10 An accepted signal reaches the claim once, unless the task completes or is cancelled
+//	    first. Its outbox entry is deleted only after a waiting workflow's wake-up is sent.
 package orchestrator

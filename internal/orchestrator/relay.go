@@ -134,6 +134,8 @@ func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, cu
 	switch {
 	case entry.Notice != nil:
 		return o.relayNotice(ctx, e, entry)
+	case entry.Signal != nil:
+		return o.relaySignal(ctx, current, entry)
 	case entry.Child != "":
 		return o.startChild(ctx, e, entry)
 	case e.Run < entry.Run: // the replica lags; the entry may be the only record of the task (E6)
@@ -148,6 +150,9 @@ func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, cu
 func outboxAge(entry execution.Entry, stored execution.Stored) time.Duration {
 	if entry.Notice != nil {
 		return stored.At.Sub(entry.Notice.EndedAt)
+	}
+	if entry.Signal != nil {
+		return stored.At.Sub(entry.Signal.At)
 	}
 	for _, n := range stored.Execution.History {
 		if n.Run == entry.Run { // the first note of a run started it

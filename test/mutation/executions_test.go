@@ -294,6 +294,11 @@ var executionMutants = []mutant{
 		"orchestrator.TestParent_FinishesWhenReplayedChildRacesWithSibling",
 	},
 	{
+		"E10", "a signal leaves the outbox without its wake-up", "orchestrator/signal.go",
+		`err = o.sendWakeUp(ctx, current, &c)`, `_ = o.sendWakeUp(ctx, current, &c)`,
+		"orchestrator.TestSignal_SurvivesAServiceBusOutage",
+	},
+	{
 		"O8", "a completion waits for its notification", "orchestrator/notify.go",
 		`s.o.queueNotice(ctx, entry, nil)`, `s.o.tryNotice(ctx, queuedNotice{entry: entry, at: time.Now()})`,
 		"orchestrator.TestNotify_FullTopicDelaysNoCancelOrCompletion",

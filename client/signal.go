@@ -1,0 +1,43 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"time"
+)
+
+// Signal is a value for a workflow.
+type Signal struct {
+	Name  string // as passed to WaitForSignal
+	Value any    // encoded with encoding/json, in at most 16 KiB
+
+	// IdempotencyKey identifies the signal among those with its name, such as by the id of a
+	// webhook's event. Without it, every call of [Client.Signal] is another signal.
+	IdempotencyKey string
+}
+
+// SignalReceipt confirms that a signal is stored.
+type SignalReceipt struct {
+	ExecutionID string    `json:"executionId"`
+	Name        string    `json:"name"`
+	SignalID    string    `json:"signalId"`
+	AcceptedAt  time.Time `json:"acceptedAt"`
+	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
+}
+
+// Signal sends a signal to the workflow of a running execution, which need not be waiting
+// for it yet. Repeating a key succeeds without signalling again, even after the workflow has finished.
+func (c *Client) Signal(ctx context.Context, id string, s Signal) (SignalReceipt, error) {
+	value, err := json.Marshal(s.Value)
+	if err != nil {
+		return SignalReceipt{}, fmt.Errorf("encode signal %q: %w", s.Name, err)
+	}
+	return call[SignalReceipt](ctx, c, request{
+		path: executionPath(id) + "/signals/" + url.PathEscape(s.Name), body: json.RawMessage(value),
+		header: optionalHeader("Idempotency-Key", cmp.Or(s.IdempotencyKey, rand.Text())), retry: true,
+	})
+}

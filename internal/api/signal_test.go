@@ -1,0 +1,111 @@
+package api_test
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+	"oneeffect/test/fixture/apitest"
+)
+
+const approval = "/v1/executions/82f3/signals/approval"
+
+func wantSignals(env *apitest.Env, signals, wakeUps int) {
+	env.T.Helper()
+	if stored, sent, left := len(env.Claim("82f3").Signals), len(env.Sent()), len(env.Outbox()); stored != signals || sent != wakeUps || left > 0 {
+		env.T.Fatalf("%d signals, %d wake-ups and %d outbox entries, want %d, %d and 0", stored, sent, left, signals, wakeUps)
+	}
+}
+
+func TestSignal_RepeatedKeySignalsOnce(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		etag := string(env.CreateRunning("82f3", 1).ETag)
+		repeat := func() {
+			t.Helper()
+			env.Post(approval, `{"b":2, "a":1}`, http.StatusOK, `"repeated":true`, "Idempotency-Key", `"evt_1"`)
+			env.Post(approval, `{"a":2}`, http.StatusUnprocessableEntity, "another value", "Idempotency-Key", "evt_1")
+		}
+		env.Fixture.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Entity: "claims", Operation: "create"}, Do: "answer", Status: http.StatusForbidden})
+		env.Post(approval, `{"a":1,"b":2}`, http.StatusAccepted, "", "Idempotency-Key", "evt_1")
+		if len(env.Outbox()) != 1 {
+			t.Fatal("the signal is not in the outbox")
+		}
+		repeat()
+		env.Fixture.Disarm("outage")
+		env.RelayFor(2 * time.Minute)
+		repeat()
+		env.Deliver(apitest.Completion("82f3", etag, "sha256:one"), 1)
+		repeat()
+		env.Post(approval, `{"a":1,"b":2}`, http.StatusConflict, "it is COMPLETED", "Idempotency-Key", "evt_2")
+		wantSignals(env, 1, 0)
+	})
+}
+
+func TestSignal_RejectionNamesTheCause(t *testing.T) {
+	for name, test := range map[string]struct {
+		claim      func(*claim.Claim)
+		path, body string
+		status     int
+		text       string
+	}{
+		"unknown execution": {nil, "/v1/executions/none/signals/approval", "", http.StatusNotFound, "no execution has this id"},
+		"name":              {nil, "/v1/executions/82f3/signals/a%20b", "", http.StatusBadRequest, "the signal name contains ' '"},
+		"not JSON":          {nil, approval, "yes", http.StatusBadRequest, "not one JSON value"},
+		"two values":        {nil, approval, "1 2", http.StatusBadRequest, "not one JSON value"},
+		"repeated field":    {nil, approval, `{"a":1,"a":2}`, http.StatusBadRequest, "not one JSON value"},
+		"too large":         {nil, approval, `"` + strings.Repeat("x", journal.MaxValue) + `"`, http.StatusRequestEntityTooLarge, "send a reference"},
+		"completed claim":   {apitest.Completed, approval, "", http.StatusConflict, "its task is COMPLETED"},
+		"not a workflow":    {func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{}} }, approval, "", http.StatusConflict, "HandleWorkflow"},
+		"too many": {func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Signals = make([]journal.Signal, journal.MaxSignals)
+		}, approval, "", http.StatusConflict, "it has 200 signals"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				env.CreateRunning("82f3", 1)
+				env.PutClaim("82f3", test.claim)
+				before := len(env.Claim("82f3").Signals)
+				env.Post(test.path, test.body, test.status, test.text)
+				wantSignals(env, before, 0)
+			})
+		})
+	}
+}
+
+func TestSignal_RequiresARunningTaskAndFormat3(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		children := env.CreateFanOut(2)
+		env.Post(approval, "", http.StatusConflict, "signal one of its children")
+		env.Post("/v1/executions/"+children[0]+"/signals/approval", "", http.StatusAccepted, "")
+		env.DeliverFailure(children[1], message.AttemptsExhausted)
+		env.Post("/v1/executions/"+children[1]+"/signals/approval", "", http.StatusConflict, "replay or resolve it")
+		env.RequireUpgrade = func(_ context.Context, required int, feature string) error {
+			return message.UpgradeRequired(feature, required, message.Format2)
+		}
+		env.Post("/v1/executions/"+children[0]+"/signals/approval", "", http.StatusConflict, "taskctl upgrade")
+	})
+}
+
+func TestSignal_RequiresSubmitOrOperate(t *testing.T) {
+	for path, want := range map[string][]bool{
+		approval:                                {false, true, true},
+		"/v1/executions/a%2Fsignals/cancel":     {false, false, true},
+		"/v1/executions/signals/cancel":         {false, false, true},
+		"/v1/types/signals/executions/x/resume": {false, false, true},
+	} {
+		for i, role := range []api.Role{api.Read, api.Submit, api.Operate} {
+			if got := (api.Principal{Roles: []api.Role{role}}).MaySend(httptest.NewRequest(http.MethodPost, path, nil)); got != want[i] {
+				t.Errorf("%s with the role %s: permitted = %v", path, role, got)
+			}
+		}
+	}
+}

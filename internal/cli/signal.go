@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+
+	"oneeffect/client"
+	"oneeffect/internal/api"
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/message"
+
+	"github.com/spf13/cobra"
+)
+
+func (a *app) signal() *cobra.Command {
+	var key string
+	c := &cobra.Command{
+		Use: "signal ID NAME [VALUE]", Short: "Send a signal to the workflow of a running execution", Args: cobra.RangeArgs(2, 3),
+		ValidArgsFunction: func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return a.completeIDs("RUNNING")(c, args, prefix)
+		},
+		Long: `Send a signal to the workflow of a running execution, which need not be waiting for it yet.
+
+NAME is the name that the workflow passes to WaitForSignal. VALUE is JSON, @FILE, or - for
+standard input; the default is null. Repeating a NAME and --idempotency-key signals once.`,
+		Example: `  taskctl signal order-7 approval '{"approved":true}' --idempotency-key ticket-31`,
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if err := cmp.Or(checkID(args[0]), message.CheckSignal(args[1])); err != nil {
+				return err
+			}
+			s := client.Signal{Name: args[1], IdempotencyKey: key}
+			if key == "" {
+				s.IdempotencyKey = rand.Text()
+			}
+			if len(args) == 3 {
+				if s.Value, err = readJSON(args[2], c.InOrStdin()); err != nil {
+					return err
+				}
+			}
+			r, err := a.api.Signal(c.Context(), args[0], s)
+			if err != nil {
+				return adviseSignal(a.apiError(err), s.IdempotencyKey)
+			}
+			result := "accepted"
+			if r.Repeated {
+				result = "already accepted"
+			}
+			return a.Print(r, nil, [][]string{{"execution", plain(r.ExecutionID)}, {"signal", plain(r.Name)}, {"result", result}, {"at", formatTime(r.AcceptedAt)}})
+		},
+	}
+	c.Flags().StringVar(&key, "idempotency-key", "", "request key; signals with the same execution, name and key are delivered once")
+	return c
+}
+
+// adviseSignal replaces advice that is written for submissions.
+func adviseSignal(err error, key string) error {
+	e, ok := errors.AsType[*command.Error](err)
+	switch kind, rejected := rejectionKind(err); {
+	case kind == api.KeyReused:
+		return &command.Error{Code: e.Code, Err: err, Next: "repeat the original value, or use another --idempotency-key for a separate signal"}
+	case ok && (!rejected || e.Code == command.ExitUnreachable): // it may have been accepted
+		return &command.Error{Code: e.Code, Err: err, Next: "send it again with --idempotency-key " + shellWord(key) + ", which signals once; " + e.Next}
+	}
+	return err
+}

@@ -1,0 +1,31 @@
+package execution
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"oneeffect/internal/journal"
+)
+
+// SignalEntry returns the outbox entry that takes a signal to the claim of an execution. A
+// repeated request has the same entry.
+func SignalEntry(id string, run int, s journal.Signal) Entry {
+	return Entry{ID: KindOutbox + ":~signal:" + s.ID, ExecutionID: id, Kind: KindOutbox, Run: run, Signal: &s}
+}
+
+// Signal decides whether an execution accepts a signal (orchestrator/E10). It returns the note for the
+// history, which is zero once signals would leave no room for more important notes.
+func Signal(current Execution, s journal.Signal, now time.Time) (Note, error) {
+	switch {
+	case len(current.Children) > 0:
+		return Note{}, fmt.Errorf("it is a fan-out, which has no task of its own: signal one of its children, such as %q", current.Children[0].ExecutionID)
+	case current.Status == Failed:
+		return Note{}, errors.New("it is FAILED: replay or resolve it, then send the signal again")
+	case current.Status != Running:
+		return Note{}, fmt.Errorf("it is %s, so no workflow would read the signal: check the id, or submit a new execution", current.Status)
+	case len(current.History) >= maxNotes/2:
+		return Note{}, nil
+	}
+	return Note{At: now, What: "signalled", By: s.By, Run: current.Run, Detail: s.Name}, nil
+}
