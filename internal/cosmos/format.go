@@ -32,22 +32,20 @@ type formatCache struct {
 	checked time.Time
 }
 
-// get returns the cached version. If that is known but lower than wanted, only one caller
-// per FormatRefresh gets refresh == true.
+// get returns the cached version, and whether a caller that wants another must read it again.
+// Another caller's read counts only once it has finished: until then the version may be
+// hours old, and a task would be postponed for an upgrade that has long happened.
 func (c *formatCache) get(wanted int) (version int, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.version >= wanted || c.version != 0 && time.Since(c.checked) < FormatRefresh {
-		return c.version, false
-	}
-	c.checked = time.Now()
-	return c.version, true
+	return c.version, c.version < wanted && (c.version == 0 || time.Since(c.checked) >= FormatRefresh)
 }
 
+// raise records the result of a read. A failed one passes 0.
 func (c *formatCache) raise(version int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.version = max(c.version, version)
+	c.version, c.checked = max(c.version, version), time.Now()
 	return c.version
 }
 
@@ -63,7 +61,7 @@ func (d *Database) Format(ctx context.Context, wanted int) (int, error) {
 	}
 	version, err := d.loadFormat(ctx)
 	if err != nil && cached != 0 {
-		return cached, nil
+		return d.format.raise(0), nil
 	}
 	return version, err
 }

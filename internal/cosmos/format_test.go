@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -116,7 +117,15 @@ func TestFormat_Version2IsPolledOnlyFor3(t *testing.T) {
 			t.Fatalf("Upgrade = %v, %v", changed, err)
 		}
 		time.Sleep(cosmos.FormatRefresh)
-		wantFormat(t, w.db, 3)
+		var callers sync.WaitGroup
+		for range 4 { // none may get the old version while another reads the new one
+			callers.Go(func() {
+				if version, err := w.db.Format(t.Context(), message.Format3); version != 3 || err != nil {
+					t.Errorf("version %d, %v after the upgrade", version, err)
+				}
+			})
+		}
+		callers.Wait()
 	})
 }
 
