@@ -26,6 +26,7 @@ const (
 type Metadata struct {
 	Subject            string
 	ContentType        string
+	ContentEncoding    string
 	SessionID          string
 	Properties         map[string]any // application properties; read-only
 	OriginalID         string         // the producer's MessageId
