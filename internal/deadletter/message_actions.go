@@ -51,8 +51,6 @@ func (m Message) checkReplay(o ReplayOptions) error {
 	switch {
 	case m.Verdict == AlreadyDone, m.Verdict == PayloadConflict:
 		return fmt.Errorf("%s: discard it", m.Why)
-	case m.Reason == message.InvalidMessage && len(m.Body) == 0:
-		return errors.New("its body is empty or an AMQP map or list, which a replay cannot copy: have the producer send it again")
 	case m.OfAnotherRun() && (o.Asserted || o.NewKey):
 		return errors.New(m.anotherRunAdvice())
 	case m.OfAnotherRun(), m.Verdict == OutcomeUnknown && m.Unidentified && !o.NewKey:

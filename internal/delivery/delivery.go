@@ -6,10 +6,15 @@ import (
 	"oneeffect/internal/concurrency"
 )
 
+// PropertyPrefix starts the name of every application property of oneeffect.
+const PropertyPrefix = "oneeffect-"
+
 // Application properties that oneeffect adds to retries and dead letters.
 const (
 	PropertyOriginalID         = "oneeffect-original-id"
 	PropertyOriginalEnqueuedAt = "oneeffect-original-enqueued-at" // RFC 3339
+	PropertyOriginalIDType     = "oneeffect-original-id-type"     // ulong, uuid or binary; absent for a string
+	PropertyExpiresAt          = "oneeffect-expires-at"           // RFC 3339
 	PropertyClaim              = "oneeffect-claim"
 )
 
@@ -30,7 +35,9 @@ type Metadata struct {
 	SessionID          string
 	Properties         map[string]any // application properties; read-only
 	OriginalID         string         // the producer's MessageId
+	OriginalIDType     string         // its AMQP type, unless that is string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
+	ExpiresAt          time.Time      // the end of that message's time to live; zero if it has none, and in a replay
 }
 
 // Delivery is one delivery of a message.
@@ -81,4 +88,5 @@ type Dead struct {
 	Description   string
 	EnqueuedAt    time.Time // when the message was enqueued, not when it was dead-lettered
 	DeliveryCount int
+	Raw           any // the whole message, which only the Service Bus adapter reads
 }

@@ -28,14 +28,14 @@ var errNotBatched = errors.New("not batched")
 
 // batch collects messages while the goroutine that opened it waits.
 type batch struct {
-	messages []*azservicebus.Message
+	messages []*azservicebus.AMQPAnnotatedMessage
 	bytes    int
 	done     chan struct{} // closed when err is set
 	err      error
 }
 
 // sendBatched makes one attempt to send m together with other messages.
-func (s *Sender) sendBatched(ctx context.Context, m *azservicebus.Message) error {
+func (s *Sender) sendBatched(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage) error {
 	b, first := s.join(m)
 	if b == nil {
 		return errNotBatched
@@ -54,21 +54,27 @@ func (s *Sender) sendBatched(ctx context.Context, m *azservicebus.Message) error
 }
 
 // join adds m to the open batch, or opens one. It returns nil if m cannot be batched.
-func (s *Sender) join(m *azservicebus.Message) (b *batch, first bool) {
-	if s.sending.Load() <= batchAbove || m.SessionID != nil || m.ScheduledEnqueueTime != nil || len(m.Body) > maxBatchBytes/4 {
+func (s *Sender) join(m *azservicebus.AMQPAnnotatedMessage) (b *batch, first bool) {
+	if s.sending.Load() <= batchAbove || !batchable(m) {
 		return nil, false
 	}
+	size := len(m.Body.Data[0])
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.batchFailed) < batchPause {
 		return nil, false
 	}
-	if first = s.open == nil || len(s.open.messages) == maxBatch || s.open.bytes+len(m.Body) > maxBatchBytes; first {
+	if first = s.open == nil || len(s.open.messages) == maxBatch || s.open.bytes+size > maxBatchBytes; first {
 		s.open = &batch{done: make(chan struct{})}
 	}
 	s.open.messages = append(s.open.messages, m)
-	s.open.bytes += len(m.Body)
+	s.open.bytes += size
 	return s.open, first
+}
+
+// batchable reports whether m is small and has no session, schedule or partition key.
+func batchable(m *azservicebus.AMQPAnnotatedMessage) bool {
+	return m.Properties.GroupID == nil && len(m.MessageAnnotations) == 0 && len(m.Body.Data) == 1 && len(m.Body.Data[0]) <= maxBatchBytes/4
 }
 
 // flush waits for more messages and sends the batch.
@@ -92,16 +98,16 @@ func (s *Sender) flush(ctx context.Context, b *batch) error {
 }
 
 // transfer sends messages in one transfer.
-func transfer(ctx context.Context, sdk *azservicebus.Sender, messages []*azservicebus.Message) error {
+func transfer(ctx context.Context, sdk *azservicebus.Sender, messages []*azservicebus.AMQPAnnotatedMessage) error {
 	if len(messages) == 1 {
-		return sdk.SendMessage(ctx, messages[0], nil)
+		return sdk.SendAMQPAnnotatedMessage(ctx, messages[0], nil)
 	}
 	b, err := sdk.NewMessageBatch(ctx, nil)
 	if err != nil {
 		return err
 	}
 	for _, m := range messages {
-		if err := b.AddMessage(m, nil); err != nil {
+		if err := b.AddAMQPAnnotatedMessage(m, nil); err != nil {
 			return err
 		}
 	}

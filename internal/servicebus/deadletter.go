@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -162,25 +161,35 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
 	return delivery.Dead{
 		Metadata: metadataOf(m),
-		Sequence: value(m.SequenceNumber), MessageID: m.MessageID, CorrelationID: value(m.CorrelationID), Body: body,
+		Sequence: value(m.SequenceNumber), MessageID: idOf(m), CorrelationID: value(m.CorrelationID), Body: body,
 		Reason: value(m.DeadLetterReason), Description: value(m.DeadLetterErrorDescription),
-		EnqueuedAt: value(m.EnqueuedTime), DeliveryCount: int(m.DeliveryCount),
+		EnqueuedAt: value(m.EnqueuedTime), DeliveryCount: int(m.DeliveryCount), Raw: m.RawAMQPMessage,
 	}
 }
 
-// Resubmit sends a dead letter's body and metadata under a new MessageId, which
-// passes duplicate detection. A zero OriginalEnqueuedAt makes it a new message by age.
+// Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The caller
+// may have changed its oneeffect properties. A zero OriginalEnqueuedAt makes it a new message by age.
 func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
-	properties := map[string]any{}
-	maps.Copy(properties, d.Properties)
-	for _, name := range []string{"DeadLetterReason", "DeadLetterErrorDescription", propertyFailures, delivery.PropertyClaim, delivery.PropertyOriginalEnqueuedAt} {
-		delete(properties, name)
+	original, ok := d.Raw.(*azservicebus.AMQPAnnotatedMessage)
+	if !ok {
+		return fmt.Errorf("resubmit dead letter %d: %w: it was not read from Service Bus", d.Sequence, message.ErrRefused)
 	}
-	setOrigin(properties, d.Metadata)
-	return s.sendTraced(ctx, &azservicebus.Message{
-		MessageID: new("replay/" + rand.Text()), CorrelationID: optional(&d.CorrelationID), Subject: optional(&d.Subject),
-		ContentType: optional(&d.ContentType), SessionID: optional(&d.SessionID), Body: d.Body, ApplicationProperties: properties,
-	}, d.CorrelationID, true)
+	out := copyOf(original, "replay/"+rand.Text())
+	for name, v := range d.Properties {
+		if strings.HasPrefix(name, delivery.PropertyPrefix) {
+			out.ApplicationProperties[name] = v
+		}
+	}
+	for _, name := range endedByReplay {
+		delete(out.ApplicationProperties, name)
+	}
+	setOrigin(out.ApplicationProperties, d.Metadata)
+	return s.sendTraced(ctx, out, d.CorrelationID, true)
+}
+
+var endedByReplay = []string{
+	"DeadLetterReason", "DeadLetterErrorDescription", propertyFailures,
+	delivery.PropertyClaim, delivery.PropertyOriginalEnqueuedAt, delivery.PropertyExpiresAt,
 }
 
 // maxScanned limits the dead letters that one pass of Remove locks.

@@ -2,9 +2,11 @@ package servicebus
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/Azure/go-amqp"
 
 	"oneeffect/internal/delivery"
 )
@@ -17,22 +19,78 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	}
 	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
 		meta.OriginalID = id
+		meta.OriginalIDType, _ = m.ApplicationProperties[delivery.PropertyOriginalIDType].(string)
+		meta.ExpiresAt = timeProperty(m, delivery.PropertyExpiresAt) // the time to live of a copy is only its queue's default
+	} else {
+		meta.OriginalIDType, meta.ExpiresAt = idTypeOf(m), expiryOf(m)
 	}
-	if text, ok := m.ApplicationProperties[delivery.PropertyOriginalEnqueuedAt].(string); ok {
-		// The property can make a message older, never younger.
-		if at, err := time.Parse(time.RFC3339Nano, text); err == nil && at.Before(meta.OriginalEnqueuedAt) {
-			meta.OriginalEnqueuedAt = at
-		}
+	// The property can make a message older, never younger.
+	if at := timeProperty(m, delivery.PropertyOriginalEnqueuedAt); !at.IsZero() && at.Before(meta.OriginalEnqueuedAt) {
+		meta.OriginalEnqueuedAt = at
 	}
 	return meta
 }
 
-// setOrigin records the original id and enqueue time in application properties. Both
+// unlimitedTTL is the largest time to live of an AMQP header, 49 days. It stands for any longer one.
+const unlimitedTTL = math.MaxUint32 * time.Millisecond
+
+// expiryOf returns when a producer's message expires, or zero. Service Bus has already
+// applied the entity's default time to live, which cannot be told from the producer's.
+func expiryOf(m *azservicebus.ReceivedMessage) time.Time {
+	if ttl := value(m.TimeToLive); ttl == 0 || ttl >= unlimitedTTL {
+		return time.Time{}
+	}
+	return value(m.ExpiresAt)
+}
+
+// idTypeOf returns the AMQP type of the MessageId, or "" for a string.
+func idTypeOf(m *azservicebus.ReceivedMessage) string {
+	switch value(value(m.RawAMQPMessage).Properties).MessageID.(type) {
+	case uint64:
+		return "ulong"
+	case amqp.UUID:
+		return "uuid"
+	case []byte:
+		return "binary"
+	}
+	return ""
+}
+
+// timeProperty returns the time in an application property, or zero.
+func timeProperty(m *azservicebus.ReceivedMessage, name string) time.Time {
+	text, _ := m.ApplicationProperties[name].(string)
+	if text == "" {
+		return time.Time{}
+	}
+	at, _ := time.Parse(time.RFC3339Nano, text)
+	return at
+}
+
+func timeText(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
+
+// deadLetterProperties returns the application properties to set on a dead letter. They
+// blank its expiry, so that it runs even if another tool resubmits it.
+func (d *lockedMessage) deadLetterProperties(s delivery.Settlement) map[string]any {
+	properties := map[string]any{}
+	if s.Claim != "" {
+		properties[delivery.PropertyClaim] = s.Claim
+		setOrigin(properties, d.Metadata)
+	}
+	if _, carried := d.Properties[delivery.PropertyExpiresAt]; carried {
+		properties[delivery.PropertyExpiresAt] = ""
+	}
+	return properties
+}
+
+// setOrigin records the original id and enqueue time in application properties. They
 // are strings, the one type that every tool that resubmits messages preserves.
 func setOrigin(properties map[string]any, meta delivery.Metadata) {
 	properties[delivery.PropertyOriginalID] = meta.OriginalID
 	if !meta.OriginalEnqueuedAt.IsZero() {
-		properties[delivery.PropertyOriginalEnqueuedAt] = meta.OriginalEnqueuedAt.UTC().Format(time.RFC3339Nano)
+		properties[delivery.PropertyOriginalEnqueuedAt] = timeText(meta.OriginalEnqueuedAt)
+	}
+	if meta.OriginalIDType != "" {
+		properties[delivery.PropertyOriginalIDType] = meta.OriginalIDType
 	}
 }
 

@@ -7,10 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"time"
-
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
@@ -61,35 +58,25 @@ func sendRemedy(err error) string {
 }
 
 // sendRetry schedules a retry, by the broker's clock, while the original is still
-// locked. The retry needs a new MessageId to pass duplicate detection.
+// locked.
 func (r *receiveLoop) sendRetry(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
 	sender, err := r.Client.Sender(r.retryQueue())
 	if err != nil {
 		return err
 	}
 	id := d.retryID()
-	at := d.BrokerNow().Add(s.Delay)
-	properties := make(map[string]any, len(d.Properties)+3)
-	maps.Copy(properties, d.Properties)
+	out := copyOf(d.sdk.RawAMQPMessage, id)
+	out.MessageAnnotations[annotationScheduled] = d.BrokerNow().Add(s.Delay)
+	properties := out.ApplicationProperties
 	setOrigin(properties, d.Metadata)
+	if !d.ExpiresAt.IsZero() {
+		properties[delivery.PropertyExpiresAt] = timeText(d.ExpiresAt)
+	}
 	delete(properties, propertyFailures)
 	if s.ConsecutiveFailures > 0 {
 		properties[propertyFailures] = int64(s.ConsecutiveFailures)
 	}
-	err = sender.sendTraced(context.WithoutCancel(ctx), &azservicebus.Message{
-		MessageID:             &id,
-		CorrelationID:         d.sdk.CorrelationID,
-		Subject:               d.sdk.Subject,
-		ContentType:           d.sdk.ContentType,
-		SessionID:             d.sdk.SessionID,
-		To:                    d.sdk.To,
-		ReplyTo:               d.sdk.ReplyTo,
-		ReplyToSessionID:      d.sdk.ReplyToSessionID,
-		Body:                  d.Body,
-		ApplicationProperties: properties,
-		ScheduledEnqueueTime:  &at,
-	}, d.CorrelationID, true)
-	if err != nil {
+	if err := sender.sendTraced(context.WithoutCancel(ctx), out, d.CorrelationID, true); err != nil {
 		return fmt.Errorf("schedule retry: %w", err)
 	}
 	return nil

@@ -43,24 +43,26 @@ func (s *Sender) Send(ctx context.Context, m message.Message) error {
 
 // SendLater is Send for a message that is enqueued at the given broker time; zero means now.
 func (s *Sender) SendLater(ctx context.Context, m message.Message, at time.Time) error {
-	out := &azservicebus.Message{
-		MessageID:     &m.ID,
-		CorrelationID: optional(&m.CorrelationID),
-		SessionID:     optional(&m.Session),
-		Subject:       optional(&m.Subject),
-		ContentType:   &contentType,
-		Body:          m.Body,
+	out := &azservicebus.AMQPAnnotatedMessage{
+		Properties: &azservicebus.AMQPAnnotatedMessageProperties{
+			MessageID: m.ID, GroupID: optional(&m.Session), Subject: optional(&m.Subject), ContentType: &contentType,
+		},
+		Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{m.Body}},
+	}
+	if m.CorrelationID != "" {
+		out.Properties.CorrelationID = m.CorrelationID
 	}
 	if !at.IsZero() {
-		out.ScheduledEnqueueTime = &at
+		out.MessageAnnotations = map[any]any{annotationScheduled: at}
 	}
 	return s.sendTraced(ctx, out, m.CorrelationID, false)
 }
 
 // sendTraced sends m in its own span, and adds the trace context to m's properties.
-func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.Message, correlation string, isRetry bool) error {
+func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, correlation string, isRetry bool) error {
 	began := time.Now()
-	ctx, span := s.client.startSend(ctx, s.telemetry, *m.MessageID, correlation)
+	id, _ := m.Properties.MessageID.(string)
+	ctx, span := s.client.startSend(ctx, s.telemetry, id, correlation)
 	defer span.End()
 	if isRetry && span.IsRecording() {
 		span.SetAttributes(keyRetry.Bool(true))
@@ -75,7 +77,7 @@ func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.Message, correl
 
 // transmit retries until m is sent, rejected or out of time. A scheduled retry does not wait
 // for room in a full queue, which only drains if its slot is freed.
-func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isRetry bool) error {
+func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, isRetry bool) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()
 	var before error // the error of the previous attempt
@@ -106,7 +108,7 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isRetry 
 // attempt makes one SDK call, and replaces the sender if its link has closed. The SDK would
 // keep using a link that closed with a condition it considers fatal, such as a queue that was
 // disabled for a while or a protocol error.
-func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message) error {
+func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.AMQPAnnotatedMessage) error {
 	op := "send to " + s.entity
 	sdk := s.current()
 	err := s.attach(ctx, sdk)

@@ -126,11 +126,7 @@ func (d *lockedMessage) settleOn(ctx context.Context, timeout time.Duration, sdk
 		err = sdk.AbandonMessage(ctx, m, nil)
 	case delivery.DeadLetter:
 		reason, description := truncate(s.Reason), truncate(s.Description)
-		options := &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description}
-		if s.Claim != "" {
-			options.PropertiesToModify = map[string]any{delivery.PropertyClaim: s.Claim}
-			setOrigin(options.PropertiesToModify, d.Metadata)
-		}
+		options := &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description, PropertiesToModify: d.deadLetterProperties(s)}
 		err = sdk.DeadLetterMessage(ctx, m, options)
 	}
 	return translate(action.String(), err)

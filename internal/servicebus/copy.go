@@ -1,0 +1,112 @@
+package servicebus
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/Azure/go-amqp"
+)
+
+const annotationScheduled = "x-opt-scheduled-enqueue-time"
+
+// brokerAnnotations describe one stay of a message in one entity.
+var brokerAnnotations = []string{
+	annotationScheduled, "x-opt-enqueued-time", "x-opt-sequence-number", "x-opt-enqueue-sequence-number",
+	"x-opt-locked-until", "x-opt-message-state", "x-opt-deadletter-source", "x-opt-partition-id",
+}
+
+// copyOf returns a received message as its producer sent it, for a scheduled retry or a
+// replay (S12). It has a new MessageId, to pass duplicate detection, and no time to live,
+// because Service Bus may drop an expired message. The delivery annotations apply to one
+// hop only. The caller may change the copy's annotations and application properties.
+func copyOf(m *azservicebus.AMQPAnnotatedMessage, id string) *azservicebus.AMQPAnnotatedMessage {
+	properties := value(m.Properties)
+	properties.MessageID, properties.AbsoluteExpiryTime = id, nil
+	out := &azservicebus.AMQPAnnotatedMessage{
+		MessageAnnotations:    copyAnnotations(m.MessageAnnotations, brokerAnnotations),
+		Properties:            &properties,
+		ApplicationProperties: copyMap(m.ApplicationProperties),
+		Body:                  copyBody(m.Body),
+	}
+	if m.Header != nil {
+		out.Header = &azservicebus.AMQPAnnotatedMessageHeader{Durable: m.Header.Durable, Priority: m.Header.Priority}
+	}
+	if m.Footer != nil {
+		out.Footer = copyAnnotations(m.Footer, nil)
+	}
+	return out
+}
+
+// copyAnnotations also omits numeric keys, which AMQP reserves and go-amqp cannot send.
+func copyAnnotations(annotations map[any]any, omit []string) map[any]any {
+	out := copyMap(annotations)
+	maps.DeleteFunc(out, func(key, _ any) bool {
+		name, named := key.(string)
+		return !named || slices.Contains(omit, name)
+	})
+	return out
+}
+
+func copyBody(body azservicebus.AMQPAnnotatedMessageBody) azservicebus.AMQPAnnotatedMessageBody {
+	out := azservicebus.AMQPAnnotatedMessageBody{Data: body.Data, Value: copyValue(body.Value)}
+	for _, section := range body.Sequence {
+		out.Sequence = append(out.Sequence, copyEach(section, copyValue))
+	}
+	if out.Data == nil && out.Sequence == nil && out.Value == nil {
+		out.Value = amqp.Null{} // for nil, go-amqp sends no body section
+	}
+	return out
+}
+
+// copyValue returns a value that go-amqp encodes as it was received.
+func copyValue(v any) any {
+	switch v := v.(type) {
+	case nil:
+		return nil
+	case []any:
+		return copyEach(v, copyValue)
+	case map[string]any:
+		return copyMap(v)
+	case map[any]any:
+		return copyMap(v)
+	case []map[any]any:
+		return copyEach(v, copyMap[any])
+	}
+	if reflect.TypeOf(v).Name() == "DescribedType" { // go-amqp does not export it
+		return copyDescribed(reflect.ValueOf(v))
+	}
+	return v
+}
+
+// copyDescribed restores the descriptor of a value such as a .NET Uri, TimeSpan or
+// DateTimeOffset. go-amqp decodes that symbol as a string, which .NET then cannot read.
+func copyDescribed(described reflect.Value) any {
+	out := reflect.New(described.Type()).Elem()
+	out.Set(described)
+	descriptor, content := out.FieldByName("Descriptor"), out.FieldByName("Value")
+	if name, ok := descriptor.Interface().(string); ok {
+		descriptor.Set(reflect.ValueOf(amqp.Symbol(name)))
+	}
+	if !content.IsNil() {
+		content.Set(reflect.ValueOf(copyValue(content.Interface())))
+	}
+	return out.Interface()
+}
+
+func copyMap[K comparable](m map[K]any) map[K]any {
+	out := make(map[K]any, len(m))
+	for key, v := range m {
+		out[key] = copyValue(v)
+	}
+	return out
+}
+
+func copyEach[T any](items []T, copyItem func(T) T) []T {
+	out := make([]T, len(items))
+	for i, item := range items {
+		out[i] = copyItem(item)
+	}
+	return out
+}
