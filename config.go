@@ -44,6 +44,7 @@ type Config struct {
 	Subscription string // -subscription
 	RetryQueue   string // -retry-queue: receives a subscription's retries and replays
 	Type         string // -type: the handler for every message; default: by message type
+	TypeFrom     string // -type-from: jq expression, or "none" to deduplicate by key alone; default: the format's type
 	Consumer     string // -consumer: scope of the keys; default: the source's path
 	Key          string // -key: jq expression; default: the format's message id
 	// KeyFunc replaces Key. It must be deterministic. An error or an empty key
@@ -97,6 +98,7 @@ func (c *Config) bindings(s *workersvc.Config) []binding {
 		bind(&c.Subscription, &s.Subscription),
 		bind(&c.RetryQueue, &s.RetryQueue),
 		bind(&c.Type, &s.Type),
+		bind(&c.TypeFrom, &s.TypeFrom),
 		bind(&c.Consumer, &s.Consumer),
 		bind(&c.Key, &s.Key),
 		bind(&c.ID, &s.ID),

@@ -33,7 +33,7 @@ func (w *Worker) register(taskType string, opts []Option) *registration {
 
 // check reports every invalid argument of the registration.
 func (r *registration) check() error {
-	errs := append([]error{message.CheckType(r.Type)}, r.errs...)
+	errs := append([]error{message.CheckHandlerName(r.Type)}, r.errs...)
 	if len(r.Steps) == 0 {
 		errs = append(errs, errors.New("it has no steps: add one with AddStep"))
 	} else if r.stepwise {

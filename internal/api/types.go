@@ -157,7 +157,7 @@ func (srv *Server) setPause(paused bool) handlerFunc {
 
 func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 	p := typestate.Pause{Type: r.PathValue("type"), Paused: paused, At: time.Now().UTC()}
-	if err := message.CheckType(p.Type); err != nil {
+	if err := message.CheckHandlerName(p.Type); err != nil {
 		return p, problem{InvalidRequest, err.Error()}
 	}
 	var body reasonBody

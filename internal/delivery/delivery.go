@@ -38,6 +38,7 @@ type Metadata struct {
 	OriginalIDType     string         // its AMQP type, unless that is string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
 	ExpiresAt          time.Time      // the end of that message's time to live; zero if it has none, and in a replay
+	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
 }
 
 // Delivery is one delivery of a message.

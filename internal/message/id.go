@@ -11,6 +11,7 @@ import (
 const (
 	MaxExecutionID = 96
 	MaxType        = 64
+	MaxHandlerName = 255
 	MaxStep        = 24
 )
 
@@ -26,6 +27,12 @@ func CheckExecutionID(id string) error {
 // CheckType validates a task type: 1 to 64 of A-Z a-z 0-9 . _ -
 func CheckType(taskType string) error {
 	return checkName("task type", taskType, MaxType, "._-")
+}
+
+// CheckHandlerName validates the name of a handler. It may be longer than a task type, because
+// the events of an existing queue have longer types.
+func CheckHandlerName(name string) error {
+	return checkName("task type", name, MaxHandlerName, "._-")
 }
 
 // CheckStep validates a step name: 1 to 24 of A-Z a-z 0-9 . _ -

@@ -41,6 +41,7 @@ type Event struct {
 	Digits  string // message.Digits of the content, if Digest rounds a number
 	Delta   int64  // optional: the amount it adds, recorded so that a stale event can be corrected
 	Effect  Effect
+	Formers []Former // under which the event may already have a receipt
 }
 
 // Unversioned is the version of an event without a version rule. It is never stale.

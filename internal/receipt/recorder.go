@@ -47,6 +47,9 @@ func (rec *Recorder) Record(ctx context.Context, e Event, d Delivery) (Decision,
 	}
 	r := &recording{Recorder: rec, event: e, delivery: d, w: nonce(), readReceipt: d.Redelivered, current: cached}
 	defer func() { rec.locks.unlock(e.Entity, r.current) }() // also after a panic
+	if former, err := rec.findFormer(ctx, e.Formers); err != nil || former.Class != "" {
+		return former, err
+	}
 	return r.run(ctx)
 }
 
@@ -91,7 +94,7 @@ func (r *recording) run(ctx context.Context) (Decision, error) {
 // attempt makes one try. run decides whether its error is final.
 func (r *recording) attempt(ctx context.Context) (Decision, error) {
 	if r.readReceipt {
-		found, err := r.receipt(ctx)
+		found, err := r.receipt(ctx, r.event)
 		if err == nil {
 			return Decision{Class: Classify(found, r.event, r.w), Receipt: found}, found.check()
 		}
@@ -139,10 +142,10 @@ func (r *recording) checkConflict(ctx context.Context, exists *bool, has func(co
 	return nil
 }
 
-func (r *recording) receipt(ctx context.Context) (Receipt, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+func (rec *Recorder) receipt(ctx context.Context, e Event) (Receipt, error) {
+	ctx, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
-	return r.Store.Receipt(ctx, r.event.Entity, r.event.Key)
+	return rec.Store.Receipt(ctx, e.Entity, e.Key)
 }
 
 // item reads the item. A missing item is not an error: the event may create it.

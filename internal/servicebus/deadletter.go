@@ -161,7 +161,7 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
 	return delivery.Dead{
 		Metadata: metadataOf(m),
-		Sequence: value(m.SequenceNumber), MessageID: idOf(m), CorrelationID: value(m.CorrelationID), Body: body,
+		Sequence: value(m.SequenceNumber), MessageID: idOf(m), CorrelationID: correlationIDOf(m), Body: body,
 		Reason: value(m.DeadLetterReason), Description: value(m.DeadLetterErrorDescription),
 		EnqueuedAt: value(m.EnqueuedTime), DeliveryCount: int(m.DeliveryCount), Raw: m.RawAMQPMessage,
 	}

@@ -46,7 +46,7 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		Metadata:      metadataOf(m),
 		Lock:          r.LockDuration,
 		MessageID:     idOf(m),
-		CorrelationID: value(m.CorrelationID),
+		CorrelationID: correlationIDOf(m),
 		Count:         max(int(m.DeliveryCount), 1),
 		Sequence:      value(m.SequenceNumber),
 		LockedAt:      receivedAt,

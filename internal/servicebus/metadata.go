@@ -1,7 +1,6 @@
 package servicebus
 
 import (
-	"fmt"
 	"math"
 	"time"
 
@@ -16,6 +15,7 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	meta := delivery.Metadata{
 		Subject: value(m.Subject), ContentType: value(m.ContentType), SessionID: value(m.SessionID),
 		Properties: m.ApplicationProperties, OriginalID: idOf(m), OriginalEnqueuedAt: value(m.EnqueuedTime),
+		TypedCorrelationID: m.CorrelationID == nil && correlationIDOf(m) != "",
 	}
 	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
 		meta.OriginalID = id
@@ -91,21 +91,5 @@ func setOrigin(properties map[string]any, meta delivery.Metadata) {
 	}
 	if meta.OriginalIDType != "" {
 		properties[delivery.PropertyOriginalIDType] = meta.OriginalIDType
-	}
-}
-
-// idOf returns the MessageId as text. AMQP also allows a number, a UUID or bytes,
-// which the SDK reports as empty.
-func idOf(m *azservicebus.ReceivedMessage) string {
-	if m.MessageID != "" || m.RawAMQPMessage == nil || m.RawAMQPMessage.Properties == nil {
-		return m.MessageID
-	}
-	switch id := m.RawAMQPMessage.Properties.MessageID.(type) {
-	case nil:
-		return ""
-	case []byte:
-		return fmt.Sprintf("%x", id)
-	default:
-		return fmt.Sprint(id)
 	}
 }

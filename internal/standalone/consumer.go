@@ -1,15 +1,14 @@
 package standalone
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -60,6 +59,7 @@ type Options struct {
 	Key         string // jq expression; empty: the format's default key
 	KeyFunc     func(Message) (string, error)
 	Type        string // handler for every message; empty: by the message's type
+	TypeFrom    string // jq expression or NoType; empty: the format's type
 	Consumer    string // scope of the claim ids
 	Projections []Projection
 }
@@ -73,9 +73,13 @@ const MaxAge = execution.TaskLifetime
 
 // Consumer decodes the messages of an existing queue, and routes each to a handler or a projection.
 type Consumer struct {
+	Log *slog.Logger // for warnings; discards them unless it is replaced
+
 	options    Options
 	format     format
 	expression *jq.Expr
+	typeFrom   *jq.Expr
+	types      typeWatch
 	routes     map[string]*Projection // by name; nil for a handler
 }
 
@@ -85,7 +89,7 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 	if !ok {
 		return nil, fmt.Errorf("-format %q: use %s or %s", o.Format, strings.Join(slices.Sorted(maps.Keys(formats)), ", "), FormatTask)
 	}
-	c := &Consumer{options: o, format: f, routes: map[string]*Projection{}}
+	c := &Consumer{Log: slog.New(slog.DiscardHandler), options: o, format: f, routes: map[string]*Projection{}}
 	for _, name := range handlers {
 		c.routes[name] = nil
 	}
@@ -104,6 +108,7 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 	if o.Type != "" && !c.routed(o.Type) {
 		errs = append(errs, fmt.Errorf("-type %s has no handler: use one of %q", o.Type, slices.Sorted(maps.Keys(c.routes))))
 	}
+	errs = append(errs, c.compileTypeFrom())
 	switch {
 	case o.Key != "" && o.KeyFunc != nil:
 		errs = append(errs, errors.New("both -key and KeyFunc are set: remove one"))
@@ -123,7 +128,7 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 
 // Decode is the worker's Decode function for this queue.
 func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task, error) {
-	m, err := c.read(d)
+	m, err := c.read(ctx, d)
 	if err != nil {
 		return worker.Task{}, err
 	}
@@ -138,6 +143,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 	if err != nil {
 		return worker.Task{}, invalid(err, "the payload is invalid"+seeDeadLetter)
 	}
+	c.warnOfUniqueTypes(ctx, d, m)
 	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
 	notAfter := d.OriginalEnqueuedAt.Add(MaxAge)
 	return worker.Task{
@@ -149,6 +155,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		},
 		Fingerprint: fingerprint,
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(key), MessageID: storable(d.OriginalID)},
+		Formers:     c.formerTasks(ctx, d, m, key),
 		Advice:      advice,
 	}, nil
 }
@@ -163,7 +170,7 @@ var advice = map[string]string{
 // all others to w. projectors are by container.
 func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*projector.Projector) func(context.Context, delivery.Delivery) delivery.Settlement {
 	return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
-		m, err := c.read(d)
+		m, err := c.read(ctx, d)
 		p := c.routes[m.route]
 		if err != nil || p == nil {
 			return w.Handle(ctx, d)
@@ -178,6 +185,8 @@ func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*proj
 		if err != nil {
 			return w.Reject(ctx, d, invalid(err, "the message is not a valid event for projection "+p.Container+seeDeadLetter))
 		}
+		c.warnOfUniqueTypes(ctx, d, m)
+		event.Formers = c.formerEvents(ctx, d, m, key, p, event)
 		return projectors[p.Container].Apply(ctx, d, event)
 	}
 }
@@ -186,11 +195,11 @@ func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*proj
 type parsed struct {
 	envelope
 	text        []byte // the body as UTF-8
-	messageType string // the first listed type
+	messageType string // the type in its claim id or receipt key
 	route       string // the name of its handler or projection, if it has one
 }
 
-func (c *Consumer) read(d delivery.Delivery) (m parsed, err error) {
+func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (m parsed, err error) {
 	m.text = toUTF8(d.Body, d.ContentType)
 	if m.envelope, err = c.format.read(d, m.text); err != nil {
 		return parsed{}, invalid(fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format "+c.options.Format+seeDeadLetter)
@@ -198,26 +207,33 @@ func (c *Consumer) read(d delivery.Delivery) (m parsed, err error) {
 	if m.payload == nil {
 		m.payload = jsontext.Value("null")
 	}
-	if len(m.types) > 0 {
-		m.messageType = m.types[0]
+	types, err := c.typesOf(ctx, d, m)
+	if err != nil {
+		return parsed{}, err
 	}
-	m.route = cmp.Or(c.options.Type, c.route(m.types))
+	if len(types) > 0 {
+		m.messageType = types[0]
+	}
+	if m.route = c.options.Type; m.route == "" {
+		m.route = c.route(types)
+	}
 	return m, nil
 }
 
 func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed) error {
-	why := fmt.Sprintf("no handler for type %q: add a handler named %s, or set -type", m.messageType, handlerName(m.messageType))
+	why := fmt.Sprintf("no handler for type %s: add a handler named %s, or set -type", message.Clip(strconv.Quote(m.messageType), message.MaxDescription/2), handlerName(m.messageType))
 	if m.messageType == "" {
 		why = fmt.Sprintf("no handler: the message has no %s: set -type to choose a handler", c.format.typeSource)
 	}
 	s := delivery.Reject(message.UnknownTaskType, message.Line(why))
+	var formers []worker.Former
 	if seenBefore := d.Count > 1 || d.MessageID != d.OriginalID; seenBefore {
 		// A worker that had the handler may have started the task. Without a key, none has.
 		if key, _ := c.key(ctx, d, m.text, m.envelope); key != "" {
-			s.Claim = ClaimID(c.options.Consumer, m.messageType, key)
+			s.Claim, formers = ClaimID(c.options.Consumer, m.messageType, key), c.formerTasks(ctx, d, m, key)
 		}
 	}
-	return &worker.DecodeError{DeadLetter: s, Summary: s.Description}
+	return &worker.DecodeError{DeadLetter: s, Summary: s.Description, Formers: formers}
 }
 
 // route returns the route of the first type that has one, or "".
@@ -226,9 +242,12 @@ func (c *Consumer) route(types []string) string {
 		if c.routed(messageType) {
 			return messageType
 		}
-		name := handlerName(messageType)
+		name := dotted(messageType)
 		if c.routed(name) {
 			return name
+		}
+		if short := handlerName(messageType); c.routed(short) {
+			return short
 		}
 		// A generic type ends with its argument, but Fault<Order> is not an Order.
 		if class := name[strings.LastIndexByte(name, '.')+1:]; c.format.dotNet && !strings.Contains(messageType, "[") && c.routed(class) {
@@ -241,13 +260,6 @@ func (c *Consumer) route(types []string) string {
 func (c *Consumer) routed(name string) bool {
 	_, ok := c.routes[name]
 	return ok
-}
-
-// handlerName converts a message type to a task type, whose only punctuation is . _ -
-func handlerName(messageType string) string {
-	return strings.Join(strings.FieldsFunc(strings.TrimPrefix(messageType, "urn:message:"), func(r rune) bool {
-		return r < utf8.RuneSelf && !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' && r != '-'
-	}), ".")
 }
 
 // storable returns text unchanged, unless it is too long for a claim or not UTF-8.

@@ -118,8 +118,6 @@ func TestHandle_DeadLettersWithTheCause(t *testing.T) {
 		{FormatEventGrid, "", cloudEvent + `"data":1}`, "use -format cloudevents"},
 		{FormatEventGrid, "", `{"topic":"/t","eventType":"a"}`, "id is missing"},
 		{FormatMassTransit, "", order, "no message field"},
-		{FormatMassTransit, "", `{"messageId":null,"message":{}}`, "messageId is missing"},
-		{FormatNServiceBus, "", order, "NServiceBus.MessageId is missing"},
 	} {
 		s := handle(t, consumer(t, Options{Format: test.format, Key: test.key, Type: "ship"}, "ship"), newDelivery(test.body, "application/json; charset=utf-8", nil), io.Discard)
 		if s.Action != delivery.DeadLetter || s.Reason != message.InvalidMessage || !s.Private || !strings.Contains(s.Description, test.want) {

@@ -49,8 +49,8 @@ var formats = map[string]format{
 	FormatRaw:         {readRaw, "", "Subject", false},
 	FormatCloudEvents: {readCloudEvent, "source or id", "type", false},
 	FormatEventGrid:   {readEventGrid, "id", "eventType", false},
-	FormatMassTransit: {readMassTransit, "messageId", "messageType", true},
-	FormatNServiceBus: {readNServiceBus, nServiceBusID, nServiceBusTypes, true},
+	FormatMassTransit: {readMassTransit, "messageId or the Service Bus MessageId", "messageType", true},
+	FormatNServiceBus: {readNServiceBus, nServiceBusID + " or the Service Bus MessageId", nServiceBusTypes, true},
 }
 
 func readJSON(d delivery.Delivery, text []byte) (envelope, error) {
@@ -136,7 +136,7 @@ func readMassTransit(d delivery.Delivery, text []byte) (envelope, error) {
 	if types := property(d.Properties, "MT-MessageType"); types != "" && !strings.Contains(d.ContentType, "vnd.masstransit") {
 		// The raw JSON serializer writes headers instead of an envelope.
 		e, err := readJSON(d, text)
-		e.types, e.key = strings.Split(types, ";"), property(d.Properties, "MessageId")
+		e.types, e.key = strings.Split(types, ";"), headerID(d, property(d.Properties, "MessageId"))
 		return e, err
 	}
 	var e struct {
@@ -150,7 +150,7 @@ func readMassTransit(d delivery.Delivery, text []byte) (envelope, error) {
 	if isNull(e.Message) {
 		return envelope{}, errors.New("the envelope has no message field")
 	}
-	return envelope{payload: e.Message, types: e.Types, key: e.ID}, nil
+	return envelope{payload: e.Message, types: e.Types, key: headerID(d, e.ID)}, nil
 }
 
 const (
@@ -160,7 +160,7 @@ const (
 
 func readNServiceBus(d delivery.Delivery, text []byte) (envelope, error) {
 	e, err := readJSON(d, text)
-	e.types, e.key = strings.Split(property(d.Properties, nServiceBusTypes), ";"), property(d.Properties, nServiceBusID)
+	e.types, e.key = strings.Split(property(d.Properties, nServiceBusTypes), ";"), headerID(d, property(d.Properties, nServiceBusID))
 	for i, name := range e.types {
 		e.types[i] = withoutAssembly(name)
 	}

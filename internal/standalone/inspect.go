@@ -154,6 +154,7 @@ func hasPayloadOf(dead delivery.Dead, c *claim.Claim) bool {
 		if e.payload == nil {
 			e.payload = []byte("null")
 		}
-		return err == nil && c.Matches("", e.payload)
+		former, differs := releasedReading(f, d)
+		return err == nil && c.Matches("", e.payload) || differs && c.Matches("", former.payload)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/amqpvalue"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
@@ -74,6 +75,21 @@ func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e 
 	return key, nil
 }
 
+// headerID returns the id that MassTransit or NServiceBus gave a message. A sender that uses
+// neither library may omit it, and then the producer's MessageId identifies the message.
+func headerID(d delivery.Delivery, id string) string {
+	if strings.TrimSpace(id) == "" {
+		return d.OriginalID
+	}
+	return id
+}
+
+// unscopedKey returns the id that scopedKey was given.
+func unscopedKey(key string) string {
+	_, id, _ := strings.Cut(key, " ")
+	return id
+}
+
 // noKey returns an error that is logged in full, so cause must not quote the message.
 func noKey(cause string) error {
 	text := "the message has no key: " + cause
@@ -112,6 +128,7 @@ func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (
 	if err != nil || value == nil {
 		return "", err
 	}
+	value = undescribed(value)
 	key, _ := jq.Text(value)
 	switch kind := jq.TypeOf(value); {
 	case kind == "number" && key != "" && message.Digits([]byte(key)) == message.AllDigits:
@@ -125,11 +142,13 @@ func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (
 
 // propertyValue converts an AMQP application property to a JSON value.
 func propertyValue(v any) jq.Value {
+	v = amqpvalue.Readable(v)
 	switch v := v.(type) {
 	case nil, string, bool:
 		return v
 	case time.Time:
 		return v.UTC().Format(time.RFC3339Nano)
+	case amqpvalue.Decimal: // a number, not its text
 	case fmt.Stringer: // a UUID
 		return v.String()
 	}
@@ -139,6 +158,15 @@ func propertyValue(v any) jq.Value {
 	}
 	value, _ := jq.Decode(text) // valid, since it was just encoded
 	return value
+}
+
+// undescribed returns the value inside an AMQP described type, such as a .NET Uri, TimeSpan or
+// DateTimeOffset. An expression sees an object with two fields, and stored keys depend on that.
+func undescribed(v jq.Value) jq.Value {
+	if fields, ok := v.(map[string]jq.Value); ok && len(fields) == 2 && fields["Descriptor"] != nil && fields["Value"] != nil {
+		return fields["Value"]
+	}
+	return v
 }
 
 // property returns an application property as text, or "" if it is missing.

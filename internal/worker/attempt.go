@@ -50,6 +50,10 @@ const duplicateWait = 2 * time.Second
 // acquire requests the claim, and waits up to BusyWait for it: a redelivery arrives
 // shortly before the dead worker's lease expires.
 func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
+	if err := a.findFormer(ctx); err != nil {
+		a.returnPermit()
+		return state, err
+	}
 	req := a.claimRequest(ctx)
 	if a.handler == nil {
 		_, state, err = a.Claims.Acquire(ctx, req) // records why the task waits
@@ -74,7 +78,7 @@ func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	t := &a.task
 	req := claim.Request{
-		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: message.Digits(t.Payload), Origin: t.Origin,
+		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: cmp.Or(t.digits, message.Digits(t.Payload)), Origin: t.Origin,
 		Run: t.Run, Deadline: a.runDeadline(), NotAfter: t.NotAfter, Asserted: t.Asserted, NewKey: t.NewKey,
 		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerNow, Trace: observe.LinkTarget(ctx),
 	}

@@ -81,8 +81,12 @@ type Task struct {
 	// a dead letter then carries the id, because its body does not. No execution lists such a
 	// task, so it waits for a previous handler only for claim.HandlerWait.
 	Origin *claim.Origin
+	// Formers lists the ids and payloads under which the message may already have a claim.
+	Formers []Former
 	// Advice replaces the description of a dead letter, by reason.
 	Advice map[string]string
+
+	digits string // of a former claim's payload, if that replaced Fingerprint
 }
 
 // DecodeTask decodes a message of the orchestrator's task queue.
@@ -98,7 +102,8 @@ func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
 // DecodeError lets a decoder choose the dead letter of a message.
 type DecodeError struct {
 	DeadLetter delivery.Settlement
-	Summary    string // logged instead of the description, which may quote the message
+	Summary    string   // logged instead of the description, which may quote the message
+	Formers    []Former // the first that has a claim replaces DeadLetter.Claim
 }
 
 func (e *DecodeError) Error() string { return e.Summary }
@@ -109,6 +114,11 @@ func (w *Worker) Reject(ctx context.Context, d delivery.Delivery, err error) del
 	s := delivery.Reject(message.InvalidMessage, summary)
 	if chosen, ok := errors.AsType[*DecodeError](err); ok {
 		s = chosen.DeadLetter
+		if former, stored, err := w.formerClaim(ctx, chosen.Formers); err != nil {
+			return delivery.Hold(d.Count) // the dead letter must not name the wrong claim
+		} else if stored != nil {
+			s.Claim = former.ID
+		}
 	}
 	w.reportNotRun(ctx, slog.LevelWarn, d, s, summary)
 	return s

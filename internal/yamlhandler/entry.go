@@ -96,7 +96,7 @@ func (p *parser) handler(item *yaml.Node) Declared {
 
 func (p *parser) checkType(item *yaml.Node, taskType string) {
 	line := at(item, "type")
-	if err := message.CheckType(taskType); err != nil {
+	if err := message.CheckHandlerName(taskType); err != nil {
 		p.errorf(line, "%v", err)
 	} else if first, twice := p.types[taskType]; twice {
 		p.errorf(line, "type %s is already declared on line %d", taskType, first)

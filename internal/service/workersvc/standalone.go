@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -33,6 +34,7 @@ func (c *Standalone) register(flags *flag.FlagSet) {
 	flags.StringVar(&c.Format, "format", c.Format, `message format: task for the orchestrator's messages, or json, raw, cloudevents, eventgrid, masstransit or nservicebus for standalone mode (default "task")`)
 	flags.StringVar(&c.Key, "key", c.Key, "standalone mode: jq expression for the deduplication key, over body, payload, properties, messageId, subject, correlationId and sessionId (default: the format's message id; required for json and raw)")
 	flags.StringVar(&c.Type, "type", c.Type, "standalone mode: handler that runs every message (default: chosen by the message's type)")
+	flags.StringVar(&c.TypeFrom, "type-from", c.TypeFrom, "standalone mode: jq expression for a message's type, over the inputs of -key, or none to deduplicate by key alone; the type chooses the handler and is part of the claim id (default: the format's type, which is the Subject for json and raw)")
 	flags.StringVar(&c.Consumer, "consumer", c.Consumer, "standalone mode: name within which keys are deduplicated; changing it lets processed messages run again (default: the path of the queue or subscription)")
 	flags.StringVar(&c.Topic, "topic", c.Topic, "standalone mode: topic to receive from instead of a queue; requires -subscription")
 	flags.StringVar(&c.Subscription, "subscription", c.Subscription, "standalone mode: subscription to receive from; requires -topic")
@@ -50,8 +52,13 @@ func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*standalone.
 		o.Format = standalone.FormatJSON
 	}
 	if !o.Enabled() {
-		if cmp.Or(o.Key, o.Type, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || len(o.Projections) > 0 {
-			return nil, errors.New("-key, -type, -consumer, -topic, -subscription, -retry-queue and projections require standalone mode: set -format, for example to json")
+		if cmp.Or(o.Key, o.Type, o.TypeFrom, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || len(o.Projections) > 0 {
+			return nil, errors.New("-key, -type, -type-from, -consumer, -topic, -subscription, -retry-queue and projections require standalone mode: set -format, for example to json")
+		}
+		for name := range handlers {
+			if err := message.CheckType(name); err != nil {
+				return nil, fmt.Errorf("handler %s: %w: shorten the name, or set -format to read an existing queue", name, err)
+			}
 		}
 		return nil, nil
 	}
@@ -77,7 +84,7 @@ func (s *Service) wireStandalone() error {
 	if s.consumer == nil {
 		return nil
 	}
-	s.decode = s.consumer.Decode
+	s.decode, s.consumer.Log = s.consumer.Decode, s.deps.Log
 	r := &s.receiver
 	r.Queue, r.Topic, r.Subscription, r.RetryQueue = s.cfg.Queue, s.cfg.Topic, s.cfg.Subscription, s.cfg.RetryQueue
 	r.Sessions, r.AnyBody, r.RetryInPlace = true, true, true

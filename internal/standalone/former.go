@@ -1,0 +1,86 @@
+package standalone
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/receipt"
+	"oneeffect/internal/worker"
+)
+
+// reading is one way to read a message.
+type reading struct {
+	d    delivery.Delivery
+	text []byte // the body as UTF-8
+	envelope
+}
+
+// identity is what a claim or a receipt is derived from.
+type identity struct {
+	messageType, key string
+	payload          jsontext.Value
+}
+
+func (a identity) equal(b identity) bool {
+	return a.messageType == b.messageType && a.key == b.key && bytes.Equal(a.payload, b.payload)
+}
+
+// formers returns the other identities under which a message may already be recorded: the one
+// without -type-from, and the one that release c3542ac derived. Most messages have none.
+// key is empty for a projection that has its own.
+func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, key string) (list []identity) {
+	own := identity{m.ownType(), key, m.payload}
+	if own.messageType != m.messageType {
+		list = append(list, own)
+	}
+	r, differs := releasedReading(c.format, d)
+	if !differs {
+		r = reading{d, m.text, m.envelope}
+	}
+	if d.TypedCorrelationID { // c3542ac read only strings
+		r.d.CorrelationID, differs = "", true
+	}
+	if !differs {
+		return list
+	}
+	if r.payload == nil {
+		r.payload = jsontext.Value("null")
+	}
+	released := identity{messageType: r.ownType(), payload: r.payload}
+	if key != "" {
+		var err error
+		if released.key, err = c.key(ctx, r.d, r.text, r.envelope); err != nil {
+			return list // that release dead-lettered the message without a claim
+		}
+	}
+	if !released.equal(own) {
+		list = append(list, released)
+	}
+	return list
+}
+
+func (c *Consumer) formerTasks(ctx context.Context, d delivery.Delivery, m parsed, key string) (tasks []worker.Former) {
+	for _, f := range c.formers(ctx, d, m, key) {
+		tasks = append(tasks, worker.Former{ID: ClaimID(c.options.Consumer, f.messageType, f.key), Payload: f.payload, SameKey: f.key == key})
+	}
+	return tasks
+}
+
+// formerEvents returns the former forms of e, which p built from the message and key.
+func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m parsed, key string, p *Projection, e receipt.Event) (events []receipt.Former) {
+	for _, f := range c.formers(ctx, d, m, key) {
+		former, err := p.event(f.payload, f.messageType, f.key)
+		if err != nil {
+			continue // such an event was dead-lettered without a receipt
+		}
+		sameKey := former.Entity == e.Entity && unscopedKey(former.Key) == unscopedKey(e.Key)
+		if former.Key == e.Key && former.Entity == e.Entity {
+			sameKey = false // the recorder compares the present content itself
+		}
+		events = append(events, receipt.Former{Event: former, SameKey: sameKey})
+	}
+	return events
+}

@@ -1,0 +1,63 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/claim"
+)
+
+// Former is a task as an earlier release or configuration derived it from the same message.
+// A worker never creates a claim for it, but continues one that exists.
+type Former struct {
+	ID      string
+	Payload jsontext.Value
+	// SameKey reports that ID was derived from the task's present key. Its claim then applies
+	// even with another payload. A key that was misread may belong to an unrelated message.
+	SameKey bool
+}
+
+// findFormer switches the task to the first of its former claims that exists.
+func (a *attempt) findFormer(ctx context.Context) error {
+	t := &a.task
+	former, stored, err := a.formerClaim(ctx, t.Formers)
+	if stored == nil || err != nil {
+		return err
+	}
+	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
+		// A resend that had no former claim may have finished the task since.
+		present, err := a.Claims.Read(ctx, t.ExecutionID)
+		if err != nil || present != nil && present.Status == claim.StatusCompleted && present.Matches("", t.Payload) {
+			return err
+		}
+	}
+	t.ExecutionID = former.ID
+	a.traceTask(ctx)
+	if stored.Matches("", former.Payload) {
+		t.Fingerprint, t.digits = stored.Fingerprint, stored.Digits
+		if max(t.Run, stored.Run) == 1 {
+			// A downstream may reject a known key with another request. A replay gets the present
+			// payload, because the former one may be why the run failed.
+			t.Payload = former.Payload
+		}
+	}
+	return nil
+}
+
+// formerClaim returns the first former task that has a claim, and that claim, or nil.
+func (w *Worker) formerClaim(ctx context.Context, formers []Former) (found Former, c *claim.Claim, err error) {
+	for _, f := range formers {
+		stored, err := w.Claims.Read(ctx, f.ID)
+		switch {
+		case err != nil:
+			return Former{}, nil, err
+		case stored == nil:
+		case stored.Matches("", f.Payload):
+			return f, stored, nil
+		case f.SameKey && c == nil: // a conflict, unless a later one matches
+			found, c = f, stored
+		}
+	}
+	return found, c, nil
+}
