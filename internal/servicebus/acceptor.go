@@ -39,7 +39,7 @@ func (r *receiveLoop) addAcceptors(ctx, work context.Context) {
 
 // acceptAll accepts sessions on a connection of its own until none is queued.
 func (r *receiveLoop) acceptAll(ctx, work context.Context) error {
-	sdk, err := r.Client.connect()
+	sdk, err := r.Client.sdk.another()
 	if err != nil {
 		return err
 	}

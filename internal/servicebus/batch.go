@@ -98,7 +98,7 @@ func (s *Sender) flush(ctx context.Context, b *batch) error {
 }
 
 // transfer sends messages in one transfer.
-func transfer(ctx context.Context, sdk *azservicebus.Sender, messages []*azservicebus.AMQPAnnotatedMessage) error {
+func transfer(ctx context.Context, sdk *sdkSender, messages []*azservicebus.AMQPAnnotatedMessage) error {
 	if len(messages) == 1 {
 		return sdk.SendAMQPAnnotatedMessage(ctx, messages[0], nil)
 	}

@@ -54,8 +54,7 @@ type Options struct {
 // Client is a connection to a namespace, shared by its senders and receivers. It connects on
 // first use and reconnects after a failure.
 type Client struct {
-	sdk         *azservicebus.Client
-	connect     func() (*azservicebus.Client, error) // prepares another connection
+	sdk         *sdkClient
 	identity    *credential
 	sendTimeout time.Duration
 	log         *slog.Logger
@@ -79,17 +78,17 @@ func Dial(o Options) (*Client, error) {
 	if o.Credential != nil {
 		o.Credential = identity
 	}
-	sdk, err := o.connect()
+	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	sdk, err := newSDKClient(o.connect, log, new(atomic.Int32))
 	if err != nil {
 		return nil, fmt.Errorf("prepare Service Bus client: %w", err)
 	}
 	c := &Client{
 		sdk:         sdk,
-		connect:     o.connect,
 		throttles:   make(map[*Throttle]struct{}),
 		identity:    identity,
 		sendTimeout: cmp.Or(o.SendTimeout, DefaultSendTimeout),
-		log:         cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
+		log:         log,
 		tracer:      o.Tracer,
 		propagator:  o.Propagator,
 		meter:       o.Meter,

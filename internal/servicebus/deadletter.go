@@ -44,7 +44,7 @@ func (q *DeadLetterQueue) Browse(ctx context.Context, fromSequence int64, limit 
 	ctx, cancel := context.WithTimeout(ctx, browseTimeout)
 	defer cancel()
 	var found []delivery.Dead
-	err := q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
+	err := q.withReceiver(ctx, func(sdk *sdkReceiver) error {
 		for len(found) < limit {
 			page, err := sdk.PeekMessages(ctx, min(limit-len(found), browsePage), &azservicebus.PeekMessagesOptions{FromSequenceNumber: &fromSequence})
 			if err != nil || len(page) == 0 {
@@ -70,7 +70,7 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, match func(delivery.Dead)
 	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
 	var others []*azservicebus.ReceivedMessage
-	err = q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
+	err = q.withReceiver(ctx, func(sdk *sdkReceiver) error {
 		// A receive issues credit even if ctx is cancelled, and its messages would stay locked.
 		for seen := 0; seen < limit && ctx.Err() == nil; {
 			page, err := q.receive(ctx, sdk, min(limit-seen, discardPage))
@@ -98,7 +98,7 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, match func(delivery.Dead)
 }
 
 // receive returns the next messages, or none at the end of the queue.
-func (q *DeadLetterQueue) receive(ctx context.Context, sdk *azservicebus.Receiver, limit int) ([]*azservicebus.ReceivedMessage, error) {
+func (q *DeadLetterQueue) receive(ctx context.Context, sdk *sdkReceiver, limit int) ([]*azservicebus.ReceivedMessage, error) {
 	wait, cancel := context.WithTimeout(ctx, discardWait)
 	defer cancel()
 	page, err := sdk.ReceiveMessages(wait, limit, nil)
@@ -117,7 +117,7 @@ func (q *DeadLetterQueue) abandon(ctx context.Context, others []*azservicebus.Re
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), DefaultSettleTimeout)
 	defer cancel()
-	_ = q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
+	_ = q.withReceiver(ctx, func(sdk *sdkReceiver) error {
 		// One at a time until the link exists. In the SDK, concurrent first uses can each
 		// create a link, and all but the last leak with their goroutines.
 		for attached := false; !attached && len(others) > 0; others = others[1:] {
@@ -132,7 +132,7 @@ func (q *DeadLetterQueue) abandon(ctx context.Context, others []*azservicebus.Re
 	})
 }
 
-func (q *DeadLetterQueue) open() (*azservicebus.Receiver, error) {
+func (q *DeadLetterQueue) open() (*sdkReceiver, error) {
 	options := &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter}
 	if topic, subscription, ok := strings.Cut(q.queue, "/subscriptions/"); ok {
 		return q.client.sdk.NewReceiverForSubscription(topic, subscription, options)
@@ -141,7 +141,7 @@ func (q *DeadLetterQueue) open() (*azservicebus.Receiver, error) {
 }
 
 // withReceiver opens a receiver for one use and closes it.
-func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*azservicebus.Receiver) error) error {
+func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*sdkReceiver) error) error {
 	op := "peek the dead-letter queue of " + q.queue
 	sdk, err := q.open()
 	if err != nil {

@@ -99,10 +99,10 @@ func deadConnection(err error) bool {
 	return connection || session
 }
 
-// deadLink reports whether the link has closed, alone or with its connection.
+// deadLink reports whether the link has closed, alone or with its connection, or is blocked.
 func deadLink(err error) bool {
 	_, link := errors.AsType[*amqp.LinkError](err)
-	return link || deadConnection(err)
+	return link || deadConnection(err) || errors.Is(err, errAbandoned) || errors.Is(err, errStuck)
 }
 
 // busy reports throttling: a condition on a link, or a status on the management link.
@@ -122,6 +122,8 @@ const noRemedy = "none needed: receiving resumes when Service Bus responds"
 // remedy returns what an operator can do about a receive error.
 func (c *Client) remedy(err error) string {
 	switch {
+	case errors.Is(err, errTooManyLeft):
+		return "report this as a bug, with a goroutine dump: " + errTooManyLeft.Error()
 	case c.identity.failed.Load():
 		return "assign this process an identity that can get an Entra ID token; receiving then resumes"
 	case conditionOf(err) == condEntityDisabled:

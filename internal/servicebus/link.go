@@ -16,7 +16,7 @@ import (
 // link is a receiver of the SDK, which recreates its AMQP link after a failure. An
 // unresponsive one is replaced as a whole.
 type link struct {
-	sdk        *azservicebus.Receiver
+	sdk        *sdkReceiver
 	attachedAt time.Time      // when it was last confirmed as attached; zero if it is not
 	failures   atomic.Int64   // failures that the receive loop has seen
 	unsettled  sync.WaitGroup // its unsettled messages
@@ -27,6 +27,9 @@ type link struct {
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
 }
 
+// generation changes whenever the messages received so far can no longer be settled on l itself.
+func (l *link) generation() int64 { return l.failures.Load() + l.sdk.client.replacements.Load() }
+
 // ping attaches the link if necessary, by peeking beyond the last message.
 func (l *link) ping(ctx context.Context) error {
 	_, err := l.sdk.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(int64(math.MaxInt64))})
@@ -34,7 +37,7 @@ func (l *link) ping(ctx context.Context) error {
 }
 
 func (r *receiveLoop) openLink() (*link, error) {
-	var sdk *azservicebus.Receiver
+	var sdk *sdkReceiver
 	var err error
 	if r.Queue != "" {
 		sdk, err = r.Client.sdk.NewReceiverForQueue(r.Queue, nil)
@@ -64,7 +67,7 @@ func (r *receiveLoop) replaceLink(work context.Context) error {
 
 // closeWithin closes a link or connection, even if ctx is cancelled. It ignores the error,
 // because Service Bus detects a lost peer by itself.
-func closeWithin(ctx context.Context, timeout time.Duration, sdk interface{ Close(context.Context) error }) {
+func closeWithin(ctx context.Context, timeout time.Duration, sdk closer) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	_ = sdk.Close(ctx)

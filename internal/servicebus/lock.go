@@ -3,7 +3,6 @@ package servicebus
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -115,28 +114,9 @@ func (r *receiveLoop) renewLoop(ctx context.Context, lockedAt time.Time, lock ti
 	}
 }
 
-// abandonAfter is how long a renewal may ignore the cancellation of its context.
-const abandonAfter = time.Second
-
 // renewOnce waits for half a renewal interval, which leaves time for another attempt.
-//
-// It gives up on a call that ignores the timeout: go-amqp 1.7.0 blocks for ever in a send that
-// is cancelled as its connection fails. That goroutine is lost, and the SDK replaces the
-// connection at the next operation.
 func renewOnce(ctx context.Context, interval time.Duration, once func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, interval/2)
 	defer cancel()
-	result := make(chan error, 1)
-	go func() { result <- once(ctx) }()
-	select {
-	case err := <-result:
-		return err
-	case <-ctx.Done():
-	}
-	select {
-	case err := <-result:
-		return err
-	case <-time.After(abandonAfter):
-		return fmt.Errorf("%w: the SDK did not return: %w", message.ErrUnknown, context.Cause(ctx))
-	}
+	return once(ctx)
 }

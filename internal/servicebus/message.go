@@ -16,7 +16,7 @@ type lockedMessage struct {
 	slot         concurrency.Slot
 	sdk          *azservicebus.ReceivedMessage
 	link         *link   // nil in a session
-	linkFailures int64   // the link's count when the message arrived
+	linkFailures int64   // the link's generation when the message arrived
 	renewer      renewer // unused in a session
 	bodyErr      error   // set if the body cannot be read
 
@@ -28,7 +28,7 @@ type lockedMessage struct {
 func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
 	r.link.unsettled.Add(1)
 	d := r.newLockedMessage(m, received)
-	d.link, d.linkFailures = r.link, r.link.failures.Load()
+	d.link, d.linkFailures = r.link, r.link.generation()
 	if m.LockedUntil != nil {
 		if m.EnqueuedTime != nil {
 			d.LockAtMost = m.LockedUntil.Sub(*m.EnqueuedTime)

@@ -19,12 +19,12 @@ type Sender struct {
 	entity    string
 	telemetry *entityTelemetry
 
-	sending   atomic.Int32                        // sends in progress
-	attaching chan struct{}                       // semaphore of attach
-	attached  atomic.Pointer[azservicebus.Sender] // sdk, once it has had a link
+	sending   atomic.Int32              // sends in progress
+	attaching chan struct{}             // semaphore of attach
+	attached  atomic.Pointer[sdkSender] // sdk, once it has had a link
 
 	mu          sync.Mutex // guards the fields below; never held over I/O
-	sdk         *azservicebus.Sender
+	sdk         *sdkSender
 	open        *batch // accepts more messages; may be nil
 	batchFailed time.Time
 }
@@ -107,7 +107,7 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMess
 
 // attempt makes one SDK call, and replaces the sender if its link has closed. The SDK would
 // keep using a link that closed with a condition it considers fatal, such as a queue that was
-// disabled for a while or a protocol error.
+// disabled for a while or a protocol error. Closing the link also releases an abandoned send.
 func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.AMQPAnnotatedMessage) error {
 	op := "send to " + s.entity
 	sdk := s.current()
@@ -129,7 +129,7 @@ func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.AMQPAnno
 
 // attach creates a sender's first link, in one goroutine at a time. In the SDK, concurrent
 // first sends can each create a link, and all but the last leak with their goroutines.
-func (s *Sender) attach(ctx context.Context, sdk *azservicebus.Sender) error {
+func (s *Sender) attach(ctx context.Context, sdk *sdkSender) error {
 	if s.attached.Load() == sdk {
 		return nil
 	}
@@ -146,14 +146,14 @@ func (s *Sender) attach(ctx context.Context, sdk *azservicebus.Sender) error {
 	return err
 }
 
-func (s *Sender) current() *azservicebus.Sender {
+func (s *Sender) current() *sdkSender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sdk
 }
 
 // replace swaps a failed sender for a new one, unless another goroutine already has.
-func (s *Sender) replace(ctx context.Context, dead *azservicebus.Sender) {
+func (s *Sender) replace(ctx context.Context, dead *sdkSender) {
 	unused, err := s.client.sdk.NewSender(s.entity, nil) // no I/O
 	if err != nil {
 		return // the client is closed, which the next attempt reports

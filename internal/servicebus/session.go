@@ -31,7 +31,7 @@ const (
 // session is a locked session. Its messages are received one at a time, because a prefetched
 // message would overtake an earlier one that is abandoned.
 type session struct {
-	sdk         *azservicebus.SessionReceiver
+	sdk         *sdkSession
 	id          string
 	accepted    time.Time     // by this process's clock
 	lockedAt    time.Time     // broker time at which the lock was acquired
@@ -102,11 +102,11 @@ func (p earlyDeadline) Deadline() (time.Time, bool) { return p.deadline, true }
 const acceptAttempts = 3
 
 // accept locks the next session that has messages.
-func (r *receiveLoop) accept(ctx context.Context, client *azservicebus.Client) (*session, error) {
+func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, error) {
 	limited, cancel := context.WithTimeout(ctx, sessionWait+sessionResponse)
 	defer cancel()
 	request := earlyDeadline{limited, time.Now().Add(sessionWait)}
-	next := func() (*azservicebus.SessionReceiver, error) {
+	next := func() (*sdkSession, error) {
 		if r.Queue != "" {
 			return client.AcceptNextSessionForQueue(request, r.Queue, nil)
 		}

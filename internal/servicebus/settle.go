@@ -90,7 +90,7 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	var first error
 	l := d.link.acquire()
 	defer l.release()
-	if l == d.link && l.failures.Load() == d.linkFailures {
+	if l == d.link && l.generation() == d.linkFailures {
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
 		if !errors.Is(first, message.ErrUnknown) {
 			return first

@@ -115,10 +115,10 @@ func (h *history) tolerateSDKLeak() {
 	}
 }
 
-// abandonedSend recognises a renewal that go-amqp has blocked for ever and that the receiver has
+// abandonedSend recognises a call that go-amqp has blocked for ever and that the watchdog has
 // abandoned.
 func abandonedSend(stack string) bool {
-	return strings.Contains(stack, blockedSend) && strings.Contains(stack, "servicebus.renewOnce")
+	return strings.Contains(stack, blockedSend) && strings.Contains(stack, "servicebus.(*Watchdog).run")
 }
 
 func ownStack() string {

@@ -1,0 +1,171 @@
+package servicebus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Any call into the SDK can outlast its context. go-amqp 1.7.0 blocks for ever in a send that
+// is cancelled as its link dies, and renewing, peeking, settling by lock token and authorising
+// on $cbs are all sends. The SDK holds mutexes meanwhile, so one blocked authorisation also
+// blocks every later attach and Close of that SDK client.
+const (
+	// abandonAfter is how long a call may outlast its context before its caller continues.
+	abandonAfter = time.Second
+	// stuckAfter is how long a call may outlast its context before its connection is given up.
+	// Until then, it may only be waiting for another call that is reconnecting.
+	stuckAfter = 10 * time.Second
+	// maxAbandoned limits the goroutines of abandoned calls.
+	maxAbandoned = 10_000
+)
+
+var (
+	errAbandoned   = errors.New("the Service Bus SDK did not return in time, so the call was abandoned")
+	errStuck       = errors.New("the connection was given up, because a call into the Service Bus SDK did not return")
+	errTooManyLeft = fmt.Errorf("%d abandoned calls into the Service Bus SDK have not returned", maxAbandoned)
+)
+
+// Watchdog runs the calls of one SDK client, and abandons those that outlast their context
+// (S12). An abandoned call may still take effect.
+type Watchdog struct {
+	abandoned *atomic.Int32 // calls that have not returned; shared by a Client's watchdogs
+	stuck     chan struct{} // closed when a call has outlasted its context by stuckAfter
+	giveUp    func()        // closes stuck, once
+	idle      sync.Pool     // of *pendingCall
+}
+
+// NewWatchdog returns a watchdog for an SDK client that is not replaced when it is stuck.
+func NewWatchdog() *Watchdog { return newWatchdog(new(atomic.Int32), func() {}) }
+
+// newWatchdog returns a watchdog that calls onStuck once, after it has begun to refuse calls.
+func newWatchdog(abandoned *atomic.Int32, onStuck func()) *Watchdog {
+	w := &Watchdog{abandoned: abandoned, stuck: make(chan struct{})}
+	w.giveUp = sync.OnceFunc(func() {
+		close(w.stuck)
+		onStuck()
+	})
+	w.idle.New = func() any { return &pendingCall{result: make(chan error), abandoned: make(chan struct{})} }
+	return w
+}
+
+// pendingCall connects a caller with the goroutine that makes its call.
+type pendingCall struct {
+	result    chan error
+	abandoned chan struct{} // closed when the caller has stopped waiting
+	verdict   *time.Timer   // gives up the connection, unless the abandoned call returns first
+}
+
+// Call returns the error of call, which must use ctx. After a failure, call may still be
+// running, so the caller must not touch the variables that it writes.
+func (w *Watchdog) Call(ctx context.Context, call func() error) error {
+	return w.callWithin(ctx, abandonAfter, call)
+}
+
+// callWithin is Call for a call that may outlast ctx by patience.
+func (w *Watchdog) callWithin(ctx context.Context, patience time.Duration, call func() error) error {
+	if err := w.refusal(); err != nil {
+		return err
+	}
+	p := w.idle.Get().(*pendingCall)
+	go w.run(p, call)
+	select {
+	case err := <-p.result:
+		return w.finish(p, err)
+	case <-ctx.Done():
+	case <-w.stuck:
+		patience = abandonAfter
+	}
+	select {
+	case err := <-p.result:
+		return w.finish(p, err)
+	case <-time.After(patience):
+	}
+	w.abandoned.Add(1)
+	if patience < stuckAfter {
+		p.verdict = time.AfterFunc(stuckAfter-patience, w.giveUp)
+	} else {
+		w.giveUp()
+	}
+	close(p.abandoned)
+	return errAbandoned
+}
+
+func (w *Watchdog) run(p *pendingCall, call func() error) {
+	err := call()
+	select {
+	case p.result <- err:
+	case <-p.abandoned:
+		if p.verdict != nil {
+			p.verdict.Stop()
+		}
+		w.abandoned.Add(-1)
+	}
+}
+
+// finish hides the class of an error that closing a stuck client may have caused. It is not a
+// response from Service Bus, so it must not count as a rejection.
+func (w *Watchdog) finish(p *pendingCall, err error) error {
+	w.idle.Put(p)
+	if err != nil && w.isStuck() {
+		return fmt.Errorf("%w: %v", errStuck, err)
+	}
+	return err
+}
+
+// refusal returns why no call may start, or nil.
+func (w *Watchdog) refusal() error {
+	switch {
+	case w.isStuck():
+		return errStuck
+	case w.abandoned.Load() >= maxAbandoned:
+		return errTooManyLeft
+	}
+	return nil
+}
+
+func (w *Watchdog) isStuck() bool {
+	select {
+	case <-w.stuck:
+		return true
+	default:
+		return false
+	}
+}
+
+// closer is a link or client of the SDK.
+type closer interface{ Close(context.Context) error }
+
+// close closes a link or client. It does not wait for one that is probably blocked.
+func (w *Watchdog) close(ctx context.Context, sdk closer) error {
+	if w.refusal() != nil {
+		w.closeInBackground(ctx, sdk)
+		return nil
+	}
+	return w.Call(ctx, func() error { return sdk.Close(ctx) })
+}
+
+// closeInBackground counts as an abandoned call until Close returns.
+func (w *Watchdog) closeInBackground(ctx context.Context, sdk closer) {
+	w.abandoned.Add(1)
+	go func() {
+		defer w.abandoned.Add(-1)
+		closeWithin(ctx, DefaultSettleTimeout, sdk)
+	}()
+}
+
+// callFor is callWithin for a call that has a result.
+func callFor[T any](ctx context.Context, w *Watchdog, patience time.Duration, call func() (T, error)) (T, error) {
+	var result, none T
+	err := w.callWithin(ctx, patience, func() (err error) {
+		result, err = call()
+		return err
+	})
+	if err != nil {
+		return none, err
+	}
+	return result, nil
+}
