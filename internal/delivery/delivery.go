@@ -31,7 +31,7 @@ const (
 type Metadata struct {
 	Subject            string
 	ContentType        string
-	ContentEncoding    string
+	BodyIsText         bool // the body is an AMQP string, or JSON converted from another AMQP value
 	SessionID          string
 	Properties         map[string]any // application properties; read-only
 	OriginalID         string         // the producer's MessageId

@@ -3,26 +3,50 @@ package servicebus
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/internal/amqpvalue"
+	"oneeffect/internal/content"
 )
 
-// anyBodyOf is bodyOf for other producers' messages. It also accepts an empty body,
-// and an AMQP value that is a string or bytes.
+// anyBodyOf is bodyOf for other producers' messages. It also accepts an empty body, and an AMQP
+// value that is a string or bytes. It converts any other value, and a sequence, to JSON.
 func anyBodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
-	body, err := bodyOf(m)
-	if err == nil || len(m.RawAMQPMessage.Body.Sequence) > 0 {
-		return body, err
+	if body, err := bodyOf(m); err == nil {
+		return body, nil
 	}
-	switch v := m.RawAMQPMessage.Body.Value.(type) {
+	v := m.RawAMQPMessage.Body.Value
+	if sections := m.RawAMQPMessage.Body.Sequence; len(sections) > 0 {
+		v = slices.Concat(sections...)
+	}
+	switch v := v.(type) {
 	case nil:
 		return nil, nil
-	case string:
-		return []byte(v), nil
 	case []byte:
 		return v, nil
+	case string:
+		if text, ok := amqpvalue.Readable(v).(string); ok {
+			return []byte(text), nil
+		}
 	}
-	return nil, err
+	text, err := content.FromAMQP(v)
+	if err != nil {
+		return nil, fmt.Errorf("the body is an AMQP value without a JSON form: %w: correct the producer", err)
+	}
+	return text, nil
+}
+
+// bodyIsText reports whether anyBodyOf returns UTF-8, whatever charset the message names.
+func bodyIsText(m *azservicebus.ReceivedMessage) bool {
+	if m.RawAMQPMessage == nil {
+		return false
+	}
+	body := m.RawAMQPMessage.Body
+	_, binary := body.Value.([]byte)
+	return len(body.Sequence) > 0 || body.Value != nil && !binary
 }
 
 // bodyOf joins the data sections of a message. AMQP values and sequences are an error.

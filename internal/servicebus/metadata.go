@@ -17,6 +17,7 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 		Properties: m.ApplicationProperties, OriginalID: idOf(m), OriginalEnqueuedAt: value(m.EnqueuedTime),
 		TypedCorrelationID: m.CorrelationID == nil && correlationIDOf(m) != "",
 	}
+	meta.BodyIsText = bodyIsText(m)
 	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
 		meta.OriginalID = id
 		meta.OriginalIDType, _ = m.ApplicationProperties[delivery.PropertyOriginalIDType].(string)

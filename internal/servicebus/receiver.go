@@ -42,7 +42,7 @@ type Receiver struct {
 	// RetryInPlace makes a subscription without a RetryQueue retry in place. Otherwise
 	// its messages wait and are then abandoned, which spends a delivery.
 	RetryInPlace bool
-	// AnyBody passes empty bodies, and AMQP string and binary values, to the handler.
+	// AnyBody passes empty bodies, AMQP values and sequences to the handler.
 	AnyBody bool
 
 	// Gate, if set, is called before each receive. It blocks while the handler can run

@@ -1,0 +1,108 @@
+package content
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/amqpvalue"
+)
+
+// FromAMQP converts a decoded AMQP value to JSON, with sorted keys. Binary becomes base64, a
+// UUID or a timestamp its usual text, and a described value what it describes. The error
+// does not quote the value.
+func FromAMQP(v any) (jsontext.Value, error) {
+	plain, err := plainValue(v)
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(plain, json.Deterministic(true))
+	if err != nil {
+		return nil, errors.New("it contains NaN, an infinity or invalid UTF-8")
+	}
+	return text, nil
+}
+
+// plainValue returns a value that json.Marshal encodes as FromAMQP describes.
+func plainValue(v any) (any, error) {
+	switch v := v.(type) {
+	case string:
+		readable := amqpvalue.Readable(v)
+		if _, undecoded := readable.([]byte); undecoded {
+			return nil, errors.New("it contains a type that cannot be decoded, such as a map with binary keys or an array of lists")
+		}
+		return readable, nil
+	case []byte, amqpvalue.Decimal:
+		return v, nil
+	case time.Time:
+		return v.UTC().Format(time.RFC3339Nano), nil
+	case fmt.Stringer: // a UUID
+		return v.String(), nil
+	}
+	switch r := reflect.ValueOf(v); r.Kind() {
+	case reflect.Slice:
+		return plainList(r)
+	case reflect.Map:
+		return plainMap(r)
+	case reflect.Struct: // go-amqp does not export the type of a described value
+		if descriptor, value := r.FieldByName("Descriptor"), r.FieldByName("Value"); descriptor.IsValid() && value.IsValid() {
+			return plainDescribed(descriptor.Interface(), value.Interface())
+		}
+	}
+	return v, nil
+}
+
+func plainList(r reflect.Value) (_ []any, err error) {
+	list := make([]any, r.Len())
+	for i := range list {
+		if list[i], err = plainValue(r.Index(i).Interface()); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+func plainMap(r reflect.Value) (map[string]any, error) {
+	object := make(map[string]any, r.Len())
+	for key, value := range r.Seq2() {
+		name, err := fieldName(key.Interface())
+		if err != nil {
+			return nil, err
+		}
+		if _, taken := object[name]; taken {
+			return nil, errors.New("two keys of a map have the same text")
+		}
+		if object[name], err = plainValue(value.Interface()); err != nil {
+			return nil, err
+		}
+	}
+	return object, nil
+}
+
+// fieldName returns the text of a map's key, which may have any type.
+func fieldName(key any) (name string, err error) {
+	text, err := FromAMQP(key)
+	if text.Kind() == '"' {
+		err = json.Unmarshal(text, &name)
+		return name, err
+	}
+	return string(text), err
+}
+
+// .NET counts time in ticks of 100 ns, from the start of year 1.
+const (
+	ticksPerSecond = int64(time.Second / 100)
+	yearOne        = -62135596800 // Unix time
+)
+
+func plainDescribed(descriptor, value any) (any, error) {
+	name, _ := plainValue(descriptor) // any other descriptor is dropped
+	if ticks, ok := value.(int64); ok && name == "com.microsoft:datetime-offset" {
+		value = time.Unix(yearOne+ticks/ticksPerSecond, ticks%ticksPerSecond*100)
+	}
+	return plainValue(value)
+}

@@ -1,0 +1,145 @@
+package content
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/xml"
+	"errors"
+	"io"
+	"strings"
+)
+
+// The elements in which DataContractSerializer writes a string and a byte array.
+const (
+	contractNamespace = "http://schemas.microsoft.com/2003/10/Serialization/"
+	stringElement     = "string"
+	bytesElement      = "base64Binary"
+)
+
+// readTextContract returns the contents of a string or a byte array in textual XML. Other
+// XML is no error: it may be what the handler wants.
+func (b Body) readTextContract() (_ Body, wrapped bool) {
+	// In every encoding, only a byte order mark and zero bytes precede the first character.
+	if !bytes.HasPrefix(bytes.TrimLeft(b.Data, "\x00\xef\xbb\xbf\xfe\xff \t\r\n"), []byte("<")) {
+		return b, false
+	}
+	var element struct {
+		XMLName  xml.Name
+		Text     string     `xml:",chardata"`
+		Children []xml.Name `xml:",any"`
+	}
+	text := b.JSON()
+	d := xml.NewDecoder(bytes.NewReader(text))
+	d.CharsetReader = func(_ string, decoded io.Reader) (io.Reader, error) { return decoded, nil }
+	if d.Decode(&element) != nil || element.XMLName.Space != contractNamespace || len(element.Children) > 0 || len(bytes.TrimSpace(text[d.InputOffset():])) > 0 {
+		return b, false
+	}
+	switch element.XMLName.Local {
+	case stringElement:
+		return Body{[]byte(element.Text), b.ContentType, true}, true
+	case bytesElement:
+		data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(element.Text))
+		return Body{data, b.ContentType, false}, err == nil
+	}
+	return b, false
+}
+
+// Record types of .NET's binary XML, [MC-NBFX]. A text record whose type is greater by one
+// also ends its element.
+const (
+	endElement   = 0x01
+	xmlns        = 0x08
+	shortElement = 0x40
+	zeroText     = 0x80
+	oneText      = 0x82
+	emptyText    = 0xa8
+	// These have a length of one byte. The next two even types have lengths of two and four.
+	charsText   = 0x98
+	bytesText   = 0x9e
+	unicodeText = 0xb6
+)
+
+var (
+	errContractObject  = errors.New("the body is a .NET object in binary XML, not a string or a byte array: send JSON, or use -format raw")
+	errContractDamaged = errors.New("the body is a damaged DataContract string or byte array: correct the producer, or use -format raw")
+)
+
+// isBinaryXML reports whether data starts with an element and its namespace.
+func isBinaryXML(data []byte) bool {
+	return len(data) > 2 && data[0] == shortElement && bytes.HasPrefix(data[min(2+int(data[1]), len(data)):], []byte{xmlns})
+}
+
+// startOf returns the records that start an element of contractNamespace.
+func startOf(element string) []byte {
+	start := append([]byte{shortElement, byte(len(element))}, element...)
+	return append(append(start, xmlns, byte(len(contractNamespace))), contractNamespace...)
+}
+
+// readBinaryContract returns the contents of a string or a byte array in binary XML. A
+// writer may divide them into several records.
+func readBinaryContract(data []byte) (contents []byte, isText bool, err error) {
+	records, isText := bytes.CutPrefix(data, startOf(stringElement))
+	if !isText {
+		var isBytes bool
+		if records, isBytes = bytes.CutPrefix(data, startOf(bytesElement)); !isBytes {
+			return nil, false, errContractObject
+		}
+	}
+	for ended := false; !ended; {
+		if len(records) == 0 {
+			return nil, false, errContractDamaged
+		}
+		record := records[0]
+		ended, records = record&1 == 1, records[1:]
+		if record == endElement {
+			break
+		}
+		part, rest, ok := readText(record&^1, records, isText)
+		if !ok {
+			return nil, false, errContractDamaged
+		}
+		contents, records = append(contents, part...), rest
+	}
+	if len(records) > 0 {
+		return nil, false, errContractDamaged
+	}
+	return contents, isText, nil
+}
+
+// readText reads the value of a text record, in a string or else in a byte array.
+func readText(record byte, data []byte, inString bool) (value, rest []byte, ok bool) {
+	switch record {
+	case emptyText:
+		return nil, data, true
+	case zeroText:
+		return []byte("0"), data, inString
+	case oneText:
+		return []byte("1"), data, inString
+	case charsText, charsText + 2, charsText + 4:
+		value, rest, ok = cutSized(data, record-charsText)
+		return value, rest, ok && inString
+	case bytesText, bytesText + 2, bytesText + 4:
+		value, rest, ok = cutSized(data, record-bytesText)
+		return value, rest, ok && !inString
+	case unicodeText, unicodeText + 2, unicodeText + 4:
+		value, rest, ok = cutSized(data, record-unicodeText)
+		value, exact := decodeExactly(utf16LE, value)
+		return value, rest, ok && exact && inString
+	}
+	return nil, nil, false
+}
+
+// cutSized cuts a value whose length precedes it in width bytes, or in one if width is 0.
+func cutSized(data []byte, width byte) (value, rest []byte, ok bool) {
+	var length [4]byte
+	n := int(max(width, 1))
+	if copy(length[:n], data) < n {
+		return nil, nil, false
+	}
+	size, data := binary.LittleEndian.Uint32(length[:]), data[n:]
+	if uint64(size) > uint64(len(data)) {
+		return nil, nil, false
+	}
+	return data[:size], data[size:], true
+}

@@ -1,0 +1,110 @@
+package content
+
+import (
+	"bytes"
+	"mime"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
+
+	"oneeffect/internal/message"
+)
+
+// Body is the bytes of a message or an event, and what is known about their encoding.
+type Body struct {
+	Data        []byte
+	ContentType string
+	IsText      bool // Data is UTF-8 already, whatever charset ContentType names
+}
+
+// Text returns the body as UTF-8, decoded by its byte order mark or else by its charset.
+// It returns bytes that it cannot decode unchanged.
+func (b Body) Text() []byte {
+	if text := message.UTF8(b.Data); b.IsText || !strings.Contains(b.ContentType, ";") || !bytes.Equal(text, b.Data) {
+		return text
+	}
+	_, parameters, _ := mime.ParseMediaType(b.ContentType)
+	charset, err := htmlindex.Get(parameters["charset"])
+	if err != nil {
+		return b.Data
+	}
+	text, err := charset.NewDecoder().Bytes(b.Data)
+	if err != nil || bytes.ContainsRune(text, utf8.RuneError) {
+		return b.Data
+	}
+	return text
+}
+
+// JSON is Text for a body that should be JSON, which it does not validate. JSON starts with
+// an ASCII character, so its zero bytes identify UTF-16 and UTF-32 better than any label.
+func (b Body) JSON() []byte {
+	if wide := wideEncoding(b.Data); wide != nil && !b.IsText {
+		text, _ := decodeExactly(wide, b.Data)
+		return trimBOM(text)
+	}
+	if text := b.Text(); bytes.Equal(text, b.Data) || jsontext.Value(text).IsValid() || !jsontext.Value(b.Data).IsValid() {
+		return text
+	}
+	return b.Data // UTF-8 that is labelled as UTF-16
+}
+
+var (
+	utf16LE = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+	utf16BE = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
+	utf32LE = utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)
+	utf32BE = utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
+)
+
+// wideEncoding returns the encoding of UTF-16 or UTF-32 that starts with a byte order mark
+// or an ASCII character, and nil for other data.
+func wideEncoding(data []byte) encoding.Encoding {
+	if len(data) < 2 {
+		return nil
+	}
+	first := string(data[:2])
+	switch little := data[1] == 0 || first == "\xff\xfe"; {
+	case first == "\x00\x00":
+		return utf32BE
+	case data[0] == 0 || first == "\xfe\xff":
+		return utf16BE
+	case little && bytes.HasPrefix(data[2:], []byte{0, 0}):
+		return utf32LE
+	case little:
+		return utf16LE
+	}
+	return nil
+}
+
+// decodeExactly converts data to UTF-8. It returns data and false if that would lose something.
+func decodeExactly(e encoding.Encoding, data []byte) ([]byte, bool) {
+	text, err := e.NewDecoder().Bytes(data)
+	if err != nil {
+		return data, false
+	}
+	if again, err := e.NewEncoder().Bytes(text); err != nil || !bytes.Equal(again, data) {
+		return data, false
+	}
+	return text, true
+}
+
+func trimBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
+
+// Unquote returns the object or array that a JSON string holds. It returns any other
+// text unchanged, and false. The JavaScript SDK sends such a string for JSON.stringify(x).
+func Unquote(text []byte) ([]byte, bool) {
+	var s string
+	if jsontext.Value(text).Kind() != '"' || json.Unmarshal(text, &s) != nil {
+		return text, false
+	}
+	inner := jsontext.Value(trimBOM([]byte(s)))
+	if kind := inner.Kind(); kind != '{' && kind != '[' || message.CheckCanonical(inner) != nil {
+		return text, false
+	}
+	return inner, true
+}
