@@ -16,7 +16,8 @@ type Task[P any] struct {
 	ID   string
 	Type string
 	// Payload is decoded with encoding/json. A number in an interface value is a
-	// json.Number, so no digit is lost.
+	// json.Number, so no digit is lost. If P does not accept a string that holds JSON,
+	// that JSON is decoded.
 	Payload P
 	// IdempotencyKey is the same on every attempt and differs between steps. It is empty
 	// for an [AtMostOnce] call.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"reflect"
 
+	"oneeffect/internal/content"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
@@ -61,6 +62,7 @@ func addStep[P, R any](r *registration, name string, idempotency Idempotency, fn
 	if typed {
 		step.Lookup = d.wrap(false, lookupMethod(d, lookup))
 	}
+	r.Unquotes = isComposite(reflect.TypeFor[P]())
 	r.Steps, r.errs = append(r.Steps, step), append(r.errs, o.err)
 }
 
@@ -104,8 +106,30 @@ func newTask[P any](c handler.Call, client *http.Client) (Task[P], error) {
 		ID: c.Task, Type: c.Type, IdempotencyKey: c.Key, FirstCallAt: c.FirstCallAt.UTC(), MessageKey: c.OriginalKey,
 		HTTPClient: client, results: c.Results,
 	}
-	err := decode(c.Payload, &t.Payload)
+	var err error
+	t.Payload, err = decodePayload[P](c.Payload)
 	return t, err
+}
+
+// decodePayload also accepts JSON inside a JSON string, unless P accepts the string.
+func decodePayload[P any](text []byte) (payload P, err error) {
+	if err = decode(text, &payload); err == nil {
+		return payload, nil
+	}
+	if inner, quoted := content.Unquote(text); quoted {
+		payload = *new(P)
+		err = decode(inner, &payload)
+	}
+	return payload, err
+}
+
+// isComposite reports whether t is decoded from a JSON object or array, rather than a string.
+func isComposite(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	kind := t.Kind()
+	return kind == reflect.Struct || kind == reflect.Map || kind == reflect.Array || kind == reflect.Slice && t.Elem().Kind() != reflect.Uint8
 }
 
 func decode[T any](text []byte, into *T) error {

@@ -19,7 +19,7 @@ const (
 // Message is the input of [Config.KeyFunc]. It is the same on every retry and replay.
 // Do not modify it.
 type Message struct {
-	Body          []byte
+	Body          []byte         // without compression or a DataContract wrapper, except in FormatRaw
 	Payload       []byte         // the JSON that the format extracted from the message
 	Properties    map[string]any // application properties, without trace context
 	MessageID     string         // as the producer sent it

@@ -219,7 +219,7 @@ func (s *standaloneCommand) print(rows []*messageRow, outcomeHeader string) erro
 			v.Key = row.Claim.Origin.Key
 		}
 		if row.Claim == nil {
-			v.Body = truncate(strings.ToValidUTF8(string(row.Body), "\uFFFD"), 4096)
+			v.Body = truncate(strings.ToValidUTF8(string(standalone.BodyText(row.Dead)), "\uFFFD"), 4096)
 		}
 		detail := v.Why
 		if v.Result == "" {

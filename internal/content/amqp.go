@@ -40,10 +40,10 @@ func plainValue(v any) (any, error) {
 		return v, nil
 	case time.Time:
 		return v.UTC().Format(time.RFC3339Nano), nil
-	case fmt.Stringer: // a UUID
-		return v.String(), nil
 	}
 	switch r := reflect.ValueOf(v); r.Kind() {
+	case reflect.Array: // a UUID
+		return fmt.Sprint(v), nil
 	case reflect.Slice:
 		return plainList(r)
 	case reflect.Map:

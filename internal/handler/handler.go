@@ -18,6 +18,8 @@ type Handler struct {
 	Steps  []Step // a handler that makes one call has one step, without a name
 	Retry  RetryPolicy
 	Limits message.Limits
+
+	Unquotes bool // given a string that holds a JSON object, it decodes the object
 }
 
 // RetryPolicy limits and spaces the calls of a run.

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,9 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
@@ -62,6 +62,7 @@ type Options struct {
 	TypeFrom    string // jq expression or NoType; empty: the format's type
 	Consumer    string // scope of the claim ids
 	Projections []Projection
+	Unquoting   map[string]bool // by handler: it decodes JSON inside a JSON string itself
 }
 
 // Enabled reports whether the options select standalone mode.
@@ -81,6 +82,8 @@ type Consumer struct {
 	typeFrom   *jq.Expr
 	types      typeWatch
 	routes     map[string]*Projection // by name; nil for a handler
+
+	warnedOfQuoted sync.Map // has the names of handlers
 }
 
 // NewConsumer validates the options against the names of the worker's handlers.
@@ -135,7 +138,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 	if !c.routed(m.route) {
 		return worker.Task{}, c.noHandler(ctx, d, m)
 	}
-	key, err := c.key(ctx, d, m.text, m.envelope)
+	key, err := c.key(ctx, m.reading)
 	if err != nil {
 		return worker.Task{}, err
 	}
@@ -144,6 +147,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		return worker.Task{}, invalid(err, "the payload is invalid"+seeDeadLetter)
 	}
 	c.warnOfUniqueTypes(ctx, d, m)
+	c.warnOfQuotedPayload(ctx, m)
 	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
 	notAfter := d.OriginalEnqueuedAt.Add(MaxAge)
 	return worker.Task{
@@ -177,7 +181,7 @@ func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*proj
 		}
 		var key string
 		if !p.OwnKey {
-			if key, err = c.key(ctx, d, m.text, m.envelope); err != nil {
+			if key, err = c.key(ctx, m.reading); err != nil {
 				return w.Reject(ctx, d, err)
 			}
 		}
@@ -193,21 +197,38 @@ func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*proj
 
 // parsed is a message whose envelope has been read.
 type parsed struct {
-	envelope
-	text        []byte // the body as UTF-8
-	messageType string // the type in its claim id or receipt key
-	route       string // the name of its handler or projection, if it has one
+	reading
+	asSent      reading // before anything was unquoted
+	quoted      bool    // the payload is a string that holds JSON
+	messageType string  // the type in its claim id or receipt key
+	route       string  // the name of its handler or projection, if it has one
 }
 
-func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (m parsed, err error) {
-	m.text = toUTF8(d.Body, d.ContentType)
-	if m.envelope, err = c.format.read(d, m.text); err != nil {
+// read parses a message. JSON inside a JSON string is unquoted only if the message is unusable
+// otherwise, because handlers and stored claims may depend on the string.
+func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error) {
+	r, err := c.format.open(d)
+	if err != nil {
 		return parsed{}, invalid(fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format "+c.options.Format+seeDeadLetter)
 	}
-	if m.payload == nil {
-		m.payload = jsontext.Value("null")
+	if d.Slot != nil {
+		d.Slot.Size = max(d.Slot.Size, len(r.d.Body)) // it may have been compressed
 	}
-	types, err := c.typesOf(ctx, d, m)
+	m, err := c.classify(ctx, parsed{reading: r, asSent: r})
+	if c.options.Format == FormatRaw {
+		return m, err
+	}
+	unquoted, changed := r.unquoted()
+	if changed && (err != nil || !c.usable(ctx, m)) {
+		return c.classify(ctx, parsed{reading: unquoted, asSent: r})
+	}
+	m.quoted = changed && !bytes.Equal(r.payload, unquoted.payload)
+	return m, err
+}
+
+// classify sets the message's type and route.
+func (c *Consumer) classify(ctx context.Context, m parsed) (parsed, error) {
+	types, err := c.typesOf(ctx, m.d, m)
 	if err != nil {
 		return parsed{}, err
 	}
@@ -229,7 +250,7 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 	var formers []worker.Former
 	if seenBefore := d.Count > 1 || d.MessageID != d.OriginalID; seenBefore {
 		// A worker that had the handler may have started the task. Without a key, none has.
-		if key, _ := c.key(ctx, d, m.text, m.envelope); key != "" {
+		if key, _ := c.key(ctx, m.reading); key != "" {
 			s.Claim, formers = ClaimID(c.options.Consumer, m.messageType, key), c.formerTasks(ctx, d, m, key)
 		}
 	}

@@ -1,21 +1,19 @@
 package standalone
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"mime"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
+	"oneeffect/internal/content"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
-	"golang.org/x/text/encoding/htmlindex"
 )
 
 // Message formats.
@@ -42,15 +40,17 @@ type format struct {
 	keySource  string // for errors; empty if the format has no default key
 	typeSource string
 	dotNet     bool // types are .NET class names
+	// opaque, if set, reports whether read needs the message's bytes as they were sent.
+	opaque func(delivery.Delivery) bool
 }
 
 var formats = map[string]format{
-	FormatJSON:        {readJSON, "", "Subject", false},
-	FormatRaw:         {readRaw, "", "Subject", false},
-	FormatCloudEvents: {readCloudEvent, "source or id", "type", false},
-	FormatEventGrid:   {readEventGrid, "id", "eventType", false},
-	FormatMassTransit: {readMassTransit, "messageId or the Service Bus MessageId", "messageType", true},
-	FormatNServiceBus: {readNServiceBus, nServiceBusID + " or the Service Bus MessageId", nServiceBusTypes, true},
+	FormatJSON:        {readJSON, "", "Subject", false, nil},
+	FormatRaw:         {readRaw, "", "Subject", false, func(delivery.Delivery) bool { return true }},
+	FormatCloudEvents: {readCloudEvent, "source or id", "type", false, isBinaryEvent},
+	FormatEventGrid:   {readEventGrid, "id", "eventType", false, nil},
+	FormatMassTransit: {readMassTransit, "messageId or the Service Bus MessageId", "messageType", true, nil},
+	FormatNServiceBus: {readNServiceBus, nServiceBusID + " or the Service Bus MessageId", nServiceBusTypes, true, nil},
 }
 
 func readJSON(d delivery.Delivery, text []byte) (envelope, error) {
@@ -65,12 +65,17 @@ func readRaw(d delivery.Delivery, _ []byte) (envelope, error) {
 	return envelope{payload: payload, types: []string{d.Subject}}, err
 }
 
+func eventAttribute(d delivery.Delivery, name string) string {
+	return cmp.Or(property(d.Properties, "cloudEvents_"+name), property(d.Properties, "cloudEvents:"+name))
+}
+
+func isBinaryEvent(d delivery.Delivery) bool {
+	return eventAttribute(d, "specversion") != "" && !strings.HasPrefix(strings.ToLower(d.ContentType), "application/cloudevents")
+}
+
 // readCloudEvent follows the AMQP binding, but also accepts a structured event whose
 // content type is missing or application/json.
 func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
-	attribute := func(name string) string {
-		return cmp.Or(property(d.Properties, "cloudEvents_"+name), property(d.Properties, "cloudEvents:"+name))
-	}
 	var e struct {
 		SpecVersion string         `json:"specversion"`
 		ID          string         `json:"id"`
@@ -81,8 +86,9 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 		Bytes       []byte         `json:"data_base64"`
 	}
 	var err error
-	if version := attribute("specversion"); version != "" && !strings.HasPrefix(strings.ToLower(d.ContentType), "application/cloudevents") {
-		e.SpecVersion, e.ID, e.Source, e.Type = version, attribute("id"), attribute("source"), attribute("type")
+	binary := isBinaryEvent(d)
+	if binary {
+		e.SpecVersion, e.ID, e.Source, e.Type = eventAttribute(d, "specversion"), eventAttribute(d, "id"), eventAttribute(d, "source"), eventAttribute(d, "type")
 		e.ContentType, e.Bytes = d.ContentType, d.Body
 	} else if err = decodeEnvelope(text, &e); err != nil {
 		return envelope{}, err
@@ -93,7 +99,7 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 	case len(e.Bytes) > 0 && !isNull(e.Data):
 		err = errors.New("the event has both data and data_base64")
 	case len(e.Bytes) > 0:
-		e.Data, err = eventData(e.Bytes, e.ContentType)
+		e.Data, err = eventData(content.Body{Data: e.Bytes, ContentType: e.ContentType, IsText: binary && d.BodyIsText})
 	}
 	result := envelope{payload: e.Data, types: []string{e.Type}}
 	if e.Source != "" {
@@ -104,16 +110,23 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 
 // eventData converts an event's bytes to the payload that its structured form has:
 // JSON unchanged, text as a string and other bytes as a base64 string.
-func eventData(data []byte, contentType string) (jsontext.Value, error) {
-	text := jsontext.Value(toUTF8(data, contentType))
-	mediaType, _, _ := mime.ParseMediaType(contentType) // an invalid one means bytes
+func eventData(data content.Body) (_ jsontext.Value, err error) {
+	mediaType, _, _ := mime.ParseMediaType(data.ContentType) // an invalid one means bytes
 	switch {
-	case message.IsJSON(contentType), contentType == "" && text.IsValid():
-		return text, nil
+	case message.IsJSON(data.ContentType):
+		data, err = data.Unwrap()
+		return data.JSON(), err
+	case data.ContentType == "" && jsontext.Value(data.Text()).IsValid():
+		return data.Text(), nil
 	case strings.HasPrefix(mediaType, "text/"), strings.HasSuffix(mediaType, "xml"):
-		return json.Marshal(string(text))
+		if content.IsGzip(data.Text()) { // not if its charset makes it text: stored claims have that
+			if data, err = data.Decompress(); err != nil {
+				return nil, err
+			}
+		}
+		return json.Marshal(string(data.Text()))
 	}
-	return json.Marshal(data)
+	return json.Marshal(data.Data)
 }
 
 func readEventGrid(_ delivery.Delivery, text []byte) (envelope, error) {
@@ -206,20 +219,3 @@ func scopedKey(scope, id string) string {
 }
 
 func isNull(v jsontext.Value) bool { return v == nil || v.Kind() == 'n' }
-
-// toUTF8 decodes text by its byte order mark, or else by the content type's charset.
-func toUTF8(data []byte, contentType string) []byte {
-	if text := message.UTF8(data); !strings.Contains(contentType, ";") || !bytes.Equal(text, data) {
-		return text
-	}
-	_, parameters, _ := mime.ParseMediaType(contentType)
-	encoding, err := htmlindex.Get(parameters["charset"])
-	if err != nil {
-		return data
-	}
-	text, err := encoding.NewDecoder().Bytes(data)
-	if err != nil || bytes.ContainsRune(text, utf8.RuneError) {
-		return data // never repair text: two damaged keys could become equal
-	}
-	return text
-}

@@ -38,7 +38,7 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	}
 	r, differs := releasedReading(c.format, d)
 	if !differs {
-		r = reading{d, m.text, m.envelope}
+		r, differs = m.asSent, !bytes.Equal(m.asSent.payload, m.payload)
 	}
 	if d.TypedCorrelationID { // c3542ac read only strings
 		r.d.CorrelationID, differs = "", true
@@ -46,13 +46,10 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	if !differs {
 		return list
 	}
-	if r.payload == nil {
-		r.payload = jsontext.Value("null")
-	}
 	released := identity{messageType: r.ownType(), payload: r.payload}
 	if key != "" {
 		var err error
-		if released.key, err = c.key(ctx, r.d, r.text, r.envelope); err != nil {
+		if released.key, err = c.key(ctx, r); err != nil {
 			return list // that release dead-lettered the message without a claim
 		}
 	}

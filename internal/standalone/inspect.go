@@ -150,11 +150,9 @@ func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *cla
 func hasPayloadOf(dead delivery.Dead, c *claim.Claim) bool {
 	d := delivery.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
 	return slices.ContainsFunc(slices.Collect(maps.Values(formats)), func(f format) bool {
-		e, err := f.read(d, toUTF8(d.Body, d.ContentType))
-		if e.payload == nil {
-			e.payload = []byte("null")
-		}
+		r, err := f.open(d)
+		unquoted, quoted := r.unquoted()
 		former, differs := releasedReading(f, d)
-		return err == nil && c.Matches("", e.payload) || differs && c.Matches("", former.payload)
+		return err == nil && (c.Matches("", r.payload) || quoted && c.Matches("", unquoted.payload)) || differs && c.Matches("", former.payload)
 	})
 }

@@ -46,16 +46,16 @@ func newMessage(d delivery.Delivery, payload []byte) Message {
 var volatileProperties = []string{"traceparent", "tracestate", "Diagnostic-Id", "DeadLetterReason", "DeadLetterErrorDescription"}
 
 // key returns a message's key from the function, the expression or the format, in
-// that order of precedence. text is the body as UTF-8.
-func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e envelope) (key string, err error) {
+// that order of precedence.
+func (c *Consumer) key(ctx context.Context, r reading) (key string, err error) {
 	source := c.format.keySource
 	switch {
 	case c.options.KeyFunc != nil:
 		source = "the result of KeyFunc"
-		key, err = guard(func() (string, error) { return c.options.KeyFunc(newMessage(d, e.payload)) })
+		key, err = guard(func() (string, error) { return c.options.KeyFunc(newMessage(r.d, r.payload)) })
 	case c.expression != nil:
 		source = "-key " + c.options.Key
-		key, err = evalKey(ctx, c.expression, newMessage(d, e.payload), text)
+		key, err = evalKey(ctx, c.expression, newMessage(r.d, r.payload), r.text)
 		if missing, ok := errors.AsType[jq.MissingError](err); ok {
 			// Suggest no default: it would make unrelated messages duplicates of each other.
 			return "", noKey(source + ": " + missing.Path + " is missing: correct the producer or -key")
@@ -64,7 +64,7 @@ func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e 
 			return "", noKey(source + ": " + err.Error() + ": simplify -key")
 		}
 	default:
-		key = e.key
+		key = r.key
 	}
 	switch {
 	case err != nil:

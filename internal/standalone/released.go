@@ -1,9 +1,24 @@
 package standalone
 
-import "oneeffect/internal/delivery"
+import (
+	"bytes"
+
+	"oneeffect/internal/delivery"
+)
 
 // releasedReading returns the message as release c3542ac read it. differs is false if that
-// release rejected the body or read it as this one does.
-func releasedReading(format, delivery.Delivery) (r reading, differs bool) {
-	return reading{}, false
+// release rejected the body or read it as this one does. It applied the content type's
+// charset to an AMQP string, which is UTF-8 already.
+func releasedReading(f format, d delivery.Delivery) (r reading, differs bool) {
+	if !d.BodyIsText {
+		return reading{}, false
+	}
+	once := bodyOf(d).Text()
+	d.BodyIsText = false
+	twice := bodyOf(d).Text()
+	if bytes.Equal(once, twice) {
+		return reading{}, false
+	}
+	r, err := f.readText(d, twice)
+	return r, err == nil
 }

@@ -63,6 +63,10 @@ func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*standalone.
 		return nil, nil
 	}
 	o.Consumer = cmp.Or(o.Consumer, c.source().Consumer())
+	o.Unquoting = map[string]bool{}
+	for name, h := range handlers {
+		o.Unquoting[name] = h.Unquotes
+	}
 	consumer, err := standalone.NewConsumer(o, slices.Collect(maps.Keys(handlers)))
 	return consumer, errors.Join(c.source().Validate(), err)
 }

@@ -1,0 +1,89 @@
+package standalone
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/content"
+	"oneeffect/internal/delivery"
+)
+
+func bodyOf(d delivery.Delivery) content.Body {
+	return content.Body{Data: d.Body, ContentType: d.ContentType, IsText: d.BodyIsText}
+}
+
+// open decodes a message's body and reads its envelope. In the result, the delivery has the
+// body that was inside any wrappers.
+func (f format) open(d delivery.Delivery) (reading, error) {
+	if f.opaque != nil && f.opaque(d) {
+		return f.readText(d, bodyOf(d).Text())
+	}
+	body, err := bodyOf(d).Unwrap()
+	if err != nil {
+		return reading{}, err
+	}
+	d.Body, d.BodyIsText = body.Data, body.IsText
+	return f.readText(d, body.JSON())
+}
+
+func (f format) readText(d delivery.Delivery, text []byte) (reading, error) {
+	e, err := f.read(d, text)
+	if e.payload == nil {
+		e.payload = jsontext.Value("null")
+	}
+	return reading{d, text, e}, err
+}
+
+// unquoted returns the reading with a body or payload that is JSON inside a JSON string
+// replaced by that JSON, and whether there was one.
+func (r reading) unquoted() (_ reading, changed bool) {
+	isBody := bytes.Equal(r.text, r.payload)
+	if r.payload, changed = content.Unquote(r.payload); isBody && !changed {
+		return r, false
+	}
+	if text, ok := content.Unquote(r.text); ok {
+		r.text, r.d.Body, changed = text, text, true
+	}
+	return r, changed
+}
+
+// usable reports whether the message has what its route needs: a key, or an event.
+func (c *Consumer) usable(ctx context.Context, m parsed) bool {
+	var key string
+	var err error
+	p := c.routes[m.route]
+	if p == nil || !p.OwnKey {
+		key, err = c.key(ctx, m.reading)
+	}
+	if p != nil && err == nil {
+		_, err = p.event(m.payload, m.messageType, key)
+	}
+	return err == nil
+}
+
+// warnOfQuotedPayload warns, once for each handler, that it receives JSON as a string.
+func (c *Consumer) warnOfQuotedPayload(ctx context.Context, m parsed) {
+	if !m.quoted || c.options.Unquoting[m.route] {
+		return
+	}
+	if _, warned := c.warnedOfQuoted.LoadOrStore(m.route, true); !warned {
+		c.Log.LogAttrs(ctx, slog.LevelWarn, "the payload is a string that holds JSON, and the handler receives it as a string",
+			slog.String("handler", m.route), slog.String("message", m.d.MessageID),
+			slog.String("remedy", "have the producer send the object itself, or read it with .payload | fromjson in YAML or a struct in Go"))
+	}
+}
+
+// BodyText returns a dead letter's body for display: decoded if possible, and otherwise as sent.
+func BodyText(dead delivery.Dead) []byte {
+	body, err := bodyOf(delivery.Delivery{Metadata: dead.Metadata, Body: dead.Body}).Unwrap()
+	if err != nil {
+		return dead.Body
+	}
+	if text := body.JSON(); jsontext.Value(text).IsValid() {
+		return text
+	}
+	return body.Text()
+}
