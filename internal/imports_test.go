@@ -48,7 +48,7 @@ var layers = map[string]layer{
 		rule: "the dashboard renders the responses of the API, and uses no adapter",
 	},
 	"adapter": {
-		allowed: []string{"internal/observe", "internal/httpcall", "state machine", "shared types"}, forbidden: onlyCommands,
+		allowed: []string{"internal/observe", "internal/httpcall", "internal/amqpfilter", "state machine", "shared types"}, forbidden: onlyCommands,
 		rule: "an adapter imports state machines, shared types and its SDK, never a service or another adapter",
 	},
 	"support": {
@@ -186,6 +186,7 @@ var architecture = []row{
 	{pkg: "internal/cosmos", layer: "adapter"},
 	{pkg: "internal/yamlhandler", layer: "adapter"},
 	{pkg: "internal/httpcall", layer: "adapter"},
+	{pkg: "internal/amqpfilter", layer: "adapter"},
 
 	{pkg: "internal/telemetry", layer: "support"},
 	{pkg: "internal/observe", layer: "instrumentation"},

@@ -1,5 +1,5 @@
 // Package amqpvalue represents the AMQP values that go-amqp cannot decode, such as the decimal and
-// the char that .NET sends.
+// the char that .NET sends, or cannot send again, such as a symbol.
 //
 // Such a value arrives as a stand-in: a string that holds the value's encoding. A stand-in that is
 // sent becomes the original value again. Copy a message with its stand-ins, and call [Readable]
@@ -8,7 +8,10 @@ package amqpvalue
 
 import (
 	"encoding/base64"
-	"encoding/binary"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -18,73 +21,112 @@ const Prefix = "\x00amqp:"
 // StandIn returns the stand-in for one encoded value, which starts with its format code.
 func StandIn(encoded []byte) string { return Prefix + base64.RawStdEncoding.EncodeToString(encoded) }
 
+// Literal returns what to send so that s arrives as this string, even if it looks like a stand-in.
+func Literal(s string) string {
+	if !strings.HasPrefix(s, Prefix) {
+		return s
+	}
+	return StandIn(Variable(String8, []byte(s)))
+}
+
 // Encoded returns the encoded value that s stands for, if s is a stand-in.
-func Encoded(s string) ([]byte, bool) {
+func Encoded(s string) (Value, bool) {
 	text, ok := strings.CutPrefix(s, Prefix)
 	if !ok {
 		return nil, false
 	}
 	encoded, err := base64.RawStdEncoding.DecodeString(text)
-	return encoded, err == nil && len(encoded) > 0
+	v, rest := Cut(encoded)
+	return v, err == nil && v != nil && len(rest) == 0
 }
 
-// Readable returns v with its stand-ins replaced, also inside lists and maps, which it copies. A
-// decimal becomes a [Decimal], and a char becomes a string. A value that has no Go form becomes
-// the []byte of its encoding.
+// Readable returns v without stand-ins, at any depth. It copies what it changes. A decimal becomes a
+// [Decimal], a char or symbol a string, and an array a list. A value that has no Go form becomes the
+// []byte of its encoding.
 func Readable(v any) any {
-	switch v := v.(type) {
-	case string:
-		if encoded, ok := Encoded(v); ok {
-			return decode(encoded)
-		}
-	case []any:
-		list := make([]any, len(v))
-		for i, item := range v {
-			list[i] = Readable(item)
-		}
-		return list
-	case map[string]any:
-		m := make(map[string]any, len(v))
-		for key, item := range v {
-			m[Text(key)] = Readable(item)
-		}
-		return m
-	case map[any]any:
-		m := make(map[any]any, len(v))
-		for key, item := range v {
-			if s, ok := key.(string); ok {
-				key = Text(s)
-			}
-			m[key] = Readable(item)
-		}
-		return m
+	if readable, changed := replace(v); changed {
+		return readable
 	}
 	return v
 }
 
-// Text returns the text of the decimal, char or string that s stands for, and otherwise s.
-func Text(s string) string {
-	if encoded, ok := Encoded(s); ok {
-		switch v := decode(encoded).(type) {
-		case string:
-			return v
-		case Decimal:
-			return string(v)
-		}
-	}
-	return s
+// ReadableMap is [Readable] for application properties.
+func ReadableMap(m map[string]any) map[string]any {
+	readable, _ := replaceEntries(m)
+	return readable
 }
 
-func decode(encoded []byte) any {
-	switch code, data := encoded[0], encoded[1:]; {
-	case code == 0x73 && len(data) == 4:
-		return string(rune(binary.BigEndian.Uint32(data)))
-	case code == 0x74 && len(data) == 4, code == 0x84 && len(data) == 8, code == 0x94 && len(data) == 16:
-		return decimalOf(data)
-	case (code == 0xa1 || code == 0xa3) && len(data) >= 1:
-		return string(data[1:])
-	case (code == 0xb1 || code == 0xb3) && len(data) >= 4:
-		return string(data[4:])
+func replace(v any) (readable any, changed bool) {
+	switch v := v.(type) {
+	case string:
+		if encoded, ok := Encoded(v); ok {
+			return decode(encoded, 0), true
+		}
+		return nil, false
+	case []any:
+		for i, item := range v {
+			if item, ok := replace(item); ok {
+				if !changed {
+					v, changed = slices.Clone(v), true
+				}
+				v[i] = item
+			}
+		}
+		return v, changed
+	case map[string]any:
+		return replaceEntries(v)
+	case map[any]any:
+		return replaceEntries(v)
 	}
-	return encoded
+	if described := reflect.ValueOf(v); v != nil && described.Type().Name() == "DescribedType" { // go-amqp does not export it
+		if content, ok := replace(described.FieldByName("Value").Interface()); ok {
+			out := reflect.New(described.Type()).Elem()
+			out.Set(described)
+			out.FieldByName("Value").Set(reflect.ValueOf(&content).Elem())
+			return out.Interface(), true
+		}
+	}
+	return nil, false
+}
+
+// replaceEntries makes text of the keys that are stand-ins. If two keys then collide, the one that
+// was already text wins.
+func replaceEntries[K comparable](m map[K]any) (readable map[K]any, changed bool) {
+	readable = m
+	var renamed []string
+	for key, item := range m {
+		name, _ := any(key).(string)
+		_, rename := Encoded(name)
+		item, ok := replace(item)
+		if (ok || rename) && !changed {
+			readable, changed = maps.Clone(m), true
+		}
+		if ok {
+			readable[key] = item
+		}
+		if rename {
+			renamed = append(renamed, name)
+		}
+	}
+	slices.Sort(renamed) // so that a collision has the same result for every delivery
+	items := make([]any, len(renamed))
+	for i, name := range renamed {
+		items[i] = readable[any(name).(K)]
+		delete(readable, any(name).(K))
+	}
+	for i, name := range renamed {
+		key := any(Text(name)).(K)
+		if _, taken := readable[key]; !taken {
+			readable[key] = items[i]
+		}
+	}
+	return readable, changed
+}
+
+// Text returns the text of the value that s stands for, and otherwise s.
+func Text(s string) string {
+	if encoded, ok := Encoded(s); ok {
+		return fmt.Sprint(decode(encoded, 0))
+	}
+	return s
 }

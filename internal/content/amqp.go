@@ -33,7 +33,7 @@ func plainValue(v any) (any, error) {
 	case string:
 		readable := amqpvalue.Readable(v)
 		if _, undecoded := readable.([]byte); undecoded {
-			return nil, errors.New("it contains a type that cannot be decoded, such as a map with binary keys or an array of lists")
+			return nil, errors.New("it contains a type that cannot be decoded, such as a map with binary keys")
 		}
 		return readable, nil
 	case []byte, amqpvalue.Decimal:

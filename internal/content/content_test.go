@@ -183,7 +183,7 @@ func TestFromAMQP_EveryType(t *testing.T) {
 		"NaN":               []any{math.NaN()},
 		"invalid UTF-8":     map[string]any{"private": "\xff"},
 		"the same text":     map[any]any{"1": "private", int32(1): 2},
-		"cannot be decoded": []any{amqpvalue.StandIn([]byte("\xe0\x02\x01\x45"))},
+		"cannot be decoded": []any{amqpvalue.StandIn([]byte("\xa0\x01\x45"))},
 	} {
 		if _, err := FromAMQP(v); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "private") {
 			t.Errorf("got %v, want an error about %s", err, want)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -86,12 +85,7 @@ func (b *broker) make(ctx context.Context, o Options, queue string) error {
 }
 
 func dial(o servicebus.Options) (*azservicebus.Client, error) {
-	options := &azservicebus.ClientOptions{ApplicationID: o.ApplicationID}
-	if o.NewConn != nil {
-		options.NewWebSocketConn = func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-			return o.NewConn(ctx)
-		}
-	}
+	options := &azservicebus.ClientOptions{ApplicationID: o.ApplicationID, NewWebSocketConn: o.OpenConn}
 	if o.ConnectionString != "" {
 		return azservicebus.NewClientFromConnectionString(o.ConnectionString, options)
 	}

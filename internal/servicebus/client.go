@@ -143,11 +143,7 @@ func (o Options) connect() (*azservicebus.Client, error) {
 			RetryDelay:    250 * time.Millisecond,
 			MaxRetryDelay: 5 * time.Second,
 		},
-	}
-	if o.NewConn != nil {
-		options.NewWebSocketConn = func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-			return o.NewConn(ctx)
-		}
+		NewWebSocketConn: o.OpenConn,
 	}
 	if o.ConnectionString != "" {
 		return azservicebus.NewClientFromConnectionString(o.ConnectionString, options)

@@ -162,7 +162,7 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	return delivery.Dead{
 		Metadata: metadataOf(m),
 		Sequence: value(m.SequenceNumber), MessageID: idOf(m), CorrelationID: correlationIDOf(m), Body: body,
-		Reason: value(m.DeadLetterReason), Description: value(m.DeadLetterErrorDescription),
+		Reason: textOf(m.DeadLetterReason), Description: textOf(m.DeadLetterErrorDescription),
 		EnqueuedAt: value(m.EnqueuedTime), DeliveryCount: int(m.DeliveryCount), Raw: m.RawAMQPMessage,
 	}
 }

@@ -9,7 +9,7 @@ import (
 // idOf returns the MessageId as text.
 func idOf(m *azservicebus.ReceivedMessage) string {
 	if m.MessageID != "" || m.RawAMQPMessage == nil || m.RawAMQPMessage.Properties == nil {
-		return m.MessageID
+		return textOf(&m.MessageID)
 	}
 	return idText(m.RawAMQPMessage.Properties.MessageID)
 }
@@ -17,7 +17,7 @@ func idOf(m *azservicebus.ReceivedMessage) string {
 // correlationIDOf returns the CorrelationId as text.
 func correlationIDOf(m *azservicebus.ReceivedMessage) string {
 	if m.CorrelationID != nil || m.RawAMQPMessage == nil || m.RawAMQPMessage.Properties == nil {
-		return value(m.CorrelationID)
+		return textOf(m.CorrelationID)
 	}
 	return idText(m.RawAMQPMessage.Properties.CorrelationID)
 }

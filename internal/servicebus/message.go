@@ -2,12 +2,15 @@ package servicebus
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/amqpfilter"
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
 )
 
 // lockedMessage is a message that is received and not yet settled.
@@ -60,6 +63,9 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		d.Body, d.bodyErr = anyBodyOf(m)
 	} else {
 		d.Body, d.bodyErr = bodyOf(m)
+	}
+	if cause, ok := m.ApplicationProperties[amqpfilter.PropertyUndecodable].(string); ok {
+		d.Body, d.bodyErr = nil, fmt.Errorf("the AMQP message cannot be decoded, because %s: correct its producer", message.Line(cause))
 	}
 	d.slot = concurrency.Slot{Limiter: r.slots, Size: len(d.Body), Stopping: r.stopping}
 	d.Slot = &d.slot

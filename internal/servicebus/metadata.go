@@ -7,19 +7,20 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/Azure/go-amqp"
 
+	"oneeffect/internal/amqpvalue"
 	"oneeffect/internal/delivery"
 )
 
 // metadataOf reads what a message carries in addition to its body.
 func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	meta := delivery.Metadata{
-		Subject: value(m.Subject), ContentType: value(m.ContentType), SessionID: value(m.SessionID),
-		Properties: m.ApplicationProperties, OriginalID: idOf(m), OriginalEnqueuedAt: value(m.EnqueuedTime),
+		Subject: textOf(m.Subject), ContentType: textOf(m.ContentType), SessionID: textOf(m.SessionID),
+		Properties: amqpvalue.ReadableMap(m.ApplicationProperties), OriginalID: idOf(m), OriginalEnqueuedAt: value(m.EnqueuedTime),
 		TypedCorrelationID: m.CorrelationID == nil && correlationIDOf(m) != "",
 	}
 	meta.BodyIsText = bodyIsText(m)
 	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
-		meta.OriginalID = id
+		meta.OriginalID = amqpvalue.Text(id)
 		meta.OriginalIDType, _ = m.ApplicationProperties[delivery.PropertyOriginalIDType].(string)
 		meta.ExpiresAt = timeProperty(m, delivery.PropertyExpiresAt) // the time to live of a copy is only its queue's default
 	} else {
@@ -31,6 +32,9 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	}
 	return meta
 }
+
+// textOf returns an optional field of a message, which may be a stand-in.
+func textOf(field *string) string { return amqpvalue.Text(value(field)) }
 
 // unlimitedTTL is the largest time to live of an AMQP header, 49 days. It stands for any longer one.
 const unlimitedTTL = math.MaxUint32 * time.Millisecond
@@ -86,7 +90,7 @@ func (d *lockedMessage) deadLetterProperties(s delivery.Settlement) map[string]a
 // setOrigin records the original id and enqueue time in application properties. They
 // are strings, the one type that every tool that resubmits messages preserves.
 func setOrigin(properties map[string]any, meta delivery.Metadata) {
-	properties[delivery.PropertyOriginalID] = meta.OriginalID
+	properties[delivery.PropertyOriginalID] = amqpvalue.Literal(meta.OriginalID)
 	if !meta.OriginalEnqueuedAt.IsZero() {
 		properties[delivery.PropertyOriginalEnqueuedAt] = timeText(meta.OriginalEnqueuedAt)
 	}

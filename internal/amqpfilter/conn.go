@@ -1,0 +1,45 @@
+// Package amqpfilter sits between go-amqp and the network, so that go-amqp can decode every message.
+//
+// go-amqp closes the link, or panics, on some legal values, and the messages around that one suffer
+// too. The filter replaces each such value with a stand-in on the way in, and restores it on the way
+// out. Other messages pass unchanged. See package amqpvalue and docs/adr/amqp-filter.md.
+package amqpfilter
+
+import "net"
+
+// Wrap filters an AMQP connection above TLS or WebSocket. Only one goroutine may read, and only one
+// may write.
+func Wrap(c net.Conn) net.Conn {
+	return &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true}, out: stream{rewrite: restoreTransfer}}
+}
+
+type conn struct {
+	net.Conn
+	in, out stream
+	unread  []byte // filtered, and not yet returned by Read
+	readErr error  // follows unread
+}
+
+// Read reads from the network at most once, because go-amqp renews its idle deadline between two
+// reads. It therefore returns 0, nil while a message is incomplete.
+func (c *conn) Read(p []byte) (n int, err error) {
+	if len(c.unread) == 0 {
+		n, c.readErr = c.Conn.Read(p)
+		c.unread = c.in.filter(p[:n])
+	}
+	n = copy(p, c.unread)
+	if c.unread = c.unread[n:]; len(c.unread) > 0 {
+		return n, nil
+	}
+	c.unread = nil
+	return n, c.readErr
+}
+
+func (c *conn) Write(p []byte) (int, error) {
+	if filtered := c.out.filter(p); len(filtered) > 0 {
+		if _, err := c.Conn.Write(filtered); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}

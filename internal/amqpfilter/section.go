@@ -1,0 +1,134 @@
+package amqpfilter
+
+import (
+	"slices"
+
+	av "oneeffect/internal/amqpvalue"
+)
+
+// The sections of a message, from section 3.2 of AMQP 1.0.
+const (
+	header = 0x70 + iota
+	deliveryAnnotations
+	messageAnnotations
+	properties
+	applicationProperties
+	data
+	sequence
+	value
+	footer
+)
+
+// sectionNames are the symbolic descriptors of the sections, which go-amqp rejects.
+var sectionNames = []string{
+	"amqp:header:list", "amqp:delivery-annotations:map", "amqp:message-annotations:map", "amqp:properties:list",
+	"amqp:application-properties:map", "amqp:data:binary", "amqp:amqp-sequence:list", "amqp:amqp-value:*", "amqp:footer:map",
+}
+
+// section is one section of a message. Its kind is 0 if it is none.
+type section struct {
+	kind     byte
+	content  av.Value
+	symbolic bool // its descriptor is one of sectionNames
+}
+
+func cutSection(message []byte) (s section, rest []byte) {
+	v, rest := av.Cut(message)
+	descriptor, content := v.Parts()
+	if code := descriptor.Unsigned(); descriptor.Is(av.SmallUlong, av.Ulong) && code >= header && code <= footer {
+		return section{kind: byte(code), content: content}, rest
+	}
+	if i := slices.IndexFunc(sectionNames, descriptor.Equals); i >= 0 {
+		return section{kind: byte(header + i), content: content, symbolic: true}, rest
+	}
+	return section{}, nil
+}
+
+func (s section) appendTo(message []byte) []byte {
+	return append(append(message, av.Described, av.SmallUlong, s.kind), s.content...)
+}
+
+// The format codes that a field or key may have. nil allows all.
+var (
+	booleans   = []byte{av.True, av.False, av.Boolean}
+	uints      = []byte{av.Uint0, av.SmallUint, av.Uint}
+	unsigned   = append([]byte{av.Ubyte, av.Ushort, av.Ulong0, av.SmallUlong, av.Ulong}, uints...)
+	longs      = []byte{av.SmallLong, av.Long}
+	timestamps = []byte{av.Timestamp}
+	binaries   = []byte{av.Binary8, av.Binary32}
+	texts      = []byte{av.String8, av.String32, av.Symbol8, av.Symbol32}
+	textOrNull = append([]byte{av.Null}, texts...)
+
+	headerFields   = [][]byte{booleans, {av.Ubyte}, unsigned, booleans, uints}
+	propertyFields = [][]byte{nil, binaries, texts, texts, texts, nil, texts, texts, timestamps, timestamps, texts, uints, texts}
+)
+
+// The Service Bus SDK panics if one of these keys has a value of another type.
+var (
+	typedProperties  = map[string][]byte{"DeadLetterReason": texts, "DeadLetterErrorDescription": texts}
+	typedAnnotations = map[string][]byte{
+		"x-opt-locked-until": timestamps, "x-opt-enqueued-time": timestamps, "x-opt-scheduled-enqueue-time": timestamps,
+		"x-opt-sequence-number": longs, "x-opt-enqueue-sequence-number": longs,
+		"x-opt-partition-key": textOrNull, "x-opt-deadletter-source": textOrNull,
+	}
+)
+
+// escape returns the escaped content. ok is false if no stand-in can make the section decodable.
+func (s section) escape() (escaped av.Value, ok bool) {
+	switch v := s.content; {
+	case s.kind == 0:
+		return nil, false
+	case s.kind == header:
+		return escapeFields(v, headerFields)
+	case s.kind == properties:
+		return escapeFields(v, propertyFields)
+	case s.kind == value, v.Is(av.Null):
+		return escape(v, 0), true
+	case s.kind == data:
+		return nil, v.Is(binaries...)
+	case s.kind == sequence:
+		escaped, ok = escapeItems(v, 0)
+		return escaped, ok && !v.Is(av.Map8, av.Map32)
+	case s.kind == applicationProperties:
+		return escapeEntries(v, typedProperties)
+	case s.kind == messageAnnotations:
+		return escapeEntries(v, typedAnnotations)
+	default:
+		return escapeEntries(v, nil)
+	}
+}
+
+func escapeFields(list av.Value, fields [][]byte) (escaped av.Value, ok bool) {
+	if count, _ := list.Items(); count > int64(len(fields)) || list.Is(av.Map8, av.Map32) {
+		return nil, false
+	}
+	valid := true
+	escaped, ok = list.Rewrite(func(i int, field av.Value, _ byte) av.Value {
+		if fields[i] == nil || field.Is(av.Null) || field.Is(fields[i]...) {
+			return escapeName(field, 1)
+		}
+		valid = valid && slices.Contains(fields[i], av.String8)
+		return standIn(field)
+	})
+	return escaped, ok && valid
+}
+
+// escapeEntries escapes a map whose keys must be text. A stand-in for its key hides an entry of the
+// wrong type from the SDK.
+func escapeEntries(m av.Value, typed map[string][]byte) (escaped av.Value, ok bool) {
+	if count, _ := m.Items(); count > maxCount || !m.Is(av.Map8, av.Map32) {
+		return nil, false
+	}
+	return m.Rewrite(func(i int, item av.Value, next byte) av.Value {
+		if i%2 == 1 {
+			return escape(item, 1)
+		}
+		if !item.IsText() {
+			return standIn(item)
+		}
+		if codes := typed[string(item.Data())]; codes != nil && !slices.Contains(codes, next) {
+			return standIn(item)
+		}
+		return escapeName(item, 1)
+	})
+}

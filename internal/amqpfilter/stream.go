@@ -1,0 +1,174 @@
+package amqpfilter
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	av "oneeffect/internal/amqpvalue"
+)
+
+// Performatives, and the positions of their fields, from section 2.7 of AMQP 1.0.
+const (
+	attach, transfer, detach, end = 0x12, 0x14, 0x16, 0x17
+
+	fieldHandle, fieldFormat, fieldMore, fieldAborted = 0, 3, 5, 9 // of a transfer; a detach starts with its handle too
+	fieldRole, fieldMaxMessageSize                    = 2, 10      // of an attach
+)
+
+const (
+	headerSize = 8 // of a frame, and of the protocol header
+	maxReused  = 1 << 20
+)
+
+// stream filters one direction of a connection. It never adds or removes a frame, because both peers
+// count transfers for flow control.
+type stream struct {
+	rewrite func(format uint64, message []byte) []byte // returns nil to keep the message
+	inbound bool
+
+	started bool   // the protocol header has passed
+	foreign bool   // the peer does not speak AMQP, which go-amqp will report
+	partial []byte // the start of a frame
+	output  []byte
+	held    map[uint16]*backlog // by channel
+}
+
+// backlog holds the frames of a channel, in order, while a message on it is incomplete.
+type backlog struct {
+	frames     []*frame
+	incomplete map[uint64][]*frame // transfers, by link handle
+}
+
+// frame is a frame whose size field is corrected when it is written.
+type frame struct {
+	head    []byte // the header and the performative
+	payload []byte
+	format  uint64 // the message format, in the first transfer of a message
+}
+
+// filter consumes input and returns what can be passed on, which is valid until the next call.
+func (s *stream) filter(input []byte) []byte {
+	if len(s.partial) > 0 {
+		s.partial = append(s.partial, input...)
+		input = s.partial
+	}
+	s.output = s.output[:0]
+	for len(input) >= headerSize && !s.foreign {
+		size := uint64(binary.BigEndian.Uint32(input))
+		if bytes.HasPrefix(input, []byte("AMQP")) {
+			s.started, s.output, input = true, append(s.output, input[:headerSize]...), input[headerSize:]
+			continue
+		}
+		if s.foreign = !s.started || size < headerSize; s.foreign || size > uint64(len(input)) {
+			break
+		}
+		s.filterFrame(input[:size])
+		input = input[size:]
+	}
+	if s.foreign {
+		s.output, input = append(s.output, input...), nil
+	}
+	s.partial = append(s.partial[:0], input...)
+	output := s.output
+	if cap(output) > maxReused {
+		s.output = nil
+	}
+	return output
+}
+
+func (s *stream) filterFrame(raw []byte) {
+	channel := binary.BigEndian.Uint16(raw[6:])
+	body := min(max(4*int(raw[4]), headerSize), len(raw))
+	performative, payload := av.Cut(raw[body:])
+	descriptor, list := performative.Parts()
+	kind := descriptor.Unsigned()
+	f := frame{head: raw[:len(raw)-len(payload)], payload: payload}
+
+	var fields [fieldAborted + 1]av.Value
+	if kind == transfer || kind == detach || kind == attach {
+		list.Fields(fields[:])
+	}
+	if kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0 { // the peer sends
+		if unlimited := withoutSizeLimit(list); unlimited != nil {
+			f.head = slices.Concat(f.head[:len(f.head)-len(list)], unlimited)
+		}
+	}
+	f.format = fields[fieldFormat].Unsigned()
+	aborted := kind == transfer && fields[fieldAborted].Unsigned() != 0
+	more := kind == transfer && fields[fieldMore].Unsigned() != 0
+
+	b := s.held[channel]
+	if b == nil && !more { // the usual case, without an allocation
+		if kind == transfer && !aborted {
+			if message := s.rewrite(f.format, f.payload); message != nil {
+				f.payload = message
+			}
+		}
+		s.write(f)
+		return
+	}
+	if b == nil {
+		if s.held == nil {
+			s.held = make(map[uint16]*backlog)
+		}
+		b = &backlog{incomplete: make(map[uint64][]*frame)}
+		s.held[channel] = b
+	}
+	kept := &frame{head: bytes.Clone(f.head), payload: bytes.Clone(f.payload), format: f.format}
+	b.frames = append(b.frames, kept)
+	switch handle := fields[fieldHandle].Unsigned(); {
+	case kind == end:
+		clear(b.incomplete)
+	case kind == detach, aborted:
+		delete(b.incomplete, handle)
+	case more:
+		b.incomplete[handle] = append(b.incomplete[handle], kept)
+	case kind == transfer:
+		s.rewriteAcross(append(b.incomplete[handle], kept))
+		delete(b.incomplete, handle)
+	}
+	if len(b.incomplete) == 0 {
+		for _, f := range b.frames {
+			s.write(*f)
+		}
+		delete(s.held, channel)
+	}
+}
+
+// rewriteAcross rewrites the message that these transfers carry. Only the last one can grow, and only
+// on the way in: go-amqp accepts frames of any size, and a restored message is shorter.
+func (s *stream) rewriteAcross(transfers []*frame) {
+	payloads := make([][]byte, len(transfers))
+	for i, f := range transfers {
+		payloads[i] = f.payload
+	}
+	message := s.rewrite(transfers[0].format, slices.Concat(payloads...))
+	if message == nil {
+		return
+	}
+	for i, f := range transfers {
+		n := len(message)
+		if later := len(transfers) - 1 - i; later > 0 {
+			n = min(len(f.payload), max(n-later, 0)) // leave a byte for each later transfer
+		}
+		f.payload, message = message[:n], message[n:]
+	}
+}
+
+func (s *stream) write(f frame) {
+	s.output = binary.BigEndian.AppendUint32(s.output, uint32(len(f.head)+len(f.payload)))
+	s.output = append(append(s.output, f.head[4:]...), f.payload...)
+}
+
+// withoutSizeLimit removes max-message-size from the fields of an attach. go-amqp would apply it to
+// a message that has grown by its stand-ins.
+func withoutSizeLimit(fields av.Value) av.Value {
+	unlimited, _ := fields.Rewrite(func(i int, _ av.Value, _ byte) av.Value {
+		if i == fieldMaxMessageSize {
+			return av.Value{av.Null}
+		}
+		return nil
+	})
+	return unlimited
+}

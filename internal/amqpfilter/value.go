@@ -1,0 +1,144 @@
+package amqpfilter
+
+import (
+	"bytes"
+	"slices"
+	"unicode/utf8"
+
+	av "oneeffect/internal/amqpvalue"
+)
+
+// Every function in this package that rewrites a value or a message returns nil to keep it.
+
+// maxCount is the most items that go-amqp accepts in a list, map or array.
+const maxCount = 65536
+
+var prefix = []byte(av.Prefix)
+
+func standIn(v av.Value) av.Value { return av.Variable(av.String8, []byte(av.StandIn(v))) }
+
+// escape replaces the parts of v that go-amqp cannot decode, or cannot send again as they were.
+func escape(v av.Value, depth int) av.Value {
+	switch v[0] {
+	case av.String8, av.String32:
+		if isPlain(v) {
+			return nil
+		}
+	case av.Symbol8, av.Symbol32: // go-amqp makes it a string
+	case av.List8, av.List32, av.Map8, av.Map32:
+		if depth < av.MaxDepth {
+			if escaped, ok := escapeItems(v, depth); ok {
+				return escaped
+			}
+		}
+	case av.Described:
+		// go-amqp takes a descriptor that AMQP itself defines for a part of the protocol.
+		descriptor, _ := v.Parts()
+		if code := descriptor.Unsigned(); depth < av.MaxDepth && (code < 0x10 || code > footer) {
+			return rewriteParts(v, depth, escapeName, escape)
+		}
+	case av.Array8, av.Array32:
+		if depth < av.MaxDepth && decodableArray(v, depth) {
+			return nil
+		}
+	default:
+		if v.Is(av.Null, av.List0) || decodableScalar(v[0]) {
+			return nil
+		}
+	}
+	return standIn(v)
+}
+
+// escapeName is escape for a position that decides between a string and a symbol.
+func escapeName(v av.Value, depth int) av.Value {
+	if v.IsText() && isPlain(v) {
+		return nil
+	}
+	return escape(v, depth)
+}
+
+// isPlain reports whether go-amqp can send a text, and whether it differs from every stand-in.
+func isPlain(text av.Value) bool {
+	return utf8.Valid(text.Data()) && !bytes.HasPrefix(text.Data(), prefix)
+}
+
+func decodableScalar(code byte) bool {
+	switch code {
+	case av.True, av.False, av.Boolean, av.Ubyte, av.Ushort, av.Uint0, av.SmallUint, av.Uint, av.Ulong0, av.SmallUlong, av.Ulong,
+		av.Byte, av.Short, av.SmallInt, av.Int, av.SmallLong, av.Long, av.Float, av.Double, av.Timestamp, av.UUID,
+		av.Binary8, av.Binary32, av.String8, av.String32, av.Symbol8, av.Symbol32:
+		return true
+	}
+	return false
+}
+
+// escapeItems escapes the items of a list or map. ok is false if go-amqp would still reject it.
+func escapeItems(v av.Value, depth int) (escaped av.Value, ok bool) {
+	if count, _ := v.Items(); count > maxCount {
+		return nil, false
+	}
+	isMap := v.Is(av.Map8, av.Map32)
+	return v.Rewrite(func(i int, item av.Value, _ byte) av.Value {
+		if isMap && i%2 == 0 && !hashable(item) {
+			return standIn(item)
+		}
+		return escape(item, depth+1)
+	})
+}
+
+// hashable reports whether go-amqp decodes v to something that can be the key of a Go map.
+func hashable(v av.Value) bool {
+	return v.Is(av.Null) || decodableScalar(v[0]) && !v.Is(av.Binary8, av.Binary32)
+}
+
+// decodableArray reports whether go-amqp decodes an array. Its elements share one format code, so no
+// stand-in can replace just one of them.
+func decodableArray(v av.Value, depth int) bool {
+	count, data := v.Items()
+	if count > maxCount || len(data) == 0 {
+		return false
+	}
+	elements, ok := v.Elements()
+	switch code := data[0]; code {
+	case av.Map8, av.Map32:
+		return ok && !slices.ContainsFunc(elements, func(m av.Value) bool { return escape(m, depth+1) != nil })
+	case av.String8, av.Symbol8, av.Binary8: // go-amqp expects two bytes for each
+		return ok && 2*count <= int64(len(data))
+	default:
+		return ok && decodableScalar(code)
+	}
+}
+
+// restore replaces the stand-ins in v with their values.
+func restore(v av.Value, depth int) av.Value {
+	switch {
+	case v.IsText():
+		if original, ok := av.Encoded(string(v.Data())); ok {
+			return original
+		}
+	case depth >= av.MaxDepth:
+	case v.Is(av.Described):
+		return rewriteParts(v, depth, restore, restore)
+	default:
+		restored, _ := v.Rewrite(func(_ int, item av.Value, _ byte) av.Value { return restore(item, depth+1) })
+		return restored
+	}
+	return nil
+}
+
+// rewriteParts rewrites the descriptor and the value of a described value.
+func rewriteParts(v av.Value, depth int, changeDescriptor, changeValue func(av.Value, int) av.Value) av.Value {
+	descriptor, value := v.Parts()
+	newDescriptor, newValue := changeDescriptor(descriptor, depth+1), changeValue(value, depth+1)
+	if newDescriptor == nil && newValue == nil {
+		return nil
+	}
+	return slices.Concat(av.Value{av.Described}, or(newDescriptor, descriptor), or(newValue, value))
+}
+
+func or(rewritten, original av.Value) av.Value {
+	if rewritten == nil {
+		return original
+	}
+	return rewritten
+}
