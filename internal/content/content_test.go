@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/xml"
+	"errors"
 	"math"
 	"strings"
 	"testing"
@@ -108,7 +109,7 @@ func TestBody_DecodesACharsetOnce(t *testing.T) {
 
 func TestBody_LeavesOtherDataUnchanged(t *testing.T) {
 	for _, data := range []string{
-		"", "@home", "<string>{}</string>", "<int" + xmlnsAttr + ">1</int>", xmlString("{}") + xmlString("{}"),
+		"", "@home", "<string>{}</string>", "<int" + xmlnsAttr + ">1</int>", xmlString("{}") + xmlString("{}"), xmlString("{}") + "x", "<string" + xmlnsAttr + ">{}",
 		"<string" + xmlnsAttr + ">{<a/>}</string>", "<base64Binary" + xmlnsAttr + ">?</base64Binary>",
 		"\"\x00\x00\xd8\"\x00", "\"\x00a\x00\"", "\"\xff\"", // damaged text
 	} {
@@ -149,7 +150,12 @@ func TestUnquote_OnlyObjectsAndArrays(t *testing.T) {
 }
 
 // received returns the value as go-amqp decodes it from the wire.
-func received(wire string) (any, error) {
+func received(wire string) (_ any, err error) {
+	defer func() {
+		if recover() != nil { // go-amqp is not under test
+			err = errors.ErrUnsupported
+		}
+	}()
 	var m amqp.Message
 	err := m.UnmarshalBinary([]byte("\x00\x53\x77" + wire))
 	return m.Value, err

@@ -7,7 +7,6 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
-	"strings"
 )
 
 // The elements in which DataContractSerializer writes a string and a byte array.
@@ -24,25 +23,41 @@ func (b Body) readTextContract() (_ Body, wrapped bool) {
 	if !bytes.HasPrefix(bytes.TrimLeft(b.Data, "\x00\xef\xbb\xbf\xfe\xff \t\r\n"), []byte("<")) {
 		return b, false
 	}
-	var element struct {
-		XMLName  xml.Name
-		Text     string     `xml:",chardata"`
-		Children []xml.Name `xml:",any"`
-	}
-	text := b.JSON()
-	d := xml.NewDecoder(bytes.NewReader(text))
-	d.CharsetReader = func(_ string, decoded io.Reader) (io.Reader, error) { return decoded, nil }
-	if d.Decode(&element) != nil || element.XMLName.Space != contractNamespace || len(element.Children) > 0 || len(bytes.TrimSpace(text[d.InputOffset():])) > 0 {
-		return b, false
-	}
-	switch element.XMLName.Local {
-	case stringElement:
-		return Body{[]byte(element.Text), b.ContentType, true}, true
-	case bytesElement:
-		data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(element.Text))
+	name, text, ok := onlyElement(b.JSON())
+	switch {
+	case ok && name == xml.Name{Space: contractNamespace, Local: stringElement}:
+		return Body{text, b.ContentType, true}, true
+	case ok && name == xml.Name{Space: contractNamespace, Local: bytesElement}:
+		data, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(text))
 		return Body{data, b.ContentType, false}, err == nil
 	}
 	return b, false
+}
+
+// onlyElement returns the name and text of a UTF-8 document's element, if it has exactly one.
+func onlyElement(document []byte) (name xml.Name, text []byte, ok bool) {
+	d := xml.NewDecoder(bytes.NewReader(document))
+	d.CharsetReader = func(_ string, decoded io.Reader) (io.Reader, error) { return decoded, nil }
+	for inside := false; ; {
+		token, err := d.Token()
+		switch t := token.(type) {
+		case nil:
+			return name, text, errors.Is(err, io.EOF)
+		case xml.StartElement:
+			if name.Local != "" {
+				return name, nil, false
+			}
+			name, inside = t.Name, true
+		case xml.EndElement:
+			inside = false
+		case xml.CharData:
+			if inside {
+				text = append(text, t...)
+			} else if len(bytes.TrimSpace(t)) > 0 {
+				return name, nil, false
+			}
+		}
+	}
 }
 
 // Record types of .NET's binary XML, [MC-NBFX]. A text record whose type is greater by one

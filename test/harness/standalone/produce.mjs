@@ -1,14 +1,26 @@
 // Usage: node produce.mjs FORMAT COUNT
 // Fills the queue orders. Every fifth message resends an earlier order, with a new
-// MessageId and timestamp.
+// MessageId and timestamp. The format json alternates between kinds of body.
 import { randomUUID, webcrypto } from "node:crypto";
+import { gzipSync } from "node:zlib";
 import { ServiceBusClient } from "@azure/service-bus";
 
 globalThis.crypto ??= webcrypto; // Node.js 18
 
 const type = "OrderPlaced";
 const formats = {
-  json: (data) => ({ subject: type, body: data }),
+  json(data, _id, _time, n) {
+    const text = JSON.stringify(data);
+    const properties = { subject: type, messageId: randomUUID() };
+    return [
+      { subject: type, body: data },
+      { subject: type, body: text },
+      { subject: type, body: gzipSync(text) },
+      { properties, bodyType: "value", body: data },
+      { properties, bodyType: "value", body: text },
+      { subject: type, body: Buffer.from(text, "utf16le") },
+    ][n % 6];
+  },
   cloudevents(data, id, time, n) {
     const attributes = { specversion: "1.0", source: "/shop", id, type, time };
     if (n % 2) return { contentType: "application/cloudevents+json", body: { ...attributes, data } };
