@@ -86,7 +86,7 @@ func (p *parcels) send(bodies ...amqpBody) {
 	}
 }
 
-func (p *parcels) want(t *testing.T, deadLetters int, shipped ...string) {
+func (p *parcels) want(t *testing.T, deadLetters int, shipped ...string) []*azservicebus.ReceivedMessage {
 	t.Helper()
 	receiver, err := p.bus.NewReceiverForQueue("parcels", &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter})
 	p.Must(err)
@@ -95,8 +95,9 @@ func (p *parcels) want(t *testing.T, deadLetters int, shipped ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(dead) != deadLetters || !slices.Equal(p.shipped, shipped) {
-		t.Errorf("%d dead letters and the requests %q, want %d and %q", len(dead), p.shipped, deadLetters, shipped)
+		t.Fatalf("%d dead letters and the requests %q, want %d and %q", len(dead), p.shipped, deadLetters, shipped)
 	}
+	return dead
 }
 
 // withParcels runs test with a worker whose handler is in YAML if register is nil.
@@ -148,9 +149,8 @@ func TestBodies_EveryFormIsOneMessage(t *testing.T) {
 func TestBodies_ListsAndValuesWithoutJSON(t *testing.T) {
 	withParcels(t, ".body[0]", nil, func(t *testing.T, p *parcels) {
 		p.send(amqpBody{Sequence: [][]any{{int64(1), "é"}, {nil}}}, amqpBody{Value: []any{int32(1), "é", nil}}, amqpBody{Value: []any{math.NaN()}})
-		p.want(t, 1, `[1,"é",null]`)
-		if p.Log.Count("an AMQP value without a JSON form") != 1 {
-			t.Error("the log does not name the cause")
+		if dead := p.want(t, 1, `[1,"é",null]`); !strings.Contains(*dead[0].DeadLetterErrorDescription, "contains NaN") {
+			t.Errorf("description = %s", *dead[0].DeadLetterErrorDescription)
 		}
 	})
 }

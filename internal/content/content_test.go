@@ -157,7 +157,7 @@ func received(wire string) (_ any, err error) {
 		}
 	}()
 	var m amqp.Message
-	err := m.UnmarshalBinary([]byte("\x00\x53\x77" + wire))
+	err = m.UnmarshalBinary([]byte("\x00\x53\x77" + wire))
 	return m.Value, err
 }
 
