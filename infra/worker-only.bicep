@@ -34,6 +34,12 @@ param messageFormat string
 @description('jq expression for the idempotency key. Required for the json format.')
 param keyExpression string = ''
 
+@description('Handler that runs every message. Empty chooses it by the message type.')
+param handlerType string = ''
+
+@description('Where the message type comes from: none to deduplicate by key alone (needs handlerType), or a jq expression. Empty uses the Subject, or the type of the format. Stop the workers before you change it.')
+param typeFrom string = ''
+
 @description('Contents of handlers.yaml. Empty uses the handlers in the image.')
 param handlers string = ''
 
@@ -150,6 +156,8 @@ var settings = {
   ONEEFFECT_WORKER_RETRY_QUEUE: retryQueue
   ONEEFFECT_WORKER_FORMAT: messageFormat
   ONEEFFECT_WORKER_KEY: keyExpression
+  ONEEFFECT_WORKER_TYPE: handlerType
+  ONEEFFECT_WORKER_TYPE_FROM: typeFrom
 }
 
 module app 'modules/app.bicep' = {

@@ -1,6 +1,6 @@
 // Command orders ships each order from an existing queue once:
 //
-//	CARRIER_URL=https://… orders -queue orders -format json -key .body.orderId -type OrderPlaced
+//	CARRIER_URL=https://… orders -queue orders -format json -key .body.orderId -type OrderPlaced -type-from none
 package main
 
 import (

@@ -124,7 +124,7 @@ func TestWorkerOnly_AddsOnlyRolesAndDatabase(t *testing.T) {
 		source, retry, vault string
 		grants, settings     []string
 	}{
-		{"orders", "", "", []string{"scaler: own orders", "worker: receive orders", "worker: send orders"}, []string{`WORKER_QUEUE","value":"orders"`, "!WORKER_TOPIC"}},
+		{"orders", "", "", []string{"scaler: own orders", "worker: receive orders", "worker: send orders"}, []string{`WORKER_QUEUE","value":"orders"`, "!WORKER_TOPIC", "!WORKER_TYPE"}},
 		{
 			"shop/shipping", "retry", group + "Microsoft.KeyVault/vaults/kv",
 			[]string{"scaler: own shop/shipping", "worker: receive shop/shipping", "worker: receive retry", "worker: send retry", "worker: read-secrets vault"},

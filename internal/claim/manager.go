@@ -276,6 +276,8 @@ type Store interface {
 // Record reads and writes one claim. It is used by one goroutine at a time.
 type Record interface {
 	Read(ctx context.Context) (Stored, error)
+	// Exists queries the primary replica, which never lags.
+	Exists(ctx context.Context) (bool, error)
 	// Create writes the first version, or returns message.ErrExists.
 	Create(ctx context.Context, c Claim) (ETag, error)
 	// Replace overwrites the version with the given ETag, or returns message.ErrConflict.

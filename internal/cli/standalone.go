@@ -256,7 +256,7 @@ func (s *standaloneCommand) claim() *cobra.Command {
 				}
 			}
 			if errors.Is(err, message.ErrNotFound) {
-				return command.Failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "copy the key from the KEY column of taskctl standalone list, and check --consumer and --message-type (the message's own type, not the worker's -type; omit it if the message has none); otherwise the message has not run, or its claim has expired")
+				return command.Failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", consumer, messageType, args[0]), "copy the key from the KEY column of taskctl standalone list, and check --consumer and --message-type (the message's own type or the result of -type-from, not the worker's -type; omit it if the message has none, or ran under -type-from none); otherwise the message has not run, or its claim has expired")
 			}
 			if err != nil {
 				return command.EndpointError(s.app.Endpoint, err)
@@ -264,6 +264,6 @@ func (s *standaloneCommand) claim() *cobra.Command {
 			return s.app.showClaim(stored)
 		},
 	}
-	c.Flags().StringVar(&messageType, "message-type", "", "first type that the message itself lists, such as its Subject; not the handler's name")
+	c.Flags().StringVar(&messageType, "message-type", "", "first type that the message itself lists, such as its Subject, or the result of the worker's -type-from; not the handler's name; omit it for -type-from none")
 	return c
 }

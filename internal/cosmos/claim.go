@@ -69,6 +69,20 @@ func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
 	return stored, err
 }
 
+// Exists reads the claim in a transactional batch, which runs on the primary replica.
+func (r *claimRecord) Exists(ctx context.Context) (bool, error) {
+	err := r.do(ctx, operation{name: "read current claim"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		batch := items.NewTransactionalBatch(r.key)
+		batch.ReadItem(r.id, nil)
+		_, err := executeBatch(ctx, items, batch)
+		return err
+	})
+	if errors.Is(err, message.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 func storedClaim(response azcosmos.ItemResponse) (claim.Stored, error) {
 	var document claim.Document
 	if err := decode(response.Value, &document, &document.Unknown); err != nil {

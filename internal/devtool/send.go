@@ -26,7 +26,7 @@ func (t Tool) send(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet(sendUsage, flag.ContinueOnError)
 	flags.SetOutput(t.Stderr)
 	id := flags.String("id", "", "MessageId of every message; by default each gets a random one")
-	subject := flags.String("subject", "", "Subject of every message, which selects the handler in the json and raw formats")
+	subject := flags.String("subject", "", "Subject of every message, which is its type in the json and raw formats unless the worker has -type-from")
 	session := flags.String("session", "", "SessionId of every message")
 	if err := flags.Parse(args); err != nil {
 		return err

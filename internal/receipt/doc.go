@@ -32,6 +32,7 @@
 //	R10  An event without a version is never stale, and its receipt never expires.
 //	R11  An effect's rejection is final only if it was decided from the current item and
 //	     the event has no receipt. It writes nothing.
+//	R12  An event whose former key has a receipt is not applied again.
 //
 // The package does not provide:
 //

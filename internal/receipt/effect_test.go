@@ -2,6 +2,7 @@ package receipt_test
 
 import (
 	"errors"
+	"strconv"
 	"testing"
 	"time"
 
@@ -48,5 +49,32 @@ func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) { // R11
 		}
 		w.Hub.EndLag("inventory")
 		w.wantStock(1, 0, 2)
+	})
+}
+
+func TestRecord_FindsFormerReceipt(t *testing.T) { // R12
+	inWorld(t, func(t *testing.T, w *world) {
+		if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+		old, other := add("old", 5), add("old", 5)
+		other.Digest = "of other content"
+		w.record(w.recorder("projector-1"), old, "A", receipt.Applied)
+		for i, test := range []struct {
+			former receipt.Former
+			want   receipt.Class
+		}{
+			{receipt.Former{Event: old}, receipt.Duplicate},
+			{receipt.Former{Event: other, SameKey: true}, receipt.Conflict},
+			{receipt.Former{Event: other}, receipt.Applied},
+			{receipt.Former{Event: add("absent", 5), SameKey: true}, receipt.Applied},
+		} {
+			name := strconv.Itoa(i + 2)
+			e := add(name, 1)
+			e.Formers = []receipt.Former{test.former}
+			w.record(w.recorder("projector-"+name), e, name, test.want)
+		}
+		w.Hub.EndLag("inventory")
+		w.wantStock(7, 0, 3)
 	})
 }

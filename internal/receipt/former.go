@@ -2,14 +2,11 @@ package receipt
 
 import (
 	"context"
-	"errors"
 	"fmt"
-
-	"oneeffect/internal/message"
 )
 
 // Former is an event as an earlier release or configuration derived it from the same message.
-// Its receipt is never written, but one that exists decides the event.
+// Its receipt is never written, but one that exists decides the event (R12).
 type Former struct {
 	Event
 	// SameKey reports that only the type in the receipt's key differs. A receipt with other
@@ -20,11 +17,11 @@ type Former struct {
 // findFormer returns the decision of a former receipt, or the zero Decision if none applies.
 func (rec *Recorder) findFormer(ctx context.Context, formers []Former) (d Decision, err error) {
 	for _, f := range formers {
-		stored, err := rec.receipt(ctx, f.Event)
+		stored, exists, err := rec.primaryReceipt(ctx, f.Event)
 		switch {
-		case errors.Is(err, message.ErrNotFound):
 		case err != nil:
-			return Decision{}, fmt.Errorf("read its former receipt: %w", err)
+			return Decision{}, fmt.Errorf("read the former receipt %q: %w", f.Key, err)
+		case !exists:
 		case Classify(stored, f.Event, nonce()) == Duplicate:
 			return Decision{Class: Duplicate, Receipt: stored}, stored.check()
 		case f.SameKey: // unless a later one matches
@@ -32,4 +29,15 @@ func (rec *Recorder) findFormer(ctx context.Context, formers []Former) (d Decisi
 		}
 	}
 	return d, nil
+}
+
+// primaryReceipt reads a receipt. No write will reveal a lagging replica, so the primary
+// replica decides whether one exists (R7).
+func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, exists bool, err error) {
+	limited, cancel := context.WithTimeout(ctx, rec.Timeout)
+	defer cancel()
+	if exists, err = rec.Store.HasReceipt(limited, e.Entity, e.Key); exists {
+		r, err = rec.receipt(ctx, e)
+	}
+	return r, exists, err
 }

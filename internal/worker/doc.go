@@ -25,4 +25,6 @@
 //	W6  A stopping worker starts no call. It releases the claim between steps.
 //	W7  A task that is held back at its deadline starts no step. One that has an effect
 //	    late gets a new deadline, and a pause uses up none.
+//	W8  A message whose former id has a claim continues that claim, under its id and key,
+//	    unless a resend has completed the task under the present id.
 package worker

@@ -9,7 +9,7 @@ import (
 )
 
 // Former is a task as an earlier release or configuration derived it from the same message.
-// A worker never creates a claim for it, but continues one that exists.
+// A worker never creates a claim for it, but continues one that exists (W8).
 type Former struct {
 	ID      string
 	Payload jsontext.Value
@@ -27,7 +27,7 @@ func (a *attempt) findFormer(ctx context.Context) error {
 	}
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
 		// A resend that had no former claim may have finished the task since.
-		present, err := a.Claims.Read(ctx, t.ExecutionID)
+		present, err := a.Claims.ReadPrimary(ctx, t.ExecutionID)
 		if err != nil || present != nil && present.Status == claim.StatusCompleted && present.Matches("", t.Payload) {
 			return err
 		}
@@ -48,7 +48,7 @@ func (a *attempt) findFormer(ctx context.Context) error {
 // formerClaim returns the first former task that has a claim, and that claim, or nil.
 func (w *Worker) formerClaim(ctx context.Context, formers []Former) (found Former, c *claim.Claim, err error) {
 	for _, f := range formers {
-		stored, err := w.Claims.Read(ctx, f.ID)
+		stored, err := w.Claims.ReadPrimary(ctx, f.ID)
 		switch {
 		case err != nil:
 			return Former{}, nil, err

@@ -94,6 +94,11 @@ var outcomeMutants = []mutant{
 		"worker.TestDeadline_RestartsWhenAnOperationIsAcceptedLate",
 	},
 	{
+		"W8", "a former claim is ignored", "worker/former.go",
+		`t.ExecutionID = former.ID`, ``,
+		"worker.TestFormer_DecidesTheTask",
+	},
+	{
 		"W7", "a pause uses up the deadline", "typestate/typestate.go",
 		`return message.Latest(deadline, p.ResumedAt.Add(message.DefaultDeadline))`, `return deadline`,
 		"admission.TestPause_UsesUpNoDeadline",

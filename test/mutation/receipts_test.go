@@ -79,6 +79,11 @@ var receiptMutants = []mutant{
 		"receipt.TestRecord_RejectsOnlyFromCurrentData",
 	},
 	{
+		"R12", "a former receipt is ignored", "receipt/recorder.go",
+		`rec.findFormer(ctx, e.Formers)`, `rec.findFormer(ctx, nil)`,
+		"receipt.TestRecord_FindsFormerReceipt",
+	},
+	{
 		"P1 P3", "a message is completed although its result is unknown", "projector/projector.go",
 		`delivery.Hold(m.Count + m.ConsecutiveFailures)`, `delivery.Done()`,
 		"projector.TestHandle_RetriesUnconfirmedWrite",

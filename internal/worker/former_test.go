@@ -1,0 +1,101 @@
+package worker
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+)
+
+// deliverAs delivers a message of an existing queue, from which these ids were derived.
+func (b *env) deliverAs(id, payload string, run int, formers ...Former) delivery.Settlement {
+	b.Decode = func(context.Context, delivery.Delivery) (Task, error) {
+		task := taskOfRun(run)
+		task.ExecutionID, task.Payload = id, jsontext.Value(payload)
+		fingerprint, err := claim.Fingerprint("", task.Payload)
+		return Task{Task: task, Fingerprint: fingerprint, Origin: &claim.Origin{}, Formers: formers}, err
+	}
+	return b.deliver(b.t.Context(), 1)
+}
+
+func TestFormer_DecidesTheTask(t *testing.T) { // W8
+	const misread, corrected = `{"n":9007199254740993,"s":"Ã©"}`, `{"s":"é"}`
+	for _, test := range []struct {
+		name         string
+		first        message.Outcome // of the call under the former id
+		id           string          // the present one; the former is "old"
+		former       Former
+		run          int
+		reason, call string // of the dead letter; the id and payload of the second call
+	}{
+		{"completed", succeeded, "new", Former{"old", []byte(misread), false}, 1, "", ""},
+		{"only the payload differs", succeeded, "old", Former{"old", []byte(misread), true}, 1, "", ""},
+		{"unfinished", timedOut, "new", Former{"old", []byte(misread), true}, 1, "", "old " + misread},
+		{"failed", rejected, "new", Former{"old", []byte(misread), true}, 1, message.DownstreamRejected, ""},
+		{"replayed", rejected, "new", Former{"old", []byte(misread), true}, 2, "", "old " + corrected},
+		{"same key, other payload", succeeded, "new", Former{"old", []byte(`1`), true}, 1, message.IdempotencyKeyReused, ""},
+		{"another message's key", succeeded, "new", Former{"old", []byte(`1`), false}, 1, "", "new " + corrected},
+		{"no former claim", succeeded, "new", Former{"other", []byte(misread), true}, 1, "", "new " + corrected},
+	} {
+		withEnv(t, func(t *testing.T, b *env) {
+			b.script(test.first, succeeded)
+			b.deliverAs("old", misread, 1)
+			time.Sleep(10 * time.Minute)
+			s, call := b.deliverAs(test.id, corrected, test.run, test.former), ""
+			if len(b.calls) > 1 {
+				call = b.calls[1].Key + " " + string(b.calls[1].Payload)
+			}
+			settled := s.Action == delivery.Complete || s.Action == delivery.DeadLetter && s.Claim == "old"
+			if !settled || s.Reason != test.reason || call != test.call {
+				t.Errorf("%s: got %+v and call %q, want reason %q and call %q", test.name, s, call, test.reason, test.call)
+			}
+		})
+	}
+}
+
+func TestFormer_YieldsToACompletedResend(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.script(rejected, succeeded)
+		b.deliverAs("old", `{}`, 1)
+		b.deliverAs("new", `{}`, 1, Former{"resend", []byte(`{}`), true})
+		if s := b.deliverAs("new", `{}`, 2, Former{"old", []byte(`{}`), true}); s.Action != delivery.Complete || len(b.calls) != 2 {
+			t.Errorf("the replay gave %+v after %d calls, want a duplicate after 2", s, len(b.calls))
+		}
+	})
+}
+
+func TestFormer_IsFoundDespiteLagAndOutage(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		if err := b.hub.SetLag("claims", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+		b.deliverAs("old", `{}`, 1)
+		b.Worker = b.another("worker-2")
+		former := Former{"old", []byte(`{}`), true}
+		if s := b.deliverAs("new", `{}`, 1, former); s.Action != delivery.Complete {
+			t.Errorf("with a lagging replica: %+v", s)
+		}
+		b.arm(control.Rule{Match: control.Match{Operation: "batch"}, Do: "answer", Status: 503})
+		if s := b.deliverAs("new", `{}`, 1, former); s.Delay == 0 || len(b.calls) != 1 {
+			t.Errorf("during an outage: %+v after %d calls, want a retry after 1", s, len(b.calls))
+		}
+	})
+}
+
+func TestReject_NamesTheFormerClaim(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.deliverAs("old", `{}`, 1)
+		for former, want := range map[string]string{"old": "old", "absent": "new"} {
+			err := &DecodeError{DeadLetter: delivery.Settlement{Action: delivery.DeadLetter, Claim: "new"}, Formers: []Former{{former, []byte(`{}`), true}}}
+			if s := b.Reject(t.Context(), delivery.Delivery{}, err); s.Claim != want {
+				t.Errorf("the dead letter names claim %q, want %q", s.Claim, want)
+			}
+		}
+	})
+}

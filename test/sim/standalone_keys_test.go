@@ -1,0 +1,122 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/Azure/go-amqp"
+
+	"oneeffect"
+	"oneeffect/internal/amqpvalue"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/standalone"
+)
+
+func TestTypeFrom_AdoptionRepeatsNoEffect(t *testing.T) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
+		send := func(subject, key string) { w.produce(ordersQueue, foreign(standalone.FormatJSON, subject, key)) }
+		_, stop := w.standaloneWorker("worker-1", ordersQueue, "-type=customer.create")
+		send("1", "done")
+		w.drain(ordersQueue)
+		w.failCalls(400, 1)
+		send("2", "dead")
+		w.drain(ordersQueue)
+		w.throttleCall()
+		send("3", "waiting")
+		time.Sleep(time.Minute)
+		stop()
+
+		w.standaloneWorker("worker-2", ordersQueue, "-type=customer.create", "-type-from=none")
+		w.resubmit(ordersQueue, w.wantDead("orders", deadletter.Safe)[0], deadletter.ReplayOptions{})
+		send("1", "done")
+		send("4", "new")
+		send("5", "new")
+		w.drain(ordersQueue)
+		for key, messageType := range map[string]string{"done": "1", "dead": "2", "waiting": "3", "new": ""} {
+			if c := w.claim(standalone.ClaimID("orders", messageType, key)); c.Status != claim.StatusCompleted {
+				t.Errorf("%s is %s", key, c.Status)
+			}
+		}
+		w.wantLedger("/customers", 6, 4) // one call was rejected, and one throttled
+	})
+}
+
+func TestTypeFrom_AdoptionRepeatsNoProjection(t *testing.T) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
+		book := func(subject string, p posting) {
+			m := p.message()
+			m.Subject = &subject
+			w.produce(ordersQueue, m)
+			w.drain(ordersQueue)
+		}
+		before := w.libraryWorker("worker-1", oneeffect.Config{})
+		oneeffect.Project(before, postings, applyPosting)
+		stop := w.run(before, nil)
+		book("A", posting{"1", "a", 5, 0})
+		stop()
+
+		after := w.libraryWorker("worker-2", oneeffect.Config{TypeFrom: "none"})
+		states := oneeffect.Project(after, postings, applyPosting)
+		w.run(after, nil)
+		book("A", posting{"1", "a", 5, 0})
+		book("A", posting{"1", "a", 6, 0})
+		book("B", posting{"2", "a", 20, 0})
+		book("C", posting{"2", "a", 20, 0})
+		wantBalance(t, states, 25)
+		w.wantDead("orders", deadletter.PayloadConflict)
+	})
+}
+
+// Each message is retried once, so its key must also be the same in the scheduled retry.
+func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
+	type sample struct {
+		value any
+		key   string
+	}
+	described := func(name, value string) any {
+		return amqpvalue.StandIn(fmt.Appendf(nil, "\x00\xa3%c%s%s", len(name), name, value))
+	}
+	uuid := sample{amqp.UUID{0xab}, "ab000000-0000-0000-0000-000000000000"}
+	ids := []sample{{"text", "text"}, {uint64(1<<64 - 1), "18446744073709551615"}, uuid, {[]byte{0xca, 0xfe}, "cafe"}}
+	properties := []sample{
+		uuid, {int8(-1), "-1"}, {uint8(2), "2"}, {int16(-3), "-3"}, {uint16(4), "4"}, {int32(-5), "-5"}, {uint32(6), "6"}, {int64(-1 << 63), "-9223372036854775808"}, ids[1],
+		{float32(0.1), "0.1"}, {2.5, "2.5"}, {time.UnixMilli(1500), "1970-01-01T00:00:01.5Z"}, {[]byte{0xca, 0xfe}, "yv4="}, {amqp.Symbol("symbol"), "symbol"},
+		{amqpvalue.StandIn([]byte("\x73\x00\x00\x00\xe9")), "é"},
+		{amqpvalue.StandIn([]byte("\x74\x31\x80\x32\x96")), "129.5"}, // 12950e-2
+		{described("com.microsoft:uri", "\xa1\x05urn:a"), "urn:a"},
+		{described("com.microsoft:timespan", "\x55\x07"), "7"},
+		{described("com.microsoft:datetime-offset", "\x81\x08\xd0\x00\x00\x00\x00\x00\x01"), "635007547459239937"},
+	}
+	for expression, samples := range map[string][]sample{".messageId": ids, ".correlationId": ids, ".properties.id": properties} {
+		inStandaloneWorld(t, func(t *testing.T, w *world) {
+			w.standaloneWorker("worker-1", ordersQueue, "-key", expression, "-type=customer.create")
+			client := w.ServiceBusSDK("producer")
+			defer client.Close(t.Context())
+			sender, err := client.NewSender("orders", nil)
+			for i := 0; err == nil && i < len(samples); i++ {
+				m := &azservicebus.AMQPAnnotatedMessage{Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{[]byte(`{}`)}}, Properties: &azservicebus.AMQPAnnotatedMessageProperties{MessageID: claim.Nonce()}}
+				switch expression {
+				case ".messageId":
+					m.Properties.MessageID = samples[i].value
+				case ".correlationId":
+					m.Properties.CorrelationID = samples[i].value
+				default:
+					m.ApplicationProperties = map[string]any{"id": samples[i].value}
+				}
+				w.failCalls(503, 1)
+				err = sender.SendAMQPAnnotatedMessage(t.Context(), m, nil)
+				w.drain(ordersQueue)
+				w.wantDead("orders")
+				if c := w.claim(standalone.ClaimID("orders", "", samples[i].key)); c.Status != claim.StatusCompleted || c.Fence != 2 {
+					t.Errorf("%s of %T: the claim of %q is %s with fence %d", expression, samples[i].value, samples[i].key, c.Status, c.Fence)
+				}
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
