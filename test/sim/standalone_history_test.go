@@ -21,6 +21,7 @@ import (
 // Random histories of standalone workers: every source and format, duplicates, the
 // faults of the other histories, and kills. No key has two effects, and a key without
 // one has a dead letter. An operator who follows the verdicts then ends with one each.
+// In every third history, -type-from changes all claim ids halfway.
 func TestStandaloneHistories(t *testing.T) {
 	sources := []standalone.Source{ordersQueue, sessionQueue, shipping, billing}
 	formats := slices.Sorted(maps.Keys(foreignFormats))
@@ -30,7 +31,7 @@ func TestStandaloneHistories(t *testing.T) {
 			h := &standaloneHistory{
 				history: &history{witness: newWitness()},
 				random:  &choice{Rand: rand.New(rand.NewPCG(number, 0))},
-				source:  sources[number%4], format: formats[number%5],
+				source:  sources[number%4], format: formats[number%5], adopts: number%3 == 1,
 			}
 			again := fmt.Sprintf("go test ./test/sim -run '^TestStandaloneHistories$' -first=%d -seeds=1 -count=%d", number, *tries)
 			defer failIfStalled(number, again)()
@@ -49,6 +50,8 @@ type standaloneHistory struct {
 	random   *choice
 	source   standalone.Source
 	format   string
+	adopts   bool
+	typeFrom string
 	workers  [2]string
 	stops    [2]func()
 	started  int
@@ -73,6 +76,9 @@ func (h *standaloneHistory) play(t *testing.T) {
 		h.restart(0)
 		h.restart(1)
 		for round := range 12 {
+			if h.adopts && round == 6 {
+				h.adoptTypeFrom()
+			}
 			h.round(round)
 		}
 		h.w.drain(h.source)
@@ -89,7 +95,17 @@ func (h *standaloneHistory) restart(i int) {
 	}
 	h.started++
 	h.workers[i] = fmt.Sprint("worker-", h.started)
-	_, h.stops[i] = h.w.standaloneWorker(h.workers[i], h.source, "-slots=2", "-format", h.format, "-key", foreignFormats[h.format])
+	_, h.stops[i] = h.w.standaloneWorker(h.workers[i], h.source, "-slots=2", "-format", h.format, "-key", foreignFormats[h.format], "-type-from", h.typeFrom)
+}
+
+// adoptTypeFrom kills both workers, and starts two that derive other ids for the same handlers.
+func (h *standaloneHistory) adoptTypeFrom() {
+	for _, id := range h.workers {
+		h.hub.Isolate(id)
+	}
+	h.typeFrom = `.subject + "/"`
+	h.restart(0)
+	h.restart(1)
 }
 
 // round sends new keys and duplicates while each worker has faults and a crash point.

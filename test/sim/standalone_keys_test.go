@@ -76,8 +76,12 @@ func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
 		value any
 		key   string
 	}
-	described := func(name, value string) any {
-		return amqpvalue.StandIn(fmt.Appendf(nil, "\x00\xa3%c%s%s", len(name), name, value))
+	described := func(name, value string) any { // go-amqp has no constructor for one
+		var m amqp.Message
+		if err := m.UnmarshalBinary(fmt.Appendf(nil, "\x00\x53\x77\x00\xa3%c%s%s", len(name), name, value)); err != nil {
+			t.Fatal(err)
+		}
+		return m.Value
 	}
 	uuid := sample{amqp.UUID{0xab}, "ab000000-0000-0000-0000-000000000000"}
 	ids := []sample{{"text", "text"}, {uint64(1<<64 - 1), "18446744073709551615"}, uuid, {[]byte{0xca, 0xfe}, "cafe"}}
