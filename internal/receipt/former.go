@@ -9,7 +9,7 @@ import (
 // Its receipt is never written, but one that exists decides the event (R12).
 type Former struct {
 	Event
-	// SameKey reports that only the type in the receipt's key differs. A receipt with other
+	// SameKey reports that Key stands for the event's present key. A receipt with other
 	// content is then a conflict. A key that was misread may belong to an unrelated event.
 	SameKey bool
 }

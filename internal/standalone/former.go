@@ -3,6 +3,8 @@ package standalone
 import (
 	"bytes"
 	"context"
+	"fmt"
+	"maps"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -22,6 +24,7 @@ type reading struct {
 type identity struct {
 	messageType, key string
 	payload          jsontext.Value
+	sameKey          bool // key stands for the present key, and for no other
 }
 
 func (a identity) equal(b identity) bool {
@@ -32,7 +35,7 @@ func (a identity) equal(b identity) bool {
 // without -type-from, and the one that release c3542ac derived. Most messages have none.
 // key is empty for a projection that has its own.
 func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, key string) (list []identity) {
-	own := identity{m.ownType(), key, m.payload}
+	own := identity{m.ownType(), key, m.payload, true}
 	if own.messageType != m.messageType {
 		list = append(list, own)
 	}
@@ -42,6 +45,11 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	}
 	if d.TypedCorrelationID { // c3542ac read only strings
 		r.d.CorrelationID, differs = "", true
+	}
+	misread := differs
+	if properties := releasedProperties(r.d.Properties); properties != nil && c.options.KeyFunc == nil {
+		r.d.Properties, differs = properties, true
+		r, _ = c.format.readText(r.d, r.text) // properties do not make it unreadable
 	}
 	if !differs {
 		return list
@@ -54,14 +62,30 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 		}
 	}
 	if !released.equal(own) {
+		released.sameKey = released.key == key || !misread
 		list = append(list, released)
 	}
 	return list
 }
 
+// releasedProperties returns the properties as release c3542ac read them, or nil if that is
+// no different. It read a described value as the diagnostic text of go-amqp.
+func releasedProperties(properties map[string]any) (released map[string]any) {
+	for name, value := range properties {
+		if !isDescribed(value) {
+			continue
+		}
+		if released == nil {
+			released = maps.Clone(properties)
+		}
+		released[name] = fmt.Sprint(value)
+	}
+	return released
+}
+
 func (c *Consumer) formerTasks(ctx context.Context, d delivery.Delivery, m parsed, key string) (tasks []worker.Former) {
 	for _, f := range c.formers(ctx, d, m, key) {
-		tasks = append(tasks, worker.Former{ID: ClaimID(c.options.Consumer, f.messageType, f.key), Payload: f.payload, SameKey: f.key == key})
+		tasks = append(tasks, worker.Former{ID: ClaimID(c.options.Consumer, f.messageType, f.key), Payload: f.payload, SameKey: f.sameKey})
 	}
 	return tasks
 }
@@ -73,7 +97,7 @@ func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m pars
 		if err != nil {
 			continue // such an event was dead-lettered without a receipt
 		}
-		sameKey := former.Entity == e.Entity && unscopedKey(former.Key) == unscopedKey(e.Key)
+		sameKey := former.Entity == e.Entity && f.sameKey && (!p.OwnKey || unscopedKey(former.Key) == unscopedKey(e.Key))
 		if former.Key == e.Key && former.Entity == e.Entity {
 			sameKey = false // the recorder compares the present content itself
 		}

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"oneeffect/internal/amqpvalue"
+	"oneeffect/internal/content"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
@@ -128,7 +130,6 @@ func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (
 	if err != nil || value == nil {
 		return "", err
 	}
-	value = undescribed(value)
 	key, _ := jq.Text(value)
 	switch kind := jq.TypeOf(value); {
 	case kind == "number" && key != "" && message.Digits([]byte(key)) == message.AllDigits:
@@ -142,7 +143,6 @@ func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (
 
 // propertyValue converts an AMQP application property to a JSON value.
 func propertyValue(v any) jq.Value {
-	v = amqpvalue.Readable(v)
 	switch v := v.(type) {
 	case nil, string, bool:
 		return v
@@ -150,9 +150,14 @@ func propertyValue(v any) jq.Value {
 		return v.UTC().Format(time.RFC3339Nano)
 	case amqpvalue.Decimal: // a number, not its text
 	case fmt.Stringer: // a UUID
-		return v.String()
+		if !isDescribed(v) {
+			return v.String()
+		}
 	}
 	text, err := json.Marshal(v)
+	if isDescribed(v) {
+		text, err = content.FromAMQP(v)
+	}
 	if err != nil {
 		return nil
 	}
@@ -160,14 +165,9 @@ func propertyValue(v any) jq.Value {
 	return value
 }
 
-// undescribed returns the value inside an AMQP described type, such as a .NET Uri, TimeSpan or
-// DateTimeOffset. An expression sees an object with two fields, and stored keys depend on that.
-func undescribed(v jq.Value) jq.Value {
-	if fields, ok := v.(map[string]jq.Value); ok && len(fields) == 2 && fields["Descriptor"] != nil && fields["Value"] != nil {
-		return fields["Value"]
-	}
-	return v
-}
+// isDescribed reports whether v is an AMQP described value, such as a .NET Uri, TimeSpan or
+// DateTimeOffset. go-amqp does not export its type.
+func isDescribed(v any) bool { return v != nil && reflect.TypeOf(v).Name() == "DescribedType" }
 
 // property returns an application property as text, or "" if it is missing.
 func property(properties map[string]any, name string) string {

@@ -13,7 +13,7 @@ import (
 type Former struct {
 	ID      string
 	Payload jsontext.Value
-	// SameKey reports that ID was derived from the task's present key. Its claim then applies
+	// SameKey reports that ID stands for the task's present key. Its claim then applies
 	// even with another payload. A key that was misread may belong to an unrelated message.
 	SameKey bool
 }

@@ -76,12 +76,8 @@ func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
 		value any
 		key   string
 	}
-	described := func(name, value string) any { // go-amqp has no constructor for one
-		var m amqp.Message
-		if err := m.UnmarshalBinary(fmt.Appendf(nil, "\x00\x53\x77\x00\xa3%c%s%s", len(name), name, value)); err != nil {
-			t.Fatal(err)
-		}
-		return m.Value
+	described := func(name, value string) any {
+		return amqpvalue.StandIn(fmt.Appendf(nil, "\x00\xa3%c%s%s", len(name), name, value))
 	}
 	uuid := sample{amqp.UUID{0xab}, "ab000000-0000-0000-0000-000000000000"}
 	ids := []sample{{"text", "text"}, {uint64(1<<64 - 1), "18446744073709551615"}, uuid, {[]byte{0xca, 0xfe}, "cafe"}}
@@ -92,7 +88,7 @@ func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
 		{amqpvalue.StandIn([]byte("\x74\x31\x80\x32\x96")), "129.5"}, // 12950e-2
 		{described("com.microsoft:uri", "\xa1\x05urn:a"), "urn:a"},
 		{described("com.microsoft:timespan", "\x55\x07"), "7"},
-		{described("com.microsoft:datetime-offset", "\x81\x08\xd0\x00\x00\x00\x00\x00\x01"), "635007547459239937"},
+		{described("com.microsoft:datetime-offset", "\x81\x08\xd0\x00\x00\x00\x00\x00\x01"), "2013-04-05T10:32:25.9239937Z"},
 	}
 	for expression, samples := range map[string][]sample{".messageId": ids, ".correlationId": ids, ".properties.id": properties} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {

@@ -1,0 +1,44 @@
+package standalone
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/Azure/go-amqp"
+
+	"oneeffect/internal/worker"
+)
+
+func TestDecode_FormerTasks(t *testing.T) {
+	var uri amqp.Message
+	if err := uri.UnmarshalBinary([]byte("\x00\x53\x77\x00\xa3\x11com.microsoft:uri\xa1\x05urn:a")); err != nil {
+		t.Fatal(err)
+	}
+	d := newDelivery(`{}`, "", properties{"uri": uri.Value})
+	d.TypedCorrelationID = true
+	former := func(key string, sameKey bool) worker.Former {
+		return worker.Former{ID: ClaimID("", "Placed", key), Payload: []byte(`{}`), SameKey: sameKey}
+	}
+	for _, test := range []struct {
+		key, typeFrom string
+		want          []worker.Former
+	}{
+		{".messageId", "", nil},
+		{".correlationId", "", nil}, // c3542ac found no key
+		{".correlationId // .messageId", "", []worker.Former{former("m1", false)}},
+		{".correlationId // .messageId", NoType, []worker.Former{former("c1", true), former("m1", false)}},
+		{".messageId", NoType, []worker.Former{former("m1", true)}},
+	} {
+		got := inputOf(t, consumer(t, Options{Format: FormatJSON, Key: test.key, TypeFrom: test.typeFrom, Type: "ship"}, "ship"), d)
+		if !reflect.DeepEqual(got.Formers, test.want) {
+			t.Errorf("-key %s -type-from %q: got %+v, want %+v", test.key, test.typeFrom, got.Formers, test.want)
+		}
+	}
+
+	// Stored claims have this text, so it must outlast an update of go-amqp.
+	want := []worker.Former{former("DescribedType{descriptor: com.microsoft:uri, value: urn:a}", true)}
+	d.TypedCorrelationID = false
+	if got := inputOf(t, consumer(t, Options{Format: FormatJSON, Key: ".properties.uri"}, "Placed"), d); got.Origin.Key != "urn:a" || !reflect.DeepEqual(got.Formers, want) {
+		t.Errorf("a Uri has key %q and former tasks %+v", got.Origin.Key, got.Formers)
+	}
+}
