@@ -23,7 +23,13 @@ func (s *system) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	name, polled := r.URL.Path[1:], strings.HasPrefix(r.URL.Path, "/status/")
 	if !polled {
-		if err != nil || json.Unmarshal(body, &payload) != nil || payload.Name+payload.OrderID == "" {
+		var quoted string
+		if json.Unmarshal(body, &quoted) == nil { // JSON inside a string
+			err = json.Unmarshal([]byte(quoted), &payload)
+		} else if err == nil {
+			err = json.Unmarshal(body, &payload)
+		}
+		if err != nil || payload.Name+payload.OrderID == "" {
 			s.t.Errorf("the downstream received %q: %v", body, err)
 		}
 		name += "/" + cmp.Or(payload.Name, payload.OrderID)

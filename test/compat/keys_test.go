@@ -44,6 +44,7 @@ func testFormerIDs(t *testing.T, typeFrom string) {
 			job("uuid-correlation").correlation(amqp.UUID{4}), job("number-correlation").correlation(uint64(5)), job("binary-correlation").correlation([]byte{6}),
 			job("uuid-property").property(amqp.UUID{7}), job("number-property").property(int32(8)), job("binary-property").property([]byte{9}),
 			job("uri-property").property(uri),
+			job("quoted").data(`"{\"name\":\"quoted\"}"`),
 			job("string").text(`{"name":"string"}`), job("payload").text(`{"name":"payload","city":"Köln"}`))
 		s.sendAMQP("orders", job("key").text(`{"name":"Köln"}`), job("bom").data("\ufeff"+`{"name":"bom"}`))
 		s.sendAMQP("transactions", job("t1").data(`{"id":"t1","account":"a","cents":500}`),
@@ -85,7 +86,7 @@ func testFormerIDs(t *testing.T, typeFrom string) {
 	}
 	s.wantOneEffect("pay/retrying", "pay/rejected")
 	s.wantCalls(1, "pay/text", "pay/uuid", "pay/number", "pay/binary", "pay/uuid-correlation", "pay/number-correlation", "pay/binary-correlation",
-		"pay/uuid-property", "pay/number-property", "pay/binary-property", "pay/uri-property", "pay/string", "pay/payload", "pay/bom", "pay/KÃ¶ln")
+		"pay/uuid-property", "pay/number-property", "pay/binary-property", "pay/uri-property", "pay/quoted", "pay/string", "pay/payload", "pay/bom", "pay/KÃ¶ln")
 	s.wantCalls(0, "pay/Köln")
 	if got := s.balance("a"); got != 523 {
 		t.Errorf("the balance is %d, want 500 + 20 + 3", got)

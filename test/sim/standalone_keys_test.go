@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -9,10 +11,12 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"oneeffect"
+	"oneeffect/internal/amqpfilter"
 	"oneeffect/internal/amqpvalue"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture"
 )
 
 func TestTypeFrom_AdoptionRepeatsNoEffect(t *testing.T) {
@@ -70,6 +74,21 @@ func TestTypeFrom_AdoptionRepeatsNoProjection(t *testing.T) {
 	})
 }
 
+// filteredSender returns a producer that sends the value that a stand-in stands for.
+func (w *world) filteredSender(queue string) *azservicebus.Sender {
+	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
+		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+			conn, err := w.Dial(ctx)
+			return amqpfilter.Wrap(conn), err
+		},
+	})
+	w.Must(err)
+	w.CloseClient(client)
+	sender, err := client.NewSender(queue, nil)
+	w.Must(err)
+	return sender
+}
+
 // Each message is retried once, so its key must also be the same in the scheduled retry.
 func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
 	type sample struct {
@@ -93,29 +112,24 @@ func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
 	for expression, samples := range map[string][]sample{".messageId": ids, ".correlationId": ids, ".properties.id": properties} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			w.standaloneWorker("worker-1", ordersQueue, "-key", expression, "-type=customer.create")
-			client := w.ServiceBusSDK("producer")
-			defer client.Close(t.Context())
-			sender, err := client.NewSender("orders", nil)
-			for i := 0; err == nil && i < len(samples); i++ {
+			sender := w.filteredSender("orders")
+			for _, s := range samples {
 				m := &azservicebus.AMQPAnnotatedMessage{Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{[]byte(`{}`)}}, Properties: &azservicebus.AMQPAnnotatedMessageProperties{MessageID: claim.Nonce()}}
 				switch expression {
 				case ".messageId":
-					m.Properties.MessageID = samples[i].value
+					m.Properties.MessageID = s.value
 				case ".correlationId":
-					m.Properties.CorrelationID = samples[i].value
+					m.Properties.CorrelationID = s.value
 				default:
-					m.ApplicationProperties = map[string]any{"id": samples[i].value}
+					m.ApplicationProperties = map[string]any{"id": s.value}
 				}
 				w.failCalls(503, 1)
-				err = sender.SendAMQPAnnotatedMessage(t.Context(), m, nil)
+				w.Must(sender.SendAMQPAnnotatedMessage(t.Context(), m, nil))
 				w.drain(ordersQueue)
 				w.wantDead("orders")
-				if c := w.claim(standalone.ClaimID("orders", "", samples[i].key)); c.Status != claim.StatusCompleted || c.Fence != 2 {
-					t.Errorf("%s of %T: the claim of %q is %s with fence %d", expression, samples[i].value, samples[i].key, c.Status, c.Fence)
+				if c := w.claim(standalone.ClaimID("orders", "", s.key)); c.Status != claim.StatusCompleted || c.Fence != 2 {
+					t.Errorf("%s of %T: the claim of %q is %s with fence %d", expression, s.value, s.key, c.Status, c.Fence)
 				}
-			}
-			if err != nil {
-				t.Fatal(err)
 			}
 		})
 	}
