@@ -2,7 +2,10 @@ package amqpfilter
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	av "oneeffect/internal/amqpvalue"
@@ -91,8 +94,8 @@ func hashable(v av.Value) bool {
 	return v.Is(av.Null) || decodableScalar(v[0]) && !v.Is(av.Binary8, av.Binary32)
 }
 
-// decodableArray reports whether go-amqp decodes an array. Its elements share one format code, so no
-// stand-in can replace just one of them.
+// decodableArray reports whether go-amqp decodes an array and sends it unchanged. Its elements share
+// one format code, so no stand-in can replace just one of them.
 func decodableArray(v av.Value, depth int) bool {
 	count, data := v.Items()
 	if count > maxCount || len(data) == 0 {
@@ -104,9 +107,24 @@ func decodableArray(v av.Value, depth int) bool {
 		return ok && !slices.ContainsFunc(elements, func(m av.Value) bool { return escape(m, depth+1) != nil })
 	case av.String8, av.Symbol8, av.Binary8: // go-amqp expects two bytes for each
 		return ok && 2*count <= int64(len(data))
+	case av.Int, av.Long, av.Timestamp:
+		return ok && !slices.ContainsFunc(elements, changedInArray)
 	default:
 		return ok && decodableScalar(code)
 	}
+}
+
+// changedInArray reports whether go-amqp may change an element when it sends its array. It cuts
+// negative integers to one byte, and converts times to nanoseconds, which overflow.
+func changedInArray(element av.Value) bool {
+	if element.Is(av.Int) {
+		return int32(binary.BigEndian.Uint32(element.Data())) < math.MinInt8
+	}
+	n := int64(binary.BigEndian.Uint64(element.Data()))
+	if element.Is(av.Long) {
+		return n < math.MinInt8
+	}
+	return n < math.MinInt64/int64(time.Millisecond) || n > math.MaxInt64/int64(time.Millisecond)
 }
 
 // restore replaces the stand-ins in v with their values.

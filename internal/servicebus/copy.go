@@ -1,9 +1,7 @@
 package servicebus
 
 import (
-	"maps"
 	"reflect"
-	"slices"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/Azure/go-amqp"
@@ -25,27 +23,20 @@ func copyOf(m *azservicebus.AMQPAnnotatedMessage, id string) *azservicebus.AMQPA
 	properties := value(m.Properties)
 	properties.MessageID, properties.AbsoluteExpiryTime = id, nil
 	out := &azservicebus.AMQPAnnotatedMessage{
-		MessageAnnotations:    copyAnnotations(m.MessageAnnotations, brokerAnnotations),
+		MessageAnnotations:    copyMap(m.MessageAnnotations),
 		Properties:            &properties,
 		ApplicationProperties: copyMap(m.ApplicationProperties),
 		Body:                  copyBody(m.Body),
+	}
+	for _, name := range brokerAnnotations {
+		delete(out.MessageAnnotations, name)
 	}
 	if m.Header != nil {
 		out.Header = &azservicebus.AMQPAnnotatedMessageHeader{Durable: m.Header.Durable, Priority: m.Header.Priority}
 	}
 	if m.Footer != nil {
-		out.Footer = copyAnnotations(m.Footer, nil)
+		out.Footer = copyMap(m.Footer)
 	}
-	return out
-}
-
-// copyAnnotations also omits numeric keys, which AMQP reserves and go-amqp cannot send.
-func copyAnnotations(annotations map[any]any, omit []string) map[any]any {
-	out := copyMap(annotations)
-	maps.DeleteFunc(out, func(key, _ any) bool {
-		name, named := key.(string)
-		return !named || slices.Contains(omit, name)
-	})
 	return out
 }
 
@@ -60,7 +51,8 @@ func copyBody(body azservicebus.AMQPAnnotatedMessageBody) azservicebus.AMQPAnnot
 	return out
 }
 
-// copyValue returns a value that go-amqp encodes as it was received.
+// copyValue returns a value that go-amqp encodes as it was received. The connection's
+// filter restores the stand-ins of package amqpvalue.
 func copyValue(v any) any {
 	switch v := v.(type) {
 	case nil:

@@ -42,4 +42,7 @@
 //	     a message only after settling the previous one. A session is released when it is
 //	     empty, when it has used its share, or when a message's state is unknown. That
 //	     message is then redelivered before later ones.
+//	S12  A scheduled retry or a replay is the producer's whole message, except for its
+//	     MessageId, its time to live and what the broker sets. The original id travels in
+//	     a property. So does the expiry, until the message is dead-lettered or replayed.
 package servicebus
