@@ -77,6 +77,8 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
 	case c != nil && c.Status == claim.StatusInProgress && c.Pending.CallStarted:
 		return OutcomeUnknown, pendingCall(c) + " was started, and a worker may still be making it"
+	case !m.failed() && m.Reason == message.MessageExpired:
+		return Safe, "it expired before anything was applied, and a replay has no expiry: discard it if it is no longer wanted"
 	case !m.failed():
 		return Safe, "the worker checks its claim before any call"
 	}

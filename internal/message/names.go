@@ -19,6 +19,7 @@ const (
 // Dead-letter reasons that occur only on an existing queue or in a projection.
 const (
 	UnknownTaskType  = "UnknownTaskType"  // the message's type has no handler
+	MessageExpired   = "MessageExpired"   // its time to live ended before anything was applied
 	ProjectionFailed = "ProjectionFailed" // its function returned an error or panicked
 	StateTooLarge    = "StateTooLarge"    // its new state exceeds a limit
 	ReceiptConflict  = "ReceiptConflict"  // the event's key was recorded with other content

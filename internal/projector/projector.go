@@ -37,13 +37,14 @@ func (p *Projector) Handle(ctx context.Context, d delivery.Delivery) delivery.Se
 
 // Apply records an event that was decoded from d.
 func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Event) delivery.Settlement {
+	e.Effect = untilExpiry(d, e.Effect)
 	decision, err := p.Recorder.Record(ctx, e, receipt.Delivery{ID: d.MessageID, Trace: observe.LinkTarget(ctx), Redelivered: d.Count > 1})
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
 		// The event that creates the item may be behind this one. An outage may have
 		// delayed it as often as this one, so wait as long as those delays took.
 		wait := delivery.Hold(d.Retries + 1).Delay
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
-		return delivery.InPlace(wait)
+		return d.ByExpiry(delivery.InPlace(wait))
 	}
 	report(ctx, p.Log, p.Counters, p.Name, e, decision, err, slog.Int("delivery", d.Count), slog.String("message", d.MessageID), slog.Duration("took", time.Since(d.Received)))
 	return settlementFor(e, decision, err, d)

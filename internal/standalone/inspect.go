@@ -88,7 +88,7 @@ func (in *Inspector) Search(ctx context.Context, f Finder, page []delivery.Dead)
 }
 
 // withoutClaim are the reasons of messages that a worker rejects without a claim.
-var withoutClaim = []string{message.InvalidMessage, message.UnknownTaskType, message.ProjectionFailed, message.StateTooLarge, message.ReceiptConflict, projector.UnknownItem, receipt.WriteRefused}
+var withoutClaim = []string{message.InvalidMessage, message.UnknownTaskType, message.MessageExpired, message.ProjectionFailed, message.StateTooLarge, message.ReceiptConflict, projector.UnknownItem, receipt.WriteRefused}
 
 func needsSearch(dead delivery.Dead) bool {
 	return message.CheckExecutionID(property(dead.Properties, delivery.PropertyClaim)) != nil && !slices.Contains(withoutClaim, dead.Reason)

@@ -54,8 +54,11 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
 		return later, true
 	}
+	if a.admitExpired(ctx, later.Delay) {
+		return later, true
+	}
 	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, later, later.Description)
-	return a.beforeNotAfter(later), false
+	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
 }
 
 func (w *Worker) upgraded(ctx context.Context) bool { return w.Upgraded == nil || w.Upgraded(ctx) }

@@ -26,11 +26,15 @@ type attempt struct {
 	permit   Permit           // set by admit; may be nil
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
 	decision journal.Decision // set by record
+	expired  bool             // set by tooLate
 	fenced   int64            // the fence under which a write was rejected, or 0
 }
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
 	a := &attempt{Worker: w, delivery: d, task: task, handler: w.Handlers[task.Type]}
+	if task.Origin == nil { // an execution has notAfter instead, and the reconciler resends its message
+		a.delivery.ExpiresAt = time.Time{}
+	}
 	a.traceTask(ctx)
 	if a.handler == nil {
 		return a
@@ -102,7 +106,7 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 	case d.Pause.KeepLease: // the start stays counted, as after a crash
 		state = claim.State{Kind: claim.Busy, Wait: a.lease.Remaining() + a.Claims.OwnerMargin + a.Claims.ChallengerMargin, Claim: a.lease.Claim()}
 	default:
-		state, err = a.lease.Release(ctx, d.Pause)
+		state, err = a.lease.Release(ctx, a.withoutBackoff(d.Pause))
 		state.Wait = d.Pause.Delay
 	}
 	if errors.Is(err, claim.ErrFenced) {

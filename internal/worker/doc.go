@@ -9,8 +9,8 @@
 //
 //	D1  A readable task is dead-lettered, and its failure published, only after FAILED
 //	    for that run was written to or read from the claim: claim, then event, then
-//	    dead letter. IdempotencyKeyReused and TooOld may reject a message alone, and
-//	    then publish nothing.
+//	    dead letter. IdempotencyKeyReused, TooOld and MessageExpired may reject a message
+//	    alone, and then publish nothing.
 //	W1  A non-idempotent call is made at most once: only after this holder has
 //	    confirmed that callStarted is saved, and only while the lease is valid.
 //	W2  An idempotent call is made only within the declared key window, and only while
@@ -27,4 +27,6 @@
 //	    late gets a new deadline, and a pause uses up none.
 //	W8  A message whose former id has a claim continues that claim, under its id and key,
 //	    unless a resend has completed the task under the present id.
+//	W9  On an existing queue, no task starts after its message's expiry. One that has or may
+//	    have an effect continues. The claim stays open for a resend or a replay.
 package worker

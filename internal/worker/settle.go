@@ -106,7 +106,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case state.Reason != "": // the task waits for another worker
 		return a.retryWith(outageBackoff)
 	}
-	return a.beforeNotAfter(delivery.RetryAfter(state.Wait))
+	return a.unlessExpired(&state.Claim, a.beforeNotAfter(delivery.RetryAfter(state.Wait)))
 }
 
 var rejections = map[string]string{

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -109,7 +110,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.
 	if err := a.lease.Ensure(ctx, cover+a.Claims.Timeout); err != nil {
 		return "the lease could not be renewed: " + err.Error()
 	}
-	if why := a.barred(ctx); why != "" {
+	if why := cmp.Or(a.barred(ctx), a.tooLate()); why != "" {
 		return why
 	}
 	if step.Idempotent {
@@ -122,7 +123,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.
 		return "could not confirm that callStarted was saved to the claim: " + err.Error()
 	}
 	// The write took time, and may have found a cancel request.
-	why := a.barred(ctx)
+	why := cmp.Or(a.barred(ctx), a.tooLate())
 	if why == "" && a.lease.Remaining() < cover {
 		why = "the lease became too short for the call"
 	}

@@ -82,6 +82,20 @@ func (m *model) call(s state, w int) {
 	}
 }
 
+// expire skips the call, because the message has expired (W9). Only an existing queue has
+// expiries, and there an operator replays the dead letter that the reconciler examines here.
+func (m *model) expire(s state, w int) {
+	if !m.rules.expiresAnyTask && m.rules.effect(m.records.list[s.slot[w].view].claim()) != journal.EffectNone {
+		return
+	}
+	m.fault(s, "does not call, its message has expired:", w, func(t *state) {
+		if t.slot[w].fresh && t.effects != [2]uint8{} && m.checks(expiredHalfDone) {
+			t.violation = expiredHalfDone
+		}
+		m.write(t, w, opExpire)
+	})
+}
+
 // reach is a request arriving at the downstream.
 func (s *state) reach(effect uint8, key keys) {
 	if s.keyKnown[effect]&key != 0 {

@@ -24,6 +24,7 @@
 //   - An unfinished task is in a message or in the outbox.
 //   - No call is authorised after a cancel.
 //   - No effect exists that the claim rules out.
+//   - A message's expiry stops no task that has an effect.
 //   - A replay that is offered as safe runs.
 //   - A COMPLETED claim has the effect of every step, even after a repeated or interrupted resolve.
 //
@@ -42,7 +43,7 @@
 //   - The reconciler examines the claim, possibly from a stale read, and possibly followed by a
 //     crash or a late write.
 //   - An operator cancels (a task or its parent), replays (with the same or a new key) or resolves.
-//   - A lock, a lease or the key window expires; notBefore or notAfter passes.
+//   - A lock, a lease, a message or the key window expires; notBefore or notAfter passes.
 //
 // # Limits
 //

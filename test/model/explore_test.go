@@ -78,13 +78,14 @@ const (
 	effectDenied
 	futileReplay
 	stepSkipped
+	expiredHalfDone
 )
 
 var violations = [...]string{
 	"", "a second effect", "a second result", "a completed claim changed", "an acquisition without a larger fence",
 	"an execution is FAILED while its claim is COMPLETED", "the task is in no message and no outbox", "the task can no longer finish",
 	"a call is authorised after a cancel", "an effect exists that the claim rules out", "a safe replay does not run",
-	"a task is COMPLETED without one of its steps",
+	"a task is COMPLETED without one of its steps", "an expiry stops a task that has an effect",
 }
 
 func newModel(r rules, first, second message.Declaration) *model {

@@ -60,6 +60,7 @@ func misresolve(alter func(*claim.Claim, *claim.ResolveRequest)) func(*rules) {
 var ignorePlan = misread(func(c *claim.Claim, req claim.Request) { c.Plan.Steps = req.Plan.Steps })
 
 var mutants = []mutant{
+	{"an expiry stops any task", func(r *rules) { r.expiresAnyTask = true }, "steps, the second non-idempotent", 1, expiredHalfDone},
 	{"a read-back compares only owner and fence", func(r *rules) {
 		r.readBack = func(current *claim.Claim, owner string, fence int64, _ func(string) bool) claim.Proof {
 			if current != nil && current.Status == claim.StatusInProgress && current.Owner == owner && current.Fence == fence {

@@ -30,6 +30,7 @@ type rules struct {
 	uniqueRetryIDs       bool    // every scheduled retry has a new id
 	deadLetterReadsClaim bool    // a dead letter is a hint to read the claim
 	obeysCancel          bool    // the holder makes no call once it has read a cancel request
+	expiresAnyTask       bool    // a message's expiry also stops a task that has or may have an effect
 	notFound             op      // what follows a lookup that finds nothing
 	pollTimeout          outcome // the failure when polling reaches the deadline
 	assertionWaits       bool    // a replay with an assertion waits until no call can be in flight, whatever the failure
@@ -181,6 +182,8 @@ func (m *model) afterWrite(a writeInput) id {
 		c.Fail(failures[a.fail])
 	case opRelease:
 		c.Release(journal.Pause{Until: later, NothingApplied: true})
+	case opExpire:
+		c.Release(journal.Pause{NothingApplied: true})
 	case opCounted:
 		c.Release(journal.Pause{Until: later, Counted: true})
 	case opUncounted:

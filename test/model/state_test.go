@@ -115,12 +115,13 @@ const (
 	opAccept
 	opLookup
 	opRenew
+	opExpire // a release without backoff, by a holder whose message has expired
 	settleDone
 	settleDead  // a hint for the orchestrator
 	settleInert // a dead letter that does not affect the execution, modelled as removed
 )
 
-var ops = [...]string{"", "callStarted", "withdrawal of the call", "step's result", "COMPLETED", "FAILED", "release", "counted release", "uncounted release", "accepted operation", "release for a lookup", "renewal", "complete", "dead-letter", "dead-letter (inert)"}
+var ops = [...]string{"", "callStarted", "withdrawal of the call", "step's result", "COMPLETED", "FAILED", "release", "counted release", "uncounted release", "accepted operation", "release for a lookup", "renewal", "release at expiry", "complete", "dead-letter", "dead-letter (inert)"}
 
 // outcome is a reason and an effect in one number.
 type outcome uint8

@@ -214,6 +214,7 @@ func (m *model) runStep(s state, w int) {
 		return
 	}
 	m.fault(t, "does not call, it is stopping:", w, func(t *state) { m.notApplied(t, w) })
+	m.expire(t, w)
 	if s.slot[w].op != opRenew { // one renewal between two steps is as good as two
 		m.fault(t, "renews:", w, func(t *state) { m.write(t, w, opRenew) })
 	}
@@ -305,6 +306,8 @@ func (m *model) written(t *state, w int) {
 		m.conclude(t, w, acquireResult{kind: claim.Completed}, slot.view)
 	case opFail:
 		m.conclude(t, w, acquireResult{kind: claim.Failed}, slot.view)
+	case opExpire:
+		slot.phase, slot.op, slot.view, slot.trust = settling, settleDead, 0, false
 	case opRelease, opCounted, opUncounted, opAccept, opLookup:
 		m.conclude(t, w, acquireResult{kind: claim.Busy}, 0)
 	}

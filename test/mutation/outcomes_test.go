@@ -89,6 +89,21 @@ var outcomeMutants = []mutant{
 		"admission.TestDeadline_HeldBackTasksStartNoStep",
 	},
 	{
+		"W9", "a task starts after its message's expiry", "worker/expiry.go",
+		`return "the message has expired"`, `return ""`,
+		"worker.TestExpiry_StartsNoTask",
+	},
+	{
+		"W9", "an expiry stops a half-finished task", "worker/expiry.go",
+		`current.EffectIfNotApplied() != journal.EffectNone`, `current.EffectIfNotApplied() == journal.EffectUnknown`,
+		"worker.TestExpiry_StopsNoTaskThatMayHaveAnEffect",
+	},
+	{
+		"S12", "a copy has the original's time to live", "servicebus/copy.go",
+		`Priority: m.Header.Priority}`, `Priority: m.Header.Priority, TTL: m.Header.TTL}`,
+		"servicebus.TestCopy_CarriesTheExpiryUntilItIsDeadLettered",
+	},
+	{
 		"W7", "a late start gets no time to finish", "worker/step.go",
 		`a.extendDeadline()`, ``,
 		"worker.TestDeadline_RestartsWhenAnOperationIsAcceptedLate",

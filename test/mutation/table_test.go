@@ -229,7 +229,7 @@ var workerMutants = []mutant{
 	},
 	{
 		"W3", "waiting increases the delivery count", "worker/settle.go",
-		`return a.beforeNotAfter(delivery.RetryAfter(state.Wait))`, `return delivery.Redeliver()`,
+		`a.beforeNotAfter(delivery.RetryAfter(state.Wait))`, `delivery.Redeliver()`,
 		"worker.TestSettlement_CoversEveryState",
 	},
 	{

@@ -18,7 +18,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// Random histories of standalone workers: every source and format, duplicates, the
+// Random histories of standalone workers: every source and format, duplicates, expiries, the
 // faults of the other histories, and kills. No key has two effects, and a key without
 // one has a dead letter. An operator who follows the verdicts then ends with one each.
 // In every third history, -type-from changes all claim ids halfway.
@@ -125,6 +125,9 @@ func (h *standaloneHistory) round(round int) {
 		key := fmt.Sprint("order-", n)
 		m := foreign(h.format, []string{"customer.create", "letter.print"}[n%2], key)
 		m.SessionID, h.keys[*m.MessageID] = new(strconv.Itoa(n%3)), key
+		if round%3 == 2 {
+			m.TimeToLive = new(3 * time.Second)
+		}
 		h.w.produce(h.source, m)
 	}
 	time.Sleep(2 * time.Second)

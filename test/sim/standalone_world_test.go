@@ -34,10 +34,10 @@ var (
 func newStandaloneWorld(t *testing.T) *world {
 	return newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
 		c.Namespace.Queues = append(c.Namespace.Queues, []engine.QueueConfig{
-			{Name: "orders", DetectDuplicates: true}, {Name: "ordered", RequiresSession: true}, {Name: "shipping-retry"},
+			{Name: "orders", DetectDuplicates: true, DeadLetterExpired: true}, {Name: "ordered", RequiresSession: true, DeadLetterExpired: true}, {Name: "shipping-retry"},
 		}...)
 		c.Namespace.Topics = append(c.Namespace.Topics, []engine.TopicConfig{
-			{Name: "shop", Subscriptions: []engine.SubscriptionConfig{{Name: "shipping"}, {Name: "billing"}}},
+			{Name: "shop", Subscriptions: []engine.SubscriptionConfig{{Name: "shipping", DeadLetterExpired: true}, {Name: "billing", DeadLetterExpired: true}}},
 			{Name: "ledger", Subscriptions: []engine.SubscriptionConfig{{Name: "ordered", RequiresSession: true}}},
 		}...)
 	})

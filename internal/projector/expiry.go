@@ -1,0 +1,25 @@
+package projector
+
+import (
+	"errors"
+
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+	"oneeffect/internal/receipt"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// untilExpiry rejects an effect once its message has expired. The recorder checks for a
+// receipt before it reports a rejection, so an expired duplicate is still completed.
+func untilExpiry(d delivery.Delivery, effect receipt.Effect) receipt.Effect {
+	if d.ExpiresAt.IsZero() {
+		return effect
+	}
+	return func(state jsontext.Value) (jsontext.Value, error) {
+		if d.Expired() {
+			return nil, &receipt.Rejection{Reason: message.MessageExpired, Err: errors.New(d.ExpiredAdvice())}
+		}
+		return effect(state)
+	}
+}
