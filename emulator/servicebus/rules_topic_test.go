@@ -167,8 +167,8 @@ func TestDeadLettersAreForwardedWithTheirReason(t *testing.T) { // B15
 		if *m.DeadLetterReason != "MaxDeliveryCountExceeded" || *m.DeadLetterSource != "work" || m.DeliveryCount != 1 {
 			t.Errorf("forwarded as %+v", m)
 		}
-		if left := w.peek(w.deadLetters(c, "work")); len(left) != 0 {
-			t.Errorf("%d dead letters are left", len(left))
+		if _, err := w.deadLetters(c, "work").PeekMessages(w.ctx, 1, nil); err == nil || !strings.Contains(err.Error(), "auto-forwarding enabled") {
+			t.Errorf("a receiver of the forwarded dead-letter queue got %v", err)
 		}
 	})
 }

@@ -365,7 +365,7 @@ func (q *Queue) TakesReceives() error {
 	if !q.config.Status.takesReceives() && !q.hub.Off("servicebus.entity-status") {
 		return fmt.Errorf("receive from %s: %w", q.config.Name, ErrDisabled)
 	}
-	if q.config.ForwardTo != "" && !q.isDeadLetter {
+	if q.config.ForwardTo != "" {
 		return fmt.Errorf("receive from %s: %w: Cannot create a message receiver on an entity with auto-forwarding enabled", q.config.Name, ErrInvalid)
 	}
 	return nil
