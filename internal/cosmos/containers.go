@@ -166,6 +166,10 @@ func (c Container) compare(found *azcosmos.ContainerProperties) (differences, wa
 		}
 	}
 	require("partition key", list(found.PartitionKeyDefinition.Paths), list([]string{c.Key}))
+	differences = append(differences, unusableKeys(found)...)
+	if warning := shortHash(found); warning != nil {
+		warnings = append(warnings, warning)
+	}
 	require("default TTL", ttlText(found.DefaultTimeToLive), ttlText(&c.TTL))
 	if p := found.IndexingPolicy; p != nil && p.IndexingMode != "" {
 		require("indexing mode", strings.ToLower(string(p.IndexingMode)), "consistent")

@@ -13,7 +13,7 @@ import (
 // Observed is the actual configuration of an account and its database.
 type Observed struct {
 	Differences []error                  // from Table
-	Warnings    []error                  // index policies that work but cost more
+	Warnings    []error                  // settings that work, but cost more or limit key lengths
 	Expires     map[string]time.Duration // default TTL by default container name; negative: per item; absent: TTL is off
 	Session     bool                     // consistency is Session or stronger
 	Consistency string

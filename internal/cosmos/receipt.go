@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 
 	"oneeffect/internal/message"
@@ -43,8 +44,9 @@ func (s *ReceiptStore) Create(ctx context.Context) error {
 	return s.d.createContainer(ctx, Container{ID: s.layout.Container, Key: "/" + s.layout.KeyField, TTL: perItem, Indexed: []string{"/" + s.layout.StateField + "/*"}})
 }
 
-// CheckContainer reports a missing container, or one with another partition key.
-func (s *ReceiptStore) CheckContainer(ctx context.Context) error {
+// CheckContainer reports a missing container, and with ErrDiffers one whose partition key or
+// unique keys do not fit. It logs a warning for partition key version 1.
+func (s *ReceiptStore) CheckContainer(ctx context.Context, log *slog.Logger) error {
 	name, want := s.layout.Container, "/"+s.layout.KeyField
 	found, err := s.d.readContainer(ctx, name)
 	switch {
@@ -52,8 +54,15 @@ func (s *ReceiptStore) CheckContainer(ctx context.Context) error {
 		return err
 	case found == nil:
 		return fmt.Errorf("%w (database %q, container %q, partition key %s)", ErrNoContainer, s.d.options.Database, name, want)
-	case list(found.PartitionKeyDefinition.Paths) != want:
-		return fmt.Errorf("%w: container %q has partition key %s, but the projection specifies %s", ErrDiffers, name, list(found.PartitionKeyDefinition.Paths), want)
+	}
+	if errs := unusableKeys(found); len(errs) > 0 {
+		return fmt.Errorf("%w: %w", ErrDiffers, errors.Join(errs...))
+	}
+	if has := list(found.PartitionKeyDefinition.Paths); has != want {
+		return fmt.Errorf("%w: container %q has partition key %s, but the projection specifies %s: use a container with that path", ErrDiffers, name, has, want)
+	}
+	if warning := shortHash(found); warning != nil {
+		log.LogAttrs(ctx, slog.LevelWarn, "long partition key values can collide", slog.Any("err", warning))
 	}
 	return nil
 }

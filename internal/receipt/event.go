@@ -35,9 +35,11 @@ type Rejection struct {
 // role, it concerns one entity or event, and does not end by itself.
 const WriteRefused = "WriteRefused"
 
-// ErrUniqueKey is the Rejection of a write that violates a unique key of the container.
+// ErrUniqueKey is the Rejection of a write that violates a unique key of the container. A
+// collision of two partition key values looks the same.
 var ErrUniqueKey error = &Rejection{Reason: WriteRefused, Err: errors.New(
-	"the write violates a unique key of the container: use a container without unique keys, because an entity's receipts share its partition")}
+	"the write violates a unique key of the container: use a container without unique keys, because an entity's receipts share its partition; " +
+		"if it has none, two long partition key values collide: use a container with partition key version 2")}
 
 // Error omits Err, so that it is safe to log.
 func (r *Rejection) Error() string { return "event rejected: " + r.Reason }

@@ -133,12 +133,12 @@ func (s *Service) receive(ctx context.Context) error {
 }
 
 // awaitContainers waits until the projections' containers exist or ctx is cancelled.
-// A container with another partition key is an error.
+// A container with another partition key, or with a unique key, is an error.
 func (s *Service) awaitContainers(ctx context.Context) error {
 	for ctx.Err() == nil {
 		var errs []error
 		for _, p := range s.cfg.Projections {
-			err := s.stores[p.Container].CheckContainer(ctx)
+			err := s.stores[p.Container].CheckContainer(ctx, s.deps.Log)
 			if p.CreateContainer && errors.Is(err, cosmos.ErrNoContainer) {
 				err = s.stores[p.Container].Create(ctx)
 			}
