@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 )
@@ -140,6 +141,9 @@ func (srv *Server) problemFor(ctx context.Context, path string, err error) probl
 		return problem{UpgradeRequired, err.Error()}
 	}
 	srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))
+	if errors.Is(err, delivery.ErrDeadLettersForwarded) {
+		return problem{StoreRefused, "cannot read the task queue's dead letters: " + delivery.ErrDeadLettersForwarded.Error()}
+	}
 	service := "Cosmos DB"
 	if _, ok := errors.AsType[orchestrator.BrokerError](err); ok {
 		service = "Service Bus"

@@ -72,6 +72,11 @@ var flagNames = strings.NewReplacer(
 // readDeadLetters reads the sequence numbers from to through, or to the end if through is
 // 0. next is where to continue if limit was reached, and otherwise 0.
 func (a *app) readDeadLetters(ctx context.Context, from, through int64, limit int) (found []client.DeadLetter, next int64, err error) {
+	defer func() {
+		if len(found) > 0 {
+			a.warnIfPartitioned("the task queue", found[len(found)-1].Sequence)
+		}
+	}()
 	line := a.progress()
 	defer line.clear()
 	for {

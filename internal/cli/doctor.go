@@ -67,6 +67,7 @@ type finding struct {
 const (
 	stateHolds   = "holds"
 	stateBroken  = "broken"
+	stateWarning = "warning"
 	stateUnknown = "unknown"
 )
 
@@ -205,8 +206,24 @@ func (d *deployment) addEntity(want requiredEntity, e servicebus.Entity) {
 	if !want.sessions {
 		d.checkSetting(e.Name, "RequiresSession", e.RequiresSession, false, "messages are sent without a session, and Service Bus rejects them")
 	}
-	d.checkSetting(e.Name, "ForwardTo", e.Forwards, false, "messages are forwarded to another entity")
+	d.checkForwarding(e)
+	if e.Partitioned {
+		d.findings = append(d.findings, finding{Check: e.Name, State: stateWarning, Detail: "EnablePartitioning is on; as a result, " + partitionedPeek})
+	}
 	d.checkSetting(e.Name, "Status ReceiveDisabled", e.DisabledForReceive, false, "no service can receive from it")
+}
+
+// checkForwarding treats forwarded dead letters as a warning, because tasks still run.
+func (d *deployment) checkForwarding(e servicebus.Entity) {
+	f := finding{Check: e.Name, State: stateHolds, Detail: "ForwardTo is off"}
+	if e.Forwards {
+		f = finding{e.Name, stateBroken, "ForwardTo is on; as a result, messages are forwarded to another entity", "clear ForwardTo, or configure the destination instead"}
+	}
+	d.findings = append(d.findings, f)
+	if e.ForwardsDead {
+		d.findings = append(d.findings, finding{e.Name, stateWarning,
+			"ForwardDeadLetteredMessagesTo is on; as a result, its dead letters cannot be listed or replayed in bulk", "clear ForwardDeadLetteredMessagesTo"})
+	}
 }
 
 func (d *deployment) addDatabase(o cosmos.Observed) {
@@ -225,7 +242,7 @@ func (d *deployment) addDatabase(o cosmos.Observed) {
 		Session:        constraints.Is("defaultConsistencyLevel Session (it is "+o.Consistency+")", o.Session),
 	}
 	for _, w := range o.Warnings {
-		d.findings = append(d.findings, finding{Check: "containers", State: "warning", Detail: w.Error()})
+		d.findings = append(d.findings, finding{Check: "containers", State: stateWarning, Detail: w.Error()})
 	}
 	if len(o.Differences) == 0 {
 		d.findings = append(d.findings, finding{Check: "containers", State: stateHolds, Detail: "have the required partition keys and TTLs"})

@@ -87,6 +87,9 @@ func (s *standaloneCommand) read(ctx context.Context, entity, prefix string, ids
 	if err != nil {
 		return nil, command.EndpointError(s.app.BrokerHost(), err)
 	}
+	if len(page) > 0 {
+		s.app.warnIfPartitioned(entity, page[len(page)-1].Sequence)
+	}
 	if len(page) > s.limit {
 		fmt.Fprintf(s.app.Stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
 		page = page[:s.limit]

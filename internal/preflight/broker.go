@@ -17,6 +17,7 @@ import (
 // broker is the queue that is asked.
 type broker struct {
 	client   *azservicebus.Client
+	watchdog *servicebus.Watchdog // of every call into client and its links
 	sender   *azservicebus.Sender
 	receiver *azservicebus.Receiver
 	dead     *azservicebus.Receiver
@@ -25,7 +26,7 @@ type broker struct {
 }
 
 func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err error) {
-	b := &broker{nonce: nonce, remove: func(context.Context) {}}
+	b := &broker{nonce: nonce, watchdog: servicebus.NewWatchdog(), remove: func(context.Context) {}}
 	queue := o.Queue
 	if strings.EqualFold(queue, message.Tasks) || queue != "" && strings.EqualFold(queue, o.TaskQueue) {
 		return nil, fmt.Errorf("queue %s is used by oneeffect itself: specify a dedicated queue for the probes", queue)
@@ -55,7 +56,11 @@ func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err er
 	}
 	bounded, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	found, err := b.receiver.PeekMessages(bounded, 1, nil)
+	var found []*azservicebus.ReceivedMessage
+	err = b.watchdog.Call(bounded, func() (err error) {
+		found, err = b.receiver.PeekMessages(bounded, 1, nil)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("queue %s: %w", queue, err)
 	}
@@ -96,9 +101,23 @@ func (b *broker) close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
 	defer cancel()
 	if b.client != nil {
-		_ = b.client.Close(ctx)
+		_ = b.watchdog.Call(ctx, func() error { return b.client.Close(ctx) })
 	}
 	b.remove(ctx)
+}
+
+// ask runs a probe, and abandons it if the SDK blocks.
+func (b *broker) ask(ctx context.Context, p probe[*broker]) (string, bool, error) {
+	var seen string
+	var holds bool
+	err := b.watchdog.Call(ctx, func() (err error) {
+		seen, holds, err = p.ask(ctx, b)
+		return err
+	})
+	if err != nil {
+		return "", false, err
+	}
+	return seen, holds, nil
 }
 
 func (b *broker) send(ctx context.Context, id string, at *time.Time) error {
@@ -179,7 +198,7 @@ var brokerProbes = []probe[*broker]{
 	},
 	{
 		"peek", "a receiver checks its connection by peeking beyond the last message",
-		"a peek from the largest sequence number, in a queue with one message", "no message and no error", peekBeyondEnd,
+		"a peek from the largest sequence number without a partition, in a queue with one message", "no message and no error", peekBeyondEnd,
 	},
 	{
 		"dead-letter-peek", "dead letters can be listed without locking them",

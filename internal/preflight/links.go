@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/servicebus"
 )
 
 func peekBeyondEnd(ctx context.Context, b *broker) (string, bool, error) {
@@ -17,7 +17,7 @@ func peekBeyondEnd(ctx context.Context, b *broker) (string, bool, error) {
 	if err != nil {
 		return "", false, err
 	}
-	found, err := b.receiver.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(int64(math.MaxInt64))})
+	found, err := b.receiver.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(servicebus.LastSequence)})
 	return fmt.Sprintf("%d messages", len(found)), len(found) == 0, errors.Join(err, b.receiver.CompleteMessage(ctx, m, nil))
 }
 

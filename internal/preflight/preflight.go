@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -76,7 +77,11 @@ func askBroker(ctx context.Context, o Options, nonce string) []Verdict {
 		return unasked(brokerProbes, err)
 	}
 	defer b.close(ctx)
-	return askAll(ctx, b, brokerProbes)
+	watched := slices.Clone(brokerProbes)
+	for i, p := range watched {
+		watched[i].ask = func(ctx context.Context, b *broker) (string, bool, error) { return b.ask(ctx, p) }
+	}
+	return askAll(ctx, b, watched)
 }
 
 func askAll[on any](ctx context.Context, endpoint on, probes []probe[on]) []Verdict {

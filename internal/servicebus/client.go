@@ -79,7 +79,7 @@ func Dial(o Options) (*Client, error) {
 		o.Credential = identity
 	}
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	sdk, err := newSDKClient(o.connect, log, new(atomic.Int32))
+	sdk, err := newSDKClient(o, log, new(atomic.Int32))
 	if err != nil {
 		return nil, fmt.Errorf("prepare Service Bus client: %w", err)
 	}
@@ -135,7 +135,7 @@ func (o Options) check() error {
 //   - The defaults wait 4, 12 and 28 seconds between attempts, which is longer than
 //     every budget we have. These wait about 0.25, 0.75 and 1.75.
 //   - Settling ignores all of this and uses the defaults; see settle.go.
-func (o Options) connect() (*azservicebus.Client, error) {
+func (o Options) connect(dial func(context.Context, azservicebus.NewWebSocketConnArgs) (net.Conn, error)) (*azservicebus.Client, error) {
 	options := &azservicebus.ClientOptions{
 		ApplicationID: o.ApplicationID,
 		RetryOptions: azservicebus.RetryOptions{
@@ -143,7 +143,7 @@ func (o Options) connect() (*azservicebus.Client, error) {
 			RetryDelay:    250 * time.Millisecond,
 			MaxRetryDelay: 5 * time.Second,
 		},
-		NewWebSocketConn: o.OpenConn,
+		NewWebSocketConn: dial,
 	}
 	if o.ConnectionString != "" {
 		return azservicebus.NewClientFromConnectionString(o.ConnectionString, options)

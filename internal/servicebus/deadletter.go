@@ -149,6 +149,9 @@ func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*sdkReceive
 	}
 	defer closeWithin(ctx, DefaultSettleTimeout, sdk)
 	if err := translate(op, use(sdk)); err != nil {
+		if errors.Is(err, delivery.ErrForwarded) {
+			return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrDeadLettersForwarded)
+		}
 		if errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) {
 			return err
 		}

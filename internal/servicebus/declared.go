@@ -74,7 +74,7 @@ type declaration struct {
 	Name       string
 	Properties struct {
 		LockDuration, DefaultMessageTimeToLive, DuplicateDetectionHistoryTimeWindow *string
-		ForwardTo                                                                   string
+		ForwardTo, ForwardDeadLetteredMessagesTo                                    string
 		MaxDeliveryCount                                                            int
 		DeadLetteringOnMessageExpiration, RequiresDuplicateDetection                bool
 		RequiresSession                                                             bool
@@ -87,5 +87,6 @@ func (d declaration) entity(name string, errs *[]error) Entity {
 		Name: name, Lock: parseDuration(p.LockDuration, errs), MaxDelivery: p.MaxDeliveryCount, TTL: parseDuration(p.DefaultMessageTimeToLive, errs),
 		DeadLetterExpired: p.DeadLetteringOnMessageExpiration, DetectsDuplicates: p.RequiresDuplicateDetection,
 		DuplicateWindow: parseDuration(p.DuplicateDetectionHistoryTimeWindow, errs), RequiresSession: p.RequiresSession, Forwards: p.ForwardTo != "",
+		ForwardsDead: p.ForwardDeadLetteredMessagesTo != "",
 	}
 }

@@ -131,7 +131,8 @@ func TestFilter_RetryAndReplayKeepTheValues(t *testing.T) {
 func TestFilter_CoversBatchesSchedulingAndDeferral(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		ctx := t.Context()
-		sdk, err := Options{ConnectionString: connectionString, NewConn: w.connect}.connect()
+		o := Options{ConnectionString: connectionString, NewConn: w.connect}
+		sdk, err := o.connect(o.OpenConn)
 		w.Must(err)
 		w.CloseClient(sdk)
 		sender, err := sdk.NewSender("orders", nil)

@@ -45,4 +45,7 @@
 //	S12  A scheduled retry or a replay is the producer's whole message, except for its
 //	     MessageId, its time to live and what the broker sets. The original id travels in
 //	     a property. So does the expiry, until the message is dead-lettered or replayed.
+//	S13  No call into the SDK blocks its caller for ever. One that outlasts its context is
+//	     abandoned, and its outcome is unknown. If it stays blocked, its connection is
+//	     replaced. The number of abandoned calls is limited.
 package servicebus

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/Azure/go-amqp"
 
 	"oneeffect/internal/backoff"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -29,6 +31,9 @@ func translate(op string, err error) error {
 	}
 	if errors.Is(err, azservicebus.ErrMessageTooLarge) {
 		return fmt.Errorf("%s: %w: the message is larger than the entity's limit", op, message.ErrRefused)
+	}
+	if forwards(err) {
+		return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrForwarded)
 	}
 	class := cmp.Or(codes[codeOf(err)], conditions[conditionOf(err)], message.ErrUnknown)
 	// The condition that closed a connection is not a response to this operation.
@@ -105,13 +110,28 @@ func deadLink(err error) bool {
 	return link || deadConnection(err) || errors.Is(err, errAbandoned) || errors.Is(err, errStuck)
 }
 
-// busy reports throttling: a condition on a link, or a status on the management link.
-func busy(err error) bool {
+// statusOf returns the status of an error response on the management link, or 0.
+func statusOf(err error) int {
 	response, ok := errors.AsType[interface {
 		error
 		RPCCode() int
 	}](err)
-	return conditionOf(err) == condServerBusy || ok && response.RPCCode() == http.StatusServiceUnavailable
+	if !ok {
+		return 0
+	}
+	return response.RPCCode()
+}
+
+// busy reports throttling: a condition on a link, or a status on the management link.
+func busy(err error) bool {
+	return conditionOf(err) == condServerBusy || statusOf(err) == http.StatusServiceUnavailable
+}
+
+// forwards reports that a receiver or a peek was rejected because the entity is forwarded. Only
+// the description distinguishes that from other invalid operations.
+func forwards(err error) bool {
+	invalid := conditionOf(err) == amqp.ErrCondNotAllowed || statusOf(err) == http.StatusBadRequest
+	return invalid && strings.Contains(err.Error(), "auto-forwarding enabled")
 }
 
 // full reports whether a send was rejected because the entity has reached its size.
@@ -130,6 +150,10 @@ func (c *Client) remedy(err error) string {
 		return "enable the entity again (status Active or SendDisabled); receiving then resumes"
 	case errors.Is(err, message.ErrNotFound):
 		return "create the queue, or the topic and its subscription, or correct the name"
+	case errors.Is(err, delivery.ErrForwarded):
+		return delivery.ErrForwarded.Error()
+	case conditionOf(err) == amqp.ErrCondNotAllowed:
+		return "check the entity's settings, such as RequiresSession: Service Bus does not allow this kind of receiver"
 	case errors.Is(err, message.ErrRefused):
 		return "grant this identity the right to listen (Azure Service Bus Data Receiver), or correct the key"
 	}

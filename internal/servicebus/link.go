@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,9 +29,14 @@ type link struct {
 // generation changes whenever the messages received so far can no longer be settled on l itself.
 func (l *link) generation() int64 { return l.failures.Load() + l.sdk.client.replacements.Load() }
 
-// ping attaches the link if necessary, by peeking beyond the last message.
+// LastSequence is the highest sequence number of an entity without partitions. The 16 bits above
+// it name a partition.
+const LastSequence int64 = 1<<48 - 1
+
+// ping attaches the link if necessary, by peeking beyond the last message. A partitioned entity
+// may return a message, which is harmless. A higher number would name an unknown partition.
 func (l *link) ping(ctx context.Context) error {
-	_, err := l.sdk.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(int64(math.MaxInt64))})
+	_, err := l.sdk.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: new(LastSequence)})
 	return err
 }
 

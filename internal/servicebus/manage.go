@@ -30,6 +30,8 @@ type Entity struct {
 	MaxMessage         int // bytes; zero: the tier's
 	RequiresSession    bool
 	Forwards           bool
+	ForwardsDead       bool // its dead letters
+	Partitioned        bool
 	DisabledForReceive bool
 }
 
@@ -74,6 +76,7 @@ func (m *Manager) Queue(ctx context.Context, name string) (Entity, error) {
 		DeadLetterExpired: value(p.DeadLetteringOnMessageExpiration), DetectsDuplicates: value(p.RequiresDuplicateDetection),
 		DuplicateWindow: parseDuration(p.DuplicateDetectionHistoryTimeWindow, &errs), MaxMessage: int(value(p.MaxMessageSizeInKilobytes)) << 10,
 		RequiresSession: value(p.RequiresSession), Forwards: value(p.ForwardTo) != "", DisabledForReceive: disabled(p.Status),
+		ForwardsDead: value(p.ForwardDeadLetteredMessagesTo) != "", Partitioned: value(p.EnablePartitioning),
 	}
 	return e, errors.Join(errs...)
 }
@@ -105,6 +108,7 @@ func (m *Manager) Subscription(ctx context.Context, topic, name string) (Entity,
 		DeadLetterExpired: value(p.DeadLetteringOnMessageExpiration), DetectsDuplicates: value(t.RequiresDuplicateDetection),
 		DuplicateWindow: parseDuration(t.DuplicateDetectionHistoryTimeWindow, &errs), MaxMessage: int(value(t.MaxMessageSizeInKilobytes)) << 10,
 		RequiresSession: value(p.RequiresSession), Forwards: value(p.ForwardTo) != "", DisabledForReceive: disabled(p.Status),
+		ForwardsDead: value(p.ForwardDeadLetteredMessagesTo) != "", Partitioned: value(t.EnablePartitioning),
 	}
 	return e, errors.Join(errs...)
 }

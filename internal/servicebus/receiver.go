@@ -145,7 +145,8 @@ type Attachment struct{ state atomic.Pointer[error] }
 var errNotAttached = errors.New("not receiving from Service Bus: the receiver is starting or has stopped")
 
 // Check returns nil while the receiver is attached, and otherwise names the entity and
-// the cause. The error wraps [message.ErrNotFound] if the entity does not exist.
+// the cause. The error wraps [message.ErrNotFound] if the entity does not exist, and
+// [delivery.ErrForwarded] if it is forwarded.
 func (a *Attachment) Check(context.Context) error {
 	if err := a.state.Load(); err != nil {
 		return *err
@@ -166,6 +167,8 @@ func (r *receiveLoop) detachedError(err error, remedy string) error {
 	switch {
 	case errors.Is(err, message.ErrNotFound):
 		return fmt.Errorf("not receiving: Service Bus entity %s %w: %s", r.entity, message.ErrNotFound, remedy)
+	case errors.Is(err, delivery.ErrForwarded):
+		return fmt.Errorf("not receiving from Service Bus entity %s: %w", r.entity, delivery.ErrForwarded)
 	case remedy == noRemedy:
 		return fmt.Errorf("not receiving from %s: Service Bus is unreachable or busy", r.entity)
 	}

@@ -2,7 +2,9 @@ package servicebus
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 
@@ -12,9 +14,9 @@ import (
 )
 
 // sdkClient is the SDK's client behind a Watchdog. It replaces a client that is stuck. The rest
-// of this package reaches AMQP only through sdkClient and the types in sdklinks.go (S12).
+// of this package reaches AMQP only through sdkClient and the types in sdklinks.go (S13).
 type sdkClient struct {
-	connect   func() (*azservicebus.Client, error) // does no I/O
+	options   Options
 	log       *slog.Logger
 	abandoned *atomic.Int32
 
@@ -25,39 +27,33 @@ type sdkClient struct {
 	closed bool
 }
 
-// connection is one client of the SDK.
-type connection struct {
-	*Watchdog
-	sdk *azservicebus.Client
-}
-
-func newSDKClient(connect func() (*azservicebus.Client, error), log *slog.Logger, abandoned *atomic.Int32) (*sdkClient, error) {
-	c := &sdkClient{connect: connect, log: log, abandoned: abandoned}
+func newSDKClient(o Options, log *slog.Logger, abandoned *atomic.Int32) (*sdkClient, error) {
+	c := &sdkClient{options: o, log: log, abandoned: abandoned}
 	return c, c.open()
 }
 
 // another returns a client with a connection of its own.
-func (c *sdkClient) another() (*sdkClient, error) { return newSDKClient(c.connect, c.log, c.abandoned) }
+func (c *sdkClient) another() (*sdkClient, error) { return newSDKClient(c.options, c.log, c.abandoned) }
 
-func (c *sdkClient) open() error {
-	sdk, err := c.connect()
-	if err == nil {
-		c.current.Store(&connection{newWatchdog(c.abandoned, c.replace), sdk})
+// open prepares a connection without any I/O.
+func (c *sdkClient) open() (err error) {
+	conn := &connection{Watchdog: newWatchdog(c.abandoned, c.replace), options: c.options}
+	if conn.sdk, err = c.options.connect(conn.dial); err == nil {
+		c.current.Store(conn)
 	}
 	return err
 }
 
-// replace switches to a new connection, and closes as much of the old one as is not blocked.
+// replace closes the stuck connection, and switches to a new one unless the client is closed.
 func (c *sdkClient) replace() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.current.Load()
-	if c.closed || c.open() != nil { // the same options have been accepted before
-		return
+	old.closeInBackground(context.Background(), old)
+	if !c.closed && c.open() == nil { // the same options have been accepted before
+		c.replacements.Add(1)
+		c.log.Warn("Service Bus connection replaced", slog.Int("abandoned", int(c.abandoned.Load())), slog.Any("err", errStuck))
 	}
-	c.replacements.Add(1)
-	c.log.Warn("Service Bus connection replaced", slog.Int("abandoned", int(c.abandoned.Load())), slog.Any("err", errStuck))
-	old.closeInBackground(context.Background(), old.sdk)
 }
 
 func (c *sdkClient) Close(ctx context.Context) error {
@@ -107,4 +103,37 @@ func (c *sdkClient) accept(ctx context.Context, next func(*azservicebus.Client) 
 		return nil, err
 	}
 	return &sdkSession{conn, sdk}, nil
+}
+
+// connection is one client of the SDK, which has one socket at a time.
+type connection struct {
+	*Watchdog
+	options Options
+	sdk     *azservicebus.Client
+	socket  atomic.Pointer[net.Conn]
+}
+
+// dial opens a socket for the SDK, unless the connection has been given up.
+func (c *connection) dial(ctx context.Context, args azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+	if c.isStuck() {
+		return nil, errStuck
+	}
+	socket, err := c.options.OpenConn(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	c.socket.Store(&socket)
+	if c.isStuck() { // Close may have missed this socket
+		return nil, errors.Join(errStuck, socket.Close())
+	}
+	return socket, nil
+}
+
+// Close ends a stuck connection. It closes the socket itself, because the SDK may never get that
+// far, and Service Bus would keep delivering to the old links and holding their sessions.
+func (c *connection) Close(ctx context.Context) error {
+	if socket := c.socket.Load(); socket != nil {
+		_ = (*socket).Close() // it may be closed already
+	}
+	return c.sdk.Close(ctx)
 }

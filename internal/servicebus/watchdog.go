@@ -30,7 +30,7 @@ var (
 )
 
 // Watchdog runs the calls of one SDK client, and abandons those that outlast their context
-// (S12). An abandoned call may still take effect.
+// (S13). An abandoned call may still take effect.
 type Watchdog struct {
 	abandoned *atomic.Int32 // calls that have not returned; shared by a Client's watchdogs
 	stuck     chan struct{} // closed when a call has outlasted its context by stuckAfter

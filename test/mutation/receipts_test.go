@@ -128,6 +128,16 @@ var receiptMutants = []mutant{
 		"servicebus.TestSession_LockIsRenewed",
 	},
 	{
+		"S13", "a stuck connection keeps its socket", "servicebus/sdkclient.go",
+		`socket != nil {`, `socket == nil {`,
+		"servicebus.TestBlocked_EveryKindOfCallReturns",
+	},
+	{
+		"S13", "closing a stuck connection counts as a rejection", "servicebus/watchdog.go",
+		`err != nil && w.isStuck()`, `err != nil && !w.isStuck()`,
+		"servicebus.TestWatchdog_DoesNotReportARejectionAfterGivingUp",
+	},
+	{
 		"P4", "the message's id is in the key", "projector/projector.go",
 		`		decision, err := p.Recorder.Record(`, `		e.Key += d.MessageID
 		decision, err := p.Recorder.Record(`,

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -56,6 +57,8 @@ func EndpointError(endpoint string, err error) error {
 		return nil
 	case errors.Is(err, context.Canceled):
 		return Failed(err, "the command was interrupted: run it again")
+	case errors.Is(err, delivery.ErrDeadLettersForwarded):
+		return Failed(err, "the entity's settings name the destination; see Forwarding and partitioning in docs/existing-queues.md")
 	case NoResponse(err):
 		return Unreachable(fmt.Errorf("no response from %s: %w", endpoint, err), "check the address (see taskctl --help), or start the emulators with oneeffect dev")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus"
+	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/embedded"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
@@ -75,4 +76,20 @@ func TestService_ReadinessNamesWhatIsMissing(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestService_NamesForwardedDeadLetters(t *testing.T) {
+	o := fixture.Options{ServiceBus: fixture.Deployed(t)}
+	queues := &o.ServiceBus.Namespace.Queues
+	*queues = append(*queues, broker.QueueConfig{Name: "errors"})
+	(*queues)[0].ForwardDeadLettersTo = "errors"
+	fixture.Run(t, o, func(t *testing.T, f *fixture.Fixture) {
+		service, _ := services.StartOrchestrator(f, "orchestrator", func(*orchestratorsvc.Config, *process.Deps) {})
+		time.Sleep(time.Minute)
+		want(t, service.Handler(), http.MethodGet, "/readyz", "", 204, "")
+		want(t, service.Handler(), http.MethodGet, "/v1/dead-letters", "", 500, "ForwardDeadLetteredMessagesTo")
+		if n := f.Log.Count("dead letters cannot be listed", "ForwardDeadLetteredMessagesTo"); n != 1 {
+			t.Errorf("%d warnings, want 1", n)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -61,6 +62,10 @@ func (s *Service) checkQueue(ctx context.Context) (missing bool, err error) {
 	_, err = s.conns.ServiceBus.DeadLetters(s.cfg.QueueName()).Browse(ctx, 0, 1)
 	if errors.Is(err, message.ErrNotFound) {
 		return true, fmt.Errorf("queue %s does not exist in Service Bus: create it, or correct -queue", s.cfg.QueueName())
+	}
+	if errors.Is(err, delivery.ErrDeadLettersForwarded) { // tasks still run
+		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters cannot be listed or reconciled", slog.Any("err", err))
+		return false, nil
 	}
 	return false, err
 }

@@ -16,6 +16,7 @@ import (
 
 	"oneeffect/internal/constraints"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
@@ -83,14 +84,14 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 // Handler serves the webhooks and the health probes.
 func (s *Service) Handler() http.Handler { return s.mux }
 
-// Ready reports an unreachable or missing container, and a missing subscription. It
-// ignores a Service Bus outage, during which webhooks still work.
+// Ready reports an unreachable or missing container, and a missing or forwarded
+// subscription. It ignores a Service Bus outage, during which webhooks still work.
 func (s *Service) Ready(ctx context.Context) error {
 	var errs []error
 	for _, store := range s.stores {
 		errs = append(errs, store.Check(ctx))
 	}
-	if err := s.receiver.Attachment.Check(ctx); errors.Is(err, message.ErrNotFound) {
+	if err := s.receiver.Attachment.Check(ctx); errors.Is(err, message.ErrNotFound) || errors.Is(err, delivery.ErrForwarded) {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -122,8 +123,12 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	group.Go(func() error { return s.cfg.Profile(ctx, log) })
 	group.Go(func() error {
-		if err := s.Ready(ctx); err != nil {
+		switch err := s.checkContainers(ctx); {
+		case errors.Is(err, cosmos.ErrDiffers):
+			return err
+		case err != nil:
 			log.LogAttrs(ctx, slog.LevelWarn, "Cosmos DB is not reachable yet", slog.Any("err", err))
+			group.Go(func() error { return s.recheckContainers(ctx) })
 		}
 		return s.receiver.Run(ctx, s.projector.Handle)
 	})

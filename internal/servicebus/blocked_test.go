@@ -1,0 +1,158 @@
+package servicebus
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	emulator "oneeffect/emulator/servicebus"
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+	"oneeffect/test/fixture"
+)
+
+// blockingConn blocks writes regardless of their deadline, which blocks the SDK at the same
+// place as a link that dies during a send.
+type blockingConn struct {
+	net.Conn
+	blocked  *atomic.Bool
+	released <-chan struct{}
+}
+
+func (c blockingConn) Write(p []byte) (int, error) {
+	if c.blocked.Load() {
+		<-c.released
+		_ = c.SetWriteDeadline(time.Time{})
+	}
+	return c.Conn.Write(p)
+}
+
+// inRealTime returns a world whose first connection can be blocked. A blocked SDK waits for
+// mutexes, which would stop virtual time.
+func inRealTime(t *testing.T) (w *world, block, release func()) {
+	t.Parallel()
+	w = &world{t: t, Fixture: fixture.New(t, fixture.Options{NoDatabase: true, ServiceBus: emulator.Config{Namespace: broker.Config{
+		Queues: []broker.QueueConfig{{Name: "tasks", LockDuration: lock}, {Name: "ordered", LockDuration: lock, RequiresSession: true}},
+	}}})}
+	var blocked atomic.Bool
+	released := make(chan struct{})
+	w.wrap = func(c net.Conn) net.Conn {
+		w.wrap = nil
+		return blockingConn{c, &blocked, released}
+	}
+	w.client = w.dial("worker-1")
+	release = sync.OnceFunc(func() { close(released) })
+	t.Cleanup(release)
+	return w, func() { blocked.Store(true) }, release
+}
+
+// giveUp does what the watchdog does after stuckAfter.
+func (w *world) giveUp() { w.client.sdk.current.Load().giveUp() }
+
+func briefly(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func TestBlocked_SendIsUnknownAndMayArrive(t *testing.T) { // S13
+	w, block, release := inRealTime(t)
+	w.send("tasks", "a")
+	block()
+	err := w.sender("tasks").Send(briefly(t), task("late"))
+	if !errors.Is(err, message.ErrUnknown) || errors.Is(err, message.ErrRefused) {
+		t.Errorf("the blocked send returned %v", err)
+	}
+	release()
+	w.await("enqueued", "late", 0)
+	w.send("tasks", "b")
+}
+
+func TestBlocked_SendContinuesOnANewConnection(t *testing.T) { // S13
+	w, block, _ := inRealTime(t)
+	w.send("tasks", "a")
+	block()
+	time.AfterFunc(100*time.Millisecond, w.giveUp)
+	w.send("tasks", "b")
+	w.loggedTimes(1, "Service Bus connection replaced")
+}
+
+func TestBlocked_ReceiverContinuesOnANewConnection(t *testing.T) { // S13
+	w, block, _ := inRealTime(t)
+	w.send("tasks", "running")
+	started, proceed := make(chan struct{}), make(chan struct{})
+	r := w.receiver()
+	r.Slots = 2
+	stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+		if d.MessageID == "running" {
+			close(started) // panics on a redelivery
+			<-proceed
+		}
+		return delivery.Done()
+	})
+	<-started
+	block()
+	w.giveUp()
+	close(proceed)
+	w.settled("running")
+	w.send("tasks", "next")
+	w.settled("next")
+	stop()
+	w.loggedTimes(0, "not settled")
+}
+
+func TestBlocked_EveryKindOfCallReturns(t *testing.T) { // S13
+	w, block, _ := inRealTime(t)
+	w.send("tasks", "a")
+	w.Must(w.sender("ordered").Send(t.Context(), message.Message{ID: "b", Session: "s"}))
+	receiver, err := w.client.sdk.NewReceiverForQueue("tasks", nil)
+	w.Must(err)
+	received, err := receiver.ReceiveMessages(t.Context(), 1, nil)
+	w.Must(err)
+	session, err := w.client.sdk.AcceptNextSessionForQueue(t.Context(), "ordered", nil)
+	w.Must(err)
+	unattached, err := w.client.sdk.NewReceiverForQueue("tasks", nil)
+	w.Must(err)
+	m, token := received[0], &azservicebus.ReceivedMessage{LockToken: received[0].LockToken}
+	block()
+
+	var calls sync.WaitGroup
+	for name, call := range map[string]func(context.Context) error{
+		"renew":           func(ctx context.Context) error { return receiver.RenewMessageLock(ctx, m, nil) },
+		"complete":        func(ctx context.Context) error { return receiver.CompleteMessage(ctx, m, nil) },
+		"settle by token": func(ctx context.Context) error { return receiver.AbandonMessage(ctx, token, nil) },
+		"peek":            (&link{sdk: receiver}).ping,
+		"renew session":   func(ctx context.Context) error { return session.RenewSessionLock(ctx, nil) },
+		"authorise":       (&link{sdk: unattached}).ping,
+	} {
+		calls.Go(func() {
+			if call(briefly(t)) == nil {
+				t.Errorf("%s succeeded on a blocked connection", name)
+			}
+		})
+	}
+	calls.Wait()
+
+	w.giveUp()
+	wantErr(t, session.RenewSessionLock(t.Context(), nil), errLockLost)
+	ctx, cancel := context.WithTimeout(t.Context(), stuckAfter)
+	defer cancel()
+	_, err = w.client.sdk.AcceptNextSessionForQueue(ctx, "ordered", nil) // the old socket held it
+	w.Must(err)
+	w.Must(receiver.RenewMessageLock(t.Context(), token, nil))
+	w.Must((&link{sdk: unattached}).ping(t.Context()))
+}
+
+func TestBlocked_CloseReturns(t *testing.T) { // S13
+	w, block, _ := inRealTime(t)
+	w.send("tasks", "a")
+	block()
+	wantErr(t, w.client.Close(briefly(t)), errAbandoned)
+}

@@ -1,0 +1,60 @@
+package servicebus
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+)
+
+func TestForwarding_ReceiverNamesItAndRecovers(t *testing.T) { // S8
+	for _, sessions := range []bool{false, true} {
+		inBubble(t, func(t *testing.T, w *world) {
+			subscription := &w.config.Namespace.Topics[0].Subscriptions[0]
+			subscription.ForwardTo = "orders"
+			w.restart()
+			r := w.subscriber()
+			r.Sessions, r.Attachment = sessions, &Attachment{}
+			w.run(r, complete)
+			time.Sleep(time.Minute)
+			wantErr(t, r.Attachment.Check(t.Context()), delivery.ErrForwarded)
+			w.loggedTimes(1, "WARN", "not receiving", "clear ForwardTo")
+			w.loggedTimes(0, "Data Receiver")
+
+			subscription.ForwardTo = ""
+			w.restart()
+			w.send("task-events", "a")
+			w.settled("a")
+		})
+	}
+}
+
+func TestForwarding_DeadLetterToolsNameIt(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.config.Namespace.Queues = append(w.config.Namespace.Queues, broker.QueueConfig{Name: "forwarded", ForwardDeadLettersTo: "orders"})
+		w.restart()
+		q := w.client.DeadLetters("forwarded")
+		_, browsed := q.Browse(t.Context(), 0, 1)
+		for _, err := range []error{browsed, q.Remove(t.Context(), []int64{1})} {
+			if !errors.Is(err, delivery.ErrDeadLettersForwarded) || !errors.Is(err, message.ErrRefused) {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+func TestReceiver_DoesNotBlameRightsForSessions(t *testing.T) { // S8
+	inBubble(t, func(t *testing.T, w *world) {
+		r := w.receiver()
+		r.Queue, r.Attachment = "ordered", &Attachment{}
+		w.run(r, complete)
+		time.Sleep(time.Minute)
+		if err := r.Attachment.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "RequiresSession") {
+			t.Error(err)
+		}
+	})
+}

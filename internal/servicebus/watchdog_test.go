@@ -1,0 +1,78 @@
+package servicebus
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/Azure/go-amqp"
+
+	"oneeffect/internal/message"
+)
+
+// blockedCall calls something that ignores its timeout of a minute until release is closed.
+func blockedCall(t *testing.T, w *Watchdog, patience time.Duration, release <-chan struct{}) error {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	return w.callWithin(ctx, patience, func() error { <-release; return nil })
+}
+
+func TestWatchdog_AbandonsACallAndThenItsConnection(t *testing.T) { // S13
+	for _, patience := range []time.Duration{abandonAfter, lockingPatience} {
+		synctest.Test(t, func(t *testing.T) {
+			start, release, stuck := time.Now(), make(chan struct{}), make(chan time.Duration, 1)
+			defer close(release)
+			w := newWatchdog(new(atomic.Int32), func() { stuck <- time.Since(start) })
+			withoutDeadline := make(chan error)
+			go func() { withoutDeadline <- w.Call(t.Context(), func() error { <-release; return nil }) }()
+
+			wantErr(t, translate("send", blockedCall(t, w, patience, release)), message.ErrUnknown)
+			if took := time.Since(start); took != time.Minute+patience {
+				t.Errorf("abandoned after %v", took)
+			}
+			if took := <-stuck; took != time.Minute+stuckAfter {
+				t.Errorf("given up after %v", took)
+			}
+			wantErr(t, <-withoutDeadline, errAbandoned)
+			wantErr(t, w.Call(t.Context(), func() error { t.Error("called on a stuck connection"); return nil }), errStuck)
+		})
+	}
+}
+
+func TestWatchdog_KeepsTheConnectionOfASlowCall(t *testing.T) { // S13
+	synctest.Test(t, func(t *testing.T) {
+		w, release := NewWatchdog(), make(chan struct{})
+		wantErr(t, blockedCall(t, w, abandonAfter, release), errAbandoned)
+		close(release)
+		time.Sleep(time.Hour)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		wantErr(t, w.Call(ctx, func() error { <-ctx.Done(); return errLockLost }), errLockLost)
+	})
+}
+
+func TestWatchdog_DoesNotReportARejectionAfterGivingUp(t *testing.T) { // S13
+	w := NewWatchdog()
+	err := translate("send", w.Call(t.Context(), func() error {
+		w.giveUp()
+		return &amqp.Error{Condition: amqp.ErrCondNotAllowed}
+	}))
+	if !errors.Is(err, message.ErrUnknown) || errors.Is(err, message.ErrRefused) {
+		t.Error(err)
+	}
+}
+
+func TestWatchdog_LimitsAbandonedCalls(t *testing.T) { // S13
+	synctest.Test(t, func(t *testing.T) {
+		w, release := NewWatchdog(), make(chan struct{})
+		w.abandoned.Store(maxAbandoned - 1)
+		wantErr(t, blockedCall(t, w, abandonAfter, release), errAbandoned)
+		wantErr(t, w.Call(t.Context(), func() error { return nil }), errTooManyLeft)
+		close(release)
+		synctest.Wait()
+		wantErr(t, w.Call(t.Context(), func() error { return nil }), nil)
+	})
+}
