@@ -80,7 +80,7 @@ func TestSession_RecoversFromOutage(t *testing.T) { // S6 S8 S11
 	}{
 		"an entity that is disabled":  {refusing("answer", "com.microsoft:entity-disabled"), "enable the entity again"},
 		"an entity that is not there": {refusing("answer", "amqp:not-found"), "create the queue"},
-		"both modes rejected":         {refusing("answer", "amqp:not-allowed"), "grant this identity"},
+		"both modes rejected":         {refusing("answer", "amqp:not-allowed"), "RequiresSession"},
 		"a busy broker":               {refusing("answer", "com.microsoft:server-busy"), "none needed"},
 		"an attach without reply":     {refusing("silence", ""), "none needed"},
 		"no connection": {func(w *world) func() {
