@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -173,6 +174,85 @@ func TestEscape_MarksAnUndecodableMessage(t *testing.T) {
 	}
 }
 
+func TestEscape_KeepsWhatGoAMQPEncodes(t *testing.T) {
+	long := strings.Repeat("x", 300)
+	for _, n := range []int{1, 300} {
+		for _, item := range []any{
+			true, int8(-1), int16(-1), int32(1), int32(1 << 20), int64(1), int64(1 << 40), uint16(1), uint32(1), uint64(1 << 40),
+			float32(1), 1.0, "x", long, []byte("x"), []byte(long), time.Unix(1, 0), amqp.UUID{1}, map[any]any{"k": long},
+		} {
+			array := reflect.MakeSlice(reflect.SliceOf(reflect.TypeOf(item)), 0, n)
+			for range n {
+				array = reflect.Append(array, reflect.ValueOf(item))
+			}
+			message, err := (&amqp.Message{Value: []any{item, array.Interface(), []any{}, map[string]any{}}}).MarshalBinary()
+			if escaped := escapeMessage(message); err != nil || escaped != nil {
+				t.Errorf("%d of %T became %.100x, %v", n, item, escaped, err)
+			}
+		}
+	}
+}
+
+// randomValue returns a value with any format code, assigned or not, and consistent sizes.
+func randomValue(r *rand.Rand, code byte, depth int) av.Value {
+	if code == av.Described {
+		return slices.Concat(av.Value{code}, randomItem(r, depth), randomItem(r, depth))
+	}
+	count, contents := r.IntN(5), make([]byte, r.IntN(20))
+	switch code {
+	case av.List8, av.Map8:
+		contents = []byte{byte(count)}
+		for range count {
+			contents = append(contents, randomItem(r, depth)...)
+		}
+	case av.Array8:
+		element := max(randomItem(r, depth)[0], av.Null)
+		contents = []byte{byte(count), element}
+		for range count {
+			contents = append(contents, randomValue(r, element, depth+1)[1:]...)
+		}
+	default:
+		for i := range contents {
+			contents[i] = byte(r.IntN(130))
+		}
+	}
+	if code >= av.Binary8 {
+		contents = contents[:min(len(contents), 0xff)]
+		size := []byte{byte(len(contents))}
+		if code&0x10 != 0 {
+			size = []byte{0, 0, 0, size[0]}
+		}
+		return slices.Concat(av.Value{code}, size, contents)
+	}
+	v, _ := av.Cut(slices.Concat([]byte{code}, contents, make([]byte, 16)))
+	return v
+}
+
+func randomItem(r *rand.Rand, depth int) av.Value {
+	common := []byte{av.Null, av.True, av.SmallUlong, av.Char, av.Decimal32, av.Binary8, av.String8, av.Symbol8}
+	switch n := r.IntN(4); {
+	case n == 0:
+		return randomValue(r, byte(av.Null+r.IntN(0xc0)), depth+3)
+	case n == 1 || depth > 3:
+		return randomValue(r, common[r.IntN(len(common))], depth+1)
+	}
+	return randomValue(r, []byte{av.Described, av.List8, av.Map8, av.Array8}[r.IntN(4)], depth+1)
+}
+
+func TestEscape_MakesRandomValuesDecodable(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 20_000 {
+		v := randomItem(r, 0)
+		for _, message := range [][]byte{positions["value"](v), sectionOf(byte(header+r.IntN(len(sectionNames))), v)} {
+			checkEscape(t, message)
+		}
+		message := positions["application property"](v)
+		if escaped := or(escapeMessage(message), message); !bytes.Equal(or(restoreMessage(escaped), escaped), message) {
+			t.Fatalf("%x is restored as %x", message, restoreMessage(escaped))
+		}
+	}
+}
+
 // FuzzEscape checks the filter's model of go-amqp against go-amqp.
 func FuzzEscape(f *testing.F) {
 	f.Add(ordinary(f))
@@ -185,17 +265,19 @@ func FuzzEscape(f *testing.F) {
 	for _, message := range malformed {
 		f.Add(message)
 	}
-	f.Fuzz(func(t *testing.T, message []byte) {
-		escaped := or(escapeMessage(message), message)
-		if _, err := unmarshal(escaped); err != nil {
-			t.Fatalf("%x became %x: %v", message, escaped, err)
-		}
-		restored := or(restoreTransfer(0, escaped), escaped)
-		if len(restored) > len(escaped) {
-			t.Errorf("%x grew to %x on the way out", escaped, restored)
-		}
-		if again := or(escapeMessage(restored), restored); !bytes.Equal(again, escaped) && !isManagement(escaped, "operation") {
-			t.Errorf("%x became %x, and after a round trip %x", message, escaped, again)
-		}
-	})
+	f.Fuzz(checkEscape)
+}
+
+func checkEscape(t *testing.T, message []byte) {
+	escaped := or(escapeMessage(message), message)
+	if _, err := unmarshal(escaped); err != nil {
+		t.Fatalf("%x became %x: %v", message, escaped, err)
+	}
+	restored := or(restoreTransfer(0, escaped), escaped)
+	if len(restored) > len(escaped) {
+		t.Errorf("%x grew to %x on the way out", escaped, restored)
+	}
+	if again := or(escapeMessage(restored), restored); !bytes.Equal(again, escaped) && !isManagement(escaped, "operation") {
+		t.Errorf("%x became %x, and after a round trip %x", message, escaped, again)
+	}
 }
