@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -55,11 +54,6 @@ func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*standalone.
 		if cmp.Or(o.Key, o.Type, o.TypeFrom, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || len(o.Projections) > 0 {
 			return nil, errors.New("-key, -type, -type-from, -consumer, -topic, -subscription, -retry-queue and projections require standalone mode: set -format, for example to json")
 		}
-		for name := range handlers {
-			if err := message.CheckType(name); err != nil {
-				return nil, fmt.Errorf("handler %s: %w: shorten the name, or set -format to read an existing queue", name, err)
-			}
-		}
 		return nil, nil
 	}
 	o.Consumer = cmp.Or(o.Consumer, c.source().Consumer())
@@ -86,6 +80,7 @@ const keepReceipts = 60 * 24 * time.Hour
 // wireStandalone adapts the receiver, and creates the projectors.
 func (s *Service) wireStandalone() error {
 	if s.consumer == nil {
+		s.warnOfLongNames()
 		return nil
 	}
 	s.decode, s.consumer.Log = s.consumer.Decode, s.deps.Log
@@ -108,6 +103,17 @@ func (s *Service) wireStandalone() error {
 		s.projectors[p.Container] = &projector.Projector{Name: p.Container, Recorder: recorder, Counters: counters, Log: s.deps.Log}
 	}
 	return err
+}
+
+// warnOfLongNames reports the handlers that only an existing queue can reach. That is no error,
+// because a standalone worker may share the handlers file.
+func (s *Service) warnOfLongNames() {
+	for name := range s.handlers {
+		if err := message.CheckType(name); err != nil {
+			s.deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "no submitted task can have this handler's type",
+				slog.String("type", name), slog.Any("err", err), slog.String("remedy", "shorten the name, or set -format to read an existing queue"))
+		}
+	}
 }
 
 // ProjectionStore returns the store of a configured projection's container.
