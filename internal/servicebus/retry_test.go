@@ -17,6 +17,11 @@ import (
 
 func complete(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() }
 
+// SendMessage sends the SDK's plain message type, which only tests use.
+func (s *sdkSender) SendMessage(ctx context.Context, m *azservicebus.Message, o *azservicebus.SendMessageOptions) error {
+	return s.conn.Call(ctx, func() error { return s.sdk.SendMessage(ctx, m, o) })
+}
+
 // produce sends a message as another producer would.
 func (w *world) produce(entity string, m *azservicebus.Message) {
 	w.t.Helper()

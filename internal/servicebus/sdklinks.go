@@ -23,10 +23,6 @@ type sdkSender struct {
 	sdk  *azservicebus.Sender
 }
 
-func (s *sdkSender) SendMessage(ctx context.Context, m *azservicebus.Message, o *azservicebus.SendMessageOptions) error {
-	return s.conn.Call(ctx, func() error { return s.sdk.SendMessage(ctx, m, o) })
-}
-
 func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, o *azservicebus.SendAMQPAnnotatedMessageOptions) error {
 	return s.conn.Call(ctx, func() error { return s.sdk.SendAMQPAnnotatedMessage(ctx, m, o) })
 }
