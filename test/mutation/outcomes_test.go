@@ -101,7 +101,7 @@ var outcomeMutants = []mutant{
 	{
 		"S12", "a copy has the original's time to live", "servicebus/copy.go",
 		`Priority: m.Header.Priority}`, `Priority: m.Header.Priority, TTL: m.Header.TTL}`,
-		"servicebus.TestCopy_CarriesTheExpiryUntilItIsDeadLettered",
+		"servicebus.TestCopy_KeepsEveryTypeInEverySection",
 	},
 	{
 		"W7", "a late start gets no time to finish", "worker/step.go",
