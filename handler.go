@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"reflect"
 
+	"oneeffect/internal/content"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
@@ -33,7 +34,7 @@ func (w *Worker) register(taskType string, opts []Option) *registration {
 
 // check reports every invalid argument of the registration.
 func (r *registration) check() error {
-	errs := append([]error{message.CheckType(r.Type)}, r.errs...)
+	errs := append([]error{message.CheckHandlerName(r.Type)}, r.errs...)
 	if len(r.Steps) == 0 && r.Workflow == nil {
 		errs = append(errs, errors.New("it has no steps: add one with AddStep"))
 	} else if r.stepwise {
@@ -58,6 +59,7 @@ func addStep[P, R any](r *registration, name string, idempotency Idempotency, fn
 	if err != nil && r.stepwise {
 		err = fmt.Errorf("step %s: %w", name, err)
 	}
+	r.Unquotes = isComposite(reflect.TypeFor[P]())
 	r.Steps, r.errs = append(r.Steps, step), append(r.errs, err)
 }
 
@@ -120,8 +122,30 @@ func newTask[P any](c handler.Call, client *http.Client) (Task[P], error) {
 		ID: c.Task, Type: c.Type, IdempotencyKey: c.Key, FirstCallAt: c.FirstCallAt.UTC(), MessageKey: c.OriginalKey,
 		HTTPClient: client, results: c.Results,
 	}
-	err := decode(c.Payload, &t.Payload)
+	var err error
+	t.Payload, err = decodePayload[P](c.Payload)
 	return t, err
+}
+
+// decodePayload also accepts JSON inside a JSON string, unless P accepts the string.
+func decodePayload[P any](text []byte) (payload P, err error) {
+	if err = decode(text, &payload); err == nil {
+		return payload, nil
+	}
+	if inner, quoted := content.Unquote(text); quoted {
+		payload = *new(P)
+		err = decode(inner, &payload)
+	}
+	return payload, err
+}
+
+// isComposite reports whether t is decoded from a JSON object or array, rather than a string.
+func isComposite(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	kind := t.Kind()
+	return kind == reflect.Struct || kind == reflect.Map || kind == reflect.Array || kind == reflect.Slice && t.Elem().Kind() != reflect.Uint8
 }
 
 func decode[T any](text []byte, into *T) error {

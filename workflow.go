@@ -39,6 +39,7 @@ func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) 
 	r.options.require(r.options.lookup == nil, "WithLookup applies to one step: pass it to RunStep")
 	r.options.require(fn != nil, "the workflow function is nil")
 	r.errs, r.StepTimeout = append(r.errs, r.options.err), cmp.Or(r.options.timeout, message.DefaultTimeout)
+	r.Unquotes = isComposite(reflect.TypeFor[P]())
 	r.Workflow = func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
 		t, err := newTask[P](c, nil)
 		if err != nil {

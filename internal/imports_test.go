@@ -48,7 +48,7 @@ var layers = map[string]layer{
 		rule: "the dashboard renders the responses of the API, and uses no adapter",
 	},
 	"adapter": {
-		allowed: []string{"internal/observe", "internal/httpcall", "state machine", "shared types"}, forbidden: onlyCommands,
+		allowed: []string{"internal/observe", "internal/httpcall", "internal/amqpfilter", "state machine", "shared types"}, forbidden: onlyCommands,
 		rule: "an adapter imports state machines, shared types and its SDK, never a service or another adapter",
 	},
 	"support": {
@@ -158,6 +158,7 @@ var architecture = []row{
 	{pkg: "internal", layer: "tests"},
 	{pkg: "docs", layer: "tests"},
 	{pkg: "internal/message", layer: "shared types"},
+	{pkg: "internal/content", layer: "shared types"},
 	{pkg: "internal/delivery", layer: "shared types"},
 	{pkg: "internal/handler", layer: "shared types"},
 	{pkg: "internal/backoff", layer: "shared types"},
@@ -165,6 +166,7 @@ var architecture = []row{
 	{pkg: "internal/concurrency", layer: "shared types"},
 	{pkg: "internal/requestunits", layer: "shared types"},
 	{pkg: "internal/typestate", layer: "shared types"},
+	{pkg: "internal/amqpvalue", layer: "shared types"},
 
 	{pkg: "internal/claim", layer: "state machine"},
 	{pkg: "internal/journal", layer: "state machine"},
@@ -185,6 +187,7 @@ var architecture = []row{
 	{pkg: "internal/cosmos", layer: "adapter"},
 	{pkg: "internal/yamlhandler", layer: "adapter"},
 	{pkg: "internal/httpcall", layer: "adapter"},
+	{pkg: "internal/amqpfilter", layer: "adapter"},
 
 	{pkg: "internal/telemetry", layer: "support"},
 	{pkg: "internal/observe", layer: "instrumentation"},
@@ -298,7 +301,7 @@ var libraries = []struct {
 	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "only handlers.yaml is YAML"},
 	{"golang.org/x/net/http", []string{"internal/yamlhandler", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
 	{"golang.org/x/net/html/charset", []string{"public API"}, "only the public API decodes responses for Go handlers"},
-	{"golang.org/x/text", []string{"adapter", "internal/standalone", "emulator/servicebus", "internal/cli"}, "text is decoded where it enters"},
+	{"golang.org/x/text", []string{"adapter", "internal/content", "emulator/servicebus", "internal/cli"}, "text is decoded where it enters"},
 	{"github.com/itchyny/gojq", []string{"internal/jq"}, "internal/jq sets the limits of every expression"},
 	{"github.com/coreos/go-oidc/v3", []string{"internal/auth"}, "only internal/auth validates tokens"},
 	{"github.com/go-jose/go-jose/v4", []string{"internal/auth"}, "only internal/auth validates tokens"},

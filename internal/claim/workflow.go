@@ -40,6 +40,9 @@ func (c *Claim) Suspend(w journal.Timer, p Policy, now time.Time) {
 	c.TTL = max(c.TTL, p.ttl()+seconds(w.Until.Sub(now)))
 }
 
+// HasWaited reports whether the task is a workflow that has started a wait.
+func (c *Claim) HasWaited() bool { return !c.NotAfter.IsZero() }
+
 // LastsUntil returns the time after which no worker runs the task. notAfter is that of its
 // execution or message, which a workflow's waits extend. c may be nil.
 func (c *Claim) LastsUntil(notAfter time.Time) time.Time {
@@ -51,7 +54,7 @@ func (c *Claim) LastsUntil(notAfter time.Time) time.Time {
 
 // retain restarts the claim's retention. It never shortens one that a wait or signal has extended.
 func (c *Claim) retain(p Policy) {
-	if c.NotAfter.IsZero() && c.Signals == nil {
+	if !c.HasWaited() && c.Signals == nil {
 		c.TTL = 0
 	}
 	c.TTL = max(c.TTL, p.ttl())

@@ -87,6 +87,9 @@ func (s *standaloneCommand) read(ctx context.Context, entity, prefix string, ids
 	if err != nil {
 		return nil, command.EndpointError(s.app.BrokerHost(), err)
 	}
+	if len(page) > 0 {
+		s.app.warnIfPartitioned(entity, page[len(page)-1].Sequence)
+	}
 	if len(page) > s.limit {
 		fmt.Fprintf(s.app.Stderr, "%s has more dead letters: continue with --from %d\n", entity, page[s.limit].Sequence)
 		page = page[:s.limit]
@@ -219,7 +222,7 @@ func (s *standaloneCommand) print(rows []*messageRow, outcomeHeader string) erro
 			v.Key = row.Claim.Origin.Key
 		}
 		if row.Claim == nil {
-			v.Body = truncate(strings.ToValidUTF8(string(row.Body), "\uFFFD"), 4096)
+			v.Body = truncate(strings.ToValidUTF8(string(standalone.BodyText(row.Dead)), "\uFFFD"), 4096)
 		}
 		detail := v.Why
 		if v.Result == "" {

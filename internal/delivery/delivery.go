@@ -6,10 +6,15 @@ import (
 	"oneeffect/internal/concurrency"
 )
 
+// PropertyPrefix starts the name of every application property of oneeffect.
+const PropertyPrefix = "oneeffect-"
+
 // Application properties that oneeffect adds to retries and dead letters.
 const (
 	PropertyOriginalID         = "oneeffect-original-id"
 	PropertyOriginalEnqueuedAt = "oneeffect-original-enqueued-at" // RFC 3339
+	PropertyOriginalIDType     = "oneeffect-original-id-type"     // ulong, uuid or binary; absent for a string
+	PropertyExpiresAt          = "oneeffect-expires-at"           // RFC 3339
 	PropertyNotAfter           = "oneeffect-not-after"            // RFC 3339
 	PropertyClaim              = "oneeffect-claim"
 )
@@ -27,10 +32,14 @@ const (
 type Metadata struct {
 	Subject            string
 	ContentType        string
+	BodyIsText         bool // the body is an AMQP string, or JSON converted from another AMQP value
 	SessionID          string
 	Properties         map[string]any // application properties; read-only
 	OriginalID         string         // the producer's MessageId
+	OriginalIDType     string         // its AMQP type, unless that is string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
+	ExpiresAt          time.Time      // the end of that message's time to live; zero if it has none, and in a replay
+	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
 }
 
 // Delivery is one delivery of a message.
@@ -83,4 +92,5 @@ type Dead struct {
 	Description   string
 	EnqueuedAt    time.Time // when the message was enqueued, not when it was dead-lettered
 	DeliveryCount int
+	Raw           any // the whole message, which only the Service Bus adapter reads
 }

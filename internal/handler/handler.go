@@ -19,6 +19,8 @@ type Handler struct {
 	Retry  RetryPolicy
 	Limits message.Limits
 
+	Unquotes bool // given a string that holds a JSON object, it decodes the object
+
 	// Workflow, if set, decides which steps run. Steps then lists those known in advance, if any.
 	Workflow Workflow
 	// StepTimeout is the usual timeout of the steps that are not known in advance.

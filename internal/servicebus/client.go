@@ -54,8 +54,7 @@ type Options struct {
 // Client is a connection to a namespace, shared by its senders and receivers. It connects on
 // first use and reconnects after a failure.
 type Client struct {
-	sdk         *azservicebus.Client
-	connect     func() (*azservicebus.Client, error) // prepares another connection
+	sdk         *sdkClient
 	identity    *credential
 	sendTimeout time.Duration
 	log         *slog.Logger
@@ -79,17 +78,17 @@ func Dial(o Options) (*Client, error) {
 	if o.Credential != nil {
 		o.Credential = identity
 	}
-	sdk, err := o.connect()
+	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	sdk, err := newSDKClient(o, log, new(atomic.Int32))
 	if err != nil {
 		return nil, fmt.Errorf("prepare Service Bus client: %w", err)
 	}
 	c := &Client{
 		sdk:         sdk,
-		connect:     o.connect,
 		throttles:   make(map[*Throttle]struct{}),
 		identity:    identity,
 		sendTimeout: cmp.Or(o.SendTimeout, DefaultSendTimeout),
-		log:         cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
+		log:         log,
 		tracer:      o.Tracer,
 		propagator:  o.Propagator,
 		meter:       o.Meter,
@@ -136,7 +135,7 @@ func (o Options) check() error {
 //   - The defaults wait 4, 12 and 28 seconds between attempts, which is longer than
 //     every budget we have. These wait about 0.25, 0.75 and 1.75.
 //   - Settling ignores all of this and uses the defaults; see settle.go.
-func (o Options) connect() (*azservicebus.Client, error) {
+func (o Options) connect(dial func(context.Context, azservicebus.NewWebSocketConnArgs) (net.Conn, error)) (*azservicebus.Client, error) {
 	options := &azservicebus.ClientOptions{
 		ApplicationID: o.ApplicationID,
 		RetryOptions: azservicebus.RetryOptions{
@@ -144,11 +143,7 @@ func (o Options) connect() (*azservicebus.Client, error) {
 			RetryDelay:    250 * time.Millisecond,
 			MaxRetryDelay: 5 * time.Second,
 		},
-	}
-	if o.NewConn != nil {
-		options.NewWebSocketConn = func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
-			return o.NewConn(ctx)
-		}
+		NewWebSocketConn: dial,
 	}
 	if o.ConnectionString != "" {
 		return azservicebus.NewClientFromConnectionString(o.ConnectionString, options)

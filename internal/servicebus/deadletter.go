@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -45,7 +44,7 @@ func (q *DeadLetterQueue) Browse(ctx context.Context, fromSequence int64, limit 
 	ctx, cancel := context.WithTimeout(ctx, browseTimeout)
 	defer cancel()
 	var found []delivery.Dead
-	err := q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
+	err := q.withReceiver(ctx, func(sdk *sdkReceiver) error {
 		for len(found) < limit {
 			page, err := sdk.PeekMessages(ctx, min(limit-len(found), browsePage), &azservicebus.PeekMessagesOptions{FromSequenceNumber: &fromSequence})
 			if err != nil || len(page) == 0 {
@@ -71,7 +70,7 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, match func(delivery.Dead)
 	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
 	var others []*azservicebus.ReceivedMessage
-	err = q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
+	err = q.withReceiver(ctx, func(sdk *sdkReceiver) error {
 		// A receive issues credit even if ctx is cancelled, and its messages would stay locked.
 		for seen := 0; seen < limit && ctx.Err() == nil; {
 			page, err := q.receive(ctx, sdk, min(limit-seen, discardPage))
@@ -99,7 +98,7 @@ func (q *DeadLetterQueue) Discard(ctx context.Context, match func(delivery.Dead)
 }
 
 // receive returns the next messages, or none at the end of the queue.
-func (q *DeadLetterQueue) receive(ctx context.Context, sdk *azservicebus.Receiver, limit int) ([]*azservicebus.ReceivedMessage, error) {
+func (q *DeadLetterQueue) receive(ctx context.Context, sdk *sdkReceiver, limit int) ([]*azservicebus.ReceivedMessage, error) {
 	wait, cancel := context.WithTimeout(ctx, discardWait)
 	defer cancel()
 	page, err := sdk.ReceiveMessages(wait, limit, nil)
@@ -118,7 +117,7 @@ func (q *DeadLetterQueue) abandon(ctx context.Context, others []*azservicebus.Re
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), DefaultSettleTimeout)
 	defer cancel()
-	_ = q.withReceiver(ctx, func(sdk *azservicebus.Receiver) error {
+	_ = q.withReceiver(ctx, func(sdk *sdkReceiver) error {
 		// One at a time until the link exists. In the SDK, concurrent first uses can each
 		// create a link, and all but the last leak with their goroutines.
 		for attached := false; !attached && len(others) > 0; others = others[1:] {
@@ -133,7 +132,7 @@ func (q *DeadLetterQueue) abandon(ctx context.Context, others []*azservicebus.Re
 	})
 }
 
-func (q *DeadLetterQueue) open() (*azservicebus.Receiver, error) {
+func (q *DeadLetterQueue) open() (*sdkReceiver, error) {
 	options := &azservicebus.ReceiverOptions{SubQueue: azservicebus.SubQueueDeadLetter}
 	if topic, subscription, ok := strings.Cut(q.queue, "/subscriptions/"); ok {
 		return q.client.sdk.NewReceiverForSubscription(topic, subscription, options)
@@ -142,7 +141,7 @@ func (q *DeadLetterQueue) open() (*azservicebus.Receiver, error) {
 }
 
 // withReceiver opens a receiver for one use and closes it.
-func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*azservicebus.Receiver) error) error {
+func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*sdkReceiver) error) error {
 	op := "peek the dead-letter queue of " + q.queue
 	sdk, err := q.open()
 	if err != nil {
@@ -150,6 +149,9 @@ func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*azserviceb
 	}
 	defer closeWithin(ctx, DefaultSettleTimeout, sdk)
 	if err := translate(op, use(sdk)); err != nil {
+		if errors.Is(err, delivery.ErrForwarded) {
+			return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrDeadLettersForwarded)
+		}
 		if errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) {
 			return err
 		}
@@ -162,25 +164,35 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
 	return delivery.Dead{
 		Metadata: metadataOf(m),
-		Sequence: value(m.SequenceNumber), MessageID: m.MessageID, CorrelationID: value(m.CorrelationID), Body: body,
-		Reason: value(m.DeadLetterReason), Description: value(m.DeadLetterErrorDescription),
-		EnqueuedAt: value(m.EnqueuedTime), DeliveryCount: int(m.DeliveryCount),
+		Sequence: value(m.SequenceNumber), MessageID: idOf(m), CorrelationID: correlationIDOf(m), Body: body,
+		Reason: textOf(m.DeadLetterReason), Description: textOf(m.DeadLetterErrorDescription),
+		EnqueuedAt: value(m.EnqueuedTime), DeliveryCount: int(m.DeliveryCount), Raw: m.RawAMQPMessage,
 	}
 }
 
-// Resubmit sends a dead letter's body and metadata under a new MessageId, which
-// passes duplicate detection. A zero OriginalEnqueuedAt makes it a new message by age.
+// Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The caller
+// may have changed its oneeffect properties. A zero OriginalEnqueuedAt makes it a new message by age.
 func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
-	properties := map[string]any{}
-	maps.Copy(properties, d.Properties)
-	for _, name := range []string{"DeadLetterReason", "DeadLetterErrorDescription", propertyFailures, delivery.PropertyClaim, delivery.PropertyOriginalEnqueuedAt} {
-		delete(properties, name)
+	original, ok := d.Raw.(*azservicebus.AMQPAnnotatedMessage)
+	if !ok {
+		return fmt.Errorf("resubmit dead letter %d: %w: it was not read from Service Bus", d.Sequence, message.ErrRefused)
 	}
-	setOrigin(properties, d.Metadata)
-	return s.sendTraced(ctx, &azservicebus.Message{
-		MessageID: new("replay/" + rand.Text()), CorrelationID: optional(&d.CorrelationID), Subject: optional(&d.Subject),
-		ContentType: optional(&d.ContentType), SessionID: optional(&d.SessionID), Body: d.Body, ApplicationProperties: properties,
-	}, d.CorrelationID, true)
+	out := copyOf(original, "replay/"+rand.Text())
+	for name, v := range d.Properties {
+		if strings.HasPrefix(name, delivery.PropertyPrefix) {
+			out.ApplicationProperties[name] = v
+		}
+	}
+	for _, name := range endedByReplay {
+		delete(out.ApplicationProperties, name)
+	}
+	setOrigin(out.ApplicationProperties, d.Metadata)
+	return s.sendTraced(ctx, out, d.CorrelationID, true)
+}
+
+var endedByReplay = []string{
+	"DeadLetterReason", "DeadLetterErrorDescription", propertyFailures,
+	delivery.PropertyClaim, delivery.PropertyOriginalEnqueuedAt, delivery.PropertyExpiresAt,
 }
 
 // maxScanned limits the dead letters that one pass of Remove locks.

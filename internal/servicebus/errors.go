@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"github.com/Azure/go-amqp"
 
 	"oneeffect/internal/backoff"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -29,6 +31,9 @@ func translate(op string, err error) error {
 	}
 	if errors.Is(err, azservicebus.ErrMessageTooLarge) {
 		return fmt.Errorf("%s: %w: the message is larger than the entity's limit", op, message.ErrRefused)
+	}
+	if forwards(err) {
+		return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrForwarded)
 	}
 	class := cmp.Or(codes[codeOf(err)], conditions[conditionOf(err)], message.ErrUnknown)
 	// The condition that closed a connection is not a response to this operation.
@@ -99,19 +104,34 @@ func deadConnection(err error) bool {
 	return connection || session
 }
 
-// deadLink reports whether the link has closed, alone or with its connection.
+// deadLink reports whether the link has closed, alone or with its connection, or is blocked.
 func deadLink(err error) bool {
 	_, link := errors.AsType[*amqp.LinkError](err)
-	return link || deadConnection(err)
+	return link || deadConnection(err) || errors.Is(err, errAbandoned) || errors.Is(err, errStuck)
 }
 
-// busy reports throttling: a condition on a link, or a status on the management link.
-func busy(err error) bool {
+// statusOf returns the status of an error response on the management link, or 0.
+func statusOf(err error) int {
 	response, ok := errors.AsType[interface {
 		error
 		RPCCode() int
 	}](err)
-	return conditionOf(err) == condServerBusy || ok && response.RPCCode() == http.StatusServiceUnavailable
+	if !ok {
+		return 0
+	}
+	return response.RPCCode()
+}
+
+// busy reports throttling: a condition on a link, or a status on the management link.
+func busy(err error) bool {
+	return conditionOf(err) == condServerBusy || statusOf(err) == http.StatusServiceUnavailable
+}
+
+// forwards reports that a receiver or a peek was rejected because the entity is forwarded. Only
+// the description distinguishes that from other invalid operations.
+func forwards(err error) bool {
+	invalid := conditionOf(err) == amqp.ErrCondNotAllowed || statusOf(err) == http.StatusBadRequest
+	return invalid && strings.Contains(err.Error(), "auto-forwarding enabled")
 }
 
 // full reports whether a send was rejected because the entity has reached its size.
@@ -122,12 +142,18 @@ const noRemedy = "none needed: receiving resumes when Service Bus responds"
 // remedy returns what an operator can do about a receive error.
 func (c *Client) remedy(err error) string {
 	switch {
+	case errors.Is(err, errTooManyLeft):
+		return "report this as a bug, with a goroutine dump: " + errTooManyLeft.Error()
 	case c.identity.failed.Load():
 		return "assign this process an identity that can get an Entra ID token; receiving then resumes"
 	case conditionOf(err) == condEntityDisabled:
 		return "enable the entity again (status Active or SendDisabled); receiving then resumes"
 	case errors.Is(err, message.ErrNotFound):
 		return "create the queue, or the topic and its subscription, or correct the name"
+	case errors.Is(err, delivery.ErrForwarded):
+		return delivery.ErrForwarded.Error()
+	case conditionOf(err) == amqp.ErrCondNotAllowed:
+		return "check the entity's settings, such as RequiresSession: Service Bus does not allow this kind of receiver"
 	case errors.Is(err, message.ErrRefused):
 		return "grant this identity the right to listen (Azure Service Bus Data Receiver), or correct the key"
 	}

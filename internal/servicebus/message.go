@@ -2,12 +2,15 @@ package servicebus
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/amqpfilter"
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
 )
 
 // lockedMessage is a message that is received and not yet settled.
@@ -16,7 +19,7 @@ type lockedMessage struct {
 	slot         concurrency.Slot
 	sdk          *azservicebus.ReceivedMessage
 	link         *link   // nil in a session
-	linkFailures int64   // the link's count when the message arrived
+	linkFailures int64   // the link's generation when the message arrived
 	renewer      renewer // unused in a session
 	bodyErr      error   // set if the body cannot be read
 
@@ -28,7 +31,7 @@ type lockedMessage struct {
 func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
 	r.link.unsettled.Add(1)
 	d := r.newLockedMessage(m, received)
-	d.link, d.linkFailures = r.link, r.link.failures.Load()
+	d.link, d.linkFailures = r.link, r.link.generation()
 	if m.LockedUntil != nil {
 		if m.EnqueuedTime != nil {
 			d.LockAtMost = m.LockedUntil.Sub(*m.EnqueuedTime)
@@ -46,7 +49,7 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		Metadata:      metadataOf(m),
 		Lock:          r.LockDuration,
 		MessageID:     idOf(m),
-		CorrelationID: value(m.CorrelationID),
+		CorrelationID: correlationIDOf(m),
 		Count:         max(int(m.DeliveryCount), 1),
 		Sequence:      value(m.SequenceNumber),
 		LockedAt:      receivedAt,
@@ -60,6 +63,9 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		d.Body, d.bodyErr = anyBodyOf(m)
 	} else {
 		d.Body, d.bodyErr = bodyOf(m)
+	}
+	if cause, ok := m.ApplicationProperties[amqpfilter.PropertyUndecodable].(string); ok {
+		d.Body, d.bodyErr = nil, fmt.Errorf("the AMQP message cannot be decoded, because %s: correct its producer", message.Line(cause))
 	}
 	d.slot = concurrency.Slot{Limiter: r.slots, Size: len(d.Body), Stopping: r.stopping}
 	d.Slot = &d.slot

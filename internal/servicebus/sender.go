@@ -19,12 +19,12 @@ type Sender struct {
 	entity    string
 	telemetry *entityTelemetry
 
-	sending   atomic.Int32                        // sends in progress
-	attaching chan struct{}                       // semaphore of attach
-	attached  atomic.Pointer[azservicebus.Sender] // sdk, once it has had a link
+	sending   atomic.Int32              // sends in progress
+	attaching chan struct{}             // semaphore of attach
+	attached  atomic.Pointer[sdkSender] // sdk, once it has had a link
 
 	mu          sync.Mutex // guards the fields below; never held over I/O
-	sdk         *azservicebus.Sender
+	sdk         *sdkSender
 	open        *batch // accepts more messages; may be nil
 	batchFailed time.Time
 }
@@ -43,24 +43,26 @@ func (s *Sender) Send(ctx context.Context, m message.Message) error {
 
 // SendLater is Send for a message that is enqueued at the given broker time; zero means now.
 func (s *Sender) SendLater(ctx context.Context, m message.Message, at time.Time) error {
-	out := &azservicebus.Message{
-		MessageID:     &m.ID,
-		CorrelationID: optional(&m.CorrelationID),
-		SessionID:     optional(&m.Session),
-		Subject:       optional(&m.Subject),
-		ContentType:   &contentType,
-		Body:          m.Body,
+	out := &azservicebus.AMQPAnnotatedMessage{
+		Properties: &azservicebus.AMQPAnnotatedMessageProperties{
+			MessageID: m.ID, GroupID: optional(&m.Session), Subject: optional(&m.Subject), ContentType: &contentType,
+		},
+		Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{m.Body}},
+	}
+	if m.CorrelationID != "" {
+		out.Properties.CorrelationID = m.CorrelationID
 	}
 	if !at.IsZero() {
-		out.ScheduledEnqueueTime = &at
+		out.MessageAnnotations = map[any]any{annotationScheduled: at}
 	}
 	return s.sendTraced(ctx, out, m.CorrelationID, false)
 }
 
 // sendTraced sends m in its own span, and adds the trace context to m's properties.
-func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.Message, correlation string, isRetry bool) error {
+func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, correlation string, isRetry bool) error {
 	began := time.Now()
-	ctx, span := s.client.startSend(ctx, s.telemetry, *m.MessageID, correlation)
+	id, _ := m.Properties.MessageID.(string)
+	ctx, span := s.client.startSend(ctx, s.telemetry, id, correlation)
 	defer span.End()
 	if isRetry && span.IsRecording() {
 		span.SetAttributes(keyRetry.Bool(true))
@@ -75,7 +77,7 @@ func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.Message, correl
 
 // transmit retries until m is sent, rejected or out of time. A scheduled retry does not wait
 // for room in a full queue, which only drains if its slot is freed.
-func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isRetry bool) error {
+func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, isRetry bool) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()
 	var before error // the error of the previous attempt
@@ -105,8 +107,8 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.Message, isRetry 
 
 // attempt makes one SDK call, and replaces the sender if its link has closed. The SDK would
 // keep using a link that closed with a condition it considers fatal, such as a queue that was
-// disabled for a while or a protocol error.
-func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message) error {
+// disabled for a while or a protocol error. Closing the link also releases an abandoned send.
+func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.AMQPAnnotatedMessage) error {
 	op := "send to " + s.entity
 	sdk := s.current()
 	err := s.attach(ctx, sdk)
@@ -127,7 +129,7 @@ func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.Message)
 
 // attach creates a sender's first link, in one goroutine at a time. In the SDK, concurrent
 // first sends can each create a link, and all but the last leak with their goroutines.
-func (s *Sender) attach(ctx context.Context, sdk *azservicebus.Sender) error {
+func (s *Sender) attach(ctx context.Context, sdk *sdkSender) error {
 	if s.attached.Load() == sdk {
 		return nil
 	}
@@ -144,14 +146,14 @@ func (s *Sender) attach(ctx context.Context, sdk *azservicebus.Sender) error {
 	return err
 }
 
-func (s *Sender) current() *azservicebus.Sender {
+func (s *Sender) current() *sdkSender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sdk
 }
 
 // replace swaps a failed sender for a new one, unless another goroutine already has.
-func (s *Sender) replace(ctx context.Context, dead *azservicebus.Sender) {
+func (s *Sender) replace(ctx context.Context, dead *sdkSender) {
 	unused, err := s.client.sdk.NewSender(s.entity, nil) // no I/O
 	if err != nil {
 		return // the client is closed, which the next attempt reports

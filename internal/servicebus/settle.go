@@ -90,7 +90,7 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	var first error
 	l := d.link.acquire()
 	defer l.release()
-	if l == d.link && l.failures.Load() == d.linkFailures {
+	if l == d.link && l.generation() == d.linkFailures {
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
 		if !errors.Is(first, message.ErrUnknown) {
 			return first
@@ -126,11 +126,7 @@ func (d *lockedMessage) settleOn(ctx context.Context, timeout time.Duration, sdk
 		err = sdk.AbandonMessage(ctx, m, nil)
 	case delivery.DeadLetter:
 		reason, description := truncate(s.Reason), truncate(s.Description)
-		options := &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description}
-		if s.Claim != "" {
-			options.PropertiesToModify = map[string]any{delivery.PropertyClaim: s.Claim}
-			setOrigin(options.PropertiesToModify, d.Metadata)
-		}
+		options := &azservicebus.DeadLetterOptions{Reason: &reason, ErrorDescription: &description, PropertiesToModify: d.deadLetterProperties(s)}
 		err = sdk.DeadLetterMessage(ctx, m, options)
 	}
 	return translate(action.String(), err)

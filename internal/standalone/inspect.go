@@ -88,7 +88,7 @@ func (in *Inspector) Search(ctx context.Context, f Finder, page []delivery.Dead)
 }
 
 // withoutClaim are the reasons of messages that a worker rejects without a claim.
-var withoutClaim = []string{message.InvalidMessage, message.UnknownTaskType, message.ProjectionFailed, message.StateTooLarge, message.ReceiptConflict, projector.UnknownItem, receipt.WriteRefused}
+var withoutClaim = []string{message.InvalidMessage, message.UnknownTaskType, message.MessageExpired, message.ProjectionFailed, message.StateTooLarge, message.ReceiptConflict, projector.UnknownItem, receipt.WriteRefused}
 
 func needsSearch(dead delivery.Dead) bool {
 	return message.CheckExecutionID(property(dead.Properties, delivery.PropertyClaim)) != nil && !slices.Contains(withoutClaim, dead.Reason)
@@ -150,10 +150,9 @@ func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *cla
 func hasPayloadOf(dead delivery.Dead, c *claim.Claim) bool {
 	d := delivery.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
 	return slices.ContainsFunc(slices.Collect(maps.Values(formats)), func(f format) bool {
-		e, err := f.read(d, toUTF8(d.Body, d.ContentType))
-		if e.payload == nil {
-			e.payload = []byte("null")
-		}
-		return err == nil && c.Matches("", e.payload)
+		r, err := f.open(d)
+		unquoted, quoted := r.unquoted()
+		former, differs := releasedReading(f, d)
+		return err == nil && (c.Matches("", r.payload) || quoted && c.Matches("", unquoted.payload)) || differs && c.Matches("", former.payload)
 	})
 }

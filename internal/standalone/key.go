@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 
+	"oneeffect/internal/amqpvalue"
+	"oneeffect/internal/content"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
@@ -45,16 +48,16 @@ func newMessage(d delivery.Delivery, payload []byte) Message {
 var volatileProperties = []string{"traceparent", "tracestate", "Diagnostic-Id", "DeadLetterReason", "DeadLetterErrorDescription"}
 
 // key returns a message's key from the function, the expression or the format, in
-// that order of precedence. text is the body as UTF-8.
-func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e envelope) (key string, err error) {
+// that order of precedence.
+func (c *Consumer) key(ctx context.Context, r reading) (key string, err error) {
 	source := c.format.keySource
 	switch {
 	case c.options.KeyFunc != nil:
 		source = "the result of KeyFunc"
-		key, err = guard(func() (string, error) { return c.options.KeyFunc(newMessage(d, e.payload)) })
+		key, err = guard(func() (string, error) { return c.options.KeyFunc(newMessage(r.d, r.payload)) })
 	case c.expression != nil:
 		source = "-key " + c.options.Key
-		key, err = evalKey(ctx, c.expression, newMessage(d, e.payload), text)
+		key, err = evalKey(ctx, c.expression, newMessage(r.d, r.payload), r.text)
 		if missing, ok := errors.AsType[jq.MissingError](err); ok {
 			// Suggest no default: it would make unrelated messages duplicates of each other.
 			return "", noKey(source + ": " + missing.Path + " is missing: correct the producer or -key")
@@ -63,7 +66,7 @@ func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e 
 			return "", noKey(source + ": " + err.Error() + ": simplify -key")
 		}
 	default:
-		key = e.key
+		key = r.key
 	}
 	switch {
 	case err != nil:
@@ -72,6 +75,21 @@ func (c *Consumer) key(ctx context.Context, d delivery.Delivery, text []byte, e 
 		return "", noKey(source + " is missing, null or empty")
 	}
 	return key, nil
+}
+
+// headerID returns the id that MassTransit or NServiceBus gave a message. A sender that uses
+// neither library may omit it, and then the producer's MessageId identifies the message.
+func headerID(d delivery.Delivery, id string) string {
+	if strings.TrimSpace(id) == "" {
+		return d.OriginalID
+	}
+	return id
+}
+
+// unscopedKey returns the id that scopedKey was given.
+func unscopedKey(key string) string {
+	_, id, _ := strings.Cut(key, " ")
+	return id
 }
 
 // noKey returns an error that is logged in full, so cause must not quote the message.
@@ -130,16 +148,26 @@ func propertyValue(v any) jq.Value {
 		return v
 	case time.Time:
 		return v.UTC().Format(time.RFC3339Nano)
+	case amqpvalue.Decimal: // a number, not its text
 	case fmt.Stringer: // a UUID
-		return v.String()
+		if !isDescribed(v) {
+			return v.String()
+		}
 	}
 	text, err := json.Marshal(v)
+	if isDescribed(v) {
+		text, err = content.FromAMQP(v)
+	}
 	if err != nil {
 		return nil
 	}
 	value, _ := jq.Decode(text) // valid, since it was just encoded
 	return value
 }
+
+// isDescribed reports whether v is an AMQP described value, such as a .NET Uri, TimeSpan or
+// DateTimeOffset. go-amqp does not export its type.
+func isDescribed(v any) bool { return v != nil && reflect.TypeOf(v).Name() == "DescribedType" }
 
 // property returns an application property as text, or "" if it is missing.
 func property(properties map[string]any, name string) string {

@@ -58,8 +58,11 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
 		return later, true
 	}
+	if a.admitExpired(ctx, later.Delay) {
+		return later, true
+	}
 	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, later, later.Description)
-	return a.beforeNotAfter(later), false
+	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
 }
 
 // requireFormat returns an error unless the database is known to have the required version.

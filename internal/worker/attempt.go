@@ -27,6 +27,7 @@ type attempt struct {
 	permit   Permit           // set by admit; may be nil
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
 	decision journal.Decision // set by record
+	expired  bool             // set by tooLate
 	fenced   int64            // the fence under which a write was rejected, or 0
 
 	permitReturned bool
@@ -35,6 +36,9 @@ type attempt struct {
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
 	a := &attempt{Worker: w, delivery: d, task: task, handler: w.Handlers[task.Type]}
 	a.task.NotAfter = message.Latest(task.NotAfter, d.NotAfter)
+	if task.Origin == nil { // an execution has notAfter instead, and the reconciler resends its message
+		a.delivery.ExpiresAt = time.Time{}
+	}
 	a.traceTask(ctx)
 	if a.handler == nil {
 		return a
@@ -54,6 +58,10 @@ const duplicateWait = 2 * time.Second
 // acquire requests the claim, and waits up to BusyWait for it: a redelivery arrives
 // shortly before the dead worker's lease expires.
 func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
+	if err := a.findFormer(ctx); err != nil {
+		a.returnPermit()
+		return state, err
+	}
 	if a.handler != nil && a.handler.Workflow != nil {
 		a.flow = a.startWorkflow() // so that the acquiring write can name the first step
 	}
@@ -82,7 +90,7 @@ func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	t := &a.task
 	req := claim.Request{
-		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: message.Digits(t.Payload), Origin: t.Origin,
+		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: cmp.Or(t.digits, message.Digits(t.Payload)), Origin: t.Origin,
 		Run: t.Run, Deadline: a.runDeadline(), NotAfter: t.NotAfter, Asserted: t.Asserted, NewKey: t.NewKey,
 		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerNow, Trace: observe.LinkTarget(ctx),
 	}
@@ -124,7 +132,7 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 	case d.Pause.KeepLease: // the start stays counted, as after a crash
 		state = claim.State{Kind: claim.Busy, Wait: a.lease.Remaining() + a.Claims.OwnerMargin + a.Claims.ChallengerMargin, Claim: a.lease.Claim()}
 	default:
-		state, err = a.lease.Release(ctx, d.Pause)
+		state, err = a.lease.Release(ctx, a.withoutBackoff(d.Pause))
 		state.Wait = d.Pause.Delay
 		a.task.NotAfter = state.Claim.LastsUntil(a.task.NotAfter)
 	}

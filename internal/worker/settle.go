@@ -32,7 +32,7 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 		err = a.publish(ctx, state)
 	}
 	s := a.settlement(state, err)
-	if s.Action == delivery.ScheduleRetry && !state.Claim.NotAfter.IsZero() {
+	if s.Action == delivery.ScheduleRetry && state.Claim.HasWaited() {
 		s.NotAfter = a.task.NotAfter
 	}
 	a.measureDelivery(ctx, state, s, err)
@@ -113,7 +113,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case state.Reason != "": // the task waits for another worker
 		return a.retryWith(outageBackoff)
 	}
-	return a.beforeNotAfter(delivery.RetryAfter(state.Wait))
+	return a.unlessExpired(&state.Claim, a.beforeNotAfter(delivery.RetryAfter(state.Wait)))
 }
 
 var rejections = map[string]string{

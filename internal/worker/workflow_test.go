@@ -323,3 +323,23 @@ func TestWorkflow_SleepInPlaceIsLimited(t *testing.T) {
 		f.expect("complete, completed: ")
 	})
 }
+
+func TestWorkflow_ExpiryEndsOnlyOneThatHasNotWaited(t *testing.T) {
+	withFlow(t, "~s a", func(_ *testing.T, f *flowEnv) {
+		f.Decode = func(ctx context.Context, d delivery.Delivery) (Task, error) {
+			task, err := DecodeTask(ctx, d)
+			task.Origin = &claim.Origin{Key: "k"}
+			return task, err
+		}
+		expired := func(d *delivery.Delivery) { d.ExpiresAt = time.Now().Add(-time.Second) }
+		f.receive("m", expired)
+		f.expect("dead-letter, retrying: ")
+		f.receive("resend")
+		time.Sleep(time.Minute)
+		f.receive("m", expired)
+		f.expect("copy later, sleeping: ")
+		time.Sleep(time.Hour)
+		f.receive("resend", expired)
+		f.expect("complete, completed: a")
+	})
+}

@@ -86,6 +86,9 @@ func (f *flow) checkWait(w journal.Timer, now time.Time) journal.Decision {
 
 // suspend releases the claim until the wait's end. The message's scheduled retry is the timer.
 func (f *flow) suspend(w journal.Timer, now time.Time) journal.Decision {
+	if why := f.tooLate(); why != "" {
+		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
+	}
 	f.lease.Stage(func(c *claim.Claim) { c.Suspend(w, f.Claims.Policy, now) })
 	f.lease.Extend(w.Until.Add(message.DefaultDeadline))
 	return journal.Decision{Action: journal.Wait, Pause: journal.Pause{

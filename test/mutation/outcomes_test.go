@@ -99,9 +99,29 @@ var outcomeMutants = []mutant{
 		"admission.TestDeadline_HeldBackTasksStartNoStep",
 	},
 	{
+		"W9", "a task starts after its message's expiry", "worker/expiry.go",
+		`return "the message has expired"`, `return ""`,
+		"worker.TestExpiry_StartsNoTask",
+	},
+	{
+		"W9", "an expiry stops a half-finished task", "worker/expiry.go",
+		`current.EffectIfNotApplied() != journal.EffectNone`, `current.EffectIfNotApplied() == journal.EffectUnknown`,
+		"worker.TestExpiry_StopsNoTaskThatMayHaveAnEffect",
+	},
+	{
+		"S12", "a copy has the original's time to live", "servicebus/copy.go",
+		`Priority: m.Header.Priority}`, `Priority: m.Header.Priority, TTL: m.Header.TTL}`,
+		"servicebus.TestCopy_KeepsEveryTypeInEverySection",
+	},
+	{
 		"W7", "a late start gets no time to finish", "worker/step.go",
 		`a.extendDeadline()`, ``,
 		"worker.TestDeadline_RestartsWhenAnOperationIsAcceptedLate",
+	},
+	{
+		"W8", "a former claim is ignored", "worker/former.go",
+		`t.ExecutionID = former.ID`, ``,
+		"worker.TestFormer_DecidesTheTask",
 	},
 	{
 		"W7", "a pause uses up the deadline", "typestate/typestate.go",

@@ -79,6 +79,11 @@ var receiptMutants = []mutant{
 		"receipt.TestRecord_RejectsOnlyFromCurrentData",
 	},
 	{
+		"R12", "a former receipt is ignored", "receipt/recorder.go",
+		`rec.findFormer(ctx, e.Formers)`, `rec.findFormer(ctx, nil)`,
+		"receipt.TestRecord_FindsFormerReceipt",
+	},
+	{
 		"P1 P3", "a message is completed although its result is unknown", "projector/projector.go",
 		`delivery.Hold(m.Count + m.ConsecutiveFailures)`, `delivery.Done()`,
 		"projector.TestHandle_RetriesUnconfirmedWrite",
@@ -121,6 +126,16 @@ var receiptMutants = []mutant{
 		"S11", "a session's lock is not renewed", "servicebus/session.go",
 		`r.renewSession(renewing, s)`, `<-renewing.Done()`,
 		"servicebus.TestSession_LockIsRenewed",
+	},
+	{
+		"S13", "a stuck connection keeps its socket", "servicebus/sdkclient.go",
+		`socket != nil {`, `socket == nil {`,
+		"servicebus.TestBlocked_EveryKindOfCallReturns",
+	},
+	{
+		"S13", "closing a stuck connection counts as a rejection", "servicebus/watchdog.go",
+		`err != nil && w.isStuck()`, `err != nil && !w.isStuck()`,
+		"servicebus.TestWatchdog_DoesNotReportARejectionAfterGivingUp",
 	},
 	{
 		"P4", "the message's id is in the key", "projector/projector.go",

@@ -33,6 +33,7 @@ func (c *Standalone) register(flags *flag.FlagSet) {
 	flags.StringVar(&c.Format, "format", c.Format, `message format: task for the orchestrator's messages, or json, raw, cloudevents, eventgrid, masstransit or nservicebus for standalone mode (default "task")`)
 	flags.StringVar(&c.Key, "key", c.Key, "standalone mode: jq expression for the deduplication key, over body, payload, properties, messageId, subject, correlationId and sessionId (default: the format's message id; required for json and raw)")
 	flags.StringVar(&c.Type, "type", c.Type, "standalone mode: handler that runs every message (default: chosen by the message's type)")
+	flags.StringVar(&c.TypeFrom, "type-from", c.TypeFrom, "standalone mode: jq expression for a message's type, over the inputs of -key, or none to deduplicate by key alone; the type chooses the handler and is part of the claim id (default: the format's type, which is the Subject for json and raw)")
 	flags.StringVar(&c.Consumer, "consumer", c.Consumer, "standalone mode: name within which keys are deduplicated; changing it lets processed messages run again (default: the path of the queue or subscription)")
 	flags.StringVar(&c.Topic, "topic", c.Topic, "standalone mode: topic to receive from instead of a queue; requires -subscription")
 	flags.StringVar(&c.Subscription, "subscription", c.Subscription, "standalone mode: subscription to receive from; requires -topic")
@@ -50,12 +51,16 @@ func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*standalone.
 		o.Format = standalone.FormatJSON
 	}
 	if !o.Enabled() {
-		if cmp.Or(o.Key, o.Type, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || len(o.Projections) > 0 {
-			return nil, errors.New("-key, -type, -consumer, -topic, -subscription, -retry-queue and projections require standalone mode: set -format, for example to json")
+		if cmp.Or(o.Key, o.Type, o.TypeFrom, o.Consumer, c.Topic, c.Subscription, c.RetryQueue) != "" || o.KeyFunc != nil || len(o.Projections) > 0 {
+			return nil, errors.New("-key, -type, -type-from, -consumer, -topic, -subscription, -retry-queue and projections require standalone mode: set -format, for example to json")
 		}
 		return nil, nil
 	}
 	o.Consumer = cmp.Or(o.Consumer, c.source().Consumer())
+	o.Unquoting = map[string]bool{}
+	for name, h := range handlers {
+		o.Unquoting[name] = h.Unquotes
+	}
 	consumer, err := standalone.NewConsumer(o, slices.Collect(maps.Keys(handlers)))
 	return consumer, errors.Join(c.source().Validate(), err)
 }
@@ -75,9 +80,10 @@ const keepReceipts = 60 * 24 * time.Hour
 // wireStandalone adapts the receiver, and creates the projectors.
 func (s *Service) wireStandalone() error {
 	if s.consumer == nil {
+		s.warnOfLongNames()
 		return nil
 	}
-	s.decode = s.consumer.Decode
+	s.decode, s.consumer.Log = s.consumer.Decode, s.deps.Log
 	r := &s.receiver
 	r.Queue, r.Topic, r.Subscription, r.RetryQueue = s.cfg.Queue, s.cfg.Topic, s.cfg.Subscription, s.cfg.RetryQueue
 	r.Sessions, r.AnyBody, r.RetryInPlace = true, true, true
@@ -97,6 +103,17 @@ func (s *Service) wireStandalone() error {
 		s.projectors[p.Container] = &projector.Projector{Name: p.Container, Recorder: recorder, Counters: counters, Log: s.deps.Log}
 	}
 	return err
+}
+
+// warnOfLongNames reports the handlers that only an existing queue can reach. That is no error,
+// because a standalone worker may share the handlers file.
+func (s *Service) warnOfLongNames() {
+	for name := range s.handlers {
+		if err := message.CheckType(name); err != nil {
+			s.deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "no submitted task can have this handler's type",
+				slog.String("type", name), slog.Any("err", err), slog.String("remedy", "shorten the name, or set -format to read an existing queue"))
+		}
+	}
 }
 
 // ProjectionStore returns the store of a configured projection's container.
@@ -122,12 +139,12 @@ func (s *Service) receive(ctx context.Context) error {
 }
 
 // awaitContainers waits until the projections' containers exist or ctx is cancelled.
-// A container with another partition key is an error.
+// A container with another partition key, or with a unique key, is an error.
 func (s *Service) awaitContainers(ctx context.Context) error {
 	for ctx.Err() == nil {
 		var errs []error
 		for _, p := range s.cfg.Projections {
-			err := s.stores[p.Container].CheckContainer(ctx)
+			err := s.stores[p.Container].CheckContainer(ctx, s.deps.Log)
 			if p.CreateContainer && errors.Is(err, cosmos.ErrNoContainer) {
 				err = s.stores[p.Container].Create(ctx)
 			}

@@ -1,0 +1,132 @@
+// Package amqpvalue represents the AMQP values that go-amqp cannot decode, such as the decimal and
+// the char that .NET sends, or cannot send again, such as a symbol.
+//
+// Such a value arrives as a stand-in: a string that holds the value's encoding. A stand-in that is
+// sent becomes the original value again. Copy a message with its stand-ins, and call [Readable]
+// before anything reads it. See docs/adr/amqp-filter.md.
+package amqpvalue
+
+import (
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Prefix starts every stand-in. A received string that starts with it gets a stand-in too.
+const Prefix = "\x00amqp:"
+
+// StandIn returns the stand-in for one encoded value, which starts with its format code.
+func StandIn(encoded []byte) string { return Prefix + base64.RawStdEncoding.EncodeToString(encoded) }
+
+// Literal returns what to send so that s arrives as this string, even if it looks like a stand-in.
+func Literal(s string) string {
+	if !strings.HasPrefix(s, Prefix) {
+		return s
+	}
+	return StandIn(Variable(String8, []byte(s)))
+}
+
+// Encoded returns the encoded value that s stands for, if s is a stand-in.
+func Encoded(s string) (Value, bool) {
+	text, ok := strings.CutPrefix(s, Prefix)
+	if !ok {
+		return nil, false
+	}
+	encoded, err := base64.RawStdEncoding.DecodeString(text)
+	v, rest := Cut(encoded)
+	return v, err == nil && v != nil && len(rest) == 0
+}
+
+// Readable returns v without stand-ins, at any depth. It copies what it changes. A decimal becomes a
+// [Decimal], a char or symbol a string, and an array a list. A value that has no Go form becomes the
+// []byte of its encoding.
+func Readable(v any) any {
+	if readable, changed := replace(v); changed {
+		return readable
+	}
+	return v
+}
+
+// ReadableMap is [Readable] for application properties.
+func ReadableMap(m map[string]any) map[string]any {
+	readable, _ := replaceEntries(m)
+	return readable
+}
+
+func replace(v any) (readable any, changed bool) {
+	switch v := v.(type) {
+	case string:
+		if encoded, ok := Encoded(v); ok {
+			return decode(encoded, 0), true
+		}
+		return nil, false
+	case []any:
+		for i, item := range v {
+			if item, ok := replace(item); ok {
+				if !changed {
+					v, changed = slices.Clone(v), true
+				}
+				v[i] = item
+			}
+		}
+		return v, changed
+	case map[string]any:
+		return replaceEntries(v)
+	case map[any]any:
+		return replaceEntries(v)
+	}
+	if described := reflect.ValueOf(v); v != nil && described.Type().Name() == "DescribedType" { // go-amqp does not export it
+		if content, ok := replace(described.FieldByName("Value").Interface()); ok {
+			out := reflect.New(described.Type()).Elem()
+			out.Set(described)
+			out.FieldByName("Value").Set(reflect.ValueOf(&content).Elem())
+			return out.Interface(), true
+		}
+	}
+	return nil, false
+}
+
+// replaceEntries makes text of the keys that are stand-ins. If two keys then collide, the one that
+// was already text wins.
+func replaceEntries[K comparable](m map[K]any) (readable map[K]any, changed bool) {
+	readable = m
+	var renamed []string
+	for key, item := range m {
+		name, _ := any(key).(string)
+		_, rename := Encoded(name)
+		item, ok := replace(item)
+		if (ok || rename) && !changed {
+			readable, changed = maps.Clone(m), true
+		}
+		if ok {
+			readable[key] = item
+		}
+		if rename {
+			renamed = append(renamed, name)
+		}
+	}
+	slices.Sort(renamed) // so that a collision has the same result for every delivery
+	items := make([]any, len(renamed))
+	for i, name := range renamed {
+		items[i] = readable[any(name).(K)]
+		delete(readable, any(name).(K))
+	}
+	for i, name := range renamed {
+		key := any(Text(name)).(K)
+		if _, taken := readable[key]; !taken {
+			readable[key] = items[i]
+		}
+	}
+	return readable, changed
+}
+
+// Text returns the text of the value that s stands for, and otherwise s.
+func Text(s string) string {
+	if encoded, ok := Encoded(s); ok {
+		return fmt.Sprint(decode(encoded, 0))
+	}
+	return s
+}

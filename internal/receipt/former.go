@@ -1,0 +1,43 @@
+package receipt
+
+import (
+	"context"
+	"fmt"
+)
+
+// Former is an event as an earlier release or configuration derived it from the same message.
+// Its receipt is never written, but one that exists decides the event (R12).
+type Former struct {
+	Event
+	// SameKey reports that Key stands for the event's present key. A receipt with other
+	// content is then a conflict. A key that was misread may belong to an unrelated event.
+	SameKey bool
+}
+
+// findFormer returns the decision of a former receipt, or the zero Decision if none applies.
+func (rec *Recorder) findFormer(ctx context.Context, formers []Former) (d Decision, err error) {
+	for _, f := range formers {
+		stored, exists, err := rec.primaryReceipt(ctx, f.Event)
+		switch {
+		case err != nil:
+			return Decision{}, fmt.Errorf("read the former receipt %q: %w", f.Key, err)
+		case !exists:
+		case Classify(stored, f.Event, nonce()) == Duplicate:
+			return Decision{Class: Duplicate, Receipt: stored}, stored.check()
+		case f.SameKey: // unless a later one matches
+			d = Decision{Class: Conflict, Receipt: stored}
+		}
+	}
+	return d, nil
+}
+
+// primaryReceipt reads a receipt. No write will reveal a lagging replica, so the primary
+// replica decides whether one exists (R7).
+func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, exists bool, err error) {
+	limited, cancel := context.WithTimeout(ctx, rec.Timeout)
+	defer cancel()
+	if exists, err = rec.Store.HasReceipt(limited, e.Entity, e.Key); exists {
+		r, err = rec.receipt(ctx, e)
+	}
+	return r, exists, err
+}
