@@ -59,7 +59,7 @@ type Summary struct {
 // Execution is the record of a submitted task.
 type Execution struct {
 	Summary
-	Effect    string          `json:"effect,omitzero"` // none, partial, unknown or applied
+	Effect    string          `json:"effect,omitzero"` // none, partial, compensated, unknown or applied
 	Result    Result          `json:"result,omitzero"`
 	Failure   Cause           `json:"failure,omitzero"`
 	Attempts  []Attempt       `json:"attempts,omitzero"`

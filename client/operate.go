@@ -78,7 +78,8 @@ func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string) (Exe
 
 // ResolveWith records that the failed step of an execution was applied, without calling it
 // again. After the last step the execution is COMPLETED. Otherwise it is RUNNING, and a new
-// run does its RemainingSteps. Repeating a resolve changes nothing.
+// run does its RemainingSteps. A workflow always continues in a new run, and requires Value
+// if it reads the step's result. Repeating a resolve changes nothing.
 func (c *Client) ResolveWith(ctx context.Context, id string, o ResolveOptions) (Execution, error) {
 	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: o})
 }

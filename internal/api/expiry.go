@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
@@ -58,25 +59,35 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry,
 	}
 	slices.SortFunc(rows, func(a, b Row) int { return dueAt(a.Summary).Compare(dueAt(b.Summary)) })
 	rows = slices.CompactFunc(rows, func(a, b Row) bool { return a.ExecutionID == b.ExecutionID })
-	oldest := rows[0].Summary
-	expiries := []Expiry{{"notAfter", dueAt(oldest).Add(execution.TaskLifetime), oldest.ExecutionID}}
-	if srv.MessageTTL > 0 {
-		expiries = append(expiries, Expiry{"messageTTL", dueAt(oldest).Add(srv.MessageTTL), oldest.ExecutionID})
-	}
-	keys := make([]Expiry, min(len(rows), expirySample))
-	err = concurrency.ForEach(len(keys), readConcurrency, func(i int) error {
+	limits := make([][]Expiry, min(len(rows), expirySample))
+	err = concurrency.ForEach(len(limits), readConcurrency, func(i int) error {
 		c, err := srv.Orchestrator.ReadClaim(ctx, rows[i].ExecutionID)
-		if c != nil && !c.AtMostOnce() && c.Effect() == journal.EffectUnknown && c.Pending.Accepted == nil {
-			keys[i] = Expiry{"keyWindow", c.KeyExpiresAt(), c.ID}
-		}
+		limits[i] = srv.limitsOf(rows[i].Summary, c)
 		return err
 	})
-	byTime := func(a, b Expiry) int { return a.At.Compare(b.At) }
-	if keys = slices.DeleteFunc(keys, func(e Expiry) bool { return e.Limit == "" }); len(keys) > 0 {
-		expiries = append(expiries, slices.MinFunc(keys, byTime))
+	all := slices.Concat(limits...)
+	slices.SortStableFunc(all, func(a, b Expiry) int { return a.At.Compare(b.At) })
+	var earliest []Expiry
+	for _, e := range all {
+		if !slices.ContainsFunc(earliest, func(other Expiry) bool { return other.Limit == e.Limit }) {
+			earliest = append(earliest, e)
+		}
 	}
-	slices.SortFunc(expiries, byTime)
-	return expiries, err
+	return earliest, err
+}
+
+// limitsOf returns when each limit affects one task. c is its claim, or nil. A workflow's
+// limits count from the end of its last wait.
+func (srv *Server) limitsOf(s execution.Summary, c *claim.Claim) []Expiry {
+	notAfter := c.LastsUntil(dueAt(s).Add(execution.TaskLifetime))
+	limits := []Expiry{{"notAfter", notAfter, s.ExecutionID}}
+	if srv.MessageTTL > 0 {
+		limits = append(limits, Expiry{"messageTTL", notAfter.Add(srv.MessageTTL - execution.TaskLifetime), s.ExecutionID})
+	}
+	if c != nil && !c.AtMostOnce() && c.Effect() == journal.EffectUnknown && c.Pending.Accepted == nil {
+		limits = append(limits, Expiry{"keyWindow", c.KeyExpiresAt(), c.ID})
+	}
+	return limits
 }
 
 // WatchPauses logs a warning every ReconcilePeriod for each limit that a paused task is

@@ -144,6 +144,8 @@ func (srv *Server) resolve(w http.ResponseWriter, r *http.Request) error {
 	switch earlier := result.Claim.Repeats(req); {
 	case v.Status == execution.Running:
 		v.RemainingSteps = result.Claim.Unfinished()
+	case result.NoRun != nil && result.Claim.Workflow != nil && result.Claim.Workflow.Undoing != "":
+		v.warn(fmt.Sprintf("the compensation is resolved, but no other will run, because %v: apply any that remain yourself, and discard the execution", result.NoRun))
 	case result.NoRun != nil:
 		v.warn(fmt.Sprintf("the step is resolved, but the remaining steps will not run, because %v: discard the execution or, if you apply them yourself, resolve with all", result.NoRun))
 	case v.Status == execution.Failed && earlier != nil:

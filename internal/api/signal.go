@@ -3,10 +3,12 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
 
+	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
 )
 
@@ -30,6 +32,9 @@ func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 	s, created, err := srv.Orchestrator.Signal(r.Context(), id, orchestrator.SignalRequest{
 		Name: r.PathValue("name"), Value: bytes.TrimSpace(value), Key: unquoteKey(key), By: PrincipalOf(r.Context()).Name,
 	})
+	if errors.Is(err, message.ErrNotFound) {
+		return problem{NoSuchResource, "no execution has this id: check it, or submit the execution before you signal it"}
+	}
 	if err != nil {
 		return err
 	}

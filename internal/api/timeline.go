@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/orchestrator"
 )
 
 func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
@@ -29,6 +30,9 @@ func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
 	c, err3 := srv.Orchestrator.StoredClaim(r.Context(), id)
 	if err := errors.Join(err, err2, err3); err != nil {
 		return err
+	}
+	if c != nil {
+		e = orchestrator.Extended(e, &c.Claim)
 	}
 	t := diagram.Timeline{
 		ExecutionID: id, Type: e.Type, Status: e.Status, Run: e.Run, TraceID: traceID(e.TraceParent),
@@ -95,7 +99,7 @@ func dispatches(e execution.Execution, unsent []execution.Entry) []diagram.Dispa
 	}
 	for run := 1; run <= min(e.Run, execution.MaxRuns); run++ {
 		d := diagram.Dispatch{Run: run, MessageID: message.TaskMessageID(e.ExecutionID, run), State: diagram.DispatchSent}
-		if slices.ContainsFunc(unsent, func(w execution.Entry) bool { return w.Run == run && w.Notice == nil }) {
+		if slices.ContainsFunc(unsent, func(w execution.Entry) bool { return w.Run == run && w.Notice == nil && w.Signal == nil }) {
 			d.State = diagram.DispatchWaiting
 		}
 		list = append(list, d)

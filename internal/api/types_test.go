@@ -117,3 +117,18 @@ func TestTypes_WarnOfStalledTasks(t *testing.T) {
 		})
 	}
 }
+
+func TestPause_CountsAWorkflowsLimitsFromItsLastWait(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", apitest.AwaitsApproval)
+		time.Sleep(25 * 24 * time.Hour)
+		notAfter := env.Claim("82f3").NotAfter
+		if w := env.Post("/v1/types/t/pause", `{"reason":"r"}`, 200, notAfter.Format(time.RFC3339)); strings.Contains(w.Body.String(), "reaches its notAfter") {
+			t.Errorf("the warning is 26 days early: %s", w.Body)
+		}
+		if v := env.View("82f3"); !v.NotAfter.Equal(notAfter) {
+			t.Errorf("the view has the notAfter %v, want %v", v.NotAfter, notAfter)
+		}
+	})
+}

@@ -24,7 +24,7 @@ const readConcurrency = 16
 type View struct {
 	execution.Execution
 	Result    *ResultView        `json:"result,omitzero"`
-	Effect    string             `json:"effect,omitzero"` // none, partial, unknown or applied
+	Effect    string             `json:"effect,omitzero"` // none, partial, compensated, unknown or applied
 	Waiting   *Waiting           `json:"waiting,omitzero"`
 	Attempts  []claim.Attempt    `json:"attempts,omitempty"`
 	LastError *claim.CallRecord  `json:"lastError,omitzero"`
@@ -35,6 +35,14 @@ type View struct {
 
 	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve
+
+	WorkflowResolve *WorkflowResolve `json:"workflowResolve,omitzero"` // of a FAILED workflow
+}
+
+// WorkflowResolve describes the resolve of a workflow, whose remaining steps are not known.
+type WorkflowResolve struct {
+	NeedsValue   bool `json:"needsValue"`   // the workflow reads the result of the failed step
+	Compensating bool `json:"compensating"` // the execution can never complete, so "all" is rejected
 }
 
 // ResultView is a result with its value.
@@ -120,12 +128,16 @@ func (srv *Server) claimWithResult(ctx context.Context, e execution.Execution, n
 }
 
 func (v *View) addClaim(c *claim.Claim) {
+	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps = workerAttempts(c), c.Steps
 	v.warn(c.Warning)
 	r := c.Result
 	if v.Status == execution.Failed && c.Status == claim.StatusFailed {
 		v.FailedStep = c.StepToResolve()
 		v.RemainingSteps = slices.DeleteFunc(c.Unfinished(), func(step string) bool { return step == v.FailedStep })
+		if step, pending := c.PendingStep(); c.Workflow != nil {
+			v.WorkflowResolve = &WorkflowResolve{NeedsValue: step.NeedsValue || !pending && c.Workflow.LacksValue(), Compensating: c.Workflow.Undoing != ""}
+		}
 	}
 	if r == nil {
 		v.LastError = lastError(c)
@@ -173,8 +185,10 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 		return v, err
 	case slices.Contains(effects, journal.EffectUnknown):
 		v.Effect = journal.EffectUnknown
-	case len(slices.Compact(effects)) == 1:
+	case len(slices.Compact(slices.Clone(effects))) == 1:
 		v.Effect = effects[0]
+	case !slices.Contains(effects, journal.EffectApplied) && !slices.Contains(effects, journal.EffectPartial):
+		v.Effect = journal.EffectCompensated // the other children had no effect
 	default:
 		v.Effect = journal.EffectPartial
 	}
@@ -219,7 +233,7 @@ func scheduledFor(runAt time.Time) *Waiting { return &Waiting{Reason: WaitSchedu
 // waitingFor returns why a running execution waits, or nil if a worker has its task.
 func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time) *Waiting {
 	waiting := &Waiting{Reason: WaitQueued, Description: "no worker has started the task yet"}
-	if stored == nil {
+	if stored == nil || stored.Claim.Fence == 0 && stored.Claim.Waiting == nil { // a signal may create the claim
 		if e.RunAt.After(now) {
 			return scheduledFor(e.RunAt)
 		}

@@ -17,6 +17,7 @@ type Execution struct {
 	Run         int
 	NotAfter    time.Time
 	DeadLetter  string    // the reason of the task's dead letter; empty if the execution is merely overdue
+	Suspended   bool      // its claim was seen to hold a waiting workflow
 	Now         time.Time // by the clock of Cosmos DB
 }
 
@@ -84,8 +85,10 @@ func (e Execution) unclaimed(owner string, p Policy) Claim {
 func abandoned(c *Claim, e Execution) (journal.Failure, bool) {
 	tooOld := e.Now.After(c.LastsUntil(e.NotAfter))
 	switch {
-	case e.DeadLetter == message.ClaimMissing && c.Workflow == nil:
-		return unknown("the workflow's claim was deleted, so its finished steps are not known"), true
+	case c.Workflow == nil && (e.DeadLetter == message.ClaimMissing || e.Suspended && c.Fence == 0):
+		return journal.Failure{Reason: message.ClaimMissing, Description: "the workflow's claim was deleted, so its finished steps are not known", Outcome: journal.EffectUnknown}, true
+	case e.DeadLetter == message.ClaimMissing: // a replica lagged, or the claim was restored
+		return journal.Failure{}, false
 	case c.Status == StatusInProgress && c.Pending.CallStarted && (!c.CanLookUp() || e.DeadLetter != "" || tooOld):
 		return unknown(callStarted), true
 	case e.DeadLetter != "":

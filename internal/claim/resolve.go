@@ -72,6 +72,8 @@ func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Clai
 		return resolveWorkflow(current, r, result, owner, p)
 	case r.All:
 		return completeByOperator(current, result, owner, p), true, nil
+	case current.Failure.Reason == message.ClaimMissing:
+		return current, false, cannotResolve("the workflow's journal is lost, so no step can be resolved: finish the workflow yourself, and resolve with all")
 	case current.AwaitsRun() != nil:
 		return current, false, cannotResolve("step %q of run %d is already resolved: if its verdict is safe, replay the task to run its remaining steps; or apply them yourself and resolve with all", current.AwaitsRun().Step, r.Run)
 	}
@@ -131,16 +133,17 @@ func resolveAgain(current Claim, step string, r ResolveRequest, result Result, p
 }
 
 func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim {
-	next := current
+	next, remains := current, "the steps after it have not run"
 	if next.Workflow != nil {
 		next.finishResolved(step, r)
+		remains = "the workflow has not continued"
 	} else {
 		next.Finish(step, message.StepResult{Ref: r.Ref, Value: r.Value})
 	}
 	// No call of the next step was applied, so its key window starts now.
 	next.Pending.Unrecorded, next.Pending.FirstCallAt = 0, r.Now
 	next.retain(p)
-	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
+	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; %s", step, remains)}
 	next.Resolutions = append(slices.Clip(next.Resolutions), journal.Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next
 }
@@ -167,7 +170,7 @@ func (c *Claim) AwaitsRun() *journal.Resolution {
 // without steps. A claim without a plan identifies only a non-idempotent call.
 func (c *Claim) FailedStep() (name string, known bool) {
 	switch {
-	case c.Workflow != nil && c.Workflow.LacksValue():
+	case c.Workflow != nil && c.Workflow.LacksValue() && len(c.Plan.Steps) == 0:
 		return c.Workflow.Entries[len(c.Workflow.Entries)-1].Name, true
 	case c.Plan.Steps != nil:
 		step, _ := c.PendingStep()

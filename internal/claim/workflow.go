@@ -136,3 +136,11 @@ func (c *Claim) correctable(step string) bool {
 	return !pending && c.Workflow.Wait == nil && c.Workflow.Undoing == "" &&
 		slices.IndexFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.IsStep() && e.Name == step }) == len(c.Workflow.Entries)-1
 }
+
+// SuspendedUntil returns when the timer of a waiting workflow is due, or the zero time.
+func (c *Claim) SuspendedUntil() time.Time {
+	if w := c.WaitingFor(); w != nil && (w.Reason == WaitSleeping || w.Reason == WaitSignal) {
+		return c.NotBefore
+	}
+	return time.Time{}
+}

@@ -16,7 +16,10 @@ import (
 const resolveHelp = `Record that the step at which a task failed was applied. Do this only after you have
 confirmed its effect in the downstream. The step is not called again, and the dead letter
 is removed. If it was the last step, the task is completed. Otherwise a new run does the
-remaining steps. Repeating the command never resolves the next step.`
+remaining steps. Repeating the command never resolves the next step.
+
+A workflow always continues in a new run, and requires --value if it reads the step's
+result. Once its compensations have started, it can only fail, and --all is rejected.`
 
 // resolveFlags are shared by "resolve" and "standalone resolve".
 type resolveFlags struct {

@@ -17,6 +17,8 @@ const (
 	queryUnsent    = "SELECT * FROM c WHERE c.kind = @kind AND c._ts <= GetCurrentTimestampStatic() / 1000 - @least"
 	queryUnchanged = "SELECT c.id, c._ts FROM c WHERE c.kind = @kind AND c.status = @status" +
 		" AND c._ts <= GetCurrentTimestampStatic() / 1000 - @least AND c._ts >= GetCurrentTimestampStatic() / 1000 - @most"
+	// The path is not indexed, so Cosmos DB applies this to the executions that the index has found.
+	notIdle = " AND (NOT IS_DEFINED(c.idleUntil) OR c.idleUntil <= GetCurrentTimestampStatic() / 1000)"
 
 	pageSize = 100
 	maxPages = 256 // per listing: Cosmos DB may return empty pages with a continuation
@@ -48,9 +50,13 @@ func (s *ExecutionStore) unsent(ctx context.Context, query string, age time.Dura
 
 // Unchanged lists executions in a state by the time of their last write.
 func (s *ExecutionStore) Unchanged(ctx context.Context, in execution.Status, least, most time.Duration, after execution.Cursor) ([]string, execution.Cursor, error) {
+	query := queryUnchanged
+	if in == execution.Running {
+		query += notIdle
+	}
 	rows, next, err := listOlderThan[struct {
 		ID string `json:"id"`
-	}](ctx, s.d, "list "+string(in)+" executions", queryUnchanged, after, least, []azcosmos.QueryParameter{
+	}](ctx, s.d, "list "+string(in)+" executions", query, after, least, []azcosmos.QueryParameter{
 		{Name: "@kind", Value: execution.KindExecution}, {Name: "@status", Value: string(in)},
 		{Name: "@least", Value: least.Seconds()}, {Name: "@most", Value: most.Seconds()},
 	})

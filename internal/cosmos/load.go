@@ -66,7 +66,11 @@ func (r *executionRead) run(ctx context.Context, steps ...func(context.Context) 
 			return execution.Stored{}, err
 		}
 	}
-	return execution.Stored{Execution: r.doc.Execution, ETag: r.etag, At: r.at}, nil
+	stored := execution.Stored{Execution: r.doc.Execution, ETag: r.etag, At: r.at, Extended: r.doc.Extended}
+	if r.doc.IdleUntil > 0 {
+		stored.IdleUntil = time.Unix(r.doc.IdleUntil, 0)
+	}
+	return stored, nil
 }
 
 func (r *executionRead) readMain(ctx context.Context) error {

@@ -28,9 +28,10 @@ const (
 type executionDocument struct {
 	execution.Execution
 	Numbers []string `json:"payloadNumbers,omitzero"` // the spellings of each inline payload
-	TTL     int64    `json:"ttl,omitzero"`            // of a scheduled execution, whose retention counts from RunAt
+	TTL     int64    `json:"ttl,omitzero"`            // of a scheduled or extended execution, whose retention starts later
 
-	// IdleUntil is the Unix time before which the reconciler has no reason to check the execution.
+	// These are as in execution.Stored. The time is in Unix seconds, for a query.
+	Extended  bool  `json:"extended,omitzero"`
 	IdleUntil int64 `json:"idleUntil,omitzero"`
 
 	// These require format version 2.

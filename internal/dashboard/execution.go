@@ -39,6 +39,11 @@ func (p executionPage) CanRunAgain() bool {
 	return r == nil || r.Verdict != deadletter.Inert && r.Verdict != deadletter.HorizonExpired
 }
 
+// CanComplete reports whether a resolve may complete the execution.
+func (p executionPage) CanComplete() bool {
+	return p.Execution.WorkflowResolve == nil || !p.Execution.WorkflowResolve.Compensating
+}
+
 // CancelCondition is the If-Match of the cancel form. A parent's ETag changes with every
 // child that finishes, which must not prevent its cancel.
 func (p executionPage) CancelCondition() string {

@@ -65,3 +65,24 @@ func TestResolveForm_AnnouncesNoRunForACancelledParentsChild(t *testing.T) {
 		}
 	})
 }
+
+func TestResolveForm_DescribesAWorkflow(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		for id, test := range map[string]struct{ undoing, want, absent string }{
+			"step":         {"", "The workflow then continues.", "is completed"},
+			"compensation": {"declined", "the execution fails again.", `name="all"`},
+		} {
+			d.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
+			d.fail(id, message.OutcomeUnknown)
+			if _, err := d.Claims.Store.Record(id).Create(t.Context(), claim.Claim{ID: id, Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Journal: journal.Journal{
+				Workflow: &journal.Workflow{Undoing: test.undoing}, Plan: journal.Plan{Workflow: true, Steps: []journal.PlannedStep{{Name: id}}},
+				Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
+			}}); err != nil {
+				t.Fatal(err)
+			}
+			if page := d.do(http.MethodGet, "/executions/"+id, nil).Body.String(); !strings.Contains(page, test.want) || strings.Contains(page, test.absent) {
+				t.Errorf("%s: want %q and no %q in %s", id, test.want, test.absent, page)
+			}
+		}
+	})
+}

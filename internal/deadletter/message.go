@@ -67,9 +67,11 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return Safe, "the projection wrote nothing"
 	case c != nil && c.Status == claim.StatusCompleted:
 		return AlreadyDone, "its claim is COMPLETED"
+	case c == nil && m.Reason == message.ClaimMissing:
+		return HorizonExpired, whyClaimMissing
 	case c == nil && m.ClaimID != "" && m.Reason != message.UnknownTaskType:
 		return HorizonExpired, "no claim is stored for it, so it may already have run"
-	case now.After(m.since.Add(execution.TaskLifetime)), m.Reason == message.TooOld:
+	case now.After(c.LastsUntil(m.since.Add(execution.TaskLifetime))), m.Reason == message.TooOld:
 		return HorizonExpired, "it is too old to rely on its claim"
 	case m.Reason == message.InvalidMessage:
 		return Inert, whyInert

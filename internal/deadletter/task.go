@@ -104,7 +104,7 @@ func (r Record) Advice() *Advice {
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown {
 		a.NotBefore = r.Execution.EndedAt.Add(r.Delay)
 	}
-	if r.Claim != nil && a.Verdict != HorizonExpired && !r.ParentCancelled {
+	if r.Claim != nil && a.Verdict != HorizonExpired && !r.ParentCancelled && r.Effect != journal.EffectCompensated {
 		a.NewKeyAllowed, a.NewKeyIfAsserted = r.Claim.NewKeyAllowed(), r.Claim.StoredError()
 	}
 	return a
@@ -125,6 +125,8 @@ func (r Record) verdict() (Verdict, string) {
 		return Inert, r.WhyParentCancelled()
 	case e.Status == execution.Cancelled || c.Status == claim.StatusCancelled:
 		return Inert, "the execution was cancelled"
+	case e.Status == execution.Failed && r.Effect == journal.EffectCompensated:
+		return Inert, whyCompensated
 	case r.Now.After(e.NotAfter):
 		return HorizonExpired, "past notAfter, " + e.NotAfter.Format(time.RFC3339)
 	case e.Run >= execution.MaxRuns:
@@ -139,6 +141,9 @@ func (r Record) verdict() (Verdict, string) {
 		rejectionStored: "the downstream has stored its rejection under the idempotency key: replay with newKey",
 		storedError:     WhyStoredError(c),
 		outcomeUnknown:  call + " may have succeeded, and the downstream would not deduplicate another",
+	}
+	if e.Failure != nil && e.Failure.Reason == message.ClaimMissing {
+		w.outcomeUnknown = whyClaimMissing + ": assert only if none was; otherwise finish the workflow yourself, and resolve with all"
 	}
 	verdict, why := judgeClaim(c, r.Now, w)
 	switch {

@@ -106,7 +106,7 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 			if discard {
 				result.Result = Failed
 			}
-		case !discard && t.Reason == message.InvalidPayload:
+		case !discard && (t.Reason == message.InvalidPayload || t.Reason == message.WorkflowFailed || t.Reason == message.WorkflowStopped):
 			result.Detail = t.Why // warns that the replay fails again
 		}
 		counts[result.Result]++

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"time"
@@ -49,6 +50,10 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 	case claim.ReplayNeedsNewKey:
 		return RejectionStored, w.rejectionStored
 	}
+	if c.Workflow != nil && c.Status == claim.StatusFailed && c.Pending.Accepted == nil {
+		verdict, why := judgeWorkflow(c)
+		return verdict, cmp.Or(why, w.safe)
+	}
 	switch n := len(c.Resolutions); {
 	case c.Pending.Accepted != nil:
 		return Safe, "the downstream has accepted the operation, and a replay resumes polling" + doNotAssert
@@ -68,13 +73,17 @@ func handlerAdvice(c *claim.Claim) string {
 		return restore + "resolve the operation once it has succeeded" + doNotAssert
 	case c.Effect() == journal.EffectUnknown:
 		return restore + "check whether " + pendingCall(c) + " succeeded, then resolve it or assert that it was not applied"
+	case c.Workflow != nil:
+		return restore + workflowHandlerAdvice(c)
 	}
 	return restore + "apply the remaining steps yourself and resolve all of them"
 }
 
 // pendingCall names the call at which the task stopped.
 func pendingCall(c *claim.Claim) string {
-	if step := c.StepToResolve(); step != "" {
+	if step := c.StepToResolve(); step != "" && c.Workflow != nil && c.Workflow.Undoing != "" {
+		return "the call of compensation " + strconv.Quote(step)
+	} else if step != "" {
 		return "the call of step " + strconv.Quote(step)
 	}
 	return "the downstream call"

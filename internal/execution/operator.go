@@ -52,11 +52,14 @@ func (e Execution) Uncertain() bool {
 // UncertainReason reports whether a failure with this reason may have had an effect
 // that an idempotency key would not deduplicate.
 func UncertainReason(reason string) bool {
-	return reason == message.OutcomeUnknown || reason == message.KeyWindowPassed
+	return reason == message.OutcomeUnknown || reason == message.KeyWindowPassed || reason == message.ClaimMissing
 }
 
 // NeedsAssertion explains why a failure cannot be replayed without an assertion.
 func NeedsAssertion(reason string) error {
+	if reason == message.ClaimMissing {
+		return errors.New("the workflow's claim is missing, so a replay would repeat every step. If none was applied, replay with assertNothingApplied set to true. Otherwise finish the workflow yourself, and resolve with all")
+	}
 	return fmt.Errorf("the downstream call may have succeeded (%s). If it did, resolve the execution. If it did not, replay with assertNothingApplied set to true", reason)
 }
 

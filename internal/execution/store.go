@@ -13,6 +13,9 @@ type Stored struct {
 	Execution Execution
 	ETag      ETag
 	At        time.Time // of the response, by the clock of Cosmos DB; zero without a Date header
+
+	Extended  bool      // the reconciler has stored an Extension
+	IdleUntil time.Time // of the last Extension; zero after a signal
 }
 
 // Cursor is the position of a listing. Pass an empty one to start. A listing returns an
@@ -47,6 +50,8 @@ type Store interface {
 	Signal(ctx context.Context, entry Entry, n Note) (ETag, error)
 	// LoadEntry reads the outbox entry with the same ID, or returns message.ErrNotFound.
 	LoadEntry(ctx context.Context, entry Entry) (Entry, error)
+	// Extend applies an extension, or returns message.ErrConflict.
+	Extend(ctx context.Context, id string, x Extension, unchanged ETag) error
 	// Reserve resets the age of an outbox entry, so that other relays skip it:
 	// message.ErrConflict if one of them reserved it since it was listed.
 	Reserve(ctx context.Context, entry Entry) error
@@ -61,6 +66,7 @@ type Store interface {
 	MarkStopped(ctx context.Context, entry Entry) error
 	// Unchanged lists the IDs of executions in a status that were last written between
 	// least and most ago by the store's clock: about a hundred at a time, in no order.
+	// It omits RUNNING executions that are idle.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)
 	// Redispatched reads the re-dispatch count and its age, or returns
 	// message.ErrNotFound.

@@ -52,7 +52,7 @@ func (r *reconciler) checkDeadLetter(ctx context.Context, d delivery.Dead) error
 	case e.Status != execution.Running:
 		return nil
 	case !readable:
-		_, err = r.checkClaim(ctx, current, "")
+		_, _, err = r.checkClaim(ctx, current, "")
 		return err
 	case task.Run < e.Run:
 		return nil
@@ -62,7 +62,7 @@ func (r *reconciler) checkDeadLetter(ctx context.Context, d delivery.Dead) error
 	if !deadletter.IsTaskOf(task, current.Execution.Request, current.Execution.Digits) {
 		return nil // another payload under the same ID, which a worker would reject (claim/C7)
 	}
-	_, err = r.checkClaim(ctx, current, deadletter.ReasonOf(d))
+	_, _, err = r.checkClaim(ctx, current, deadletter.ReasonOf(d))
 	return err
 }
 
@@ -80,17 +80,21 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 	case len(current.Execution.Children) > 0:
 		return r.checkParent(ctx, current)
 	}
-	found, err := r.checkClaim(ctx, current, "")
+	found, c, err := r.checkClaim(ctx, current, "")
 	if err != nil || found == claim.FoundCompleted || found == claim.FoundFailed {
 		return err
 	}
 	if cancelled, err := r.finishParentCancel(ctx, current.Execution); err != nil || cancelled {
 		return err
 	}
-	if found != claim.FoundAbandoned {
-		return nil
+	if c.Workflow != nil {
+		err = r.extendWorkflow(ctx, current, &c)
 	}
-	return r.redispatch(ctx, current)
+	if found != claim.FoundAbandoned || current.At.Before(c.SuspendedUntil().Add(r.ReconcileAge)) {
+		return err // a timer that has just become due is still in the queue
+	}
+	current.Execution = Extended(current.Execution, &c)
+	return errors.Join(err, r.redispatch(ctx, current))
 }
 
 // finishParentCancel cancels a running child if its parent's cancel was interrupted (E8).
@@ -130,11 +134,13 @@ func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) e
 	id := parent.Execution.ExecutionID
 	withPayloads := readOnce(func() (execution.Stored, error) { return r.Store.Load(ctx, id) })
 	errs := []error{r.conclude(ctx, parent)}
+	var children []execution.Stored
 	for _, recorded := range parent.Execution.Children {
 		if recorded.Status == execution.Completed || ctx.Err() != nil {
 			continue
 		}
 		stored, err := r.Store.LoadState(ctx, recorded.ExecutionID)
+		children = append(children, stored)
 		switch child := stored.Execution; {
 		case errors.Is(err, message.ErrNotFound) && !recorded.Unreported():
 			continue // it has expired, and must not start again
@@ -147,23 +153,27 @@ func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) e
 		}
 		errs = append(errs, err)
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil || ctx.Err() != nil {
+		return err
+	}
+	return r.extendParent(ctx, parent, children)
 }
 
 // checkClaim examines the claim of a running execution. It finishes the execution if the
 // claim is finished, or if the examination fails the claim. deadLetter is the reason of
 // the dead letter that prompted the check, or "".
-func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, deadLetter string) (claim.Finding, error) {
+func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, deadLetter string) (claim.Finding, claim.Claim, error) {
 	e := current.Execution
 	if current.At.IsZero() {
-		return 0, fmt.Errorf("load %s: %w: the Cosmos DB response has no Date header, which is needed to check notAfter: configure proxies to forward it", e.ExecutionID, message.ErrRefused)
+		return 0, claim.Claim{}, fmt.Errorf("load %s: %w: the Cosmos DB response has no Date header, which is needed to check notAfter: configure proxies to forward it", e.ExecutionID, message.ErrRefused)
 	}
 	ctx = observe.WithTraceparent(ctx, e.TraceParent) // the outcome belongs to the execution's trace
 	facts := claimFacts(e)
 	facts.DeadLetter, facts.Now = deadLetter, current.At
+	facts.Suspended = current.Extended
 	found, c, err := r.Claims.Examine(ctx, facts)
 	if err != nil {
-		return 0, err
+		return 0, c, err
 	}
 	hint := "age"
 	if deadLetter != "" {
@@ -172,11 +182,11 @@ func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, d
 	r.Counters.reconcile(ctx, hint, found)
 	switch found {
 	case claim.FoundCompleted:
-		return found, r.finish(ctx, completedBy(c), current)
+		return found, c, r.finish(ctx, completedBy(c), current)
 	case claim.FoundFailed:
-		return found, r.finish(ctx, failedBy(c), current)
+		return found, c, r.finish(ctx, failedBy(c), current)
 	}
-	return found, nil
+	return found, c, nil
 }
 
 // finish applies a claim's result as if its event had arrived.

@@ -48,12 +48,3 @@ func EffectOf(e execution.Execution, c *claim.Claim) string {
 func claimFacts(e execution.Execution) claim.Execution {
 	return claim.Execution{ID: e.ExecutionID, TaskType: e.Type, Fingerprint: e.Request, Run: e.Run, NotAfter: e.NotAfter, Now: time.Now().UTC()}
 }
-
-// extended returns e with the notAfter and deadline that the waits of its workflow have
-// extended. c is its claim, or nil.
-func extended(e execution.Execution, c *claim.Claim) execution.Execution {
-	if c != nil && c.Workflow != nil {
-		e.NotAfter, e.Deadline = c.LastsUntil(e.NotAfter), message.Latest(e.Deadline, c.Deadline)
-	}
-	return e
-}

@@ -19,12 +19,19 @@ func taskFor(e execution.Execution, entry execution.Entry, etag execution.ETag) 
 // would lose the task (E6). A child's later run is sent only once its parent records it,
 // and never after the parent's cancel.
 func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entry execution.Entry, etag execution.ETag) error {
+	ctx, cancel := o.followUp(ctx)
+	defer cancel()
+	if entry.Run > 1 {
+		c, err := o.ReadClaim(ctx, e.ExecutionID)
+		if err != nil {
+			return err
+		}
+		e = Extended(e, c)
+	}
 	m, err := taskFor(e, entry, etag)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := o.followUp(ctx)
-	defer cancel()
 	if e.ParentID != "" && entry.Run > 1 {
 		cancelled, err := o.reopenParent(ctx, e)
 		if err != nil {

@@ -86,6 +86,7 @@ func (o *Orchestrator) ReplayRecord(ctx context.Context, e execution.Execution, 
 	if c != nil {
 		delay = c.ReplayDelay(delay)
 	}
+	e = Extended(e, c)
 	barred, err := o.barredByCancel(ctx, e, c)
 	return deadletter.Record{Execution: &e, Claim: c, Effect: EffectOf(e, c), ParentCancelled: barred, Delay: delay, Now: now}, err
 }

@@ -109,7 +109,7 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 func (r *resolving) decideRun(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (execution.Change, execution.Decision, error) {
 	resolved := c.AwaitsRun()
 	by := execution.Operator{Name: resolved.By, Reason: resolved.Reason}
-	change, decision, noRun := execution.Continue(e, resolved.Step, by, now)
+	change, decision, noRun := execution.Continue(Extended(e, c), resolved.Step, by, now)
 	if barred, err := r.barredByCancel(ctx, e, c); err != nil {
 		return execution.Change{}, 0, err
 	} else if barred {

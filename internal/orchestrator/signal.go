@@ -168,7 +168,7 @@ func (o *Orchestrator) deliverSignal(ctx context.Context, current execution.Stor
 
 // sendWakeUp sends a message that continues a workflow. It never starts a run or creates a claim.
 func (o *Orchestrator) sendWakeUp(ctx context.Context, current execution.Stored, c *claim.Claim) error {
-	e := extended(current.Execution, c)
+	e := Extended(current.Execution, c)
 	e.RunAt, e.Asserted, e.NewKey = time.Time{}, false, false
 	task := e.Task(c.Run, current.ETag)
 	task.Signals = len(c.Signals)

@@ -86,3 +86,15 @@ func TestSignal_UndeliverableEntryLeavesTheOutbox(t *testing.T) {
 		wantSignals(env, 32, 0)
 	})
 }
+
+func TestSignal_LostResponseSignalsOnce(t *testing.T) { // E10
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", apitest.AwaitsApproval)
+		env.ArmExecutions(control.Rule{Name: "lost", Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Times: 1})
+		env.Post(approval, "true", http.StatusAccepted, "")
+		env.Fixture.WaitReached("lost")
+		env.RelayFor(2 * time.Minute)
+		wantSignals(env, 1, 1)
+	})
+}

@@ -150,10 +150,7 @@ var executionMutants = []mutant{
 	},
 	{
 		"E5", "an active task is resent", "orchestrator/checks.go",
-		`	if found != claim.FoundAbandoned {
-		return nil
-	}
-	return r.redispatch(ctx, current)`, `	return r.redispatch(ctx, current)`,
+		`found != claim.FoundAbandoned || current.At`, `current.At`,
 		"orchestrator.TestReconcile_OldExecutionByClaimState",
 	},
 	{
@@ -297,6 +294,11 @@ var executionMutants = []mutant{
 		"E10", "a signal leaves the outbox without its wake-up", "orchestrator/signal.go",
 		`err = o.sendWakeUp(ctx, current, &c)`, `_ = o.sendWakeUp(ctx, current, &c)`,
 		"orchestrator.TestSignal_SurvivesAServiceBusOutage",
+	},
+	{
+		"E11", "a sleeping workflow's execution expires", "orchestrator/extend.go",
+		`execution.Extension{NotAfter: c.NotAfter}`, `execution.Extension{}`,
+		"orchestrator.TestReconcile_RetainsEveryDocumentOfASleepingWorkflow",
 	},
 	{
 		"O8", "a completion waits for its notification", "orchestrator/notify.go",

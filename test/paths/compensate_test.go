@@ -196,7 +196,7 @@ var compensateScenarios = []scenario{
 
 // undone is the outcome of a rejected task whose steps were all compensated.
 func undone(effects string) outcome {
-	return outcome{failed, "DownstreamRejected", "compensated", safe, effects}
+	return outcome{failed, "DownstreamRejected", "compensated", inert, effects}
 }
 
 // shipsAfterReplay checks that a response dead-letters the task without a refund.

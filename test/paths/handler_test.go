@@ -13,7 +13,8 @@ import (
 
 // handler describes a task type once, for Go and for YAML. Zero fields select the defaults.
 type handler struct {
-	steps []step // one step is declared as a single call
+	steps    []step                        // one step is declared as a single call
+	workflow func(*flow) (resource, error) // Go only: replaces steps
 
 	attempts, concurrency, perMinute int
 	backoff                          time.Duration // constant
@@ -131,6 +132,10 @@ func (h handler) register(w *oneeffect.Worker, taskType string) {
 	}
 	if h.perMinute > 0 {
 		opts = append(opts, oneeffect.WithRate(h.perMinute, time.Minute))
+	}
+	if h.workflow != nil {
+		oneeffect.HandleWorkflow(w, taskType, h.workflow, opts...)
+		return
 	}
 	if s := h.steps[0]; h.single() {
 		oneeffect.Handle(w, taskType, s.idempotency(), s.call(nil), append(opts, s.options(w)...)...)

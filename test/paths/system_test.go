@@ -143,7 +143,7 @@ func (s *system) startWorker() {
 		cfg.Queue, cfg.Format, cfg.Key = existingQueue, oneeffect.FormatJSON, ".body.order"
 	}
 	handlers := map[string]handler{otherType: steps(step{name: otherType, idempotent: true})}
-	if len(s.handler.steps) > 0 {
+	if len(s.handler.steps) > 0 || s.handler.workflow != nil {
 		handlers[orderType] = s.handler
 	}
 	if s.path.yaml {

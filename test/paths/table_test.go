@@ -45,9 +45,11 @@ var (
 	polling         = &feature{"Poll", inYAML, "Poll in a later idempotent step that returns `RetryAfter`"}
 	accessTokens    = &feature{"Access tokens", inYAML, "The handler gets its own"}
 	conditions      = &feature{"`when` and `compensate`", inYAML, "Write a workflow"}
+	workflows       = &feature{"Workflows", inGo, "Use `when` and `compensate`"}
+	signals         = &feature{"Signals", func(p path) bool { return inGo(p) && withOrchestrator(p) }, "In a workflow, poll with `Sleep` and a read-only step"}
 	severalRequests = &feature{"SDKs and several requests in a step", inGo, "Each request is a step"}
 
-	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, conditions, severalRequests}
+	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, conditions, workflows, signals, severalRequests}
 )
 
 // scenario is one row of the table.
@@ -103,6 +105,7 @@ var table = map[string][]scenario{
 
 	"when":       whenScenarios,
 	"compensate": compensateScenarios,
+	"workflow":   operatedWorkflowScenarios,
 }
 
 func TestMain(m *testing.M) {

@@ -1,0 +1,51 @@
+package deadletter
+
+import (
+	"fmt"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// whyClaimMissing starts the advice for a workflow that has failed with message.ClaimMissing.
+const whyClaimMissing = "the workflow's claim is missing, so any of its steps may have been applied, and a replay starts again from the first"
+
+const whyCompensated = "every applied step was compensated, so nothing is left to replay: discard it, and submit a new task to try again"
+
+// judgeWorkflow returns the verdict of a failed workflow whose replay cannot repeat an effect.
+// The advice is empty if a replay simply retries the pending step.
+func judgeWorkflow(c *claim.Claim) (Verdict, string) {
+	w, reason := c.Workflow, c.Failure.Reason
+	step, pending := c.PendingStep()
+	returned := !pending && (reason == message.WorkflowFailed || reason == message.DownstreamRejected)
+	switch {
+	case c.Effect() == journal.EffectCompensated:
+		return Inert, whyCompensated
+	case returned && w.Undoing != "":
+		return Inert, "its compensations have finished, so nothing is left to replay, but an applied step has none: undo that step yourself if necessary, then discard it"
+	case returned:
+		return Safe, "the workflow function returned an error: a replay gives it the same recorded results, so it fails again unless the function has changed"
+	case !pending && w.LacksValue() && c.Resolved(c.StepToResolve()):
+		return Safe, fmt.Sprintf("the workflow cannot use the value that step %q was resolved with: resolve that step again by name, with the same reference and the right value", c.StepToResolve())
+	case !pending && w.LacksValue():
+		return Safe, fmt.Sprintf("step %q was applied, but the workflow cannot use its result: resolve it with a value that fits; a replay does not call it again", c.StepToResolve())
+	case reason == message.WorkflowStopped:
+		return Safe, "the workflow function broke a rule or a limit: correct the cause in the error, and a replay continues after the recorded steps"
+	case pending && w.Undoing != "":
+		return Safe, fmt.Sprintf("a replay retries compensation %q and runs those after it; the task then fails with the workflow's own error", step.Name)
+	case w.Undoing != "":
+		return Safe, "a replay runs the remaining compensations; the task then fails with the workflow's own error"
+	case !pending && reason != message.InvalidPayload:
+		return Safe, "no call is in doubt, and a replay continues after the recorded steps"
+	}
+	return Safe, ""
+}
+
+// workflowHandlerAdvice ends the advice for a changed workflow of which no call is in doubt.
+func workflowHandlerAdvice(c *claim.Claim) string {
+	if c.Workflow.Undoing != "" {
+		return "apply the remaining compensations yourself and discard it"
+	}
+	return "guard the change with Patched and replay, or finish the workflow yourself and resolve with all"
+}

@@ -1,0 +1,66 @@
+package orchestrator
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+)
+
+// Extended returns e with the notAfter and deadline that the waits of its workflow have
+// extended. c is its claim, or nil.
+func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
+	if c != nil && c.Workflow != nil {
+		e.NotAfter, e.Deadline = c.LastsUntil(e.NotAfter), message.Latest(e.Deadline, c.Deadline)
+	}
+	return e
+}
+
+// extendWorkflow retains an execution for as long as its workflow lasts, and stops checking it
+// until its timer is overdue (E11).
+func (r *reconciler) extendWorkflow(ctx context.Context, current execution.Stored, c *claim.Claim) error {
+	x := execution.Extension{NotAfter: c.NotAfter}
+	if until := c.SuspendedUntil(); until.After(current.At) {
+		x.IdleUntil = until.Add(r.ReconcileAge)
+	}
+	// The first write is always needed: it lets a later check recognise a lost claim.
+	return r.extend(ctx, current, x, !current.Extended && c.Workflow.Wait != nil)
+}
+
+// maxParentIdle limits how long a failed join goes unnoticed while the other children sleep.
+const maxParentIdle = 6 * time.Hour
+
+// extendParent retains a parent for as long as any of the given children, and stops checking
+// it while all that are running are idle (E11).
+func (r *reconciler) extendParent(ctx context.Context, parent execution.Stored, children []execution.Stored) error {
+	x, running := execution.Extension{IdleUntil: parent.At.Add(maxParentIdle)}, false
+	for _, child := range children {
+		if child.Extended {
+			x.NotAfter = message.Latest(x.NotAfter, child.Execution.NotAfter)
+		}
+		if child.Execution.Status != execution.Running {
+			continue
+		}
+		if running = true; child.IdleUntil.Before(x.IdleUntil) {
+			x.IdleUntil = child.IdleUntil
+		}
+	}
+	if !running || parent.Execution.Status != execution.Running {
+		return nil
+	}
+	return r.extend(ctx, parent, x, false)
+}
+
+func (r *reconciler) extend(ctx context.Context, current execution.Stored, wanted execution.Extension, always bool) error {
+	x, write := execution.Extend(current.Execution, wanted, current.At)
+	if !write && !always {
+		return nil
+	}
+	if err := r.Store.Extend(ctx, current.Execution.ExecutionID, x, current.ETag); !errors.Is(err, message.ErrConflict) {
+		return err
+	}
+	return nil // a later sweep sees the change
+}

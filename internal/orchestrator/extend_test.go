@@ -1,0 +1,99 @@
+package orchestrator_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+	"oneeffect/test/fixture/apitest"
+)
+
+const longSleep = 200 * 24 * time.Hour
+
+// sleeps is an argument of PutClaim.
+func sleeps(c *claim.Claim) {
+	until := time.Now().Add(longSleep).UTC()
+	c.Plan, c.Workflow, c.Deadline = journal.NoStep(), &journal.Workflow{}, until.Add(message.DefaultDeadline)
+	c.Suspend(journal.Timer{Name: "pause", Kind: journal.KindSleep, Until: until}, claim.Policy{Retention: 30 * 24 * time.Hour}, time.Now())
+	c.Release(journal.Pause{Suspended: true, Until: until})
+}
+
+func TestReconcile_RetainsEveryDocumentOfASleepingWorkflow(t *testing.T) { // E11
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.MaxMessage = 64 << 10
+		large := `"` + strings.Repeat("x", 9<<10) + `"`
+		env.Post("/v1/executions", `{"executionId":"p","tasks":[`+strings.Repeat(`{"type":"t"},`, 11)+`{"type":"t","payload":`+large+`}]}`, http.StatusCreated, "")
+		for i := range 11 {
+			done := apitest.Completion(fmt.Sprint("p:", i), "", "sha256:one")
+			done.Completed.Orchestration = "p"
+			env.Deliver(done, 1)
+		}
+		env.PutClaim("p:11", sleeps)
+		env.ResetSent()
+		env.ReconcileFor(time.Hour)
+		time.Sleep(longSleep - 2*time.Hour)
+		env.ReconcileFor(apitest.OneSweep)
+		parent, child := env.Load("p").Execution, env.Load("p:11").Execution
+		if child.Status != execution.Running || len(env.Sent()) > 0 {
+			t.Errorf("the child is %s, and %d tasks were resent", child.Status, len(env.Sent()))
+		}
+		if string(child.Payload) != large || string(parent.Children[11].Payload) != large || parent.Children[10].Status != execution.Completed {
+			t.Errorf("a payload or a child's result has expired: %.200s", fmt.Sprint(parent.Children[10:]))
+		}
+	})
+}
+
+func TestReconcile_ResendsAWorkflowOnlyWhenItsTimerIsOverdue(t *testing.T) { // E11
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", sleeps)
+		env.ReconcileFor(30 * time.Minute)
+		time.Sleep(longSleep - 30*time.Minute)
+		env.ReconcileFor(env.ReconcileAge - time.Minute)
+		if len(env.Sent()) > 0 {
+			t.Fatal("it was resent while its timer may be in the queue")
+		}
+		env.ReconcileFor(10 * time.Minute)
+		if len(env.Sent()) != 1 {
+			t.Fatalf("it was resent %d times, want 1", len(env.Sent()))
+		}
+		task, err := message.ParseTask(env.Sent()[0].Body)
+		if c := env.Claim("82f3"); err != nil || !task.NotAfter.Equal(c.NotAfter) || !task.Deadline.Equal(c.Deadline) {
+			t.Errorf("task %+v, %v", task, err)
+		}
+	})
+}
+
+func TestReconcile_SkipsAWaitingWorkflowUntilItIsSignalled(t *testing.T) { // E11
+	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
+		sweep := func() int {
+			env.ReconcileFor(apitest.OneSweep) // refreshes the SDK's caches
+			_, requests := c.Cost(func() { env.ReconcileFor(apitest.OneSweep) })
+			return requests
+		}
+		empty := sweep()
+		for _, id := range append(env.CreateFanOut(12), "alone") {
+			if id == "alone" {
+				env.CreateRunning(id, 1)
+			}
+			env.PutClaim(id, apitest.AwaitsApproval)
+		}
+		env.ReconcileFor(time.Hour)
+		if requests := sweep(); requests != empty {
+			t.Errorf("a sweep makes %d requests, and %d without any execution", requests, empty)
+		}
+		env.Post("/v1/executions/alone/signals/approval", "", http.StatusAccepted, "")
+		env.ResetSent() // loses the wake-up
+		env.ReconcileFor(25 * time.Minute)
+		if len(env.Sent()) != 1 {
+			t.Errorf("%d tasks were resent, want the signalled one", len(env.Sent()))
+		}
+	})
+}

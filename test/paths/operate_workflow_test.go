@@ -1,0 +1,306 @@
+package paths
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+
+	"oneeffect"
+	"oneeffect/client"
+)
+
+type flow = oneeffect.Workflow[payload]
+
+func workflow(fn func(*flow) (resource, error)) handler { return handler{workflow: fn} }
+
+func (s step) run(wf *flow) (resource, error) {
+	return oneeffect.RunStep(wf, s.name, s.idempotency(), s.call(nil))
+}
+
+func (s step) compensate(wf *flow) {
+	wf.Compensate(s.name, s.idempotency(), func(ctx context.Context, t task) error {
+		_, err := s.call(nil)(ctx, t)
+		return err
+	})
+}
+
+// chargeThen charges, registers a refund that is not idempotent, and continues with rest.
+func chargeThen(rest func(*flow) (resource, error)) handler {
+	return workflow(func(wf *flow) (resource, error) {
+		if r, err := charge.run(wf); err != nil {
+			return r, err
+		}
+		step{name: "refund"}.compensate(wf)
+		return rest(wf)
+	})
+}
+
+func shipAfter(d time.Duration) handler {
+	return chargeThen(func(wf *flow) (resource, error) {
+		wf.Sleep("cool-off", d)
+		return ship.run(wf)
+	})
+}
+
+var (
+	chargeAndShip  = chargeThen(ship.run)
+	shipIfApproved = chargeThen(func(wf *flow) (resource, error) {
+		if approved, _ := oneeffect.WaitForSignal[bool](wf, "approval", 50*time.Minute); !approved {
+			return resource{}, errors.New("not approved")
+		}
+		return ship.run(wf)
+	})
+	shipAndMail = workflow(func(wf *flow) (resource, error) {
+		if r, err := ship.run(wf); err != nil {
+			return r, err
+		}
+		return mail.run(wf)
+	})
+
+	lostShip    = outcome{failed, "OutcomeUnknown", unknown, needsCheck, "charge ship"}
+	foundParcel = resolution{ref: "parcel-7", value: `{"id":"parcel-7"}`}
+	notShipped  = outcome{failed, "DownstreamRejected", partial, safe, "charge"}
+)
+
+// operatedWorkflowScenarios check what an operator is told about a workflow, and can do with it.
+var operatedWorkflowScenarios = []scenario{
+	{
+		name: "signal wakes it", needs: needs(signals), handler: shipIfApproved, want: done("charge ship"),
+		play: func(s *system) {
+			s.submit("a")
+			s.expectWaiting("a", time.Minute, "signal")
+			sent := time.Now()
+			s.signal("a", true)
+			s.await("a")
+			s.require(s.wantCalls("ship", 1)[0].at.Sub(sent) < time.Second, "the signal took more than a second")
+			s.require(s.signal("a", true).Repeated, "the repeat was not recognised")
+			s.downtime(time.Hour) // the timer is dropped
+		},
+	},
+	{
+		name: "signal precedes a scheduled start", needs: needs(signals), handler: shipIfApproved, want: done("charge ship"),
+		play: func(s *system) {
+			_, err := s.orchestrator().Submit(s.Context(), client.Submission{ExecutionID: "a", Type: orderType, Payload: body("a"), RunAt: time.Now().Add(60 * day)})
+			s.must(err)
+			s.signal("a", true)
+			s.expectWaiting("a", time.Minute, "scheduled")
+			s.downtime(60 * day)
+		},
+	},
+	{
+		name: "compensated is not replayed in bulk", needs: needs(signals), handler: shipIfApproved,
+		want: outcome{failed, "WorkflowFailed", "compensated", inert, "charge refund"},
+		play: func(s *system) {
+			s.submit("a")
+			s.signal("a", false)
+			s.advises("a", "nothing is left to replay")
+			bulk, err := s.orchestrator().ReplayDeadLetters(s.Context(), client.BulkRequest{Reason: "test"})
+			s.require(err == nil && bulk.Done == 0 && bulk.Skipped == 1, "bulk replay: %+v, %v", bulk, err)
+			bulk, err = s.orchestrator().DiscardDeadLetters(s.Context(), client.BulkRequest{Reason: "test"})
+			s.require(err == nil && bulk.Done == 1, "bulk discard: %+v, %v", bulk, err)
+		},
+	},
+	{
+		name: "parent of compensated children", needs: needs(workflows, fanOut), handler: chargeAndShip,
+		want: outcome{failed, "PartFailed", "compensated", "", "charge refund"},
+		play: func(s *system) {
+			s.api.script("charge", only("a:0", status(400), ok))
+			s.api.script("ship", status(400))
+			s.fanOut(2)
+		},
+	},
+	{
+		name: "cancel while it sleeps", needs: needs(workflows, cancelling), handler: shipAfter(100 * day), want: outcome{cancelled, "", partial, "", "charge"},
+		play: func(s *system) {
+			s.submit("a")
+			s.expectWaiting("a", 21*time.Minute, "sleeping")
+			s.cancel("a")
+			s.downtime(100 * day)
+			s.drain()
+			s.require(len(s.deadLetters()) == 0, "its timer was dead-lettered")
+		},
+	},
+
+	{
+		name: "sleeps 100 days", needs: needs(workflows), handler: shipAfter(100 * day), want: done("charge ship"),
+		play: func(s *system) { s.submit("a"); s.sleepsThrough("a", 100*day) },
+	},
+	{
+		name: "child sleeps 100 days", needs: needs(workflows, fanOut), handler: shipAfter(100 * day), want: done("charge ship"),
+		play: func(s *system) { s.fanOut(1); s.sleepsThrough("a:0", 100*day) },
+	},
+	{
+		name: "replay and resolve after 100 days", needs: needs(workflows), handler: shipAfter(100 * day), want: done("charge ship"),
+		play: func(s *system) {
+			s.api.script("ship", status(401), loseResponse)
+			s.submit("a")
+			s.sleepsThrough("a", 100*day)
+			s.expect("a", notShipped)
+			s.downtime(20 * day)
+			s.must(s.replay("a", replay{}))
+			s.expect("a", lostShip)
+			s.resolves("a", foundParcel)
+		},
+	},
+	{
+		name: "claim is lost while it sleeps", needs: needs(workflows), handler: shipAfter(2 * day), want: done("charge charge ship"),
+		play: func(s *system) {
+			s.submit("a")
+			s.expectWaiting("a", 21*time.Minute, "sleeping")
+			s.deleteClaim("a")
+			s.downtime(2 * day)
+			s.advises("a", "a replay starts again from the first")
+			s.require(s.show("a").reason == "ClaimMissing", "got %+v", s.show("a"))
+			s.rejected("a plain replay", s.replay("a", replay{}))
+			_, err := s.resolve("a", resolution{ref: "pay-7", step: "charge"})
+			s.rejected("the resolve of a step", err)
+			s.downtime(time.Hour)
+			s.must(s.replay("a", replay{asserted: true})) // wrongly
+			s.awaitCalls("charge", 2)
+			time.Sleep(time.Minute)
+			s.downtime(2 * day)
+		},
+	},
+	{
+		name: "signal does not replace a lost claim", needs: needs(signals), handler: shipIfApproved,
+		want: outcome{failed, "ClaimMissing", unknown, needsCheck, "charge"},
+		play: func(s *system) {
+			s.submit("a")
+			s.expectWaiting("a", 21*time.Minute, "signal")
+			s.deleteClaim("a")
+			s.signal("a", true)
+		},
+	},
+
+	{
+		name: "assertion", needs: needs(workflows), handler: chargeAndShip, want: done("charge ship"),
+		play: func(s *system) {
+			replies("ship", loseRequest, ok)(s)
+			s.advises("a", `step "ship" may have succeeded`)
+			s.rejected("a plain replay", s.replay("a", replay{}))
+			s.downtime(time.Hour)
+			s.must(s.replay("a", replay{asserted: true}))
+		},
+	},
+	{
+		name: "new key", needs: needs(workflows), handler: shipAndMail, want: done("ship mail"),
+		play: func(s *system) {
+			replies("mail", status(400, "Idempotent-Replayed", "true"), ok)(s)
+			s.expect("a", outcome{failed, "DownstreamRejected", partial, needsNewKey, "ship"})
+			s.must(s.replay("a", replay{newKey: true}))
+			s.await("a")
+			calls := s.wantCalls("mail", 2)
+			s.require(calls[0].key != calls[1].key, "the key is still %q", calls[1].key)
+		},
+	},
+	{
+		name: "resolve needs a value that fits", needs: needs(workflows), handler: shipAndMail, want: done("ship mail"),
+		play: func(s *system) {
+			replies("ship", loseResponse)(s)
+			s.await("a")
+			_, err := s.resolve("a", resolution{ref: "parcel-7"})
+			s.rejected("a resolve without a value", err)
+			s.resolves("a", resolution{ref: "parcel-7", value: `[7]`})
+			s.advises("a", "resolve that step again by name")
+			s.resolves("a", resolution{ref: "parcel-7", value: foundParcel.value, step: "ship"})
+		},
+	},
+	{
+		name: "result is too large", needs: needs(workflows), handler: shipAndMail, want: done("ship mail"),
+		play: func(s *system) {
+			replies("ship", result(`{"note":"`+strings.Repeat("x", 20_000)+`"}`))(s)
+			s.advises("a", "resolve it with a value that fits")
+			s.resolves("a", foundParcel)
+		},
+	},
+	{
+		name: "resolved compensation", needs: needs(workflows), handler: chargeAndShip, want: undone("charge refund"),
+		play: func(s *system) {
+			s.api.script("ship", status(400))
+			replies("refund", loseResponse)(s)
+			s.advises("a", `compensation "refund" may have succeeded`)
+			_, err := s.resolve("a", resolution{ref: "refund-7", all: true})
+			s.rejected("a resolve with all", err)
+			s.resolves("a", resolution{ref: "refund-7"})
+			s.expect("a", undone("charge refund"))
+			s.must(s.replay("a", replay{})) // harmless
+		},
+	},
+	{
+		name: "step without a compensation", needs: needs(workflows), want: outcome{failed, "WorkflowFailed", partial, inert, "charge ship refund"},
+		handler: chargeThen(func(wf *flow) (resource, error) {
+			r, _ := ship.run(wf)
+			return r, errors.New("declined")
+		}),
+		play: func(s *system) { s.submit("a"); s.advises("a", "undo that step yourself") },
+	},
+	{
+		name: "own error", needs: needs(workflows), want: done("ship mail"),
+		handler: workflow(func(wf *flow) (resource, error) {
+			r, _ := ship.run(wf)
+			return r, errors.New("declined")
+		}),
+		play: func(s *system) {
+			s.submit("a")
+			s.advises("a", "fails again unless the function has changed")
+			s.deploy(shipAndMail)
+			s.must(s.replay("a", replay{}))
+		},
+	},
+	{
+		name: "panic, then a changed function", needs: needs(workflows), want: done("charge ship"),
+		handler: chargeThen(func(*flow) (resource, error) { panic("bug") }),
+		play: func(s *system) {
+			s.submit("a")
+			s.expect("a", outcome{failed, "WorkflowStopped", partial, safe, "charge"})
+			s.advises("a", "correct the cause")
+			s.deploy(shipAndMail)
+			s.must(s.replay("a", replay{}))
+			s.expect("a", outcome{failed, "HandlerChanged", partial, needsHandler, "charge"})
+			s.advises("a", "guard the change with Patched")
+			s.deploy(chargeAndShip)
+			s.must(s.replay("a", replay{}))
+		},
+	},
+}
+
+func (s *system) signal(order string, approved bool) client.SignalReceipt {
+	s.Helper()
+	r, err := s.orchestrator().Signal(s.Context(), order, client.Signal{Name: "approval", Value: approved, IdempotencyKey: "event-1"})
+	s.must(err)
+	return r
+}
+
+// sleepsThrough lets the reconciler see a sleeping workflow twice, and then passes d.
+func (s *system) sleepsThrough(order string, d time.Duration) {
+	s.Helper()
+	s.expectWaiting(order, 26*time.Minute, "sleeping")
+	s.require(len(s.messages()) == 1, "the queue has %d messages, want only the timer", len(s.messages()))
+	s.downtime(d - 26*time.Minute)
+}
+
+// advises waits until a task has failed, and checks the explanation of its verdict.
+func (s *system) advises(order, text string) {
+	s.Helper()
+	r := s.await(order)
+	s.require(strings.Contains(r.why, text), "task %s: got %+v, want the advice %q", order, r, text)
+}
+
+func (s *system) resolves(order string, r resolution) {
+	s.Helper()
+	_, err := s.resolve(order, r)
+	s.must(err)
+}
+
+func (s *system) deleteClaim(id string) {
+	if s.path.queue {
+		id = claimID(id)
+	}
+	claims, err := s.fixture.CosmosSDK("operator").NewContainer("oneeffect", "claims")
+	s.must(err)
+	_, err = claims.DeleteItem(s.Context(), azcosmos.NewPartitionKeyString(id), id, nil)
+	s.must(err)
+}
