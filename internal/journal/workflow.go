@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/internal/handler"
@@ -16,7 +17,7 @@ const (
 	MaxValue    = 16 << 10  // of one result or signal
 	MaxValues   = 256 << 10 // of all results; signals are counted apart, against the same limit
 	MaxDuration = 366 * 24 * time.Hour
-	MaxName     = 48 // bytes of a stored name
+	MaxName     = 48 // bytes of a stored name, in JSON
 )
 
 // Workflow is the journal of a task that chooses its steps as it runs. It replaces
@@ -36,7 +37,7 @@ type Workflow struct {
 	ChangedAt time.Time `json:"changedAt,omitzero"`
 
 	// Carrier is the original id of the message that acquired the claim last. That message, or
-	// a retry of it, exists until the run ends, so any other may be dropped (claim/C18).
+	// a retry of it, is the timer of a wait, so any other may be dropped during one (claim/C18).
 	Carrier string `json:"carrier,omitzero"`
 	// Changes counts what holders have staged, so that a repeated write applies nothing twice.
 	Changes int `json:"changes,omitzero"`
@@ -97,11 +98,14 @@ func (e Entry) Result() message.StepResult {
 // StoredName returns the name under which any text is recorded: the text itself if it is
 // short and printable, and otherwise its start and a hash.
 func StoredName(name string) string {
-	if len(name) <= MaxName && message.Line(name) == name {
+	escaped := strings.Count(name, `"`) + strings.Count(name, `\`) // JSON needs two bytes for each
+	if len(name)+escaped <= MaxName && message.Line(name) == name {
 		return name
 	}
-	return message.Clip(name, MaxName-17) + "~" + hash(name, 8)
+	return message.Clip(unescaped.Replace(name), MaxName-17) + "~" + hash(name, 8)
 }
+
+var unescaped = strings.NewReplacer(`"`, "'", `\`, "/")
 
 // keyName returns the part of an idempotency key that identifies a step. A name that is
 // not safe in a header or URL is hashed; no safe name contains "~".
