@@ -48,9 +48,12 @@
 //	     resolve never resolves another step.
 //	C16  A workflow calls a step only after a confirmed write has stored every earlier result and
 //	     named that step as pending. A function that differs from the journal makes no call.
-//	C17  A signal is stored once and consumed once. A workflow never waits for a stored signal
-//	     without a wake-up being due.
-//	C18  An unfinished workflow has a message, and its claim outlasts its last timer. A message
-//	     that continues a workflow never creates a claim.
-//	C19  A compensation starts only when no step is pending, and no other step starts after it.
+//	C17  A signal is stored once, and at most one wait consumes it. A workflow never waits for
+//	     a stored signal unless a wake-up is due, or the relay still owes one.
+//	C18  A workflow's message is dropped only if the claim waits or has failed, and another message
+//	     acquired it last. If that one's worker lost its lock and died before it scheduled the
+//	     retry, the reconciler resends the task. The claim outlasts its last timer, and a message
+//	     that continues a workflow never starts it again.
+//	C19  A compensation starts only when no earlier call is in doubt. From then on, only
+//	     compensations run, and the claim never completes.
 package claim

@@ -3,7 +3,6 @@ package claim
 import (
 	"context"
 	"fmt"
-	"slices"
 )
 
 // stagedChange is a change to a workflow's journal that may not be stored yet.
@@ -17,9 +16,8 @@ type stagedChange struct {
 func (l *Lease) Stage(change func(*Claim)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	number := l.claim.Workflow.Changes + 1
-	l.staged = slices.DeleteFunc(l.staged, func(s stagedChange) bool { return s.number < number })
-	l.staged = append(l.staged, stagedChange{number + len(l.staged), change})
+	// Stored changes stay in the list, because a lagging replica may return a claim without them.
+	l.staged = append(l.staged, stagedChange{l.current().Workflow.Changes + 1, change})
 	if !l.current().Pending.CallStarted {
 		l.calling = false // no write can now release the claim without the call's result
 	}

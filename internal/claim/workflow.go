@@ -77,10 +77,12 @@ func (a *acquisition) carry(c *Claim) {
 }
 
 // Superseded reports whether a message can be dropped because another carries the
-// workflow (C18). The timer of a wait that a signal has ended is such a message.
-func (c *Claim) Superseded(originalID string, signals int) bool {
-	return c.Workflow != nil && c.Workflow.Carrier != "" && c.Workflow.Carrier != originalID &&
-		len(c.Signals) >= signals && !c.NeedsWakeUp() // otherwise a replica lags, or this message is the wake-up
+// workflow (C18). The timer of a wait that a signal has ended is such a message. None is dropped
+// while the claim is held or due, because its holder may have lost its own message with its lock.
+func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
+	resting := c.Status == StatusFailed || c.Released && now.Before(c.NotBefore)
+	return resting && c.Workflow != nil && c.Workflow.Carrier != "" && c.Workflow.Carrier != originalID &&
+		len(c.Signals) >= signals // otherwise a replica lags
 }
 
 // resolveWorkflow is Resolve for a workflow. The function decides what follows a step,

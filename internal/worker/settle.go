@@ -19,6 +19,7 @@ import (
 var (
 	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}      // until a worker with the handler receives the task
 	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25} // after an error of Cosmos DB or the topic
+	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}      // until the claim shows the signal
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
 )
 
@@ -97,6 +98,8 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 		return delivery.Done()
 	case a.superseded(state):
 		return delivery.Done()
+	case state.Kind == claim.Busy && state.Reason == "" && len(state.Claim.Signals) < a.task.Signals:
+		return a.retryWith(wakeUpBackoff) // a replica lags: the wait that it shows has ended (claim/C17)
 	case state.Reason == message.ClaimMissing && a.delivery.ConsecutiveFailures < 2: // a replica may lag
 		return a.retryWith(publishBackoff)
 	case state.Kind == claim.Failed:
@@ -156,7 +159,8 @@ func (a *attempt) redundant() bool {
 // superseded reports whether another message carries the workflow, so that this one is not needed.
 func (a *attempt) superseded(state claim.State) bool {
 	waits := state.Kind == claim.Busy && state.Reason == ""
-	return (waits || state.Kind == claim.Failed) && a.task.Run <= state.Claim.Run && state.Claim.Superseded(a.delivery.OriginalID, a.task.Signals)
+	return (waits || state.Kind == claim.Failed) && a.task.Run <= state.Claim.Run &&
+		state.Claim.Superseded(a.delivery.OriginalID, a.task.Signals, a.delivery.BrokerNow())
 }
 
 // retryWith schedules a retry after a delivery that made no progress.

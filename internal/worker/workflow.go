@@ -212,6 +212,13 @@ func (f *flow) append(e journal.Entry) {
 
 func (f *flow) entries() []journal.Entry { return f.lease.Claim().Workflow.Entries }
 
+// atEnd reports whether the function has passed every entry, and nothing is pending.
+func (f *flow) atEnd() bool {
+	current := f.lease.Claim()
+	_, pending := current.PendingStep()
+	return f.at == len(current.Workflow.Entries) && !pending && current.Workflow.Wait == nil
+}
+
 // storableResult returns what the journal records of a result, and why that lacks the value.
 func (f *flow) storableResult(step handler.Step, r handler.Result) (ref, value, problem string) {
 	switch {
@@ -245,11 +252,12 @@ func (f *flow) readValue(step handler.Step, e journal.Entry, fresh bool, read fu
 	} else if err := read(e.Result()); err != nil {
 		problem, detail = "it does not decode into the step's result type", err.Error()
 	} else {
+		if e.Problem != "" && f.atEnd() { // a corrected function reads it, so no resolve may replace it
+			f.lease.Stage(func(c *claim.Claim) { c.MarkValue("") })
+		}
 		return proceed
 	}
-	current := f.lease.Claim()
-	_, pending := current.PendingStep()
-	if newest := f.at == len(current.Workflow.Entries) && !pending && current.Workflow.Wait == nil; !newest || !fresh && e.Problem == "" && !current.Resolved(e.Name) {
+	if current := f.lease.Claim(); !f.atEnd() || !fresh && e.Problem == "" && !current.Resolved(e.Name) {
 		return f.changed("the recorded result of step %q cannot be used, because %s", e.Name, problem)
 	}
 	fix := "resolve the step with a value that fits"

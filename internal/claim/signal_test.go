@@ -1,0 +1,115 @@
+package claim_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+func executionFor(r claim.Request) claim.Execution {
+	return claim.Execution{ID: r.ID, TaskType: r.TaskType, Fingerprint: r.Fingerprint, Run: 1, NotAfter: r.NotAfter, Now: r.Now()}
+}
+
+func vote(id string) journal.Signal { return journal.Signal{ID: id, Name: "vote", Value: "true"} }
+
+func signalled(t *testing.T, c *claim.Claim, id string) claim.Claim {
+	t.Helper()
+	next, _, err := claim.Signal(c, executionFor(request()), vote(id), policy)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return next
+}
+
+func TestSignal_IsStoredOnceDespiteLostResponses(t *testing.T) { // C17
+	withEnv(t, func(t *testing.T, w *env) {
+		relay := w.manager("orchestrator")
+		for _, operation := range []string{"create", "replace"} {
+			w.arm(control.Rule{Match: control.Match{Operation: operation}, When: "after", Do: "drop", Times: 1})
+			for range 2 {
+				if _, err := relay.Signal(t.Context(), executionFor(task()), vote(operation)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		c := w.acquire(w.manager("worker-1"), task(carriedBy("task"))).Claim()
+		if len(c.Signals) != 2 || c.Signals[0].ID != "create" || c.Workflow == nil || c.Effect() != journal.EffectNone {
+			t.Errorf("the first worker finds %+v, with effect %s", c.Signals, c.Effect())
+		}
+	})
+}
+
+func TestSignal_EndsOnlyItsOwnWait(t *testing.T) { // C17
+	c := charged(t)
+	waitFor(&c, day)
+	other, _, _ := claim.Signal(&c, executionFor(request()), journal.Signal{ID: "1", Name: "other"}, policy)
+	if other.NeedsWakeUp() || !other.NotBefore.Equal(c.NotBefore) {
+		t.Errorf("after another signal it is due at %v", other.NotBefore)
+	}
+	for range 2 { // a relay that has crashed still owes the wake-up
+		if c = signalled(t, &c, "2"); !c.NeedsWakeUp() {
+			t.Error("it needs no wake-up")
+		}
+	}
+	if c = acquiredAt(t, &c, requested, carriedBy("wake-up")); c.NeedsWakeUp() {
+		t.Error("a held claim needs a wake-up")
+	}
+}
+
+func TestSignal_DuringTheReleasingWriteKeepsTheLease(t *testing.T) { // C17
+	withEnv(t, func(t *testing.T, w *env) {
+		lease, now := w.acquire(w.manager("worker-1"), task(carriedBy("task"))), time.Now()
+		lease.Stage(func(c *claim.Claim) {
+			c.Suspend(journal.Timer{Name: "vote", Kind: journal.KindSignal, Until: now.Add(day)}, policy, now)
+		})
+		held := w.arm(control.Rule{Match: control.Match{Operation: "replace", Client: "worker-1"}, Do: "hold", Times: 1})
+		released := background(func() (r acquireResult) {
+			r.state, r.err = lease.Release(t.Context(), journal.Pause{Until: now.Add(day), Suspended: true})
+			return r
+		})
+		w.reached(held)
+		if c, err := w.manager("orchestrator").Signal(t.Context(), executionFor(task()), vote("1")); err != nil || c.NeedsWakeUp() {
+			t.Fatalf("needs a wake-up: %t, %v", c.NeedsWakeUp(), err)
+		}
+		w.release(held, "go")
+		if got, c := released(), w.stored().Claim; got.err != nil || got.state.Kind != claim.Acquired || c.Released || !c.Signalled() {
+			t.Errorf("%s, %v; released %t with %+v", got.state.Kind, got.err, c.Released, c.Signals)
+		}
+	})
+}
+
+func TestSignal_IsKeptForAReplayButNotAfterTheEnd(t *testing.T) {
+	for status, want := range map[claim.Status]bool{claim.StatusFailed: true, claim.StatusCompleted: false, claim.StatusCancelled: false} {
+		c := charged(t)
+		c.Status = status
+		if next, write, err := claim.Signal(&c, executionFor(request()), vote("1"), policy); write != want || err != nil || next.NeedsWakeUp() {
+			t.Errorf("%s: written %t, %v", status, write, err)
+		}
+	}
+}
+
+func TestSignal_OutlastsTheScheduleOfItsTask(t *testing.T) { // C17
+	e := executionFor(request())
+	e.NotAfter = e.Now.Add(90*day + message.TaskLifetime)
+	if c, _, _ := claim.Signal(nil, e, vote("1"), policy); time.Duration(c.TTL)*time.Second != 90*day+policy.Retention {
+		t.Errorf("retained for %d s", c.TTL)
+	}
+}
+
+func TestSignal_NeverMakesAClaimTooLarge(t *testing.T) {
+	for _, value := range []string{"1", strings.Repeat("1", journal.MaxValue)} {
+		c, err := charged(t), error(nil)
+		for err == nil && len(c.Signals) < 10*journal.MaxSignals {
+			c, _, err = claim.Signal(&c, claim.Execution{}, journal.Signal{ID: claim.Nonce(), Value: value}, policy)
+		}
+		if !errors.Is(err, claim.ErrTooManySignals) || c.RoomForSignal(len(value)) || len(c.Signals)*len(value) > 1<<20 {
+			t.Errorf("after %d signals of %d bytes: %v", len(c.Signals), len(value), err)
+		}
+	}
+}
