@@ -213,7 +213,7 @@ func TestHandlers_DeclarationMustMatchItsSteps(t *testing.T) { // W1
 	for _, d := range []declared{
 		{Keyed: true, Steps: []message.Step{keyed, keyless}, KeyWindow: 24 * time.Hour, Timeout: time.Second},
 		{Keyed: true, Steps: []message.Step{keyed}, KeyWindow: 48 * time.Hour, Timeout: time.Second},
-		{Steps: []message.Step{keyless, {Name: "label"}}, Timeout: time.Second},
+		{Keyed: true, Steps: []message.Step{keyless, {Name: "label"}}, Timeout: time.Second},
 	} {
 		d.Type, d.Attempts, d.BackoffMin, d.BackoffMax = "t", 8, time.Second, time.Minute
 		_, _, err := configure(t, withHandler(d))
