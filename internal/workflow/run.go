@@ -121,11 +121,6 @@ var errLeft = errors.New("the workflow function has been left, so this call does
 
 // ask implements handler.Ask.
 func (r *Run) ask(request handler.Request) handler.Reply {
-	select {
-	case <-r.left:
-		return handler.Reply{Err: errLeft}
-	default:
-	}
 	switch {
 	case goroutineID() != r.goroutine:
 		broken := stop(fmt.Sprintf("%q was requested from another goroutine or from inside a step: steps run one after another, so request it in the workflow function itself", message.Clip(request.Step.Name, 64)))

@@ -106,3 +106,17 @@ func recoversAndRequests(ask handler.Ask) (err error) {
 	}()
 	panic("boom")
 }
+
+func TestLeave_EndsAFunctionThatWasTooSlow(t *testing.T) {
+	rounds := 0
+	_, end := serve(t, func(ask handler.Ask) error {
+		time.Sleep(2 * Patience)
+		for ; rounds < 1000; rounds++ { // a polling loop, which would spin if Ask returned
+			step(ask, "poll")
+		}
+		return nil
+	})
+	if end.Kind != handler.AskStop || rounds != 0 {
+		t.Errorf("%+v after %d rounds", end, rounds)
+	}
+}
