@@ -45,7 +45,7 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 // because its id and content come from the claim.
 func (a *attempt) publish(ctx context.Context, state claim.State) error {
 	event, final := a.event(state)
-	if !final || a.Publish == nil {
+	if !final || a.Publish == nil || a.outlivedWorkflow(&state.Claim) {
 		return nil
 	}
 	m, err := event.Message(a.delivery.BrokerNow())
@@ -161,6 +161,15 @@ func (a *attempt) superseded(state claim.State) bool {
 	waits := state.Kind == claim.Busy && state.Reason == ""
 	return (waits || state.Kind == claim.Failed) && a.task.Run <= state.Claim.Run &&
 		state.Claim.Superseded(a.delivery.OriginalID, a.task.Signals, a.delivery.BrokerNow())
+}
+
+// outlivedWorkflow reports whether the message is a timer that fires long after another has
+// finished its workflow. The execution may have expired since, so nothing is published.
+func (a *attempt) outlivedWorkflow(c *claim.Claim) bool {
+	if c.Workflow == nil || c.Workflow.Carrier == a.delivery.OriginalID || a.delivery.NotAfter.IsZero() || len(c.Attempts) == 0 {
+		return false
+	}
+	return a.task.Origin == nil && a.delivery.BrokerNow().Sub(c.Attempts[len(c.Attempts)-1].At) > message.TaskLifetime
 }
 
 // retryWith schedules a retry after a delivery that made no progress.

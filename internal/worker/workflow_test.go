@@ -343,3 +343,16 @@ func TestWorkflow_ExpiryEndsOnlyOneThatHasNotWaited(t *testing.T) {
 		f.expect("complete, completed: a")
 	})
 }
+
+func TestWorkflow_TimerLongAfterTheEndPublishesNothing(t *testing.T) {
+	withFlow(t, "@x", func(t *testing.T, f *flowEnv) {
+		timer := f.receive("m")
+		f.signal("x", "true")
+		f.receive("wake-up")
+		f.last, f.last.Delay = timer, 22*24*time.Hour
+		f.retry("m")
+		if f.expect("complete, completed true;: "); len(f.published) != 1 {
+			t.Errorf("%d events, want 1", len(f.published))
+		}
+	})
+}
