@@ -18,9 +18,9 @@ var outcomeMutants = []mutant{
 		"worker.TestWorkflow_PinnedStepMustNotChange",
 	},
 	{
-		"W1", "only the first non-idempotent step is known as one", "journal/plan.go",
+		"W5", "only the first non-idempotent step is known as one", "journal/plan.go",
 		`AtMostOnce: several && !s.Idempotent`, `AtMostOnce: several && false`,
-		"worker.TestSeveralAtMostOnce_TakeoverRepeatsNone",
+		"worker.TestSeveralAtMostOnce_LookupFindsEach",
 	},
 	{
 		"C12", "a cancel leaves a waiting claim alone", "claim/cancel.go",
