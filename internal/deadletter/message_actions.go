@@ -39,7 +39,9 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 		setRun(out, max(m.Run, m.Claim.Run)+1, ReplayOptions{})
 	case o.Asserted:
 		setRun(out, m.Run+1, ReplayOptions{})
-		delete(out.Properties, delivery.PropertyNotAfter) // a workflow without a claim starts again
+		if _, resumes := out.Properties[delivery.PropertyNotAfter]; resumes {
+			out.Properties[delivery.PropertyNotAfter] = "" // a workflow without a claim starts again
+		}
 	}
 	out.OriginalEnqueuedAt = m.since
 	if o.Asserted {
