@@ -8,15 +8,20 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"oneeffect"
+	"oneeffect/measure"
 )
 
 // libraryVariable, if set, turns this binary into a worker that is built on the library.
 const libraryVariable = "BENCH_LIBRARY_WORKER"
 
-// runLibrary makes the call of the YAML handler for taskType from a Go handler.
+// runLibrary makes the call of the YAML handler for taskType from a Go handler. It also has
+// the types of handleWorkflows, and serves its usage.
 func runLibrary(ctx context.Context, args []string, stdout, _ io.Writer) error {
 	cfg, err := oneeffect.ConfigFromArgs(args)
 	if err != nil {
@@ -41,6 +46,48 @@ func runLibrary(ctx context.Context, args []string, stdout, _ io.Writer) error {
 		}
 		return io.ReadAll(response.Body)
 	})
-	fmt.Fprintln(stdout, "ready")
-	return w.Run(ctx)
+	handleWorkflows(w, url)
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return measure.Serve(ctx, "control", http.HandlerFunc(serveUsage), stdout) })
+	group.Go(func() error { return w.Run(ctx) })
+	return group.Wait()
+}
+
+// librarySetup runs this binary as a worker.
+func librarySetup(name string) (setup, error) {
+	self, err := os.Executable()
+	return setup{name: name, program: self, env: []string{libraryVariable + "=1"}}, err
+}
+
+// usage is what a library worker reports about its process.
+type usage struct {
+	Allocations, Allocated float64 // since its start; the second in bytes
+	Heap                   float64 // live bytes
+	Goroutines             float64 // as measure.Goroutines counts them
+}
+
+func serveUsage(w http.ResponseWriter, _ *http.Request) {
+	runtime.GC()
+	runtime.GC() // a sync.Pool survives one collection
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	goroutines, err := measure.Goroutines()
+	if err == nil {
+		err = json.NewEncoder(w).Encode(usage{float64(m.Mallocs), float64(m.TotalAlloc), float64(m.HeapAlloc), float64(goroutines)})
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+// usage queries the crew's library worker. It returns zeros for any other worker.
+func (c *crew) usage(ctx context.Context) (u usage, err error) {
+	if c.workers[0].Control == "" {
+		return u, nil
+	}
+	text, err := c.workers[0].Ask(ctx, http.MethodGet, "/", "")
+	if err == nil {
+		err = json.Unmarshal(text, &u)
+	}
+	return u, err
 }

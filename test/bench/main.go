@@ -83,6 +83,7 @@ func (b *bench) parts() []measure.Part {
 		{Name: "network", Measure: b.measureNetwork},
 		{Name: "sessions", Measure: b.measureSessions},
 		{Name: "pipeline", Measure: b.measurePipeline},
+		{Name: "workflow", Measure: b.measureWorkflow},
 		{Name: "batch", Measure: b.measureBatch},
 		{Name: "file", Measure: b.measureFile},
 		{Name: "startup", Measure: b.measureStartup},

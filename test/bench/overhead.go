@@ -20,8 +20,9 @@ type setup struct {
 	logs    string // OTEL_LOGS_EXPORTER, beside traces and metrics; "": telemetry is off
 
 	flags, env []string
-	plain      bool // its messages have no envelope
-	remote     bool // with network latency
+	plain      bool   // its messages have no envelope
+	remote     bool   // with network latency
+	taskType   string // "": taskType
 }
 
 // measureOverhead says what telemetry costs the worker's program, on and off.
@@ -104,12 +105,16 @@ func (b *bench) compareWaiting(ctx context.Context, collector *measure.Server) (
 func (b *bench) sampleSaturated(ctx context.Context, collector *measure.Server, setups []setup, tasks int) (err error) {
 	crews, jobs := make([]*crew, len(setups)), make([]measure.Job, len(setups))
 	before := make([]struct{ worker, server float64 }, len(setups))
+	used := make([]usage, len(setups))
 	for _, i := range rand.Perm(len(setups)) {
 		env := setups[i].environment(collector, time.Duration(len(setups))*time.Second) // a second of its own time
 		if crews[i], err = setups[i].start(ctx, b, env, min(tasks, warmUp), fmt.Sprint("-slots=", slots)); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, crews[i].close(ctx)) }()
+		if used[i], err = crews[i].usage(ctx); err != nil {
+			return err
+		}
 		if jobs[i], err = crews[i].job(ctx, tasks); err != nil {
 			return err
 		}
@@ -122,13 +127,18 @@ func (b *bench) sampleSaturated(ctx context.Context, collector *measure.Server, 
 		return err
 	}
 	for i, c := range crews {
-		worker, server, err := c.spent()
-		if err != nil {
+		worker, server, err1 := c.spent()
+		u, err2 := c.usage(ctx)
+		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
 		setups[i].row(b, "throughput", "tasks/s").Add(float64(tasks) / took[i].Seconds())
 		setups[i].row(b, "worker", "CPU s per 1,000 tasks").Add((worker - before[i].worker) * 1000 / float64(tasks))
 		setups[i].row(b, "server", "CPU s per 1,000 tasks").Add((server - before[i].server) * 1000 / float64(tasks))
+		if u != (usage{}) {
+			setups[i].row(b, "allocations", "per task").Add((u.Allocations - used[i].Allocations) / float64(tasks))
+			setups[i].row(b, "allocated", "KB per task").Add((u.Allocated - used[i].Allocated) / 1024 / float64(tasks))
+		}
 	}
 	return nil
 }
@@ -163,7 +173,7 @@ func (s setup) start(ctx context.Context, b *bench, env []string, first int, fla
 		return nil, err
 	}
 	c := &crew{name: s.name, site: at, traced: s.traced}
-	at.plain = s.plain
+	at.plain, at.taskType = s.plain, s.taskType
 	if s.remote {
 		if err := errors.Join(at.addLatency(ctx, busTrip), c.delayCalls(ctx)); err != nil {
 			return nil, errors.Join(err, c.close(ctx))

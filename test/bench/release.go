@@ -60,12 +60,13 @@ func (b *bench) compareVersions(name, unit string, goal measure.Goal, rounds int
 // measureModes compares the ways to run a worker with the first release, CPU-bound.
 func (b *bench) measureModes(ctx context.Context) error {
 	versions, err1 := b.versions(ctx)
-	self, err2 := os.Executable()
+	library, err2 := librarySetup("library worker")
 	file := filepath.Join(b.work, "templated.yaml")
 	if err := errors.Join(err1, err2, os.WriteFile(file, []byte(templated), 0o600)); err != nil {
 		return err
 	}
 	const old, plain = released.First + " worker", "YAML worker"
+	library.than, library.goal = old, measure.AtLeast(95)
 	standalone := setup{
 		name: "standalone worker", than: old, goal: measure.AtLeast(95), program: b.worker, plain: true,
 		flags: []string{"-queue=tasks", "-format=json", "-key=.messageId", "-type=" + taskType},
@@ -73,7 +74,7 @@ func (b *bench) measureModes(ctx context.Context) error {
 	setups := []setup{
 		{name: old, program: versions[0].worker},
 		{name: plain, than: old, program: b.worker},
-		{name: "library worker", than: old, goal: measure.AtLeast(95), program: self, env: []string{libraryVariable + "=1"}},
+		library,
 		standalone,
 		{name: "templated handler", than: plain, goal: measure.AtLeast(90), program: b.worker, flags: []string{"-handlers=" + file}},
 	}

@@ -110,7 +110,12 @@ func (c *crew) empty(ctx context.Context, tasks int, name string) (time.Duration
 
 // expect returns what waits until so many tasks more are settled. The rule that tells so changes nothing.
 func (c *crew) expect(ctx context.Context, tasks int, name string) (settled func(context.Context) error, err error) {
-	rule := fmt.Sprintf(`{"name":%q,"match":{"service":"servicebus","operation":"complete","entity":%q},"when":"after","do":"delay","delay":"1ms","nth":%d}`, name, cmp.Or(c.entity, "tasks"), tasks)
+	return c.expectMatch(ctx, fmt.Sprintf(`{"service":"servicebus","operation":"complete","entity":%q}`, cmp.Or(c.entity, "tasks")), tasks, name)
+}
+
+// expectMatch returns a function that waits for the nth further operation that matches.
+func (c *crew) expectMatch(ctx context.Context, match string, nth int, name string) (reached func(context.Context) error, err error) {
+	rule := fmt.Sprintf(`{"name":%q,"match":%s,"when":"after","do":"delay","delay":"1ms","nth":%d}`, name, match, nth)
 	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,8 @@ type site struct {
 	sent    int
 	plain   bool // messages have the payload as their body, without an envelope
 	network network
+
+	taskType string // of the tasks that fill sends; "": taskType
 }
 
 // newSite starts an emulator and makes the database.
@@ -154,7 +157,7 @@ func (s *site) task(number int, payload string) (*azservicebus.Message, error) {
 	id := fmt.Sprintf("0f6b1c52-7d0e-4c49-9a3e-%012d", number)
 	now := time.Now()
 	m, err := message.Task{
-		ExecutionID: id, Run: 1, Type: taskType, Payload: []byte(payload), ExecutionETag: `"00000000-0000-0000-0000-000000000000"`,
+		ExecutionID: id, Run: 1, Type: cmp.Or(s.taskType, taskType), Payload: []byte(payload), ExecutionETag: `"00000000-0000-0000-0000-000000000000"`,
 		Deadline: now.Add(execution.DefaultDeadline), NotAfter: now.Add(execution.TaskLifetime),
 	}.Message(message.TaskMessageID(id, 1), now)
 	if err != nil {
