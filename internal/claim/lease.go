@@ -48,6 +48,7 @@ type Lease struct {
 	calling  bool         // StartCall authorised a non-idempotent call, and it was not withdrawn
 	calls    []CallRecord // of this attempt; saved with every write
 	staged   []stagedChange
+	view     *Claim // claim with the staged changes applied so far; nil after claim has changed
 	warning  string
 	deadline time.Time
 	onCancel func()

@@ -28,14 +28,17 @@ func (l *Lease) current() Claim {
 	if len(l.staged) == 0 {
 		return l.claim
 	}
-	c := l.claim
+	if l.view == nil {
+		l.view = new(l.claim)
+	}
+	c := l.view
 	for _, s := range l.staged {
 		if s.number > c.Workflow.Changes {
-			s.apply(&c)
+			s.apply(c)
 			c.Edit().Changes = s.number
 		}
 	}
-	return c
+	return *c
 }
 
 // Save stores the staged changes, even after the lease has expired.

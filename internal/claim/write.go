@@ -157,7 +157,7 @@ func (l *Lease) readBack(ctx context.Context, mine []sentWrite) (Proof, error) {
 func (l *Lease) adopt(c Claim, etag ETag, sent Reading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.claim, l.etag = c, etag
+	l.claim, l.etag, l.view = c, etag, nil
 	l.notifyCancel()
 	if sent.Monotonic.After(l.renewedAt.Monotonic) {
 		l.renewedAt = sent
