@@ -82,6 +82,8 @@ func TestEveryRowIsMeasured(t *testing.T) {
 		"network, 512 slots: speed-up", "network, 64 slots: share of slots ÷ latency", "sessions at a 20 ms round trip: speed-up",
 		"submit to COMPLETED: speed-up", "batch: speed-up", "oneeffect dev: ready after",
 		"submit --file: memory growth for ten times the lines",
+		"workflow, step 200: worker's request units", "workflow: from a signal to the next call", "5 workflow steps: allocations",
+		"5 workflow steps, share of 5 AddStep steps", "40 sleeping workflows: worker's goroutines", "40 sleeping workflows: other requests",
 	} {
 		if _, measured := rows[name]; !measured {
 			t.Errorf("no row %q", name)
@@ -90,6 +92,11 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	for _, name := range []string{"goroutines left by all of them", "goroutines left by those that are watched"} {
 		if left, err := strconv.ParseFloat(rows[name], 64); err != nil || left > 0 {
 			t.Errorf("%s: %v (%v)", name, left, err)
+		}
+	}
+	for what, limit := range map[string]float64{"Cosmos DB requests": 1, "sends and settlements": 0, "growth of the claim": 100} {
+		if got, err := strconv.ParseFloat(rows["workflow, a further step: "+what], 64); err != nil || got > limit {
+			t.Errorf("%s per workflow step: %v (%v), want at most %v", what, got, err, limit)
 		}
 	}
 	for _, row := range recorded(t) {

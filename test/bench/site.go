@@ -153,8 +153,10 @@ func (s *site) fill(ctx context.Context, n int, payload string, traced bool) err
 	return nil
 }
 
+func taskID(number int) string { return fmt.Sprintf("0f6b1c52-7d0e-4c49-9a3e-%012d", number) }
+
 func (s *site) task(number int, payload string) (*azservicebus.Message, error) {
-	id := fmt.Sprintf("0f6b1c52-7d0e-4c49-9a3e-%012d", number)
+	id := taskID(number)
 	now := time.Now()
 	m, err := message.Task{
 		ExecutionID: id, Run: 1, Type: cmp.Or(s.taskType, taskType), Payload: []byte(payload), ExecutionETag: `"00000000-0000-0000-0000-000000000000"`,

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -82,8 +83,8 @@ func (b *bench) countSteps(ctx context.Context, p *pipeline) error {
 			return fmt.Errorf("a workflow of %d steps made %d calls", n, calls)
 		}
 	}
-	small, err1 := p.site.claimSize(ctx, id(few))
-	large, err2 := p.site.claimSize(ctx, id(many))
+	small, err1 := p.site.readClaim(ctx, id(few))
+	large, err2 := p.site.readClaim(ctx, id(many))
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
@@ -92,8 +93,8 @@ func (b *bench) countSteps(ctx context.Context, p *pipeline) error {
 	}
 	operations := func(c bill) int { return c.operations["worker"] + c.operations["orchestrator"] }
 	perStep("Cosmos DB requests", "per step", 1, operations(cost[many])-operations(cost[few]))
-	perStep("messages", "per step", 0, cost[many].sends-cost[few].sends)
-	perStep("growth of the claim", "bytes", 100, large-small)
+	perStep("sends and settlements", "per step", 0, cost[many].sends+cost[many].settlements-cost[few].sends-cost[few].settlements)
+	perStep("growth of the claim", "bytes", 100, len(large)-len(small))
 	for _, n := range positions {
 		b.table.Row(fmt.Sprintf("workflow, step %d: worker's request units", n), "per step", measure.Goal{}, "").Add(cost[n].units["worker"] - cost[n-1].units["worker"])
 		for _, who := range []string{"worker", "orchestrator"} {
@@ -103,25 +104,25 @@ func (b *bench) countSteps(ctx context.Context, p *pipeline) error {
 	return nil
 }
 
-// claimSize returns the bytes of a stored claim.
-func (s *site) claimSize(ctx context.Context, id string) (int, error) {
+// readClaim returns a claim as Cosmos DB stores it.
+func (s *site) readClaim(ctx context.Context, id string) ([]byte, error) {
 	key, err := azcosmos.NewKeyCredential(accountKey)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	client, err := azcosmos.NewClientWithKey(s.cosmosURL(), key, nil)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	claims, err := client.NewContainer("oneeffect", "claims")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	item, err := claims.ReadItem(ctx, azcosmos.NewPartitionKeyString(id), id, nil)
 	if err != nil {
-		return 0, fmt.Errorf("read claim %s: %w", id, err)
+		return nil, fmt.Errorf("read claim %s: %w", id, err)
 	}
-	return len(item.Value), nil
+	return item.Value, nil
 }
 
 // timeSignal starts a workflow and signals it once it waits. It returns the time from the
@@ -178,6 +179,10 @@ func (b *bench) compareSleeping(ctx context.Context, library setup) (err error) 
 			return err
 		}
 		defer func() { err = errors.Join(err, crews[i].close(ctx)) }()
+	}
+	// A postponed task would also have its message completed.
+	if last, err := crews[1].site.readClaim(ctx, taskID(tasks-1)); err != nil || !bytes.Contains(last, []byte(`"kind":"sleep"`)) {
+		return errors.Join(fmt.Errorf("the last workflow does not sleep: %s", last), err)
 	}
 	for i, c := range crews {
 		if err := b.sampleIdle(ctx, setups[i], c, idle); err != nil {
