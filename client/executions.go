@@ -64,6 +64,7 @@ type Execution struct {
 	Failure   Cause           `json:"failure,omitzero"`
 	Attempts  []Attempt       `json:"attempts,omitzero"`
 	Steps     map[string]Step `json:"steps,omitzero"`
+	Workflow  *Workflow       `json:"workflow,omitzero"` // nil unless the task is a workflow or has signals
 	Replay    Eligibility     `json:"replay,omitzero"`
 	Waiting   Cause           `json:"waiting,omitzero"`
 	Warnings  []string        `json:"warnings,omitzero"`
@@ -106,6 +107,7 @@ type Attempt struct {
 	Owner string    `json:"owner,omitzero"`
 	At    time.Time `json:"at,omitzero"`
 	End   string    `json:"end,omitzero"`
+	Wait  string    `json:"wait,omitzero"` // the sleep or wait for a signal in which it ended
 	Calls []Call    `json:"calls,omitzero"`
 }
 

@@ -297,7 +297,7 @@ var libraries = []struct {
 	{"google.golang.org/grpc", nil, "only tests receive exported telemetry"},
 	{"google.golang.org/protobuf", nil, "only tests decode exported telemetry"},
 
-	{"github.com/go-json-experiment/json", []string{"fixture API", "public API", "client", "extension", "wiring", "embedding", "shared types", "state machine", "service", "api", "dashboard", "adapter", "evidence", "command", "worker benchmark", "emulator", "emulator/control"}, "this package does not handle JSON"},
+	{"github.com/go-json-experiment/json", []string{"fixture API", "public API", "client", "extension", "wiring", "embedding", "shared types", "state machine", "diagram", "service", "api", "dashboard", "adapter", "evidence", "command", "worker benchmark", "emulator", "emulator/control"}, "this package does not handle JSON"},
 	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "only handlers.yaml is YAML"},
 	{"golang.org/x/net/http", []string{"internal/yamlhandler", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
 	{"golang.org/x/net/html/charset", []string{"public API"}, "only the public API decodes responses for Go handlers"},

@@ -28,6 +28,9 @@ type Overview struct {
 	BucketSeconds int          `json:"bucketSeconds"`
 	Buckets       []Bucket     `json:"buckets"`
 	OldestWaiting *Row         `json:"oldestWaiting,omitzero"` // may be older than From
+
+	// OldestWaitingUnknown reports that the search ended at its limit among suspended workflows.
+	OldestWaitingUnknown bool `json:"oldestWaitingUnknown,omitzero"`
 }
 
 // Counts are numbers of executions by status.
@@ -73,7 +76,7 @@ func (srv *Server) overview(w http.ResponseWriter, r *http.Request) error {
 		v.From, v.Truncated = floor, true
 	}
 	v.tally(all)
-	if v.OldestWaiting, err = srv.oldestWaiting(r.Context(), all, floor); err != nil {
+	if v.OldestWaiting, v.OldestWaitingUnknown, err = srv.oldestWaiting(r.Context(), all, floor); err != nil {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, v)
@@ -121,22 +124,20 @@ func (srv *Server) olderRunning(ctx context.Context, floor time.Time) ([]Row, er
 	})
 }
 
-// oldestWaiting returns the running task that has been due the longest, or nil.
-func (srv *Server) oldestWaiting(ctx context.Context, candidates []execution.Summary, floor time.Time) (*Row, error) {
+// oldestWaiting returns the running task that has been due the longest, or nil. A workflow
+// that sleeps or waits for a signal is not due.
+func (srv *Server) oldestWaiting(ctx context.Context, candidates []execution.Summary, floor time.Time) (_ *Row, unknown bool, _ error) {
 	older, err := srv.olderRunning(ctx, floor)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	for _, row := range older {
 		candidates = append(candidates, row.Summary)
 	}
 	now := time.Now()
 	candidates = slices.DeleteFunc(candidates, func(s execution.Summary) bool {
-		return s.Status != execution.Running || s.Type == execution.TypeOrchestration || s.RunAt.After(now)
+		return s.Type == execution.TypeOrchestration || !mayBeDue(s, now)
 	})
-	if len(candidates) == 0 {
-		return nil, nil
-	}
-	rows := []Row{{Summary: slices.MinFunc(candidates, func(a, b execution.Summary) int { return dueAt(a).Compare(dueAt(b)) })}}
-	return &rows[0], srv.addDetails(ctx, rows)
+	slices.SortStableFunc(candidates, func(a, b execution.Summary) int { return dueAt(a).Compare(dueAt(b)) })
+	return srv.firstNotSuspended(ctx, candidates)
 }

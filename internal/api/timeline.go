@@ -76,6 +76,9 @@ func claimSummary(s claim.Stored) *diagram.Claim {
 		Keyed: c.Plan.Idempotent, KeylessStep: c.Plan.NonIdempotent, CallStarted: c.Pending.CallStarted, Released: c.Released,
 		Starts: c.Starts, Answered: c.Pending.Failures, FirstCallAt: c.Pending.FirstCallAt, NotBefore: c.NotBefore,
 	}
+	if c.Workflow != nil {
+		v.Workflow = diagram.WorkflowOf(&c).WithoutValues()
+	}
 	if c.Result != nil {
 		v.ResultRef = c.Result.Ref
 	}
@@ -138,7 +141,7 @@ func precedes(a claim.Attempt, n execution.Note) bool {
 }
 
 func attemptMoment(a claim.Attempt) diagram.Moment {
-	return diagram.Moment{At: a.At, Source: diagram.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, Calls: a.Calls}
+	return diagram.Moment{At: a.At, Source: diagram.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, Wait: a.Wait, Calls: a.Calls}
 }
 
 // traceID returns the second field of a W3C traceparent.

@@ -83,7 +83,7 @@ func (srv *Server) stalledTypes(ctx context.Context, recent []execution.Summary)
 	var sample []Row
 	sampled, now := map[string]int{}, time.Now()
 	for _, s := range slices.Backward(recent) {
-		if s.Status == execution.Running && !s.RunAt.After(now) && sampled[s.Type] < stalledSamplePerType && len(sample) < stalledSample {
+		if mayBeDue(s, now) && sampled[s.Type] < stalledSamplePerType && len(sample) < stalledSample {
 			sampled[s.Type]++
 			sample = append(sample, Row{Summary: s})
 		}

@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
@@ -29,6 +30,7 @@ type View struct {
 	Attempts  []claim.Attempt    `json:"attempts,omitempty"`
 	LastError *claim.CallRecord  `json:"lastError,omitzero"`
 	Steps     journal.Steps      `json:"steps,omitempty"`
+	Workflow  *diagram.Workflow  `json:"workflow,omitzero"`
 	Warnings  []string           `json:"warnings,omitempty"`
 	Replay    *deadletter.Advice `json:"replay,omitzero"` // of a FAILED task
 	Discarded bool               `json:"discarded,omitzero"`
@@ -129,7 +131,7 @@ func (srv *Server) claimWithResult(ctx context.Context, e execution.Execution, n
 
 func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
-	v.Attempts, v.Steps = workerAttempts(c), c.Steps
+	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
 	v.warn(c.Warning)
 	r := c.Result
 	if v.Status == execution.Failed && c.Status == claim.StatusFailed {
@@ -153,7 +155,7 @@ func (v *View) addClaim(c *claim.Claim) {
 
 // workerAttempts omits the entries that record an operator's or the reconciler's write.
 func workerAttempts(c *claim.Claim) []claim.Attempt {
-	if c.Starts == 0 && c.Fence <= 1 && lastError(c) == nil && c.Status != claim.StatusInProgress {
+	if c.Workflow == nil && c.Starts == 0 && c.Fence <= 1 && lastError(c) == nil && c.Status != claim.StatusInProgress {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(c.Attempts), func(a claim.Attempt) bool { return a.End == claim.EndResolved })
@@ -162,7 +164,7 @@ func workerAttempts(c *claim.Claim) []claim.Attempt {
 func lastError(c *claim.Claim) *claim.CallRecord {
 	for _, attempt := range slices.Backward(c.Attempts) {
 		for _, call := range slices.Backward(attempt.Calls) {
-			if call.Error != "" {
+			if call.Error != "" && !overcome(c, call) {
 				return &call
 			}
 		}
@@ -217,7 +219,7 @@ func (srv *Server) childEffect(ctx context.Context, child execution.Child) (stri
 type Waiting struct {
 	Reason      string    `json:"reason"` // a constant below, or one of claim.Wait…
 	Description string    `json:"description,omitzero"`
-	Until       time.Time `json:"until,omitzero"` // the next attempt, if known
+	Until       time.Time `json:"until,omitzero"` // the next attempt, or the end of a workflow's wait, if known
 }
 
 // The reasons for waiting that a claim does not record.
@@ -239,6 +241,10 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 		}
 	} else if c := &stored.Claim; c.Run >= e.Run {
 		switch recorded := c.WaitingFor(); {
+		case recorded != nil && isSuspension(recorded.Reason):
+			if waiting = suspension(c, now); waiting.Reason != WaitQueued {
+				return waiting // as for a scheduled task, a pause or breaker matters only once it is due
+			}
 		case recorded != nil:
 			waiting = &Waiting{Reason: recorded.Reason, Description: recorded.Description, Until: c.NotBefore}
 		case c.Status == claim.StatusInProgress && stored.Age > time.Duration(c.LeaseSeconds)*time.Second:

@@ -15,6 +15,7 @@ type Attempt struct {
 	Busy  int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
 	Lease int       `json:"leaseSeconds,omitzero"` // its lease, if the next attempt's differs
 
+	Wait  string       `json:"wait,omitzero"` // the sleep or wait for a signal in which a workflow released the claim
 	Calls []CallRecord `json:"calls,omitzero"`
 }
 
@@ -49,8 +50,8 @@ const (
 // maxAttemptsKept limits the history to the first attempt and the newest 31.
 const maxAttemptsKept = 32
 
-// maxWorkflowCalls limits the requests that one attempt of a workflow lists to the newest.
-const maxWorkflowCalls = 8
+// MaxWorkflowCalls limits the requests that one attempt of a workflow lists to the newest.
+const MaxWorkflowCalls = 8
 
 // addAttempt and endAttempt copy the history, because other copies of the claim share it.
 func (c *Claim) addAttempt(a Attempt) {

@@ -206,7 +206,7 @@ func (l *Lease) Record(call CallRecord, warning string) {
 	defer l.mu.Unlock()
 	l.calls, l.warning = append(l.calls, call), cmp.Or(warning, l.warning)
 	if l.claim.Workflow != nil { // its journal lists the steps, and every write pays for this list
-		l.calls = l.calls[max(len(l.calls)-maxWorkflowCalls, 0):]
+		l.calls = l.calls[max(len(l.calls)-MaxWorkflowCalls, 0):]
 	}
 }
 

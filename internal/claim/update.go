@@ -56,6 +56,9 @@ func (c *Claim) Release(p journal.Pause) {
 	c.Starts--
 	c.stopIfCancelled()
 	c.endAttempt(EndReleased)
+	if n := len(c.Attempts); n > 0 && p.Suspended && c.Released {
+		c.Attempts[n-1].Wait = p.Description
+	}
 }
 
 func (c *Claim) stopIfCancelled() {

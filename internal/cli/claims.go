@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/diagram"
 	"oneeffect/internal/message"
 
 	"github.com/spf13/cobra"
@@ -77,7 +78,7 @@ func (a *app) showClaim(s claim.Stored) error {
 		{"owner", plain(c.Owner)},
 		{"age", s.Age.Round(time.Second).String()},
 		{"lease", leaseState(s)},
-		{"idempotent", strconv.FormatBool(c.Plan.Idempotent)},
+		{"idempotent", idempotence(&c)},
 		{"effect", plain(c.Effect())},
 		{"first call", formatTime(c.Pending.FirstCallAt)},
 		{"starts", strconv.Itoa(c.Starts)},
@@ -86,11 +87,13 @@ func (a *app) showClaim(s claim.Stored) error {
 	if c.Status == claim.StatusInProgress && c.Pending.CallStarted {
 		rows = append(rows, []string{"call", "started, with no result recorded yet"})
 	}
+	notBefore := "not before"
 	if w := c.WaitingFor(); w != nil {
+		notBefore = untilLabel(w.Reason, notBefore)
 		rows = append(rows, []string{"waiting", plain(w.Reason + detail(w.Description))})
 	}
 	if !c.NotBefore.IsZero() && c.Status == claim.StatusInProgress {
-		rows = append(rows, []string{"not before", formatTime(c.NotBefore)})
+		rows = append(rows, []string{notBefore, formatTime(c.NotBefore)})
 	}
 	if c.Result != nil {
 		rows = append(rows, []string{"result", plain(c.Result.Ref)}, []string{"digest", plain(c.Result.Digest)})
@@ -107,11 +110,24 @@ func (a *app) showClaim(s claim.Stored) error {
 	}
 	rows = append(rows, []string{"etag", plain(string(s.ETag))})
 	for _, attempt := range c.Attempts {
-		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", attempt.Fence, formatTime(attempt.At), attempt.Owner, attempt.End))})
+		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", attempt.Fence, formatTime(attempt.At), attempt.Owner, attempt.End)) + detail(attempt.Wait)})
 	}
-	return a.Print(struct {
-		Claim      claim.Claim `json:"claim"`
-		ETag       claim.ETag  `json:"etag"`
-		AgeSeconds int64       `json:"ageSeconds"`
-	}{c, s.ETag, int64(s.Age / time.Second)}, nil, rows)
+	workflow := diagram.WorkflowOf(&c)
+	err := a.Print(struct {
+		Claim      claim.Claim       `json:"claim"`
+		ETag       claim.ETag        `json:"etag"`
+		AgeSeconds int64             `json:"ageSeconds"`
+		Workflow   *diagram.Workflow `json:"workflow,omitzero"`
+	}{c, s.ETag, int64(s.Age / time.Second), workflow}, nil, rows)
+	if err != nil {
+		return err
+	}
+	return a.printWorkflow(workflow)
+}
+
+func idempotence(c *claim.Claim) string {
+	if c.Workflow != nil {
+		return "declared by each step"
+	}
+	return strconv.FormatBool(c.Plan.Idempotent)
 }

@@ -47,6 +47,7 @@ func oneID(c *cobra.Command, args []string) error {
 // record is an execution as the API returned it.
 type record struct {
 	execution.Execution
+	Workflow *diagram.Workflow
 	status   client.Execution          // the fields that the API derives, such as the replay verdict
 	document map[string]jsontext.Value // every field and the ETag, for JSON output
 	etag     string
@@ -59,6 +60,9 @@ func (a *app) recordOf(e client.Execution, err error) (record, error) {
 		return r, a.apiError(err)
 	}
 	if r.Execution, err = decode[execution.Execution](a, e.Response.Body); err != nil {
+		return r, err
+	}
+	if r.Workflow, err = a.workflowOf(e); err != nil {
 		return r, err
 	}
 	if r.document, err = decode[map[string]jsontext.Value](a, e.Response.Body); err != nil {
@@ -78,8 +82,8 @@ func (a *app) read(ctx context.Context, id string) (record, error) {
 func (a *app) get() *cobra.Command {
 	return &cobra.Command{
 		Use: "get ID", Short: "Show one execution", Args: oneID, ValidArgsFunction: a.completeIDs(),
-		Long: `Show an execution's status, attempts and history. JSON output is the API response,
-with its ETag in the etag field.
+		Long: `Show an execution's status, attempts and history, and the steps of a workflow.
+JSON output is the API response, with its ETag in the etag field.
 
 The deadline limits waiting for a downstream. A task that has no handler waits until
 notAfter, when it can no longer be run or replayed.`,
@@ -129,7 +133,10 @@ func (a *app) show(response client.Execution, err error) error {
 	for _, n := range e.DisplayHistory() {
 		rows = append(rows, []string{"history", formatTime(n.At) + "  " + plain(n.What) + by(n.By) + detail(n.Detail)})
 	}
-	return a.Print(e.document, nil, rows)
+	if err := a.Print(e.document, nil, rows); err != nil {
+		return err
+	}
+	return a.printWorkflow(e.Workflow)
 }
 
 // statusRows describes what an execution has done and what it is waiting for.
@@ -144,7 +151,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 	add("effect", e.Effect)
 	add("run at", formatTime(e.RunAt))
 	add("waiting", e.Waiting.Reason+detail(e.Waiting.Description))
-	add("next attempt", formatTime(e.Waiting.Until))
+	add(untilLabel(e.Waiting.Reason, "next attempt"), formatTime(e.Waiting.Until))
 	for _, w := range e.Warnings {
 		add("warning", w)
 	}
@@ -154,8 +161,11 @@ func statusRows(e client.Execution) (rows [][]string) {
 	add("failed step", e.FailedStep)
 	add("remaining steps", strings.Join(e.RemainingSteps, ", "))
 	for _, attempt := range e.Attempts {
-		add("attempt", formatTime(attempt.At)+by(attempt.Owner)+detail(attempt.End))
+		add("attempt", formatTime(attempt.At)+by(attempt.Owner)+detail(attempt.End)+detail(attempt.Wait))
 		for _, c := range attempt.Calls {
+			if e.Workflow != nil && len(e.Workflow.Entries) > 0 && c.Error == "" {
+				continue // the workflow's table lists the steps
+			}
 			status := ""
 			if c.Status != 0 {
 				status = fmt.Sprint("HTTP ", c.Status)

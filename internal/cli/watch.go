@@ -201,7 +201,7 @@ func (a *app) describe(m diagram.Moment) string {
 		if end == "" {
 			end = "in progress"
 		}
-		fmt.Fprintf(&b, "%s to %s, fence %d: %s", plain(m.What), plain(m.Owner), m.Fence, plain(end))
+		fmt.Fprintf(&b, "%s to %s, fence %d: %s", plain(m.What), plain(m.Owner), m.Fence, plain(end)+detail(m.Wait))
 		return b.String()
 	}
 	b.WriteString(plain(m.What))

@@ -32,6 +32,7 @@ var templateFuncs = template.FuncMap{
 	"request":   encodeRequest,
 	"selection": selection,
 	"advice":    checkboxNames.Replace,
+	"dataStart": dataStart,
 	"pretty": func(value jsontext.Value) string {
 		text, truncated := pretty(value)
 		if truncated {

@@ -10,15 +10,19 @@ import (
 
 // recorded draws the calls that an attempt recorded, and reports whether it has any.
 func (s *story) recorded(w who, m Moment) bool {
+	s.omittedCalls(m)
 	for _, c := range m.Calls {
 		request := s.call()
 		switch {
 		case c.Kind != "":
-			request = c.Kind + detail("step", c.Step)
+			request = c.Kind + s.stepLabel(c.Step)
 		case c.Step != "":
-			request = s.t.Type + detail("step", c.Step)
+			request = s.t.Type + s.stepLabel(c.Step)
 		case s.newKey:
 			request = s.t.Type + " · new idempotency key"
+		}
+		if kind, _ := s.workflow().step(c.Step); kind == kindRead && c.Error == "" {
+			c.Effect = "no effect"
 		}
 		reply := Arrow{Reply: true, Label: fmt.Sprintf("%s · %d ms%s", c.Effect, c.Millis, detail("", c.Error))}
 		if c.Status != 0 {

@@ -154,6 +154,9 @@ func (s *story) granted(i int, m Moment) {
 		case b.End == claim.EndExpired:
 			deliver.Label, deliver.Mark = "lock expired · redeliver "+s.id, Expired
 			take.Label = fmt.Sprintf("read %s → IN_PROGRESS, lease stale · take over, fence %d", s.id, m.Fence)
+		case b.Wait != "":
+			deliver.Label = "deliver " + s.id + " · wake-up, " + duration(max(m.At.Sub(b.At), 0)) + " later"
+			take.Label = fmt.Sprintf("read %s → waiting · IN_PROGRESS, fence %d", s.id, m.Fence)
 		case b.End == claim.EndReleased:
 			deliver.Label = "deliver " + s.id + " again"
 			take.Label = fmt.Sprintf("read %s → released · IN_PROGRESS, fence %d", s.id, m.Fence)
@@ -238,7 +241,7 @@ func (s *story) last(i int) bool {
 // newest grant, so of those before it only their ends are known.
 func (s *story) ended(w who, m Moment, newest bool) {
 	reason, failed := strings.CutPrefix(m.End, claim.EndFailed)
-	recorded := s.recorded(w, m)
+	recorded := s.recorded(w, m) || s.workflow() != nil
 	switch {
 	case m.End == claim.EndCompleted:
 		if !recorded {
@@ -249,6 +252,8 @@ func (s *story) ended(w who, m Moment, newest bool) {
 	case m.End == claim.EndExpired:
 		s.called(w, false)
 		s.silent(w, m)
+	case m.Wait != "":
+		s.suspended(w, m, newest)
 	case m.End == claim.EndReleased:
 		s.add(w, claims, Arrow{Label: "release " + s.id + " · for another attempt" + s.until(newest)})
 	case failed && newest && s.t.Claim.Fence > m.Fence:
@@ -260,8 +265,10 @@ func (s *story) ended(w who, m Moment, newest bool) {
 		if !recorded {
 			s.failedCall(w, reason)
 		}
-		s.add(w, claims, Arrow{Label: "mark FAILED · " + reason, Mark: Failure})
+		s.add(w, claims, Arrow{Label: "mark FAILED · " + reason + s.effectOf(m), Mark: Failure})
 		s.add(w, broker, Arrow{Reply: true, Label: "TaskFailed · dead-letter message", Mark: Failure})
+	case m.End == claim.EndCancelled && recorded:
+		s.add(orchestrator, claims, Arrow{Label: "claim CANCELLED: no further call, and nothing is undone", Mark: Decision})
 	case m.End == claim.EndCancelled:
 		s.add(orchestrator, claims, Arrow{Label: "claim CANCELLED: no call was made", Mark: Decision})
 	case newest:
@@ -290,7 +297,7 @@ func (s *story) finder() who {
 // called draws the call of a grant. sure: its answer is on record.
 func (s *story) called(w who, sure bool) {
 	c := s.t.Claim
-	if !sure && c != nil && !c.Keyed && c.KeylessStep == "" && !c.CallStarted && len(c.Steps) == 0 && c.Status == claim.StatusInProgress {
+	if !sure && c != nil && c.Workflow == nil && !c.Keyed && c.KeylessStep == "" && !c.CallStarted && len(c.Steps) == 0 && c.Status == claim.StatusInProgress {
 		return // a call without a key is announced in the claim before it is made
 	}
 	if !sure {
@@ -312,6 +319,8 @@ func (s *story) called(w who, sure bool) {
 // call is what a call says.
 func (s *story) call() string {
 	switch c := s.t.Claim; {
+	case c != nil && c.Workflow != nil:
+		return s.t.Type + " · the next step"
 	case c != nil && !c.Keyed:
 		return s.t.Type + " · without a key"
 	case c != nil && len(c.Steps) > 0:
@@ -338,7 +347,9 @@ func (s *story) failedCall(w who, reason string) {
 // open draws a grant that has not ended.
 func (s *story) open(w who) {
 	c := s.t.Claim
-	if c.CallStarted || len(c.Steps) > 0 {
+	if c.Workflow != nil {
+		s.pendingCall(w, c.Workflow.Pending)
+	} else if c.CallStarted || len(c.Steps) > 0 {
 		s.add(w, downstream, Arrow{Label: s.t.Type + " · call started"})
 	}
 	if stale := c.AgeSeconds > int64(c.LeaseSeconds); stale {

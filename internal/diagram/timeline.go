@@ -50,6 +50,9 @@ type Claim struct {
 	Reason       string            `json:"reason,omitzero"`
 	Description  string            `json:"description,omitzero"`
 	Outcome      string            `json:"outcome,omitzero"`
+
+	// Workflow has no values. If it is set, Keyed and KeylessStep describe only the pending step.
+	Workflow *Workflow `json:"workflow,omitzero"`
 }
 
 // Dispatch is the task message of one run.
@@ -91,6 +94,8 @@ type Moment struct {
 	// Of the claim: its lease, if that of the grant after it was another.
 	LeaseSeconds int    `json:"leaseSeconds,omitzero"`
 	Detail       string `json:"detail,omitzero"`
+	// Wait is the sleep or wait for a signal in which the attempt ended.
+	Wait string `json:"wait,omitzero"`
 	// Calls are the downstream calls that the attempt recorded.
 	Calls []claim.CallRecord `json:"calls,omitempty"`
 }

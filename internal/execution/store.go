@@ -94,6 +94,8 @@ type Summary struct {
 	EndedAt     time.Time `json:"endedAt,omitzero"`
 	Reason      string    `json:"reason,omitzero"` // of its failure
 	ETag        ETag      `json:"etag"`
+
+	IdleUntil time.Time `json:"-"` // as in Stored: its workflow is suspended until about then
 }
 
 // Filter selects executions with any of the statuses and any of the types. An empty list

@@ -89,14 +89,14 @@ func start(t *testing.T, until string, args ...string) *system {
 }
 
 // up is the whole system, as make run starts it, on free ports and in memory.
-func up(t *testing.T) *system {
+func up(t *testing.T, flags ...string) *system {
 	t.Helper()
 	broker, downstream := free(t), free(t)
 	args := []string{"up", "-data", "", "-dir", t.TempDir(), "-amqp", broker, "-downstream", downstream}
 	for _, at := range []string{"cosmos", "control", "api", "projector"} {
 		args = append(args, "-"+at, "127.0.0.1:0")
 	}
-	s := start(t, "everything runs", args...)
+	s := start(t, "everything runs", append(args, flags...)...)
 	s.broker, s.downstream = broker, "http://"+downstream
 	return s
 }

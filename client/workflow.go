@@ -1,0 +1,62 @@
+package client
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// Workflow is what a workflow, or a YAML handler with when or compensate, has done.
+type Workflow struct {
+	Entries      []WorkflowEntry `json:"entries,omitzero"` // in order
+	Pending      PendingEntry    `json:"pending,omitzero"`
+	Signals      []StoredSignal  `json:"signals,omitzero"`      // those that no wait has consumed
+	Compensating string          `json:"compensating,omitzero"` // the error that started the compensations
+}
+
+// WorkflowEntry is a finished step, wait or patch.
+type WorkflowEntry struct {
+	Name      string          `json:"name,omitzero"`
+	Kind      string          `json:"kind,omitzero"`    // step, read-only, compensation, sleep, signal or patch
+	Outcome   string          `json:"outcome,omitzero"` // applied, compensated, rejected, done, received, timed out or ignored
+	At        time.Time       `json:"at,omitzero"`
+	ResultRef string          `json:"resultRef,omitzero"`
+	Value     json.RawMessage `json:"value,omitzero"` // of the step or signal
+	Rejection Rejection       `json:"rejection,omitzero"`
+	Problem   string          `json:"problem,omitzero"` // why a value is unusable, or a signal was ignored
+
+	Undoes        string         `json:"undoes,omitzero"`        // of a compensation: the step's name
+	CompensatedBy []string       `json:"compensatedBy,omitzero"` // of a step: its applied compensations
+	Resolution    StepResolution `json:"resolution,omitzero"`    // if an operator supplied the result
+	SentBy        string         `json:"sentBy,omitzero"`        // of a signal
+}
+
+// Rejection is the error that a workflow got from a step.
+type Rejection struct {
+	Status      int    `json:"status,omitzero"`
+	Description string `json:"description,omitzero"`
+	Excerpt     string `json:"excerpt,omitzero"` // the start of the error body
+}
+
+// StepResolution records that an operator supplied the result of a step.
+type StepResolution struct {
+	By     string    `json:"by,omitzero"`
+	Reason string    `json:"reason,omitzero"`
+	At     time.Time `json:"at,omitzero"`
+}
+
+// PendingEntry is the step or wait that a workflow has reached and not finished.
+type PendingEntry struct {
+	Name   string    `json:"name,omitzero"`
+	Kind   string    `json:"kind,omitzero"`
+	State  string    `json:"state,omitzero"` // a step: started, accepted, unknown or not applied; a wait: waiting or stopped
+	Undoes string    `json:"undoes,omitzero"`
+	Until  time.Time `json:"until,omitzero"` // the end of a sleep, or the timeout of a wait for a signal
+}
+
+// StoredSignal is a signal that no wait has consumed.
+type StoredSignal struct {
+	Name   string          `json:"name,omitzero"`
+	Value  json.RawMessage `json:"value,omitzero"`
+	SentAt time.Time       `json:"sentAt,omitzero"`
+	SentBy string          `json:"sentBy,omitzero"`
+}

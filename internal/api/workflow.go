@@ -1,0 +1,68 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+)
+
+// isSuspension reports whether a workflow has chosen the given reason for waiting.
+func isSuspension(reason string) bool {
+	return reason == claim.WaitSleeping || reason == claim.WaitSignal
+}
+
+// suspension explains the wait of a suspended workflow. Once the wait is over, the task is
+// queued like any other.
+func suspension(c *claim.Claim, now time.Time) *Waiting {
+	const notContinued = ", and no worker has continued the workflow yet"
+	switch w := c.WaitingFor(); {
+	case c.NeedsWakeUp():
+		return &Waiting{Reason: WaitQueued, Description: fmt.Sprintf("signal %q has arrived", c.Workflow.Wait.Name) + notContinued}
+	case now.After(c.NotBefore):
+		return &Waiting{Reason: WaitQueued, Description: w.Description + " is over" + notContinued}
+	default:
+		return &Waiting{Reason: w.Reason, Description: w.Description, Until: c.NotBefore}
+	}
+}
+
+// overcome reports whether a workflow has continued after the error of a call. The
+// rejection of a step still counts if the workflow has failed.
+func overcome(c *claim.Claim, call claim.CallRecord) bool {
+	if c.Workflow == nil {
+		return false
+	}
+	failed := c.Status == claim.StatusFailed || c.Workflow.Undoing != ""
+	return slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool {
+		return e.IsStep() && e.Name == call.Step && (e.Rejection == nil || !failed)
+	})
+}
+
+// mayBeDue reports whether an execution is running, and neither scheduled nor known to be suspended.
+func mayBeDue(s execution.Summary, now time.Time) bool {
+	return s.Status == execution.Running && !s.RunAt.After(now) && !s.IdleUntil.After(now)
+}
+
+// maxSuspendedReads limits the claims that one search for a due task reads.
+const maxSuspendedReads = 64
+
+// firstNotSuspended returns the first execution that is not a suspended workflow, or nil.
+// unknown reports that it stopped at maxSuspendedReads.
+func (srv *Server) firstNotSuspended(ctx context.Context, running []execution.Summary) (_ *Row, unknown bool, _ error) {
+	rows := rowsOf(running[:min(len(running), maxSuspendedReads)])
+	for size := 1; len(rows) > 0; size = readConcurrency { // without workflows, the first read is enough
+		batch := rows[:min(size, len(rows))]
+		if err := srv.addDetails(ctx, batch); err != nil {
+			return nil, false, err
+		}
+		if i := slices.IndexFunc(batch, func(r Row) bool { return r.Waiting == nil || !isSuspension(r.Waiting.Reason) }); i >= 0 {
+			return &batch[i], false, nil
+		}
+		rows = rows[len(batch):]
+	}
+	return nil, len(running) > maxSuspendedReads, nil
+}

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"oneeffect/client"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/diagram"
+)
+
+func (a *app) workflowOf(e client.Execution) (*diagram.Workflow, error) {
+	fields, err := decode[struct {
+		Workflow *diagram.Workflow `json:"workflow"`
+	}](a, e.Response.Body)
+	return fields.Workflow, err
+}
+
+// maxWorkflowData is how many characters of a value or error body the table shows.
+const maxWorkflowData = 80
+
+// printWorkflow prints the table of a workflow's steps, after the fields of its execution
+// or claim. w may be nil.
+func (a *app) printWorkflow(w *diagram.Workflow) error {
+	if w == nil || a.Output == command.JSON {
+		return nil
+	}
+	fmt.Fprintf(a.Stdout, "\nworkflow: %s\n", w.Summary())
+	if w.Compensating != "" {
+		fmt.Fprintf(a.Stdout, "compensations started because %s\n", truncate(plain(w.Compensating), 400))
+	}
+	paint := command.Painter(a.Stdout, a.Env)
+	var rows [][]string
+	for _, r := range w.Rows() {
+		number, at, outcome := "-", "", plain(r.Outcome)
+		if r.Number > 0 {
+			number = strconv.Itoa(r.Number)
+		}
+		if !r.At.IsZero() {
+			at = r.At.UTC().Format(time.DateTime + "Z")
+		}
+		if colour, marked := rowColours[r.Mark]; marked {
+			outcome = paint(colour, outcome)
+		}
+		text := truncate(plain(r.Note), 400) + "  " + truncate(plain(r.Data), maxWorkflowData)
+		rows = append(rows, []string{number, cmp.Or(at, "-"), plain(r.Kind), plain(r.Name), outcome, strings.TrimSpace(text)})
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	return a.Print(nil, []string{"#", "TIME", "KIND", "NAME", "OUTCOME", "DETAIL"}, rows)
+}
+
+var rowColours = map[diagram.Mark]string{diagram.Success: command.Green, diagram.Failure: command.Red, diagram.Expired: command.Yellow}
+
+// untilLabel names the time at which a wait ends.
+func untilLabel(reason, otherwise string) string {
+	switch reason {
+	case claim.WaitSleeping:
+		return "wakes"
+	case claim.WaitSignal:
+		return "times out"
+	}
+	return otherwise
+}

@@ -1,0 +1,105 @@
+package diagram
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Row is one line of the table of a workflow, in the dashboard and in taskctl. Its text is
+// not escaped.
+type Row struct {
+	Number              int // the position in the journal; 0 for a signal that is not consumed
+	Name, Kind, Outcome string
+	At                  time.Time
+	Mark                Mark
+	Note                string
+	Data                string // a JSON value, or the start of an error body
+}
+
+// Rows lists the entries, then what is pending, then the signals that are not consumed.
+func (w *Workflow) Rows() []Row {
+	var rows []Row
+	for i, e := range w.Entries {
+		rows = append(rows, e.row(i+1))
+	}
+	if p := w.Pending; p != nil {
+		rows = append(rows, Row{Number: len(rows) + 1, Name: p.Name, Kind: p.Kind, Outcome: p.State, Mark: rowMarks[p.State], Note: p.note()})
+	}
+	for _, s := range w.Signals {
+		rows = append(rows, Row{Name: s.Name, Kind: kindSignal, Outcome: "not consumed", At: s.SentAt, Note: prefixed("sent by ", s.SentBy), Data: string(s.Value)})
+	}
+	return rows
+}
+
+var rowMarks = map[string]Mark{
+	outcomeApplied: Success, outcomeReceived: Success, outcomeRejected: Failure, stateUnknown: Failure,
+	outcomeCompensated: Expired, outcomeTimedOut: Expired, outcomeIgnored: Expired, stateNotApplied: Expired,
+	stateStarted: Busy, stateAccepted: Busy, stateWaiting: Busy,
+}
+
+func (e Entry) row(number int) Row {
+	row := Row{Number: number, Name: e.Name, Kind: e.Kind, Outcome: e.Outcome, At: e.At, Mark: rowMarks[e.Outcome], Data: string(e.Value)}
+	notes := []string{prefixed("undoes ", e.Undoes), prefixed("undone by ", strings.Join(e.CompensatedBy, ", ")), prefixed("sent by ", e.SentBy)}
+	if r := e.Resolution; r != nil {
+		notes = append(notes, "resolved"+prefixed(" by ", r.By)+prefixed(": ", r.Reason))
+	}
+	if r := e.Rejection; r != nil {
+		if status := fmt.Sprint(r.Status); r.Status != 0 && !strings.Contains(r.Description, status) {
+			notes = append(notes, "HTTP "+status)
+		}
+		notes, row.Data = append(notes, r.Description), r.Excerpt
+	}
+	if row.Data == `"`+e.ResultRef+`"` { // a string result is its own reference
+		row.Data = ""
+	}
+	notes = append(notes, prefixed("unusable value: ", e.Problem), e.ResultRef)
+	row.Note = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), " · ")
+	return row
+}
+
+func (p *Pending) note() string {
+	switch {
+	case p.State != stateWaiting:
+		return prefixed("undoes ", p.Undoes)
+	case p.Kind == kindSleep:
+		return "until " + p.Until.UTC().Format(time.DateTime)
+	}
+	return "times out at " + p.Until.UTC().Format(time.DateTime)
+}
+
+// Summary counts the finished steps by outcome, and the signals that are not consumed.
+func (w *Workflow) Summary() string {
+	steps := map[string]int{}
+	for _, e := range w.Entries {
+		if e.Kind != kindCompensation {
+			steps[e.Outcome]++
+		}
+	}
+	parts := []string{counted(steps[outcomeApplied]+steps[outcomeCompensated], "step") + " applied"}
+	if n := steps[outcomeCompensated]; n > 0 || w.Compensating != "" {
+		parts = append(parts, fmt.Sprint(n, " of them compensated"))
+	}
+	if n := steps[outcomeRejected]; n > 0 {
+		parts = append(parts, fmt.Sprint(n, " rejected"))
+	}
+	if n := len(w.Signals); n > 0 {
+		parts = append(parts, counted(n, "signal")+" not consumed")
+	}
+	return strings.Join(parts, ", ")
+}
+
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+func prefixed(prefix, text string) string {
+	if text == "" {
+		return ""
+	}
+	return prefix + text
+}

@@ -1,0 +1,79 @@
+package diagram
+
+import (
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+// workflow returns the task's journal, or nil if it is not a workflow. An attempt of a workflow
+// may end in any way without a call, so its end implies none (G1).
+func (s *story) workflow() *Workflow {
+	if s.t.Claim == nil {
+		return nil
+	}
+	return s.t.Claim.Workflow
+}
+
+// step returns the kind of a step, and the step that it undoes. w may be nil.
+func (w *Workflow) step(name string) (kind, undoes string) {
+	if w == nil {
+		return kindStep, ""
+	}
+	isStep := func(kind string) bool { return kind == kindStep || kind == kindRead || kind == kindCompensation }
+	if i := slices.IndexFunc(w.Entries, func(e Entry) bool { return e.Name == name && isStep(e.Kind) }); i >= 0 {
+		return w.Entries[i].Kind, w.Entries[i].Undoes
+	}
+	if p := w.Pending; p != nil && p.Name == name && isStep(p.Kind) {
+		return p.Kind, p.Undoes
+	}
+	return kindStep, ""
+}
+
+// stepLabel names a step in a request's label. It is empty for a handler without steps.
+func (s *story) stepLabel(name string) string {
+	switch kind, undoes := s.workflow().step(name); kind {
+	case kindCompensation:
+		return detail("compensation", name) + ", undoes " + undoes
+	case kindRead:
+		return detail("read-only step", name)
+	}
+	return detail("step", name)
+}
+
+// omittedCalls remarks that an attempt of a workflow retains only its newest calls.
+func (s *story) omittedCalls(m Moment) {
+	if s.workflow() != nil && len(m.Calls) >= claim.MaxWorkflowCalls {
+		s.remark(downstream, time.Time{}, "earlier calls, if any, are not retained: the journal lists every step")
+	}
+}
+
+// pendingCall draws the call that the holder of a workflow's claim may be making.
+func (s *story) pendingCall(w who, p *Pending) {
+	switch {
+	case p == nil || p.State != stateStarted:
+	case s.t.Claim.CallStarted:
+		s.add(w, downstream, Arrow{Label: s.t.Type + s.stepLabel(p.Name) + " · call started"})
+	default:
+		s.add(w, downstream, Arrow{Label: s.t.Type + s.stepLabel(p.Name) + ", possibly not sent", Inferred: true})
+	}
+}
+
+// suspended draws an attempt that ended in a sleep or a wait for a signal.
+func (s *story) suspended(w who, m Moment, newest bool) {
+	label := "release " + s.id + " · " + m.Wait
+	if c := s.t.Claim; newest && c.Status == claim.StatusInProgress && !c.NotBefore.IsZero() {
+		label += ", until " + c.NotBefore.UTC().Format(time.DateTime)
+	}
+	s.add(w, claims, Arrow{Label: label})
+}
+
+// effectOf states the effect of a workflow that has failed in the given attempt.
+func (s *story) effectOf(m Moment) string {
+	if s.workflow() == nil || s.t.Claim.Fence != m.Fence || s.t.Claim.Reason == message.StepResolved {
+		return ""
+	}
+	return detail("effect", s.t.Claim.Outcome)
+}
