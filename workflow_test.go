@@ -1,6 +1,7 @@
 package oneeffect_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,7 @@ func runWorkflow(t *testing.T, fn func(*flow) (string, error), opts ...oneeffect
 }
 
 func TestWorkflow_RunsEachStepOnceAcrossWaits(t *testing.T) {
-	runs := 0
+	runs, runsAtEnd := 0, 0 // the test kit runs the function again afterwards
 	result, paths := runWorkflow(t, func(wf *flow) (string, error) {
 		runs++
 		text, _ := oneeffect.RunStep(wf, "charge", idempotent, post("charge"))
@@ -65,10 +66,11 @@ func TestWorkflow_RunsEachStepOnceAcrossWaits(t *testing.T) {
 			wf.Sleep("pause", time.Minute)
 		}
 		_, err := oneeffect.WaitForSignal[bool](wf, "approval", time.Minute)
+		runsAtEnd = cmp.Or(runsAtEnd, runs)
 		return fmt.Sprint(text, " ", time.Since(started).Round(time.Minute), " ", errors.Is(err, oneeffect.ErrSignalTimeout)), nil
 	})
-	if result.Status != oneeffecttest.Completed || result.Ref != "charge reserve reserve 3m0s true" || paths != "charge reserve reserve" || runs != 4 {
-		t.Errorf("%+v after %d runs and calls of %q", result, runs, paths)
+	if result.Status != oneeffecttest.Completed || result.Ref != "charge reserve reserve 3m0s true" || paths != "charge reserve reserve" || runsAtEnd != 4 {
+		t.Errorf("%+v after %d runs and calls of %q", result, runsAtEnd, paths)
 	}
 }
 

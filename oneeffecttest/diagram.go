@@ -42,6 +42,8 @@ func draw(o *observation, f fault) string {
 			a.Label = fmt.Sprintf("%s %s, key %s: %d", e.Method, e.Path, cmp.Or(e.Key, "none"), e.Status)
 		case e.Kind == "request":
 			a.Label = fmt.Sprintf("%s: %d", strings.TrimRight(e.Operation+" "+e.Entity+" "+e.BodyStatus, " ,"), e.Status)
+		case e.Kind == "scheduled":
+			a.Label = "schedule"
 		default:
 			a.Label = match.Operation
 		}

@@ -1,14 +1,20 @@
 package oneeffecttest
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"time"
+
+	jsonv2 "github.com/go-json-experiment/json"
 
 	"oneeffect/emulator/cosmos"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
 // documents follows the commits of the Cosmos DB emulator.
@@ -16,7 +22,9 @@ type documents struct {
 	claimsContainer string
 
 	mu       sync.Mutex
-	claimIDs []string
+	claims   []claim.Claim     // as last written, even if they have expired since
+	lastWait time.Time         // the latest end of any workflow's wait
+	diverged error             // describes the first function that did not match its journal
 	items    map[string]string // projection states, by resource ID
 }
 
@@ -27,8 +35,9 @@ func (d *documents) committed(container string, versions []cosmos.Version) {
 		var fields map[string]json.RawMessage
 		switch {
 		case container == d.claimsContainer:
-			if !housekeeping(v.ID) && !slices.Contains(d.claimIDs, v.ID) {
-				d.claimIDs = append(d.claimIDs, v.ID)
+			var c claim.Claim
+			if !housekeeping(v.ID) && jsonv2.Unmarshal(v.Text, &c) == nil {
+				d.claimWritten(c)
 			}
 		case v.ID == "item" && json.Unmarshal(v.Text, &fields) == nil:
 			state := container
@@ -45,6 +54,48 @@ func (d *documents) committed(container string, versions []cosmos.Version) {
 	}
 }
 
+func (d *documents) claimWritten(c claim.Claim) {
+	if i := slices.IndexFunc(d.claims, func(old claim.Claim) bool { return old.ID == c.ID }); i >= 0 {
+		d.claims[i] = c
+	} else {
+		d.claims = append(d.claims, c)
+	}
+	if w := pendingWait(c); w != nil {
+		d.lastWait = message.Latest(d.lastWait, w.Until)
+	}
+	d.diverged = cmp.Or(d.diverged, mismatch(c))
+}
+
+// pendingWait returns the sleep, or the wait for a signal, that keeps a task from running, or nil.
+func pendingWait(c claim.Claim) *journal.Timer {
+	if why := c.WaitingFor(); why == nil || why.Reason != claim.WaitSleeping && why.Reason != claim.WaitSignal || c.Signalled() {
+		return nil
+	}
+	return c.Workflow.Wait
+}
+
+// idleUntil returns the time before which no task has anything to do. It is not in the future
+// unless a workflow waits, or has left the timer of a wait behind.
+func (d *documents) idleUntil() time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	until := d.lastWait
+	for _, c := range d.claims {
+		if w := pendingWait(c); w == nil && c.Status == claim.StatusInProgress {
+			return time.Time{}
+		} else if w != nil && w.Until.Before(until) {
+			until = w.Until
+		}
+	}
+	return until
+}
+
+func (d *documents) divergence() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.diverged
+}
+
 // housekeeping reports whether a document ID belongs to the worker and not to a task.
 func housekeeping(id string) bool { return strings.HasPrefix(id, "~") || id == "startup.check" }
 
@@ -55,15 +106,17 @@ func (d *documents) states() []string {
 	return slices.Sorted(maps.Values(d.items))
 }
 
-func (s *System) claims() (claims []claim.Claim) {
-	s.t.Helper()
+// claims returns the claims, oldest first.
+func (s *System) claims() []claim.Claim {
 	s.documents.mu.Lock()
-	ids := slices.Clone(s.documents.claimIDs)
-	s.documents.mu.Unlock()
-	for _, id := range ids {
-		stored, err := s.conns.Cosmos.Claims().Record(id).Read(s.ctx)
-		s.must(err)
-		claims = append(claims, stored.Claim)
+	defer s.documents.mu.Unlock()
+	return slices.Clone(s.documents.claims)
+}
+
+// findClaim returns the claim of a task, or the zero value.
+func findClaim(claims []claim.Claim, id string) claim.Claim {
+	if i := slices.IndexFunc(claims, func(c claim.Claim) bool { return c.ID == id }); i >= 0 {
+		return claims[i]
 	}
-	return claims
+	return claim.Claim{}
 }

@@ -2,33 +2,19 @@ package oneeffecttest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
-
-// The values of [Result.Status].
-const (
-	Completed = "COMPLETED"
-	Failed    = "FAILED"
-	Cancelled = "CANCELLED"
-)
-
-// Result is the final state of an execution.
-type Result struct {
-	Status  string
-	Ref     string          // the result's reference
-	Value   json.RawMessage // the handler's result
-	Warning string          // a problem with the result, such as a failure to encode it
-	Reason  string          // why it failed, such as "DownstreamRejected" or "OutcomeUnknown"
-	Error   string          // the description of the failure
-	Effect  string          // "applied", "none", "partial" or "unknown"
-}
 
 // Submit creates an execution and returns its ID. The payload is encoded with
 // encoding/json; pass a json.RawMessage for JSON text.
@@ -38,42 +24,74 @@ func (s *System) Submit(taskType string, payload any) (id string) {
 	id = fmt.Sprint("execution-", s.sent)
 	body, err := json.Marshal(map[string]any{"executionId": id, "type": taskType, "payload": payload})
 	s.must(err)
-	request := httptest.NewRequestWithContext(s.ctx, http.MethodPost, "/v1/executions", bytes.NewReader(body))
-	request.Header.Set("Content-Type", "application/json")
-	response := httptest.NewRecorder()
-	s.API().ServeHTTP(response, request)
-	if response.Code != http.StatusCreated {
-		s.must(fmt.Errorf("submit %s: status %d: %s", taskType, response.Code, response.Body))
-	}
+	s.post("submit "+taskType, "/v1/executions", body, http.StatusCreated)
 	return id
 }
 
-// Wait waits until an execution has finished.
+// Signal sends a signal to the workflow of an execution. The value is encoded like a payload.
+// The signal may precede its wait: call [System.WaitAt] first to send it during the wait.
+func (s *System) Signal(id, name string, value any) {
+	s.t.Helper()
+	body, err := json.Marshal(value)
+	s.must(err)
+	s.post("signal "+name, "/v1/executions/"+url.PathEscape(id)+"/signals/"+url.PathEscape(name), body, http.StatusAccepted)
+}
+
+func (s *System) post(action, path string, body []byte, want int) {
+	s.t.Helper()
+	request := httptest.NewRequestWithContext(s.ctx, http.MethodPost, path, bytes.NewReader(body))
+	request.Header.Set("Content-Type", "application/json")
+	response := httptest.NewRecorder()
+	s.API().ServeHTTP(response, request)
+	if response.Code != want {
+		s.must(fmt.Errorf("%s: status %d: %s", action, response.Code, response.Body))
+	}
+}
+
+// Wait waits until an execution has finished. It skips the sleeps of workflows, and lets their
+// waits for a signal time out.
 func (s *System) Wait(id string) Result {
+	s.t.Helper()
+	return s.waitUntil(id, func(claim.Claim) bool { return false })
+}
+
+// WaitAt waits until the workflow of an execution is in the sleep, or the wait for a signal,
+// with the given name. It skips earlier ones, and fails the test if the execution finishes first.
+func (s *System) WaitAt(id, name string) Result {
+	s.t.Helper()
+	r := s.waitUntil(id, func(c claim.Claim) bool { return waitsAt(c, name) })
+	if r.Status != Running {
+		s.must(fmt.Errorf("%s is %s, and did not wait at %q: its steps are %v. %s", id, r.Status, name, r.Steps, r.Error))
+	}
+	return r
+}
+
+func waitsAt(c claim.Claim, name string) bool {
+	w := pendingWait(c)
+	return w != nil && w.Name == journal.StoredName(name)
+}
+
+// waitUntil waits until an execution has finished, or its claim satisfies reached.
+func (s *System) waitUntil(id string, reached func(claim.Claim) bool) (r Result) {
 	s.t.Helper()
 	var e execution.Execution
 	finished := s.await(func() bool {
 		stored, err := s.conns.Cosmos.Executions().Load(s.ctx, id)
+		c := findClaim(s.claims(), id)
+		if r = resultOf(c); errors.Is(err, message.ErrNotFound) && c.ID != "" && r.Status != Running {
+			return true // the execution has expired during another one's sleep
+		}
 		s.must(err)
 		e = stored.Execution
-		return e.Status != execution.Running
+		r.Status, r.Reason, r.Error = string(e.Status), "", ""
+		if f := e.Failure; f != nil {
+			r.Reason, r.Error, r.Effect = f.Reason, f.Description, cmp.Or(r.Effect, f.Outcome)
+		}
+		return e.Status != execution.Running || reached(c)
 	})
 	if !finished {
 		s.must(s.checkType(e.Type))
-		s.must(fmt.Errorf("%s (%s) is still running after %v: see the warnings below, or raise Options.Timeout", id, e.Type, s.options.Timeout))
-	}
-	r := Result{Status: string(e.Status)}
-	if f := e.Failure; f != nil {
-		r.Reason, r.Error, r.Effect = f.Reason, f.Description, f.Outcome
-	}
-	stored, err := s.conns.Cosmos.Claims().Record(id).Read(s.ctx)
-	if errors.Is(err, message.ErrNotFound) {
-		return r
-	}
-	s.must(err)
-	r.Effect, r.Warning = stored.Claim.Effect(), stored.Claim.Warning
-	if result := stored.Claim.Result; result != nil {
-		r.Ref, r.Value = result.Ref, json.RawMessage(result.Value)
+		s.giveUp(fmt.Sprintf("%s (%s) is still running", id, e.Type))
 	}
 	return r
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"sync"
 )
@@ -17,8 +18,12 @@ type FakeAPI struct {
 	KeyHeader  string // default "Idempotency-Key"
 	IgnoreKeys bool   // create a resource for every request
 
+	// Rejects, if set, selects the requests that get a 422 and have no effect.
+	Rejects func(path, body string) bool
+
 	mu      sync.Mutex
 	effects int
+	byPath  map[string]int
 	byKey   map[string]resource
 }
 
@@ -34,9 +39,13 @@ func (f *FakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+	if f.Rejects != nil && f.Rejects(r.URL.Path, string(body)) {
+		http.Error(w, "the request is rejected", http.StatusUnprocessableEntity)
+		return
+	}
 	key := r.Header.Get(cmp.Or(f.KeyHeader, "Idempotency-Key"))
 	request := fmt.Sprintln(r.Method, r.URL, string(body))
-	created := f.resourceFor(key, request)
+	created := f.resourceFor(key, r.URL.Path, request)
 	if created.request != request {
 		http.Error(w, "the idempotency key was used for a different request", http.StatusUnprocessableEntity)
 		return
@@ -47,16 +56,17 @@ func (f *FakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // resourceFor returns the resource that key already names, or creates one.
-func (f *FakeAPI) resourceFor(key, request string) resource {
+func (f *FakeAPI) resourceFor(key, path, request string) resource {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if created, repeated := f.byKey[key]; repeated && key != "" && !f.IgnoreKeys {
 		return created
 	}
 	if f.byKey == nil {
-		f.byKey = map[string]resource{}
+		f.byKey, f.byPath = map[string]resource{}, map[string]int{}
 	}
 	f.effects++
+	f.byPath[path]++
 	f.byKey[key] = resource{id: f.effects, request: request}
 	return f.byKey[key]
 }
@@ -66,4 +76,11 @@ func (f *FakeAPI) Effects() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.effects
+}
+
+// EffectsByEndpoint returns the number of resources created, by URL path.
+func (f *FakeAPI) EffectsByEndpoint() map[string]int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return maps.Clone(f.byPath)
 }

@@ -72,12 +72,12 @@ func operation(e control.Event) (m control.Match, ok bool) {
 		m.Operation = "call"
 	case e.Kind == "request" && !housekeeping(e.Key) && slices.Contains([]string{"create", "read", "replace", "patch", "batch"}, e.Operation):
 		m.Operation, m.Entity, m.Key = e.Operation, e.Entity, e.Key
-	case e.Kind == "enqueued" && !strings.Contains(e.Entity, "/subscriptions/"):
-		m.Operation = "send"
-	case e.Kind == "scheduled":
-		m.Operation = "schedule"
+	case (e.Kind == "enqueued" || e.Kind == "scheduled") && !strings.Contains(e.Entity, "/subscriptions/"):
+		m.Operation = "send" // a worker schedules a message by sending it with an enqueue time
 	case e.Kind == "settled" && e.Disposition == "completed":
 		m.Operation = "complete"
+	case e.Kind == "dead-lettered":
+		m.Operation = "dead-letter"
 	}
 	return m, m.Operation != ""
 }
@@ -100,11 +100,11 @@ func (s *System) duplicate(inProgress []Message) {
 	s.must(s.hub.Disarm(ruleName))
 }
 
-// stall lets a second worker finish the work. The first worker's pending operation then
-// arrives, and that worker resumes.
+// stall lets a second worker finish the work, or take it to a workflow's next wait. The first
+// worker's pending operation then arrives, and that worker resumes.
 func (s *System) stall(inProgress []Message) {
 	s.crash(inProgress)
-	s.await(s.drained)
+	s.await(func() bool { return s.drained() || s.idleFor() > 0 })
 	s.hub.Rejoin(victim)
 	s.must(s.hub.Disarm(ruleName))
 	s.pause(30 * time.Second)

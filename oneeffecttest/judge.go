@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
@@ -20,6 +21,9 @@ import (
 // judge returns what is wrong with a run and its likely cause, or two empty strings. clean
 // is nil when o is itself the run without faults.
 func (o *observation) judge(clean *observation) (problem, cause string) {
+	if o.diverged != nil {
+		return o.diverged.Error(), whyDiverged
+	}
 	if clean == nil {
 		return o.judgeClean()
 	}
@@ -28,31 +32,30 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 			"the request changes between attempts, for example because it contains a timestamp or a random value. Build it from the payload and Task.FirstCallAt."
 	}
 	want := clean.effects
-	failed, uncertain := 0, false
-	for _, c := range o.claims {
-		if c.Status == claim.StatusFailed {
-			failed++
-			uncertain = uncertain || c.Effect() == journal.EffectUnknown
-		}
-	}
+	more, fewer := compareEndpoints(o.byEndpoint, clean.byEndpoint)
 	switch {
-	case o.effects > want:
+	case o.effects > want && !slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return compensatedByFault(c, findClaim(clean.claims, c.ID)) }):
 		return fmt.Sprintf("the downstream applied %d effects, want %d", o.effects, want), o.whyRepeated()
 	case !o.finished:
 		return "the work did not finish within Scenario.Timeout", "the handler keeps failing after the fault. See the warnings below."
-	case failed > 0 && !uncertain:
-		// No injected fault is a rejection, so the handler cannot know that a call failed.
-		return fmt.Sprintf("the task failed as not applied, and the downstream applied %d of %d effects: %s", o.effects, want, o.failure()),
-			finalAfterLoss
-	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Plan.Idempotent && rejectedWithoutResponse(c) }):
-		return "an idempotent task was not retried after a lost response: " + o.failure(), finalAfterLoss
-	case slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Status == claim.StatusFailed && c.Plan.Idempotent }):
-		return "an idempotent task failed after one fault: " + o.failure(),
-			"the handler does not accept the downstream's response to a repeated key, or it has too few attempts."
-	case failed == 0 && len(o.dead) > 0:
-		return "a message was dead-lettered: " + o.failure(), "the handler or projection depends on the order of messages. Set Scenario.Ordered if sessions guarantee it."
-	case failed == 0 && o.effects < want:
-		return fmt.Sprintf("the task completed with %d effects, want %d", o.effects, want), "the handler ignores an error, or its lookup finds an effect that does not exist."
+	}
+	stopped := false // a task has ended early, as it must when an outcome is unknown
+	for _, c := range o.claims {
+		was := findClaim(clean.claims, c.ID)
+		if problem, cause := o.judgeTask(c, was); problem != "" {
+			return problem, cause
+		}
+		stopped = stopped || c.Failure != nil && !sameEnd(c, was)
+	}
+	switch {
+	case more != "":
+		return more, o.whyRepeated()
+	case !stopped && o.unexpectedLetter(clean) != nil:
+		return "a message was dead-lettered: " + o.unexpectedLetter(clean).failure(), "the handler or projection depends on the order of messages. Set Scenario.Ordered if sessions guarantee it."
+	case !stopped && o.effects < want:
+		return fmt.Sprintf("the task finished with %d effects, want %d", o.effects, want), effectLost
+	case !stopped && fewer != "":
+		return fewer, effectLost
 	case !slices.Equal(o.states, clean.states):
 		return fmt.Sprintf("the final states are\n  %s\nwant\n  %s", strings.Join(o.states, "\n  "), strings.Join(clean.states, "\n  ")),
 			"the projection depends on the order of events or on the clock, or its event key is not stable. " +
@@ -60,6 +63,79 @@ func (o *observation) judge(clean *observation) (problem, cause string) {
 	}
 	return "", ""
 }
+
+// judgeTask compares the end of a task with was, its end in the run without faults.
+func (o *observation) judgeTask(c, was claim.Claim) (problem, cause string) {
+	pending, _ := c.PendingStep()
+	switch {
+	case compensatedByFault(c, was):
+		return fmt.Sprintf("a fault started the compensations: %s. The steps are %v", c.Workflow.Undoing, stepsOf(c)),
+			"a step ignores an error, or reports it in its result, and the workflow takes that for a refusal. Return the error from the step."
+	case c.Failure == nil && was.Failure != nil:
+		return "the task completed, and without faults it fails: " + was.Failure.Description, "a step ignores an error, or the downstream rejects a request only once."
+	case c.Failure == nil, sameEnd(c, was):
+	case c.Effect() != journal.EffectUnknown:
+		// No injected fault is a rejection, so the handler cannot know that a call failed.
+		return fmt.Sprintf("the task failed as not applied, with effect %s, after %d effects: %s", c.Effect(), o.effects, o.failure()), finalAfterLoss
+	case !c.Repeatable(), rejected(was, pending.Name): // a rejection does not show what became of the earlier call
+	case rejectedWithoutResponse(c):
+		return "an idempotent task was not retried after a lost response: " + o.failure(), finalAfterLoss
+	default:
+		return "an idempotent task failed after one fault: " + o.failure(),
+			"the handler does not accept the downstream's response to a repeated key, or it has too few attempts."
+	}
+	return "", ""
+}
+
+func sameEnd(c, was claim.Claim) bool {
+	return c.Failure != nil && was.Failure != nil && c.Failure.Reason == was.Failure.Reason && c.Failure.Outcome == was.Failure.Outcome
+}
+
+// compensatedByFault reports whether a workflow has started to compensate although it does
+// not without faults, or although the outcome of one of its steps is unknown.
+func compensatedByFault(c, was claim.Claim) bool {
+	if c.Workflow == nil || c.Workflow.Undoing == "" {
+		return false
+	}
+	pending, _ := c.PendingStep()
+	return was.Workflow == nil || was.Workflow.Undoing == "" || c.Effect() == journal.EffectUnknown && pending.Kind != journal.KindUndo
+}
+
+// rejected reports whether the downstream has rejected a step of a task.
+func rejected(c claim.Claim, step string) bool {
+	if pending, ok := c.PendingStep(); ok && pending.Name == step && c.Failure != nil {
+		return c.Failure.Reason == message.DownstreamRejected
+	}
+	return slices.ContainsFunc(stepsOf(c), func(s Step) bool { return s.Name == step && s.Outcome == "rejected" })
+}
+
+// compareEndpoints describes an endpoint with too many effects and one with too few, if any.
+func compareEndpoints(got, want map[string]int) (more, fewer string) {
+	for _, endpoint := range slices.Concat(slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want))) {
+		text := fmt.Sprintf("%s applied %d effects, want %d", endpoint, got[endpoint], want[endpoint])
+		if got[endpoint] > want[endpoint] {
+			more = cmp.Or(more, text)
+		} else if got[endpoint] < want[endpoint] {
+			fewer = cmp.Or(fewer, text)
+		}
+	}
+	return more, fewer
+}
+
+// unexpectedLetter returns a dead letter whose reason is not that of a task which fails
+// without faults, or nil.
+func (o *observation) unexpectedLetter(clean *observation) *DeadLetter {
+	for _, letter := range o.dead {
+		if !slices.ContainsFunc(clean.claims, func(c claim.Claim) bool {
+			return c.Failure != nil && c.Failure.Reason == letter.Reason && c.Failure.Outcome == o.scenario.WantFailure
+		}) {
+			return &letter
+		}
+	}
+	return nil
+}
+
+const effectLost = "the handler ignores an error, or its lookup finds an effect that does not exist."
 
 const finalAfterLoss = "the handler returns Permanent or RetryAfter after a timeout or a lost response. Return a plain error when the outcome is unknown."
 
@@ -79,13 +155,20 @@ func (o *observation) judgeClean() (problem, cause string) {
 			"the handler makes two calls under one key, so the downstream may drop the second. Use HandleSteps, which gives each call its own key."
 	}
 	const setup = "the scenario is incomplete: check its type, payload, downstream and Effects."
-	switch want := o.scenario.WantEffects; {
+	more, fewer := compareEndpoints(o.byEndpoint, o.scenario.WantEffectsByEndpoint)
+	switch want, letter := o.scenario.WantEffects, o.unexpectedLetter(o); {
 	case !o.finished:
 		return "the run without faults did not finish", setup
-	case len(o.dead) > 0:
-		return "the run without faults failed: " + o.failure(), setup
-	case o.effects == 0 && (len(o.claims) > 0 || len(o.states) == 0):
+	case len(o.unsent) > 0:
+		return fmt.Sprintf("the task finished before signal %q was due: %s", o.unsent[0].Name, o.ends()), "the workflow does not wait for that name, or Signal.After exceeds its timeout."
+	case letter != nil:
+		return fmt.Sprintf("the run without faults failed: %s\n%s", letter.failure(), o.ends()), setup + " If the task is meant to fail, set WantFailure to its effect."
+	case o.scenario.WantFailure != "" && len(o.dead) == 0:
+		return fmt.Sprintf("the run without faults did not fail with effect %s: %s", o.scenario.WantFailure, o.ends()), setup
+	case o.effects == 0 && o.scenario.WantFailure != journal.EffectNone && (len(o.claims) > 0 || len(o.states) == 0):
 		return "the run without faults had no effect", setup
+	case o.scenario.WantEffectsByEndpoint != nil && more+fewer != "":
+		return fmt.Sprintf("without faults, %s: %s", cmp.Or(more, fewer), o.ends()), "the handler makes other calls than WantEffectsByEndpoint lists."
 	case want != 0 && o.effects != want:
 		return fmt.Sprintf("the downstream applied %d effects without faults, want %d", o.effects, want), "the handler repeats a call, or makes two calls under one key."
 	}
@@ -98,8 +181,11 @@ func (o *observation) whyRepeated() string {
 	if !found {
 		first, second, found = o.pair(func(a, b Call) bool { return a.URL.Path == b.URL.Path })
 	}
+	retriedByHandler := func(c claim.Claim) bool { // a worker waits at least a second before it retries a step
+		return !c.Plan.Idempotent && c.Fence == 1 || c.Workflow != nil && found && second.At.Sub(first.At) < time.Second
+	}
 	switch {
-	case (!found || first.key() == "") && slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return !c.Plan.Idempotent && c.Fence == 1 }):
+	case (!found || first.key() == "") && slices.ContainsFunc(o.claims, retriedByHandler):
 		return "an at-most-once handler retries by itself. Remove its retry loop, and turn off retries in its SDK."
 	case !found:
 		return "a retry was not deduplicated. Pass Task.IdempotencyKey to the downstream, and check that it honours the key."
@@ -115,7 +201,18 @@ func (o *observation) failure() string {
 	if len(o.dead) == 0 {
 		return "see the diagram"
 	}
-	return o.dead[0].Reason + ": " + o.dead[0].Description
+	return o.dead[0].failure()
+}
+
+func (d DeadLetter) failure() string { return d.Reason + ": " + d.Description }
+
+// ends describes how each task has ended.
+func (o *observation) ends() string {
+	var ends []string
+	for _, c := range o.claims {
+		ends = append(ends, fmt.Sprintf("%s with effect %s and steps %v", c.Status, c.Effect(), stepsOf(c)))
+	}
+	return strings.Join(ends, "; ")
 }
 
 // pair returns the last two writing calls, in order, that satisfy match.

@@ -63,11 +63,11 @@ func (s *System) Send(messages ...Message) {
 }
 
 // Drain waits until every message, including scheduled retries, has been completed or
-// dead-lettered.
+// dead-lettered. It skips the sleeps of workflows.
 func (s *System) Drain() {
 	s.t.Helper()
 	if !s.await(s.drained) {
-		s.must(fmt.Errorf("messages are still waiting after %v: see the warnings below, or raise Options.Timeout", s.options.Timeout))
+		s.giveUp("messages are still waiting")
 	}
 }
 
@@ -91,24 +91,37 @@ func (s *System) DeadLetters() (letters []DeadLetter) {
 
 func (s *System) peek(e entity, sub azservicebus.SubQueue, limit int) (all []*azservicebus.ReceivedMessage) {
 	s.t.Helper()
-	var receiver *azservicebus.Receiver
-	var err error
-	if options := (&azservicebus.ReceiverOptions{SubQueue: sub}); e.subscription == "" {
-		receiver, err = s.bus.NewReceiverForQueue(e.name, options)
-	} else {
-		receiver, err = s.bus.NewReceiverForSubscription(e.name, e.subscription, options)
-	}
-	s.must(err)
-	for len(all) < limit {
-		page, err := receiver.PeekMessages(s.ctx, min(limit-len(all), 100), nil)
+	receiver := s.receiver(source{e, sub})
+	for next := int64(0); len(all) < limit; {
+		page, err := receiver.PeekMessages(s.ctx, min(limit-len(all), 100), &azservicebus.PeekMessagesOptions{FromSequenceNumber: &next})
 		s.must(err)
 		if len(page) == 0 {
 			break
 		}
-		all = append(all, page...)
+		all, next = append(all, page...), *page[len(page)-1].SequenceNumber+1
 	}
-	s.must(receiver.Close(s.ctx))
 	return all
+}
+
+// source is an entity or its dead-letter queue.
+type source struct {
+	entity
+	sub azservicebus.SubQueue
+}
+
+// receiver reuses receivers, because attaching one costs more than a peek.
+func (s *System) receiver(from source) *azservicebus.Receiver {
+	s.t.Helper()
+	var err error
+	switch options := (&azservicebus.ReceiverOptions{SubQueue: from.sub}); {
+	case s.receivers[from] != nil:
+	case from.subscription == "":
+		s.receivers[from], err = s.bus.NewReceiverForQueue(from.name, options)
+	default:
+		s.receivers[from], err = s.bus.NewReceiverForSubscription(from.name, from.subscription, options)
+	}
+	s.must(err)
+	return s.receivers[from]
 }
 
 func optional(s string) *string {

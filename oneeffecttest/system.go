@@ -3,14 +3,12 @@ package oneeffecttest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -31,7 +29,8 @@ import (
 
 // Options describe the system under test.
 type Options struct {
-	// Register adds Go handlers and projections. It is called for every worker.
+	// Register adds Go handlers and projections. It is called for every worker, and
+	// workers restart when a long sleep is skipped.
 	Register func(*oneeffect.Worker)
 	// Config selects YAML handlers, the message format and other settings. Its connection
 	// fields are replaced, and the entities and containers that it needs are created.
@@ -40,7 +39,8 @@ type Options struct {
 	// Downstream receives every request of YAML handlers and of Worker.HTTPClient, whatever
 	// its host. In real time, nil means the network.
 	Downstream http.Handler
-	// Timeout limits each wait. The default is one virtual hour, or two real minutes.
+	// Timeout limits each wait. The default is one virtual hour, or two real minutes. Virtual
+	// time in which every task sleeps or waits for a signal does not count.
 	Timeout time.Duration
 }
 
@@ -53,7 +53,7 @@ type System struct {
 
 	ctx      context.Context // cancelled at cleanup, or with the error of a service
 	cancel   context.CancelCauseFunc
-	services sync.WaitGroup
+	services []service
 	workers  []string
 
 	types        atomic.Pointer[[]string] // of the handlers; nil until a worker has loaded them
@@ -63,14 +63,27 @@ type System struct {
 	emulators  *embedded.Emulators
 	names      process.Names
 	conns      process.Connections
-	bus        *azservicebus.Client
-	entities   []entity // in the order in which messages flow; the first is the source
-	api        http.Handler
+	bus        *azservicebus.Client // nil while the system is suspended
+	receivers  map[source]*azservicebus.Receiver
+	entities   []entity                     // in the order in which messages flow; the first is the source
+	api        atomic.Pointer[http.Handler] // nil until the orchestrator is needed
 	downstream *downstream
 	documents  documents
 	logs       logBuffer
 	sent       int
+
+	signals []Signal  // of a crash test, not sent yet
+	alarm   time.Time // no time is skipped beyond it
+	paths   paths
 }
+
+// service is a running worker or orchestrator.
+type service struct {
+	cancel context.CancelFunc
+	exited chan struct{}
+}
+
+const orchestratorID = "orchestrator"
 
 // Run starts a system with one worker in virtual time, calls test, and stops the system.
 // If the test fails, it prints the services' logs. The t that test receives does not allow
@@ -91,6 +104,7 @@ func run(t *testing.T, realTime bool, o Options, test func(*testing.T, *System))
 	withClock(t, realTime, func(t *testing.T, hub *control.Hub) {
 		s := start(t, hub, realTime, o)
 		defer s.stop()
+		defer s.reportDivergence()
 		s.startWorker()
 		test(t, s)
 	})
@@ -117,6 +131,14 @@ func start(t *testing.T, hub *control.Hub, realTime bool, o Options) *System {
 	s.must(err)
 	s.conns, err = connect.Setup(s.ctx, s.emulators, s.settings(), "test")
 	s.must(err)
+	s.connect()
+	return s
+}
+
+func (s *System) connect() {
+	s.t.Helper()
+	var err error
+	s.receivers = map[source]*azservicebus.Receiver{}
 	s.bus, err = azservicebus.NewClientFromConnectionString(embedded.ConnectionString("bus.example"), &azservicebus.ClientOptions{
 		ApplicationID: "test",
 		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
@@ -124,7 +146,6 @@ func start(t *testing.T, hub *control.Hub, realTime bool, o Options) *System {
 		},
 	})
 	s.must(err)
-	return s
 }
 
 func (s *System) settings() process.Settings {
@@ -137,24 +158,33 @@ func (s *System) settings() process.Settings {
 // The orchestrator starts on first use. It does not maintain the execution list.
 func (s *System) API() http.Handler {
 	s.t.Helper()
-	if s.api == nil {
-		cfg := orchestratorsvc.Defaults()
-		cfg.Settings, cfg.NoList = s.settings(), true
-		deps := connect.To(s.emulators, &cfg.Settings, "orchestrator")
-		deps.Log = s.logger(cfg.ID)
-		service, err := orchestratorsvc.New(cfg, deps)
-		s.must(err)
-		s.api = service.Handler()
+	if s.api.Load() == nil {
 		s.entities = append(s.entities, entity{name: s.names.EventsTopicName(), subscription: s.names.EventsSubscriptionName()})
-		s.spawn(cfg.ID, service.Run)
+		s.runOrchestrator()
 	}
-	return s.api
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.api.Load()).ServeHTTP(w, r) })
+}
+
+func (s *System) runOrchestrator() {
+	s.t.Helper()
+	cfg := orchestratorsvc.Defaults()
+	cfg.Settings, cfg.NoList = s.settings(), true
+	deps := connect.To(s.emulators, &cfg.Settings, orchestratorID)
+	deps.Log = s.logger(cfg.ID)
+	service, err := orchestratorsvc.New(cfg, deps)
+	s.must(err)
+	s.api.Store(new(service.Handler()))
+	s.spawn(cfg.ID, service.Run)
 }
 
 // startWorker starts worker-1, then worker-2 and so on.
 func (s *System) startWorker() {
 	id := fmt.Sprint("worker-", len(s.workers)+1)
 	s.workers = append(s.workers, id)
+	s.runWorker(id)
+}
+
+func (s *System) runWorker(id string) {
 	var at process.Settings
 	deps := connect.To(s.emulators, &at, id)
 	cfg := s.options.Config
@@ -177,6 +207,11 @@ func (s *System) startWorker() {
 	s.spawn(id, func(ctx context.Context) error {
 		return w.Run(workersvc.WithOverride(ctx, func(c *workersvc.Config) {
 			c.OnHandlers = s.recordTypes
+			for _, h := range c.Handlers {
+				if h.Workflow != nil {
+					h.Workflow = s.paths.record(h.Workflow)
+				}
+			}
 			for i := range c.Projections {
 				c.Projections[i].CreateContainer = true
 			}
@@ -201,11 +236,45 @@ func (s *System) checkType(taskType string) error {
 }
 
 func (s *System) spawn(id string, run func(context.Context) error) {
-	s.services.Go(func() {
-		if err := run(s.ctx); err != nil {
+	ctx, cancel := context.WithCancel(s.ctx)
+	exited := make(chan struct{})
+	s.services = append(s.services, service{cancel, exited})
+	go func() {
+		defer close(exited)
+		if err := run(ctx); err != nil && (ctx.Err() == nil || !s.hub.Isolated(id)) {
 			s.cancel(fmt.Errorf("%s stopped: %w", id, err))
 		}
-	})
+	}()
+}
+
+// suspend stops everything that has a timer, so that virtual time passes at no cost.
+func (s *System) suspend() {
+	for _, p := range s.services {
+		p.cancel()
+	}
+	for _, p := range s.services {
+		<-p.exited
+	}
+	if s.bus != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		_ = s.bus.Close(ctx) // the broker may have closed an idle connection
+	}
+	s.services, s.bus = nil, nil
+}
+
+// resume starts again what suspend has stopped, except for a worker that has crashed.
+func (s *System) resume() {
+	s.t.Helper()
+	s.connect()
+	for _, id := range s.workers {
+		if !s.hub.Isolated(id) {
+			s.runWorker(id)
+		}
+	}
+	if s.api.Load() != nil {
+		s.runOrchestrator()
+	}
 }
 
 func (s *System) logger(id string) *slog.Logger {
@@ -225,11 +294,11 @@ func (s *System) stop() {
 	for _, id := range s.workers {
 		s.hub.Rejoin(id) // a crashed worker exits sooner if it can reach the emulators
 	}
-	s.services.Wait()
+	s.suspend()
 	s.downstream.close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_ = errors.Join(s.bus.Close(ctx), s.conns.Close(ctx, time.Minute)) // the broker may have closed an idle connection
+	_ = s.conns.Close(ctx, time.Minute)
 	if err := s.emulators.Close(); err != nil {
 		s.t.Error("oneeffecttest:", err)
 	}
@@ -240,27 +309,5 @@ func (s *System) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal("oneeffecttest:", cmp.Or(context.Cause(s.ctx), err))
-	}
-}
-
-// await returns when done reports true, checking whenever a message has been settled. It
-// returns false after Options.Timeout.
-func (s *System) await(done func() bool) bool {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.ctx, s.options.Timeout)
-	defer cancel()
-	for {
-		last := s.hub.Last()
-		if done() {
-			return true
-		}
-		if ctx.Err() != nil {
-			s.must(s.ctx.Err())
-			return false
-		}
-		// An error means a timeout or a gap in the event log. Both call for another check.
-		_, _ = s.hub.WaitEvent(ctx, last, func(e control.Event) bool {
-			return e.Kind == "settled" || e.Kind == "dead-lettered" || e.Kind == "rule-reached"
-		})
 	}
 }

@@ -1,0 +1,147 @@
+package oneeffecttest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
+)
+
+const (
+	// shortestSkip is the idle time from which restarting the services costs less than their
+	// polling. It exceeds the time that a crashed worker takes to exit.
+	shortestSkip = 3 * time.Minute
+	// longestSkip lets the reconciler extend the retention of an execution in time.
+	longestSkip = 30 * 24 * time.Hour
+	// startup is how long the services run before the next message is due.
+	startup = 2 * time.Second
+)
+
+// Advance lets the system run for d. That takes no real time while every task sleeps or waits
+// for a signal, unlike time.Sleep, during which the services poll.
+func (s *System) Advance(d time.Duration) {
+	s.t.Helper()
+	s.alarm = s.hub.Now().Add(d)
+	defer func() { s.alarm = time.Time{} }()
+	if !s.await(func() bool { return !s.hub.Now().Before(s.alarm) }) {
+		s.giveUp("a task is still running")
+	}
+}
+
+// await returns when done reports true, checking whenever a message has been settled or a
+// workflow has started to wait. It returns false after Options.Timeout, not counting idle
+// time, and as soon as a workflow function takes another path.
+func (s *System) await(done func() bool) bool {
+	s.t.Helper()
+	for left := s.options.Timeout; ; {
+		last, idleUntil := s.hub.Last(), s.documents.idleUntil()
+		var idle time.Duration
+		if idleUntil.After(s.hub.Now()) || !s.alarm.IsZero() {
+			s.pause(time.Millisecond) // the services finish their work, so that none is done after the checks
+			s.sendDueSignal()
+			idle = s.idleFor()
+		}
+		if s.documents.divergence() != nil {
+			return false
+		}
+		if done() {
+			return true
+		}
+		if s.must(s.ctx.Err()); left <= 0 {
+			return false
+		}
+		switch start := time.Now(); {
+		case s.realTime || idle == 0 && !s.sleepsInPlace(idleUntil):
+			s.awaitChange(last, idleUntil, left)
+			left -= time.Since(start)
+		case idle >= shortestSkip:
+			s.skip(idle)
+		default: // a short sleep, or one that keeps its message locked
+			s.awaitChange(last, idleUntil, cmp.Or(idle, idleUntil.Sub(start)))
+		}
+	}
+}
+
+// awaitChange waits for at most limit, or until the alarm.
+func (s *System) awaitChange(last uint64, idleUntil time.Time, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(s.ctx, s.beforeAlarm(limit))
+	defer cancel()
+	// An error means a timeout or a gap in the event log. Both call for another check.
+	_, _ = s.hub.WaitEvent(ctx, last, func(e control.Event) bool {
+		return e.Kind == "settled" || e.Kind == "dead-lettered" || e.Kind == "rule-reached" || !s.documents.idleUntil().Equal(idleUntil)
+	})
+}
+
+func (s *System) beforeAlarm(d time.Duration) time.Duration {
+	if untilAlarm := s.alarm.Sub(s.hub.Now()); untilAlarm > 0 {
+		return min(d, untilAlarm)
+	}
+	return d
+}
+
+// idleFor returns how long nothing can happen, because no task runs and no message is due.
+func (s *System) idleFor() time.Duration {
+	s.t.Helper()
+	until := s.documents.idleUntil()
+	if !s.unfinished() && s.alarm.After(until) {
+		until = s.alarm
+	}
+	if !until.After(s.hub.Now()) {
+		return 0
+	}
+	for _, e := range s.entities {
+		for _, m := range s.peek(e, 0, math.MaxInt) {
+			if m.State != azservicebus.MessageStateScheduled || m.ScheduledEnqueueTime == nil {
+				return 0
+			}
+			if m.ScheduledEnqueueTime.Before(until) {
+				until = *m.ScheduledEnqueueTime
+			}
+		}
+	}
+	return s.beforeAlarm(max(until.Sub(s.hub.Now()), 0))
+}
+
+// sleepsInPlace reports whether a locked message may belong to a workflow that sleeps until
+// the given time. Such a sleep lasts at most an hour.
+func (s *System) sleepsInPlace(until time.Time) bool {
+	left := time.Until(until)
+	return left > 0 && left <= time.Hour && s.unfinished()
+}
+
+func (s *System) unfinished() bool {
+	return slices.ContainsFunc(s.claims(), func(c claim.Claim) bool { return c.Status == claim.StatusInProgress })
+}
+
+// skip passes most of an idle time.
+func (s *System) skip(idle time.Duration) {
+	s.t.Helper()
+	if s.api.Load() != nil {
+		idle = min(idle, longestSkip)
+	}
+	end := time.Now().Add(idle - 2*startup)
+	time.Sleep(time.Second) // go-amqp can block if it is cancelled as its connection fails
+	s.suspend()
+	time.Sleep(time.Until(end))
+	s.resume()
+	time.Sleep(startup)
+}
+
+// giveUp fails the test after await has returned false.
+func (s *System) giveUp(state string) {
+	s.t.Helper()
+	if s.documents.divergence() != nil {
+		s.t.FailNow() // reportDivergence explains
+	}
+	if s.realTime && s.documents.idleUntil().After(s.hub.Now()) {
+		s.must(fmt.Errorf("%s after %v, and real time skips no wait of a workflow: shorten the wait in this test, or use Run or CrashTest", state, s.options.Timeout))
+	}
+	s.must(fmt.Errorf("%s after %v: see the warnings below, or raise Options.Timeout", state, s.options.Timeout))
+}

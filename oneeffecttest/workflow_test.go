@@ -1,0 +1,313 @@
+package oneeffecttest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect"
+)
+
+type flow = oneeffect.Workflow[string]
+
+const day = 24 * time.Hour
+
+func postTo(path string) handlerFunc {
+	return func(ctx context.Context, t task) (created, error) {
+		return oneeffect.PostJSON[created](ctx, t, "https://api.example/"+path, t.Payload)
+	}
+}
+
+// charge runs a step and registers its refund.
+func charge(wf *flow) {
+	_, _ = oneeffect.RunStep(wf, "charge", idempotent, postTo("charge"))
+	wf.Compensate("refund", idempotent, func(ctx context.Context, t task) error {
+		_, err := postTo("refund")(ctx, t)
+		return err
+	})
+}
+
+func register(fn func(*flow) (string, error)) func(*oneeffect.Worker) {
+	return func(w *oneeffect.Worker) { oneeffect.HandleWorkflow(w, "t", fn) }
+}
+
+// sleeps returns a workflow whose result is the time that its steps saw pass.
+func sleeps(d time.Duration) func(*oneeffect.Worker) {
+	now := func(context.Context, task) (time.Time, error) { return time.Now(), nil }
+	return register(func(wf *flow) (string, error) {
+		before, _ := oneeffect.RunStep(wf, "before", oneeffect.ReadOnly(), now)
+		wf.Sleep("nap", d)
+		after, _ := oneeffect.RunStep(wf, "after", oneeffect.ReadOnly(), now)
+		return after.Sub(before).Round(time.Minute).String(), nil
+	})
+}
+
+var (
+	onQueue        = oneeffect.Config{Format: oneeffect.FormatJSON, Key: ".body"}
+	onSubscription = oneeffect.Config{Format: oneeffect.FormatJSON, Key: ".body", Topic: "shop", Subscription: "orders"}
+)
+
+func TestWait_SkipsASleep(t *testing.T) {
+	t.Parallel()
+	Run(t, Options{Register: sleeps(100 * day), Timeout: time.Minute}, func(t *testing.T, s *System) {
+		first := s.Submit("t", "a")
+		s.WaitAt(first, "nap")
+		s.Advance(95 * day)
+		for _, id := range []string{s.Submit("t", "b"), first} { // the first has expired by the end of the second
+			if r := s.Wait(id); r.Status != Completed || r.Ref != "2400h0m0s" || fmt.Sprint(r.Steps) != "[before=read nap=slept after=read]" {
+				t.Errorf("%s: %+v", id, r)
+			}
+		}
+		if events := s.hub.Last(); events > 2000 {
+			t.Errorf("the emulators recorded %d events, so the services polled during the sleeps", events)
+		}
+	})
+}
+
+func TestWait_SleepsInRealTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits in real time")
+	}
+	t.Parallel()
+	RunRealTime(t, Options{Register: sleeps(time.Second)}, func(t *testing.T, s *System) {
+		if r := s.Wait(s.Submit("t", "a")); r.Status != Completed {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestDrain_SkipsASleep(t *testing.T) {
+	t.Parallel()
+	for d, cfg := range map[time.Duration]oneeffect.Config{100 * day: onQueue, 2 * time.Minute: onQueue, 5 * time.Minute: onSubscription} {
+		Run(t, Options{Register: sleeps(d), Config: cfg, Timeout: time.Minute}, func(t *testing.T, s *System) {
+			s.Send(Message{Body: `"a"`, Subject: "t"})
+			s.Drain()
+			if r := s.Results(); len(r) != 1 || r[0].Status != Completed || r[0].Ref != d.String() {
+				t.Errorf("sleep of %v: %+v", d, r)
+			}
+		})
+	}
+}
+
+// remindsOnce waits a day for an approval, sends a reminder, and waits another day.
+func remindsOnce(wf *flow) (string, error) {
+	by, err := oneeffect.WaitForSignal[string](wf, "approval", day)
+	if err != nil {
+		_, _ = oneeffect.RunStep(wf, "remind", idempotent, postTo("remind"))
+		return oneeffect.WaitForSignal[string](wf, "approval", day)
+	}
+	return by, nil
+}
+
+func TestSignal_ArrivesBeforeOrDuringAWait(t *testing.T) {
+	t.Parallel()
+	Run(t, Options{Register: register(remindsOnce), Downstream: &FakeAPI{}}, func(t *testing.T, s *System) {
+		want := func(r Result, status, steps string) {
+			t.Helper()
+			if r.Status != status || fmt.Sprint(r.Steps) != steps {
+				t.Errorf("%+v, want %s with %s", r, status, steps)
+			}
+		}
+		early, late, never := s.Submit("t", "a"), s.Submit("t", "b"), s.Submit("t", "c")
+		s.Signal(early, "approval", "Ada")
+		want(s.Wait(early), Completed, "[approval=signalled]")
+		want(s.WaitAt(late, "approval"), Running, "[approval=waiting]")
+		s.Advance(47 * time.Hour)
+		s.Signal(late, "approval", "Ada")
+		r := s.Wait(late)
+		if want(r, Completed, "[approval=timed out remind=applied approval=signalled]"); string(r.Steps[2].Value) != `"Ada"` {
+			t.Errorf("value = %s", r.Steps[2].Value)
+		}
+		want(s.Wait(never), Failed, "[approval=timed out remind=applied approval=timed out]")
+		s.Drain()
+	})
+}
+
+func scenarioOf(register func(*oneeffect.Worker), change func(*Scenario, *FakeAPI)) crashTest {
+	return crashTest{scenario: func(*testing.T) Scenario {
+		api := &FakeAPI{Rejects: func(path, _ string) bool { return path == "/rejected" }}
+		s := Scenario{Register: register, Type: "t", Payload: "a", Downstream: api, EffectsByEndpoint: api.EffectsByEndpoint}
+		if change != nil {
+			change(&s, api)
+		}
+		return s
+	}}
+}
+
+func compensated(s *Scenario, _ *FakeAPI) { s.WantFailure = Compensated }
+
+func rejectedAfterCharge(wf *flow) (string, error) {
+	charge(wf)
+	_, err := oneeffect.RunStep(wf, "ship", idempotent, postTo("rejected"))
+	return "", err
+}
+
+// examples/checkout runs every case of three scenarios. These add the other kinds of handler.
+func TestCrashTest_PassesWorkflows(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		crashTest
+		cases string
+	}{
+		"rejected idempotent step": {scenarioOf(register(rejectedAfterCharge), compensated), "call/lost_response"},
+		"late signal": {scenarioOf(register(remindsOnce), func(s *Scenario, _ *FakeAPI) {
+			s.Signals, s.WantEffects = []Signal{{Name: "approval", Value: "Ada", After: 30 * time.Hour}}, 1
+		}), "call/(stall|duplicate)"},
+		"100 days on an existing queue": {scenarioOf(register(func(wf *flow) (string, error) {
+			wf.Sleep("nap", 100*day)
+			charge(wf)
+			return "", nil
+		}), func(s *Scenario, _ *FakeAPI) {
+			s.Type, s.Config, s.Messages = "", onQueue, []Message{{Body: `"a"`, Subject: "t"}}
+		}), "send/(stall|duplicate|crash_after)"},
+		"several at-most-once steps": {scenarioOf(func(w *oneeffect.Worker) {
+			steps := oneeffect.HandleSteps[string](w, "t")
+			oneeffect.AddStep(steps, "a", oneeffect.AtMostOnce(), postTo("a"))
+			oneeffect.AddStep(steps, "b", idempotent, postTo("b"))
+			oneeffect.AddStep(steps, "c", oneeffect.AtMostOnce(), postTo("c"))
+		}, nil), "call/crash_after"},
+		"YAML": {scenarioOf(nil, func(s *Scenario, _ *FakeAPI) {
+			s.WantFailure, s.WantEffectsByEndpoint = Compensated, map[string]int{"/charge": 1, "/refund": 1}
+			s.Config.HandlersYAML = []byte(`[{type: t, steps: [
+				{name: charge, request: {url: "https://api.example/charge"}, idempotency: {honoured: true},
+				 compensate: {name: refund, request: {url: "https://api.example/refund"}, idempotency: {honoured: false}}},
+				{name: wrap, when: '.payload == "gift"', request: {url: "https://api.example/wrap"}, idempotency: {honoured: true}},
+				{name: ship, request: {url: "https://api.example/rejected"}, idempotency: {honoured: false}}]}]`)
+		}), "call/crash_after"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if report := firstReport(t, test.crashTest, test.cases); report != "" {
+				t.Error(report)
+			}
+		})
+	}
+}
+
+func TestCrashTest_CatchesFaultyWorkflows(t *testing.T) {
+	t.Parallel()
+	for want, c := range map[string]crashTest{
+		"with effect compensated and steps [charge=compensated ship=rejected refund=applied]\nLikely cause: the scenario is incomplete": scenarioOf(register(rejectedAfterCharge), nil),
+		"did not fail with effect compensated": scenarioOf(register(func(wf *flow) (string, error) { charge(wf); return "", nil }), compensated),
+		"without faults, /refund applied 1 effects, want 0": scenarioOf(register(rejectedAfterCharge), func(s *Scenario, _ *FakeAPI) {
+			s.WantFailure, s.WantEffectsByEndpoint = Compensated, map[string]int{"/charge": 1, "/release": 1}
+		}),
+		`finished before signal "typo" was due`: scenarioOf(register(remindsOnce), func(s *Scenario, _ *FakeAPI) { s.Signals = []Signal{{Name: "typo"}} }),
+		"the downstream ignores the key": scenarioOf(register(rejectedAfterCharge), func(s *Scenario, api *FakeAPI) {
+			s.WantFailure, api.IgnoreKeys = Compensated, true
+		}),
+		"a fault started the compensations": scenarioOf(register(func(wf *flow) (string, error) {
+			charge(wf)
+			shipped, _ := oneeffect.RunStep(wf, "ship", oneeffect.AtMostOnce(), func(ctx context.Context, t task) (bool, error) {
+				_, err := postTo("ship")(ctx, t)
+				return err == nil, nil
+			})
+			if !shipped {
+				return "", errors.New("not shipped")
+			}
+			return "", nil
+		}), nil),
+		"an at-most-once handler retries": scenarioOf(register(func(wf *flow) (string, error) {
+			_, err := oneeffect.RunStep(wf, "ship", oneeffect.AtMostOnce(), func(ctx context.Context, t task) (created, error) {
+				if result, err := post(ctx, t); err == nil {
+					return result, nil
+				}
+				t.Payload += " again"
+				return post(ctx, t)
+			})
+			return "", err
+		}), nil),
+	} {
+		t.Run(want[:20], func(t *testing.T) {
+			if report := firstReport(t, c, "call/lost_response"); !strings.Contains(report, want) {
+				t.Errorf("want %q in the report:\n%s", want, report)
+			}
+		})
+	}
+}
+
+// chooses returns a workflow that runs the step which choose names, and then sleeps for d.
+func chooses(d time.Duration, choose func() any) func(*oneeffect.Worker) {
+	return register(func(wf *flow) (string, error) {
+		_, err := oneeffect.RunStep(wf, fmt.Sprint("step-", choose()), idempotent, post)
+		wf.Sleep("nap", d)
+		return "", err
+	})
+}
+
+func counter() func() any {
+	n := 0
+	return func() any { n++; return n }
+}
+
+const (
+	changedInARerun    = `its operation 1 was step "step-\w+", and is now step "step-\w+"`
+	changedAfterASleep = `the journal has step "step-1" at position 1, but the workflow function asks for step "step-2"`
+)
+
+func wantDivergence(t *testing.T, report, difference string) {
+	t.Helper()
+	if !regexp.MustCompile(`workflow t took another path when it ran again: ` + difference + `\n *Likely cause: .* ReadOnly step`).MatchString(report) {
+		t.Errorf("want %s in the report:\n%s", difference, report)
+	}
+}
+
+func TestCrashTest_ReportsAnotherPath(t *testing.T) {
+	t.Parallel()
+	for name, choose := range map[string]func() any{
+		"clock":   func() any { return time.Now().Weekday() == time.Tuesday },
+		"random":  func() any { return rand.N(2) },
+		"counter": counter(),
+		"map": func() any {
+			for key := range map[int]bool{1: true, 2: true, 3: true, 4: true} {
+				return key
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantDivergence(t, firstReport(t, scenarioOf(chooses(0, choose), nil), "none"), changedInARerun)
+		})
+	}
+	wantDivergence(t, firstReport(t, scenarioOf(chooses(day, counter()), nil), "none"), changedAfterASleep)
+}
+
+func TestRun_ReportsAnotherPath(t *testing.T) {
+	const child = "SLEEP_OF_ANOTHER_PATH"
+	if d, err := time.ParseDuration(os.Getenv(child)); err == nil {
+		Run(t, Options{Register: chooses(d, counter()), Downstream: &FakeAPI{}, Timeout: 20 * day}, func(_ *testing.T, s *System) { s.Wait(s.Submit("t", "a")) })
+		return
+	}
+	t.Parallel()
+	for d, difference := range map[string]string{"0s": changedInARerun, "1h": changedAfterASleep} {
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+runPattern(t.Name()), "-test.timeout=1m")
+		cmd.Env = append(os.Environ(), child+"="+d)
+		out, err := cmd.CombinedOutput()
+		if wantDivergence(t, string(out), difference); err == nil {
+			t.Error("the test passed")
+		}
+	}
+}
+
+func TestResult_ShowsAListOfSteps(t *testing.T) {
+	t.Parallel()
+	s := scenarioOf(func(w *oneeffect.Worker) {
+		steps := oneeffect.HandleSteps[string](w, "t")
+		oneeffect.AddStep(steps, "first", idempotent, post)
+		oneeffect.AddStep(steps, "second", idempotent, func(ctx context.Context, t task) (created, error) { return postTo(t.Payload)(ctx, t) })
+		oneeffect.AddStep(steps, "third", idempotent, post)
+	}, nil).scenario(t)
+	Run(t, Options{Register: s.Register, Downstream: s.Downstream}, func(t *testing.T, s *System) {
+		for path, want := range map[string]string{"accepted": "[first=applied second=applied third=applied]", "rejected": "[first=applied second=rejected]"} {
+			if r := s.Wait(s.Submit("t", path)); fmt.Sprint(r.Steps) != want {
+				t.Errorf("%+v, want %s", r, want)
+			}
+		}
+	})
+}
