@@ -12,8 +12,8 @@ endif
 
 GOLANGCI_LINT_VERSION := v2.15.0
 
-# These packages start no goroutines, so the race detector would only slow them down.
-SEQUENTIAL := ./docs ./internal ./internal/constraints ./test/model ./test/mutation
+# These packages start no goroutines of their own, so the race detector would only slow them down.
+SEQUENTIAL := ./docs ./examples/checkout ./internal ./internal/constraints ./test/model ./test/mutation
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
