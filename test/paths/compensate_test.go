@@ -81,9 +81,10 @@ var whenScenarios = []scenario{
 }
 
 // compensateScenarios check that a rejection undoes the earlier steps, and that nothing else does.
+// In Go, the steps run as a workflow.
 var compensateScenarios = []scenario{
 	{
-		name: "rejection undoes in reverse", needs: needs(conditions), handler: steps(refundableCharge, recallableShip, mail),
+		name: "rejection undoes in reverse", handler: steps(refundableCharge, recallableShip, mail),
 		play: func(s *system) {
 			s.api.script("charge", result(`{"id":"pay-7"}`))
 			replies("mail", status(422))(s)
@@ -97,11 +98,11 @@ var compensateScenarios = []scenario{
 		play: replies("mail", status(422)), want: undone("charge refund"),
 	},
 	{
-		name: "rejected step is not undone", needs: needs(conditions), handler: steps(refundableCharge, recallableShip, mail),
+		name: "rejected step is not undone", handler: steps(refundableCharge, recallableShip, mail),
 		play: replies("ship", status(400)), want: undone("charge refund"),
 	},
 	{
-		name: "failed operation", needs: needs(conditions, polling), handler: steps(refundableCharge, polledShip),
+		name: "failed operation", needs: needs(polling), handler: steps(refundableCharge, polledShip),
 		play: func(s *system) {
 			s.api.script("ship/poll", operation("failed"))
 			replies("ship", acceptOnly)(s)
@@ -109,7 +110,7 @@ var compensateScenarios = []scenario{
 		want: undone("charge refund"),
 	},
 	{
-		name: "crash in a compensation", needs: needs(conditions), handler: steps(refundableCharge, ship),
+		name: "crash in a compensation", handler: steps(refundableCharge, ship),
 		play: func(s *system) {
 			s.api.script("ship", status(400))
 			s.crashDuring("refund")
@@ -118,7 +119,7 @@ var compensateScenarios = []scenario{
 		want: undone("charge refund"),
 	},
 	{
-		name: "lookup of a compensation", needs: needs(conditions),
+		name:    "lookup of a compensation",
 		handler: steps(charge.undoneBy(step{name: "refund", lookup: true}), ship),
 		play: func(s *system) {
 			s.api.script("ship", status(400))
@@ -127,7 +128,7 @@ var compensateScenarios = []scenario{
 		want: undone("charge refund"),
 	},
 	{
-		name: "replay finishes a rejected compensation", needs: needs(conditions), handler: steps(refundableCharge, ship),
+		name: "replay finishes a rejected compensation", handler: steps(refundableCharge, ship),
 		play: func(s *system) {
 			s.api.script("ship", status(400), ok)
 			replies("refund", status(403), ok)(s)
@@ -139,11 +140,11 @@ var compensateScenarios = []scenario{
 		want: undone("charge refund"),
 	},
 
-	{name: "401 waits", needs: needs(conditions), handler: steps(refundableCharge, mail), play: replies("mail", status(401), ok), want: done("charge mail")},
-	{name: "429 waits", needs: needs(conditions), handler: steps(refundableCharge, mail), play: replies("mail", status(429), ok), want: done("charge mail")},
-	{name: "timeout is retried", needs: needs(conditions), handler: steps(refundableCharge, mail), play: replies("mail", hang, ok), want: done("charge mail")},
+	{name: "401 waits", handler: steps(refundableCharge, mail), play: replies("mail", status(401), ok), want: done("charge mail")},
+	{name: "429 waits", handler: steps(refundableCharge, mail), play: replies("mail", status(429), ok), want: done("charge mail")},
+	{name: "timeout is retried", handler: steps(refundableCharge, mail), play: replies("mail", hang, ok), want: done("charge mail")},
 	{
-		name: "refused connection waits", needs: needs(conditions), handler: steps(refundableCharge, mail), want: done("charge mail"),
+		name: "refused connection waits", handler: steps(refundableCharge, mail), want: done("charge mail"),
 		play: func(s *system) {
 			replies("mail", status(429, "Retry-After", "30"), ok)(s)
 			s.awaitCalls("mail", 1)
@@ -154,14 +155,14 @@ var compensateScenarios = []scenario{
 		},
 	},
 	{
-		name: "rejection after an unknown outcome", needs: needs(conditions), handler: steps(refundableCharge, mail),
+		name: "rejection after an unknown outcome", handler: steps(refundableCharge, mail),
 		play: replies("mail", loseRequest, status(400)), want: outcome{failed, "DownstreamRejected", unknown, safe, "charge"},
 	},
-	{name: "at most once, 401", needs: needs(conditions), handler: steps(refundableCharge, ship), play: shipsAfterReplay(status(401)), want: done("charge ship")},
-	{name: "at most once, 425", needs: needs(conditions), handler: steps(refundableCharge, ship), play: shipsAfterReplay(status(425)), want: done("charge ship")},
-	{name: "at most once, 429", needs: needs(conditions), handler: steps(refundableCharge, ship), play: shipsAfterReplay(status(429)), want: done("charge ship")},
+	{name: "at most once, 401", handler: steps(refundableCharge, ship), play: shipsAfterReplay(status(401)), want: done("charge ship")},
+	{name: "at most once, 425", handler: steps(refundableCharge, ship), play: shipsAfterReplay(status(425)), want: done("charge ship")},
+	{name: "at most once, 429", handler: steps(refundableCharge, ship), play: shipsAfterReplay(status(429)), want: done("charge ship")},
 	{
-		name: "at most once, refused connection", needs: needs(conditions), handler: steps(refundableCharge, ship), want: done("charge ship"),
+		name: "at most once, refused connection", handler: steps(refundableCharge, ship), want: done("charge ship"),
 		play: func(s *system) {
 			s.api.script("charge", func(x *exchange) {
 				s.api.mu.Lock()
@@ -176,16 +177,16 @@ var compensateScenarios = []scenario{
 		},
 	},
 	{
-		name: "at most once, timeout", needs: needs(conditions), handler: steps(refundableCharge, ship),
+		name: "at most once, timeout", handler: steps(refundableCharge, ship),
 		play: replies("ship", hang), want: outcome{failed, "OutcomeUnknown", unknown, needsCheck, "charge ship"},
 	},
 
 	{
-		name: "added to a task in flight", needs: needs(conditions), handler: steps(charge, mail), want: done("charge mail"),
+		name: "added to a task in flight", handler: steps(charge, mail), want: done("charge mail"),
 		play: waitsForPrevious("mail", steps(refundableCharge, mail)),
 	},
 	{
-		name: "removed from a task in flight", needs: needs(conditions), handler: steps(refundableCharge, mail), want: done("charge mail"),
+		name: "removed from a task in flight", handler: steps(refundableCharge, mail), want: done("charge mail"),
 		play: waitsForPrevious("mail", steps(charge, mail)),
 	},
 	{

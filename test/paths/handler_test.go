@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ type step struct {
 	lookup, health bool
 	polls, oauth2  bool   // YAML only
 	when           string // YAML only
-	undo           *step  // YAML only
+	undo           *step  // in Go, makes the steps a workflow
 	send           sender // Go only: replaces the single request
 }
 
@@ -133,6 +134,9 @@ func (h handler) register(w *oneeffect.Worker, taskType string) {
 	if h.perMinute > 0 {
 		opts = append(opts, oneeffect.WithRate(h.perMinute, time.Minute))
 	}
+	if slices.ContainsFunc(h.steps, func(s step) bool { return s.undo != nil }) {
+		h.workflow = h.asWorkflow(w)
+	}
 	if h.workflow != nil {
 		oneeffect.HandleWorkflow(w, taskType, h.workflow, opts...)
 		return
@@ -147,6 +151,45 @@ func (h handler) register(w *oneeffect.Worker, taskType string) {
 	}
 }
 
+// asWorkflow returns the Go equivalent of YAML steps with compensations.
+func (h handler) asWorkflow(w *oneeffect.Worker) func(*flow) (resource, error) {
+	return func(wf *flow) (last resource, err error) {
+		results := map[string]resource{}
+		bind := func(s step) func(context.Context, task) (resource, error) {
+			after := results[s.after].ID
+			s.after = ""
+			return func(ctx context.Context, t task) (resource, error) {
+				t.Payload.After = after
+				return s.call(nil)(ctx, t)
+			}
+		}
+		for _, s := range h.steps {
+			if last, err = oneeffect.RunStep(wf, s.name, s.idempotency(), bind(s), s.options(w)...); err != nil {
+				return last, err
+			}
+			if results[s.name] = last; s.undo != nil {
+				undo := bind(*s.undo)
+				wf.Compensate(s.undo.name, s.undo.idempotency(), func(ctx context.Context, t task) error {
+					_, err := undo(ctx, t)
+					return err
+				}, s.undo.undoOptions()...)
+			}
+		}
+		return last, nil
+	}
+}
+
+// undoOptions returns the lookup of a compensation, which has no result.
+func (s step) undoOptions() []oneeffect.Option {
+	if !s.lookup {
+		return nil
+	}
+	return []oneeffect.Option{oneeffect.WithLookup(func(ctx context.Context, t task) (struct{}, bool, error) {
+		_, found, err := get(ctx, t.HTTPClient, apiURL+"/"+s.name+"/lookup?order="+t.Payload.Order)
+		return struct{}{}, found, err
+	})}
+}
+
 func (s step) idempotency() oneeffect.Idempotency {
 	if s.idempotent {
 		return oneeffect.Idempotent(keyWindow)
@@ -155,7 +198,7 @@ func (s step) idempotency() oneeffect.Idempotency {
 }
 
 func (s step) call(earlier map[string]oneeffect.Step[payload, resource]) func(context.Context, task) (resource, error) {
-	if s.polls || s.oauth2 || s.when != "" || s.undo != nil {
+	if s.polls || s.oauth2 || s.when != "" {
 		panic("the scenario must declare that it needs polling, accessTokens or conditions")
 	}
 	return func(ctx context.Context, t task) (resource, error) {
