@@ -18,6 +18,9 @@ func placeOrder(items ...string) oneeffecttest.Scenario {
 }
 
 func TestCrashes_Approved(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs about 100 cases")
+	}
 	t.Parallel()
 	oneeffecttest.CrashTest(t, func(*testing.T) oneeffecttest.Scenario {
 		s := placeOrder("book")
@@ -38,6 +41,9 @@ func TestCrashes_ItemRefused(t *testing.T) {
 }
 
 func TestCrashes_ApprovalTimesOut(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs about 100 cases")
+	}
 	t.Parallel()
 	oneeffecttest.CrashTest(t, func(*testing.T) oneeffecttest.Scenario {
 		s := placeOrder("book")
