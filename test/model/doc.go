@@ -12,6 +12,7 @@
 //	              Cancel, Resolve and Continue
 //	explore       the search and the invariants
 //	mutants       broken rules that the search must catch
+//	workflow_*    a second search, described under Workflows
 //
 // # Invariants
 //
@@ -67,6 +68,33 @@
 //     Whether they also wait for calls in flight is one of the rules.
 //   - There is one payload, because a different fingerprint is rejected before anything else.
 //   - The deadline for waiting out an outage is omitted: it fails a task as exhausted attempts do.
+//
+// # Workflows
+//
+// A workflow's worker is not modelled. The search runs worker.Worker.Handle itself, and chooses
+// the response to each of its reads, writes and calls. The relay, the reconciler and the operator
+// are claim.Signal, Examine, Cancel and Resolve. In every state:
+//
+//   - No step or compensation has a second effect, and no recorded result is lost.
+//   - A call follows the write that names it and stores every earlier result (claim/C16).
+//   - No compensation is called while an effect is unrecorded, and no step is applied after
+//     one. A workflow that has compensated never completes (claim/C19).
+//   - A stored signal stays stored, reaches the function at most once, and beats the timeout if
+//     it was stored in time. A message is due as soon as the workflow can continue (claim/C17).
+//   - An unfinished workflow has a message, except in the one case that claim/C18 leaves to the
+//     reconciler. The claim outlasts its timer.
+//   - No call is authorised after a cancel, and the claim's effect agrees with the downstream.
+//
+// From every state in which both workers are idle, the run can end and the queue can empty.
+//
+// The faults are those of processes, writes, reads and calls above. A worker may also stall, lose
+// its lock and continue; the relay may crash or repeat a signal; and the claim of a waiting
+// workflow may be deleted. A signal may arrive at any point, even before the claim exists.
+// Deliveries and messages are not limited, and one replay or resolve costs no fault.
+//
+// The search omits the execution and its events, polls, background renewals, deadlines and the
+// delivery count. Every wait lasts an hour, and a worker's clock stands still during a delivery.
+// A signal is accepted and stored at the same moment.
 //
 // `make model` explores more than `make test` does.
 package model

@@ -79,6 +79,16 @@ const (
 	futileReplay
 	stepSkipped
 	expiredHalfDone
+
+	// Of workflows.
+	callNotRecorded
+	resultLost
+	unknownCompensated
+	stepAfterCompensation
+	signalLost
+	signalRepeated
+	wakeUpLost
+	claimExpiresEarly
 )
 
 var violations = [...]string{
@@ -86,6 +96,9 @@ var violations = [...]string{
 	"an execution is FAILED while its claim is COMPLETED", "the task is in no message and no outbox", "the task can no longer finish",
 	"a call is authorised after a cancel", "an effect exists that the claim rules out", "a safe replay does not run",
 	"a task is COMPLETED without one of its steps", "an expiry stops a task that has an effect",
+	"a call precedes the write that names it", "a recorded result is lost", "a compensation runs although an effect is not recorded",
+	"a step is applied after a compensation", "a signal is lost", "a signal is consumed twice", "a stored signal has no wake-up",
+	"the claim expires before its timer",
 }
 
 func newModel(r rules, first, second message.Declaration) *model {
@@ -189,13 +202,13 @@ func (m *model) successors(s state) {
 var seed = maphash.MakeSeed()
 
 // table is a set of states: open addressing over indexes into a list.
-type table struct {
-	states []state
+type table[S comparable] struct {
+	states []S
 	parent []uint32
 	slots  []uint32 // index + 1
 }
 
-func (t *table) add(s state, parent uint32) bool {
+func (t *table[S]) add(s S, parent uint32) bool {
 	if 2*len(t.states) >= len(t.slots) {
 		t.grow()
 	}
@@ -210,7 +223,7 @@ func (t *table) add(s state, parent uint32) bool {
 	return true
 }
 
-func (t *table) grow() {
+func (t *table[S]) grow() {
 	t.slots = make([]uint32, max(1<<16, 4*len(t.slots)))
 	for n, s := range t.states {
 		i := maphash.Comparable(seed, s) & uint64(len(t.slots)-1)
@@ -246,7 +259,7 @@ func (f report) String() string {
 func (m *model) explore(limit int) report {
 	start := time.Now()
 	var f report
-	var known table
+	var known table[state]
 	initial := state{run: 1, outbox: 1}
 	known.add(initial, 0)
 	finishes := map[state]struct{}{}
@@ -287,7 +300,7 @@ func (m *model) explore(limit int) report {
 }
 
 // trace describes the steps that lead to state n.
-func (m *model) trace(known *table, n int) string {
+func (m *model) trace(known *table[state], n int) string {
 	var path []int
 	for ; n != 0; n = int(known.parent[n]) {
 		path = append(path, n)

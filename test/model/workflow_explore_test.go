@@ -1,0 +1,236 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+)
+
+// flowModel is one exploration of a workflow.
+type flowModel struct {
+	flowCase
+	t         *testing.T
+	rules     flowRules
+	maxFaults uint8
+	wanted    violation // as in model
+	only      int       // during the liveness check, the function that every worker runs; otherwise -1
+	emitted   func(flowState)
+	taken     []action // the steps that lead to the emitted state
+
+	claims claims
+
+	// The tree of the worker's responses.
+	nodes       map[branch]node
+	settlements map[request]node
+	branches    []branch  // by node
+	requests    []request // by node
+}
+
+func newFlowModel(t *testing.T, c flowCase, r flowRules, faults int, wanted violation) *flowModel {
+	return &flowModel{
+		flowCase: c, t: t, rules: r, maxFaults: uint8(faults), wanted: wanted, only: -1,
+		claims: claims{list: []*claim.Claim{nil}, ids: map[string]claimID{}, disowned: map[claimID]claimID{}},
+		nodes:  map[branch]node{}, settlements: map[request]node{}, branches: []branch{{}}, requests: []request{{}},
+	}
+}
+
+// step emits the state after a change, and after the urgent requests that follow it.
+func (m *flowModel) step(s flowState, what string, who int, change func(*flowState)) {
+	change(&s)
+	s.normalise(s.faults < m.maxFaults)
+	m.checkState(&s)
+	m.taken = append(m.taken, action{what, who})
+	if w := m.urgent(&s); w >= 0 && s.violation == noViolation {
+		m.serve(s, w)
+	} else {
+		m.emitted(s)
+	}
+	m.taken = m.taken[:len(m.taken)-1]
+}
+
+func (m *flowModel) fault(s flowState, what string, who int, change func(*flowState)) {
+	if s.faults < m.maxFaults {
+		s.faults++
+		m.step(s, what, who, change)
+	}
+}
+
+func (m *flowModel) require(s *flowState, holds bool, v violation) {
+	if !holds && s.violation == noViolation && (m.wanted == noViolation || m.wanted == v) {
+		s.violation = v
+	}
+}
+
+// ended reports whether the claim of the newest run is finished.
+func (m *flowModel) ended(s *flowState) bool {
+	c := m.claims.get(s.cur.claim)
+	return c != nil && c.Status != claim.StatusInProgress && (c.Status != claim.StatusFailed || c.Run >= int(s.run))
+}
+
+// recorded reports whether the journal has the result of a step or compensation.
+func recorded(c *claim.Claim, step string) bool {
+	return c != nil && c.Workflow != nil && slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.Name == step && e.Rejection == nil })
+}
+
+// accounted reports whether every effect has its result in the claim, apart from that of one step.
+func accounted(s *flowState, c *claim.Claim, but string) bool {
+	for i, step := range flowSteps {
+		if s.effects[i] > 0 && step != but && !recorded(c, step) {
+			return false
+		}
+	}
+	return true
+}
+
+func (m *flowModel) checkState(s *flowState) {
+	c := m.claims.get(s.cur.claim)
+	if s.deleted {
+		return
+	}
+	if c != nil {
+		effect, e := c.Effect(), s.effects
+		m.require(s, effect == journal.EffectUnknown || accounted(s, c, ""), effectDenied)
+		m.require(s, effect != journal.EffectNone || e == [len(e)]uint8{}, effectDenied)
+		m.require(s, effect != journal.EffectCompensated || e[charge] == e[refund] && e[reserve] == e[release] && e[ship] == 0, effectDenied)
+		for i, step := range flowSteps {
+			m.require(s, !recorded(c, step) || e[i] > 0, stepSkipped)
+		}
+		m.require(s, c.Status != claim.StatusCompleted || e[refund]+e[release] == 0, stepSkipped)
+	}
+	if s.cancelled || s.orphaned || m.ended(s) {
+		return
+	}
+	// A message must arrive when the workflow is due, not at the timer of an earlier wait.
+	due, missing := at(s.hour), taskLost
+	if c != nil && c.Signalled() {
+		if missing = wakeUpLost; slices.Contains(s.signal[:], interrupted) {
+			return
+		}
+	} else if c != nil && c.Workflow != nil && c.Workflow.Wait != nil && c.Workflow.Wait.Until.After(due) {
+		due = c.Workflow.Wait.Until
+	}
+	m.require(s, slices.ContainsFunc(s.messages(), func(message flowMessage) bool { return !at(message.due).After(due) }), missing)
+}
+
+// checkCall checks a call that worker w is about to make.
+func (m *flowModel) checkCall(s *flowState, w int, step flowStep) {
+	c := m.claims.get(s.cur.claim)
+	m.require(s, !s.cancelled || s.worker[w].authorised, calledAfterCancel)
+	m.require(s, !step.undoes() || accounted(s, c, flowSteps[step]) || recorded(c, flowSteps[step]) || int(s.cur.holder) != w+1, unknownCompensated)
+	if int(s.cur.holder) == w+1 { // otherwise it was checked before the takeover
+		pending, _ := c.PendingStep()
+		m.require(s, pending.Name == flowSteps[step] && accounted(s, c, pending.Name), callNotRecorded)
+	}
+}
+
+// checkEffect checks a call that the downstream has just applied.
+func (m *flowModel) checkEffect(s *flowState, step flowStep) {
+	m.require(s, s.effects[step] == 1, secondEffect)
+	m.require(s, step.undoes() || s.effects[refund]+s.effects[release] == 0, stepAfterCompensation)
+}
+
+// checkWrite checks a write that replaces old, which may be nil.
+func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
+	if next.Workflow != nil && next.Workflow.Wait != nil {
+		m.require(s, next.TTL >= int(next.LastsUntil(next.Workflow.Wait.Until).Sub(at(s.hour)).Seconds()), claimExpiresEarly)
+	}
+	if old == nil {
+		return
+	}
+	m.require(s, len(next.Signals) >= len(old.Signals) && slices.Equal(old.Signals, next.Signals[:len(old.Signals)]), signalLost)
+	if old.Workflow == nil {
+		return
+	}
+	var entries []journal.Entry
+	if next.Workflow != nil {
+		entries = next.Workflow.Entries
+	}
+	consumed := 0
+	for i, e := range old.Workflow.Entries {
+		m.require(s, e.Rejection != nil || i < len(entries) && entries[i] == e, resultLost) // a replay may retry a rejected step
+		if e.Kind == journal.KindSignal {
+			consumed++
+		}
+	}
+	n, wait := len(old.Workflow.Entries), old.Workflow.Wait
+	if wait != nil && len(entries) > n && entries[n].Kind == journal.KindTimeout && consumed < len(old.Signals) {
+		m.require(s, old.Signals[consumed].At.After(wait.Until), signalLost) // it was stored in time
+	}
+}
+
+// explore searches breadth first, like model.explore.
+func (m *flowModel) explore(limit int) (f report) {
+	var known table[flowState]
+	initial := flowState{run: 1}
+	initial.enqueue(flowMessage{run: 1})
+	known.add(initial, 0)
+	finishes := map[flowState]bool{}
+	for n, level := 0, 1; n < len(known.states) && f.violation == noViolation && !f.truncated; n++ {
+		if n == level {
+			f.depth, level = f.depth+1, len(known.states)
+		}
+		m.emitted = func(t flowState) {
+			f.transitions++
+			if f.violation == noViolation && known.add(t, uint32(n)) {
+				f.violation = t.violation
+			}
+		}
+		s := known.states[n]
+		if m.successors(s); f.violation != noViolation {
+			f.trace = m.trace(&known, len(known.states)-1)
+		} else if s.idle() && !s.deleted && (m.wanted == noViolation || m.wanted == neverFinishes) && !m.finishes(s, finishes) {
+			f.violation, f.trace = neverFinishes, m.trace(&known, n)
+		}
+		f.truncated = len(known.states) >= limit
+	}
+	f.states, f.finishes = len(known.states), len(finishes)
+	return f
+}
+
+// finishes reports whether one of the functions can end the run and empty the queue, if no further
+// fault occurs and no signal is sent. known holds the states from which that is proved.
+func (m *flowModel) finishes(from flowState, known map[flowState]bool) bool {
+	defer func() { m.only = -1 }()
+	from.faults, from.prev = m.maxFaults, from.cur
+	for m.only = 0; m.only < len(m.functions); m.only++ {
+		var visited []flowState
+		for s := from; len(visited) < maxLivenessSteps; {
+			if known[s] || s.idle() && len(s.messages()) == 0 && (s.cancelled || m.ended(&s)) {
+				for _, v := range visited {
+					known[v] = true
+				}
+				return true
+			}
+			visited = append(visited, s)
+			moved := false
+			m.emitted = func(t flowState) {
+				if !moved {
+					s, moved = t, true
+				}
+			}
+			m.successors(s)
+		}
+	}
+	return false
+}
+
+// trace describes the steps that lead to state n. The workers may swap names between two steps.
+func (m *flowModel) trace(known *table[flowState], n int) string {
+	var steps []string
+	for ; n != 0; n = int(known.parent[n]) {
+		var taken []action
+		m.emitted = func(t flowState) {
+			if t == known.states[n] && taken == nil {
+				taken = slices.Clone(m.taken)
+			}
+		}
+		m.successors(known.states[known.parent[n]])
+		steps = append(steps, fmt.Sprintf("  %q\n     %s\n", taken, m.describe(known.states[n])))
+	}
+	slices.Reverse(steps)
+	return strings.Join(steps, "")
+}

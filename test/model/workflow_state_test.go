@@ -1,0 +1,241 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// Time passes in hours. Every wait and every key window lasts one, and every backoff rounds to none.
+func at(hour uint8) time.Time { return now.Truncate(time.Hour).Add(time.Duration(hour) * time.Hour) }
+
+// A claim that is retained as usual would not outlast a wait and the task's lifetime after it.
+var flowPolicy = claim.Policy{Lease: 5 * time.Minute, MaxStarts: maxStarts, Retention: message.TaskLifetime + time.Minute}
+
+const signalName = "vote"
+
+// flowState is everything that the next step of a workflow can depend on.
+type flowState struct {
+	cur, prev, late version // prev is what a lagging replica returns; late may land while cur is current
+
+	worker [2]flowWorker
+	queue  [6]flowMessage // sorted; the zero value is no message
+	signal [2]relay
+
+	effects  [len(flowSteps)]uint8
+	keyKnown [len(flowSteps)]uint8 // bit i: the key of run i
+
+	hour      uint8
+	run       uint8
+	cancelled bool
+	resent    bool // the reconciler has sent the task again
+	deleted   bool // the claim was deleted by hand
+	orphaned  bool // a worker lost its lock, and died before it scheduled its retry
+	faults    uint8
+	violation violation
+}
+
+// version is a stored claim, with the process that can still recognise its owner and nonce.
+type version struct {
+	claim   claimID
+	holder  uint8 // a worker, from 1
+	write   uint8 // which of its writes stored it, from 1
+	expired bool  // its age exceeds lease and margin
+}
+
+type flowWorker struct {
+	node       node
+	message    flowMessage
+	unlocked   bool // its message is back in the queue
+	stalled    bool // its lease can expire before it continues
+	authorised bool // it was active when a cancel returned, and has neither written nor called since
+}
+
+// flowMessage is the task, a wake-up, or a retry of either.
+type flowMessage struct {
+	run              uint8
+	due              uint8 // the hour for which it is scheduled; 0 once that has come
+	signals          uint8 // of a wake-up
+	sender           uint8 // distinguishes the ids of wake-ups
+	resent           bool  // by the reconciler
+	asserted, newKey bool
+	again            bool // a retry or redelivery; set only where the worker cares
+	resumes          bool // it has the property that marks a workflow's retry
+	timer            bool // it follows a wait
+}
+
+// id returns the original id, which retries keep.
+func (m flowMessage) id() string {
+	switch {
+	case m.resent:
+		return fmt.Sprint("resent task ", m.run)
+	case m.signals > 0:
+		return fmt.Sprint("wake-up ", m.sender)
+	}
+	return fmt.Sprint("task ", m.run)
+}
+
+func (m flowMessage) weight() (n int) {
+	for _, flag := range []bool{m.resent, m.asserted, m.newKey, m.again, m.resumes, m.timer} {
+		if n <<= 1; flag {
+			n++
+		}
+	}
+	return int(m.run)<<24 | int(m.due)<<18 | int(m.signals)<<14 | int(m.sender)<<8 | n
+}
+
+// relay is the progress of one signal through the outbox.
+type relay uint8
+
+const (
+	unsent relay = iota
+	relayed
+	relayedAgain
+	interrupted // it is stored, but still in the outbox
+)
+
+// enqueue panics if the queue is full, so that no limit hides a message.
+func (s *flowState) enqueue(m flowMessage) { s.queue[slices.Index(s.queue[:], flowMessage{})] = m }
+
+// normalise makes equivalent states equal. It forgets what only a fault could use, if none is left.
+func (s *flowState) normalise(faultsLeft bool) {
+	if !faultsLeft {
+		s.prev, s.resent = s.cur, true
+		s.worker[0].message.timer, s.worker[1].message.timer = false, false
+		for i, r := range s.signal {
+			if r == relayed {
+				s.signal[i] = relayedAgain
+			}
+		}
+	}
+	for i := range s.queue {
+		m := &s.queue[i]
+		if m.timer = m.timer && faultsLeft; m.due <= s.hour {
+			m.due = 0
+		}
+	}
+	slices.SortFunc(s.queue[:], func(a, b flowMessage) int { return b.weight() - a.weight() })
+	s.sortWorkers()
+}
+
+// sortWorkers picks one of a state and its mirror image, because the workers are alike.
+func (s *flowState) sortWorkers() {
+	if s.worker[0].node < s.worker[1].node {
+		s.worker[0], s.worker[1] = s.worker[1], s.worker[0]
+		for _, v := range []*version{&s.cur, &s.prev, &s.late} {
+			v.holder = (3 - v.holder) % 3
+		}
+	}
+}
+
+// messages returns all that are queued or being handled.
+func (s *flowState) messages() []flowMessage {
+	all := append(s.queue[:], s.worker[0].message, s.worker[1].message)
+	return slices.DeleteFunc(all, func(m flowMessage) bool { return m.run == 0 })
+}
+
+func (s *flowState) idle() bool { return s.worker[0].node == 0 && s.worker[1].node == 0 }
+
+// claimID is an index into claims. 0 is no claim.
+type claimID int32
+
+// claims are the distinct claims of an exploration, without the fields that only count or display.
+type claims struct {
+	list     []*claim.Claim
+	ids      map[string]claimID
+	disowned map[claimID]claimID
+}
+
+func (cs *claims) get(id claimID) *claim.Claim { return cs.list[id] }
+
+// id reduces a claim, and passes it through its stored form.
+func (cs *claims) id(c claim.Claim) claimID {
+	if c.Waiting = c.WaitingFor(); c.Waiting != nil {
+		c.Waiting = &claim.Waiting{Reason: c.Waiting.Reason, Fence: min(c.Fence, 1)}
+	}
+	c.Owner, c.Nonce, c.Fence, c.Starts, c.Attempts = "", "", min(c.Fence, 1), min(c.Starts, 1), nil
+	c.Pending.Unrecorded, c.Pending.Retries = min(c.Pending.Unrecorded, 2), 0
+	times := []*time.Time{&c.NotBefore, &c.NotAfter, &c.Deadline, &c.Pending.FirstCallAt}
+	if c.Failure != nil {
+		c.Failure = &journal.Failure{Reason: c.Failure.Reason, Outcome: c.Failure.Outcome}
+	}
+	if c.Workflow != nil {
+		w := c.Edit()
+		w.StartedAt, w.Entries = at(0), slices.Clone(w.Entries)
+		for i := range w.Entries {
+			w.Entries[i].At = 0
+		}
+		if times = append(times, &w.ChangedAt); w.Wait != nil {
+			w.Wait = new(*w.Wait)
+			times = append(times, &w.Wait.Until)
+		}
+	}
+	for _, t := range times {
+		*t = t.Truncate(time.Hour)
+	}
+	text, err := json.Marshal(c)
+	if err != nil {
+		panic(err)
+	}
+	if _, known := cs.ids[string(text)]; !known {
+		var stored claim.Claim
+		if err := json.Unmarshal(text, &stored); err != nil {
+			panic(err)
+		}
+		cs.ids[string(text)], cs.list = claimID(len(cs.list)), append(cs.list, &stored)
+	}
+	return cs.ids[string(text)]
+}
+
+// disown returns a version as any process but its holder sees it.
+func (cs *claims) disown(v version) version {
+	if _, known := cs.disowned[v.claim]; !known && v.claim != 0 {
+		c := *cs.get(v.claim)
+		if c.Workflow != nil {
+			c.Edit().Changes = 0 // a holder counts on from any number
+		}
+		cs.disowned[v.claim] = cs.id(c)
+	}
+	return version{claim: cs.disowned[v.claim], expired: v.expired}
+}
+
+// seenBy returns a version as worker w reads it. Every worker sees itself as holder 1.
+func (cs *claims) seenBy(v version, w int) version {
+	if int(v.holder) != w+1 {
+		return cs.disown(v)
+	}
+	v.holder = 1
+	return v
+}
+
+func (m *flowModel) describe(s flowState) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "hour %d | claim {", s.hour)
+	if c := m.claims.get(s.cur.claim); c != nil {
+		fmt.Fprintf(&b, "%s run %d, effect %s, %d signals", c.Status, c.Run, c.Effect(), len(c.Signals))
+		if c.Workflow != nil {
+			for _, e := range c.Workflow.Entries {
+				fmt.Fprintf(&b, ", %s %s", cmp.Or(e.Kind, "step"), e.Name)
+			}
+			pending, _, _ := c.Binding()
+			fmt.Fprintf(&b, ", pending %q, carrier %q", pending, c.Workflow.Carrier)
+		}
+		if waiting := c.WaitingFor(); waiting != nil {
+			fmt.Fprintf(&b, ", waiting: %s", waiting.Reason)
+		}
+	}
+	b.WriteString("}")
+	for _, message := range s.messages() {
+		fmt.Fprintf(&b, " | %s due %d", message.id(), message.due)
+	}
+	fmt.Fprintf(&b, " | effects %v", s.effects)
+	return b.String()
+}

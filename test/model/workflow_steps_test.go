@@ -1,0 +1,322 @@
+package model
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
+)
+
+// successors emits every possible next state. The first one without a fault is the fair one.
+func (m *flowModel) successors(s flowState) {
+	if c := m.claims.get(s.cur.claim); c != nil && c.Status == claim.StatusInProgress && !c.Released && !s.cur.expired &&
+		(s.cur.holder == 0 || s.worker[s.cur.holder-1].stalled) {
+		m.step(s, "the lease expires", noWorker, func(t *flowState) { t.cur.expired = true })
+	}
+	if s.late.claim != 0 {
+		m.step(s, "a late write lands", noWorker, func(t *flowState) { m.store(t, t.late) })
+	}
+	for w := range s.worker {
+		if s.worker[w].node != 0 {
+			m.serve(s, w)
+		}
+	}
+	m.deliver(s)
+	m.elapse(s)
+	for i := range m.signals {
+		m.relay(s, i)
+	}
+	m.operate(s)
+}
+
+// urgent returns a worker whose request no other step needs to overtake, or -1. A late first request
+// or settlement is like a late delivery, and a write whose condition has failed fails at any time.
+func (m *flowModel) urgent(s *flowState) int {
+	for w, worker := range s.worker {
+		r, first := m.requests[worker.node], worker.node != 0 && m.branches[worker.node].parent == 0
+		if r.kind == settles || r.kind == writes && !m.current(s, w, r) || first && !worker.stalled {
+			return w
+		}
+	}
+	return -1
+}
+
+// current reports whether a write of worker w meets its condition.
+func (m *flowModel) current(s *flowState, w int, r request) bool {
+	seen := m.claims.seenBy(s.cur, w)
+	seen.expired = false
+	return seen == r.condition
+}
+
+// deliver hands a due message to an idle worker, which runs any deployed function.
+func (m *flowModel) deliver(s flowState) {
+	w := slices.IndexFunc(s.worker[:], func(w flowWorker) bool { return w.node == 0 })
+	for i, message := range s.queue {
+		if w < 0 || message.run == 0 || message.due > 0 {
+			continue
+		}
+		for function := range m.functions {
+			if m.only < 0 || m.only == function {
+				m.step(s, "a message is delivered to", w, func(t *flowState) {
+					t.queue[i] = flowMessage{}
+					t.worker[w] = flowWorker{message: message, node: m.follow(branch{message: message, function: uint8(function), hour: s.hour})}
+				})
+			}
+		}
+	}
+}
+
+// serve emits every response to the request of worker w, and the faults of its process.
+func (m *flowModel) serve(s flowState, w int) {
+	switch r := m.requests[s.worker[w].node]; r.kind {
+	case reads:
+		m.step(s, "reads:", w, func(t *flowState) { m.respond(t, w, response{version: m.claims.seenBy(t.cur, w)}) })
+		m.fault(s, "cannot read:", w, func(t *flowState) { m.respond(t, w, response{result: givenUp}) })
+		if s.prev != s.cur {
+			m.fault(s, "reads from a lagging replica:", w, func(t *flowState) { m.respond(t, w, response{version: m.claims.seenBy(t.prev, w)}) })
+		}
+	case writes:
+		m.serveWrite(s, w, r)
+	case calls:
+		m.serveCall(s, w, r)
+	case looksUp:
+		m.step(s, "looks up:", w, func(t *flowState) {
+			m.respond(t, w, response{result: map[bool]result{true: succeeded, false: rejected}[t.effects[r.step] > 0]})
+		})
+	case settles:
+		m.step(s, "settles:", w, func(t *flowState) { m.settle(t, w, r) })
+		m.fault(s, "settles, but its lock has expired:", w, func(t *flowState) { t.unlock(w); m.settle(t, w, r) })
+	}
+	m.fault(s, "crashes", w, func(t *flowState) {
+		t.orphaned = t.orphaned || t.worker[w].unlocked && m.requests[t.worker[w].node].kind == settles
+		t.unlock(w)
+		m.exit(t, w)
+	})
+	if !s.worker[w].unlocked && m.requests[s.worker[w].node].kind != settles {
+		m.fault(s, "stalls, and loses its lock:", w, func(t *flowState) { t.unlock(w); t.worker[w].stalled = true })
+	}
+}
+
+func (m *flowModel) respond(t *flowState, w int, r response) {
+	worker := &t.worker[w]
+	r.stalled, worker.stalled = worker.stalled, false
+	worker.node = m.follow(branch{parent: worker.node, response: r})
+	m.require(t, !m.requests[worker.node].repeated, signalRepeated)
+}
+
+func (m *flowModel) serveWrite(s flowState, w int, r request) {
+	if !m.current(&s, w, r) {
+		m.step(s, "writes, and the condition fails:", w, func(t *flowState) { m.respond(t, w, response{result: conflicted}) })
+		return
+	}
+	r.next.holder, s.worker[w].authorised = uint8(w+1), false
+	m.step(s, "writes:", w, func(t *flowState) { m.store(t, r.next); m.respond(t, w, response{}) })
+	for _, lost := range []struct {
+		result result
+		text   string
+	}{{unanswered, ":"}, {givenUp, ", and gives up:"}} {
+		m.fault(s, "writes, and the response is lost"+lost.text, w, func(t *flowState) { m.store(t, r.next); m.respond(t, w, response{result: lost.result}) })
+		// A late write need not land, so this also covers a lost request.
+		m.fault(s, "writes, and the request is late"+lost.text, w, func(t *flowState) { t.late = r.next; m.respond(t, w, response{result: lost.result}) })
+	}
+}
+
+func (m *flowModel) serveCall(s flowState, w int, r request) {
+	m.checkCall(&s, w, r.step)
+	s.worker[w].authorised = false
+	call := func(applied bool, answer result) func(*flowState) {
+		return func(t *flowState) {
+			if key := uint8(1) << r.keyRun; applied && (!r.step.idempotent() || t.keyKnown[r.step]&key == 0) {
+				t.effects[r.step]++
+				t.keyKnown[r.step] |= key
+				m.checkEffect(t, r.step)
+			}
+			m.respond(t, w, response{result: answer})
+		}
+	}
+	what := "calls " + flowSteps[r.step]
+	m.step(s, what+":", w, call(true, succeeded))
+	if r.step == ship {
+		m.step(s, what+", and is rejected:", w, call(false, rejected))
+	} else {
+		m.fault(s, what+", and is rejected:", w, call(false, rejected))
+	}
+	m.fault(s, what+", and cannot connect:", w, call(false, notConnected))
+	for _, answer := range []result{unanswered, givenUp} {
+		m.fault(s, what+", and the response is lost:", w, call(true, answer))
+		m.fault(s, what+", and the request is lost:", w, call(false, answer))
+	}
+}
+
+func (m *flowModel) settle(t *flowState, w int, r request) {
+	if retry := t.worker[w].message; r.action == delivery.ScheduleRetry {
+		retry.due, retry.resumes, retry.again = r.due, retry.resumes || r.resumes, retry.resent
+		retry.timer = retry.timer || r.due > t.hour
+		t.enqueue(retry)
+	}
+	m.exit(t, w)
+}
+
+// unlock returns the message of worker w to the queue.
+func (s *flowState) unlock(w int) {
+	if message := s.worker[w].message; !s.worker[w].unlocked {
+		message.again, s.worker[w].unlocked = message.resent, true
+		s.enqueue(message)
+	}
+}
+
+// exit ends a delivery. No process recognises its writes any more.
+func (m *flowModel) exit(t *flowState, w int) {
+	t.worker[w] = flowWorker{}
+	for _, v := range []*version{&t.cur, &t.prev, &t.late} {
+		if int(v.holder) == w+1 {
+			*v = m.claims.disown(*v)
+		}
+	}
+}
+
+// store replaces the claim. A late write was conditional on the old one.
+func (m *flowModel) store(t *flowState, next version) {
+	m.checkWrite(t, m.claims.get(t.cur.claim), m.claims.get(next.claim))
+	t.prev, t.cur, t.late = t.cur, next, version{}
+}
+
+// update stores a decision of the orchestrator. Its holder recognises the claim unless the fence has changed.
+func (m *flowModel) update(t *flowState, next claim.Claim) {
+	v := t.cur
+	v.claim, v.expired = m.claims.id(next), false
+	if old := m.claims.get(t.cur.claim); old == nil || old.Fence != next.Fence {
+		v = m.claims.disown(v)
+	}
+	m.store(t, v)
+}
+
+// elapse lets an hour pass: while a timer runs, or as a long wait. A call in flight is
+// shorter than the margin of its key window, so keys expire only between deliveries.
+func (m *flowModel) elapse(s flowState) {
+	tick := func(t *flowState) {
+		if t.hour++; t.idle() {
+			t.keyKnown = [len(flowSteps)]uint8{}
+		}
+	}
+	c := m.claims.get(s.cur.claim)
+	switch {
+	case slices.ContainsFunc(s.queue[:], func(m flowMessage) bool { return m.due > 0 }) && (s.idle() || c != nil && c.NotBefore.After(at(s.hour))):
+		m.step(s, "an hour passes", noWorker, tick)
+	case s.idle() && c != nil && c.InDoubt():
+		m.fault(s, "the key window passes", noWorker, tick)
+	}
+}
+
+func (m *flowModel) execution(s *flowState) claim.Execution {
+	return claim.Execution{ID: taskID, Fingerprint: fingerprint, Run: int(s.run), NotAfter: at(24), Now: at(s.hour)}
+}
+
+// relay stores signal i in the claim, and then sends a wake-up if the claim needs one. A relay
+// that starts again gives its wake-up another id.
+func (m *flowModel) relay(s flowState, i int) {
+	relay := func(after relay) func(*flowState) {
+		return func(t *flowState) {
+			id := strconv.Itoa(i)
+			signal := journal.Signal{ID: id, Name: signalName, Value: id, At: at(t.hour).Add(time.Minute)}
+			next, write, err := m.rules.signal(m.claims.get(t.cur.claim), m.execution(t), signal, flowPolicy)
+			if err != nil {
+				m.t.Fatal(err)
+			}
+			if write {
+				m.update(t, next)
+			}
+			if t.signal[i] = after; after != interrupted && m.rules.wakes(&next) {
+				t.enqueue(flowMessage{run: t.run, signals: uint8(len(next.Signals)), sender: uint8(2*i) + uint8(after), resumes: true})
+			}
+		}
+	}
+	switch r := s.signal[i]; {
+	case r == interrupted:
+		m.step(s, "the relay starts again", noWorker, relay(relayedAgain))
+	case m.only >= 0 || m.ended(&s):
+	case r == relayed:
+		m.fault(s, "the relay repeats a signal", noWorker, relay(relayedAgain))
+	case r == unsent && (i == 0 || s.signal[0] != unsent):
+		m.step(s, "the relay stores a signal", noWorker, relay(relayed))
+		m.fault(s, "the relay stores a signal, and crashes", noWorker, relay(interrupted))
+	}
+}
+
+// operate emits the steps of the reconciler and of an operator.
+func (m *flowModel) operate(s flowState) {
+	c := m.claims.get(s.cur.claim)
+	if s.orphaned && m.only >= 0 && len(s.messages()) == 0 {
+		m.step(s, "the reconciler examines the claim", noWorker, func(t *flowState) { t.hour++; m.reconcile(t) })
+	}
+	if s.cancelled || s.deleted || m.only >= 0 || c != nil && c.Status == claim.StatusCompleted {
+		return
+	}
+	m.fault(s, "an operator cancels", noWorker, func(t *flowState) {
+		if next, write := claim.Cancel(c, age(t.cur.expired), m.execution(t), "", flowPolicy); write {
+			m.update(t, next)
+		}
+		t.cancelled = true
+		for w := range t.worker {
+			t.worker[w].authorised = t.worker[w].node != 0
+		}
+	})
+	if m.ended(&s) {
+		m.repair(s, c)
+		return
+	}
+	if !s.resent {
+		m.fault(s, "the reconciler examines the claim", noWorker, m.reconcile)
+	}
+	if s.idle() && s.late.claim == 0 && !slices.ContainsFunc(s.messages(), func(m flowMessage) bool { return !m.timer }) {
+		m.fault(s, "the claim is deleted", noWorker, func(t *flowState) { t.cur, t.prev, t.deleted = version{}, version{}, true })
+	}
+}
+
+func (m *flowModel) reconcile(t *flowState) {
+	next, found, write := claim.Examine(m.claims.get(t.cur.claim), age(t.cur.expired), m.execution(t), "", flowPolicy)
+	if write {
+		m.update(t, next)
+	}
+	if t.resent = true; found == claim.FoundAbandoned {
+		t.enqueue(flowMessage{run: t.run, resent: true})
+	}
+}
+
+// repair replays or resolves a failed run. That is no fault, but the runs are limited. An operator
+// waits for calls in flight, and asserts or resolves only what is true.
+func (m *flowModel) repair(s flowState, c *claim.Claim) {
+	if s.run >= maxRuns {
+		return
+	}
+	replay := func(message flowMessage) func(*flowState) {
+		return func(t *flowState) {
+			t.run++
+			message.run = t.run
+			t.enqueue(message)
+		}
+	}
+	m.step(s, "an operator replays", noWorker, replay(flowMessage{}))
+	step, pending := c.PendingStep()
+	if !pending || slices.ContainsFunc(s.worker[:], func(w flowWorker) bool { return m.requests[w.node].kind == calls }) {
+		return
+	}
+	if c.NewKeyAllowed() {
+		m.fault(s, "an operator replays with a new key", noWorker, replay(flowMessage{newKey: true}))
+	}
+	if applied := s.effects[slices.Index(flowSteps[:], step.Name)] > 0; !applied && c.InDoubt() {
+		m.step(s, "an operator replays with an assertion", noWorker, replay(flowMessage{asserted: true}))
+	} else if applied {
+		m.step(s, "an operator resolves the step, and replays", noWorker, func(t *flowState) {
+			next, _, err := m.rules.resolve(*c, claim.ResolveRequest{Run: c.Run, Now: at(t.hour)}, "", flowPolicy)
+			if err != nil {
+				m.t.Fatalf("resolve %s: %v", m.describe(s), err)
+			}
+			m.update(t, next)
+			replay(flowMessage{})(t)
+		})
+	}
+}

@@ -1,0 +1,302 @@
+package model
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+	"oneeffect/internal/worker"
+)
+
+// The worker of a workflow is not modelled: it is worker.Worker.Handle. What that does next
+// depends only on its message and on the responses that it has had. Those form a tree, and
+// a new node's request is found by running Handle again with the responses on the way to it.
+
+// node is an index into the tree. 0 is an idle worker.
+type node int32
+
+// branch leads to a node. A root has no parent, and any other node no message.
+type branch struct {
+	parent   node
+	response response
+
+	message  flowMessage
+	function uint8
+	hour     uint8 // the broker's time, for the whole delivery
+}
+
+// request is what a worker does next.
+type request struct {
+	kind     requestKind
+	repeated bool // the function has received one signal twice
+
+	condition, next version  // of a write; next.expired is not set
+	step            flowStep // of a call or lookup
+	keyRun          uint8    // of a call: journal.Journal.KeyRun
+
+	action  delivery.Action // of a settlement
+	due     uint8           // the hour of its retry
+	resumes bool            // the retry continues a workflow
+}
+
+type requestKind uint8
+
+const (
+	reads requestKind = iota + 1
+	writes
+	calls
+	looksUp
+	settles
+)
+
+// response is the answer to a request.
+type response struct {
+	version version // of a read, as version.seenBy returns it
+	result  result
+	stalled bool // the worker's lease has all but run out meanwhile
+}
+
+type result uint8
+
+const (
+	succeeded    result = iota
+	conflicted          // a write's condition failed
+	unanswered          // a write or call may have been applied
+	givenUp             // likewise, and the worker stops trying. A call has spent its last attempt
+	rejected            // a call was finally refused, or a lookup found nothing
+	notConnected        // a call was not sent
+)
+
+var (
+	storeErrors = map[result]error{conflicted: message.ErrConflict, unanswered: message.ErrUnknown, givenUp: message.ErrRefused}
+	outcomes    = map[result]handler.Outcome{
+		succeeded:    {Kind: handler.Applied},
+		unanswered:   {Kind: handler.Unknown, Retry: handler.Free},
+		givenUp:      {Kind: handler.Unknown, Retry: handler.Counted},
+		rejected:     {Kind: handler.NotApplied, Retry: handler.Final},
+		notConnected: {Kind: handler.NotApplied, Retry: handler.Free, Cause: handler.NotSent},
+	}
+)
+
+// follow returns the node to which a branch leads.
+func (m *flowModel) follow(b branch) node {
+	if n, known := m.nodes[b]; known {
+		return n
+	}
+	x := &rerun{model: m, root: b}
+	for ; x.root.parent != 0; x.root = m.branches[x.root.parent] {
+		x.path = append(x.path, x.root)
+	}
+	slices.Reverse(x.path)
+	x.handle()
+	n, known := m.settlements[x.request]
+	if !known {
+		n = node(len(m.requests))
+		m.requests, m.branches = append(m.requests, x.request), append(m.branches, b)
+	}
+	if x.request.kind == settles { // nothing follows, so the way to it does not matter
+		m.settlements[x.request] = n
+	}
+	m.nodes[b] = n
+	return n
+}
+
+// rerun is one run of Handle. It is the worker's claim.Store and its downstream.
+type rerun struct {
+	model   *flowModel
+	root    branch
+	path    []branch // with the responses that the worker has yet to get
+	request request  // the first without a response
+
+	written  []claim.Claim // for the owner, fence and nonces that a version leaves out
+	versions []version     // an ETag is an index into it
+	stalled  time.Duration
+	received []string // the signals that the function has seen
+}
+
+func (x *rerun) handle() {
+	m, msg := x.model, x.root.message
+	task := worker.Task{Fingerprint: fingerprint, Task: message.Task{
+		ExecutionID: taskID, Run: int(msg.run), Asserted: msg.asserted, NewKey: msg.newKey, Resent: msg.resent, Signals: int(msg.signals),
+		Deadline: at(0).Add(message.DefaultDeadline), NotAfter: at(0).Add(message.TaskLifetime),
+	}}
+	w := &worker.Worker{
+		Decode:    func(context.Context, delivery.Delivery) (worker.Task, error) { return task, nil },
+		Claims:    &claim.Manager{Store: x, Timeout: time.Minute, Policy: flowPolicy, Clock: x.clock},
+		Handlers:  map[string]*handler.Handler{"": {Workflow: x.function, Retry: handler.RetryPolicy{Attempts: 1, BackoffMax: time.Second}}},
+		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+	}
+	d := delivery.Delivery{Count: 1, LockedAt: at(x.root.hour), Received: time.Now()}
+	if d.OriginalID = msg.id(); !msg.again {
+		d.MessageID = d.OriginalID
+	}
+	if msg.resumes {
+		d.NotAfter = task.NotAfter
+	}
+	s := w.Handle(m.t.Context(), d)
+	if err := w.Wait(m.t.Context()); err != nil {
+		m.t.Fatal(err)
+	}
+	m.rules.settle(&s)
+	settlement := request{kind: settles, action: s.Action}
+	if s.Action == delivery.ScheduleRetry {
+		settlement.due, settlement.resumes = x.root.hour+uint8(s.Delay.Round(time.Hour)/time.Hour), !s.NotAfter.IsZero()
+	}
+	x.send(settlement)
+}
+
+// send returns the response to a request. After the last one, everything fails, so that Handle returns.
+func (x *rerun) send(r request) response {
+	r.repeated = len(slices.Compact(slices.Sorted(slices.Values(x.received)))) < len(x.received)
+	if len(x.path) == 0 {
+		x.request = cmp.Or(x.request, r)
+		return response{result: givenUp}
+	}
+	if before := x.model.requests[x.path[0].parent]; r != before {
+		x.model.t.Fatalf("the worker is not deterministic: it requested %+v, and now %+v", before, r)
+	}
+	next := x.path[0].response
+	if x.path = x.path[1:]; next.stalled {
+		x.stalled += flowPolicy.Lease - 30*time.Second // too little for a call; at none, a timer would race
+	}
+	return next
+}
+
+func (x *rerun) clock() claim.Reading {
+	now := time.Now().Add(x.stalled)
+	return claim.Reading{Monotonic: now, Wall: now}
+}
+
+func (x *rerun) Record(string) claim.Record { return x }
+
+func (x *rerun) Read(context.Context) (claim.Stored, error) {
+	r := x.send(request{kind: reads})
+	switch {
+	case r.result != succeeded:
+		return claim.Stored{}, storeErrors[r.result]
+	case r.version.claim == 0:
+		return claim.Stored{}, message.ErrNotFound
+	}
+	c := *x.model.claims.get(r.version.claim)
+	if r.version.holder != 0 {
+		mine := x.written[r.version.write-1]
+		c.Owner, c.Nonce, c.Fence = mine.Owner, mine.Nonce, mine.Fence
+	}
+	if c.Waiting != nil {
+		c.Waiting = &claim.Waiting{Reason: c.Waiting.Reason, Fence: c.Fence}
+	}
+	x.model.rules.read(&c)
+	return claim.Stored{Claim: c, ETag: x.etag(r.version), Age: age(r.version.expired)}, nil
+}
+
+func (x *rerun) Exists(context.Context) (bool, error) { return false, errors.ErrUnsupported } // no worker asks
+
+func (x *rerun) Create(_ context.Context, c claim.Claim) (claim.ETag, error) {
+	etag, err := x.write(c, version{})
+	if errors.Is(err, message.ErrConflict) {
+		err = message.ErrExists
+	}
+	return etag, err
+}
+
+func (x *rerun) Replace(_ context.Context, c claim.Claim, unchanged claim.ETag) (claim.ETag, error) {
+	return x.write(c, x.versions[unchanged[0]])
+}
+
+func (x *rerun) write(c claim.Claim, condition version) (claim.ETag, error) {
+	x.written = append(x.written, c)
+	next := version{holder: 1, write: uint8(len(x.written))}
+	switch {
+	case len(x.path) > 0: // an earlier run has found the id, which takes long
+		next.claim = x.model.requests[x.path[0].parent].next.claim
+	case x.request.kind == 0:
+		x.model.rules.write(x.model.claims.get(condition.claim), &c)
+		next.claim = x.model.claims.id(c)
+	}
+	if r := x.send(request{kind: writes, condition: condition, next: next}); r.result != succeeded {
+		return "", storeErrors[r.result]
+	}
+	return x.etag(next), nil
+}
+
+func (x *rerun) etag(v version) claim.ETag {
+	if v.expired = false; !slices.Contains(x.versions, v) {
+		x.versions = append(x.versions, v)
+	}
+	return claim.ETag([]byte{byte(slices.Index(x.versions, v))})
+}
+
+// flowStep is a step or compensation of the explored workflows.
+type flowStep uint8
+
+const (
+	charge flowStep = iota
+	reserve
+	ship // the downstream may reject it without a fault
+	refund
+	release
+)
+
+var flowSteps = [...]string{"charge", "reserve", "ship", "refund", "release"}
+
+func (s flowStep) idempotent() bool { return s != reserve && s != release }
+func (s flowStep) undoes() bool     { return s >= refund }
+
+// flowFunction is a workflow function.
+type flowFunction func(flowAPI) error
+
+// flowAPI is the part of oneeffect.Workflow that those functions use.
+type flowAPI struct {
+	*rerun
+	ask handler.Ask
+}
+
+func (x *rerun) function(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+	x.received = nil
+	return outcomes[succeeded], x.model.functions[x.root.function](flowAPI{x, ask})
+}
+
+func (wf flowAPI) run(s flowStep) error {
+	if r := wf.ask(handler.Request{Kind: handler.AskStep, Step: wf.step(s)}).Rejection; r != nil {
+		return r
+	}
+	return nil
+}
+
+func (wf flowAPI) compensate(s flowStep) {
+	wf.ask(handler.Request{Kind: handler.AskCompensate, Step: wf.step(s)})
+}
+
+func (wf flowAPI) sleep() {
+	wf.ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: "pause"}, Wait: time.Hour})
+}
+
+func (wf flowAPI) signalled() bool {
+	return !wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: signalName}, Wait: time.Hour, Read: func(r message.StepResult) error {
+		wf.received = append(wf.received, string(r.Value))
+		return nil
+	}}).TimedOut
+}
+
+func (x *rerun) step(s flowStep) handler.Step {
+	step := handler.Step{Name: flowSteps[s], Idempotent: s.idempotent(), KeyWindow: time.Hour, Timeout: time.Second, HonoursContext: true}
+	step.Call = func(_ context.Context, c handler.Call) handler.Outcome {
+		r := request{kind: calls, step: s}
+		_, _ = fmt.Sscanf(c.Key, message.Key(taskID, step.Name)+"/key/%d", &r.keyRun) // the first key has no number
+		return outcomes[x.send(r).result]
+	}
+	if s == release {
+		step.Lookup = func(context.Context, handler.Call) handler.Outcome {
+			return outcomes[x.send(request{kind: looksUp, step: s}).result]
+		}
+	}
+	return step
+}
