@@ -82,7 +82,7 @@ var mutants = []mutant{
 			return claim.Examine(current, age, e, owner, p)
 		}
 	}, "non-idempotent", 2, neverFinishes},
-	{"a dead letter fails the execution regardless of the claim", func(r *rules) { r.deadLetterReadsClaim = false }, "idempotent", 2, neverFinishes},
+	{"a dead letter fails the execution regardless of the claim", func(r *rules) { r.deadLetterReadsClaim = false }, "idempotent", 1, neverFinishes},
 	{"a dead letter's failure is reported but not stored in the claim", func(r *rules) {
 		r.examine = func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, claim.Finding, bool) {
 			next, found, _ := claim.Examine(current, age, e, owner, p)
