@@ -163,6 +163,9 @@ func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 	if check, ok := strings.CutPrefix(m.invariants, advice); ok {
 		args = []string{"-test.run=^TestAdviceHistories$", "-check=" + check}
 	}
+	if check, ok := strings.CutPrefix(m.invariants, workflows); ok {
+		args = []string{"-test.run=^TestWorkflowHistories$", "-check=" + check}
+	}
 	command := exec.CommandContext(ctx, binary, append(args, "-test.v", "-test.timeout=20m", "-seeds="+strconv.Itoa(maxHistories), "-until", "-shorten=0", "-keep="+dir)...)
 	command.Dir = "../sim"
 	command.Env = append(os.Environ(), "GOMAXPROCS=1")
@@ -196,7 +199,7 @@ func tail(text string) string {
 // simulatedMutants returns every mutant that is run against the simulation.
 func simulatedMutants(t *testing.T) []mutant {
 	t.Helper()
-	all := slices.Concat(simulationOnlyMutants, adviceMutants)
+	all := slices.Concat(simulationOnlyMutants, adviceMutants, workflowHistoryMutants)
 	for _, description := range simulatedFromTable {
 		i := slices.IndexFunc(table, func(m mutant) bool { return m.description == description })
 		if i < 0 {

@@ -299,6 +299,14 @@ func (pl *player) callAPI(method, path, body, etag string) int {
 
 // exchange is callAPI with the response's body.
 func (pl *player) exchange(method, path, body, etag string) (status int, response []byte) {
+	header := http.Header{}
+	if etag != "" {
+		header.Set("If-Match", etag)
+	}
+	return pl.exchangeWith(method, path, body, header)
+}
+
+func (pl *player) exchangeWith(method, path, body string, header http.Header) (status int, response []byte) {
 	api := pl.orchestratorAPI()
 	if api == nil {
 		return 0, nil
@@ -306,10 +314,8 @@ func (pl *player) exchange(method, path, body, etag string) (status int, respons
 	ctx, cancel := context.WithTimeout(context.Background(), 40*second)
 	defer cancel()
 	r := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(body))
+	r.Header = header
 	r.Header.Set("Content-Type", "application/json")
-	if etag != "" {
-		r.Header.Set("If-Match", etag)
-	}
 	w := httptest.NewRecorder()
 	api.ServeHTTP(w, r)
 	return w.Code, w.Body.Bytes()

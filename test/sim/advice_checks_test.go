@@ -124,7 +124,7 @@ func (a *adviceHistory) checkHistory() {
 		if a.Children[id] == nil {
 			a.checkLedger(id)
 			a.checkCancelled(id)
-			a.checkMessages(id)
+			a.checkMessages(id, 0)
 		}
 	}
 }
@@ -163,9 +163,9 @@ func (a *adviceHistory) checkCancelled(task string) {
 // checkMessages limits how many messages of a task wait in the queue at once. Each run,
 // each send by the producer or operator, and each fault may add one. So may a copy from the
 // reconciler that acquires the claim before its original does, which takes a backlog or a
-// restart after the deadline.
-func (a *adviceHistory) checkMessages(task string) {
-	limit, peak, queued := 1, 0, map[string]int{}
+// restart after the deadline, and each of a workflow's wake-ups.
+func (a *adviceHistory) checkMessages(task string, wakeUps int) {
+	limit, peak, queued := 1+wakeUps, 0, map[string]int{}
 	if !a.ExistingQueue {
 		limit += a.reports[task].run + 1
 	}

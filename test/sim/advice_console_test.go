@@ -125,6 +125,9 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	if current.Status != claim.StatusInProgress {
 		r.status = string(current.Status)
 	}
+	if current.Failure != nil {
+		r.reason = current.Failure.Reason // the dead letter may be an earlier run's
+	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
 	r.failedStep = current.StepToResolve()
 	r.newKeyAllowed, r.newKeyIfAsserted = current.NewKeyAllowed(), current.StoredError()
@@ -185,7 +188,12 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 }
 
 func (c queueConsole) replay(r taskReport, how replayChoice) bool {
-	return c.act(r.id, firstLetter(), c.replayWith(how))
+	return c.act(r.id, firstLetter(), func(ctx context.Context, l deadletter.Message) error {
+		if how.asserted && l.Claim != nil && l.Claim.Run != r.run {
+			return fmt.Errorf("the operator has investigated run %d, not run %d", r.run, l.Claim.Run)
+		}
+		return c.replayWith(how)(ctx, l)
+	})
 }
 
 func (c queueConsole) resolve(r taskReport, found resolution) bool {

@@ -104,6 +104,7 @@ type vendorRequest struct {
 	For   string `json:"for"`
 	After string `json:"after,omitzero"`
 	Item  int    `json:"item,omitzero"`
+	Name  string `json:"name,omitzero"` // of a workflow's step
 }
 
 type vendorResult struct {

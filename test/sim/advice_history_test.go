@@ -27,26 +27,32 @@ import (
 	"oneeffect/internal/service/workersvc"
 )
 
-var onlyCheck = flag.String("check", "", "in advice histories, report only the violations of this check")
+var onlyCheck = flag.String("check", "", "in advice and workflow histories, report only the violations of this check")
 
 // Random histories with an operator who follows the product's advice. What the product
 // reports is checked against the downstream's ledger.
 func TestAdviceHistories(t *testing.T) {
+	histories, apart := *seeds, *stride
+	if histories == 0 {
+		histories, apart = 8, 5 // one or more of each theme and each path
+	}
+	playSeeds(t, "advice", advicePlanOf, histories, apart, adviceCoverage())
+}
+
+// playSeeds plays histories whose seeds are the given distance apart. Enough of them must
+// have everything in coverage.
+func playSeeds(t *testing.T, kind string, planOf func(seed uint64) plan, histories int, apart uint64, coverage []string) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	total, shares := newTally(), runtime.GOMAXPROCS(0)
-	histories, apart := *seeds, *stride
-	if histories == 0 {
-		histories, apart = 8, 5 // one or more of each theme and each path
-	}
 	t.Run("all", func(t *testing.T) {
 		for share := range shares {
 			t.Run(strconv.Itoa(share), func(t *testing.T) {
 				t.Parallel()
 				for n := share; n < histories && (!t.Failed() || !*untilOne); n += shares {
-					p := advicePlanOf(*first + uint64(n)*apart)
+					p := planOf(*first + uint64(n)*apart)
 					t.Run(strconv.FormatUint(p.Seed, 10), func(t *testing.T) {
 						i := p.run(t)
 						if total.count(i); len(i.violations) > 0 {
@@ -57,14 +63,14 @@ func TestAdviceHistories(t *testing.T) {
 			})
 		}
 	})
-	for _, name := range adviceCoverage() {
+	for _, name := range coverage {
 		n := total.Faults[name] + total.Invariants[name]
 		if t.Logf("%9d  %s", n, name); n == 0 && total.Histories >= 4*adviceCycle {
 			t.Errorf("never seen: %s", name)
 		}
 	}
 	if *seeds > 0 {
-		fmt.Printf("advice: %d histories, %d violations\n", total.Histories, total.Violations)
+		fmt.Printf("%s: %d histories, %d violations\n", kind, total.Histories, total.Violations)
 	}
 }
 
@@ -86,7 +92,8 @@ type adviceHistory struct {
 	vendor   *vendor
 	console  console
 	operator *advisedOperator
-	deployed atomic.Bool // new workers have the handler of lateType
+	deployed atomic.Bool             // new workers have the handler of lateType
+	register func(*oneeffect.Worker) // if set, it replaces the handlers of adviceTypes
 
 	reports  map[string]taskReport // the latest of each task and fan-out
 	resolved map[string]bool
@@ -97,20 +104,37 @@ type adviceHistory struct {
 }
 
 func playAdvice(t *testing.T, p plan) *inspection {
-	h := newHistory(p)
-	a := &adviceHistory{
-		advicePlan: p.Advice, checked: &inspection{h: h, exercised: map[string]int{}},
-		reports: map[string]taskReport{}, resolved: map[string]bool{}, submitted: map[string]bool{}, cancelled: map[string]time.Time{},
-	}
-	h.inBubble(t, a.playWith, func(c *brokeremulator.Config) {
-		c.Namespace.Queues[0].TimeToLive = 14 * 24 * time.Hour // as deployed
-		c.Namespace.Topics = append(c.Namespace.Topics, engine.TopicConfig{Name: notifyTopic, Subscriptions: []engine.SubscriptionConfig{{Name: "listener"}}})
-	})
+	a := newAdviceHistory(p)
+	a.playAs(t, a)
 	a.checkHistory()
 	return a.checked
 }
 
-func (a *adviceHistory) playWith(pl *player) {
+func newAdviceHistory(p plan) *adviceHistory {
+	return &adviceHistory{
+		advicePlan: p.Advice, checked: &inspection{h: newHistory(p), exercised: map[string]int{}},
+		reports: map[string]taskReport{}, resolved: map[string]bool{}, submitted: map[string]bool{}, cancelled: map[string]time.Time{},
+	}
+}
+
+// actors are what differs between advice histories and workflow histories.
+type actors interface {
+	doStep(step)
+	look(id string) (taskReport, bool)
+	round() (unfinished bool) // of the operator
+	recoverFromTrouble()
+}
+
+func (a *adviceHistory) round() bool { return a.operator.round() }
+
+func (a *adviceHistory) playAs(t *testing.T, as actors) {
+	a.checked.h.inBubble(t, func(pl *player) { a.playWith(pl, as) }, func(c *brokeremulator.Config) {
+		c.Namespace.Queues[0].TimeToLive = 14 * 24 * time.Hour // as deployed
+		c.Namespace.Topics = append(c.Namespace.Topics, engine.TopicConfig{Name: notifyTopic, Subscriptions: []engine.SubscriptionConfig{{Name: "listener"}}})
+	})
+}
+
+func (a *adviceHistory) playWith(pl *player, as actors) {
 	a.player, pl.launch = pl, a.startProcess
 	a.vendor = newVendor(pl.hub, a.advicePlan, pl.count)
 	a.operator = &advisedOperator{
@@ -123,19 +147,19 @@ func (a *adviceHistory) playWith(pl *player) {
 	a.startAll()
 	a.background.Go(func() {
 		for a.ctx.Err() == nil {
-			a.operator.round()
+			as.round()
 			time.Sleep(time.Minute)
 		}
 	})
-	a.playSteps(a.doStep)
+	a.playSteps(as.doStep)
 	a.background.Wait()
-	a.recoverFromTrouble()
-	for limit := time.Now().Add(drainTimeout); a.operator.round() && time.Now().Before(limit); {
+	as.recoverFromTrouble()
+	for limit := time.Now().Add(drainTimeout); as.round() && time.Now().Before(limit); {
 		time.Sleep(time.Minute)
 	}
 	time.Sleep(6 * time.Minute) // longer than any retry delay
 	for _, id := range a.executions() {
-		a.look(id)
+		as.look(id)
 	}
 	synctest.Wait()
 	a.finish()
@@ -173,7 +197,9 @@ func (a *adviceHistory) startProcess(r *running) {
 		cfg.HandlersYAML = yamlHandlers(types)
 	}
 	worker := oneeffect.NewWorker(cfg)
-	if a.Go {
+	if a.register != nil {
+		a.register(worker)
+	} else if a.Go {
 		registerGoHandlers(worker, types)
 	}
 	r.stop = a.run(publicWorker{worker, transport}, nil)

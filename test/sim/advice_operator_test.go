@@ -80,7 +80,7 @@ func (o *advisedOperator) round() (unfinished bool) {
 	for _, id := range o.unfinished() {
 		r, ok := o.look(id)
 		if ok && r.verdict != "" && o.random.IntN(4) > 0 {
-			o.follow(r)
+			o.follow(r, o.investigate)
 		}
 		unfinished = unfinished || !ok || r.status == "RUNNING" || r.status == "FAILED" && !o.cancelledWith(id)
 	}
@@ -111,7 +111,7 @@ func (o *advisedOperator) did(action, id string, ok bool) {
 const maxPlainReplays = 4
 
 // follow acts on the verdict of a failed task.
-func (o *advisedOperator) follow(r taskReport) {
+func (o *advisedOperator) follow(r taskReport, investigate func(taskReport, *failureSeen)) {
 	if r.status != "FAILED" { // a dead letter on an existing queue, whose claim has not failed or was not found
 		if r.verdict == "safe" || r.verdict == "outcome unknown" && r.run == 0 || r.verdict == "inert" && o.deployed.Load() {
 			o.replay(replaysSafe, r, replayChoice{})
@@ -136,7 +136,7 @@ func (o *advisedOperator) follow(r taskReport) {
 	case r.verdict == "safe" && (r.run < maxPlainReplays || r.effect != "unknown"):
 		o.replay(replaysSafe, r, replayChoice{})
 	case (r.verdict == "outcome unknown" || r.verdict == "safe") && settled:
-		o.investigate(r, f)
+		investigate(r, f)
 	}
 }
 

@@ -138,14 +138,18 @@ func (c *choice) mixedTrouble() {
 		c.add(step{For: c.time(8*time.Minute, faultPhase), Kind: fillsNotifyTopic, Rule: &full})
 	}
 	for n := 10 + c.IntN(15); n > 0 && a.azureFails(); n-- {
-		s := c.fault()
-		// Each failed completion after a scheduled retry leaves one more message. If all
-		// fail, messages multiply with every retry, and the history does not end.
-		if s.Rule != nil && s.Rule.Match.Operation == "complete" && s.Rule.Times == 0 {
-			s.Rule.Times = 8
-		}
-		c.add(s)
+		c.add(c.boundedFault())
 	}
+}
+
+func (c *choice) boundedFault() step {
+	s := c.fault()
+	// Each failed completion after a scheduled retry leaves one more message. If all
+	// fail, messages multiply with every retry, and the history does not end.
+	if s.Rule != nil && s.Rule.Match.Operation == "complete" && s.Rule.Times == 0 {
+		s.Rule.Times = 8
+	}
+	return s
 }
 
 func (c *choice) stopsDuringCalls() {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -26,6 +27,7 @@ const (
 	throttles    behaviour = "vendor: 429 with Retry-After"
 	unavailable  behaviour = "vendor: 503"
 	forbids      behaviour = "vendor: 403"
+	unauthorised behaviour = "vendor: 401"
 )
 
 // These meet the first request under a key.
@@ -49,7 +51,7 @@ const (
 	isDown   behaviour = "vendor: outage"
 )
 
-var gatewayBehaviours = []behaviour{breaksBefore, throttles, unavailable, forbids}
+var gatewayBehaviours = []behaviour{breaksBefore, throttles, unavailable, forbids, unauthorised}
 
 // mishap is a behaviour with its duration: of the response, the operation or Retry-After.
 type mishap struct {
@@ -72,12 +74,16 @@ type ledgerEntry struct {
 	item    int
 	visible time.Time
 	byHand  bool
+	seq     uint64 // of the newest event before it
 }
 
 // arrival is one request for an effect.
 type arrival struct {
-	step string
+	step string // in a workflow, the step's own name
 	at   time.Time
+	seq  uint64 // of the newest event before it
+	vendorRequest
+	did behaviour
 }
 
 type vendorResponse struct {
@@ -222,15 +228,15 @@ func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendo
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	step, key, did := stepAt(r.Host), r.Header.Get("Idempotency-Key"), succeeds
-	if r.Method == http.MethodPost {
-		v.arrivals[request.For] = append(v.arrivals[request.For], arrival{step.name, time.Now()})
-	}
+	seq := v.hub.Last()
 	var operation int
 	switch _, err := fmt.Sscanf(r.URL.Path, "/operations/%d", &operation); {
 	case v.down(r.Host):
 		did, response = isDown, vendorResponse{status: v.outage.Status}
 	case r.Method == http.MethodPost:
 		did, response = v.post(step, key, request)
+	case r.URL.Path == "/effects":
+		response = v.lookUp(step, r.URL.Query().Get("for"), r.URL.Query().Get("id"))
 	case err == nil:
 		response = vendorResponse{status: http.StatusOK, body: v.operations[operation].result}
 		request.For, _, _ = strings.Cut(response.body.ID, ".")
@@ -240,6 +246,9 @@ func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendo
 	default:
 		response.status = http.StatusOK // the health check
 	}
+	if r.Method == http.MethodPost {
+		v.arrivals[request.For] = append(v.arrivals[request.For], arrival{cmp.Or(request.Name, step.name), time.Now(), seq, request, did})
+	}
 	v.responded[request.For] = time.Now().Add(response.after)
 	v.count(string(did))
 	v.hub.Record(control.Event{
@@ -247,6 +256,16 @@ func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendo
 		Method: r.Method, Path: step.name + r.URL.Path, Status: response.status, Effects: len(v.ledger[request.For]),
 	})
 	return response
+}
+
+// lookUp responds with the id of an effect if that is visible, and otherwise with none.
+func (v *vendor) lookUp(step vendorStep, task, id string) vendorResponse {
+	if !slices.ContainsFunc(v.ledger[task], func(e ledgerEntry) bool {
+		return effectID(task, step.name, e.item) == id && e.step == step.name && !e.visible.After(time.Now())
+	}) {
+		id = ""
+	}
+	return vendorResponse{status: http.StatusOK, body: vendorResult{ID: id}}
 }
 
 // post handles a request for an effect with the next mishap of its script.
@@ -280,6 +299,8 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 		response.status = http.StatusServiceUnavailable
 	case forbids:
 		response.status = http.StatusForbidden
+	case unauthorised:
+		response.status = http.StatusUnauthorized
 	case failsBefore:
 		response.status = http.StatusInternalServerError
 	case storesDecline:
@@ -307,7 +328,7 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 // apply writes the effect to the ledger, or starts its operation, and returns the response for a success.
 func (v *vendor) apply(step vendorStep, request vendorRequest, m mishap) vendorResponse {
 	result := vendorResult{ID: effectID(request.For, step.name, request.Item), Status: "Succeeded"}
-	entry := ledgerEntry{step: step.name, item: request.Item, visible: time.Now()}
+	entry := ledgerEntry{step: step.name, item: request.Item, visible: time.Now(), seq: v.hub.Last()}
 	if step.polled || m.Does == landsLate {
 		entry.visible = entry.visible.Add(m.Takes)
 	}

@@ -22,6 +22,9 @@
 // Advice histories (advice_*) check the product from outside. An operator follows its
 // verdicts, and its reports are compared with the ledger of an unreliable downstream.
 //
+// Workflow histories (workflow_*) are advice histories whose tasks are generated workflows. Each
+// request carries what its function has seen so far, which is compared with the ledger.
+//
 // A crash is simulated by isolating the process from every service, because a cancelled context
 // would run clean-up code that a killed process does not.
 package sim

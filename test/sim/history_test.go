@@ -42,6 +42,9 @@ type logLine struct {
 
 // run plays a plan and checks its history.
 func (p plan) run(t *testing.T) *inspection {
+	if p.Workflows != nil {
+		return playWorkflows(t, p)
+	}
 	if p.Advice != nil {
 		return playAdvice(t, p)
 	}
@@ -51,7 +54,11 @@ func (p plan) run(t *testing.T) *inspection {
 // repeatCommand returns the command that repeats a plan until it fails.
 func (p plan) repeatCommand() string {
 	if p.Advice != nil {
-		return fmt.Sprintf("go test ./test/sim -run '^TestAdviceHistories$' -first=%d -seeds=1 -count=%d -failfast", p.Seed, *tries)
+		test := "TestAdviceHistories"
+		if p.Workflows != nil {
+			test = "TestWorkflowHistories"
+		}
+		return fmt.Sprintf("go test ./test/sim -run '^%s$' -first=%d -seeds=1 -count=%d -failfast", test, p.Seed, *tries)
 	}
 	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d", p.Seed)
 }

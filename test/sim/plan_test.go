@@ -113,7 +113,8 @@ type plan struct {
 	Tasks                              map[string]string // execution → type
 	Payloads                           map[string]string // as submitted, by task
 	Stock                              []stockPlan
-	Advice                             *advicePlan // nil unless it is an advice history
+	Advice                             *advicePlan   // nil unless it is an advice or workflow history
+	Workflows                          *workflowPlan // nil unless it is a workflow history
 }
 
 // stockPlan is one stock event. Transport is its message id.

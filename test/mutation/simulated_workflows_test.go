@@ -1,0 +1,23 @@
+package mutation
+
+// workflows is like advice, for workflow histories.
+const workflows = "WORKFLOW "
+
+var workflowHistoryMutants = []mutant{
+	{
+		invariants: workflows + "REJECTED", description: "a rejection after an unknown outcome is returned to the function", file: "journal/decide.go",
+		original: `reason == message.DownstreamRejected && effect != EffectUnknown {`, replacement: `reason == message.DownstreamRejected {`,
+	},
+	{
+		invariants: workflows + "UNDO", description: "compensations run in the order of their steps", file: "worker/workflow_end.go",
+		original: `slices.Backward(f.compensations)`, replacement: `slices.All(f.compensations)`,
+	},
+	{
+		invariants: workflows + "SIGNAL", description: "a consumed signal ends the next wait too", file: "journal/signal.go",
+		original: `(e.Kind == KindSignal || e.Kind == KindIgnored)`, replacement: `e.Kind == KindIgnored`,
+	},
+	{
+		invariants: workflows + "WINS", description: "a signal is not written into a waiting claim", file: "claim/signal.go",
+		original: `next.HasSignal(s.ID):`, replacement: `next.HasSignal(s.ID), next.Workflow != nil && next.Workflow.Wait != nil:`,
+	},
+}

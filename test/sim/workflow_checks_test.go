@@ -1,0 +1,290 @@
+package sim
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
+)
+
+// The further checks of workflow histories.
+const (
+	checkTrail    = "TRAIL"    // every run of a function sees the same outcomes, and they agree with the ledger
+	checkRejected = "REJECTED" // a function sees a rejection only after a final one, with no call in doubt
+	checkUndo     = "UNDO"     // compensations undo what was applied, in reverse, and no step follows them
+	checkEffect   = "EFFECT"   // the effect of every finished run agrees with the ledger
+	checkTimer    = "TIMER"    // no sleep or timeout ends early
+	checkSignal   = "SIGNAL"   // an accepted signal is stored once, and consumed at most once
+	checkWins     = "WINS"     // a signal that was accepted well before the timeout wins
+)
+
+var workflowChecks = []string{checkOnce, checkCancel, checkMessages, checkEnds, checkTrail, checkRejected, checkUndo, checkEffect, checkTimer, checkSignal, checkWins}
+
+// workflowRecord is what the vendor and Cosmos DB have recorded about one workflow.
+type workflowRecord struct {
+	*workflowHistory
+	id       string
+	program  []instruction
+	ledger   []ledgerEntry
+	requests []arrival
+	claims   []workflowClaim // every version
+	trail    trail           // of the last request
+}
+
+// workflowClaim is one version of a claim.
+type workflowClaim struct {
+	commit
+	*document `json:"-"`
+	Workflow  struct {
+		Entries []struct {
+			Name      string
+			Rejection json.RawMessage
+		}
+	}
+	Signals []struct{ Value string }
+}
+
+func (w *workflowHistory) checkHistory() {
+	for _, problem := range w.h.problems {
+		w.checked.violate("SIM", "%s", problem)
+	}
+	for _, id := range w.executions() {
+		r := workflowRecord{workflowHistory: w, id: id, program: w.programs[id], ledger: w.vendor.entries(id), requests: w.vendor.requests(id), claims: w.claimsOf(id)}
+		w.checkLedger(id)
+		w.checkCancelled(id)
+		r.checkRequests()
+		r.checkWaits()
+		r.checkEffects()
+		r.checkEnd()
+		w.checkMessages(id, r.checkSignals())
+	}
+}
+
+func (w *workflowHistory) claimsOf(id string) (claims []workflowClaim) {
+	if w.ExistingQueue {
+		id = standalone.ClaimID(message.Tasks, workflowType, id)
+	}
+	for _, c := range w.h.commits {
+		for _, v := range c.versions {
+			if v.container == "claims" && v.id == id && v.doc != nil {
+				stored := workflowClaim{commit: c, document: v.doc}
+				if err := json.Unmarshal(v.text, &stored); err != nil {
+					w.checked.violate("SIM", "%v", err)
+				}
+				claims = append(claims, stored)
+			}
+		}
+	}
+	return claims
+}
+
+// applied reports whether the ledger has an effect that was visible by the given time.
+func (r *workflowRecord) applied(s vendorStep, n int, by time.Time) bool {
+	return slices.ContainsFunc(r.ledger, func(e ledgerEntry) bool { return e.step == s.name && e.item == n && !e.visible.After(by) })
+}
+
+func (r *workflowRecord) everApplied(s vendorStep, n int) bool {
+	return r.applied(s, n, r.start.Add(r.h.lasted))
+}
+
+// checkRequests compares the trail of each request with the ledger and with the trails before it.
+func (r *workflowRecord) checkRequests() {
+	undoing := false
+	for k, request := range r.requests {
+		seen, undoes := trail(strings.Fields(request.After)), request.step == stepName(r.program[request.Item].Undo, request.Item)
+		what := fmt.Sprintf("%s calls %s after %v", r.id, request.step, seen)
+		for n, outcome := range seen {
+			i := r.program[n]
+			// A replay may take a patch if the step after it was not applied.
+			open := i.Patch && !undoes && k < len(r.requests)-1
+			r.expect(checkTrail, i.Patch || n >= len(r.trail) || outcome == r.trail[n], "%s, but an earlier run saw %v", what, r.trail)
+			switch {
+			case i.Op != opCall:
+			case outcome == sawApplied:
+				r.expect(checkTrail, r.applied(i.Step, n, request.at), "%s, but step %d was not applied", what, n)
+			case outcome == sawRejected:
+				r.checkRejection(n)
+			case outcome != sawSkipped || !open:
+				r.expect(checkTrail, outcome == sawSkipped && !r.everApplied(i.Step, n), "%s, which is wrong about step %d", what, n)
+			}
+		}
+		if r.trail = seen; undoes {
+			undoing = true
+			r.checkCompensation(request, what)
+		} else {
+			r.expect(checkUndo, !undoing, "%s, and after a compensation", what)
+		}
+	}
+}
+
+// checkRejection checks a step that the function has seen rejected.
+func (r *workflowRecord) checkRejection(n int) {
+	s := r.program[n].Step
+	var responses []behaviour
+	for _, request := range r.requests {
+		if request.step == stepName(s, n) {
+			responses = append(responses, request.did)
+		}
+	}
+	final := slices.Contains(responses, forbids) || slices.Contains(responses, storesDecline)
+	doubted := (slices.Contains(responses, breaksBefore) || slices.Contains(responses, failsBefore)) && !r.asserted[effectID(r.id, s.name, n)]
+	r.expect(checkRejected, final && !doubted && !r.everApplied(s, n), "%s sees step %d rejected after %q", r.id, n, responses)
+}
+
+// checkCompensation requires that the function has failed, and that it has seen every effect.
+func (r *workflowRecord) checkCompensation(request arrival, what string) {
+	last := len(r.trail) - 1
+	r.expect(checkUndo, !r.program[last].Optional && slices.Contains([]string{sawRejected, sawTimeout, sawFailure}, r.trail[last]), "%s, which is no failure", what)
+	r.expect(checkUndo, r.applied(r.program[request.Item].Step, request.Item, request.at), "%s, but its step was not applied", what)
+	for n, i := range r.program {
+		if n > request.Item && r.everApplied(i.Step, n) {
+			r.expect(checkUndo, n < last && (i.Undo.name == "" || r.applied(i.Undo, n, request.at)), "%s, but the later step %d is not undone", what, n)
+		}
+	}
+}
+
+// clockMargin allows for the whole seconds of Cosmos DB's clock.
+const clockMargin = 2 * second
+
+// checkWaits checks the waits of the last trail against the earliest time at which each can end.
+func (r *workflowRecord) checkWaits() {
+	earliest := r.start
+	for n, outcome := range r.trail {
+		i := r.program[n]
+		if at := slices.IndexFunc(r.requests, func(a arrival) bool { return a.step == stepName(i.Step, n) }); at >= 0 {
+			earliest = message.Latest(earliest, r.requests[at].at)
+		}
+		if outcome == sawSlept || outcome == sawTimeout {
+			earliest = earliest.Add(i.Wait)
+			next := r.requests[slices.IndexFunc(r.requests, func(a arrival) bool { return len(strings.Fields(a.After)) > n })]
+			r.expect(checkTimer, next.at.After(earliest.Add(-clockMargin)), "%s calls %s %v before wait %d can have ended", r.id, next.step, earliest.Sub(next.at), n)
+		}
+		if i.Op == opAwait && outcome != sawSkipped {
+			r.checkAwait(n, earliest)
+		}
+	}
+}
+
+func (r *workflowRecord) checkAwait(n int, timeout time.Time) {
+	outcome, sent := r.trail[n], false
+	for _, s := range r.signals {
+		if s.Task != r.id || s.Name != r.program[n].Signal || s.Malformed || slices.Contains(r.trail[:n], s.Value) {
+			continue
+		}
+		sent = sent || s.Value == outcome
+		if due, ok := r.due(s); ok && outcome == sawTimeout {
+			r.expect(checkWins, due.After(timeout.Add(-clockMargin)), "wait %d of %s times out at least %v after %s", n, r.id, timeout.Sub(due), s.Value)
+		}
+	}
+	r.expect(checkSignal, sent || outcome == sawTimeout, "wait %d of %s returns %q, which was not sent or is consumed: %v", n, r.id, outcome, r.trail)
+}
+
+func (c workflowClaim) copiesOf(s sentSignal) (n int) {
+	for _, stored := range c.Signals {
+		if strings.Trim(stored.Value, `[]"`) == s.Value {
+			n++
+		}
+	}
+	return n
+}
+
+// due returns when a signal must be in its claim: once it is accepted, or if Azure fails, once the
+// relay has run after the faults. It is earlier if the signal was stored earlier.
+func (r *workflowRecord) due(s sentSignal) (at time.Time, accepted bool) {
+	if at = s.accepted; r.azureFails() {
+		at = message.Latest(at, r.start.Add(faultPhase+r.pace.relayAge+4*r.pace.relayPeriod))
+	}
+	if i := slices.IndexFunc(r.claims, func(c workflowClaim) bool { return c.copiesOf(s) > 0 }); i >= 0 && r.claims[i].at.Before(at) {
+		at = r.claims[i].at
+	}
+	return at, !s.accepted.IsZero()
+}
+
+// checkSignals checks the last version of the claim, and returns how many wake-ups may have been sent.
+func (r *workflowRecord) checkSignals() (wakeUps int) {
+	closed := slices.IndexFunc(r.claims, func(c workflowClaim) bool {
+		return c.Status == "COMPLETED" || c.Status == "CANCELLED" || c.CancelRequested
+	})
+	for _, s := range r.signals {
+		if s.Task != r.id || len(r.claims) == 0 {
+			continue
+		}
+		wakeUps += s.requests
+		due, accepted := r.due(s)
+		copies := r.claims[len(r.claims)-1].copiesOf(s)
+		required := accepted && (closed < 0 || due.Before(r.claims[closed].at))
+		r.expect(checkSignal, copies == 1 || copies == 0 && !required, "the claim of %s has %s %d times", r.id, s.Value, copies)
+	}
+	return wakeUps
+}
+
+// checkEffects checks the effect in every claim of a finished run, and in the last report.
+func (r *workflowRecord) checkEffects() {
+	for _, c := range r.claims {
+		if c.Status == "FAILED" || c.Status == "CANCELLED" {
+			r.checkEffect(fmt.Sprint("at event ", c.seq, ", the claim"), c.effect, c, slices.DeleteFunc(slices.Clone(r.ledger), func(e ledgerEntry) bool { return e.seq >= c.seq }))
+		}
+	}
+	if report := r.reports[r.id]; len(r.claims) > 0 && (report.status == "FAILED" || report.status == "CANCELLED") {
+		r.checkEffect("the last report", report.effect, r.claims[len(r.claims)-1], r.ledger)
+	}
+}
+
+func (r *workflowRecord) checkEffect(where, effect string, c workflowClaim, ledger []ledgerEntry) {
+	var names []string
+	remaining, recorded := 0, true
+	for _, e := range ledger {
+		name := fmt.Sprint(e.step, ":", e.item)
+		names, remaining = append(names, name), remaining+1
+		if e.step == r.program[e.item].Undo.name {
+			remaining -= 2
+		}
+		recorded = recorded && c.finished(name)
+	}
+	holds := map[string]bool{
+		"none":        len(ledger) == 0,
+		"compensated": len(ledger) > 0 && remaining == 0,
+		"partial":     len(ledger) > 0 && recorded,               // until the function has ended, more compensations may follow
+		"applied":     r.everApplied(shipStep, len(r.program)-1), // the last call ended after a cancel
+		"unknown":     true,
+	}
+	r.expect(checkEffect, holds[effect], "%s of %s has the effect %q, and the ledger has %v", where, r.id, effect, names)
+}
+
+func (c workflowClaim) finished(step string) bool {
+	for _, e := range c.Workflow.Entries {
+		if e.Name == step && e.Rejection == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// checkEnd requires that a workflow has completed, or has failed and undone what it can.
+func (r *workflowRecord) checkEnd() {
+	report, last := r.reports[r.id], len(r.program)-1
+	if r.cancelledWith(r.id) {
+		return
+	}
+	r.expect(checkEnds, report.ended(), "%s is still %s (run %d, %s at %q, verdict %q)", r.id, report.status, report.run, report.reason, report.failedStep, report.verdict)
+	if !report.ended() {
+		return
+	}
+	completed, want := report.status == "COMPLETED", "none"
+	r.expect(checkEnds, completed == r.everApplied(shipStep, last), "%s is %s after %v", r.id, report.status, r.trail)
+	for n, i := range r.program {
+		switch {
+		case !r.everApplied(i.Step, n):
+		case i.Undo.name == "":
+			want = "partial"
+		default:
+			r.expect(checkUndo, r.everApplied(i.Undo, n) != completed, "%s is %s, and step %d is undone: %t", r.id, report.status, n, completed)
+			want = strings.Replace(want, "none", "compensated", 1)
+		}
+	}
+	r.expect(checkEffect, completed || report.effect == want, "%s ends with the effect %s, want %s", r.id, report.effect, want)
+}

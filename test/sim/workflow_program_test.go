@@ -1,0 +1,200 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"oneeffect"
+)
+
+const workflowType = "workflow"
+
+// operation is what an instruction does.
+type operation int
+
+const (
+	opCall operation = iota // a step with an effect
+	opRead                  // a read-only step, whose result differs on every call
+	opSleep
+	opAwait // a wait for a signal
+	opFail  // the function returns an error
+)
+
+// instruction is one statement of a generated workflow function. Its position is the item of its
+// effect, and of its compensation's.
+type instruction struct {
+	Op       operation
+	Step     vendorStep
+	Undo     vendorStep // zero: no compensation
+	Lookup   bool
+	Optional bool // the function continues after a rejection or a timeout
+	Branch   bool // it runs for half of the outcomes of the instruction before it
+	Patch    bool // a later release adds it, behind Patched
+	Signal   string
+	Wait     time.Duration
+}
+
+// trail is what a workflow function has seen: one outcome for each instruction so far. That of a
+// read or a signal is its value. Every request carries the trail, so the checks need no journal.
+type trail []string
+
+// The other outcomes.
+const (
+	sawSkipped  = "-"
+	sawApplied  = "applied"
+	sawRejected = "rejected"
+	sawSlept    = "slept"
+	sawTimeout  = "timeout"
+	sawFailure  = "failure"
+)
+
+// breakage is a change that the journal of a task contradicts, because the step was applied.
+type breakage struct {
+	at  int
+	how string
+}
+
+const (
+	renamesStep = "renames the step"
+	dropsStep   = "drops the step"
+	failsAtStep = "fails before the step"
+)
+
+// release is the code that a worker runs.
+type release struct {
+	patched bool
+	broken  map[string]breakage // by task
+}
+
+// interpreter runs the generated programs as one worker's workflow function.
+type interpreter struct {
+	release
+	worker   *oneeffect.Worker
+	programs map[string][]instruction
+	quotes   *atomic.Int64
+}
+
+type goWorkflow = oneeffect.Workflow[vendorRequest]
+
+func stepName(s vendorStep, n int) string { return fmt.Sprint(s.name, ":", n) }
+
+func (in interpreter) register() {
+	oneeffect.HandleWorkflow(in.worker, workflowType, in.run,
+		oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute))
+}
+
+func (in interpreter) run(wf *goWorkflow) (string, error) {
+	var seen trail
+	previous, broken := "", in.broken[wf.Payload.For]
+	for n, i := range in.programs[wf.Payload.For] {
+		name, change := stepName(i.Step, n), ""
+		if broken.at == n {
+			change = broken.how
+		}
+		switch {
+		case change == renamesStep:
+			name += "-renamed"
+		case change == failsAtStep:
+			return "", errors.New("the new release fails")
+		case change == dropsStep, i.Branch && crc32.ChecksumIEEE([]byte(previous))%2 == 0, i.Patch && (!in.patched || !wf.Patched(name)):
+			seen = append(seen, sawSkipped)
+			continue
+		}
+		outcome, err := in.execute(wf, i, n, name, &seen)
+		if seen = append(seen, outcome); err != nil && !i.Optional {
+			return "", err
+		}
+		if !i.Patch {
+			previous = outcome
+		}
+	}
+	return "done", nil
+}
+
+// execute returns an instruction's outcome. A compensation sends seen as it is when the function has returned.
+func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string, seen *trail) (string, error) {
+	switch i.Op {
+	case opRead:
+		return oneeffect.RunStep(wf, fmt.Sprint("quote:", n), oneeffect.ReadOnly(), func(ctx context.Context, t goTask) (string, error) {
+			_, err := getResult(ctx, t, shipStep.url()+"health")
+			return fmt.Sprint("quote", in.quotes.Add(1)), err
+		})
+	case opSleep:
+		wf.Sleep(fmt.Sprint("sleep:", n), i.Wait)
+		return sawSlept, nil
+	case opAwait:
+		value, err := oneeffect.WaitForSignal[string](wf, i.Signal, i.Wait)
+		if err != nil {
+			value = sawTimeout
+		}
+		return value, err
+	case opFail:
+		return sawFailure, errors.New("the order is refused")
+	}
+	idempotency, options := i.Step.declaration(in.worker)
+	if i.Lookup {
+		options = append(options, oneeffect.WithLookup(lookupOf(i.Step, n)))
+	}
+	result, err := oneeffect.RunStep(wf, name, idempotency, callOf(i.Step, n, seen), options...)
+	if err != nil {
+		return sawRejected, err
+	}
+	if i.Undo.name != "" {
+		in.compensate(wf, i, n, seen)
+	}
+	if result.ID != effectID(wf.Payload.For, i.Step.name, n) {
+		return "result:" + result.ID, nil
+	}
+	return sawApplied, nil
+}
+
+func (in interpreter) compensate(wf *goWorkflow, i instruction, n int, seen *trail) {
+	idempotency, options := i.Undo.declaration(in.worker)
+	if i.Lookup {
+		options = append(options, oneeffect.WithLookup(func(ctx context.Context, t goTask) (struct{}, bool, error) {
+			_, found, err := lookupOf(i.Undo, n)(ctx, t)
+			return struct{}{}, found, err
+		}))
+	}
+	wf.Compensate(stepName(i.Undo, n), idempotency, func(ctx context.Context, t goTask) error {
+		_, err := callOf(i.Undo, n, seen)(ctx, t)
+		return err
+	}, options...)
+}
+
+func callOf(s vendorStep, n int, seen *trail) func(context.Context, goTask) (vendorResult, error) {
+	return func(ctx context.Context, t goTask) (vendorResult, error) {
+		t.Payload.Item, t.Payload.Name, t.Payload.After = n, stepName(s, n), strings.Join(*seen, " ")
+		if s.retried {
+			return s.callLikeAnSDK(ctx, t)
+		}
+		return oneeffect.PostJSON[vendorResult](ctx, t, s.url(), t.Payload)
+	}
+}
+
+func lookupOf(s vendorStep, n int) func(context.Context, goTask) (vendorResult, bool, error) {
+	return func(ctx context.Context, t goTask) (vendorResult, bool, error) {
+		result, err := getResult(ctx, t, s.url()+"effects?for="+t.Payload.For+"&id="+effectID(t.Payload.For, s.name, n))
+		return result, result.ID != "", err
+	}
+}
+
+func getResult(ctx context.Context, t goTask, url string) (result vendorResult, err error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return result, err
+	}
+	response, err := t.HTTPClient.Do(request)
+	if err := oneeffect.CheckResponse(response, err); err != nil {
+		return result, err
+	}
+	err = json.NewDecoder(response.Body).Decode(&result)
+	return result, errors.Join(err, response.Body.Close())
+}
