@@ -167,3 +167,16 @@ func TestWorkflow_DeferredCallsDoNothingWhenItIsLeft(t *testing.T) {
 		t.Errorf("%+v after calls of %q", result, paths)
 	}
 }
+
+func TestWorkflow_LongestYAMLListRuns(t *testing.T) {
+	yaml := "- type: t\n  steps:\n"
+	for i := range 200 {
+		yaml += fmt.Sprintf("  - {name: s%d, when: .payload, request: {url: 'https://api.example/things'}, idempotency: {honoured: true, window: 24h}}\n", i)
+	}
+	api := &oneeffecttest.FakeAPI{}
+	oneeffecttest.Run(t, oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: api}, func(t *testing.T, sys *oneeffecttest.System) {
+		if result := sys.Wait(sys.Submit("t", true)); result.Status != oneeffecttest.Completed || api.Effects() != 200 {
+			t.Errorf("%s %s after %d effects", result.Status, result.Error, api.Effects())
+		}
+	})
+}

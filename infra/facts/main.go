@@ -114,7 +114,7 @@ func declaredHandler(h *handler.Handler) constraints.Handler {
 		KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),
 		Attempts:   constraints.Is(h.Type+" retry.attempts", h.Retry.Attempts),
 		BackoffMax: constraints.Is(h.Type+" retry.backoff", h.Retry.BackoffMax),
-		Result:     constraints.Constant("the maximum stored result size", claim.MaxValue),
+		Result:     constraints.Constant("the maximum stored result size", claim.MaxValuePerStep(h)),
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -21,6 +23,15 @@ const MaxValue = 64 << 10
 
 // MaxStepValue is the largest value that is stored for later steps.
 const MaxStepValue = 16 << 10
+
+// MaxValuePerStep is the most that a claim stores for each of a handler's declared steps, on
+// average. A workflow's journal has one limit for all its results.
+func MaxValuePerStep(h *handler.Handler) int {
+	if h.Workflow == nil {
+		return MaxValue
+	}
+	return min(MaxValue, (MaxValue+journal.MaxValues)/max(len(h.Steps), 1))
+}
 
 // NewResult computes the digest of a downstream's result. omitted is the digest of a
 // value that the handler has already dropped for its size.

@@ -98,7 +98,7 @@ func declarations(handlers map[string]*handler.Handler) (all []constraints.Handl
 			KeyWindow:  constraints.Is(h.Type+" idempotency.window", h.KeyWindow()),
 			Attempts:   constraints.Is(h.Type+" retry.attempts", h.Retry.Attempts),
 			BackoffMax: constraints.Is(h.Type+" retry.backoff", h.Retry.BackoffMax),
-			Result:     constraints.Constant("the stored result size", claim.MaxValue),
+			Result:     constraints.Constant("the stored result size", claim.MaxValuePerStep(h)),
 		})
 	}
 	return all
