@@ -160,7 +160,7 @@ type Call struct {
 
 	OperationDigest string // for Poll: that of the accepted call; empty if an older worker stored it
 
-	// Barred, if set, returns why a non-idempotent call must no longer start, or "". A handler
+	// Barred, if set, returns why the call must no longer start, or "". A handler
 	// that has waited before its request, such as for a token, checks it before it sends.
 	Barred func() string
 }

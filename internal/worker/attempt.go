@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -27,7 +28,7 @@ type attempt struct {
 	permit   Permit           // set by admit; may be nil
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
 	decision journal.Decision // set by record
-	expired  bool             // set by tooLate
+	expired  atomic.Bool      // set by tooLate
 	fenced   int64            // the fence under which a write was rejected, or 0
 
 	permitReturned bool

@@ -16,7 +16,7 @@ import (
 // claim and is dead-lettered alone, so a resend or a replay can still run the task.
 
 // tooLate returns why the holder must not start the task, or "". A task that has or may have
-// an effect continues, and so does a workflow that has waited.
+// an effect continues, and so does a workflow that has waited. A handler's goroutine may call it.
 func (a *attempt) tooLate() string {
 	if !a.delivery.Expired() {
 		return ""
@@ -24,13 +24,13 @@ func (a *attempt) tooLate() string {
 	if current := a.lease.Claim(); current.EffectIfNotApplied() != journal.EffectNone || current.HasWaited() {
 		return ""
 	}
-	a.expired = true
+	a.expired.Store(true)
 	return "the message has expired"
 }
 
 // withoutBackoff makes a task that was skipped for its message's expiry due at once.
 func (a *attempt) withoutBackoff(p journal.Pause) journal.Pause {
-	if a.expired {
+	if a.expired.Load() {
 		p.Delay, p.Until = 0, time.Time{}
 	}
 	return p

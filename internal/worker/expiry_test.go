@@ -75,6 +75,40 @@ func TestExpiry_StartsNoTask(t *testing.T) { // W9
 	}
 }
 
+func TestExpiry_BarsAFirstCallThatWaited(t *testing.T) { // W9
+	for _, c := range []struct {
+		steps  []string // the last one waits past the expiry, as for a token
+		reason string
+		sent   int
+	}{
+		{[]string{"a"}, message.MessageExpired, 0},
+		{[]string{"-a"}, message.MessageExpired, 0},
+		{[]string{"a", "b"}, "", 2},
+		{[]string{"a", "-b"}, "", 2},
+	} {
+		withEnv(t, func(t *testing.T, b *env) {
+			b.steps(c.steps...)
+			sent := 0
+			b.respond = func(_ context.Context, call message.Call) message.Outcome {
+				if len(b.calls) == len(c.steps) {
+					time.Sleep(3 * time.Second)
+				}
+				if call.Barred != nil && call.Barred() != "" {
+					return message.Outcome{Effect: message.EffectNotApplied, NoCall: true, Retry: true, Free: true}
+				}
+				sent++
+				return succeeded
+			}
+			if s := b.deliverUntil(b.expiring(2 * time.Second)); s.Reason != c.reason || sent != c.sent {
+				t.Errorf("%q: %+v after %d requests", c.steps, s, sent)
+			}
+			if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete || sent != len(c.steps) {
+				t.Errorf("%q: a resend gave %+v after %d requests", c.steps, s, sent)
+			}
+		})
+	}
+}
+
 func TestExpiry_DelaysNoResend(t *testing.T) { // W9
 	withEnv(t, func(t *testing.T, b *env) {
 		b.deliverUntil(b.expiring(0))

@@ -38,7 +38,10 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	if step.Idempotent || kind != claim.KindCall {
 		a.lease.OnCancel(func() { cancel(ErrCancelled) })
 	} else { // cutting off a non-idempotent call would lose its outcome
-		input.Barred = func() string { return a.barred(ctx) }
+		input.Barred = func() string { return cmp.Or(a.barred(ctx), a.tooLate()) }
+	}
+	if step.Idempotent && kind == claim.KindCall && !a.delivery.ExpiresAt.IsZero() {
+		input.Barred = a.tooLate
 	}
 
 	start := time.Now()
