@@ -42,9 +42,10 @@ type Step struct {
 	Timeout    time.Duration // of one request
 
 	// For a workflow's steps.
-	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow
-	NeedsValue bool // the workflow cannot continue without the result's value
-	Pinned     bool // the Digest must stay the same after the step has finished, as in a fixed list
+	ReadOnly     bool // the step has no effect. It is also Idempotent, without a KeyWindow
+	NeedsValue   bool // the workflow cannot continue without the result's value
+	MayNeedValue bool // it continues without the value, but a later request may read it, so a resolve must supply it
+	Pinned       bool // the Digest must stay the same after the step has finished, as in a fixed list
 
 	// Digest identifies the request (message.PlanDigest), or is empty. A task that may have
 	// made this call continues only on a worker with the same Name, Idempotent and Digest.

@@ -52,7 +52,7 @@ func NoStep() Plan { return Plan{Steps: []PlannedStep{}, Idempotent: true, Workf
 // NextStep returns the plan of a workflow whose pending step is s. undoes is as in Entry.
 func NextStep(s handler.Step, undoes int) Plan {
 	plan := PlanOf([]handler.Step{s})
-	plan.Workflow, plan.Steps[0].Undoes, plan.Steps[0].NeedsValue = true, undoes, s.NeedsValue
+	plan.Workflow, plan.Steps[0].Undoes, plan.Steps[0].NeedsValue = true, undoes, s.NeedsValue || s.MayNeedValue
 	if undoes > 0 {
 		plan.Steps[0].Kind = KindUndo
 	} else if s.ReadOnly {

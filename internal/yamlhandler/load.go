@@ -110,7 +110,7 @@ func (l *Loaded) add(d Declared, o Options) error {
 		}
 		c.inWorkflow = d.isWorkflow()
 		step := c.step()
-		step.NeedsValue, step.Pinned = d.decidesOn(i), c.inWorkflow
+		step.NeedsValue, step.MayNeedValue, step.Pinned = d.decidesOn(i), c.inWorkflow && r.valueRead, c.inWorkflow
 		h.Steps, l.callers = append(h.Steps, step), append(l.callers, c)
 	}
 	if d.isWorkflow() {
@@ -174,5 +174,6 @@ type Request struct {
 	lookup   *lookup
 	secrets  secrets
 
-	inputs []resultInput // one for each earlier step
+	inputs    []resultInput // one for each earlier step
+	valueRead bool          // a later step or a compensation may read the value of its result
 }

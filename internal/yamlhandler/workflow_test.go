@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -73,6 +74,30 @@ func TestWorkflow_OnlyWhenAndCompensateNeedFormat3(t *testing.T) {
 		}
 		if got, _ := loaded.Handlers[0].Format(); got != want {
 			t.Errorf("%q requires format %d, want %d", fields, got, want)
+		}
+	}
+}
+
+func TestWorkflow_ResolveRequiresAValueThatIsRead(t *testing.T) {
+	const a, b = "name: a, when: true, " + aCall, "name: b, " + aCall
+	for file, want := range map[string]struct{ required, stopsWithout bool }{
+		stepsFile(a, b): {},
+		stepsFile(a, "name: b, "+reading(".steps.a.ref")):                                                  {},
+		stepsFile(a, b+`, when: ".steps.a != null"`):                                                       {},
+		stepsFile(a, b, "name: c, "+reading(".steps.b.value.id")):                                          {},
+		stepsFile(a, b, "name: c, "+reading(".steps.a.value.id")):                                          {required: true},
+		stepsFile(a, "name: b, "+reading(".steps.a | tojson")):                                             {required: true},
+		stepsFile(a+", compensate: {"+reading(".steps.a.value.id")+"}", b):                                 {required: true},
+		stepsFile(a, `name: b, request: {url: "http://h/", results: true}, idempotency: {honoured: true}`): {required: true},
+		stepsFile(a, b+`, when: ".steps.a.value.ok"`):                                                      {required: true, stopsWithout: true},
+	} {
+		loaded, err := Load("f", strings.NewReader(file), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		step := loaded.Handlers[0].Steps[0]
+		if required := journal.NextStep(step, 0).Steps[0].NeedsValue; required != want.required || step.NeedsValue != want.stopsWithout {
+			t.Errorf("%s\nrequired %t, stops without it %t; want %+v", file, required, step.NeedsValue, want)
 		}
 	}
 }
