@@ -180,6 +180,19 @@ func TestBodies_QuotedPayloadThatTheKeyDoesNotRead(t *testing.T) {
 	}
 }
 
+func TestBodies_ObjectAndItsStringAreOneMessage(t *testing.T) {
+	const object = `{"city":"Graz","n":9007199254740993}`
+	forms := []amqpBody{dataBody(object), dataBody(strconv.Quote(object))}
+	for first := range forms {
+		withParcels(t, ".properties.id", ship[parcel], func(t *testing.T, p *parcels) {
+			p.send(forms[first], forms[1-first])
+			p.want(t, 0, `{"city":"Graz"}`)
+			p.send(dataBody(strconv.Quote(strings.Replace(object, "993", "992", 1))))
+			p.want(t, 1, `{"city":"Graz"}`)
+		})
+	}
+}
+
 // Release c3542ac read an AMQP string as a data section with the same bytes is read.
 func TestBodies_MisreadStringStaysADuplicate(t *testing.T) {
 	const text = `{"city":"Zürich"}`

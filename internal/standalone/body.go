@@ -64,9 +64,12 @@ func (c *Consumer) usable(ctx context.Context, m parsed) bool {
 	return err == nil
 }
 
+// unquotes reports whether the payload is a string whose JSON the handler decodes.
+func (c *Consumer) unquotes(m parsed) bool { return m.quoted && c.options.Unquoting[m.route] }
+
 // warnOfQuotedPayload warns, once for each handler, that it receives JSON as a string.
 func (c *Consumer) warnOfQuotedPayload(ctx context.Context, m parsed) {
-	if !m.quoted || c.options.Unquoting[m.route] {
+	if !m.quoted || c.unquotes(m) {
 		return
 	}
 	if _, warned := c.warnedOfQuoted.LoadOrStore(m.route, true); !warned {

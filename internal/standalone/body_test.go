@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"io"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/worker"
 
 	"github.com/go-json-experiment/json"
 )
@@ -151,6 +153,28 @@ func TestDecode_TypeFromFindsTheClaimOfTheQuotedPayload(t *testing.T) {
 	after := inputOf(t, consumer(t, Options{Format: FormatJSON, TypeFrom: ".body.kind"}, "Placed"), d)
 	if f := after.Formers; len(f) != 1 || f[0].ID != before.ExecutionID || !bytes.Equal(f[0].Payload, before.Payload) {
 		t.Errorf("formers = %+v, want %+v", f, before.Task)
+	}
+}
+
+func TestDecode_UnquotingHandlerFindsTheClaimOfEitherForm(t *testing.T) {
+	const object = `{"id":7}`
+	quoted := strconv.Quote(object)
+	decode := func(body, typeFrom string, unquotes bool) worker.Task {
+		o := Options{Format: FormatJSON, Type: "ship", TypeFrom: typeFrom, Unquoting: map[string]bool{"ship": unquotes}}
+		return inputOf(t, consumer(t, o, "ship"), newDelivery(body, "", nil))
+	}
+	released, plain := decode(quoted, "", false), decode(object, "", true)
+	if got := decode(quoted, "", true); got.Fingerprint != plain.Fingerprint || string(got.Payload) != quoted {
+		t.Errorf("got %+v, want the string with the object's fingerprint", got)
+	}
+	for typeFrom, earlier := range map[string][]worker.Task{"": {released}, NoType: {released, plain}} {
+		formers := decode(quoted, typeFrom, true).Formers
+		for _, e := range earlier {
+			stored := claim.Claim{Fingerprint: e.Fingerprint}
+			if !slices.ContainsFunc(formers, func(f worker.Former) bool { return f.ID == e.ExecutionID && stored.Matches("", f.Payload) }) {
+				t.Errorf("-type-from %q: the claim of %s is not among %+v", typeFrom, e.Payload, formers)
+			}
+		}
 	}
 }
 

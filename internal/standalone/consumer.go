@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/content"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/jq"
@@ -142,7 +143,12 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 	if err != nil {
 		return worker.Task{}, err
 	}
-	fingerprint, err := claim.Fingerprint("", m.payload) // without the handler's name
+	compared, digits := m.payload, ""
+	if c.unquotes(m) { // the object and its string are one message
+		compared, _ = content.Unquote(m.payload)
+		digits = message.Digits(compared)
+	}
+	fingerprint, err := claim.Fingerprint("", compared) // without the handler's name
 	if err != nil {
 		return worker.Task{}, invalid(err, "the payload is invalid"+seeDeadLetter)
 	}
@@ -158,6 +164,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 			Run: max(run, 1), Asserted: property(d.Properties, delivery.PropertyAsserted) == "true", NewKey: property(d.Properties, delivery.PropertyNewKey) == "true",
 		},
 		Fingerprint: fingerprint,
+		Digits:      digits,
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(key), MessageID: storable(d.OriginalID)},
 		Formers:     c.formerTasks(ctx, d, m, key),
 		Advice:      advice,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"oneeffect/internal/content"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/receipt"
 	"oneeffect/internal/worker"
@@ -87,7 +88,16 @@ func (c *Consumer) formerTasks(ctx context.Context, d delivery.Delivery, m parse
 	for _, f := range c.formers(ctx, d, m, key) {
 		tasks = append(tasks, worker.Former{ID: ClaimID(c.options.Consumer, f.messageType, f.key), Payload: f.payload, SameKey: f.sameKey})
 	}
-	return tasks
+	if !c.unquotes(m) {
+		return tasks
+	}
+	// A claim has the fingerprint of the object, or of the string if c3542ac stored it.
+	for _, t := range tasks {
+		if object, quoted := content.Unquote(t.Payload); quoted {
+			tasks = append(tasks, worker.Former{ID: t.ID, Payload: object})
+		}
+	}
+	return append(tasks, worker.Former{ID: ClaimID(c.options.Consumer, m.messageType, key), Payload: m.payload})
 }
 
 // formerEvents returns the former forms of e, which p built from the message and key.

@@ -91,7 +91,7 @@ func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	t := &a.task
 	req := claim.Request{
-		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: cmp.Or(t.digits, message.Digits(t.Payload)), Origin: t.Origin,
+		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.digits(), Origin: t.Origin,
 		Run: t.Run, Deadline: a.runDeadline(), NotAfter: t.NotAfter, Asserted: t.Asserted, NewKey: t.NewKey,
 		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerNow, Trace: observe.LinkTarget(ctx),
 	}

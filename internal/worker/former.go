@@ -6,6 +6,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
 )
 
 // Former is a task as an earlier release or configuration derived it from the same message.
@@ -28,14 +29,14 @@ func (a *attempt) findFormer(ctx context.Context) error {
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
 		// A resend that had no former claim may have finished the task since.
 		present, err := a.Claims.ReadPrimary(ctx, t.ExecutionID)
-		if err != nil || present != nil && present.Status == claim.StatusCompleted && present.Matches("", t.Payload) {
+		if err != nil || present != nil && present.Status == claim.StatusCompleted && present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()) {
 			return err
 		}
 	}
 	t.ExecutionID = former.ID
 	a.traceTask(ctx)
 	if stored.Matches("", former.Payload) {
-		t.Fingerprint, t.digits = stored.Fingerprint, stored.Digits
+		t.Fingerprint, t.Digits = stored.Fingerprint, stored.Digits
 		if max(t.Run, stored.Run) == 1 {
 			// A downstream may reject a known key with another request. A replay gets the present
 			// payload, because the former one may be why the run failed.

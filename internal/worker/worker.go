@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,7 @@ func (w *Worker) Wait(ctx context.Context) error {
 type Task struct {
 	message.Task
 	Fingerprint string // identifies the payload
+	Digits      string // set if Fingerprint is that of another form of the payload
 
 	// Origin is set if the id was derived from the message. It is stored in a new claim, and
 	// a dead letter then carries the id, because its body does not. No execution lists such a
@@ -87,9 +89,10 @@ type Task struct {
 	Formers []Former
 	// Advice replaces the description of a dead letter, by reason.
 	Advice map[string]string
-
-	digits string // of a former claim's payload, if that replaced Fingerprint
 }
+
+// digits returns the message.Digits that belong to Fingerprint.
+func (t *Task) digits() string { return cmp.Or(t.Digits, message.Digits(t.Payload)) }
 
 // DecodeTask decodes a message of the orchestrator's task queue.
 func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
