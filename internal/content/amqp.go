@@ -15,8 +15,15 @@ import (
 // FromAMQP converts a decoded AMQP value to JSON, with sorted keys. Binary becomes base64, a
 // UUID or a timestamp its usual text, and a described value what it describes. The error
 // does not quote the value.
-func FromAMQP(v any) (jsontext.Value, error) {
-	plain, err := plainValue(v)
+func FromAMQP(v any) (jsontext.Value, error) { return new(conversion).toJSON(v) }
+
+var errValueTooLarge = fmt.Errorf("its JSON would exceed %d MiB", MaxSize>>20)
+
+// conversion counts values to stop early: one byte of AMQP takes many in memory and in JSON.
+type conversion struct{ values int }
+
+func (c *conversion) toJSON(v any) (jsontext.Value, error) {
+	plain, err := c.plainValue(v)
 	if err != nil {
 		return nil, err
 	}
@@ -24,11 +31,17 @@ func FromAMQP(v any) (jsontext.Value, error) {
 	if err != nil {
 		return nil, errors.New("it contains NaN, an infinity or invalid UTF-8")
 	}
+	if len(text) > MaxSize {
+		return nil, errValueTooLarge
+	}
 	return text, nil
 }
 
 // plainValue returns a value that json.Marshal encodes as FromAMQP describes.
-func plainValue(v any) (any, error) {
+func (c *conversion) plainValue(v any) (any, error) {
+	if c.values++; c.values > MaxSize/2 { // each needs a character and a separator
+		return nil, errValueTooLarge
+	}
 	switch v := v.(type) {
 	case string:
 		readable := amqpvalue.Readable(v)
@@ -45,38 +58,38 @@ func plainValue(v any) (any, error) {
 	case reflect.Array: // a UUID
 		return fmt.Sprint(v), nil
 	case reflect.Slice:
-		return plainList(r)
+		return c.plainList(r)
 	case reflect.Map:
-		return plainMap(r)
+		return c.plainMap(r)
 	case reflect.Struct: // go-amqp does not export the type of a described value
 		if descriptor, value := r.FieldByName("Descriptor"), r.FieldByName("Value"); descriptor.IsValid() && value.IsValid() {
-			return plainDescribed(descriptor.Interface(), value.Interface())
+			return c.plainDescribed(descriptor.Interface(), value.Interface())
 		}
 	}
 	return v, nil
 }
 
-func plainList(r reflect.Value) (_ []any, err error) {
+func (c *conversion) plainList(r reflect.Value) (_ []any, err error) {
 	list := make([]any, r.Len())
 	for i := range list {
-		if list[i], err = plainValue(r.Index(i).Interface()); err != nil {
+		if list[i], err = c.plainValue(r.Index(i).Interface()); err != nil {
 			return nil, err
 		}
 	}
 	return list, nil
 }
 
-func plainMap(r reflect.Value) (map[string]any, error) {
+func (c *conversion) plainMap(r reflect.Value) (map[string]any, error) {
 	object := make(map[string]any, r.Len())
 	for key, value := range r.Seq2() {
-		name, err := fieldName(key.Interface())
+		name, err := c.fieldName(key.Interface())
 		if err != nil {
 			return nil, err
 		}
 		if _, taken := object[name]; taken {
 			return nil, errors.New("two keys of a map have the same text")
 		}
-		if object[name], err = plainValue(value.Interface()); err != nil {
+		if object[name], err = c.plainValue(value.Interface()); err != nil {
 			return nil, err
 		}
 	}
@@ -84,8 +97,8 @@ func plainMap(r reflect.Value) (map[string]any, error) {
 }
 
 // fieldName returns the text of a map's key, which may have any type.
-func fieldName(key any) (name string, err error) {
-	text, err := FromAMQP(key)
+func (c *conversion) fieldName(key any) (name string, err error) {
+	text, err := c.toJSON(key)
 	if text.Kind() == '"' {
 		err = json.Unmarshal(text, &name)
 		return name, err
@@ -99,10 +112,10 @@ const (
 	yearOne        = -62135596800 // Unix time
 )
 
-func plainDescribed(descriptor, value any) (any, error) {
-	name, _ := plainValue(descriptor) // any other descriptor is dropped
+func (c *conversion) plainDescribed(descriptor, value any) (any, error) {
+	name, _ := c.plainValue(descriptor) // any other descriptor is dropped
 	if ticks, ok := value.(int64); ok && name == "com.microsoft:datetime-offset" {
 		value = time.Unix(yearOne+ticks/ticksPerSecond, ticks%ticksPerSecond*100)
 	}
-	return plainValue(value)
+	return c.plainValue(value)
 }

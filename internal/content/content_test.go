@@ -8,6 +8,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -121,7 +122,7 @@ func TestBody_LeavesOtherDataUnchanged(t *testing.T) {
 
 func TestUnwrap_NamesTheCause(t *testing.T) {
 	for _, test := range []struct{ data, want string }{
-		{gzipped(strings.Repeat(" ", MaxSize+1)), "more than 16 MiB"},
+		{gzipped(strings.Repeat(" ", MaxSize+1)), "more than 1 MiB"},
 		{strings.TrimSuffix(gzipped(order), "\x00"), "gzip body is damaged"},
 		{gzipped(gzipped(gzipped(gzipped(order)))), "more than 3 times"},
 		{"@\x05Order\x08\x03urn@\x02Id\x83\x01", "a .NET object"},
@@ -187,6 +188,8 @@ func TestFromAMQP_EveryType(t *testing.T) {
 	}
 	for want, v := range map[string]any{
 		"NaN":               []any{math.NaN()},
+		"exceed 1 MiB":      slices.Repeat([]any{make([]bool, 1<<16)}, 20_000),
+		"would exceed":      make([]bool, MaxSize/5),
 		"invalid UTF-8":     map[string]any{"private": "\xff"},
 		"the same text":     map[any]any{"1": "private", int32(1): 2},
 		"cannot be decoded": []any{amqpvalue.StandIn([]byte("\xa0\x01\x45"))},

@@ -7,8 +7,9 @@ import (
 	"io"
 )
 
-// MaxSize limits a decompressed body, in bytes.
-const MaxSize = 16 << 20
+// MaxSize limits a body that is decompressed or converted from an AMQP value, in bytes. It is
+// Premium's default message size, so a few bytes cost no more memory than a plain message can.
+const MaxSize = 1 << 20
 
 // maxWrappers allows for compression inside and outside a DataContract.
 const maxWrappers = 3

@@ -17,11 +17,14 @@ func bodyOf(d delivery.Delivery) content.Body {
 
 // open decodes a message's body and reads its envelope. In the result, the delivery has the
 // body that was inside any wrappers.
-func (f format) open(d delivery.Delivery) (reading, error) {
+func (f format) open(d delivery.Delivery) (reading, error) { return f.openWith(d, bodyOf(d).Unwrap) }
+
+// openWith lets several formats share the unwrapped body.
+func (f format) openWith(d delivery.Delivery, unwrap func() (content.Body, error)) (reading, error) {
 	if f.opaque != nil && f.opaque(d) {
 		return f.readText(d, bodyOf(d).Text())
 	}
-	body, err := bodyOf(d).Unwrap()
+	body, err := unwrap()
 	if err != nil {
 		return reading{}, err
 	}

@@ -132,9 +132,12 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 
 // Decode is the worker's Decode function for this queue.
 func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task, error) {
-	m, err := c.read(ctx, d)
-	if err != nil {
-		return worker.Task{}, err
+	m, alreadyRead := ctx.Value(parsedKey{}).(parsed)
+	if !alreadyRead {
+		var err error
+		if m, err = c.read(ctx, d); err != nil {
+			return worker.Task{}, err
+		}
 	}
 	if !c.routed(m.route) {
 		return worker.Task{}, c.noHandler(ctx, d, m)
@@ -182,9 +185,12 @@ var advice = map[string]string{
 func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*projector.Projector) func(context.Context, delivery.Delivery) delivery.Settlement {
 	return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 		m, err := c.read(ctx, d)
+		if err != nil {
+			return w.Reject(ctx, d, err)
+		}
 		p := c.routes[m.route]
-		if err != nil || p == nil {
-			return w.Handle(ctx, d)
+		if p == nil {
+			return w.Handle(context.WithValue(ctx, parsedKey{}, m), d)
 		}
 		var key string
 		if !p.OwnKey {
@@ -211,6 +217,9 @@ type parsed struct {
 	route       string  // the name of its handler or projection, if it has one
 }
 
+// parsedKey is the context key under which Decode finds a message that is already parsed.
+type parsedKey struct{}
+
 // read parses a message. JSON inside a JSON string is unquoted only if the message is unusable
 // otherwise, because handlers and stored claims may depend on the string.
 func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error) {
@@ -219,7 +228,7 @@ func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error
 		return parsed{}, invalid(fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format "+c.options.Format+seeDeadLetter)
 	}
 	if d.Slot != nil {
-		d.Slot.Size = max(d.Slot.Size, len(r.d.Body)) // it may have been compressed
+		d.Slot.Size = max(d.Slot.Size, len(r.d.Body), len(r.payload)) // either may have been compressed
 	}
 	m, err := c.classify(ctx, parsed{reading: r, asSent: r})
 	if c.options.Format == FormatRaw {

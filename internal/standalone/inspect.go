@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -149,8 +150,9 @@ func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *cla
 // hasPayloadOf reports whether the message, read in any format, has the claim's payload.
 func hasPayloadOf(dead delivery.Dead, c *claim.Claim) bool {
 	d := delivery.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
+	unwrap := sync.OnceValues(bodyOf(d).Unwrap)
 	return slices.ContainsFunc(slices.Collect(maps.Values(formats)), func(f format) bool {
-		r, err := f.open(d)
+		r, err := f.openWith(d, unwrap)
 		unquoted, quoted := r.unquoted()
 		former, differs := releasedReading(f, d)
 		return err == nil && (c.Matches("", r.payload) || quoted && c.Matches("", unquoted.payload)) || differs && c.Matches("", former.payload)
