@@ -72,15 +72,22 @@ func restoreTransfer(format uint64, message []byte) []byte {
 	}
 	management := isManagement(message, "operation")
 	return rewriteSections(message, func(s section) av.Value {
-		restored := restore(s.content, 0)
 		switch {
 		case format == batchFormat && s.kind == data:
 			return rewriteBinary(s.content, restoreMessage)
 		case management && s.kind == value:
-			return or(rewriteEnclosed(or(restored, s.content), restoreMessage), restored)
+			return restoreRequest(s.content)
 		}
-		return restored
+		return restore(s.content, 0)
 	})
+}
+
+// restoreRequest restores the body of a management request. Its session id is from an attach, which
+// has no stand-ins, so that id must stay as it is.
+func restoreRequest(body av.Value) av.Value {
+	body = or(rewriteEntry(body, "session-id", func(id av.Value) av.Value { return escape(id, 1) }), body)
+	restored := restore(body, 0)
+	return or(rewriteEnclosed(or(restored, body), restoreMessage), restored)
 }
 
 func restoreMessage(message []byte) []byte {

@@ -83,6 +83,7 @@ var altered = map[string]av.Value{
 	"symbol key":            mapOf(symbol("k"), null),
 	"invalid UTF-8":         str("\xff"),
 	"text like a stand-in":  standIn(decimal),
+	"array with such text":  av.Compound(av.Array8, 1, standIn(decimal)),
 	"too deep for the walk": slices.Concat(bytes.Repeat(unhex("00 5301"), 2*av.MaxDepth), symbol("x")),
 }
 
@@ -250,6 +251,9 @@ func TestEscape_MakesRandomValuesDecodable(t *testing.T) {
 		if escaped := or(escapeMessage(message), message); !bytes.Equal(or(restoreMessage(escaped), escaped), message) {
 			t.Fatalf("%x is restored as %x", message, restoreMessage(escaped))
 		}
+		if packed := Pack(or(escape(v, 0), v)); !bytes.Equal(packed, v) {
+			t.Fatalf("%x is packed as %x", v, packed)
+		}
 	}
 }
 
@@ -270,8 +274,12 @@ func FuzzEscape(f *testing.F) {
 
 func checkEscape(t *testing.T, message []byte) {
 	escaped := or(escapeMessage(message), message)
-	if _, err := unmarshal(escaped); err != nil {
+	m, err := unmarshal(escaped)
+	if err != nil {
 		t.Fatalf("%x became %x: %v", message, escaped, err)
+	}
+	if m.ApplicationProperties[PropertyUndecodable] != nil {
+		return // it is never sent again
 	}
 	restored := or(restoreTransfer(0, escaped), escaped)
 	if len(restored) > len(escaped) {

@@ -63,9 +63,10 @@ var (
 	propertyFields = [][]byte{nil, binaries, texts, texts, texts, nil, texts, texts, timestamps, timestamps, texts, uints, texts}
 )
 
-// The Service Bus SDK panics if one of these keys has a value of another type.
+// The Service Bus SDK panics if one of these keys has a value of another type. PropertyUndecodable
+// allows none, so that a producer's property is not taken for the filter's.
 var (
-	typedProperties  = map[string][]byte{"DeadLetterReason": texts, "DeadLetterErrorDescription": texts}
+	typedProperties  = map[string][]byte{"DeadLetterReason": texts, "DeadLetterErrorDescription": texts, PropertyUndecodable: {}}
 	typedAnnotations = map[string][]byte{
 		"x-opt-locked-until": timestamps, "x-opt-enqueued-time": timestamps, "x-opt-scheduled-enqueue-time": timestamps,
 		"x-opt-sequence-number": longs, "x-opt-enqueue-sequence-number": longs,

@@ -10,7 +10,7 @@ import (
 
 // Performatives, and the positions of their fields, from section 2.7 of AMQP 1.0.
 const (
-	attach, transfer, detach, end = 0x12, 0x14, 0x16, 0x17
+	attach, transfer, disposition, detach, end = 0x12, 0x14, 0x15, 0x16, 0x17
 
 	fieldHandle, fieldFormat, fieldMore, fieldAborted = 0, 3, 5, 9 // of a transfer; a detach starts with its handle too
 	fieldRole, fieldMaxMessageSize                    = 2, 10      // of an attach
@@ -89,10 +89,15 @@ func (s *stream) filterFrame(raw []byte) {
 	if kind == transfer || kind == detach || kind == attach {
 		list.Fields(fields[:])
 	}
-	if kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0 { // the peer sends
-		if unlimited := withoutSizeLimit(list); unlimited != nil {
-			f.head = slices.Concat(f.head[:len(f.head)-len(list)], unlimited)
-		}
+	var changed av.Value
+	switch {
+	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // the peer sends
+		changed = withoutSizeLimit(list)
+	case kind == disposition && !s.inbound && bytes.Contains(list, prefix): // it sets a dead letter's properties
+		changed = restore(list, 0)
+	}
+	if changed != nil {
+		f.head = slices.Concat(f.head[:len(f.head)-len(list)], changed)
 	}
 	f.format = fields[fieldFormat].Unsigned()
 	aborted := kind == transfer && fields[fieldAborted].Unsigned() != 0

@@ -102,6 +102,9 @@ func decodableArray(v av.Value, depth int) bool {
 		return false
 	}
 	elements, ok := v.Elements()
+	if slices.ContainsFunc(elements, func(e av.Value) bool { return e.IsText() && !isPlain(e) }) {
+		return false
+	}
 	switch code := data[0]; code {
 	case av.Map8, av.Map32:
 		return ok && !slices.ContainsFunc(elements, func(m av.Value) bool { return escape(m, depth+1) != nil })

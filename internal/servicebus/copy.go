@@ -23,9 +23,9 @@ func copyOf(m *azservicebus.AMQPAnnotatedMessage, id string) *azservicebus.AMQPA
 	properties := value(m.Properties)
 	properties.MessageID, properties.AbsoluteExpiryTime = id, nil
 	out := &azservicebus.AMQPAnnotatedMessage{
-		MessageAnnotations:    copyMap(m.MessageAnnotations),
+		MessageAnnotations:    copyMap(m.MessageAnnotations, packed),
 		Properties:            &properties,
-		ApplicationProperties: copyMap(m.ApplicationProperties),
+		ApplicationProperties: copyMap(m.ApplicationProperties, packed),
 		Body:                  copyBody(m.Body),
 	}
 	for _, name := range brokerAnnotations {
@@ -35,15 +35,15 @@ func copyOf(m *azservicebus.AMQPAnnotatedMessage, id string) *azservicebus.AMQPA
 		out.Header = &azservicebus.AMQPAnnotatedMessageHeader{Durable: m.Header.Durable, Priority: m.Header.Priority}
 	}
 	if m.Footer != nil {
-		out.Footer = copyMap(m.Footer)
+		out.Footer = copyMap(m.Footer, packed)
 	}
 	return out
 }
 
 func copyBody(body azservicebus.AMQPAnnotatedMessageBody) azservicebus.AMQPAnnotatedMessageBody {
-	out := azservicebus.AMQPAnnotatedMessageBody{Data: body.Data, Value: copyValue(body.Value)}
+	out := azservicebus.AMQPAnnotatedMessageBody{Data: body.Data, Value: packed(body.Value)}
 	for _, section := range body.Sequence {
-		out.Sequence = append(out.Sequence, copyEach(section, copyValue))
+		out.Sequence = append(out.Sequence, copyEach(section, packed))
 	}
 	if out.Data == nil && out.Sequence == nil && out.Value == nil {
 		out.Value = amqp.Null{} // for nil, go-amqp sends no body section
@@ -51,8 +51,7 @@ func copyBody(body azservicebus.AMQPAnnotatedMessageBody) azservicebus.AMQPAnnot
 	return out
 }
 
-// copyValue returns a value that go-amqp encodes as it was received. The connection's
-// filter restores the stand-ins of package amqpvalue.
+// copyValue returns a value that go-amqp encodes as it was received, apart from its stand-ins.
 func copyValue(v any) any {
 	switch v := v.(type) {
 	case nil:
@@ -60,11 +59,11 @@ func copyValue(v any) any {
 	case []any:
 		return copyEach(v, copyValue)
 	case map[string]any:
-		return copyMap(v)
+		return copyMap(v, copyValue)
 	case map[any]any:
-		return copyMap(v)
+		return copyMap(v, copyValue)
 	case []map[any]any:
-		return copyEach(v, copyMap[any])
+		return copyEach(v, func(m map[any]any) map[any]any { return copyMap(m, copyValue) })
 	}
 	if reflect.TypeOf(v).Name() == "DescribedType" { // go-amqp does not export it
 		return copyDescribed(reflect.ValueOf(v))
@@ -87,10 +86,10 @@ func copyDescribed(described reflect.Value) any {
 	return out.Interface()
 }
 
-func copyMap[K comparable](m map[K]any) map[K]any {
+func copyMap[K comparable](m map[K]any, copyItem func(any) any) map[K]any {
 	out := make(map[K]any, len(m))
 	for key, v := range m {
-		out[key] = copyValue(v)
+		out[key] = copyItem(v)
 	}
 	return out
 }

@@ -11,8 +11,11 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/Azure/go-amqp"
 	"golang.org/x/sync/errgroup"
 
+	"oneeffect/internal/amqpfilter"
+	"oneeffect/internal/amqpvalue"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -171,23 +174,31 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 }
 
 // Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The caller
-// may have changed its oneeffect properties. A zero OriginalEnqueuedAt makes it a new message by age.
+// may have set oneeffect properties to strings. A zero OriginalEnqueuedAt makes it a new message by age.
 func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	original, ok := d.Raw.(*azservicebus.AMQPAnnotatedMessage)
 	if !ok {
 		return fmt.Errorf("resubmit dead letter %d: %w: it was not read from Service Bus", d.Sequence, message.ErrRefused)
 	}
+	if _, malformed := original.ApplicationProperties[amqpfilter.PropertyUndecodable]; malformed {
+		return fmt.Errorf("resubmit dead letter %d: %w: %w", d.Sequence, message.ErrRefused, delivery.ErrUndecodable)
+	}
 	out := copyOf(original, "replay/"+rand.Text())
+	received := amqpvalue.ReadableMap(original.ApplicationProperties)
 	for name, v := range d.Properties {
-		if strings.HasPrefix(name, delivery.PropertyPrefix) {
-			out.ApplicationProperties[name] = v
+		if text, ok := v.(string); ok && strings.HasPrefix(name, delivery.PropertyPrefix) && received[name] != text {
+			out.ApplicationProperties[name] = amqpvalue.Literal(text)
 		}
 	}
 	for _, name := range endedByReplay {
 		delete(out.ApplicationProperties, name)
 	}
 	setOrigin(out.ApplicationProperties, d.Metadata)
-	return s.sendTraced(ctx, out, d.CorrelationID, true)
+	err := s.sendTraced(ctx, out, d.CorrelationID, true)
+	if errors.Is(err, message.ErrRefused) && conditionOf(err) == amqp.ErrCondNotAllowed {
+		return fmt.Errorf("%w: %w", delivery.ErrNotAllowed, err)
+	}
+	return err
 }
 
 var endedByReplay = []string{

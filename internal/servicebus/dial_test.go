@@ -192,8 +192,9 @@ func TestFilter_DeadLettersOnlyTheUndecodableMessage(t *testing.T) {
 		w.logged("message=3", "cannot be decoded", "amqp:data:binary")
 		dead, err := w.client.DeadLetters("tasks").Browse(t.Context(), 0, 10)
 		if err != nil || !slices.Equal(idsOf(dead), []string{"3"}) || dead[0].Reason != message.InvalidMessage {
-			t.Errorf("the dead letters are %v, %v", dead, err)
+			t.Fatalf("the dead letters are %v, %v", dead, err)
 		}
+		wantErr(t, w.sender("tasks").Resubmit(t.Context(), dead[0]), delivery.ErrUndecodable)
 	})
 }
 

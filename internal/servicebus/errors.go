@@ -30,7 +30,7 @@ func translate(op string, err error) error {
 		return nil
 	}
 	if errors.Is(err, azservicebus.ErrMessageTooLarge) {
-		return fmt.Errorf("%s: %w: the message is larger than the entity's limit", op, message.ErrRefused)
+		return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrTooLarge)
 	}
 	if forwards(err) {
 		return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrForwarded)

@@ -22,6 +22,7 @@ type lockedMessage struct {
 	linkFailures int64   // the link's generation when the message arrived
 	renewer      renewer // unused in a session
 	bodyErr      error   // set if the body cannot be read
+	tooLarge     bool    // a scheduled retry exceeds the size limit
 
 	session *session // nil outside a session
 }

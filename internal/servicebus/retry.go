@@ -28,12 +28,13 @@ func (r *receiveLoop) retryQueue() string { return cmp.Or(r.RetryQueue, r.Queue)
 
 // scheduleRetry sends a scheduled retry and reports whether Service Bus has it.
 func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
-	if at := r.sendFailed.Load(); at != nil && time.Since(*at) < sendPause {
+	if at := r.sendFailed.Load(); d.tooLarge || at != nil && time.Since(*at) < sendPause {
 		return false
 	}
 	if err := r.sendRetry(ctx, d, s); err != nil {
 		level := slog.LevelDebug
-		if r.sendFailed.Swap(new(time.Now())) == nil {
+		d.tooLarge = errors.Is(err, delivery.ErrTooLarge) // which does not pause the retries of others
+		if d.tooLarge || r.sendFailed.Swap(new(time.Now())) == nil {
 			level = slog.LevelWarn
 		}
 		r.Log.LogAttrs(ctx, level, "retrying in place", append(d.logAttrs(), slog.String("remedy", sendRemedy(err)), slog.Any("err", err))...)
@@ -47,6 +48,8 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 
 func sendRemedy(err error) string {
 	switch {
+	case errors.Is(err, delivery.ErrTooLarge):
+		return "send smaller messages, or raise the queue's size limit (Premium tier): a scheduled retry adds a few hundred bytes of properties"
 	case full(err):
 		return "the queue is full: increase its size, or remove dead letters, which count towards it"
 	case errors.Is(err, message.ErrNotFound):

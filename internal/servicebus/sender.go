@@ -10,6 +10,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/amqpvalue"
 	"oneeffect/internal/message"
 )
 
@@ -45,12 +46,12 @@ func (s *Sender) Send(ctx context.Context, m message.Message) error {
 func (s *Sender) SendLater(ctx context.Context, m message.Message, at time.Time) error {
 	out := &azservicebus.AMQPAnnotatedMessage{
 		Properties: &azservicebus.AMQPAnnotatedMessageProperties{
-			MessageID: m.ID, GroupID: optional(&m.Session), Subject: optional(&m.Subject), ContentType: &contentType,
+			MessageID: amqpvalue.Literal(m.ID), GroupID: optional(m.Session), Subject: optional(m.Subject), ContentType: &contentType,
 		},
 		Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{m.Body}},
 	}
 	if m.CorrelationID != "" {
-		out.Properties.CorrelationID = m.CorrelationID
+		out.Properties.CorrelationID = amqpvalue.Literal(m.CorrelationID)
 	}
 	if !at.IsZero() {
 		out.MessageAnnotations = map[any]any{annotationScheduled: at}
@@ -178,9 +179,9 @@ func unknown(last, before error) error {
 }
 
 // optional returns nil for an empty string, which the SDK then omits.
-func optional(s *string) *string {
-	if *s == "" {
+func optional(s string) *string {
+	if s == "" {
 		return nil
 	}
-	return s
+	return new(amqpvalue.Literal(s))
 }

@@ -1,0 +1,29 @@
+package amqpfilter
+
+import av "oneeffect/internal/amqpvalue"
+
+// Pack returns v as it is to be sent: without stand-ins, and with each list and map in its shortest
+// form. A value that imitates a stand-in keeps its own, because the connection restores it later.
+func Pack(v av.Value) av.Value { return pack(v, 0) }
+
+func pack(v av.Value, depth int) av.Value {
+	switch {
+	case v.IsText():
+		if original := restore(v, 0); original != nil && restore(original, 0) == nil {
+			return original
+		}
+	case depth >= av.MaxDepth:
+	case v.Is(av.Described):
+		return rewriteParts(v, depth, pack, pack)
+	case v.Is(av.List8, av.List32, av.Map8, av.Map32):
+		var items []byte
+		count, _ := v.Items()
+		if _, ok := v.Rewrite(func(_ int, item av.Value, _ byte) av.Value {
+			items = append(items, pack(item, depth+1)...)
+			return nil
+		}); ok {
+			return av.Compound(v[0], int(count), items)
+		}
+	}
+	return v
+}

@@ -1,0 +1,11 @@
+package delivery
+
+import "errors"
+
+// The causes for which one message cannot be sent, although others can. Each accompanies
+// message.ErrRefused.
+var (
+	ErrTooLarge    = errors.New("the message is larger than the entity's limit")
+	ErrNotAllowed  = errors.New("the entity does not allow this message")
+	ErrUndecodable = errors.New("the AMQP message cannot be decoded")
+)
