@@ -166,7 +166,7 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 				return func() error {
 					m, err := row.Resolve(c.Context(), s.claims, s.app.StoreLimit, r)
 					if err == nil && announce {
-						return s.resubmit(c.Context(), row.Resubmission(s.reason))
+						return s.announce(c.Context(), row)
 					}
 					if m == nil {
 						return s.claimError(err)
@@ -183,6 +183,16 @@ func (s *standaloneCommand) resolve() *cobra.Command {
 	return c
 }
 
+// announce has a worker publish the completion event of a resolved dead letter.
+func (s *standaloneCommand) announce(ctx context.Context, row *messageRow) error {
+	err := s.resubmit(ctx, row.Resubmission(s.reason))
+	if errors.Is(err, delivery.ErrTooLarge) {
+		fmt.Fprintf(s.app.Stderr, "warning: no completion event is published for %s, because it is too large to send to the worker again\n", row.ID)
+		return nil
+	}
+	return err
+}
+
 // claimError explains why a write to a dead letter's claim failed.
 func (s *standaloneCommand) claimError(err error) error {
 	if _, changed := errors.AsType[claim.ResolveError](err); changed {
@@ -196,6 +206,11 @@ const useRetryQueue = "create a queue, start the worker with -retry-queue, and p
 // target is the queue that receives resubmitted messages, or "" if there is none.
 func (s *standaloneCommand) target() string { return cmp.Or(s.source.Queue, s.source.RetryQueue) }
 
+// unsendableError is the cause and the fix for a dead letter that cannot be sent, although others can.
+type unsendableError struct{ error }
+
+func (e unsendableError) Unwrap() error { return e.error }
+
 func (s *standaloneCommand) resubmit(ctx context.Context, m delivery.Dead) error {
 	sender, err := s.bus.Sender(s.target())
 	if err == nil {
@@ -203,10 +218,16 @@ func (s *standaloneCommand) resubmit(ctx context.Context, m delivery.Dead) error
 	}
 	rejected := fmt.Errorf("send to queue %q on %s: %w", s.target(), s.app.BrokerHost(), err)
 	switch {
+	case errors.Is(err, delivery.ErrTooLarge):
+		return unsendableError{fmt.Errorf("with the properties of a replay, %w: raise the limit of queue %q (Premium tier), or do its work by hand and then run \"resolve ID --all\", or discard it if it has no claim", delivery.ErrTooLarge, s.target())}
+	case errors.Is(err, delivery.ErrUndecodable):
+		return unsendableError{fmt.Errorf("%w: correct its producer, send it again from there, and discard this dead letter", delivery.ErrUndecodable)}
+	case errors.Is(err, delivery.ErrNotAllowed):
+		return unsendableError{fmt.Errorf("%w: check that the queue requires sessions only if the message has one", rejected)}
 	case command.NoResponse(err):
 		return command.Unreachable(rejected, "check whether Service Bus is unreachable or the queue is full or disabled, then run the same command again")
 	case errors.Is(err, message.ErrRefused):
-		return command.Failed(rejected, "check your right to send to the queue, and that it requires sessions only if the message has one")
+		return command.Failed(rejected, "check your right to send to the queue")
 	}
 	return command.EndpointError(s.app.BrokerHost(), err)
 }

@@ -143,7 +143,8 @@ func (s *standaloneCommand) missingEntity(entity string) error {
 	return command.Failed(fmt.Errorf("read dead letters: %s %q does not exist on %s", kind, entity, s.app.BrokerHost()), "correct "+flags)
 }
 
-// act runs a bulk action on the selected dead letters, and stops at the first failed write.
+// act runs a bulk action on the selected dead letters, and stops at the first failure that is
+// not caused by the dead letter itself.
 func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, plan func(*messageRow) (func() error, error)) error {
 	if s.all == (len(ids) > 0) {
 		return command.Usage(errors.New("pass either IDs or --all; a filter without IDs implies --all"), "taskctl standalone list shows the IDs")
@@ -157,10 +158,11 @@ func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, 
 			DryRun: s.dryRun,
 			Plan:   plan,
 			After: func(r deadletter.Result[*messageRow]) error {
+				if _, own := errors.AsType[unsendableError](r.Err); r.Outcome == deadletter.Failed && !own {
+					return fmt.Errorf("stopped at dead letter %s: %w", r.Item.ID, r.Err)
+				}
 				switch r.Outcome {
-				case deadletter.Failed:
-					return r.Err
-				case deadletter.Skipped:
+				case deadletter.Skipped, deadletter.Failed:
 					r.Item.result, r.Item.Why = "rejected", r.Err.Error()
 					rejected = command.Failed(errors.New("some dead letters were not "+done), "the output gives the cause for each")
 				case deadletter.Done:

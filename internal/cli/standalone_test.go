@@ -235,4 +235,20 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		{"replay 10 --reason=r --assert-not-applied --replay-settle=0s", command.ExitFailed, "it belongs to run 1"},
 		{"replay " + changed + " --reason=r --new-key", command.ExitFailed, "another run than the last, so nothing was changed"},
 	})
+
+	// A message that is too large to copy stays, and does not stop the replay of the next.
+	for i, body := range []string{`{"id":"rejected-large","p":"` + strings.Repeat("x", 261_900) + `"}`, `{"id":"rejected-small"}`} {
+		check(topic.Send(ctx, message.Message{ID: "size", Subject: "ship", Body: []byte(body)}))
+		await(11+i, "shop/subscriptions/shipping")
+	}
+	run([]step{
+		{"replay --all --reason=r --retry-queue=closed", command.ExitUnreachable, "stopped at dead letter 12"},
+		{"replay --all --reason=r", command.ExitFailed, "11 rejected-large ship DownstreamRejected rejected with the properties of a replay, the message is larger"},
+		{"replay 12 --reason=r", command.ExitFailed, "was not found"},
+		{"resolve 11 --all --reason=r --result-ref=x --events-topic=task-events", command.ExitOK, "no completion event is published for 11"},
+	})
+	await(5, "retry")
+	if n := ship.effects.Load(); n != 3 {
+		t.Errorf("%d replays took effect, want 3", n)
+	}
 }
