@@ -5,6 +5,10 @@ const workflows = "WORKFLOW "
 
 var workflowHistoryMutants = []mutant{
 	{
+		invariants: workflows + "ONCE", description: "a step that is asked for again forgets its earlier calls", file: "worker/workflow.go",
+		original: `c.ContinueStep(plan, at.key, step.Timeout)`, replacement: `c.BeginStep(plan, at.key, step.Timeout, now)`,
+	},
+	{
 		invariants: workflows + "REJECTED", description: "a rejection after an unknown outcome is returned to the function", file: "journal/decide.go",
 		original: `reason == message.DownstreamRejected && effect != EffectUnknown {`, replacement: `reason == message.DownstreamRejected {`,
 	},

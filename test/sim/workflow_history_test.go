@@ -21,7 +21,11 @@ func TestWorkflowHistories(t *testing.T) { // C16 C17 C18 C19 E10
 		replaysSafe, replaysAll, takesNewKey, assertsNothing, resolvesStep, resolvesAgain, replaysEnded, replaysRolledBack,
 		string(unauthorised), string(isDown), repeatsSignal, lagsTime, killsAt, pauses, deploysPatch, deploysBroken,
 	})
-	playSeeds(t, "workflows", workflowPlanOf, cmp.Or(*seeds, 4), *stride, coverage)
+	histories, apart := *seeds, *stride
+	if histories == 0 {
+		histories, apart = 4, 7 // four themes, two on each path
+	}
+	playSeeds(t, "workflows", workflowPlanOf, histories, apart, coverage)
 }
 
 // What else is counted.
