@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"time"
 
 	"oneeffect/internal/handler"
@@ -75,9 +76,11 @@ func RunStep[P, R any](wf *Workflow[P], name string, idempotency Idempotency, fn
 	return result, reply.Err
 }
 
-// Compensate registers a step that undoes the last successful step with an effect. If the
-// workflow function returns an error, the compensations run in reverse order, and like any
-// other step. One that fails is dead-lettered, and a replay continues with it. Cancelling
+// Compensate registers a step that undoes the last successful step with an effect. Call it
+// directly after that step: after a rejected one, it stops the workflow.
+//
+// If the workflow function returns an error, the compensations run in reverse order, and like
+// any other step. One that fails is dead-lettered, and a replay continues with it. Cancelling
 // an execution runs no compensation.
 //
 // A compensation has no result, so the function of [WithLookup] returns struct{}.
@@ -104,12 +107,13 @@ var ErrSignalTimeout = errors.New("no signal arrived before the timeout")
 // WaitForSignal returns the value of the oldest signal with this name that the workflow has not
 // consumed, which may have arrived earlier. It waits like [Workflow.Sleep], and returns
 // [ErrSignalTimeout] after timeout, or at once if that is not positive. A signal that does not
-// decode into S is recorded as ignored. Signals need the orchestrator.
+// decode into S is recorded as ignored, and so is an empty one, unless S can be nil. Use
+// struct{} to accept any value. Signals need the orchestrator.
 func WaitForSignal[S, P any](wf *Workflow[P], name string, timeout time.Duration) (value S, err error) {
 	if err := message.CheckSignal(name); err != nil {
 		wf.stop(name, err)
 	}
-	reply := wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: timeout, Read: into(&value)})
+	reply := wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: timeout, Read: signalInto(&value)})
 	if reply.TimedOut {
 		return value, ErrSignalTimeout
 	}
@@ -173,6 +177,21 @@ func withoutRepetition(f handler.Func, needsValue bool) handler.Func {
 func (wf *Workflow[P]) stop(name string, err error) {
 	description := fmt.Sprintf("%q is declared wrongly: %v", message.Clip(name, 64), err)
 	wf.ask(handler.Request{Kind: handler.AskStop, Step: handler.Step{Name: name}, Reason: message.WorkflowStopped, Report: handler.Report{Description: description}})
+}
+
+// signalInto is into for a signal. encoding/json would read null as any type's zero value.
+func signalInto[S any](target *S) func(message.StepResult) error {
+	t := reflect.TypeFor[S]()
+	if t == reflect.TypeFor[struct{}]() {
+		return nil
+	}
+	nilable := slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, t.Kind())
+	return func(r message.StepResult) error {
+		if string(r.Value) == "null" && !nilable {
+			return fmt.Errorf("the signal has no value, but the workflow expects a %v", t)
+		}
+		return into(target)(r)
+	}
 }
 
 // into returns a function that decodes a recorded value into target, or leaves it unchanged.

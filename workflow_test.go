@@ -180,3 +180,36 @@ func TestWorkflow_LongestYAMLListRuns(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkflow_CompensationOfARejectedStepStopsIt(t *testing.T) {
+	result, paths := runWorkflow(t, func(wf *flow) (string, error) {
+		_, _ = oneeffect.RunStep(wf, "account", idempotent, post("account"))
+		_, _ = oneeffect.RunStep(wf, "coupon", idempotent, post("coupon/422"))
+		wf.Compensate("uncoupon", idempotent, undo("uncoupon"))
+		return "", errors.New("declined")
+	})
+	if result.Reason != "WorkflowStopped" || result.Effect != "partial" || paths != "account coupon/422" || !strings.Contains(result.Error, `"uncoupon" follows step "coupon"`) {
+		t.Errorf("%+v after calls of %q", result, paths)
+	}
+}
+
+func TestWaitForSignal_ReadsNoZeroValueFromAnEmptySignal(t *testing.T) {
+	type card struct{ Token string }
+	register := func(w *oneeffect.Worker) {
+		oneeffect.HandleWorkflow(w, "t", func(wf *flow) (string, error) {
+			value, _ := oneeffect.WaitForSignal[card](wf, "card", time.Hour)
+			pointer, _ := oneeffect.WaitForSignal[*card](wf, "card", time.Hour)
+			_, err := oneeffect.WaitForSignal[struct{}](wf, "card", time.Hour)
+			return fmt.Sprint(value, pointer), err
+		})
+	}
+	oneeffecttest.Run(t, oneeffecttest.Options{Register: register}, func(t *testing.T, sys *oneeffecttest.System) {
+		id := sys.Submit("t", "order")
+		for _, value := range []any{nil, card{"tok"}, nil, 7} {
+			sys.Signal(id, "card", value)
+		}
+		if result := sys.Wait(id); result.Ref != "{tok} <nil>" {
+			t.Errorf("%+v", result)
+		}
+	})
+}

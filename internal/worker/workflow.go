@@ -27,6 +27,7 @@ type flow struct {
 	patches       map[string]bool
 	newest        handler.Step // the step that was requested last
 	applied       int          // the position of the newest applied step, from 1
+	rejected      string       // a step after that one which was rejected
 	compensations []compensation
 	undoing       string // the function's error, once it has returned one
 }
@@ -138,10 +139,12 @@ func (f *flow) step(ctx context.Context, step handler.Step, read func(message.St
 		return handler.Reply{}, d
 	case entry.Rejection != nil:
 		rejection := *entry.Rejection
-		rejection.Step = entry.Name
+		if rejection.Step = entry.Name; entry.Kind == journal.KindStep {
+			f.rejected = entry.Name
+		}
 		return handler.Reply{Rejection: &rejection}, proceed
 	case entry.Applied():
-		f.applied = f.at
+		f.applied, f.rejected = f.at, ""
 	}
 	return handler.Reply{}, f.readValue(step, entry, fresh, read)
 }

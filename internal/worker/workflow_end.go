@@ -26,6 +26,8 @@ func (f *flow) register(step handler.Step) journal.Decision {
 	switch why := f.invalid(step); {
 	case why != "":
 		return f.stop("%s", why)
+	case f.rejected != "": // it is probably meant for that step, and would pass for the undoing of an earlier one
+		return f.stop("compensation %q follows step %q, which was rejected: register a compensation directly after its step, and only if that returned no error", step.Name, f.rejected)
 	case f.applied == 0:
 		return f.stop("compensation %q has no step to undo: register it after the step has succeeded", step.Name)
 	case len(f.compensations) >= journal.MaxSteps:
