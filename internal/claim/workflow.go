@@ -94,6 +94,9 @@ func resolveWorkflow(current Claim, r ResolveRequest, result Result, owner strin
 	case r.All && w.Undoing != "":
 		return current, false, cannotResolve("its compensations have started, so it can never complete: omit all to resolve a failed compensation, or discard it")
 	case r.All:
+		if pending {
+			current.finishResolved(step.Name, ResolveRequest{Now: r.Now}) // the result is the task's
+		}
 		return completeByOperator(current, result, owner, p), true, nil
 	case current.AwaitsRun() != nil:
 		return current, false, cannotResolve("step %q of run %d is already resolved: replay the task to continue it", current.AwaitsRun().Step, r.Run)

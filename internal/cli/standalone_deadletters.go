@@ -237,7 +237,7 @@ func (s *standaloneCommand) print(rows []*messageRow, outcomeHeader string) erro
 			detail = fmt.Sprintf("%s (the last failure, in run %d)", cmp.Or(row.Claim.Failure.Description, row.Claim.Failure.Reason), row.Claim.Run)
 		}
 		if v.FailedStep != "" && v.Result == "" {
-			detail = "step " + v.FailedStep + ": " + detail
+			detail = "step " + v.FailedStep + ": " + strings.TrimPrefix(detail, fmt.Sprintf("step %q: ", v.FailedStep))
 		}
 		if len(row.remaining) > 0 {
 			detail += "; remaining steps: " + strings.Join(row.remaining, ", ")

@@ -51,6 +51,7 @@ type Delivery struct {
 	Count               int           // 1 on the first delivery
 	ConsecutiveFailures int           // from the Settlement that scheduled this retry
 	NotAfter            time.Time     // likewise; set if the message continues a workflow
+	InSession           bool          // the message blocks its session until it is settled
 	InPlace             bool          // every retry keeps the message locked
 	Sequence            int64         // the Service Bus sequence number
 	LockedAt            time.Time     // broker time at which the lock was acquired: LockedUntil minus Lock

@@ -70,7 +70,8 @@ const longestFallback = 10 * time.Minute
 // means that the retry is scheduled and the original must be completed.
 func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (delivery.Settlement, delivery.Action, error) {
 	current := d.Delivery
-	current.InPlace = r.retryQueue() == "" || d.session != nil
+	current.InSession = d.session != nil
+	current.InPlace = current.InSession || r.retryQueue() == ""
 	if text, ok := d.Properties[delivery.PropertyNotAfter].(string); ok {
 		current.NotAfter, _ = time.Parse(time.RFC3339, text) // an invalid value is ignored, and the claim decides
 	}

@@ -318,8 +318,12 @@ func TestWorkflow_SleepInPlaceIsLimited(t *testing.T) {
 		if s := f.receive("m", func(d *delivery.Delivery) { d.InPlace = true }); s.Reason != message.WorkflowStopped || !strings.Contains(s.Description, "-retry-queue") {
 			t.Errorf("%+v", s)
 		}
+		f.task.Run++
+		if s := f.receive("m", func(d *delivery.Delivery) { d.InPlace, d.InSession = true, true }); !strings.Contains(s.Description, "Do not resend") {
+			t.Errorf("in a session: %+v", s)
+		}
 		f.replay()
-		f.retry("run 2")
+		f.retry("run 3")
 		f.expect("complete, completed: ")
 	})
 }
@@ -353,6 +357,17 @@ func TestWorkflow_TimerLongAfterTheEndPublishesNothing(t *testing.T) {
 		f.retry("m")
 		if f.expect("complete, completed true;: "); len(f.published) != 1 {
 			t.Errorf("%d events, want 1", len(f.published))
+		}
+	})
+}
+
+func TestWorkflow_ResolveAllRecordsThePendingStep(t *testing.T) {
+	withFlow(t, "a !b c", func(t *testing.T, f *flowEnv) {
+		f.outcomes["b"] = lostReply
+		f.receive("m")
+		c, err := f.Claims.Resolve(t.Context(), f.task.ExecutionID, claim.ResolveRequest{Run: 1, All: true, Ref: "done", Now: time.Now()})
+		if err != nil || c.Status != claim.StatusCompleted || len(c.Workflow.Entries) != 2 || c.Workflow.Entries[1].Name != "b" {
+			t.Errorf("%s with %+v: %v", c.Status, c.Workflow, err)
 		}
 	})
 }

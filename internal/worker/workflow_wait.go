@@ -78,8 +78,11 @@ func (f *flow) checkWait(w journal.Timer, now time.Time) journal.Decision {
 		return f.stop("%s needs the orchestrator, and this worker reads an existing queue: submit the task to the orchestrator, or poll with Sleep and a read-only step", what)
 	case w.Until.After(now) && w.Until.Sub(f.lease.Claim().Workflow.StartedAt) > journal.MaxDuration:
 		return f.stop("%s would end more than %d days after the workflow started: shorten it, or continue in a new task", what, journal.MaxDuration/(24*time.Hour))
-	case f.delivery.InPlace && w.Until.Sub(now) > maxSleepInPlace:
-		return f.stop("%s is longer than %v, and this worker retries in place, which keeps the message locked: give a subscription a retry queue (-retry-queue), or use a queue without sessions; then replay the message", what, maxSleepInPlace)
+	case w.Until.Sub(now) <= maxSleepInPlace:
+	case f.delivery.InSession:
+		return f.stop("%s is longer than %v, and would block its session: shorten it, or let a step schedule a message for the later work; then replay this one. Do not resend it to another queue, where its finished steps would run again", what, maxSleepInPlace)
+	case f.delivery.InPlace:
+		return f.stop("%s is longer than %v, and would keep its message locked: give the subscription a retry queue (-retry-queue), then replay the message", what, maxSleepInPlace)
 	}
 	return proceed
 }
