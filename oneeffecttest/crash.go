@@ -109,7 +109,8 @@ type crashTest struct {
 type observation struct {
 	scenario   Scenario
 	finished   bool
-	diverged   error
+	broken     *brokenRule
+	readOnly   []string // the requests of read-only steps
 	unsent     []Signal
 	effects    int
 	byEndpoint map[string]int
@@ -147,11 +148,10 @@ func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observat
 		o = &observation{scenario: scenario, finished: s.play(scenario, f)}
 		o.events, o.calls, o.states = hub.Events(0), s.Calls(), s.documents.states()
 		o.claims, o.dead = s.claims(), s.DeadLetters()
-		o.unsent, o.diverged = s.signals, s.documents.divergence()
+		o.unsent = s.signals
+		o.readOnly, _ = s.downstream.senders()
 		o.countEffects()
-		if clean == nil && o.diverged == nil {
-			o.diverged = s.rerunWorkflows()
-		}
+		o.broken = s.checkWorkflows(clean == nil)
 		problem, cause := o.judge(clean)
 		if passed = problem == ""; !passed {
 			c.report(t, fmt.Sprintf("%s\nLikely cause: %s\n\n%s\nRepeat with: go test -run '%s'", problem, cause, draw(o, f), runPattern(t.Name())))

@@ -31,6 +31,12 @@ type Call struct {
 	Status int // 0 if the downstream has not responded
 }
 
+func newCall(r *http.Request, body []byte) Call {
+	header := r.Header.Clone()
+	header.Del(readHeader)
+	return Call{At: time.Now(), Method: r.Method, URL: r.URL, Header: header, Body: string(body)}
+}
+
 // Calls returns the requests that have reached the downstream, oldest first.
 func (s *System) Calls() []Call {
 	s.downstream.mu.Lock()
@@ -43,15 +49,18 @@ type downstream struct {
 	life     context.Context
 	hub      *control.Hub
 	next     http.RoundTripper // nil: there is no downstream
+	embedded bool              // next is the test's handler, not the network
 	shutdown func()
 	inFlight sync.WaitGroup
 
-	mu    sync.Mutex
-	calls []Call
+	mu          sync.Mutex
+	calls       []Call
+	readOnly    []string // the requests of read-only steps
+	outsideStep error    // describes the first request of a workflow function itself
 }
 
 func newDownstream(life context.Context, hub *control.Hub, handler http.Handler, realTime bool) *downstream {
-	d := &downstream{life: life, hub: hub, shutdown: func() {}}
+	d := &downstream{life: life, hub: hub, embedded: handler != nil, shutdown: func() {}}
 	if handler != nil {
 		next := inprocess.Transport(handler)
 		d.next, d.shutdown = next, next.Close
@@ -80,15 +89,19 @@ type reply struct {
 
 // transport returns one worker's RoundTripper. As on a network, a request can still arrive
 // after its sender has given up.
-func (d *downstream) transport(worker string) http.RoundTripper {
+func (d *downstream) transport(worker string, steps *runningSteps) http.RoundTripper {
 	return roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
 		body, err := buffer(&r.Body)
 		if err := cmp.Or(err, r.Context().Err()); err != nil {
 			return nil, err
 		}
+		d.noteSender(r, body, steps)
 		if d.next == nil {
 			return nil, errors.New("oneeffecttest: the test has no Downstream")
+		}
+		if d.embedded && isRead(r.Method) && steps.repeatable.Load() > 0 {
+			r.Header.Set(readHeader, "true")
 		}
 		replies := make(chan reply, 1)
 		d.inFlight.Go(func() { d.deliver(worker, r, body, replies) })
@@ -101,6 +114,22 @@ func (d *downstream) transport(worker string) http.RoundTripper {
 			return nil, errReset
 		}
 	})
+}
+
+// noteSender records which part of a workflow sends a request. It must run on the sender's goroutine.
+func (d *downstream) noteSender(r *http.Request, body []byte, steps *runningSteps) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.outsideStep = cmp.Or(d.outsideStep, requestOutsideStep(r))
+	if steps.readOnly.Load() > 0 {
+		d.readOnly = append(d.readOnly, newCall(r, body).request())
+	}
+}
+
+func (d *downstream) senders() (readOnly []string, outsideStep error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.readOnly), d.outsideStep
 }
 
 // deliver sends at most one reply, and none if a rule silences the request.
@@ -127,7 +156,7 @@ func (d *downstream) deliver(worker string, r *http.Request, body []byte, replie
 func (d *downstream) forward(worker string, r *http.Request, body []byte) reply {
 	d.mu.Lock()
 	i := len(d.calls)
-	d.calls = append(d.calls, Call{At: time.Now(), Method: r.Method, URL: r.URL, Header: r.Header, Body: string(body)})
+	d.calls = append(d.calls, newCall(r, body))
 	event := control.Event{Service: "downstream", Kind: "call", Client: worker, Method: r.Method, Path: r.URL.Path, Key: d.calls[i].key()}
 	d.mu.Unlock()
 	defer func() { d.hub.Record(event) }()

@@ -13,6 +13,9 @@ import (
 // such as {"id":"1"}. A repeated idempotency key returns the first resource, or 422 if the
 // request differs. The zero value is ready to use.
 //
+// A GET or HEAD without a key creates nothing, and gets {"id":"0"}, if it comes from a workflow's
+// read-only step, idempotent step or lookup, and the FakeAPI is part of the test's Downstream.
+//
 // A test that passes against FakeAPI does not show that the real API honours keys.
 type FakeAPI struct {
 	KeyHeader  string // default "Idempotency-Key"
@@ -26,6 +29,10 @@ type FakeAPI struct {
 	byPath  map[string]int
 	byKey   map[string]resource
 }
+
+// readHeader marks a GET or HEAD that a workflow may repeat. The
+// method is not enough, because a handler's one effect may be a GET.
+const readHeader = "Oneeffecttest-Read"
 
 type resource struct {
 	id      int
@@ -44,6 +51,11 @@ func (f *FakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	key := r.Header.Get(cmp.Or(f.KeyHeader, "Idempotency-Key"))
+	if key == "" && r.Header.Get(readHeader) != "" {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"id":"0"}`)
+		return
+	}
 	request := fmt.Sprintln(r.Method, r.URL, string(body))
 	created := f.resourceFor(key, r.URL.Path, request)
 	if created.request != request {

@@ -87,7 +87,7 @@ func operation(e control.Event) (m control.Match, ok bool) {
 func (s *System) crash([]Message) {
 	s.hub.Isolate(victim)
 	if s.realTime { // skip the wait for the lock and the lease
-		s.hub.Jump(constraints.Timing{Lock: s.options.Config.LockDuration}.Derive(nil).Takeover() + 2*constraints.ClockResolution)
+		s.jump(constraints.Timing{Lock: s.options.Config.LockDuration}.Derive(nil).Takeover() + 2*constraints.ClockResolution)
 	}
 	s.startWorker()
 }
@@ -96,7 +96,7 @@ func (s *System) crash([]Message) {
 func (s *System) duplicate(inProgress []Message) {
 	s.Send(inProgress...)
 	s.startWorker()
-	s.pause(200 * time.Millisecond)
+	s.pass(200 * time.Millisecond)
 	s.must(s.hub.Disarm(ruleName))
 }
 
@@ -104,10 +104,16 @@ func (s *System) duplicate(inProgress []Message) {
 // worker's pending operation then arrives, and that worker resumes.
 func (s *System) stall(inProgress []Message) {
 	s.crash(inProgress)
-	s.await(func() bool { return s.drained() || s.idleFor() > 0 })
+	s.await(func() bool {
+		if s.drained() {
+			return true
+		}
+		idle, _ := s.idleFor()
+		return idle > 0
+	})
 	s.hub.Rejoin(victim)
 	s.must(s.hub.Disarm(ruleName))
-	s.pause(30 * time.Second)
+	s.pass(30 * time.Second)
 }
 
 // pause lets the services run for d of virtual time, or for a real second.

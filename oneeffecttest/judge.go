@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"mime"
-	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -21,8 +20,8 @@ import (
 // judge returns what is wrong with a run and its likely cause, or two empty strings. clean
 // is nil when o is itself the run without faults.
 func (o *observation) judge(clean *observation) (problem, cause string) {
-	if o.diverged != nil {
-		return o.diverged.Error(), whyDiverged
+	if o.broken != nil {
+		return o.broken.problem, o.broken.cause
 	}
 	if clean == nil {
 		return o.judgeClean()
@@ -74,6 +73,9 @@ func (o *observation) judgeTask(c, was claim.Claim) (problem, cause string) {
 	case c.Failure == nil && was.Failure != nil:
 		return "the task completed, and without faults it fails: " + was.Failure.Description, "a step ignores an error, or the downstream rejects a request only once."
 	case c.Failure == nil, sameEnd(c, was):
+	case c.Failure.Reason == message.WorkflowFailed:
+		return fmt.Sprintf("the workflow function returned an error only after a fault: %s. The steps are %v", c.Failure.Description, stepsOf(c)),
+			"a step ignores an error or reports it in its result, or the workflow has a deadline that is shorter than a takeover."
 	case c.Effect() != journal.EffectUnknown:
 		// No injected fault is a rejection, so the handler cannot know that a call failed.
 		return fmt.Sprintf("the task failed as not applied, with effect %s, after %d effects: %s", c.Effect(), o.effects, o.failure()), finalAfterLoss
@@ -151,8 +153,11 @@ func rejectedWithoutResponse(c claim.Claim) bool {
 
 func (o *observation) judgeClean() (problem, cause string) {
 	if first, second, found := o.pair(func(a, b Call) bool { return a.sharesKey(b) && a.Status/100 == 2 }); found {
-		return fmt.Sprintf("key %q was used for two calls:\n  %.300s\n  %.300s", first.key(), first.request(), second.request()),
-			"the handler makes two calls under one key, so the downstream may drop the second. Use HandleSteps, which gives each call its own key."
+		cause = "the handler makes two calls under one key, so the downstream may drop the second. Use HandleSteps, which gives each call its own key."
+		if slices.ContainsFunc(o.claims, func(c claim.Claim) bool { return c.Workflow != nil && strings.HasPrefix(first.key(), c.ID) }) {
+			cause = "a step makes two calls under one key, so the downstream may drop the second. Use one RunStep per call: in a loop, one per item, each with its own name."
+		}
+		return fmt.Sprintf("key %q was used for two calls:\n  %.300s\n  %.300s", first.key(), first.request(), second.request()), cause
 	}
 	const setup = "the scenario is incomplete: check its type, payload, downstream and Effects."
 	more, fewer := compareEndpoints(o.byEndpoint, o.scenario.WantEffectsByEndpoint)
@@ -185,6 +190,11 @@ func (o *observation) whyRepeated() string {
 		return !c.Plan.Idempotent && c.Fence == 1 || c.Workflow != nil && found && second.At.Sub(first.At) < time.Second
 	}
 	switch {
+	case found && slices.Contains(o.readOnly, second.request()):
+		return fmt.Sprintf("%s %s had an effect in a ReadOnly step, which is repeated without a key. Declare the step Idempotent or AtMostOnce. "+
+			"If the request only reads, serve it from a handler that counts no effect.", second.Method, second.URL.Path)
+	case !found && o.repeatedRead():
+		return "a repeated GET or HEAD was counted as an effect. If it only reads, serve it from a handler that counts no effect. Otherwise send Task.IdempotencyKey."
 	case (!found || first.key() == "") && slices.ContainsFunc(o.claims, retriedByHandler):
 		return "an at-most-once handler retries by itself. Remove its retry loop, and turn off retries in its SDK."
 	case !found:
@@ -195,6 +205,15 @@ func (o *observation) whyRepeated() string {
 		return "the key is not sent. Put Task.IdempotencyKey where the downstream expects it."
 	}
 	return "the downstream ignores the key. Check the header name, or declare the handler AtMostOnce."
+}
+
+func (o *observation) repeatedRead() bool {
+	for i, second := range o.calls {
+		if isRead(second.Method) && slices.ContainsFunc(o.calls[:i], func(first Call) bool { return first.request() == second.request() }) {
+			return true
+		}
+	}
+	return false
 }
 
 func (o *observation) failure() string {
@@ -217,7 +236,7 @@ func (o *observation) ends() string {
 
 // pair returns the last two writing calls, in order, that satisfy match.
 func (o *observation) pair(match func(first, second Call) bool) (first, second Call, found bool) {
-	writes := slices.DeleteFunc(slices.Clone(o.calls), func(c Call) bool { return c.Method == http.MethodGet || c.Method == http.MethodHead })
+	writes := slices.DeleteFunc(slices.Clone(o.calls), func(c Call) bool { return isRead(c.Method) })
 	for i, second := range slices.Backward(writes) {
 		for _, first := range slices.Backward(writes[:i]) {
 			if match(first, second) {

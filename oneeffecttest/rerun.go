@@ -48,6 +48,8 @@ type path struct {
 	function  handler.Workflow
 	call      handler.Call
 	exchanges []*exchange
+	result    string   // as JSON, if the function has returned one
+	results   []string // of the reruns, two at each time
 }
 
 type exchange struct {
@@ -79,6 +81,7 @@ func (p *paths) record(f handler.Workflow) handler.Workflow {
 			}
 			return reply
 		}, c)
+		run.result = string(outcome.Result.Value)
 		p.begin(run, workflow.Event{Err: err})
 		return outcome, err
 	}
@@ -108,7 +111,8 @@ var requests = map[handler.RequestKind]string{
 	handler.AskSignal: "the wait for signal", handler.AskPatched: "patch",
 }
 
-// describe returns what must be the same in every run.
+// describe returns what must be the same in every run. The length of a wait need not be: only
+// the first is used, so a function may sleep until a date.
 func describe(e workflow.Event) string {
 	switch {
 	case e.Kind == handler.AskStop:
@@ -132,6 +136,7 @@ func (run *path) rerun() error {
 			return divergence(run.call.Type, fmt.Sprintf("its operation %d was %s, and is now %s", i+1, x.event, got))
 		}
 		if !x.answered {
+			run.results = append(run.results, string(e.Outcome.Result.Value))
 			break
 		}
 		if x.value != nil && e.Read != nil {
@@ -142,8 +147,26 @@ func (run *path) rerun() error {
 	return nil
 }
 
-// rerunWorkflows finds a function that would take another path after a wait or a crash, even
-// if the test had neither. It stops the services, and spreads the runs over a virtual month.
+// compareResults finds a result that changes although the clock does not, or that only the
+// run which called the steps has returned. A result may hold the time, as only one is stored.
+func (run *path) compareResults() error {
+	differs := func(a, b string) error {
+		return fmt.Errorf("workflow %s returned another result when it ran again:\n  %.300s\n  %.300s", run.call.Type, a, b)
+	}
+	for pair := range slices.Chunk(run.results, 2) {
+		if pair[0] != pair[1] {
+			return differs(pair[0], pair[1])
+		}
+	}
+	if distinct := slices.Compact(run.results); len(distinct) == 1 && distinct[0] != run.result {
+		return differs(run.result, distinct[0])
+	}
+	return nil
+}
+
+// rerunWorkflows finds a function that would take another path or return another result after a
+// wait or a crash, even if the test had neither. It stops the services,
+// and spreads the runs over a virtual month.
 func (s *System) rerunWorkflows() error {
 	var runs []*path
 	s.paths.mu.Lock()
@@ -159,8 +182,8 @@ func (s *System) rerunWorkflows() error {
 		}
 	}
 	for i := range time.Duration(reruns) {
-		if !s.realTime {
-			time.Sleep(i*i*8*time.Second + time.Millisecond)
+		if !s.realTime && i%2 == 0 {
+			time.Sleep(i*i*16*time.Second + time.Millisecond)
 		}
 		for _, run := range runs {
 			if err := run.rerun(); err != nil {
@@ -168,17 +191,40 @@ func (s *System) rerunWorkflows() error {
 			}
 		}
 	}
+	if s.realTime { // no two runs see the same time
+		return nil
+	}
+	for _, run := range runs {
+		if err := run.compareResults(); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
-// reportDivergence fails an ordinary test whose workflow function takes another path.
-func (s *System) reportDivergence() {
-	s.t.Helper()
+// brokenRule describes a workflow function that is not safe to run again.
+type brokenRule struct{ problem, cause string }
+
+// checkWorkflows returns the first rule that a workflow function has broken, or nil. With
+// rerun, it stops the services.
+func (s *System) checkWorkflows(rerun bool) *brokenRule {
+	if _, err := s.downstream.senders(); err != nil { // a rerun would repeat the request
+		return &brokenRule{err.Error(), whyOutsideStep}
+	}
 	err := s.documents.divergence()
-	if err == nil {
+	if err == nil && rerun {
 		err = s.rerunWorkflows()
 	}
 	if err != nil {
-		s.t.Errorf("oneeffecttest: %v\nLikely cause: %s", err, whyDiverged)
+		return &brokenRule{err.Error(), whyDiverged}
+	}
+	return nil
+}
+
+// reportWorkflows fails an ordinary test whose workflow function has broken a rule.
+func (s *System) reportWorkflows() {
+	s.t.Helper()
+	if broken := s.checkWorkflows(true); broken != nil {
+		s.t.Errorf("oneeffecttest: %s\nLikely cause: %s", broken.problem, broken.cause)
 	}
 }

@@ -104,7 +104,7 @@ func run(t *testing.T, realTime bool, o Options, test func(*testing.T, *System))
 	withClock(t, realTime, func(t *testing.T, hub *control.Hub) {
 		s := start(t, hub, realTime, o)
 		defer s.stop()
-		defer s.reportDivergence()
+		defer s.reportWorkflows()
 		s.startWorker()
 		test(t, s)
 	})
@@ -187,9 +187,9 @@ func (s *System) startWorker() {
 func (s *System) runWorker(id string) {
 	var at process.Settings
 	deps := connect.To(s.emulators, &at, id)
-	cfg := s.options.Config
+	cfg, steps := s.options.Config, &runningSteps{}
 	cfg.ID, cfg.ServiceBusConnectionString, cfg.CosmosEndpoint, cfg.CosmosKey = id, at.ConnectionString, at.Endpoint, at.CosmosKey
-	cfg.ServiceBusDialer, cfg.CosmosTransport, cfg.HTTPTransport = deps.Dial, deps.CosmosTransport, s.downstream.transport(id)
+	cfg.ServiceBusDialer, cfg.CosmosTransport, cfg.HTTPTransport = deps.Dial, deps.CosmosTransport, s.downstream.transport(id, steps)
 	cfg.Logger, cfg.ProbeAddress = cmp.Or(cfg.Logger, s.logger(id)), ""
 	if !s.realTime { // observe it, as in production; in real time the emulators' clock jumps
 		cfg.LockDuration = 0
@@ -209,7 +209,7 @@ func (s *System) runWorker(id string) {
 			c.OnHandlers = s.recordTypes
 			for _, h := range c.Handlers {
 				if h.Workflow != nil {
-					h.Workflow = s.paths.record(h.Workflow)
+					h.Workflow = steps.watch(s.paths.record(h.Workflow))
 				}
 			}
 			for i := range c.Projections {

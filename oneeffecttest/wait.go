@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 )
 
 const (
@@ -36,17 +37,19 @@ func (s *System) Advance(d time.Duration) {
 }
 
 // await returns when done reports true, checking whenever a message has been settled or a
-// workflow has started to wait. It returns false after Options.Timeout, not counting idle
-// time, and as soon as a workflow function takes another path.
+// workflow has started to wait. It returns false after Options.Timeout, not counting the time
+// in which only workflows wait, and as soon as a workflow function takes another path.
 func (s *System) await(done func() bool) bool {
 	s.t.Helper()
 	for left := s.options.Timeout; ; {
 		last, idleUntil := s.hub.Last(), s.documents.idleUntil()
 		var idle time.Duration
+		var counts bool // against the timeout
 		if idleUntil.After(s.hub.Now()) || !s.alarm.IsZero() {
 			s.pause(time.Millisecond) // the services finish their work, so that none is done after the checks
 			s.sendDueSignal()
-			idle = s.idleFor()
+			idle, counts = s.idleFor()
+			counts = counts && s.alarm.IsZero() // an alarm limits the wait
 		}
 		if s.documents.divergence() != nil {
 			return false
@@ -57,16 +60,45 @@ func (s *System) await(done func() bool) bool {
 		if s.must(s.ctx.Err()); left <= 0 {
 			return false
 		}
-		switch start := time.Now(); {
+		start := time.Now()
+		switch {
 		case s.realTime || idle == 0 && !s.sleepsInPlace(idleUntil):
 			s.awaitChange(last, idleUntil, left)
-			left -= time.Since(start)
+			counts = true
 		case idle >= shortestSkip:
 			s.skip(idle)
 		default: // a short sleep, or one that keeps its message locked
 			s.awaitChange(last, idleUntil, cmp.Or(idle, idleUntil.Sub(start)))
 		}
+		if counts {
+			left -= time.Since(start)
+		}
 	}
+}
+
+// pass is pause for a crash test, whose signals must still be sent on time.
+func (s *System) pass(d time.Duration) {
+	s.t.Helper()
+	if s.realTime {
+		d = time.Second
+	}
+	for end := time.Now().Add(d); time.Now().Before(end) && s.ctx.Err() == nil; {
+		last, idleUntil := s.hub.Last(), s.documents.idleUntil()
+		s.sendDueSignal()
+		s.awaitChange(last, idleUntil, time.Until(end))
+	}
+}
+
+// jump moves the emulators' clock in real time, and sends a signal that is due meanwhile.
+func (s *System) jump(d time.Duration) {
+	s.t.Helper()
+	s.sendDueSignal()
+	if early := s.beforeAlarm(d); early < d {
+		s.hub.Jump(early)
+		s.pass(time.Second)
+		d -= early
+	}
+	s.hub.Jump(d)
 }
 
 // awaitChange waits for at most limit, or until the alarm.
@@ -87,26 +119,33 @@ func (s *System) beforeAlarm(d time.Duration) time.Duration {
 }
 
 // idleFor returns how long nothing can happen, because no task runs and no message is due.
-func (s *System) idleFor() time.Duration {
+// retrying reports that a task waits for a retry meanwhile, as a paused one does.
+func (s *System) idleFor() (idle time.Duration, retrying bool) {
 	s.t.Helper()
 	until := s.documents.idleUntil()
 	if !s.unfinished() && s.alarm.After(until) {
 		until = s.alarm
 	}
 	if !until.After(s.hub.Now()) {
-		return 0
+		return 0, false
 	}
 	for _, e := range s.entities {
 		for _, m := range s.peek(e, 0, math.MaxInt) {
 			if m.State != azservicebus.MessageStateScheduled || m.ScheduledEnqueueTime == nil {
-				return 0
+				return 0, false
 			}
+			retrying = retrying || isRetry(m)
 			if m.ScheduledEnqueueTime.Before(until) {
 				until = *m.ScheduledEnqueueTime
 			}
 		}
 	}
-	return s.beforeAlarm(max(until.Sub(s.hub.Now()), 0))
+	return s.beforeAlarm(max(until.Sub(s.hub.Now()), 0)), retrying
+}
+
+// isRetry reports whether a worker has scheduled a message, other than to continue a workflow.
+func isRetry(m *azservicebus.ReceivedMessage) bool {
+	return m.ApplicationProperties[delivery.PropertyOriginalID] != nil && m.ApplicationProperties[delivery.PropertyNotAfter] == nil
 }
 
 // sleepsInPlace reports whether a locked message may belong to a workflow that sleeps until
@@ -138,7 +177,7 @@ func (s *System) skip(idle time.Duration) {
 func (s *System) giveUp(state string) {
 	s.t.Helper()
 	if s.documents.divergence() != nil {
-		s.t.FailNow() // reportDivergence explains
+		s.t.FailNow() // reportWorkflows explains
 	}
 	if s.realTime && s.documents.idleUntil().After(s.hub.Now()) {
 		s.must(fmt.Errorf("%s after %v, and real time skips no wait of a workflow: shorten the wait in this test, or use Run or CrashTest", state, s.options.Timeout))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
@@ -23,6 +24,15 @@ func postTo(path string) handlerFunc {
 	return func(ctx context.Context, t task) (created, error) {
 		return oneeffect.PostJSON[created](ctx, t, "https://api.example/"+path, t.Payload)
 	}
+}
+
+// get sends a request that lacks the step's context.
+func get(_ context.Context, t task) (created, error) {
+	response, err := t.HTTPClient.Get("https://api.example/plan") //nolint:noctx // the case under test
+	if err := oneeffect.CheckResponse(response, err); err != nil {
+		return created{}, err
+	}
+	return created{}, response.Body.Close()
 }
 
 // charge runs a step and registers its refund.
@@ -167,6 +177,33 @@ func TestCrashTest_PassesWorkflows(t *testing.T) {
 		}), func(s *Scenario, _ *FakeAPI) {
 			s.Type, s.Config, s.Messages = "", onQueue, []Message{{Body: `"a"`, Subject: "t"}}
 		}), "send/(stall|duplicate|crash_after)"},
+		"signal shortly before its timeout": {scenarioOf(register(func(wf *flow) (string, error) {
+			code, err := oneeffect.WaitForSignal[string](wf, "code", 30*time.Second)
+			charge(wf)
+			return code, err
+		}), func(s *Scenario, _ *FakeAPI) {
+			s.Signals = []Signal{{Name: "code", Value: "1234", After: 29 * time.Second}}
+		}), "^[1-4]_.*/(stall|duplicate|crash_after)"},
+		"reads": {scenarioOf(register(func(wf *flow) (string, error) {
+			_, _ = oneeffect.RunStep(wf, "plan", oneeffect.ReadOnly(), get)
+			charged, err := oneeffect.RunStep(wf, "charge", idempotent, func(ctx context.Context, t task) (created, error) {
+				if _, err := get(ctx, t); err != nil {
+					return created{}, err
+				}
+				return post(ctx, t)
+			})
+			return charged.ID, err
+		}), func(s *Scenario, _ *FakeAPI) { s.WantEffects = 1 }), "call/(stall|lost_response)"},
+		"GET with an effect": {scenarioOf(register(func(wf *flow) (string, error) {
+			_, err := oneeffect.RunStep(wf, "text", oneeffect.AtMostOnce(), get)
+			return "", err
+		}), func(s *Scenario, _ *FakeAPI) { s.WantEffects = 1 }), "call/lost_response"},
+		"harmless reads of the clock": {scenarioOf(register(func(wf *flow) (string, error) {
+			wf.Sleep("until", time.Until(time.Date(2000, 1, 15, 0, 0, 0, 0, time.UTC)))
+			charge(wf)
+			code, err := oneeffect.RunStep(wf, "code", oneeffect.ReadOnly(), func(context.Context, task) (int, error) { return rand.Int(), nil })
+			return fmt.Sprint(code, time.Now()), err
+		}), nil), "none"},
 		"several at-most-once steps": {scenarioOf(func(w *oneeffect.Worker) {
 			steps := oneeffect.HandleSteps[string](w, "t")
 			oneeffect.AddStep(steps, "a", oneeffect.AtMostOnce(), postTo("a"))
@@ -213,6 +250,29 @@ func TestCrashTest_CatchesFaultyWorkflows(t *testing.T) {
 			}
 			return "", nil
 		}), nil),
+		"a workflow function sent POST /welcome outside any step": scenarioOf(postsOutsideAStep, nil),
+		"POST /things had an effect in a ReadOnly step": scenarioOf(register(func(wf *flow) (string, error) {
+			_, err := oneeffect.RunStep(wf, "create", oneeffect.ReadOnly(), post)
+			return "", err
+		}), nil),
+		"a repeated GET or HEAD was counted": scenarioOf(func(w *oneeffect.Worker) { oneeffect.Handle(w, "t", idempotent, get) }, nil),
+		"Use one RunStep per call": scenarioOf(register(func(wf *flow) (string, error) {
+			_, err := oneeffect.RunStep(wf, "all", idempotent, func(ctx context.Context, t task) (created, error) {
+				_, _ = postTo("seat/1")(ctx, t)
+				return postTo("seat/2")(ctx, t)
+			})
+			return "", err
+		}), nil),
+		"returned an error only after a fault": scenarioOf(register(func(wf *flow) (string, error) {
+			sent, _ := oneeffect.RunStep(wf, "send", idempotent, func(ctx context.Context, t task) (bool, error) {
+				_, err := post(ctx, t)
+				return err == nil, nil
+			})
+			if !sent {
+				return "", errors.New("not sent")
+			}
+			return "", nil
+		}), nil),
 		"an at-most-once handler retries": scenarioOf(register(func(wf *flow) (string, error) {
 			_, err := oneeffect.RunStep(wf, "ship", oneeffect.AtMostOnce(), func(ctx context.Context, t task) (created, error) {
 				if result, err := post(ctx, t); err == nil {
@@ -229,6 +289,84 @@ func TestCrashTest_CatchesFaultyWorkflows(t *testing.T) {
 				t.Errorf("want %q in the report:\n%s", want, report)
 			}
 		})
+	}
+}
+
+func postsOutsideAStep(w *oneeffect.Worker) {
+	register(func(wf *flow) (string, error) {
+		response, err := w.HTTPClient().Post("https://api.example/welcome", "text/plain", nil) //nolint:noctx // the function has no context
+		if err != nil {
+			return "", err
+		}
+		charge(wf)
+		return "", response.Body.Close()
+	})(w)
+}
+
+func TestCrashTest_ReportsAnotherResult(t *testing.T) {
+	t.Parallel()
+	for name, fn := range map[string]func(*flow) (string, error){
+		"random value": func(wf *flow) (string, error) {
+			code := fmt.Sprint(rand.Int())
+			_, err := oneeffect.RunStep(wf, "store", idempotent, postTo(code))
+			return code, err
+		},
+		"variable that a step sets": func(wf *flow) (id string, err error) {
+			_, err = oneeffect.RunStep(wf, "create", idempotent, func(ctx context.Context, t task) (struct{}, error) {
+				thing, err := post(ctx, t)
+				id = thing.ID
+				return struct{}{}, err
+			})
+			return id, err
+		},
+	} {
+		if report := firstReport(t, scenarioOf(register(fn), nil), "none"); !strings.Contains(report, "workflow t returned another result when it ran again") {
+			t.Errorf("%s: report:\n%s", name, report)
+		}
+	}
+}
+
+// failureOf runs fail, which must fail its test, in another process and returns the output.
+func failureOf(t *testing.T, fail func()) string {
+	t.Helper()
+	const child = "RUN_THE_FAILING_TEST"
+	if os.Getenv(child) != "" {
+		fail()
+		t.SkipNow()
+	}
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+runPattern(t.Name()), "-test.timeout=1m")
+	cmd.Env = append(os.Environ(), child+"=true")
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		t.Error("the test passed")
+	}
+	return string(out)
+}
+
+func TestRun_ReportsARequestOutsideAStep(t *testing.T) {
+	out := failureOf(t, func() {
+		Run(t, Options{Register: postsOutsideAStep, Downstream: &FakeAPI{}}, func(_ *testing.T, s *System) { s.Wait(s.Submit("t", "a")) })
+	})
+	if !strings.Contains(out, "sent POST /welcome outside any step") {
+		t.Error(out)
+	}
+}
+
+func TestWait_TimesOutOnAPausedTaskDuringASleep(t *testing.T) {
+	out := failureOf(t, func() {
+		Run(t, Options{Timeout: 10 * time.Minute, Register: func(w *oneeffect.Worker) {
+			sleeps(100 * day)(w)
+			oneeffect.Handle(w, "paused", idempotent, post)
+		}}, func(_ *testing.T, s *System) {
+			s.WaitAt(s.Submit("t", "a"), "nap")
+			s.post("pause", "/v1/types/paused/pause", []byte(`{"reason":"test"}`), http.StatusOK)
+			s.Advance(time.Minute)
+			s.Wait(s.Submit("paused", "b"))
+		})
+	})
+	if !strings.Contains(out, "(paused) is still running after 10m0s") {
+		t.Errorf("%.2000s", out)
 	}
 }
 
@@ -279,19 +417,13 @@ func TestCrashTest_ReportsAnotherPath(t *testing.T) {
 }
 
 func TestRun_ReportsAnotherPath(t *testing.T) {
-	const child = "SLEEP_OF_ANOTHER_PATH"
-	if d, err := time.ParseDuration(os.Getenv(child)); err == nil {
-		Run(t, Options{Register: chooses(d, counter()), Downstream: &FakeAPI{}, Timeout: 20 * day}, func(_ *testing.T, s *System) { s.Wait(s.Submit("t", "a")) })
-		return
-	}
 	t.Parallel()
-	for d, difference := range map[string]string{"0s": changedInARerun, "1h": changedAfterASleep} {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+runPattern(t.Name()), "-test.timeout=1m")
-		cmd.Env = append(os.Environ(), child+"="+d)
-		out, err := cmd.CombinedOutput()
-		if wantDivergence(t, string(out), difference); err == nil {
-			t.Error("the test passed")
-		}
+	for d, difference := range map[time.Duration]string{0: changedInARerun, time.Hour: changedAfterASleep} {
+		t.Run(d.String(), func(t *testing.T) {
+			wantDivergence(t, failureOf(t, func() {
+				Run(t, Options{Register: chooses(d, counter()), Downstream: &FakeAPI{}, Timeout: 20 * day}, func(_ *testing.T, s *System) { s.Wait(s.Submit("t", "a")) })
+			}), difference)
+		})
 	}
 }
 

@@ -64,5 +64,9 @@ func TestCheckout_RefundsADeclinedOrder(t *testing.T) {
 		if result := sys.Wait(id); fmt.Sprint(result.Steps) != want {
 			t.Errorf("result = %+v, want the steps %s", result, want)
 		}
+		calls := sys.Calls()
+		if refund := calls[len(calls)-1]; refund.Body != `{"ID":"1"}` {
+			t.Errorf("the refund names %s, want the charge", refund.Body)
+		}
 	})
 }
