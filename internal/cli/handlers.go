@@ -137,17 +137,21 @@ origin, the poll goes there, without the call's headers and credentials.`,
 				return err
 			}
 			var all []yamlhandler.Rendered
+			supplied, decided := maps.Clone(s.task.Results), map[string]yamlhandler.Rendered{}
 			for _, request := range s.requests {
 				r, err := request.RenderAll(c.Context(), s.call(request))
 				if err != nil {
 					return command.Failed(fmt.Errorf("%s: %w", *path, err), sampleHint)
 				}
+				if r.Undecided = lackingResults(request, supplied, decided); r.Undecided == nil {
+					decided[r.Step] = r
+				}
 				if all = append(all, r); a.Output != command.JSON {
 					a.printRendered(r)
 				}
-				if _, given := s.task.Results[r.Step]; r.Skipped {
+				if _, given := s.task.Results[r.Step]; r.Skipped && r.Undecided == nil {
 					delete(s.task.Results, r.Step)
-				} else if !given && r.Compensates == "" {
+				} else if !given && !r.Skipped && r.Compensates == "" {
 					s.task.Results[r.Step] = message.StepResult{Ref: "REF-OF-" + r.Step}
 				}
 			}
@@ -159,8 +163,26 @@ origin, the poll goes there, without the call's headers and credentials.`,
 	return c
 }
 
+// lackingResults returns the steps of which a condition reads more than the sample knows.
+// decided has the steps that are known to run or to be skipped.
+func lackingResults(r yamlhandler.Request, supplied map[string]message.StepResult, decided map[string]yamlhandler.Rendered) (steps []string) {
+	for _, read := range r.ConditionReads() {
+		result, given := supplied[read.Step]
+		earlier, known := decided[read.Step]
+		if !earlier.Skipped && (!given && (!known || read.Ref) || read.Value && result.Value == nil) {
+			steps = append(steps, read.Step)
+		}
+	}
+	return steps
+}
+
 func (a *app) printRendered(r yamlhandler.Rendered) {
 	switch {
+	case r.Undecided != nil:
+		fmt.Fprintf(a.Stdout, "### step %s may run or be skipped: its condition reads the result of %s, so supply that with --steps\n", r.Step, strings.Join(r.Undecided, " and "))
+		if r.Skipped {
+			return
+		}
 	case r.Skipped && r.Compensates != "":
 		return
 	case r.Skipped:

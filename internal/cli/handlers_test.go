@@ -109,3 +109,33 @@ func TestHandlers_RenderShowsSkippedStepsAndCompensations(t *testing.T) {
 		}
 	}
 }
+
+func TestHandlers_RenderDoesNotDecideAConditionWithoutItsResult(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const call = `request: { url: "http://h/x" }, idempotency: { honoured: true }`
+	const file = `
+- type: t
+  steps:
+    - { name: a, when: .payload.a, ` + call + ` }
+    - { name: b, when: '.steps.a.value.s == "x"', ` + call + ` }
+    - { name: c, when: '.steps.b != null', ` + call + ` }
+    - { name: d, when: '.steps.a == null', ` + call + ` }
+`
+	if err := os.WriteFile("handlers.yaml", []byte(file), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range [][2]string{
+		{`{"a":true}`, "step b may run or be skipped: its condition reads the result of a, so supply that with --steps"},
+		{`{"a":true}`, "step c may run or be skipped: its condition reads the result of b"},
+		{`{"a":true}`, "step d is skipped"},
+		{`{"a":true} --step d`, "step d may run or be skipped"},
+		{`{"a":false}`, "step b is skipped"},
+		{`{"a":true} --steps {"a":{"ref":"r"}}`, "step b may run or be skipped"},
+		{`{"a":true} --steps {"a":{"value":{"s":"y"}}}`, "step b is skipped: its condition is false\n### step c is skipped"},
+		{`{"a":true} --steps {"a":{"value":{"s":"x"}}}`, "### step c\nPOST"},
+	} {
+		if got := taskctl(t, nil, strings.Fields("handlers render t "+test[0])...); !strings.Contains(got.out, test[1]) {
+			t.Errorf("%s: want %q, got %+v", test[0], test[1], got)
+		}
+	}
+}

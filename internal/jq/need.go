@@ -3,6 +3,7 @@ package jq
 import (
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/itchyny/gojq"
@@ -61,6 +62,15 @@ func (e *Expr) MayRead(path ...string) bool {
 		n = n.field(name)
 	}
 	return n != nil
+}
+
+// NamedFields returns, sorted, the names that the expression certainly looks up in a field
+// of its input. It errs towards fewer.
+func (e *Expr) NamedFields(field string) []string {
+	if e.reads == nil || e.reads.fields[field] == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(e.reads.fields[field].fields))
 }
 
 // needOf returns what a query needs of its input.

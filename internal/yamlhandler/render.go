@@ -22,6 +22,10 @@ type Rendered struct {
 	Skipped     bool   `json:"skipped,omitzero"` // the step's condition is false, so there is no request
 	Compensates string `json:"compensates,omitzero"`
 
+	// Undecided lists the steps whose results the condition reads and the sample lacks, so a
+	// real task may decide otherwise. The caller sets it.
+	Undecided []string `json:"undecided,omitzero"`
+
 	Poll   *Rendered `json:"poll,omitzero"` // its URL has placeholders for what the response supplies
 	Lookup *Rendered `json:"lookup,omitzero"`
 }

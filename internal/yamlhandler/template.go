@@ -72,8 +72,21 @@ func (p *parser) substitute(text string, escape func(string) string) string {
 
 var stepReference = regexp.MustCompile(`\B\.steps\.(\w+)`)
 
-// compile returns nil after reporting an error.
+const notEarlier = "%s does not name an earlier step: correct the name or reorder the steps"
+
+// compile is compileExpr, with a warning for each reference to an unknown step.
 func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
+	e := p.compileExpr(line, source, inputs, compile)
+	for _, match := range stepReference.FindAllStringSubmatch(source, -1) {
+		if !slices.Contains(p.earlier, match[1]) {
+			p.warnf(line, notEarlier, match[0])
+		}
+	}
+	return e
+}
+
+// compileExpr returns nil after reporting an error.
+func (p *parser) compileExpr(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
 	e, err := compile(p.substitute(source, httpcall.EscapeJSON))
 	character, mistyped := errors.AsType[jq.CharacterError](err)
 	switch {
@@ -91,11 +104,6 @@ func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func
 	}
 	if e != nil {
 		p.exprs = append(p.exprs, e)
-	}
-	for _, match := range stepReference.FindAllStringSubmatch(source, -1) {
-		if !slices.Contains(p.earlier, match[1]) {
-			p.warnf(line, "%s does not name an earlier step: correct the name or reorder the steps", match[0])
-		}
 	}
 	return e
 }

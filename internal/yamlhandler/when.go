@@ -23,11 +23,57 @@ func (p *parser) when(step *yaml.Node, s scalar, r *Request) {
 	case strings.HasPrefix(source, "{{"):
 		p.errorf(s.line, "when is one jq expression: remove {{ and }}")
 	case strings.TrimSpace(source) != "":
-		r.when = p.compile(s.line, source, whenInputs, jq.Compile)
+		if r.when = p.compileExpr(s.line, source, whenInputs, jq.Compile); r.when != nil {
+			p.checkConditionSteps(s.line, source, r.when)
+		}
 		r.secrets = p.secrets
 	case s.present() || field(step, "when") != nil:
 		p.errorf(at(step, "when"), "when has no value: add a jq condition such as '.payload.amount > 0', or remove the field")
 	}
+}
+
+// checkConditionSteps rejects a condition that reads an unknown step. That step is always
+// null, so the condition would silently decide every task in the same way.
+func (p *parser) checkConditionSteps(line int, source string, when *jq.Expr) {
+	names := when.NamedFields("steps")
+	for _, match := range stepReference.FindAllStringSubmatch(source, -1) { // in syntax that NamedFields does not follow
+		if when.MayRead("steps", match[1]) {
+			names = append(names, match[1])
+		}
+	}
+	switch i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(p.earlier, name) }); {
+	case i < 0:
+	case strings.Contains(source, names[i]):
+		p.errorf(line, notEarlier, ".steps."+names[i])
+	default: // the name may be a variable's value
+		p.errorf(line, notEarlier, source)
+	}
+}
+
+// Reading is what a condition may read of an earlier step, besides whether it ran.
+type Reading struct {
+	Step       string
+	Ref, Value bool
+}
+
+// namesRef is like namesValue.
+var namesRef = regexp.MustCompile(`\bref\b`)
+
+// ConditionReads returns the earlier steps on which the step's condition may depend.
+func (d Request) ConditionReads() (all []Reading) {
+	if d.when == nil || d.Compensates != "" {
+		return nil
+	}
+	for _, in := range d.inputs {
+		if source := d.when.String(); d.when.MayRead("steps", in.step) {
+			all = append(all, Reading{
+				Step:  in.step,
+				Ref:   d.when.MayRead("steps", in.step, "ref") && namesRef.MatchString(source),
+				Value: d.when.MayRead("steps", in.step, "value") && namesValue.MatchString(source),
+			})
+		}
+	}
+	return all
 }
 
 // handlesNull matches an expression that probably provides for a missing value.
