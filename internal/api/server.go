@@ -56,13 +56,14 @@ type Server struct {
 	// not back off. It may be nil.
 	Watched func() bool
 
-	index      index
-	bodyBytes  *semaphore.Weighted
-	waiters    waiters
-	rowDetails cache[RowDetails]
-	olderRows  cache[[]Row]
-	expiries   cache[[]Expiry]
-	typeCache  cache[typestate.States]
+	index       index
+	bodyBytes   *semaphore.Weighted
+	waiters     waiters
+	rowDetails  cache[RowDetails]
+	olderRows   cache[[]Row]
+	expiries    cache[[]Expiry]
+	typeCache   cache[typestate.States]
+	formatCache cache[bool]
 }
 
 // New returns the API of o. It sets o.Wake, so call it before o is used.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -253,5 +254,23 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 			return nil
 		}
 	}
-	return srv.blockedByType(ctx, e.Type, waiting)
+	waiting = srv.blockedByType(ctx, e.Type, waiting)
+	overdue := !waiting.Until.IsZero() && now.Sub(waiting.Until) > time.Minute
+	if (waiting.Reason == WaitQueued || overdue) && srv.awaitsUpgrade(ctx) {
+		waiting.Description += upgradeHint
+	}
+	return waiting
 }
+
+// upgradeHint names a possible cause only: a worker that postpones a task for it writes no claim.
+const upgradeHint = `; the database is below format version 3, so if the handler requires that, as a workflow does, the task waits for "taskctl upgrade"`
+
+// awaitsUpgrade reports whether the database is known to be below the latest format version.
+func (srv *Server) awaitsUpgrade(ctx context.Context) bool {
+	below, _ := srv.formatCache.get("", formatTTL, func() (bool, error) {
+		return errors.Is(srv.Orchestrator.CheckUpgrade(ctx, message.LatestFormat, "workflows"), message.ErrUpgradeRequired), nil
+	})
+	return below
+}
+
+const formatTTL = 5 * time.Second

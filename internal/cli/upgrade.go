@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -20,8 +21,9 @@ numbers in payloads, and cheaper storage of large payloads and fan-outs.
 Run it after the last worker and orchestrator of every earlier release has stopped:
 they would mishandle those features. The upgrade cannot be undone.
 
-No stored task is rewritten, and running processes notice within 5 seconds. Repeating
-the command is safe. It needs write access to the claims container.`,
+No stored task is rewritten, and running processes notice within 5 seconds. Tasks that
+were waiting for the upgrade start within five minutes. Repeating the command is safe.
+It needs write access to the claims container.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			db, err := a.OpenStore()
 			if err != nil {
@@ -42,6 +44,9 @@ the command is safe. It needs write access to the claims container.`,
 			state := "already up to date"
 			if v.Changed {
 				state = "upgraded"
+			}
+			if v.Changed && a.Output != command.JSON {
+				fmt.Fprintln(a.Stderr, "Tasks that were waiting for the upgrade start within five minutes.")
 			}
 			return a.Print(v, []string{"DATABASE", "FORMAT VERSION", "STATE"}, [][]string{{v.Database, strconv.Itoa(v.Version), state}})
 		},

@@ -26,7 +26,7 @@ func TestUpgrade_RaisesTheVersionOnce(t *testing.T) {
 		_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":`+version+`}`), nil)
 		s.Must(err)
 		run("doctor", command.ExitOK, "the database is at format version "+version)
-		run("upgrade", command.ExitOK, "3               upgraded")
+		run("upgrade", command.ExitOK, "3               upgraded\nTasks that were waiting for the upgrade start within five minutes.")
 		run("upgrade", command.ExitOK, "3               already up to date")
 	}
 }
