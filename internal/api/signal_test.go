@@ -95,6 +95,35 @@ func TestSignal_RequiresARunningTaskAndFormat3(t *testing.T) {
 	})
 }
 
+func TestSignal_AdvisesAReplayOnlyIfOneCouldHelp(t *testing.T) {
+	undoing := func(c *claim.Claim) { apitest.AwaitsApproval(c); c.Edit().Undoing = "declined" }
+	for name, test := range map[string]struct {
+		claim  func(*claim.Claim)
+		failed bool
+		after  time.Duration
+		text   string
+	}{
+		"failed":             {apitest.AwaitsApproval, true, 0, "replay or resolve it"},
+		"compensating":       {undoing, false, 0, "its compensations have started"},
+		"failed, and undone": {undoing, true, 0, "its compensations have started"},
+		"not a workflow":     {func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{}} }, true, 0, "HandleWorkflow"},
+		"parent cancelled":   {func(c *claim.Claim) { c.CancelRequested = true }, true, 0, "cancelled"},
+		"too old":            {apitest.Released, true, message.TaskLifetime + time.Hour, "past its notAfter"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+				env.CreateRunning("82f3", 1)
+				if test.failed {
+					env.DeliverFailure("82f3", message.DownstreamRejected)
+				}
+				env.PutClaim("82f3", test.claim)
+				time.Sleep(test.after)
+				env.Post(approval, "", http.StatusConflict, test.text)
+			})
+		})
+	}
+}
+
 func TestSignal_RequiresSubmitOrOperate(t *testing.T) {
 	for path, want := range map[string][]bool{
 		approval:                                {false, true, true},

@@ -30,6 +30,10 @@ func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 		return errors.New("its id belongs to the claim of another task, so it will not run: submit it under a new id")
 	case c.Status == StatusCompleted, c.Status == StatusCancelled:
 		return fmt.Errorf("its task is %s, so no workflow would read the signal: check the id, or submit a new execution", c.Status)
+	case c.CancelRequested:
+		return errors.New("it or its parent was cancelled, so no workflow would read the signal: submit a new execution")
+	case c.Workflow != nil && c.Workflow.Undoing != "":
+		return errors.New("its compensations have started, so it reads no more signals, even after a replay: submit a new execution")
 	case c.Workflow == nil && c.Plan.Steps != nil && c.Run >= e.Run:
 		return fmt.Errorf("the handler of type %q is not a workflow, so it reads no signals: check the id, or register the type with HandleWorkflow", e.TaskType)
 	case !c.RoomForSignal(len(s.Value)):

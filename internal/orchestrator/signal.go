@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -51,9 +52,9 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 		if earlier != nil {
 			return *earlier, lost, sameValue(*earlier, s)
 		}
-		note, refusal := execution.Signal(e, s, time.Now().UTC())
-		if refusal == nil {
-			refusal = c.AcceptsSignal(claimFacts(e), s)
+		note, refusal := execution.Signal(Extended(e, c), s, time.Now().UTC())
+		if refusal == nil || e.Status == execution.Failed { // the claim may show that a replay would not help
+			refusal = cmp.Or(c.AcceptsSignal(claimFacts(e), s), refusal)
 		}
 		if refusal != nil {
 			return s, false, Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: %v", id, refusal)}
