@@ -67,7 +67,7 @@ func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) 
 func RunStep[P, R any](wf *Workflow[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) (result R, err error) {
 	request := handler.Request{Kind: handler.AskStep, Step: workflowStep(wf, name, idempotency, fn, opts)}
 	if request.Step.NeedsValue {
-		request.Read = into(&result)
+		request.Read = intoResult(&result)
 	}
 	reply := wf.ask(request)
 	if r := reply.Rejection; r != nil {

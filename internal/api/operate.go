@@ -113,10 +113,7 @@ type resolveRequest struct {
 }
 
 func (b resolveRequest) parse(by execution.Operator) (claim.ResolveRequest, error) {
-	req := claim.ResolveRequest{Step: b.Step, All: b.All, Ref: b.ResultRef, By: by.Name, Reason: by.Reason}
-	if b.Value.Kind() != 'n' {
-		req.Value = b.Value
-	}
+	req := claim.ResolveRequest{Step: b.Step, All: b.All, Ref: b.ResultRef, Value: b.Value, By: by.Name, Reason: by.Reason}
 	if req.Ref == "" || len(req.Ref) > maxResultRef {
 		return req, problem{InvalidRequest, fmt.Sprintf("the resultRef has %d bytes: use 1 to %d to identify the effect, such as its URL", len(req.Ref), maxResultRef)}
 	}

@@ -42,6 +42,15 @@ func (r ResolveRequest) Validate() error {
 	return message.CheckText("the step", r.Step, message.MaxName)
 }
 
+// WithoutNull returns the request with a null value omitted. Only a workflow's step tells
+// null from no value, because its function may have returned nil.
+func (r ResolveRequest) WithoutNull() ResolveRequest {
+	if r.Value.Kind() == 'n' {
+		r.Value = nil
+	}
+	return r
+}
+
 // ResolveError explains why the stored claim does not allow a resolve.
 type ResolveError string
 
@@ -56,6 +65,9 @@ func cannotResolve(format string, args ...any) error {
 // effect, so that a worker of any version runs the remaining steps in the next run.
 // A repeated request returns the claim unchanged.
 func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Claim, write bool, err error) {
+	if current.Workflow == nil || r.All {
+		r = r.WithoutNull()
+	}
 	result, err := NewResult(r.Ref, r.Value, "")
 	if err != nil {
 		return current, false, err

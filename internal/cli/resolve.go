@@ -37,7 +37,7 @@ func (f *resolveFlags) add(c *cobra.Command) {
 
 func (f *resolveFlags) request() (claim.ResolveRequest, error) {
 	r := claim.ResolveRequest{Step: f.step, All: f.all, Ref: f.ref}
-	if f.value != "" && f.value != "null" {
+	if f.value != "" {
 		r.Value = []byte(f.value)
 	}
 	switch {

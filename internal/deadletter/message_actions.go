@@ -140,7 +140,7 @@ func (m Message) Resolve(ctx context.Context, claims claim.Store, timeout time.D
 		return nil, err
 	}
 	r.Run, r.Reason = m.Claim.Run, message.Line(r.Reason)
-	if planned.Status == claim.StatusCompleted && r.Value == nil { // no history records the reason
+	if planned.Status == claim.StatusCompleted && r.WithoutNull().Value == nil { // no history records the reason
 		if r.Value, err = json.Marshal(map[string]string{"resolved": r.Reason}); err != nil {
 			return nil, err
 		}

@@ -69,7 +69,7 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 // decide predicts the write to the claim, and returns the execution's change.
 func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 	r.request.Run, r.request.Now, r.noRun = e.Run, now, nil
-	result, err := claim.NewResult(r.request.Ref, r.request.Value, "")
+	result, err := claim.NewResult(r.request.Ref, r.request.WithoutNull().Value, "") // if it completes the task
 	if err != nil {
 		return execution.Change{}, 0, err
 	}
