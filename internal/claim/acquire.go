@@ -273,7 +273,16 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 	if a.req.Origin != nil {
 		advice += "; with sessions, or a subscription without a retry queue, also stop the other workers, which hold the message"
 	}
-	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler changed after " + what + " may have been applied, so a call could repeat the effect: " + advice}
+	change, after := "changed", what+" may have been applied, so a call could repeat the effect"
+	switch {
+	case c.Workflow != nil:
+		if change = "stopped being a workflow"; step == "" {
+			after = "the task had started as one"
+		}
+	case a.req.Plan.Workflow:
+		change = "became a workflow"
+	}
+	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": " + advice}
 }
 
 // HandlerWait limits how long a message of an existing queue waits for its previous

@@ -206,3 +206,46 @@ func TestDocument_Format3MapsToTheJournalAndBack(t *testing.T) { // C16 C17 C19
 		t.Errorf("waiting: %+v, effect %s, needs a wake-up %t", c.Workflow.Wait, c.Effect(), c.NeedsWakeUp())
 	}
 }
+
+func TestWorkflow_ChangeOfKindNamesAStepWithAnEffect(t *testing.T) { // C11
+	list := journal.PlanOf([]handler.Step{{Name: "z", Idempotent: true}, {Name: "a", Idempotent: true}, {Name: "b", Idempotent: true}})
+	asList := func(r *claim.Request) { r.Plan = list }
+	listed, workflow, asleep := acquiredAt(t, nil, requested, asList), charged(t), acquiredAt(t, nil, requested)
+	listed.Finish("z", message.StepResult{})
+	listed.Finish("a", message.StepResult{})
+	begin(&workflow, handler.Step{Name: "b"}, 0)
+	waitFor(&asleep, 0)
+	throttled := func(c claim.Claim) claim.Claim { c.Release(journal.Pause{NothingApplied: true}); return c }
+	for want, c := range map[string]claim.Claim{
+		`became a workflow after step "a"`:             throttled(listed),
+		`became a workflow after step "b"`:             listed,
+		`stopped being a workflow after step "charge"`: throttled(workflow),
+		`stopped being a workflow after step "b"`:      workflow,
+		"stopped being a workflow after the task had":  asleep,
+	} {
+		other := carriedBy("task")
+		if c.Workflow != nil {
+			other = asList
+		}
+		next, _, _ := claim.Acquire(&c, time.Hour, request(other, func(r *claim.Request) { r.Deadline = requested.Add(day) }), theirs, policy)
+		if next.Waiting == nil || !strings.Contains(next.Waiting.Description, want) {
+			t.Errorf("got %+v, want %q", next.Waiting, want)
+		}
+	}
+}
+
+func TestResolve_NullIsAValueOnlyForAStepOfAWorkflow(t *testing.T) {
+	workflow := failedAt(t, handler.Step{Name: "ship", NeedsValue: true}, 0)
+	list := acquiredAt(t, nil, requested, func(r *claim.Request) { r.Plan = journal.PlanOf([]handler.Step{{Name: "ship"}}) })
+	list.Fail(journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown})
+	r := claim.ResolveRequest{Run: 1, Ref: "r", Value: []byte("null")}
+	if c, _, err := claim.Resolve(workflow, r, ours, policy); err != nil || string(c.ResultOf("ship").Value) != "null" {
+		t.Errorf("a workflow's step: %+v, %v", c.ResultOf("ship"), err)
+	}
+	for _, c := range []claim.Claim{list, workflow} {
+		r.All = c.Workflow != nil
+		if c, _, err := claim.Resolve(c, r, ours, policy); err != nil || c.Result.Value != nil {
+			t.Errorf("all %t: %+v, %v", r.All, c.Result, err)
+		}
+	}
+}

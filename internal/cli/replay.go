@@ -265,7 +265,7 @@ func (b replayBatch) preview(e record) (result, why string) {
 		return notEligible, "the execution is " + string(e.Status) + ", not FAILED"
 	case len(e.Children) > 0:
 		return notEligible, "this is a parent execution: replay its failed children"
-	case verdict == deadletter.HorizonExpired, verdict == deadletter.Inert:
+	case verdict == deadletter.HorizonExpired, verdict == deadletter.Inert && advice.Why != deadletter.WhyUncompensated:
 		return notEligible, advice.Why
 	case b.newKey && !advice.NewKeyAllowed && (!b.asserted || !advice.NewKeyIfAsserted):
 		return notEligible, "a new key is not allowed, because an earlier call may have been applied"
@@ -273,11 +273,11 @@ func (b replayBatch) preview(e record) (result, why string) {
 		return notEligible, "the downstream stored its rejection: use --new-key"
 	case !b.asserted && (e.Uncertain() || verdict == deadletter.OutcomeUnknown):
 		return notEligible, "the call" + ofStep(e.status.FailedStep) + " may have succeeded: check the downstream, then resolve or use --assert-not-applied --run " + strconv.Itoa(e.Run)
-	case !b.asserted && verdict == deadletter.HandlerChanged:
-		return wouldBeReplayed, advice.Why
+	case !b.asserted && (verdict == deadletter.HandlerChanged || verdict == deadletter.Inert || !advice.NotBefore.IsZero()):
+		return wouldBeReplayed, flagNames.Replace(advice.Why)
 	case time.Now().Before(advice.NotBefore):
 		return notEligible, "the last call may still take effect: replay after " + formatTime(advice.NotBefore)
-	case b.asserted && verdict == deadletter.Safe:
+	case b.asserted && verdict == deadletter.Safe && advice.NotBefore.IsZero():
 		return wouldBeReplayed, "safe without --assert-not-applied, which is rejected soon after a failure: omit it"
 	}
 	return wouldBeReplayed, "failed with " + e.failureReason()

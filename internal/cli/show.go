@@ -174,7 +174,11 @@ func statusRows(e client.Execution) (rows [][]string) {
 		}
 	}
 	add("replay", e.Replay.Verdict+detail(flagNames.Replace(e.Replay.Why)))
-	add("replay after", formatTime(e.Replay.NotBefore))
+	after := "replay after"
+	if e.Replay.Verdict == "safe" { // a plain replay need not wait
+		after = "assert after"
+	}
+	add(after, formatTime(e.Replay.NotBefore))
 	if e.Replay.Verdict == "rejection stored" && e.Replay.NewKeyAllowed {
 		add("next", "taskctl dead-letters replay --new-key --reason TEXT -- "+e.ExecutionID)
 	}

@@ -89,6 +89,7 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		rejectionStored: "the downstream has stored its rejection under the key",
 		storedError:     repeatsError(c) + ", so an assertion also needs --new-key",
 		outcomeUnknown:  pendingCall(c) + " may have succeeded (" + c.Failure.Reason + ")",
+		assertion:       "--assert-not-applied",
 	})
 }
 

@@ -101,7 +101,7 @@ type Advice struct {
 func (r Record) Advice() *Advice {
 	a := &Advice{}
 	a.Verdict, a.Why = r.verdict()
-	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown {
+	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown || a.Verdict == Safe && rejectedInDoubt(r.Claim) {
 		a.NotBefore = r.Execution.EndedAt.Add(r.Delay)
 	}
 	if r.Claim != nil && a.Verdict != HorizonExpired && !r.ParentCancelled && r.Effect != journal.EffectCompensated {
@@ -141,6 +141,7 @@ func (r Record) verdict() (Verdict, string) {
 		rejectionStored: "the downstream has stored its rejection under the idempotency key: replay with newKey",
 		storedError:     WhyStoredError(c),
 		outcomeUnknown:  call + " may have succeeded, and the downstream would not deduplicate another",
+		assertion:       "assertNothingApplied set to true",
 	}
 	if e.Failure != nil && e.Failure.Reason == message.ClaimMissing {
 		w.outcomeUnknown = whyClaimMissing + ": assert only if none was; otherwise finish the workflow yourself, and resolve with all"

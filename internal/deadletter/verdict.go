@@ -34,11 +34,14 @@ func (v Verdict) NeedsCheck() bool {
 
 // wording is the advice that differs between a Task and a Message, because one names the
 // API's fields and the other taskctl's flags.
-type wording struct{ safe, rejectionStored, storedError, outcomeUnknown string }
+type wording struct{ safe, rejectionStored, storedError, outcomeUnknown, assertion string }
 
 // judgeClaim returns the verdict that a claim alone implies, with its advice. A claim
 // that has not failed is Safe: the caller must check for a call in progress.
 func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
+	if c.Status == claim.StatusFailed && c.Effect() == journal.EffectCompensated {
+		return Inert, whyCompensated
+	}
 	switch c.Replay(now) {
 	case claim.ReplayNeedsAssertion:
 		if c.StoredError() {
@@ -49,6 +52,10 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 		return HandlerChanged, handlerAdvice(c)
 	case claim.ReplayNeedsNewKey:
 		return RejectionStored, w.rejectionStored
+	}
+	if rejectedInDoubt(c) {
+		return Safe, pendingCall(c) + " may have succeeded before its retry was rejected, so a plain replay is harmless, but fails in the same way while the downstream rejects it: " +
+			"check the downstream, then resolve it, or replay with " + w.assertion
 	}
 	if c.Workflow != nil && c.Status == claim.StatusFailed && c.Pending.Accepted == nil {
 		verdict, why := judgeWorkflow(c)
@@ -62,6 +69,12 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 			pendingCall(c), c.Resolutions[n-1].Step)
 	}
 	return Safe, w.safe
+}
+
+// rejectedInDoubt reports whether a step was rejected after a call of it that may have been
+// applied. No further rejection ends that doubt, so a workflow would never see one.
+func rejectedInDoubt(c *claim.Claim) bool {
+	return c != nil && c.Status == claim.StatusFailed && c.Failure.Reason == message.DownstreamRejected && c.InDoubt()
 }
 
 const doNotAssert = "; do not assert while it may still finish, because an assertion abandons it and calls again"

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"oneeffect/internal/claim"
-	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -13,6 +12,10 @@ const whyClaimMissing = "the workflow's claim is missing, so any of its steps ma
 
 const whyCompensated = "every applied step was compensated, so nothing is left to replay: discard it, and submit a new task to try again"
 
+// WhyUncompensated is the advice for the one Inert verdict that a replay by id can change.
+const WhyUncompensated = "its compensations have finished, but an applied step has none: undo that step yourself if necessary, then discard it; " +
+	"a replay by id runs only compensations that were added since, for steps before the compensated ones"
+
 // judgeWorkflow returns the verdict of a failed workflow whose replay cannot repeat an effect.
 // The advice is empty if a replay simply retries the pending step.
 func judgeWorkflow(c *claim.Claim) (Verdict, string) {
@@ -20,10 +23,8 @@ func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 	step, pending := c.PendingStep()
 	returned := !pending && (reason == message.WorkflowFailed || reason == message.DownstreamRejected)
 	switch {
-	case c.Effect() == journal.EffectCompensated:
-		return Inert, whyCompensated
 	case returned && w.Undoing != "":
-		return Inert, "its compensations have finished, so nothing is left to replay, but an applied step has none: undo that step yourself if necessary, then discard it"
+		return Inert, WhyUncompensated
 	case returned:
 		return Safe, "the workflow function returned an error: a replay gives it the same recorded results, so it fails again unless the function has changed"
 	case !pending && w.LacksValue() && c.Resolved(c.StepToResolve()):
@@ -32,6 +33,8 @@ func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 		return Safe, fmt.Sprintf("step %q was applied, but the workflow cannot use its result: resolve it with a value that fits; a replay does not call it again", c.StepToResolve())
 	case reason == message.WorkflowStopped:
 		return Safe, "the workflow function broke a rule or a limit: correct the cause in the error, and a replay continues after the recorded steps"
+	case w.UndoFinished:
+		return Inert, WhyUncompensated
 	case pending && w.Undoing != "":
 		return Safe, fmt.Sprintf("a replay retries compensation %q and runs those after it; the task then fails with the workflow's own error", step.Name)
 	case w.Undoing != "":
@@ -44,7 +47,10 @@ func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 
 // workflowHandlerAdvice ends the advice for a changed workflow of which no call is in doubt.
 func workflowHandlerAdvice(c *claim.Claim) string {
-	if c.Workflow.Undoing != "" {
+	switch {
+	case c.Workflow.UndoFinished:
+		return "undo the step that has no compensation yourself, if necessary, and discard it"
+	case c.Workflow.Undoing != "":
 		return "apply the remaining compensations yourself and discard it"
 	}
 	return "guard the change with Patched and replay, or finish the workflow yourself and resolve with all"

@@ -195,6 +195,9 @@ func (j *Journal) EffectIfNotApplied() string {
 }
 
 func (j *Journal) finishedEffect() string {
+	if j.Workflow != nil && j.Workflow.UndoFinished {
+		return j.Workflow.FinalEffect()
+	}
 	if len(j.Steps) > 0 || j.Workflow != nil && slices.ContainsFunc(j.Workflow.Entries, Entry.Applied) {
 		return EffectPartial
 	}

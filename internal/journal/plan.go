@@ -116,13 +116,14 @@ func (j *Journal) Adopt(p Plan) {
 }
 
 // ChangedStep returns a step that was or may have been applied, and that a handler with
-// plan p would not recognise (claim/C11).
+// plan p would not recognise (claim/C11). The name is empty for a handler without steps, and
+// for a workflow that has begun without an effect.
 func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
-	switch pending, _ := j.PendingStep(); {
+	switch {
 	case j.Workflow != nil:
-		return pending.Name, !p.Workflow && j.begun() // a workflow is compared as it runs
+		return j.newestEffect(), !p.Workflow && j.begun() // a workflow is compared as it runs
 	case p.Workflow:
-		return pending.Name, len(j.Steps) > 0 || j.InDoubt() || j.Pending.Accepted != nil
+		return j.newestEffect(), len(j.Steps) > 0 || j.InDoubt() || j.Pending.Accepted != nil
 	}
 	if len(j.Steps) > 0 { // sorting allocates
 		for _, finished := range slices.Sorted(maps.Keys(j.Steps)) {
@@ -146,6 +147,24 @@ func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 	next.Adopt(p)
 	is, declared := next.PendingStep()
 	return was.Name, !declared || is.Name != was.Name || is.Digest != was.Digest || next.AtMostOnce() != j.AtMostOnce()
+}
+
+// newestEffect returns the newest step that was or may have been applied, or "".
+func (j *Journal) newestEffect() string {
+	if pending, ok := j.PendingStep(); ok && (j.InDoubt() || j.Pending.Accepted != nil) {
+		return pending.Name
+	}
+	if j.Workflow != nil {
+		for _, e := range slices.Backward(j.Workflow.Entries) {
+			if e.Applied() {
+				return e.Name
+			}
+		}
+	}
+	if len(j.Steps) == 0 {
+		return ""
+	}
+	return slices.MaxFunc(slices.Sorted(maps.Keys(j.Steps)), func(a, b string) int { return j.Plan.index(a) - j.Plan.index(b) })
 }
 
 // KeyDropped reports, for a task without planned steps, that a call may have been made

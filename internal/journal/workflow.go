@@ -30,6 +30,9 @@ type Workflow struct {
 	// Undoing is the error of the workflow function. It is set when the first compensation
 	// starts, and no other step can run from then on.
 	Undoing string `json:"undoing,omitzero"`
+	// UndoFinished is set once the last compensation has run. The entries do not prove that,
+	// because a step may have several.
+	UndoFinished bool `json:"undoFinished,omitzero"`
 
 	// Replayed is set from an operator's replay until the function has caught up with the journal.
 	Replayed bool `json:"replayed,omitzero"`
@@ -133,6 +136,7 @@ func (j *Journal) Edit() *Workflow {
 // window starts.
 func (j *Journal) Begin(step Plan, now time.Time) {
 	j.Idle()
+	j.Workflow.UndoFinished = false // a changed function has added a compensation
 	j.Plan, j.Pending = step, Pending{Unrecorded: 1, FirstCallAt: now}
 }
 
@@ -155,6 +159,12 @@ func (j *Journal) Append(e Entry) {
 func (j *Journal) Idle() {
 	j.CaughtUp()
 	j.Workflow.Wait, j.Plan, j.Pending = nil, NoStep(), Pending{}
+}
+
+// EndFailed records that the function has returned an error, and has no compensation left to run.
+func (j *Journal) EndFailed() {
+	j.Idle()
+	j.Workflow.UndoFinished = j.Workflow.Undoing != ""
 }
 
 // CaughtUp records that a function has matched the whole journal.

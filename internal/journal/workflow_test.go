@@ -142,3 +142,19 @@ func TestWorkflow_ChangesLeaveCopiesAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestEffect_IsCompensatedOnlyAfterTheLastCompensation(t *testing.T) {
+	j := workflowOf(Entry{Name: "charge"}, Entry{Name: "refund", Kind: KindUndo, Undoes: 1})
+	j.Workflow.Undoing = "declined"
+	want := func(when, effect string) {
+		t.Helper()
+		if got := j.EffectIfNotApplied(); got != effect {
+			t.Errorf("%s: %s, want %s", when, got, effect)
+		}
+	}
+	want("while the step may have another", EffectPartial)
+	j.EndFailed()
+	want("after the function's end", EffectCompensated)
+	j.Begin(NextStep(handler.Step{Name: "added"}, 1), time.Time{})
+	want("after another has begun", EffectPartial)
+}

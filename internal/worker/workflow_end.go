@@ -74,7 +74,7 @@ func (f *flow) fail(ctx context.Context, err error) journal.Decision {
 		failure.StoredRejection = w.Entries[n-1].Rejection.Stored
 		f.retract()
 	} else {
-		f.lease.Stage((*claim.Claim).Idle)
+		f.lease.Stage((*claim.Claim).EndFailed)
 	}
 	failure.Outcome = w.FinalEffect()
 	return journal.Decision{Action: journal.Fail, Failure: failure, Outcome: handler.NotApplied, Description: err.Error()}

@@ -45,6 +45,15 @@ func shipAfter(d time.Duration) handler {
 	})
 }
 
+func shipChargeAndDecline(release bool) handler {
+	return workflow(func(wf *flow) (resource, error) {
+		if _, err := ship.run(wf); err == nil && release {
+			step{name: "release"}.compensate(wf)
+		}
+		return chargeThen(func(*flow) (resource, error) { return resource{}, errors.New("declined") }).workflow(wf)
+	})
+}
+
 var (
 	chargeAndShip  = chargeThen(ship.run)
 	shipIfApproved = chargeThen(func(wf *flow) (resource, error) {
@@ -203,8 +212,10 @@ var operatedWorkflowScenarios = []scenario{
 			s.await("a")
 			_, err := s.resolve("a", resolution{ref: "parcel-7"})
 			s.rejected("a resolve without a value", err)
-			s.resolves("a", resolution{ref: "parcel-7", value: `[7]`})
-			s.advises("a", "resolve that step again by name")
+			for _, value := range []string{`[7]`, `null`} {
+				s.resolves("a", resolution{ref: "parcel-7", value: value, step: "ship"})
+				s.advises("a", "resolve that step again by name")
+			}
 			s.resolves("a", resolution{ref: "parcel-7", value: foundParcel.value, step: "ship"})
 		},
 	},
@@ -236,6 +247,70 @@ var operatedWorkflowScenarios = []scenario{
 			return r, errors.New("declined")
 		}),
 		play: func(s *system) { s.submit("a"); s.advises("a", "undo that step yourself") },
+	},
+	{
+		name: "compensation added after the failure", needs: needs(workflows), want: outcome{failed, "WorkflowFailed", "compensated", inert, "ship charge refund release"},
+		handler: shipChargeAndDecline(false),
+		play: func(s *system) {
+			s.submit("a")
+			s.advises("a", "runs only compensations that were added since")
+			s.deploy(shipAndMail)
+			s.must(s.replay("a", replay{}))
+			s.expect("a", outcome{failed, "HandlerChanged", partial, needsHandler, "ship charge refund"})
+			s.advises("a", "undo the step that has no compensation")
+			s.deploy(shipChargeAndDecline(true))
+			s.must(s.replay("a", replay{}))
+		},
+	},
+	{
+		name: "stays compensated on a changed function", needs: needs(workflows), handler: chargeAndShip,
+		want: outcome{failed, "HandlerChanged", "compensated", inert, "charge refund"},
+		play: func(s *system) {
+			replies("ship", status(400))(s)
+			s.expect("a", undone("charge refund"))
+			s.deploy(shipAndMail)
+			s.must(s.replay("a", replay{}))
+			s.advises("a", "every applied step was compensated")
+		},
+	},
+	{
+		name: "rejection after an unknown outcome", needs: needs(workflows), handler: chargeThen(mail.run), want: undone("charge refund"),
+		play: func(s *system) {
+			replies("mail", status(503), status(422))(s)
+			for _, r := range []replay{{}, {asserted: true}} {
+				s.expect("a", outcome{failed, "DownstreamRejected", unknown, safe, "charge"})
+				s.advises("a", "check the downstream, then resolve it, or replay with")
+				s.downtime(time.Hour)
+				s.must(s.replay("a", r))
+			}
+		},
+	},
+	{
+		name: "rejection after an unknown outcome, in a list", handler: steps(charge, mail), want: outcome{failed, "DownstreamRejected", partial, safe, "charge"},
+		play: func(s *system) {
+			replies("mail", status(503), status(422))(s)
+			s.advises("a", `step "mail" may have succeeded before its retry was rejected`)
+			s.downtime(time.Hour)
+			s.must(s.replay("a", replay{asserted: true}))
+		},
+	},
+	{
+		name: "resolve with null", needs: needs(workflows), want: done("ship mail"),
+		handler: workflow(func(wf *flow) (resource, error) {
+			parcel, err := oneeffect.RunStep(wf, ship.name, ship.idempotency(), func(ctx context.Context, t task) (*resource, error) {
+				r, err := ship.call(nil)(ctx, t)
+				return &r, err
+			})
+			if err != nil || parcel != nil {
+				return resource{}, errors.New("want a nil parcel")
+			}
+			return mail.run(wf)
+		}),
+		play: func(s *system) {
+			replies("ship", loseResponse)(s)
+			s.await("a")
+			s.resolves("a", resolution{ref: "parcel-7", value: "null"})
+		},
 	},
 	{
 		name: "own error", needs: needs(workflows), want: done("ship mail"),

@@ -224,8 +224,11 @@ func (r *workflowRecord) checkSignals() (wakeUps int) {
 
 // checkEffects checks the effect in every claim of a finished run, and in the last report.
 func (r *workflowRecord) checkEffects() {
+	compensated := false
 	for _, c := range r.claims {
 		if c.Status == "FAILED" || c.Status == "CANCELLED" {
+			r.expect(checkEffect, !compensated || c.effect == "compensated", "at event %d, %s has the effect %q after it was compensated", c.seq, r.id, c.effect)
+			compensated = c.effect == "compensated"
 			r.checkEffect(fmt.Sprint("at event ", c.seq, ", the claim"), c.effect, c, slices.DeleteFunc(slices.Clone(r.ledger), func(e ledgerEntry) bool { return e.seq >= c.seq }))
 		}
 	}

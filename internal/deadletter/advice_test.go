@@ -1,0 +1,26 @@
+package deadletter
+
+import (
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// The dashboard and taskctl offer an assertion if the advice has a time for one.
+func TestAdvice_OffersAnAssertionForARejectionInDoubt(t *testing.T) {
+	now := time.Now()
+	for effect, want := range map[string]time.Time{journal.EffectUnknown: now.Add(time.Minute), journal.EffectNone: {}} {
+		c := claim.Claim{Status: claim.StatusFailed, Run: 1, Fence: 2, Journal: journal.Journal{
+			Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Pending: journal.Pending{FirstCallAt: now},
+			Failure: &journal.Failure{Reason: message.DownstreamRejected, Outcome: effect},
+		}}
+		e := execution.Execution{Status: execution.Failed, Run: 1, EndedAt: now, NotAfter: now.Add(time.Hour), Failure: &execution.Failure{Reason: c.Failure.Reason, Outcome: effect}}
+		if a := (Record{Execution: &e, Claim: &c, Effect: effect, Delay: time.Minute, Now: now}).Advice(); a.Verdict != Safe || !a.NotBefore.Equal(want) {
+			t.Errorf("effect %s: %+v, want safe and notBefore %v", effect, a, want)
+		}
+	}
+}
