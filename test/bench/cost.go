@@ -111,11 +111,11 @@ type bills struct {
 	seen   uint64
 }
 
-// next is what so many tasks cost that were begun since the last bill, when the last of them is over: its event is
-// settled, and its entry in the outbox is deleted, which nobody waits for.
+// next is what so many tasks cost that were begun since the last bill, when the last of them is over: its event and
+// its own message are settled, and its entry in the outbox is deleted, which nobody waits for.
 func (l *bills) next(ctx context.Context, tasks int) (bill, error) {
 	total := bill{operations: map[string]int{}, units: map[string]float64{}}
-	for total.ended < tasks || total.forgotten < tasks {
+	for total.ended < tasks || total.forgotten < tasks || total.settlements < 2*tasks {
 		events, err := l.server.Events(ctx, l.seen)
 		if err != nil {
 			return bill{}, err
