@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"time"
 
 	"oneeffect/internal/handler"
@@ -67,7 +66,7 @@ func HandleWorkflow[P, R any](w *Worker, taskType string, fn func(*Workflow[P]) 
 func RunStep[P, R any](wf *Workflow[P], name string, idempotency Idempotency, fn func(context.Context, Task[P]) (R, error), opts ...Option) (result R, err error) {
 	request := handler.Request{Kind: handler.AskStep, Step: workflowStep(wf, name, idempotency, fn, opts)}
 	if request.Step.NeedsValue {
-		request.Read = intoResult(&result)
+		request.Read = into(&result)
 	}
 	reply := wf.ask(request)
 	if r := reply.Rejection; r != nil {
@@ -113,7 +112,7 @@ func WaitForSignal[S, P any](wf *Workflow[P], name string, timeout time.Duration
 	if err := message.CheckSignal(name); err != nil {
 		wf.stop(name, err)
 	}
-	reply := wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: timeout, Read: signalInto(&value)})
+	reply := wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: timeout, Read: intoSignal(&value)})
 	if reply.TimedOut {
 		return value, ErrSignalTimeout
 	}
@@ -177,35 +176,4 @@ func withoutRepetition(f handler.Func, needsValue bool) handler.Func {
 func (wf *Workflow[P]) stop(name string, err error) {
 	description := fmt.Sprintf("%q is declared wrongly: %v", message.Clip(name, 64), err)
 	wf.ask(handler.Request{Kind: handler.AskStop, Step: handler.Step{Name: name}, Reason: message.WorkflowStopped, Report: handler.Report{Description: description}})
-}
-
-// signalInto is into for a signal. encoding/json would read null as any type's zero value.
-func signalInto[S any](target *S) func(message.StepResult) error {
-	t := reflect.TypeFor[S]()
-	if t == reflect.TypeFor[struct{}]() {
-		return nil
-	}
-	nilable := slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, t.Kind())
-	return func(r message.StepResult) error {
-		if string(r.Value) == "null" && !nilable {
-			return fmt.Errorf("the signal has no value, but the workflow expects a %v", t)
-		}
-		return into(target)(r)
-	}
-}
-
-// into returns a function that decodes a recorded value into target, or leaves it unchanged.
-func into[T any](target *T) func(message.StepResult) error {
-	return func(r message.StepResult) (err error) {
-		defer func() {
-			if recover() != nil {
-				err = fmt.Errorf("a method of %v panicked", reflect.TypeFor[T]())
-			}
-		}()
-		var value T
-		if err = decode(r.Value, &value); err == nil {
-			*target = value
-		}
-		return err
-	}
 }

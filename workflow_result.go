@@ -8,15 +8,32 @@ import (
 	"oneeffect/internal/message"
 )
 
-// intoResult is into for the result of a step. It rejects a null that the step cannot have
-// returned, which would decode into a zero value.
-func intoResult[R any](target *R) func(message.StepResult) error {
-	return func(r message.StepResult) error {
-		if r.Value.Kind() == 'n' && !mayEncodeAsNull(reflect.TypeFor[R]()) {
-			return fmt.Errorf("null is not a value of %v", reflect.TypeFor[R]())
+// into returns a function that decodes a recorded value into target, or leaves it unchanged.
+// It rejects a null that no T encodes to, which encoding/json would read as the zero value.
+func into[T any](target *T) func(message.StepResult) error {
+	return func(r message.StepResult) (err error) {
+		if r.Value.Kind() == 'n' && !mayEncodeAsNull(reflect.TypeFor[T]()) {
+			return fmt.Errorf("the value is empty or null, but the workflow expects a %v", reflect.TypeFor[T]())
 		}
-		return into(target)(r)
+		defer func() {
+			if recover() != nil {
+				err = fmt.Errorf("a method of %v panicked", reflect.TypeFor[T]())
+			}
+		}()
+		var value T
+		if err = decode(r.Value, &value); err == nil {
+			*target = value
+		}
+		return err
 	}
+}
+
+// intoSignal is into for a signal. A workflow that expects struct{} accepts any value.
+func intoSignal[S any](target *S) func(message.StepResult) error {
+	if reflect.TypeFor[S]() == reflect.TypeFor[struct{}]() {
+		return nil
+	}
+	return into(target)
 }
 
 func mayEncodeAsNull(t reflect.Type) bool {
