@@ -51,7 +51,7 @@ func workflowHandlerAdvice(c *claim.Claim) string {
 	case c.Workflow.UndoFinished:
 		return "undo the step that has no compensation yourself, if necessary, and discard it"
 	case c.Workflow.Undoing != "":
-		return "apply the remaining compensations yourself and discard it"
+		return "undo any step that its journal does not show as compensated yourself, and discard it"
 	}
 	return "guard the change with Patched and replay, or finish the workflow yourself and resolve with all"
 }
