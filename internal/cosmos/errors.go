@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/runtime"
@@ -113,6 +114,16 @@ func substatus(response *azcore.ResponseError) string {
 // maxCause limits how much of the service's message an error includes.
 const maxCause = 240
 
+// errorBodies serialises errorBody. The SDK returns one failed account discovery to every
+// operation that waited for it, and runtime.Payload writes to the response.
+var errorBodies sync.Mutex
+
+func errorBody(response *azcore.ResponseError) ([]byte, error) {
+	errorBodies.Lock()
+	defer errorBodies.Unlock()
+	return runtime.Payload(response.RawResponse)
+}
+
 // brief reduces the SDK's multi-line error to one line.
 func brief(response *azcore.ResponseError) string {
 	text := fmt.Sprintf("%d %s", response.StatusCode, http.StatusText(response.StatusCode))
@@ -122,7 +133,7 @@ func brief(response *azcore.ResponseError) string {
 	var decoded struct {
 		Message string `json:"message"`
 	}
-	if body, err := runtime.Payload(response.RawResponse); err == nil && json.Unmarshal(body, &decoded) == nil && decoded.Message != "" {
+	if body, err := errorBody(response); err == nil && json.Unmarshal(body, &decoded) == nil && decoded.Message != "" {
 		line := strings.Join(strings.Fields(decoded.Message), " ")
 		text += ": " + strings.ToValidUTF8(line[:min(len(line), maxCause)], "")
 	}
