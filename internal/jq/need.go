@@ -211,6 +211,8 @@ func (n *need) call(f *gojq.Func) *need {
 		return &need{items: n}
 	case is(1, "has"):
 		return union(&need{items: surface}, whole.query(f.Args[0]))
+	case is(2, "IN"):
+		return union(whole.query(f.Args[0]), whole.query(f.Args[1]))
 	case is(1, "select"):
 		return union(n, surface.query(f.Args[0]))
 	case is(1, "first last"):
