@@ -100,28 +100,29 @@ func StatusClass(status int) message.FailureClass {
 // longestAfter limits Retry-After. The task's deadline and key window also apply.
 const longestAfter = 30 * 24 * time.Hour
 
-// RetryAfter parses Retry-After (RFC 9110 §10.2.3), which is seconds or a date. A date is
-// compared with the response's Date header, so that clock skew does not matter.
+// minUnixTime separates a number of seconds from a Unix time, which many APIs send instead.
+const minUnixTime = 1e9
+
+// RetryAfter parses Retry-After (RFC 9110 §10.2.3), which is seconds or a date. It also accepts
+// a fraction and a Unix time. A time is compared with the response's Date header, so that clock
+// skew does not matter.
 func RetryAfter(header http.Header, now time.Time) time.Duration {
 	value := strings.TrimSpace(header.Get("Retry-After"))
 	if value == "" {
 		return 0
 	}
-	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil {
-		return time.Duration(min(seconds, uint64(longestAfter/time.Second))) * time.Second
-	}
-	if n, err := strconv.ParseFloat(value, 64); err == nil { // not standard, but some servers send it
-		if math.IsNaN(n) || n <= 0 {
-			return 0
-		}
-		return time.Duration(min(math.Ceil(n), longestAfter.Seconds())) * time.Second
-	}
-	until, err := http.ParseTime(value)
-	if err != nil {
-		return 0
-	}
 	if date, err := http.ParseTime(header.Get("Date")); err == nil {
 		now = date
 	}
-	return min(max(until.Sub(now), 0), longestAfter)
+	if until, err := http.ParseTime(value); err == nil {
+		return min(max(until.Sub(now), 0), longestAfter)
+	}
+	seconds, err := strconv.ParseFloat(value, 64)
+	if err != nil || math.IsNaN(seconds) {
+		return 0
+	}
+	if seconds > minUnixTime {
+		seconds -= float64(now.Unix())
+	}
+	return time.Duration(min(max(math.Ceil(seconds), 0), longestAfter.Seconds())) * time.Second
 }
