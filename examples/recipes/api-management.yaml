@@ -9,7 +9,7 @@
     headers: { Ocp-Apim-Subscription-Key: "${APIM_SUBSCRIPTION_KEY}" }
     json: '{subject: .payload.name, reference: .id}'
   idempotency: { honoured: false }
-  response: { retry: '.status == 403 and .headers["retry-after"] != null' } # dead-letters this task, pauses the rest
+  response: { throttled: '.status == 403 and .headers["retry-after"] != null' } # dead-letters this task, pauses the rest
   result: /id
   lookup:
     url: "${APIM_URL}/support/tickets?reference={{ .id }}"

@@ -185,7 +185,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
 	}
-	throttled := p.observeThrottle(now, b, step.Name, o, step.Idempotent || poll)
+	throttled := p.observeThrottle(now, b, step.Name, o, step.Idempotent || poll || o.Cause == handler.NotSent)
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		if b.open() && o.Class != "" {

@@ -198,7 +198,7 @@ func (a *attempt) lookUp(ctx context.Context, step handler.Step, o journal.Obser
 		return found
 	case found.Definite():
 		o.Lookup = "lookup did not find the effect, but the call may still take effect"
-	case found.Prevented:
+	case found.Prevented, found.Cause == handler.NotSent:
 		o.Lookup, o.RetryLookup = "lookup not run: "+message.Clip(found.Description, journal.MaxSummary), true
 		o.LookupPostponed, o.LookupAfter = found.Retry == handler.Free, found.After
 	default:

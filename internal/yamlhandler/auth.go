@@ -12,11 +12,15 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 	"go.yaml.in/yaml/v4"
 	"golang.org/x/net/http/httpguts"
 
+	"oneeffect/internal/handler"
+	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
 )
 
@@ -116,6 +120,40 @@ func fixedToken(token string) tokenFunc {
 	return func(context.Context) (string, error) { return token, nil }
 }
 
+// throttledError is a failure to get a token that only asks to wait.
+type throttledError struct {
+	status int
+	until  time.Time
+}
+
+func (e throttledError) Error() string {
+	return "the token endpoint is throttling requests (" + httpcall.StatusText(e.status) + ")"
+}
+
+// errTokenPending means that a request's time ran out before it could ask for a token.
+var errTokenPending = errors.New("the OAuth2 token is being replaced")
+
+// throttledBy returns a throttledError if a token endpoint's error response asks to wait.
+func throttledBy(resp *http.Response) error {
+	now := time.Now()
+	after := httpcall.RetryAfter(resp.Header, now)
+	if resp.StatusCode != http.StatusTooManyRequests && (after == 0 || resp.StatusCode < 400) {
+		return nil
+	}
+	return throttledError{resp.StatusCode, now.Add(min(max(after, tokenRetryDelay), maxTokenRetryDelay))}
+}
+
+// unauthenticated is the outcome of a request that got no token.
+func unauthenticated(ctx context.Context, err error) handler.Outcome {
+	o := notSent(httpcall.Deferred, httpcall.Reason(ctx, err))
+	if throttled, ok := errors.AsType[throttledError](err); ok {
+		o.Class, o.After = message.FailureThrottled, max(time.Until(throttled.until), tokenRetryDelay)
+	} else if ctx.Err() == nil && !errors.Is(err, errTokenPending) {
+		o.Class = message.FailureUnauthorized
+	}
+	return o
+}
+
 // tokenSource returns nil for a call without authentication. It fails if a secret
 // is missing, so that a worker does not start without it.
 func (h *caller) tokenSource(o Options) (tokenFunc, error) {
@@ -147,6 +185,9 @@ func (o Options) entraToken(scope string) (tokenFunc, error) {
 	}
 	return func(ctx context.Context) (string, error) {
 		token, err := credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{scope}})
+		if failed, ok := errors.AsType[*azidentity.AuthenticationFailedError](err); ok && failed.RawResponse != nil {
+			err = cmp.Or(throttledBy(failed.RawResponse), err)
+		}
 		if err != nil {
 			return "", fmt.Errorf("get a token for %s: %w", scope, err)
 		}

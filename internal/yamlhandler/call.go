@@ -86,7 +86,8 @@ type exchange struct {
 	handler.Call
 	secrets secrets // the declared ones, and the token that was sent
 	buffers *reservation
-	status  int // of the response, or 0
+	token   string // that was sent, if any
+	status  int    // of the response, or 0
 }
 
 // wrap gives each exchange its timeout, and removes secrets from its outcome.
@@ -130,8 +131,7 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 	}
 	raw, o := h.send(ctx, x, h.calls, request, h.target)
 	if raw != nil {
-		defer raw.Body.Close()
-		o = h.classify(ctx, x, readResponse(raw, d.Result, x.buffers, d.rules != nil || d.poll != nil), request.url, in)
+		o = h.classify(ctx, x, raw, request.url, in)
 	}
 	// The first failure is final. A workflow leaves that to the journal, which must first tell a
 	// rejection from a request to wait.
@@ -146,19 +146,17 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 // send authenticates and sends one request. It returns the response, or nil and the
 // outcome of the failure.
 func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTripper, r outgoing, name string) (*http.Response, handler.Outcome) {
-	token, err := h.authenticate(ctx, r)
+	token, done, err := h.authenticate(ctx, r, transport == h.calls && !h.declared.Idempotent)
 	if err != nil {
-		o := notSent(httpcall.Deferred, httpcall.Reason(ctx, err))
-		if ctx.Err() == nil {
-			o.Class = message.FailureUnauthorized
-		}
-		return nil, o
+		return nil, unauthenticated(ctx, err)
 	}
+	defer done()
 	if x.Barred != nil {
 		if why := x.Barred(); why != "" {
 			return nil, notSent(httpcall.Deferred, why)
 		}
 	}
+	x.token = token
 	x.secrets.Add(token)
 	request := (&http.Request{Method: r.method, URL: r.url, Header: r.header, Body: http.NoBody}).WithContext(ctx)
 	if len(r.body) > 0 {
@@ -168,23 +166,27 @@ func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTrip
 	if err != nil {
 		return nil, httpcall.NoResponse(ctx, name, err)
 	}
-	if x.status = response.StatusCode; x.status == http.StatusUnauthorized && h.oauth2 != nil {
-		h.oauth2.invalidate(token)
-	}
+	x.status = response.StatusCode
 	return response, handler.Outcome{}
 }
 
-func (h *caller) authenticate(ctx context.Context, r outgoing) (string, error) {
+// authenticate adds the token to r. The caller calls done once the request has its response.
+func (h *caller) authenticate(ctx context.Context, r outgoing, atMostOnce bool) (token string, done func(), err error) {
+	done = func() {}
 	if h.token == nil || r.url != h.origin && !sameOrigin(r.url, h.origin) {
-		return "", nil
+		return "", done, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
 	defer cancel()
-	token, err := h.token(ctx)
+	if atMostOnce && h.oauth2 != nil {
+		token, done, err = h.oauth2.reserve(ctx)
+	} else {
+		token, err = h.token(ctx)
+	}
 	if err == nil {
 		r.header.Set(h.declared.Auth.header(), h.declared.Auth.prefix()+token)
 	}
-	return token, err
+	return token, done, err
 }
 
 // read describes a GET that accompanies a call.
@@ -195,8 +197,8 @@ type read struct {
 	result  string
 }
 
-// get returns the response, or nil and an unknown outcome: a failed read shows nothing
-// about the effect. Only the call's origin receives its headers and credentials.
+// get returns the response, or nil and an outcome to retry: a failed read shows nothing about
+// the effect. Only the call's origin receives its headers and credentials.
 func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*response, handler.Outcome) {
 	request, transport := outgoing{method: http.MethodGet, url: r.url, header: baseHeader(h.userAgent)}, h.foreign
 	own := sameOrigin(r.url, h.origin)
@@ -208,10 +210,16 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 	}
 	raw, o := h.send(ctx, x, transport, request, "GET")
 	if raw == nil {
-		return nil, httpcall.UnknownRetry.Outcome(r.name + ": " + o.Description)
+		if o.Description = r.name + ": " + o.Description; o.Cause != handler.NotSent {
+			o = httpcall.UnknownRetry.Outcome(o.Description)
+		}
+		return nil, o
 	}
-	defer raw.Body.Close()
-	return readResponse(raw, r.result, x.buffers, true), o
+	if in == nil { // a health check has no task
+		in = input{}
+	}
+	got, _, _ := h.receive(ctx, x, raw, r.name, r.result, in, true) // a condition that fails was written for the call's body
+	return got, o
 }
 
 // readHeaders returns the declared headers of a GET. Only the request's own origin

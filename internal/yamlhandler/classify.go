@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 
@@ -14,46 +15,75 @@ import (
 	"oneeffect/internal/message"
 )
 
-// classify applies the declared rules to the response of a call, then the status rules.
-func (h *caller) classify(ctx context.Context, x *exchange, r *response, sent *url.URL, in input) handler.Outcome {
-	d, description := &h.declared, h.target+": "+httpcall.StatusText(r.Status)
-	if d.rules == nil && d.poll == nil {
-		return d.byStatus(r, description)
+// receive reads a response, and applies the rules that give it another status. It returns the
+// one that matched or failed. Unless the response is evaluated, in may be nil.
+func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, name, pointer string, in input, evaluated bool) (r *response, c *condition, err error) {
+	defer raw.Body.Close()
+	r = readResponse(raw, pointer, x.buffers, evaluated)
+	r.description = name + ": " + httpcall.StatusText(r.Status)
+	if evaluated {
+		r.addTo(in)
+		if c, err = h.declared.rules.translate(ctx, r, in); c != nil && err == nil {
+			r.description += ": " + c.name + " matched"
+		}
 	}
+	if r.Status == http.StatusUnauthorized && h.oauth2 != nil {
+		h.oauth2.invalidate(x.token)
+	}
+	return r, c, err
+}
+
+// classify applies the declared rules to the response of a call, then the status rules.
+func (h *caller) classify(ctx context.Context, x *exchange, raw *http.Response, sent *url.URL, in input) handler.Outcome {
+	d, rules := &h.declared, h.declared.rules
 	ctx = context.WithoutCancel(ctx) // the response has arrived, and must not be lost
-	r.addTo(in)
+	r, matched, err := h.receive(ctx, x, raw, h.target, d.Result, in, rules.declared() || d.poll != nil)
 	polls := d.poll != nil && r.startsOperation()
-	matched, err := d.match(ctx, r, in, polls)
+	if polls {
+		rules.success = nil // the poll decides
+	}
+	if matched == nil {
+		matched, err = r.first(ctx, in, rules.success, rules.rejected, rules.retry)
+	}
 	switch {
 	case err != nil:
-		return r.unevaluated(description, "response."+matched, err)
-	case matched == ruleSuccess:
-		return d.succeeded(r, description)
-	case matched == ruleRejected:
-		o := r.Failed(httpcall.Rejected, description+": response.rejected matched")
+		return r.unevaluated(r.description, matched.name, err)
+	case matched == nil:
+	case matched == rules.success:
+		return d.succeeded(r, r.description)
+	case matched == rules.rejected:
+		o := r.Failed(httpcall.Rejected, r.description+": response.rejected matched")
 		if d.Statuses.Stored(&r.Response) {
 			o.Cause = handler.Stored
 		}
 		return o
-	case matched == ruleRetry:
-		o := r.Failed(httpcall.Deferred, description+": response.retry matched")
+	case matched == rules.retry:
+		rules.setRetryAfter(ctx, r, in)
+		o := r.Failed(httpcall.Deferred, r.description+": response.retry matched")
 		if o.Class == "" && o.After > 0 {
 			o.Class = message.FailureThrottled
 		}
 		return o
-	case polls:
-		return h.accepted(ctx, x, r, sent, in, description)
-	case r.successful() && d.rules != nil && d.rules[0].name == ruleSuccess:
-		return r.Failed(httpcall.UnknownRetry, description+": the response matches no rule, and response.success is declared")
 	}
-	return d.byStatus(r, description)
+	switch {
+	case polls:
+		return h.accepted(ctx, x, r, sent, in, r.description)
+	case !r.successful():
+		return d.Statuses.Failure(&r.Response, r.description+r.disbelief())
+	case r.unproven != nil:
+		return r.Failed(httpcall.UnknownRetry, r.description+r.disbelief())
+	case rules.success != nil:
+		return r.Failed(httpcall.UnknownRetry, r.description+": the response matches no rule, and response.success is declared")
+	}
+	return d.succeeded(r, r.description)
 }
 
-func (d Request) byStatus(r *response, description string) handler.Outcome {
-	if r.successful() {
-		return d.succeeded(r, description)
+// disbelief explains why a condition that matched did not decide the outcome.
+func (r *response) disbelief() string {
+	if r.unproven == nil {
+		return ""
 	}
-	return d.Statuses.Failure(&r.Response, description)
+	return " (" + r.unproven.name + " is ignored: a gateway may have written this response, and the condition does not test its status)"
 }
 
 func (d Request) succeeded(r *response, description string) handler.Outcome {

@@ -169,7 +169,10 @@ func (p *parser) checkMethod(line int, method string) {
 
 // checkBlanks reports expressions without a value, which would silently act as absent.
 func (p *parser) checkBlanks(item *yaml.Node) {
-	for _, path := range []string{"request.json", "request.form", "response.success", "response.rejected", "response.retry", "poll.failed"} {
+	for _, path := range []string{
+		"request.json", "request.form", "poll.failed",
+		"response.throttled", "response.unauthorized", "response.success", "response.rejected", "response.retry", "response.retryAfter",
+	} {
 		parent, name, _ := strings.Cut(path, ".")
 		if f := field(field(item, parent), name); f != nil && f.ShortTag() == "!!null" {
 			p.errorf(f.Line, "%s has no value: add a jq expression, or remove the field", path)

@@ -73,7 +73,7 @@ func suggestField(problem string) string {
 }
 
 // synonyms maps the names that other workflow formats use to ours.
-var synonyms = map[string]string{"if": "when", "condition": "when", "compensation": "compensate", "undo": "compensate", "rollback": "compensate"}
+var synonyms = map[string]string{"if": "when", "condition": "when", "compensation": "compensate", "undo": "compensate", "rollback": "compensate", "unauthorised": "unauthorized"}
 
 // fieldPlaces describes where each YAML field is valid.
 type fieldPlaces map[string][]string

@@ -169,7 +169,7 @@ type Request struct {
 	headers  []header
 	encoding encoding
 	body     *jq.Expr // for jsonBody and formBody
-	rules    []rule
+	rules    rules
 	poll     *poll
 	lookup   *lookup
 	secrets  secrets

@@ -10,7 +10,6 @@ import (
 
 	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
-	"oneeffect/internal/jq"
 )
 
 type lookupEntry struct {
@@ -24,7 +23,7 @@ type lookupEntry struct {
 type lookup struct {
 	url     *template
 	headers []header
-	found   *jq.Expr
+	found   *condition
 	result  string
 }
 
@@ -37,7 +36,7 @@ func (p *parser) lookup(item *yaml.Node, e *lookupEntry) *lookup {
 	}
 	return &lookup{
 		url: p.url(at(item, "lookup", "url"), e.URL), headers: p.headers(at(item, "lookup", "headers"), e.Headers),
-		found: p.condition(e.Found), result: p.pointer(at(item, "lookup", "result"), e.Result),
+		found: p.condition("lookup.found", effectExists, e.Found), result: p.pointer(at(item, "lookup", "result"), e.Result),
 	}
 }
 
@@ -63,20 +62,17 @@ func (h *caller) lookup(ctx context.Context, x *exchange) handler.Outcome {
 	if r == nil {
 		return o
 	}
-	description := "lookup: " + httpcall.StatusText(r.Status)
-	if r.Status == http.StatusNotFound {
-		return httpcall.Rejected.Outcome(description)
+	switch found, err := l.found.test(ctx, r, in); {
+	case r.Status == http.StatusNotFound:
+		return httpcall.Rejected.Outcome(r.description)
+	case !r.readable() || !r.successful():
+		return r.Failed(httpcall.UnknownRetry, r.description)
+	case err != nil:
+		return r.unevaluated(r.description, l.found.name, err)
+	case found == proven:
+		return r.applied(r.description+": found", cmp.Or(r.found, r.Header.Get("Location")), pointer)
+	case r.requires(notApplied) != anyMatch && !l.found.expr.MayRead("status") && !l.found.expr.MayRead("headers"):
+		return r.Failed(httpcall.UnknownRetry, r.description+": the response has no body for lookup.found to test")
 	}
-	if !r.successful() || r.isHTML() {
-		return r.Failed(httpcall.UnknownRetry, description)
-	}
-	r.addTo(in)
-	found, err := r.test(ctx, l.found, in)
-	if err != nil {
-		return r.unevaluated(description, "lookup.found", err)
-	}
-	if !found {
-		return httpcall.Rejected.Outcome(description + ": not found")
-	}
-	return r.applied(description+": found", cmp.Or(r.found, r.Header.Get("Location")), pointer)
+	return httpcall.Rejected.Outcome(r.description + ": not found")
 }

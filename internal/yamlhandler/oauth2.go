@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
+	"golang.org/x/sync/semaphore"
 
-	"oneeffect/internal/httpcall"
+	"oneeffect/internal/message"
 )
 
 // OAuth2 configures the client credentials grant.
@@ -28,18 +29,30 @@ type OAuth2 struct {
 const (
 	defaultTokenLifetime = 5 * time.Minute // if the response has no expires_in
 	tokenRetryDelay      = time.Second     // between token requests after a failure
+	maxTokenRetryDelay   = time.Hour       // if Retry-After asks for more
+
+	// maxReservation is how long a call without a response delays a refresh. By then, it has
+	// connected and the API has checked its token.
+	maxReservation = 30 * time.Second
+	allCalls       = math.MaxInt32
 )
 
 // oauth2Source caches a token. Unlike oauth2.ReuseTokenSource, it honours each call's
 // context, discards a rejected token, and survives a failed early refresh.
+//
+// Some servers revoke a token when they issue the next, and a non-idempotent call cannot be
+// repeated after its 401. So such calls and a refresh exclude each other (D8).
 type oauth2Source struct {
-	config *clientcredentials.Config
-	client *http.Client
-	cached atomic.Pointer[cachedToken]
+	config    *clientcredentials.Config
+	transport http.RoundTripper
+	cached    atomic.Pointer[cachedToken]
+	calls     *semaphore.Weighted // one unit for each non-idempotent call that awaits its response
 
 	refreshing chan struct{} // is full during a refresh, and guards the fields below
 	failure    error
 	retryAt    time.Time
+	superseded bool // a failed refresh may have revoked the cached token
+	noExpiry   bool // this server's expires_in of 0 does not mean "now"
 }
 
 type cachedToken struct {
@@ -56,7 +69,8 @@ func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oau
 	}
 	s := &oauth2Source{
 		config:     &clientcredentials.Config{TokenURL: c.TokenURL, ClientID: c.ClientID, ClientSecret: c.ClientSecret, Scopes: c.Scopes, EndpointParams: url.Values{}},
-		client:     &http.Client{Transport: transport, CheckRedirect: httpcall.NoRedirect},
+		transport:  transport,
+		calls:      semaphore.NewWeighted(allCalls),
 		refreshing: make(chan struct{}, 1),
 	}
 	for name, value := range c.Params {
@@ -77,49 +91,108 @@ func (s *oauth2Source) current() (token string, fresh bool) {
 	return "", false
 }
 
+// token returns the token for a request that can be repeated. While the cached one is valid,
+// it waits for no other request.
 func (s *oauth2Source) token(ctx context.Context) (string, error) {
-	if token, fresh := s.current(); fresh || token != "" && len(s.refreshing) > 0 {
+	token, fresh := s.current()
+	if fresh || token != "" && (len(s.refreshing) > 0 || !s.idle()) {
 		return token, nil
 	}
+	if err := s.lock(ctx); err != nil {
+		return "", err
+	}
+	defer s.unlock()
+	return s.renew(ctx, false)
+}
+
+// reserve returns the token for a non-idempotent call. No refresh starts until the caller
+// calls done, or maxReservation has passed.
+func (s *oauth2Source) reserve(ctx context.Context) (token string, done func(), err error) {
+	if err := s.lock(ctx); err != nil {
+		return "", nil, err
+	}
+	defer s.unlock()
+	if token, err = s.renew(ctx, true); err != nil {
+		return "", nil, err
+	}
+	if s.calls.Acquire(ctx, 1) != nil {
+		return "", nil, errTokenPending
+	}
+	release := sync.OnceFunc(func() { s.calls.Release(1) })
+	limit := time.AfterFunc(maxReservation, release)
+	return token, func() { limit.Stop(); release() }, nil
+}
+
+func (s *oauth2Source) lock(ctx context.Context) error {
 	select {
 	case s.refreshing <- struct{}{}:
-		defer func() { <-s.refreshing }()
+		return nil
 	case <-ctx.Done():
-		return "", fmt.Errorf("wait for an OAuth2 token: %w", ctx.Err())
+		return errTokenPending
 	}
+}
+
+func (s *oauth2Source) unlock() { <-s.refreshing }
+
+// idle reports whether no call has reserved the token.
+func (s *oauth2Source) idle() bool {
+	idle := s.calls.TryAcquire(allCalls)
+	if idle {
+		s.calls.Release(allCalls)
+	}
+	return idle
+}
+
+// renew returns the cached token, after a refresh if one is due. The caller holds the lock.
+func (s *oauth2Source) renew(ctx context.Context, atMostOnce bool) (string, error) {
 	if token, fresh := s.current(); fresh {
 		return token, nil
 	}
 	if !time.Now().Before(s.retryAt) {
+		if s.calls.Acquire(ctx, allCalls) != nil {
+			return "", errTokenPending
+		}
+		s.calls.Release(allCalls) // the lock keeps out new calls
 		token, err := s.refresh(ctx)
 		if err == nil {
 			return token, nil
 		}
 		s.failure, s.retryAt = fmt.Errorf("get an OAuth2 token: %w", err), time.Now().Add(tokenRetryDelay)
+		if throttled, ok := errors.AsType[throttledError](err); ok {
+			s.retryAt = throttled.until
+		}
 	}
-	if token, _ := s.current(); token != "" {
+	if token, _ := s.current(); token != "" && (!atMostOnce || !s.superseded) {
 		return token, nil
 	}
 	return "", s.failure
 }
 
 func (s *oauth2Source) refresh(ctx context.Context) (string, error) {
-	started := time.Now()
-	t, err := s.config.Token(context.WithValue(ctx, oauth2.HTTPClient, s.client))
-	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // its text has the body, which may repeat the secret
-		return "", fmt.Errorf("%s: check auth.oauth2", strings.TrimSpace(httpcall.StatusText(rejected.Response.StatusCode)+" "+rejected.ErrorCode))
+	started, request := time.Now(), &tokenRequest{transport: s.transport}
+	t, err := request.send(ctx, s.config)
+	if s.superseded = s.superseded || request.mayHaveIssued; err != nil {
+		return "", err
 	}
-	if err != nil {
-		return "", httpcall.WithoutURL(err)
+	// A server that repeats a token reports 0 in its last second. Others mean "no limit".
+	if request.expired && !s.noExpiry {
+		if message.Pause(ctx, time.Second) != nil {
+			return "", errTokenPending
+		}
+		started, request = time.Now(), &tokenRequest{transport: s.transport}
+		if t, err = request.send(ctx, s.config); err != nil {
+			return "", err
+		}
 	}
 	token, err := usableToken("access_token", t.AccessToken)
 	if err != nil {
 		return "", err
 	}
 	lifetime := defaultTokenLifetime
-	if !t.Expiry.IsZero() {
+	if !t.Expiry.IsZero() && !request.expired {
 		lifetime = time.Until(t.Expiry)
 	}
+	s.superseded, s.noExpiry = false, request.expired
 	s.cached.Store(&cachedToken{token, started.Add(lifetime / 4 * 3), started.Add(lifetime / 20 * 19)})
 	return token, nil
 }

@@ -11,8 +11,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -36,8 +34,7 @@ type pollEntry struct {
 type poll struct {
 	url          *template // builds the URL, or
 	link         *jq.Expr  // finds it in the response; otherwise a header has it
-	done, failed *jq.Expr
-	failedWith   []int // the error statuses that failed is tested on
+	done, failed *condition
 	result       string
 	interval     time.Duration
 }
@@ -50,10 +47,10 @@ func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
 		p.errorf(at(item, "poll"), `poll.done is missing: add a test such as '.body.status == "Succeeded"'`)
 	}
 	d := &poll{
-		done: p.condition(e.Done), failed: p.condition(e.Failed),
+		done: p.condition("poll.done", effectExists, e.Done), failed: p.condition("poll.failed", operationFailed, e.Failed),
 		result: p.pointer(at(item, "poll", "result"), e.Result), interval: time.Duration(e.Interval),
 	}
-	d.failedWith = p.failureStatuses(e.Failed.line, d.failed)
+	p.checkPollErrors(e.Failed.line, d.failed)
 	if t := p.template(e.URL, responseInputs); len(t.exprs) == 1 && t.fill("") == "" {
 		d.link = t.exprs[0]
 		if d.link != nil && responseInputs.Check(d.link) == nil && linkInputs.Check(d.link) != nil {
@@ -175,91 +172,26 @@ func (h *caller) poll(ctx context.Context, x *exchange) handler.Outcome {
 	if r == nil {
 		return o
 	}
-	description := "poll: " + httpcall.StatusText(r.Status)
-	readable := r.Status == http.StatusSeeOther || r.successful() && !r.isHTML()
-	changed := changedVariables(x.Call, *u)
-	if changed != "" && !readable { // the error may concern a URL that the operation never had
+	description, failed := r.description, p.failed
+	if changed := changedVariables(x.Call, *u); changed != "" && !r.readable() { // the error may concern a URL that the operation never had
 		description += fmt.Sprintf(" for a URL that depends on %s: restore the name and value that it had when the operation started", changed)
+		failed = nil
 	}
-	if readable || slices.Contains(p.failedWith, r.Status) && !r.isHTML() && changed == "" {
-		r.addTo(in)
-		// Many APIs mark a failed operation as done, so failed is tested first.
-		if failed, err := r.test(ctx, p.failed, in); err != nil {
-			return r.unevaluated(description, "poll.failed", err)
-		} else if failed {
-			return r.Failed(httpcall.Rejected, description+": the operation failed")
-		}
-	}
-	if !readable {
-		if !sameOrigin(u, h.origin) {
-			description += " from " + u.Host + ", which is not the request's origin and receives no credentials"
-		}
-		return r.Failed(httpcall.UnknownRetry, description)
-	}
-	if done, err := r.test(ctx, p.done, in); err != nil {
-		return r.unevaluated(description, "poll.done", err)
-	} else if !done {
+	// Many APIs mark a failed operation as done, so failed is tested first.
+	switch matched, err := r.first(ctx, in, failed, p.done); {
+	case err != nil:
+		return r.unevaluated(description, matched.name, err)
+	case matched != nil && matched == failed:
+		return r.Failed(httpcall.Rejected, description+": the operation failed")
+	case !r.readable() && !sameOrigin(u, h.origin):
+		return r.Failed(httpcall.UnknownRetry, description+" from "+u.Host+", which is not the request's origin and receives no credentials")
+	case !r.readable(), r.unproven != nil && matched != nil:
+		return r.Failed(httpcall.UnknownRetry, description+r.disbelief())
+	case matched == nil:
 		return p.running(r, description+": the operation is running")
 	}
 	if p.result != "" {
 		return r.applied(description, r.found, pointer)
 	}
 	return r.applied(description, cmp.Or(r.found, r.Header.Get("Location"), find(bytes.NewBuffer(r.Body), "/resourceLocation"), acceptedRef), pointer)
-}
-
-// An operation that is polled at its Location fails with an error status. So does the
-// poll request itself, and that must never mean "not applied" (worker/W4).
-var (
-	pollErrors = []int{
-		http.StatusUnauthorized, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusMisdirectedRequest, http.StatusTooEarly,
-		http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
-	}
-	// Like a 5xx, these are more often about the poll request or an expired monitor.
-	ambiguousErrors = []int{
-		http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusGone,
-		http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge,
-	}
-)
-
-// statusTest matches a comparison of .status with error statuses, after jq.Normalize.
-var statusTest = regexp.MustCompile(`(?:^|[ (])(?:\.status (==|>=|>) |\.status \| IN\(|IN\(\.status; )((?:[1-5]\d\d\b(?:, )?)+)`)
-
-// indirectStatusTest matches a use of .status that looks as if it covered error statuses.
-var indirectStatusTest = regexp.MustCompile(`(?:^|[ (])\.status (?:!= \d|as )`)
-
-// failureStatuses returns the error statuses that poll.failed is tested on: those that
-// it names, and the unambiguous ones in its ranges. A condition such as .body.error
-// names none, because it would also match an error of the poll request.
-func (p *parser) failureStatuses(line int, failed *jq.Expr) (statuses []int) {
-	if failed == nil || !failed.MayRead("status") { // in .body | .status, it is the body's field
-		return nil
-	}
-	for _, test := range statusTest.FindAllStringSubmatch(jq.Normalize(failed.String()), -1) {
-		for number := range strings.SplitSeq(test[2], ", ") {
-			named, _ := strconv.Atoi(number) // the pattern allows only digits
-			if test[1] == ">" {
-				named++
-			}
-			switch {
-			case named < 300: // as in .status >= 200, which is no test for an error
-			case strings.HasPrefix(test[1], ">"):
-				for status := max(named, 400); status < 500; status++ {
-					if !slices.Contains(pollErrors, status) && !slices.Contains(ambiguousErrors, status) {
-						statuses = append(statuses, status)
-					}
-				}
-				if named >= 500 {
-					p.warnf(line, "poll.failed is not tested on a range of 5xx statuses, which may be errors of the poll request: name one, as in '.status == 500'")
-				}
-			case slices.Contains(pollErrors, named):
-				p.warnf(line, "poll.failed is never tested on status %d, which is an error of the poll request: remove it", named)
-			case named >= 400:
-				statuses = append(statuses, named)
-			}
-		}
-	}
-	if statuses == nil && indirectStatusTest.MatchString(jq.Normalize(failed.String())) {
-		p.warnf(line, "poll.failed is not tested on any error status: name them, as in '.status >= 400'")
-	}
-	return statuses
 }

@@ -51,7 +51,7 @@ func (d Request) input(c handler.Call) input {
 
 // hasExpressions is false for a call that needs no input.
 func (d Request) hasExpressions() bool {
-	return d.url != nil || d.body != nil || d.rules != nil || d.poll != nil ||
+	return d.url != nil || d.body != nil || d.rules.declared() || d.poll != nil ||
 		slices.ContainsFunc(d.headers, func(h header) bool { return len(h.value.exprs) > 0 })
 }
 

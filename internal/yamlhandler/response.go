@@ -28,6 +28,9 @@ type response struct {
 	err    error  // why Body is incomplete
 	found  string // the value at the result pointer
 	digest string // of a body that is too large to retain
+
+	description string     // the request and the status that it received
+	unproven    *condition // the last one that matched and was not believed
 }
 
 // bodyTooLarge is the limit, in bytes, that a body exceeds.

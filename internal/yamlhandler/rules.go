@@ -2,94 +2,91 @@ package yamlhandler
 
 import (
 	"context"
-	"errors"
-	"slices"
-	"strings"
+	"net/http"
+	"time"
 
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 )
 
 type responseEntry struct {
-	Success  scalar `yaml:"success"`
-	Rejected scalar `yaml:"rejected"`
-	Retry    scalar `yaml:"retry"`
+	Throttled    scalar `yaml:"throttled"`
+	Unauthorized scalar `yaml:"unauthorized"`
+	Success      scalar `yaml:"success"`
+	Rejected     scalar `yaml:"rejected"`
+	Retry        scalar `yaml:"retry"`
+	RetryAfter   scalar `yaml:"retryAfter"`
 }
 
-const (
-	ruleSuccess  = "success"
-	ruleRejected = "rejected"
-	ruleRetry    = "retry"
-)
-
-// rule is a declared test of a response.
-type rule struct {
-	name     string
-	expr     *jq.Expr
-	bodyOnly bool // it reads neither the status nor the headers
+// rules are the fields of response. Each may be nil.
+type rules struct {
+	throttled, unauthorized  *condition // also tested on polls, lookups and health checks
+	success, rejected, retry *condition
+	retryAfter               *jq.Expr
 }
 
-// rules returns the declared rules in the order of evaluation.
-func (p *parser) rules(e responseEntry) (rules []rule) {
-	add := func(name string, s scalar) {
-		if s.present() {
-			rules = append(rules, rule{name, p.condition(s), !mentions(s.value, "status|headers")})
+func (p *parser) rules(e responseEntry) rules {
+	parse := func(name string, v verdict, s scalar) *condition {
+		c := p.condition("response."+name, v, s)
+		if c != nil {
+			p.checkGatewayErrors(s.line, c)
+		}
+		return c
+	}
+	meansStatus := func(name string, s scalar) *condition {
+		c := parse(name, notApplied, s)
+		if c != nil && c.expr.MayRead("headers") && !c.expr.MayRead("status") && !c.expr.MayRead("body") {
+			p.warnf(s.line, "%s also matches a success that has this header: test .status too", c.name)
+		}
+		return c
+	}
+	return rules{
+		throttled: meansStatus("throttled", e.Throttled), unauthorized: meansStatus("unauthorized", e.Unauthorized),
+		success: parse("success", callApplied, e.Success), rejected: parse("rejected", notApplied, e.Rejected),
+		retry: parse("retry", notApplied, e.Retry), retryAfter: p.responseExpr(e.RetryAfter),
+	}
+}
+
+func (s rules) declared() bool { return s != rules{} }
+
+// first returns the first condition that is proven or fails. It notes the unproven ones in r.
+func (r *response) first(ctx context.Context, in input, conditions ...*condition) (*condition, error) {
+	for _, c := range conditions {
+		switch m, err := c.test(ctx, r, in); {
+		case m == proven || err != nil:
+			return c, err
+		case m == unproven:
+			r.unproven = c
 		}
 	}
-	add(ruleSuccess, e.Success)
-	add(ruleRejected, e.Rejected)
-	add(ruleRetry, e.Retry)
-	return rules
+	return nil, nil
 }
 
-// match returns the name of the first rule that matches or fails. The success of an
-// operation that will be polled is not decided here.
-func (d Request) match(ctx context.Context, r *response, in input, polls bool) (string, error) {
-	// A gateway's error page is not the body that the rules were written for:
-	// '.body.error == null' must not turn an empty 503 into a success.
-	gateway := (r.Status >= 500 || httpcall.StatusClass(r.Status) != "") && !r.structured()
-	for _, rule := range d.rules {
-		if polls && rule.name == ruleSuccess || gateway && rule.bodyOnly {
-			continue
-		}
-		if matches, err := r.test(ctx, rule.expr, in); matches || err != nil && !gateway {
-			return rule.name, err
-		}
+// translate gives a response the status and the Retry-After that the handler declares it to mean,
+// so that it takes their path from here on. It returns the condition that matched or failed.
+func (s rules) translate(ctx context.Context, r *response, in input) (*condition, error) {
+	c, err := r.first(ctx, in, s.throttled, s.unauthorized)
+	switch {
+	case c == nil || err != nil:
+	case c == s.throttled:
+		r.Status = http.StatusTooManyRequests
+	default:
+		r.Status = http.StatusUnauthorized
 	}
-	return "", nil
+	if r.Status == http.StatusTooManyRequests || r.Status == http.StatusServiceUnavailable {
+		s.setRetryAfter(ctx, r, in)
+	}
+	return c, err
 }
 
-// addTo adds status, headers and body to the input of expressions. A body that is
-// not JSON is a string, and an empty one is null.
-func (r *response) addTo(in input) {
-	headers := make(input, len(r.Header))
-	for name, values := range r.Header {
-		headers[strings.ToLower(name)] = strings.Join(values, ", ")
-	}
-	in["status"], in["headers"] = r.Status, headers
-	if r.err != nil || len(r.Body) == 0 {
+// setRetryAfter replaces Retry-After by response.retryAfter, if that gives a wait. Many APIs send
+// the end of their quota period with every response, so it is only for one that asks to wait.
+func (s rules) setRetryAfter(ctx context.Context, r *response, in input) {
+	if s.retryAfter == nil {
 		return
 	}
-	in["body"], _ = jq.Lazy(r.Body)
-}
-
-// test evaluates an optional condition.
-func (r *response) test(ctx context.Context, e *jq.Expr, in input) (bool, error) {
-	if e == nil {
-		return false, nil
+	text, err := evalText(context.WithoutCancel(ctx), s.retryAfter, in)
+	if declared := (http.Header{"Retry-After": {text}, "Date": r.Header["Date"]}); err == nil && httpcall.RetryAfter(declared, time.Now()) > 0 {
+		r.Header.Set("Retry-After", text)
 	}
-	if r.err != nil && strings.Contains(e.String(), "body") {
-		return false, r.err
-	}
-	return holds(ctx, e, in)
-}
-
-// holds evaluates a condition.
-func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
-	v, err := e.Eval(context.WithoutCancel(ctx), in) // waiting for other evaluations must not lose a response
-	// These are true in jq, but '.body.items | length' must not find an effect.
-	if _, isBool := v.(bool); !isBool && slices.Contains([]string{`0`, `""`, `[]`, `{}`}, string(jq.Encode(v))) {
-		return false, errors.New("the condition is zero or empty, which is ambiguous: compare it, as in 'length > 0'")
-	}
-	return jq.Truthy(v), err
 }

@@ -117,14 +117,6 @@ func (p *parser) checkInputs(line int, source string, inputs jq.Inputs, e *jq.Ex
 	}
 }
 
-// condition compiles an optional test of a response.
-func (p *parser) condition(s scalar) *jq.Expr {
-	if !s.present() {
-		return nil
-	}
-	return p.compile(s.line, p.source(s), responseInputs, jq.Compile)
-}
-
 // mentions reports whether an expression has a path that starts with one of the
 // fields, which are separated by |.
 func mentions(source, fields string) bool {

@@ -1,0 +1,143 @@
+package yamlhandler
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"oneeffect/internal/jq"
+)
+
+// condition is a declared test of a response.
+type condition struct {
+	name         string // as in handlers.yaml, such as response.success
+	verdict      verdict
+	expr         *jq.Expr
+	alternatives []alternative
+}
+
+// alternative is one side of an or. Each must be proof by itself, so that the first side of
+// '.status == 409 or .body.error == null' does not vouch for the second.
+type alternative struct {
+	*jq.Expr
+	statuses jq.Compared
+}
+
+// condition compiles an optional condition. It returns nil if there is none, or after an error.
+func (p *parser) condition(name string, v verdict, s scalar) *condition {
+	e := p.responseExpr(s)
+	if e == nil {
+		return nil
+	}
+	c := &condition{name: name, verdict: v, expr: e}
+	for _, part := range e.Alternatives() {
+		c.alternatives = append(c.alternatives, alternative{part, part.Compares("status")})
+	}
+	return c
+}
+
+// responseExpr compiles an optional expression over a response.
+func (p *parser) responseExpr(s scalar) *jq.Expr {
+	if !s.present() {
+		return nil
+	}
+	return p.compile(s.line, p.source(s), responseInputs, jq.Compile)
+}
+
+// match is the result of testing a condition.
+type match int
+
+const (
+	unmatched match = iota
+	unproven        // the condition holds, but this response cannot prove its verdict
+	proven
+)
+
+// test evaluates an optional condition, and checks it against [response.requires]. in must
+// include the response.
+func (c *condition) test(ctx context.Context, r *response, in input) (match, error) {
+	if c == nil {
+		return unmatched, nil
+	}
+	required := r.requires(c.verdict)
+	if required == impossible {
+		return unmatched, nil
+	}
+	matches, err := false, r.err
+	if err == nil || !c.expr.MayRead("body") {
+		matches, err = holds(ctx, c.expr, in)
+	}
+	switch {
+	case err != nil && fromGateway(r.Status): // the condition was written for another body
+		return unmatched, nil
+	case err != nil || !matches:
+		return unmatched, err
+	case required == anyMatch || slices.ContainsFunc(c.alternatives, func(a alternative) bool { return a.proves(ctx, required, r, in) }):
+		return proven, nil
+	}
+	return unproven, nil
+}
+
+// proves reports whether the alternative holds for a reason that meets the requirement.
+func (a alternative) proves(ctx context.Context, required proof, r *response, in input) bool {
+	switch {
+	case !a.holdsWith(ctx, in, nil):
+		return false
+	case slices.Contains(a.statuses.Equal, r.Status):
+		return true
+	case required == statusNumber:
+		return false
+	case required == statusRange:
+		return slices.ContainsFunc(a.statuses.AtLeast, func(from int) bool { return from >= 300 && from <= r.Status })
+	case a.needsStatusOrHeader(ctx, in):
+		return true
+	}
+	// For a text, the counterpart of an empty object is an empty string.
+	return required == bodyContent && !a.holdsWith(ctx, in, input{"body": input{}}) && (r.structured() || !a.holdsWith(ctx, in, input{"body": ""}))
+}
+
+// needsStatusOrHeader reports whether the same body would not match with another status and
+// no headers. Trying that is exact where reading the syntax is not: .status may be a field of
+// the body, or reach its comparison through a variable or a function.
+func (a alternative) needsStatusOrHeader(ctx context.Context, in input) bool {
+	if !a.MayRead("status") && !a.MayRead("headers") {
+		return false
+	}
+	return slices.ContainsFunc(slices.Concat([]int{0, 200, 999}, a.statuses.Equal, a.statuses.Unequal), func(status int) bool {
+		return !a.holdsWith(ctx, in, input{"status": status, "headers": input{}})
+	})
+}
+
+// holdsWith evaluates the alternative with some fields of the input replaced.
+func (a alternative) holdsWith(ctx context.Context, in, replaced input) bool {
+	in = maps.Clone(in)
+	maps.Copy(in, replaced)
+	matches, err := holds(ctx, a.Expr, in)
+	return matches && err == nil
+}
+
+// holds evaluates a condition.
+func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
+	v, err := e.Eval(context.WithoutCancel(ctx), in) // waiting for other evaluations must not lose a response
+	// These are true in jq, but '.body.items | length' must not find an effect.
+	if _, isBool := v.(bool); !isBool && slices.Contains([]string{`0`, `""`, `[]`, `{}`}, string(jq.Encode(v))) {
+		return false, errors.New("the condition is zero or empty, which is ambiguous: compare it, as in 'length > 0'")
+	}
+	return jq.Truthy(v), err
+}
+
+// addTo adds status, headers and body to the input of expressions. A body that is
+// not JSON is a string, and an empty one is null.
+func (r *response) addTo(in input) {
+	headers := make(input, len(r.Header))
+	for name, values := range r.Header {
+		headers[strings.ToLower(name)] = strings.Join(values, ", ")
+	}
+	in["status"], in["headers"] = r.Status, headers
+	if r.err != nil || len(r.Body) == 0 {
+		return
+	}
+	in["body"], _ = jq.Lazy(r.Body)
+}
