@@ -25,6 +25,7 @@ func (r Rule) check() ([]bodyMatch, error) {
 	}
 	mistakes = append(mistakes, r.Match.check()...)
 	mistakes = append(mistakes, r.checkDo()...)
+	mistakes = append(mistakes, r.checkGateway()...)
 
 	if r.Nth < 0 {
 		wrong("nth %d: cannot be negative", r.Nth)
@@ -96,6 +97,28 @@ func (r Rule) checkDo() (mistakes []error) {
 	}
 	if r.Do != "answer" && r.Do != "detach" && r.Do != "close" && (r.Condition != "" || r.Description != "") {
 		wrong(`condition and description: not allowed with do %q`, r.Do)
+	}
+	return mistakes
+}
+
+// gatewayBodies are the values of Rule.Gateway, which package downstream implements.
+var gatewayBodies = []string{"json", "json-error", "html", "empty"}
+
+func (r Rule) checkGateway() (mistakes []error) {
+	if r.Gateway == "" {
+		return nil
+	}
+	wrong := func(format string, args ...any) { mistakes = append(mistakes, fmt.Errorf(format, args...)) }
+	if !slices.Contains(gatewayBodies, r.Gateway) {
+		wrong("gateway %q: must be one of %s", r.Gateway, strings.Join(gatewayBodies, ", "))
+	}
+	if r.Match.Service != "downstream" {
+		wrong(`gateway: only the downstream has a gateway; set match.service to "downstream"`)
+	}
+	if r.Do != "answer" {
+		wrong(`gateway: not allowed with do %q; set do to "answer"`, r.Do)
+	} else if r.Condition != "" || r.Description != "" {
+		wrong("condition and description: not allowed with gateway, which writes its own body; remove them")
 	}
 	return mistakes
 }

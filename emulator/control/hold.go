@@ -84,6 +84,7 @@ func (r *armed) decision() Decision {
 		Condition:   r.rule.Condition,
 		Description: r.rule.Description,
 		RetryAfter:  time.Duration(r.rule.RetryAfter),
+		Gateway:     r.rule.Gateway,
 	}
 }
 

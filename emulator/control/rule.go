@@ -82,6 +82,7 @@ type Decision struct {
 	Condition   string // AMQP error condition of an Answer or Detach
 	Description string
 	RetryAfter  time.Duration
+	Gateway     string // body form of an Answer that the downstream's gateway writes, or ""
 }
 
 // Rule describes a fault: the operations it affects (Match, Nth, Times, Probability), its timing (When) and its
@@ -101,6 +102,10 @@ type Rule struct {
 	Condition   string   `json:"condition,omitempty"`   // for "answer" over AMQP, "detach" and "close"
 	Description string   `json:"description,omitempty"` // for "answer", "detach" and "close"
 	RetryAfter  Duration `json:"retryAfter,omitzero"`   // for "answer" over HTTP
+
+	// Gateway makes a downstream's "answer" come from a gateway in front of the API, and selects its body: "json",
+	// "json-error", "html" or "empty".
+	Gateway string `json:"gateway,omitempty"`
 
 	// Late continues a "hold" or "delay" after the client disconnects, and then applies the operation. It simulates a
 	// request that was in flight when its sender crashed.

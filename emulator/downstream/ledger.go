@@ -88,7 +88,8 @@ type outcome struct {
 	replayed bool
 	effects  int // of the entry so far
 	problem  error
-	first    bool // this call runs until settled is called
+	gateway  GatewayBody // if set, the gateway responds instead of the API
+	first    bool        // this call runs until settled is called
 }
 
 var errFull = errors.New("the ledger is full; restart the emulator")

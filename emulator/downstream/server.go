@@ -18,8 +18,10 @@
 //	S5  CRM keys expire after 24 hours of emulator time. A call with an expired key has a new effect.
 //	S6  With the switch downstream.idempotency off, every call creates a new effect and resource. The ledger
 //	    still counts them by key.
-//	S7  A 3xx response injected by a rule has a Location on another host. With the switch downstream.reply-ends
-//	    off, response bodies never end.
+//	S7  A 3xx response injected by a rule without "gateway" has a Location on another host. With the switch
+//	    downstream.reply-ends off, response bodies never end.
+//	S8  A rule with "gateway" responds as a gateway in front of the API: in JSON, in HTML or with no body, and without
+//	    the API's Location and replay headers. The call has its effect only if the rule fires after it is applied.
 //
 // Fault rules (package control) match the operation "call", with the path as its entity. While a call is held
 // before it is applied, its key is not yet registered. While it is held afterwards, its effect exists and other
@@ -185,6 +187,7 @@ func (s *Server) obey(w http.ResponseWriter, r *http.Request, c call, d control.
 			problem:  errors.New(cmp.Or(d.Description, "response injected by a fault rule")),
 			effects:  event.Effects,
 			resource: event.Resource,
+			gateway:  GatewayBody(d.Gateway),
 		}, event)
 		return
 	}
@@ -199,6 +202,10 @@ func (s *Server) reply(w http.ResponseWriter, c call, o outcome, event control.E
 	s.ledger.replied(c, Reply{At: s.hub.Now(), Status: o.status, Replayed: o.replayed, Resource: o.resource})
 	event.Status, event.Replayed = o.status, o.replayed
 	s.hub.Record(event)
+	if o.gateway != "" {
+		GatewayError{Status: o.status, Body: o.gateway}.Write(w)
+		return
+	}
 	if o.replayed {
 		w.Header().Set("Idempotent-Replayed", "true")
 	}
