@@ -41,6 +41,12 @@
 //	D5  All errors in a handlers file are reported at once, each with its line.
 //	D6  Time and load never decide that a payload is invalid. A call that cannot be built
 //	    in time is retried.
-//	D7  poll.failed is tested on an error status only if it names that status or its range,
-//	    and never on an error of the poll request, such as 401, 429 or 503.
+//	D7  A condition that tests neither the status nor a header makes no success of a 401, 407,
+//	    408, 425, 429 or 5xx, nor of another error if an empty body satisfies it. It proves
+//	    "not applied" by no 408, 5xx or empty 2xx. On an error status, poll.failed must name
+//	    that status or its range, and an error of the poll request never counts.
+//	D8  A response that matches response.throttled or response.unauthorized has the outcome
+//	    of a 429 or 401, for calls, polls, lookups and health checks.
+//	D9  A non-idempotent call does not start with an OAuth2 token that this worker is replacing
+//	    or may have replaced. A refresh waits for the responses to such calls, up to 30 s.
 package yamlhandler

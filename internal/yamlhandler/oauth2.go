@@ -41,7 +41,7 @@ const (
 // context, discards a rejected token, and survives a failed early refresh.
 //
 // Some servers revoke a token when they issue the next, and a non-idempotent call cannot be
-// repeated after its 401. So such calls and a refresh exclude each other (D8).
+// repeated after its 401. So such calls and a refresh exclude each other (D9).
 type oauth2Source struct {
 	config    *clientcredentials.Config
 	transport http.RoundTripper

@@ -31,6 +31,7 @@ type step struct {
 	lookup, health bool
 	polls, oauth2  bool   // YAML only
 	when           string // YAML only
+	response       string // the conditions in YAML; in Go, send does their work
 	undo           *step  // in Go, makes the steps a workflow
 	send           sender // Go only: replaces the single request
 }
@@ -96,7 +97,7 @@ func (h handler) yaml(taskType string) string {
 }
 
 func (s step) yaml() []string {
-	if s.send != nil {
+	if s.send != nil && s.response == "" {
 		panic("the scenario must declare that it needs severalRequests")
 	}
 	lines := fields{"request:", fmt.Sprintf("  url: %q", s.url())}
@@ -109,6 +110,7 @@ func (s step) yaml() []string {
 	lines.add(s.health, "health: %s/health", base)
 	lines.add(s.polls, `poll: { done: '.body.state == "done"', failed: '.status == 422 or .body.state == "failed"' }`)
 	lines.add(s.oauth2, "auth: { oauth2: { tokenUrl: %s/token, clientId: shop, clientSecret: not-a-secret } }", apiURL)
+	lines.add(s.response != "", "response: { %s }", s.response)
 	lines.add(s.when != "", "when: '%s'", s.when)
 	if s.undo != nil {
 		lines = append(lines, "compensate:", "  name: "+s.undo.name)

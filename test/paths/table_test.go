@@ -96,6 +96,7 @@ var table = map[string][]scenario{
 	"claim":    claimScenarios,
 	"event":    eventScenarios,
 	"request":  requestScenarios,
+	"gateway":  gatewayScenarios,
 	"record":   recordScenarios,
 	"fanout":   fanOutScenarios,
 	"wait":     waitScenarios,

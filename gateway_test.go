@@ -1,0 +1,217 @@
+package oneeffect_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"oneeffect"
+	"oneeffect/emulator/downstream"
+	"oneeffect/oneeffecttest"
+	"oneeffect/test/race"
+)
+
+type vendorReply struct {
+	status int
+	body   string
+}
+
+// dialect is how one vendor responds, with conditions that are right for all those responses.
+// An empty condition is not declared.
+type dialect struct {
+	applied, refused, quota      vendorReply
+	success, rejected, throttled []string
+}
+
+var dialects = []dialect{
+	{
+		vendorReply{200, `{"id":1}`}, vendorReply{200, `{"error":{"code":"no"}}`}, vendorReply{200, `{"error":{"code":"quota"}}`},
+		[]string{``, `.body.error == null`, `.body.id != null`, `.body | has("error") | not`, `.status == 201 or .body.error == null`, `def ok: .body.error == null; ok`},
+		[]string{`.body.error != null`, `.body.id == null`, `.status == 422 or .body.error != null`, `.status == 200 and .body.error != null`, `try (.body.id == null) catch true`},
+		[]string{`.body.error.code == "quota"`},
+	},
+	{
+		vendorReply{201, `{"status":"ok"}`}, vendorReply{422, `{"status":"failed"}`}, vendorReply{403, `{"status":"failed","quota":0}`},
+		[]string{``, `.body | .status != "failed"`, `.body.status == "ok"`, `.body.status != "failed" # not .status`, `.status == 201`, `.headers["x-error"] == null and .body.status != "failed"`},
+		[]string{``, `.body | .status != "ok"`, `.body.status == "failed"`, `IN(.status; 403, 422)`, `any(.body; .status != "ok")`},
+		[]string{`.status == 403 and .body.quota == 0`, `.body.quota == 0`},
+	},
+	{
+		vendorReply{204, ``}, vendorReply{400, `{"errors":["no"]}`}, vendorReply{429, `{"errors":["quota"]}`},
+		[]string{``, `.body == null`, `.body.errors | length == 0`, `isempty(.body.errors[]?)`},
+		[]string{``, `.body != null`, `.body.errors != null`},
+		[]string{`.status == 429`},
+	},
+	{
+		vendorReply{200, `OK 1`}, vendorReply{200, `ERROR no`}, vendorReply{200, `ERROR quota`},
+		[]string{``, `.body | test("ERROR") | not`, `.body | startswith("OK")`},
+		[]string{`.body | tostring | test("^OK") | not`, `.body | startswith("ERROR")`},
+		[]string{`.body == "ERROR quota"`},
+	},
+}
+
+// The statuses of a gateway that has not forwarded a request, and of one whose request was applied.
+var (
+	beforeEffect = []int{302, 400, 401, 403, 404, 407, 408, 413, 425, 429, 500, 502, 503, 504}
+	afterEffect  = []int{200, 408, 500, 502, 503, 504}
+)
+
+func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
+
+// gatewayOrder is a task's payload. Its own seed decides what happens to its requests.
+type gatewayOrder struct {
+	N       int
+	Refused string // the step that the vendor refuses, if any
+	Faults  bool
+}
+
+// gatewayVendor is a vendor behind a gateway. The first part of a path names the step.
+type gatewayVendor struct {
+	dialect
+	seed  uint64
+	polls bool
+
+	mu      sync.Mutex
+	random  map[int]*rand.Rand
+	effects map[string]int // by order and step
+	log     map[int][]string
+}
+
+func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var order gatewayOrder
+	if err := json.Unmarshal([]byte(r.URL.Query().Get("order")), &order); err != nil {
+		panic(err)
+	}
+	v.random[order.N] = cmp.Or(v.random[order.N], rand.New(rand.NewPCG(v.seed, uint64(order.N))))
+	random, fault := v.random[order.N], -1
+	if order.Faults {
+		fault = random.IntN(8)
+	}
+	intervene := func(statuses []int) {
+		e := downstream.GatewayError{Status: pick(random, statuses), Body: pick(random, downstream.GatewayBodies())}
+		if e.Status == http.StatusOK {
+			e.Body = downstream.GatewayEmpty
+		}
+		v.log[order.N] = append(v.log[order.N], fmt.Sprint(r.URL.Path, e))
+		e.Write(w)
+	}
+	step, read, _ := strings.Cut(r.URL.Path[1:], "/")
+	effect, reply := fmt.Sprint(order.N, step), v.applied
+	switch {
+	case fault == 0 || fault == 1:
+		intervene(beforeEffect)
+		return
+	case fault == 2:
+		reply = v.quota
+		w.Header().Set("Retry-After", "1")
+	case read == "lookup":
+		reply = vendorReply{200, fmt.Sprintf(`{"count":%d}`, v.effects[effect])}
+	case read == "poll" && order.Refused == step:
+		reply = vendorReply{200, `{"error":"no"}`}
+	case read == "poll":
+		reply = vendorReply{200, `{"id":1}`}
+	case v.polls:
+		reply = vendorReply{202, v.applied.body}
+		w.Header().Set("Location", r.URL.Path+"/poll?"+r.URL.RawQuery)
+	case order.Refused == step:
+		reply = v.refused
+	}
+	if repeat := r.Header.Get("Idempotency-Key") != "" && v.effects[effect] > 0; read == "" && fault != 2 && order.Refused != step && !repeat {
+		v.effects[effect]++
+	}
+	if fault == 3 || fault == 4 {
+		if applied := v.effects[effect] > 0; applied && reply.status != 202 {
+			intervene(afterEffect)
+		} else {
+			intervene(afterEffect[1:]) // without its body or Location, this response would read as a success
+		}
+		return
+	}
+	v.log[order.N] = append(v.log[order.N], fmt.Sprint(r.URL.Path, reply))
+	w.WriteHeader(reply.status)
+	fmt.Fprint(w, reply.body)
+}
+
+// call declares one request with random conditions of the vendor's dialect.
+func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
+	url := func(read string) string { return `"http://api/` + step + read + `?order={{ .payload | tojson }}"` }
+	rejected := pick(r, []string{"rejected", "rejected", "retry"})
+	if !throttled { // the quota response would read as a refusal
+		rejected = "rejected"
+	}
+	var conditions []string
+	for _, c := range [][2]string{{"success", pick(r, v.success)}, {rejected, pick(r, v.rejected)}, {"throttled", pick(r, v.throttled)}} {
+		if c[1] != "" && (throttled || c[0] != "throttled") {
+			conditions = append(conditions, fmt.Sprintf("%s: '%s'", c[0], c[1]))
+		}
+	}
+	text := fmt.Sprintf("request: {url: %s}, idempotency: {honoured: %t}, response: {%s}", url(""), r.IntN(2) == 0, strings.Join(conditions, ", "))
+	if v.polls {
+		text += fmt.Sprintf(", poll: {done: '%s', failed: '%s'}", pick(r, []string{`.body.id == 1`, `.body.error == null`}), pick(r, []string{`.body.error != null`, `.body.id == null`}))
+	}
+	if r.IntN(3) == 0 {
+		text += fmt.Sprintf(", lookup: {url: %s, found: '%s'}", url("/lookup"), pick(r, []string{`.body.count > 0`, `.body != null and .body.count != 0`}))
+	}
+	return text
+}
+
+func TestGateway_NoVerdictContradictsTheLedger(t *testing.T) { // yamlhandler/D7
+	outcomes := map[string]int{}
+	for seed := range uint64(race.Fewer(32, 4)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playGateway(t, seed, outcomes) })
+	}
+	t.Log(outcomes)
+	for _, effect := range []string{"applied", "none", "compensated", "unknown"} {
+		if outcomes[effect] == 0 && !race.Enabled {
+			t.Errorf("no task behind the gateway ended with the effect %s: %v", effect, outcomes)
+		}
+	}
+}
+
+// playGateway runs orders through one random handler, and counts their effects in outcomes.
+func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
+	const orders = 16
+	r := rand.New(rand.NewPCG(seed, 0))
+	v := &gatewayVendor{dialect: dialects[seed%uint64(len(dialects))], seed: seed, random: map[int]*rand.Rand{}, effects: map[string]int{}, log: map[int][]string{}}
+	v.polls = seed%uint64(len(dialects)) == 0 && r.IntN(2) == 0
+	throttled := v.polls || r.IntN(2) == 0 // on a poll, the quota response would read as a failed operation
+	steps, file := []string{"charge"}, "[{type: t, "+v.call(r, "charge", throttled)+"}]"
+	if seed%3 == 0 {
+		steps = []string{"charge", "ship"}
+		file = fmt.Sprintf("[{type: t, steps: [\n{name: charge, %s,\ncompensate: {%s}},\n{name: ship, %s}]}]", v.call(r, "charge", throttled), v.call(r, "refund", throttled), v.call(r, "ship", throttled))
+	}
+	options := oneeffecttest.Options{Downstream: v, Timeout: 48 * time.Hour, Config: oneeffect.Config{HandlersYAML: []byte(file)}}
+	oneeffecttest.Run(t, options, func(t *testing.T, sys *oneeffecttest.System) {
+		for n := range orders {
+			order := gatewayOrder{N: n, Faults: n >= 2}
+			if n%2 == 1 && !strings.Contains(file, "retry:") { // with retry, a refusal waits for a day
+				order.Refused = steps[len(steps)-1]
+			}
+			got := sys.Wait(sys.Submit("t", order))
+			v.mu.Lock()
+			ledger := fmt.Sprintf("charge %d ship %d refund %d", v.effects[fmt.Sprint(n, "charge")], v.effects[fmt.Sprint(n, "ship")], v.effects[fmt.Sprint(n, "refund")])
+			requests := strings.Join(v.log[n], "\n")
+			v.mu.Unlock()
+			want := map[string]string{
+				"applied": fmt.Sprintf("charge 1 ship %d refund 0", len(steps)-1), "none": "charge 0 ship 0 refund 0",
+				"partial": "charge 1 ship 0 refund 0", "compensated": "charge 1 ship 0 refund 1",
+			}[got.Effect]
+			wrong := want != "" && ledger != want || strings.Contains(ledger, "2") || strings.Contains(ledger, "ship 1 refund 1")
+			// Without the gateway, every verdict is definite: the conditions are right.
+			if wrong || !order.Faults && (want == "" || (got.Status == "COMPLETED") != (order.Refused == "")) {
+				t.Errorf("order %+v: %s with effect %s (%s), but the ledger has %s\n%s\n%s", order, got.Status, got.Effect, got.Error, ledger, file, requests)
+			}
+			if order.Faults {
+				outcomes[got.Effect]++
+			}
+		}
+	})
+}
