@@ -6,6 +6,7 @@
     - name: customer
       request: { url: "${API_URL}/customers", json: '{name: .payload.name}' }
       idempotency: { honoured: true }
+      response: { success: '.body.id != null' } # the next step needs the id, so a response without it is repeated
       result: /id
     - name: account
       request:
