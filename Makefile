@@ -74,7 +74,7 @@ crash: build ## kill, pause and disconnect real processes at every crash point (
 standalone-check: build ## from an external module, consume an existing queue in five formats while workers are killed (node, npm)
 	@bin/local standalone
 
-recipes: build ## run each recipe in examples/recipes against a stand-in, with a lost response and a killed worker
+recipes: build ## run each recipe in examples/recipes against a stand-in, with a lost response, a killed worker and a gateway's errors
 	@bin/local recipes
 
 sim: ## check the invariants in random fault histories, in virtual time (SEEDS=1000 from seed FIRST=1)

@@ -40,6 +40,7 @@ type event struct {
 	Resource    string    `json:"resource"`
 	Traceparent string    `json:"traceparent"`
 	Rule        string    `json:"rule"`
+	Until       time.Time `json:"until,omitzero"` // of a scheduled message
 }
 
 // controller is the emulators' control interface, with the events read so far.
@@ -133,6 +134,7 @@ type rule struct {
 	Do        string `json:"do"`
 	Status    int    `json:"status,omitempty"` // of an answer
 	Condition string `json:"condition,omitempty"`
+	Gateway   string `json:"gateway,omitempty"`
 	Late      bool   `json:"late,omitempty"`
 	Nth       int    `json:"nth,omitempty"`
 	Times     int    `json:"times,omitempty"`

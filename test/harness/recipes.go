@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 )
 
 // recipes runs every recipe against its stand-in, with real processes.
@@ -44,7 +45,7 @@ func recipes(ctx context.Context, bin string, args []string, stdout, stderr io.W
 			failed++
 			fmt.Fprintf(stdout, "%s FAILED: %v\n", file, err)
 		} else {
-			fmt.Fprintf(stdout, "%s passed: no fault, a rejection, a lost response, a killed worker\n", file)
+			fmt.Fprintf(stdout, "%s passed: no fault, a rejection, a lost response, a killed worker, a gateway's errors\n", file)
 		}
 	}
 	fmt.Fprintf(stdout, "recipes: %d passed, %d failed\n", len(files)-failed, failed)
@@ -59,6 +60,8 @@ type recipeRun struct {
 	*system
 	links
 	standIn *standIn
+	events  *controller
+	retryAt time.Time // of a scheduled retry whose original is not settled yet
 	file    string
 	url     string // of the stand-in
 }
@@ -81,8 +84,13 @@ func runRecipe(ctx context.Context, bin, file, logs string) error {
 		return err
 	}
 	for _, f := range api.faults() {
-		if err := r.play(ctx, f); err != nil {
+		if err := r.play(ctx, f, nil); err != nil {
 			return fmt.Errorf("%s: %w", f, err)
+		}
+	}
+	for _, g := range api.gatewayFaults() {
+		if err := r.playGateway(ctx, g); err != nil {
+			return fmt.Errorf("%s: %w", g.name(), err)
 		}
 	}
 	return nil
@@ -96,6 +104,7 @@ func (r *recipeRun) startServices(ctx context.Context) error {
 	if err := r.emulator(ctx, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0", "-config="+entities); err != nil {
 		return err
 	}
+	r.events = &controller{address: r.control}
 	if err := r.connect(ctx, r.system); err != nil {
 		return err
 	}
@@ -115,9 +124,9 @@ func (r *recipeRun) startWorker(ctx context.Context, name string) error {
 }
 
 // play submits one task, and compares its result with the stand-in's effects.
-func (r *recipeRun) play(ctx context.Context, f recipeFault) error {
+func (r *recipeRun) play(ctx context.Context, f recipeFault, g *gateway) error {
 	id := recipeExecution(f)
-	r.standIn.begin(f)
+	r.standIn.begin(f, g)
 	body := fmt.Appendf(nil, `{"executionId":%q,"type":%q,"payload":%s}`, id, r.standIn.api.taskType, recipePayload)
 	if _, _, err := ask(ctx, http.DefaultClient, http.MethodPost, "http://"+r.api+"/v1/executions", body); err != nil {
 		return err
@@ -128,10 +137,13 @@ func (r *recipeRun) play(ctx context.Context, f recipeFault) error {
 			return fmt.Errorf("the execution did not finish: %w", ctx.Err())
 		case <-r.standIn.holding:
 			r.children[len(r.children)-1].kill()
-			if err := errors.Join((&controller{address: r.control}).jump(ctx, 30*time.Second), r.startWorker(ctx, "worker-2")); err != nil {
+			if err := errors.Join(r.events.jump(ctx, 30*time.Second), r.startWorker(ctx, "worker-2")); err != nil {
 				return err
 			}
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(25 * time.Millisecond):
+		}
+		if err := r.skipBackoff(ctx); err != nil {
+			return err
 		}
 		stored, err := r.store.Executions().Load(ctx, id)
 		if err != nil {
@@ -141,4 +153,29 @@ func (r *recipeRun) play(ctx context.Context, f recipeFault) error {
 			return r.standIn.check(e)
 		}
 	}
+}
+
+// skipBackoff moves the emulators' clock to a scheduled retry. It waits until the original message is settled, so that
+// no lock or lease expires.
+func (r *recipeRun) skipBackoff(ctx context.Context) error {
+	events, err := r.events.next(ctx, 0)
+	if err != nil {
+		return err
+	}
+	var wait time.Duration
+	for _, e := range events {
+		switch {
+		case e.Entity != message.Tasks:
+		case e.Kind == "scheduled":
+			r.retryAt = e.Until
+		case e.Kind == "activated":
+			r.retryAt, wait = time.Time{}, 0
+		case e.Kind == "settled" && !r.retryAt.IsZero():
+			r.retryAt, wait = time.Time{}, r.retryAt.Sub(e.At)
+		}
+	}
+	if wait <= 0 {
+		return nil
+	}
+	return r.events.jump(ctx, wait)
 }

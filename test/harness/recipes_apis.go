@@ -15,18 +15,28 @@ type recipeAPI struct {
 	ref      string // of its result
 	failures string // the final states without an effect in its OpenAPI file
 	serve    func(standInRequest) (status int, body string)
+	traits   recipeTraits
 }
+
+// recipeTraits are what a recipe declares. A recipe without atMostOnce is idempotent.
+type recipeTraits int
+
+const (
+	atMostOnce recipeTraits = 1 << iota
+	polled
+	lookedUp
+)
 
 // recipeAPIs is keyed by the recipe's file name.
 var recipeAPIs = map[string]recipeAPI{
-	"stripe":          {"stripe.customer", 1, "cus_1", "", serveStripe},
-	"square":          {"square.payment", 1, "pay-1", "FAILED CANCELED", serveSquare},
-	"paypal":          {"paypal.capture", 1, "CAP1", "DECLINED FAILED", servePayPal},
-	"adyen":           {"adyen.payment", 1, "PSP1", "Refused Cancelled Error", serveAdyen},
-	"api-management":  {"ticket.open", 1, "1234567890123456789", "", serveGateway},
-	"azure-operation": {"email.send", 1, "", "Failed Canceled", serveOperation},
-	"put-by-id":       {"profile.create", 1, "", "", serveProfiles},
-	"two-steps":       {"account.open", 2, "acc-1", "", serveAccounts},
+	"stripe":          {"stripe.customer", 1, "cus_1", "", serveStripe, 0},
+	"square":          {"square.payment", 1, "pay-1", "FAILED CANCELED", serveSquare, 0},
+	"paypal":          {"paypal.capture", 1, "CAP1", "DECLINED FAILED", servePayPal, 0},
+	"adyen":           {"adyen.payment", 1, "PSP1", "Refused Cancelled Error", serveAdyen, 0},
+	"api-management":  {"ticket.open", 1, "1234567890123456789", "", serveTickets, atMostOnce | lookedUp},
+	"azure-operation": {"email.send", 1, "", "Failed Canceled", serveOperation, atMostOnce | polled | lookedUp},
+	"put-by-id":       {"profile.create", 1, "", "", serveProfiles, 0},
+	"two-steps":       {"account.open", 2, "acc-1", "", serveAccounts, 0},
 }
 
 const (
@@ -51,6 +61,8 @@ func (r standInRequest) expectBasic(want string) {
 	user, password, _ := r.request.BasicAuth()
 	r.equal("the Basic credential", user+":"+password, want)
 }
+
+func isTokenRequest(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/token") }
 
 func serveToken(r standInRequest) (int, string) {
 	r.expectBasic("client:" + recipeSecret)
@@ -128,7 +140,7 @@ func serveAdyen(r standInRequest) (int, string) {
 	return http.StatusOK, `{"pspReference":"PSP1","resultCode":"Authorised"}`
 }
 
-func serveGateway(r standInRequest) (int, string) {
+func serveTickets(r standInRequest) (int, string) {
 	const ticket = `{"id":1234567890123456789}`
 	r.expectHeader("Ocp-Apim-Subscription-Key", recipeSecret)
 	if r.request.Method == http.MethodGet {
@@ -151,12 +163,15 @@ func serveOperation(r standInRequest) (int, string) {
 	operation := func(state string) string { return `{"id":"` + r.ref + `","status":"` + state + `"}` }
 	r.expectHeader("Authorization", "Bearer "+recipeToken)
 	failure, fails := r.fault.failure()
+	if r.request.Method == http.MethodGet && r.ref == "" { // no call has arrived
+		return http.StatusNotFound, `{"error":{"code":"NotFound","message":"no such operation"}}`
+	}
 	if r.request.Method == http.MethodGet {
 		r.expect("GET "+monitor(), "")
 		switch r.polls++; {
 		case fails:
 			return http.StatusOK, operation(failure)
-		case r.polls == 1 && r.fault != killedWorker:
+		case r.polls == 1 && (r.fault == noFault || r.fault == lostResponse):
 			return http.StatusOK, operation("Running")
 		}
 		return http.StatusOK, operation("Succeeded")

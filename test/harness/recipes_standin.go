@@ -47,6 +47,7 @@ type standIn struct {
 
 	mu         sync.Mutex
 	fault      recipeFault
+	gateway    *gateway // nil unless the task is to meet its errors
 	keys       map[string]bool
 	effects    int
 	polls      int
@@ -60,10 +61,10 @@ func newStandIn(api recipeAPI) *standIn {
 }
 
 // begin retains the keys, so that a key shared by two tasks shows as a missing effect.
-func (s *standIn) begin(f recipeFault) {
+func (s *standIn) begin(f recipeFault, g *gateway) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fault, s.effects, s.polls, s.repeats, s.ref = f, 0, 0, 0, s.api.ref
+	s.fault, s.gateway, s.effects, s.polls, s.repeats, s.ref = f, g, 0, 0, 0, s.api.ref
 }
 
 // standInRequest is one request, handled under the stand-in's lock.
@@ -80,12 +81,17 @@ func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	serve := s.api.serve
-	if strings.HasSuffix(r.URL.Path, "/token") {
+	if isTokenRequest(r) {
 		serve = serveToken
 	}
 	s.mu.Lock()
 	before := s.effects
-	status, text := serve(standInRequest{s, r, string(body), w.Header()})
+	var status int
+	var text string
+	replacement, forwarded := s.gateway.intercept(r)
+	if forwarded {
+		status, text = serve(standInRequest{s, r, string(body), w.Header()})
+	}
 	if len(s.violations) > 0 {
 		status, text = http.StatusBadRequest, `{"title":"unexpected request"}`
 	}
@@ -98,6 +104,10 @@ func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if lose || hold {
 		panic(http.ErrAbortHandler)
+	}
+	if replacement != nil {
+		replacement.write(w)
+		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
@@ -152,6 +162,8 @@ func (s *standIn) check(e execution.Execution) error {
 	switch {
 	case len(s.violations) > 0:
 		return errors.Join(s.violations...)
+	case s.gateway != nil:
+		return s.checkGateway(e)
 	case strings.HasPrefix(string(s.fault), string(rejection)):
 		if e.Failure == nil || e.Failure.Reason != message.DownstreamRejected {
 			return fmt.Errorf("%s with failure %+v, want %s", e.Status, e.Failure, message.DownstreamRejected)

@@ -1,0 +1,209 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"strings"
+
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+)
+
+// gatewayBodies are the values of "gateway" in the emulator's fault rules.
+var gatewayBodies = []string{"json", "json-error", "html", "empty"}
+
+// gatewayError is a response that the gateway writes in place of the API's. The zero value is no error.
+type gatewayError struct {
+	status int
+	body   string // one of gatewayBodies
+}
+
+func (e gatewayError) String() string { return fmt.Sprintf("%d-%s", e.status, e.body) }
+
+// lostBody is a success of which only the status arrives.
+var lostBody = gatewayError{http.StatusOK, "empty"}
+
+// transient reports whether a later request can succeed.
+func (e gatewayError) transient() bool {
+	return e.status != http.StatusForbidden && e.status != http.StatusProxyAuthRequired
+}
+
+// gatewayFault is what the gateway does to one task. Each error meets only the first request to a URL.
+type gatewayFault struct {
+	before gatewayError // a call does not reach the API
+	after  gatewayError // the API has handled a call
+	read   gatewayError // a poll or lookup does not reach the API
+}
+
+func (g gatewayFault) meetsCall() bool { return g.before.status != 0 || g.after.status != 0 }
+
+func (g gatewayFault) name() recipeFault {
+	name := "gateway"
+	for i, e := range []gatewayError{g.before, g.after, g.read} {
+		if e.status != 0 {
+			name += fmt.Sprintf("-%s-%s", []string{"before", "after", "read"}[i], e)
+		}
+	}
+	return recipeFault(name)
+}
+
+// gatewayErrors pairs every status with both JSON bodies, which conditions can read, and in turn with HTML or no body.
+func gatewayErrors(statuses ...int) (all []gatewayError) {
+	for i, status := range statuses {
+		for _, body := range []string{gatewayBodies[0], gatewayBodies[1], gatewayBodies[2+i%2]} {
+			all = append(all, gatewayError{status, body})
+		}
+	}
+	return all
+}
+
+func (api recipeAPI) gatewayFaults() (faults []gatewayFault) {
+	for _, e := range gatewayErrors(401, 403, 407, 408, 425, 429, 502, 503) {
+		faults = append(faults, gatewayFault{before: e})
+	}
+	for _, e := range append(gatewayErrors(408, 500, 502, 503, 504), lostBody) {
+		faults = append(faults, gatewayFault{after: e})
+	}
+	timeout := gatewayError{http.StatusGatewayTimeout, "json-error"}
+	for i, status := range []int{401, 403, 407, 408, 429, 502, 503, 504, 200} {
+		e := gatewayError{status, gatewayBodies[i%len(gatewayBodies)]}
+		if status == lostBody.status {
+			e = lostBody
+		}
+		if api.traits&polled != 0 {
+			faults = append(faults, gatewayFault{read: e})
+		}
+		if api.traits&lookedUp != 0 { // the call's outcome is unknown, without and with an effect
+			faults = append(faults, gatewayFault{before: timeout, read: e}, gatewayFault{after: timeout, read: e})
+		}
+	}
+	return faults
+}
+
+// recordedResponse is a response of the emulator's gateway, which the stand-in repeats.
+type recordedResponse struct {
+	status int
+	header http.Header
+	body   []byte
+}
+
+// recordGateway has the emulator's gateway write the errors of a fault. The harness cannot import the emulator.
+func (r *recipeRun) recordGateway(ctx context.Context, g gatewayFault) (map[gatewayError]*recordedResponse, error) {
+	responses := map[gatewayError]*recordedResponse{}
+	for _, e := range []gatewayError{g.before, g.after, g.read} {
+		if e.status == 0 {
+			continue
+		}
+		if err := r.events.arm(ctx, rule{Match: match{Service: "downstream"}, When: "before", Do: "answer", Status: e.status, Gateway: e.body, Times: 1}); err != nil {
+			return nil, err
+		}
+		request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+r.downstream+"/letters", strings.NewReader("{}"))
+		if err != nil {
+			return nil, err
+		}
+		request.Header.Set("Content-Type", "application/json")
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return nil, err
+		}
+		body, err := io.ReadAll(response.Body)
+		if err := errors.Join(err, response.Body.Close()); err != nil {
+			return nil, err
+		}
+		if response.StatusCode != e.status {
+			return nil, fmt.Errorf("the emulator's gateway responded with %s, want %d", response.Status, e.status)
+		}
+		responses[e] = &recordedResponse{response.StatusCode, response.Header, body}
+	}
+	return responses, nil
+}
+
+// playGateway runs one task behind the gateway.
+func (r *recipeRun) playGateway(ctx context.Context, g gatewayFault) error {
+	responses, err := r.recordGateway(ctx, g)
+	if err != nil {
+		return err
+	}
+	if err := r.play(ctx, g.name(), &gateway{gatewayFault: g, responses: responses, seen: map[string]bool{}}); err != nil {
+		return err
+	}
+	if r.standIn.api.traits&atMostOnce == 0 || !g.meetsCall() {
+		return nil
+	}
+	// A successful call resets the circuit breaker, which would otherwise open and wait in real time.
+	return r.play(ctx, noFault+"-after-"+g.name(), nil)
+}
+
+// gateway is in front of the stand-in for one task.
+type gateway struct {
+	gatewayFault
+	responses map[gatewayError]*recordedResponse
+	seen      map[string]bool // method and path
+	calls     int             // that met an error
+	reads     int             // that met an error
+}
+
+// intercept returns the error for a request, if any, and whether the request reaches the API.
+func (g *gateway) intercept(r *http.Request) (_ *recordedResponse, forwarded bool) {
+	target := r.Method + " " + r.URL.Path
+	if g == nil || g.seen[target] || isTokenRequest(r) {
+		return nil, true
+	}
+	g.seen[target] = true
+	switch {
+	case r.Method == http.MethodGet && g.read.status != 0:
+		g.reads++
+		return g.responses[g.read], false
+	case r.Method != http.MethodGet && g.before.status != 0:
+		g.calls++
+		return g.responses[g.before], false
+	case r.Method != http.MethodGet && g.after.status != 0:
+		g.calls++
+		return g.responses[g.after], true
+	}
+	return nil, true
+}
+
+// write replaces the API's headers too.
+func (r *recordedResponse) write(w http.ResponseWriter) {
+	clear(w.Header())
+	maps.Copy(w.Header(), r.header)
+	w.WriteHeader(r.status)
+	_, _ = w.Write(r.body) // the worker notices a failed write
+}
+
+// checkGateway compares a task that met the gateway with its effects.
+func (s *standIn) checkGateway(e execution.Execution) error {
+	g, completed := s.gateway, e.Status == execution.Completed
+	var problem string
+	switch {
+	case g.calls == 0 && g.meetsCall(), g.reads == 0 && g.read.status != 0:
+		problem = "the gateway's error met no request"
+	case s.effects > s.api.effects:
+		problem = "an effect is doubled"
+	case completed && s.effects != s.api.effects:
+		problem = "an effect is missing"
+	case completed && g.after != lostBody && (e.Result.Ref != s.ref || e.Result.Warning != ""):
+		problem = fmt.Sprintf("the result is not %q", s.ref)
+	case !completed && e.Failure.Outcome == journal.EffectNone && s.effects > 0:
+		problem = "the failure hides an effect"
+	case !completed && s.mustComplete():
+		problem = "the task must complete after a transient error"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%s: %s with %d of %d effects, result %+v and failure %+v", problem, e.Status, s.effects, s.api.effects, e.Result, e.Failure)
+}
+
+// mustComplete reports whether a retry, a poll or a lookup can overcome the gateway's errors.
+func (s *standIn) mustComplete() bool {
+	g := s.gateway
+	if g.before.status != 0 {
+		return s.api.traits&atMostOnce == 0 && g.before.transient()
+	}
+	return s.api.traits&atMostOnce == 0 || s.api.traits&lookedUp != 0 || g.after.status == 0
+}
