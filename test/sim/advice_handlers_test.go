@@ -16,15 +16,30 @@ import (
 type vendorStep struct {
 	name       string
 	idempotent bool
-	polled     bool // the vendor responds with 202 and an operation to poll
-	retried    bool // the handler repeats a failed request, as an SDK does
-	items      int  // the handler makes one request, with one effect, per item
+	polled     bool   // the vendor responds with 202 and an operation to poll
+	retried    bool   // the handler repeats a failed request, as an SDK does
+	items      int    // the handler makes one request, with one effect, per item
+	condition  string // of a YAML handler's response; it is right for the vendor's own responses
+}
+
+// Ordinary conditions, which a gateway's responses also satisfy.
+const (
+	succeedsWithoutError = `success: '.body.error == null'`
+	rejectedWithError    = `rejected: '.body.error != null'`
+)
+
+// reportsError reports whether the vendor's own response has an error field, so that the step's condition is right.
+func (s vendorStep) reportsError(status int) bool {
+	if s.condition == rejectedWithError {
+		return status == http.StatusPaymentRequired || status == http.StatusForbidden
+	}
+	return status >= http.StatusBadRequest
 }
 
 var (
-	chargeStep = vendorStep{name: "charge", idempotent: true, items: 1}
-	shipStep   = vendorStep{name: "ship", idempotent: true, items: 1}
-	mailStep   = vendorStep{name: "mail", items: 1}
+	chargeStep = vendorStep{name: "charge", idempotent: true, items: 1, condition: succeedsWithoutError}
+	shipStep   = vendorStep{name: "ship", idempotent: true, items: 1, condition: rejectedWithError}
+	mailStep   = vendorStep{name: "mail", items: 1, condition: rejectedWithError}
 	exportStep = vendorStep{name: "export", idempotent: true, polled: true, items: 1}
 	renderStep = vendorStep{name: "render", polled: true, items: 1}
 	refundStep = vendorStep{name: "refund", idempotent: true, retried: true, items: 1}
@@ -93,6 +108,9 @@ func (s vendorStep) yaml(indent, after string) string {
 	} else {
 		fields = append(fields, "idempotency: { honoured: false }", "health: "+s.url()+"health")
 	}
+	if s.condition != "" {
+		fields = append(fields, "response: { "+s.condition+" }")
+	}
 	if s.polled {
 		fields = append(fields, `poll: { done: '.body.status == "Succeeded"', failed: '.body.status == "Failed"' }`)
 	}
@@ -110,6 +128,7 @@ type vendorRequest struct {
 type vendorResult struct {
 	ID     string `json:"id"`
 	Status string `json:"status,omitzero"`
+	Error  string `json:"error,omitzero"`
 }
 
 type goTask = oneeffect.Task[vendorRequest]

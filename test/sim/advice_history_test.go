@@ -81,6 +81,9 @@ func adviceCoverage() []string {
 	for _, b := range append([]behaviour{operationFails, keyInUse, repeats, isDown}, scriptedBehaviours...) {
 		all = append(all, string(b))
 	}
+	for _, b := range behindGateway {
+		all = append(all, string(b))
+	}
 	all = append(all, middlewareHabits...)
 	slices.Sort(all)
 	return append(slices.Compact(all), adviceChecks...)

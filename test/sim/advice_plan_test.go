@@ -222,12 +222,20 @@ var scriptedBehaviours = []behaviour{
 	succeedsSlowly, breaksAfter, breaksAfter, breaksAfter, landsLate, hangs, failsBefore, failsAfter, storesFailure, storesDecline, storesDecline,
 }
 
+// behindGateway is what a gateway makes of a behaviour. YAML handlers meet it half of the time.
+var behindGateway = map[behaviour]behaviour{
+	breaksBefore: gatewayFails, unavailable: gatewayUnavailable, throttles: gatewayThrottles, breaksAfter: gatewayTimesOut,
+}
+
 // anyMishaps chooses up to three. Each takes less time than an operator waits before an assertion.
 func (c *choice) anyMishaps(s vendorStep) (script []mishap) {
 	for range oneOf(c, 0, 0, 1, 1, 2, 3) {
 		m := mishap{oneOf(c, scriptedBehaviours...), c.time(2*second, oneOf(c, 20*second, 20*second, 2*time.Minute))}
 		if s.polled && c.IntN(3) == 0 {
 			m.Does = oneOf(c, operationFails, succeeds)
+		}
+		if does, ok := behindGateway[m.Does]; ok && !c.plan.Advice.Go && m.Takes/time.Second%2 == 0 {
+			m.Does = does
 		}
 		script = append(script, m)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/emulator/downstream"
 	"oneeffect/internal/httpcall"
 )
 
@@ -28,6 +29,14 @@ const (
 	unavailable  behaviour = "vendor: 503"
 	forbids      behaviour = "vendor: 403"
 	unauthorised behaviour = "vendor: 401"
+)
+
+// A gateway writes these responses itself, in JSON. All but the last precede the key's lookup too.
+const (
+	gatewayFails       behaviour = "gateway: 502"
+	gatewayUnavailable behaviour = "gateway: 503"
+	gatewayThrottles   behaviour = "gateway: 429"
+	gatewayTimesOut    behaviour = "gateway: 504 with an error field after the effect"
 )
 
 // These meet the first request under a key.
@@ -51,7 +60,7 @@ const (
 	isDown   behaviour = "vendor: outage"
 )
 
-var gatewayBehaviours = []behaviour{breaksBefore, throttles, unavailable, forbids, unauthorised}
+var gatewayBehaviours = []behaviour{breaksBefore, throttles, unavailable, forbids, unauthorised, gatewayFails, gatewayUnavailable, gatewayThrottles}
 
 // mishap is a behaviour with its duration: of the response, the operation or Retry-After.
 type mishap struct {
@@ -87,10 +96,11 @@ type arrival struct {
 }
 
 type vendorResponse struct {
-	status int // 0: the connection breaks
-	after  time.Duration
-	header http.Header
-	body   vendorResult
+	status  int // 0: the connection breaks
+	after   time.Duration
+	header  http.Header
+	body    vendorResult
+	gateway downstream.GatewayBody // if set, the gateway writes the response
 }
 
 type storedResponse struct {
@@ -216,6 +226,13 @@ func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if response.status == 0 {
 		panic(http.ErrAbortHandler)
 	}
+	if response.gateway != "" {
+		downstream.GatewayError{Status: response.status, Body: response.gateway}.Write(w)
+		return
+	}
+	if stepAt(r.Host).reportsError(response.status) {
+		response.body.Error = http.StatusText(response.status)
+	}
 	for name, values := range response.header {
 		w.Header()[name] = values
 	}
@@ -301,6 +318,15 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 		response.status = http.StatusForbidden
 	case unauthorised:
 		response.status = http.StatusUnauthorized
+	case gatewayFails:
+		response = vendorResponse{status: http.StatusBadGateway, gateway: downstream.GatewayJSON}
+	case gatewayUnavailable:
+		response = vendorResponse{status: http.StatusServiceUnavailable, gateway: downstream.GatewayJSON}
+	case gatewayThrottles:
+		response = vendorResponse{status: http.StatusTooManyRequests, gateway: downstream.GatewayJSON}
+	case gatewayTimesOut:
+		store(apply(), 0)
+		response = vendorResponse{status: http.StatusGatewayTimeout, gateway: downstream.GatewayJSONError}
 	case failsBefore:
 		response.status = http.StatusInternalServerError
 	case storesDecline:

@@ -34,7 +34,8 @@
 // against a downstream that breaks connections, throttles, stores rejections and goes down for a
 // day. advice_checks_test.go lists the checks. Each fault may add a message, so MESSAGES fails
 // only a few completions in a row.
-// In some, a middleware refuses, delays or outlasts the calls of Go handlers.
+// In some, a middleware refuses, delays or outlasts the calls of Go handlers. YAML handlers declare
+// conditions on the body, and meet a gateway that writes its own errors in JSON.
 //
 // Workflow histories (workflow_*) are as many advice histories whose tasks are generated workflows,
 // with every kind of step, lookups, branches, compensations, sleeps and signals. They add lagging
