@@ -64,7 +64,7 @@ type claimRecord struct {
 func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
 	var stored claim.Stored
 	err := r.do(ctx, operation{name: "read claim"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, r.key, r.id, &azcosmos.ItemOptions{SessionToken: optional(r.session)})
+		response, err := readItem(ctx, items, r.key, r.id)
 		if err != nil {
 			return err
 		}

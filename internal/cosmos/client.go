@@ -15,9 +15,9 @@
 //	K4  An item's age is the Date header minus _ts, both from the same response. Without
 //	    a Date header there is no age, and the response is rejected.
 //	K5  Reads in a session on one key are monotonic: each request carries the session
-//	    token of the last response, including error responses. The SDK stores no tokens.
-//	    A process has one session per execution and per entity with receipts, and retains
-//	    the newest 1,024 of each kind.
+//	    token of the last response, including error responses other than a failed read's
+//	    (K9). The SDK stores no tokens. A process has one session per execution and per
+//	    entity with receipts, and retains the newest 1,024 of each kind.
 //	K6  System properties (_rid, _ts, …) are neither returned to callers nor written
 //	    back. Fields added by later versions are preserved.
 //	K7  A process may start before Cosmos DB is available. Until the account has
@@ -26,6 +26,9 @@
 //	K8  Each operation has a span that follows the current semantic conventions, if the
 //	    caller's provider creates one. Its metrics include the request units of all
 //	    attempts, even if the trace is not sampled.
+//	K9  After a read fails, its session requests a new token from the primary replica: at
+//	    once after a 404/1002, otherwise before its next read. It retains the old token
+//	    until it has one from the primary, so a lagging replica never serves the read.
 //
 // K7 works around the SDK, which reads the account document (GET /) before its first
 // request. That read can take a minute and ignores the caller's context. If it fails,

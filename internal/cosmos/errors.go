@@ -94,6 +94,11 @@ func classify(status int, substatus string) error {
 	return message.ErrRefused
 }
 
+// isResult reports whether err is a statement about an item, which only a working database makes.
+func isResult(err error) bool {
+	return errors.Is(err, message.ErrNotFound) || errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict)
+}
+
 // statusRetryWith is the response to a write that collided with another on the same item.
 const statusRetryWith = 449
 

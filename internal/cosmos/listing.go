@@ -120,7 +120,7 @@ func (s *ExecutionStore) Redispatched(ctx context.Context, id string) (execution
 	var counted execution.Redispatched
 	o := &operation{name: "read the re-dispatches of " + id}
 	err := s.do(ctx, o, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(id), execution.RedispatchID, &azcosmos.ItemOptions{SessionToken: optional(o.session)})
+		response, err := readItem(ctx, items, azcosmos.NewPartitionKeyString(id), execution.RedispatchID)
 		if err != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ func (r *executionRead) run(ctx context.Context, steps ...func(context.Context) 
 
 func (r *executionRead) readMain(ctx context.Context) error {
 	return r.do(ctx, operation{name: "load execution"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, r.key(), r.id, &azcosmos.ItemOptions{SessionToken: optional(r.session)})
+		response, err := readItem(ctx, items, r.key(), r.id)
 		if err != nil {
 			return err
 		}

@@ -144,7 +144,7 @@ func (r *executionRead) readPayloads(ctx context.Context) error {
 	}
 	var p payloadDocument
 	err := r.do(ctx, operation{name: "load the payload of"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, r.key(), payloadID, &azcosmos.ItemOptions{SessionToken: optional(r.session)})
+		response, err := readItem(ctx, items, r.key(), payloadID)
 		if err != nil {
 			return err
 		}

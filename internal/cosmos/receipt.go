@@ -147,7 +147,7 @@ func (s *ReceiptStore) Receipt(ctx context.Context, entity, key string) (receipt
 
 func (s *ReceiptStore) read(ctx context.Context, o *operation, entity, id string, decode func(azcosmos.ItemResponse) error) error {
 	return s.do(ctx, o, entity, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(entity), id, &azcosmos.ItemOptions{SessionToken: optional(o.session)})
+		response, err := readItem(ctx, items, azcosmos.NewPartitionKeyString(entity), id)
 		if err != nil {
 			return err
 		}
@@ -247,8 +247,9 @@ func receiptRollbackCause(results []azcosmos.TransactionalBatchResult) batchErro
 
 // do is onContainer with the session of one entity.
 func (s *ReceiptStore) do(ctx context.Context, o *operation, entity string, send func(context.Context, *azcosmos.ContainerClient) error) error {
-	o.session = s.sessions.of(entity)
+	sent := s.sessions.of(entity)
+	o.session = sent
 	err := s.d.onContainer(ctx, o, s.layout.Container, send)
-	s.sessions.remember(entity, o.session)
+	s.sessions.advance(entity, sent, o.session)
 	return err
 }

@@ -38,7 +38,7 @@ func (r *executionRead) readRepairs(ctx context.Context) error {
 		repair := &r.doc.Repairs[i]
 		var d repairDocument
 		err := r.do(ctx, operation{name: "load a repaired payload of"}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-			response, err := items.ReadItem(ctx, r.key(), repairID(*repair), &azcosmos.ItemOptions{SessionToken: optional(r.session)})
+			response, err := readItem(ctx, items, r.key(), repairID(*repair))
 			if err != nil {
 				return err
 			}

@@ -1,9 +1,17 @@
 package cosmos
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
 // sessionsKept limits the cached session tokens. Without its token, a read may be as
@@ -24,8 +32,6 @@ func (s *sessions) of(id string) string {
 	defer s.mu.Unlock()
 	return s.tokens[id]
 }
-
-func (s *sessions) remember(id, token string) { s.advance(id, s.of(id), token) }
 
 // sessionLSN reads a token of the form range:version#lsn, and is 0 for any other.
 func sessionLSN(token string) uint64 {
@@ -52,4 +58,58 @@ func (s *sessions) advance(id, sent, token string) {
 		s.next = (s.next + 1) % sessionsKept
 	}
 	s.tokens[id] = token
+}
+
+// suspectMark precedes a token with which a read has failed. It is never sent.
+const suspectMark = "?"
+
+// readItem is a point read in the session of ctx's operation.
+func readItem(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos.PartitionKey, id string) (response azcosmos.ItemResponse, err error) {
+	err = inSession(ctx, items, key, id, func(token *string) (err error) {
+		response, err = items.ReadItem(ctx, key, id, &azcosmos.ItemOptions{SessionToken: token})
+		return err
+	})
+	return response, err
+}
+
+// inSession calls read with the session token of ctx's operation, and replaces a token with
+// which a read fails (K9). Any failure counts, because Cosmos DB can take longer than the
+// operation's timeout to reject a token. The failed response's own token is ignored: it may
+// be that of a lagging replica.
+func inSession(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos.PartitionKey, id string, read func(token *string) error) error {
+	o, _ := ctx.Value(operationKey{}).(*operation)
+	for token, suspect := strings.CutPrefix(o.session, suspectMark); ; suspect = true {
+		if suspect {
+			token = cmp.Or(primaryToken(ctx, items, key, id), token)
+		}
+		o.session = token
+		err := read(optional(token))
+		if err == nil || token == "" {
+			return err
+		}
+		response, responded := errors.AsType[*azcore.ResponseError](err)
+		if responded && isResult(classify(response.StatusCode, substatus(response))) {
+			return err
+		}
+		o.session = suspectMark + token
+		if suspect || o.status != http.StatusNotFound || o.substatus != sessionUnavailable {
+			return err
+		}
+	}
+}
+
+// primaryToken returns a session token that covers every committed write of a partition, or ""
+// if it gets none in half of the remaining time. It reads an item, which need not exist, in a
+// transactional batch, because that runs on the primary replica.
+func primaryToken(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos.PartitionKey, id string) string {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	batch := items.NewTransactionalBatch(key)
+	batch.ReadItem(id, nil)
+	response, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
+	if err != nil || !response.Success && rollbackCause(response.OperationResults).status != http.StatusNotFound {
+		return ""
+	}
+	return response.SessionToken
 }

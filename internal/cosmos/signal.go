@@ -37,7 +37,7 @@ func (s *ExecutionStore) Signal(ctx context.Context, entry execution.Entry, n ex
 func (s *ExecutionStore) LoadEntry(ctx context.Context, entry execution.Entry) (stored execution.Entry, err error) {
 	o := &operation{name: "read outbox entry " + entry.ID}
 	err = s.do(ctx, o, entry.ExecutionID, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(entry.ExecutionID), entry.ID, &azcosmos.ItemOptions{SessionToken: optional(o.session)})
+		response, err := readItem(ctx, items, azcosmos.NewPartitionKeyString(entry.ExecutionID), entry.ID)
 		if err != nil {
 			return err
 		}

@@ -125,24 +125,27 @@ func (s *ExecutionStore) Outbox(ctx context.Context, id string) ([]execution.Ent
 func readKind[T any](ctx context.Context, r *executionRead, name, kind string) ([]T, error) {
 	var all []T
 	err := r.do(ctx, operation{name: name}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		pages := items.NewQueryItemsPager("SELECT * FROM c WHERE c.kind = @kind", r.key(), &azcosmos.QueryOptions{
-			PageSizeHint: pageSize, SessionToken: optional(r.session),
-			QueryParameters: []azcosmos.QueryParameter{{Name: "@kind", Value: kind}},
-		})
-		for n := 0; pages.More() && n < maxPages; n++ {
-			page, err := pages.NextPage(ctx)
-			if err != nil {
-				return err
-			}
-			for _, document := range page.Items {
-				var one T
-				if err := unmarshal(document, &one); err != nil {
+		return inSession(ctx, items, r.key(), r.id, func(token *string) error {
+			all = nil
+			pages := items.NewQueryItemsPager("SELECT * FROM c WHERE c.kind = @kind", r.key(), &azcosmos.QueryOptions{
+				PageSizeHint: pageSize, SessionToken: token,
+				QueryParameters: []azcosmos.QueryParameter{{Name: "@kind", Value: kind}},
+			})
+			for n := 0; pages.More() && n < maxPages; n++ {
+				page, err := pages.NextPage(ctx)
+				if err != nil {
 					return err
 				}
-				all = append(all, one)
+				for _, document := range page.Items {
+					var one T
+					if err := unmarshal(document, &one); err != nil {
+						return err
+					}
+					all = append(all, one)
+				}
 			}
-		}
-		return nil
+			return nil
+		})
 	})
 	if err != nil {
 		return nil, err

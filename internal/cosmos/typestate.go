@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
@@ -93,7 +92,7 @@ func reportExpired(r typestate.Report) bool { return time.Now().After(r.ExpiresA
 type listItem[T any] struct {
 	d       *Database
 	id      string
-	session atomic.Pointer[string]
+	session sessions
 }
 
 type listDocument[T any] struct {
@@ -111,7 +110,7 @@ type storedList[T any] struct {
 
 func (l *listItem[T]) read(ctx context.Context) (list storedList[T], err error) {
 	err = l.do(ctx, &operation{name: "read " + l.id}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		response, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(l.id), l.id, &azcosmos.ItemOptions{SessionToken: l.session.Load()})
+		response, err := readItem(ctx, items, azcosmos.NewPartitionKeyString(l.id), l.id)
 		if err != nil {
 			return err
 		}
@@ -125,9 +124,6 @@ func (l *listItem[T]) read(ctx context.Context) (list storedList[T], err error) 
 	})
 	if errors.Is(err, message.ErrNotFound) {
 		return list, nil
-	}
-	if err != nil {
-		l.session.Store(nil) // a restored database would reject the token for ever
 	}
 	return list, err
 }
@@ -170,9 +166,9 @@ func (l *listItem[T]) write(ctx context.Context, entries []T, etag azcore.ETag) 
 }
 
 func (l *listItem[T]) do(ctx context.Context, o *operation, send func(context.Context, *azcosmos.ContainerClient) error) error {
+	sent := l.session.of(l.id)
+	o.session = sent
 	err := l.d.onItems(ctx, o, containerClaims, send)
-	if o.session != "" {
-		l.session.Store(&o.session)
-	}
+	l.session.advance(l.id, sent, o.session)
 	return err
 }
