@@ -29,12 +29,17 @@
 //	K9  After a read fails, its session requests a new token from the primary replica: at
 //	    once after a 404/1002, otherwise before its next read. It retains the old token
 //	    until it has one from the primary, so a lagging replica never serves the read.
+//	K10 Any failed request starts a discovery in the background, at most every ten seconds.
+//	    If the account names another region, later operations go there. Otherwise, and if
+//	    the discovery fails, the clients stay in use.
 //
 // K7 works around the SDK, which reads the account document (GET /) before its first
 // request. That read can take a minute and ignores the caller's context. If it fails,
 // the SDK returns the same error for five minutes. This package therefore applies a
 // timeout to discovery and discards a client whose discovery failed. The first
-// operation of a process still ignores cancellation until Options.Timeout.
+// operation of a process, or in a new region, still ignores cancellation until
+// Options.Timeout. K10 is needed because the SDK does not read the account again for five
+// minutes when a region returns 503 or does not respond.
 package cosmos
 
 import (
@@ -105,10 +110,11 @@ type Database struct {
 	meters   *meters
 	traces   bool // tracing is enabled
 
-	mu      sync.Mutex // guards the rest; never held over I/O
-	current connections
-	account account // from the last discovery
-	closed  bool
+	mu           sync.Mutex // guards the rest; never held over I/O
+	current      connections
+	account      account   // from the last discovery
+	discoveredAt time.Time // when the last discovery started
+	closed       bool
 
 	life        context.Context // cancelled by Close, which stops background discoveries
 	end         context.CancelFunc
@@ -188,8 +194,7 @@ func (d *Database) Executions() *ExecutionStore { return &ExecutionStore{d} }
 func (d *Database) Close() {
 	d.mu.Lock()
 	d.closed = true
-	d.current.drop(d.current.traced)
-	d.current.drop(d.current.untraced)
+	d.current.dropAll()
 	d.mu.Unlock()
 	d.end()
 	d.discoveries.Wait()

@@ -30,6 +30,7 @@ type connection struct {
 	items      map[string]*azcosmos.ContainerClient // by configured name
 	traced     bool                                 // its operations can become spans
 	discovered atomic.Bool
+	retired    atomic.Bool // it sends no more direct requests
 }
 
 // connections are a database's two clients, which share a transport. The SDK spends as
@@ -41,12 +42,18 @@ type connections struct{ traced, untraced *connection }
 func (cs *connections) drop(c *connection) bool {
 	for _, at := range []**connection{&cs.traced, &cs.untraced} {
 		if c != nil && *at == c {
+			c.retired.Store(true)
 			c.client.Close()
 			*at = nil
 			return true
 		}
 	}
 	return false
+}
+
+func (cs *connections) dropAll() {
+	cs.drop(cs.traced)
+	cs.drop(cs.untraced)
 }
 
 // mayTrace reports whether an operation's span may be sampled. For a root span, the
@@ -87,7 +94,7 @@ func (d *Database) dial(traced bool) (*connection, error) {
 		Transport:        d.options.Transport,
 		Telemetry:        policy.TelemetryOptions{ApplicationID: d.options.ApplicationID},
 		TracingProvider:  traces,
-		PerCallPolicies:  []policy.Policy{noDiagnostics{}, discovery{d}},
+		PerCallPolicies:  []policy.Policy{noDiagnostics{}, discovery{d}, direct{d, c}},
 		PerRetryPolicies: []policy.Policy{attempts{c, d.options.Throttled}},
 	}}
 	var err error
@@ -142,9 +149,11 @@ func (p discovery) Do(req *policy.Request) (*http.Response, error) {
 	ctx, cancel := context.WithTimeout(withoutValues{req.Raw().Context()}, p.d.options.Timeout)
 	defer cancel()
 	defer context.AfterFunc(p.d.life, cancel)()
-	response, err := req.WithContext(ctx).Next()
+	req = req.WithContext(ctx)
+	req.Raw().Close = true // a reused connection would not follow the account's DNS name to a new region
+	response, err := req.Next()
 	if err == nil {
-		p.d.saveAccount(response)
+		p.d.saveAccount(ctx, response)
 	}
 	return response, err
 }
@@ -161,6 +170,7 @@ func (d *Database) discover() bool {
 	defer d.mu.Unlock()
 	if !d.closed {
 		d.discoveries.Add(1)
+		d.discoveredAt = time.Now()
 	}
 	return !d.closed
 }

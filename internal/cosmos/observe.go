@@ -67,16 +67,18 @@ func (d *Database) ObserveProjection(ctx context.Context, container string) (o O
 	return o, nil
 }
 
-// account holds the fields of the account document that Observe reports.
+// account holds the fields of the account document that Observe reports, and its regions.
 type account struct {
 	Policy struct {
 		Level string `json:"defaultConsistencyLevel"`
 	} `json:"userConsistencyPolicy"`
-	MultiWrite bool `json:"enableMultipleWriteLocations"`
+	MultiWrite bool       `json:"enableMultipleWriteLocations"`
+	Writable   []location `json:"writableLocations"`
+	Readable   []location `json:"readableLocations"`
 }
 
 // saveAccount stores the result of a discovery. The SDK reports an unreadable one.
-func (d *Database) saveAccount(response *http.Response) {
+func (d *Database) saveAccount(ctx context.Context, response *http.Response) {
 	if response.StatusCode != http.StatusOK {
 		return
 	}
@@ -85,7 +87,5 @@ func (d *Database) saveAccount(response *http.Response) {
 	if err != nil || json.Unmarshal(text, &found) != nil {
 		return
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.account = found
+	d.followAccount(ctx, found)
 }

@@ -140,10 +140,12 @@ func (d *Database) do(ctx context.Context, o *operation, send func(context.Conte
 	if measured {
 		d.meters.measure(ctx, o, start)
 	}
-	if err != nil && !c.discovered.Load() {
+	if err = o.translate(err); c.discovered.Load() {
+		d.recheck(ctx, err)
+	} else if err != nil {
 		d.discard(ctx, c)
 	}
-	return o.translate(err)
+	return err
 }
 
 // onItems is onContainer for one of the product's containers, given by its default name.

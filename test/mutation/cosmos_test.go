@@ -17,4 +17,29 @@ var cosmosMutants = []mutant{
 		`o.session = suspectMark + token`, `o.session = suspectMark + o.session`,
 		"cosmos.TestSession_RetainsTokenUntilPrimaryResponds",
 	},
+	{
+		"K10", "a failed operation starts no discovery", "cosmos/operation.go",
+		`d.recheck(ctx, err)`, `d.recheck(ctx, nil)`,
+		"cosmos.TestFailover_ResumesWithinAMinute",
+	},
+	{
+		"K10", "a failed request of an outbox starts no discovery", "cosmos/failover.go",
+		`p.d.recheck(ctx, failure)`, `p.d.recheck(ctx, errors.Join(failure, message.ErrNotFound))`,
+		"cosmos.TestFailover_ResumesWithinAMinute",
+	},
+	{
+		"K10", "the SDK waits for partition key ranges for ever", "cosmos/failover.go",
+		`message.Within(ctx, p.d.options.Timeout)`, `message.Within(ctx, time.Hour)`,
+		"cosmos.TestFailover_ResumesWithinAMinute",
+	},
+	{
+		"K10", "the SDK repeats its request for partition key ranges in the old region", "cosmos/connection.go",
+		`c.retired.Store(true)`, `c.retired.Store(false)`,
+		"cosmos.TestFailover_ResumesWithinAMinute",
+	},
+	{
+		"K10", "every failure starts a discovery", "cosmos/failover.go",
+		`time.Since(d.discoveredAt) < recheckAfter`, `time.Since(d.discoveredAt) < 0`,
+		"cosmos.TestFailover_LimitsDiscoveries",
+	},
 }

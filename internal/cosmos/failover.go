@@ -1,0 +1,103 @@
+package cosmos
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+
+	"oneeffect/internal/message"
+)
+
+// recheckAfter is the least time between a discovery and the next one that a failure starts.
+const recheckAfter = 10 * time.Second
+
+// regions are the endpoints to which the SDK sends writes and reads.
+type regions struct{ write, read string }
+
+type location struct {
+	Endpoint string `json:"databaseAccountEndpoint"`
+}
+
+// regions returns the first of each list, which the SDK uses if it has no preferred regions.
+func (a account) regions() (r regions) {
+	if len(a.Writable) > 0 {
+		r.write = a.Writable[0].Endpoint
+	}
+	if len(a.Readable) > 0 {
+		r.read = a.Readable[0].Endpoint
+	}
+	return r
+}
+
+// followAccount stores the result of a discovery, and drops the clients if the regions have
+// changed (K10). Operations in progress finish on their old client.
+func (d *Database) followAccount(ctx context.Context, found account) {
+	d.mu.Lock()
+	from, to := d.account.regions(), found.regions()
+	moved := from != regions{} && from != to
+	if d.account = found; moved {
+		d.current.dropAll()
+	}
+	d.mu.Unlock()
+	if moved {
+		d.options.Log.LogAttrs(ctx, slog.LevelWarn, "Cosmos DB account has changed its region; reconnecting",
+			slog.String("write_endpoint", to.write), slog.String("read_endpoint", to.read))
+	}
+}
+
+// recheck starts a discovery in the background if err is a failure (K10). The SDK has no method
+// for that, so a temporary client makes it. The current clients continue to work, even if the
+// account's endpoint does not.
+func (d *Database) recheck(ctx context.Context, err error) {
+	if err == nil || isResult(err) || errors.Is(ctx.Err(), context.Canceled) {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed || time.Since(d.discoveredAt) < recheckAfter {
+		return
+	}
+	d.discoveredAt = time.Now()
+	d.discoveries.Go(func() {
+		c, err := d.dial(false)
+		if err != nil {
+			return
+		}
+		defer c.client.Close()
+		c.retired.Store(true)                                         // it discovers the account, and then does not send the read
+		_, _ = c.items[d.options.Containers.Claims].Read(d.life, nil) // a later failure repeats a failed discovery
+	})
+}
+
+var errRetired = errors.New("the Cosmos DB client was closed or replaced")
+
+// direct is the pipeline policy for requests that bypass Database.do: those of a projection's
+// outbox, and the SDK's refresh of partition key ranges. That refresh has no deadline and
+// repeats after every 429. All clients of an account wait for it, so it must not outlive its region.
+type direct struct {
+	d *Database
+	c *connection
+}
+
+func (p direct) Do(req *policy.Request) (*http.Response, error) {
+	ctx := req.Raw().Context()
+	switch {
+	case isDiscovery(req) || ctx.Value(operationKey{}) != nil:
+		return req.Next()
+	case p.c.retired.Load():
+		return nil, errRetired
+	}
+	ctx, cancel := message.Within(ctx, p.d.options.Timeout)
+	defer cancel()
+	response, err := req.WithContext(ctx).Next()
+	failure := err
+	if err == nil && response.StatusCode >= http.StatusBadRequest {
+		failure = classify(response.StatusCode, response.Header.Get(headerSubstatus))
+	}
+	p.d.recheck(ctx, failure)
+	return response, err
+}
