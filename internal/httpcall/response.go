@@ -121,6 +121,9 @@ func RetryAfter(header http.Header, now time.Time) time.Duration {
 	if err != nil || math.IsNaN(seconds) {
 		return 0
 	}
+	if seconds > 1000*minUnixTime { // in milliseconds
+		seconds /= 1000
+	}
 	if seconds > minUnixTime {
 		seconds -= float64(now.Unix())
 	}

@@ -25,6 +25,7 @@ func TestRetryAfter_ParsesSecondsOrADateByTheServersClock(t *testing.T) {
 		{"1000000000", "", longestAfter},
 		{"1000000001", "", 0},
 		{"1796040045", "", 45 * time.Second},
+		{"1796040045000", "", 45 * time.Second},
 		{"1796040045.5", "", 46 * time.Second},
 		{"1796029210", "Mon, 30 Nov 2026 09:00:00 GMT", 10 * time.Second},
 		{"soon", "", 0},
