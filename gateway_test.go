@@ -97,6 +97,9 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	intervene := func(statuses []int) {
 		e := downstream.GatewayError{Status: pick(random, statuses), Body: pick(random, downstream.GatewayBodies())}
+		if r.Method == http.MethodGet && random.IntN(3) == 0 {
+			e.Status = http.StatusOK // a read that loses its body
+		}
 		if e.Status == http.StatusOK {
 			e.Body = downstream.GatewayEmpty
 		}
@@ -128,7 +131,7 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		v.effects[effect]++
 	}
 	if fault == 3 || fault == 4 {
-		if applied := v.effects[effect] > 0; applied && reply.status != 202 {
+		if v.effects[effect] > 0 && reply.status != 202 {
 			intervene(afterEffect)
 		} else {
 			intervene(afterEffect[1:]) // without its body or Location, this response would read as a success
@@ -158,7 +161,7 @@ func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 		text += fmt.Sprintf(", poll: {done: '%s', failed: '%s'}", pick(r, []string{`.body.id == 1`, `.body.error == null`}), pick(r, []string{`.body.error != null`, `.body.id == null`}))
 	}
 	if r.IntN(3) == 0 {
-		text += fmt.Sprintf(", lookup: {url: %s, found: '%s'}", url("/lookup"), pick(r, []string{`.body.count > 0`, `.body != null and .body.count != 0`}))
+		text += fmt.Sprintf(", lookup: {url: %s, found: '%s'}", url("/lookup"), pick(r, []string{`.body.count > 0`, `.body.count != 0`}))
 	}
 	return text
 }

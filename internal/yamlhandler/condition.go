@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"oneeffect/internal/jq"
 )
@@ -91,31 +92,60 @@ func (a alternative) proves(ctx context.Context, required proof, r *response, in
 		return false
 	case required == statusRange:
 		return slices.ContainsFunc(a.statuses.AtLeast, func(from int) bool { return from >= 300 && from <= r.Status })
-	case a.needsStatusOrHeader(ctx, in):
-		return true
 	}
-	// For a text, the counterpart of an empty object is an empty string.
-	return required == bodyContent && !a.holdsWith(ctx, in, input{"body": input{}}) && (r.structured() || !a.holdsWith(ctx, in, input{"body": ""}))
+	return a.needsStatusOrHeader(ctx, in) || required == bodyContent && a.needsBody(ctx, r, in)
 }
 
-// needsStatusOrHeader reports whether the same body would not match with another status and
-// no headers. Trying that is exact where reading the syntax is not: .status may be a field of
-// the body, or reach its comparison through a variable or a function.
+// needsStatusOrHeader reports whether the same body would not match without headers, or with
+// another status. Trying that is exact where reading the syntax is not: .status may be a field
+// of the body, or reach its comparison through a variable or a function.
 func (a alternative) needsStatusOrHeader(ctx context.Context, in input) bool {
-	if !a.MayRead("status") && !a.MayRead("headers") {
+	others := slices.Concat([]int{0, 200, 999}, a.statuses.Equal, a.statuses.Unequal)
+	return a.MayRead("headers") && !a.holdsWith(ctx, in, input{"headers": input{}}) ||
+		a.MayRead("status") && slices.ContainsFunc(others, func(status int) bool { return a.falseWith(ctx, in, input{"status": status}) })
+}
+
+// otherValues changes every value of a body, and keeps its fields.
+var otherValues = sync.OnceValues(func() (*jq.Expr, error) {
+	return jq.Compile(`.body | walk(if type == "string" then "?" elif type == "number" then . + 1 elif type == "boolean" then not else . end)`)
+})
+
+// needsBody reports whether the alternative recognises the body, and does not merely find
+// nothing wrong with it, as '.body.error == null' does.
+func (a alternative) needsBody(ctx context.Context, r *response, in input) bool {
+	switch {
+	case !a.MayRead("body"):
+		return r.successful() // as in done: true
+	case !r.structured(): // for a text, the counterpart of an empty object is an empty string
+		return !a.holdsWith(ctx, in, input{"body": input{}}) && !a.holdsWith(ctx, in, input{"body": ""})
+	case !a.holdsWith(ctx, in, input{"body": input{}}):
+		return true
+	}
+	// It may accept both no error and a certain one, as in 'IN(.body.error.code; null, "duplicate")'.
+	change, err := otherValues()
+	if err != nil || len(r.Body) > maxStored {
 		return false
 	}
-	return slices.ContainsFunc(slices.Concat([]int{0, 200, 999}, a.statuses.Equal, a.statuses.Unequal), func(status int) bool {
-		return !a.holdsWith(ctx, in, input{"status": status, "headers": input{}})
-	})
+	other, err := change.Eval(context.WithoutCancel(ctx), in)
+	return err == nil && a.falseWith(ctx, in, input{"body": other})
 }
 
 // holdsWith evaluates the alternative with some fields of the input replaced.
 func (a alternative) holdsWith(ctx context.Context, in, replaced input) bool {
-	in = maps.Clone(in)
-	maps.Copy(in, replaced)
-	matches, err := holds(ctx, a.Expr, in)
+	matches, err := holds(ctx, a.Expr, replace(in, replaced))
 	return matches && err == nil
+}
+
+// falseWith is the opposite of holdsWith, except that both are false after an error.
+func (a alternative) falseWith(ctx context.Context, in, replaced input) bool {
+	matches, err := holds(ctx, a.Expr, replace(in, replaced))
+	return !matches && err == nil
+}
+
+func replace(in, fields input) input {
+	in = maps.Clone(in)
+	maps.Copy(in, fields)
+	return in
 }
 
 // holds evaluates a condition.

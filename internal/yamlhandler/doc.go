@@ -42,7 +42,7 @@
 //	D6  Time and load never decide that a payload is invalid. A call that cannot be built
 //	    in time is retried.
 //	D7  A condition that tests neither the status nor a header makes no success of a 401, 407,
-//	    408, 425, 429 or 5xx, nor of another error if an empty body satisfies it. It proves
+//	    408, 425, 429 or 5xx, nor of another error unless it recognises the body. It proves
 //	    "not applied" by no 408, 5xx or empty 2xx. On an error status, poll.failed must name
 //	    that status or its range, and an error of the poll request never counts.
 //	D8  A response that matches response.throttled or response.unauthorized has the outcome

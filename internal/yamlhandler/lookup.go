@@ -36,7 +36,7 @@ func (p *parser) lookup(item *yaml.Node, e *lookupEntry) *lookup {
 	}
 	return &lookup{
 		url: p.url(at(item, "lookup", "url"), e.URL), headers: p.headers(at(item, "lookup", "headers"), e.Headers),
-		found: p.condition("lookup.found", effectExists, e.Found), result: p.pointer(at(item, "lookup", "result"), e.Result),
+		found: p.condition("lookup.found", effectFound, e.Found), result: p.pointer(at(item, "lookup", "result"), e.Result),
 	}
 }
 
@@ -65,13 +65,13 @@ func (h *caller) lookup(ctx context.Context, x *exchange) handler.Outcome {
 	switch found, err := l.found.test(ctx, r, in); {
 	case r.Status == http.StatusNotFound:
 		return httpcall.Rejected.Outcome(r.description)
-	case !r.readable() || !r.successful():
+	case r.requires(effectFound) == impossible:
 		return r.Failed(httpcall.UnknownRetry, r.description)
 	case err != nil:
 		return r.unevaluated(r.description, l.found.name, err)
 	case found == proven:
 		return r.applied(r.description+": found", cmp.Or(r.found, r.Header.Get("Location")), pointer)
-	case r.requires(notApplied) != anyMatch && !l.found.expr.MayRead("status") && !l.found.expr.MayRead("headers"):
+	case found == unproven, r.requires(notApplied) != anyMatch && !l.found.expr.MayRead("status") && !l.found.expr.MayRead("headers"):
 		return r.Failed(httpcall.UnknownRetry, r.description+": the response has no body for lookup.found to test")
 	}
 	return httpcall.Rejected.Outcome(r.description + ": not found")

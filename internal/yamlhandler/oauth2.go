@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,7 +64,9 @@ type cachedToken struct {
 // oauth2Source shares one token among the handlers of a file: some servers revoke a
 // client's token when they issue the next.
 func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oauth2Source {
-	key := fmt.Sprintf("%q %q", c, t)
+	same := c
+	same.Scopes = slices.Sorted(slices.Values(c.Scopes))
+	key := fmt.Sprintf("%q %q", same, t.Cert)
 	if s := o.oauth2Sources[key]; s != nil {
 		return s
 	}

@@ -142,6 +142,20 @@ func TestOAuth2_UnauthorizedReplacesTheToken(t *testing.T) { // D8
 	})
 }
 
+func TestOAuth2_OrderOfScopesMakesNoSecondToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := &issuer{}
+		const entry = `{type: %s, request: {url: "http://api"}, idempotency: {honoured: false}, auth: {oauth2: {tokenUrl: "http://login", clientId: c, scopes: %s}}}`
+		loaded, err := Load("f", strings.NewReader(fmt.Sprintf("["+entry+","+entry+"]", "a", "[x, y]", "b", "[y, x]")), Options{Transport: api})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, i := range []int{0, 1, 0} {
+			expect(t, loaded.Handlers[i].Steps[0].Call(t.Context(), task(`{}`)), "applied")
+		}
+	})
+}
+
 func TestOAuth2_HonoursRetryAfter(t *testing.T) {
 	for _, status := range []int{429, 503} {
 		synctest.Test(t, func(t *testing.T) {

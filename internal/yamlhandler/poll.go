@@ -47,7 +47,7 @@ func (p *parser) poll(item *yaml.Node, e *pollEntry) *poll {
 		p.errorf(at(item, "poll"), `poll.done is missing: add a test such as '.body.status == "Succeeded"'`)
 	}
 	d := &poll{
-		done: p.condition("poll.done", effectExists, e.Done), failed: p.condition("poll.failed", operationFailed, e.Failed),
+		done: p.condition("poll.done", operationDone, e.Done), failed: p.condition("poll.failed", operationFailed, e.Failed),
 		result: p.pointer(at(item, "poll", "result"), e.Result), interval: time.Duration(e.Interval),
 	}
 	p.checkPollErrors(e.Failed.line, d.failed)
@@ -185,7 +185,7 @@ func (h *caller) poll(ctx context.Context, x *exchange) handler.Outcome {
 		return r.Failed(httpcall.Rejected, description+": the operation failed")
 	case !r.readable() && !sameOrigin(u, h.origin):
 		return r.Failed(httpcall.UnknownRetry, description+" from "+u.Host+", which is not the request's origin and receives no credentials")
-	case !r.readable(), r.unproven != nil && matched != nil:
+	case !r.readable(), r.unproven == p.done, r.unproven != nil && matched != nil:
 		return r.Failed(httpcall.UnknownRetry, description+r.disbelief())
 	case matched == nil:
 		return p.running(r, description+": the operation is running")

@@ -2,12 +2,8 @@ package yamlhandler
 
 import (
 	"bytes"
-	"context"
 	"net/http"
 	"slices"
-
-	"oneeffect/internal/httpcall"
-	"oneeffect/internal/jq"
 )
 
 // verdict is what a condition states about the effect when it matches.
@@ -16,7 +12,8 @@ type verdict int
 const (
 	callApplied     verdict = iota // response.success
 	notApplied                     // the other conditions of response
-	effectExists                   // poll.done and lookup.found
+	effectFound                    // lookup.found
+	operationDone                  // poll.done
 	operationFailed                // poll.failed
 )
 
@@ -26,7 +23,7 @@ type proof int
 
 const (
 	anyMatch       proof = iota
-	bodyContent          // something that an empty body lacks, or else statusOrHeader
+	bodyContent          // a field or value of this body, or else statusOrHeader
 	statusOrHeader       // the status, or a header that is present
 	statusRange          // a range of errors, as in .status >= 400
 	statusNumber         // the status itself, as in .status == 500
@@ -38,20 +35,33 @@ const (
 func (r *response) requires(v verdict) proof {
 	empty := len(bytes.TrimSpace(r.Body)) == 0
 	switch {
-	case v == callApplied && r.successful(), v == effectExists && r.readable():
+	case v == callApplied && r.successful():
 		return anyMatch
 	case v == callApplied && (fromGateway(r.Status) || empty):
 		return statusOrHeader
 	case v == callApplied:
 		return bodyContent
-	case v == effectExists:
-		return impossible
+	case v == operationDone && (r.Status == http.StatusNoContent || r.Status == http.StatusSeeOther): // these need no body
+		return anyMatch
+	case v == operationDone, v == effectFound:
+		return r.requiresOfRead(empty)
 	case v == operationFailed && !r.readable():
 		return r.requiresOfPollError()
 	case r.Status == http.StatusRequestTimeout, r.Status >= 500, r.Status < 400 && empty: // it may follow the effect
 		return statusOrHeader
 	case fromGateway(r.Status) && !r.structured(): // not the body that the condition was written for
 		return statusOrHeader
+	}
+	return anyMatch
+}
+
+// requiresOfRead is stricter than for a call, because the status of a read is not that of the effect.
+func (r *response) requiresOfRead(empty bool) proof {
+	switch {
+	case !r.successful() || r.isHTML():
+		return impossible
+	case empty:
+		return bodyContent
 	}
 	return anyMatch
 }
@@ -68,8 +78,8 @@ func (r *response) requiresOfPollError() proof {
 	return statusRange
 }
 
-// readable reports whether the response to a poll or lookup describes the resource. An
-// operation may also end with a redirect to its result.
+// readable reports whether the response to a poll describes the operation, which may also end
+// with a redirect to its result.
 func (r *response) readable() bool {
 	return r.successful() && !r.isHTML() || r.Status == http.StatusSeeOther
 }
@@ -91,44 +101,3 @@ var (
 		http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge,
 	}
 )
-
-// checkGatewayErrors warns about a condition that would be believed on a gateway's error
-// without naming its status, such as rejected: '.status >= 400'.
-func (p *parser) checkGatewayErrors(line int, c *condition) {
-	statuses, consequence := []int{http.StatusGatewayTimeout, http.StatusBadGateway}, "may follow the effect"
-	if c.verdict == callApplied {
-		statuses, consequence = append(statuses, http.StatusServiceUnavailable, http.StatusTooManyRequests, http.StatusUnauthorized), "does not show an effect"
-	}
-	for _, status := range statuses {
-		for _, body := range []string{`{"message":"failed"}`, `{"error":{"message":"failed"}}`} {
-			r, in := &response{Response: httpcall.Response{Status: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: []byte(body)}}, input{}
-			r.addTo(in)
-			if m, _ := c.test(context.Background(), r, in); m == proven && !slices.Contains(c.expr.Compares("status").Equal, status) {
-				p.warnf(line, "%s also matches a gateway's %d, which %s: name the API's own statuses, as in 'IN(.status; 200, 422) and …'", c.name, status, consequence)
-				return
-			}
-		}
-	}
-}
-
-// checkPollErrors warns about a test of .status in poll.failed that can never be believed.
-func (p *parser) checkPollErrors(line int, failed *condition) {
-	if failed == nil {
-		return
-	}
-	statuses := failed.expr.Compares("status")
-	for _, status := range statuses.Equal {
-		if slices.Contains(pollErrors, status) {
-			p.warnf(line, "poll.failed is never tested on status %d, which is an error of the poll request: remove it", status)
-		}
-	}
-	if slices.ContainsFunc(statuses.AtLeast, func(from int) bool { return from >= 500 }) {
-		p.warnf(line, "poll.failed is not tested on a range of 5xx statuses, which may be errors of the poll request: name one, as in '.status == 500'")
-	}
-	if len(statuses.Equal)+len(statuses.AtLeast) == 0 && readsStatus(failed.expr) {
-		p.warnf(line, "poll.failed is not tested on any error status: name them, as in '.status >= 400'")
-	}
-}
-
-// readsStatus is false for an expression that may read any input, since it shows no intent.
-func readsStatus(e *jq.Expr) bool { return e.MayRead("status") && !e.MayRead("") }

@@ -59,6 +59,9 @@ func TestProof_OfOtherResponses(t *testing.T) { // D7
 		{`success: '.body.code == "duplicate"'`, respond(409, duplicate), applied},
 		{`success: '.body.error == null or .body.code == "duplicate"'`, respond(409, duplicate), applied},
 		{`success: '.body | .error == null or .code == "duplicate"'`, respond(409, duplicate), applied},
+		{`success: 'IN(.body.code; null, "duplicate")'`, respond(409, duplicate), applied},
+		{`success: 'if .body.error then .body.error.code == 11000 else true end'`, respond(409, `{"error":{"code":11000}}`), applied},
+		{`success: '.body.id != null'`, respond(409, `{"id":7}`), applied},
 		{`success: '.body | test("exists")'`, respond(400, `<p>It exists`), "applied"},
 		{`success: '.status < 300 or .status == 404'`, respond(404, ``), "applied"},
 		{`success: '.status < 500'`, respond(404, ``), "applied"},
@@ -74,6 +77,13 @@ func TestProof_OfOtherResponses(t *testing.T) { // D7
 
 		{`success: '.body.error == null'`, respond(403, `{"message":"no"}`), rejected},
 		{`success: '.body.error == null or .body.code == "duplicate"'`, respond(403, `{"message":"no"}`), rejected},
+		{`success: 'IN(.body.code; null, "duplicate")'`, respond(403, `{"message":"no"}`), rejected},
+		{`success: '(.body.code // 0 | tonumber) >= 0'`, respond(403, `{"code":"403"}`), rejected},
+		{`success: 'true'`, respond(403, `{"message":"no"}`), rejected},
+		{`rejected: '(.status == 200 and .body.ok) | not'`, respond(504, `<html>`), "unknown unavailable retry"},
+		{`throttled: '.body.error.code == "quota"'`, respond(400, duplicate), rejected},
+		{`throttled: '.body.error.code == "quota"'`, respond(200, duplicate), "unknown retry"},
+		{`throttled: '.body.error.code == "quota"', unauthorized: '.body.error == "x"'`, respond(200, duplicate), "not applied unauthorized retry free"},
 		{`success: '.body == null'`, respond(404, ``), rejected},
 		{`success: '.body | test("ERROR") | not'`, respond(403, `<p>Blocked`), rejected},
 		{`success: '.body.error == null'`, respond(302, ``), "unknown"},
@@ -100,20 +110,32 @@ func TestProof_EmptyResponseEndsNoPollOrLookup(t *testing.T) { // D7
 	expect(t, polled(t, script(t, simpleCall+`poll: {done: '.status == 200', `+failed+`}`, respond(202, ``))), "accepted")
 	expect(t, polled(t, script(t, simpleCall+`poll: {done: 'true', failed: '.status == 204'}`, respond(204, ``))), "not applied")
 	expect(t, polled(t, script(t, simpleCall+`poll: {done: 'true', failed: '.status == 500 and .body.code or .body.error'}`, respond(500, `{"error":1}`))), "unknown retry")
-	for found, want := range map[string]string{`.body.count > 0`: "unknown retry", `.status == 200`: "not applied"} {
+	for status, want := range map[int]string{200: "unknown retry", 202: "unknown retry", 204: "applied", 303: "applied"} {
+		expect(t, polled(t, script(t, simpleCall+`poll: {done: '.body.state != "running"'}`, respond(status, ``))), want)
+	}
+	for found, want := range map[string]string{
+		`.body.count > 0`: "unknown retry", `.body.count != 0`: "unknown retry", `.status == 200`: "not applied", `.status == 204`: "applied", `true`: "applied",
+	} {
 		expect(t, script(t, simpleCall+`lookup: {url: "http://api", found: '`+found+`'}`, respond(204, ``)).Lookup(t.Context(), task(`{}`)), want)
 	}
 }
 
 func TestProof_WarnsAboutAConditionThatAdmitsAGatewayError(t *testing.T) {
 	for rules, want := range map[string]string{
-		`rejected: '.status >= 400'`:                        "response.rejected also matches a gateway's 504",
-		`retry: '.status != 200 and .body.error'`:           "response.retry also matches a gateway's 504",
-		`success: '.status < 500 and .body.error == null'`:  "response.success also matches a gateway's 429",
-		`throttled: '.headers["x-remaining"] == "0"'`:       "response.throttled also matches a success",
-		`rejected: '.status == 502 or .body.error != null'`: "",
-		`success: '.body.error == null'`:                    "",
-		`throttled: '.status == 403 and .headers.left'`:     "",
+		`rejected: '.status >= 400'`:                                               "response.rejected also matches a gateway's 504",
+		`retry: '.status != 200 and .body.error'`:                                  "response.retry also matches a gateway's 504",
+		`success: '.status < 500 and .body.error == null'`:                         "response.success also matches a gateway's 408",
+		`throttled: '.headers["x-remaining"] == "0"'`:                              "response.throttled also matches a success",
+		`rejected: '.status >= 400 and .status < 500'`:                             "response.rejected also matches a gateway's 408",
+		`rejected: '.status >= 400 and .body.fault'`:                               "response.rejected also matches a gateway's 504",
+		`retry: '.headers["retry-after"] != null'`:                                 "response.retry also matches a gateway's 504",
+		`success: '.body.message != null'`:                                         "response.success also matches a gateway's 403",
+		`rejected: 'IN(.status; 200, 409) and .body.id == null'`:                   "response.rejected also matches a 200 that has lost its body",
+		`rejected: '.body != null and IN(.status; 200, 409) and .body.id == null'`: "",
+		`success: '.body.id != null'`:                                              "",
+		`rejected: '.status == 502 or .body.error != null'`:                        "",
+		`success: '.body.error == null'`:                                           "",
+		`throttled: '.status == 403 and .headers.left'`:                            "",
 	} {
 		declared, err := ReadHandlers(strings.NewReader(`[{type: t, `+idempotent+`request: {url: "https://api"}, response: {`+rules+`}}]`), env())
 		if err != nil {

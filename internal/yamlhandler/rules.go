@@ -63,15 +63,18 @@ func (r *response) first(ctx context.Context, in input, conditions ...*condition
 }
 
 // translate gives a response the status and the Retry-After that the handler declares it to mean,
-// so that it takes their path from here on. It returns the condition that matched or failed.
-func (s rules) translate(ctx context.Context, r *response, in input) (*condition, error) {
-	c, err := r.first(ctx, in, s.throttled, s.unauthorized)
-	switch {
-	case c == nil || err != nil:
-	case c == s.throttled:
-		r.Status = http.StatusTooManyRequests
-	default:
-		r.Status = http.StatusUnauthorized
+// so that it takes their path from here on. It returns the condition that matched, or one that
+// failed on a 2xx. An error of another shape keeps its own meaning.
+func (s rules) translate(ctx context.Context, r *response, in input) (c *condition, err error) {
+	for i, declared := range []*condition{s.throttled, s.unauthorized} {
+		matched, failure := r.first(ctx, in, declared)
+		if matched != nil && failure == nil {
+			r.Status, c, err = []int{http.StatusTooManyRequests, http.StatusUnauthorized}[i], matched, nil
+			break
+		}
+		if failure != nil && r.successful() {
+			c, err = matched, failure
+		}
 	}
 	if r.Status == http.StatusTooManyRequests || r.Status == http.StatusServiceUnavailable {
 		s.setRetryAfter(ctx, r, in)
