@@ -12,6 +12,10 @@
 // prove that calls work, so after it one failure opens the breaker again. After 15 minutes
 // without tasks, a breaker is no longer reported as open.
 //
+// A task whose idempotent call has failed is a suspect until its own call succeeds, even if
+// the breaker closes in between. A suspect's failed trial does not delay a trial by another
+// task. A breaker remembers up to 1,024 suspects.
+//
 // The open breaker of a later step is tested by the tasks that already wait at that step. In
 // case those are poison tasks, a new one is started after a probe, at intervals that double
 // from 5 s.

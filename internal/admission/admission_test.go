@@ -177,3 +177,26 @@ func TestStart_AdmitsOncePausesAreKnown(t *testing.T) {
 		}
 	})
 }
+
+func TestBreaker_AdmitsAHealthyTaskAfterTheTrialOfAKnownPoisonTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newController(t, &stub{}, nil)
+		call := func(o handler.Outcome, ids ...int) {
+			t.Helper()
+			for _, id := range ids {
+				p := admit(t, c, id)
+				if p == nil || p.Before(t.Context(), steps[0]) > 0 {
+					t.Fatalf("task %d was held back", id)
+				}
+				p.Observe(steps[0], o)
+				p.Done()
+			}
+		}
+		call(refused, 1, 2, 3)
+		call(applied, 100)
+		call(refused, 1, 2, 1, 2, 1) // opens the breaker without task 3
+		time.Sleep(2 * time.Minute)
+		call(refused, 3)
+		call(applied, 101)
+	})
+}

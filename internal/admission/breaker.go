@@ -29,8 +29,11 @@ type breaker struct {
 	threshold int
 
 	failures int                  // consecutive
-	suspects map[string]bool      // the tasks among those failures
+	first    string               // the task of the first of those failures
+	several  bool                 // another task has failed since
 	cause    message.FailureClass // of the last failure
+
+	suspects map[string]bool // tasks that have failed, and have not succeeded since
 
 	openedAt   time.Time // zero while closed
 	epoch      int       // counts openings and closings
@@ -64,14 +67,19 @@ func (b *breaker) dueFor(task string) time.Time {
 	return b.due
 }
 
-// succeed records that the downstream works, and closes the breaker.
-func (b *breaker) succeed() {
+// succeed records that the downstream works for the task, and closes the breaker. The other
+// suspects remain suspects, because they may be poison tasks.
+func (b *breaker) succeed(task string) {
 	if b.open() {
 		b.epoch++
 	}
 	b.failures, b.throttledTrials, b.openedAt, b.trial = 0, 0, time.Time{}, nil
 	b.riskedAt, b.outageAt = time.Time{}, time.Time{}
-	clear(b.suspects)
+	b.first, b.several = "", false
+	delete(b.suspects, task)
+	if !b.step.Idempotent {
+		clear(b.suspects) // they return when replayed, and each trial then risks a task
+	}
 }
 
 // succeedPoll closes the breaker. A poll does not prove that calls work, so the failures
@@ -102,8 +110,9 @@ func (b *breaker) risk(now time.Time) bool {
 // rejected credentials: any other failure may be caused by its payload.
 func (b *breaker) fail(now time.Time, task string, class message.FailureClass) {
 	b.failures++
-	b.suspects[task], b.cause = true, class
-	if b.failures >= b.threshold && (len(b.suspects) > 1 || class == message.FailureUnauthorized) {
+	b.cause = class
+	b.suspect(task)
+	if b.failures >= b.threshold && (b.several || class == message.FailureUnauthorized) {
 		b.openedAt = cmp.Or(b.outageAt, now)
 		b.epoch++
 		b.postpone(now.Add(b.trialInterval(now)))
@@ -114,11 +123,10 @@ func (b *breaker) fail(now time.Time, task string, class message.FailureClass) {
 // downstream, so it does not delay a trial by another task.
 func (b *breaker) failTrial(now time.Time, task string) {
 	b.trial, b.suspectDue = nil, now.Add(b.trialInterval(now))
-	if b.suspects[task] {
+	if b.suspect(task) {
 		b.testedAt = now
 		return
 	}
-	b.suspect(task)
 	// A 429 may concern one customer, so a few more tasks may try at once.
 	if b.cause == message.FailureThrottled && b.step.Idempotent && b.throttledTrials < maxTolerance {
 		b.throttledTrials++
@@ -129,10 +137,16 @@ func (b *breaker) failTrial(now time.Time, task string) {
 	b.due, b.suspectDue = b.suspectDue, b.suspectDue.Add(min(now.Sub(b.openedAt), maxDeferral-maxTrial))
 }
 
-func (b *breaker) suspect(task string) {
-	if len(b.suspects) < maxSuspects {
-		b.suspects[task] = true
+// suspect records that the task has failed, and reports whether it was a suspect already.
+func (b *breaker) suspect(task string) (known bool) {
+	b.first = cmp.Or(b.first, task)
+	b.several = b.several || task != b.first
+	known = b.suspects[task]
+	if !known && len(b.suspects) >= maxSuspects {
+		clear(b.suspects) // tasks that finish on another worker, or fail for good, are never deleted
 	}
+	b.suspects[task] = true
+	return known
 }
 
 func (b *breaker) postpone(due time.Time) { b.due, b.suspectDue = due, due }

@@ -202,7 +202,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 		if poll {
 			b.succeedPoll()
 		} else {
-			b.succeed()
+			b.succeed(p.task)
 		}
 		p.throttle.succeed(request{p.task, step.Name})
 		return false
