@@ -131,6 +131,7 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 	}
 	raw, o := h.send(ctx, x, h.calls, request, h.target)
 	if raw != nil {
+		defer raw.Body.Close()
 		o = h.classify(ctx, x, raw, request.url, in)
 	}
 	// The first failure is final. A workflow leaves that to the journal, which must first tell a
@@ -215,6 +216,7 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 		}
 		return nil, o
 	}
+	defer raw.Body.Close()
 	if in == nil { // a health check has no task
 		in = input{}
 	}

@@ -18,7 +18,6 @@ import (
 // receive reads a response, and applies the rules that give it another status. It returns the
 // one that matched or failed. Unless the response is evaluated, in may be nil.
 func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, name, pointer string, in input, evaluated bool) (r *response, c *condition, err error) {
-	defer raw.Body.Close()
 	r = readResponse(raw, pointer, x.buffers, evaluated)
 	r.description = name + ": " + httpcall.StatusText(r.Status)
 	if evaluated {

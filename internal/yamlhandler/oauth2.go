@@ -101,21 +101,23 @@ func (s *oauth2Source) token(ctx context.Context) (string, error) {
 	if fresh || token != "" && (len(s.refreshing) > 0 || !s.idle()) {
 		return token, nil
 	}
-	if err := s.lock(ctx); err != nil {
+	startBy, err := s.lock(ctx)
+	if err != nil {
 		return "", err
 	}
 	defer s.unlock()
-	return s.renew(ctx, false)
+	return s.renew(ctx, startBy, false)
 }
 
 // reserve returns the token for a non-idempotent call. No refresh starts until the caller
 // calls done, or maxReservation has passed.
 func (s *oauth2Source) reserve(ctx context.Context) (token string, done func(), err error) {
-	if err := s.lock(ctx); err != nil {
+	startBy, err := s.lock(ctx)
+	if err != nil {
 		return "", nil, err
 	}
 	defer s.unlock()
-	if token, err = s.renew(ctx, true); err != nil {
+	if token, err = s.renew(ctx, startBy, true); err != nil {
 		return "", nil, err
 	}
 	if s.calls.Acquire(ctx, 1) != nil {
@@ -126,12 +128,16 @@ func (s *oauth2Source) reserve(ctx context.Context) (token string, done func(), 
 	return token, func() { limit.Stop(); release() }, nil
 }
 
-func (s *oauth2Source) lock(ctx context.Context) error {
+// lock returns the latest start of a refresh, which leaves it half of the caller's time. A request
+// that is cut off may still reach the server, and revoke the token after it.
+func (s *oauth2Source) lock(ctx context.Context) (startBy time.Time, err error) {
+	deadline, _ := ctx.Deadline()
+	startBy = deadline.Add(-time.Until(deadline) / 2)
 	select {
 	case s.refreshing <- struct{}{}:
-		return nil
+		return startBy, nil
 	case <-ctx.Done():
-		return errTokenPending
+		return startBy, errTokenPending
 	}
 }
 
@@ -147,12 +153,14 @@ func (s *oauth2Source) idle() bool {
 }
 
 // renew returns the cached token, after a refresh if one is due. The caller holds the lock.
-func (s *oauth2Source) renew(ctx context.Context, atMostOnce bool) (string, error) {
+func (s *oauth2Source) renew(ctx context.Context, startBy time.Time, atMostOnce bool) (string, error) {
 	if token, fresh := s.current(); fresh {
 		return token, nil
 	}
 	if !time.Now().Before(s.retryAt) {
-		if s.calls.Acquire(ctx, allCalls) != nil {
+		waiting, cancel := context.WithDeadline(ctx, startBy)
+		defer cancel()
+		if s.calls.Acquire(waiting, allCalls) != nil {
 			return "", errTokenPending
 		}
 		s.calls.Release(allCalls) // the lock keeps out new calls
@@ -179,7 +187,7 @@ func (s *oauth2Source) refresh(ctx context.Context) (string, error) {
 	}
 	// A server that repeats a token reports 0 in its last second. Others mean "no limit".
 	if request.expired && !s.noExpiry {
-		if message.Pause(ctx, time.Second) != nil {
+		if s.noExpiry = true; message.Pause(ctx, time.Second) != nil {
 			return "", errTokenPending
 		}
 		started, request = time.Now(), &tokenRequest{transport: s.transport}

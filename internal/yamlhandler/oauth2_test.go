@@ -105,6 +105,33 @@ func TestOAuth2_SlowCallDelaysARefreshForALimitedTime(t *testing.T) {
 	})
 }
 
+func TestOAuth2_RefreshDoesNotStartAtTheEndOfItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := &issuer{travel: 13 * time.Second}
+		h := load(t, `request: {url: "http://api"}, idempotency: {honoured: false}, auth: {oauth2: {tokenUrl: "http://login", clientId: c}}`, Options{Transport: api})
+		var group sync.WaitGroup
+		for _, wait := range []time.Duration{72 * time.Second, 4 * time.Second} {
+			group.Go(func() { expect(t, h.Call(t.Context(), task(`{}`)), "applied") })
+			time.Sleep(wait)
+		}
+		expect(t, h.Call(t.Context(), task(`{}`)), "not applied retry free notsent") // 9 of its 10 s would be gone
+		if group.Wait(); api.requests != 1 {
+			t.Errorf("%d token requests, want 1", api.requests)
+		}
+		expect(t, h.Call(t.Context(), task(`{}`)), "applied")
+	})
+}
+
+func TestOAuth2_LifetimeOfZeroWithAShortTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := &issuer{token: func(a *issuer) (*http.Response, error) { return a.issue("0"), nil }}
+		h := load(t, `request: {url: "http://api", timeout: 3s}, idempotency: {honoured: false}, auth: {oauth2: {tokenUrl: "http://login", clientId: c}}`, Options{Transport: api})
+		expect(t, h.Call(t.Context(), task(`{}`)), "not applied retry free notsent")
+		time.Sleep(tokenRetryDelay)
+		expect(t, h.Call(t.Context(), task(`{}`)), "applied")
+	})
+}
+
 func TestOAuth2_FailedRefreshMayHaveRevokedTheToken(t *testing.T) { // D9
 	for _, status := range []int{0, 200, 500, 504} {
 		synctest.Test(t, func(t *testing.T) {
