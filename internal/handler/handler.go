@@ -73,6 +73,11 @@ type Step struct {
 
 	Call Func
 
+	// Prepare, if set, waits for what a non-idempotent call needs, such as a token. It runs before
+	// the claim records that call, so a crash during the wait leaves no doubt. Unless it is
+	// ready, its outcome has the cause NotSent.
+	Prepare func(context.Context) (o Outcome, ready bool)
+
 	// Poll, if set, reads the state of an accepted operation once. It returns:
 	//
 	//   - Applied, with the result, if the operation succeeded;

@@ -63,7 +63,12 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	if o.Kind == handler.Unknown && o.Class == "" && !inTime.Load() && errors.Is(context.Cause(callCtx), errTimeout(step.Timeout)) {
 		o.Class = message.FailureTimeout
 	}
+	a.recordRequest(ctx, step, kind, start, o.Outcome)
+	return o
+}
 
+// recordRequest adds a request to the claim's history.
+func (a *attempt) recordRequest(ctx context.Context, step handler.Step, kind string, start time.Time, o handler.Outcome) {
 	record := claim.CallRecord{Step: step.Name, Kind: kind, Status: o.Status, Millis: time.Since(start).Milliseconds(), Effect: o.Kind.String()}
 	if o.Kind == handler.NotApplied || o.Kind == handler.Unknown {
 		record.Error, record.Excerpt = message.Clip(o.Description, journal.MaxSummary), message.Clip(cmp.Or(o.Excerpt, o.Detail), message.MaxExcerpt)
@@ -72,7 +77,6 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	if o.Warning != "" {
 		a.logStep(ctx, slog.LevelWarn, "result warning", step.Name, slog.String("warning", o.Warning))
 	}
-	return o
 }
 
 func (a *attempt) input(step handler.Step) handler.Call {

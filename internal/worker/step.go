@@ -94,6 +94,9 @@ func (a *attempt) call(ctx context.Context, step handler.Step, key journal.KeyWi
 	if o, held := a.heldBack(ctx, step); held {
 		return o
 	}
+	if o, ready := a.prepare(ctx, step); !ready {
+		return o
+	}
 	if why := a.authorise(ctx, step, key); why != "" {
 		return skipped(why)
 	}
@@ -103,6 +106,20 @@ func (a *attempt) call(ctx context.Context, step handler.Step, key journal.KeyWi
 		a.withdrawCall(ctx)
 	}
 	return o
+}
+
+// prepare runs the step's Prepare, and treats a failure like a call that sent nothing.
+func (a *attempt) prepare(ctx context.Context, step handler.Step) (o journal.Observation, ready bool) {
+	if step.Prepare == nil || a.barred(ctx) != "" { // authorise reports that
+		return o, true
+	}
+	start := time.Now()
+	if o.Outcome, ready = step.Prepare(ctx); !ready {
+		o.Outcome = o.Storable(step)
+		a.recordRequest(ctx, step, claim.KindCall, start, o.Outcome)
+		o.Excused = a.permit != nil && a.permit.Observe(step, o.Outcome)
+	}
+	return o, ready
 }
 
 // authorise returns why the step must not be called now, or "" (W1, W2). For a

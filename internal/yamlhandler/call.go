@@ -72,6 +72,9 @@ func (h *caller) step() handler.Step {
 		HonoursContext: true, // requests stop when their context is cancelled
 		Call:           h.wrap(h.call), Probe: h.probe,
 	}
+	if h.oauth2 != nil && !d.Idempotent {
+		s.Prepare = h.awaitToken
+	}
 	if d.poll != nil {
 		s.Poll = h.wrap(h.poll)
 	}
@@ -188,6 +191,16 @@ func (h *caller) authenticate(ctx context.Context, r outgoing, atMostOnce bool) 
 		r.header.Set(h.declared.Auth.header(), h.declared.Auth.prefix()+token)
 	}
 	return token, done, err
+}
+
+// awaitToken waits for any refresh that is due, so that the call itself finds a token at once.
+func (h *caller) awaitToken(ctx context.Context) (o handler.Outcome, ready bool) {
+	_, done, err := h.authenticate(ctx, outgoing{url: h.origin, header: http.Header{}}, true)
+	if err != nil {
+		return h.declared.secrets.clean(unauthenticated(ctx, err)), false
+	}
+	done()
+	return o, true
 }
 
 // read describes a GET that accompanies a call.

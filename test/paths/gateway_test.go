@@ -42,6 +42,15 @@ var gatewayScenarios = []scenario{
 		want: rejectedOnce,
 	},
 	{
+		name: "a crash during the wait for a token leaves no doubt", needs: needs(accessTokens), handler: steps(step{name: "ship", oauth2: true}),
+		play: func(s *system) {
+			awaitSlowToken(s)
+			s.crashWorker()
+			s.startWorker()
+		},
+		want: done("ship"),
+	},
+	{
 		name: "a lookup waits for a throttled token endpoint", needs: needs(accessTokens),
 		handler: steps(step{name: "ship", lookup: true, oauth2: true}), want: done("ship"),
 		play: func(s *system) {
