@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"oneeffect/internal/jq"
 )
 
@@ -36,6 +38,7 @@ func (p *parser) condition(name string, v verdict, s scalar) *condition {
 	for _, part := range e.Alternatives() {
 		c.alternatives = append(c.alternatives, alternative{part, part.Compares("status")})
 	}
+	p.checkGatewayResponses(s.line, c)
 	return c
 }
 
@@ -113,17 +116,20 @@ var otherValues = sync.OnceValues(func() (*jq.Expr, error) {
 // needsBody reports whether the alternative recognises the body, and does not merely find
 // nothing wrong with it, as '.body.error == null' does.
 func (a alternative) needsBody(ctx context.Context, r *response, in input) bool {
-	switch {
-	case !a.MayRead("body"):
-		return r.successful() // as in done: true
-	case !r.structured(): // for a text, the counterpart of an empty object is an empty string
-		return !a.holdsWith(ctx, in, input{"body": input{}}) && !a.holdsWith(ctx, in, input{"body": ""})
-	case !a.holdsWith(ctx, in, input{"body": input{}}):
+	if !a.MayRead("body") {
+		return r.successful() && !a.MayRead("headers") // as in done: true
+	}
+	var blank jq.Value = "" // of the same type as the body
+	if r.structured() {
+		blank = []jq.Value{}
+	}
+	isObject := jsontext.Value(r.Body).Kind() == '{'
+	if !a.holdsWith(ctx, in, input{"body": input{}}) && (isObject || !a.holdsWith(ctx, in, input{"body": blank})) {
 		return true
 	}
 	// It may accept both no error and a certain one, as in 'IN(.body.error.code; null, "duplicate")'.
 	change, err := otherValues()
-	if err != nil || len(r.Body) > maxStored {
+	if err != nil || !r.structured() || len(r.Body) > maxStored {
 		return false
 	}
 	other, err := change.Eval(context.WithoutCancel(ctx), in)

@@ -33,7 +33,8 @@ const (
 // requires is the rule for what a response can prove (D7). Conditions are written for the API's
 // own responses, but a gateway writes errors too, before or after the effect and in any format.
 func (r *response) requires(v verdict) proof {
-	empty := len(bytes.TrimSpace(r.Body)) == 0
+	body := bytes.TrimSpace(r.Body)
+	empty := len(body) == 0 || string(body) == "null"
 	switch {
 	case v == callApplied && r.successful():
 		return anyMatch

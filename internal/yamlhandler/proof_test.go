@@ -79,6 +79,8 @@ func TestProof_OfOtherResponses(t *testing.T) { // D7
 		{`success: '.body.error == null or .body.code == "duplicate"'`, respond(403, `{"message":"no"}`), rejected},
 		{`success: 'IN(.body.code; null, "duplicate")'`, respond(403, `{"message":"no"}`), rejected},
 		{`success: '(.body.code // 0 | tonumber) >= 0'`, respond(403, `{"code":"403"}`), rejected},
+		{`success: '.body[0].error == null'`, respond(403, `[{"message":"no"}]`), rejected},
+		{`rejected: '.body.id == null'`, respond(200, `null`), "unknown retry"},
 		{`success: 'true'`, respond(403, `{"message":"no"}`), rejected},
 		{`rejected: '(.status == 200 and .body.ok) | not'`, respond(504, `<html>`), "unknown unavailable retry"},
 		{`throttled: '.body.error.code == "quota"'`, respond(400, duplicate), rejected},
@@ -115,6 +117,7 @@ func TestProof_EmptyResponseEndsNoPollOrLookup(t *testing.T) { // D7
 	}
 	for found, want := range map[string]string{
 		`.body.count > 0`: "unknown retry", `.body.count != 0`: "unknown retry", `.status == 200`: "not applied", `.status == 204`: "applied", `true`: "applied",
+		`.headers["x-count"] != "0"`: "unknown retry",
 	} {
 		expect(t, script(t, simpleCall+`lookup: {url: "http://api", found: '`+found+`'}`, respond(204, ``)).Lookup(t.Context(), task(`{}`)), want)
 	}
@@ -132,6 +135,11 @@ func TestProof_WarnsAboutAConditionThatAdmitsAGatewayError(t *testing.T) {
 		`success: '.body.message != null'`:                                         "response.success also matches a gateway's 403",
 		`rejected: 'IN(.status; 200, 409) and .body.id == null'`:                   "response.rejected also matches a 200 that has lost its body",
 		`rejected: '.body != null and IN(.status; 200, 409) and .body.id == null'`: "",
+		`success: '.body.statusCode != null'`:                                      "response.success also matches a gateway's 403",
+		`success: '.status < 400'`:                                                 "response.success also matches a gateway's 302",
+		`retry: 'IN(.status; 503, 504)'`:                                           "response.retry also matches a gateway's 504",
+		`}, poll: {done: '.status == 200 and .body.state != "running"'`:            "poll.done also matches a 200 that has lost its body",
+		`}, poll: {done: '.status == 200'`:                                         "",
 		`success: '.body.id != null'`:                                              "",
 		`rejected: '.status == 502 or .body.error != null'`:                        "",
 		`success: '.body.error == null'`:                                           "",

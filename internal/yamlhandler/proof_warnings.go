@@ -9,30 +9,44 @@ import (
 	"oneeffect/internal/jq"
 )
 
-// checkGatewayErrors warns about a condition that would be believed on a gateway's response
-// although it does not name that status, such as rejected: '.status >= 400'.
-func (p *parser) checkGatewayErrors(line int, c *condition) {
-	statuses, consequence := []int{504, 502, 503, 408}, "may follow the effect"
-	if c.verdict == callApplied {
-		statuses, consequence = append(statuses, 429, 401, 403), "does not show an effect"
+// usualGatewayError has the fields of RFC 9457, API Management and other gateways.
+const usualGatewayError = `{"message":"Forbidden","statusCode":403,"status":403,"title":"Forbidden","detail":"Forbidden","requestId":"1"}`
+
+// checkGatewayResponses warns about a condition that would be believed on a gateway's response.
+func (p *parser) checkGatewayResponses(line int, c *condition) {
+	switch status := c.believedError(); {
+	case status != 0 && c.verdict == callApplied:
+		p.warnf(line, "%s also matches a gateway's %d, which does not show an effect: name the API's own statuses, as in 'IN(.status; 200, 409) and …'", c.name, status)
+	case status != 0:
+		p.warnf(line, "%s also matches a gateway's %d, which may follow the effect: name only the API's own statuses, as in 'IN(.status; 200, 422) and …'", c.name, status)
+	case c.verdict != callApplied && c.expr.MayRead("body") && c.believes(http.StatusOK, ``):
+		p.warnf(line, "%s also matches a 200 that has lost its body, which shows nothing: add '.body != null and …'", c.name)
 	}
-	named := input{} // a gateway's error may have any field that the condition reads
-	for _, name := range c.expr.NamedFields("body") {
-		named[name] = input{"message": "failed"}
+}
+
+// believedError returns a status with which a gateway's error would decide a call, or 0. A
+// condition may name any status but 504, which only a gateway sends.
+func (c *condition) believedError() int {
+	statuses, bodies := []int{504, 502, 503, 500, 408}, []string{``, `<html></html>`, usualGatewayError}
+	switch c.verdict {
+	case callApplied:
+		statuses = append(statuses, 429, 401, 403, 302)
+	case notApplied:
+		named := input{} // the error may have any field that the condition reads
+		for _, name := range c.expr.NamedFields("body") {
+			named[name] = input{"message": "failed"}
+		}
+		bodies = append(bodies, string(jq.Encode(named)))
+	default:
+		return 0
 	}
 	for _, status := range statuses {
-		bodies := []string{``, `<html></html>`, `{"message":"Forbidden"}`}
-		if c.verdict != callApplied {
-			bodies = append(bodies, string(jq.Encode(named)))
-		}
-		if !slices.Contains(c.expr.Compares("status").Equal, status) && slices.ContainsFunc(bodies, func(body string) bool { return c.believes(status, body) }) {
-			p.warnf(line, "%s also matches a gateway's %d, which %s: name the API's own statuses, as in 'IN(.status; 200, 409) and …'", c.name, status, consequence)
-			return
+		intended := status != http.StatusGatewayTimeout && slices.Contains(c.expr.Compares("status").Equal, status)
+		if !intended && slices.ContainsFunc(bodies, func(body string) bool { return c.believes(status, body) }) {
+			return status
 		}
 	}
-	if c.verdict == notApplied && c.expr.MayRead("body") && c.believes(http.StatusOK, ``) {
-		p.warnf(line, "%s also matches a 200 that has lost its body, which may follow the effect: add '.body != null and …'", c.name)
-	}
+	return 0
 }
 
 // believes reports whether the condition would decide a gateway's response.

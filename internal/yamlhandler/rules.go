@@ -26,24 +26,20 @@ type rules struct {
 }
 
 func (p *parser) rules(e responseEntry) rules {
-	parse := func(name string, v verdict, s scalar) *condition {
-		c := p.condition("response."+name, v, s)
-		if c != nil {
-			p.checkGatewayErrors(s.line, c)
-		}
-		return c
-	}
 	meansStatus := func(name string, s scalar) *condition {
-		c := parse(name, notApplied, s)
+		c := p.condition(name, notApplied, s)
 		if c != nil && c.expr.MayRead("headers") && !c.expr.MayRead("status") && !c.expr.MayRead("body") {
-			p.warnf(s.line, "%s also matches a success that has this header: test .status too", c.name)
+			p.warnf(s.line, "%s also matches a success that has this header: test .status too", name)
 		}
 		return c
 	}
 	return rules{
-		throttled: meansStatus("throttled", e.Throttled), unauthorized: meansStatus("unauthorized", e.Unauthorized),
-		success: parse("success", callApplied, e.Success), rejected: parse("rejected", notApplied, e.Rejected),
-		retry: parse("retry", notApplied, e.Retry), retryAfter: p.responseExpr(e.RetryAfter),
+		throttled:    meansStatus("response.throttled", e.Throttled),
+		unauthorized: meansStatus("response.unauthorized", e.Unauthorized),
+		success:      p.condition("response.success", callApplied, e.Success),
+		rejected:     p.condition("response.rejected", notApplied, e.Rejected),
+		retry:        p.condition("response.retry", notApplied, e.Retry),
+		retryAfter:   p.responseExpr(e.RetryAfter),
 	}
 }
 
