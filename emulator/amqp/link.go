@@ -164,6 +164,22 @@ func (l *Link) Detach(e *Error) error {
 	return l.end(e)
 }
 
+// EndSession ends the link's session, and with it every link of that session. The handler hears of them when the peer
+// has responded. It returns ErrGone if the link has ended.
+func (l *Link) EndSession(e *Error) error {
+	s := l.s
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	if l.phase != attaching && l.phase != attached || !s.c.alive() {
+		return ErrGone
+	}
+	if err := s.c.queue(s.channel, &End{Error: e}); err != nil {
+		return fmt.Errorf("end the session of link %q: %w", l.Peer.Name, err)
+	}
+	s.finish()
+	return nil
+}
+
 // late is the answer to a call that is not possible any more, or not yet.
 func (l *Link) late() error {
 	if l.phase == detaching || l.phase == detached {

@@ -65,12 +65,12 @@ func (r Rule) checkDo() (mistakes []error) {
 		}
 	case "answer":
 		mistakes = append(mistakes, checkAnswer(r.Status, r.Condition, r.RetryAfter)...)
-	case "detach", "close":
+	case "detach", "end", "close":
 		if r.Match.Service != "servicebus" {
 			wrong(`do %q applies only to AMQP: set match.service to "servicebus"`, r.Do)
 		}
 		if r.Condition == "" {
-			wrong(`condition: required with do %q, for example %q`, r.Do, map[string]string{"detach": "amqp:link:detach-forced", "close": "amqp:connection:forced"}[r.Do])
+			wrong(`condition: required with do %q, for example %q`, r.Do, map[string]string{"detach": "amqp:link:detach-forced", "end": "amqp:internal-error", "close": "amqp:connection:forced"}[r.Do])
 		}
 	case "lose-lock":
 		if r.Match.Service != "servicebus" || !slices.Contains(underLock, r.Match.Operation) {
@@ -80,7 +80,7 @@ func (r Rule) checkDo() (mistakes []error) {
 			wrong(`do "lose-lock": not allowed with when "after", because the operation has already used its lock`)
 		}
 	default:
-		wrong(`do %q: must be "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"`, r.Do)
+		wrong(`do %q: must be "hold", "drop", "delay", "answer", "detach", "end", "close", "reset", "lose-lock" or "silence"`, r.Do)
 		return mistakes
 	}
 	if r.Delay != 0 && r.Do != "delay" {
@@ -95,7 +95,7 @@ func (r Rule) checkDo() (mistakes []error) {
 	if r.Do != "answer" && (r.Status != 0 || r.RetryAfter != 0) {
 		wrong(`status and retryAfter: not allowed with do %q`, r.Do)
 	}
-	if r.Do != "answer" && r.Do != "detach" && r.Do != "close" && (r.Condition != "" || r.Description != "") {
+	if r.Do != "answer" && r.Do != "detach" && r.Do != "end" && r.Do != "close" && (r.Condition != "" || r.Description != "") {
 		wrong(`condition and description: not allowed with do %q`, r.Do)
 	}
 	return mistakes

@@ -3,7 +3,7 @@
 //
 //	client ──▶ service ──▶ Before ──▶ apply ──▶ After ──▶ response
 //	                         │                    │
-//	                         └── rules: hold, drop, delay, answer, detach, close, reset, lose-lock, silence
+//	                         └── rules: hold, drop, delay, answer, detach, end, close, reset, lose-lock, silence
 //
 // Limits: 1,024 rules, the newest 65,536 events, 10 minutes per wait, 366 days per jump, 24 hours or 65,536 commits
 // of lag, and 1,000 partitions.

@@ -42,7 +42,7 @@ func Example() {
 	}
 	// Output:
 	// arm a rule: when "later": must be "before" or "after"
-	// do "explode": must be "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"
+	// do "explode": must be "hold", "drop", "delay", "answer", "detach", "end", "close", "reset", "lose-lock" or "silence"
 	// drop
 	// 1 rule-reached worker-1
 	// 2 rule-released worker-1

@@ -50,6 +50,8 @@ const (
 	LoseLock
 	// Silence leaves the connection open and never responds. If Before returns it, the operation is not applied.
 	Silence
+	// End ends the AMQP session of the link with the decision's Condition.
+	End
 )
 
 // String returns the name of the kind, as used in Rule.Do.
@@ -63,6 +65,8 @@ func (k Kind) String() string {
 		return "answer"
 	case Detach:
 		return "detach"
+	case End:
+		return "end"
 	case Reset:
 		return "reset"
 	case Close:
@@ -95,12 +99,12 @@ type Rule struct {
 	Name  string `json:"name,omitempty"` // unique; "rule-1", "rule-2", … if empty
 	Match Match  `json:"match,omitzero"`
 	When  string `json:"when,omitempty"` // "before" (default) or "after" the operation is applied
-	Do    string `json:"do"`             // "hold", "drop", "delay", "answer", "detach", "close", "reset", "lose-lock" or "silence"
+	Do    string `json:"do"`             // "hold", "drop", "delay", "answer", "detach", "end", "close", "reset", "lose-lock" or "silence"
 
 	Delay       Duration `json:"delay,omitzero"`        // for "delay"
 	Status      int      `json:"status,omitempty"`      // for "answer" over HTTP
-	Condition   string   `json:"condition,omitempty"`   // for "answer" over AMQP, "detach" and "close"
-	Description string   `json:"description,omitempty"` // for "answer", "detach" and "close"
+	Condition   string   `json:"condition,omitempty"`   // for "answer" over AMQP, "detach", "end" and "close"
+	Description string   `json:"description,omitempty"` // for "answer", "detach", "end" and "close"
 	RetryAfter  Duration `json:"retryAfter,omitzero"`   // for "answer" over HTTP
 
 	// Gateway makes a downstream's "answer" come from a gateway in front of the API, and selects its body: "json",

@@ -76,6 +76,10 @@ func TestADecisionSaysWhatTheRuleSays(t *testing.T) {
 			Decision{Kind: Detach, Condition: "amqp:link:detach-forced"},
 		},
 		{
+			Rule{Do: "end", Match: Match{Service: "servicebus"}, Condition: "amqp:internal-error"},
+			Decision{Kind: End, Condition: "amqp:internal-error"},
+		},
+		{
 			Rule{Do: "close", Match: Match{Service: "servicebus"}, Condition: "amqp:connection:forced", Description: "maintenance"},
 			Decision{Kind: Close, Condition: "amqp:connection:forced", Description: "maintenance"},
 		},

@@ -230,3 +230,11 @@ func (c *connection) detach(l *amqp.Link, e *amqp.Error) {
 	}
 	c.log("detach link", l.Detach(e))
 }
+
+// endSession ends the AMQP session of a link. What the link holds is free before the client knows.
+func (c *connection) endSession(l *amqp.Link, e *amqp.Error) {
+	if held, ok := l.Data.(closable); ok {
+		held.close()
+	}
+	c.log("end session", l.EndSession(e))
+}

@@ -115,6 +115,8 @@ func (c *connection) decide(o operation, d control.Decision) {
 		c.amqp.Cut()
 	case control.Close:
 		c.amqp.Close(ordered(d))
+	case control.End:
+		c.endSession(o.link, ordered(d))
 	case control.Detach:
 		c.detach(o.link, ordered(d))
 	case control.Answer:
