@@ -19,11 +19,9 @@ import (
 // behindAlias returns a client whose connections reach a namespace without entities until move is
 // called. Those connections stay open, as after a failover.
 func (w *world) behindAlias() (c *Client, move func()) {
-	former, err := emulator.New(w.Hub, emulator.Config{})
-	w.Must(err)
-	w.OnClose(func() { _ = former.Close() })
+	former := w.OtherServiceBus(emulator.Config{})
 	moved := make(chan struct{})
-	c, err = Dial(Options{ConnectionString: connectionString, Log: w.client.log, NewConn: func(ctx context.Context) (net.Conn, error) {
+	c, err := Dial(Options{ConnectionString: connectionString, Log: w.client.log, NewConn: func(ctx context.Context) (net.Conn, error) {
 		select {
 		case <-moved:
 			return w.connect(ctx)
