@@ -69,7 +69,8 @@ func TestFollow_BacksOffUntilThereIsAReader(t *testing.T) {
 		env.Watched, env.Changed = watched.Load, func(page []execution.Summary) { changes.Add(int64(len(page))) }
 		c.Go(env.Follow)
 		time.Sleep(time.Minute)
-		if _, requests := c.Cost(func() { time.Sleep(128 * time.Second) }); requests > 200 {
+		const sweeps, partitions, accountReads = 4, 50, 1
+		if _, requests := c.Cost(func() { time.Sleep(128 * time.Second) }); requests > sweeps*(partitions+accountReads) {
 			t.Errorf("%d requests in 128 idle seconds", requests)
 		}
 		c.Seed(env, "listed", 1)

@@ -12,8 +12,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// recheckAfter is the least time between a discovery and the next one that a failure starts.
-const recheckAfter = 10 * time.Second
+// The least times between a discovery and the next one.
+const (
+	recheckAfter = 10 * time.Second // after a failure
+	refreshAfter = 30 * time.Second // for a reader of the change feed, which a former region may still serve
+)
 
 // regions are the endpoints to which the SDK sends writes and reads.
 type regions struct{ write, read string }
@@ -49,16 +52,28 @@ func (d *Database) followAccount(ctx context.Context, found account) {
 	}
 }
 
-// recheck starts a discovery in the background if err is a failure (K10). The SDK has no method
-// for that, so a temporary client makes it. The current clients continue to work, even if the
-// account's endpoint does not.
+// writeRegion returns the endpoint for writes, or "" before the first discovery.
+func (d *Database) writeRegion() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.account.regions().write
+}
+
+// recheck starts a discovery if err is a failure (K10).
 func (d *Database) recheck(ctx context.Context, err error) {
 	if err == nil || isResult(err) || errors.Is(ctx.Err(), context.Canceled) {
 		return
 	}
+	d.rediscover(recheckAfter)
+}
+
+// rediscover starts a discovery in the background if the last one has reached an age. The SDK has
+// no method for that, so a temporary client makes it. The current clients continue to work, even
+// if the account's endpoint does not.
+func (d *Database) rediscover(age time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.closed || time.Since(d.discoveredAt) < recheckAfter {
+	if d.closed || time.Since(d.discoveredAt) < age {
 		return
 	}
 	d.discoveredAt = time.Now()

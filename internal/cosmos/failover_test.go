@@ -148,6 +148,32 @@ func TestFailover_ResumesWithinAMinute(t *testing.T) { // K10
 	}
 }
 
+// The former region still serves reads, and its session tokens show nothing.
+func TestFailover_RestartsTheChangeFeed(t *testing.T) { // K10
+	synctest.Test(t, func(t *testing.T) {
+		a := newTwoRegions(t, nil)
+		db, position := a.open(nil), ""
+		readForAMinute := func() (err error) {
+			for i := 0; i < 60 && err == nil; i++ {
+				time.Sleep(time.Second)
+				_, position, _, err = db.Executions().Changed(t.Context(), time.Now(), position, 10)
+			}
+			return err
+		}
+		a.Must(readForAMinute())
+		a.wire.reset()
+		a.Must(readForAMinute())
+		if _, discoveries := a.wire.requests(); len(discoveries) != 2 {
+			t.Errorf("a minute of reads started %d discoveries, want 2", len(discoveries))
+		}
+		a.moved.Store(true)
+		wantError(t, readForAMinute(), message.ErrRefused)
+		a.outage = status(503, "")
+		a.failed.Store(true)
+		a.Must(readForAMinute())
+	})
+}
+
 func TestFailover_LimitsDiscoveries(t *testing.T) { // K10
 	synctest.Test(t, func(t *testing.T) {
 		a := newTwoRegions(t, status(503, ""))

@@ -71,6 +71,7 @@ type feedCursor struct {
 	Since     time.Time      // where a sweep without positions starts
 	Query     string         // the continuation of a query's sweep
 	NextSince time.Time      // where the sweep after that one starts
+	Region    string         // the write region at the first read
 }
 
 // Changed reads the next page of a sweep over the executions written since a time. end
@@ -81,6 +82,10 @@ func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after str
 		if err := unmarshal([]byte(after), &from); err != nil {
 			return nil, "", false, err
 		}
+	}
+	region := s.d.writeRegion()
+	if from.Region != "" && from.Region != region {
+		return nil, "", false, errRewound
 	}
 	to := feedCursor{Since: from.Since}
 	err = s.d.withFallback(ctx, formChangeFeed, func() (err error) {
@@ -94,6 +99,8 @@ func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after str
 	if err != nil {
 		return nil, "", false, err
 	}
+	to.Region = cmp.Or(region, s.d.writeRegion())
+	s.d.rediscover(refreshAfter)
 	text, err := encode(to)
 	return page, string(text), end, err
 }

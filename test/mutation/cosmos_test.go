@@ -59,7 +59,12 @@ var cosmosMutants = []mutant{
 	},
 	{
 		"K10", "every failure starts a discovery", "cosmos/failover.go",
-		`time.Since(d.discoveredAt) < recheckAfter`, `time.Since(d.discoveredAt) < 0`,
+		`d.rediscover(recheckAfter)`, `d.rediscover(0)`,
 		"cosmos.TestFailover_LimitsDiscoveries",
+	},
+	{
+		"K10", "a position in the change feed outlives its region", "cosmos/feed.go",
+		`from.Region != "" && from.Region != region`, `false`,
+		"cosmos.TestFailover_RestartsTheChangeFeed",
 	},
 }
