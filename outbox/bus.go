@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
@@ -13,16 +15,21 @@ import (
 // senders opens senders on the caller's client until one fails. The SDK has no call that replaces a
 // client's connection.
 func senders(bus *azservicebus.Client, newClient func() (*azservicebus.Client, error)) func(string, bool) (outgoing.Sender, error) {
+	var abandoned atomic.Int32
 	return func(entity string, afterFailure bool) (outgoing.Sender, error) {
+		if abandoned.Load() >= maxAbandoned {
+			return nil, fmt.Errorf("%d abandoned calls into the Service Bus SDK have not returned: restart the process", maxAbandoned)
+		}
 		if !afterFailure || newClient == nil {
-			return bus.NewSender(entity, nil)
+			sender, err := bus.NewSender(entity, nil)
+			return watchedSender{sender, &abandoned}, err
 		}
 		client, err := newClient()
 		if err != nil {
 			return nil, fmt.Errorf("create a Service Bus client: %w", err)
 		}
 		sender, err := client.NewSender(entity, nil) // if it fails, the client has no connection to close
-		return ownSender{sender, client}, err
+		return watchedSender{ownSender{sender, client}, &abandoned}, err
 	}
 }
 
@@ -34,4 +41,60 @@ type ownSender struct {
 
 func (s ownSender) Close(ctx context.Context) error {
 	return errors.Join(s.Sender.Close(ctx), s.client.Close(ctx))
+}
+
+const (
+	abandonAfter = time.Second // how long a call may outlast its context
+	maxAbandoned = 10_000      // calls that have not returned; no sender is opened beyond that
+)
+
+// watchedSender abandons a call that outlasts its context. go-amqp 1.7.0 blocks in a send that is
+// cancelled as its link dies, until the link is closed. The dispatcher closes it after any error.
+type watchedSender struct {
+	sdk       outgoing.Sender
+	abandoned *atomic.Int32
+}
+
+func (s watchedSender) NewMessageBatch(ctx context.Context, o *azservicebus.MessageBatchOptions) (*azservicebus.MessageBatch, error) {
+	var batch *azservicebus.MessageBatch
+	if err := s.call(ctx, func() (err error) {
+		batch, err = s.sdk.NewMessageBatch(ctx, o)
+		return err
+	}); err != nil {
+		return nil, err // an abandoned call may still write batch
+	}
+	return batch, nil
+}
+
+func (s watchedSender) SendMessage(ctx context.Context, m *azservicebus.Message, o *azservicebus.SendMessageOptions) error {
+	return s.call(ctx, func() error { return s.sdk.SendMessage(ctx, m, o) })
+}
+
+func (s watchedSender) Close(ctx context.Context) error {
+	return s.call(ctx, func() error { return s.sdk.Close(ctx) })
+}
+
+func (s watchedSender) call(ctx context.Context, do func() error) error {
+	var err error
+	returned := make(chan struct{})
+	go func() {
+		defer close(returned)
+		err = do()
+	}()
+	select {
+	case <-returned:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case <-returned:
+		return err
+	case <-time.After(abandonAfter):
+	}
+	s.abandoned.Add(1)
+	go func() {
+		<-returned
+		s.abandoned.Add(-1)
+	}()
+	return fmt.Errorf("the Service Bus SDK did not return in time, so the call was abandoned: %w", ctx.Err())
 }

@@ -1,6 +1,10 @@
 package outbox_test
 
 import (
+	"context"
+	"log/slog"
+	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +13,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/outbox"
+	"oneeffect/test/fixture"
 )
 
 // The SDK keeps the closed connection for each of these conditions. It does for server-busy too, but then
@@ -43,4 +48,57 @@ func TestNewClient_ReplacesAClosedConnection(t *testing.T) {
 			})
 		}
 	}
+}
+
+// blockingConn blocks writes regardless of their deadline. A send then ignores its context, as it
+// does when it is cancelled while its link dies.
+type blockingConn struct {
+	net.Conn
+	blocked  *atomic.Bool
+	released <-chan struct{}
+}
+
+func (c blockingConn) Write(p []byte) (int, error) {
+	if c.blocked.Load() {
+		<-c.released
+	}
+	return c.Conn.Write(p)
+}
+
+func TestBlockedSend_StopsNeitherTheRelayNorClose(t *testing.T) {
+	run(t, func(w *world) {
+		var blocked atomic.Bool
+		released := make(chan struct{})
+		defer close(released)
+		bus, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
+			NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+				conn, err := w.Dial(ctx)
+				return blockingConn{conn, &blocked, released}, err
+			},
+		})
+		w.Must(err)
+		w.CloseClient(bus)
+		w.box = outbox.New(w.items, bus, outbox.Options{
+			Logger:    w.Log.Logger(slog.LevelInfo),
+			NewClient: func() (*azservicebus.Client, error) { return w.ServiceBusSDK("spare"), nil },
+		})
+		w.Must(w.order("a").Commit(w.ctx))
+		blocked.Store(true)
+		w.Must(w.order("b").Commit(w.ctx))
+
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+			defer cancel()
+			_ = w.box.Run(ctx) // the entries show whether it has worked
+			w.box.Close()
+		}()
+		select {
+		case <-done:
+		case <-time.After(2 * time.Minute):
+			t.Error("Run and Close have not returned")
+		}
+		w.expect("orders", 2, 0)
+	})
 }
