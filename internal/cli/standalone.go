@@ -30,6 +30,8 @@ type standaloneCommand struct {
 	limit       int
 	all, dryRun bool
 	reason      string
+
+	matchedOverdue bool // a discard has found an overdue claim instead of a dead letter
 }
 
 func (a *app) standalone() *cobra.Command {

@@ -93,7 +93,7 @@ func (s *standaloneCommand) act(ctx context.Context, ids []string, done string, 
 		for _, e := range slices.SortedFunc(maps.Keys(excluded), func(a, b exclusion) int { return cmp.Compare(a.entity+a.why, b.entity+b.why) }) {
 			fmt.Fprintf(s.app.Stderr, "%s: skipped %d %s\n", e.entity, excluded[e], e.why)
 		}
-		if err == nil && out.count == 0 {
+		if err == nil && out.count == 0 && !s.matchedOverdue {
 			fmt.Fprintln(s.app.Stderr, "warning: no dead letter matches")
 		}
 		return err

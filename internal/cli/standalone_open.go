@@ -86,7 +86,7 @@ func (s *standaloneCommand) explain(err error) error {
 	case isSelection && selection.AnotherRun:
 		return command.Failed(err, "check the downstream for the last run, and pass its ID from taskctl standalone list")
 	case isSelection:
-		return command.Failed(err, "taskctl standalone list shows the IDs; pass the same --from and --retry-queue")
+		return command.Failed(err, "taskctl standalone list shows the IDs; pass the same --from and --retry-queue. For an overdue claim, first "+resendAdvice)
 	case isRemoval:
 		return command.Failed(err, `repeat a discard; otherwise wait until the tasks have finished, and discard what taskctl standalone list shows as "already done"`)
 	case errors.Is(err, context.Canceled):

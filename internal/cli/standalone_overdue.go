@@ -49,7 +49,11 @@ func (s *standaloneCommand) overdue(ctx context.Context, op *standalone.Operator
 
 // discardOverdue gives up the overdue claims that match the filter.
 func (s *standaloneCommand) discardOverdue(ctx context.Context, op *standalone.Operator) error {
-	for _, v := range s.overdue(ctx, op) {
+	views := s.overdue(ctx, op)
+	if s.matchedOverdue = len(views) > 0; !s.matchedOverdue {
+		op.Warn(fmt.Sprintf("no overdue claim matches: a claim whose message is gone can be discarded %.0f minutes after it was due", claim.OverdueAfter.Minutes()))
+	}
+	for _, v := range views {
 		if !s.dryRun {
 			if err := op.RecordDiscard(ctx, v.found); err != nil {
 				return err
