@@ -48,10 +48,8 @@ func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (s
 	recordDeadLetter(span, s)
 	if err == nil {
 		scheduled := action == delivery.ScheduleRetry
-		if action, err = r.settle(ctx, d, action, s); err != nil && scheduled {
-			// The original will be redelivered in addition to its retry. Stop scheduling for a
-			// while, so that such duplicates do not multiply.
-			r.sendFailed.Store(new(time.Now()))
+		if action, err = r.settle(ctx, d, action, s); scheduled {
+			r.recordOriginal(ctx, err)
 		}
 	}
 	if handled && (s.Action != delivery.ScheduleRetry || s.Err == nil && err != nil) {

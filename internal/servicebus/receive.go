@@ -40,7 +40,7 @@ type receiveLoop struct {
 	handlerOnce sync.Once
 	handler     Handle
 
-	sendFailed atomic.Pointer[time.Time] // when a retry last could not be scheduled; nil after a success
+	pause atomic.Pointer[schedulingPause] // nil while retries can be scheduled
 
 	standby  *link                           // has no credit; settles during shutdown
 	late     []*azservicebus.ReceivedMessage // received after Run's context was cancelled

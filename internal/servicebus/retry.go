@@ -13,10 +13,21 @@ import (
 	"oneeffect/internal/message"
 )
 
-// sendPause is how long retries stay in place after one could not be scheduled, so
-// that not every message spends a send timeout in its slot. It also follows a retry whose
-// original could not be completed.
-const sendPause = 30 * time.Second
+const (
+	// sendPause is how long retries stay in place after one could not be scheduled, so
+	// that not every message spends a send timeout in its slot.
+	sendPause    = 30 * time.Second
+	maxSendPause = 8 * time.Minute
+)
+
+// schedulingPause keeps retries in place. After it, one retry is scheduled as a trial.
+//
+// It also follows a retry whose original could not be completed, because both are then delivered.
+// It doubles with each such duplicate, or a throttled queue could gain them as fast as it loses them.
+type schedulingPause struct {
+	since  time.Time
+	length time.Duration
+}
 
 // propertyFailures counts the unsuccessful deliveries before a scheduled retry. It determines the
 // backoff and nothing else. Queued messages carry this name, so it cannot change.
@@ -28,22 +39,42 @@ func (r *receiveLoop) retryQueue() string { return cmp.Or(r.RetryQueue, r.Queue)
 
 // scheduleRetry sends a scheduled retry and reports whether Service Bus has it.
 func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
-	if at := r.sendFailed.Load(); d.tooLarge || at != nil && time.Since(*at) < sendPause {
+	pause := r.pause.Load()
+	if d.tooLarge || pause != nil && !r.startTrial(pause) {
 		return false
 	}
 	if err := r.sendRetry(ctx, d, s); err != nil {
 		level := slog.LevelDebug
 		d.tooLarge = errors.Is(err, delivery.ErrTooLarge) // which does not pause the retries of others
-		if d.tooLarge || r.sendFailed.Swap(new(time.Now())) == nil {
+		if d.tooLarge || r.pauseScheduling() {
 			level = slog.LevelWarn
 		}
 		r.Log.LogAttrs(ctx, level, "retrying in place", append(d.logAttrs(), slog.String("remedy", sendRemedy(err)), slog.Any("err", err))...)
 		return false
 	}
-	if r.sendFailed.Swap(nil) != nil {
-		r.Log.LogAttrs(ctx, slog.LevelInfo, "scheduling retries again")
+	if pause != nil { // until the original is completed
+		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
 	}
 	return true
+}
+
+// startTrial reports whether the pause has ended, and repeats it for every other caller.
+func (r *receiveLoop) startTrial(pause *schedulingPause) bool {
+	return time.Since(pause.since) >= pause.length && r.pause.CompareAndSwap(pause, &schedulingPause{time.Now(), pause.length})
+}
+
+// pauseScheduling starts a pause, and reports whether there was none.
+func (r *receiveLoop) pauseScheduling() bool {
+	return r.pause.CompareAndSwap(nil, &schedulingPause{time.Now(), sendPause})
+}
+
+// recordOriginal takes the result of completing a message whose retry is scheduled.
+func (r *receiveLoop) recordOriginal(ctx context.Context, err error) {
+	if err != nil {
+		r.pauseScheduling()
+	} else if r.pause.Swap(nil) != nil {
+		r.Log.LogAttrs(ctx, slog.LevelInfo, "scheduling retries again")
+	}
 }
 
 func sendRemedy(err error) string {

@@ -111,6 +111,35 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
 	}
 }
 
+// Each retry whose original is not completed adds a message to the queue.
+func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) { // S4
+	inBubble(t, func(t *testing.T, w *world) {
+		failure := control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost", Match: control.Match{Operation: "complete"}}
+		rule := w.arm(failure)
+		w.send("tasks", "82f3")
+		defer w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
+			return delivery.RetryAfter(10 * time.Second)
+		})()
+		scheduledIn := func(d time.Duration) int {
+			before := w.count("scheduled", nil)
+			time.Sleep(d)
+			return w.count("scheduled", nil) - before
+		}
+		// The pauses are 0.5, 1, 2, 4, 8 and 8 minutes.
+		if n := scheduledIn(28 * time.Minute); n != 7 {
+			t.Errorf("%d retries were scheduled while no completion succeeded, want 7", n)
+		}
+		w.Disarm(rule)
+		time.Sleep(8 * time.Minute)
+		failure.Times = 1
+		w.arm(failure)
+		time.Sleep(45 * time.Second)
+		if scheduledIn(15*time.Second) == 0 {
+			t.Error("a completion did not reset the pause")
+		}
+	})
+}
+
 func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) { // S11
 	inBubble(t, func(t *testing.T, w *world) {
 		for _, id := range []string{"a1", "a2", "b1"} {
