@@ -17,6 +17,7 @@ import (
 
 const (
 	deadLetterPageSize = 20
+	listTimeout        = 25 * time.Second // taskctl waits 30, and could not then name the cause
 	bulkTimeout        = 2 * time.Minute
 	bulkForm           = `{"reason":…, "filter":{"key":…, "type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
 )
@@ -35,7 +36,9 @@ func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	if err := errors.Join(err, err2, err3); err != nil {
 		return err
 	}
-	tasks, next, err := deadletter.Select(r.Context(), srv.Orchestrator.DeadLetterSource(), filter, from, int(limit))
+	ctx, cancel := context.WithTimeout(r.Context(), listTimeout)
+	defer cancel()
+	tasks, next, err := deadletter.Select(ctx, srv.Orchestrator.DeadLetterSource(), filter, from, int(limit))
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,11 @@ func (s *strike) during(work func()) {
 func (s *strike) command(f func() error) {
 	s.t.Helper()
 	start, err := time.Now(), f()
-	if took := time.Since(start); err != nil || took > 2*firstResponse {
+	limit := 2 * firstResponse
+	if s.rule.Times > 1 {
+		limit = time.Minute
+	}
+	if took := time.Since(start); err != nil || took > limit {
 		s.t.Errorf("the command returned %v after %v", err, took)
 	}
 }
@@ -248,6 +252,26 @@ func TestRecovery_ResumesAfterEveryCondition(t *testing.T) { // S14
 							s := &strike{world: w, worker: w.client, rule: rule}
 							w.client = w.dial("other")
 							c.run(s)
+						})
+					})
+				}
+			}
+		}
+	}
+}
+
+func TestRemove_ResumesAfterConsecutiveFaults(t *testing.T) { // S14
+	for _, operation := range []string{"put-token", "attach", "peek", "deliver", "complete", "abandon"} {
+		for _, do := range []string{"detach", "end", "close"} {
+			for _, condition := range []string{condBusy, "com.microsoft:timeout", "amqp:internal-error"} {
+				for times := 2; times <= 3; times++ {
+					t.Run(fmt.Sprintf("%s/%s/%s/%d", operation, do, condition, times), func(t *testing.T) {
+						t.Parallel()
+						inBubble(t, func(_ *testing.T, w *world) {
+							rule := control.Rule{Do: do, Condition: condition, Times: times, Match: control.Match{Client: "worker-1", Operation: operation}}
+							s := &strike{world: w, worker: w.client, rule: rule}
+							w.client = w.dial("other")
+							removingDeadLetters(s)
 						})
 					})
 				}

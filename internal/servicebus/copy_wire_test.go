@@ -34,8 +34,10 @@ func (c wire) transfer(address string, m *goamqp.Message) {
 }
 
 func (c wire) request(node string, body any, properties map[string]any) any {
-	replies, err := c.session.NewReceiver(c.w.Context(), node, &goamqp.ReceiverOptions{TargetAddress: "replies"})
+	// With automatic credit, go-amqp may send a flow after its detach, which ends the session.
+	replies, err := c.session.NewReceiver(c.w.Context(), node, &goamqp.ReceiverOptions{TargetAddress: "replies", Credit: -1})
 	c.w.Must(err)
+	c.w.Must(replies.IssueCredit(1))
 	c.transfer(node, &goamqp.Message{Value: body, ApplicationProperties: properties, Properties: &goamqp.MessageProperties{MessageID: "1", ReplyTo: new("replies")}})
 	reply, err := replies.Receive(c.w.Context(), nil)
 	c.w.Must(err)

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	browseTimeout = 20 * time.Second // of one peek
+	browseTimeout = 45 * time.Second // of one peek, with all its attempts
 	browsePage    = 100
 )
 

@@ -11,19 +11,20 @@ import (
 const (
 	// firstResponse limits a management request that can be repeated. If only the link for requests
 	// closes, the SDK keeps waiting for the response. This outlasts the SDK's retries after throttling.
-	firstResponse = 5 * time.Second
-	peekAttempts  = 3
-	maxStrikes    = 2 // see ping
+	// The limit doubles with each attempt, because the network may just be slow.
+	firstResponse   = 5 * time.Second
+	requestAttempts = 4 // also of consecutive sweeps of a removal that achieve nothing
+	maxStrikes      = 2 // see ping
 )
 
 // PeekMessages repeats a peek on a new link unless the old one has responded, so that a command
-// recovers by itself (S14). Only one attempt is cut short: the network may just be slow.
+// recovers by itself (S14).
 func (r *sdkReceiver) PeekMessages(ctx context.Context, limit int, o *azservicebus.PeekMessagesOptions) ([]*azservicebus.ReceivedMessage, error) {
-	for attempt, patient := 1, false; ; attempt++ {
-		last := attempt == peekAttempts || r.ownerRepeats
+	for attempt, timeout := 1, firstResponse; ; attempt, timeout = attempt+1, 2*timeout {
+		last := attempt == requestAttempts || r.ownerRepeats
 		one, cancel := ctx, func() {}
-		if !patient && !last {
-			one, cancel = context.WithTimeout(ctx, firstResponse)
+		if !last {
+			one, cancel = context.WithTimeout(ctx, timeout)
 		}
 		page, err := resultOf(one, &r.messages, useAttach, func(sdk *azservicebus.Receiver) ([]*azservicebus.ReceivedMessage, error) {
 			return sdk.PeekMessages(one, limit, o)
@@ -33,7 +34,6 @@ func (r *sdkReceiver) PeekMessages(ctx context.Context, limit int, o *azserviceb
 		if err == nil || last || ctx.Err() != nil || !silent && !r.needsNewLink(err) {
 			return page, err
 		}
-		patient = patient || silent
 		r.messages.retireFailed(ctx)
 	}
 }
@@ -43,8 +43,8 @@ func (r *sdkReceiver) needsNewLink(err error) bool {
 	switch {
 	case responded(err):
 		return false
-	case codeOf(err) == azservicebus.CodeConnectionLost: // the SDK has tried new links, but perhaps no new connection
-		return r.messages.client.current.Load().hasClosed()
+	case codeOf(err) == azservicebus.CodeConnectionLost: // unless the SDK has tried to connect, and never could
+		return r.messages.client.current.Load().socket.Load() != nil
 	}
 	return useAttach.failed(err)
 }

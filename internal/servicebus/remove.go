@@ -31,9 +31,6 @@ const (
 	errLocksExpire    = repeatableError("the locks on the messages ahead of them expired too soon: remove those first, or increase the entity's LockDuration")
 )
 
-// removeAttempts limits the consecutive sweeps, and rounds of settlements, that achieve nothing.
-const removeAttempts = 3
-
 // Remove deletes dead letters, and returns those that remain. If the error is
 // delivery.ErrRemovalUnconfirmed, they may be gone. Service Bus cannot receive them by sequence
 // number, so the messages ahead are locked too, and then abandoned.
@@ -48,7 +45,7 @@ func (q *DeadLetterQueue) Remove(ctx context.Context, sequences []int64) (left [
 			return left, peekErr
 		case len(s.wanted) < len(left):
 			failures = 0
-		case failures == removeAttempts:
+		case failures == requestAttempts:
 			return left, err
 		}
 		before := len(s.wanted)
@@ -56,7 +53,7 @@ func (q *DeadLetterQueue) Remove(ctx context.Context, sequences []int64) (left [
 		switch left, unconfirmed = slices.Sorted(maps.Keys(s.wanted)), s.unconfirmed; {
 		case len(left) == 0:
 		case unconfirmed: // its completions have had their attempts
-			failures = removeAttempts
+			failures = requestAttempts
 		case s.interrupted:
 			failures++
 		case len(left) == before || s.obstacle != nil:
@@ -207,7 +204,7 @@ func receivePage(ctx context.Context, sdk *sdkReceiver, size int) ([]*azserviceb
 // has a new link without credit: their own may have failed, or would lock the messages again at once.
 func (s *sweep) settleByToken(ctx context.Context, action delivery.Action) (err error) {
 	ctx = context.WithoutCancel(ctx)
-	for failures, timeout := 0, firstResponse; failures < removeAttempts; timeout = removeTimeout {
+	for failures, timeout := 0, firstResponse; failures < requestAttempts; timeout = min(2*timeout, removeTimeout) {
 		var tokens, settled []*azservicebus.ReceivedMessage
 		for sequence, token := range s.locks {
 			if action == delivery.Abandon || s.wanted[sequence] {

@@ -167,10 +167,21 @@ func TestCredits_ThrottledDiscardFinishes(t *testing.T) {
 	onNamespace(t, 100, 60, func(t *testing.T, f *fixture.Fixture) {
 		api := startAPI(f, 100)
 		f.OfferCredits("tasks", 200)
-		done := discardAll(t, api)
+		response, err := api.DiscardDeadLetters(t.Context(), client.BulkRequest{Reason: "test"})
+		f.Must(err)
+		// The SDK's jitter decides whether the removal ends within the request's two minutes.
+		for _, r := range response.Results {
+			gone := countEvents(f, func(e control.Event) bool { return removed(e) && e.Key == fmt.Sprint("dead-", r.Sequence) })
+			if gone != 1 && !strings.Contains(r.Detail, "background") {
+				t.Errorf("%+v is still in the queue", r)
+			}
+		}
+		for start := time.Now(); countEvents(f, removed) < 60 && time.Since(start) < 10*time.Minute; {
+			time.Sleep(10 * time.Second)
+		}
 		throttled := countEvents(f, func(e control.Event) bool { return e.Kind == "throttled" && e.Client == "orchestrator" })
-		if gone := countEvents(f, removed); done != 60 || gone != 60 || throttled == 0 {
-			t.Errorf("%d discarded and %d removed, with %d requests throttled; want 60, and some throttled", done, gone, throttled)
+		if gone := countEvents(f, removed); response.Done != 60 || gone != 60 || throttled == 0 {
+			t.Errorf("%d discarded and %d removed, with %d requests throttled; want 60, and some throttled", response.Done, gone, throttled)
 		}
 	})
 }
@@ -191,6 +202,22 @@ func TestCredits_RequestsMeetTheirDeadlinesOnALongQueue(t *testing.T) {
 		time.Sleep(30 * time.Minute)
 		if gone := countEvents(f, func(e control.Event) bool { return removed(e) && e.Key == "dead-1500" }); gone != 1 || countEvents(f, removed) != 1 {
 			t.Errorf("%d dead letters were removed, want the last one", countEvents(f, removed))
+		}
+	})
+}
+
+// A bulk command has more time than a list.
+func TestCredits_DiscardOutlastsHalfAMinuteOfThrottling(t *testing.T) {
+	onNamespace(t, 1000, 60, func(t *testing.T, f *fixture.Fixture) {
+		api := startAPI(f, 1000)
+		rule := f.Arm(control.Rule{
+			Match: control.Match{Service: "servicebus", Client: "orchestrator", Operation: "peek"},
+			Do:    "answer", Status: 503, Condition: "com.microsoft:server-busy",
+		})
+		time.AfterFunc(30*time.Second, func() { f.Disarm(rule) })
+		start := time.Now()
+		if done := discardAll(t, api); done != 60 || time.Since(start) < 30*time.Second {
+			t.Errorf("%d discarded after %v; want 60, after the throttling", done, time.Since(start))
 		}
 	})
 }

@@ -75,3 +75,22 @@ func TestStall_ShowsInTheDashboardAndTheAPI(t *testing.T) {
 		})
 	}
 }
+
+// taskctl waits 30 seconds for a response, and would then blame the orchestrator.
+func TestDeadLetters_NameAnUnavailableBrokerInTime(t *testing.T) {
+	for _, rule := range []control.Rule{{Do: "silence"}, {Do: "answer", Condition: "com.microsoft:server-busy"}, {Do: "detach", Condition: "amqp:internal-error"}} {
+		t.Run(rule.Do, func(t *testing.T) {
+			fixture.Run(t, fixture.Options{ServiceBus: fixture.Deployed(t)}, func(t *testing.T, f *fixture.Fixture) {
+				s, _ := services.StartOrchestrator(f, "o1", func(*orchestratorsvc.Config, *process.Deps) {})
+				time.Sleep(time.Second)
+				rule.Match = control.Match{Service: "servicebus", Client: "o1", Operation: "peek"}
+				f.Arm(rule)
+				start, w := time.Now(), httptest.NewRecorder()
+				s.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/dead-letters", nil))
+				if took := time.Since(start); took >= 30*time.Second || w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "Service Bus") {
+					t.Errorf("after %v: %d %s", took, w.Code, w.Body)
+				}
+			})
+		})
+	}
+}
