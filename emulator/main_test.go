@@ -10,12 +10,14 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -53,6 +55,9 @@ func start(t *testing.T, args ...string) *program {
 	}
 	if err := lines.Err(); err != nil {
 		t.Fatalf("not ready: %v; %v", err, <-p.ended)
+	}
+	if !holdsAddress(p.address["control"]) {
+		t.Fatalf("no socket at %s", p.address["control"])
 	}
 	transport := &http.Transport{}
 	p.client = &http.Client{Transport: transport}
@@ -99,13 +104,30 @@ func (p *program) end() {
 	p.client.CloseIdleConnections()
 	wantNothingLeft(p.t)
 	for name, address := range p.address {
-		l, err := (&net.ListenConfig{}).Listen(p.t.Context(), "tcp", address)
-		if err != nil {
-			p.t.Errorf("the port of %s is still taken: %v", name, err)
-			continue
+		if holdsAddress(address) {
+			p.t.Errorf("the port of %s is still taken: %s", name, address)
 		}
-		_ = l.Close()
 	}
+}
+
+// holdsAddress reports whether this process has a socket at an address. Listening there would
+// not tell, because another process can take a port as soon as it is free.
+func holdsAddress(address string) bool {
+	const maxDescriptors = 4096
+	want := netip.MustParseAddrPort(address)
+	for fd := range maxDescriptors {
+		var got netip.AddrPort
+		switch name, _ := syscall.Getsockname(fd); a := name.(type) { // nil unless it is a socket
+		case *syscall.SockaddrInet4:
+			got = netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
+		case *syscall.SockaddrInet6:
+			got = netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port))
+		}
+		if got == want {
+			return true
+		}
+	}
+	return false
 }
 
 // wantNothingLeft fails if a goroutine runs code of the emulator or serves HTTP.

@@ -199,8 +199,8 @@ func loadAndKill(t *testing.T, v *victim, s survivor, round int) {
 	v.doomed.Store(true)
 	v.kill()
 	cancel() // an SDK would wait for an answer that does not come
+	end()    // go-amqp can ignore the cancellation until its link is closed
 	working.Wait()
-	end()
 	if err != nil {
 		t.Fatalf("load: %v", err)
 	}

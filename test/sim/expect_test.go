@@ -91,9 +91,11 @@ func transitionOf(id string) func(control.Event) bool {
 	}
 }
 
+// onBroker matches an event of Service Bus, except a release. The SDK releases a message that
+// arrives between two receive calls, and no handler sees that delivery.
 func onBroker(kind, entity, key string) func(control.Event) bool {
 	return func(e control.Event) bool {
-		return e.Service == "servicebus" && e.Kind == kind && e.Entity == entity && e.Key == key
+		return e.Service == "servicebus" && e.Kind == kind && e.Entity == entity && e.Key == key && e.Disposition != "released"
 	}
 }
 

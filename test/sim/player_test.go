@@ -219,7 +219,9 @@ func (pl *player) quiesce() {
 	defer cancel()
 	left := map[string]int{}
 	_, err := pl.hub.WaitEvent(ctx, 0, func(e control.Event) bool {
-		countMessages(left, e)
+		if countMessages(left, e); e.Seq > uint64(len(pl.h.events)) {
+			pl.keepEvents()
+		}
 		return pl.hub.Last() == e.Seq && pl.h.running() == 0 && quiet(left)
 	})
 	pl.h.stuck = err != nil
@@ -229,6 +231,11 @@ func (pl *player) quiesce() {
 		pl.discardAll()
 	}
 	synctest.Wait()
+}
+
+// keepEvents copies the new events to the history. The hub retains fewer than a throttled drain can log.
+func (pl *player) keepEvents() {
+	pl.h.events = append(pl.h.events, pl.hub.Events(uint64(len(pl.h.events)))...)
 }
 
 // countMessages updates the number of messages in each entity.
@@ -263,8 +270,7 @@ func (pl *player) finish() {
 	if err := pl.h.close(); err != nil {
 		pl.reportProblem(err.Error())
 	}
-	pl.h.events = pl.hub.Events(0)
-	if len(pl.h.events) > 0 && pl.h.events[0].Seq != 1 {
+	if pl.keepEvents(); len(pl.h.events) > 0 && pl.h.events[len(pl.h.events)-1].Seq != uint64(len(pl.h.events)) {
 		pl.reportProblem("the history is longer than the event log")
 	}
 	for _, e := range pl.h.events {
