@@ -163,10 +163,11 @@ func (w *workflowHistory) look(id string) (taskReport, bool) {
 	return r, ok
 }
 
-// ended reports whether a workflow has no step or compensation left to run.
+// ended reports whether a workflow has no step or compensation left to run. If the message of a
+// later replay is dead-lettered, the reason is the dead letter's, and only the verdict shows the end.
 func (r taskReport) ended() bool {
 	return r.status == "COMPLETED" || r.status == "CANCELLED" || r.status == "FAILED" && r.effect == "compensated" ||
-		r.status == "FAILED" && r.failedStep == "" && (r.reason == "WorkflowFailed" || r.reason == "DownstreamRejected")
+		r.status == "FAILED" && r.failedStep == "" && (r.reason == "WorkflowFailed" || r.reason == "DownstreamRejected" || r.verdict == "inert")
 }
 
 // round is the operator's look at every task. It reports whether any is unfinished.
