@@ -231,8 +231,9 @@ func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement
 	})
 }
 
-// outlastThrottling repeats a management request each second, for two minutes.
-var outlastThrottling = policy.RetryOptions{MaxRetries: 120, RetryDelay: second, MaxRetryDelay: second}
+// outlastThrottling repeats a management request each second, for an hour. With a few credits a
+// second, one peek can overdraw the namespace for minutes.
+var outlastThrottling = policy.RetryOptions{MaxRetries: 3600, RetryDelay: second, MaxRetryDelay: second}
 
 // alter updates an entity, which detaches its links, or disables it for the step's duration, so
 // that no link can attach.
