@@ -20,7 +20,7 @@ const (
 	maxSendPause = 8 * time.Minute
 )
 
-// schedulingPause keeps retries in place. After it, one retry is scheduled as a trial.
+// schedulingPause keeps retries in place. After it, one retry is scheduled as a probe.
 //
 // It also follows a retry whose original could not be completed, because both are then delivered.
 // It doubles with each such duplicate, or a throttled queue could gain them as fast as it loses them.
@@ -40,7 +40,7 @@ func (r *receiveLoop) retryQueue() string { return cmp.Or(r.RetryQueue, r.Queue)
 // scheduleRetry sends a scheduled retry and reports whether Service Bus has it.
 func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
 	pause := r.pause.Load()
-	if d.tooLarge || pause != nil && !r.startTrial(pause) {
+	if d.tooLarge || pause != nil && !r.startProbe(pause) {
 		return false
 	}
 	if err := r.sendRetry(ctx, d, s); err != nil {
@@ -58,8 +58,8 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 	return true
 }
 
-// startTrial reports whether the pause has ended, and repeats it for every other caller.
-func (r *receiveLoop) startTrial(pause *schedulingPause) bool {
+// startProbe reports whether the pause has ended, and repeats it for every other caller.
+func (r *receiveLoop) startProbe(pause *schedulingPause) bool {
 	return time.Since(pause.since) >= pause.length && r.pause.CompareAndSwap(pause, &schedulingPause{time.Now(), pause.length})
 }
 
