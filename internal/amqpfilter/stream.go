@@ -10,10 +10,11 @@ import (
 
 // Performatives, and the positions of their fields, from section 2.7 of AMQP 1.0.
 const (
-	attach, transfer, disposition, detach, end = 0x12, 0x14, 0x15, 0x16, 0x17
+	attach, transfer, disposition, detach, end, closeConnection = 0x12, 0x14, 0x15, 0x16, 0x17, 0x18
 
-	fieldHandle, fieldFormat, fieldMore, fieldAborted = 0, 3, 5, 9 // of a transfer; a detach starts with its handle too
-	fieldRole, fieldMaxMessageSize                    = 2, 10      // of an attach
+	fieldHandle, fieldFormat, fieldMore, fieldAborted              = 0, 3, 5, 9  // of a transfer; a detach starts with its handle too
+	fieldAttachHandle, fieldRole, fieldSource, fieldMaxMessageSize = 1, 2, 5, 10 // of an attach
+	fieldError, fieldDetachError                                   = 0, 2        // of an end or a close, and of a detach
 )
 
 const (
@@ -26,6 +27,7 @@ const (
 type stream struct {
 	rewrite func(format uint64, message []byte) []byte // returns nil to keep the message
 	inbound bool
+	mask    mask
 
 	started bool   // the protocol header has passed
 	foreign bool   // the peer does not speak AMQP, which go-amqp will report
@@ -86,10 +88,13 @@ func (s *stream) filterFrame(raw []byte) {
 	f := frame{head: raw[:len(raw)-len(payload)], payload: payload}
 
 	var fields [fieldAborted + 1]av.Value
-	if kind == transfer || kind == detach || kind == attach {
+	if kind == attach || kind == transfer || kind >= detach {
 		list.Fields(fields[:])
 	}
 	var changed av.Value
+	if s.inbound {
+		changed = s.mask.apply(channel, kind, list, fields[:])
+	}
 	switch {
 	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // the peer sends
 		changed = withoutSizeLimit(list)

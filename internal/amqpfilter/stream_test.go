@@ -108,6 +108,7 @@ func FuzzStream(f *testing.F) {
 	for _, message := range [][]byte{enclosing("statusCode", decimal), enclosing("operation", standIn(decimal))} {
 		f.Add(slices.Concat(transferOf(1, 0, true, message[:5]), transferOf(1, 0, false, message[5:])), uint8(7))
 	}
+	f.Add(frameOf(1, end, nil, slices.Concat(unhex("00 531d"), listOf(str("com.microsoft:timeout")))), uint8(3))
 	f.Fuzz(func(t *testing.T, frames []byte, chunk uint8) {
 		in := slices.Concat(protocolHeader, frames)
 		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true}, {rewrite: restoreTransfer}} {

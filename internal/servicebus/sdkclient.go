@@ -297,7 +297,7 @@ func (c *connection) dial(ctx context.Context, args azservicebus.NewWebSocketCon
 	if c.isStuck() { // Close may have missed this socket
 		return nil, errors.Join(errStuck, socket.Close())
 	}
-	return maskConditions(socket), nil
+	return socket, nil
 }
 
 // Close ends a connection that may be stuck. It closes the socket itself, because the SDK may never get that
