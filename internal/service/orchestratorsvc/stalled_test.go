@@ -76,7 +76,7 @@ func TestStall_ShowsInTheDashboardAndTheAPI(t *testing.T) {
 	}
 }
 
-// taskctl waits 30 seconds for a response, and would then blame the orchestrator.
+// taskctl waits 30 seconds for a list, and would then blame the orchestrator. The groups have longer.
 func TestDeadLetters_NameAnUnavailableBrokerInTime(t *testing.T) {
 	for _, rule := range []control.Rule{{Do: "silence"}, {Do: "answer", Condition: "com.microsoft:server-busy"}, {Do: "detach", Condition: "amqp:internal-error"}} {
 		t.Run(rule.Do, func(t *testing.T) {
@@ -85,10 +85,12 @@ func TestDeadLetters_NameAnUnavailableBrokerInTime(t *testing.T) {
 				time.Sleep(time.Second)
 				rule.Match = control.Match{Service: "servicebus", Client: "o1", Operation: "peek"}
 				f.Arm(rule)
-				start, w := time.Now(), httptest.NewRecorder()
-				s.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/dead-letters", nil))
-				if took := time.Since(start); took >= 30*time.Second || w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "Service Bus") {
-					t.Errorf("after %v: %d %s", took, w.Code, w.Body)
+				for path, limit := range map[string]time.Duration{"/v1/dead-letters": 30 * time.Second, "/v1/dead-letters/groups": time.Minute} {
+					start, w := time.Now(), httptest.NewRecorder()
+					s.Handler().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost"+path, nil))
+					if took := time.Since(start); took >= limit || w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "Service Bus") {
+						t.Errorf("%s after %v: %d %s", path, took, w.Code, w.Body)
+					}
 				}
 			})
 		})
