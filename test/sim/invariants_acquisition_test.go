@@ -12,8 +12,8 @@ import (
 // acquisition is a write that acquired a claim. Its writer may not know that it succeeded.
 type acquisition struct {
 	by       string
-	at       time.Time
-	readBack bool // its owner has read it back
+	until    time.Time // a later read belongs to another attempt, such as a retry in place
+	readBack bool      // its owner has read it back
 	used     bool
 	excused  bool // a fault may have kept its owner from using it
 }
@@ -35,7 +35,7 @@ func (i *inspection) claimRead(e *control.Event) {
 		return
 	}
 	g := s.acquisition
-	if e.Status != 200 || e.Rule != "" || i.now.at.Sub(g.at) > 15*second {
+	if e.Status != 200 || e.Rule != "" || i.now.at.After(g.until) {
 		g.excused = true
 		return
 	}
@@ -170,6 +170,20 @@ func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) { // C9
 		i.checkUsed("82f3", next)
 		if found := len(i.violations) == 1 && i.violations[0].Invariant == "C9"; found == abandoned {
 			t.Errorf("abandoned %t: %+v", abandoned, i.violations)
+		}
+	}
+}
+
+// An owner cannot use a lease that has expired before its next read.
+func TestInspection_ReadAfterTheLeaseConfirmsNothing(t *testing.T) { // C9
+	for after, want := range map[time.Duration]int{8 * second: 1, 10 * second: 0} {
+		i := inspect(&history{witness: &witness{}})
+		next := &document{Status: "IN_PROGRESS", Owner: "worker-1/5e/a0", Fence: 1, Starts: 1, Lease: 9}
+		i.acquired("82f3", nil, next, "worker-1")
+		i.now.at = i.now.at.Add(after)
+		i.claimRead(&control.Event{Service: "cosmos", Kind: "request", Entity: "claims", Client: "worker-1", Key: "82f3", Operation: "read", Status: 200})
+		if i.checkUsed("82f3", next); len(i.violations) != want {
+			t.Errorf("a read after %v: %+v, want %d violations", after, i.violations, want)
 		}
 	}
 }

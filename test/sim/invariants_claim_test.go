@@ -130,7 +130,8 @@ func (p *plan) latestCall() time.Duration {
 func (i *inspection) acquired(id string, old, next *document, by string) {
 	i.exercise("C3")
 	s := i.claimOf(id)
-	s.acquisition = &acquisition{by: by, at: i.now.at, excused: slices.Contains(s.abandonedBy, by)}
+	until := i.now.at.Add(min(15*second, time.Duration(next.Lease)*second))
+	s.acquisition = &acquisition{by: by, until: until, excused: slices.Contains(s.abandonedBy, by)}
 	if pod(next.Owner) != by {
 		i.violate("C4", "claim %s is acquired for %s by %s", id, next.Owner, by)
 	}
