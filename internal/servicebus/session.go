@@ -51,6 +51,25 @@ type session struct {
 type heldSessions struct {
 	mu   sync.Mutex
 	byID map[string]*session
+
+	failures int   // consecutive receive calls that have failed, in any session
+	failure  error // of the last one
+}
+
+// recordReceive takes the result of a receive call.
+func (h *heldSessions) recordReceive(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.failures, h.failure = h.failures+1, err; err == nil {
+		h.failures = 0
+	}
+}
+
+// closed returns how many sessions in a row have failed to receive, and the last error.
+func (h *heldSessions) closed() (int, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.failures, h.failure
 }
 
 // get returns the holder of an id, or nil.
@@ -84,13 +103,20 @@ var errNoSession = errors.New("no session has messages")
 var errUnsettled = errors.New("a message of the session was not settled")
 
 // startSession accepts a session and starts its goroutine. Finding none is not an error, and
-// proves that Service Bus is reachable.
+// proves that Service Bus is reachable. An accept proves nothing while sessions keep closing.
 func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err error) {
 	s, err := r.accept(ctx, r.Client.sdk)
 	if err != nil && !errors.Is(err, errNoSession) {
 		return 0, err
 	}
-	r.reportReceiving(ctx)
+	if s == nil {
+		r.sessions.recordReceive(nil)
+	}
+	if r.outage.closed, err = r.sessions.closed(); r.outage.keepsClosing() {
+		r.reportOutage(ctx, err) // each session backs off in its own slot
+	} else {
+		r.reportReceiving(ctx)
+	}
 	if s == nil {
 		return 0, nil
 	}
@@ -113,6 +139,12 @@ func (e earlyDeadline) Deadline() (time.Time, bool) {
 // interrupted, and the second finds the connection closed and replaces it.
 const acceptAttempts = 3
 
+// interrupted reports whether an accept may have lost its connection. If the SDK reconnects between
+// the token and the attach, Service Bus rejects the attach as unauthorised.
+func interrupted(err error) bool {
+	return deadConnection(err) || codeOf(err) == azservicebus.CodeConnectionLost || codeOf(err) == azservicebus.CodeUnauthorizedAccess
+}
+
 // accept locks the next session that has messages.
 func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, error) {
 	limited, cancel := context.WithTimeout(ctx, sessionWait+sessionResponse)
@@ -125,7 +157,7 @@ func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, 
 		return sdk.AcceptNextSessionForSubscription(request, r.Topic, r.Subscription, nil)
 	}
 	sdk, err := client.AcceptSession(request, r.entity, next)
-	for attempt := 1; attempt < acceptAttempts && codeOf(err) == azservicebus.CodeConnectionLost; attempt++ {
+	for attempt := 1; attempt < acceptAttempts && interrupted(err); attempt++ {
 		sdk, err = client.AcceptSession(request, r.entity, next)
 	}
 	if err == nil {
@@ -182,7 +214,7 @@ func (r *receiveLoop) receiveSession(ctx, work context.Context, s *session) erro
 			break
 		}
 		m, err := r.nextInSession(ctx, s)
-		if m == nil {
+		if r.sessions.recordReceive(err); m == nil {
 			return err
 		}
 		s.received++

@@ -250,3 +250,32 @@ func TestSession_LockIsNotUnderestimated(t *testing.T) { // S11
 		}
 	})
 }
+
+// Every accept succeeds, so only the sessions themselves show the outage.
+func TestSession_IsNotReadyWhileItsLinksKeepClosing(t *testing.T) { // S8
+	for _, do := range []string{"detach", "end", "close"} {
+		for _, slots := range []int{1, 8} {
+			t.Run(fmt.Sprint(do, "/", slots), func(t *testing.T) {
+				inBubble(t, func(t *testing.T, w *world) {
+					r := w.sessions(slots)
+					r.Attachment = new(Attachment)
+					w.client = w.dial("sender")
+					defer w.run(r, complete)()
+					rule := w.arm(control.Rule{Do: do, Condition: condBusy, Match: control.Match{Operation: "deliver"}})
+					w.sendTo("a", "82f3")
+					for range 5 {
+						if time.Sleep(time.Minute); r.Attachment.Check(t.Context()) == nil {
+							t.Fatal("the receiver is ready")
+						}
+					}
+					w.Disarm(rule)
+					time.Sleep(time.Minute)
+					w.Must(r.Attachment.Check(t.Context()))
+					w.settled("82f3")
+					w.loggedTimes(1, "level=WARN", `msg="not receiving"`)
+					w.loggedTimes(1, `msg="receiving again"`)
+				})
+			})
+		}
+	}
+}
