@@ -49,7 +49,7 @@ func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (s
 	if err == nil {
 		scheduled := action == delivery.ScheduleRetry
 		if action, err = r.settle(ctx, d, action, s); scheduled {
-			r.recordOriginal(ctx, err)
+			r.recordOriginal(ctx, d, err)
 		}
 	}
 	if handled && (s.Action != delivery.ScheduleRetry || s.Err == nil && err != nil) {

@@ -23,7 +23,8 @@ const (
 // schedulingPause keeps retries in place. After it, one retry is scheduled as a probe.
 //
 // It also follows a retry whose original could not be completed, because both are then delivered.
-// It doubles with each such duplicate, or a throttled queue could gain them as fast as it loses them.
+// It doubles with each such duplicate, and with each retry that may have arrived although its send
+// failed. Otherwise a throttled queue could gain duplicates as fast as it loses them.
 type schedulingPause struct {
 	since  time.Time
 	length time.Duration
@@ -43,19 +44,19 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 	if d.tooLarge || pause != nil && !r.startProbe(pause) {
 		return false
 	}
-	if err := r.sendRetry(ctx, d, s); err != nil {
+	err := r.sendRetry(ctx, d, s)
+	if pause != nil && (err == nil || errors.Is(err, message.ErrUnknown)) { // until the original is completed
+		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
+	}
+	if err != nil {
 		level := slog.LevelDebug
 		d.tooLarge = errors.Is(err, delivery.ErrTooLarge) // which does not pause the retries of others
 		if d.tooLarge || r.pauseScheduling() {
 			level = slog.LevelWarn
 		}
 		r.Log.LogAttrs(ctx, level, "retrying in place", append(d.logAttrs(), slog.String("remedy", sendRemedy(err)), slog.Any("err", err))...)
-		return false
 	}
-	if pause != nil { // until the original is completed
-		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
-	}
-	return true
+	return err == nil
 }
 
 // startProbe reports whether the pause has ended, and repeats it for every other caller.
@@ -69,13 +70,16 @@ func (r *receiveLoop) pauseScheduling() bool {
 }
 
 // recordOriginal takes the result of completing a message whose retry is scheduled.
-func (r *receiveLoop) recordOriginal(ctx context.Context, err error) {
-	if err != nil {
-		r.pauseScheduling()
-	} else if r.pause.Swap(nil) != nil {
+func (r *receiveLoop) recordOriginal(ctx context.Context, d *lockedMessage, err error) {
+	switch {
+	case err != nil && r.pauseScheduling():
+		r.Log.LogAttrs(ctx, slog.LevelWarn, "retrying in place", append(d.logAttrs(), slog.String("remedy", noSendRemedy), slog.Any("err", err))...)
+	case err == nil && r.pause.Swap(nil) != nil:
 		r.Log.LogAttrs(ctx, slog.LevelInfo, "scheduling retries again")
 	}
 }
+
+const noSendRemedy = "none needed: retries are scheduled again when Service Bus accepts them"
 
 func sendRemedy(err error) string {
 	switch {
@@ -88,7 +92,7 @@ func sendRemedy(err error) string {
 	case errors.Is(err, message.ErrRefused):
 		return "grant this identity the right to send to the queue (Azure Service Bus Data Sender), and check that the queue does not require sessions"
 	}
-	return "none needed: retries are scheduled again when Service Bus accepts them"
+	return noSendRemedy
 }
 
 // sendRetry schedules a retry, by the broker's clock, while the original is still

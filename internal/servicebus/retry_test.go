@@ -129,6 +129,7 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) { // S4
 		if n := scheduledIn(28 * time.Minute); n != 7 {
 			t.Errorf("%d retries were scheduled while no completion succeeded, want 7", n)
 		}
+		w.loggedTimes(1, "level=WARN", "retrying in place")
 		w.Disarm(rule)
 		time.Sleep(8 * time.Minute)
 		failure.Times = 1
@@ -136,6 +137,27 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) { // S4
 		time.Sleep(45 * time.Second)
 		if scheduledIn(15*time.Second) == 0 {
 			t.Error("a completion did not reset the pause")
+		}
+	})
+}
+
+// Without duplicate detection, each attempt to send a retry adds a message.
+func TestRetry_PausesLongerWhileSendsAreNotAcknowledged(t *testing.T) { // S4
+	inBubble(t, func(t *testing.T, w *world) {
+		w.send("orders", "82f3")
+		w.arm(control.Rule{Do: "detach", When: "after", Condition: condBusy, Match: control.Match{Operation: "send"}})
+		defer w.run(Receiver{Client: w.client, Queue: "orders", Slots: 1, LockDuration: time.Minute}, func(context.Context, delivery.Delivery) delivery.Settlement {
+			return delivery.RetryAfter(10 * time.Second)
+		})()
+		time.Sleep(28 * time.Minute)
+		retries := map[string]bool{}
+		for _, e := range w.Hub.Events(0) {
+			if e.Kind == "scheduled" {
+				retries[e.Key] = true
+			}
+		}
+		if len(retries) == 0 || len(retries) > 7 {
+			t.Errorf("%d retries were sent, want 1 to 7", len(retries))
 		}
 	})
 }

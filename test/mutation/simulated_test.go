@@ -116,7 +116,7 @@ var simulationOnlyMutants = []mutant{
 	},
 	{
 		invariants: "S4", description: "the original is settled without a scheduled retry", file: "servicebus/retry.go",
-		original: `		if err := r.sendRetry(ctx, d, s); err != nil {`, replacement: `		if err := error(nil); err != nil {`,
+		original: `	err := r.sendRetry(ctx, d, s)`, replacement: `	err := error(nil)`,
 	},
 	{
 		invariants: "E8", description: "a claim that is held is cancelled", file: "claim/cancel.go",
