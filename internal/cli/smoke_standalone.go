@@ -94,7 +94,11 @@ func backlog(ctx context.Context, bus *servicebus.Client, w sourceWorkers) findi
 	unknown := errors.Is(err, servicebus.ErrBacklogUnknown) || errors.Is(err, message.ErrRefused) && !errors.Is(err, delivery.ErrForwarded)
 	switch age := w.Fleet.Now.Sub(since).Round(time.Second); {
 	case err != nil && !unknown:
-		return finding{w.Entity(), stateBroken, plain(err.Error()), "check the name and the namespace"}
+		next := "check the name and the namespace"
+		if command.NoResponse(err) {
+			next = cmp.Or(servicebus.WhyUnavailable(err), "check the namespace's health and address") + "; then run smoke again"
+		}
+		return finding{w.Entity(), stateBroken, plain(err.Error()), next}
 	case !since.IsZero() && age > registry.Grace:
 		return finding{Check: w.Entity(), State: stateWarning, Detail: fmt.Sprintf("the oldest active message has waited %v", age)}
 	case unknown:
@@ -163,7 +167,7 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 	if existing, err := existingClaim(ctx, db, task); err != nil {
 		return finding{}, command.EndpointError(a.Endpoint, err)
 	} else if existing != nil {
-		return finding{}, command.Usage(fmt.Errorf("nothing was sent: the message's key already has the claim %s", existing.ID), "use a new key")
+		return finding{}, command.Usage(fmt.Errorf("nothing was sent: the message's key already has the claim %s", existing.ID), "taskctl standalone claim shows that task; for another task, use a new key")
 	}
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -174,14 +178,14 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 	if err != nil && strings.Contains(err.Error(), "SessionId was not set") { // the error has no code of its own
 		return finding{}, command.Usage(fmt.Errorf("nothing was sent: queue %s requires sessions", cmp.Or(s.Queue, s.RetryQueue)), "pass --session with a session ID")
 	} else if err != nil {
-		return finding{}, command.EndpointError(a.BrokerHost(), err)
+		return finding{}, keepMessageID(command.EndpointError(a.BrokerHost(), err), m.ID)
 	}
 	id := task.ExecutionID
 	for {
 		stored, err := db.Finder().Claim(ctx, id)
 		switch status := stored.Claim.Status; {
 		case err != nil && !errors.Is(err, message.ErrNotFound):
-			return finding{}, command.EndpointError(a.Endpoint, fmt.Errorf("message %s was sent: %w", m.ID, err))
+			return finding{}, keepMessageID(command.EndpointError(a.Endpoint, fmt.Errorf("message %s was sent: %w", m.ID, err)), m.ID)
 		case status == claim.StatusCompleted:
 			return finding{Check: "message", State: stateHolds, Detail: fmt.Sprintf("handler %s completed message %s, with claim %s", stored.Claim.TaskType, m.ID, id)}, nil
 		case status == claim.StatusFailed:
@@ -191,4 +195,13 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 			return finding{"message", stateBroken, detail, "read the worker's log, and run taskctl standalone list"}, nil
 		}
 	}
+}
+
+// keepMessageID extends the advice for a message that may have arrived. If the worker's key is the
+// MessageId, a second run with a random one would repeat the effect.
+func keepMessageID(err error, id string) error {
+	if e, ok := errors.AsType[*command.Error](err); ok {
+		e.Next = fmt.Sprintf("add --message-id=%q, so that the task cannot run twice; %s", id, e.Next)
+	}
+	return err
 }

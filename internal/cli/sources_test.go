@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"oneeffect/emulator/control"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/handler"
@@ -112,6 +114,40 @@ func TestSmoke_FindsTheClaimFromBeforeTypeFrom(t *testing.T) {
 	s.expect(t, `smoke --subject ship --message {"id":201}`, command.ExitOK, "handler ship completed")
 	if n := ship.calls.Load(); n != 2 {
 		t.Errorf("the handler had %d calls, want 2", n)
+	}
+}
+
+func TestSmoke_AdviceAfterALostAcknowledgementCannotRepeatTheEffect(t *testing.T) {
+	s := startExisting(t)
+	ship := &countedShip{}
+	startShipping(t, s, "w1", ship, func(c *workersvc.Config) { c.Queue, c.Key = "orders", ".messageId" })
+	rule := s.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send"}, When: "after", Do: "silence"})
+	got := taskctl(t, s.env, "smoke", "--timeout=2s", "--subject=ship", `--message={"id":1}`)
+	id := regexp.MustCompile(`next: add --message-id="(.+?)"`).FindStringSubmatch(got.errOut)
+	if got.code != command.ExitUnreachable || id == nil {
+		t.Fatalf("%+v", got)
+	}
+	s.Disarm(rule)
+	for start := time.Now(); ship.calls.Load() == 0 && time.Since(start) < time.Minute; {
+		time.Sleep(20 * time.Millisecond)
+	}
+	s.expect(t, `smoke --subject=ship --message={"id":1} --message-id=`+id[1], command.ExitUsage, "nothing was sent", "standalone claim")
+}
+
+func TestChecks_NameThrottling(t *testing.T) {
+	for line, rule := range map[string]control.Rule{
+		"smoke":  {Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: 503, Condition: "com.microsoft:server-busy"},
+		"doctor": {Match: control.Match{Service: "servicebus", Operation: "admin-read"}, Do: "answer", Status: 429, RetryAfter: control.Duration(time.Millisecond)},
+	} {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			s := startExisting(t)
+			s.register("w1", registry.Setup{Queue: "orders", Format: "json", Key: ".body.id", Types: []string{"ship"}})
+			s.Arm(rule)
+			if got := taskctl(t, s.env, line); got.code == command.ExitOK || !strings.Contains(got.errOut, "the namespace is throttled") {
+				t.Errorf("%+v", got)
+			}
+		})
 	}
 }
 

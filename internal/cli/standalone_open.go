@@ -99,7 +99,7 @@ func (s *standaloneCommand) explain(err error) error {
 		return command.Failed(err, "pass the destination as --error-queue; for a topic, pass TOPIC/subscriptions/NAME")
 	case !queue.Send && errors.Is(err, message.ErrNotFound):
 		return s.missingEntity(queue.Entity)
-	case queue.Send && command.NoResponse(err):
+	case queue.Send && command.NoResponse(err) && servicebus.WhyUnavailable(err) == "":
 		return command.Unreachable(err, "check whether "+s.app.BrokerHost()+" is unreachable or the queue is full or disabled, then run the same command again")
 	case queue.Send && errors.Is(err, message.ErrRefused):
 		return command.Failed(err, "check your right to send to the queue on "+s.app.BrokerHost())

@@ -242,7 +242,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	run([]step{
 		{"list", command.ExitOK, "HandlerChanged (the last failure, in run 2)"},
 		{"replay --all --dry-run", command.ExitOK, `skipped 1 with the verdict "handler changed"`},
-		{"replay 10 --reason=r --retry-queue=closed", command.ExitUnreachable, "full or disabled"},
+		{"replay 10 --reason=r --retry-queue=closed", command.ExitUnreachable, "set its status to Active; then run"},
 		{"replay 10 --reason=r --retry-queue=ordered", command.ExitFailed, "requires sessions only if"},
 		{"replay --failure=HandlerChanged --dry-run", command.ExitOK, "HandlerChanged would be replayed"},
 		{"replay 10 --reason=r --assert-not-applied --replay-settle=0s", command.ExitFailed, "it belongs to run 1"},

@@ -2,6 +2,7 @@ package servicebus
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -75,8 +76,13 @@ func (c *Client) Pace(ctx context.Context, credits int) error {
 
 // untilAdmitted repeats an operation for as long as it reports throttling, up to maxThrottled times.
 func untilAdmitted(ctx context.Context, try func() (throttled bool, err error)) error {
+	var before error
 	for tries := 1; ; tries++ {
-		if throttled, err := try(); !throttled || tries == maxThrottled || message.Pause(ctx, throttledWait) != nil {
+		throttled, err := try()
+		if before != nil && errors.Is(err, context.DeadlineExceeded) {
+			return before // it names the cause
+		}
+		if before = err; !throttled || tries == maxThrottled || message.Pause(ctx, throttledWait) != nil {
 			return err
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -100,6 +102,9 @@ var conditions = map[amqp.ErrCond]error{
 // ErrUnavailable means that Service Bus responds, but accepts no message for an entity at present.
 var ErrUnavailable = errors.New("unavailable")
 
+// ErrThrottled marks throttling that no AMQP error reports.
+var ErrThrottled = errors.New("throttled by Service Bus")
+
 // unavailable has the cause and the fix for each transient rejection of a send.
 var unavailable = map[amqp.ErrCond]string{
 	amqp.ErrCondResourceLimitExceeded: "the entity is full or over a quota: receive from it, or raise its size",
@@ -109,11 +114,21 @@ var unavailable = map[amqp.ErrCond]string{
 }
 
 // WhyUnavailable returns the cause and the fix if err is a transient rejection by Service Bus, or "".
+// It reads the text, because the SDK's codes hide the condition.
 func WhyUnavailable(err error) string {
-	if busy(err) {
+	if err == nil {
+		return ""
+	}
+	if busy(err) || errors.Is(err, ErrThrottled) {
 		return unavailable[condServerBusy]
 	}
-	return unavailable[conditionOf(err)]
+	text := strings.ToLower(err.Error()) // amqpfilter changes the case of some conditions
+	for _, condition := range slices.Sorted(maps.Keys(unavailable)) {
+		if strings.Contains(text, string(condition)) {
+			return unavailable[condition]
+		}
+	}
+	return ""
 }
 
 // deadConnection reports whether the connection or its AMQP session has closed.
