@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -26,6 +27,8 @@ type broker struct {
 	nonce    string
 	queue    string
 	supplied bool // by the caller, so an application may use it
+
+	throttled atomic.Bool // since the current probe started
 }
 
 func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err error) {
@@ -43,7 +46,7 @@ func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err er
 			b.close(ctx)
 		}
 	}()
-	if b.client, err = dial(o.Broker, azservicebus.RetryOptions{}); err != nil {
+	if b.client, err = b.dial(retries); err != nil {
 		return nil, err
 	}
 	if b.sender, err = b.client.NewSender(b.queue, nil); err != nil {
@@ -82,8 +85,13 @@ func (b *broker) make(ctx context.Context, o Options, queue string) error {
 	return nil
 }
 
-func dial(o servicebus.Options, retries azservicebus.RetryOptions) (*azservicebus.Client, error) {
-	options := &azservicebus.ClientOptions{ApplicationID: o.ApplicationID, NewWebSocketConn: o.OpenConn, RetryOptions: retries}
+// retries end after about ten seconds. The SDK's default would outlast a probe, which could then
+// report only its timeout.
+var retries = azservicebus.RetryOptions{MaxRetries: 5, RetryDelay: 250 * time.Millisecond, MaxRetryDelay: 4 * time.Second}
+
+func (b *broker) dial(retries azservicebus.RetryOptions) (*azservicebus.Client, error) {
+	o := b.options
+	options := &azservicebus.ClientOptions{ApplicationID: o.ApplicationID, NewWebSocketConn: b.openConn, RetryOptions: retries}
 	if o.ConnectionString != "" {
 		return azservicebus.NewClientFromConnectionString(o.ConnectionString, options)
 	}
@@ -101,10 +109,12 @@ func (b *broker) close(ctx context.Context) {
 	}
 }
 
-// ask runs a probe, and abandons it if the SDK blocks.
+// ask runs a probe, and abandons it if the SDK blocks. A probe that fails under throttling is
+// inconclusive, because most of them depend on timing.
 func (b *broker) ask(ctx context.Context, p probe[*broker]) (string, bool, error) {
 	var seen string
 	var holds bool
+	b.throttled.Store(false)
 	err := b.watchdog.Call(ctx, func() (err error) {
 		if b.supplied {
 			if _, err := b.peekProbes(ctx, b.receiver); err != nil {
@@ -114,6 +124,9 @@ func (b *broker) ask(ctx context.Context, p probe[*broker]) (string, bool, error
 		seen, holds, err = p.ask(ctx, b)
 		return err
 	})
+	if b.throttled.Load() && (err != nil || !holds) {
+		err = errors.Join(servicebus.ErrThrottled, err)
+	}
 	if err != nil {
 		return "", false, err
 	}
@@ -134,11 +147,13 @@ func (b *broker) receive(ctx context.Context, from *azservicebus.Receiver, id st
 	return b.receiveNow(ctx, from, id, within)
 }
 
+const maxCloses = 3
+
 // receiveNow is receive without a peek. It removes what another probe has left.
 func (b *broker) receiveNow(ctx context.Context, from *azservicebus.Receiver, id string, within time.Duration) (*azservicebus.ReceivedMessage, error) {
 	bounded, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	for {
+	for closes := 0; closes < maxCloses; {
 		found, err := from.ReceiveMessages(bounded, 1, nil)
 		switch {
 		case len(found) > 0 && found[0].MessageID == id:
@@ -155,8 +170,11 @@ func (b *broker) receiveNow(ctx context.Context, from *azservicebus.Receiver, id
 			return nil, nil
 		case err != nil:
 			return nil, err
+		default: // this is how the SDK reports a closed link
+			closes++
 		}
 	}
+	return nil, fmt.Errorf("the receiving link was closed %d times by Service Bus", maxCloses)
 }
 
 // must is receive of a message that has to be there.

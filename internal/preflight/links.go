@@ -16,7 +16,7 @@ import (
 
 // peekBeyondEnd has a client without retries, which would outlast the probe after a rejection.
 func peekBeyondEnd(ctx context.Context, b *broker) (string, bool, error) {
-	client, err := dial(b.options, azservicebus.RetryOptions{MaxRetries: -1})
+	client, err := b.dial(azservicebus.RetryOptions{MaxRetries: -1})
 	if err != nil {
 		return "", false, err
 	}

@@ -52,6 +52,8 @@ type Verdict struct {
 	NotChecked bool `json:"notChecked,omitzero"` // with Options.Standalone, or if Optional
 	Optional   bool `json:"-"`                   // it did not run because of Options.Queue, and is no evidence
 	Fallback   bool `json:"fallback,omitzero"`   // the request was rejected, and it Holds because oneeffect has a plain form
+
+	Unavailable string `json:"-"` // the cause and the fix, if Service Bus was too busy or full for a result
 }
 
 // probe is one question to an endpoint.
@@ -146,6 +148,7 @@ func (p probe[on]) run(ctx context.Context, endpoint on) Verdict {
 		v.Seen, v.Holds, v.Fallback = err.Error(), true, true
 	case err != nil:
 		v.Seen = "inconclusive: " + errors.Join(err, ctx.Err()).Error()
+		v.Unavailable = servicebus.WhyUnavailable(err)
 	}
 	return v
 }
@@ -171,7 +174,7 @@ func unasked[on any](probes []probe[on], why error) []Verdict {
 	var verdicts []Verdict
 	for _, p := range probes {
 		v := p.verdict()
-		v.Seen = "not run: " + why.Error()
+		v.Seen, v.Unavailable = "not run: "+why.Error(), servicebus.WhyUnavailable(why)
 		verdicts = append(verdicts, v)
 	}
 	return verdicts

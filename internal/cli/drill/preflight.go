@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -125,6 +126,7 @@ func (a *app) printPreflight(verdicts []preflight.Verdict, saved string) error {
 	rows := make([][]string, len(verdicts))
 	passed, fallbacks, notChecked := 0, 0, 0
 	var failures []error
+	next := ""
 	for i, v := range verdicts {
 		state := paint(command.Red, "BROKEN")
 		switch {
@@ -138,6 +140,11 @@ func (a *app) printPreflight(verdicts []preflight.Verdict, saved string) error {
 			passed++
 			state = paint(command.Green, "holds")
 		default:
+			if v.Unavailable == "" {
+				next = "do not deploy to these endpoints or record evidence on them until every probe passes"
+			} else {
+				state, next = "unknown", cmp.Or(next, v.Unavailable+"; then run preflight again")
+			}
 			failures = append(failures, fmt.Errorf("%s: %s\n  sent: %s\n  expected: %s\n  observed: %s", v.Probe, v.Reliance, v.Sent, v.Expected, v.Seen))
 		}
 		rows[i] = []string{v.Probe, state, v.Seen}
@@ -162,5 +169,5 @@ func (a *app) printPreflight(verdicts []preflight.Verdict, saved string) error {
 	if len(failures) == 0 {
 		return nil
 	}
-	return command.Failed(command.WithSummary(line, failures), "do not deploy to these endpoints or record evidence on them until every probe passes")
+	return command.Failed(command.WithSummary(line, failures), next)
 }

@@ -1,0 +1,45 @@
+package preflight_test
+
+import (
+	"strings"
+	"testing"
+
+	"oneeffect/emulator/control"
+)
+
+// Throttling says nothing about how the broker behaves, whatever the SDK makes of it.
+func TestRun_NamesThrottling(t *testing.T) { // F1
+	for _, c := range []struct{ operation, do string }{
+		{"complete", "answer"}, {"send", "answer"}, {"renew-lock", "answer"}, {"peek", "answer"}, {"admin-create", "answer"},
+		{"deliver", "detach"}, {"send", "detach"}, {"attach", "detach"}, {"put-token", "close"},
+	} {
+		t.Run(c.operation+"/"+c.do, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				rule := control.Rule{Match: control.Match{Service: "servicebus", Operation: c.operation}, Do: c.do, Condition: "com.microsoft:server-busy"}
+				if c.operation == "admin-create" {
+					rule.Status, rule.Condition = 429, ""
+				}
+				w.Arm(rule)
+				verdicts := w.run()
+				failed := fail(verdicts)
+				if len(failed) == 0 {
+					t.Error("every probe holds")
+				}
+				for _, name := range failed {
+					if v := verdicts[name]; !strings.Contains(v.Unavailable, "throttled") {
+						t.Errorf("%s: %s", name, v.Seen)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestRun_DoesNotReattachWithoutLimit(t *testing.T) { // F1 F4
+	inWorld(t, func(t *testing.T, w *world) {
+		w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "deliver"}, Do: "detach", Condition: "amqp:link:detach-forced"})
+		if v := w.run()["lock-expiry"]; v.Holds || !strings.Contains(v.Seen, "link was closed 3 times") {
+			t.Errorf("%+v", v)
+		}
+	})
+}
