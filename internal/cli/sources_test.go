@@ -136,15 +136,16 @@ func TestSmoke_AdviceAfterALostAcknowledgementCannotRepeatTheEffect(t *testing.T
 
 func TestChecks_NameThrottling(t *testing.T) {
 	for line, rule := range map[string]control.Rule{
-		"smoke":  {Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: 503, Condition: "com.microsoft:server-busy"},
-		"doctor": {Match: control.Match{Service: "servicebus", Operation: "admin-read"}, Do: "answer", Status: 429, RetryAfter: control.Duration(time.Millisecond)},
+		"workers": {Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "answer", Status: 429, RetryAfter: control.Duration(time.Millisecond)},
+		"smoke":   {Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: 503, Condition: "com.microsoft:server-busy"},
+		"doctor":  {Match: control.Match{Service: "servicebus", Operation: "admin-read"}, Do: "answer", Status: 429, RetryAfter: control.Duration(time.Millisecond)},
 	} {
 		t.Run(line, func(t *testing.T) {
 			t.Parallel()
 			s := startExisting(t)
 			s.register("w1", registry.Setup{Queue: "orders", Format: "json", Key: ".body.id", Types: []string{"ship"}})
 			s.Arm(rule)
-			if got := taskctl(t, s.env, line); got.code == command.ExitOK || !strings.Contains(got.errOut, "the namespace is throttled") {
+			if got := taskctl(t, s.env, line); got.code == command.ExitOK || !strings.Contains(got.errOut, " is throttled: ") {
 				t.Errorf("%+v", got)
 			}
 		})

@@ -88,7 +88,11 @@ func (s *standaloneCommand) explain(err error) error {
 	case isSelection:
 		return command.Failed(err, "taskctl standalone list shows the IDs; pass the same --from and --retry-queue. For an overdue claim, first "+resendAdvice)
 	case isRemoval:
-		return command.Failed(err, `repeat a discard; otherwise wait until the tasks have finished, and discard what taskctl standalone list shows as "already done"`)
+		next := `repeat a discard; otherwise wait until the tasks have finished, and discard what taskctl standalone list shows as "already done"`
+		if why := servicebus.WhyUnavailable(err); why != "" {
+			next = why + "; then " + next
+		}
+		return command.Failed(err, next)
 	case errors.Is(err, context.Canceled):
 		return command.Failed(err, "the rows above are done: run the command again for the others")
 	case !isQueue:

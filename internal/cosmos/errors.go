@@ -30,7 +30,7 @@ func (o *operation) translate(err error) error {
 		kind, cause = classify(response.StatusCode, substatus(response)), errors.New(brief(response))
 	}
 	if o.status == http.StatusTooManyRequests {
-		cause = fmt.Errorf("throttled %d times (429): raise the throughput or lower the concurrency: %w", o.throttled, cause)
+		cause = fmt.Errorf("%w %d times (429): raise the throughput or lower the concurrency: %w", ErrThrottled, o.throttled, cause)
 	}
 	switch o.status {
 	case http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusInternalServerError, http.StatusNotImplemented:
@@ -151,3 +151,6 @@ func brief(response *azcore.ResponseError) string {
 	}
 	return text
 }
+
+// ErrThrottled means that the last response to an operation was 429.
+var ErrThrottled = errors.New("throttled")

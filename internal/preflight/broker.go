@@ -91,7 +91,8 @@ var retries = azservicebus.RetryOptions{MaxRetries: 5, RetryDelay: 250 * time.Mi
 
 func (b *broker) dial(retries azservicebus.RetryOptions) (*azservicebus.Client, error) {
 	o := b.options
-	options := &azservicebus.ClientOptions{ApplicationID: o.ApplicationID, NewWebSocketConn: b.openConn, RetryOptions: retries}
+	o.Throttled = func() { b.throttled.Store(true) }
+	options := &azservicebus.ClientOptions{ApplicationID: o.ApplicationID, NewWebSocketConn: o.OpenConn, RetryOptions: retries}
 	if o.ConnectionString != "" {
 		return azservicebus.NewClientFromConnectionString(o.ConnectionString, options)
 	}

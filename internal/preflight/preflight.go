@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/servicebus"
@@ -53,7 +54,7 @@ type Verdict struct {
 	Optional   bool `json:"-"`                   // it did not run because of Options.Queue, and is no evidence
 	Fallback   bool `json:"fallback,omitzero"`   // the request was rejected, and it Holds because oneeffect has a plain form
 
-	Unavailable string `json:"-"` // the cause and the fix, if Service Bus was too busy or full for a result
+	Unavailable string `json:"-"` // the cause and the fix, if the endpoint was too busy or unreachable for a result
 }
 
 // probe is one question to an endpoint.
@@ -93,13 +94,21 @@ func Run(ctx context.Context, o Options) ([]Verdict, error) {
 	return append(ofStore, ofBroker...), nil
 }
 
-func askStore(ctx context.Context, o Options, s *store) []Verdict {
+func askStore(ctx context.Context, o Options, s *store) (verdicts []Verdict) {
 	if o.Standalone {
 		if why := s.unusable(ctx); why != "" {
 			return notChecked(storeProbes, why)
 		}
 	}
-	return askAll(ctx, s, storeProbes)
+	for _, p := range storeProbes {
+		s.throttled.Store(false)
+		v := p.run(ctx, s)
+		if !v.Holds && s.throttled.Load() {
+			v.Unavailable = "Cosmos DB is throttled: raise its throughput, or wait"
+		}
+		verdicts = append(verdicts, v)
+	}
+	return verdicts
 }
 
 // askBroker returns no error but ErrUnusableQueue.
@@ -125,14 +134,6 @@ func askBroker(ctx context.Context, o Options, nonce string) (verdicts []Verdict
 		}
 	}
 	return verdicts, nil
-}
-
-func askAll[on any](ctx context.Context, endpoint on, probes []probe[on]) []Verdict {
-	var verdicts []Verdict
-	for _, p := range probes {
-		verdicts = append(verdicts, p.run(ctx, endpoint))
-	}
-	return verdicts
 }
 
 func (p probe[on]) run(ctx context.Context, endpoint on) Verdict {
@@ -172,9 +173,13 @@ func notChecked[on any](probes []probe[on], why string) []Verdict {
 // unasked are the verdicts of probes that had nothing to ask (F1).
 func unasked[on any](probes []probe[on], why error) []Verdict {
 	var verdicts []Verdict
+	unavailable := servicebus.WhyUnavailable(why)
+	if sdk, ok := errors.AsType[*azservicebus.Error](why); ok && sdk.Code == azservicebus.CodeConnectionLost {
+		unavailable = cmp.Or(unavailable, "the connection to Service Bus keeps failing: check the namespace's health and address")
+	}
 	for _, p := range probes {
 		v := p.verdict()
-		v.Seen, v.Unavailable = "not run: "+why.Error(), servicebus.WhyUnavailable(why)
+		v.Seen, v.Unavailable = "not run: "+why.Error(), unavailable
 		verdicts = append(verdicts, v)
 	}
 	return verdicts

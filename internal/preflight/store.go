@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
@@ -24,6 +25,17 @@ type store struct {
 	client *azcosmos.Client
 	items  *azcosmos.ContainerClient // partitioned by /sku
 	nonce  string
+
+	throttled atomic.Bool // a request has ended with 429 since the current probe started
+}
+
+// Do is a policy that notes throttling.
+func (s *store) Do(r *policy.Request) (*http.Response, error) {
+	response, err := r.Next()
+	if err == nil && response.StatusCode == http.StatusTooManyRequests {
+		s.throttled.Store(true)
+	}
+	return response, err
 }
 
 // ownContainer is created by the Azure templates, so that an operator can run the probes
@@ -34,11 +46,11 @@ const ownContainer = "preflight"
 const keep = 300
 
 func openStore(ctx context.Context, o cosmos.Options, nonce string, standalone bool) (*store, error) {
+	s := &store{nonce: nonce}
 	options := &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: o.Transport, Telemetry: policy.TelemetryOptions{ApplicationID: o.ApplicationID},
-		PerCallPolicies: []policy.Policy{feedHeaders{}},
+		PerCallPolicies: []policy.Policy{feedHeaders{}, s},
 	}}
-	s := &store{nonce: nonce}
 	var err error
 	if o.Credential != nil {
 		s.client, err = azcosmos.NewClient(o.Endpoint, o.Credential, options)

@@ -43,3 +43,27 @@ func TestRun_DoesNotReattachWithoutLimit(t *testing.T) { // F1 F4
 		}
 	})
 }
+
+func TestRun_TellsAnUnavailableEndpointFromABrokenOne(t *testing.T) { // F1
+	for want, rule := range map[string]control.Rule{
+		"Cosmos DB is throttled": {Match: control.Match{Service: "cosmos", Operation: "create"}, Do: "answer", Status: 429},
+		"keeps failing":          {Match: control.Match{Service: "servicebus", Operation: "attach"}, Do: "close", Condition: "com.microsoft:timeout"},
+		"":                       {Match: control.Match{Service: "cosmos", Operation: "create"}, Do: "answer", Status: 400},
+	} {
+		t.Run(want, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.Arm(rule)
+				verdicts := w.run()
+				failed := fail(verdicts)
+				if len(failed) == 0 {
+					t.Error("every probe holds")
+				}
+				for _, name := range failed {
+					if v := verdicts[name]; !strings.Contains(v.Unavailable, want) || (v.Unavailable == "") != (want == "") {
+						t.Errorf("%+v", v)
+					}
+				}
+			})
+		})
+	}
+}

@@ -48,6 +48,10 @@ type Options struct {
 	// Management, if set, carries the requests of a Manager.
 	Management policy.Transporter
 
+	// Throttled, if set, is called when the bytes from Service Bus mention throttling. A message can
+	// do so too, so it only serves to explain a failure. Dial sets it.
+	Throttled func()
+
 	// These are optional. The trace context is propagated even without them.
 	Log        *slog.Logger
 	Tracer     trace.Tracer
@@ -59,6 +63,7 @@ type Options struct {
 // first use and reconnects after a failure.
 type Client struct {
 	sdk         *sdkClient
+	throttled   *atomic.Int64 // calls of Options.Throttled
 	identity    *credential
 	sendTimeout time.Duration
 	budgets     *budgets
@@ -85,12 +90,15 @@ func Dial(o Options) (*Client, error) {
 		o.Credential = identity
 	}
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	throttled := new(atomic.Int64)
+	o.Throttled = func() { throttled.Add(1) }
 	sdk, err := newSDKClient(o, log, new(atomic.Int32))
 	if err != nil {
 		return nil, fmt.Errorf("prepare Service Bus client: %w", err)
 	}
 	c := &Client{
 		sdk:         sdk,
+		throttled:   throttled,
 		throttles:   make(map[*Throttle]struct{}),
 		identity:    identity,
 		sendTimeout: cmp.Or(o.SendTimeout, DefaultSendTimeout),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -277,5 +278,22 @@ func TestRemove_ResumesAfterConsecutiveFaults(t *testing.T) { // S14
 				}
 			}
 		}
+	}
+}
+
+func TestRemove_NamesThrottling(t *testing.T) {
+	for operation, do := range map[string]string{"deliver": "detach", "complete": "answer"} {
+		t.Run(operation, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				w.send("tasks", "82f3")
+				stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Reject("Test", "") })
+				w.settled("82f3")
+				stop()
+				w.arm(control.Rule{Do: do, Condition: condBusy, Match: control.Match{Operation: operation}})
+				if left, err := w.client.DeadLetters("tasks").Remove(t.Context(), []int64{1}); len(left) != 1 || !strings.Contains(WhyUnavailable(err), "throttled") {
+					t.Errorf("%v are left: %v", left, err)
+				}
+			})
+		})
 	}
 }

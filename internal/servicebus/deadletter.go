@@ -81,12 +81,16 @@ func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*sdkReceive
 		return translate(op, err)
 	}
 	defer closeWithin(ctx, DefaultSettleTimeout, sdk)
+	throttled := q.client.throttled.Load()
 	if err := translate(op, use(sdk)); err != nil {
 		if errors.Is(err, delivery.ErrForwarded) {
 			return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrDeadLettersForwarded)
 		}
 		if errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) {
 			return err
+		}
+		if q.client.throttled.Load() > throttled && WhyUnavailable(err) == "" {
+			err = fmt.Errorf("%w: %w", ErrThrottled, err)
 		}
 		repeatable := repeatableError(strings.ReplaceAll(err.Error(), message.ErrTransient.Error()+": ", ""))
 		if WhyUnavailable(err) != "" {

@@ -1,6 +1,7 @@
 package servicebus
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -25,7 +26,25 @@ func (o Options) OpenConn(ctx context.Context, args azservicebus.NewWebSocketCon
 	if err != nil {
 		return nil, err
 	}
+	if o.Throttled != nil {
+		conn = throttlingConn{conn, o.Throttled}
+	}
 	return amqpfilter.Wrap(conn), nil
+}
+
+// throttlingConn reports throttling that the SDK hides. It turns a throttled request into a timeout,
+// and a detach into an empty result. It can even report a throttled settlement as done.
+type throttlingConn struct {
+	net.Conn
+	report func()
+}
+
+func (c throttlingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if bytes.Contains(p[:n], []byte(condServerBusy)) {
+		c.report()
+	}
+	return n, err
 }
 
 const emulatorPort = "5672"

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -62,6 +63,8 @@ func EndpointError(endpoint string, err error) error {
 		return Failed(err, "the entity's settings name the destination; see Forwarding and partitioning in docs/existing-queues.md")
 	case servicebus.WhyUnavailable(err) != "":
 		return Unreachable(err, servicebus.WhyUnavailable(err)+"; then run the command again")
+	case errors.Is(err, cosmos.ErrThrottled):
+		return Unreachable(err, "Cosmos DB is throttled: raise its throughput, or wait; then run the command again")
 	case NoResponse(err):
 		return Unreachable(fmt.Errorf("no response from %s: %w", endpoint, err), "run the command again; if that fails too, check the service's health and its address (see taskctl --help), or start the emulators with oneeffect dev")
 	}
