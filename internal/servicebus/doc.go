@@ -53,5 +53,6 @@
 //	     works. Calls in progress and other receivers are not interrupted. Throttling and
 //	     the rejection of one message are not failures. A peek or a removal of dead letters
 //	     continues on the new link. A session whose lock cannot be renewed is accepted again.
-//	     An idle receiver follows within a minute, even if its own link stays open.
+//	     An idle receiver follows within a minute, even if its own link stays open. So does
+//	     one whose namespace stops responding.
 package servicebus

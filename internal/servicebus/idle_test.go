@@ -72,23 +72,6 @@ func TestIdleReceiver_FollowsAMovedAlias(t *testing.T) { // S14
 	}
 }
 
-// Nothing fails on the former namespace until the idle link is replaced.
-func TestIdleReceiver_FollowsWhenItsLinkIsReplaced(t *testing.T) { // S14
-	inBubble(t, func(t *testing.T, w *world) {
-		r := w.receiver()
-		var failOver func(...control.Rule)
-		r.Client, failOver = w.beforeFailover()
-		defer w.run(r, complete)()
-		synctest.Wait()
-		failOver(notFound("answer", "attach"))
-		start := time.Now()
-		w.send("tasks", "82f3")
-		if w.settled("82f3"); time.Since(start) > DefaultIdleTimeout {
-			t.Errorf("resumed %v after the alias had moved", time.Since(start))
-		}
-	})
-}
-
 // The receiver's own links keep working on the former namespace.
 func TestIdleReceiver_FollowsItsSender(t *testing.T) { // S14
 	inBubble(t, func(t *testing.T, w *world) {

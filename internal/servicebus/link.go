@@ -64,11 +64,14 @@ func (r *receiveLoop) replaceLink(work context.Context) error {
 const pingAfter = 25 * time.Second
 
 // checkIdle follows a wait that has found no message, and returns errIdle if the link must be replaced.
-// A namespace that has failed over may leave the link open, and reject only requests. The ping uses the
-// standby link, because a failure would close the receiving one with its messages in transit.
+// A namespace that has failed over may keep serving open links, so the check attaches a new one. That is
+// the standby link, because a failure would close the receiving one with its messages in transit.
 func (r *receiveLoop) checkIdle(ctx context.Context, waited time.Duration) error {
 	r.link.idle += waited
-	if r.link.idle >= r.IdleTimeout*3/4 || r.link.sdk.messages.isLeftBehind() || r.refreshStandby(ctx) {
+	if r.link.idle >= r.IdleTimeout*3/4 || r.link.sdk.messages.isLeftBehind() {
+		return errIdle
+	}
+	if r.resetStandby(ctx); r.refreshStandby(ctx) {
 		return errIdle
 	}
 	return nil

@@ -68,6 +68,11 @@ func (u use) failed(err error) bool {
 	return !busy(err)
 }
 
+// attachTimedOut reports whether a call that may attach a link has had no response.
+func (u use) attachTimedOut(err error) bool {
+	return (u == useAttach || u == useAccept) && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errAbandoned))
+}
+
 // mayHaveClosed reports whether a failure may have closed the link. An error that has a code of the
 // SDK hides its cause.
 func (u use) mayHaveClosed(err error) bool {
@@ -141,12 +146,13 @@ func (l *sdkLink[T]) call(ctx context.Context, u use, f func(T) error) error {
 
 // callOn is call on an instance that has been acquired.
 func (l *sdkLink[T]) callOn(ctx context.Context, in *instance[T], u use, f func(T) error) error {
+	started := time.Now()
 	first := u != useReceive && !in.attached.Load() // a receive waits for messages
 	if first {
 		select {
 		case in.attaching <- struct{}{}:
 		case <-ctx.Done():
-			l.finish(ctx, in, useShared, ctx.Err())
+			l.finish(ctx, in, useShared, started, ctx.Err())
 			return ctx.Err()
 		}
 		if first = !in.attached.Load(); !first {
@@ -154,7 +160,7 @@ func (l *sdkLink[T]) callOn(ctx context.Context, in *instance[T], u use, f func(
 		}
 	}
 	err := in.conn.callWithin(ctx, u.patience(), func() error { return f(in.sdk) })
-	l.finish(ctx, in, u, err)
+	l.finish(ctx, in, u, started, err)
 	if first {
 		<-in.attaching
 	}
@@ -213,7 +219,7 @@ func (l *sdkLink[T]) isLeftBehind() bool {
 }
 
 // finish records the result of a call. A link that may have closed is replaced at once.
-func (l *sdkLink[T]) finish(ctx context.Context, in *instance[T], u use, err error) {
+func (l *sdkLink[T]) finish(ctx context.Context, in *instance[T], u use, started time.Time, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.release(ctx, in)
@@ -222,7 +228,7 @@ func (l *sdkLink[T]) finish(ctx context.Context, in *instance[T], u use, err err
 		in.attached.Store(true)
 		if u != useShared {
 			in.failed = false
-			l.client.record(l.purpose, u, in.conn, err)
+			l.client.record(l.purpose, u, in.conn, started, err)
 		}
 	case u == useShared, in != l.current:
 	case !u.failed(err):
@@ -232,7 +238,7 @@ func (l *sdkLink[T]) finish(ctx context.Context, in *instance[T], u use, err err
 	case errors.Is(err, context.DeadlineExceeded) && time.Since(in.throttled) < replaceEvery: // while the SDK backs off
 	default:
 		in.failed = true
-		l.client.record(l.purpose, u, in.conn, err)
+		l.client.record(l.purpose, u, in.conn, started, err)
 		if u.mayHaveClosed(err) {
 			l.retire(ctx)
 		}

@@ -157,10 +157,19 @@ func TestRecovery_ThrottlingOpensNoConnection(t *testing.T) { // S14
 	}
 }
 
-// attaches returns a function that counts the later attaches.
+// attaches returns a function that counts the later attaches, except those of a receiver's idle
+// checks, which make one peek each. It fails the test if a receiving link has been replaced.
 func (w *world) attaches() func() int {
-	rule := w.arm(control.Rule{Do: "delay", Delay: 1, Match: control.Match{Operation: "attach"}})
-	return func() int { return w.count("rule-reached", func(e control.Event) bool { return e.Rule == rule }) }
+	counter := func(operation string) func() int {
+		rule := w.arm(control.Rule{Do: "delay", Delay: 1, Match: control.Match{Operation: operation}})
+		return func() int { return w.count("rule-reached", func(e control.Event) bool { return e.Rule == rule }) }
+	}
+	attaches, peeks := counter("attach"), counter("peek")
+	return func() int {
+		w.loggedTimes(0, "silent link replaced")
+		w.loggedTimes(0, "not receiving")
+		return attaches() - peeks()
+	}
 }
 
 func TestRecovery_KeepsLinksThatRespond(t *testing.T) { // S14

@@ -44,6 +44,7 @@ type sdkClient struct {
 type failures struct {
 	count       int
 	first, last time.Time
+	silent      bool  // the last one was an attach that waited silentAfter for a response
 	use         use   // of the last one
 	err         error // of the last one
 }
@@ -55,9 +56,13 @@ const forgetAfter = 15 * time.Minute
 // calls, the SDK leaks links and their token renewers, which end only after its client is closed.
 const wornAfter = time.Hour
 
+// silentAfter is how long an attach must have had no response for one failure to suffice. A second one
+// on the same connection could take the rest of the minute in which work must resume.
+const silentAfter = 8 * time.Second
+
 // needsSpare reports whether replacing the link has had its chance, or the connection is worn.
 func (f failures) needsSpare(current *connection) bool {
-	persistent := f.count >= 2 && time.Since(f.first) >= replaceEvery
+	persistent := f.silent || f.count >= 2 && time.Since(f.first) >= replaceEvery
 	return (persistent || f.last.Sub(current.opened) >= wornAfter) && time.Since(f.last) < forgetAfter
 }
 
@@ -125,7 +130,7 @@ func (c *sdkClient) releaseLocked(conn *connection) {
 }
 
 // record counts the result of a call on conn.
-func (c *sdkClient) record(purpose string, u use, conn *connection, err error) {
+func (c *sdkClient) record(purpose string, u use, conn *connection, started time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f, failing := c.failures[purpose]
@@ -135,7 +140,8 @@ func (c *sdkClient) record(purpose string, u use, conn *connection, err error) {
 			maps.DeleteFunc(c.failures, func(_ string, f failures) bool { return time.Since(f.last) >= forgetAfter })
 			f = failures{first: time.Now()}
 		}
-		c.failures[purpose] = failures{count: f.count + 1, first: f.first, last: time.Now(), use: u, err: err}
+		silent := time.Since(started) >= silentAfter && u.attachTimedOut(err)
+		c.failures[purpose] = failures{count: f.count + 1, first: f.first, last: time.Now(), silent: silent, use: u, err: err}
 	case failing && u.succeeded(err) && u.disproves(f.use):
 		delete(c.failures, purpose)
 		if old := c.current.Load(); conn.serial > old.serial && c.users[conn] > 0 {
@@ -246,8 +252,9 @@ func (c *sdkClient) AcceptSession(ctx context.Context, entity string, accept fun
 	if err != nil {
 		return nil, err
 	}
+	started := time.Now()
 	sdk, err := callFor(ctx, conn.Watchdog, useAccept.patience(), func() (*azservicebus.SessionReceiver, error) { return accept(conn.sdk) })
-	c.record(purpose, useAccept, conn, err)
+	c.record(purpose, useAccept, conn, started, err)
 	if err != nil {
 		c.release(conn)
 		return nil, err

@@ -148,10 +148,11 @@ func (s *sdkSession) SessionID() string { return s.sdk.SessionID() }
 func (s *sdkSession) LockedUntil() time.Time { return s.sdk.LockedUntil() }
 
 func (s *sdkSession) ReceiveMessages(ctx context.Context, limit int, o *azservicebus.ReceiveMessagesOptions) ([]*azservicebus.ReceivedMessage, error) {
+	started := time.Now()
 	messages, err := callFor(ctx, s.conn.Watchdog, useReceive.patience(), func() ([]*azservicebus.ReceivedMessage, error) {
 		return orDeadLink(s.sdk.ReceiveMessages(ctx, limit, o))
 	})
-	s.client.record(s.purpose, useReceive, s.conn, err)
+	s.client.record(s.purpose, useReceive, s.conn, started, err)
 	return messages, err
 }
 

@@ -47,7 +47,12 @@ func (r *receiveLoop) resetStandby(work context.Context) {
 	if fresh, err := r.openLink(); err == nil { // fails only if the client is closed
 		r.standby = fresh
 		old.successor.Store(fresh)
-		r.retired.Go(func() { closeWithin(work, r.SettleTimeout, old.sdk) })
+		r.retired.Go(func() {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(work), r.SettleTimeout)
+			defer cancel()
+			old.awaitUsers(ctx)
+			closeWithin(ctx, r.SettleTimeout, old.sdk)
+		})
 	}
 }
 
@@ -77,11 +82,7 @@ func (r *receiveLoop) drainLink(ctx context.Context, l *link) (late []*azservice
 		r.Log.LogAttrs(ctx, slog.LevelDebug, "standby link unavailable", slog.Any("err", err))
 	} else {
 		l.successor.Store(r.standby)
-		for l.users.Load() > 0 {
-			if message.Pause(ctx, time.Millisecond) != nil {
-				break
-			}
-		}
+		l.awaitUsers(ctx)
 		_ = l.sdk.Close(ctx) // after a failure, the link ends with its connection
 	}
 	cancel()
@@ -101,6 +102,15 @@ func (l *link) acquire() *link {
 }
 
 func (l *link) release() { l.users.Add(-1) }
+
+// awaitUsers waits for the renewals and settlements in progress on a link that has a successor.
+func (l *link) awaitUsers(ctx context.Context) {
+	for l.users.Load() > 0 {
+		if message.Pause(ctx, time.Millisecond) != nil {
+			return
+		}
+	}
+}
 
 func (r *receiveLoop) isStopping() bool {
 	select {
