@@ -154,3 +154,6 @@ func brief(response *azcore.ResponseError) string {
 
 // ErrThrottled means that the last response to an operation was 429.
 var ErrThrottled = errors.New("throttled")
+
+// ThrottledAdvice is the cause and the fix that commands print for a 429.
+const ThrottledAdvice = "Cosmos DB is throttled: raise its throughput, or wait"

@@ -104,7 +104,7 @@ func askStore(ctx context.Context, o Options, s *store) (verdicts []Verdict) {
 		s.throttled.Store(false)
 		v := p.run(ctx, s)
 		if !v.Holds && s.throttled.Load() {
-			v.Unavailable = "Cosmos DB is throttled: raise its throughput, or wait"
+			v.Unavailable = cosmos.ThrottledAdvice
 		}
 		verdicts = append(verdicts, v)
 	}

@@ -14,23 +14,11 @@ func TestRun_NamesThrottling(t *testing.T) { // F1
 		{"deliver", "detach"}, {"send", "detach"}, {"attach", "detach"}, {"put-token", "close"},
 	} {
 		t.Run(c.operation+"/"+c.do, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				rule := control.Rule{Match: control.Match{Service: "servicebus", Operation: c.operation}, Do: c.do, Condition: "com.microsoft:server-busy"}
-				if c.operation == "admin-create" {
-					rule.Status, rule.Condition = 429, ""
-				}
-				w.Arm(rule)
-				verdicts := w.run()
-				failed := fail(verdicts)
-				if len(failed) == 0 {
-					t.Error("every probe holds")
-				}
-				for _, name := range failed {
-					if v := verdicts[name]; !strings.Contains(v.Unavailable, "throttled") {
-						t.Errorf("%s: %s", name, v.Seen)
-					}
-				}
-			})
+			rule := control.Rule{Match: control.Match{Service: "servicebus", Operation: c.operation}, Do: c.do, Condition: "com.microsoft:server-busy"}
+			if c.operation == "admin-create" {
+				rule.Status, rule.Condition = 429, ""
+			}
+			wantUnavailable(t, rule, "throttled")
 		})
 	}
 }
@@ -50,20 +38,23 @@ func TestRun_TellsAnUnavailableEndpointFromABrokenOne(t *testing.T) { // F1
 		"keeps failing":          {Match: control.Match{Service: "servicebus", Operation: "attach"}, Do: "close", Condition: "com.microsoft:timeout"},
 		"":                       {Match: control.Match{Service: "cosmos", Operation: "create"}, Do: "answer", Status: 400},
 	} {
-		t.Run(want, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
-				w.Arm(rule)
-				verdicts := w.run()
-				failed := fail(verdicts)
-				if len(failed) == 0 {
-					t.Error("every probe holds")
-				}
-				for _, name := range failed {
-					if v := verdicts[name]; !strings.Contains(v.Unavailable, want) || (v.Unavailable == "") != (want == "") {
-						t.Errorf("%+v", v)
-					}
-				}
-			})
-		})
+		t.Run(want, func(t *testing.T) { wantUnavailable(t, rule, want) })
 	}
+}
+
+// wantUnavailable checks that rule fails some probes, and that each names the cause. "" means none.
+func wantUnavailable(t *testing.T, rule control.Rule, cause string) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.Arm(rule)
+		verdicts := w.run()
+		failed := fail(verdicts)
+		if len(failed) == 0 {
+			t.Error("every probe holds")
+		}
+		for _, name := range failed {
+			if v := verdicts[name]; !strings.Contains(v.Unavailable, cause) || (v.Unavailable == "") != (cause == "") {
+				t.Errorf("%+v", v)
+			}
+		}
+	})
 }

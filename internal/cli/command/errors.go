@@ -64,7 +64,7 @@ func EndpointError(endpoint string, err error) error {
 	case servicebus.WhyUnavailable(err) != "":
 		return Unreachable(err, servicebus.WhyUnavailable(err)+"; then run the command again")
 	case errors.Is(err, cosmos.ErrThrottled):
-		return Unreachable(err, "Cosmos DB is throttled: raise its throughput, or wait; then run the command again")
+		return Unreachable(err, cosmos.ThrottledAdvice+"; then run the command again")
 	case NoResponse(err):
 		return Unreachable(fmt.Errorf("no response from %s: %w", endpoint, err), "run the command again; if that fails too, check the service's health and its address (see taskctl --help), or start the emulators with oneeffect dev")
 	}

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -19,5 +20,26 @@ func TestPreflight_PassesWithAFallbackAndWithoutTopics(t *testing.T) {
 	}
 	if records := preflightRecords(verdicts); len(records) != 2 || !records[0].Preflight.Holds || !records[1].Preflight.Holds {
 		t.Errorf("the evidence is %+v, want two checks that hold", records)
+	}
+}
+
+func TestPreflight_AdvisesAgainstDeployingOnlyIfAProbeIsBroken(t *testing.T) {
+	unknown, broken := preflight.Verdict{Probe: "ttl", Unavailable: "throttled"}, preflight.Verdict{Probe: "etag"}
+	for _, c := range []struct {
+		verdicts []preflight.Verdict
+		next     string
+	}{
+		{[]preflight.Verdict{unknown}, "throttled; then run preflight again"},
+		{[]preflight.Verdict{unknown, broken}, "do not deploy"},
+		{[]preflight.Verdict{broken, unknown}, "do not deploy"},
+	} {
+		var out strings.Builder
+		err := (&app{&command.App{Stdout: &out}}).printPreflight(c.verdicts, "")
+		if e, ok := errors.AsType[*command.Error](err); !ok || e.Code != command.ExitFailed || !strings.HasPrefix(e.Next, c.next) {
+			t.Errorf("%+v: error %#v, want the advice %q", c.verdicts, err, c.next)
+		}
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), "ttl unknown") {
+			t.Errorf("ttl is not unknown in:\n%s", &out)
+		}
 	}
 }
