@@ -86,8 +86,7 @@ recipes: build ## run each recipe in examples/recipes against a stand-in, with a
 sim: ## check the invariants in random fault histories, in virtual time (SEEDS=1000 from seed FIRST=1)
 	@go test -c -o bin/sim.test ./test/sim
 	@cd test/sim && ../../bin/sim.test -test.run=TestStandaloneHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
-	@cd test/sim && ../../bin/sim.test -test.run=TestAdviceHistories -first=$(or $(FIRST),1) -stride=5 -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
-	@cd test/sim && ../../bin/sim.test -test.run=TestWorkflowHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
+	@cd test/sim && ../../bin/sim.test -test.run=TestRandomHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
 	@cd test/sim && ../../bin/sim.test -test.run=TestShortLockHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
 	@cd test/sim && ../../bin/sim.test -test.run=TestChainHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 25 ))
 	@cd test/sim && ../../bin/sim.test -test.run=TestFallbackHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 25 ))

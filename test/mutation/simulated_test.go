@@ -160,12 +160,12 @@ func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 		return simResult{}, fmt.Errorf("build: %w\n%s", err, text)
 	}
 	defer os.Remove(binary)
-	args := []string{"-test.run=^TestHistories$", "-tally=" + filepath.Join(dir, "tally")}
+	args := []string{"-test.run=^TestRandomHistories$"}
 	if check, ok := strings.CutPrefix(m.invariants, advice); ok {
-		args = []string{"-test.run=^TestAdviceHistories$", "-check=" + check}
+		args = []string{"-test.run=^TestHistories$", "-check=" + check}
 	}
 	if check, ok := strings.CutPrefix(m.invariants, workflows); ok {
-		args = []string{"-test.run=^TestWorkflowHistories$", "-check=" + check}
+		args = []string{"-test.run=^TestHistories$", "-check=" + check}
 	}
 	if check, ok := strings.CutPrefix(m.invariants, chains); ok {
 		args = []string{"-test.run=^TestChainHistories$", "-check=" + check}

@@ -104,7 +104,7 @@ func (pl *player) armFor(s step, slot string) (name string) {
 	pl.mu.Lock()
 	pl.armed++
 	rule.Name = fmt.Sprintf("f%d", pl.armed)
-	pl.rules[rule.Name] = s.Kind
+	pl.rules[rule.Name], pl.ruleFeatures[rule.Name] = s.Kind, s.Feature
 	if slot != "" {
 		rule.Match.Client = pl.slots[slot].id
 	}

@@ -18,11 +18,11 @@ var rejections = []int{http.StatusBadRequest, http.StatusInternalServerError, ht
 
 // Random and workflow histories, in turn, on a Cosmos DB that has no patch conditions.
 func TestFallbackHistories(t *testing.T) { // K11 E1 E5 E6 E10
-	playSeeds(t, "fallbacks", func(seed uint64) plan {
-		p := []func(uint64) plan{planOf, workflowPlanOf}[seed%2](seed)
+	playSeeds(t, func(seed uint64) plan {
+		p := []func(uint64) plan{randomPlanOf, planOf}[seed%2](seed)
 		p.RejectForms = rejections[seed/2%uint64(len(rejections))]
 		return p
-	}, cmp.Or(*seeds, 2), *stride, []string{"E1", repeatsSignal})
+	}, cmp.Or(*seeds, 2), []string{"E1", repeatsSignal})
 }
 
 // One task completes at once, one is left to the relay and one to the reconciler.

@@ -159,7 +159,7 @@ var containers = []string{"claims", "executions", "executions", "inventory"}
 // fault chooses one. Five of eight are rules.
 func (c *choice) fault() step {
 	s := step{At: c.time(0, faultPhase-30*second), For: c.time(10*second, 150*second), Target: c.process()}
-	if c.IntN(8) < 5 {
+	if len(c.theme.others) == 0 || len(c.theme.kinds) > 0 && c.IntN(8) < 5 {
 		k := c.theme.kinds[c.IntN(len(c.theme.kinds))]
 		s.Kind, s.Fault = k.name, true
 		s.Rule = c.rule(k)
@@ -281,8 +281,9 @@ func (c *choice) crashPoint(target string, late bool) *control.Rule {
 // choice draws a plan from a seed.
 type choice struct {
 	*rand.Rand
-	plan  *plan
-	theme theme
+	plan    *plan
+	feature string // whose generator draws
+	theme   theme
 }
 
 func (c *choice) time(least, most time.Duration) time.Duration {

@@ -40,31 +40,18 @@ type logLine struct {
 	record  slog.Record
 }
 
-// run plays a plan and checks its history.
-func (p plan) run(t *testing.T) *inspection {
-	if p.Workflows != nil {
-		return playWorkflows(t, p)
-	}
-	if p.Advice != nil {
-		return playAdvice(t, p)
-	}
-	return inspect(play(t, p))
-}
-
 // repeatCommand returns the command that repeats a plan until it fails.
 func (p plan) repeatCommand() string {
-	if p.Advice != nil || p.ShortLock || p.RejectForms != 0 {
-		test := "TestAdviceHistories"
+	if p.Features == nil {
+		test := "TestRandomHistories"
 		if p.RejectForms != 0 {
 			test = "TestFallbackHistories"
-		} else if p.Workflows != nil {
-			test = "TestWorkflowHistories"
 		} else if p.ShortLock {
 			test = "TestShortLockHistories"
 		}
 		return fmt.Sprintf("go test ./test/sim -run '^%s$' -first=%d -seeds=1 -count=%d -failfast", test, p.Seed, *tries)
 	}
-	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d", p.Seed)
+	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d -with=%s -without=%s", p.Seed, *with, *without)
 }
 
 func newHistory(p plan) *history {
@@ -79,7 +66,7 @@ func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*broker
 		_, h.bubble, _ = strings.Cut(head(ownStack()), "synctest ")
 		pl := &player{
 			world: newWorldAt(t, h.plan.pace(), fixture.Options{Cosmos: cosmosemulator.Options{Committed: h.committed, Partitions: 2}}, change...),
-			h:     h, start: time.Now(), slots: map[string]*running{}, rules: map[string]string{}, clocks: map[string]*atomic.Int64{},
+			h:     h, start: time.Now(), slots: map[string]*running{}, rules: map[string]string{}, ruleFeatures: map[string]string{}, clocks: map[string]*atomic.Int64{},
 		}
 		h.hub = pl.hub
 		pl.calls, pl.loggers, pl.clock = h.witness, pl.logger, pl.clockOf

@@ -38,6 +38,7 @@ type inspection struct {
 	h          *history
 	exercised  map[string]int // how often each invariant was exercised
 	violations []violation
+	pairs      []string // of features that acted on the same task
 
 	now         moment
 	jumps       []jump
@@ -50,11 +51,15 @@ type inspection struct {
 	events      eventsSeen
 }
 
-func inspect(h *history) *inspection {
-	i := &inspection{
+func newInspection(h *history) *inspection {
+	return &inspection{
 		h: h, exercised: map[string]int{}, wrote: map[string]control.Event{},
 		claims: map[string]*claimSeen{}, runs: map[string]*executionSeen{}, outbox: map[string]*document{}, stock: map[string]*stockSeen{}, events: newEventsSeen(),
 	}
+}
+
+func inspect(h *history) *inspection {
+	i := newInspection(h)
 	for _, e := range h.events {
 		if e.Service == "cosmos" && e.ETagAfter != "" && e.ETagAfter != e.ETagBefore && e.Status < 300 {
 			i.wrote[e.ETagAfter] = e

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -86,6 +84,7 @@ type step struct {
 	At        time.Duration
 	For       time.Duration `json:",omitempty"`
 	Kind      string
+	Feature   string        `json:",omitempty"` // that added it
 	Fault     bool          `json:",omitempty"` // counted in the tally
 	Droppable bool          `json:",omitempty"`
 	Target    string        `json:",omitempty"` // a process, an execution
@@ -116,8 +115,18 @@ type plan struct {
 	Tasks                              map[string]string // execution → type
 	Payloads                           map[string]string // as submitted, by task
 	Stock                              []stockPlan
-	Advice                             *advicePlan   // nil unless it is an advice or workflow history
-	Workflows                          *workflowPlan // nil unless it is a workflow history
+
+	Features    []string
+	Trouble     trouble  // what they cause
+	Others      []string // the slots of further processes, such as "producer-1"
+	Types       map[string]*taskType
+	Specs       map[string]*taskSpec
+	Children    map[string][]string // of fan-outs
+	Scripts     map[string][]mishap // by effectID
+	Outages     []vendorOutage
+	Morning     time.Duration  // if set, no process runs from the end of the faults until then
+	ResumeFirst bool           // the resume hooks run before the workers return
+	Parts       map[string]any // see planned
 }
 
 // stockPlan is one stock event. Transport is its message id.
@@ -130,7 +139,7 @@ type stockPlan struct {
 	Count     bool
 }
 
-func planOf(seed uint64) plan {
+func randomPlanOf(seed uint64) plan {
 	p := plan{Seed: seed, Clocks: map[string]clockError{}, Tasks: map[string]string{}}
 	c := &choice{Rand: rand.New(rand.NewPCG(seed, 0x0e)), plan: &p}
 	c.theme = themes[c.IntN(len(themes))]
@@ -157,19 +166,6 @@ func planOf(seed uint64) plan {
 	return p
 }
 
-// A failed history must be reproducible from its seed.
-func TestPlan_IsFixedByItsSeed(t *testing.T) {
-	for n := range uint64(50) {
-		p := planOf(n)
-		if !reflect.DeepEqual(p, planOf(n)) {
-			t.Errorf("seed %d makes two plans", n)
-		}
-		if reflect.DeepEqual(p.Steps, planOf(n+1).Steps) {
-			t.Errorf("seeds %d and %d make one plan", n, n+1)
-		}
-	}
-}
-
 func (p *plan) processes() (all []string) {
 	for _, of := range []struct {
 		name string
@@ -179,7 +175,7 @@ func (p *plan) processes() (all []string) {
 			all = append(all, fmt.Sprintf("%s-%d", of.name, i+1))
 		}
 	}
-	return all
+	return append(all, p.Others...)
 }
 
 // process chooses a process, and favours workers.
@@ -191,7 +187,10 @@ func (c *choice) process() string {
 	return all[c.IntN(len(all))]
 }
 
-func (c *choice) add(s step) { c.plan.Steps = append(c.plan.Steps, s) }
+func (c *choice) add(s step) {
+	s.Feature = c.feature
+	c.plan.Steps = append(c.plan.Steps, s)
+}
 
 var taskTypes = []string{
 	"customer.create", "customer.create", "customer.create", "letter.print", "letter.print", "letter.print",

@@ -39,13 +39,14 @@ type player struct {
 	ctx          context.Context // ends with the faults
 	cancelFaults context.CancelFunc
 
-	mu     sync.Mutex
-	slots  map[string]*running
-	rules  map[string]string        // name → kind
-	clocks map[string]*atomic.Int64 // the wall clock error of each process
-	agenda []due
-	armed  int
-	launch func(*running) // starts the process r.id, and sets r.stop
+	mu           sync.Mutex
+	slots        map[string]*running
+	rules        map[string]string        // name → kind
+	ruleFeatures map[string]string        // name → the feature of its step
+	clocks       map[string]*atomic.Int64 // the wall clock error of each process
+	agenda       []due
+	armed        int
+	launch       func(*running) // starts the process r.id, and sets r.stop
 }
 
 // due is a scheduled action.

@@ -34,6 +34,7 @@ func (i *inspection) write(w *bufio.Writer) {
 	p := i.h.plan
 	fmt.Fprintf(w, "plan: seed %d, %d workers of %d slots, %d orchestrators, %d projectors, clocks %v, tasks %v\n",
 		p.Seed, p.Workers, p.Slots, p.Orchestrators, p.Projectors, p.Clocks, p.Tasks)
+	fmt.Fprint(w, p.describe())
 	for _, s := range p.Steps {
 		text, _ := json.Marshal(s)
 		fmt.Fprintf(w, "step: %v for %v: %s\n", s.At, s.For, text)

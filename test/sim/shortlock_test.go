@@ -17,9 +17,9 @@ func (p *plan) pace() pace {
 
 // Calls and most faults outlast the lease of a short lock.
 func TestShortLockHistories(t *testing.T) { // C1 C5 W1 W2
-	playSeeds(t, "short lock", func(seed uint64) plan {
-		p := planOf(seed)
+	playSeeds(t, func(seed uint64) plan {
+		p := randomPlanOf(seed)
 		p.ShortLock = true
 		return p
-	}, cmp.Or(*seeds, few/10), *stride, []string{"C1", "C5", "W1", "W2"})
+	}, cmp.Or(*seeds, few/10), []string{"C1", "C5", "W1", "W2"})
 }

@@ -32,26 +32,23 @@ var (
 	tallyIn  = flag.String("tally", "", "file for the counts")
 )
 
-// few is how many histories `make test` plays. No fault, verdict or invariant may be missing
-// from enough histories that start at seed 1, or from plenty that start anywhere: another
-// hundred can miss a rare fault by chance.
+// few is how many histories `make test` plays. No fault, action or check may be missing from plenty.
 const (
 	few    = 10
-	enough = 100
 	plenty = 1000
 )
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if *simulate {
-		os.Exit(simulation())
+		os.Exit(simulateInProcesses())
 	}
 	os.Exit(m.Run())
 }
 
-// simulation plays histories in one process per CPU, because a bubble mostly runs one goroutine at
+// simulateInProcesses plays histories in one process per CPU, because a bubble mostly runs one goroutine at
 // a time.
-func simulation() int {
+func simulateInProcesses() int {
 	start := time.Now()
 	fmt.Printf("sim: playing from seed %d (again: make sim SEEDS=%d FIRST=%[1]d)\n", *first, max(*seeds, 1))
 	total, err := children(max(*seeds, 1), runtime.GOMAXPROCS(0))
@@ -61,7 +58,7 @@ func simulation() int {
 		fmt.Println("sim:", err)
 		bad = true
 	}
-	if total.Histories >= enough && *first == 1 || total.Histories >= plenty {
+	if total.Histories >= plenty && *with+*without == "" {
 		for _, what := range total.never() {
 			fmt.Println("sim: never seen:", what)
 			bad = true
@@ -95,7 +92,7 @@ func children(histories, processes int) (*tally, error) {
 			share := (histories - n + processes - 1) / processes
 			command := exec.CommandContext(context.Background(), self, "-test.run=^TestHistories$", "-test.timeout=2h",
 				"-first="+strconv.FormatUint(*first+uint64(n), 10), "-stride="+strconv.Itoa(processes), "-seeds="+strconv.Itoa(share),
-				"-shorten="+strconv.Itoa(*shorten), "-stall="+stallAfter.String(), "-keep="+*keepIn, "-tally="+path)
+				"-shorten="+strconv.Itoa(*shorten), "-stall="+stallAfter.String(), "-keep="+*keepIn, "-check="+*onlyCheck, "-with="+*with, "-without="+*without, "-tally="+path)
 			command.Env = append(os.Environ(), "GOMAXPROCS=1")
 			output, err := command.CombinedOutput()
 			if err != nil {
@@ -118,8 +115,8 @@ func children(histories, processes int) (*tally, error) {
 	return total, errors.Join(errs...)
 }
 
-// Plays random histories with every kind of fault, and checks every invariant against each.
-func TestHistories(t *testing.T) { // C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12 C13 C14 D1 W1 W2 W3 W4 W5 E1 E2 E3 E4 E5 E6 E7 E8 R1 R2 R3 R4 R5 R6 R8 P1 P2 P3 S4
+// Plays random histories, each with some of the features, and runs every check that applies.
+func TestHistories(t *testing.T) { // C16 C17 C18 C19 E10
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
@@ -151,7 +148,7 @@ func (total *tally) play(t *testing.T, share, shares int) {
 	for n := share; n < cmp.Or(*seeds, few); n += shares {
 		number := *first + uint64(n)**stride
 		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) { // the name identifies a history that panics
-			i := inspect(play(t, planOf(number)))
+			i := planOf(number).run(t)
 			total.count(i)
 			if len(i.violations) > 0 {
 				t.Error(i.report(t))
@@ -169,7 +166,7 @@ func TestOneHistory(t *testing.T) {
 		t.Skip("requires -seed, which a failed history prints")
 	}
 	for n := range *tries {
-		i := inspect(play(t, planOf(*seed)))
+		i := planOf(*seed).run(t)
 		if len(i.violations) > 0 {
 			t.Fatalf("seed %d failed in run %d of at most %d\n%s", *seed, n+1, *tries, i.report(t))
 		}
@@ -181,12 +178,11 @@ func TestOneHistory(t *testing.T) {
 // form.
 func (i *inspection) report(t *testing.T) string {
 	var text strings.Builder
-	for n, v := range i.violations {
-		if n == 5 {
-			fmt.Fprintf(&text, "and %d more\n", len(i.violations)-n)
-			break
+	shown := map[string]int{}
+	for _, v := range i.violations {
+		if shown[v.Invariant]++; shown[v.Invariant] <= 2 { // the file has all
+			fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Invariant, v.Seq, v.Text)
 		}
-		fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Invariant, v.Seq, v.Text)
 	}
 	fmt.Fprintf(&text, "again: %s\n", i.h.plan.repeatCommand())
 	shorter, runs := i.shortened(t)
@@ -258,7 +254,7 @@ func TestHistories_ThatOnceFailed(t *testing.T) { // W3 E5
 	}
 	t.Parallel()
 	for _, seed := range []uint64{778, 803, 4567} {
-		if i := planOf(seed).run(t); len(i.violations) > 0 {
+		if i := randomPlanOf(seed).run(t); len(i.violations) > 0 {
 			t.Error(i.report(t))
 		}
 	}

@@ -23,10 +23,11 @@ type tally struct {
 	Faults     map[string]int
 	Verdicts   map[string]int
 	Invariants map[string]int
+	Pairs      map[string]int // of features: the histories in which both acted on one task
 }
 
 func newTally() *tally {
-	return &tally{Faults: map[string]int{}, Verdicts: map[string]int{}, Invariants: map[string]int{}}
+	return &tally{Faults: map[string]int{}, Verdicts: map[string]int{}, Invariants: map[string]int{}, Pairs: map[string]int{}}
 }
 
 // verdicts are the results of a delivery that the processes must log at least once. They are only
@@ -74,6 +75,9 @@ func (t *tally) count(i *inspection) {
 		}
 	}
 	sum(t.Invariants, i.exercised)
+	for _, pair := range i.pairs {
+		t.Pairs[pair]++
+	}
 	for _, s := range i.h.logLines {
 		if v := s.verdict(); v != "" {
 			t.Verdicts[v]++
@@ -110,6 +114,7 @@ func (t *tally) add(other *tally) {
 	sum(t.Faults, other.Faults)
 	sum(t.Verdicts, other.Verdicts)
 	sum(t.Invariants, other.Invariants)
+	sum(t.Pairs, other.Pairs)
 }
 
 func sum(to, from map[string]int) {
@@ -118,36 +123,49 @@ func sum(to, from map[string]int) {
 	}
 }
 
-// never returns the faults, verdicts and invariants that did not occur.
+// tallySection is one table of counts, with the names that must occur.
+type tallySection struct {
+	what   string
+	counts map[string]int
+	wanted []string
+}
+
+func (t *tally) sections() []tallySection {
+	var counts, checks []string
+	for _, f := range features {
+		counts, checks = append(counts, f.counts...), append(checks, f.checks...)
+	}
+	return []tallySection{{"faults and actions", t.Faults, counts}, {"verdicts", t.Verdicts, nil}, {"checks", t.Invariants, checks}}
+}
+
+// never returns the faults, actions, verdicts and checks that did not occur.
 func (t *tally) never() (all []string) {
-	for _, of := range []struct {
-		what   string
-		counts map[string]int
-		wanted []string
-	}{{"fault", t.Faults, kindsOfFaults()}, {"verdict", t.Verdicts, verdicts}, {"promise", t.Invariants, invariants}} {
+	for _, of := range t.sections() {
 		for _, name := range of.wanted {
 			if of.counts[name] == 0 {
-				all = append(all, of.what+" "+name)
+				all = append(all, of.what+": "+name)
 			}
 		}
 	}
 	return all
 }
 
-// print writes the table of all counts.
+// print writes the table of all counts, and the pairs of features that have not met.
 func (t *tally) print(w io.Writer) {
 	fmt.Fprintf(w, "histories at whose end azservicebus left a link's renewals running: %d\n", t.Leaks)
-	for _, of := range []struct {
-		what   string
-		counts map[string]int
-		wanted []string
-	}{{"faults", t.Faults, kindsOfFaults()}, {"verdicts", t.Verdicts, verdicts}, {"promises exercised", t.Invariants, invariants}} {
+	for _, of := range t.sections() {
 		fmt.Fprintf(w, "%s:\n", of.what)
 		names := slices.AppendSeq(slices.Clone(of.wanted), maps.Keys(of.counts))
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
 			fmt.Fprintf(w, "%9d  %s\n", of.counts[name], name)
 		}
+	}
+	possible := possiblePairs()
+	apart := slices.DeleteFunc(slices.Clone(possible), func(pair string) bool { return t.Pairs[pair] > 0 })
+	fmt.Fprintf(w, "pairs of features that never acted on the same task: %d of %d\n", len(apart), len(possible))
+	for _, pair := range apart {
+		fmt.Fprintf(w, "           %s\n", pair)
 	}
 }
 

@@ -53,6 +53,18 @@ type document struct {
 
 	CancelRequested bool `json:"cancelRequested"`
 
+	Workflow struct {
+		Entries []struct {
+			Name, Kind string
+			Rejection  json.RawMessage
+		}
+		Wait struct {
+			Kind, Name string
+			Until      time.Time
+		}
+	} `json:"workflow"`
+	Signals []struct{ Value string } `json:"signals"`
+
 	// What the product reports about this version of a claim. Both are checked against the ledger.
 	effect string
 	replay func(time.Time) claim.Eligibility

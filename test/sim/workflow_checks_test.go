@@ -1,17 +1,15 @@
 package sim
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"oneeffect/internal/message"
-	"oneeffect/internal/standalone"
 )
 
-// The further checks of workflow histories.
+// The checks of workflows.
 const (
 	checkTrail    = "TRAIL"    // every run of a function sees the same outcomes, and they agree with the ledger
 	checkRejected = "REJECTED" // a function sees a rejection only after a final one, with no call in doubt
@@ -22,60 +20,48 @@ const (
 	checkWins     = "WINS"     // a signal that was accepted well before the timeout wins
 )
 
-var workflowChecks = []string{checkOnce, checkCancel, checkMessages, checkEnds, checkTrail, checkRejected, checkUndo, checkEffect, checkTimer, checkSignal, checkWins}
-
 // workflowRecord is what the vendor and Cosmos DB have recorded about one workflow.
 type workflowRecord struct {
-	*workflowHistory
+	*simulation
 	id       string
 	program  []instruction
 	ledger   []ledgerEntry
 	requests []arrival
-	claims   []workflowClaim // every version
-	trail    trail           // of the last request
+	claims   []claimVersion // every version
+	signals  []sentSignal
+	trail    trail // of the last request
 }
 
-// workflowClaim is one version of a claim.
-type workflowClaim struct {
+// claimVersion is one version of a claim.
+type claimVersion struct {
 	commit
-	*document `json:"-"`
-	Workflow  struct {
-		Entries []struct {
-			Name      string
-			Rejection json.RawMessage
-		}
-	}
-	Signals []struct{ Value string }
+	*document
 }
 
-func (w *workflowHistory) checkHistory() {
-	for _, problem := range w.h.problems {
-		w.checked.violate("SIM", "%s", problem)
-	}
-	for _, id := range w.executions() {
-		r := workflowRecord{workflowHistory: w, id: id, program: w.programs[id], ledger: w.vendor.entries(id), requests: w.vendor.requests(id), claims: w.claimsOf(id)}
-		w.checkLedger(id)
-		w.checkCancelled(id)
-		r.checkRequests()
-		r.checkWaits()
-		r.checkEffects()
-		r.checkEnd()
-		w.checkMessages(id, r.checkSignals())
+func (s *simulation) workflowRecord(t *taskSpec) *workflowRecord {
+	return &workflowRecord{
+		simulation: s, id: t.ID, program: t.Program, ledger: s.vendor.entries(t.ID), requests: s.vendor.requests(t.ID), claims: s.claimsOf(t.ID),
+		signals: stateOf[signalSender](s).all(),
 	}
 }
 
-func (w *workflowHistory) claimsOf(id string) (claims []workflowClaim) {
-	if w.ExistingQueue {
-		id = standalone.ClaimID(message.Tasks, workflowType, id)
-	}
-	for _, c := range w.h.commits {
+func (r *workflowRecord) check() {
+	r.checkRequests()
+	r.checkWaits()
+	r.checkEffects()
+	r.checkEnd()
+	r.checkSignals()
+}
+
+// claimsOf returns every version of a task's claim.
+func (s *simulation) claimsOf(task string) (claims []claimVersion) {
+	id := s.claimID(task)
+	s.h.mu.Lock()
+	defer s.h.mu.Unlock()
+	for _, c := range s.h.commits {
 		for _, v := range c.versions {
 			if v.container == "claims" && v.id == id && v.doc != nil {
-				stored := workflowClaim{commit: c, document: v.doc}
-				if err := json.Unmarshal(v.text, &stored); err != nil {
-					w.checked.violate("SIM", "%v", err)
-				}
-				claims = append(claims, stored)
+				claims = append(claims, claimVersion{c, v.doc})
 			}
 		}
 	}
@@ -131,7 +117,7 @@ func (r *workflowRecord) checkRejection(n int) {
 		}
 	}
 	final := slices.Contains(responses, forbids) || slices.Contains(responses, storesDecline)
-	doubted := (slices.Contains(responses, breaksBefore) || slices.Contains(responses, failsBefore)) && !r.asserted[effectID(r.id, s.name, n)]
+	doubted := (slices.Contains(responses, breaksBefore) || slices.Contains(responses, failsBefore)) && !r.operator.asserted[effectID(r.id, s.name, n)]
 	r.expect(checkRejected, final && !doubted && !r.everApplied(s, n), "%s sees step %d rejected after %q", r.id, n, responses)
 }
 
@@ -183,7 +169,7 @@ func (r *workflowRecord) checkAwait(n int, timeout time.Time) {
 	r.expect(checkSignal, sent || outcome == sawTimeout, "wait %d of %s returns %q, which was not sent or is consumed: %v", n, r.id, outcome, r.trail)
 }
 
-func (c workflowClaim) copiesOf(s sentSignal) (n int) {
+func (c claimVersion) copiesOf(s sentSignal) (n int) {
 	for _, stored := range c.Signals {
 		if strings.Trim(stored.Value, `[]"`) == s.Value {
 			n++
@@ -195,31 +181,29 @@ func (c workflowClaim) copiesOf(s sentSignal) (n int) {
 // due returns when a signal must be in its claim: once it is accepted, or if Azure fails, once the
 // relay has run after the faults. It is earlier if the signal was stored earlier.
 func (r *workflowRecord) due(s sentSignal) (at time.Time, accepted bool) {
-	if at = s.accepted; r.azureFails() {
+	if at = s.accepted; r.plan.causes(azureFails) {
 		at = message.Latest(at, r.start.Add(faultPhase+r.pace.relayAge+4*r.pace.relayPeriod))
 	}
-	if i := slices.IndexFunc(r.claims, func(c workflowClaim) bool { return c.copiesOf(s) > 0 }); i >= 0 && r.claims[i].at.Before(at) {
+	if i := slices.IndexFunc(r.claims, func(c claimVersion) bool { return c.copiesOf(s) > 0 }); i >= 0 && r.claims[i].at.Before(at) {
 		at = r.claims[i].at
 	}
 	return at, !s.accepted.IsZero()
 }
 
-// checkSignals checks the last version of the claim, and returns how many wake-ups may have been sent.
-func (r *workflowRecord) checkSignals() (wakeUps int) {
-	closed := slices.IndexFunc(r.claims, func(c workflowClaim) bool {
+// checkSignals checks the last version of the claim.
+func (r *workflowRecord) checkSignals() {
+	closed := slices.IndexFunc(r.claims, func(c claimVersion) bool {
 		return c.Status == "COMPLETED" || c.Status == "CANCELLED" || c.CancelRequested
 	})
 	for _, s := range r.signals {
 		if s.Task != r.id || len(r.claims) == 0 {
 			continue
 		}
-		wakeUps += s.requests
 		due, accepted := r.due(s)
 		copies := r.claims[len(r.claims)-1].copiesOf(s)
 		required := accepted && (closed < 0 || due.Before(r.claims[closed].at))
 		r.expect(checkSignal, copies == 1 || copies == 0 && !required, "the claim of %s has %s %d times", r.id, s.Value, copies)
 	}
-	return wakeUps
 }
 
 // checkEffects checks the effect in every claim of a finished run, and in the last report.
@@ -232,12 +216,12 @@ func (r *workflowRecord) checkEffects() {
 			r.checkEffect(fmt.Sprint("at event ", c.seq, ", the claim"), c.effect, c, slices.DeleteFunc(slices.Clone(r.ledger), func(e ledgerEntry) bool { return e.seq >= c.seq }))
 		}
 	}
-	if report := r.reports[r.id]; len(r.claims) > 0 && (report.status == "FAILED" || report.status == "CANCELLED") {
+	if report := r.report(r.id); len(r.claims) > 0 && (report.status == "FAILED" || report.status == "CANCELLED") {
 		r.checkEffect("the last report", report.effect, r.claims[len(r.claims)-1], r.ledger)
 	}
 }
 
-func (r *workflowRecord) checkEffect(where, effect string, c workflowClaim, ledger []ledgerEntry) {
+func (r *workflowRecord) checkEffect(where, effect string, c claimVersion, ledger []ledgerEntry) {
 	var names []string
 	remaining, recorded := 0, true
 	for _, e := range ledger {
@@ -258,7 +242,7 @@ func (r *workflowRecord) checkEffect(where, effect string, c workflowClaim, ledg
 	r.expect(checkEffect, holds[effect], "%s of %s has the effect %q, and the ledger has %v", where, r.id, effect, names)
 }
 
-func (c workflowClaim) finished(step string) bool {
+func (c claimVersion) finished(step string) bool {
 	for _, e := range c.Workflow.Entries {
 		if e.Name == step && e.Rejection == nil {
 			return true
@@ -269,12 +253,8 @@ func (c workflowClaim) finished(step string) bool {
 
 // checkEnd requires that a workflow has completed, or has failed and undone what it can.
 func (r *workflowRecord) checkEnd() {
-	report, last := r.reports[r.id], len(r.program)-1
-	if r.cancelledWith(r.id) {
-		return
-	}
-	r.expect(checkEnds, report.ended(), "%s is still %s (run %d, %s at %q, verdict %q)", r.id, report.status, report.run, report.reason, report.failedStep, report.verdict)
-	if !report.ended() {
+	report, last := r.report(r.id), len(r.program)-1
+	if r.cancelledWith(r.id) || !r.ended(report) {
 		return
 	}
 	completed, want := report.status == "COMPLETED", "none"

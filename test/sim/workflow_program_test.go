@@ -14,8 +14,6 @@ import (
 	"oneeffect"
 )
 
-const workflowType = "workflow"
-
 // operation is what an instruction does.
 type operation int
 
@@ -76,24 +74,22 @@ type release struct {
 // interpreter runs the generated programs as one worker's workflow function.
 type interpreter struct {
 	release
-	worker   *oneeffect.Worker
-	programs map[string][]instruction
-	quotes   *atomic.Int64
+	worker *oneeffect.Worker
+	plan   *plan
+	quotes *quotes
 }
+
+// quotes numbers the results of read-only steps.
+type quotes struct{ atomic.Int64 }
 
 type goWorkflow = oneeffect.Workflow[vendorRequest]
 
 func stepName(s vendorStep, n int) string { return fmt.Sprint(s.name, ":", n) }
 
-func (in interpreter) register() {
-	oneeffect.HandleWorkflow(in.worker, workflowType, in.run,
-		oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute))
-}
-
 func (in interpreter) run(wf *goWorkflow) (string, error) {
 	var seen trail
 	previous, broken := "", in.broken[wf.Payload.For]
-	for n, i := range in.programs[wf.Payload.For] {
+	for n, i := range in.plan.Specs[wf.Payload.For].Program {
 		name, change := stepName(i.Step, n), ""
 		if broken.at == n {
 			change = broken.how

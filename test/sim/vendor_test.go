@@ -68,11 +68,11 @@ type mishap struct {
 	Takes time.Duration
 }
 
-// vendorOutage takes one endpoint down from the start of a history.
+// vendorOutage takes one endpoint down.
 type vendorOutage struct {
-	Step   string
-	Status int // 0: connections are refused
-	For    time.Duration
+	Feature, Step string
+	Status        int // 0: connections are refused
+	From, Until   time.Duration
 }
 
 const keyWindow = 24 * time.Hour
@@ -113,12 +113,13 @@ type vendorOperation struct {
 	ends   time.Time
 }
 
-// vendor is the downstream of advice histories. It is a net/http server on in-memory
+// vendor is the downstream of a history. It is a net/http server on in-memory
 // connections, so clients reuse connections and resend as they do on a network.
 type vendor struct {
 	hub      *control.Hub
 	count    func(string)
-	outage   vendorOutage
+	outages  []vendorOutage
+	actedOn  func(feature string, tasks ...string)
 	started  time.Time
 	server   http.Server
 	accepted chan net.Conn
@@ -135,13 +136,13 @@ type vendor struct {
 
 func effectID(task, step string, item int) string { return fmt.Sprintf("%s.%s.%d", task, step, item) }
 
-func newVendor(hub *control.Hub, p *advicePlan, count func(string)) *vendor {
+func newVendor(s *simulation) *vendor {
 	v := &vendor{
-		hub: hub, count: count, outage: p.Outage, started: time.Now(), accepted: make(chan net.Conn), closed: make(chan struct{}),
+		hub: s.hub, count: s.count, actedOn: s.actedOn, outages: s.plan.Outages, started: time.Now(), accepted: make(chan net.Conn), closed: make(chan struct{}),
 		scripts: map[string][]mishap{}, keys: map[string]storedResponse{},
 		ledger: map[string][]ledgerEntry{}, arrivals: map[string][]arrival{}, responded: map[string]time.Time{},
 	}
-	for id, script := range p.Scripts {
+	for id, script := range s.plan.Scripts {
 		v.scripts[id] = script
 	}
 	v.server.Handler = v
@@ -180,7 +181,7 @@ func (v *vendor) transport(worker string) *http.Transport {
 	t.Proxy = nil
 	t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
 		refused := &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
-		if v.down(address) && v.outage.Status == 0 {
+		if outage, down := v.outageAt(address); down && outage.Status == 0 {
 			v.count(string(isDown))
 			return nil, refused
 		}
@@ -199,16 +200,19 @@ func (v *vendor) transport(worker string) *http.Transport {
 
 func stepAt(host string) vendorStep {
 	name, _, _ := strings.Cut(host, ".")
-	for _, steps := range adviceTypes {
-		if i := slices.IndexFunc(steps, func(s vendorStep) bool { return s.name == name }); i >= 0 {
-			return steps[i]
-		}
+	if i := slices.IndexFunc(vendorSteps, func(s vendorStep) bool { return s.name == name }); i >= 0 {
+		return vendorSteps[i]
 	}
 	panic("the vendor has no host " + host)
 }
 
-func (v *vendor) down(host string) bool {
-	return stepAt(host).name == v.outage.Step && time.Since(v.started) < v.outage.For
+func (v *vendor) outageAt(host string) (outage vendorOutage, down bool) {
+	for _, o := range v.outages {
+		if since := time.Since(v.started); stepAt(host).name == o.Step && since >= o.From && since < o.Until {
+			return o, true
+		}
+	}
+	return outage, false
 }
 
 func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -246,10 +250,12 @@ func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendo
 	defer v.mu.Unlock()
 	step, key, did := stepAt(r.Host), r.Header.Get("Idempotency-Key"), succeeds
 	seq := v.hub.Last()
+	outage, down := v.outageAt(r.Host)
 	var operation int
 	switch _, err := fmt.Sscanf(r.URL.Path, "/operations/%d", &operation); {
-	case v.down(r.Host):
-		did, response = isDown, vendorResponse{status: v.outage.Status}
+	case down:
+		did, response = isDown, vendorResponse{status: outage.Status}
+		v.actedOn(outage.Feature, request.For)
 	case r.Method == http.MethodPost:
 		did, response = v.post(step, key, request)
 	case r.URL.Path == "/effects":
@@ -383,13 +389,15 @@ func (v *vendor) requests(task string) []arrival {
 	return slices.Clone(v.arrivals[task])
 }
 
+// shows reports whether an operator finds an effect.
+func (v *vendor) shows(task, step string, item int) bool {
+	return slices.ContainsFunc(v.entries(task), func(e ledgerEntry) bool { return e.step == step && e.item == item && !e.visible.After(time.Now()) })
+}
+
 // missing returns the items of a step for which an operator finds no effect.
 func (v *vendor) missing(task string, step vendorStep) (items []int) {
-	entries := v.entries(task)
 	for item := range step.items {
-		if !slices.ContainsFunc(entries, func(e ledgerEntry) bool {
-			return e.step == step.name && e.item == item && !e.visible.After(time.Now())
-		}) {
+		if !v.shows(task, step.name, item) {
 			items = append(items, item)
 		}
 	}

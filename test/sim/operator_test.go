@@ -19,6 +19,19 @@ type taskReport struct {
 	newKeyIfAsserted     bool
 	notBefore            time.Time // of an assertion
 	deadline, finishedAt time.Time
+
+	at     time.Time     // when it was requested
+	ledger []ledgerEntry // the vendor's, just before
+}
+
+// applied returns the steps that the product had applied before the report.
+func (r taskReport) applied() (steps []string) {
+	for _, e := range r.ledger {
+		if !e.byHand {
+			steps = append(steps, e.step)
+		}
+	}
+	return steps
 }
 
 // replayChoice is how an operator replays.
@@ -52,17 +65,29 @@ const (
 	resolvesStep   = "operator: resolves a step"
 	resolvesAgain  = "operator: repeats a resolve after a later failure"
 	resolvesAll    = "operator: does the rest by hand"
+	replaysEnded   = "operator: replays a workflow that has ended in failure"
 )
 
 // advisedOperator follows the runbook. It decides from the product's reports, and reads
 // the vendor's ledger only before it resolves or asserts.
 type advisedOperator struct {
-	*adviceHistory
+	*simulation
 	random    *rand.Rand
 	failures  map[string]*failureSeen
 	confirmed map[string]resolution // the latest resolve of each task
 	replayed  map[string]time.Time  // when a replay of each task was last requested
 	doubted   time.Time             // an action failed then, and may still take effect
+
+	resolved      map[string]bool // by task
+	asserted      map[string]bool // by effectID
+	replayedEnded map[string]bool // by task
+}
+
+func newOperator(s *simulation) *advisedOperator {
+	return &advisedOperator{
+		simulation: s, random: stream(s.plan.Seed, "operator"), failures: map[string]*failureSeen{}, confirmed: map[string]resolution{},
+		replayed: map[string]time.Time{}, resolved: map[string]bool{}, asserted: map[string]bool{}, replayedEnded: map[string]bool{},
+	}
 }
 
 // failureSeen is what the operator remembers about a task's latest failed run.
@@ -77,14 +102,33 @@ func (o *advisedOperator) round() (unfinished bool) {
 	if o.random.IntN(4) == 0 && !o.resolving() {
 		o.did(replaysAll, "", o.console.replayAllSafe())
 	}
-	for _, id := range o.unfinished() {
-		r, ok := o.look(id)
-		if ok && r.verdict != "" && o.random.IntN(4) > 0 {
-			o.follow(r, o.investigate)
+	for _, id := range o.executions() {
+		if status := o.report(id).status; status != "COMPLETED" && status != "CANCELLED" && !o.isClosed(id) {
+			unfinished = o.attend(id) || unfinished
 		}
-		unfinished = unfinished || !ok || r.status == "RUNNING" || r.status == "FAILED" && !o.cancelledWith(id)
 	}
 	return unfinished
+}
+
+// attend looks at a task or fan-out, acts on it, and reports whether it is unfinished.
+func (o *advisedOperator) attend(id string) (unfinished bool) {
+	r, ok := o.look(id)
+	switch {
+	case !ok:
+		return true
+	case o.plan.Children[id] != nil:
+	case r.status == "FAILED" && o.ended(r):
+		if !o.replayedEnded[id] {
+			o.replayedEnded[id] = true
+			o.replay(replaysEnded, r, replayChoice{}) // against any advice: it must change nothing
+			return true
+		}
+	case r.verdict == "handler changed" && stateOf[releases](o.simulation).of("").broken == nil:
+		o.replay(replaysRolledBack, r, replayChoice{})
+	case r.verdict != "" && o.random.IntN(4) > 0:
+		o.follow(r)
+	}
+	return !o.ended(r) && !o.dormant(r) && (r.status == "RUNNING" || !o.cancelledWith(id))
 }
 
 // resolving reports whether a replay could repeat what the operator did by hand.
@@ -111,9 +155,9 @@ func (o *advisedOperator) did(action, id string, ok bool) {
 const maxPlainReplays = 4
 
 // follow acts on the verdict of a failed task.
-func (o *advisedOperator) follow(r taskReport, investigate func(taskReport, *failureSeen)) {
+func (o *advisedOperator) follow(r taskReport) {
 	if r.status != "FAILED" { // a dead letter on an existing queue, whose claim has not failed or was not found
-		if r.verdict == "safe" || r.verdict == "outcome unknown" && r.run == 0 || r.verdict == "inert" && o.deployed.Load() {
+		if r.verdict == "safe" || r.verdict == "outcome unknown" && r.run == 0 || r.verdict == "inert" && o.recovered.Load() {
 			o.replay(replaysSafe, r, replayChoice{})
 		}
 		return
@@ -136,7 +180,7 @@ func (o *advisedOperator) follow(r taskReport, investigate func(taskReport, *fai
 	case r.verdict == "safe" && (r.run < maxPlainReplays || r.effect != "unknown"):
 		o.replay(replaysSafe, r, replayChoice{})
 	case (r.verdict == "outcome unknown" || r.verdict == "safe") && settled:
-		investigate(r, f)
+		o.plan.formOf(r.id).investigate(o, r, f)
 	}
 }
 
@@ -145,9 +189,9 @@ func (o *advisedOperator) replay(action string, r taskReport, how replayChoice) 
 	o.did(action, r.id, o.console.replay(r, how))
 }
 
-// investigate looks up the failed step in the vendor's ledger.
-func (o *advisedOperator) investigate(r taskReport, f *failureSeen) {
-	steps := adviceTypes[o.h.plan.Tasks[r.id]]
+// investigateList looks up the failed step in the vendor's ledger.
+func (o *advisedOperator) investigateList(r taskReport, f *failureSeen) {
+	steps := o.plan.typeOf(r.id).Steps
 	steps = steps[max(slices.IndexFunc(steps, func(s vendorStep) bool { return s.name == r.failedStep }), 0):]
 	failed, missing := steps[0], len(o.vendor.missing(r.id, steps[0]))
 	found := resolution{ref: effectID(r.id, failed.name, failed.items-1)}

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -28,9 +27,27 @@ const (
 // the last two: a wait leaves a slow call too little time.
 var middlewareHabits = []string{postponesCall, failsEarly, exitsEarly, callsNextLate, blocksEarly, blocksLate, waitsEarly, rejectsForGood}
 
+const middleware = "middleware"
+
+func init() {
+	register(feature{
+		name: middleware, chance: 0.2, stage: stageScripts, counts: middlewareHabits,
+		generate: func(c *choice) {
+			c.eachTask(func(c *choice, t *taskSpec) { t.MayFail = t.MayFail || !t.Fixed && c.oneIn(3) })
+		},
+		start: func(s *simulation) {
+			m := stateOf[unrulyMiddleware](s)
+			m.simulation, m.random, m.met = s, stream(s.plan.Seed, "habits"), map[string][]habitMet{}
+		},
+		worker: func(s *simulation, w *workerSetup) {
+			w.register = append(w.register, func(worker *oneeffect.Worker) { worker.Use(stateOf[unrulyMiddleware](s).surround) })
+		},
+	})
+}
+
 // unrulyMiddleware surrounds the calls of all workers of a history.
 type unrulyMiddleware struct {
-	*adviceHistory
+	*simulation
 
 	mu     sync.Mutex
 	random *rand.Rand
@@ -47,8 +64,11 @@ func (m *unrulyMiddleware) choose(task, step string) (habit string, d time.Durat
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	habits, limit := middlewareHabits, 2*callAttempts
-	if m.Theme == gracefulStops {
+	switch t := m.plan.Specs[task]; {
+	case !t.MayFail:
 		habits, limit = habits[:len(habits)-2], callAttempts-1
+	case m.plan.typeOf(task).Form != goLists && m.plan.typeOf(task).Form != yamlLists:
+		habits = habits[:len(habits)-1] // the checks of compensations require the vendor's rejection
 	}
 	if len(m.met[task]) >= limit || m.random.IntN(2) == 0 {
 		return "", 0
@@ -58,11 +78,8 @@ func (m *unrulyMiddleware) choose(task, step string) (habit string, d time.Durat
 	return habit, time.Duration(m.random.Int64N(int64(callTimeout)))
 }
 
-// history returns the calls of a task at which the middleware showed a habit. m may be nil.
+// history returns the calls of a task at which the middleware showed a habit.
 func (m *unrulyMiddleware) history(task, habit string) (found []habitMet) {
-	if m == nil {
-		return nil
-	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, met := range m.met[task] {
@@ -74,12 +91,19 @@ func (m *unrulyMiddleware) history(task, habit string) (found []habitMet) {
 }
 
 func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next func(context.Context) error) error {
-	task, step := c.ID, cmp.Or(c.Step, adviceTypes[c.Type][0].name)
+	task, step := c.ID, c.Step
+	if t := m.plan.Specs[task]; t == nil || t.Fixed {
+		return next(ctx)
+	}
+	if step == "" {
+		step = m.plan.typeOf(task).Steps[0].name
+	}
 	habit, d := m.choose(task, step)
 	if habit == "" {
 		return next(ctx)
 	}
 	m.count(habit)
+	m.actedOn(middleware, task)
 	m.note(habit, task, step, 0)
 	// A worker abandons the middleware after 10 seconds, and its exit fails after 10 more.
 	block := func() { <-ctx.Done(); time.Sleep(d * 3 / 4) }

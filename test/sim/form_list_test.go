@@ -47,17 +47,15 @@ var (
 	basketStep = vendorStep{name: "basket", idempotent: true, items: 3}
 )
 
-// lateType has no handler until its deployment, late in a history.
-const lateType = "late"
+var vendorSteps = []vendorStep{chargeStep, shipStep, mailStep, exportStep, renderStep, refundStep, textStep, basketStep}
 
-// adviceTypes are the steps of each task type.
-var adviceTypes = map[string][]vendorStep{
+// listTypes are the steps of each list.
+var listTypes = map[string][]vendorStep{
 	"payment": {chargeStep},
 	"letter":  {mailStep},
 	"order":   {chargeStep, shipStep},
 	"parcel":  {chargeStep, mailStep, shipStep},
 	"invite":  {mailStep, chargeStep},
-	lateType:  {chargeStep},
 	"report":  {exportStep, shipStep},
 	"poster":  {renderStep},
 	"return":  {refundStep, shipStep},
@@ -78,27 +76,61 @@ const (
 
 func (s vendorStep) url() string { return "http://" + s.name + ".example/" }
 
-// yamlHandlers declares task types. Each later step passes on the id that the step before it returned.
-func yamlHandlers(types []string) []byte {
-	var file strings.Builder
-	for _, name := range types {
-		steps := adviceTypes[name]
-		fmt.Fprintf(&file, "- type: %s\n", name)
-		if len(steps) > 1 || steps[0].idempotent {
-			fmt.Fprintf(&file, "  retry: { attempts: %d, backoff: 2s..1m }\n", callAttempts)
-		}
-		if len(steps) == 1 {
-			file.WriteString(steps[0].yaml("  ", "null"))
-			continue
-		}
-		file.WriteString("  steps:\n")
-		after := "null"
-		for _, s := range steps {
-			fmt.Fprintf(&file, "    - name: %s\n%s", s.name, s.yaml("      ", after))
-			after = ".steps." + s.name + ".value.id"
+// The forms that are a fixed list of steps.
+const (
+	goLists   = "go-lists"
+	yamlLists = "yaml-lists"
+)
+
+func init() {
+	register(listFeature(goLists, "go", goTypes, func(_ *simulation, w *workerSetup, name string, t *taskType) {
+		w.register = append(w.register, func(worker *oneeffect.Worker) { registerGoList(worker, name, t) })
+	}))
+	register(listFeature(yamlLists, "yaml", yamlTypes, func(_ *simulation, w *workerSetup, name string, t *taskType) {
+		w.config.HandlersYAML = append(w.config.HandlersYAML, yamlList(name, t)...)
+	}))
+}
+
+func listFeature(name, prefix string, types []string, declare func(*simulation, *workerSetup, string, *taskType)) feature {
+	return feature{
+		name: name, chance: 0.55, steady: true, stage: stageForms,
+		generate: func(c *choice) {
+			for n := range 3 + c.IntN(3) {
+				list := oneOf(c, types...)
+				c.plan.Types[prefix+"."+list] = &taskType{Form: name, Steps: listTypes[list]}
+				c.submit(fmt.Sprint(prefix, n), prefix+"."+list, c.time(0, 10*time.Minute))
+			}
+		},
+		form: &taskForm{declare: declare, effects: listEffects, ended: func(taskReport) bool { return false }, investigate: (*advisedOperator).investigateList},
+	}
+}
+
+func listEffects(p *plan, t *taskSpec) (all []plannedEffect) {
+	for _, s := range p.typeOf(t.ID).Steps {
+		for item := range s.items {
+			all = append(all, plannedEffect{s, item})
 		}
 	}
-	return []byte(file.String())
+	return all
+}
+
+// yamlList declares a task type. Each later step passes on the id that the step before it returned.
+func yamlList(name string, t *taskType) string {
+	var file strings.Builder
+	fmt.Fprintf(&file, "- type: %s\n", name)
+	if len(t.Steps) > 1 || t.Steps[0].idempotent {
+		fmt.Fprintf(&file, "  retry: { attempts: %d, backoff: 2s..1m }\n", callAttempts)
+	}
+	if len(t.Steps) == 1 {
+		return file.String() + t.Steps[0].yaml("  ", "null")
+	}
+	file.WriteString("  steps:\n")
+	after := "null"
+	for _, s := range t.Steps {
+		fmt.Fprintf(&file, "    - name: %s\n%s", s.name, s.yaml("      ", after))
+		after = ".steps." + s.name + ".value.id"
+	}
+	return file.String()
 }
 
 func (s vendorStep) yaml(indent, after string) string {
@@ -133,30 +165,31 @@ type vendorResult struct {
 
 type goTask = oneeffect.Task[vendorRequest]
 
-// registerGoHandlers is yamlHandlers for the Go API.
-func registerGoHandlers(w *oneeffect.Worker, types []string) {
-	retry := []oneeffect.Option{oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute)}
-	for _, name := range types {
-		steps := adviceTypes[name]
-		if len(steps) == 1 {
-			idempotency, options := steps[0].declaration(w)
-			oneeffect.Handle(w, name, idempotency, steps[0].call, append(options, retry...)...)
-			continue
-		}
-		handler := oneeffect.HandleSteps[vendorRequest](w, name, retry...)
-		previous := func(goTask) (vendorResult, error) { return vendorResult{}, nil }
-		for _, s := range steps {
-			idempotency, options := s.declaration(w)
-			input := previous
-			previous = oneeffect.AddStep(handler, s.name, idempotency, func(ctx context.Context, t goTask) (vendorResult, error) {
-				before, err := input(t)
-				if err != nil {
-					return vendorResult{}, err
-				}
-				t.Payload.After = before.ID
-				return s.call(ctx, t)
-			}, options...).Result
-		}
+// options are those of a Go handler.
+func (t *taskType) options() []oneeffect.Option {
+	return []oneeffect.Option{oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute)}
+}
+
+// registerGoList is yamlList for the Go API.
+func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
+	if len(list.Steps) == 1 {
+		idempotency, options := list.Steps[0].declaration(w)
+		oneeffect.Handle(w, name, idempotency, list.Steps[0].call, append(options, list.options()...)...)
+		return
+	}
+	handler := oneeffect.HandleSteps[vendorRequest](w, name, list.options()...)
+	previous := func(goTask) (vendorResult, error) { return vendorResult{}, nil }
+	for _, s := range list.Steps {
+		idempotency, options := s.declaration(w)
+		input := previous
+		previous = oneeffect.AddStep(handler, s.name, idempotency, func(ctx context.Context, t goTask) (vendorResult, error) {
+			before, err := input(t)
+			if err != nil {
+				return vendorResult{}, err
+			}
+			t.Payload.After = before.ID
+			return s.call(ctx, t)
+		}, options...).Result
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 // apiConsole is the orchestrator's HTTP API.
-type apiConsole struct{ *adviceHistory }
+type apiConsole struct{ *simulation }
 
 func (c apiConsole) post(path, body string) bool {
 	status, response := c.exchange(http.MethodPost, path, body, "")
@@ -28,7 +28,7 @@ func (c apiConsole) post(path, body string) bool {
 	return status/100 == 2
 }
 
-func (c apiConsole) submit(id string) bool { return c.post("/v1/executions", c.h.plan.submission(id)) }
+func (c apiConsole) submit(id string) bool { return c.post("/v1/executions", c.plan.submission(id)) }
 
 func (c apiConsole) get(id string) (taskReport, bool) {
 	var e struct {
@@ -66,7 +66,7 @@ func (c apiConsole) replayAllSafe() bool {
 }
 
 // queueConsole does what the commands of "taskctl standalone" do, with the same code.
-type queueConsole struct{ *adviceHistory }
+type queueConsole struct{ *simulation }
 
 const consoleTimeout = 40 * time.Second
 
@@ -74,7 +74,7 @@ func (c queueConsole) submit(id string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	sender, err := c.bus.Sender(message.Tasks)
-	m := message.Message{ID: claim.Nonce(), CorrelationID: id, Subject: c.h.plan.Tasks[id], Body: fmt.Appendf(nil, `{"for":%q}`, id)}
+	m := message.Message{ID: claim.Nonce(), CorrelationID: id, Subject: c.plan.Tasks[id], Body: []byte(c.plan.payload(id))}
 	return err == nil && sender.Send(ctx, m) == nil
 }
 
@@ -114,7 +114,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	}
 	if current == nil {
 		// A duplicate's dead letter may not find its claim, and does not reopen a completed task.
-		stored, err := c.db.Claims().Record(standalone.ClaimID(message.Tasks, c.h.plan.Tasks[id], id)).Read(ctx)
+		stored, err := c.db.Claims().Record(c.claimID(id)).Read(ctx)
 		if err == nil && (len(letters) == 0 || stored.Claim.Status == claim.StatusCompleted) {
 			current = &stored.Claim
 		}

@@ -1,0 +1,141 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+var onlyCheck = flag.String("check", "", "report only the violations of this check")
+
+// The checks of every task.
+const (
+	checkOnce     = "ONCE"     // no effect is in the ledger twice
+	checkMessages = "MESSAGES" // a task's messages do not multiply
+	checkEnds     = "ENDS"     // following the advice ends every task and fan-out that was not cancelled
+)
+
+func init() {
+	register(feature{
+		name: "tasks", checks: []string{checkOnce, checkMessages, checkEnds},
+		counts:  []string{replaysSafe, replaysAll, takesNewKey, assertsNothing, resolvesStep, resolvesAgain, resolvesAll, replaysEnded},
+		actions: map[string]func(*simulation, step){submits: inBackground((*simulation).submitTask)},
+		check: func(s *simulation) {
+			for _, t := range s.tasks() {
+				s.checkLedger(t.ID)
+				s.checkMessages(t.ID)
+				if r := s.report(t.ID); !s.cancelledWith(t.ID) {
+					s.expect(checkEnds, s.ended(r), "%s is still %s (run %d, %s at %q, verdict %q)", t.ID, r.status, r.run, r.reason, r.failedStep, r.verdict)
+				}
+			}
+		},
+	})
+}
+
+// expect counts a check, and records a violation unless it holds.
+func (s *simulation) expect(check string, holds bool, format string, args ...any) {
+	s.records.Lock()
+	defer s.records.Unlock()
+	s.checked.exercise(check)
+	if holds || *onlyCheck != "" && *onlyCheck != check {
+		return
+	}
+	text := fmt.Sprintf(format, args...)
+	if !slices.ContainsFunc(s.checked.violations, func(v violation) bool { return v.Text == text }) {
+		s.checked.violations = append(s.checked.violations, violation{check, s.hub.Last(), text})
+	}
+}
+
+// look returns the product's report, after every feature has observed it.
+func (s *simulation) look(id string) (taskReport, bool) {
+	// The ledger is read first: the report must account for every effect that precedes it.
+	var ledger []ledgerEntry
+	for _, task := range s.plan.tasksOf(id) {
+		ledger = append(ledger, s.vendor.entries(task)...)
+	}
+	at := time.Now()
+	r, ok := s.console.get(id)
+	if !ok {
+		return r, false
+	}
+	r.ledger, r.at = ledger, at
+	for _, f := range s.features {
+		if f.observe != nil {
+			f.observe(s, r)
+		}
+	}
+	s.records.Lock()
+	defer s.records.Unlock()
+	s.reports[id] = r
+	return r, true
+}
+
+// report returns the latest report that look has read.
+func (s *simulation) report(id string) taskReport {
+	s.records.Lock()
+	defer s.records.Unlock()
+	return s.reports[id]
+}
+
+// ended reports whether a task has nothing left to run, or a fan-out has no such child.
+func (s *simulation) ended(r taskReport) bool {
+	switch children := s.plan.Children[r.id]; {
+	case r.status == "COMPLETED", r.status == "CANCELLED":
+		return true
+	case r.status != "FAILED":
+		return false
+	case children != nil:
+		return !slices.ContainsFunc(children, func(id string) bool { return !s.ended(s.report(id)) })
+	}
+	return s.plan.formOf(r.id).ended(r)
+}
+
+// spared reports whether nothing in the plan may fail a task, so that only the product can.
+func (s *simulation) spared(id string) bool {
+	t := s.plan.Specs[id]
+	return t != nil && !t.MayFail && !s.plan.causes(azureFails|tasksFail)
+}
+
+func (s *simulation) checkLedger(task string) {
+	counts := map[string]int{}
+	for _, e := range s.vendor.entries(task) {
+		counts[effectID(task, e.step, e.item)]++
+	}
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		s.expect(checkOnce, counts[id] == 1, "the ledger has %s %d times", id, counts[id])
+	}
+}
+
+// checkMessages limits how many messages of a task wait in the queue at once. Each run,
+// each send by the producer or operator, and each fault may add one. So may a copy from the
+// reconciler that acquires the claim before its original does, which takes a backlog or a
+// restart after the deadline, and each of a workflow's wake-ups.
+func (s *simulation) checkMessages(task string) {
+	limit, peak, queued := 1, 0, map[string]int{}
+	if s.plan.has(orchestrated) {
+		limit += s.report(task).run + 1
+		if s.plan.Morning > 0 || s.plan.Specs[task].Dormant {
+			limit++
+		}
+	}
+	var last time.Time
+	for _, e := range s.h.events {
+		if e.At.After(last) { // not within an instant: a retry is sent before its original is settled
+			last, peak = e.At, max(peak, queued[message.Tasks])
+		}
+		switch {
+		case e.Kind == "ended" && e.Reason != terminates, e.Kind == "cut off", e.Kind == "rule-reached" && e.Entity != notifyTopic, e.Kind == signals && e.Key == task:
+			limit++
+		case e.CorrelationID == task && e.Entity == message.Tasks:
+			if e.Client == "test" && e.Kind == "enqueued" {
+				limit++
+			}
+			countMessages(queued, e)
+		}
+	}
+	s.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)
+}

@@ -1,0 +1,70 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+)
+
+// The faults of Azure and of the hosts.
+const (
+	storeFaults  = "cosmos-faults"
+	claimFaults  = "claim-faults"
+	brokerFaults = "servicebus-faults"
+	crashes      = "crashes"
+	replicaLag   = "replica-lag"
+	thieves      = "foreign-receivers"
+)
+
+func init() {
+	ofService := func(service string) []kind {
+		return slices.DeleteFunc(slices.Clone(faultKinds), func(k kind) bool { return k.rule.Match.Service != service })
+	}
+	claimWrites := slices.DeleteFunc(ofService("cosmos"), func(k kind) bool { return slices.Contains(k.ops, "read") })
+	register(faultFeature(storeFaults, 0.22, theme{kinds: ofService("cosmos")}, 5, 14))
+	register(faultFeature(claimFaults, 0.22, theme{kinds: claimWrites, claims: true}, 8, 20))
+	register(faultFeature(brokerFaults, 0.22, theme{kinds: ofService("servicebus")}, 5, 14))
+	register(faultFeature(replicaLag, 0.15, theme{others: []string{lagsCommits, lagsTime}}, 2, 5))
+	register(faultFeature(thieves, 0.12, theme{others: []string{deadLettersTask, purges}}, 1, 3))
+	register(faultFeature(crashes, 0.25, theme{others: []string{kills, killsAt, killsAt, killsAt, killsLate, pauses, pauses, terminates}}, 4, 10))
+}
+
+// faultFeature returns a feature that adds from least to most faults of a theme.
+func faultFeature(name string, chance float64, t theme, least, most int) feature {
+	f := feature{name: name, chance: chance, causes: azureFails, stage: stageSteps, counts: t.others, actions: map[string]func(*simulation, step){}}
+	for _, k := range t.kinds {
+		f.counts = append(f.counts, k.name)
+	}
+	for _, other := range t.others {
+		f.actions[other] = (*simulation).injectOther
+	}
+	f.generate = func(c *choice) {
+		c.theme = t
+		for range least + c.IntN(most-least+1) {
+			// Only the reconciler replaces a message that another receiver has taken.
+			if s := c.boundedFault(); s.Kind != purges || c.plan.has(orchestrated) {
+				c.add(s)
+			}
+		}
+	}
+	return f
+}
+
+func (c *choice) boundedFault() step {
+	s := c.fault()
+	// Each failed completion after a scheduled retry leaves one more message. If all
+	// fail, messages multiply with every retry, and the history does not end.
+	if s.Rule != nil && s.Rule.Match.Operation == "complete" && s.Rule.Times == 0 {
+		s.Rule.Times = 8
+	}
+	return s
+}
+
+// injectOther injects a fault that is not a plain rule.
+func (s *simulation) injectOther(st step) {
+	if strings.HasPrefix(st.Kind, "a process") {
+		s.disturbProcess(st)
+		return
+	}
+	s.actedOnRunning(st.Feature)
+	s.inject(st)
+}

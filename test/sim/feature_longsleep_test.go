@@ -1,0 +1,51 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// longSleep outlasts notAfter and the retention of claims. It passes in an epilogue, when all other work has ended.
+const longSleep = "long-sleep"
+
+type longSleepPlan struct{ Night time.Duration }
+
+func init() {
+	register(feature{
+		name: longSleep, chance: 0.15, requires: []string{workflows}, stage: stagePrograms,
+		generate: func(c *choice) {
+			night := c.time(2*24*time.Hour, 70*24*time.Hour)
+			planning[longSleepPlan](c).Night = night
+			c.eachProgram(func(c *choice, t *taskSpec) {
+				if !c.oneIn(3) {
+					t.Dormant = true
+					t.Program[c.insert(t, instruction{Op: opSleep, Wait: night + c.time(0, 5*time.Minute)})].Branch = false
+				}
+			})
+		},
+		epilogue: func(s *simulation) {
+			for _, id := range s.executions() {
+				closed := !slices.ContainsFunc(s.plan.tasksOf(id), func(task string) bool { return s.dormant(s.report(task)) })
+				s.records.Lock()
+				s.closed[id] = closed
+				s.records.Unlock()
+			}
+			s.stopAll()
+			s.sleepDisconnected(planned[longSleepPlan](s.plan).Night)
+			s.restart(s.plan.processes())
+			s.settle()
+		},
+	})
+}
+
+// dormant reports whether a task waits for an epilogue, or a fan-out for nothing but such tasks.
+func (s *simulation) dormant(r taskReport) bool {
+	if children := s.plan.Children[r.id]; children != nil {
+		return r.status == "RUNNING" && slices.ContainsFunc(children, func(id string) bool { return s.dormant(s.report(id)) })
+	}
+	if r.status != "RUNNING" || !s.plan.Specs[r.id].Dormant {
+		return false
+	}
+	c := s.h.claim(s.claimID(r.id))
+	return c != nil && c.doc != nil && c.doc.Workflow.Wait.Until.After(time.Now().Add(24*time.Hour)) && c.doc.Workflow.Wait.Kind == "sleep"
+}

@@ -1,0 +1,58 @@
+package sim
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+const (
+	shortOutage = "outage"
+	longOutage  = "long-outage" // it outlasts the deadline or, on an existing queue, the key window
+)
+
+const checkDeadline = "DEADLINE" // a task that an outage holds back starts no step at its deadline
+
+// heldBackType has so many tasks in a long outage that its breaker is sure to open.
+const heldBackType = "held-back"
+
+func init() {
+	register(feature{
+		name: shortOutage, chance: 0.3, causes: tasksFail, stage: stageSteps, counts: []string{string(isDown)},
+		generate: func(c *choice) {
+			c.takeDown(oneOf(c, chargeStep, shipStep, mailStep, refundStep), oneOf(c, 0, c.time(0, 5*time.Minute)), c.time(time.Minute, 10*time.Minute))
+		},
+	})
+	register(feature{
+		name: longOutage, chance: 0.08, steady: true, causes: tasksFail, stage: stageForms, checks: []string{checkDeadline},
+		generate: func(c *choice) {
+			c.plan.Morning = 24*time.Hour - c.time(4*time.Minute, 8*time.Minute)
+			c.takeDown(oneOf(c, shipStep, mailStep, mailStep, mailStep), 0, 24*time.Hour+c.time(10*time.Minute, 15*time.Minute))
+			c.plan.Types[heldBackType] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: listTypes["parcel"], Own: true}
+			if !c.plan.causes(azureFails) {
+				c.plan.Workers, c.plan.Slots = 1, 1+c.IntN(2)
+				for n := range 12 {
+					c.submit(fmt.Sprint("held", n), heldBackType, c.time(0, 3*time.Minute)).Fixed = true
+				}
+			}
+		},
+		observe: (*simulation).observeHeldBack,
+	})
+}
+
+func (c *choice) takeDown(s vendorStep, from, d time.Duration) {
+	status := oneOf(c, 0, http.StatusServiceUnavailable, http.StatusTooManyRequests)
+	c.plan.Outages = append(c.plan.Outages, vendorOutage{Feature: c.feature, Step: s.name, Status: status, From: from, Until: from + d})
+}
+
+func (s *simulation) observeHeldBack(r taskReport) {
+	requests := s.vendor.requests(r.id)
+	if r.run != 1 || r.deadline.IsZero() || len(requests) == 0 || requests[0].at.After(r.at) || s.plan.causes(azureFails) || s.plan.has(longPause) || s.plan.Specs[r.id].Program != nil {
+		return
+	}
+	first := requests[0].at
+	doomed := r.reason == message.DeadlinePassed || s.plan.Tasks[r.id] == heldBackType && first.Before(s.start.Add(s.plan.Outages[0].Until))
+	s.expect(checkDeadline, !doomed || !first.After(r.deadline), "%s starts its first step after its deadline, although it cannot finish", r.id)
+}

@@ -1,0 +1,39 @@
+package sim
+
+import (
+	"time"
+
+	"oneeffect"
+	"oneeffect/internal/message"
+)
+
+// The two ways in which a task reaches a worker. Each history has one.
+const (
+	orchestrated  = "orchestrator"
+	existingQueue = "existing-queue"
+)
+
+func init() {
+	register(feature{
+		name: orchestrated, chance: 1, steady: true, excludes: []string{existingQueue}, ambient: true,
+		generate: func(c *choice) { c.plan.Orchestrators = 1 },
+		start:    func(s *simulation) { s.console = apiConsole{s} },
+	})
+	register(feature{
+		name: existingQueue, chance: 0.33, steady: true, ambient: true,
+		start: func(s *simulation) { s.console = queueConsole{s} },
+		worker: func(_ *simulation, w *workerSetup) {
+			w.config.Queue, w.config.Format, w.config.Key = message.Tasks, oneeffect.FormatJSON, ".body.for"
+		},
+	})
+	register(feature{
+		name: "resubmissions", chance: 0.5, stage: stageSteps,
+		generate: func(c *choice) {
+			c.eachTask(func(c *choice, t *taskSpec) {
+				if t.Parent == "" && c.oneIn(2) {
+					c.add(step{At: t.At + c.time(0, oneOf(c, 10*second, 5*time.Minute)), Kind: submits, Target: t.ID})
+				}
+			})
+		},
+	})
+}

@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Steps that change the workflow function. A worker that is not restarted keeps its release.
+const (
+	deploysPatch  = "a release adds a step behind Patched"
+	deploysBroken = "a release contradicts the journals"
+	rollsBack     = "a release is rolled back"
+)
+
+const replaysRolledBack = "operator: replays after a rollback"
+
+// releases has the code of the workers that start.
+type releases struct {
+	mu   sync.Mutex
+	next release
+}
+
+func (r *releases) of(string) release {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.next
+}
+
+func (r *releases) change(f func(*release)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f(&r.next)
+}
+
+func init() {
+	register(feature{
+		name: "patches", chance: 0.3, requires: []string{workflows}, stage: stagePrograms, counts: []string{deploysPatch},
+		generate: func(c *choice) {
+			c.eachProgram(func(c *choice, t *taskSpec) {
+				for range c.IntN(3) {
+					i := c.call()
+					i.Patch = true
+					c.insert(t, i)
+				}
+			})
+			c.deploy(deploysPatch, c.time(0, 8*time.Minute))
+		},
+		actions: map[string]func(*simulation, step){
+			deploysPatch: func(s *simulation, st step) { s.release(st, func(r *release) { r.patched = true }) },
+		},
+		recover: func(s *simulation) { stateOf[releases](s).change(func(r *release) { r.patched = true }) },
+	})
+	register(feature{
+		name: "broken-release", chance: 0.2, requires: []string{workflows}, causes: tasksFail, stage: stageSteps, counts: []string{deploysBroken, replaysRolledBack},
+		generate: func(c *choice) {
+			at := c.time(2*time.Minute, 8*time.Minute)
+			c.deploy(deploysBroken, at)
+			c.deploy(rollsBack, at+c.time(time.Minute, 5*time.Minute))
+		},
+		actions: map[string]func(*simulation, step){
+			deploysBroken: func(s *simulation, st step) {
+				broken := s.breakages(st)
+				s.release(st, func(r *release) { r.broken = broken })
+			},
+			rollsBack: func(s *simulation, st step) { s.release(st, func(r *release) { r.broken = nil }) },
+		},
+		recover: func(s *simulation) { stateOf[releases](s).change(func(r *release) { r.broken = nil }) },
+	})
+}
+
+func (c *choice) deploy(kind string, at time.Duration) {
+	c.add(step{At: at, Kind: kind, N: c.IntN(3)})
+	for range 2 {
+		c.stopWorker(at + c.time(second, 30*second))
+	}
+}
+
+func (s *simulation) release(st step, change func(*release)) {
+	stateOf[releases](s).change(change)
+	s.note(st.Kind, "", fmt.Sprint(stateOf[releases](s).of("")), 0)
+	s.count(st.Kind)
+}
+
+// breakages changes the newest applied step of each task, whose result may not be recorded yet.
+// A change beyond it would be valid, and the rollback would then be the breaking change.
+func (s *simulation) breakages(st step) map[string]breakage {
+	broken := map[string]breakage{}
+	for n, t := range s.tasks() {
+		for _, e := range s.vendor.entries(t.ID) {
+			if t.Program != nil && !t.Fixed && e.step == t.Program[e.item].Step.name {
+				broken[t.ID] = breakage{e.item, []string{renamesStep, dropsStep, failsAtStep}[(n+st.N)%3]}
+				s.actedOn(st.Feature, t.ID)
+			}
+		}
+	}
+	return broken
+}

@@ -1,0 +1,144 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+)
+
+const signalling = "signals"
+
+const (
+	signals       = "a signal is sent"
+	repeatsSignal = "a signal is recognised by its key"
+)
+
+// endlessWait outlasts a history, so only its signal and the wake-up end it.
+const endlessWait = 100 * 24 * time.Hour
+
+// signalPlan is one signal. Value is also its Idempotency-Key.
+type signalPlan struct {
+	Task, Name, Value string
+	Malformed         bool // it does not decode into the function's type
+}
+
+type signalsPlan struct{ Signals []signalPlan }
+
+// sentSignal is what the sender knows about a signal.
+type sentSignal struct {
+	signalPlan
+	requests int
+	accepted time.Time // when a request first succeeded
+}
+
+// signalSender is the system that sends the signals of a history.
+type signalSender struct {
+	mu   sync.Mutex
+	sent []sentSignal
+}
+
+func (sender *signalSender) all() []sentSignal {
+	sender.mu.Lock()
+	defer sender.mu.Unlock()
+	return slices.Clone(sender.sent)
+}
+
+func init() {
+	register(feature{
+		name: signalling, chance: 0.75, requires: []string{workflows, orchestrated}, stage: stagePrograms,
+		checks: []string{checkSignal, checkWins}, counts: []string{repeatsSignal},
+		generate: func(c *choice) {
+			c.eachProgram(func(c *choice, t *taskSpec) {
+				for n := range c.IntN(3) {
+					c.await(t, n)
+				}
+			})
+		},
+		start: func(s *simulation) {
+			sender := stateOf[signalSender](s)
+			for _, planned := range planned[signalsPlan](s.plan).Signals {
+				sender.sent = append(sender.sent, sentSignal{signalPlan: planned})
+			}
+		},
+		actions: map[string]func(*simulation, step){signals: inBackground(func(s *simulation, st step) {
+			for try := 0; try < 3 && !s.signal(st.N); try++ {
+				time.Sleep(time.Duration(try) * second)
+			}
+		})},
+		round: func(s *simulation) bool {
+			s.resendSignals()
+			return false
+		},
+	})
+}
+
+func (c *choice) await(t *taskSpec, n int) {
+	i := instruction{Op: opAwait, Optional: !c.oneIn(3), Signal: "reply", Wait: c.time(0, 3*time.Minute)}
+	if c.oneIn(3) {
+		i.Signal, i.Wait = fmt.Sprint("approval-", n), endlessWait
+		c.signal(signalPlan{Task: t.ID, Name: i.Signal}, c.soonAfter(t.At))
+	}
+	for range c.IntN(3) {
+		c.signal(signalPlan{Task: t.ID, Name: i.Signal, Malformed: c.oneIn(4)}, c.soonAfter(t.At))
+	}
+	t.MayFail = t.MayFail || !i.Optional
+	c.insert(t, i)
+}
+
+func (c *choice) soonAfter(at time.Duration) time.Duration {
+	return at + oneOf(c, 0, c.time(0, 2*time.Minute), c.time(0, 6*time.Minute))
+}
+
+// signal sends a signal once or twice.
+func (c *choice) signal(s signalPlan, at time.Duration) {
+	p := planning[signalsPlan](c)
+	s.Value = fmt.Sprint("signal", len(p.Signals))
+	for range 1 + c.IntN(2) {
+		c.add(step{At: at, Kind: signals, Target: s.Task, N: len(p.Signals)})
+		at += oneOf(c, 0, c.time(0, time.Minute))
+	}
+	p.Signals = append(p.Signals, s)
+}
+
+// signal makes one request for a signal, and reports whether it succeeded.
+func (s *simulation) signal(n int) bool {
+	sender := stateOf[signalSender](s)
+	sender.mu.Lock()
+	sender.sent[n].requests++
+	sent := sender.sent[n]
+	sender.mu.Unlock()
+	body := strconv.Quote(sent.Value)
+	if sent.Malformed {
+		body = "[" + body + "]"
+	}
+	status, response := s.exchangeWith(http.MethodPost, "/v1/executions/"+sent.Task+"/signals/"+sent.Name, body, http.Header{"Idempotency-Key": {sent.Value}})
+	s.note(signals, sent.Task, sent.Name+" "+sent.Value, status)
+	switch status {
+	case http.StatusOK:
+		s.count(repeatsSignal)
+	case http.StatusAccepted:
+	case http.StatusBadRequest, http.StatusUnprocessableEntity:
+		s.reportProblem(fmt.Sprintf("%s of %s: %s", sent.Value, sent.Task, response))
+		return false
+	default:
+		return false
+	}
+	sender.mu.Lock()
+	defer sender.mu.Unlock()
+	sender.sent[n].accepted = cmp.Or(sender.sent[n].accepted, time.Now())
+	return true
+}
+
+// resendSignals repeats the signals of running tasks that have not been accepted, as a webhook's
+// sender does. One whose step was dropped from the plan is sent once the faults have ended.
+func (s *simulation) resendSignals() {
+	for n, sent := range stateOf[signalSender](s).all() {
+		if s.report(sent.Task).status == "RUNNING" && sent.accepted.IsZero() && (sent.requests > 0 || s.ctx.Err() != nil) {
+			s.signal(n)
+		}
+	}
+}

@@ -1,0 +1,185 @@
+package sim
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+
+	brokeremulator "oneeffect/emulator/servicebus"
+	"oneeffect/internal/service/orchestratorsvc"
+)
+
+var (
+	with    = flag.String("with", "", "comma-separated features that every history has, with those that they require")
+	without = flag.String("without", "", "comma-separated features that no history has")
+)
+
+// stage orders the generators. Within a stage they run by name.
+type stage int
+
+const (
+	stageDeployment stage = iota // processes and sources
+	stageForms                   // task types, and a few tasks of each
+	stageTasks                   // further tasks
+	stagePrograms                // instructions of workflows; positions are final afterwards
+	stageScripts                 // what the vendor does with each request
+	stageSteps                   // requests of clients and operators, and faults
+)
+
+// trouble is what a feature may do to any task of its history. A strict check applies in its absence.
+type trouble uint
+
+const (
+	azureFails trouble = 1 << iota // Service Bus or Cosmos DB fails or lags, or a process is killed
+	tasksFail                      // a task may fail although its taskSpec.MayFail is false
+)
+
+// feature is one thing that a seed may switch on: a part of the product, a fault, or a group of
+// checks. Only name is required. A hook runs only in histories that have the feature.
+type feature struct {
+	name     string
+	chance   float64 // at the usual density; 0 for a group of checks, which is on wherever its requirements are
+	steady   bool    // its chance does not depend on the seed's density
+	requires []string
+	excludes []string // only what the product makes impossible
+	causes   trouble
+	ambient  bool // it acts on every task; other features report with simulation.actedOn
+
+	stage    stage
+	generate func(*choice)
+	actions  map[string]func(*simulation, step) // by step kind; an action must not block. Other kinds go to player.inject
+	form     *taskForm                          // if it declares task types
+
+	entities     func(*plan, *brokeremulator.Config)
+	start        func(*simulation)               // before the first process
+	worker       func(*simulation, *workerSetup) // called with player.mu held, as the next two are
+	orchestrator func(*simulation, *orchestratorsvc.Config)
+	processes    map[string]func(*simulation, *running) // by role, for plan.Others; it sets running.stop
+	recover      func(*simulation)                      // after the faults, while no process runs
+	resume       func(*simulation)                      // after the faults, once the orchestrators run again
+	round        func(*simulation) (pending bool)       // each minute, on the operator's goroutine; the history lasts while work is pending
+	atRest       func(*simulation)                      // when all work has ended and the processes still run
+	epilogue     func(*simulation)                      // after every atRest
+
+	observe func(*simulation, taskReport) // each report that the operator reads
+	check   func(*simulation)             // after the world has closed, with every event
+
+	checks []string // the names that it passes to simulation.expect
+	counts []string // the names that it passes to player.count
+}
+
+// features has every feature, in the order of their generators.
+var features []*feature
+
+// register adds a feature. Call it from an init function.
+func register(f feature) {
+	if slices.ContainsFunc(features, func(other *feature) bool { return other.name == f.name }) {
+		panic("two features are named " + f.name)
+	}
+	features = append(features, &f)
+	slices.SortFunc(features, func(a, b *feature) int { return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(a.name, b.name)) })
+}
+
+func featureNamed(name string) *feature {
+	i := slices.IndexFunc(features, func(f *feature) bool { return f.name == name })
+	if i < 0 {
+		panic("no feature is named " + name)
+	}
+	return features[i]
+}
+
+// stream returns the random numbers of a seed for one purpose.
+func stream(seed uint64, purpose string) *rand.Rand {
+	hash := fnv.New64a()
+	fmt.Fprint(hash, seed, " ", purpose)
+	return rand.New(rand.NewPCG(seed, hash.Sum64()))
+}
+
+// densities scale the chances. Sparse seeds permit the strict checks, and dense ones bring rare features together.
+var densities = []float64{0.3, 0.6, 1, 1, 1.5}
+
+// featuresOf returns the names of a seed's features. At least one declares task types.
+func featuresOf(seed uint64) (names []string) {
+	random := stream(seed, "density")
+	density, forced := densities[random.IntN(len(densities))], withRequirements(commaSeparated(*with)...)
+	var on func(name string) bool
+	on = func(name string) bool {
+		f := featureNamed(name)
+		chance := f.chance
+		if !f.steady {
+			chance *= density
+		}
+		switch {
+		case slices.Contains(commaSeparated(*without), name), conflict(append(withRequirements(name), forced...)):
+			return false
+		case slices.ContainsFunc(f.requires, func(other string) bool { return !on(other) }), slices.ContainsFunc(f.excludes, on):
+			return false
+		}
+		return f.chance == 0 || slices.Contains(forced, name) || stream(seed, "has "+name).Float64() < chance
+	}
+	if forms := []string{goLists, yamlLists, workflows}; !slices.ContainsFunc(forms, on) {
+		forced = append(forced, forms[random.IntN(len(forms))])
+	}
+	for _, f := range features {
+		if on(f.name) {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
+
+func commaSeparated(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+}
+
+// withRequirements returns the features and all that they require.
+func withRequirements(names ...string) (all []string) {
+	for _, name := range names {
+		all = append(append(all, name), withRequirements(featureNamed(name).requires...)...)
+	}
+	return all
+}
+
+// conflict reports whether one of the features excludes another.
+func conflict(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		return slices.ContainsFunc(featureNamed(name).excludes, func(other string) bool { return slices.Contains(names, other) })
+	})
+}
+
+func (p *plan) has(name string) bool { return slices.Contains(p.Features, name) }
+
+// active returns the plan's features.
+func (p *plan) active() []*feature {
+	return slices.DeleteFunc(slices.Clone(features), func(f *feature) bool { return !p.has(f.name) })
+}
+
+// causes reports whether the plan has any of the given kinds of trouble.
+func (p *plan) causes(t trouble) bool { return p.Trouble&t != 0 }
+
+// planned returns a feature's own part of a plan, or a zero T. Only a generator may change it.
+func planned[T any](p *plan) *T {
+	if part, ok := p.Parts[reflect.TypeFor[T]().Name()].(*T); ok {
+		return part
+	}
+	return new(T)
+}
+
+// planning is planned for a generator: it adds the part to the plan.
+func planning[T any](c *choice) *T {
+	part := planned[T](c.plan)
+	c.plan.Parts[reflect.TypeFor[T]().Name()] = part
+	return part
+}
+
+// stateOf returns a feature's own state in a run, which starts as a zero T.
+func stateOf[T any](s *simulation) *T {
+	state, _ := s.states.LoadOrStore(reflect.TypeFor[T](), new(T))
+	typed, _ := state.(*T)
+	return typed
+}

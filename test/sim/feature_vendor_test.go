@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// The features that script the vendor's responses. Each spares some tasks.
+const (
+	unreliableVendor = "unreliable-vendor"
+	vendorGateway    = "gateway"
+)
+
+var scriptedBehaviours = []behaviour{
+	breaksBefore, throttles, throttles, unavailable, forbids, forbids, unauthorised,
+	succeedsSlowly, breaksAfter, breaksAfter, breaksAfter, landsLate, hangs, failsBefore, failsAfter, storesFailure, storesDecline, storesDecline,
+}
+
+var gatewayErrors = []behaviour{gatewayFails, gatewayUnavailable, gatewayThrottles, gatewayTimesOut}
+
+func init() {
+	register(feature{
+		name: unreliableVendor, chance: 0.75, steady: true, stage: stageScripts,
+		counts:   behaviourNames(append([]behaviour{operationFails, keyInUse, repeats}, scriptedBehaviours...)),
+		generate: func(c *choice) { c.misbehave(scriptedBehaviours, 0, 0, 1, 1, 2, 3) },
+	})
+	register(feature{
+		name: vendorGateway, chance: 0.35, stage: stageScripts, counts: behaviourNames(gatewayErrors),
+		generate: func(c *choice) { c.misbehave(gatewayErrors, 0, 0, 1, 2) },
+	})
+	register(feature{ // the run that follows a resolve fails too
+		name: "second-failure", chance: 0.3, stage: stageTasks,
+		generate: func(c *choice) {
+			c.plan.Types["invite"] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: listTypes["invite"], Own: true}
+			t := c.submit("twice", "invite", c.time(0, 2*time.Minute))
+			t.MayFail = true
+			c.plan.Scripts[effectID(t.ID, mailStep.name, 0)] = []mishap{{Does: failsAfter}}
+			c.plan.Scripts[effectID(t.ID, chargeStep.name, 0)] = []mishap{{Does: storesDecline}}
+		},
+	})
+}
+
+func behaviourNames(all []behaviour) (names []string) {
+	for _, b := range all {
+		names = append(names, string(b))
+	}
+	return names
+}
+
+// misbehave inserts one of the given numbers of mishaps into each script of three tasks in four.
+func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
+	c.eachTask(func(c *choice, t *taskSpec) {
+		if t.Fixed || c.oneIn(4) {
+			return
+		}
+		c.script(t, func(s vendorStep, script []mishap) []mishap {
+			for range oneOf(c, numbers...) {
+				script = slices.Insert(script, c.IntN(len(script)+1), c.mishap(s, behaviours))
+				t.MayFail = true
+				c.shapes(t)
+			}
+			return script
+		})
+	})
+}
+
+// mishap takes less time than an operator waits before an assertion.
+func (c *choice) mishap(s vendorStep, behaviours []behaviour) mishap {
+	m := mishap{oneOf(c, behaviours...), c.time(2*second, oneOf(c, 20*second, 20*second, 2*time.Minute))}
+	if s.polled && c.oneIn(3) {
+		m.Does = oneOf(c, operationFails, succeeds)
+	}
+	return m
+}

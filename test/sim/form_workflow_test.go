@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"oneeffect"
+)
+
+// workflows are generated programs, which one function interprets.
+const workflows = "workflows"
+
+const workflowType = "workflow"
+
+func init() {
+	register(feature{
+		name: workflows, chance: 0.65, steady: true, stage: stageForms,
+		checks: []string{checkTrail, checkRejected, checkUndo, checkEffect, checkTimer},
+		generate: func(c *choice) {
+			c.plan.Types[workflowType] = &taskType{Form: workflows}
+			for n := range 3 + c.IntN(3) {
+				c.submit(fmt.Sprint("wf", n), workflowType, c.time(0, 7*time.Minute))
+			}
+		},
+		form: &taskForm{
+			draw: (*choice).program, effects: programEffects, ended: workflowEnded, investigate: (*advisedOperator).investigateWorkflow,
+			declare: func(s *simulation, w *workerSetup, name string, t *taskType) {
+				code := stateOf[releases](s).of(w.slot)
+				w.register = append(w.register, func(worker *oneeffect.Worker) {
+					oneeffect.HandleWorkflow(worker, name, interpreter{code, worker, s.plan, stateOf[quotes](s)}.run, t.options()...)
+				})
+			},
+		},
+	})
+	register(feature{
+		name: "workflow-checks",
+		check: func(s *simulation) {
+			for _, t := range s.tasks() {
+				if t.Program != nil {
+					s.workflowRecord(t).check()
+				}
+			}
+		},
+	})
+	register(feature{
+		name: "sleeps", chance: 0.6, requires: []string{workflows}, stage: stagePrograms,
+		generate: func(c *choice) {
+			c.eachProgram(func(c *choice, t *taskSpec) {
+				for range c.IntN(3) {
+					c.insert(t, instruction{Op: opSleep, Wait: c.time(0, 2*time.Minute)})
+				}
+			})
+		},
+	})
+}
+
+// program gives a task its steps and reads. Other features insert further instructions.
+func (c *choice) program(t *taskSpec) {
+	for n := range 1 + c.IntN(4) {
+		i := c.call()
+		if c.oneIn(6) {
+			i = instruction{Op: opRead}
+		}
+		i.Branch = n > 0 && c.oneIn(4)
+		t.Program = append(t.Program, i)
+	}
+	if c.oneIn(3) {
+		t.Program, t.MayFail = append(t.Program, instruction{Op: opFail, Branch: c.oneIn(2)}), true
+	}
+	t.Program = append(t.Program, instruction{Step: shipStep}) // reports the trail
+}
+
+func (c *choice) call() instruction {
+	return instruction{
+		Step: oneOf(c, chargeStep, shipStep, mailStep, mailStep), Undo: oneOf(c, refundStep, refundStep, textStep, textStep, vendorStep{}),
+		Lookup: c.oneIn(2), Optional: c.oneIn(3),
+	}
+}
+
+// eachProgram is eachTask for the workflows that a feature may extend.
+func (c *choice) eachProgram(f func(*choice, *taskSpec)) {
+	c.eachTask(func(c *choice, t *taskSpec) {
+		if t.Program != nil && !t.Fixed {
+			f(c, t)
+		}
+	})
+}
+
+// insert adds an instruction anywhere before the function fails or makes its last call, and returns its position.
+func (c *choice) insert(t *taskSpec, i instruction) int {
+	end := slices.IndexFunc(t.Program, func(i instruction) bool { return i.Op == opFail })
+	if end < 0 {
+		end = len(t.Program) - 1
+	}
+	n := c.IntN(end + 1)
+	i.Branch = i.Branch || n > 0 && !i.Patch && c.oneIn(5)
+	t.Program = slices.Insert(t.Program, n, i)
+	c.shapes(t)
+	return n
+}
+
+func programEffects(_ *plan, t *taskSpec) (all []plannedEffect) {
+	for n, i := range t.Program {
+		for _, s := range []vendorStep{i.Step, i.Undo} {
+			if s.name != "" {
+				all = append(all, plannedEffect{s, n})
+			}
+		}
+	}
+	return all
+}
+
+// workflowEnded is for a FAILED report. If the message of a later replay is dead-lettered, the
+// reason is the dead letter's, and only the verdict shows the end.
+func workflowEnded(r taskReport) bool {
+	return r.effect == "compensated" || r.failedStep == "" && (r.reason == "WorkflowFailed" || r.reason == "DownstreamRejected" || r.verdict == "inert")
+}
+
+// investigateWorkflow looks up the failed step or compensation in the vendor's ledger.
+func (o *advisedOperator) investigateWorkflow(r taskReport, f *failureSeen) {
+	f.since = time.Now() // a lagging replica may show this failure again
+	step, position, _ := strings.Cut(r.failedStep, ":")
+	n, _ := strconv.Atoi(position)
+	found := resolution{ref: effectID(r.id, step, n)}
+	if o.random.IntN(2) == 0 {
+		found.step = r.failedStep
+	}
+	switch {
+	case o.vendor.shows(r.id, step, n):
+		o.resolve(r, f, found)
+	case r.verdict == "outcome unknown":
+		o.asserted[found.ref] = true
+		o.replay(assertsNothing, r, replayChoice{asserted: true, newKey: r.newKeyIfAsserted})
+	default:
+		o.replay(replaysSafe, r, replayChoice{})
+	}
+}

@@ -1,0 +1,31 @@
+package sim
+
+import "slices"
+
+// The checks of lists.
+const (
+	checkNone  = "NONE"  // with the effect none or partial, the ledger has only the reported steps
+	checkSteps = "STEPS" // the ledger has every step of what is reported COMPLETED
+)
+
+func init() {
+	register(feature{name: "list-checks", checks: []string{checkNone, checkSteps}, observe: (*simulation).observeList})
+}
+
+func (s *simulation) observeList(r taskReport) {
+	switch {
+	case s.plan.Specs[r.id] == nil || s.plan.typeOf(r.id).Steps == nil:
+	case r.status == "COMPLETED":
+		s.checkAllSteps(r.id, r.id)
+	case r.status != "RUNNING" && (r.effect == "none" || r.effect == "partial"):
+		hidden := slices.DeleteFunc(r.applied(), func(step string) bool { return r.effect == "partial" && slices.Contains(r.steps, step) })
+		s.expect(checkNone, len(hidden) == 0, "%s is %s with the effect %s and steps %v, but the ledger also has %v", r.id, r.status, r.effect, r.steps, hidden)
+	}
+}
+
+// checkAllSteps checks a task of an execution that is COMPLETED.
+func (s *simulation) checkAllSteps(execution, task string) {
+	for _, step := range s.plan.typeOf(task).Steps {
+		s.expect(checkSteps, len(s.vendor.missing(task, step)) == 0, "%s is COMPLETED, but the ledger lacks step %s of %s", execution, step.name, task)
+	}
+}

@@ -1,0 +1,87 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+)
+
+// actedOn records that a feature has acted on tasks. It ignores other ids. A step acts on its
+// Target, and a fault rule on the task whose operation it meets, without this call.
+func (s *simulation) actedOn(feature string, tasks ...string) {
+	s.records.Lock()
+	defer s.records.Unlock()
+	for _, id := range tasks {
+		if s.plan.Specs[id] != nil && !slices.Contains(s.acted[id], feature) {
+			s.acted[id] = append(s.acted[id], feature)
+		}
+	}
+}
+
+// actedOnRunning records that a feature has acted on every task that was last seen running.
+func (s *simulation) actedOnRunning(feature string) {
+	for _, t := range s.tasks() {
+		if status := s.report(t.ID).status; status == "" || status == "RUNNING" {
+			s.actedOn(feature, t.ID)
+		}
+	}
+}
+
+// heldBy returns the tasks whose claims a process holds.
+func (s *simulation) heldBy(process string) (tasks []string) {
+	for _, t := range s.tasks() {
+		if c := s.h.claim(s.claimID(t.ID)); c != nil && c.doc.held() && pod(c.doc.Owner) == process {
+			tasks = append(tasks, t.ID)
+		}
+	}
+	return tasks
+}
+
+// held reports whether a claim has an owner that has not released it. Its lease may have expired.
+func (d *document) held() bool { return d != nil && d.Status == "IN_PROGRESS" && !d.Released }
+
+// pairs returns the pairs of features that have acted on the same task.
+func (s *simulation) pairs() (pairs []string) {
+	for _, t := range s.tasks() {
+		claim, names := s.claimID(t.ID), slices.Concat(s.acted[t.ID], t.Features)
+		for _, e := range s.h.events {
+			if e.Kind == "rule-reached" && (e.Key == claim || strings.HasPrefix(e.Key, t.ID+"/") || e.Key == t.ID) {
+				names = append(names, s.ruleFeatures[e.Rule])
+			}
+		}
+		for _, f := range s.features {
+			if f.ambient {
+				names = append(names, f.name)
+			}
+		}
+		slices.Sort(names)
+		names = slices.Compact(names)
+		for i, a := range names {
+			for _, b := range names[i+1:] {
+				pairs = append(pairs, a+" + "+b)
+			}
+		}
+	}
+	slices.Sort(pairs)
+	return slices.Compact(pairs)
+}
+
+// possiblePairs returns the pairs of features that can act on the same task. A task has one form,
+// and one feature of stageTasks at most has created it.
+func possiblePairs() (pairs []string) {
+	for _, a := range features {
+		for _, b := range features {
+			if a.name < b.name && a.chance > 0 && b.chance > 0 && canMeet(a, b) {
+				pairs = append(pairs, a.name+" + "+b.name)
+			}
+		}
+	}
+	slices.Sort(pairs)
+	return pairs
+}
+
+func canMeet(a, b *feature) bool {
+	both := withRequirements(a.name, b.name)
+	slices.Sort(both)
+	forms := slices.DeleteFunc(slices.Compact(slices.Clone(both)), func(name string) bool { return featureNamed(name).form == nil })
+	return !conflict(both) && len(forms) <= 1 && (a.stage != stageTasks || b.stage != stageTasks)
+}

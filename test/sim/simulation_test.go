@@ -1,0 +1,261 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	brokeremulator "oneeffect/emulator/servicebus"
+	"oneeffect/internal/message"
+	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/standalone"
+)
+
+// simulation is one run of a plan.
+type simulation struct {
+	*player
+	plan      *plan
+	features  []*feature
+	checked   *inspection
+	vendor    *vendor
+	console   console
+	operator  *advisedOperator
+	recovered atomic.Bool // the faults have ended, and the processes that start are the last release
+	states    sync.Map    // see stateOf
+
+	records   sync.Mutex // guards the fields below, and checked; never held while waiting
+	submitted map[string]bool
+	closed    map[string]bool       // their last report is final: an epilogue may outlast their claims
+	reports   map[string]taskReport // the latest of each task and fan-out
+	cancelled map[string]time.Time  // since when a cancel of each is in force
+	acted     map[string][]string   // features, by task
+}
+
+// run plays a plan and checks its history.
+func (p plan) run(t *testing.T) *inspection {
+	if p.Features == nil {
+		return inspect(play(t, p))
+	}
+	h := newHistory(p)
+	s := &simulation{
+		plan: &h.plan, features: p.active(), checked: newInspection(h),
+		submitted: map[string]bool{}, closed: map[string]bool{}, reports: map[string]taskReport{}, cancelled: map[string]time.Time{}, acted: map[string][]string{},
+	}
+	h.inBubble(t, s.play, s.entities)
+	for _, problem := range h.problems {
+		s.checked.violate("SIM", "%s", problem)
+	}
+	s.each(func(f *feature) func(*simulation) { return f.check })
+	s.checked.pairs = s.pairs()
+	return s.checked
+}
+
+// each calls one hook of every feature that has it.
+func (s *simulation) each(hook func(*feature) func(*simulation)) {
+	for _, f := range s.features {
+		if call := hook(f); call != nil {
+			call(s)
+		}
+	}
+}
+
+func (s *simulation) entities(c *brokeremulator.Config) {
+	c.Namespace.Queues[0].TimeToLive = 14 * 24 * time.Hour // as deployed
+	for _, f := range s.features {
+		if f.entities != nil {
+			f.entities(s.plan, c)
+		}
+	}
+}
+
+func (s *simulation) play(pl *player) {
+	s.player, pl.launch = pl, s.startProcess
+	s.vendor, s.operator = newVendor(s), newOperator(s)
+	s.each(func(f *feature) func(*simulation) { return f.start })
+	s.startAll()
+	s.background.Go(func() {
+		for s.ctx.Err() == nil {
+			s.round()
+			time.Sleep(time.Minute)
+		}
+	})
+	s.playSteps(s.doStep)
+	s.background.Wait()
+	s.recoverFromTrouble()
+	s.settle()
+	s.each(func(f *feature) func(*simulation) { return f.atRest })
+	s.each(func(f *feature) func(*simulation) { return f.epilogue })
+	synctest.Wait()
+	s.finish()
+	if err := s.vendor.server.Close(); err != nil {
+		s.reportProblem(err.Error())
+	}
+	synctest.Wait()
+}
+
+// startProcess fills a slot, whose name is a role and a number.
+func (s *simulation) startProcess(r *running) {
+	switch role, _, _ := strings.Cut(r.slot, "-"); role {
+	case "worker":
+		s.startWorker(r)
+	case "orchestrator":
+		r.stop = s.orchestratorAs(r.id, true, func(c *orchestratorsvc.Config) {
+			for _, f := range s.features {
+				if f.orchestrator != nil {
+					f.orchestrator(s, c)
+				}
+			}
+		})
+		r.api = s.api.Handler()
+	default:
+		for _, f := range s.features {
+			if start := f.processes[role]; start != nil {
+				start(s, r)
+			}
+		}
+	}
+}
+
+// doStep performs a step with the action of its own feature, or else of any feature.
+func (s *simulation) doStep(st step) {
+	s.actedOn(st.Feature, s.plan.tasksOf(st.Target)...)
+	for _, f := range append([]*feature{featureNamed(st.Feature)}, features...) {
+		if action := f.actions[st.Kind]; action != nil {
+			action(s, st)
+			return
+		}
+	}
+	s.inject(st)
+}
+
+// inBackground makes an action of a function that blocks.
+func inBackground(do func(*simulation, step)) func(*simulation, step) {
+	return func(s *simulation, st step) { s.background.Go(func() { do(s, st) }) }
+}
+
+// insist repeats a request until it succeeds. Faults end, so it does in the end.
+func (s *simulation) insist(what string, try func() bool) {
+	for limit := time.Now().Add(2 * faultPhase); !try(); time.Sleep(10 * second) {
+		if time.Now().After(limit) {
+			s.reportProblem(what + " never succeeds")
+			return
+		}
+	}
+}
+
+func (s *simulation) submitTask(st step) {
+	s.insist("submitting "+st.Target, func() bool { return s.console.submit(st.Target) })
+	s.markSubmitted(st.Target)
+}
+
+// markSubmitted hands a task or fan-out to the operator and the checks.
+func (s *simulation) markSubmitted(id string) {
+	s.records.Lock()
+	defer s.records.Unlock()
+	s.submitted[id] = true
+}
+
+// executions returns the submitted tasks and fan-outs, each parent after its children.
+func (s *simulation) executions() (ids []string) {
+	s.records.Lock()
+	defer s.records.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(s.submitted)) {
+		ids = append(append(ids, s.plan.Children[id]...), id)
+	}
+	return ids
+}
+
+// tasks returns the submitted tasks, without parents.
+func (s *simulation) tasks() (all []*taskSpec) {
+	for _, id := range s.executions() {
+		if t := s.plan.Specs[id]; t != nil {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// claimID returns the id of a task's claim.
+func (s *simulation) claimID(task string) string {
+	if s.plan.has(existingQueue) {
+		return standalone.ClaimID(message.Tasks, s.plan.Tasks[task], task)
+	}
+	return task
+}
+
+// round is the operator's look at every task, and then that of each feature. It reports whether work is pending.
+func (s *simulation) round() (pending bool) {
+	s.keepEvents()
+	pending = s.operator.round()
+	for _, f := range s.features {
+		pending = f.round != nil && f.round(s) || pending
+	}
+	return pending
+}
+
+// settle waits until no work is pending, and reads the last report of every execution.
+func (s *simulation) settle() {
+	for limit := time.Now().Add(drainTimeout); time.Now().Before(limit); {
+		for s.round() && time.Now().Before(limit) {
+			time.Sleep(time.Minute)
+		}
+		time.Sleep(6 * time.Minute) // longer than any retry delay
+		if !s.round() {
+			break
+		}
+	}
+	for _, id := range s.executions() {
+		if !s.isClosed(id) {
+			s.look(id)
+		}
+	}
+}
+
+func (s *simulation) isClosed(id string) bool {
+	s.records.Lock()
+	defer s.records.Unlock()
+	return s.closed[id]
+}
+
+// recoverFromTrouble replaces every process. A plan's night passes in between: it costs little
+// while no process runs.
+func (s *simulation) recoverFromTrouble() {
+	s.stopAll()
+	if s.plan.Morning > 0 {
+		s.sleepDisconnected(time.Until(s.start.Add(s.plan.Morning)))
+	}
+	s.recovered.Store(true)
+	s.each(func(f *feature) func(*simulation) { return f.recover })
+	workers, others := s.plan.processes()[:s.plan.Workers], s.plan.processes()[s.plan.Workers:]
+	s.restart(others)
+	if s.plan.ResumeFirst {
+		defer s.restart(workers)
+	} else {
+		s.restart(workers)
+		time.Sleep(time.Minute)
+	}
+	s.each(func(f *feature) func(*simulation) { return f.resume })
+}
+
+// stopAll stops every process gracefully.
+func (s *simulation) stopAll() {
+	for _, r := range s.slots {
+		s.h.gone[r.id] = true
+		s.background.Go(r.stop)
+	}
+	s.background.Wait()
+}
+
+// restart fills slots whose processes have stopped.
+func (s *simulation) restart(slots []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, slot := range slots {
+		s.startNext(s.slots[slot])
+	}
+}

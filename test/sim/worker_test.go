@@ -1,0 +1,73 @@
+package sim
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"oneeffect"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
+)
+
+// workerGrace leaves a worker the time for one call, but not for two.
+const workerGrace = 65 * time.Second
+
+// workerSetup is what the features make of a worker before it starts.
+type workerSetup struct {
+	slot     string
+	config   oneeffect.Config
+	types    map[string]*taskType      // a feature may remove or replace entries, but not change a taskType
+	register []func(*oneeffect.Worker) // Go handlers and middleware
+	override []func(*workersvc.Config) // settings that the public API lacks
+}
+
+// startWorker starts a worker through the public API.
+func (s *simulation) startWorker(r *running) {
+	var at process.Settings
+	deps, transport, clock := s.connect(&at, r.id), s.vendor.transport(r.id), s.clockOf(r.id)
+	setup := &workerSetup{
+		slot: r.slot, types: maps.Clone(s.plan.Types),
+		config: oneeffect.Config{
+			ID: r.id, ServiceBusConnectionString: at.ConnectionString, CosmosEndpoint: at.Endpoint, CosmosKey: at.CosmosKey,
+			ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport, HTTPTransport: transport, Logger: deps.Log,
+			Concurrency: s.plan.Slots, ShutdownGrace: workerGrace,
+		},
+		override: []func(*workersvc.Config){func(c *workersvc.Config) {
+			c.PausePoll, c.Clock = pausePoll, clock
+		}},
+	}
+	for _, f := range s.features {
+		if f.worker != nil {
+			f.worker(s, setup)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(setup.types)) {
+		featureNamed(setup.types[name].Form).form.declare(s, setup, name, setup.types[name])
+	}
+	worker := oneeffect.NewWorker(setup.config)
+	for _, add := range setup.register {
+		add(worker)
+	}
+	r.stop = s.run(publicWorker{worker, transport, setup.override}, nil)
+}
+
+// pausePoll is longer than the default, which would be most of a history's cost.
+const pausePoll = 20 * time.Second
+
+type publicWorker struct {
+	worker    *oneeffect.Worker
+	transport *http.Transport
+	override  []func(*workersvc.Config)
+}
+
+func (w publicWorker) Run(ctx context.Context) error {
+	defer w.transport.CloseIdleConnections()
+	return w.worker.Run(workersvc.WithOverride(ctx, func(c *workersvc.Config) {
+		for _, change := range w.override {
+			change(c)
+		}
+	}))
+}
