@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,7 +13,6 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/internal/delivery"
-	"oneeffect/internal/inventory"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 	"oneeffect/test/fixture"
@@ -22,28 +20,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/admin"
-	"github.com/go-json-experiment/json/jsontext"
 )
-
-// do performs one step of the plan.
-func (pl *player) do(s step) {
-	switch s.Kind {
-	case submits, resubmits:
-		pl.background.Go(func() { pl.request(s) })
-	case stocks:
-		pl.background.Go(func() { pl.publishStock(pl.h.plan.Stock[s.N]) })
-	case copies, resends, republishes, forges, garbage:
-		pl.background.Go(func() { pl.repeat(s) })
-	case cancels:
-		pl.background.Go(func() { pl.cancel(s.Target) })
-	case schedules, pausesType, resumesType, discards:
-		pl.background.Go(func() { pl.operate(s) })
-	case triages:
-		pl.background.Go(func() { pl.triage(s.N) })
-	default:
-		pl.inject(s)
-	}
-}
 
 // inject causes the fault of a step.
 func (pl *player) inject(s step) {
@@ -61,14 +38,12 @@ func (pl *player) inject(s step) {
 		pl.mu.Lock()
 		clock := pl.clocks[r.id]
 		pl.mu.Unlock()
-		if clock != nil { // a projector has none
+		if clock != nil { // only workers and orchestrators have one
 			clock.Add(int64(s.Jump))
 			pl.count(s.Kind)
 		}
 	case jumpsAtCall:
 		pl.jumpAtCall(r, s)
-	case cancelsAcquired, deadLettersLeased:
-		pl.race(s)
 	case jumpsAhead, jumpsBack:
 		synctest.Wait() // so that every process sees the jump between two events
 		pl.hub.Jump(s.Jump)
@@ -88,9 +63,9 @@ func (pl *player) inject(s step) {
 	case changes, disables:
 		pl.alter(s)
 	case purges:
-		pl.steal(s, tasks, delivery.Done())
+		pl.steal(s, pl.h.plan.thief(), delivery.Done())
 	case deadLettersTask:
-		pl.steal(s, tasks, delivery.Reject("Broken", "by somebody else"))
+		pl.steal(s, pl.h.plan.thief(), delivery.Reject("Broken", "by somebody else"))
 	case deadLettersEvent:
 		pl.steal(s, events, delivery.Reject("Broken", "by somebody else"))
 	default:
@@ -326,26 +301,6 @@ func (pl *player) exchangeWith(method, path, body string, header http.Header) (s
 	return w.Code, w.Body.Bytes()
 }
 
-// request submits an execution, and retries until it gets a status below 500.
-func (pl *player) request(s step) {
-	for range 20 {
-		code := pl.callAPI(http.MethodPost, "/v1/executions", s.Body, "")
-		pl.note(s.Kind, s.Target, "", code)
-		if code != 0 && code < 500 {
-			return
-		}
-		time.Sleep(10 * second)
-	}
-}
-
-func (pl *player) cancel(id string) {
-	v, ok := pl.h.execution(id)
-	if !ok {
-		return
-	}
-	pl.note(cancels, id, "", pl.callAPI(http.MethodPost, "/v1/executions/"+id+"/cancel", `{"reason":"not needed"}`, v.doc.ETag))
-}
-
 // deliver sends a message as another program would. The message may be lost.
 func (pl *player) deliver(entity string, m message.Message, err error) {
 	if err != nil {
@@ -358,79 +313,4 @@ func (pl *player) deliver(entity string, m message.Message, err error) {
 		return
 	}
 	_ = sender.Send(context.Background(), m)
-}
-
-// repeat sends a duplicate, forged or invalid message.
-func (pl *player) repeat(s step) {
-	if s.Kind == garbage {
-		pl.deliver(message.Tasks, message.Message{ID: "junk", CorrelationID: "junk", Body: []byte(`{"specversion":"1.0"`)}, nil)
-		pl.count(s.Kind)
-		return
-	}
-	v, ok := pl.h.execution(s.Target)
-	if !ok {
-		return
-	}
-	var e struct {
-		Payload            jsontext.Value
-		Deadline, NotAfter time.Time
-	}
-	if err := json.Unmarshal(v.text, &e); err != nil {
-		pl.reportProblem(err.Error())
-		return
-	}
-	d := v.doc
-	if submitted, ok := pl.h.plan.Payloads[d.ID]; ok { // a large payload is not in the execution's document
-		e.Payload = jsontext.Value(submitted)
-	}
-	task := message.Task{
-		ExecutionID: d.ID, Run: d.Run, Type: d.Type, Payload: e.Payload, ExecutionETag: d.ETag,
-		Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: d.Asserted, Orchestration: d.Orchestration,
-	}
-	c := pl.h.claim(d.ID)
-	pl.mu.Lock()
-	pl.armed++
-	copied := message.CopyMessageID(d.ID, fmt.Sprint("sim-", pl.armed))
-	pl.mu.Unlock()
-	switch {
-	case s.Kind == copies:
-		m, err := task.Message(copied, time.Now())
-		pl.deliver(message.Tasks, m, err)
-	case s.Kind == resends:
-		m, err := task.Message(message.TaskMessageID(d.ID, d.Run), time.Now())
-		pl.deliver(message.Tasks, m, err)
-	case c == nil:
-		return
-	case s.Kind == forges:
-		task.Payload = jsontext.Value(fmt.Sprintf(`{"for":%q,"forged":true}`, d.ID))
-		m, err := task.Message(copied, time.Now())
-		pl.note("forged", copied, "", 0)
-		pl.deliver(message.Tasks, m, err)
-	case c.doc.Status == "COMPLETED":
-		m, err := message.Completed{
-			ExecutionID: d.ID, Run: c.doc.Run, Fence: c.doc.Fence, ResultRef: c.doc.Result.Ref, ResultDigest: c.doc.Result.Digest, ExecutionETag: d.ETag,
-			Orchestration: d.Orchestration,
-		}.Message(time.Now())
-		pl.deliver(message.TaskEvents, m, err)
-	case c.doc.Status == "FAILED":
-		m, err := message.Failed{
-			ExecutionID: d.ID, Run: c.doc.Run, Fence: c.doc.Fence, Reason: c.doc.Failure.Reason, Outcome: c.doc.Failure.Outcome, ExecutionETag: d.ETag,
-			Orchestration: d.Orchestration,
-		}.Message(time.Now())
-		pl.deliver(message.TaskEvents, m, err)
-	default:
-		return
-	}
-	pl.count(s.Kind)
-}
-
-func (pl *player) publishStock(e stockPlan) {
-	var m message.Message
-	var err error
-	if e.Count {
-		m, err = inventory.StockCount{EventKey: e.Key, SKU: e.SKU, Version: e.Version, Stock: e.Quantity}.Message(e.Transport, time.Now())
-	} else {
-		m, err = inventory.Reservation{EventKey: e.Key, SKU: e.SKU, ReservationID: e.Key, Version: e.Version, Quantity: e.Quantity}.Message(e.Transport, time.Now())
-	}
-	pl.deliver(inventory.Topic, m, err)
 }

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"oneeffect/internal/message"
 )
 
 var onlyCheck = flag.String("check", "", "report only the violations of this check")
@@ -62,7 +60,7 @@ func (s *simulation) look(id string) (taskReport, bool) {
 	if !ok {
 		return r, false
 	}
-	r.ledger, r.at = ledger, at
+	r.ledger, r.at, r.steps = ledger, at, originalNames(r.steps)
 	for _, f := range s.features {
 		if f.observe != nil {
 			f.observe(s, r)
@@ -115,7 +113,7 @@ func (s *simulation) checkLedger(task string) {
 // reconciler that acquires the claim before its original does, which takes a backlog or a
 // restart after the deadline, and each of a workflow's wake-ups.
 func (s *simulation) checkMessages(task string) {
-	limit, peak, queued := 1, 0, map[string]int{}
+	limit, peak, queued := 1, 0, 0
 	if s.plan.has(orchestrated) {
 		limit += s.report(task).run + 1
 		if s.plan.Morning > 0 || s.plan.Specs[task].Dormant {
@@ -125,16 +123,16 @@ func (s *simulation) checkMessages(task string) {
 	var last time.Time
 	for _, e := range s.h.events {
 		if e.At.After(last) { // not within an instant: a retry is sent before its original is settled
-			last, peak = e.At, max(peak, queued[message.Tasks])
+			last, peak = e.At, max(peak, queued)
 		}
 		switch {
 		case e.Kind == "ended" && e.Reason != terminates, e.Kind == "cut off", e.Kind == "rule-reached" && e.Entity != notifyTopic, e.Kind == signals && e.Key == task:
 			limit++
-		case e.CorrelationID == task && e.Entity == message.Tasks:
-			if e.Client == "test" && e.Kind == "enqueued" {
+		case e.CorrelationID == task && s.plan.carriesTasks(e.Entity):
+			if e.Kind == "enqueued" && e.Client != "" && !isWorker(e.Client) && !isOrchestrator(e.Client) {
 				limit++
 			}
-			countMessages(queued, e)
+			queued += queueChange(&e)
 		}
 	}
 	s.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)

@@ -73,28 +73,34 @@ const consoleTimeout = 40 * time.Second
 func (c queueConsole) submit(id string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	sender, err := c.bus.Sender(message.Tasks)
-	m := message.Message{ID: claim.Nonce(), CorrelationID: id, Subject: c.plan.Tasks[id], Body: []byte(c.plan.payload(id))}
-	return err == nil && sender.Send(ctx, m) == nil
+	return c.produce(ctx, c.plan.sourceName(), c.plan.message(id, c.plan.payload(id))) == nil
+}
+
+// deadLetter is a dead letter of the source or of its retry queue.
+type deadLetter struct {
+	deadletter.Message
+	entity string
 }
 
 // list returns the dead letters of a task, or all of them.
-func (c queueConsole) list(ctx context.Context, id string) (letters []deadletter.Message, err error) {
-	page, err := c.bus.DeadLetters(message.Tasks).Browse(ctx, 0, 1000)
-	if err != nil {
-		return nil, err
-	}
-	page = slices.DeleteFunc(page, func(dead delivery.Dead) bool { return id != "" && dead.CorrelationID != id })
-	inspector := standalone.Inspector{Claims: c.db.Claims(), Consumer: message.Tasks}
-	if err := inspector.Search(ctx, c.db.Claims(), page); err != nil {
-		return nil, err
-	}
-	for _, dead := range page {
-		l, err := inspector.Inspect(ctx, dead, time.Now())
+func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter, err error) {
+	for _, entity := range c.plan.taskEntities() {
+		page, err := c.bus.DeadLetters(entity).Browse(ctx, 0, 1000)
 		if err != nil {
 			return nil, err
 		}
-		letters = append(letters, l)
+		page = slices.DeleteFunc(page, func(dead delivery.Dead) bool { return id != "" && dead.CorrelationID != id })
+		inspector := standalone.Inspector{Claims: c.db.Claims(), Consumer: message.Tasks}
+		if err := inspector.Search(ctx, c.db.Claims(), page); err != nil {
+			return nil, err
+		}
+		for _, dead := range page {
+			l, err := inspector.Inspect(ctx, dead, time.Now())
+			if err != nil {
+				return nil, err
+			}
+			letters = append(letters, deadLetter{l, entity})
+		}
 	}
 	return letters, nil
 }
@@ -139,22 +145,26 @@ func (c queueConsole) act(id string, selected func(deadletter.Message) bool, act
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	letters, err := c.list(ctx, id)
-	if err != nil {
+	if err != nil || !c.takesReplays() {
 		return false
 	}
-	var done []int64
+	done := map[string][]int64{}
 	for _, l := range letters {
-		if !selected(l) {
+		if !selected(l.Message) {
 			continue
 		}
-		if err = action(ctx, l); err != nil {
+		if err = action(ctx, l.Message); err != nil {
 			c.note("taskctl fails", l.CorrelationID, err.Error(), 0)
 			break
 		}
-		done = append(done, l.Sequence)
+		done[l.entity] = append(done[l.entity], l.Sequence)
 	}
-	left, _ := c.bus.DeadLetters(message.Tasks).Remove(ctx, done)
-	return len(left) == 0 && err == nil
+	removed := true
+	for entity, sequences := range done {
+		left, _ := c.bus.DeadLetters(entity).Remove(ctx, sequences)
+		removed = removed && len(left) == 0
+	}
+	return removed && err == nil
 }
 
 // firstLetter selects one dead letter, as an ID on the command line does.
@@ -182,6 +192,9 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 		}
 		if err != nil {
 			return err
+		}
+		if how.asserted {
+			c.note(assertionSent, l.CorrelationID, "", 0)
 		}
 		c.operator.replayed[l.CorrelationID] = time.Now() // the command prints what it replays
 		return c.resubmit(ctx, m)

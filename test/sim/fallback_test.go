@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"cmp"
-	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,18 +10,6 @@ import (
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/orchestratorsvc"
 )
-
-// rejections are the statuses with which Cosmos DB may reject a form of request.
-var rejections = []int{http.StatusBadRequest, http.StatusInternalServerError, http.StatusPreconditionFailed, http.StatusNotImplemented}
-
-// Random and workflow histories, in turn, on a Cosmos DB that has no patch conditions.
-func TestFallbackHistories(t *testing.T) { // K11 E1 E5 E6 E10
-	playSeeds(t, func(seed uint64) plan {
-		p := []func(uint64) plan{randomPlanOf, planOf}[seed%2](seed)
-		p.RejectForms = rejections[seed/2%uint64(len(rejections))]
-		return p
-	}, cmp.Or(*seeds, 2), []string{"E1", repeatsSignal})
-}
 
 // One task completes at once, one is left to the relay and one to the reconciler.
 func TestFallback_StrandsNoTask(t *testing.T) { // K11 E5 E6

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -148,10 +149,11 @@ const (
 	disables         = "an entity is disabled for a while"
 )
 
-var otherKinds = []string{
-	kills, kills, killsAt, killsAt, killsAt, killsAt, killsLate, killsLate, pauses, pauses, pauses, terminates,
-	jumpsWorker, jumpsAtCall, jumpsAtCall, jumpsAhead, jumpsBack, lagsCommits, lagsTime, lagsTime, purges, purges, purges, deadLettersTask, deadLettersTask, deadLettersEvent, deadLettersEvent, changes, disables,
-	cancelsAcquired, deadLettersLeased,
+// theme is the set from which a feature chooses its faults.
+type theme struct {
+	kinds  []kind
+	others []string // faults that are not rules
+	claims bool     // Cosmos DB faults apply only to writes of claims
 }
 
 var containers = []string{"claims", "executions", "executions", "inventory"}
@@ -161,7 +163,7 @@ func (c *choice) fault() step {
 	s := step{At: c.time(0, faultPhase-30*second), For: c.time(10*second, 150*second), Target: c.process()}
 	if len(c.theme.others) == 0 || len(c.theme.kinds) > 0 && c.IntN(8) < 5 {
 		k := c.theme.kinds[c.IntN(len(c.theme.kinds))]
-		s.Kind, s.Fault = k.name, true
+		s.Kind = k.name
 		s.Rule = c.rule(k)
 		if s.Rule.Match.Operation == "renew-lock" {
 			s.For = c.time(4*time.Minute, 8*time.Minute) // renewals are rare
@@ -171,7 +173,7 @@ func (c *choice) fault() step {
 		}
 		return s
 	}
-	s.Kind, s.Fault = c.theme.others[c.IntN(len(c.theme.others))], true
+	s.Kind = oneOf(c, c.theme.others...)
 	switch s.Kind {
 	case killsAt, killsLate:
 		s.For = c.time(second, 40*second) // until the restart
@@ -198,12 +200,9 @@ func (c *choice) fault() step {
 			s.Jump, s.For = 4*s.Jump, 2*s.For // so that finished executions are reconciled again
 		}
 	case changes, disables:
-		s.Entity = []string{message.Tasks, message.TaskEvents, inventory.Topic}[c.IntN(3)]
+		s.Entity = oneOf(c, message.Tasks, message.Tasks, message.TaskEvents, inventory.Topic)
 	case purges, deadLettersTask, deadLettersEvent:
 		s.For = c.time(30*second, 2*time.Minute)
-	case cancelsAcquired, deadLettersLeased:
-		s.Target, s.Rule = "", raceRule(s.Kind) // any process
-		s.For = c.time(70*second, 150*second)
 	}
 	return s
 }
@@ -238,37 +237,42 @@ func (c *choice) rule(k kind) *control.Rule {
 	return &r
 }
 
+// crashPoints has, by role, the operations at which a process may die. Features add their roles.
+var crashPoints = map[string][]control.Match{
+	"worker": {
+		{Service: "cosmos", Operation: "create", Entity: "claims"},
+		{Service: "cosmos", Operation: "replace", Entity: "claims"},
+		{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": "IN_PROGRESS", "/callStarted": true}},
+		{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": "COMPLETED"}},
+		{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": "FAILED"}},
+		{Service: "downstream", Operation: "call"},
+		{Service: "downstream", Operation: "call"},
+		{Service: "servicebus", Operation: "send", Entity: message.TaskEvents},
+		{Service: "servicebus", Operation: "send", Entity: message.Tasks},
+		{Service: "servicebus", Operation: "complete"},
+		{Service: "servicebus", Operation: "dead-letter"},
+	},
+	"orchestrator": {
+		{Service: "cosmos", Operation: "create", Entity: "executions"},
+		{Service: "cosmos", Operation: "batch", Entity: "executions"},
+		{Service: "cosmos", Operation: "patch", Entity: "executions"},
+		{Service: "cosmos", Operation: "delete", Entity: "executions"},
+		{Service: "cosmos", Operation: "replace", Entity: "claims"},
+		{Service: "cosmos", Operation: "create", Entity: "claims"},
+		{Service: "servicebus", Operation: "send", Entity: message.Tasks},
+		{Service: "servicebus", Operation: "complete"},
+	},
+}
+
+// roleOf returns the role of a slot or process.
+func roleOf(process string) string {
+	role, _, _ := strings.Cut(process, "-")
+	return role
+}
+
 // crashPoint chooses an operation at which a process dies, before or after it is applied.
 func (c *choice) crashPoint(target string, late bool) *control.Rule {
-	places := map[byte][]control.Match{
-		'w': {
-			{Service: "cosmos", Operation: "create", Entity: "claims"},
-			{Service: "cosmos", Operation: "replace", Entity: "claims"},
-			{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": "IN_PROGRESS", "/callStarted": true}},
-			{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": "COMPLETED"}},
-			{Service: "cosmos", Operation: "replace", Entity: "claims", Body: map[string]any{"/status": "FAILED"}},
-			{Service: "downstream", Operation: "call"},
-			{Service: "downstream", Operation: "call"},
-			{Service: "servicebus", Operation: "send", Entity: message.TaskEvents},
-			{Service: "servicebus", Operation: "send", Entity: message.Tasks},
-			{Service: "servicebus", Operation: "complete", Entity: message.Tasks},
-			{Service: "servicebus", Operation: "dead-letter", Entity: message.Tasks},
-		},
-		'o': {
-			{Service: "cosmos", Operation: "create", Entity: "executions"},
-			{Service: "cosmos", Operation: "batch", Entity: "executions"},
-			{Service: "cosmos", Operation: "patch", Entity: "executions"},
-			{Service: "cosmos", Operation: "delete", Entity: "executions"},
-			{Service: "cosmos", Operation: "replace", Entity: "claims"},
-			{Service: "cosmos", Operation: "create", Entity: "claims"},
-			{Service: "servicebus", Operation: "send", Entity: message.Tasks},
-			{Service: "servicebus", Operation: "complete"},
-		},
-		'p': {
-			{Service: "cosmos", Operation: "batch", Entity: "inventory"},
-			{Service: "servicebus", Operation: "complete"},
-		},
-	}[target[0]]
+	places := crashPoints[roleOf(target)]
 	r := control.Rule{Match: places[c.IntN(len(places))], Do: "hold", Times: 1}
 	if late && r.Match.Service != "servicebus" {
 		r.Late = true

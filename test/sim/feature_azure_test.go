@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"strings"
+
+	"oneeffect/emulator/control"
 )
 
 // The faults of Azure and of the hosts.
@@ -13,7 +15,22 @@ const (
 	crashes      = "crashes"
 	replicaLag   = "replica-lag"
 	thieves      = "foreign-receivers"
+	callFaults   = "call-faults"
 )
+
+// closures end a link, a session or a connection with a condition after which azservicebus
+// recreates nothing.
+var closures = func() (all []kind) {
+	operations := []string{"deliver", "deliver", "send", "send", "complete", "renew-lock", "peek", "attach"}
+	for _, do := range []struct{ kind, name string }{{"detach", "a link is detached"}, {"end", "a session is ended"}, {"close", "a connection is closed"}} {
+		for _, condition := range []string{"server-busy", "timeout", "operation-cancelled"} {
+			k := brokerFault(do.name+" with "+condition, "", control.Rule{Do: do.kind, Condition: "com.microsoft:" + condition})
+			k.ops = operations
+			all = append(all, k)
+		}
+	}
+	return all
+}()
 
 func init() {
 	ofService := func(service string) []kind {
@@ -23,8 +40,14 @@ func init() {
 	register(faultFeature(storeFaults, 0.22, theme{kinds: ofService("cosmos")}, 5, 14))
 	register(faultFeature(claimFaults, 0.22, theme{kinds: claimWrites, claims: true}, 8, 20))
 	register(faultFeature(brokerFaults, 0.22, theme{kinds: ofService("servicebus")}, 5, 14))
+	register(faultFeature(callFaults, 0.22, theme{kinds: ofService("downstream")}, 5, 14))
+	register(faultFeature("settlement-faults", 0.1, theme{kinds: slices.DeleteFunc(ofService("servicebus"), func(k kind) bool {
+		return k.ops == nil && k.rule.Match.Operation != "renew-lock"
+	})}, 5, 12))
+	register(faultFeature("closures", 0.12, theme{kinds: closures}, 3, 6))
+	register(faultFeature("entity-changes", 0.08, theme{others: []string{changes, disables}}, 1, 3))
 	register(faultFeature(replicaLag, 0.15, theme{others: []string{lagsCommits, lagsTime}}, 2, 5))
-	register(faultFeature(thieves, 0.12, theme{others: []string{deadLettersTask, purges}}, 1, 3))
+	register(faultFeature(thieves, 0.12, theme{others: []string{deadLettersTask, purges, deadLettersEvent}}, 2, 4))
 	register(faultFeature(crashes, 0.25, theme{others: []string{kills, killsAt, killsAt, killsAt, killsLate, pauses, pauses, terminates}}, 4, 10))
 }
 
@@ -41,7 +64,7 @@ func faultFeature(name string, chance float64, t theme, least, most int) feature
 		c.theme = t
 		for range least + c.IntN(most-least+1) {
 			// Only the reconciler replaces a message that another receiver has taken.
-			if s := c.boundedFault(); s.Kind != purges || c.plan.has(orchestrated) {
+			if s := c.boundedFault(); s.Kind != purges && s.Kind != deadLettersEvent || c.plan.has(orchestrated) {
 				c.add(s)
 			}
 		}

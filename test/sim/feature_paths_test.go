@@ -1,11 +1,6 @@
 package sim
 
-import (
-	"time"
-
-	"oneeffect"
-	"oneeffect/internal/message"
-)
+import "time"
 
 // The two ways in which a task reaches a worker. Each history has one.
 const (
@@ -21,10 +16,8 @@ func init() {
 	})
 	register(feature{
 		name: existingQueue, chance: 0.33, steady: true, ambient: true,
-		start: func(s *simulation) { s.console = queueConsole{s} },
-		worker: func(_ *simulation, w *workerSetup) {
-			w.config.Queue, w.config.Format, w.config.Key = message.Tasks, oneeffect.FormatJSON, ".body.for"
-		},
+		start:  func(s *simulation) { s.console = queueConsole{s} },
+		worker: (*simulation).consumeSource,
 	})
 	register(feature{
 		name: "resubmissions", chance: 0.5, stage: stageSteps,

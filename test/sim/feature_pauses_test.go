@@ -64,6 +64,7 @@ func (c *choice) pauseOverDeadline() {
 }
 
 func (s *simulation) setPause(st step, action string) {
+	s.note(action+" requested", st.Target, "", 0)
 	s.insist(action, func() bool { return apiConsole{s}.post("/v1/types/"+st.Target+"/"+action, `{"reason":"maintenance"}`) })
 	s.note(action, st.Target, "", 0)
 	for _, t := range s.tasks() {

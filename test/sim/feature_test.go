@@ -48,6 +48,7 @@ type feature struct {
 	requires []string
 	excludes []string // only what the product makes impossible
 	causes   trouble
+	taskless bool // it has work of its own and no task, so it is in no pair
 	ambient  bool // it acts on every task; other features report with simulation.actedOn
 
 	stage    stage

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,12 +15,14 @@ import (
 
 // vendorStep is one step of a task type, and the vendor's endpoint of the same name.
 type vendorStep struct {
-	name       string
-	idempotent bool
-	polled     bool   // the vendor responds with 202 and an operation to poll
-	retried    bool   // the handler repeats a failed request, as an SDK does
-	items      int    // the handler makes one request, with one effect, per item
-	condition  string // of a YAML handler's response; it is right for the vendor's own responses
+	name            string
+	idempotent      bool
+	polled          bool          // the vendor responds with 202 and an operation to poll
+	retried         bool          // the handler repeats a failed request, as an SDK does
+	items           int           // the handler makes one request, with one effect, per item
+	lookup          bool          // a Go handler looks the effect up
+	window, timeout time.Duration // 0: keyWindow and callTimeout
+	condition       string        // of a YAML handler's response; it is right for the vendor's own responses
 }
 
 // Ordinary conditions, which a gateway's responses also satisfy.
@@ -73,6 +76,10 @@ const (
 	callTimeout  = 25 * time.Second
 	callAttempts = 3
 )
+
+func (s vendorStep) keyWindow() time.Duration { return cmp.Or(s.window, keyWindow) }
+
+func (s vendorStep) callTimeout() time.Duration { return cmp.Or(s.timeout, callTimeout) }
 
 func (s vendorStep) url() string { return "http://" + s.name + ".example/" }
 
@@ -134,9 +141,9 @@ func yamlList(name string, t *taskType) string {
 }
 
 func (s vendorStep) yaml(indent, after string) string {
-	fields := []string{fmt.Sprintf(`request: { url: %q, timeout: %v, json: '{for: .payload.for, after: %s}' }`, s.url(), callTimeout, after), "result: /id"}
+	fields := []string{fmt.Sprintf(`request: { url: %q, timeout: %v, json: '{for: .payload.for, after: %s}' }`, s.url(), s.callTimeout(), after), "result: /id"}
 	if s.idempotent {
-		fields = append(fields, "idempotency: { honoured: true, window: 24h, replayedHeader: Idempotent-Replayed }")
+		fields = append(fields, fmt.Sprintf("idempotency: { honoured: true, window: %v, replayedHeader: Idempotent-Replayed }", s.keyWindow()))
 	} else {
 		fields = append(fields, "idempotency: { honoured: false }", "health: "+s.url()+"health")
 	}
@@ -174,6 +181,9 @@ func (t *taskType) options() []oneeffect.Option {
 func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 	if len(list.Steps) == 1 {
 		idempotency, options := list.Steps[0].declaration(w)
+		if list.Steps[0].lookup {
+			options = append(options, oneeffect.WithLookup(lookupOf(list.Steps[0], 0)))
+		}
 		oneeffect.Handle(w, name, idempotency, list.Steps[0].call, append(options, list.options()...)...)
 		return
 	}
@@ -195,7 +205,7 @@ func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 
 func (s vendorStep) declaration(w *oneeffect.Worker) (oneeffect.Idempotency, []oneeffect.Option) {
 	if s.idempotent {
-		return oneeffect.Idempotent(keyWindow), nil
+		return oneeffect.Idempotent(s.keyWindow()), nil
 	}
 	return oneeffect.AtMostOnce(), []oneeffect.Option{oneeffect.WithHealthCheck(func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url()+"health", nil)

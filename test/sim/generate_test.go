@@ -23,6 +23,7 @@ type taskType struct {
 type taskSpec struct {
 	ID, Type, Parent string
 	At               time.Duration // of its submission
+	RunAt            time.Duration // if it is scheduled
 	Program          []instruction // of a workflow
 	MayFail          bool          // its script, program or middleware may fail it
 	Fixed            bool          // other features leave its program and scripts alone
@@ -50,7 +51,7 @@ func planOf(seed uint64) plan {
 	random := stream(seed, "processes")
 	p := plan{
 		Seed: seed, Features: featuresOf(seed), Workers: 1 + random.IntN(2), Slots: 1 + random.IntN(4),
-		Clocks: map[string]clockError{}, Tasks: map[string]string{}, Types: map[string]*taskType{}, Specs: map[string]*taskSpec{},
+		Clocks: map[string]clockError{}, Tasks: map[string]string{}, Payloads: map[string]string{}, Types: map[string]*taskType{}, Specs: map[string]*taskSpec{},
 		Children: map[string][]string{}, Scripts: map[string][]mishap{}, Parts: map[string]any{},
 	}
 	for _, f := range p.active() {
@@ -148,7 +149,7 @@ func (p *plan) submission(id string) string {
 		children = append(children, "{"+task(child)+"}")
 	}
 	if children == nil {
-		return fmt.Sprintf(`{"executionId":%q,%s}`, id, task(id))
+		return fmt.Sprintf(`{"executionId":%q,%s%s}`, id, p.runAtField(id), task(id))
 	}
 	return fmt.Sprintf(`{"executionId":%q,"tasks":[%s]}`, id, strings.Join(children, ","))
 }

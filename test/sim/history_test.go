@@ -22,11 +22,8 @@ type history struct {
 	*witness
 	events   []control.Event
 	logLines []logLine // for counts and reports; no invariant is checked against a log
-	effects  map[string]map[string]int
-	left     map[string]int // messages at the end, by entity
-	stuck    bool
-	leaked   bool   // by azservicebus
-	bubble   string // the end of the first line of each goroutine's stack
+	leaked   bool      // by azservicebus
+	bubble   string    // the end of the first line of each goroutine's stack
 	lasted   time.Duration
 	faults   map[string]int
 	gone     map[string]bool // processes that were stopped or killed
@@ -42,20 +39,11 @@ type logLine struct {
 
 // repeatCommand returns the command that repeats a plan until it fails.
 func (p plan) repeatCommand() string {
-	if p.Features == nil {
-		test := "TestRandomHistories"
-		if p.RejectForms != 0 {
-			test = "TestFallbackHistories"
-		} else if p.ShortLock {
-			test = "TestShortLockHistories"
-		}
-		return fmt.Sprintf("go test ./test/sim -run '^%s$' -first=%d -seeds=1 -count=%d -failfast", test, p.Seed, *tries)
-	}
 	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d -with=%s -without=%s", p.Seed, *with, *without)
 }
 
 func newHistory(p plan) *history {
-	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, left: map[string]int{}, effects: map[string]map[string]int{}, gone: map[string]bool{}}
+	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, gone: map[string]bool{}}
 }
 
 // inBubble calls f in virtual time, with a player in a new world.
@@ -69,30 +57,10 @@ func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*broker
 			h:     h, start: time.Now(), slots: map[string]*running{}, rules: map[string]string{}, ruleFeatures: map[string]string{}, clocks: map[string]*atomic.Int64{},
 		}
 		h.hub = pl.hub
-		pl.calls, pl.loggers, pl.clock = h.witness, pl.logger, pl.clockOf
+		pl.loggers, pl.clock = pl.logger, pl.clockOf
 		pl.onError = func(err error) { pl.reportProblem("a process exited: " + err.Error()) }
-		if h.plan.RejectForms != 0 {
-			pl.RejectForms(h.plan.RejectForms)
-		}
 		f(pl)
 	})
-}
-
-// play runs a plan to its end.
-func play(t *testing.T, p plan) *history {
-	h := newHistory(p)
-	h.inBubble(t, func(pl *player) {
-		split := time.AfterFunc(faultPhase/2, func() {
-			for _, container := range []string{"claims", "executions"} {
-				if err := pl.Cosmos.Split("oneeffect", container, 2); err != nil {
-					pl.reportProblem(err.Error())
-				}
-			}
-		})
-		defer split.Stop()
-		pl.play()
-	}, p.namespace)
-	return h
 }
 
 // tolerateSDKLeak lets a bubble end although azservicebus 1.11.0 has leaked goroutines in it. A

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -55,7 +54,7 @@ func (i *inspection) disturbed(client, operation string) {
 // deliveredAgain excuses an unconfirmed acquisition, because the next read may belong to the new
 // delivery.
 func (i *inspection) deliveredAgain(e *control.Event, id string) {
-	if s := i.claims[id]; s != nil && s.acquisition != nil && s.acquisition.by == e.Client && !s.acquisition.readBack {
+	if s := i.claimOfTask(id); s.acquisition != nil && s.acquisition.by == e.Client && !s.acquisition.readBack {
 		s.acquisition.excused = true
 	}
 }
@@ -87,28 +86,6 @@ func (i *inspection) checkUsed(id string, old *document) {
 	}
 }
 
-// checkStepOrder checks that a step is called only when the claim has the results of all earlier
-// steps.
-func (i *inspection) checkStepOrder(c *call, d *document) {
-	step := "letter"
-	if c.path != "/letters" {
-		_, step, _ = strings.Cut(c.key, "/")
-	}
-	for _, earlier := range stepsOf[i.h.plan.Tasks[c.task]] {
-		if earlier == step {
-			return
-		}
-		invariant := "W2"
-		if earlier == "letter" {
-			invariant = "W1"
-		}
-		i.exercise(invariant)
-		if !d.hasResult(earlier) {
-			i.violate(invariant, "%s makes step %s of %s, and the claim has no result of step %s", c.client, step, c.task, earlier)
-		}
-	}
-}
-
 // playerAction handles an action of the player.
 func (i *inspection) playerAction(e *control.Event) {
 	switch e.Kind {
@@ -116,10 +93,12 @@ func (i *inspection) playerAction(e *control.Event) {
 		i.faultsEnded = i.now.at
 	case cancels:
 		i.cancelReturned(e)
-	case safeReplay:
-		i.replayedSafely(e)
-	case ledgerRead:
-		i.exercise(e.Reason)
+	case "pause", "resume requested":
+		i.pauseChanged(e)
+	case assertionSent:
+		i.events.asserted[e.Key] = true
+	case copies:
+		i.events.run[e.Reason] = e.Status
 	case "cut off":
 		i.disturbed(e.Key, "")
 	case "forged":
@@ -129,33 +108,11 @@ func (i *inspection) playerAction(e *control.Event) {
 	}
 }
 
-// clockJumped checks that a process whose clock jumps past the end of its lease cancels its call
-// within half its margin.
-func (i *inspection) clockJumped(e *control.Event) {
-	if d, _ := time.ParseDuration(e.Reason); d < leaseTime {
-		return
-	}
-	for n := range i.h.calls {
-		c := &i.h.calls[n]
-		if c.client != e.Key || !c.at.Before(i.now.at) || !c.ended.After(i.now.at) {
-			continue
-		}
-		invariant := "W2"
-		if c.key == "" {
-			invariant = "W1"
-		}
-		i.exercise(invariant)
-		if took := c.ended.Sub(i.now.at); took > margin/2+2*second {
-			i.violate(invariant, "the call of %s for %s continues for %v after its lease expired by its clock", c.client, c.task, took)
-		}
-	}
-}
-
 // An owner that confirms its acquisition and then does nothing violates C9, unless the acquisition
 // may be an abandoned write.
 func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) { // C9
 	for _, abandoned := range []bool{false, true} {
-		i := inspect(&history{witness: &witness{}})
+		i := newInspection(&history{witness: &witness{}})
 		event := control.Event{Service: "cosmos", Entity: "claims", Client: "worker-1", Key: "82f3"}
 		if abandoned {
 			held := event
@@ -177,7 +134,7 @@ func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) { // C9
 // An owner cannot use a lease that has expired before its next read.
 func TestInspection_ReadAfterTheLeaseConfirmsNothing(t *testing.T) { // C9
 	for after, want := range map[time.Duration]int{8 * second: 1, 10 * second: 0} {
-		i := inspect(&history{witness: &witness{}})
+		i := newInspection(&history{witness: &witness{}})
 		next := &document{Status: "IN_PROGRESS", Owner: "worker-1/5e/a0", Fence: 1, Starts: 1, Lease: 9}
 		i.acquired("82f3", nil, next, "worker-1")
 		i.now.at = i.now.at.Add(after)

@@ -1,8 +1,8 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -10,18 +10,24 @@ import (
 type claimSeen struct {
 	doc         *document
 	at          time.Time // of the newest version
+	leased      time.Time // of the newest version that is no annotation
+	stamp       int64     // of that version, by Cosmos DB's clock
 	changed     uint64    // the event of the newest version
 	firstAt     time.Time // when firstCallAt last changed
 	alive       time.Time // since when it has been leased, or waiting for its retry
 	completed   bool
-	failed      map[string]bool  // reasons
-	fences      map[int64]string // of FAILED versions: the reason
-	calls       map[int]int      // non-idempotent calls, by run
+	failed      map[string]bool   // reasons
+	fences      map[int64]string  // of FAILED versions: the reason
+	calls       map[string]int    // non-idempotent calls, by run and step
+	keys        map[string]string // by step and the run that chose them
+	resting     uint64            // the last event at which a workflow was waiting or had failed
 	digest      string
 	acquisition *acquisition
 	stopped     bool     // a cancel has returned
-	authorised  bool     // the holder has neither written nor called since the cancel request
+	authorised  bool     // the holder has not written since the cancel request
+	lastCall    string   // the step that was called since then
 	mustRun     int      // the run of a safe replay
+	acquiredIn  int      // the newest run
 	calledIn    []int    // runs
 	abandonedBy []string // clients that have abandoned a write since the newest version
 }
@@ -29,10 +35,15 @@ type claimSeen struct {
 func (i *inspection) claimOf(id string) *claimSeen {
 	s, ok := i.claims[id]
 	if !ok {
-		s = &claimSeen{failed: map[string]bool{}, fences: map[int64]string{}, calls: map[int]int{}}
+		s = &claimSeen{failed: map[string]bool{}, fences: map[int64]string{}, calls: map[string]int{}, keys: map[string]string{}}
 		i.claims[id] = s
 	}
 	return s
+}
+
+// claimOfTask is claimOf for the id of a task.
+func (i *inspection) claimOfTask(task string) *claimSeen {
+	return i.claimOf(cmp.Or(i.claimIDs[task], task))
 }
 
 // checkClaim checks one version of a claim.
@@ -44,9 +55,16 @@ func (i *inspection) checkClaim(v version) {
 	s := i.claimOf(v.id)
 	old, next := s.doc, v.doc
 	by := i.wrote[next.ETag].Client
-	i.reportedEffect(v.id, old, v.effects)
-	i.reportedEffect(v.id, next, v.effects)
-	s.authorised = false
+	i.claimIDs[next.task()] = v.id
+	i.reportedEffect(old)
+	i.reportedEffect(next)
+	annotated := old != nil && next.Owner == old.Owner && !runsTasks(by)
+	if !annotated {
+		s.authorised = false
+	}
+	if old.rests() || next.rests() {
+		s.resting = i.now.seq
+	}
 	switch {
 	case old == nil:
 		if next.Fence != 1 {
@@ -59,13 +77,15 @@ func (i *inspection) checkClaim(v version) {
 		i.violate("C2", "claim %s was %s and is written again: %s", v.id, old.short(), next.short())
 	case next.CancelRequested && !old.CancelRequested:
 		i.cancelRequested(v.id, old, next, by)
+	case annotated:
+		i.annotation(v.id, old, next, by)
 	case next.Owner == old.Owner:
 		i.ownWrite(v.id, old, next, by)
 	default:
 		i.overWrite(v.id, old, next, by)
 	}
 	if old != nil && next.Fingerprint != old.Fingerprint {
-		i.violate("C7", "claim %s has another fingerprint", v.id)
+		i.payloadReplaced(v.id, old, next)
 	}
 	if next.Starts > maxStarts {
 		i.violate("C8", "claim %s has %d starts", v.id, next.Starts)
@@ -89,6 +109,9 @@ func (i *inspection) checkClaim(v version) {
 		s.fences[next.Fence] = next.Failure.Reason
 		i.exercise("C10")
 	}
+	if !annotated {
+		s.leased, s.stamp = i.now.at, next.Stamp
+	}
 	s.doc, s.at, s.changed, s.abandonedBy = next, i.now.at, i.now.seq, nil
 }
 
@@ -101,29 +124,40 @@ func (s *claimSeen) active(now time.Time) bool {
 	case s.doc.Released:
 		return s.doc.NotBefore.After(now)
 	}
-	return now.Sub(s.at) < time.Duration(s.doc.Lease)*second
+	return now.Sub(s.leased) < time.Duration(s.doc.Lease)*second
 }
 
 // The workers' settings, repeated so that the checks do not depend on the product.
 const (
 	maxStarts = 8
 	leaseTime = time.Minute
-	margin    = 10 * time.Second
-	callTime  = 10 * time.Second
 )
 
-// The same on a 15 s lock. A call starts only while half of the usable lease remains.
-const (
-	shortLease  = 9 * time.Second
-	shortMargin = 1500 * time.Millisecond
-)
+// runsTasks reports whether a process may hold claims.
+func runsTasks(client string) bool { return isWorker(client) || roleOf(client) == approver }
 
-// latestCall returns how long after the last write of its claim a call may start.
-func (p *plan) latestCall() time.Duration {
-	if p.ShortLock {
-		return (shortLease - shortMargin) / 2
+// rests reports whether a claim is that of a workflow that waits or has failed.
+func (d *document) rests() bool {
+	return d != nil && d.Workflow.Carrier != "" && (d.Released || d.Status == "FAILED")
+}
+
+// annotation checks a write that adds a signal, a discard or a longer retention, and leaves the holder in place.
+func (i *inspection) annotation(id string, old, next *document, by string) {
+	if next.short() != old.short() || len(next.Steps) != len(old.Steps) || len(next.Workflow.Entries) != len(old.Workflow.Entries) {
+		i.violate("C4", "%s writes claim %s, which is %s's: %s, was %s", by, id, old.Owner, next.short(), old.short())
 	}
-	return leaseTime - margin - callTime
+}
+
+// payloadReplaced checks that only a repair changes a fingerprint, and only before any effect.
+func (i *inspection) payloadReplaced(id string, old, next *document) {
+	if len(next.Repairs) == 0 || next.Repairs[len(next.Repairs)-1].Run != next.Run {
+		i.violate("C7", "claim %s has another fingerprint", id)
+		return
+	}
+	i.exercise("C20")
+	if effects := i.effectsSoFar(next.task()); next.Run <= old.Run || len(effects) > 0 {
+		i.violate("C20", "claim %s is repaired with the effects %v: %s, was %s", id, effects, next.short(), old.short())
+	}
 }
 
 // acquired checks a write that acquires a claim.
@@ -138,6 +172,10 @@ func (i *inspection) acquired(id string, old, next *document, by string) {
 	if skew := i.h.plan.Clocks[slotOf(by)].Skew; old != nil && skew.Abs() > leaseTime {
 		i.exercise("C6")
 	}
+	if old == nil {
+		i.startedDuringPause(next, by)
+	}
+	s.acquiredIn = next.Run
 	if s.stopped || next.CancelRequested {
 		i.violate("C12", "claim %s is acquired after its cancel", id)
 	}
@@ -186,14 +224,14 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 	switch {
 	case old.Status == "IN_PROGRESS" && !old.Released:
 		i.exercise("C1")
-		if next.Stamp-old.Stamp <= old.Lease {
-			i.violate("C1", "claim %s passes to %s while the lease of %s is valid: %d s of %d", id, next.Owner, old.Owner, next.Stamp-old.Stamp, old.Lease)
+		if age := next.Stamp - i.claimOf(id).stamp; age <= old.Lease {
+			i.violate("C1", "claim %s passes to %s while the lease of %s is valid: %d s of %d", id, next.Owner, old.Owner, age, old.Lease)
 		}
-		if next.Status == "IN_PROGRESS" && old.CallStarted && (!next.CallStarted || i.h.plan.Tasks[id] != lookedUpLetter) {
+		if next.Status == "IN_PROGRESS" && old.CallStarted && (!next.CallStarted || !slices.ContainsFunc(old.Plan, func(s plannedStep) bool { return s.Lookup })) {
 			i.violate("W1", "claim %s is acquired again although a non-idempotent call may have been made", id)
 		}
 	case old.Status == "IN_PROGRESS":
-		if next.Status == "IN_PROGRESS" && next.Stamp+3 < old.NotBefore.Unix() && !i.jumped(10*time.Minute, false) && !i.jumped(10*time.Minute, true) {
+		if next.Status == "IN_PROGRESS" && next.Stamp+3 < old.NotBefore.Unix() && old.Workflow.Wait.Kind != "signal" && !i.jumped(10*time.Minute, false) && !i.jumped(10*time.Minute, true) {
 			i.violate("W3", "claim %s is acquired at %d, before its notBefore %d", id, next.Stamp, old.NotBefore.Unix())
 		}
 	case old.Status == "FAILED" && next.Status == "IN_PROGRESS":
@@ -202,59 +240,10 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 			i.violate("C2", "claim %s is re-opened by run %d, failed in run %d", id, next.Run, old.Run)
 		}
 		e := i.runs[id]
-		if old.CallStarted && old.Failure.Outcome == "unknown" && (e == nil || !e.doc.Asserted) {
+		if old.CallStarted && old.Failure.Outcome == "unknown" && !i.events.asserted[next.task()] && (e == nil || !e.doc.Asserted) {
 			i.violate("E7", "claim %s of unknown outcome is re-opened without an assertion", id)
 		}
 	case old.Status == "FAILED" && next.Status == "FAILED" && next.Run <= old.Run:
 		i.violate("C2", "claim %s fails twice in run %d", id, next.Run)
-	}
-}
-
-// checkCall checks a call against the claim as it was at that moment.
-func (i *inspection) checkCall(c *call) {
-	s := i.claimOf(c.task)
-	if s.doc == nil {
-		i.violate("C5", "%s calls for %s without a claim", c.client, c.task)
-		return
-	}
-	d := s.doc
-	s.calledIn = append(s.calledIn, d.Run)
-	i.exercise("C5")
-	i.used(c.task, c.client)
-	excused := i.jumped(2*leaseTime, true) // a jump of Cosmos DB's clock has shortened the lease: C6
-	switch {
-	case d.Status != "IN_PROGRESS" || d.Released || pod(d.Owner) != c.client:
-		if !excused {
-			i.violate("C5", "%s calls for %s, whose claim is %s", c.client, c.task, d.short())
-		}
-	case c.at.Sub(s.at) > i.h.plan.latestCall()+second/2:
-		i.violate("C5", "%s calls for %s %v after its lease was last written: the call may outlive it", c.client, c.task, c.at.Sub(s.at))
-	}
-	if !excused {
-		i.checkStepOrder(c, d)
-		i.calledAfterCancel(c, s)
-	}
-	if strings.Contains(c.body, "forged") {
-		i.violate("C7", "%s calls for %s with another payload", c.client, c.task)
-	}
-	if c.path == "/letters" {
-		i.exercise("W1")
-		if !d.CallStarted && !excused {
-			i.violate("W1", "%s makes a non-idempotent call for %s, without callStarted in the claim: %s", c.client, c.task, d.short())
-		}
-		if c.key != "" {
-			i.violate("W1", "%s makes a non-idempotent call for %s with the key %q", c.client, c.task, c.key)
-		}
-		if s.calls[d.Run]++; s.calls[d.Run] > 1 {
-			i.violate("W1", "%s makes non-idempotent call %d of run %d for %s", c.client, s.calls[d.Run], d.Run, c.task)
-		}
-		return
-	}
-	i.exercise("W2")
-	if task, _, _ := strings.Cut(c.key, "/"); task != c.task || strings.Count(c.key, "/") > 1 {
-		i.violate("W2", "%s calls for %s with the key %q", c.client, c.task, c.key)
-	}
-	if i.h.plan.Tasks[c.task] == "customer.brief" && !i.jumped(time.Hour, false) && c.at.Sub(s.firstAt) > 17*time.Minute-15*time.Minute-callTime+2*second {
-		i.violate("W2", "%s calls for %s %v after its first call may have been made", c.client, c.task, c.at.Sub(s.firstAt))
 	}
 }

@@ -11,20 +11,25 @@ import (
 
 // eventsSeen is the state of the messages so far in the history.
 type eventsSeen struct {
-	delivered map[string]uint64            // client, entity and number → first delivery
-	seen      map[string]time.Time         // entity and key → first delivery to any client
-	lastSent  map[string]map[string]uint64 // execution → client → its newest event or task message
-	failures  map[string]bool              // keys of TaskFailed events
-	tasks     map[string]int               // execution → messages in the queue of tasks
-	sent      map[string]bool              // keys of messages that were not scheduled
-	scheduled map[string]bool
-	resent    map[string]bool   // keys of the reconciler's re-dispatches
-	forged    map[string]bool   // keys of messages with another payload than their execution's
-	lastRetry map[string]uint64 // execution and client → its newest task message
+	delivered   map[string]uint64            // client, entity and number → first delivery
+	seen        map[string]time.Time         // entity and key → first delivery to any client
+	lastSent    map[string]map[string]uint64 // execution → client → its newest event or task message
+	failures    map[string]bool              // keys of TaskFailed events
+	tasks       map[string]int               // execution → messages in the queue of tasks
+	sent        map[string]bool              // keys of messages that were not scheduled
+	scheduled   map[string]bool
+	resent      map[string]bool            // keys of the reconciler's re-dispatches
+	forged      map[string]bool            // keys of messages with another payload than their execution's
+	asserted    map[string]bool            // tasks of an existing queue
+	duringPause map[string]bool            // task and worker: it knew of the pause at the first delivery
+	run         map[string]int             // by key: the earliest run that the message can have
+	held        map[string]map[string]bool // execution and client → keys of its unsettled deliveries
+	lastRetry   map[string]uint64          // execution and client → its newest task message
 }
 
 func newEventsSeen() eventsSeen {
 	return eventsSeen{
+		asserted: map[string]bool{}, duringPause: map[string]bool{}, run: map[string]int{}, held: map[string]map[string]bool{},
 		resent: map[string]bool{}, delivered: map[string]uint64{}, seen: map[string]time.Time{}, lastSent: map[string]map[string]uint64{}, failures: map[string]bool{},
 		tasks: map[string]int{}, sent: map[string]bool{}, scheduled: map[string]bool{}, forged: map[string]bool{}, lastRetry: map[string]uint64{},
 	}
@@ -41,6 +46,9 @@ func isProjector(client string) bool    { return strings.HasPrefix(client, "proj
 // messageOnlyReasons reject a message without failing its execution.
 var messageOnlyReasons = []string{"IdempotencyKeyReused", "TooOld", "InvalidMessage"}
 
+// queueOnlyReasons do so on an existing queue.
+var queueOnlyReasons = []string{"MessageExpired", "ClaimMissing", "RepairRejected"}
+
 // message checks one Service Bus event.
 func (i *inspection) message(e *control.Event) {
 	id := e.CorrelationID
@@ -53,8 +61,8 @@ func (i *inspection) message(e *control.Event) {
 		if _, again := i.events.seen[e.Entity+" "+e.Key]; !again {
 			i.events.seen[e.Entity+" "+e.Key] = i.now.at
 		}
-		if s := i.claims[id]; e.Entity == "tasks" && s != nil && s.completed {
-			i.exercise("C2")
+		if i.h.plan.carriesTasks(e.Entity) {
+			i.taskDelivered(e, id)
 		}
 	case "enqueued", "scheduled":
 		i.sent(e, id)
@@ -70,10 +78,41 @@ func (i *inspection) message(e *control.Event) {
 	}
 }
 
+func (i *inspection) taskDelivered(e *control.Event, id string) {
+	if i.claimOfTask(id).completed {
+		i.exercise("C2")
+	}
+	at := id + " " + e.Client
+	if i.events.held[at] == nil {
+		i.events.held[at] = map[string]bool{}
+		if i.events.duringPause[at] = i.knowsPause(e.Client, i.h.plan.Tasks[id]); i.events.duringPause[at] {
+			i.exercise("PAUSE")
+		}
+	}
+	i.events.held[at][e.Key] = true
+}
+
+// earliestRun returns the earliest run that a new message can have. A retry has that of a message that its worker holds.
+func (i *inspection) earliestRun(e *control.Event, id string) int {
+	if _, number, ok := strings.Cut(e.Key, "/run/"); ok {
+		run, _ := strconv.Atoi(number)
+		return run
+	}
+	var runs []int
+	for key := range i.events.held[id+" "+e.Client] {
+		runs = append(runs, i.events.run[key])
+	}
+	if runs == nil {
+		return max(i.events.run[e.Key], 1)
+	}
+	return slices.Min(runs)
+}
+
 func (i *inspection) sent(e *control.Event, id string) {
 	switch e.Entity {
 	case "tasks":
 		i.events.tasks[id]++
+		i.events.run[e.Key] = i.earliestRun(e, id)
 		if strings.Contains(e.Key, "/copy/") && isOrchestrator(e.Client) {
 			i.exercise("E5")
 			i.events.resent[e.Key] = true
@@ -113,17 +152,20 @@ func (i *inspection) sent(e *control.Event, id string) {
 // dead-lettered.
 func (i *inspection) deadLettered(e *control.Event, id string) {
 	switch {
-	case e.Entity == "tasks" && isWorker(e.Client):
-		if slices.Contains(messageOnlyReasons, e.Reason) {
+	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client):
+		if slices.Contains(messageOnlyReasons, e.Reason) || i.h.plan.has(existingQueue) && slices.Contains(queueOnlyReasons, e.Reason) {
 			if e.Reason == "IdempotencyKeyReused" {
 				i.exercise("C7")
 			}
 			return
 		}
 		i.exercise("D1")
-		s := i.claimOf(id)
+		s := i.claimOfTask(id)
 		if !s.failed[e.Reason] {
 			i.violate("D1", "%s dead-letters %s for %s, but the claim has no such failure", e.Client, e.Key, e.Reason)
+		}
+		if i.h.plan.has(existingQueue) { // it has no events
+			return
 		}
 		for fence, reason := range s.fences {
 			if reason == e.Reason && i.events.failures[id+"/failed/"+strconv.FormatInt(fence, 10)] {
@@ -142,19 +184,15 @@ func (i *inspection) deadLettered(e *control.Event, id string) {
 // scheduled a retry.
 func (i *inspection) settled(e *control.Event, id string) {
 	switch {
-	case e.Entity == "tasks" && isWorker(e.Client) && e.Disposition == "completed":
-		lastSent := i.events.lastSent[id][e.Client]
-		s := i.claimOf(id)
-		cancelled := s.doc != nil && s.doc.Status == "CANCELLED"
-		// The reconciler's copy of a task that is leased or waiting is discarded (W3).
-		discarded := i.events.resent[e.Key] && (s.doc == nil || s.doc.Status == "IN_PROGRESS" || s.changed > i.events.delivered[handle(e)])
-		if lastSent < i.events.delivered[handle(e)] && !cancelled && !discarded {
-			i.violate("D1", "%s settles %s but has sent nothing since its delivery", e.Client, e.Key)
+	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client) && e.Disposition == "completed":
+		delete(i.events.held[id+" "+e.Client], e.Key)
+		if i.events.lastSent[id][e.Client] < i.events.delivered[handle(e)] && !i.mayDrop(e, i.claimOfTask(id)) {
+			i.violate("D1", "%s settles %s of %s but has sent nothing since its delivery", e.Client, e.Key, id)
 		}
 		if i.events.forged[e.Key] && i.events.lastRetry[id+" "+e.Client] < i.events.delivered[handle(e)] {
 			i.violate("C7", "%s accepts %s, which has another payload, as a message of %s", e.Client, e.Key, id)
 		}
-	case e.Entity == "tasks" && isWorker(e.Client) && e.Disposition == "abandoned":
+	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client) && e.Disposition == "abandoned":
 		if !i.h.gone[e.Client] {
 			i.violate("W3", "%s abandons %s, which uses up a delivery, although it is not stopping", e.Client, e.Key)
 		}
@@ -173,6 +211,27 @@ func (i *inspection) settled(e *control.Event, id string) {
 	}
 }
 
+// mayDrop reports whether a worker may complete a message and send nothing.
+func (i *inspection) mayDrop(e *control.Event, s *claimSeen) bool {
+	d, delivered := s.doc, i.events.delivered[handle(e)]
+	switch {
+	case i.events.resent[e.Key] && (d == nil || d.Status == "IN_PROGRESS" || s.changed > delivered):
+		return true // the reconciler's copy of a task that is leased or waiting (W3)
+	case d == nil:
+		return false
+	case d.Status == "CANCELLED", d.Status == "COMPLETED" && i.h.plan.has(existingQueue):
+		return true
+	case d.Repairs != nil && i.events.run[e.Key] < d.Repairs[len(d.Repairs)-1].Run:
+		return true // its payload was replaced (C21)
+	case i.h.plan.has(orchestrated) && i.events.run[e.Key] < d.Run:
+		return true // the claim outranks a message of an earlier run
+	case d.rests() && d.Workflow.Carrier != e.Key, s.resting >= delivered:
+		i.exercise("C18") // another message carries the workflow
+		return true
+	}
+	return false
+}
+
 // request checks one Cosmos DB request.
 func (i *inspection) request(e *control.Event) {
 	if e.Entity == "claims" && e.Operation == "replace" && e.Status == 412 && isWorker(e.Client) {
@@ -180,5 +239,8 @@ func (i *inspection) request(e *control.Event) {
 	}
 	if e.Entity == "claims" && e.Operation == "read" {
 		i.claimRead(e)
+	}
+	if e.Key == "~paused" && e.Operation == "read" && e.Status == 200 {
+		i.pauseRead(e.Client)
 	}
 }

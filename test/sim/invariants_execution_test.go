@@ -76,6 +76,7 @@ func (i *inspection) transition(v version, c *commit) {
 		i.exercise("E8")
 	case "FAILED to RUNNING":
 		i.exercise("E7")
+		i.replayed(claim, next.Run)
 		if began := i.faultsEnded; claim.completed && !began.IsZero() && claim.at.Before(began) && since.Before(began) && i.now.at.Sub(began) > 3*time.Minute {
 			i.violate("E3", "execution %s is replayed: its claim has long been COMPLETED, and it stayed FAILED", v.id)
 		}
@@ -97,7 +98,7 @@ func (i *inspection) markChanged(id string, old, next *document, outbox bool) {
 	if next.UnsentRun != 0 || old.Status != "RUNNING" || old.Run != old.UnsentRun {
 		i.violate("O9", "the mark of %s changes from run %d to %d while it is %s in run %d", id, old.UnsentRun, next.UnsentRun, old.Status, old.Run)
 	}
-	if !outbox && !i.events.sent[message.TaskMessageID(id, old.Run)] {
+	if !outbox && !i.events.sent[message.TaskMessageID(id, old.Run)] && !i.events.scheduled[message.TaskMessageID(id, old.Run)] {
 		i.violate("E6", "the mark of %s is cleared, but its task was never in the queue", id)
 	}
 }
@@ -135,7 +136,7 @@ func (i *inspection) outboxDeleted(v version) {
 // and the extra message is then harmless.
 func (i *inspection) redispatched(v version) {
 	s := i.claims[v.doc.ExecutionID]
-	if s == nil || len(i.jumps) > 0 || slices.ContainsFunc(i.h.plan.Steps, func(p step) bool { return p.Entity == "claims" }) {
+	if s == nil || len(i.jumps) > 0 || i.h.plan.claimsLag() {
 		return
 	}
 	// A slow Cosmos DB response may be half a minute old.
@@ -149,19 +150,10 @@ func (i *inspection) end() {
 	for _, id := range slices.Sorted(maps.Keys(i.runs)) {
 		i.ended(id, i.runs[id])
 	}
-	for _, task := range slices.Sorted(maps.Keys(i.h.effects)) {
-		i.effects(task, i.h.effects[task])
-	}
-	if i.h.stuck {
-		i.violate("W3", "%v after the last fault there are messages left: %v, and %d executions RUNNING", drainTimeout, i.h.left, i.h.running())
+	for _, task := range slices.Sorted(maps.Keys(i.h.plan.Specs)) {
+		i.effects(task)
 	}
 	i.checkFinalStock()
-	i.schedulesKept()
-	i.pausesKept()
-	i.discardsKept()
-	for _, p := range i.h.problems {
-		i.violate("SIM", "%s", p)
-	}
 }
 
 func (i *inspection) ended(id string, s *executionSeen) {
@@ -210,32 +202,25 @@ func (i *inspection) joined(id string, s *executionSeen) {
 }
 
 // effects checks that no effect is repeated, and that a finished claim reports the right number.
-func (i *inspection) effects(task string, effects map[string]int) {
-	total := 0
-	for where, n := range effects {
-		total += min(n, 1)
-		if n > 1 {
-			i.violate("ONE", "%s of %s had %d effects", where, task, n)
-		}
-		if n == 1 {
-			i.exercise("ONE")
+func (i *inspection) effects(task string) {
+	counts := map[string]int{}
+	for _, e := range i.ledger[task] {
+		i.exercise("ONE")
+		id := effectID(task, e.step, e.item)
+		if counts[id]++; counts[id] > 1 {
+			i.violate("ONE", "%s is applied again", id)
 		}
 	}
-	s := i.claims[task]
-	if s == nil || s.doc == nil {
-		if total > 0 {
+	s := i.claimOfTask(task)
+	if s.doc == nil {
+		if len(counts) > 0 {
 			i.violate("ONE", "%s had an effect and has no claim", task)
 		}
 		return
 	}
-	i.reportedEffect(task, s.doc, effects)
+	i.reportedEffect(s.doc)
 	i.replayRan(task, s)
-	switch d := s.doc; {
-	case d.Status == "COMPLETED" && !strings.HasPrefix(d.Result.Ref, "/seen/"):
-		if want := len(callsOf[i.h.plan.Tasks[task]]); total != want {
-			i.violate("ONE", "%s is completed and had %d of %d effects: %v", task, total, want, effects)
-		}
-	case d.Status == "FAILED" && d.Failure.Outcome == "none" && total > 0:
-		i.violate("ONE", "%s reports a failure without effect, but had %v", task, effects)
+	if t := i.h.plan.Specs[task]; s.doc.Status == "COMPLETED" && t.Program == nil && len(counts) != len(listEffects(&i.h.plan, t)) {
+		i.violate("ONE", "%s is completed, and had only the effects %v", task, counts)
 	}
 }

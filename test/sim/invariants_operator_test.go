@@ -1,12 +1,13 @@
 package sim
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
-	"strings"
+	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
 )
 
 // These checks compare what an operator is told with the downstream's ledger.
@@ -14,8 +15,8 @@ import (
 // cancelRequested is the write that marks a leased claim.
 func (i *inspection) cancelRequested(id string, old, next *document, by string) {
 	i.exercise("C12")
-	i.claimOf(id).authorised = true
-	if !isOrchestrator(by) || next.short() != old.short() || next.W != old.W {
+	i.claimOf(id).authorised, i.claimOf(id).lastCall = true, ""
+	if !isOrchestrator(by) || next.short() != old.short() {
 		i.violate("C12", "%s disturbs the holder of claim %s: %s, was %s", by, id, next.short(), old.short())
 	}
 }
@@ -35,59 +36,126 @@ func (i *inspection) cancelReturned(e *control.Event) {
 	}
 }
 
-// calledAfterCancel allows the one call that was authorised before a cancel.
+// calledAfterCancel allows the requests of the one call that was authorised before a cancel.
 func (i *inspection) calledAfterCancel(c *call, s *claimSeen) {
-	if (s.stopped || s.doc.CancelRequested) && !s.authorised {
-		i.violate("C12", "%s calls for %s after its cancel", c.client, c.task)
+	if !s.stopped && !s.doc.CancelRequested {
+		return
 	}
-	s.authorised = false
+	if !s.authorised || s.lastCall != "" && (s.lastCall != c.name() || c.step.oneRequest()) {
+		i.violate("C12", "%s calls for %s after its cancel", c.client, c.For)
+	}
+	s.lastCall = c.name()
 }
 
-// reportedEffect checks the effect that a claim reports against a task's ledger.
-func (i *inspection) reportedEffect(id string, d *document, effects map[string]int) {
+// effectsSoFar returns the steps that the product has applied for a task, by their names in its claim.
+func (i *inspection) effectsSoFar(task string) (steps []string) {
+	for _, e := range i.ledger[task] {
+		switch {
+		case e.byHand || e.seq >= i.now.seq:
+		case i.h.plan.Specs[task].Program != nil:
+			steps = append(steps, fmt.Sprint(e.step, ":", e.item))
+		default:
+			steps = append(steps, e.step)
+		}
+	}
+	return steps
+}
+
+// reportedEffect checks the effect that a claim reports against its task's ledger.
+func (i *inspection) reportedEffect(d *document) {
 	if d == nil || d.effect != "none" && d.effect != "partial" {
 		return
 	}
 	i.exercise("C13")
-	if unrecorded(d, effects) || d.effect == "none" && len(d.Steps) > 0 {
-		i.violate("C13", "claim %s reports effect %s, and the downstream has %v: %s", id, d.effect, effects, d.short())
+	effects := i.effectsSoFar(d.task())
+	if slices.ContainsFunc(effects, func(step string) bool { return !d.hasResult(step) }) || d.effect == "none" && len(d.Steps)+len(effects) > 0 {
+		i.violate("C13", "claim %s reports effect %s, and the downstream has %v: %s", d.ID, d.effect, effects, d.short())
 	}
 }
 
-// unrecorded reports whether an effect exists whose result is not in the claim.
-func unrecorded(d *document, effects map[string]int) bool {
-	for where, n := range effects {
-		path, key, _ := strings.Cut(where, " ")
-		_, step, _ := strings.Cut(key, "/")
-		if path == "/letters" {
-			step = "letter"
-		}
-		if n > 0 && (d == nil || !d.hasResult(step)) {
-			return true
-		}
-	}
-	return false
+// hasResult reports whether a claim has the result of a step, under either of its names.
+func (d *document) hasResult(step string) bool {
+	return d.Steps[step] != nil || d.Steps[step+renamed] != nil || claimVersion{document: d}.finished(step)
 }
 
-// safeReplay is the note of a replay that was offered as safe. Its reason is the new run.
-const safeReplay = "safe replay"
+// assertionSent notes a replay on an existing queue that asserts that nothing was applied.
+const assertionSent = "an assertion is sent"
 
-// replayedSafely notes a safe replay that no fault can keep from running.
-func (i *inspection) replayedSafely(e *control.Event) {
-	if !i.faultsEnded.IsZero() && e.Status == http.StatusOK {
-		i.claimOf(e.Key).mustRun, _ = strconv.Atoi(e.Reason)
+// replayed notes a safe replay that no fault can keep from running.
+func (i *inspection) replayed(s *claimSeen, run int) {
+	if d := s.doc; !i.faultsEnded.IsZero() && d != nil && d.Status == "FAILED" && d.Run == run-1 && d.replay(i.serverTime()) == claim.ReplaySafe {
+		s.mustRun = run
 	}
 }
 
-// replayRan checks, at the end, that such a replay called, completed the task, or failed
-// because the handler had changed.
-func (i *inspection) replayRan(id string, s *claimSeen) {
-	if s.mustRun == 0 {
+// serverTime returns the present by the servers' clock.
+func (i *inspection) serverTime() time.Time {
+	now := i.now.at
+	for _, j := range i.jumps {
+		now = now.Add(j.by)
+	}
+	return now
+}
+
+// replayRan checks, at the end, that such a replay acquired the claim and called, completed the task, or
+// failed because the handler had changed.
+func (i *inspection) replayRan(task string, s *claimSeen) {
+	if s.mustRun == 0 || s.stopped {
 		return
 	}
 	i.exercise("C14")
-	changed := s.doc != nil && s.doc.Failure != nil && s.doc.Failure.Reason == "HandlerChanged" // C11 forbids the call
-	if !s.completed && !changed && !slices.Contains(s.calledIn, s.mustRun) {
-		i.violate("C14", "the safe replay of %s made no call: %s", id, s.doc.short())
+	// A workflow may have no step left. A refused connection and a middleware keep a call from the vendor.
+	p := &i.h.plan
+	callless := p.Specs[task].Program != nil || p.Outages != nil || p.has(middleware)
+	ran := slices.Contains(s.calledIn, s.mustRun) || callless && s.acquiredIn >= s.mustRun
+	if !ran && !s.completed && !s.failed["HandlerChanged"] { // C11 forbids the call
+		i.violate("C14", "the safe replay of %s made no call: %s", task, s.doc.short())
 	}
+}
+
+// pauseSeen is the first pause of a type.
+type pauseSeen struct {
+	over  bool           // a resume was requested, and may take effect at any time
+	reads map[string]int // by worker: consecutive undisturbed reads of the pauses
+}
+
+func (i *inspection) pauseChanged(e *control.Event) {
+	if i.pauses[e.Key] == nil {
+		i.pauses[e.Key] = &pauseSeen{reads: map[string]int{}}
+	}
+	i.pauses[e.Key].over = i.pauses[e.Key].over || e.Kind != "pause"
+}
+
+// pauseKnown is how many reads count as having read a pause.
+const pauseKnown = 3
+
+func (i *inspection) pauseRead(client string) {
+	for _, p := range i.pauses {
+		p.reads[client]++
+	}
+}
+
+func (i *inspection) pauseUnread(client string) {
+	for _, p := range i.pauses {
+		if p.reads[client] < pauseKnown {
+			p.reads[client] = 0
+		}
+	}
+}
+
+// knowsPause reports whether a worker has read that a type is paused. A lagging replica may hide that.
+func (i *inspection) knowsPause(worker, taskType string) bool {
+	p := i.pauses[taskType]
+	return p != nil && !p.over && p.reads[worker] >= pauseKnown && !i.h.plan.claimsLag()
+}
+
+// startedDuringPause checks the first acquisition of a claim.
+func (i *inspection) startedDuringPause(d *document, by string) {
+	if i.events.duringPause[d.task()+" "+by] && i.knowsPause(by, d.TaskType) && d.held() {
+		i.violate("PAUSE", "%s starts %s while its type is paused", by, d.ID)
+	}
+}
+
+func (p *plan) claimsLag() bool {
+	return slices.ContainsFunc(p.Steps, func(s step) bool { return s.Entity == "claims" })
 }

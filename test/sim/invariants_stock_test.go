@@ -79,7 +79,7 @@ func (i *inspection) inventory(c *commit) {
 }
 
 func (i *inspection) eventOf(key string) stockPlan {
-	for _, e := range i.h.plan.Stock {
+	for _, e := range planned[stockEvents](&i.h.plan).Events {
 		if e.Key == key {
 			return e
 		}
@@ -90,7 +90,7 @@ func (i *inspection) eventOf(key string) stockPlan {
 // contested reports whether a key is sent with two contents, either of which may be first.
 func (i *inspection) contested(key string) bool {
 	first := i.eventOf(key)
-	for _, e := range i.h.plan.Stock {
+	for _, e := range planned[stockEvents](&i.h.plan).Events {
 		if e.Key == key && e.Quantity != first.Quantity {
 			return true
 		}
@@ -99,9 +99,9 @@ func (i *inspection) contested(key string) bool {
 }
 
 func (i *inspection) eventOfMessage(transport string) *stockPlan {
-	for n, e := range i.h.plan.Stock {
+	for n, e := range planned[stockEvents](&i.h.plan).Events {
 		if e.Transport == transport {
-			return &i.h.plan.Stock[n]
+			return &planned[stockEvents](&i.h.plan).Events[n]
 		}
 	}
 	return nil

@@ -44,7 +44,10 @@ type inspection struct {
 	jumps       []jump
 	faultsEnded time.Time                // the end of the fault phase
 	wrote       map[string]control.Event // requests, by the ETag that they produced
+	ledger      map[string][]ledgerEntry // the vendor's, by task
 	claims      map[string]*claimSeen
+	claimIDs    map[string]string     // by task: the claim that was written last
+	pauses      map[string]*pauseSeen // by type
 	runs        map[string]*executionSeen
 	outbox      map[string]*document
 	stock       map[string]*stockSeen
@@ -54,12 +57,34 @@ type inspection struct {
 func newInspection(h *history) *inspection {
 	return &inspection{
 		h: h, exercised: map[string]int{}, wrote: map[string]control.Event{},
+		claimIDs: map[string]string{}, pauses: map[string]*pauseSeen{},
 		claims: map[string]*claimSeen{}, runs: map[string]*executionSeen{}, outbox: map[string]*document{}, stock: map[string]*stockSeen{}, events: newEventsSeen(),
 	}
 }
 
-func inspect(h *history) *inspection {
-	i := newInspection(h)
+func init() {
+	register(feature{
+		name: "invariants",
+		checks: []string{
+			"C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C10", "C11", "C12", "C13", "C14", "C16", "C18", "C20", "D1", "W1", "W2", "W3", "W4", "W5", "S4",
+			"E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "O7", "O9", "PAUSE", "ONE",
+		},
+		round: func(s *simulation) bool {
+			return s.recovered.Load() && len(stateOf[backlog](s).due(s.h, s.hub.Now())) > 0
+		},
+		check: func(s *simulation) {
+			s.checked.ledger = s.vendor.ledger
+			s.checked.inspect()
+			if left := stateOf[backlog](s).due(s.h, s.start.Add(s.h.lasted)); len(left) > 0 {
+				s.checked.violate("W3", "%v after the last fault there are messages left: %v", drainTimeout, left)
+			}
+		},
+	})
+}
+
+// inspect checks every moment of the history, and then its final state.
+func (i *inspection) inspect() {
+	h := i.h
 	for _, e := range h.events {
 		if e.Service == "cosmos" && e.ETagAfter != "" && e.ETagAfter != e.ETagBefore && e.Status < 300 {
 			i.wrote[e.ETagAfter] = e
@@ -79,8 +104,11 @@ func inspect(h *history) *inspection {
 			i.playerAction(m.event)
 		case m.event.Kind == "rule-reached":
 			i.disturbed(m.event.Client, m.event.Operation)
+			i.pauseUnread(m.event.Client)
 		case m.event.Kind == "peer-gone":
 			i.writeAbandoned(m.event)
+		case m.event.Service == "vendor":
+			i.vendorResponded(m.event)
 		case m.event.Service == "servicebus":
 			i.message(m.event)
 		case m.event.Service == "cosmos":
@@ -88,7 +116,6 @@ func inspect(h *history) *inspection {
 		}
 	}
 	i.end()
-	return i
 }
 
 // moments are events, commits and calls in the order in which they happened.
@@ -125,6 +152,9 @@ func (h *history) moments() []moment {
 }
 
 func (i *inspection) violate(invariant, format string, args ...any) {
+	if *onlyCheck != "" && *onlyCheck != invariant && invariant != "SIM" {
+		return
+	}
 	i.violations = append(i.violations, violation{invariant, i.now.seq, fmt.Sprintf(format, args...)})
 }
 

@@ -77,9 +77,8 @@ func TestIncident_PauseRepairReplayDiscard(t *testing.T) { // O6
 		w.operate("/v1/dead-letters/discard", `{"reason":"sent by post","filter":{"verdict":"outcome unknown"}}`, `"done":60,"skipped":0,"failed":0`)
 		time.Sleep(10 * time.Minute)
 
-		effects := effectsAt(w.Downstream)
 		for i := range 60 {
-			if n := effects[fmt.Sprint("/customers c", i)]; n != 1 {
+			if n := w.Downstream.LedgerOf(fmt.Sprint("c", i)).Effects; n != 1 {
 				t.Errorf("c%d had %d effects", i, n)
 			}
 		}

@@ -41,10 +41,16 @@ func (d *document) held() bool { return d != nil && d.Status == "IN_PROGRESS" &&
 
 // pairs returns the pairs of features that have acted on the same task.
 func (s *simulation) pairs() (pairs []string) {
+	carriers := map[string]string{} // tasks, by MessageId
+	for _, e := range s.h.events {
+		if e.Kind == "enqueued" || e.Kind == "scheduled" {
+			carriers[e.Key] = e.CorrelationID
+		}
+	}
 	for _, t := range s.tasks() {
 		claim, names := s.claimID(t.ID), slices.Concat(s.acted[t.ID], t.Features)
 		for _, e := range s.h.events {
-			if e.Kind == "rule-reached" && (e.Key == claim || strings.HasPrefix(e.Key, t.ID+"/") || e.Key == t.ID) {
+			if e.Kind == "rule-reached" && (e.Key == claim || carriers[e.Key] == t.ID || strings.HasPrefix(e.Key, t.ID+"/") || e.Key == t.ID) {
 				names = append(names, s.ruleFeatures[e.Rule])
 			}
 		}
@@ -70,7 +76,7 @@ func (s *simulation) pairs() (pairs []string) {
 func possiblePairs() (pairs []string) {
 	for _, a := range features {
 		for _, b := range features {
-			if a.name < b.name && a.chance > 0 && b.chance > 0 && canMeet(a, b) {
+			if a.name < b.name && a.chance > 0 && b.chance > 0 && !a.taskless && !b.taskless && canMeet(a, b) {
 				pairs = append(pairs, a.name+" + "+b.name)
 			}
 		}

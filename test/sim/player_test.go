@@ -9,12 +9,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing/synctest"
 	"time"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/message"
 	"oneeffect/test/fixture"
 )
 
@@ -22,7 +20,6 @@ import (
 type running struct {
 	slot       string
 	id         string
-	handlers   string // of a worker
 	generation int
 	down       bool // killed or stopped, and not yet replaced
 	paused     bool
@@ -78,7 +75,7 @@ func (pl *player) clockOf(id string) claim.Clock {
 	wrong := pl.h.plan.Clocks[slotOf(id)]
 	skew := new(atomic.Int64)
 	skew.Store(int64(wrong.Skew))
-	pl.clocks[id] = skew // startProcess holds the lock
+	pl.clocks[id] = skew // startNext holds the lock
 	begun := time.Now()
 	return func() claim.Reading {
 		now := time.Now()
@@ -110,30 +107,10 @@ func (pl *player) startNext(r *running) {
 	pl.launch(r)
 }
 
-func (pl *player) startProcess(r *running) {
-	switch r.slot[0] {
-	case 'w':
-		r.stop = pl.workerWith(r.id, r.handlers, pl.h.plan.Slots, pl.pace.grace, pl.withLetters(r.id), pl.withPauses)
-	case 'o':
-		r.stop = pl.orchestratorAs(r.id, true)
-		r.api = pl.api.Handler()
-	case 'p':
-		r.stop = pl.projector(r.id)
-	}
-}
-
-func (pl *player) play() {
-	pl.launch = pl.startProcess
-	pl.startAll()
-	pl.playSteps(pl.do)
-	pl.quiesce()
-	pl.finish()
-}
-
 func (pl *player) startAll() {
 	pl.ctx, pl.cancelFaults = context.WithCancel(context.Background())
 	for _, slot := range pl.h.plan.processes() {
-		pl.slots[slot] = &running{slot: slot, handlers: pl.h.plan.handlersOf(slot)}
+		pl.slots[slot] = &running{slot: slot}
 		pl.startNext(pl.slots[slot])
 	}
 }
@@ -203,74 +180,15 @@ func (pl *player) endFaults() {
 	pl.note("peace", "", "", 0)
 }
 
-// quiesce waits until every execution has ended and every message is settled.
-func (pl *player) quiesce() {
-	pl.background.Go(func() {
-		time.Sleep(pl.pace.replaySettle + time.Minute)
-		if pl.h.plan.hasOperations() {
-			pl.operate(step{Kind: resumesType})
-		}
-		pl.triage(0)
-		if pl.h.plan.mixed() {
-			pl.rollOut()
-		}
-	})
-	pl.background.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	left := map[string]int{}
-	_, err := pl.hub.WaitEvent(ctx, 0, func(e control.Event) bool {
-		if countMessages(left, e); e.Seq > uint64(len(pl.h.events)) {
-			pl.keepEvents()
-		}
-		return pl.hub.Last() == e.Seq && pl.h.running() == 0 && quiet(left)
-	})
-	pl.h.stuck = err != nil
-	pl.h.left = left
-	time.Sleep(time.Minute) // for anything still in flight
-	if pl.h.plan.hasOperations() {
-		pl.discardAll()
-	}
-	synctest.Wait()
-}
-
 // keepEvents copies the new events to the history. The hub retains fewer than a throttled drain can log.
 func (pl *player) keepEvents() {
 	pl.h.events = append(pl.h.events, pl.hub.Events(uint64(len(pl.h.events)))...)
 }
 
-// countMessages updates the number of messages in each entity.
-func countMessages(left map[string]int, e control.Event) {
-	if e.Service != "servicebus" || e.Entity != message.Tasks && e.Entity != subscription && e.Entity != reservations {
-		return
-	}
-	switch {
-	case e.Kind == "enqueued", e.Kind == "scheduled":
-		left[e.Entity]++
-	case e.Kind == "settled" && e.Disposition == "completed", e.Kind == "dead-lettered", e.Kind == "duplicate-dropped" && e.Client == "":
-		left[e.Entity]--
-	}
-}
-
-func quiet(left map[string]int) bool {
-	for _, n := range left {
-		if n != 0 {
-			return false
-		}
-	}
-	return true
-}
-
 // finish records the final state and stops everything.
 func (pl *player) finish() {
 	pl.h.lasted = time.Since(pl.start)
-	for task := range pl.h.plan.Tasks {
-		pl.h.effects[task] = pl.h.witness.effects(task)
-	}
 	pl.Close()
-	if err := pl.h.close(); err != nil {
-		pl.reportProblem(err.Error())
-	}
 	if pl.keepEvents(); len(pl.h.events) > 0 && pl.h.events[len(pl.h.events)-1].Seq != uint64(len(pl.h.events)) {
 		pl.reportProblem("the history is longer than the event log")
 	}

@@ -51,7 +51,7 @@ func (i *inspection) write(w *bufio.Writer) {
 			text, _ := json.Marshal(m.event)
 			fmt.Fprintf(w, "%s\n", text)
 		case m.call != nil:
-			fmt.Fprintf(w, "call by %s for %s: %s key %q %s\n", m.call.client, m.call.task, m.call.path, m.call.key, m.call.body)
+			fmt.Fprintf(w, "call by %s: %s key %q %+v\n", m.call.client, m.call.step.name, m.call.key, m.call.vendorRequest)
 		default:
 			for _, v := range m.commit.versions {
 				fmt.Fprintf(w, "commit %s %s: %s\n", v.container, v.id, v.text)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -38,9 +39,6 @@ type simulation struct {
 
 // run plays a plan and checks its history.
 func (p plan) run(t *testing.T) *inspection {
-	if p.Features == nil {
-		return inspect(play(t, p))
-	}
 	h := newHistory(p)
 	s := &simulation{
 		plan: &h.plan, features: p.active(), checked: newInspection(h),
@@ -180,10 +178,10 @@ func (s *simulation) tasks() (all []*taskSpec) {
 	return all
 }
 
-// claimID returns the id of a task's claim.
+// claimID returns the id of a task's claim. On an existing queue it is known once the claim exists.
 func (s *simulation) claimID(task string) string {
 	if s.plan.has(existingQueue) {
-		return standalone.ClaimID(message.Tasks, s.plan.Tasks[task], task)
+		return cmp.Or(s.h.claimOfTask(task), standalone.ClaimID(message.Tasks, s.plan.Tasks[task], task))
 	}
 	return task
 }

@@ -5,22 +5,17 @@ import (
 	"cmp"
 	"compress/gzip"
 	"fmt"
-	"maps"
-	"math/rand/v2"
 	"net/http"
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
-	"oneeffect/test/race"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
 // edited returns a dead letter's body with another field in its payload.
@@ -202,73 +197,4 @@ func TestStandaloneResubmit_NeverAssertsAndNeverCreatesAClaim(t *testing.T) { //
 		}
 		w.wantLedger("/letters", 1, 0)
 	})
-}
-
-// Standalone histories in which calls are rejected, and every dead letter is repaired, replayed
-// and resubmitted at random while the faults last, whatever its age. No key has two effects.
-func TestStandaloneHistoriesWithRepairs(t *testing.T) { // C20 C21 C22
-	sources, formats := []standalone.Source{ordersQueue, sessionQueue, shipping}, slices.Sorted(maps.Keys(foreignFormats))
-	for n := range uint64(cmp.Or(*seeds, race.Fewer(3, 1))) {
-		number := *first + n
-		t.Run(strconv.FormatUint(number, 10), func(t *testing.T) {
-			t.Parallel()
-			h := &standaloneHistory{
-				history: &history{witness: newWitness()},
-				random:  &choice{Rand: rand.New(rand.NewPCG(number, 1))},
-				source:  sources[number%3], format: formats[number%5], adopts: number%4 == 1, repairs: true,
-			}
-			defer failIfStalled(number, fmt.Sprintf("go test ./test/sim -run '^TestStandaloneHistoriesWithRepairs$' -first=%d -seeds=1", number))()
-			h.play(t)
-			for _, problem := range h.problems {
-				t.Error(problem)
-			}
-		})
-	}
-}
-
-func (h *standaloneHistory) deadLetters() []deadletter.Message {
-	letters := h.w.inspectDead(h.source.Entity())
-	if h.source.RetryQueue != "" {
-		letters = append(letters, h.w.inspectDead(h.source.RetryQueue)...)
-	}
-	return letters
-}
-
-// meddle acts on up to four dead letters, and removes none.
-func (h *standaloneHistory) meddle() {
-	c, letters := h.random, h.deadLetters()
-	h.w.failCalls(http.StatusBadRequest, 2)
-	for range min(len(letters), 4) {
-		l := letters[c.IntN(len(letters))]
-		o := []deadletter.ReplayOptions{{}, {NewKey: true}, {Body: edited(l)}}[c.IntN(3)]
-		if _, err := l.Replay(o); err == nil && c.IntN(3) > 0 {
-			h.w.resubmitIfCurrent(h.source, l, o)
-		} else {
-			h.w.produce(h.source, portalCopy(l, [][]byte{l.Body, edited(l)}[c.IntN(2)]))
-		}
-	}
-}
-
-// checkRepairs repairs what can be repaired, and then expects one effect or a dead letter for each key.
-func (h *standaloneHistory) checkRepairs(t *testing.T) {
-	mustRun := map[string]bool{}
-	for _, l := range h.deadLetters() {
-		if key := h.keys[l.OriginalID]; l.Claim != nil && l.Repairable() == nil {
-			mustRun[key] = true
-			h.w.resubmitIfCurrent(h.source, l, deadletter.ReplayOptions{Body: edited(l)}) // a duplicate's repair may have started
-		}
-	}
-	h.w.drain(h.source)
-	dead, repaired := map[string]bool{}, map[string]bool{}
-	for _, l := range h.deadLetters() {
-		if dead[h.keys[l.OriginalID]] = true; l.Claim != nil && l.Claim.Repairs != nil {
-			repaired[l.ClaimID] = true
-		}
-	}
-	for _, key := range h.keys {
-		if n := h.applied(key); n > 1 || n == 0 && (mustRun[key] || !dead[key]) {
-			t.Errorf("%s from %s as %s has %d effects", key, h.source.Entity(), h.format, n)
-		}
-	}
-	t.Logf("%d kills, %d repaired tasks", h.started-2, len(repaired))
 }

@@ -40,25 +40,6 @@ var verdicts = []string{
 	"projector: undecided",
 }
 
-// invariants are those that must be exercised. ONE is that no effect is repeated; W3 includes that
-// all work finishes; E9 is that a parent's status follows from its children's.
-var invariants = []string{
-	"C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C10", "C11", "C12", "C13", "C14", "D1", "W1", "W2", "W3", "W4", "W5", "S4",
-	"E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "O7", "O9", "PAUSE", "DISCARD",
-	"R1", "R2", "R3", "R4", "R5", "R6", "R8", "P1", "P2", "P3", "ONE",
-}
-
-// kindsOfFaults returns the faults that must occur.
-func kindsOfFaults() []string {
-	all := []string{skews, drifts, copies, resends, republishes, forges, garbage, outOfCredits}
-	for _, k := range slices.Concat(faultKinds, closures) {
-		all = append(all, k.name)
-	}
-	all = append(all, otherKinds...)
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
 func (t *tally) count(i *inspection) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -69,11 +50,6 @@ func (t *tally) count(i *inspection) {
 		t.Leaks++
 	}
 	sum(t.Faults, i.h.faults)
-	for _, e := range i.h.events {
-		if e.Kind == "throttled" {
-			t.Faults[outOfCredits]++
-		}
-	}
 	sum(t.Invariants, i.exercised)
 	for _, pair := range i.pairs {
 		t.Pairs[pair]++
@@ -135,7 +111,7 @@ func (t *tally) sections() []tallySection {
 	for _, f := range features {
 		counts, checks = append(counts, f.counts...), append(checks, f.checks...)
 	}
-	return []tallySection{{"faults and actions", t.Faults, counts}, {"verdicts", t.Verdicts, nil}, {"checks", t.Invariants, checks}}
+	return []tallySection{{"faults and actions", t.Faults, counts}, {"verdicts", t.Verdicts, verdicts}, {"checks", t.Invariants, checks}}
 }
 
 // never returns the faults, actions, verdicts and checks that did not occur.

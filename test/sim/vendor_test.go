@@ -117,6 +117,7 @@ type vendorOperation struct {
 // connections, so clients reuse connections and resend as they do on a network.
 type vendor struct {
 	hub      *control.Hub
+	witness  *witness
 	count    func(string)
 	outages  []vendorOutage
 	actedOn  func(feature string, tasks ...string)
@@ -138,7 +139,7 @@ func effectID(task, step string, item int) string { return fmt.Sprintf("%s.%s.%d
 
 func newVendor(s *simulation) *vendor {
 	v := &vendor{
-		hub: s.hub, count: s.count, actedOn: s.actedOn, outages: s.plan.Outages, started: time.Now(), accepted: make(chan net.Conn), closed: make(chan struct{}),
+		hub: s.hub, witness: s.h.witness, count: s.count, actedOn: s.actedOn, outages: s.plan.Outages, started: time.Now(), accepted: make(chan net.Conn), closed: make(chan struct{}),
 		scripts: map[string][]mishap{}, keys: map[string]storedResponse{},
 		ledger: map[string][]ledgerEntry{}, arrivals: map[string][]arrival{}, responded: map[string]time.Time{},
 	}
@@ -221,7 +222,7 @@ func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil || v.hub.Isolated(r.RemoteAddr) || r.Method == http.MethodPost && json.Unmarshal(body, &request) != nil {
 		panic(http.ErrAbortHandler)
 	}
-	response := v.respond(r, request)
+	response := v.respondByRules(r, request)
 	select {
 	case <-time.After(response.after):
 	case <-r.Context().Done():
@@ -245,7 +246,8 @@ func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response.body) // the caller may have gone
 }
 
-func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendorResponse) {
+// respond handles a request that was sent at the given time. A fault rule may have kept it from the vendor.
+func (v *vendor) respond(r *http.Request, request vendorRequest, sent time.Time, fault control.Decision) (response vendorResponse) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	step, key, did := stepAt(r.Host), r.Header.Get("Idempotency-Key"), succeeds
@@ -253,6 +255,8 @@ func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendo
 	outage, down := v.outageAt(r.Host)
 	var operation int
 	switch _, err := fmt.Sscanf(r.URL.Path, "/operations/%d", &operation); {
+	case fault.Kind != control.Proceed:
+		did, response = faultyResponse(fault)
 	case down:
 		did, response = isDown, vendorResponse{status: outage.Status}
 		v.actedOn(outage.Feature, request.For)
@@ -270,7 +274,7 @@ func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendo
 		response.status = http.StatusOK // the health check
 	}
 	if r.Method == http.MethodPost {
-		v.arrivals[request.For] = append(v.arrivals[request.For], arrival{cmp.Or(request.Name, step.name), time.Now(), seq, request, did})
+		v.arrived(arrival{cmp.Or(request.Name, step.name), sent, seq, request, did})
 	}
 	v.responded[request.For] = time.Now().Add(response.after)
 	v.count(string(did))
@@ -298,7 +302,7 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 		next = v.scripts[id][0]
 	}
 	stored, known := v.keys[key]
-	if known && time.Since(stored.at) < keyWindow && !slices.Contains(gatewayBehaviours, next.Does) {
+	if known && time.Since(stored.at) < step.keyWindow() && !slices.Contains(gatewayBehaviours, next.Does) {
 		if time.Now().Before(stored.inUseUntil) {
 			return keyInUse, vendorResponse{status: http.StatusConflict}
 		}
@@ -347,7 +351,7 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 		store(apply(), next.Takes)
 	case hangs:
 		store(apply(), next.Takes)
-		response.after = 2 * callTimeout
+		response.after = 2 * step.callTimeout()
 	case succeedsSlowly:
 		response = store(apply(), next.Takes)
 		response.after = next.Takes

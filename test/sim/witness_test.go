@@ -1,19 +1,14 @@
 package sim
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"sync"
 	"time"
 
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
-	downstreamemulator "oneeffect/emulator/downstream"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 )
@@ -30,18 +25,24 @@ type document struct {
 	Type   string `json:"type"`
 
 	// Of claims.
-	Fence       int64      `json:"fence"`
-	Owner       string     `json:"owner"`
-	Lease       int64      `json:"leaseSeconds"`
-	Keyed       bool       `json:"keyed"`
-	Fingerprint string     `json:"fingerprint"`
-	CallStarted bool       `json:"callStarted"`
-	FirstCallAt time.Time  `json:"firstCallAt"`
-	Starts      int        `json:"starts"`
-	Answered    int        `json:"answered"`
-	NotBefore   time.Time  `json:"notBefore"`
-	Released    bool       `json:"released"`
-	Steps       jsonObject `json:"steps"`
+	Fence       int64                           `json:"fence"`
+	Owner       string                          `json:"owner"`
+	Lease       int64                           `json:"leaseSeconds"`
+	Keyed       bool                            `json:"keyed"`
+	Fingerprint string                          `json:"fingerprint"`
+	CallStarted bool                            `json:"callStarted"`
+	FirstCallAt time.Time                       `json:"firstCallAt"`
+	Starts      int                             `json:"starts"`
+	Answered    int                             `json:"answered"`
+	NotBefore   time.Time                       `json:"notBefore"`
+	Released    bool                            `json:"released"`
+	Steps       jsonObject                      `json:"steps"`
+	TaskType    string                          `json:"taskType"`
+	KeyRun      int                             `json:"keyRun"`
+	Plan        []plannedStep                   `json:"plan"`
+	Accepted    *struct{ Step string }          `json:"accepted"`
+	Repairs     []struct{ Run int }             `json:"repairs"`
+	Origin      *struct{ Consumer, Key string } `json:"origin"`
 	Result      *struct {
 		Ref    string `json:"ref"`
 		Digest string `json:"digest"`
@@ -54,6 +55,7 @@ type document struct {
 	CancelRequested bool `json:"cancelRequested"`
 
 	Workflow struct {
+		Carrier string
 		Entries []struct {
 			Name, Kind string
 			Rejection  json.RawMessage
@@ -96,6 +98,11 @@ type document struct {
 	W       string `json:"w"`
 }
 
+type plannedStep struct {
+	Name   string
+	Lookup bool
+}
+
 type jsonObject map[string]json.RawMessage
 
 // version is one item as one commit leaves it.
@@ -103,7 +110,6 @@ type version struct {
 	container, id string
 	doc           *document // nil: deleted
 	text          []byte
-	effects       map[string]int // of a claim: its task's ledger at that moment
 }
 
 // commit has the changes of one request, which are atomic.
@@ -116,11 +122,13 @@ type commit struct {
 
 // call is one request as the downstream received it.
 type call struct {
-	n                             int
-	seq                           uint64
-	at                            time.Time
-	client, task, path, key, body string
-	ended                         time.Time // zero: never
+	n           int
+	seq         uint64
+	at          time.Time
+	client, key string
+	vendorRequest
+	step  vendorStep
+	ended time.Time // zero: never
 }
 
 // witness records what the emulators do. It uses nothing that the processes report.
@@ -131,14 +139,12 @@ type witness struct {
 	commits      []commit
 	calls        []call
 	newest       map[string]version // of executions
-	open         map[string]bool    // executions that have not ended
-	downstreams  map[string]*downstreamemulator.Server
-	closed       bool
+	claimIDs     map[string]string  // by task
 	decodeErrors []string
 }
 
 func newWitness() *witness {
-	return &witness{newest: map[string]version{}, open: map[string]bool{}, downstreams: map[string]*downstreamemulator.Server{}}
+	return &witness{newest: map[string]version{}, claimIDs: map[string]string{}}
 }
 
 // committed is the Cosmos DB emulator's Options.Committed.
@@ -162,12 +168,11 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 			if err := message.Decode(v.Text, &stored); err != nil {
 				w.decodeErrors = append(w.decodeErrors, err.Error())
 			}
-			seen.doc.effect, seen.doc.replay, seen.effects = stored.Effect(), stored.Replay, effectsAt(w.downstreams[v.ID])
+			seen.doc.effect, seen.doc.replay, w.claimIDs[seen.doc.task()] = stored.Effect(), stored.Replay, v.ID
 		}
 		c.versions = append(c.versions, seen)
 		if container == "executions" && seen.doc != nil && seen.doc.Kind == "execution" {
 			w.newest[v.ID] = seen
-			w.open[v.ID] = seen.doc.Status == "RUNNING"
 		}
 	}
 	w.commits = append(w.commits, c)
@@ -195,121 +200,31 @@ func (w *witness) claim(id string) *version {
 	return nil
 }
 
-// failed returns the FAILED executions that have no children, with the time of their last write.
-func (w *witness) failed() map[string]time.Time {
+// claimOfTask returns the id of the claim that a task of an existing queue has written last, or "".
+func (w *witness) claimOfTask(task string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	since := map[string]time.Time{}
-	for _, c := range w.commits {
-		for _, v := range c.versions {
-			if v.container != "executions" || v.doc == nil || v.doc.Kind != "execution" {
-				continue
-			}
-			delete(since, v.id)
-			if v.doc.Status == "FAILED" && len(v.doc.Tasks) == 0 {
-				since[v.id] = c.at
-			}
-		}
-	}
-	return since
+	return w.claimIDs[task]
 }
 
-func (w *witness) running() int {
+// called records a call. The caller calls ended when the worker stops waiting for it.
+func (w *witness) called(c call) (ended func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	n := 0
-	for _, open := range w.open {
-		if open {
-			n++
-		}
+	c.n, c.seq, c.at = len(w.commits)+len(w.calls), w.hub.Last(), time.Now()
+	n := len(w.calls)
+	w.calls = append(w.calls, c)
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.calls[n].ended = time.Now()
 	}
-	return n
 }
 
-// RoundTrip sends each task's calls to a downstream of its own, so that effects without a key can
-// be attributed to their task.
-func (w *witness) RoundTrip(r *http.Request) (*http.Response, error) {
-	body, err := io.ReadAll(r.Body)
-	if err != nil {
-		return nil, err
+// task returns the id of a claim's task. That is the claim's own id unless it is one of the tasks' existing queue.
+func (d *document) task() string {
+	if d.Origin == nil || d.Origin.Consumer != message.Tasks {
+		return d.ID
 	}
-	if err := r.Body.Close(); err != nil {
-		return nil, err
-	}
-	var payload struct {
-		For string `json:"for"`
-	}
-	if err := json.Unmarshal(body, &payload); err != nil {
-		return nil, err
-	}
-	r = r.Clone(r.Context())
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	if err := context.Cause(r.Context()); err != nil {
-		return nil, err
-	}
-	client, _, _ := strings.Cut(r.UserAgent(), "/")
-	server, ended := w.downstreamFor(payload.For, &call{client: client, task: payload.For, path: r.URL.Path, key: originalKey(r.Header.Get("Idempotency-Key")), body: string(body)})
-	if server == nil {
-		return nil, io.ErrClosedPipe
-	}
-	defer ended()
-	return server.Transport().RoundTrip(r)
-}
-
-// downstreamFor records a call and returns its task's downstream. The caller calls ended when the
-// call returns.
-func (w *witness) downstreamFor(task string, c *call) (at *downstreamemulator.Server, ended func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.closed {
-		return nil, nil
-	}
-	ended = func() {}
-	if !w.hub.Isolated(c.client) {
-		c.n, c.seq, c.at = len(w.commits)+len(w.calls), w.hub.Last(), time.Now()
-		n := len(w.calls)
-		w.calls = append(w.calls, *c)
-		ended = func() {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.calls[n].ended = time.Now()
-		}
-	}
-	s, ok := w.downstreams[task]
-	if !ok {
-		s = downstreamemulator.New(w.hub)
-		w.downstreams[task] = s
-	}
-	return s, ended
-}
-
-// effects returns a task's effects, by path and key.
-func (w *witness) effects(task string) map[string]int {
-	w.mu.Lock()
-	s := w.downstreams[task]
-	w.mu.Unlock()
-	return effectsAt(s)
-}
-
-func effectsAt(s *downstreamemulator.Server) map[string]int {
-	effects := map[string]int{}
-	if s != nil {
-		for _, e := range s.Ledger().Entries {
-			effects[e.Path+" "+originalKey(e.Key)] += e.Effects
-		}
-	}
-	return effects
-}
-
-func (w *witness) close() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.closed = true
-	var first error
-	for _, s := range w.downstreams {
-		if err := s.Close(); err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
+	return d.Origin.Key[strings.LastIndexByte(d.Origin.Key, ' ')+1:] // an event's key has its source first
 }

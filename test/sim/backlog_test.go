@@ -1,0 +1,77 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"oneeffect/emulator/control"
+)
+
+// queueChange returns how an event changes the number of messages in its entity.
+func queueChange(e *control.Event) int {
+	switch {
+	case e.Service != "servicebus":
+	case e.Kind == "enqueued", e.Kind == "scheduled":
+		return 1
+	case e.Kind == "settled" && e.Disposition == "completed", e.Kind == "dead-lettered", e.Kind == "duplicate-dropped" && e.Client == "":
+		return -1
+	}
+	return 0
+}
+
+// backlog follows the messages that the history's processes have yet to settle.
+type backlog struct {
+	read     int // events
+	messages map[backlogKey]backlogEntry
+}
+
+type backlogKey struct{ entity, messageID string }
+
+type backlogEntry struct {
+	copies int
+	due    time.Time
+}
+
+// consumed reports whether a process of the history receives from an entity.
+func (p *plan) consumed(entity string) bool {
+	return p.carriesTasks(entity) || slices.Contains([]string{subscription, reservations, placed, counted, ordersQueue.Queue}, entity)
+}
+
+// due returns the messages that are active, or will be within the time that a history may take to
+// drain. A later one is the timer of a long wait.
+func (b *backlog) due(h *history, now time.Time) (left []backlogKey) {
+	if b.messages == nil {
+		b.messages = map[backlogKey]backlogEntry{}
+	}
+	for ; b.read < len(h.events); b.read++ {
+		e := &h.events[b.read]
+		change := queueChange(e)
+		if change == 0 || !h.plan.consumed(e.Entity) {
+			continue
+		}
+		key := backlogKey{e.Entity, e.Key}
+		entry := b.messages[key]
+		if entry.copies += change; e.Until != nil {
+			entry.due = *e.Until
+		}
+		if b.messages[key] = entry; entry.copies == 0 {
+			delete(b.messages, key)
+		}
+	}
+	for key, entry := range b.messages {
+		if entry.due.Before(now.Add(drainTimeout)) {
+			left = append(left, key)
+		}
+	}
+	return left
+}
+
+// drainBacklog waits until no message is due.
+func (s *simulation) drainBacklog() {
+	for limit := time.Now().Add(drainTimeout); time.Now().Before(limit); {
+		time.Sleep(second)
+		if s.keepEvents(); len(stateOf[backlog](s).due(s.h, s.hub.Now())) == 0 {
+			return
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package sim
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"oneeffect/outbox"
+)
+
+// The checks of a chain. ONCE also requires that no order is counted twice or has two MessageIds in
+// a queue, and ENDS that no outbox entry is left.
+const (
+	checkDelivered = "DELIVERED" // the message of a committed batch passes every queue
+	checkPhantom   = "PHANTOM"   // no message of another batch is sent
+	checkTold      = "TOLD"      // a commit that succeeded was applied, and one that was rejected was not
+)
+
+const (
+	commitSucceeds  = "a commit succeeds"
+	commitIsLost    = "a commit fails and was not applied"
+	commitIsUnknown = "a commit fails and was applied"
+	commitConflicts = "a repeated request is rejected"
+	sendsTwice      = "a message is sent twice by a "
+	killsStage      = "a kill of a "
+)
+
+var chainCounts = []string{
+	commitSucceeds, commitIsLost, commitIsUnknown, commitConflicts, brokerIsDown, losesRequest,
+	sendsTwice + producer, sendsTwice + counter, sendsTwice + approver, killsStage + producer, killsStage + counter, killsStage + approver,
+}
+
+// chainState is what Cosmos DB has committed in a chain's two containers.
+type chainState struct {
+	stored  map[string]string // by order: the request that was committed
+	totals  map[string]int    // by customer: the state of the projection
+	entries map[string]bool   // of the outboxes
+}
+
+// chainState reads the commits without the product's types.
+func (s *simulation) chainState() chainState {
+	state := chainState{map[string]string{}, map[string]int{}, map[string]bool{}}
+	s.h.mu.Lock()
+	defer s.h.mu.Unlock()
+	for _, c := range s.h.commits {
+		for _, v := range c.versions {
+			if v.container != ordersContainer && v.container != totalsContainer || strings.HasPrefix(v.id, "r:") {
+				continue
+			}
+			var document struct {
+				Customer, Request string
+				State             int
+			}
+			switch _ = json.Unmarshal(v.text, &document); { // a deletion has no text
+			case strings.HasPrefix(v.id, "order-"):
+				state.stored[v.id] = document.Request
+			case v.id == "item":
+				state.totals[document.Customer] = document.State
+			case v.text == nil:
+				delete(state.entries, v.container+"/"+v.id)
+			default:
+				state.entries[v.container+"/"+v.id] = true
+			}
+		}
+	}
+	return state
+}
+
+// checkChain compares the messages with the batches that Cosmos DB committed.
+func (s *simulation) checkChain() {
+	state, sent, totals := s.chainState(), s.sentByStage(), map[string]int{}
+	s.expect(checkEnds, len(state.entries) == 0, "%d outbox entries are left", len(state.entries))
+	for _, r := range stateOf[chainRun](s).requests {
+		committed := state.stored[r.For] == r.Request
+		s.checkCommit(r, committed, state)
+		for role, correlation := range map[string]string{producer: r.Request, counter: r.Request, approver: r.For} {
+			ids := sent[role+" "+correlation]
+			if committed {
+				s.expect(checkDelivered, len(ids) > 0, "%s was committed, but no %s sent it on", r.For, role)
+				s.expect(checkOnce, len(ids) <= 1, "the %s sent %s under %d MessageIds", role, r.For, len(ids))
+			} else if role != approver {
+				s.expect(checkPhantom, len(ids) == 0, "%s of %s was not committed, but a %s sent it", r.Request, r.For, role)
+			}
+		}
+		if committed {
+			totals[r.Customer]++
+		}
+	}
+	s.expect(checkOnce, maps.Equal(totals, state.totals), "the projection counts %v, want %v", state.totals, totals)
+}
+
+// sentByStage returns the MessageIds under which each role passed on each correlation id.
+func (s *simulation) sentByStage() map[string]map[string]bool {
+	sent := map[string]map[string]bool{}
+	next := map[string]string{producer: placed, counter: counted, approver: s.plan.taskEntities()[0]}
+	alone := !slices.ContainsFunc(s.features, func(f *feature) bool { return f.name != chain && f.causes&azureFails != 0 })
+	for _, e := range s.h.events {
+		role := roleOf(e.Client)
+		switch {
+		case e.Kind == "dead-lettered" && (e.Entity == placed || e.Entity == counted) && alone:
+			s.expect(checkEnds, false, "%s was dead-lettered in %s: %s", e.CorrelationID, e.Entity, e.Reason)
+		case e.Kind == "ended" && next[roleOf(e.Key)] != "":
+			s.count(killsStage + roleOf(e.Key))
+		case (e.Kind == "enqueued" || e.Kind == "duplicate-dropped") && e.Entity == next[role]: // a consumer's retry has a new MessageId
+			at := role + " " + e.CorrelationID
+			if sent[at] == nil {
+				sent[at] = map[string]bool{}
+			} else if sent[at][e.Key] {
+				s.count(sendsTwice + role)
+			}
+			sent[at][e.Key] = true
+		}
+	}
+	return sent
+}
+
+func (s *simulation) checkCommit(r chainRequest, committed bool, state chainState) {
+	rejected := errors.Is(r.err, outbox.ErrRejected)
+	s.expect(checkTold, committed && !rejected || !committed && r.err != nil, "the commit of %s returned %v, and applied is %t", r.For, r.err, committed)
+	switch {
+	case r.err == nil:
+		s.count(commitSucceeds)
+	case committed:
+		s.count(commitIsUnknown)
+	case rejected && state.stored[r.For] != "":
+		s.count(commitConflicts)
+	default:
+		s.count(commitIsLost)
+	}
+}

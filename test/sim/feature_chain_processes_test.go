@@ -1,0 +1,114 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"oneeffect"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/outbox"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+)
+
+// The queues, containers and roles of a chain.
+const (
+	placed, counted                  = "placed", "counted"
+	ordersContainer, totalsContainer = "orders", "totals"
+	producer, counter, approver      = "producer", "counter", "approver"
+)
+
+// chainOrder is the body of a chain's messages, up to the last, which is the task For.
+type chainOrder struct {
+	For      string `json:"for"`
+	Customer string `json:"customer"`
+	Request  string `json:"request"` // differs when the caller repeats an order
+}
+
+const orderType = "order.placed"
+
+func (o chainOrder) message() *azservicebus.Message {
+	body, _ := json.Marshal(o) // of strings
+	return &azservicebus.Message{Subject: new(orderType), CorrelationID: &o.Request, Body: body}
+}
+
+// runningProducer is a process that commits orders through an outbox.
+type runningProducer struct {
+	outbox *outbox.Outbox
+	life   context.Context
+}
+
+func (p runningProducer) place(o chainOrder) error {
+	ctx, cancel := context.WithTimeout(p.life, 20*second)
+	defer cancel()
+	batch := p.outbox.NewBatch(o.Customer)
+	batch.CreateItem(fmt.Appendf(nil, `{"id":%q,"customer":%q,"request":%q}`, o.For, o.Customer, o.Request), nil)
+	batch.Send(placed, o.message())
+	return batch.Commit(ctx)
+}
+
+func (s *simulation) createChainContainers() {
+	database, err := s.CosmosSDK("test").NewDatabase("oneeffect")
+	s.Must(err)
+	for _, name := range []string{ordersContainer, totalsContainer} {
+		_, err := database.CreateContainer(s.Context(), azcosmos.ContainerProperties{
+			ID: name, PartitionKeyDefinition: azcosmos.PartitionKeyDefinition{Paths: []string{"/customer"}, Version: 2},
+		}, nil)
+		s.Must(err)
+	}
+}
+
+func (s *simulation) startProducer(r *running) {
+	container, err := s.CosmosSDK(r.id).NewContainer("oneeffect", ordersContainer)
+	s.Must(err)
+	bus := s.ServiceBusSDK(r.id)
+	box := outbox.New(container, bus, outbox.Options{PartitionKeyPath: "/customer", Logger: s.log(r.id)})
+	life, hangUp := context.WithCancel(s.Context())
+	stop := s.run(box, nil)
+	stateOf[chainRun](s).producers.Store(r.slot, runningProducer{box, life})
+	r.stop = func() {
+		hangUp()
+		stop()
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		_ = bus.Close(ctx) // a killed process cannot close its connection
+	}
+}
+
+func (s *simulation) startCounter(r *running) {
+	s.startConsumer(r, placed, func(w *oneeffect.Worker) {
+		oneeffect.ProjectAndSend(w, oneeffect.Projection[chainOrder]{
+			Container: totalsContainer, PartitionKeyPath: "/customer", PartitionKey: func(o chainOrder) string { return o.Customer },
+		}, func(total int, o chainOrder) (int, []oneeffect.Outgoing, error) {
+			return total + 1, []oneeffect.Outgoing{{Entity: counted, Message: o.message()}}, nil
+		})
+	})
+}
+
+func (s *simulation) startApprover(r *running) {
+	s.startConsumer(r, counted, func(w *oneeffect.Worker) {
+		oneeffect.HandleWorkflow(w, orderType, func(wf *oneeffect.Workflow[chainOrder]) (string, error) {
+			task := wf.Payload.For
+			m := s.plan.message(task, s.plan.payload(task))
+			m.MessageID = nil // the workflow derives it
+			return task, wf.Send("approve", s.plan.sourceName(), m)
+		})
+	})
+}
+
+func (s *simulation) startConsumer(r *running, queue string, register func(*oneeffect.Worker)) {
+	var at process.Settings
+	deps := s.connect(&at, r.id)
+	w := oneeffect.NewWorker(oneeffect.Config{
+		ID: r.id, Queue: queue, Format: oneeffect.FormatJSON, Key: ".messageId", Concurrency: 2, Logger: deps.Log,
+		ServiceBusConnectionString: at.ConnectionString, CosmosEndpoint: at.Endpoint, CosmosKey: at.CosmosKey,
+		ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
+	})
+	register(w)
+	r.stop = s.run(publicWorker{w, &http.Transport{}, []func(*workersvc.Config){func(c *workersvc.Config) { c.PausePoll = 0 }}}, nil)
+}

@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"net/http"
+	"time"
+
+	brokeremulator "oneeffect/emulator/servicebus"
+)
+
+const shortLock = "short-lock" // calls and most faults outlast the lease that workers derive from it
+
+const (
+	outOfCredits   = "broker: the namespace is out of credits"
+	splitsClaims   = "the partitions split"
+	rejectsPatches = "store: rejects patch conditions"
+)
+
+// rejections are the statuses with which Cosmos DB may reject a form of request.
+var rejections = []int{http.StatusBadRequest, http.StatusInternalServerError, http.StatusPreconditionFailed, http.StatusNotImplemented}
+
+type deploymentPlan struct {
+	Credits     int // of the namespace, per second
+	RejectForms int // the status for fixture.RejectForms
+}
+
+func init() {
+	register(feature{
+		name: "replicas", chance: 0.35, steady: true, ambient: true,
+		generate: func(c *choice) {
+			c.plan.Workers = oneOf(c, 2, 2, 3, 3, 3, 4, 5)
+			c.plan.Orchestrators *= oneOf(c, 1, 2, 2, 3)
+		},
+	})
+	register(feature{name: shortLock, chance: 0.08, steady: true, ambient: true})
+	register(feature{ // the Standard tier throttles like this
+		name: "credits", chance: 0.06, causes: azureFails, ambient: true, counts: []string{outOfCredits},
+		generate: func(c *choice) { planning[deploymentPlan](c).Credits = 2 + c.IntN(5) }, // a task costs five
+		entities: func(p *plan, c *brokeremulator.Config) { c.Credits = planned[deploymentPlan](p).Credits },
+		check: func(s *simulation) {
+			for _, e := range s.h.events {
+				if e.Kind == "throttled" {
+					s.count(outOfCredits)
+				}
+			}
+		},
+	})
+	register(feature{
+		name: "rejected-forms", chance: 0.08, steady: true, ambient: true, counts: []string{rejectsPatches},
+		generate: func(c *choice) { planning[deploymentPlan](c).RejectForms = oneOf(c, rejections...) },
+		start: func(s *simulation) {
+			s.RejectForms(planned[deploymentPlan](s.plan).RejectForms)
+			s.count(rejectsPatches)
+		},
+	})
+	register(feature{
+		name: "partition-splits", chance: 0.4, stage: stageSteps, counts: []string{splitsClaims},
+		generate: func(c *choice) { c.add(step{At: c.time(0, 12*time.Minute), Kind: splitsClaims}) },
+		actions: map[string]func(*simulation, step){splitsClaims: func(s *simulation, st step) {
+			s.split("claims", "executions")
+			s.actedOnRunning(st.Feature)
+			s.count(st.Kind)
+		}},
+	})
+}
+
+func (s *simulation) split(containers ...string) {
+	for _, container := range containers {
+		if err := s.Cosmos.Split("oneeffect", container, 2); err != nil {
+			s.reportProblem(err.Error())
+		}
+	}
+}
+
+// pace returns the durations of a history.
+func (p *plan) pace() pace {
+	pace := fastPace
+	if p.has(shortLock) {
+		pace.lock, pace.lease, pace.publish = 15*time.Second, 0, 0
+	}
+	return pace
+}

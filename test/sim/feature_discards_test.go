@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
+)
+
+const (
+	discards        = "an operator discards the dead letters"
+	discardsClaim   = "an operator discards an unfinished task"
+	discardsLetter  = "an operator discards the dead letter of an unfinished task"
+	checkDiscard    = "DISCARD" // discarding every selection empties the dead-letter queue
+	deadLetterSweep = "discards"
+)
+
+func init() {
+	register(feature{ // the invariants show that a discard changes no execution or claim
+		name: deadLetterSweep, chance: 0.2, requires: []string{orchestrated}, stage: stageSteps, checks: []string{checkDiscard}, counts: []string{discards},
+		generate: func(c *choice) { c.add(step{At: c.time(5*time.Minute, faultPhase), Kind: discards}) },
+		actions: map[string]func(*simulation, step){discards: inBackground(func(s *simulation, st step) {
+			for _, t := range s.tasks() {
+				if s.report(t.ID).status == "FAILED" {
+					s.actedOn(st.Feature, t.ID)
+				}
+			}
+			s.discardByVerdict()
+			s.count(st.Kind)
+		})},
+		epilogue: func(s *simulation) {
+			s.discardByVerdict()
+			for _, d := range s.deadLettersLeft() { // a safe one whose call may have succeeded must be selected by its failure
+				s.discard(fmt.Sprintf(`{"verdict":"safe","reason":%q}`, d.Reason))
+			}
+			left := s.deadLettersLeft()
+			s.expect(checkDiscard, len(left) == 0, "%d dead letters are left after discarding all", len(left))
+		},
+	})
+	register(feature{ // a discard repeats no effect, and a resend continues the task
+		name: "overdue-discards", chance: 0.25, requires: []string{existingQueue}, stage: stageSteps, counts: []string{discardsClaim, discardsLetter},
+		generate: func(c *choice) {
+			c.eachTask(func(c *choice, t *taskSpec) {
+				for range c.IntN(3) {
+					at := t.At + c.time(0, oneOf(c, 10*second, 2*time.Minute))
+					c.add(step{At: at, For: oneOf(c, 0, 0, c.time(second, 2*time.Minute)), Kind: discardsClaim, Target: t.ID})
+					if c.oneIn(2) {
+						c.add(step{At: at, Kind: submits, Target: t.ID})
+					}
+				}
+			})
+		},
+		actions: map[string]func(*simulation, step){discardsClaim: inBackground((*simulation).discardClaim)},
+		round:   (*simulation).discardUnfinishedLetters,
+	})
+}
+
+func (s *simulation) discard(filter string) {
+	s.note(discards, "", filter, s.callAPI(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, ""))
+}
+
+// discardByVerdict also selects the dead letters that may have had an effect.
+func (s *simulation) discardByVerdict() {
+	s.discard(`{}`)
+	for _, verdict := range []string{"outcome unknown", "horizon expired", "handler changed", "inert"} {
+		s.discard(fmt.Sprintf(`{"verdict":%q}`, verdict))
+	}
+}
+
+func (s *simulation) deadLettersLeft() []delivery.Dead {
+	left, err := s.bus.DeadLetters(message.Tasks).Browse(s.t.Context(), 0, 100)
+	if err != nil {
+		s.reportProblem(err.Error())
+	}
+	return left
+}
+
+// queueOperator returns what "taskctl standalone" acts with.
+func (s *simulation) queueOperator(source standalone.Source) *standalone.Operator {
+	return &standalone.Operator{Source: source, Name: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
+}
+
+// discardClaim gives up an unfinished or failed claim, as if it were overdue. The write comes at once,
+// or so late that the claim has changed.
+func (s *simulation) discardClaim(st step) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout+st.For)
+	defer cancel()
+	seen, err := s.db.Finder().Claim(ctx, s.claimID(st.Target))
+	if err != nil || seen.Claim.Status == claim.StatusCompleted {
+		return
+	}
+	time.Sleep(st.For)
+	s.note(st.Kind, st.Target, "", 0)
+	if err := s.queueOperator(standalone.Source{Queue: message.Tasks}).RecordDiscard(ctx, &seen.Claim); err != nil && !s.plan.causes(azureFails) {
+		s.reportProblem(err.Error())
+	}
+	if after, err := s.db.Finder().Claim(ctx, seen.Claim.ID); err == nil && after.Claim.Discarded() {
+		s.count(st.Kind)
+	}
+}
+
+// discardUnfinishedLetters removes the dead letters of unfinished tasks during the faults, and resends those tasks.
+func (s *simulation) discardUnfinishedLetters() (pending bool) {
+	if s.ctx.Err() != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	source := standalone.Source{Queue: message.Tasks}
+	if s.plan.has(subscriptions) {
+		source = standalone.Source{Topic: shipping.Topic, Subscription: shipping.Subscription, RetryQueue: message.Tasks}
+	}
+	op := s.queueOperator(source)
+	op.Consumer = message.Tasks
+	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // the next round tries again
+	for _, l := range letters {
+		// A resend has the original payload, which cannot continue a repaired task.
+		if l.Claim == nil || l.Claim.Status != claim.StatusInProgress || l.Claim.Repairs != nil {
+			continue
+		}
+		if done, _ := op.Discard(ctx, standalone.Action{Selection: standalone.Selection{IDs: []string{l.ID}}}); done.Done > 0 {
+			s.count(discardsLetter)
+		}
+		s.submitTask(step{Target: l.CorrelationID})
+	}
+	return false
+}

@@ -1,0 +1,121 @@
+package sim
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Messages that another program sends.
+const (
+	copies      = "a task's message comes again"
+	resends     = "a task is sent again by its id"
+	republishes = "an event comes again"
+	forges      = "another payload under the same id"
+	garbage     = "a message that nobody can read"
+)
+
+// forgedName is in a forged payload.
+const forgedName = "forged"
+
+func init() {
+	repeat := inBackground((*simulation).repeatMessage)
+	register(feature{
+		name: "duplicates", chance: 0.4, requires: []string{orchestrated}, stage: stageSteps, counts: []string{copies, resends, republishes},
+		generate: func(c *choice) {
+			c.eachTask(func(c *choice, t *taskSpec) {
+				c.sometimes(3, t, copies, 3*time.Minute)
+				c.sometimes(4, t, copies, 30*second)
+				c.sometimes(6, t, resends, 8*time.Minute)
+				c.sometimes(4, t, republishes, 6*time.Minute)
+			})
+		},
+		actions: map[string]func(*simulation, step){copies: repeat, resends: repeat, republishes: repeat},
+	})
+	register(feature{
+		name: "forgeries", chance: 0.2, requires: []string{orchestrated}, stage: stageSteps, counts: []string{forges, garbage},
+		generate: func(c *choice) {
+			c.eachTask(func(c *choice, t *taskSpec) { c.sometimes(3, t, forges, 4*time.Minute) })
+			c.add(step{At: c.time(0, faultPhase), Kind: garbage})
+		},
+		actions: map[string]func(*simulation, step){forges: repeat, garbage: inBackground(func(s *simulation, st step) {
+			s.deliver(message.Tasks, message.Message{ID: "junk", CorrelationID: "junk", Body: []byte(`{"specversion":"1.0"`)}, nil)
+			s.count(st.Kind)
+		})},
+	})
+}
+
+// sometimes adds a step to one task in n, at most so long after the task may start.
+func (c *choice) sometimes(n int, t *taskSpec, kind string, most time.Duration) {
+	if at := max(t.At, t.RunAt) + c.time(0, most); c.oneIn(n) && at < faultPhase {
+		c.add(step{At: at, Kind: kind, Target: t.ID})
+	}
+}
+
+// repeatMessage sends a duplicate or forgery of a task's message, or of its event.
+func (s *simulation) repeatMessage(st step) {
+	v, ok := s.h.execution(st.Target)
+	if !ok || s.hub.Now().Before(runAtTime(s.plan.Specs[st.Target].RunAt)) {
+		return
+	}
+	var stored struct {
+		Payload            jsontext.Value
+		Deadline, NotAfter time.Time
+		NewKey             bool
+		RepairedIn         int
+	}
+	if err := json.Unmarshal(v.text, &stored); err != nil {
+		s.reportProblem(err.Error())
+		return
+	}
+	d, c, id := v.doc, s.h.claim(st.Target), message.CopyMessageID(st.Target, "sim-"+claim.Nonce())
+	task := message.Task{
+		ExecutionID: d.ID, Run: d.Run, Type: d.Type, Payload: jsontext.Value(s.plan.payload(d.ID)), ExecutionETag: d.ETag,
+		Deadline: stored.Deadline, NotAfter: stored.NotAfter, Asserted: d.Asserted, NewKey: stored.NewKey, Orchestration: d.Orchestration,
+	}
+	switch {
+	case st.Kind == republishes:
+		s.republish(d, c)
+		return
+	case stored.RepairedIn > 0, st.Kind == forges && c == nil: // the plan lacks a repaired payload, and a forgery would create the claim
+		return
+	case st.Kind == forges:
+		task.Payload = fmt.Appendf(nil, `{"for":%q,"name":%q}`, d.ID, forgedName)
+		s.note("forged", id, "", 0)
+	case st.Kind == resends:
+		id = message.TaskMessageID(d.ID, d.Run)
+	}
+	s.note(copies, d.ID, id, d.Run)
+	m, err := task.Message(id, time.Now())
+	s.deliver(message.Tasks, m, err)
+	s.count(st.Kind)
+}
+
+// republish sends the event of a finished claim again.
+func (s *simulation) republish(d *document, c *version) {
+	var m message.Message
+	var err error
+	switch {
+	case c == nil:
+		return
+	case c.doc.Status == "COMPLETED":
+		m, err = message.Completed{
+			ExecutionID: d.ID, Run: c.doc.Run, Fence: c.doc.Fence, ResultRef: c.doc.Result.Ref, ResultDigest: c.doc.Result.Digest, ExecutionETag: d.ETag,
+			Orchestration: d.Orchestration,
+		}.Message(time.Now())
+	case c.doc.Status == "FAILED":
+		m, err = message.Failed{
+			ExecutionID: d.ID, Run: c.doc.Run, Fence: c.doc.Fence, Reason: c.doc.Failure.Reason, Outcome: c.doc.Failure.Outcome, ExecutionETag: d.ETag,
+			Orchestration: d.Orchestration,
+		}.Message(time.Now())
+	default:
+		return
+	}
+	s.deliver(message.TaskEvents, m, err)
+	s.count(republishes)
+}

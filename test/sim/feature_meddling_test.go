@@ -1,0 +1,70 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"oneeffect/internal/deadletter"
+)
+
+// What is done to a dead letter, whatever its age and verdict. Neither removes it.
+const (
+	replaysBlindly = "a dead letter is replayed or repaired at random"
+	resubmitsCopy  = "another tool resubmits a dead letter"
+)
+
+const meddling = "meddling"
+
+type meddler struct{ *choice }
+
+func init() {
+	register(feature{
+		name: meddling, chance: 0.3, requires: []string{existingQueue}, causes: tasksFail, stage: stageScripts, counts: []string{replaysBlindly, resubmitsCopy},
+		generate: func(c *choice) { c.misbehave([]behaviour{forbids}, 0, 1, 2) },
+		start:    func(s *simulation) { stateOf[meddler](s).choice = &choice{Rand: stream(s.plan.Seed, "meddler")} },
+		round: func(s *simulation) bool {
+			if s.ctx.Err() == nil && !s.operator.resolving() {
+				s.meddle(stateOf[meddler](s).choice)
+			}
+			return false
+		},
+	})
+}
+
+// meddle acts on up to four dead letters.
+func (s *simulation) meddle(c *choice) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	console := queueConsole{s}
+	letters, _ := console.list(ctx, "") // the next round tries again
+	for range min(len(letters), 4) {
+		l := oneOf(c, letters...).Message
+		task := s.plan.Specs[l.CorrelationID]
+		if task == nil || task.Fixed {
+			continue
+		}
+		body := oneOf(c, nil, edited(l))
+		if task.Program != nil {
+			body = nil // the checks of a workflow follow one payload
+		}
+		s.operator.replayed[task.ID] = time.Now() // so nothing is done by hand meanwhile
+		s.actedOn(meddling, task.ID)
+		o := deadletter.ReplayOptions{NewKey: body == nil && c.oneIn(2), Body: body}
+		if m, err := l.Replay(o); err == nil && s.takesReplays() && !c.oneIn(3) {
+			s.note(replaysBlindly, task.ID, fmt.Sprintf("dead letter %d, new key %t, edited %t", l.Sequence, o.NewKey, body != nil), 0)
+			if (!l.Repairs(o) || l.For(o).FailAbandoned(ctx, s.db.Claims(), storeTimeout, "operator") == nil) && console.resubmit(ctx, m) == nil {
+				s.count(replaysBlindly)
+			}
+			continue
+		}
+		s.note(resubmitsCopy, task.ID, fmt.Sprintf("dead letter %d, edited %t", l.Sequence, body != nil), 0)
+		m := portalCopy(l, l.Body)
+		if m.CorrelationID = &task.ID; body != nil {
+			m.Body = body
+		}
+		if s.produce(ctx, s.plan.sourceName(), m) == nil {
+			s.count(resubmitsCopy)
+		}
+	}
+}

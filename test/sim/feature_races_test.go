@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
+)
+
+// Each of these is a race between two ordinary actions, which chance would rarely bring to the same
+// moment of one task.
+const (
+	cancelsAcquired   = "an operator cancels while a claim is taken"
+	deadLettersLeased = "a task's message is given up while it is worked on"
+)
+
+func init() {
+	register(feature{
+		name: "races", chance: 0.2, requires: []string{orchestrated}, causes: azureFails, stage: stageSteps, counts: []string{cancelsAcquired, deadLettersLeased},
+		generate: func(c *choice) {
+			// The claim is stored, but its owner has had no response and has made no call.
+			acquired := &control.Rule{
+				Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims", Body: map[string]any{"/status": "IN_PROGRESS", "/released": false}},
+				Do:    "delay", When: "after", Delay: control.Duration(8 * second), Times: 1,
+			}
+			calling := &control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "hold", Times: 1}
+			c.add(step{At: c.time(0, 8*time.Minute), Kind: cancelsAcquired, Rule: acquired})
+			c.add(step{At: c.time(0, 8*time.Minute), For: c.time(70*second, 150*second), Kind: deadLettersLeased, Rule: calling})
+		},
+		actions: map[string]func(*simulation, step){
+			cancelsAcquired:   race(func(s *simulation, _ step, op control.Op) { s.cancel(op.Key) }),
+			deadLettersLeased: race((*simulation).deadLetterLeased),
+		},
+	})
+}
+
+// race returns an action that waits until an operation reaches the step's rule, and then does the second action.
+func race(second func(*simulation, step, control.Op)) func(*simulation, step) {
+	return func(s *simulation, st step) {
+		name := s.armFor(st, "")
+		s.background.Go(func() {
+			if reached, err := s.hub.WaitReached(s.ctx, name); err == nil {
+				second(s, st, reached.Op)
+			}
+		})
+	}
+}
+
+// deadLetterLeased isolates a worker during its call while a foreign receiver dead-letters
+// duplicates of the task. That leaves a dead letter whose claim is still leased.
+func (s *simulation) deadLetterLeased(st step, op control.Op) {
+	s.mu.Lock()
+	r := s.slots[slotOf(op.Client)]
+	s.mu.Unlock()
+	s.pause(r, st.For)
+	stop := s.consume(tasks, delivery.Reject("Broken", "by somebody else"))
+	for range 3 { // workers receive too
+		s.repeatMessage(step{Kind: copies, Target: op.Key})
+	}
+	time.Sleep(30 * second)
+	stop()
+}

@@ -1,0 +1,55 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+func init() {
+	register(feature{
+		name: "schedules", chance: 0.25, requires: []string{orchestrated}, stage: stageScripts,
+		generate: func(c *choice) {
+			c.eachTask(func(c *choice, t *taskSpec) {
+				if t.Parent == "" && !t.Fixed && c.oneIn(3) {
+					t.RunAt = t.At + c.time(time.Minute, 6*time.Minute)
+					c.shapes(t)
+				}
+			})
+		},
+	})
+	register(feature{ // each needs a document of its own
+		name: "large-payloads", chance: 0.15, stage: stageScripts,
+		generate: func(c *choice) {
+			c.eachTask(func(c *choice, t *taskSpec) {
+				if c.oneIn(2) {
+					c.plan.Payloads[t.ID] = strings.TrimSuffix(c.plan.payload(t.ID), "}") + `,"price":10.50,"text":"` + strings.Repeat("x", 9000) + `"}`
+					c.shapes(t)
+				}
+			})
+		},
+	})
+	register(feature{ // its parent needs several documents
+		name: "large-fan-outs", chance: 0.15, requires: []string{fanOuts}, stage: stageTasks,
+		generate: func(c *choice) {
+			const parent = "fan0"
+			for range 10 {
+				child := c.addTask(fmt.Sprint(parent, ":", len(c.plan.Children[parent])), c.anyType(), c.plan.Specs[parent+":0"].At)
+				child.Parent, c.plan.Children[parent] = parent, append(c.plan.Children[parent], child.ID)
+			}
+		},
+	})
+}
+
+// runAtTime returns the time of a RunAt. Virtual time starts in the year 2000.
+func runAtTime(runAt time.Duration) time.Time {
+	return time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC).Add(runAt.Truncate(second))
+}
+
+// runAtField returns the field of a scheduled task's request, with its comma.
+func (p *plan) runAtField(id string) string {
+	if p.Specs[id].RunAt == 0 {
+		return ""
+	}
+	return fmt.Sprintf(`"runAt":%q,`, runAtTime(p.Specs[id].RunAt).Format(time.RFC3339))
+}

@@ -1,0 +1,156 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"hash/crc32"
+	"sync/atomic"
+	"time"
+
+	brokeremulator "oneeffect/emulator/servicebus"
+	engine "oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/message"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/standalone"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+)
+
+// Where and how the tasks of an existing queue arrive. By default they are JSON in the queue "tasks".
+const (
+	sessions       = "sessions"
+	subscriptions  = "subscription"   // "tasks" is its retry queue
+	noRetryQueue   = "no-retry-queue" // it gets one after the faults, as a rejected replay advises
+	envelopes      = "envelopes"
+	adoptsTypeFrom = "type-from"
+)
+
+var envelopeFormats = []string{standalone.FormatCloudEvents, standalone.FormatEventGrid, standalone.FormatMassTransit, standalone.FormatNServiceBus}
+
+type sourcePlan struct{ Format string }
+
+// typeFrom is the workers' -type-from.
+type typeFrom struct{ adopted atomic.Bool }
+
+func init() {
+	onQueue := []string{existingQueue}
+	register(feature{
+		name: sessions, chance: 0.25, steady: true, requires: onQueue, excludes: []string{longSleep}, ambient: true, // a sleep in place is limited to an hour
+		entities: func(p *plan, c *brokeremulator.Config) { c.Namespace.Queues[0].RequiresSession = !p.has(subscriptions) },
+	})
+	register(feature{
+		name: subscriptions, chance: 0.35, steady: true, requires: onQueue, ambient: true,
+		entities: func(p *plan, c *brokeremulator.Config) {
+			c.Namespace.Topics = append(c.Namespace.Topics, engine.TopicConfig{Name: shipping.Topic, Subscriptions: []engine.SubscriptionConfig{
+				{Name: shipping.Subscription, RequiresSession: p.has(sessions), DeadLetterExpired: true},
+			}})
+		},
+	})
+	register(feature{name: noRetryQueue, chance: 0.4, steady: true, requires: []string{subscriptions}, ambient: true})
+	register(feature{
+		name: envelopes, chance: 0.6, steady: true, requires: onQueue, ambient: true, counts: envelopeFormats,
+		generate: func(c *choice) { planning[sourcePlan](c).Format = oneOf(c, envelopeFormats...) },
+		start:    func(s *simulation) { s.count(s.plan.format()) },
+	})
+	register(feature{ // it changes every claim id
+		name: adoptsTypeFrom, chance: 0.25, requires: onQueue, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{adoptsTypeFrom},
+		generate: func(c *choice) { c.add(step{At: c.time(time.Minute, 10*time.Minute), Kind: adoptsTypeFrom}) },
+		actions:  map[string]func(*simulation, step){adoptsTypeFrom: (*simulation).adoptTypeFrom},
+	})
+}
+
+// adoptTypeFrom kills every worker, because the old and the new setting must not run together.
+func (s *simulation) adoptTypeFrom(st step) {
+	for _, slot := range s.plan.processes()[:s.plan.Workers] {
+		s.mu.Lock()
+		r := s.slots[slot]
+		s.hub.Isolate(r.id) // it may be draining
+		s.mu.Unlock()
+		s.endProcess(r, r.generation, kills, second)
+	}
+	stateOf[typeFrom](s).adopted.Store(true)
+	s.count(st.Kind)
+}
+
+func (s *simulation) consumeSource(w *workerSetup) {
+	c := &w.config
+	c.Queue, c.Consumer, c.Format, c.Key = message.Tasks, message.Tasks, s.plan.format(), foreignFormats[s.plan.format()]
+	if s.plan.has(subscriptions) {
+		c.Queue, c.Topic, c.Subscription = "", shipping.Topic, shipping.Subscription
+		if s.takesReplays() {
+			c.RetryQueue = message.Tasks
+		}
+	}
+	if stateOf[typeFrom](s).adopted.Load() {
+		c.TypeFrom = `.subject + "/"`
+	}
+}
+
+// takesReplays reports whether the workers read the queue "tasks".
+func (s *simulation) takesReplays() bool { return !s.plan.has(noRetryQueue) || s.recovered.Load() }
+
+func (p *plan) format() string { return cmp.Or(planned[sourcePlan](p).Format, standalone.FormatJSON) }
+
+// sourceName returns the queue or topic to which a producer sends tasks.
+func (p *plan) sourceName() string {
+	if p.has(subscriptions) {
+		return shipping.Topic
+	}
+	return message.Tasks
+}
+
+// taskEntities returns the entities from which workers receive.
+func (p *plan) taskEntities() []string {
+	if p.has(subscriptions) {
+		return []string{shipping.Entity(), message.Tasks}
+	}
+	return []string{message.Tasks}
+}
+
+func (p *plan) carriesTasks(entity string) bool {
+	return entity == message.Tasks || entity == shipping.Entity()
+}
+
+// thief returns a foreign receiver of the tasks.
+func (p *plan) thief() servicebus.Receiver {
+	r := servicebus.Receiver{Queue: message.Tasks, Sessions: p.has(sessions), AnyBody: p.has(existingQueue)}
+	if p.has(subscriptions) {
+		r.Queue, r.Topic, r.Subscription = "", shipping.Topic, shipping.Subscription
+	}
+	return r
+}
+
+// message returns a task as the producer of an existing queue sends it, with a new MessageId.
+func (p *plan) message(id, payload string) *azservicebus.Message {
+	m := foreign(p.format(), p.Tasks[id], id)
+	m.Body = bytes.Replace(m.Body, fmt.Appendf(nil, `{"for":%q}`, id), []byte(payload), 1)
+	m.CorrelationID, m.SessionID = &id, new(fmt.Sprint(crc32.ChecksumIEEE([]byte(id))%3))
+	if ttl := planned[expiryPlan](p).TimeToLive[id]; ttl > 0 {
+		m.TimeToLive = &ttl
+	}
+	return m
+}
+
+// produce sends a message with the SDK, as another system does.
+func (s *simulation) produce(ctx context.Context, entity string, m *azservicebus.Message) error {
+	client := s.ServiceBusSDK("test")
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), consoleTimeout)
+		defer cancel()
+		_ = client.Close(ctx) // a fault may have closed the connection
+	}()
+	sender, err := client.NewSender(entity, nil)
+	if err != nil {
+		return err
+	}
+	return sender.SendMessage(ctx, m, nil)
+}
+
+// tryProduce is produce for a message that may be lost.
+func (s *simulation) tryProduce(entity string, m *azservicebus.Message) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	return s.produce(ctx, entity, m) == nil
+}

@@ -1,0 +1,179 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"oneeffect/emulator/control"
+)
+
+// name returns the name of a call's step in the claim.
+func (c *call) name() string { return cmp.Or(c.Name, c.step.name) }
+
+// oneRequest reports whether a call of the step makes a single request.
+func (s vendorStep) oneRequest() bool { return !s.retried && s.items == 1 }
+
+// ownerMargin is how long before its end a worker stops trusting a lease.
+func ownerMargin(lease time.Duration) time.Duration { return min(lease/6, 10*second) }
+
+// latestCall returns how long after the holder's last write a request may start. A call starts only
+// if it fits into the trusted lease, or while half of that remains. A request that a handler or
+// middleware makes later only has to precede the lease's end.
+func (i *inspection) latestCall(c *call, d *document) time.Duration {
+	lease := time.Duration(d.Lease) * second
+	if !c.step.oneRequest() || i.h.plan.has(middleware) {
+		return lease
+	}
+	trusted := lease - ownerMargin(lease)
+	return trusted - min(c.step.callTimeout(), trusted/2) + second/2
+}
+
+// checkCall checks a call against the claim as it was at that moment.
+func (i *inspection) checkCall(c *call) {
+	s := i.claimOfTask(c.For)
+	d := s.doc
+	if d == nil {
+		i.violate("C5", "%s calls for %s without a claim", c.client, c.For)
+		return
+	}
+	s.calledIn = append(s.calledIn, d.Run)
+	i.exercise("C5")
+	i.used(d.ID, c.client)
+	i.checkSchedule(c)
+	if c.Name == forgedName {
+		i.violate("C7", "%s calls for %s with another payload", c.client, c.For)
+	}
+	excused := i.jumped(2*leaseTime, true) // a jump of Cosmos DB's clock has shortened the lease: C6
+	switch {
+	case !d.held() || pod(d.Owner) != c.client:
+		if !excused {
+			i.violate("C5", "%s calls for %s, whose claim is %s", c.client, c.For, d.short())
+		}
+	case c.at.Sub(s.leased) > i.latestCall(c, d):
+		i.violate("C5", "%s calls for %s %v after its lease was last written: the call may outlive it", c.client, c.For, c.at.Sub(s.leased))
+	}
+	if !excused {
+		i.checkStepOrder(c, d)
+		i.calledAfterCancel(c, s)
+		if d.Accepted != nil {
+			i.violate("W4", "%s calls for %s although its operation was accepted", c.client, c.For)
+		}
+	}
+	if c.step.idempotent {
+		i.checkIdempotentCall(c, s)
+	} else {
+		i.checkAtMostOnceCall(c, s, excused)
+	}
+}
+
+func (i *inspection) checkAtMostOnceCall(c *call, s *claimSeen, excused bool) {
+	i.exercise("W1")
+	if !s.doc.CallStarted && !excused {
+		i.violate("W1", "%s makes a non-idempotent call for %s, without callStarted in the claim: %s", c.client, c.For, s.doc.short())
+	}
+	if c.key != "" {
+		i.violate("W1", "%s makes a non-idempotent call for %s with the key %q", c.client, c.For, c.key)
+	}
+	id := fmt.Sprint(c.name(), " in run ", s.doc.Run)
+	if s.calls[id]++; s.calls[id] > 1 {
+		i.violate("W1", "%s makes non-idempotent call %d of %s for %s", c.client, s.calls[id], id, c.For)
+	}
+}
+
+// checkIdempotentCall checks that a key is the claim's id, the step and the run that chose new keys, and that it is used within its window.
+func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
+	i.exercise("W2")
+	d, key := s.doc, c.key
+	if c.step.items > 1 && c.Item > 0 {
+		key = strings.TrimSuffix(key, fmt.Sprint("/", c.Item))
+	}
+	if d.KeyRun > 0 {
+		key = strings.TrimSuffix(key, fmt.Sprint("/key/", d.KeyRun))
+	}
+	id, step, _ := strings.Cut(key, "/")
+	if strings.HasSuffix(step, renamed) { // C11 and ONE check a change of the handler
+		step = s.keys[c.name()]
+	} else if _, known := s.keys[c.name()]; !known {
+		s.keys[c.name()] = step
+	}
+	if id != d.ID || step != s.keys[c.name()] || strings.Contains(step, "/") {
+		i.violate("W2", "%s calls %s for %s with the key %q", c.client, c.name(), c.For, c.key)
+	}
+	if c.step.window > 0 && !i.jumped(time.Hour, false) && c.at.Sub(s.firstAt) > c.step.window-keyMargin-c.step.callTimeout()+2*second {
+		i.violate("W2", "%s calls for %s %v after its first call may have been made", c.client, c.For, c.at.Sub(s.firstAt))
+	}
+}
+
+// checkStepOrder checks that a step is called only when the claim has the results of all earlier
+// steps. A workflow's claim then names it as pending.
+func (i *inspection) checkStepOrder(c *call, d *document) {
+	if i.h.plan.Specs[c.For].Program != nil {
+		if i.exercise("C16"); len(d.Plan) != 1 || d.Plan[0].Name != c.name() {
+			i.violate("C16", "%s makes step %s of %s, and the claim has %v pending", c.client, c.name(), c.For, d.Plan)
+		}
+		return
+	}
+	for _, earlier := range i.h.plan.typeOf(c.For).Steps {
+		if earlier.name == c.step.name {
+			return
+		}
+		invariant := earlier.invariant()
+		if i.exercise(invariant); !d.hasResult(earlier.name) {
+			i.violate(invariant, "%s makes step %s of %s, and the claim has no result of step %s", c.client, c.name(), c.For, earlier.name)
+		}
+	}
+}
+
+// invariant returns the one that governs the step's calls.
+func (s vendorStep) invariant() string {
+	if s.idempotent {
+		return "W2"
+	}
+	return "W1"
+}
+
+// checkSchedule checks that no call precedes its task's runAt by the servers' clock.
+func (i *inspection) checkSchedule(c *call) {
+	runAt := i.h.plan.Specs[c.For].RunAt
+	if runAt == 0 {
+		return
+	}
+	i.exercise("O7")
+	at := c.at
+	for _, j := range i.jumps {
+		at = at.Add(max(j.by, 0))
+	}
+	if early := runAtTime(runAt).Sub(at); early > 0 {
+		i.violate("O7", "%s is called %v before its runAt", c.For, early)
+	}
+}
+
+// vendorResponded counts polls and lookups. W1 and ONE check that no call follows them.
+func (i *inspection) vendorResponded(e *control.Event) {
+	switch {
+	case strings.Contains(e.Path, "/operations/"):
+		i.exercise("W4")
+	case strings.HasSuffix(e.Path, "/effects"):
+		i.exercise("W5")
+	}
+}
+
+// clockJumped checks that a process whose clock jumps past the end of its lease cancels its call
+// within half its margin.
+func (i *inspection) clockJumped(e *control.Event) {
+	if d, _ := time.ParseDuration(e.Reason); d < leaseTime {
+		return
+	}
+	for n := range i.h.calls {
+		c := &i.h.calls[n]
+		if c.client != e.Key || !c.at.Before(i.now.at) || !c.ended.After(i.now.at) {
+			continue
+		}
+		i.exercise(c.step.invariant())
+		if took := c.ended.Sub(i.now.at); took > ownerMargin(leaseTime)/2+2*second {
+			i.violate(c.step.invariant(), "the call of %s for %s continues for %v after its lease expired by its clock", c.client, c.For, took)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"oneeffect/emulator/control"
+)
+
+// respondByRules records a call, and applies the hub's rules for the service "downstream" around it.
+func (v *vendor) respondByRules(r *http.Request, request vendorRequest) vendorResponse {
+	sent := time.Now()
+	if r.Method != http.MethodPost {
+		return v.respond(r, request, sent, control.Decision{})
+	}
+	step := stepAt(r.Host)
+	context.AfterFunc(r.Context(), v.witness.called(call{client: r.RemoteAddr, key: r.Header.Get("Idempotency-Key"), vendorRequest: request, step: step}))
+	op := control.Op{Service: "downstream", Operation: "call", Entity: step.name, Client: r.RemoteAddr, Key: request.For}
+	before := v.hub.Before(r.Context(), op)
+	response := v.respond(r, request, sent, before)
+	if before.Kind != control.Proceed {
+		return response
+	}
+	if after := v.hub.After(r.Context(), op); after.Kind != control.Proceed {
+		_, response = faultyResponse(after)
+	}
+	return response
+}
+
+// faultyResponse returns the response of a rule, and the behaviour that means the same to a worker.
+func faultyResponse(d control.Decision) (behaviour, vendorResponse) {
+	switch d.Kind {
+	case control.Silence:
+		return breaksBefore, vendorResponse{after: time.Hour}
+	case control.Answer:
+		response := vendorResponse{status: d.Status}
+		if d.RetryAfter > 0 {
+			response.header = http.Header{"Retry-After": {fmt.Sprint(int(d.RetryAfter.Seconds()))}}
+		}
+		meanings := map[int]behaviour{
+			http.StatusBadRequest: forbids, http.StatusConflict: keyInUse, http.StatusTooManyRequests: throttles, http.StatusServiceUnavailable: unavailable,
+		}
+		return cmp.Or(meanings[d.Status], failsBefore), response
+	default:
+		return breaksBefore, vendorResponse{}
+	}
+}
+
+// arrived records a request in the order of sending, which a rule's delay does not change. The caller holds v.mu.
+func (v *vendor) arrived(a arrival) {
+	all := v.arrivals[a.For]
+	n := len(all)
+	for n > 0 && all[n-1].at.After(a.at) {
+		n--
+	}
+	v.arrivals[a.For] = slices.Insert(all, n, a)
+}
