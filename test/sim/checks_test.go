@@ -130,6 +130,11 @@ func (s *simulation) checkMessages(task string) {
 		switch {
 		case e.Kind == "ended" && e.Reason != terminates, e.Kind == "cut off", e.Kind == "rule-reached" && e.Entity != notifyTopic, e.Kind == signals && e.Key == task:
 			limit++
+		case isLoss(e):
+			clear(queued)
+			limit++
+		case e.Kind == "delivered" && e.Client == "test" && e.CorrelationID == task: // the reconciler may replace it
+			limit++
 		case e.CorrelationID == task && e.Entity == message.Tasks:
 			if e.Client == "test" && e.Kind == "enqueued" {
 				limit++

@@ -3,10 +3,13 @@ package sim
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/client"
@@ -25,7 +28,27 @@ func (c apiConsole) post(path, body string) bool {
 	if status == http.StatusBadRequest || status == http.StatusUnprocessableEntity {
 		c.reportProblem(fmt.Sprintf("POST %s %s: %s", path, body, response))
 	}
+	if status == http.StatusConflict && strings.HasPrefix(path, "/v1/executions/") {
+		c.operator.refusal = detailOf(response)
+	}
 	return status/100 == 2
+}
+
+// detailOf returns the detail of a problem document.
+func detailOf(response []byte) string {
+	var problem struct{ Detail string }
+	_ = json.Unmarshal(response, &problem) // without one, the detail is empty
+	return problem.Detail
+}
+
+func (c apiConsole) deadLetters(id string) (letters []listedLetter, ok bool) {
+	var page client.DeadLetterPage
+	status, body := c.exchange(http.MethodGet, "/v1/dead-letters?limit=100&key="+url.QueryEscape(id), "", "")
+	ok = status == http.StatusOK && json.Unmarshal(body, &page) == nil
+	for _, l := range page.DeadLetters {
+		letters = append(letters, listedLetter{l.Run, l.Run == l.CurrentRun, l.Reason, l.Verdict})
+	}
+	return letters, ok
 }
 
 func (c apiConsole) submit(id string) bool { return c.post("/v1/executions", c.plan.submission(id)) }
@@ -42,8 +65,17 @@ func (c apiConsole) get(id string) (taskReport, bool) {
 	if err := json.Unmarshal(body, &e); err != nil {
 		c.reportProblem(err.Error())
 	}
+	steps := slices.Sorted(maps.Keys(e.Steps))
+	if e.Workflow != nil {
+		for _, entry := range e.Workflow.Entries {
+			if entry.Outcome == "applied" || entry.Outcome == "compensated" {
+				steps = append(steps, entry.Name)
+			}
+		}
+	}
 	return taskReport{
-		id: id, status: string(e.Status), effect: e.Effect, run: e.Run, steps: slices.Sorted(maps.Keys(e.Steps)),
+		id: id, status: string(e.Status), effect: e.Effect, run: e.Run, steps: steps,
+		why: e.Replay.Why, waiting: e.Waiting.Reason, warnings: e.Warnings, repairAllowed: e.Replay.RepairAllowed, discarded: e.Discarded, repairs: len(e.Repairs),
 		reason: e.Failure.Reason, verdict: e.Replay.Verdict, newKeyAllowed: e.Replay.NewKeyAllowed, notBefore: e.Replay.NotBefore,
 		newKeyIfAsserted: e.Replay.NewKeyIfAsserted,
 		deadline:         e.Deadline, finishedAt: e.EndedAt, failedStep: e.FailedStep,
@@ -129,6 +161,13 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 		r.reason = current.Failure.Reason // the dead letter may be an earlier run's
 	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
+	if current.Workflow != nil {
+		for _, entry := range current.Workflow.Entries {
+			if entry.Rejection == nil {
+				r.steps = append(r.steps, entry.Name)
+			}
+		}
+	}
 	r.failedStep = current.StepToResolve()
 	r.newKeyAllowed, r.newKeyIfAsserted = current.NewKeyAllowed(), current.StoredError()
 	return r, true
@@ -149,6 +188,9 @@ func (c queueConsole) act(id string, selected func(deadletter.Message) bool, act
 		}
 		if err = action(ctx, l); err != nil {
 			c.note("taskctl fails", l.CorrelationID, err.Error(), 0)
+			if refusal, ok := errors.AsType[claim.ResolveError](err); ok {
+				c.operator.refusal = refusal.Error()
+			}
 			break
 		}
 		done = append(done, l.Sequence)
@@ -211,4 +253,14 @@ func (c queueConsole) resolve(r taskReport, found resolution) bool {
 
 func (c queueConsole) replayAllSafe() bool {
 	return c.act("", func(l deadletter.Message) bool { return l.Verdict == deadletter.Safe }, c.replayWith(replayChoice{}))
+}
+
+func (c queueConsole) deadLetters(id string) (letters []listedLetter, ok bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	found, err := c.list(ctx, id)
+	for _, l := range found {
+		letters = append(letters, listedLetter{l.Run, l.Claim != nil && !l.OfAnotherRun(), l.Reason, string(l.Verdict)})
+	}
+	return letters, err == nil
 }

@@ -57,6 +57,9 @@ func (s *simulation) cancelSucceeded(id string, requested time.Time) {
 	s.records.Lock()
 	defer s.records.Unlock()
 	s.cancelled[id] = cmp.Or(s.cancelled[id], requested)
+	for _, task := range s.plan.tasksOf(id) {
+		stateOf[halts](s).at[task] = cmp.Or(stateOf[halts](s).at[task], s.hub.Last())
+	}
 }
 
 // cancelledAt returns when a task or its parent was first cancelled, or the zero time.
@@ -91,7 +94,7 @@ func (s *simulation) checkCancelled(task string) {
 		}
 	}
 	for _, request := range s.vendor.requests(task) {
-		early := !request.at.After(at)
+		early := !request.at.After(at) || request.delayedSend()
 		if early != faults && (early || allowed == "") {
 			allowed = request.step
 		}

@@ -29,8 +29,8 @@ func init() {
 		name: longOutage, chance: 0.08, steady: true, causes: tasksFail, stage: stageForms, checks: []string{checkDeadline},
 		generate: func(c *choice) {
 			c.plan.Morning = 24*time.Hour - c.time(4*time.Minute, 8*time.Minute)
-			c.takeDown(oneOf(c, shipStep, mailStep, mailStep, mailStep), 0, 24*time.Hour+c.time(10*time.Minute, 15*time.Minute))
-			c.plan.Types[heldBackType] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: listTypes["parcel"], Own: true}
+			c.takeDown(oneOf(c, shipStep, mailStep), 0, 24*time.Hour+c.time(15*time.Minute, 35*time.Minute))
+			c.plan.Types[heldBackType] = c.anyList(listTypes["parcel"])
 			if !c.plan.causes(azureFails) {
 				c.plan.Workers, c.plan.Slots = 1, 1+c.IntN(2)
 				for n := range 12 {
@@ -49,7 +49,7 @@ func (c *choice) takeDown(s vendorStep, from, d time.Duration) {
 
 func (s *simulation) observeHeldBack(r taskReport) {
 	requests := s.vendor.requests(r.id)
-	if r.run != 1 || r.deadline.IsZero() || len(requests) == 0 || requests[0].at.After(r.at) || s.plan.causes(azureFails) || s.plan.has(longPause) || s.plan.Specs[r.id].Program != nil {
+	if r.run != 1 || r.deadline.IsZero() || len(requests) == 0 || requests[0].at.After(r.at) || s.plan.causes(azureFails) || s.plan.has(longPause) || s.plan.Specs[r.id].Program != nil || s.plan.typeOf(r.id).Deadline > 0 {
 		return
 	}
 	first := requests[0].at

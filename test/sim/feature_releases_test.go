@@ -9,6 +9,7 @@ import (
 // Steps that change the workflow function. A worker that is not restarted keeps its release.
 const (
 	deploysPatch  = "a release adds a step behind Patched"
+	revertsPatch  = "the release with the patch is rolled back"
 	deploysBroken = "a release contradicts the journals"
 	rollsBack     = "a release is rolled back"
 )
@@ -17,14 +18,20 @@ const replaysRolledBack = "operator: replays after a rollback"
 
 // releases has the code of the workers that start.
 type releases struct {
-	mu   sync.Mutex
-	next release
+	mu     sync.Mutex
+	next   release
+	canary string
 }
 
-func (r *releases) of(string) release {
+// patchPlan may name a worker that has the patch from the start.
+type patchPlan struct{ Canary string }
+
+func (r *releases) of(slot string) release {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.next
+	code := r.next
+	code.patched = code.patched || slot != "" && slot == r.canary
+	return code
 }
 
 func (r *releases) change(f func(*release)) {
@@ -40,15 +47,20 @@ func init() {
 			c.eachProgram(func(c *choice, t *taskSpec) {
 				for range c.IntN(3) {
 					i := c.call()
-					i.Patch = true
+					i.Patch, i.Lead = true, oneOf(c, 0, 0, 1, 2, 4)
 					c.insert(t, i)
 				}
 			})
-			c.deploy(deploysPatch, c.time(0, 8*time.Minute))
+			for range 1 + c.IntN(5) { // deployments and rollbacks, each of some workers
+				c.deploy(oneOf(c, deploysPatch, deploysPatch, revertsPatch), c.time(0, 12*time.Minute))
+			}
+			planning[patchPlan](c).Canary = oneOf(c, "", "worker-1")
 		},
 		actions: map[string]func(*simulation, step){
 			deploysPatch: func(s *simulation, st step) { s.release(st, func(r *release) { r.patched = true }) },
+			revertsPatch: func(s *simulation, st step) { s.release(st, func(r *release) { r.patched = false }) },
 		},
+		start:   func(s *simulation) { stateOf[releases](s).canary = planned[patchPlan](s.plan).Canary },
 		recover: func(s *simulation) { stateOf[releases](s).change(func(r *release) { r.patched = true }) },
 	})
 	register(feature{

@@ -31,8 +31,12 @@ type signalsPlan struct{ Signals []signalPlan }
 // sentSignal is what the sender knows about a signal.
 type sentSignal struct {
 	signalPlan
-	requests int
-	accepted time.Time // when a request first succeeded
+	requests   int
+	first      time.Time // of the first request
+	accepted   time.Time // when a request first succeeded
+	refusal    string    // the detail of the latest 409
+	rev        int       // of the payload that it is meant for
+	superseded bool      // the payload was repaired after it was sent
 }
 
 // signalSender is the system that sends the signals of a history.
@@ -74,16 +78,32 @@ func init() {
 			return false
 		},
 	})
+	register(feature{
+		name: "signal-streams", chance: 0.4, requires: []string{signalling}, stage: stageSteps,
+		generate: func(c *choice) {
+			c.eachProgram(func(c *choice, t *taskSpec) {
+				name, at := oneOf(c, "reply", "progress"), t.At
+				for range oneOf(c, 0, 6, 12) {
+					at += c.time(second, 30*second)
+					c.signal(signalPlan{Task: t.ID, Name: name}, at)
+				}
+			})
+		},
+	})
 }
 
 func (c *choice) await(t *taskSpec, n int) {
-	i := instruction{Op: opAwait, Optional: !c.oneIn(3), Signal: "reply", Wait: c.time(0, 3*time.Minute)}
+	i := instruction{Op: opAwait, Optional: !c.oneIn(3), Signal: "reply", Wait: oneOf(c, 0, c.time(0, time.Minute), c.time(0, 3*time.Minute), c.time(0, 10*time.Minute))}
 	if c.oneIn(3) {
 		i.Signal, i.Wait = fmt.Sprint("approval-", n), endlessWait
 		c.signal(signalPlan{Task: t.ID, Name: i.Signal}, c.soonAfter(t.At))
 	}
 	for range c.IntN(3) {
-		c.signal(signalPlan{Task: t.ID, Name: i.Signal, Malformed: c.oneIn(4)}, c.soonAfter(t.At))
+		at := c.soonAfter(t.At)
+		if i.Wait != endlessWait && c.oneIn(2) { // near the end of the wait, unless the steps before it take long
+			at = t.At + max(i.Wait+c.time(-20*second, 8*second), 0)
+		}
+		c.signal(signalPlan{Task: t.ID, Name: i.Signal, Malformed: c.oneIn(5)}, at)
 	}
 	t.MayFail = t.MayFail || !i.Optional
 	c.insert(t, i)
@@ -109,8 +129,12 @@ func (s *simulation) signal(n int) bool {
 	sender := stateOf[signalSender](s)
 	sender.mu.Lock()
 	sender.sent[n].requests++
+	sender.sent[n].first = cmp.Or(sender.sent[n].first, time.Now())
 	sent := sender.sent[n]
 	sender.mu.Unlock()
+	if sent.superseded {
+		return true
+	}
 	body := strconv.Quote(sent.Value)
 	if sent.Malformed {
 		body = "[" + body + "]"
@@ -123,6 +147,11 @@ func (s *simulation) signal(n int) bool {
 	case http.StatusAccepted:
 	case http.StatusBadRequest, http.StatusUnprocessableEntity:
 		s.reportProblem(fmt.Sprintf("%s of %s: %s", sent.Value, sent.Task, response))
+		return false
+	case http.StatusConflict:
+		sender.mu.Lock()
+		defer sender.mu.Unlock()
+		sender.sent[n].refusal = detailOf(response)
 		return false
 	default:
 		return false

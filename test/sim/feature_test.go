@@ -29,6 +29,7 @@ const (
 	stagePrograms                // instructions of workflows; positions are final afterwards
 	stageScripts                 // what the vendor does with each request
 	stageSteps                   // requests of clients and operators, and faults
+	stageFaults                  // faults that depend on the other steps
 )
 
 // trouble is what a feature may do to any task of its history. A strict check applies in its absence.
@@ -66,8 +67,9 @@ type feature struct {
 	atRest       func(*simulation)                      // when all work has ended and the processes still run
 	epilogue     func(*simulation)                      // after every atRest
 
-	observe func(*simulation, taskReport) // each report that the operator reads
-	check   func(*simulation)             // after the world has closed, with every event
+	attend  func(*advisedOperator, taskReport) (handled bool) // a task, before the operator acts on it
+	observe func(*simulation, taskReport)                     // each report that the operator reads
+	check   func(*simulation)                                 // after the world has closed, with every event
 
 	checks []string // the names that it passes to simulation.expect
 	counts []string // the names that it passes to player.count

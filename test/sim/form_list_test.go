@@ -154,6 +154,7 @@ type vendorRequest struct {
 	For   string `json:"for"`
 	After string `json:"after,omitzero"`
 	Item  int    `json:"item,omitzero"`
+	Rev   int    `json:"rev,omitzero"`  // how often the payload was repaired
 	Name  string `json:"name,omitzero"` // of a workflow's step
 }
 
@@ -167,7 +168,11 @@ type goTask = oneeffect.Task[vendorRequest]
 
 // options are those of a Go handler.
 func (t *taskType) options() []oneeffect.Option {
-	return []oneeffect.Option{oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute)}
+	options := []oneeffect.Option{oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute)}
+	if t.Deadline > 0 {
+		options = append(options, oneeffect.WithDeadline(t.Deadline))
+	}
+	return options
 }
 
 // registerGoList is yamlList for the Go API.

@@ -105,7 +105,7 @@ func (c *choice) insert(t *taskSpec, i instruction) int {
 func programEffects(_ *plan, t *taskSpec) (all []plannedEffect) {
 	for n, i := range t.Program {
 		for _, s := range []vendorStep{i.Step, i.Undo} {
-			if s.name != "" {
+			if s.name != "" && s != sendStep {
 				all = append(all, plannedEffect{s, n})
 			}
 		}
@@ -121,9 +121,13 @@ func workflowEnded(r taskReport) bool {
 
 // investigateWorkflow looks up the failed step or compensation in the vendor's ledger.
 func (o *advisedOperator) investigateWorkflow(r taskReport, f *failureSeen) {
-	f.since = time.Now() // a lagging replica may show this failure again
 	step, position, _ := strings.Cut(r.failedStep, ":")
 	n, _ := strconv.Atoi(position)
+	o.investigateCall(r, f, step, n)
+}
+
+func (o *advisedOperator) investigateCall(r taskReport, f *failureSeen, step string, n int) {
+	f.since = time.Now() // a lagging replica may show this failure again
 	found := resolution{ref: effectID(r.id, step, n)}
 	if o.random.IntN(2) == 0 {
 		found.step = r.failedStep

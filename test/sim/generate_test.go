@@ -14,9 +14,12 @@ import (
 
 // taskType is one handler.
 type taskType struct {
-	Form  string       // the feature whose taskForm it has
-	Steps []vendorStep // of a list
-	Own   bool         // only the feature that declared it creates its tasks
+	Form        string        // the feature whose taskForm it has
+	Steps       []vendorStep  // of a list
+	Undo        []vendorStep  // of a conditional list, by step; zero: no compensation
+	SkipsBefore int           // of a conditional list: the position of a further step whose condition is false
+	Deadline    time.Duration // of a Go handler; 0: the default
+	Own         bool          // only the feature that declared it creates its tasks
 }
 
 // taskSpec is one task. A fan-out's parent has none.

@@ -18,7 +18,16 @@ func (s *simulation) observeList(r taskReport) {
 	case r.status == "COMPLETED":
 		s.checkAllSteps(r.id, r.id)
 	case r.status != "RUNNING" && (r.effect == "none" || r.effect == "partial"):
-		hidden := slices.DeleteFunc(r.applied(), func(step string) bool { return r.effect == "partial" && slices.Contains(r.steps, step) })
+		var hidden []string
+		for _, e := range r.ledger {
+			name, t := e.step, s.plan.typeOf(r.id)
+			if e.item < len(t.Undo) && e.step == t.Undo[e.item].name {
+				name = undoPrefix + t.Steps[e.item].name
+			}
+			if !e.byHand && (r.effect == "none" || !slices.Contains(r.steps, name)) {
+				hidden = append(hidden, name)
+			}
+		}
 		s.expect(checkNone, len(hidden) == 0, "%s is %s with the effect %s and steps %v, but the ledger also has %v", r.id, r.status, r.effect, r.steps, hidden)
 	}
 }

@@ -9,16 +9,21 @@ import (
 
 // taskReport is what the product reports about a task or a fan-out.
 type taskReport struct {
-	id                   string
-	status, effect       string
-	run                  int
-	steps                []string // those with a stored result
-	reason, verdict      string   // of a failure
-	failedStep           string   // empty for a handler without steps
-	newKeyAllowed        bool
-	newKeyIfAsserted     bool
-	notBefore            time.Time // of an assertion
-	deadline, finishedAt time.Time
+	id                       string
+	status, effect           string
+	run                      int
+	steps                    []string // those with a stored result
+	reason, verdict          string   // of a failure
+	failedStep               string   // empty for a handler without steps
+	newKeyAllowed            bool
+	newKeyIfAsserted         bool
+	notBefore                time.Time // of an assertion
+	deadline, finishedAt     time.Time
+	why                      string // explains the verdict
+	waiting                  string // why it is RUNNING
+	warnings                 []string
+	repairAllowed, discarded bool
+	repairs                  int
 
 	at     time.Time     // when it was requested
 	ledger []ledgerEntry // the vendor's, just before
@@ -39,13 +44,26 @@ type replayChoice struct{ newKey, asserted bool }
 
 // resolution is an operator's finding in the vendor's ledger.
 type resolution struct {
-	ref  string
-	step string // optional
-	all  bool   // the remaining steps were done by hand
+	ref      string
+	step     string // optional
+	all      bool   // the remaining steps were done by hand
+	mistyped bool   // its value lacks the id
+}
+
+// listedLetter is a dead letter in a list.
+type listedLetter struct {
+	run             int
+	current         bool // it is that of the task's last run
+	reason, verdict string
 }
 
 // value is what the next step reads.
-func (r resolution) value() []byte { return fmt.Appendf(nil, `{"id":%q}`, r.ref) }
+func (r resolution) value() []byte {
+	if r.mistyped {
+		return fmt.Appendf(nil, `{"idd":%q,"status":7}`, r.ref)
+	}
+	return fmt.Appendf(nil, `{"id":%q}`, r.ref)
+}
 
 // console is the product as an operator sees it. A method fails if it gets no success.
 type console interface {
@@ -54,6 +72,7 @@ type console interface {
 	replay(r taskReport, how replayChoice) (ok bool)
 	resolve(r taskReport, found resolution) (ok bool)
 	replayAllSafe() (ok bool)
+	deadLetters(id string) (letters []listedLetter, ok bool)
 }
 
 // What the operator does. Each is counted.
@@ -81,12 +100,14 @@ type advisedOperator struct {
 	resolved      map[string]bool // by task
 	asserted      map[string]bool // by effectID
 	replayedEnded map[string]bool // by task
+	leaves        map[string]bool // the failed tasks that it has left alone in this round
+	refusal       string          // why the product refused the latest replay or resolve
 }
 
 func newOperator(s *simulation) *advisedOperator {
 	return &advisedOperator{
 		simulation: s, random: stream(s.plan.Seed, "operator"), failures: map[string]*failureSeen{}, confirmed: map[string]resolution{},
-		replayed: map[string]time.Time{}, resolved: map[string]bool{}, asserted: map[string]bool{}, replayedEnded: map[string]bool{},
+		replayed: map[string]time.Time{}, resolved: map[string]bool{}, asserted: map[string]bool{}, replayedEnded: map[string]bool{}, leaves: map[string]bool{},
 	}
 }
 
@@ -99,7 +120,7 @@ type failureSeen struct {
 
 // round looks at every task once, and reports whether any is unfinished.
 func (o *advisedOperator) round() (unfinished bool) {
-	if o.random.IntN(4) == 0 && !o.resolving() {
+	if o.random.IntN(4) == 0 && !o.resolving() && len(o.leaves) == 0 {
 		o.did(replaysAll, "", o.console.replayAllSafe())
 	}
 	for _, id := range o.executions() {
@@ -113,10 +134,13 @@ func (o *advisedOperator) round() (unfinished bool) {
 // attend looks at a task or fan-out, acts on it, and reports whether it is unfinished.
 func (o *advisedOperator) attend(id string) (unfinished bool) {
 	r, ok := o.look(id)
+	delete(o.leaves, id)
 	switch {
 	case !ok:
 		return true
 	case o.plan.Children[id] != nil:
+	case slices.ContainsFunc(o.features, func(f *feature) bool { return f.attend != nil && f.attend(o, r) }):
+		return true
 	case r.status == "FAILED" && o.ended(r):
 		if !o.replayedEnded[id] {
 			o.replayedEnded[id] = true
@@ -142,8 +166,11 @@ func (o *advisedOperator) resolving() bool {
 }
 
 func (o *advisedOperator) did(action, id string, ok bool) {
-	if !ok {
-		o.doubted = time.Now()
+	refused := o.refusal != ""
+	if o.refusal = ""; !ok {
+		if !refused {
+			o.doubted = time.Now()
+		}
 		o.note(action, id, "failed", 0)
 		return
 	}
@@ -184,9 +211,19 @@ func (o *advisedOperator) follow(r taskReport) {
 	}
 }
 
-func (o *advisedOperator) replay(action string, r taskReport, how replayChoice) {
-	o.replayed[r.id] = time.Now()
-	o.did(action, r.id, o.console.replay(r, how))
+func (o *advisedOperator) replay(action string, r taskReport, how replayChoice) bool {
+	return o.act(action, r, func() bool { return o.console.replay(r, how) })
+}
+
+// act requests another run. Unless that is against the advice, the product must not refuse it.
+func (o *advisedOperator) act(action string, r taskReport, request func() bool) bool {
+	o.replayed[r.id], o.refusal = time.Now(), ""
+	ok := request()
+	if action != replaysEnded {
+		o.checkAccepted(action, r)
+	}
+	o.did(action, r.id, ok)
+	return ok
 }
 
 // investigateList looks up the failed step in the vendor's ledger.
@@ -218,9 +255,14 @@ func (o *advisedOperator) investigateList(r taskReport, f *failureSeen) {
 
 func (o *advisedOperator) resolve(r taskReport, f *failureSeen, found resolution) {
 	o.resolved[r.id] = true
+	first := f.decided == nil
+	found.mistyped, o.refusal = found.mistyped || first && o.mistypes(r, found), ""
 	action, ok := resolvesStep, o.console.resolve(r, found)
 	if found.all {
 		action = resolvesAll
+	}
+	if first && o.plan.has(orchestrated) {
+		o.checkAccepted(action, r)
 	}
 	if f.decided = &found; ok {
 		f.decided, o.confirmed[r.id] = nil, found

@@ -91,6 +91,7 @@ func (s *simulation) play(pl *player) {
 	s.each(func(f *feature) func(*simulation) { return f.atRest })
 	s.each(func(f *feature) func(*simulation) { return f.epilogue })
 	synctest.Wait()
+	s.vendor.entries("") // reads the last sends while the hub's clock is virtual
 	s.finish()
 	if err := s.vendor.server.Close(); err != nil {
 		s.reportProblem(err.Error())

@@ -131,6 +131,8 @@ type vendor struct {
 	operations []vendorOperation
 	ledger     map[string][]ledgerEntry // by task
 	arrivals   map[string][]arrival     // by task
+	sent       map[string]bool          // the MessageIds of outgoingQueue, true once enqueued; nil without that queue
+	read       uint64                   // the last event that readOutgoing has seen
 	responded  map[string]time.Time     // by task: the last response to a call or poll
 }
 
@@ -248,6 +250,7 @@ func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (v *vendor) respond(r *http.Request, request vendorRequest) (response vendorResponse) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.readOutgoing()
 	step, key, did := stepAt(r.Host), r.Header.Get("Idempotency-Key"), succeeds
 	seq := v.hub.Last()
 	outage, down := v.outageAt(r.Host)
@@ -380,12 +383,14 @@ func (v *vendor) apply(step vendorStep, request vendorRequest, m mishap) vendorR
 func (v *vendor) entries(task string) []ledgerEntry {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.readOutgoing()
 	return slices.Clone(v.ledger[task])
 }
 
 func (v *vendor) requests(task string) []arrival {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.readOutgoing()
 	return slices.Clone(v.arrivals[task])
 }
 

@@ -54,11 +54,8 @@ type document struct {
 	CancelRequested bool `json:"cancelRequested"`
 
 	Workflow struct {
-		Entries []struct {
-			Name, Kind string
-			Rejection  json.RawMessage
-		}
-		Wait struct {
+		Entries []journalEntry
+		Wait    struct {
 			Kind, Name string
 			Until      time.Time
 		}
@@ -94,6 +91,13 @@ type document struct {
 	Delta   int64  `json:"delta"`
 	Gap     int64  `json:"gap"`
 	W       string `json:"w"`
+}
+
+// journalEntry is a finished step, wait or patch of a workflow.
+type journalEntry struct {
+	Name, Kind, Value string
+	At                int64
+	Rejection         json.RawMessage
 }
 
 type jsonObject map[string]json.RawMessage

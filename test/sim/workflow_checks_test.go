@@ -47,6 +47,10 @@ func (s *simulation) workflowRecord(t *taskSpec) *workflowRecord {
 
 func (r *workflowRecord) check() {
 	r.checkRequests()
+	if n := len(r.requests); n > 0 {
+		rev := r.requests[n-1].Rev
+		r.requests = slices.DeleteFunc(r.requests, func(a arrival) bool { return a.Rev != rev })
+	}
 	r.checkWaits()
 	r.checkEffects()
 	r.checkEnd()
@@ -81,6 +85,9 @@ func (r *workflowRecord) everApplied(s vendorStep, n int) bool {
 func (r *workflowRecord) checkRequests() {
 	undoing := false
 	for k, request := range r.requests {
+		if k > 0 && request.Rev != r.requests[k-1].Rev { // a repaired task starts again
+			r.trail = nil
+		}
 		seen, undoes := trail(strings.Fields(request.After)), request.step == stepName(r.program[request.Item].Undo, request.Item)
 		what := fmt.Sprintf("%s calls %s after %v", r.id, request.step, seen)
 		for n, outcome := range seen {
@@ -93,7 +100,8 @@ func (r *workflowRecord) checkRequests() {
 			case outcome == sawApplied:
 				r.expect(checkTrail, r.applied(i.Step, n, request.at), "%s, but step %d was not applied", what, n)
 			case outcome == sawRejected:
-				r.checkRejection(n)
+				r.checkRejection(n, request.Rev)
+			case request.Rev < r.report(r.id).repairs:
 			case outcome != sawSkipped || !open:
 				r.expect(checkTrail, outcome == sawSkipped && !r.everApplied(i.Step, n), "%s, which is wrong about step %d", what, n)
 			}
@@ -108,17 +116,17 @@ func (r *workflowRecord) checkRequests() {
 }
 
 // checkRejection checks a step that the function has seen rejected.
-func (r *workflowRecord) checkRejection(n int) {
+func (r *workflowRecord) checkRejection(n, rev int) {
 	s := r.program[n].Step
 	var responses []behaviour
 	for _, request := range r.requests {
-		if request.step == stepName(s, n) {
+		if request.step == stepName(s, n) && request.Rev == rev {
 			responses = append(responses, request.did)
 		}
 	}
 	final := slices.Contains(responses, forbids) || slices.Contains(responses, storesDecline)
 	doubted := (slices.Contains(responses, breaksBefore) || slices.Contains(responses, failsBefore)) && !r.operator.asserted[effectID(r.id, s.name, n)]
-	r.expect(checkRejected, final && !doubted && !r.everApplied(s, n), "%s sees step %d rejected after %q", r.id, n, responses)
+	r.expect(checkRejected, final && !doubted && (!r.everApplied(s, n) || rev < r.report(r.id).repairs), "%s sees step %d rejected after %q", r.id, n, responses)
 }
 
 // checkCompensation requires that the function has failed, and that it has seen every effect.
@@ -162,7 +170,7 @@ func (r *workflowRecord) checkAwait(n int, timeout time.Time) {
 			continue
 		}
 		sent = sent || s.Value == outcome
-		if due, ok := r.due(s); ok && outcome == sawTimeout {
+		if due, ok := r.due(s); ok && outcome == sawTimeout && !s.superseded {
 			r.expect(checkWins, due.After(timeout.Add(-clockMargin)), "wait %d of %s times out at least %v after %s", n, r.id, timeout.Sub(due), s.Value)
 		}
 	}
@@ -201,7 +209,7 @@ func (r *workflowRecord) checkSignals() {
 		}
 		due, accepted := r.due(s)
 		copies := r.claims[len(r.claims)-1].copiesOf(s)
-		required := accepted && (closed < 0 || due.Before(r.claims[closed].at))
+		required := accepted && !s.superseded && (closed < 0 || due.Before(r.claims[closed].at))
 		r.expect(checkSignal, copies == 1 || copies == 0 && !required, "the claim of %s has %s %d times", r.id, s.Value, copies)
 	}
 }
@@ -236,7 +244,7 @@ func (r *workflowRecord) checkEffect(where, effect string, c claimVersion, ledge
 		"none":        len(ledger) == 0,
 		"compensated": len(ledger) > 0 && remaining == 0,
 		"partial":     len(ledger) > 0 && recorded,               // until the function has ended, more compensations may follow
-		"applied":     r.everApplied(shipStep, len(r.program)-1), // the last call ended after a cancel
+		"applied":     r.everApplied(r.program[len(r.program)-1].Step, len(r.program)-1), // the last call ended after a cancel
 		"unknown":     true,
 	}
 	r.expect(checkEffect, holds[effect], "%s of %s has the effect %q, and the ledger has %v", where, r.id, effect, names)
@@ -258,7 +266,7 @@ func (r *workflowRecord) checkEnd() {
 		return
 	}
 	completed, want := report.status == "COMPLETED", "none"
-	r.expect(checkEnds, completed == r.everApplied(shipStep, last), "%s is %s after %v", r.id, report.status, r.trail)
+	r.expect(checkEnds, completed == r.everApplied(r.program[last].Step, last), "%s is %s after %v", r.id, report.status, r.trail)
 	for n, i := range r.program {
 		switch {
 		case !r.everApplied(i.Step, n):

@@ -35,6 +35,7 @@ type instruction struct {
 	Optional bool // the function continues after a rejection or a timeout
 	Branch   bool // it runs for half of the outcomes of the instruction before it
 	Patch    bool // a later release adds it, behind Patched
+	Lead     int  // of a patch: Patched is called this many instructions earlier
 	Signal   string
 	Wait     time.Duration
 }
@@ -89,7 +90,13 @@ func stepName(s vendorStep, n int) string { return fmt.Sprint(s.name, ":", n) }
 func (in interpreter) run(wf *goWorkflow) (string, error) {
 	var seen trail
 	previous, broken := "", in.broken[wf.Payload.For]
-	for n, i := range in.plan.Specs[wf.Payload.For].Program {
+	program, patched := in.plan.Specs[wf.Payload.For].Program, map[int]bool{}
+	for n, i := range program {
+		for later := n; later < len(program) && in.patched; later++ {
+			if p := program[later]; p.Patch && max(later-p.Lead, 0) == n {
+				patched[later] = wf.Patched(stepName(p.Step, later))
+			}
+		}
 		name, change := stepName(i.Step, n), ""
 		if broken.at == n {
 			change = broken.how
@@ -99,7 +106,7 @@ func (in interpreter) run(wf *goWorkflow) (string, error) {
 			name += "-renamed"
 		case change == failsAtStep:
 			return "", errors.New("the new release fails")
-		case change == dropsStep, i.Branch && crc32.ChecksumIEEE([]byte(previous))%2 == 0, i.Patch && (!in.patched || !wf.Patched(name)):
+		case change == dropsStep, i.Branch && crc32.ChecksumIEEE([]byte(previous))%2 == 0, i.Patch && !patched[n]:
 			seen = append(seen, sawSkipped)
 			continue
 		}
@@ -134,6 +141,13 @@ func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string,
 	case opFail:
 		return sawFailure, errors.New("the order is refused")
 	}
+	if i.Step == sendStep {
+		if err := sendFrom(wf, name, n, *seen); err != nil {
+			return sawRejected, err
+		}
+		in.compensate(wf, i, n, seen)
+		return sawApplied, nil
+	}
 	idempotency, options := i.Step.declaration(in.worker)
 	if i.Lookup {
 		options = append(options, oneeffect.WithLookup(lookupOf(i.Step, n)))
@@ -142,9 +156,7 @@ func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string,
 	if err != nil {
 		return sawRejected, err
 	}
-	if i.Undo.name != "" {
-		in.compensate(wf, i, n, seen)
-	}
+	in.compensate(wf, i, n, seen)
 	if result.ID != effectID(wf.Payload.For, i.Step.name, n) {
 		return "result:" + result.ID, nil
 	}
@@ -152,6 +164,9 @@ func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string,
 }
 
 func (in interpreter) compensate(wf *goWorkflow, i instruction, n int, seen *trail) {
+	if i.Undo.name == "" {
+		return
+	}
 	idempotency, options := i.Undo.declaration(in.worker)
 	if i.Lookup {
 		options = append(options, oneeffect.WithLookup(func(ctx context.Context, t goTask) (struct{}, bool, error) {

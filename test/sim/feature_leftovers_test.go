@@ -1,0 +1,41 @@
+package sim
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"oneeffect/internal/delivery"
+)
+
+const hoardsMessage = "a receiver holds a task's message for minutes"
+
+// A message that a stuck receiver holds returns when its task has moved on, often to a later run.
+func init() {
+	register(feature{
+		name: "late-messages", chance: 0.2, causes: azureFails, stage: stageFaults, counts: []string{hoardsMessage},
+		generate: func(c *choice) {
+			for range 2 + c.IntN(4) {
+				c.add(step{At: c.time(0, 10*time.Minute), For: c.time(time.Minute, 8*time.Minute), Kind: hoardsMessage})
+			}
+		},
+		actions: map[string]func(*simulation, step){hoardsMessage: inBackground((*simulation).hoard)},
+	})
+}
+
+// hoard receives one message, renews its lock for the step's duration, and abandons it.
+func (s *simulation) hoard(st step) {
+	ctx, stop := context.WithTimeout(s.ctx, st.For)
+	defer stop()
+	var held atomic.Bool
+	receiver := tasks
+	receiver.Client, receiver.Slots, receiver.LockDuration, receiver.Log = s.bus, 1, s.pace.lock, s.log("test")
+	_ = receiver.Run(ctx, func(_ context.Context, d delivery.Delivery) delivery.Settlement { // a fault may end it early
+		if !held.Swap(true) {
+			s.count(st.Kind)
+			s.actedOn(st.Feature, d.CorrelationID)
+		}
+		<-ctx.Done()
+		return delivery.Redeliver()
+	})
+}

@@ -1,0 +1,90 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/admin"
+
+	"oneeffect/emulator/control"
+	"oneeffect/emulator/inprocess"
+	"oneeffect/internal/message"
+	"oneeffect/test/fixture"
+)
+
+// Both faults lose every message of the queue, scheduled and dead-lettered ones too, and restart its sequence numbers.
+const (
+	recreatesQueue = "the queue is deleted and created again"
+	failsOver      = "the namespace fails over"
+)
+
+// messagesLost is the note of either.
+const messagesLost = "messages lost"
+
+func init() {
+	register(lossFeature("recreated-queue", recreatesQueue, inBackground((*simulation).recreateQueue)))
+	register(lossFeature("failover", failsOver, (*simulation).failOver))
+}
+
+func lossFeature(name, kind string, action func(*simulation, step)) feature {
+	return feature{
+		name: name, chance: 0.14, causes: azureFails, stage: stageFaults, counts: []string{kind},
+		generate: func(c *choice) {
+			for n := range time.Duration(1 + c.IntN(2)) {
+				c.add(step{At: n*7*time.Minute + c.time(time.Minute, 6*time.Minute), For: oneOf(c, 0, c.time(0, 40*second)), Kind: kind})
+			}
+		},
+		actions: map[string]func(*simulation, step){kind: func(s *simulation, st step) {
+			s.actedOnRunning(name)
+			s.count(kind)
+			action(s, st)
+		}},
+	}
+}
+
+func (s *simulation) recreateQueue(st step) {
+	transport := inprocess.Transport(s.ServiceBus.Admin())
+	defer transport.Close()
+	client, err := admin.NewClientFromConnectionString(fixture.ConnectionString, &admin.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: transport, Retry: outlastThrottling}})
+	if err == nil {
+		err = s.recreate(client, st.For)
+	}
+	if err != nil && !s.lostSince(s.start.Add(st.At), failsOver) {
+		s.reportProblem(fmt.Sprintf("%s: %v", st.Kind, err))
+	}
+}
+
+func (s *simulation) recreate(client *admin.Client, gap time.Duration) error {
+	ctx := context.Background()
+	queue, err := client.GetQueue(ctx, message.Tasks, nil)
+	if err != nil || queue == nil {
+		return err
+	}
+	if _, err := client.DeleteQueue(ctx, message.Tasks, nil); err != nil {
+		return err
+	}
+	s.note(messagesLost, message.Tasks, recreatesQueue, 0)
+	time.Sleep(gap)
+	queue.Status = new(admin.EntityStatusActive)
+	_, err = client.CreateQueue(ctx, message.Tasks, &admin.CreateQueueOptions{Properties: &queue.QueueProperties})
+	return err
+}
+
+// failOver replaces the namespace with one that has the same entities, as geo-disaster recovery does.
+func (s *simulation) failOver(step) {
+	config := fixture.Deployed(s.t)
+	s.entities(&config)
+	fixture.SetLock(&config, s.pace.lock)
+	s.RestartServiceBus(config)
+	s.note(messagesLost, "", failsOver, 0)
+}
+
+// lostSince reports whether the queue has lost its messages since a time, in any way if how is empty.
+func (s *simulation) lostSince(since time.Time, how string) bool {
+	return slices.ContainsFunc(s.hub.Events(0), func(e control.Event) bool {
+		return e.Kind == messagesLost && !e.At.Before(since) && (how == "" || e.Reason == how)
+	})
+}

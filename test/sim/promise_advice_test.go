@@ -1,0 +1,132 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+const checkAdvice = "ADVICE" // advice that is followed has the result that it promises
+
+const (
+	typos          = "mistyped-resolves"
+	correctsValue  = "operator: corrects a resolved value"
+	signalsAgain   = "operator: replays and sends a signal again"
+	replayThenSend = "then send the signal again" // in the detail of a 409
+)
+
+// adviceWatch is used by the operator's goroutine.
+type adviceWatch struct {
+	mistyped map[string]resolution // by task: the right form of a resolve that had a wrong value
+	stranded map[string]time.Time  // by task: since when it waits for a handler that no longer exists
+	followed map[int]taskReport    // by signal: the failure that was replayed for it
+}
+
+func init() {
+	register(feature{
+		name: typos, chance: 0.5, counts: []string{correctsValue},
+		attend: (*advisedOperator).correctValue,
+	})
+	register(feature{
+		name: "promise-advice", checks: []string{checkAdvice},
+		start: func(s *simulation) {
+			*stateOf[adviceWatch](s) = adviceWatch{map[string]resolution{}, map[string]time.Time{}, map[int]taskReport{}}
+		},
+		observe: (*simulation).observeStranded,
+		attend:  (*advisedOperator).signalAgain,
+	})
+}
+
+// checkAccepted checks that the product has not refused what its own report advised. A refusal
+// is right if the task has changed since.
+func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated bool) {
+	detail := o.refusal
+	if detail != "" && !o.plan.has(replicaLag) && !o.clockJumped() && time.Since(o.doubted) > o.pace.replaySettle {
+		now, ok := o.console.get(r.id)
+		violated = ok && now.status == r.status && now.run == r.run && now.verdict == r.verdict && now.why == r.why
+	}
+	o.expect(checkAdvice, !violated, "%s: refused for %s (%s, verdict %q): %s", action, r.id, r.reason, r.verdict, detail)
+	return violated
+}
+
+// mistypes may give a resolve a value that the next step cannot use. A Go list decodes it in the user's own code.
+func (o *advisedOperator) mistypes(r taskReport, found resolution) bool {
+	t, w := o.plan.typeOf(r.id), stateOf[adviceWatch](o.simulation)
+	position := slices.IndexFunc(t.Steps, func(s vendorStep) bool { return s.name == r.failedStep })
+	read := t.Form != goLists && position >= 0 && position < len(t.Steps)-1
+	if t.Form == workflows {
+		name, _, _ := strings.Cut(r.failedStep, ":")
+		read = name == chargeStep.name || name == shipStep.name || name == mailStep.name
+	}
+	if _, before := w.mistyped[r.id]; before || !read || found.all || !o.plan.has(typos) || o.random.IntN(3) == 0 {
+		return false
+	}
+	found.step = r.failedStep
+	w.mistyped[r.id] = found
+	o.actedOn(typos, r.id)
+	return true
+}
+
+// correctValue resolves a step again when the value that it was given has failed the task.
+func (o *advisedOperator) correctValue(r taskReport) bool {
+	w := stateOf[adviceWatch](o.simulation)
+	right := w.mistyped[r.id]
+	if right.ref == "" || r.status != "FAILED" || r.verdict == "" || r.reason != "InvalidPayload" && r.reason != "WorkflowStopped" || o.cancelledWith(r.id) {
+		return false
+	}
+	o.refusal = ""
+	ok := o.console.resolve(r, right)
+	if ok {
+		o.confirmed[r.id] = right
+	}
+	violated := o.checkAccepted(correctsValue, r)
+	o.did(correctsValue, r.id, ok)
+	if violated && o.plan.typeOf(r.id).Steps != nil { // so that the task ends, and only this check reports it
+		for _, s := range o.plan.typeOf(r.id).Steps {
+			o.vendor.finishByHand(r.id, s)
+		}
+		o.resolve(r, &failureSeen{}, resolution{ref: "by hand", all: true})
+	}
+	return true
+}
+
+// signalAgain follows the detail of a signal's 409 for a workflow that has ended. Without a new
+// cause of failure, the signal must then be consumed.
+func (o *advisedOperator) signalAgain(r taskReport) bool {
+	w := stateOf[adviceWatch](o.simulation)
+	for n, sent := range stateOf[signalSender](o.simulation).all() {
+		if sent.Task != r.id || sent.Malformed || r.status != "FAILED" || !o.ended(r) || o.cancelledWith(r.id) {
+			continue
+		}
+		switch before, followed := w.followed[n]; {
+		case followed && r.run > before.run:
+			c := o.h.claim(r.id)
+			consumed := slices.ContainsFunc(c.doc.Workflow.Entries, func(e journalEntry) bool { return strings.Trim(e.Value, `"`) == sent.Value })
+			called := slices.ContainsFunc(o.vendor.requests(r.id), func(a arrival) bool { return !a.at.Before(before.at) })
+			o.expect(checkAdvice, consumed || called || sent.superseded, "%s was replayed and %s sent again, as its 409 advised, but it fails in the same way (%s)", r.id, sent.Value, r.reason)
+		case !followed && sent.accepted.IsZero() && strings.Contains(sent.refusal, replayThenSend) && !o.signal(n):
+			if !strings.Contains(stateOf[signalSender](o.simulation).all()[n].refusal, replayThenSend) {
+				continue // the advice was for an earlier failure
+			}
+			if o.replay(signalsAgain, r, replayChoice{}) {
+				w.followed[n] = r
+				o.signal(n)
+			}
+			return true
+		}
+	}
+	return false
+}
+
+// observeStranded checks the advice to guard a change with Patched: once every worker has the
+// guarded change, no workflow waits for another function.
+func (s *simulation) observeStranded(r taskReport) {
+	t, w := s.plan.Specs[r.id], stateOf[adviceWatch](s)
+	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) {
+		return
+	}
+	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || w.stranded[r.id].IsZero() {
+		w.stranded[r.id] = r.at
+	}
+	s.expect(checkAdvice, r.at.Sub(w.stranded[r.id]) < 20*time.Minute || r.status == "CANCELLED" || s.cancelledWith(r.id), "%s cannot continue on any worker, although every change is guarded with Patched", r.id)
+}

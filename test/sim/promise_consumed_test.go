@@ -1,0 +1,79 @@
+package sim
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A signal that was accepted before its wait ended is consumed, the oldest first. One that is never consumed leaves a warning.
+const checkConsumed = "CONSUMED"
+
+func init() {
+	register(feature{
+		name: "promise-consumed", requires: []string{signalling}, checks: []string{checkConsumed},
+		check: func(s *simulation) {
+			for _, t := range s.tasks() {
+				accepted := slices.DeleteFunc(stateOf[signalSender](s).all(), func(sent sentSignal) bool {
+					return sent.Task != t.ID || sent.accepted.IsZero() || sent.Malformed || sent.superseded
+				})
+				if len(accepted) > 0 {
+					s.checkConsumed(t.ID, accepted)
+				}
+			}
+		},
+	})
+}
+
+func (s *simulation) checkConsumed(task string, waiting []sentSignal) {
+	var entries []journalEntry
+	versions := s.claimsOf(task)
+	if len(versions) > 0 {
+		entries = versions[len(versions)-1].Workflow.Entries
+	}
+	for n, e := range entries {
+		var before time.Time // no signal that was accepted earlier may be left
+		switch consumed := slices.IndexFunc(waiting, func(sent sentSignal) bool { return strconv.Quote(sent.Value) == e.Value }); {
+		case e.Kind == "signal" && consumed >= 0:
+			before = waiting[consumed].first
+			waiting = slices.Delete(waiting, consumed, consumed+1)
+		case e.Kind == "timeout" && !s.clockJumped():
+			before = waitEnd(versions, n).Add(-clockMargin)
+		}
+		for _, sent := range waiting {
+			if sent.Name == e.Name && !before.IsZero() {
+				s.expect(checkConsumed, !sent.accepted.Before(before), "entry %d of %s (%s %s) passes over %s, which was accepted %v earlier", n, task, e.Kind, e.Value, sent.Value, before.Sub(sent.accepted))
+			}
+		}
+	}
+	r := s.report(task)
+	for _, sent := range waiting {
+		warned := slices.ContainsFunc(r.warnings, func(w string) bool {
+			return strings.Contains(w, "signal "+strconv.Quote(sent.Name)) && strings.Contains(w, "not consumed")
+		})
+		s.expect(checkConsumed, warned || r.status == "RUNNING", "%s is %s without a warning about signal %s, which was never consumed", task, r.status, sent.Name)
+	}
+}
+
+// waitEnd returns when the wait with entry n of the last journal timed out.
+func waitEnd(versions []claimVersion, n int) time.Time {
+	entry := versions[len(versions)-1].Workflow.Entries[n]
+	end := time.Unix(entry.At, 0)
+	for _, v := range slices.Backward(versions) {
+		if w := v.Workflow; len(w.Entries) <= n {
+			if w.Wait.Name == entry.Name && !slices.ContainsFunc(versions[len(versions)-1].Workflow.Entries[len(w.Entries):n], isNotIgnored) && w.Wait.Until.Before(end) {
+				end = w.Wait.Until
+			}
+			break
+		}
+	}
+	return end
+}
+
+func isNotIgnored(e journalEntry) bool { return e.Kind != "ignored" }
+
+// clockJumped reports whether the servers' clock has jumped, so that its times and the test's differ.
+func (s *simulation) clockJumped() bool {
+	return slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Kind == jumpsAhead || st.Kind == jumpsBack })
+}

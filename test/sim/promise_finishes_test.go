@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
+)
+
+const checkFinishes = "FINISHES" // once the faults stop, every task ends, or is listed as overdue if its only message was lost
+
+const resendsOverdue = "operator: has an overdue task sent again"
+
+// overdueWatch follows the runbook for the lost messages of an existing queue.
+type overdueWatch struct {
+	next    time.Time
+	queried bool // the producer has sent again what never got a claim
+}
+
+func init() {
+	register(feature{
+		name: "promise-finishes", checks: []string{checkFinishes}, counts: []string{resendsOverdue},
+		round: func(s *simulation) bool {
+			if s.recovered.Load() && s.plan.has(existingQueue) && slices.ContainsFunc(s.h.events, isLoss) {
+				s.resendLost(stateOf[overdueWatch](s))
+			}
+			return false
+		},
+		check: func(s *simulation) {
+			for _, id := range s.executions() {
+				r := s.report(id)
+				s.expect(checkFinishes, r.status != "RUNNING" && r.status != "" || r.verdict != "", "%s has not ended and is not overdue (waiting: %q)", id, r.waiting)
+			}
+		},
+	})
+}
+
+func isLoss(e control.Event) bool { return e.Kind == messagesLost }
+
+func (s *simulation) resendLost(w *overdueWatch) {
+	if time.Now().Before(w.next) {
+		return
+	}
+	w.next = time.Now().Add(5 * time.Minute)
+	for _, t := range s.tasks() { // nothing can list a task without a claim
+		if r := s.report(t.ID); !w.queried && s.h.claim(s.claimID(t.ID)) == nil && r.verdict == "" {
+			s.console.submit(t.ID)
+		}
+	}
+	w.queried = true
+	overdue := s.overdue()
+	for _, t := range s.tasks() {
+		if slices.Contains(overdue, s.claimID(t.ID)) && !s.isClosed(t.ID) {
+			s.operator.did(resendsOverdue, t.ID, s.console.submit(t.ID))
+		}
+	}
+}
+
+// overdue returns the claims in the second table of "taskctl standalone list".
+func (s *simulation) overdue() (claims []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	operator := standalone.Operator{Source: standalone.Source{Queue: message.Tasks}, Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
+	found, err := operator.Overdue(ctx)
+	if err != nil {
+		s.note("taskctl fails", "", err.Error(), 0)
+	}
+	for _, o := range found {
+		claims = append(claims, o.Claim.ID)
+	}
+	return claims
+}

@@ -1,0 +1,132 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"oneeffect/emulator/control"
+)
+
+// The same steps give the same result in every form, except where the manual says why not.
+const checkForms = "FORMS"
+
+var allForms = []string{goLists, yamlLists, conditionalLists, workflows}
+
+// repeatable behaviours do not depend on the jitter of a backoff.
+var repeatable = []behaviour{
+	breaksBefore, throttles, unavailable, forbids, unauthorised, breaksAfter, failsBefore, failsAfter, storesFailure, storesDecline,
+	gatewayFails, gatewayUnavailable, gatewayThrottles, gatewayTimesOut,
+}
+
+const (
+	queuedType  = "queued"
+	queuedTasks = 10
+	holdBack    = "hold-back"
+)
+
+func init() {
+	register(feature{
+		name: "four-forms", chance: 0.25, steady: true, stage: stageTasks, checks: []string{checkForms},
+		generate: (*choice).sameSteps, check: (*simulation).compareForms,
+	})
+	register(feature{
+		name: holdBack, chance: 0.1, steady: true, causes: tasksFail, stage: stageTasks,
+		generate: func(c *choice) {
+			c.plan.Types[queuedType] = c.anyList(listTypes["parcel"])
+			c.takeDown(mailStep, 0, 8*time.Minute)
+			for n := range time.Duration(queuedTasks) {
+				c.submit(fmt.Sprint("queued", int(n)), queuedType, n*20*second).Fixed = true
+			}
+		},
+		check: (*simulation).checkHoldBack,
+	})
+}
+
+// anyList declares steps in one of the forms that knows them in advance.
+func (c *choice) anyList(steps []vendorStep) *taskType {
+	t := oneOf(c, c.conditional(steps), c.conditional(steps), &taskType{Form: goLists, Steps: steps}, &taskType{Form: yamlLists, Steps: steps})
+	t.Own = true
+	return t
+}
+
+// sameSteps submits one list in each form. Only one step has mishaps, because a list counts its
+// attempts for the task, and a workflow for each step.
+func (c *choice) sameSteps() {
+	steps := listTypes[oneOf(c, "order", "parcel", "invite")]
+	at, troubled := c.time(0, 8*time.Minute), c.IntN(len(steps))
+	var script []mishap
+	for range 1 + c.IntN(4) {
+		m := mishap{Does: oneOf(c, repeatable...)}
+		if m.Does == throttles {
+			m.Takes = 5 * second
+		}
+		script = append(script, m)
+	}
+	for _, form := range allForms {
+		declared, item := &taskType{Form: form, Steps: steps, Own: true}, 0
+		switch form {
+		case conditionalLists: // the compensation of the last step never runs
+			declared.Undo, declared.SkipsBefore = append(make([]vendorStep, len(steps)-1), refundStep), c.IntN(len(steps)+1)
+		case workflows:
+			declared.Steps, item = nil, troubled
+		}
+		c.plan.Types["same."+form] = declared
+		t := c.submit("same-"+form, "same."+form, at)
+		t.Fixed, t.MayFail, t.Program = true, true, nil
+		for _, s := range steps {
+			if form == workflows {
+				t.Program = append(t.Program, instruction{Step: s})
+			}
+		}
+		c.plan.Scripts[effectID(t.ID, steps[troubled].name, item)] = script
+	}
+}
+
+// compareForms compares the first runs, if the vendor's script alone has decided them.
+func (s *simulation) compareForms() {
+	if s.plan.causes(azureFails) || len(s.plan.Outages) > 0 || s.plan.Morning > 0 {
+		return
+	}
+	want := ""
+	for _, form := range allForms {
+		id := "same-" + form
+		versions := s.claimsOf(id)
+		n := slices.IndexFunc(versions, func(v claimVersion) bool { return v.Status != "IN_PROGRESS" })
+		if n < 0 || s.cancelledWith(id) {
+			continue
+		}
+		end := versions[n]
+		got := fmt.Sprintf("%s with the effect %s", end.Status, end.effect)
+		if end.Failure != nil {
+			got += fmt.Sprintf(", %s, replay %v", end.Failure.Reason, end.replay(end.at))
+		}
+		for _, request := range s.vendor.requests(id) {
+			if request.seq < end.seq {
+				got += "; " + string(request.did)
+			}
+		}
+		if want == "" {
+			want = got
+		}
+		s.expect(checkForms, got == want, "%s ends %s, and another form %s", id, got, want)
+	}
+}
+
+// checkHoldBack checks that the open breaker of a later step holds tasks back before their first.
+// Each process has its own, which three failures open.
+func (s *simulation) checkHoldBack() {
+	end := s.start.Add(8 * time.Minute)
+	restarted := slices.ContainsFunc(s.h.events, func(e control.Event) bool { return e.Kind == "ended" && e.At.Before(end) })
+	if restarted || s.plan.causes(azureFails) || len(s.plan.Outages) > 1 || s.plan.has(shortPauses) || s.plan.has(longPause) {
+		return
+	}
+	started := 0
+	for n := range queuedTasks {
+		id := fmt.Sprint("queued", n)
+		if requests := s.vendor.requests(id); len(requests) > 0 && requests[0].at.Before(end) {
+			started++
+		}
+	}
+	s.expect(checkForms, started <= 3*s.plan.Workers+1, "%d of %d tasks (%s) start behind an open breaker", started, queuedTasks, s.plan.Types[queuedType].Form)
+}

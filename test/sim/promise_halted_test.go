@@ -1,0 +1,49 @@
+package sim
+
+import "slices"
+
+const checkHalted = "HALTED" // no step starts after any cancel that covers its task has reported success
+
+// halts has, for each task, the newest event when a cancel that covers it first succeeded. simulation.records guards it.
+type halts struct{ at map[string]uint64 }
+
+func init() {
+	register(feature{
+		name: "promise-halted", requires: []string{orchestrated}, checks: []string{checkHalted},
+		start: func(s *simulation) { stateOf[halts](s).at = map[string]uint64{} },
+		check: func(s *simulation) {
+			for _, t := range s.tasks() {
+				if seq, ok := stateOf[halts](s).at[t.ID]; ok {
+					s.checkHalted(t.ID, seq)
+				}
+			}
+		},
+	})
+}
+
+// checkHalted allows one step of the worker that held the claim at the cancel, which may have been authorised.
+func (s *simulation) checkHalted(task string, seq uint64) {
+	versions := s.claimsOf(task)
+	then, allowed := claimAt(versions, seq), ""
+	s.checked.exercise(checkHalted)
+	for _, request := range s.vendor.requests(task) {
+		if request.seq <= seq || request.delayedSend() {
+			continue
+		}
+		if allowed == "" {
+			allowed = request.step
+		}
+		authorised := then.held() && claimAt(versions, request.seq+1).Fence == then.Fence && request.step == allowed
+		s.expect(checkHalted, authorised, "%s starts %s at event %d, after a cancel succeeded at event %d", task, request.step, request.seq, seq)
+	}
+}
+
+// claimAt returns the newest version before an event, or nil.
+func claimAt(versions []claimVersion, seq uint64) *document {
+	for _, v := range slices.Backward(versions) {
+		if v.seq < seq {
+			return v.document
+		}
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"oneeffect/emulator/control"
+)
+
+const checkLetter = "LETTER" // every FAILED task that is not discarded has a dead letter with its current verdict
+
+// backlog leaves some failed tasks alone until their dead letters have been checked.
+const backlog = "dead-letter-backlog"
+
+// letterDelay is how long a failure may lack its dead letter while Azure is healthy.
+const letterDelay = 8 * time.Minute
+
+// backlogPlan has the first run of each task whose failure the operator leaves alone.
+type backlogPlan struct{ FromRun map[string]int }
+
+// letterWatch is used by the operator's goroutine.
+type letterWatch struct {
+	seen    map[string]taskReport // the first report of the latest failure since the faults ended
+	checked map[string]bool
+}
+
+func init() {
+	register(feature{
+		name: backlog, chance: 0.5, stage: stageSteps,
+		generate: func(c *choice) {
+			p := planning[backlogPlan](c)
+			p.FromRun = map[string]int{}
+			c.eachTask(func(c *choice, t *taskSpec) { p.FromRun[t.ID] = oneOf(c, 1, 2, 2, 2, 3, 1000) })
+		},
+		attend: func(o *advisedOperator, r taskReport) bool {
+			leaves := r.status == "FAILED" && r.run >= planned[backlogPlan](o.plan).FromRun[r.id] && !stateOf[letterWatch](o.simulation).checked[r.id]
+			if leaves {
+				o.actedOn(backlog, r.id)
+				o.leaves[r.id] = true
+			}
+			return leaves
+		},
+	})
+	register(feature{
+		name: "promise-letter", checks: []string{checkLetter},
+		start: func(s *simulation) {
+			*stateOf[letterWatch](s) = letterWatch{map[string]taskReport{}, map[string]bool{}}
+		},
+		observe: (*simulation).observeLetter,
+		atRest: func(s *simulation) {
+			for _, t := range s.tasks() {
+				if r := s.report(t.ID); r.status == "FAILED" && time.Since(s.operator.replayed[t.ID]) > 5*time.Minute {
+					s.checkLetter(r)
+				}
+			}
+		},
+	})
+}
+
+func (s *simulation) observeLetter(r taskReport) {
+	w := stateOf[letterWatch](s)
+	first, known := w.seen[r.id]
+	switch {
+	case r.status != "FAILED" || s.plan.Specs[r.id] == nil || !s.recovered.Load() || w.checked[r.id] || !s.operator.leaves[r.id]:
+	case !known || first.run != r.run:
+		w.seen[r.id] = r
+	case r.at.Sub(first.at) >= letterDelay:
+		w.checked[r.id] = s.checkLetter(r)
+	}
+}
+
+// checkLetter reports whether it could read the dead letters.
+func (s *simulation) checkLetter(r taskReport) bool {
+	letters, ok := s.console.deadLetters(r.id)
+	if !ok || r.discarded {
+		return ok
+	}
+	current := slices.ContainsFunc(letters, func(l listedLetter) bool { return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) })
+	if current || !s.letterDeleted(r.id) {
+		s.expect(checkLetter, current, "%s is FAILED in run %d (%s, verdict %q), and its dead letters are %+v", r.id, r.run, r.reason, r.verdict, letters)
+	}
+	return true
+}
+
+// letterDeleted reports whether a fault deleted the dead letter of a task's last failure, or the
+// message that would have become it.
+func (s *simulation) letterDeleted(task string) bool {
+	var since uint64 // when the last run's holder last received a message
+	versions := s.claimsOf(task)
+	for n, c := range versions {
+		if c.held() && (n == 0 || versions[n-1].Fence != c.Fence) {
+			since = c.seq
+		}
+	}
+	s.keepEvents()
+	return slices.ContainsFunc(s.h.events[since:], func(e control.Event) bool {
+		return isLoss(e) || e.Kind == "settled" && e.Client == "test" && e.CorrelationID == task && e.Disposition == "completed" && s.plan.has(thieves)
+	})
+}

@@ -1,0 +1,67 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+const checkOvertime = "OVERTIME" // no task keeps waiting past the deadline that the API shows
+
+// longestBackoff is how long a task may outlive its deadline: "it fails at the end of its current backoff".
+const longestBackoff = 6 * time.Minute
+
+// heldBack has, for each task, the first of an unbroken series of reports in which it waits for its downstream.
+type heldBack struct{ since map[string]taskReport }
+
+func init() {
+	register(feature{
+		name: "deadlines", chance: 0.3, causes: tasksFail, stage: stageSteps,
+		generate: func(c *choice) {
+			for _, name := range slices.Sorted(maps.Keys(c.plan.Types)) {
+				if t := c.plan.Types[name]; (t.Form == goLists || t.Form == workflows) && (!t.Own || name == lateType) && !c.oneIn(4) {
+					t.Deadline = c.time(20*second, 4*time.Minute)
+				}
+			}
+			c.eachTask(func(c *choice, t *taskSpec) {
+				if c.plan.typeOf(t.ID).Deadline > 0 {
+					c.shapes(t)
+				}
+			})
+			if !c.oneIn(3) {
+				c.takeDown(oneOf(c, chargeStep, shipStep, shipStep), c.time(0, 3*time.Minute), c.time(10*time.Minute, 28*time.Minute))
+			}
+		},
+	})
+	register(feature{
+		name: "promise-overtime", requires: []string{orchestrated}, checks: []string{checkOvertime},
+		start:   func(s *simulation) { stateOf[heldBack](s).since = map[string]taskReport{} },
+		recover: func(s *simulation) { clear(stateOf[heldBack](s).since) },
+		observe: (*simulation).observeOvertime,
+	})
+}
+
+func (s *simulation) observeOvertime(r taskReport) {
+	series := stateOf[heldBack](s).since
+	waits := slices.Contains([]string{"breaker-open", "retrying", "polling", "queued"}, r.waiting)
+	if r.status != "RUNNING" || !waits || s.plan.causes(azureFails) && !s.recovered.Load() || r.waiting == "queued" && !s.vendor.anyDown() {
+		delete(series, r.id)
+		return
+	}
+	first, ok := series[r.id]
+	if !ok || first.run != r.run || !first.deadline.Equal(r.deadline) {
+		series[r.id] = r
+	} else if over := r.at.Sub(message.Latest(first.at, r.deadline)); over > 0 {
+		s.expect(checkOvertime, over <= longestBackoff, "%s still waits (%s) in run %d more than %v after its deadline %s", r.id, r.waiting, r.run, longestBackoff, r.deadline.Format(time.DateTime))
+	}
+}
+
+// anyDown reports whether an endpoint has an outage.
+func (v *vendor) anyDown() bool {
+	return slices.ContainsFunc(vendorSteps, func(s vendorStep) bool {
+		_, down := v.outageAt(s.name)
+		return down
+	})
+}

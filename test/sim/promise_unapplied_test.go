@@ -1,0 +1,34 @@
+package sim
+
+const checkUnapplied = "UNAPPLIED" // the effect none is true for every form and kind of step, wf.Send included
+
+func init() {
+	register(feature{
+		name: "promise-unapplied", checks: []string{checkUnapplied},
+		observe: func(s *simulation, r taskReport) {
+			if r.status != "RUNNING" && r.effect == "none" {
+				s.expect(checkUnapplied, len(r.applied()) == 0, "%s is %s with the effect none, but the ledger has %v", r.id, r.status, r.applied())
+			}
+		},
+		check: func(s *simulation) {
+			for _, t := range s.tasks() {
+				s.checkStaysUnapplied(t.ID)
+			}
+		},
+	})
+}
+
+// checkStaysUnapplied checks the failures that the operator may have missed, and that no call lands before the next run.
+func (s *simulation) checkStaysUnapplied(task string) {
+	versions := s.claimsOf(task)
+	for n, v := range versions {
+		if v.Status == "IN_PROGRESS" || v.effect != "none" {
+			continue
+		}
+		s.checked.exercise(checkUnapplied)
+		for _, e := range s.vendor.entries(task) {
+			later := e.byHand || n+1 < len(versions) && e.seq >= versions[n+1].seq
+			s.expect(checkUnapplied, later, "run %d of %s is %s with the effect none, but the ledger has %s", v.Run, task, v.Status, e.step)
+		}
+	}
+}
