@@ -243,7 +243,7 @@ func (pl *player) alter(s step) {
 func setStatus(client *admin.Client, entity string, status admin.EntityStatus) error {
 	if entity == message.Tasks {
 		current, err := client.GetQueue(context.Background(), entity, nil)
-		if err != nil {
+		if err != nil || current == nil { // another fault has deleted it
 			return err
 		}
 		current.Status = &status

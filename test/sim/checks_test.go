@@ -128,6 +128,11 @@ func (s *simulation) checkMessages(task string) {
 		switch {
 		case e.Kind == "ended" && e.Reason != terminates, e.Kind == "cut off", e.Kind == "rule-reached" && e.Entity != notifyTopic, e.Kind == signals && e.Key == task:
 			limit++
+		case isLoss(e):
+			queued = 0
+			limit++
+		case e.Kind == "delivered" && e.Client == "test" && e.CorrelationID == task: // the reconciler may replace it
+			limit++
 		case e.CorrelationID == task && s.plan.carriesTasks(e.Entity):
 			if e.Kind == "enqueued" && e.Client != "" && !isWorker(e.Client) && !isOrchestrator(e.Client) {
 				limit++

@@ -3,7 +3,6 @@ package sim
 import (
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -78,7 +77,7 @@ func (s *simulation) checkChain() {
 		for role, correlation := range map[string]string{producer: r.Request, counter: r.Request, approver: r.For} {
 			ids := sent[role+" "+correlation]
 			if committed {
-				s.expect(checkDelivered, len(ids) > 0, "%s was committed, but no %s sent it on", r.For, role)
+				s.expect(checkDelivered, len(ids) > 0 || role != producer && s.plan.has(failover), "%s was committed, but no %s sent it on", r.For, role)
 				s.expect(checkOnce, len(ids) <= 1, "the %s sent %s under %d MessageIds", role, r.For, len(ids))
 			} else if role != approver {
 				s.expect(checkPhantom, len(ids) == 0, "%s of %s was not committed, but a %s sent it", r.Request, r.For, role)
@@ -88,7 +87,10 @@ func (s *simulation) checkChain() {
 			totals[r.Customer]++
 		}
 	}
-	s.expect(checkOnce, maps.Equal(totals, state.totals), "the projection counts %v, want %v", state.totals, totals)
+	for customer, want := range totals { // a failover loses the messages in the queues
+		got := state.totals[customer]
+		s.expect(checkOnce, got == want || got < want && s.plan.has(failover), "the projection counts %d orders of %s, want %d", got, customer, want)
+	}
 }
 
 // sentByStage returns the MessageIds under which each role passed on each correlation id.

@@ -81,11 +81,6 @@ func (s *simulation) deadLettersLeft() []delivery.Dead {
 	return left
 }
 
-// queueOperator returns what "taskctl standalone" acts with.
-func (s *simulation) queueOperator(source standalone.Source) *standalone.Operator {
-	return &standalone.Operator{Source: source, Name: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
-}
-
 // discardClaim gives up an unfinished or failed claim, as if it were overdue. The write comes at once,
 // or so late that the claim has changed.
 func (s *simulation) discardClaim(st step) {
@@ -97,7 +92,7 @@ func (s *simulation) discardClaim(st step) {
 	}
 	time.Sleep(st.For)
 	s.note(st.Kind, st.Target, "", 0)
-	if err := s.queueOperator(standalone.Source{Queue: message.Tasks}).RecordDiscard(ctx, &seen.Claim); err != nil && !s.plan.causes(azureFails) {
+	if err := s.taskOperator().RecordDiscard(ctx, &seen.Claim); err != nil && !s.plan.causes(azureFails) {
 		s.reportProblem(err.Error())
 	}
 	if after, err := s.db.Finder().Claim(ctx, seen.Claim.ID); err == nil && after.Claim.Discarded() {
@@ -112,12 +107,7 @@ func (s *simulation) discardUnfinishedLetters() (pending bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	source := standalone.Source{Queue: message.Tasks}
-	if s.plan.has(subscriptions) {
-		source = standalone.Source{Topic: shipping.Topic, Subscription: shipping.Subscription, RetryQueue: message.Tasks}
-	}
-	op := s.queueOperator(source)
-	op.Consumer = message.Tasks
+	op := s.taskOperator()
 	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // the next round tries again
 	for _, l := range letters {
 		// A resend has the original payload, which cannot continue a repaired task.

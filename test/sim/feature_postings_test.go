@@ -173,7 +173,7 @@ func (s *simulation) checkPostings() {
 		if err := s.replayPosting(s.t.Context(), l, body); err != nil && body != nil {
 			s.reportProblem(err.Error())
 		}
-		s.drainBacklog()
+		s.drainMessages()
 	}
 	applied := map[int64]int{}
 	for _, account := range postingAccounts {
@@ -185,7 +185,8 @@ func (s *simulation) checkPostings() {
 	}
 	for n, p := range planned[postingsPlan](s.plan).Originals {
 		if found, effects := s.receiptsOf(p.For), applied[-p.Cents]; b.sent[n].Load() {
-			once := effects+strings.Count(found, "stale") == 1 && effects == strings.Count(found, "applied")
+			recorded := effects + strings.Count(found, "stale")
+			once := (recorded == 1 || recorded == 0 && s.plan.has(failover)) && effects == strings.Count(found, "applied")
 			s.expect(checkPostings, once, "event %s has %d effects, and the receipts %s", p.For, effects, found)
 		}
 	}

@@ -154,3 +154,17 @@ func (s *simulation) tryProduce(entity string, m *azservicebus.Message) bool {
 	defer cancel()
 	return s.produce(ctx, entity, m) == nil
 }
+
+// queueOperator returns what "taskctl standalone" acts with.
+func (s *simulation) queueOperator(source standalone.Source) *standalone.Operator {
+	return &standalone.Operator{Source: source, Name: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
+}
+
+// taskOperator is queueOperator for the source of the tasks.
+func (s *simulation) taskOperator() *standalone.Operator {
+	op := s.queueOperator(standalone.Source{Queue: message.Tasks})
+	if op.Consumer = message.Tasks; s.plan.has(subscriptions) {
+		op.Source = standalone.Source{Topic: shipping.Topic, Subscription: shipping.Subscription, RetryQueue: message.Tasks}
+	}
+	return op
+}

@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,6 +97,8 @@ func (i *inspection) playerAction(e *control.Event) {
 		i.cancelReturned(e)
 	case "pause", "resume requested":
 		i.pauseChanged(e)
+	case messagesLost: // sequence numbers start again
+		maps.DeleteFunc(i.events.delivered, func(handle string, _ uint64) bool { return e.Key == "" || strings.Contains(handle, " "+e.Key+" ") })
 	case assertionSent:
 		i.events.asserted[e.Key] = true
 	case copies:

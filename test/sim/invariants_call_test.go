@@ -109,10 +109,12 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 // checkStepOrder checks that a step is called only when the claim has the results of all earlier
 // steps. A workflow's claim then names it as pending.
 func (i *inspection) checkStepOrder(c *call, d *document) {
-	if i.h.plan.Specs[c.For].Program != nil {
+	if form := i.h.plan.typeOf(c.For).Form; form == workflows || form == conditionalLists {
 		if i.exercise("C16"); len(d.Plan) != 1 || d.Plan[0].Name != c.name() {
 			i.violate("C16", "%s makes step %s of %s, and the claim has %v pending", c.client, c.name(), c.For, d.Plan)
 		}
+	}
+	if c.Name != "" { // of a workflow, or a compensation
 		return
 	}
 	for _, earlier := range i.h.plan.typeOf(c.For).Steps {

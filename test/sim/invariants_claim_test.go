@@ -58,7 +58,7 @@ func (i *inspection) checkClaim(v version) {
 	i.claimIDs[next.task()] = v.id
 	i.reportedEffect(old)
 	i.reportedEffect(next)
-	annotated := old != nil && next.Owner == old.Owner && !runsTasks(by)
+	annotated := old != nil && next.Owner == old.Owner && (!runsTasks(by) || old.Owner == "")
 	if !annotated {
 		s.authorised = false
 	}
@@ -66,6 +66,10 @@ func (i *inspection) checkClaim(v version) {
 		s.resting = i.now.seq
 	}
 	switch {
+	case old == nil && next.Owner == "": // for a signal, or a task that has no handler
+		if next.Fence != 0 || next.held() {
+			i.violate("C3", "claim %s begins without an owner: %s", v.id, next.short())
+		}
 	case old == nil:
 		if next.Fence != 1 {
 			i.violate("C3", "claim %s begins with fence %d", v.id, next.Fence)
@@ -143,6 +147,9 @@ func (d *document) rests() bool {
 
 // annotation checks a write that adds a signal, a discard or a longer retention, and leaves the holder in place.
 func (i *inspection) annotation(id string, old, next *document, by string) {
+	if old.Status == "FAILED" && next.Status == "FAILED" && next.Run == old.Run && next.Fence == old.Fence {
+		return // a resolve stores the result of the failed step, and C13 checks what the claim reports then
+	}
 	if next.short() != old.short() || len(next.Steps) != len(old.Steps) || len(next.Workflow.Entries) != len(old.Workflow.Entries) {
 		i.violate("C4", "%s writes claim %s, which is %s's: %s, was %s", by, id, old.Owner, next.short(), old.short())
 	}
@@ -172,7 +179,7 @@ func (i *inspection) acquired(id string, old, next *document, by string) {
 	if skew := i.h.plan.Clocks[slotOf(by)].Skew; old != nil && skew.Abs() > leaseTime {
 		i.exercise("C6")
 	}
-	if old == nil {
+	if next.Fence == 1 {
 		i.startedDuringPause(next, by)
 	}
 	s.acquiredIn = next.Run
@@ -218,7 +225,7 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 	}
 	if next.Status == "IN_PROGRESS" && !next.Released {
 		i.acquired(id, old, next, by)
-	} else if pod(next.Owner) != by {
+	} else if pod(next.Owner) != by && (by != "test" || pod(next.Owner) != "operator") {
 		i.violate("C4", "%s writes claim %s as %s", by, id, next.Owner)
 	}
 	switch {

@@ -47,7 +47,7 @@ func isProjector(client string) bool    { return strings.HasPrefix(client, "proj
 var messageOnlyReasons = []string{"IdempotencyKeyReused", "TooOld", "InvalidMessage"}
 
 // queueOnlyReasons do so on an existing queue.
-var queueOnlyReasons = []string{"MessageExpired", "ClaimMissing", "RepairRejected"}
+var queueOnlyReasons = []string{"MessageExpired", "UnknownTaskType", "ClaimMissing", "RepairRejected"}
 
 // message checks one Service Bus event.
 func (i *inspection) message(e *control.Event) {

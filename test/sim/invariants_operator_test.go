@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -50,12 +49,8 @@ func (i *inspection) calledAfterCancel(c *call, s *claimSeen) {
 // effectsSoFar returns the steps that the product has applied for a task, by their names in its claim.
 func (i *inspection) effectsSoFar(task string) (steps []string) {
 	for _, e := range i.ledger[task] {
-		switch {
-		case e.byHand || e.seq >= i.now.seq:
-		case i.h.plan.Specs[task].Program != nil:
-			steps = append(steps, fmt.Sprint(e.step, ":", e.item))
-		default:
-			steps = append(steps, e.step)
+		if !e.byHand && e.seq < i.now.seq {
+			steps = append(steps, i.h.plan.stepOf(task, e))
 		}
 	}
 	return steps
@@ -106,7 +101,7 @@ func (i *inspection) replayRan(task string, s *claimSeen) {
 	i.exercise("C14")
 	// A workflow may have no step left. A refused connection and a middleware keep a call from the vendor.
 	p := &i.h.plan
-	callless := p.Specs[task].Program != nil || p.Outages != nil || p.has(middleware)
+	callless := p.Specs[task].Program != nil || p.typeOf(task).Undo != nil || p.Outages != nil || p.has(middleware)
 	ran := slices.Contains(s.calledIn, s.mustRun) || callless && s.acquiredIn >= s.mustRun
 	if !ran && !s.completed && !s.failed["HandlerChanged"] { // C11 forbids the call
 		i.violate("C14", "the safe replay of %s made no call: %s", task, s.doc.short())

@@ -70,12 +70,12 @@ func init() {
 			"E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "O7", "O9", "PAUSE", "ONE",
 		},
 		round: func(s *simulation) bool {
-			return s.recovered.Load() && len(stateOf[backlog](s).due(s.h, s.hub.Now())) > 0
+			return s.recovered.Load() && len(stateOf[unsettled](s).due(s.h, s.hub.Now())) > 0
 		},
 		check: func(s *simulation) {
 			s.checked.ledger = s.vendor.ledger
 			s.checked.inspect()
-			if left := stateOf[backlog](s).due(s.h, s.start.Add(s.h.lasted)); len(left) > 0 {
+			if left := stateOf[unsettled](s).due(s.h, s.start.Add(s.h.lasted)); len(left) > 0 {
 				s.checked.violate("W3", "%v after the last fault there are messages left: %v", drainTimeout, left)
 			}
 		},

@@ -13,7 +13,7 @@ import (
 
 // respondByRules records a call, and applies the hub's rules for the service "downstream" around it.
 func (v *vendor) respondByRules(r *http.Request, request vendorRequest) vendorResponse {
-	sent := time.Now()
+	sent := moment{seq: v.hub.Last(), at: time.Now()}
 	if r.Method != http.MethodPost {
 		return v.respond(r, request, sent, control.Decision{})
 	}
@@ -54,7 +54,7 @@ func faultyResponse(d control.Decision) (behaviour, vendorResponse) {
 func (v *vendor) arrived(a arrival) {
 	all := v.arrivals[a.For]
 	n := len(all)
-	for n > 0 && all[n-1].at.After(a.at) {
+	for n > 0 && all[n-1].seq > a.seq {
 		n--
 	}
 	v.arrivals[a.For] = slices.Insert(all, n, a)

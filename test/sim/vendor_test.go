@@ -132,6 +132,8 @@ type vendor struct {
 	operations []vendorOperation
 	ledger     map[string][]ledgerEntry // by task
 	arrivals   map[string][]arrival     // by task
+	sent       map[string]bool          // the MessageIds of outgoingQueue, true once enqueued; nil without that queue
+	read       uint64                   // the last event that readOutgoing has seen
 	responded  map[string]time.Time     // by task: the last response to a call or poll
 }
 
@@ -247,11 +249,11 @@ func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // respond handles a request that was sent at the given time. A fault rule may have kept it from the vendor.
-func (v *vendor) respond(r *http.Request, request vendorRequest, sent time.Time, fault control.Decision) (response vendorResponse) {
+func (v *vendor) respond(r *http.Request, request vendorRequest, sent moment, fault control.Decision) (response vendorResponse) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.readOutgoing()
 	step, key, did := stepAt(r.Host), r.Header.Get("Idempotency-Key"), succeeds
-	seq := v.hub.Last()
 	outage, down := v.outageAt(r.Host)
 	var operation int
 	switch _, err := fmt.Sscanf(r.URL.Path, "/operations/%d", &operation); {
@@ -274,7 +276,7 @@ func (v *vendor) respond(r *http.Request, request vendorRequest, sent time.Time,
 		response.status = http.StatusOK // the health check
 	}
 	if r.Method == http.MethodPost {
-		v.arrived(arrival{cmp.Or(request.Name, step.name), sent, seq, request, did})
+		v.arrived(arrival{cmp.Or(request.Name, step.name), sent.at, sent.seq, request, did})
 	}
 	v.responded[request.For] = time.Now().Add(response.after)
 	v.count(string(did))
@@ -384,12 +386,14 @@ func (v *vendor) apply(step vendorStep, request vendorRequest, m mishap) vendorR
 func (v *vendor) entries(task string) []ledgerEntry {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.readOutgoing()
 	return slices.Clone(v.ledger[task])
 }
 
 func (v *vendor) requests(task string) []arrival {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.readOutgoing()
 	return slices.Clone(v.arrivals[task])
 }
 

@@ -56,11 +56,8 @@ type document struct {
 
 	Workflow struct {
 		Carrier string
-		Entries []struct {
-			Name, Kind string
-			Rejection  json.RawMessage
-		}
-		Wait struct {
+		Entries []journalEntry
+		Wait    struct {
 			Kind, Name string
 			Until      time.Time
 		}
@@ -101,6 +98,13 @@ type document struct {
 type plannedStep struct {
 	Name   string
 	Lookup bool
+}
+
+// journalEntry is a finished step, wait or patch of a workflow.
+type journalEntry struct {
+	Name, Kind, Value string
+	At                int64
+	Rejection         json.RawMessage
 }
 
 type jsonObject map[string]json.RawMessage

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -19,15 +20,15 @@ func queueChange(e *control.Event) int {
 	return 0
 }
 
-// backlog follows the messages that the history's processes have yet to settle.
-type backlog struct {
+// unsettled follows the messages that the history's processes have yet to settle.
+type unsettled struct {
 	read     int // events
-	messages map[backlogKey]backlogEntry
+	messages map[messageKey]messageCopies
 }
 
-type backlogKey struct{ entity, messageID string }
+type messageKey struct{ entity, messageID string }
 
-type backlogEntry struct {
+type messageCopies struct {
 	copies int
 	due    time.Time
 }
@@ -39,22 +40,25 @@ func (p *plan) consumed(entity string) bool {
 
 // due returns the messages that are active, or will be within the time that a history may take to
 // drain. A later one is the timer of a long wait.
-func (b *backlog) due(h *history, now time.Time) (left []backlogKey) {
+func (b *unsettled) due(h *history, now time.Time) (left []messageKey) {
 	if b.messages == nil {
-		b.messages = map[backlogKey]backlogEntry{}
+		b.messages = map[messageKey]messageCopies{}
 	}
 	for ; b.read < len(h.events); b.read++ {
 		e := &h.events[b.read]
+		if isLoss(*e) {
+			maps.DeleteFunc(b.messages, func(key messageKey, _ messageCopies) bool { return e.Key == "" || e.Key == key.entity })
+		}
 		change := queueChange(e)
 		if change == 0 || !h.plan.consumed(e.Entity) {
 			continue
 		}
-		key := backlogKey{e.Entity, e.Key}
+		key := messageKey{e.Entity, e.Key}
 		entry := b.messages[key]
 		if entry.copies += change; e.Until != nil {
 			entry.due = *e.Until
 		}
-		if b.messages[key] = entry; entry.copies == 0 {
+		if b.messages[key] = entry; entry.copies <= 0 {
 			delete(b.messages, key)
 		}
 	}
@@ -66,11 +70,11 @@ func (b *backlog) due(h *history, now time.Time) (left []backlogKey) {
 	return left
 }
 
-// drainBacklog waits until no message is due.
-func (s *simulation) drainBacklog() {
+// drainMessages waits until no message is due.
+func (s *simulation) drainMessages() {
 	for limit := time.Now().Add(drainTimeout); time.Now().Before(limit); {
 		time.Sleep(second)
-		if s.keepEvents(); len(stateOf[backlog](s).due(s.h, s.hub.Now())) == 0 {
+		if s.keepEvents(); len(stateOf[unsettled](s).due(s.h, s.hub.Now())) == 0 {
 			return
 		}
 	}
