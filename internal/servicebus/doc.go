@@ -31,8 +31,8 @@
 //	     It is read from traceparent, else from Diagnostic-Id.
 //	S8   A receiver logs one warning, with the remedy, when it cannot receive, and one
 //	     line when it recovers. It recovers within a minute of the broker, without a
-//	     restart. An unresponsive link is replaced within IdleTimeout; messages sent
-//	     on it are redelivered when their locks expire.
+//	     restart. An unresponsive link is replaced within IdleTimeout, unless throttling
+//	     delays its check; messages sent on it are redelivered when their locks expire.
 //	S9   Throttling, reported by the broker or through Throttle, halves the concurrency.
 //	     It recovers when the throttling stops.
 //	S10  Each delivery has a span that is a child of the sender's span and linked to it.

@@ -173,7 +173,9 @@ func TestIdleReceiver_ReceivesDuringItsCheck(t *testing.T) { // S14
 		}
 		start := time.Now()
 		w.send("tasks", "82f3")
-		w.settled("82f3")
+		if e := w.settled("82f3"); e.Disposition != "completed" {
+			t.Errorf("the message was %s, want completed", e.Disposition)
+		}
 		if n := w.count("delivered", nil); n != 2 || time.Since(start) > time.Second {
 			t.Errorf("%d deliveries of 2 messages, the last after %v", n, time.Since(start))
 		}
