@@ -8,38 +8,6 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Request is one delivery's request for a claim. Its times are broker time.
-type Request struct {
-	ID          string
-	TaskType    string
-	Fingerprint string
-	Digits      string // message.Digits of the payload
-	Origin      *Origin
-	Run         int
-	Deadline    time.Time // ends the wait for a worker with the claim's plan
-	NotAfter    time.Time
-	Asserted    bool   // an operator asserts that nothing was applied
-	NewKey      bool   // an operator requests a new idempotency key
-	Resumes     bool   // the message continues a workflow or a failed run, so it never creates the claim
-	Carrier     string // the original id of the message, if other messages of a workflow may be dropped
-
-	Resubmitted bool    // another tool sent a dead letter again, so no operator has seen its verdict
-	Repair      *Repair // set if the payload may replace the claim's; it has the text for the history
-
-	// What the worker's handler declares.
-	NoHandler bool // there is none: the claim is never acquired, but records the reason
-	Plan      journal.Plan
-	Key       journal.KeyWindow
-	Timeout   time.Duration // of the longest call
-
-	Now           func() time.Time
-	ReadFirst     bool          // a redelivery: a create would conflict anyway
-	DuplicateWait time.Duration // how long to wait for another delivery of the task in this process
-
-	Waited time.Duration // since the claim was first found busy, for display
-	Trace  string        // W3C traceparent of the delivery, if it is sampled
-}
-
 // Policy is the same for every claim of a process.
 type Policy struct {
 	Lease            time.Duration // whole seconds
@@ -215,7 +183,7 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 		return a.fail(old, old.handlerChanged(why))
 	case overdue && why.Reason == WaitHandlerChanged:
 		return a.fail(old, unknown(why.Description))
-	case recorded != nil && recorded.Reason == WaitHandlerChanged && why.Reason == WaitHandlerChanged && a.req.Origin != nil && a.age >= HandlerWait:
+	case recorded != nil && recorded.Reason == WaitHandlerChanged && why.Reason == WaitHandlerChanged && !a.req.Source.HasReconciler && a.age >= HandlerWait:
 		return a.fail(old, old.handlerChanged(why))
 	case recorded != nil && recorded.Reason == why.Reason:
 		return old, State{Kind: Busy, Reason: why.Reason, Claim: old}, false
@@ -283,7 +251,7 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 		what = fmt.Sprintf("step %q", step)
 	}
 	advice := "run a worker with the previous handler"
-	if a.req.Origin != nil {
+	if !a.req.Source.HasReconciler {
 		advice += "; with sessions, or a subscription without a retry queue, also stop the other workers, which hold the message"
 	}
 	change, after := "changed", what+" may have been applied, so a call could repeat the effect"

@@ -51,8 +51,10 @@ func (w *env) manager(name string) *claim.Manager {
 // task is the request of a first delivery, with an idempotent handler and correct clocks.
 func task(change ...func(*claim.Request)) claim.Request {
 	a := claim.Request{
-		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 1,
-		Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
+		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked"},
+		Replay:   claim.Replay{Run: 1},
+		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}},
+		Source:   claim.TaskQueue, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 	for _, f := range change {
 		f(&a)

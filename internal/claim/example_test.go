@@ -19,8 +19,10 @@ func ExampleAcquire() {
 	terms := claim.Policy{Lease: 5 * time.Minute, ChallengerMargin: 5 * time.Second, MaxStarts: 8, Retention: 30 * 24 * time.Hour}
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	req := claim.Request{
-		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
-		NotAfter: now.Add(21 * 24 * time.Hour), Now: func() time.Time { return now },
+		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…"},
+		Replay:   claim.Replay{Run: 1},
+		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+		Source:   claim.TaskQueue, NotAfter: now.Add(21 * 24 * time.Hour), Now: func() time.Time { return now },
 	}
 
 	current, v, _ := claim.Acquire(nil, 0, req, "worker-1", terms)
@@ -73,8 +75,10 @@ func ExampleManager() {
 		}
 	}
 	req := claim.Request{
-		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…", Run: 1, Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
-		NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
+		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:…"},
+		Replay:   claim.Replay{Run: 1},
+		Handler:  claim.Handler{Plan: journal.Plan{Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+		Source:   claim.TaskQueue, NotAfter: time.Now().Add(21 * 24 * time.Hour), Now: time.Now,
 	}
 
 	first := process("worker-1")

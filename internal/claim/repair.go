@@ -89,7 +89,7 @@ func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	later := req.Run > old.Run
 	replaced := slices.ContainsFunc(old.Repairs, func(r Repair) bool { return req.hasPayload(r.Fingerprint, r.Digits) })
 	// Only an execution keeps a replaced payload, so on an existing queue this may be its last copy.
-	stillWanted := req.Origin != nil && old.Status == StatusFailed && old.Effect() == journal.EffectNone
+	stillWanted := !req.Source.HasExecution && old.Status == StatusFailed && old.Effect() == journal.EffectNone
 	switch {
 	case replaced && !later && !stillWanted:
 		return old, State{Kind: Replaced, Claim: old}, false
@@ -100,7 +100,7 @@ func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 		return old, State{Kind: Busy, Wait: clockResolution, Claim: old}, false
 	case later && old.Repairable() == nil:
 		return a.resume(a.repair(old))
-	case req.Origin == nil && old.Status != StatusInProgress:
+	case req.Source.HasExecution && old.Status != StatusInProgress:
 		return a.endRepairedRun(old)
 	}
 	return old, State{Kind: Rejected, Reason: message.IdempotencyKeyReused, Claim: old}, false

@@ -12,7 +12,7 @@ import (
 
 // withPayload makes the request that of an existing queue's message with another payload.
 func withPayload(name string) func(*claim.Request) {
-	return func(r *claim.Request) { r.Fingerprint, r.Origin = "sha256:"+name, &claim.Origin{} }
+	return func(r *claim.Request) { r.Fingerprint, r.Source = "sha256:"+name, claim.ExistingQueue }
 }
 
 func asRepair(r *claim.Request)   { r.Repair, r.Resumes = &claim.Repair{By: "ada"}, true }
@@ -112,7 +112,7 @@ func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) { // C20
 
 func TestRepair_DecidesOtherMessages(t *testing.T) { // C7 C20 C21
 	repaired := rejectedRun(t, held(failed), ofRun(2), withPayload("new"), asRepair)
-	onQueue := func(r *claim.Request) { r.Origin = &claim.Origin{} }
+	onQueue := func(r *claim.Request) { r.Source = claim.ExistingQueue }
 	running, partial := *repaired, *repaired
 	running.Status, running.Failure = claim.StatusInProgress, nil
 	failedWith(message.DownstreamRejected, journal.EffectPartial)(&partial)

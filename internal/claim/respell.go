@@ -5,8 +5,10 @@ package claim
 
 // bringsRepair reports whether an execution's message has a repair that c can store and has not.
 func (r *Request) bringsRepair(c *Claim) bool {
-	return r.Origin == nil && r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
+	return r.Source.HasExecution && r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
 }
 
 // precedesRepair reports whether an execution's message is of a run before c's last repair (C21).
-func (r *Request) precedesRepair(c *Claim) bool { return r.Origin == nil && r.Run < c.RepairedIn() }
+func (r *Request) precedesRepair(c *Claim) bool {
+	return r.Source.HasExecution && r.Run < c.RepairedIn()
+}

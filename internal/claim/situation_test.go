@@ -133,10 +133,10 @@ func (s situation) claim() *claim.Claim {
 
 func (s situation) request() claim.Request {
 	return claim.Request{
-		ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: s.run,
-		Key:      journal.KeyWindow{Length: keyWindow, Margin: keyMargin},
-		NotAfter: s.notAfter.time(), Asserted: s.asserted, Now: func() time.Time { return requested },
-		Plan: journal.Plan{Steps: s.plan(), Idempotent: s.declaredKey, NonIdempotent: s.declaredStep()},
+		Identity: claim.Identity{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked"},
+		Replay:   claim.Replay{Run: s.run, Asserted: s.asserted},
+		Handler:  claim.Handler{Key: journal.KeyWindow{Length: keyWindow, Margin: keyMargin}, Plan: journal.Plan{Steps: s.plan(), Idempotent: s.declaredKey, NonIdempotent: s.declaredStep()}},
+		Source:   claim.TaskQueue, NotAfter: s.notAfter.time(), Now: func() time.Time { return requested },
 	}
 }
 

@@ -65,13 +65,13 @@ func (c *Claim) retain(p Policy) {
 func (a *acquisition) continueWorkflow(c *Claim) {
 	a.req.NotAfter, a.req.Deadline = c.LastsUntil(a.req.NotAfter), message.Latest(a.req.Deadline, c.Deadline)
 	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) { // a repair empties the journal
-		a.req.Plan, a.req.Key, a.req.Timeout = c.Plan, journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}, 0
+		a.req.Handler = Handler{Plan: c.Plan, Key: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
 	}
 }
 
-// carry makes the requesting message the one that carries a workflow.
+// carry makes the requesting message the one that carries a workflow, so that others may be dropped.
 func (a *acquisition) carry(c *Claim) {
-	if c.Workflow != nil {
+	if c.Workflow != nil && a.req.Source.HasReconciler {
 		c.Edit().Carrier = a.req.Carrier
 	}
 }

@@ -31,7 +31,11 @@ func TestVerdict_SafeOnlyIfAPlainReplayAcquiresTheClaim(t *testing.T) { // O4
 			Plan: plan, Failure: &test.failure, Pending: journal.Pending{FirstCallAt: now.Add(-test.sinceCall)},
 		}}
 		verdict, _ := judgeClaim(&c, now, wording{})
-		replay := claim.Request{Run: 2, Plan: plan, Key: journal.KeyWindow{Length: 24 * time.Hour}, NotAfter: now.Add(time.Hour), Now: func() time.Time { return now }}
+		replay := claim.Request{
+			Replay:  claim.Replay{Run: 2},
+			Handler: claim.Handler{Plan: plan, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+			Source:  claim.TaskQueue, NotAfter: now.Add(time.Hour), Now: func() time.Time { return now },
+		}
 		if _, state, _ := claim.Acquire(&c, 0, replay, "worker", claim.Policy{MaxStarts: 8}); verdict != test.want || state.Kind != test.replay {
 			t.Errorf("%s: verdict %q, and the replay is %s; want %q and %s", name, verdict, state.Kind, test.want, test.replay)
 		}

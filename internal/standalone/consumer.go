@@ -180,6 +180,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 			// An earlier deadline would fail a queue's old backlog at the first 429.
 			Deadline: notAfter, NotAfter: notAfter,
 		},
+		Source:      claim.ExistingQueue,
 		Fingerprint: fingerprint,
 		Digits:      digits,
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(key), MessageID: storable(d.OriginalID)},

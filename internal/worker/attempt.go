@@ -37,7 +37,7 @@ type attempt struct {
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
 	a := &attempt{Worker: w, delivery: d, task: task, handler: w.Handlers[task.Type]}
 	a.task.NotAfter = message.Latest(task.NotAfter, d.NotAfter)
-	if task.Origin == nil { // an execution has notAfter instead, and the reconciler resends its message
+	if !task.Source.Expires {
 		a.delivery.ExpiresAt = time.Time{}
 	}
 	a.traceTask(ctx)
@@ -95,20 +95,19 @@ func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 	t := &a.task
 	req := claim.Request{
-		ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.digits(), Origin: t.Origin,
-		Run: t.Run, Deadline: a.forDeployment(a.runDeadline()), NotAfter: t.NotAfter, Asserted: t.Asserted, NewKey: t.NewKey,
-		Repair: t.Repair, Resubmitted: t.Resubmitted,
-		NoHandler: a.handler == nil, ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
-	}
-	if req.Resumes = t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(); t.Origin == nil {
-		req.Carrier = a.delivery.OriginalID // on an existing queue, no reconciler would make up for a lost one
+		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.digits(), Origin: t.Origin},
+		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, NewKey: t.NewKey, Repair: t.Repair, Resubmitted: t.Resubmitted},
+		Handler:  claim.Handler{NoHandler: a.handler == nil},
+		Source:   t.Source, Deadline: a.forDeployment(a.runDeadline()), NotAfter: t.NotAfter,
+		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID,
+		ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 	}
 	if a.handler != nil {
-		req.Plan, req.Key, req.Timeout = journal.PlanOf(a.handler.Steps), a.key, a.handler.Timeout()
+		req.Handler = claim.Handler{Plan: journal.PlanOf(a.handler.Steps), Key: a.key, Timeout: a.handler.Timeout()}
 		req.DuplicateWait = min(duplicateWait, a.BusyWait)
 	}
 	if a.flow != nil {
-		req.Plan, req.Key, req.Timeout = a.flow.firstStep()
+		req.Handler = a.flow.firstStep()
 	}
 	return req
 }

@@ -49,7 +49,7 @@ func ownDeadline(t message.Task, enqueued time.Time, length time.Duration) time.
 // restartDeadline starts the deadline of a replay on an existing queue, whose message is as old
 // as the original.
 func (a *attempt) restartDeadline() {
-	if a.lease == nil || a.handler.Deadline == 0 || a.task.Origin == nil {
+	if a.lease == nil || a.handler.Deadline == 0 || a.task.Source.HasExecution {
 		return
 	}
 	if current := a.lease.Claim(); current.Run > 1 && current.Starts == 1 && current.Pending.Retries == 0 { // its first attempt

@@ -150,8 +150,10 @@ func (b *env) acquireWith(ctx context.Context, d *claim.Manager) (*claim.Lease, 
 		return nil, err
 	}
 	lease, v, err := d.Acquire(ctx, claim.Request{
-		ID: "82f3", TaskType: "t", Fingerprint: fingerprint, Run: 1, Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
-		NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
+		Identity: claim.Identity{ID: "82f3", TaskType: "t", Fingerprint: fingerprint},
+		Replay:   claim.Replay{Run: 1},
+		Handler:  claim.Handler{Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+		Source:   claim.TaskQueue, NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
 	})
 	if err == nil && lease == nil {
 		err = fmt.Errorf("the claim is not acquired: %s", v.Kind)

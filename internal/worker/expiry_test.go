@@ -15,7 +15,7 @@ import (
 func (b *env) expiring(ttl time.Duration) time.Time {
 	b.Decode = func(ctx context.Context, d delivery.Delivery) (Task, error) {
 		task, err := DecodeTask(ctx, d)
-		task.Origin = &claim.Origin{Consumer: "orders", Key: "7"}
+		task.Source, task.Origin = claim.ExistingQueue, &claim.Origin{Consumer: "orders", Key: "7"}
 		return task, err
 	}
 	return time.Now().Add(ttl)

@@ -19,7 +19,7 @@ func (b *env) deliverAs(id, payload string, run int, formers ...Former) delivery
 		task := taskOfRun(run)
 		task.ExecutionID, task.Payload = id, jsontext.Value(payload)
 		fingerprint, err := claim.Fingerprint("", task.Payload)
-		return Task{Task: task, Fingerprint: fingerprint, Origin: &claim.Origin{}, Formers: formers}, err
+		return Task{Task: task, Fingerprint: fingerprint, Source: claim.ExistingQueue, Origin: &claim.Origin{}, Formers: formers}, err
 	}
 	return b.deliver(b.t.Context(), 1)
 }

@@ -172,7 +172,7 @@ func (a *attempt) outlivedWorkflow(c *claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Carrier == a.delivery.OriginalID || a.delivery.NotAfter.IsZero() || len(c.Attempts) == 0 {
 		return false
 	}
-	return a.task.Origin == nil && a.delivery.BrokerNow().Sub(c.Attempts[len(c.Attempts)-1].At) > message.TaskLifetime
+	return a.task.Source.HasExecution && a.delivery.BrokerNow().Sub(c.Attempts[len(c.Attempts)-1].At) > message.TaskLifetime
 }
 
 // retryWith schedules a retry after a delivery that made no progress.
@@ -192,7 +192,7 @@ func (a *attempt) beforeNotAfter(s delivery.Settlement) delivery.Settlement {
 
 func (a *attempt) deadLetter(reason, description string) delivery.Settlement {
 	s := delivery.Reject(reason, cmp.Or(a.task.Advice[reason], description))
-	if a.task.Origin != nil {
+	if !a.task.Source.HasExecution {
 		s.Claim = a.task.ExecutionID
 	}
 	return s
@@ -201,7 +201,7 @@ func (a *attempt) deadLetter(reason, description string) delivery.Settlement {
 // mark records the failed run on a dead letter of an existing queue (claim/C22). Only the
 // orchestrator starts a run of an execution, so a task gets no marker.
 func (a *attempt) mark(s *delivery.Settlement, c *claim.Claim) {
-	if a.task.Origin == nil {
+	if a.task.Source.HasExecution {
 		return
 	}
 	s.Failed = delivery.FailedRun{Claim: c.ID, Run: c.Run, Consumer: a.task.Origin.Consumer}

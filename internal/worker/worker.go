@@ -83,9 +83,9 @@ type Task struct {
 	Fingerprint string // identifies the payload
 	Digits      string // set if Fingerprint is that of another form of the payload
 
-	// Origin is set if the id was derived from the message. It is stored in a new claim, and
-	// a dead letter then carries the id, because its body does not. No execution lists such a
-	// task, so it waits for a previous handler only for claim.HandlerWait.
+	Source claim.Source
+
+	// Origin is set if the id was derived from the message. It is stored in a new claim.
 	Origin *claim.Origin
 	// Body accompanies Origin. It is the message's body, decompressed and unwrapped.
 	Body []byte
@@ -111,7 +111,7 @@ func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
 		return Task{}, err
 	}
 	fingerprint, err := claim.Fingerprint(task.Type, task.Payload)
-	t := Task{Task: task, Fingerprint: fingerprint, NeedsClaim: task.RepairedIn > 0}
+	t := Task{Task: task, Source: claim.TaskQueue, Fingerprint: fingerprint, NeedsClaim: task.RepairedIn > 0}
 	if task.RepairedIn > 0 {
 		t.Repair = &claim.Repair{Run: task.RepairedIn} // the execution has the history
 	}

@@ -48,12 +48,12 @@ func (a *attempt) startWorkflow() *flow {
 }
 
 // firstStep declares the function's first request to a new claim, if it is a step.
-func (f *flow) firstStep() (journal.Plan, journal.KeyWindow, time.Duration) {
+func (f *flow) firstStep() claim.Handler {
 	step := storable(f.event.Step)
 	if f.event.Kind != handler.AskStep || f.invalid(step) != "" {
-		return journal.NoStep(), journal.KeyWindow{}, 0
+		return claim.Handler{Plan: journal.NoStep()}
 	}
-	return journal.NextStep(step, 0), f.keyWindow(step), step.Timeout
+	return claim.Handler{Plan: journal.NextStep(step, 0), Key: f.keyWindow(step), Timeout: step.Timeout}
 }
 
 // runWorkflow serves the function's requests, and returns the first decision other than Continue.

@@ -348,7 +348,7 @@ func TestWorkflow_ExpiryEndsOnlyOneThatHasNotWaited(t *testing.T) {
 	withFlow(t, "~s a", func(_ *testing.T, f *flowEnv) {
 		f.Decode = func(ctx context.Context, d delivery.Delivery) (Task, error) {
 			task, err := DecodeTask(ctx, d)
-			task.Origin = &claim.Origin{Key: "k"}
+			task.Source, task.Origin = claim.ExistingQueue, &claim.Origin{Key: "k"}
 			return task, err
 		}
 		expired := func(d *delivery.Delivery) { d.ExpiresAt = time.Now().Add(-time.Second) }

@@ -74,7 +74,7 @@ func readSignal(r handler.Request, s journal.Signal) error {
 func (f *flow) checkWait(w journal.Timer, now time.Time) journal.Decision {
 	what := describe(w.Name, w.Kind)
 	switch {
-	case w.Kind == journal.KindSignal && f.task.Origin != nil:
+	case w.Kind == journal.KindSignal && !f.task.Source.HasSignals:
 		return f.stop("%s needs the orchestrator, and this worker reads an existing queue: submit the task to the orchestrator, or poll with Sleep and a read-only step", what)
 	case w.Until.After(now) && w.Until.Sub(f.lease.Claim().Workflow.StartedAt) > journal.MaxDuration:
 		return f.stop("%s would end more than %d days after the workflow started: shorten it, or continue in a new task", what, journal.MaxDuration/(24*time.Hour))

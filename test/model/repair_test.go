@@ -62,7 +62,11 @@ func TestRepair_HoldsInEveryInterleaving(t *testing.T) {
 // checkResentOriginal offers the original to every repaired claim that was reached, as an existing
 // queue would. It must change nothing, and is kept exactly if the task has failed without an effect (C21).
 func (m *model) checkResentOriginal(t *testing.T) {
-	req := claim.Request{ID: taskID, Fingerprint: fingerprint, Run: 1, Origin: &claim.Origin{}, Now: func() time.Time { return now }}
+	req := claim.Request{
+		Identity: claim.Identity{ID: taskID, Fingerprint: fingerprint, Origin: &claim.Origin{}},
+		Replay:   claim.Replay{Run: 1},
+		Source:   claim.ExistingQueue, Now: func() time.Time { return now },
+	}
 	var claims []*claim.Claim
 	for _, r := range m.records.list {
 		if r.repaired {

@@ -116,9 +116,10 @@ func (m *model) acquire(a acquireInput) acquireResult {
 	}
 	d := m.declared[a.worker]
 	req := claim.Request{
-		ID: taskID, Fingerprint: fingerprint, Run: int(a.run),
-		Plan: planOf(d), Deadline: notAfter(a.overdue), NewKey: a.newKey,
-		Key: journal.KeyWindow{Length: window}, NotAfter: notAfter(a.tooOld), Asserted: a.asserted, Now: func() time.Time { return now },
+		Identity: claim.Identity{ID: taskID, Fingerprint: fingerprint},
+		Replay:   claim.Replay{Run: int(a.run), NewKey: a.newKey, Asserted: a.asserted},
+		Handler:  claim.Handler{Plan: planOf(d), Key: journal.KeyWindow{Length: window}},
+		Source:   claim.TaskQueue, Deadline: notAfter(a.overdue), NotAfter: notAfter(a.tooOld), Now: func() time.Time { return now },
 	}
 	if req.Resubmitted = a.resubmitted; a.repaired {
 		req.Fingerprint, req.Repair = repairedFingerprint, &claim.Repair{Run: 2}

@@ -124,7 +124,7 @@ type rerun struct {
 
 func (x *rerun) handle() {
 	m, msg := x.model, x.root.message
-	task := worker.Task{Fingerprint: fingerprint, Task: message.Task{
+	task := worker.Task{Source: claim.TaskQueue, Fingerprint: fingerprint, Task: message.Task{
 		ExecutionID: taskID, Run: int(msg.run), Asserted: msg.asserted, NewKey: msg.newKey, Resent: msg.resent, Signals: int(msg.signals),
 		Deadline: at(0).Add(message.DefaultDeadline), NotAfter: at(0).Add(message.TaskLifetime),
 	}}

@@ -29,7 +29,7 @@ var repairMutants = []mutant{
 	},
 	{
 		"C21", "a resent original is dropped although its repair has failed", "claim/repair.go",
-		`stillWanted := req.Origin != nil`, `stillWanted := false`,
+		`stillWanted := !req.Source.HasExecution`, `stillWanted := false`,
 		"claim.TestRepair_DecidesOtherMessages",
 	},
 	{
