@@ -39,7 +39,8 @@ type Claim struct {
 	// Who may run it, and when. The times are broker time.
 	Owner           string // pod / process nonce / attempt nonce
 	Fence           int64
-	Nonce           string // of the last write (C9)
+	Nonce           string      // of the last write (C9)
+	HolderWrite     HolderWrite // set if the last write was not the holder's
 	LeaseSeconds    int
 	Starts          int       // attempts of this run that were not released (C8)
 	Released        bool      // no worker holds the claim
@@ -134,10 +135,11 @@ func (c *Claim) lease() time.Duration { return time.Duration(c.LeaseSeconds) * t
 // takeoverAge is the age beyond which another worker may take over.
 func (c *Claim) takeoverAge(p Policy) time.Duration { return c.lease() + p.ChallengerMargin }
 
-// leased reports whether a worker may still hold the claim, age after its last write.
-func (c *Claim) leased(age time.Duration, p Policy) bool {
-	return c.Status == StatusInProgress && !c.Released && age <= c.takeoverAge(p)
-}
+// held reports whether a worker has acquired the claim, and has neither released nor finished it.
+func (c *Claim) held() bool { return c.Status == StatusInProgress && !c.Released }
+
+// leased reports whether the holder's lease may still be valid, age after its last write.
+func (c *Claim) leased(age time.Duration, p Policy) bool { return c.held() && age <= c.takeoverAge(p) }
 
 // Fingerprint identifies a task by its type and canonical payload (RFC 8785).
 func Fingerprint(taskType string, payload jsontext.Value) (string, error) {

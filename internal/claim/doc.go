@@ -63,4 +63,6 @@
 //	     requests a later run or, on an existing queue, the claim has failed without an effect.
 //	C22  A dead letter that another tool resubmits reopens the run that it was marked with, once,
 //	     and only if a replay needs no assertion. It never asserts, and never creates the claim.
+//	C23  Only the holder extends a lease. A signal or a cancel request notes when the holder
+//	     last wrote, and the lease counts from then.
 package claim

@@ -61,6 +61,7 @@ type Document struct {
 	Resolutions     []journal.Resolution  `json:"resolutions,omitzero"`
 	ProvenRun       int                   `json:"provenRun,omitzero"`
 	Repairs         []Repair              `json:"repairs,omitzero"`
+	HolderWrite     HolderWrite           `json:"holderWrite,omitzero"` // a release that ignores it takes over later
 
 	// These fields require format version 3.
 	Workflow    *journal.Workflow `json:"workflow,omitzero"`
@@ -75,7 +76,7 @@ func (c *Claim) document() Document {
 	p := &c.Pending
 	return Document{
 		ID: c.ID, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Digits: c.Digits, Origin: c.Origin, Status: c.Status, Run: c.Run,
-		Owner: c.Owner, Fence: c.Fence, Nonce: c.Nonce, LeaseSeconds: c.LeaseSeconds, Starts: c.Starts, Released: c.Released,
+		Owner: c.Owner, Fence: c.Fence, Nonce: c.Nonce, HolderWrite: c.HolderWrite, LeaseSeconds: c.LeaseSeconds, Starts: c.Starts, Released: c.Released,
 		NotBefore: c.NotBefore, Waiting: c.Waiting, Deadline: c.Deadline, NotAfter: c.NotAfter, CancelRequested: c.CancelRequested,
 		Result: c.Result, Attempts: c.Attempts, Warning: c.Warning, KeySeconds: c.KeySeconds, CallSeconds: c.CallSeconds,
 		Repairs: c.Repairs, ProvenRun: c.ProvenRun, TTL: c.TTL, Version: c.Version, Unknown: c.Unknown,
@@ -99,7 +100,7 @@ func (d Document) Claim() Claim {
 	}
 	return Claim{
 		ID: d.ID, TaskType: d.TaskType, Fingerprint: d.Fingerprint, Digits: d.Digits, Origin: d.Origin, Status: d.Status, Run: d.Run,
-		Owner: d.Owner, Fence: d.Fence, Nonce: d.Nonce, LeaseSeconds: d.LeaseSeconds, Starts: d.Starts, Released: d.Released,
+		Owner: d.Owner, Fence: d.Fence, Nonce: d.Nonce, HolderWrite: d.HolderWrite, LeaseSeconds: d.LeaseSeconds, Starts: d.Starts, Released: d.Released,
 		NotBefore: d.NotBefore, Waiting: d.Waiting, Deadline: d.Deadline, NotAfter: d.NotAfter, CancelRequested: d.CancelRequested,
 		Result: d.Result, Attempts: d.Attempts, Warning: d.Warning, KeySeconds: d.KeySeconds, CallSeconds: d.CallSeconds,
 		Repairs: d.Repairs, ProvenRun: d.ProvenRun, TTL: d.TTL, Version: d.Version, Unknown: d.Unknown,

@@ -2,6 +2,7 @@ package claim_test
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -111,5 +112,32 @@ func TestSignal_NeverMakesAClaimTooLarge(t *testing.T) {
 		if !errors.Is(err, claim.ErrTooManySignals) || c.RoomForSignal(len(value)) || len(c.Signals)*len(value) > 1<<20 {
 			t.Errorf("after %d signals of %d bytes: %v", len(c.Signals), len(value), err)
 		}
+	}
+}
+
+func TestLease_IsNotExtendedByOtherWriters(t *testing.T) { // C23
+	for _, alive := range []bool{false, true} {
+		withEnv(t, func(t *testing.T, w *env) {
+			holder, orchestrator := w.acquire(w.manager("worker-1"), task()), w.manager("orchestrator")
+			if !alive {
+				holder.Close()
+			}
+			const signals = 10
+			for n := range signals {
+				time.Sleep((policy.Lease + policy.ChallengerMargin) / signals)
+				_, err := orchestrator.Signal(t.Context(), executionFor(task()), vote(strconv.Itoa(n)))
+				w.Must(err)
+			}
+			_, err := orchestrator.Cancel(t.Context(), executionFor(task()))
+			w.Must(err)
+			challenger := w.manager("worker-2")
+			if state := w.notAcquired(challenger, task(again)); state.Kind != claim.Busy {
+				t.Errorf("at the end of the lease, the claim is %s", state.Kind)
+			}
+			time.Sleep(2 * time.Second)
+			if state := w.notAcquired(challenger, task(again)); alive != (state.Kind == claim.Busy) {
+				t.Errorf("the holder is alive: %t, and after its first lease the claim is %s", alive, state.Kind)
+			}
+		})
 	}
 }

@@ -94,7 +94,7 @@ func ReadBack(current *Claim, owner string, fence int64, mine func(nonce string)
 // AcquiredBy reports whether an acquisition has succeeded, even if its response was lost.
 // Each acquisition has a new owner, so no other can have written it (C9).
 func AcquiredBy(current Claim, owner string) bool {
-	return current.Owner == owner && current.Status == StatusInProgress && !current.Released
+	return current.Owner == owner && current.held()
 }
 
 // Nonce returns 64 random bits in hex, enough to distinguish the writes of one claim.

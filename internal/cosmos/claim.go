@@ -93,12 +93,11 @@ func storedClaim(response azcosmos.ItemResponse) (claim.Stored, error) {
 	if err := decode(response.Value, &document, &document.Unknown); err != nil {
 		return claim.Stored{}, err
 	}
-	stored := claim.Stored{Claim: document.Claim(), ETag: claim.ETag(response.ETag)}
-	var err error
-	if stored.Age, err = age(response.RawResponse.Header, response.Value); err != nil {
+	written, now, err := timestamps(response.RawResponse.Header, response.Value)
+	if err != nil {
 		return claim.Stored{}, err
 	}
-	return stored, nil
+	return claim.NewStored(document.Claim(), claim.ETag(response.ETag), written, now), nil
 }
 
 func (r *claimRecord) Create(ctx context.Context, c claim.Claim) (claim.ETag, error) {

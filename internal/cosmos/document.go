@@ -63,22 +63,27 @@ var (
 // age returns the time between a document's last write and the response. Both times come
 // from Cosmos DB, in whole seconds (K4).
 func age(header http.Header, text []byte) (time.Duration, error) {
+	written, now, err := timestamps(header, text)
+	return now.Sub(written), err
+}
+
+// timestamps returns a document's _ts and its response's Date.
+func timestamps(header http.Header, text []byte) (written, now time.Time, err error) {
 	sent := header.Get("Date")
 	if sent == "" {
-		return 0, errNoDate
+		return written, now, errNoDate
 	}
-	now, err := http.ParseTime(sent)
-	if err != nil {
-		return 0, fmt.Errorf("%w: invalid Date header in the response: %w", message.ErrRefused, err)
+	if now, err = http.ParseTime(sent); err != nil {
+		return written, now, fmt.Errorf("%w: invalid Date header in the response: %w", message.ErrRefused, err)
 	}
 	var stamp struct {
 		TS *int64 `json:"_ts"`
 	}
 	if err := json.Unmarshal(text, &stamp); err != nil {
-		return 0, errors.Join(errNoTS, err)
+		return written, now, errors.Join(errNoTS, err)
 	}
 	if stamp.TS == nil {
-		return 0, errNoTS
+		return written, now, errNoTS
 	}
-	return now.Sub(time.Unix(*stamp.TS, 0)), nil
+	return time.Unix(*stamp.TS, 0).UTC(), now, nil
 }

@@ -135,7 +135,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"C2", "results are read as Cosmos DB rewrote them", "cosmos/claim.go",
-		`stored := claim.Stored{Claim: document.Claim(),`, `document.Exact = nil; stored := claim.Stored{Claim: document.Claim(),`,
+		`return claim.NewStored(document.Claim(),`, `document.Exact = nil; return claim.NewStored(document.Claim(),`,
 		"worker.TestResults_AreStoredExactly",
 	},
 }

@@ -1,0 +1,73 @@
+package claim
+
+import (
+	"context"
+	"time"
+)
+
+// ETag identifies one version of a claim. Only a Store creates one.
+type ETag string
+
+// Stored is a claim as one response returned it.
+type Stored struct {
+	Claim Claim
+	ETag  ETag
+
+	// WrittenAt is the claim's last write by the clock of Cosmos DB. While a worker holds the claim,
+	// only that worker's writes count (C23).
+	WrittenAt time.Time
+	Age       time.Duration // the response's Date minus WrittenAt (C6)
+}
+
+// NewStored returns a claim whose document has the timestamp written, in a response with the date now.
+func NewStored(c Claim, etag ETag, written, now time.Time) Stored {
+	if c.HolderWrite.Nonce != c.Nonce {
+		c.HolderWrite = HolderWrite{}
+	} else if !c.HolderWrite.At.IsZero() {
+		written = c.HolderWrite.At
+	}
+	return Stored{Claim: c, ETag: etag, WrittenAt: written, Age: now.Sub(written)}
+}
+
+// HolderWrite is the last write of a claim's holder, as noted by another writer whose own write
+// resets the document's timestamp. The holder's next write has another nonce, which voids the note.
+type HolderWrite struct {
+	Nonce string    `json:"w"`
+	At    time.Time `json:"at"`
+}
+
+// KeepLease returns next, which replaces s and leaves its holder in place, so that storing it does
+// not extend the lease (C23). s may be nil.
+func (s *Stored) KeepLease(next Claim) Claim {
+	if s != nil && next.held() {
+		next.HolderWrite = HolderWrite{Nonce: next.Nonce, At: s.WrittenAt}
+	}
+	return next
+}
+
+// claim returns the first two arguments of a decision. s may be nil.
+func (s *Stored) claim() (*Claim, time.Duration) {
+	if s == nil {
+		return nil, 0
+	}
+	return &s.Claim, s.Age
+}
+
+// Store holds claims. Its errors wrap those of package message; an operation without a
+// response returns message.ErrUnknown.
+type Store interface {
+	// Record opens a session on one claim. It passes on the session token of each response,
+	// including errors, so that a read returns at least what the session has already seen.
+	Record(id string) Record
+}
+
+// Record reads and writes one claim. It is used by one goroutine at a time.
+type Record interface {
+	Read(ctx context.Context) (Stored, error)
+	// Exists queries the primary replica, which never lags.
+	Exists(ctx context.Context) (bool, error)
+	// Create writes the first version, or returns message.ErrExists.
+	Create(ctx context.Context, c Claim) (ETag, error)
+	// Replace overwrites the version with the given ETag, or returns message.ErrConflict.
+	Replace(ctx context.Context, c Claim, unchanged ETag) (ETag, error)
+}
