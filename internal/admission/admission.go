@@ -118,7 +118,7 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 		return p, delivery.Settlement{}
 	}
 	p.Done()
-	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && p.overdue(p.Deadline()) {
+	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && p.overdue(p.Pause(), message.ClockStep) {
 		p.held = true // so the task fails with its deadline, without a call
 		return p, delivery.Settlement{}
 	}

@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 const probeTimeout = 5 * time.Second
@@ -84,15 +85,18 @@ func (p *permit) probe(ctx context.Context) hold {
 	return hold{}
 }
 
-// Deadline returns the task's deadline, as a pause of its type has moved it.
-func (p *permit) Deadline() time.Time {
+// Pause returns the last pause or resume of the task's type.
+func (p *permit) Pause() typestate.Pause {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	return p.pause.Deadline(p.deadline, p.brokerNow(), p.deadlineLength)
+	return p.pause
 }
 
-func (p *permit) overdue(deadline time.Time) bool {
-	return !p.deadline.IsZero() && p.brokerNow().After(deadline.Add(message.ClockStep))
+// overdue reports whether the task may be past its deadline by more than the allowance. Only
+// its claim can show a later deadline.
+func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
+	now := p.brokerNow()
+	return !p.deadline.IsZero() && now.Sub(pause.Deadline(p.deadline, now, p.deadlineLength)) > allowance
 }
 
 // Before paces a request, or returns how long the task must wait instead.
@@ -138,9 +142,7 @@ func (p *permit) check(step handler.Step) time.Duration {
 // mayRisk reports whether the task may apply an earlier step in order to test b. The
 // caller holds c.mu.
 func (p *permit) mayRisk(now time.Time, b *breaker) bool {
-	// Unlike overdue, this allows no ClockStep: in doubt, the task waits and applies nothing.
-	late := !p.deadline.IsZero() && p.brokerNow().After(p.pause.Deadline(p.deadline, p.brokerNow(), p.deadlineLength))
-	if !p.risked && (late || !b.risk(now)) {
+	if !p.risked && (p.overdue(p.pause, 0) || !b.risk(now)) { // in doubt, the task waits and applies nothing
 		b.due = now.Add(b.probeInterval(now)) // or every waiting task would acquire its claim for nothing
 		return false
 	}

@@ -77,6 +77,7 @@ type Server struct {
 	expiries    cache[[]Expiry]
 	typeCache   cache[typestate.States]
 	formatCache cache[bool]
+	fleetCache  cache[registry.Fleet]
 	workerCache cache[registry.Report]
 }
 

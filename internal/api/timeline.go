@@ -12,7 +12,6 @@ import (
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
-	"oneeffect/internal/orchestrator"
 )
 
 func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
@@ -31,14 +30,15 @@ func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
 	if err := errors.Join(err, err2, err3); err != nil {
 		return err
 	}
+	var current *claim.Claim
 	if c != nil {
-		e = orchestrator.Extended(e, &c.Claim)
+		current = &c.Claim
 	} else if stored.Marked() && !srv.Orchestrator.HasSent(id) {
 		unsent = append(unsent, execution.Entry{Run: e.Run})
 	}
 	t := diagram.Timeline{
 		Key: e.Key, ExecutionID: id, Type: e.Type, Status: e.Status, Run: e.Run, TraceID: traceID(e.TraceParent),
-		CreatedAt: e.CreatedAt, EndedAt: e.EndedAt, Deadline: e.Deadline, NotAfter: e.NotAfter, Asserted: e.Asserted,
+		CreatedAt: e.CreatedAt, EndedAt: e.EndedAt, Deadline: srv.deadlineOf(r.Context(), stored, current), NotAfter: current.LastsUntil(e.NotAfter), Asserted: e.Asserted,
 		Result: e.Result, Failure: e.Failure, Dispatches: dispatches(e, unsent), Redispatch: resent, Entries: mergeMoments(e.DisplayHistory(), nil),
 	}
 	if c != nil {

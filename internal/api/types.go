@@ -105,6 +105,10 @@ func (srv *Server) readTypeStates(ctx context.Context) (typestate.States, error)
 	return srv.Types.States(ctx)
 }
 
+func (srv *Server) cachedTypeStates(ctx context.Context) (typestate.States, error) {
+	return srv.typeCache.get("", typeStatesTTL, func() (typestate.States, error) { return srv.readTypeStates(ctx) })
+}
+
 func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) TypeView {
 	v := TypeView{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type)}
 	if !p.Paused {
@@ -171,7 +175,7 @@ func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 
 // blockedByType returns a pause or an open breaker as the reason for waiting, or else fallback.
 func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *Waiting) *Waiting {
-	states, err := srv.typeCache.get("", typeStatesTTL, func() (typestate.States, error) { return srv.readTypeStates(ctx) })
+	states, err := srv.cachedTypeStates(ctx)
 	if err != nil {
 		return fallback // still true, if less specific
 	}

@@ -106,7 +106,7 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 		c = &stored.Claim
 		v.addClaim(c)
 	}
-	v.Effect = orchestrator.EffectOf(e, c)
+	v.Effect, v.Deadline = orchestrator.EffectOf(e, c), srv.deadlineOf(ctx, s, c)
 	switch e.Status {
 	case execution.Running:
 		v.Waiting = srv.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)

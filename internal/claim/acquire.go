@@ -40,7 +40,7 @@ const (
 	Busy           // the claim is leased, not yet due, or waiting for another handler
 	Failed         // publish the stored failure, perhaps again
 	Rejected       // dead-letter the message; the execution is unaffected
-	Replaced       // drop the message: a repair has replaced its payload
+	Replaced       // drop the message: a later run or a repair has replaced it
 )
 
 // String returns the verdict attribute of logs and metrics. Queries depend on these values.
@@ -76,7 +76,7 @@ func Acquire(current *Claim, age time.Duration, req Request, owner string, p Pol
 		return a.otherPayload(old)
 	case req.bringsRepair(&old): // with the same fingerprint
 		return a.otherPayload(old)
-	case req.precedesRepair(&old):
+	case a.outranked(&old):
 		return old, State{Kind: Replaced, Claim: old}, false
 	case old.Status == StatusCompleted:
 		return old, State{Kind: Completed, Claim: old}, false
@@ -111,6 +111,12 @@ type acquisition struct {
 }
 
 func (a *acquisition) tooOld() bool { return a.now.After(a.req.NotAfter) }
+
+// outranked reports whether the message is of an earlier run than c, and is not needed (C24). Without a
+// reconciler it may be the task's last, so it joins the claim's run for as long as it can run at all.
+func (a *acquisition) outranked(c *Claim) bool {
+	return a.req.Run < c.Run && (a.req.Source.HasReconciler || a.tooOld() && c.Status == StatusInProgress)
+}
 
 func (a *acquisition) create() (Claim, State, bool) {
 	c := Claim{

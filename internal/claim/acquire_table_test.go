@@ -63,6 +63,10 @@ var decisions = []row{
 		expectation{claim.Rejected, message.IdempotencyKeyReused, ""},
 	},
 	{
+		"message.run < claim.run: dropped", func(s situation) bool { return s.run < 2 },
+		expectation{claim.Replaced, "", ""},
+	},
+	{
 		"COMPLETED: done", func(s situation) bool { return s.status == claim.StatusCompleted },
 		expectation{claim.Completed, "", ""},
 	},
@@ -71,7 +75,7 @@ var decisions = []row{
 		expectation{claim.Cancelled, "", ""},
 	},
 	{
-		"FAILED, message.run ≤ claim.run: failed", func(s situation) bool { return s.status == claim.StatusFailed && s.run <= 2 },
+		"FAILED, message.run = claim.run: failed", func(s situation) bool { return s.status == claim.StatusFailed && s.run <= 2 },
 		expectation{claim.Failed, "", ""},
 	},
 	{

@@ -154,12 +154,17 @@ func TestAcquire_LaterRunResetsCounters(t *testing.T) { // C8
 	}
 }
 
-func TestAcquire_EarlierMessageContinuesLaterRun(t *testing.T) {
-	late := held()
-	late.Run = 3
-	next, v, _ := claim.Acquire(late, 306*time.Second, request(ofRun(2)), ours, policy)
-	if v.Kind != claim.Acquired || next.Run != 3 {
-		t.Errorf("%s, run %d, want run 3 acquired", v.Kind, next.Run)
+func TestAcquire_EarlierMessageJoinsALaterRunOnlyIfItMayBeTheLast(t *testing.T) { // C24
+	for _, test := range []struct {
+		source claim.Source
+		left   time.Duration // until the message's notAfter
+		want   claim.Kind
+	}{{claim.TaskQueue, time.Hour, claim.Replaced}, {claim.ExistingQueue, time.Hour, claim.Acquired}, {claim.ExistingQueue, -time.Hour, claim.Replaced}} {
+		late, req := held(), request(ofRun(2))
+		late.Run, req.Source, req.NotAfter = 3, test.source, requested.Add(test.left)
+		if next, v, write := claim.Acquire(late, 306*time.Second, req, ours, policy); v.Kind != test.want || next.Run != 3 || write != (v.Kind == claim.Acquired) {
+			t.Errorf("%+v: %s in run %d, write %t", test, v.Kind, next.Run, write)
+		}
 	}
 }
 

@@ -46,7 +46,7 @@ type Claim struct {
 	Released        bool      // no worker holds the claim
 	NotBefore       time.Time // when a released claim is due
 	Waiting         *Waiting  // read it through WaitingFor
-	Deadline        time.Time // replaces an earlier deadline of the task
+	Deadline        time.Time // replaces an earlier deadline; read it through Schedule
 	NotAfter        time.Time // replaces an earlier notAfter; read it through LastsUntil
 	CancelRequested bool      // no further call is authorised
 

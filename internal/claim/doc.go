@@ -65,4 +65,6 @@
 //	     and only if a replay needs no assertion. It never asserts, and never creates the claim.
 //	C23  Only the holder extends a lease. A signal or a cancel request notes when the holder
 //	     last wrote, and the lease counts from then.
+//	C24  A message of an earlier run than its claim never sets the deadline of a later run, nor becomes
+//	     a dead letter of its own run. The task queue drops it. On an existing queue it joins the claim's run.
 package claim

@@ -70,7 +70,10 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	}
 	next = seize(old, owner, EndFailed+failure.Reason, p)
 	next.Status, next.Failure = StatusFailed, &failure
-	next.enterRun(e.Run)
+	next.enterRun(max(e.Run, old.Run))
+	if next.Workflow != nil {
+		next.Edit().Carrier = "" // no message has reported this failure, so none may be dropped (C18)
+	}
 	return next, FoundFailed, true
 }
 

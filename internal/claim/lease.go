@@ -78,7 +78,7 @@ func (l *Lease) period() time.Duration { return cmp.Or(l.manager.Renewal, l.mana
 // Context is cancelled with ErrLost when the lease expires or is closed.
 func (l *Lease) Context() context.Context { return l.ctx }
 
-// Claim returns the claim as this holder last wrote or read it, with the changes it has staged.
+// Claim returns the claim as this holder last wrote or read it, with what Stage and Extend have noted.
 func (l *Lease) Claim() Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -226,7 +226,7 @@ func (l *Lease) annotated() Claim {
 		c.Attempts = slices.Clone(c.Attempts)
 		c.Attempts[n-1].Calls = slices.Clip(l.calls)
 	}
-	c.Warning, c.Deadline = cmp.Or(l.warning, c.Warning), cmp.Or(l.deadline, c.Deadline)
+	c.Warning = cmp.Or(l.warning, c.Warning)
 	return c
 }
 

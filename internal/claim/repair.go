@@ -144,3 +144,9 @@ func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 	old.enterRun(a.req.Run)
 	return a.fail(old, failure)
 }
+
+// bringsRepair reports whether an execution's message has a repair that c can store and has not. The
+// fingerprint does not show one that only respells a number, such as 2.0 to 2, but its run does.
+func (r *Request) bringsRepair(c *Claim) bool {
+	return r.Source.HasExecution && r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
+}

@@ -1,6 +1,7 @@
 package claim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 )
@@ -23,8 +24,14 @@ func (l *Lease) Stage(change func(*Claim)) {
 	}
 }
 
-// current returns the claim with the staged changes that it lacks. It requires l.mu.
+// current returns the claim with the noted deadline and the staged changes. It requires l.mu.
 func (l *Lease) current() Claim {
+	c := l.withStaged()
+	c.Deadline = cmp.Or(l.deadline, c.Deadline)
+	return c
+}
+
+func (l *Lease) withStaged() Claim {
 	if len(l.staged) == 0 {
 		return l.claim
 	}

@@ -139,6 +139,16 @@ func (e Execution) DisplayHistory() []Note {
 	return notes
 }
 
+// StartOf returns when a run was stored, or the zero time if the history does not show it.
+func (e Execution) StartOf(run int) time.Time {
+	for _, n := range e.History {
+		if n.Run == run { // the first note of a run started it
+			return n.At
+		}
+	}
+	return time.Time{}
+}
+
 // Entry is an outbox entry: a message that must be sent. It is written in the same batch
 // as its execution, so it cannot contain the ETag that this write produces. The sender
 // has that from the write or from a read.

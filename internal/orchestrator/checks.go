@@ -94,7 +94,7 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 		return err // a timer that has just become due is still in the queue
 	}
 	current.Execution = Extended(current.Execution, &c)
-	return errors.Join(err, r.redispatch(ctx, current))
+	return errors.Join(err, r.redispatch(ctx, current, c.Run))
 }
 
 // finishParentCancel cancels a running child if its parent's cancel was interrupted (E8).
@@ -218,8 +218,8 @@ func failedBy(c claim.Claim) message.Event {
 
 // redispatch resends a task that no worker is running, if a resend is due. It writes the
 // count first, so that only one of several replicas sends. A crash between the two delays
-// the task until the next resend.
-func (r *reconciler) redispatch(ctx context.Context, current execution.Stored) error {
+// the task until the next resend. claimRun is ahead of the execution's run only after a restore.
+func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, claimRun int) error {
 	e := current.Execution
 	// A deferred task waits in the queue without a claim, and a resend would double it. The
 	// deadline limits how long a type that always defers can hide a task that was lost.
@@ -257,7 +257,7 @@ func (r *reconciler) redispatch(ctx context.Context, current execution.Stored) e
 	if err != nil {
 		return err
 	}
-	task := e.Task(e.Run, current.ETag)
+	task := e.Task(max(e.Run, claimRun), current.ETag)
 	task.Resent = true
 	m, err := task.Message(message.CopyMessageID(e.ExecutionID, rand.Text()), time.Now())
 	if err != nil {

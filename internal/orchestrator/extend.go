@@ -10,12 +10,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Extended returns e with the notAfter and deadline that the waits of its workflow have
-// extended. c is its claim, or nil.
+// Extended returns e with the notAfter that the waits of its workflow have extended. c is its claim, or nil.
 func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
-	if c != nil && c.Workflow != nil {
-		e.NotAfter, e.Deadline = c.LastsUntil(e.NotAfter), message.Latest(e.Deadline, c.Deadline)
-	}
+	e.NotAfter = c.LastsUntil(e.NotAfter)
 	return e
 }
 

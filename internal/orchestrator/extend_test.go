@@ -64,7 +64,7 @@ func TestReconcile_ResendsAWorkflowOnlyWhenItsTimerIsOverdue(t *testing.T) { // 
 			t.Fatalf("it was resent %d times, want 1", len(env.Sent()))
 		}
 		task, err := message.ParseTask(env.Sent()[0].Body)
-		if c := env.Claim("82f3"); err != nil || !task.NotAfter.Equal(c.NotAfter) || !task.Deadline.Equal(c.Deadline) {
+		if c := env.Claim("82f3"); err != nil || !task.NotAfter.Equal(c.NotAfter) || !task.Deadline.Equal(env.Load("82f3").Execution.Deadline) {
 			t.Errorf("task %+v, %v", task, err)
 		}
 	})

@@ -116,10 +116,8 @@ func outboxAge(entry execution.Entry, stored execution.Stored) time.Duration {
 	if entry.Signal != nil {
 		return stored.At.Sub(entry.Signal.At)
 	}
-	for _, n := range stored.Execution.History {
-		if n.Run == entry.Run { // the first note of a run started it
-			return stored.At.Sub(n.At)
-		}
+	if start := stored.Execution.StartOf(entry.Run); !start.IsZero() {
+		return stored.At.Sub(start)
 	}
 	return 0
 }

@@ -37,7 +37,7 @@ func TestSignal_WakesAWaitingWorkflow(t *testing.T) { // E10
 		}
 		m := env.Sent()[0]
 		task, err := message.ParseTask(m.Body)
-		if err != nil || !strings.HasPrefix(m.ID, "82f3/copy/") || task.Signals != 2 || !task.NotAfter.Equal(c.NotAfter) || !task.Deadline.Equal(c.Deadline) {
+		if err != nil || !strings.HasPrefix(m.ID, "82f3/copy/") || task.Signals != 2 || !task.NotAfter.Equal(c.NotAfter) || !task.Deadline.Equal(env.Load("82f3").Execution.Deadline) {
 			t.Errorf("wake-up %s: %+v, %v", m.ID, task, err)
 		}
 	})

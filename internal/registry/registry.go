@@ -6,9 +6,12 @@
 package registry
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
+
+	"oneeffect/internal/message"
 )
 
 const (
@@ -46,9 +49,10 @@ type Setup struct {
 	Type     string `json:"type,omitzero"`
 	TypeFrom string `json:"typeFrom,omitzero"`
 
-	Types       []string       `json:"types,omitempty"`       // of its handlers, sorted
-	Projections []Projection   `json:"projections,omitempty"` // their messages have receipts instead of claims
-	Requires    map[string]int `json:"requires,omitempty"`    // by type: the database format version, if above 1
+	Types       []string           `json:"types,omitempty"`           // of its handlers, sorted
+	Projections []Projection       `json:"projections,omitempty"`     // their messages have receipts instead of claims
+	Requires    map[string]int     `json:"requires,omitempty"`        // by type: the database format version, if above 1
+	Deadlines   map[string]float64 `json:"deadlineSeconds,omitempty"` // by type: the handler's own deadline, if it sets one
 }
 
 // Projection is one of a worker's projections.
@@ -132,4 +136,14 @@ func (f Fleet) Current(source string) []Registration {
 // UpgradeRequired returns the types whose tasks a worker postpones until taskctl upgrade has run.
 func (f Fleet) UpgradeRequired(s Setup) []string {
 	return slices.DeleteFunc(slices.Clone(s.Types), func(t string) bool { return s.Requires[t] <= max(f.Format, 1) })
+}
+
+// Deadline returns the longest deadline of the current handlers of a type, or 0 if it has none.
+func (f Fleet) Deadline(source, taskType string) (longest time.Duration) {
+	for _, r := range f.Current(source) {
+		if slices.Contains(r.Types, taskType) {
+			longest = max(longest, cmp.Or(time.Duration(r.Deadlines[taskType]*float64(time.Second)), message.DefaultDeadline))
+		}
+	}
+	return longest
 }

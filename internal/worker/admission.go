@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // Admission decides whether a worker may start a task now. It is called before the
@@ -23,8 +24,8 @@ type Admission interface {
 // Permit accompanies one admitted delivery, which may make any number of calls,
 // including none. It is used by one goroutine. Lookups are not reported.
 type Permit interface {
-	// Deadline is the task's deadline, as a pause of its type has moved it.
-	Deadline() time.Time
+	// Pause is the last pause or resume of the task's type, which moves its deadline.
+	Pause() typestate.Pause
 	// Before is called before each call or poll, and may block briefly to pace it. A positive
 	// wait skips the request and releases the claim for that long, at no cost in attempts.
 	Before(ctx context.Context, step handler.Step) (wait time.Duration)

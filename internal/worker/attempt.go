@@ -22,6 +22,7 @@ type attempt struct {
 	task     Task
 	handler  *handler.Handler  // nil if this worker has none for the type
 	key      journal.KeyWindow // shared by all steps of a fixed list
+	schedule claim.Schedule
 
 	flow     *flow            // set by acquire, if the handler is a workflow
 	permit   Permit           // set by admit; may be nil
@@ -30,12 +31,12 @@ type attempt struct {
 	expired  atomic.Bool      // set by tooLate
 	fenced   int64            // the fence under which a write was rejected, or 0
 
-	replayDeadline time.Time // set by restartDeadline, until a write has saved it
 	permitReturned bool
 }
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
 	a := &attempt{Worker: w, delivery: d, task: task, handler: w.Handlers[task.Type]}
+	a.schedule = claim.Schedule{Deadline: task.Deadline, NotAfter: task.NotAfter, QueuedAt: d.OriginalEnqueuedAt}
 	a.task.NotAfter = message.Latest(task.NotAfter, d.NotAfter)
 	if !task.Source.Expires {
 		a.delivery.ExpiresAt = time.Time{}
@@ -44,9 +45,8 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 	if a.handler == nil {
 		return a
 	}
-	if a.handler.Deadline > 0 {
-		a.task.Deadline = ownDeadline(task.Task, d.OriginalEnqueuedAt, a.handler.Deadline)
-	}
+	a.schedule.Length = a.handler.Deadline
+	a.task.Deadline = a.deadline(nil) // for admission
 	a.key.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
 		if step.Idempotent { // the whole call must fit into the window
@@ -98,7 +98,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.digits(), Origin: t.Origin},
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, NewKey: t.NewKey, Repair: t.Repair, Resubmitted: t.Resubmitted},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
-		Source:   t.Source, Deadline: a.forDeployment(a.runDeadline()), NotAfter: t.NotAfter,
+		Source:   t.Source, Deadline: a.forDeployment(a.deadline(nil)), NotAfter: t.NotAfter,
 		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID,
 		ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 	}

@@ -8,21 +8,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// deadline ends the free retries of the claim's run. A leftover message of an earlier
-// run does not know that deadline, so notAfter applies.
+// deadline ends the free retries of the claim's run. c is nil before the claim is acquired.
 func (a *attempt) deadline(c *claim.Claim) time.Time {
-	if a.task.Run < c.Run {
-		return a.task.NotAfter
+	s := a.schedule
+	if a.permit != nil {
+		s.Pause = a.permit.Pause()
 	}
-	return message.Latest(a.runDeadline(), message.Latest(c.Deadline, a.replayDeadline))
-}
-
-// runDeadline is the task's deadline, as a pause of its type has moved it.
-func (a *attempt) runDeadline() time.Time {
-	if a.permit == nil {
-		return a.task.Deadline
-	}
-	return a.permit.Deadline()
+	return s.DeadlineOf(c, a.delivery.BrokerNow())
 }
 
 // extendDeadline gives a task that has had an effect the time to finish, if it has spent
@@ -35,26 +27,14 @@ func (a *attempt) extendDeadline() {
 	}
 }
 
-// ownDeadline returns the deadline of a task whose handler sets its length. The orchestrator does
-// not know that length, and sends the start of the run plus the default. A deadline that has
-// reached notAfter, as on an existing queue, does not show the start.
-func ownDeadline(t message.Task, enqueued time.Time, length time.Duration) time.Time {
-	start := t.Deadline.Add(-message.DefaultDeadline)
-	if !t.Deadline.Before(t.NotAfter) {
-		start = enqueued
-	}
-	return start.Add(min(length, t.NotAfter.Sub(start)))
-}
-
-// restartDeadline starts the deadline of a replay on an existing queue, whose message is as old
+// restartDeadline starts the deadline of a replay that no execution has dated. Its message is as old
 // as the original.
 func (a *attempt) restartDeadline() {
 	if a.lease == nil || a.handler.Deadline == 0 || a.task.Source.HasExecution {
 		return
 	}
 	if current := a.lease.Claim(); current.Run > 1 && current.Starts == 1 && current.Pending.Retries == 0 { // its first attempt
-		a.replayDeadline = a.delivery.BrokerNow().Add(min(a.handler.Deadline, a.untilNotAfter()))
-		a.lease.Extend(a.replayDeadline)
+		a.lease.Extend(a.delivery.BrokerNow().Add(min(a.handler.Deadline, a.untilNotAfter())))
 	}
 }
 

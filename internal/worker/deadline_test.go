@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
@@ -21,8 +22,8 @@ func TestOwnDeadline_CountsFromTheStartOfTheRun(t *testing.T) {
 		"replay on the last day":   {21 * day, 20*day + 12*time.Hour, time.Hour, 20*day + 13*time.Hour},
 		"existing queue":           {21 * day, 0, time.Hour, time.Hour},
 	} {
-		task := message.Task{Deadline: zero.Add(test.sent), NotAfter: zero.Add(21 * day)}
-		if got := ownDeadline(task, zero.Add(test.enqueued), test.length).Sub(zero); got != test.want {
+		s := claim.Schedule{Deadline: zero.Add(test.sent), NotAfter: zero.Add(21 * day), QueuedAt: zero.Add(test.enqueued), Length: test.length}
+		if got := s.DeadlineOf(nil, zero).Sub(zero); got != test.want {
 			t.Errorf("%s: deadline after %v, want %v", name, got, test.want)
 		}
 	}

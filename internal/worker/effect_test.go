@@ -118,6 +118,7 @@ func TestReplay_NewKeyOnlyIfNothingCanHaveApplied(t *testing.T) { // C14
 			replay := taskOfRun(2)
 			replay.NewKey = true
 			b.deliverTask(t.Context(), replay, 1)
+			b.onExistingQueue()
 			b.drain(taskOfRun(1)) // a leftover message continues under the replay's key
 			b.wantCalls(" 82f3", " 82f3", test.key, test.key)
 		})

@@ -111,6 +111,15 @@ func (b *env) nonIdempotent() {
 	b.declared.Keyed, b.declared.KeyWindow, b.declared.Attempts = false, 0, 1
 }
 
+// onExistingQueue makes the worker treat its tasks as messages of an existing queue.
+func (b *env) onExistingQueue() {
+	b.Decode = func(ctx context.Context, d delivery.Delivery) (Task, error) {
+		task, err := DecodeTask(ctx, d)
+		task.Source, task.Origin = claim.ExistingQueue, &claim.Origin{Consumer: "orders", Key: "7"}
+		return task, err
+	}
+}
+
 // deliver hands the task to the worker, as the count-th delivery.
 func (b *env) deliver(ctx context.Context, count int) delivery.Settlement {
 	b.t.Helper()

@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // An expiry belongs to a message, not to its task (W9). An expired message acquires the claim
@@ -56,17 +57,14 @@ func (a *attempt) admitExpired(ctx context.Context, wait time.Duration) bool {
 	if c, err := a.Claims.Read(ctx, a.task.ExecutionID); err != nil || c != nil && (c.Effect() != journal.EffectNone || c.HasWaited()) {
 		return false
 	}
-	a.permit = closedPermit{deadline: a.task.Deadline, wait: wait}
+	a.permit = closedPermit{wait}
 	return true
 }
 
 // closedPermit allows no call and no poll.
-type closedPermit struct {
-	deadline time.Time
-	wait     time.Duration
-}
+type closedPermit struct{ wait time.Duration }
 
-func (p closedPermit) Deadline() time.Time                                { return p.deadline }
+func (closedPermit) Pause() typestate.Pause                               { return typestate.Pause{} }
 func (p closedPermit) Before(context.Context, handler.Step) time.Duration { return p.wait }
 func (closedPermit) Observe(handler.Step, handler.Outcome) bool           { return false }
 func (closedPermit) ObservePoll(handler.Step, handler.Outcome)            {}

@@ -274,36 +274,6 @@ func TestRetry_NeverDueAfterNotAfter(t *testing.T) { // W3 H25
 	}
 }
 
-// A leftover message of an earlier run may acquire the claim of the current run. Its own deadline
-// does not apply to that run.
-func TestDeadline_OfEarlierRunIsIgnored(t *testing.T) { // W3 E7
-	withEnv(t, func(t *testing.T, b *env) {
-		b.declared.KeyWindow = 7 * 24 * time.Hour
-		now := time.Now()
-		first := message.Task{ExecutionID: "82f3", Run: 1, Type: "t", Payload: jsontext.Value(`{}`), Deadline: now.Add(time.Minute), NotAfter: now.Add(21 * 24 * time.Hour)}
-		b.respond = func(context.Context, message.Call) message.Outcome {
-			return message.Outcome{Effect: message.EffectNotApplied, Description: "422"}
-		}
-		if s := b.deliverTask(t.Context(), first, 1); s.Action != delivery.DeadLetter {
-			t.Fatalf("%s, want run 1 failed", s.Action)
-		}
-		time.Sleep(time.Hour)
-		second := first
-		second.Run, second.Deadline = 2, time.Now().Add(24*time.Hour)
-		b.respond = func(context.Context, message.Call) message.Outcome {
-			return message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true, After: 10 * time.Minute}
-		}
-		s := b.deliverTask(t.Context(), second, 1)
-		time.Sleep(s.Delay)
-		if s = b.deliverTask(t.Context(), first, 2); s.Action != delivery.ScheduleRetry || s.Delay != 10*time.Minute {
-			t.Errorf("%s %s after %v, want run 2 retried later for as long as was asked", s.Action, s.Reason, s.Delay)
-		}
-		if current := b.stored(); current.Status != claim.StatusInProgress || current.Run != 2 || !current.Released {
-			t.Errorf("the claim is %s of run %d, released %t", current.Status, current.Run, current.Released)
-		}
-	})
-}
-
 // Retries end however the downstream fails.
 func TestRetry_AlwaysEnds(t *testing.T) { // C8 W3
 	for _, test := range []struct {

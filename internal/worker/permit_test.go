@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 )
 
 // fakeGate is an Admission that makes timeouts free.
@@ -28,7 +29,7 @@ func (g *fakeGate) Admit(context.Context, message.Task, delivery.Delivery) (Perm
 
 func (g *fakeGate) Before(context.Context, handler.Step) time.Duration { return g.wait }
 func (g *fakeGate) Done()                                              { g.permits-- }
-func (g *fakeGate) Deadline() time.Time                                { return time.Now().Add(time.Hour) }
+func (g *fakeGate) Pause() typestate.Pause                             { return typestate.Pause{} }
 func (g *fakeGate) ObservePoll(handler.Step, handler.Outcome)          {}
 func (g *fakeGate) Observe(_ handler.Step, o handler.Outcome) bool {
 	return o.Class == message.FailureTimeout

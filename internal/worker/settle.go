@@ -205,7 +205,7 @@ func (a *attempt) mark(s *delivery.Settlement, c *claim.Claim) {
 		return
 	}
 	s.Failed = delivery.FailedRun{Claim: c.ID, Run: c.Run, Consumer: a.task.Origin.Consumer}
-	if a.task.Resubmitted {
-		s.Run = min(a.task.Run, c.Run)
+	if a.task.Run != c.Run {
+		s.Run = c.Run // the run whose failure it reports (claim/C24)
 	}
 }

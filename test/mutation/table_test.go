@@ -243,9 +243,9 @@ var workerMutants = []mutant{
 		"worker.TestRetry_NeverDueAfterNotAfter",
 	},
 	{
-		"W3", "a run fails at the deadline of an earlier run", "worker/deadline.go",
-		`a.task.Run < c.Run`, `false`,
-		"worker.TestDeadline_OfEarlierRunIsIgnored",
+		"W3", "a run fails at the deadline of an earlier run", "claim/deadline.go",
+		`message.Latest(deadline, c.Deadline)`, `message.Latest(deadline, deadline)`,
+		"worker.TestLeftover_OnAnExistingQueueKeepsTheDeadlineOfTheReplay",
 	},
 	{
 		"W3", "unknown outcomes are not counted", "journal/decide.go",

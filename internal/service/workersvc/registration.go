@@ -15,11 +15,14 @@ func (s *Service) setup() registry.Setup {
 	c := s.cfg
 	setup := registry.Setup{
 		Service: registry.ServiceWorker, Queue: c.QueueName(), EventsTopic: c.EventsTopicName(), Format: registry.FormatTask,
-		Types: slices.Sorted(maps.Keys(s.handlers)), Requires: map[string]int{},
+		Types: slices.Sorted(maps.Keys(s.handlers)), Requires: map[string]int{}, Deadlines: map[string]float64{},
 	}
 	for name, h := range s.handlers {
 		if required, _ := h.Format(); required > message.Format1 {
 			setup.Requires[name] = required
+		}
+		if h.Deadline > 0 {
+			setup.Deadlines[name] = h.Deadline.Seconds()
 		}
 	}
 	if s.consumer == nil {

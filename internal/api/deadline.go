@@ -1,0 +1,27 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/registry"
+)
+
+// deadlineOf returns the deadline that a worker applies to an execution. c is its claim, or nil. If the
+// handler's registration or the pauses cannot be read, it is the deadline without them.
+func (srv *Server) deadlineOf(ctx context.Context, s execution.Stored, c *claim.Claim) time.Time {
+	e := s.Execution
+	schedule := claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run)}
+	if e.Status == execution.Running {
+		states, _ := srv.cachedTypeStates(ctx)
+		schedule.Pause = states.Pause(e.Type)
+	}
+	if (e.Status == execution.Running || e.Status == execution.Failed) && srv.Workers.Fleet != nil {
+		fleet, _ := srv.fleetCache.get("", workersTTL, func() (registry.Fleet, error) { return srv.Workers.Fleet(ctx) })
+		schedule.Length = fleet.Deadline(srv.Queue, e.Type)
+	}
+	return schedule.DeadlineOf(c, orchestrator.StoreTime(s))
+}

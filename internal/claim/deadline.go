@@ -1,0 +1,43 @@
+package claim
+
+import (
+	"cmp"
+	"time"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
+)
+
+// Schedule is what the deadline of a run depends on, apart from its claim.
+type Schedule struct {
+	Deadline, NotAfter time.Time     // as the execution or the message states them
+	QueuedAt           time.Time     // when the run's message was first enqueued
+	Length             time.Duration // the handler's own deadline; zero for the default
+	Pause              typestate.Pause
+}
+
+// DeadlineOf returns when a task stops waiting for its downstream, for the worker and for the API.
+// c is its claim, or nil.
+func (s Schedule) DeadlineOf(c *Claim, now time.Time) time.Time {
+	deadline := s.Deadline
+	if s.Length > 0 {
+		deadline = s.start().Add(min(s.Length, message.TaskLifetime))
+	}
+	deadline = s.Pause.Deadline(deadline, now, cmp.Or(s.Length, message.DefaultDeadline))
+	if c != nil {
+		deadline = message.Latest(deadline, c.Deadline)
+	}
+	if notAfter := c.LastsUntil(s.NotAfter); notAfter.Before(deadline) {
+		return notAfter
+	}
+	return deadline
+}
+
+// start returns when the run started. The orchestrator does not know the handler's length, and states
+// the start plus the default. A deadline that has reached notAfter, as on an existing queue, hides it.
+func (s Schedule) start() time.Time {
+	if s.Deadline.Before(s.NotAfter) {
+		return s.Deadline.Add(-message.DefaultDeadline)
+	}
+	return s.QueuedAt
+}
