@@ -34,12 +34,15 @@ func TestSignal_RepeatedKeySignalsOnce(t *testing.T) {
 			env.Post(approval, `{"a":2}`, http.StatusUnprocessableEntity, "another value", "Idempotency-Key", "evt_1")
 		}
 		env.Fixture.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Entity: "claims", Operation: "create"}, Do: "answer", Status: http.StatusForbidden})
-		env.Post(approval, `{"a":1,"b":2}`, http.StatusAccepted, "", "Idempotency-Key", "evt_1")
+		for range 2 {
+			env.Post(approval, `{"a":1,"b":2}`, http.StatusServiceUnavailable, "may still take effect", "Idempotency-Key", "evt_1")
+		}
 		if len(env.Outbox()) != 1 {
 			t.Fatal("the signal is not in the outbox")
 		}
-		repeat()
 		env.Fixture.Disarm("outage")
+		repeat()
+		wantSignals(env, 1, 0) // without the relay
 		env.RelayFor(2 * time.Minute)
 		repeat()
 		env.Deliver(apitest.Completion("82f3", etag, "sha256:one"), 1)
@@ -96,6 +99,13 @@ func TestSignal_RequiresARunningTaskAndFormat3(t *testing.T) {
 }
 
 func TestSignal_AdvisesAReplayOnlyIfOneCouldHelp(t *testing.T) {
+	timedOut := func(reason string) func(*claim.Claim) {
+		return func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Append(journal.Entry{Name: "approval", Kind: journal.KindTimeout})
+			c.Fail(journal.Failure{Reason: reason, Outcome: journal.EffectNone})
+		}
+	}
 	undoing := func(c *claim.Claim) { apitest.AwaitsApproval(c); c.Edit().Undoing = "declined" }
 	for name, test := range map[string]struct {
 		claim  func(*claim.Claim)
@@ -103,12 +113,14 @@ func TestSignal_AdvisesAReplayOnlyIfOneCouldHelp(t *testing.T) {
 		after  time.Duration
 		text   string
 	}{
-		"failed":             {apitest.AwaitsApproval, true, 0, "replay or resolve it"},
-		"compensating":       {undoing, false, 0, "its compensations have started"},
-		"failed, and undone": {undoing, true, 0, "its compensations have started"},
-		"not a workflow":     {func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{}} }, true, 0, "HandleWorkflow"},
-		"parent cancelled":   {func(c *claim.Claim) { c.CancelRequested = true }, true, 0, "cancelled"},
-		"too old":            {apitest.Released, true, message.TaskLifetime + time.Hour, "past its notAfter"},
+		"failed":                  {apitest.AwaitsApproval, true, 0, "replay or resolve it"},
+		"timed out":               {timedOut(message.WorkflowFailed), true, 0, "timed out, and a replay gives it the same recorded results"},
+		"timed out, then stopped": {timedOut(message.WorkflowStopped), true, 0, "timed out, which a replay does not undo"},
+		"compensating":            {undoing, false, 0, "its compensations have started"},
+		"failed, and undone":      {undoing, true, 0, "its compensations have started"},
+		"not a workflow":          {func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{}} }, true, 0, "HandleWorkflow"},
+		"parent cancelled":        {func(c *claim.Claim) { c.CancelRequested = true }, true, 0, "cancelled"},
+		"too old":                 {apitest.Released, true, message.TaskLifetime + time.Hour, "past its notAfter"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -137,4 +149,29 @@ func TestSignal_RequiresSubmitOrOperate(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestSignal_IsRejectedIfTheTaskCompletesFirst(t *testing.T) { // E10
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "batch"}, Do: "delay", Delay: control.Duration(2 * time.Second)})
+		time.AfterFunc(time.Second, func() { env.PutClaim("82f3", apitest.Completed) })
+		env.Post(approval, "", http.StatusConflict, "its task is COMPLETED")
+		wantSignals(env, 0, 0)
+	})
+}
+
+func TestSignal_ThatIsNeverConsumedLeavesAWarning(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", apitest.AwaitsApproval)
+		env.Post("/v1/executions/82f3/signals/aproval", "", http.StatusAccepted, "")
+		if warnings := env.View("82f3").Warnings; len(warnings) > 0 {
+			t.Errorf("while a wait may still consume it: %q", warnings)
+		}
+		env.Post("/v1/executions/82f3/cancel", "{}", http.StatusOK, "", "If-Match", "*")
+		if warnings := env.View("82f3").Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], `signal "aproval" was accepted but not consumed`) {
+			t.Errorf("warnings: %q", warnings)
+		}
+	})
 }

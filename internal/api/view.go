@@ -164,6 +164,9 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
 	v.warn(c.Warning)
+	if v.Status != execution.Running {
+		v.warnOfSignals(c)
+	}
 	r := c.Result
 	if v.Status == execution.Failed && c.Status == claim.StatusFailed {
 		v.FailedStep = c.StepToResolve()
@@ -181,6 +184,18 @@ func (v *View) addClaim(c *claim.Claim) {
 	}
 	if v.Result != nil && v.Result.Digest == r.Digest {
 		v.Result.Value, v.Result.Omitted = r.Value, r.Omitted
+	}
+}
+
+// warnOfSignals names the signals that the workflow has not read, including those that a repair withholds.
+func (v *View) warnOfSignals(c *claim.Claim) {
+	for _, s := range c.Unconsumed() {
+		v.warn(fmt.Sprintf("signal %q was accepted but not consumed: it came after its wait had ended, or the task never waited for it", s.Name))
+	}
+	for _, s := range c.Signals {
+		if c.Withholds(s) {
+			v.warn(fmt.Sprintf("signal %q was sent before the payload was repaired, and was not consumed after that", s.Name))
+		}
 	}
 }
 

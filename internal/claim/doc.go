@@ -49,7 +49,8 @@
 //	C16  A workflow calls a step only after a confirmed write has stored every earlier result and
 //	     named that step as pending. A function that differs from the journal makes no call.
 //	C17  A signal is stored once, and at most one wait consumes it. A workflow never waits for
-//	     a stored signal unless a wake-up is due, or the relay still owes one.
+//	     a stored signal unless a wake-up is due, or the relay still owes one. A wait times out only
+//	     after a write has shown that no signal was stored in time.
 //	C18  A workflow's message is dropped only if the claim waits or has failed, and another message
 //	     acquired it last. If that one's worker lost its lock and died before it scheduled the
 //	     retry, the reconciler resends the task. The claim outlasts its last timer, and a message

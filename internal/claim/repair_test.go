@@ -82,7 +82,7 @@ func TestRepair_StartsAnEmptyJournalUnderNewKeys(t *testing.T) { // C20
 	if s.Kind != claim.Acquired || next.Fingerprint != "sha256:new" || len(next.Workflow.Entries) > 0 || next.Key("82f3", "") == old.Key("82f3", "") {
 		t.Fatalf("%v: %+v", s.Kind, next)
 	}
-	if signal, arrived := next.SignalAt(0, "vote"); arrived || !next.HasSignal("consumed") {
+	if signal, arrived := next.SignalAt(0, "vote"); arrived || next.FindSignal("consumed") == nil {
 		t.Errorf("the first wait gets %q of %+v", signal.ID, next.Signals)
 	}
 	if want := (claim.Repair{Run: 2, At: requested, Fingerprint: old.Fingerprint, By: "ada"}); len(next.Repairs) != 1 || next.Repairs[0] != want {
@@ -95,7 +95,7 @@ func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) { // C20
 	for run, want := range map[int]bool{1: false, 2: true, 3: true} {
 		signal := journal.Signal{ID: "1", Name: "vote", Run: run}
 		store := func(c *claim.Claim) *claim.Claim {
-			next, _, _ := claim.Signal(c, executionFor(request()), signal, policy)
+			next, _ := claim.Signal(c, executionFor(request()), signal, policy)
 			return &next
 		}
 		repair := func(c *claim.Claim) *claim.Claim {

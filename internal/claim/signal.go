@@ -11,15 +11,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxSignals and maxSignalBytes keep a claim storable. The orchestrator checks the journal's lower
-// limits before it accepts a signal, but does not see those that are still in its outbox.
+// maxSignals and maxSignalBytes keep a claim storable. AcceptsSignal applies the journal's lower limits,
+// but release 5082a43 has accepted signals that are still in the outbox without counting them.
 const (
 	maxSignals     = 4 * journal.MaxSignals
 	maxSignalBytes = 2 * journal.MaxValues
 )
-
-// ErrTooManySignals rejects a signal that would make its claim too large.
-var ErrTooManySignals = fmt.Errorf("%w: the claim has no room for another signal", message.ErrRefused)
 
 // AcceptsSignal returns why the claim shows that a new signal would be of no use, or nil. c may be nil.
 func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
@@ -34,6 +31,11 @@ func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 		return errors.New("it or its parent was cancelled, so no workflow would read the signal: check the id")
 	case c.Workflow != nil && c.Workflow.Undoing != "":
 		return errors.New("its compensations have started, so it reads no more signals, even after a replay: let them finish, then check its effect")
+	case c.Run >= e.Run && c.FunctionFailed():
+		return fmt.Errorf("its workflow function has returned an error%s, and a replay gives it the same recorded results, so it would not read the signal: "+
+			"check its effect, and submit a new execution for what remains", afterTimeout(c, s.Name))
+	case c.Run >= e.Run && c.Status == StatusFailed && c.TimedOut(s.Name):
+		return fmt.Errorf("it is FAILED%s, which a replay does not undo: the signal is of use only if the workflow waits for it again after a replay", afterTimeout(c, s.Name))
 	case c.Workflow == nil && c.Plan.Steps != nil && c.Run >= e.Run:
 		return fmt.Errorf("the handler of type %q is not a workflow, so it reads no signals: check the id, or register the type with HandleWorkflow", e.TaskType)
 	case !c.RoomForSignal(len(s.Value)):
@@ -42,10 +44,17 @@ func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 	return nil
 }
 
+func afterTimeout(c *Claim, name string) string {
+	if !c.TimedOut(name) {
+		return ""
+	}
+	return fmt.Sprintf(" after its wait for signal %q timed out", name)
+}
+
 // Signal decides how to store a signal in the claim of an execution, once (C17). current is
 // the stored claim, or nil. As with Cancel, a holder is not fenced: its next write conflicts,
 // and it finds the signal when it reads back.
-func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim, write bool, err error) {
+func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim, write bool) {
 	if current != nil {
 		next = *current
 	} else { // fence 0: no worker has held it. A scheduled task may start long after the signal
@@ -58,17 +67,14 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 	for _, stored := range next.Signals {
 		size += len(stored.Value)
 	}
-	switch {
-	case next.Status == StatusCompleted, next.Status == StatusCancelled, next.HasSignal(s.ID):
-		return next, false, nil
-	case len(next.Signals) >= maxSignals, size > maxSignalBytes:
-		return next, false, ErrTooManySignals
+	if next.Status == StatusCompleted || next.Status == StatusCancelled || next.FindSignal(s.ID) != nil || len(next.Signals) >= maxSignals || size > maxSignalBytes {
+		return next, false
 	}
 	next.Signals = append(slices.Clip(next.Signals), s)
 	if next.NeedsWakeUp() {
 		next.NotBefore = time.Time{}
 	}
-	return next, true, nil
+	return next, true
 }
 
 // NeedsWakeUp reports whether the workflow's signal has arrived and no worker has noticed.
@@ -78,14 +84,26 @@ func (c *Claim) NeedsWakeUp() bool {
 	return waiting != nil && waiting.Reason == WaitSignal && c.Signalled()
 }
 
-// Signal stores a signal and returns the claim. Repeating it is harmless. The caller must
-// send a wake-up if the claim NeedsWakeUp.
-func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (Claim, error) {
+// Signal stores a signal if the claim can take it, and returns the claim. Repeating it is harmless.
+// The caller must send a wake-up if the claim NeedsWakeUp.
+func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (*Claim, error) {
 	current, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
-		return Signal(current, e, s, m.Policy)
+		next, write := Signal(current, e, s, m.Policy)
+		return next, write, nil
 	})
 	if err != nil {
-		return Claim{}, fmt.Errorf("store signal %q in claim %s: %w", s.Name, e.ID, err)
+		return nil, fmt.Errorf("store signal %q in claim %s: %w", s.Name, e.ID, err)
 	}
-	return current, nil
+	return &current, nil
+}
+
+// FindSignal returns the stored signal with the given id, or nil. c may be nil.
+func (c *Claim) FindSignal(id string) *journal.Signal {
+	if c == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(c.Signals, func(s journal.Signal) bool { return s.ID == id }); i >= 0 {
+		return &c.Signals[i]
+	}
+	return nil
 }

@@ -1,7 +1,6 @@
 package claim_test
 
 import (
-	"errors"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,9 +20,9 @@ func vote(id string) journal.Signal { return journal.Signal{ID: id, Name: "vote"
 
 func signalled(t *testing.T, c *claim.Claim, id string) claim.Claim {
 	t.Helper()
-	next, _, err := claim.Signal(c, executionFor(request()), vote(id), policy)
-	if err != nil {
-		t.Fatal(err)
+	next, _ := claim.Signal(c, executionFor(request()), vote(id), policy)
+	if next.FindSignal(id) == nil {
+		t.Fatalf("the claim lacks signal %s", id)
 	}
 	return next
 }
@@ -49,7 +48,7 @@ func TestSignal_IsStoredOnceDespiteLostResponses(t *testing.T) { // C17
 func TestSignal_EndsOnlyItsOwnWait(t *testing.T) { // C17
 	c := charged(t)
 	waitFor(&c, day)
-	other, _, _ := claim.Signal(&c, executionFor(request()), journal.Signal{ID: "1", Name: "other"}, policy)
+	other, _ := claim.Signal(&c, executionFor(request()), journal.Signal{ID: "1", Name: "other"}, policy)
 	if other.NeedsWakeUp() || !other.NotBefore.Equal(c.NotBefore) {
 		t.Errorf("after another signal it is due at %v", other.NotBefore)
 	}
@@ -89,8 +88,8 @@ func TestSignal_IsKeptForAReplayButNotAfterTheEnd(t *testing.T) {
 	for status, want := range map[claim.Status]bool{claim.StatusFailed: true, claim.StatusCompleted: false, claim.StatusCancelled: false} {
 		c := charged(t)
 		c.Status = status
-		if next, write, err := claim.Signal(&c, executionFor(request()), vote("1"), policy); write != want || err != nil || next.NeedsWakeUp() {
-			t.Errorf("%s: written %t, %v", status, write, err)
+		if next, write := claim.Signal(&c, executionFor(request()), vote("1"), policy); write != want || next.NeedsWakeUp() {
+			t.Errorf("%s: written %t", status, write)
 		}
 	}
 }
@@ -98,19 +97,19 @@ func TestSignal_IsKeptForAReplayButNotAfterTheEnd(t *testing.T) {
 func TestSignal_OutlastsTheScheduleOfItsTask(t *testing.T) { // C17
 	e := executionFor(request())
 	e.NotAfter = e.Now.Add(90*day + message.TaskLifetime)
-	if c, _, _ := claim.Signal(nil, e, vote("1"), policy); time.Duration(c.TTL)*time.Second != 90*day+policy.Retention {
+	if c, _ := claim.Signal(nil, e, vote("1"), policy); time.Duration(c.TTL)*time.Second != 90*day+policy.Retention {
 		t.Errorf("retained for %d s", c.TTL)
 	}
 }
 
 func TestSignal_NeverMakesAClaimTooLarge(t *testing.T) {
 	for _, value := range []string{"1", strings.Repeat("1", journal.MaxValue)} {
-		c, err := charged(t), error(nil)
-		for err == nil && len(c.Signals) < 10*journal.MaxSignals {
-			c, _, err = claim.Signal(&c, claim.Execution{}, journal.Signal{ID: claim.Nonce(), Value: value}, policy)
+		c, write := charged(t), true
+		for write && len(c.Signals) < 10*journal.MaxSignals {
+			c, write = claim.Signal(&c, claim.Execution{}, journal.Signal{ID: claim.Nonce(), Value: value}, policy)
 		}
-		if !errors.Is(err, claim.ErrTooManySignals) || c.RoomForSignal(len(value)) || len(c.Signals)*len(value) > 1<<20 {
-			t.Errorf("after %d signals of %d bytes: %v", len(c.Signals), len(value), err)
+		if write || c.RoomForSignal(len(value)) || len(c.Signals)*len(value) > 1<<20 {
+			t.Errorf("after %d signals of %d bytes, it accepts another: %t", len(c.Signals), len(value), write)
 		}
 	}
 }

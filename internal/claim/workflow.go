@@ -142,6 +142,13 @@ func (c *Claim) correctable(step string) bool {
 		slices.IndexFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.IsStep() && e.Name == step }) == len(c.Workflow.Entries)-1
 }
 
+// FunctionFailed reports whether the run has failed because the workflow function returned an error,
+// and left no step for a replay to call again.
+func (c *Claim) FunctionFailed() bool {
+	_, pending := c.PendingStep()
+	return c.Workflow != nil && c.Failure != nil && !pending && (c.Failure.Reason == message.WorkflowFailed || c.Failure.Reason == message.DownstreamRejected)
+}
+
 // SuspendedUntil returns when the timer of a waiting workflow is due, or the zero time.
 func (c *Claim) SuspendedUntil() time.Time {
 	if w := c.WaitingFor(); w != nil && (w.Reason == WaitSleeping || w.Reason == WaitSignal) {

@@ -21,11 +21,10 @@ const WhyUncompensated = "its compensations have finished, but an applied step h
 func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 	w, reason := c.Workflow, c.Failure.Reason
 	step, pending := c.PendingStep()
-	returned := !pending && (reason == message.WorkflowFailed || reason == message.DownstreamRejected)
 	switch {
-	case returned && w.Undoing != "":
+	case c.FunctionFailed() && w.Undoing != "":
 		return Inert, WhyUncompensated
-	case returned:
+	case c.FunctionFailed():
 		return Safe, "the workflow function returned an error: a replay gives it the same recorded results, so it fails again unless the function has changed"
 	case !pending && w.LacksValue() && c.Resolved(c.StepToResolve()):
 		return Safe, fmt.Sprintf("the workflow cannot use the value that step %q was resolved with: resolve that step again by name, with the same reference and the right value", c.StepToResolve())

@@ -106,13 +106,13 @@ func WorkflowOf(c *claim.Claim) *Workflow {
 	if c.Workflow == nil && len(c.Signals) == 0 {
 		return nil
 	}
-	w, consumed := &Workflow{}, map[string]bool{}
+	w := &Workflow{}
 	if c.Workflow != nil {
 		for i, stored := range c.Workflow.Entries {
 			e := entryOf(stored, c.Resolutions)
 			if stored.Kind == journal.KindSignal || stored.Kind == journal.KindIgnored {
 				s, _ := c.SignalAt(i, stored.Name)
-				e.Value, e.SentBy, consumed[s.ID] = jsonValue(s.Value), s.By, true
+				e.Value, e.SentBy = jsonValue(s.Value), s.By
 			}
 			if undone := w.entryAt(stored.Undoes); undone != nil {
 				e.Undoes, undone.Outcome, undone.CompensatedBy = undone.Name, outcomeCompensated, append(undone.CompensatedBy, e.Name)
@@ -121,10 +121,8 @@ func WorkflowOf(c *claim.Claim) *Workflow {
 		}
 		w.Pending, w.Compensating = w.pendingOf(c), c.Workflow.Undoing
 	}
-	for _, s := range c.Signals {
-		if !consumed[s.ID] && !c.Withholds(s) {
-			w.Signals = append(w.Signals, Signal{Name: s.Name, Value: jsonValue(s.Value), SentAt: s.At, SentBy: s.By})
-		}
+	for _, s := range c.Unconsumed() {
+		w.Signals = append(w.Signals, Signal{Name: s.Name, Value: jsonValue(s.Value), SentAt: s.At, SentBy: s.By})
 	}
 	return w
 }

@@ -19,17 +19,6 @@ type Signal struct {
 	Run   int       `json:"run,omitzero"` // of the execution, when the orchestrator accepted it
 }
 
-// HasSignal reports whether the signal with the given id is stored.
-func (j *Journal) HasSignal(id string) bool { return j.FindSignal(id) != nil }
-
-// FindSignal returns the stored signal with the given id, or nil.
-func (j *Journal) FindSignal(id string) *Signal {
-	if i := slices.IndexFunc(j.Signals, func(s Signal) bool { return s.ID == id }); i >= 0 {
-		return &j.Signals[i]
-	}
-	return nil
-}
-
 // RoomForSignal reports whether another signal of the given size fits the limits.
 func (j *Journal) RoomForSignal(size int) bool {
 	for _, s := range j.Signals {
@@ -59,6 +48,30 @@ func (j *Journal) SignalAt(index int, name string) (Signal, bool) {
 	return Signal{}, false
 }
 
+// Unconsumed returns the signals that no wait has consumed, apart from those that a repair withholds.
+func (j *Journal) Unconsumed() (signals []Signal) {
+	consumed := map[string]int{}
+	for _, e := range j.entries() {
+		if e.Kind == KindSignal || e.Kind == KindIgnored {
+			consumed[e.Name]++
+		}
+	}
+	for _, s := range j.Signals {
+		if j.Withholds(s) {
+			continue
+		}
+		if consumed[s.Name]--; consumed[s.Name] < 0 {
+			signals = append(signals, s)
+		}
+	}
+	return signals
+}
+
+// TimedOut reports whether a wait for the named signal has timed out.
+func (j *Journal) TimedOut(name string) bool {
+	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Kind == KindTimeout && e.Name == name })
+}
+
 // Withholds reports whether a signal was accepted before the last repair. It may approve the
 // replaced payload, so no wait consumes it.
 func (j *Journal) Withholds(s Signal) bool { return s.Run < j.SignalsFrom }
@@ -73,14 +86,20 @@ func (j *Journal) Signalled() bool {
 	return arrived
 }
 
+// WaitsFor reports whether a wait with the name and kind of w is pending.
+func (j *Journal) WaitsFor(w Timer) bool {
+	pending := j.Workflow.Wait
+	return pending != nil && pending.Name == w.Name && pending.Kind == w.Kind
+}
+
 // EndOfWait decides whether a wait is over, and returns the kind of its entry. A signal that
 // was accepted after the timeout does not win because a worker was late: it stays for a later wait.
 func (j *Journal) EndOfWait(w Timer, now time.Time) (kind Kind, s Signal, over bool) {
-	due := !now.Before(w.Until)
+	due, started := !now.Before(w.Until), j.WaitsFor(w)
 	if w.Kind == KindSleep {
 		return KindSleep, s, due
 	}
-	if s, arrived := j.SignalAt(len(j.Workflow.Entries), w.Name); arrived && (!due || !s.At.After(w.Until)) {
+	if s, arrived := j.SignalAt(len(j.Workflow.Entries), w.Name); arrived && (!due || !started || !s.At.After(w.Until)) {
 		return KindSignal, s, true
 	}
 	return KindTimeout, s, due

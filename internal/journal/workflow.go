@@ -124,6 +124,14 @@ func hash(text string, bytes int) string {
 	return hex.EncodeToString(sum[:bytes])
 }
 
+// entries returns those of the workflow, or none for a fixed list.
+func (j *Journal) entries() []Entry {
+	if j.Workflow == nil {
+		return nil
+	}
+	return j.Workflow.Entries
+}
+
 // Edit returns the workflow for a change that no copy of the journal sees.
 func (j *Journal) Edit() *Workflow {
 	w := *j.Workflow

@@ -51,8 +51,8 @@
 //	    succeeds only after marking the claim of the task or of every child. The relay
 //	    finishes an interrupted cancel. No child of a cancelled parent runs again: its
 //	    replay is rejected, and its marked claim stops a replay that was already accepted.
-//	E10 An accepted signal reaches the claim once, unless the task completes or is cancelled
-//	    first. Its outbox entry is deleted only after a waiting workflow's wake-up is sent.
+//	E10 A signal is accepted only once the claim has it. After an error, the relay or a repeat
+//	    stores it. Its outbox entry is deleted only after a waiting workflow's wake-up is sent.
 //	E11 An execution, its payload and its parent are retained for as long as its workflow
 //	    lasts, and its messages and replays use the claim's notAfter. The reconciler neither
 //	    resends nor fails a workflow that waits, and does not read it again during a long wait.

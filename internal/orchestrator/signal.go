@@ -28,8 +28,8 @@ type SignalRequest struct {
 	By    string
 }
 
-// Signal commits a signal as an outbox entry, and delivers it (E10). created is false if an
-// earlier request with the same name and key was accepted, even if the execution has finished since.
+// Signal commits a signal as an outbox entry, and succeeds once the claim shows it (E10). created is false
+// if an earlier request with the same name and key committed it, even if the execution has finished since.
 func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest) (s journal.Signal, created bool, err error) {
 	if s, err = req.signal(); err != nil {
 		return s, false, err
@@ -37,37 +37,95 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 	if err := o.CheckUpgrade(ctx, message.Format3, "signals"); err != nil {
 		return s, false, err
 	}
-	var lost bool // the response to a write, which may have been applied
+	op := signalling{Orchestrator: o, id: id, signal: s, hasKey: req.Key != ""}
+	err = op.run(ctx)
+	if _, rejected := errors.AsType[Rejection](err); err == nil || rejected || !op.written && !op.repeated {
+		return op.signal, op.written, err
+	}
+	o.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", id), slog.Any("err", err))
+	advice := "repeat the request with the same Idempotency-Key"
+	if !op.hasKey {
+		advice = "without an Idempotency-Key, a repeat is a second signal, so check the execution first"
+	}
+	return op.signal, false, Rejection{Incomplete, fmt.Sprintf("signal %q may still take effect, but Cosmos DB has not confirmed that the workflow has it: %s", s.Name, advice)}
+}
+
+// signalling is one request for a signal.
+type signalling struct {
+	*Orchestrator
+	id     string
+	signal journal.Signal
+	hasKey bool
+
+	written  bool // this request has or may have committed the entry
+	repeated bool // an earlier request has
+}
+
+func (op *signalling) run(ctx context.Context) error {
 	for range maxConflicts {
-		current, err := o.Store.LoadLatest(ctx, id)
+		current, err := op.Store.LoadLatest(ctx, op.id)
 		if err != nil {
-			return s, false, err
+			return err
 		}
-		s.At, s.Run = StoreTime(current), current.Execution.Run
-		e, entry := current.Execution, execution.SignalEntry(id, current.Execution.Run, s)
-		c, earlier, err := o.findSignal(ctx, entry, req.Key != "" || lost)
+		e := current.Execution
+		op.signal.At, op.signal.Run = StoreTime(current), e.Run
+		entry := execution.SignalEntry(op.id, e.Run, op.signal)
+		pending, c, err := op.find(ctx, entry)
 		if err != nil {
-			return s, false, err
+			return err
 		}
-		if earlier != nil {
-			return *earlier, lost, checkRepeat(e, c, *earlier, s)
+		if earlier := cmp.Or(c.FindSignal(op.signal.ID), pending.Signal); earlier != nil {
+			err, op.signal, op.repeated = checkRepeat(e, c, *earlier, op.signal), *earlier, true
+			if err != nil || pending.Signal == nil {
+				return err
+			}
+			return op.deliver(ctx, current, pending)
 		}
-		note, refusal := execution.Signal(Extended(e, c), s, time.Now().UTC())
+		note, refusal := execution.Signal(Extended(e, c), op.signal, time.Now().UTC())
 		if refusal == nil || e.Status == execution.Failed { // the claim may show that a replay would not help
-			refusal = cmp.Or(c.AcceptsSignal(claimFacts(e), s), refusal)
+			refusal = cmp.Or(c.AcceptsSignal(claimFacts(e), op.signal), refusal)
 		}
 		if refusal != nil {
-			return s, false, Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: %v", id, refusal)}
+			return cannotSignal(op.id, refusal)
 		}
-		if current.ETag, err = o.Store.Signal(ctx, entry, note); err == nil {
-			return s, true, o.deliverNow(ctx, current, entry)
+		current.ETag, err = op.Store.Signal(ctx, entry, note)
+		op.written = op.written || err == nil || errors.Is(err, message.ErrUnknown)
+		if err == nil {
+			return op.deliver(ctx, current, entry)
 		}
 		if !needsRead(err) && !errors.Is(err, message.ErrExists) {
-			return s, false, err
+			return err
 		}
-		lost = lost || errors.Is(err, message.ErrUnknown)
 	}
-	return s, false, fmt.Errorf("signal %s: gave up after %d write conflicts: %w", id, maxConflicts, message.ErrTransient)
+	return fmt.Errorf("signal %s: gave up after %d write conflicts: %w", op.id, maxConflicts, message.ErrTransient)
+}
+
+// find returns the outbox entry of an earlier request, or the zero value, and the claim, or nil. A
+// signal moves from the outbox to the claim, so it reads them in that order.
+func (op *signalling) find(ctx context.Context, entry execution.Entry) (pending execution.Entry, c *claim.Claim, err error) {
+	if op.hasKey || op.written {
+		if pending, err = op.Store.LoadEntry(ctx, entry); ignoreNotFound(err) != nil {
+			return pending, nil, err
+		}
+	}
+	c, err = op.ReadClaim(ctx, op.id)
+	return pending, c, err
+}
+
+// deliver succeeds if the claim has the signal. The relay then sends any wake-up that has failed.
+func (op *signalling) deliver(ctx context.Context, current execution.Stored, entry execution.Entry) error {
+	stored, err := op.deliverSignal(observe.WithTraceparent(ctx, current.Execution.TraceParent), current, entry)
+	if stored && err != nil {
+		op.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", op.id), slog.Any("err", err))
+		return nil
+	}
+	return err
+}
+
+const signalNotDelivered = "signal delivery failed; the outbox relay will retry"
+
+func cannotSignal(id string, why error) error {
+	return Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: %v", id, why)}
 }
 
 // signal validates the request.
@@ -93,21 +151,6 @@ func (r SignalRequest) signal() (journal.Signal, error) {
 	return journal.Signal{ID: base64.RawURLEncoding.EncodeToString(digest[:16]), Name: r.Name, Value: string(value), By: r.By}, nil
 }
 
-// findSignal returns the claim, or nil, and the signal of an earlier request with the entry's
-// ID, or nil. A signal moves from the outbox to the claim, so it reads them in that order.
-func (o *Orchestrator) findSignal(ctx context.Context, entry execution.Entry, mayExist bool) (*claim.Claim, *journal.Signal, error) {
-	if mayExist {
-		if stored, err := o.Store.LoadEntry(ctx, entry); !errors.Is(err, message.ErrNotFound) {
-			return nil, stored.Signal, err
-		}
-	}
-	c, err := o.ReadClaim(ctx, entry.ExecutionID)
-	if c == nil {
-		return nil, nil, err
-	}
-	return c, c.FindSignal(entry.Signal.ID), nil
-}
-
 // checkRepeat rejects a request that uses the key of a signal with another value, or of one that
 // a repair withholds. earlier may be s itself, once that is stored.
 func checkRepeat(e execution.Execution, c *claim.Claim, earlier, s journal.Signal) error {
@@ -119,73 +162,4 @@ func checkRepeat(e execution.Execution, c *claim.Claim, earlier, s journal.Signa
 		return nil
 	}
 	return Rejection{IDReused, fmt.Sprintf("this Idempotency-Key was used for signal %q with another value: use a new key only if this is a separate signal", s.Name)}
-}
-
-// deliverNow delivers a signal that was just committed. It returns only a Rejection, because
-// the relay repairs any other failure.
-func (o *Orchestrator) deliverNow(ctx context.Context, current execution.Stored, entry execution.Entry) error {
-	err := o.deliverSignal(observe.WithTraceparent(ctx, current.Execution.TraceParent), current, entry)
-	if _, rejected := errors.AsType[Rejection](err); err == nil || rejected {
-		return err
-	}
-	o.Log.LogAttrs(ctx, slog.LevelWarn, "signal delivery failed; the outbox relay will retry", slog.String("task", entry.ExecutionID), slog.Any("err", err))
-	return nil
-}
-
-// relaySignal delivers a signal whose request has ended, so that no caller can be told of a Rejection.
-func (o *Orchestrator) relaySignal(ctx context.Context, current execution.Stored, entry execution.Entry) error {
-	err := o.deliverSignal(ctx, current, entry)
-	if _, rejected := errors.AsType[Rejection](err); rejected {
-		o.Log.LogAttrs(ctx, slog.LevelError, "signal dropped", slog.String("task", entry.ExecutionID), slog.Any("err", err))
-		return nil
-	}
-	return err
-}
-
-// deliverSignal writes a signal into the claim, wakes the workflow if it waits for it, and only
-// then deletes the entry. It is safe to repeat. A signal that the claim can never take is
-// deleted too, with a Rejection.
-func (o *Orchestrator) deliverSignal(ctx context.Context, current execution.Stored, entry execution.Entry) error {
-	ctx, cancel := o.followUp(ctx)
-	defer cancel()
-	e, s := current.Execution, *entry.Signal
-	if e.Status == execution.Completed || e.Status == execution.Cancelled {
-		return o.Store.DeleteEntry(ctx, entry) // a FAILED execution keeps the signal for its replay
-	}
-	var rejection error
-	c, err := o.Claims.Signal(ctx, claimFacts(e), s)
-	if errors.Is(err, claim.ErrTooManySignals) {
-		rejection, err = Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: its claim has no room for signal %q: send fewer or smaller signals", e.ExecutionID, s.Name)}, nil
-	} else if stored := c.FindSignal(s.ID); stored != nil {
-		rejection = checkRepeat(e, &c, *stored, s) // a stale read may have hidden it from findSignal
-	}
-	if err == nil && c.NeedsWakeUp() {
-		err = o.sendWakeUp(ctx, current, &c)
-	}
-	if err == nil {
-		err = o.Store.DeleteEntry(ctx, entry)
-	}
-	if err != nil {
-		return err
-	}
-	return rejection
-}
-
-// sendWakeUp sends a message that continues a workflow. It never starts a run or creates a claim.
-func (o *Orchestrator) sendWakeUp(ctx context.Context, current execution.Stored, c *claim.Claim) error {
-	e := Extended(current.Execution, c)
-	if e.Run < c.RepairedIn() { // a worker would drop a wake-up with the replaced payload (claim/C21)
-		return fmt.Errorf("wake workflow %s: %w: it was repaired after it was read", e.ExecutionID, message.ErrTransient)
-	}
-	e.RunAt, e.Asserted, e.NewKey = time.Time{}, false, false
-	task := e.Task(c.Run, current.ETag)
-	task.Signals = len(c.Signals)
-	m, err := task.Message(message.CopyMessageID(e.ExecutionID, rand.Text()), time.Now())
-	if err == nil {
-		err = o.sendTask(ctx, e, m)
-	}
-	if err != nil {
-		return fmt.Errorf("wake workflow %s: %w", e.ExecutionID, err)
-	}
-	return nil
 }

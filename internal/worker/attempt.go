@@ -132,6 +132,7 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 	switch {
 	case d.Action == journal.Complete:
 		state, err = a.complete(ctx, d.Result)
+		a.logUnconsumed(ctx, &state.Claim)
 	case d.Action == journal.Fail:
 		state, err = a.lease.Fail(ctx, d.Failure)
 	case d.Pause.KeepLease: // the start stays counted, as after a crash

@@ -161,6 +161,13 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	a.Log.LogAttrs(ctx, level, "handled", attrs...)
 }
 
+// logUnconsumed warns of the signals of a task that this delivery has completed.
+func (a *attempt) logUnconsumed(ctx context.Context, c *claim.Claim) {
+	if signals := c.Unconsumed(); len(signals) > 0 {
+		a.logStep(ctx, slog.LevelWarn, "signal not consumed", signals[0].Name, slog.Int("signals", len(signals)))
+	}
+}
+
 // reportNotRun counts, traces and logs a message that this worker cannot run, now or ever.
 func (w *Worker) reportNotRun(ctx context.Context, level slog.Level, d delivery.Delivery, s delivery.Settlement, description string) {
 	w.Log.LogAttrs(ctx, level, "message not processed",

@@ -48,3 +48,11 @@ func TestWorkflow_ValueThatACorrectedFunctionReadsCannotBeResolved(t *testing.T)
 		}
 	})
 }
+
+func TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout(t *testing.T) { // C17
+	withFlow(t, "a #s", func(_ *testing.T, f *flowEnv) {
+		f.during = func(string) { f.signal("s", "true") }
+		f.receive("m")
+		f.expect("complete, completed true;: a")
+	})
+}

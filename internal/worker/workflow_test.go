@@ -19,7 +19,7 @@ import (
 //
 //	a    an idempotent step     !a   a non-idempotent step    -a  a compensation
 //	~a   an hour's sleep        @a   an hour's wait for a signal, which must be true or false
-//	?a   step a, if Patched     .    return an error
+//	?a   step a, if Patched     .    return an error          #a  @a, with a timeout of zero
 type flowEnv struct {
 	*env
 	task     message.Task
@@ -53,7 +53,7 @@ func (f *flowEnv) deploy(program string) {
 	workflow := func(ask handler.Ask, _ handler.Call) (o handler.Outcome, err error) {
 		o.Kind = handler.Applied
 		for word := range strings.FieldsSeq(program) {
-			name := strings.TrimLeft(word, "!-~@?")
+			name := strings.TrimLeft(word, "!-~@#?")
 			r := handler.Request{Kind: handler.AskStep, Step: step(name, word[0] != '!'), Wait: time.Hour}
 			switch word[0] {
 			case '.':
@@ -62,6 +62,9 @@ func (f *flowEnv) deploy(program string) {
 				r.Kind = handler.AskCompensate
 			case '~':
 				r.Kind = handler.AskSleep
+			case '#':
+				r.Wait = 0
+				fallthrough
 			case '@':
 				r.Kind, r.Read = handler.AskSignal, func(r message.StepResult) error {
 					if text := string(r.Value); text != "true" && text != "false" {
@@ -117,8 +120,9 @@ func (f *flowEnv) signal(name, value string) claim.Claim {
 	c, err := f.another("orchestrator").Claims.Signal(f.t.Context(), e, journal.Signal{ID: claim.Nonce(), Name: name, Value: value, At: time.Now()})
 	if err != nil {
 		f.t.Error(err)
+		return claim.Claim{}
 	}
-	return c
+	return *c
 }
 
 // expect checks the last settlement, the claim's state and every call so far.

@@ -34,19 +34,25 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 		return handler.Reply{TimedOut: e.Kind == journal.KindTimeout}, proceed
 	}
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
-	pending := current.Workflow.Wait
-	started := pending != nil && pending.Name == w.Name && pending.Kind == w.Kind
+	started := current.WaitsFor(w)
 	if w.Until = now.Add(max(r.Wait, 0)); started {
-		w.Until = pending.Until
+		w.Until = current.Workflow.Wait.Until
 	}
 	if d := f.checkWait(w, now); d.Action != journal.Continue {
 		return handler.Reply{}, d
 	}
-	for {
+	for saved := false; ; {
 		current = f.lease.Claim()
 		kind, signal, over := current.EndOfWait(w, now)
 		if !over {
 			return handler.Reply{}, f.suspend(w, now)
+		}
+		if kind == journal.KindTimeout && !saved { // only a write reveals a signal that was stored since the last one (claim/C17)
+			if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {
+				return handler.Reply{}, journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: message.Clip(err.Error(), journal.MaxSummary)}}
+			}
+			saved = true
+			continue
 		}
 		if kind == journal.KindSignal {
 			if err := readSignal(r, signal); err != nil {

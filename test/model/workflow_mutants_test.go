@@ -12,7 +12,7 @@ import (
 // flowRules are what a mutant of a workflow can replace. The worker is the product's, so a
 // mutant alters what that reads, writes or settles.
 type flowRules struct {
-	signal  func(*claim.Claim, claim.Execution, journal.Signal, claim.Policy) (claim.Claim, bool, error)
+	signal  func(*claim.Claim, claim.Execution, journal.Signal, claim.Policy) (claim.Claim, bool)
 	wakes   func(*claim.Claim) bool
 	resolve func(claim.Claim, claim.ResolveRequest, string, claim.Policy) (claim.Claim, bool, error)
 	read    func(*claim.Claim)
@@ -66,8 +66,8 @@ var flowMutants = []struct {
 	}, compensations, 1, stepSkipped},
 	{"the holder ignores a cancel", reading(func(c *claim.Claim) { c.CancelRequested = false }), compensations, 1, calledAfterCancel},
 	{"a repeated signal is stored again", func(r *flowRules) {
-		r.signal = func(current *claim.Claim, e claim.Execution, s journal.Signal, p claim.Policy) (claim.Claim, bool, error) {
-			if current != nil && current.HasSignal(s.ID) {
+		r.signal = func(current *claim.Claim, e claim.Execution, s journal.Signal, p claim.Policy) (claim.Claim, bool) {
+			if current.FindSignal(s.ID) != nil {
 				s.ID += " again"
 			}
 			return claim.Signal(current, e, s, p)

@@ -222,10 +222,7 @@ func (m *flowModel) relay(s flowState, i int) {
 		return func(t *flowState) {
 			id := strconv.Itoa(i)
 			signal := journal.Signal{ID: id, Name: signalName, Value: id, At: at(t.hour).Add(time.Minute)}
-			next, write, err := m.rules.signal(m.claims.get(t.cur.claim), m.execution(t), signal, flowPolicy)
-			if err != nil {
-				m.t.Fatal(err)
-			}
+			next, write := m.rules.signal(m.claims.get(t.cur.claim), m.execution(t), signal, flowPolicy)
 			if write {
 				m.update(t, next)
 			}

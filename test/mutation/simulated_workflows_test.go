@@ -22,6 +22,6 @@ var workflowHistoryMutants = []mutant{
 	},
 	{
 		invariants: workflows + "WINS", description: "a signal is not written into a waiting claim", file: "claim/signal.go",
-		original: `next.HasSignal(s.ID):`, replacement: `next.HasSignal(s.ID), next.Workflow != nil && next.Workflow.Wait != nil:`,
+		original: `next.FindSignal(s.ID) != nil`, replacement: `next.FindSignal(s.ID) != nil || next.Workflow != nil && next.Workflow.Wait != nil`,
 	},
 }

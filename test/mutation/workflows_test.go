@@ -14,7 +14,7 @@ var workflowMutants = []mutant{
 	},
 	{
 		"C17", "a repeated signal is stored again", "claim/signal.go",
-		`, next.HasSignal(s.ID):`, `:`,
+		` || next.FindSignal(s.ID) != nil`, ``,
 		"claim.TestSignal_IsStoredOnceDespiteLostResponses",
 	},
 	{

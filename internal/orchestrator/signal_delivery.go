@@ -1,0 +1,85 @@
+package orchestrator
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// relaySignal delivers a signal whose request has ended, so that no caller can be told of a Rejection.
+func (o *Orchestrator) relaySignal(ctx context.Context, current execution.Stored, entry execution.Entry) error {
+	_, err := o.deliverSignal(ctx, current, entry)
+	if _, rejected := errors.AsType[Rejection](err); rejected {
+		o.Log.LogAttrs(ctx, slog.LevelWarn, "signal dropped", slog.String("task", entry.ExecutionID), slog.Any("err", err))
+		return nil
+	}
+	return err
+}
+
+// deliverSignal writes a signal into the claim, wakes the workflow if it waits for it, and only
+// then deletes the entry. It is safe to repeat. A signal that the claim can never take is
+// deleted too, with a Rejection.
+func (o *Orchestrator) deliverSignal(ctx context.Context, current execution.Stored, entry execution.Entry) (stored bool, err error) {
+	ctx, cancel := o.followUp(ctx)
+	defer cancel()
+	c, rejection := o.storeSignal(ctx, current.Execution, *entry.Signal)
+	if _, rejected := errors.AsType[Rejection](rejection); rejection != nil && !rejected {
+		return false, rejection
+	}
+	if c != nil && c.NeedsWakeUp() {
+		err = o.sendWakeUp(ctx, current, c)
+	}
+	if err == nil {
+		err = o.Store.DeleteEntry(ctx, entry)
+	}
+	if rejection != nil && err == nil {
+		return false, rejection
+	}
+	return rejection == nil, err
+}
+
+// storeSignal returns the claim, or nil, and no error only if it has the signal. A FAILED execution
+// keeps the signal for its replay.
+func (o *Orchestrator) storeSignal(ctx context.Context, e execution.Execution, s journal.Signal) (c *claim.Claim, err error) {
+	why := fmt.Errorf("it is %s, so no workflow would read the signal: check the id", e.Status)
+	if e.Status == execution.Completed || e.Status == execution.Cancelled {
+		c, err = o.ReadClaim(ctx, e.ExecutionID)
+	} else if c, err = o.Claims.Signal(ctx, claimFacts(e), s); err == nil {
+		why = c.AcceptsSignal(claimFacts(e), s)
+	}
+	switch stored := c.FindSignal(s.ID); {
+	case err != nil:
+		return nil, err
+	case stored == nil:
+		return c, cannotSignal(e.ExecutionID, why)
+	default:
+		return c, checkRepeat(e, c, *stored, s) // a stale read may have hidden an earlier request
+	}
+}
+
+// sendWakeUp sends a message that continues a workflow. It never starts a run or creates a claim.
+func (o *Orchestrator) sendWakeUp(ctx context.Context, current execution.Stored, c *claim.Claim) error {
+	e := Extended(current.Execution, c)
+	if e.Run < c.RepairedIn() { // a worker would drop a wake-up with the replaced payload (claim/C21)
+		return fmt.Errorf("wake workflow %s: %w: it was repaired after it was read", e.ExecutionID, message.ErrTransient)
+	}
+	e.RunAt, e.Asserted, e.NewKey = time.Time{}, false, false
+	task := e.Task(c.Run, current.ETag)
+	task.Signals = len(c.Signals)
+	m, err := task.Message(message.CopyMessageID(e.ExecutionID, rand.Text()), time.Now())
+	if err == nil {
+		err = o.sendTask(ctx, e, m)
+	}
+	if err != nil {
+		return fmt.Errorf("wake workflow %s: %w", e.ExecutionID, err)
+	}
+	return nil
+}
