@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/internal/concurrency"
@@ -28,7 +28,7 @@ type Cancellation struct {
 	Until  time.Time `json:"until,omitzero"`
 	Reason string    `json:"reason,omitzero"`
 	DryRun bool      `json:"dryRun,omitzero"`
-	After  string    `json:"after,omitzero"` // the continuation of the Cosmos DB query
+	After  string    `json:"after,omitzero"` // where the last page ended
 }
 
 // CancellationPage reports one page of a bulk cancel.
@@ -55,23 +55,19 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 	allowTime(w, bulkTimeout)
 	ctx, stop := context.WithTimeout(r.Context(), bulkTimeout)
 	defer stop()
-	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{req.Type}, Since: req.Since.Truncate(time.Second)}
-	running, after, err := srv.Views.Older(ctx, nextSecond(req.Until), filter, req.After, maxListPage)
+	running, after, err := srv.cancellable(ctx, req)
 	if errors.Is(err, message.ErrRefused) && req.After != "" {
 		return problem{InvalidRequest, "the continuation is invalid or has expired: start again without after"}
 	} else if err != nil {
 		return err
 	}
-	running = slices.DeleteFunc(running, func(s execution.Summary) bool { // the query compares whole seconds
-		return s.CreatedAt.Before(req.Since) || !s.CreatedAt.Before(req.Until)
-	})
 	page := CancellationPage{DryRun: req.DryRun, Until: req.Until, Results: make([]CancelResult, len(running))}
 	_ = concurrency.ForEach(len(running), cancelConcurrency, func(i int) error { // errors are results
 		page.Results[i] = CancelResult{Execution: running[i], Result: deadletter.Done}
 		if req.DryRun {
 			return nil
 		}
-		if err := srv.Orchestrator.CancelInBulk(ctx, running[i].ExecutionID, by); err != nil {
+		if err := srv.Orchestrator.CancelInBulk(ctx, running[i], by); err != nil {
 			page.Results[i].Result, page.Results[i].Detail = cancelOutcome(err), srv.problemFor(ctx, r.URL.Path, err).detail
 		}
 		return nil
@@ -80,6 +76,50 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 		page.Next = &req
 	}
 	return writeJSON(w, http.StatusOK, page)
+}
+
+// cancellable returns the next page of the tasks that a bulk cancel covers. It lists their states in the
+// order in which a task passes through them, so that none escapes by moving on.
+func (srv *Server) cancellable(ctx context.Context, req Cancellation) (page []execution.Summary, next string, err error) {
+	inOutbox := func(lane execution.Lane) func(string) ([]execution.Summary, string, error) {
+		return func(after string) ([]execution.Summary, string, error) {
+			found, next, err := srv.Orchestrator.UnstoppedIn(ctx, lane, req.Type, execution.Cursor(after))
+			return found, string(next), err
+		}
+	}
+	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{req.Type}, Since: req.Since.Truncate(time.Second)}
+	states := []struct {
+		prefix string // of its continuation
+		list   func(after string) ([]execution.Summary, string, error)
+	}{
+		{"children:", inOutbox(execution.LaneTasks)},
+		{"", func(after string) ([]execution.Summary, string, error) {
+			return srv.Views.Older(ctx, nextSecond(req.Until), filter, after, maxListPage)
+		}},
+		{"cancels:", inOutbox(execution.LaneCancels)},
+	}
+	first, after := 0, ""
+	for i, state := range states { // the longest prefix wins
+		if rest, ok := strings.CutPrefix(req.After, state.prefix); ok && rest != "" && (after == "" || len(rest) < len(after)) {
+			first, after = i, rest
+		}
+	}
+	listed := map[string]bool{}
+	for _, state := range states[first:] {
+		var found []execution.Summary
+		if found, after, err = state.list(after); err != nil {
+			return nil, "", err
+		}
+		for _, s := range found {
+			if !listed[s.ExecutionID] && !s.CreatedAt.Before(req.Since) && s.CreatedAt.Before(req.Until) { // a query compares whole seconds
+				page, listed[s.ExecutionID] = append(page, s), true
+			}
+		}
+		if after != "" {
+			return page, state.prefix + after, nil
+		}
+	}
+	return page, "", nil
 }
 
 // cancelOutcome is Skipped for an execution that has finished since the query.

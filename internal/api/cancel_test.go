@@ -2,11 +2,15 @@ package api_test
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/test/fixture/apitest"
@@ -62,6 +66,75 @@ func TestCancelAll_RejectsAnIncompleteSelection(t *testing.T) {
 			`{"type":"t","dryRun":true,"after":"x"}`:                    "start again",
 		} {
 			env.Post("/v1/cancellations", body, http.StatusBadRequest, want)
+		}
+	})
+}
+
+// cancelType cancels every page of a type, and counts the results.
+func cancelType(env *apitest.Env, req api.Cancellation) map[deadletter.Outcome]int {
+	env.T.Helper()
+	counts := map[deadletter.Outcome]int{}
+	for next := &req; next != nil; {
+		body, err := json.Marshal(next)
+		env.Fixture.Must(err)
+		page := apitest.Decode[api.CancellationPage](env.T, env.Do(http.MethodPost, "/v1/cancellations", string(body)), http.StatusOK)
+		for _, r := range page.Results {
+			counts[r.Result]++
+		}
+		next = page.Next
+	}
+	return counts
+}
+
+func TestCancelAll_CoversChildrenThatDoNotExistYet(t *testing.T) { // E8
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.ArmExecutions(control.Rule{Name: "outage", Match: control.Match{Operation: "create"}, Do: "answer", Status: http.StatusForbidden})
+		for _, id := range []string{"a", "b"} {
+			tasks := strings.Repeat(`{"type":"t"},`, 70) + `{"type":"other"}`
+			env.Post("/v1/executions", `{"executionId":"`+id+`","tasks":[`+tasks+`]}`, http.StatusCreated, "")
+		}
+		env.Fixture.Disarm("outage")
+		time.Sleep(time.Second)
+		req := api.Cancellation{Type: "t", Reason: "wrong mailing", Until: time.Now(), DryRun: true}
+		time.Sleep(time.Second)
+		planned := cancelType(env, req)
+		req.DryRun = false
+		if done := cancelType(env, req); planned[deadletter.Done] != 140 || !maps.Equal(done, planned) {
+			t.Errorf("planned %v, done %v, want 140", planned, done)
+		}
+		env.RelayFor(5 * time.Minute)
+		if sent := env.Sent(); len(sent) != 2 || len(env.Outbox()) > 0 {
+			t.Errorf("%d tasks were sent and %d entries are left, want only the 2 tasks of the other type", len(sent), len(env.Outbox()))
+		}
+	})
+}
+
+func TestCancelAll_CoversAChildThatWasStoredAfterItsEnd(t *testing.T) { // E8
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "create"}, Do: "answer", Status: http.StatusForbidden, Times: 1})
+		env.Post("/v1/executions", `{"executionId":"a","tasks":[{"type":"t"}]}`, http.StatusCreated, "")
+		req := api.Cancellation{Type: "t", Reason: "wrong mailing", Until: time.Now().Add(time.Second)}
+		env.RelayFor(2 * time.Minute)
+		if done := cancelType(env, req); len(env.Sent()) != 1 || done[deadletter.Done] != 1 {
+			t.Errorf("%d tasks were sent, and the results are %v", len(env.Sent()), done)
+		}
+	})
+}
+
+func TestCancelAll_RepeatFinishesAnInterruptedCancel(t *testing.T) { // E8
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		time.Sleep(time.Second)
+		req := api.Cancellation{Type: "t", Reason: "wrong mailing"}
+		outage := env.Fixture.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims", Operation: "create"}, Do: "answer", Status: http.StatusForbidden})
+		for range 2 {
+			if done := cancelType(env, req); done[deadletter.Failed] != 1 {
+				t.Errorf("while the claim cannot be written: %v", done)
+			}
+		}
+		env.Fixture.Disarm(outage)
+		if done, again := cancelType(env, req), cancelType(env, req); done[deadletter.Done] != 1 || len(again) > 0 || env.Claim("82f3").Status != claim.StatusCancelled {
+			t.Errorf("afterwards: %v, then %v", done, again)
 		}
 	})
 }

@@ -29,6 +29,11 @@ func Cancel(current *Claim, age time.Duration, e Execution, owner string, p Poli
 	return cancelled(old, owner, p), true
 }
 
+// Stopped reports whether the claim can authorise no further call, in any run.
+func (c *Claim) Stopped() bool {
+	return c.CancelRequested || c.Status == StatusCancelled || c.Status == StatusCompleted
+}
+
 // cancelled finishes a claim that no worker holds. An earlier run's Failure stays,
 // as the record of its effect.
 func cancelled(old Claim, owner string, p Policy) Claim {

@@ -109,7 +109,7 @@ func (a *app) cancelAll(ctx context.Context, selection client.Cancellation) (err
 	fmt.Fprintf(a.Stderr, "cancel: %d %s, %d skipped, %d failed\n", total.Done, done, total.Skipped, total.Failed)
 	switch {
 	case total.Failed > 0:
-		return command.Failed(errors.New("some executions could not be cancelled"), "run the same command again; cancel one that is listed as CANCELLED but may still run by its id")
+		return command.Failed(errors.New("some executions could not be cancelled"), "run the same command again")
 	case total.DryRun && total.Done > 0 && selection.Until.IsZero():
 		fmt.Fprintf(a.Stderr, "to leave out executions that are submitted from now on, add --until %s\n", total.Until.Format(time.RFC3339Nano))
 	}

@@ -73,11 +73,11 @@ func ChildEntry(parentID, child string) Entry {
 // TypeOrchestration is the type of a parent execution. It is not a valid task type.
 const TypeOrchestration = "+orchestration"
 
-// NewChild returns the execution of one of e's children.
-func (e Execution) NewChild(child string, now time.Time) (Execution, error) {
+// NewChild returns the execution of one of e's children. It was submitted with e, however late it is stored.
+func (e Execution) NewChild(child string) (Execution, error) {
 	for _, c := range e.Children {
 		if c.ExecutionID == child {
-			created := New(child, c.Type, c.Payload, c.Request, now)
+			created := New(child, c.Type, c.Payload, c.Request, e.CreatedAt)
 			created.ParentID, created.TraceParent, created.Key = e.ExecutionID, e.TraceParent, e.Key
 			created.KeyFromValues = e.KeyFromValues
 			created.Deadline, created.NotAfter, created.RunAt = e.Deadline, e.NotAfter, e.RunAt

@@ -213,13 +213,13 @@ func TestParent_LimitsChildrenAndID(t *testing.T) {
 			t.Errorf("an id of %d characters: %v", length, err)
 		}
 		if valid {
-			started, err := e.NewChild(e.Children[89].ExecutionID, now)
+			started, err := e.NewChild(e.Children[89].ExecutionID)
 			if err != nil || started.ParentID != e.ExecutionID || !started.NotAfter.Equal(e.NotAfter) || len(started.ExecutionID) > 96 {
 				t.Errorf("the last child: %+v, %v", started, err)
 			}
 		}
 	}
-	if _, err := newParent(t, 1).NewChild("82f3:1", now); err == nil {
+	if _, err := newParent(t, 1).NewChild("82f3:1"); err == nil {
 		t.Error("got an execution for an unknown child")
 	}
 }

@@ -107,8 +107,9 @@ type Summary struct {
 	Reason      string    `json:"reason,omitzero"` // of its failure
 	ETag        ETag      `json:"etag"`
 
-	IdleUntil time.Time `json:"-"` // as in Stored: its workflow is suspended until about then
-	Caller    string    `json:"-"`
+	IdleUntil   time.Time `json:"-"` // as in Stored: its workflow is suspended until about then
+	Caller      string    `json:"-"`
+	UnstartedIn string    `json:"-"` // the parent of a child that has no execution yet
 }
 
 // Filter selects executions with any of the statuses and any of the types. An empty list

@@ -30,7 +30,7 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 	defer stop()
 	if err := o.stopWork(ctx, stored.Execution); err != nil {
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "cancellation incomplete; the outbox relay will retry", slog.String("task", id), slog.Any("err", err))
-		return stored, Rejection{Incomplete, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed: repeat the cancel"}
+		return stored, Rejection{Incomplete, "the execution is CANCELLED, but its task may still run because a write to Cosmos DB failed, which may still take effect: repeat the cancel"}
 	}
 	if written && o.publish != nil {
 		o.queueNotice(ctx, notice, subjectOf(stored.Execution))
@@ -38,20 +38,6 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 		_ = o.Store.DeleteEntry(ctx, notice) // otherwise the relay deletes it
 	}
 	return stored, nil
-}
-
-// noticeCredits is the cost of a notification in a topic that has three filters.
-const noticeCredits = 4
-
-// CancelInBulk is Cancel at the pace of a bulk command.
-func (o *Orchestrator) CancelInBulk(ctx context.Context, id string, by execution.Operator) (err error) {
-	if o.publish != nil { // otherwise a cancel sends nothing
-		err = o.pace(ctx, noticeCredits)
-	}
-	if err == nil {
-		_, err = o.Cancel(ctx, id, by, nil)
-	}
-	return err
 }
 
 func (o *Orchestrator) cancelling(by execution.Operator, match Precondition) operation {
@@ -134,12 +120,11 @@ func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent executi
 		if !errors.Is(err, message.ErrNotFound) {
 			return stored.Execution, err
 		}
-		now := time.Now().UTC()
-		child, err := parent.NewChild(id, now)
+		child, err := parent.NewChild(id)
 		if err != nil {
 			return child, err
 		}
-		change, _, err := execution.Cancel(child, by, now)
+		change, _, err := execution.Cancel(child, by, time.Now().UTC())
 		if err != nil {
 			return child, err
 		}

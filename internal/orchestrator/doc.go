@@ -49,7 +49,8 @@
 //	    discarded run are removed, after a restart too.
 //	E8  A cancel requires If-Match. It writes the execution with an outbox entry, and
 //	    succeeds only after marking the claim of the task or of every child. The relay
-//	    finishes an interrupted cancel. No child of a cancelled parent runs again: its
+//	    finishes an interrupted cancel. A bulk cancel also covers the children and the
+//	    interrupted cancels that are still in the outbox. No child of a cancelled parent runs again: its
 //	    replay is rejected, and its marked claim stops a replay that was already accepted.
 //	E10 A signal is accepted only once the claim has it. After an error, the relay or a repeat
 //	    stores it. Its outbox entry is deleted only after a waiting workflow's wake-up is sent.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
@@ -37,7 +36,7 @@ func (o *Orchestrator) startChild(ctx context.Context, parent execution.Executio
 	if parent.Status != execution.Running {
 		return o.Store.DeleteEntry(ctx, entry)
 	}
-	child, err := parent.NewChild(entry.Child, time.Now().UTC())
+	child, err := parent.NewChild(entry.Child)
 	if err != nil {
 		return err
 	}

@@ -63,16 +63,20 @@ func (s relaySource) Survey(ctx context.Context) (survey relay.Survey[execution.
 
 func (s relaySource) Page(ctx context.Context, lane execution.Lane, cursor string) ([]unsent, string, error) {
 	entries, next, err := s.o.Store.UnsentIn(ctx, lane, s.o.RelayAge, execution.Cursor(cursor))
+	return s.o.withLoaders(ctx, entries), string(next), err
+}
+
+func (o *Orchestrator) withLoaders(ctx context.Context, entries []execution.Entry) []unsent {
 	load := map[string]func() (execution.Stored, error){} // the entries of a fan-out share one read
 	page := make([]unsent, len(entries))
 	for i, entry := range entries {
 		id := entry.ExecutionID
 		if load[id] == nil {
-			load[id] = readOnce(func() (execution.Stored, error) { return s.o.Store.Load(ctx, id) })
+			load[id] = readOnce(func() (execution.Stored, error) { return o.Store.Load(ctx, id) })
 		}
 		page[i] = unsent{entry, load[id]}
 	}
-	return page, string(next), err
+	return page
 }
 
 // Reserve is false if another replica has the entry. Any other failure risks only a duplicate.
