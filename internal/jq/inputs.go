@@ -28,7 +28,7 @@ func (in Inputs) Check(e *Expr) error {
 	r.query(query)
 	for _, name := range r.fields {
 		if !slices.Contains(in.Fields, name) {
-			return fmt.Errorf("the input has no field %s: did you mean %s? The fields are %s", selector(name), in.suggest(name), in)
+			return fmt.Errorf("the input has no field %s: did you mean %s? The fields are %s", Selector(name), in.suggest(name), in)
 		}
 	}
 	return nil
@@ -40,18 +40,19 @@ func (in Inputs) String() string { return "." + strings.Join(in.Fields, ", .") }
 func (in Inputs) suggest(name string) string {
 	for _, field := range in.Fields {
 		if strings.EqualFold(field, strings.ReplaceAll(name, "_", "")) {
-			return selector(field) + " or " + selector(in.Data) + selector(name)
+			return Selector(field) + " or " + Selector(in.Data) + Selector(name)
 		}
 	}
 	if name == "body" {
-		return selector(in.Data)
+		return Selector(in.Data)
 	}
-	return selector(in.Data) + selector(name)
+	return Selector(in.Data) + Selector(name)
 }
 
 var identifier = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
-func selector(name string) string {
+// Selector returns the jq path of a field.
+func Selector(name string) string {
 	if identifier.MatchString(name) {
 		return "." + name
 	}
@@ -131,6 +132,9 @@ func (r *rootReads) index(i *gojq.Index) {
 
 // constantName returns the name in .a, ."a" or .["a"].
 func constantName(i *gojq.Index) (string, bool) {
+	if i == nil {
+		return "", false
+	}
 	name := i.Str
 	if s := i.Start; !i.IsSlice && s != nil && s.Term != nil && s.Term.Type == gojq.TermTypeString && len(s.Term.SuffixList) == 0 {
 		name = s.Term.Str

@@ -41,14 +41,23 @@ type Expr struct {
 }
 
 // Compile parses and compiles an expression.
-func Compile(source string) (*Expr, error) { return compile(source, false) }
+func Compile(source string) (*Expr, error) { return compile(source, nil) }
 
-// CompileStrict is like Compile, but a plain path such as .a.b must exist where it
-// is the whole expression, an object's value or part of a string. jq would silently
+// CompileStrict is like Compile, but a plain path such as .a["b-c"][0] must exist where
+// it is the whole expression, an object's value or part of a string. jq would silently
 // produce null. An explicit null in the input exists, and .a.b? is optional.
-func CompileStrict(source string) (*Expr, error) { return compile(source, true) }
+func CompileStrict(source string) (*Expr, error) {
+	return compile(source, func(*gojq.Query) bool { return true })
+}
 
-func compile(source string, strict bool) (*Expr, error) {
+// CompileKey is like CompileStrict for an expression that identifies a message. It requires
+// only the paths that gojq prints as bare names and indexes, which excludes .a1.b. Stored
+// claims have keys with "null" for any other missing path: never change its results.
+func CompileKey(source string) (*Expr, error) {
+	return compile(source, func(path *gojq.Query) bool { return !strings.ContainsAny(path.String(), ` "(`) })
+}
+
+func compile(source string, requires func(path *gojq.Query) bool) (*Expr, error) {
 	if strings.TrimSpace(source) == "" {
 		return nil, errors.New("invalid jq expression: it is empty")
 	}
@@ -60,8 +69,8 @@ func compile(source string, strict bool) (*Expr, error) {
 		return nil, fmt.Errorf("invalid jq expression: %w", err)
 	}
 	e := &Expr{source: source, query: query, reads: needOf(query)}
-	if strict {
-		requirePaths(query)
+	if requires != nil {
+		requirePaths(query, requires)
 	}
 	p, err := newProgram(query)
 	if err != nil {

@@ -12,7 +12,11 @@ func evaluate(t *testing.T, source string, strict bool) (string, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := compile(source, strict)
+	compile := Compile
+	if strict {
+		compile = CompileStrict
+	}
+	e, err := compile(source)
 	if err != nil {
 		return "", err
 	}

@@ -64,13 +64,21 @@ func (e *Expr) MayRead(path ...string) bool {
 	return n != nil
 }
 
-// NamedFields returns, sorted, the names that the expression certainly looks up in a field
-// of its input. It errs towards fewer.
-func (e *Expr) NamedFields(field string) []string {
-	if e.reads == nil || e.reads.fields[field] == nil {
-		return nil
+// NamedFields returns, sorted, the names that the expression looks up in a field of its
+// input. It errs towards fewer.
+func (e *Expr) NamedFields(field string) (names []string) {
+	if e.reads != nil && e.reads.fields[field] != nil {
+		names = slices.Collect(maps.Keys(e.reads.fields[field].fields))
 	}
-	return slices.Sorted(maps.Keys(e.reads.fields[field].fields))
+	visitSource(e, func(t *gojq.Term) { // in syntax that needOf does not follow
+		if first, _ := constantName(t.Index); first == field && len(t.SuffixList) > 0 {
+			if name, ok := constantName(t.SuffixList[0].Index); ok && e.MayRead(field, name) {
+				names = append(names, name)
+			}
+		}
+	})
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // needOf returns what a query needs of its input.
@@ -103,7 +111,7 @@ func (n *need) query(q *gojq.Query) *need {
 	case gojq.OpAnd, gojq.OpOr:
 		operand = surface
 	case gojq.OpEq, gojq.OpNe:
-		if q.Right.String() == "null" {
+		if q.Left.String() == "null" || q.Right.String() == "null" {
 			operand = surface
 		}
 	case gojq.OpAdd, gojq.OpSub, gojq.OpMul, gojq.OpDiv, gojq.OpMod, gojq.OpGt, gojq.OpLt, gojq.OpGe, gojq.OpLe:

@@ -28,7 +28,7 @@ type native = func(Value, []Value) Value
 var machineState = []string{"stack", "paths", "scopes", "values", "forks", "args"}
 
 func newProgram(query *gojq.Query) (*program, error) {
-	code, err := gojq.Compile(query, gojq.WithFunction(requiredFunc, 1, 1, required))
+	code, err := gojq.Compile(query, gojq.WithFunction(requiredFunc, 2, 2, required))
 	if err != nil {
 		return nil, fmt.Errorf("invalid jq expression: %w", err)
 	}

@@ -3,9 +3,7 @@ package jq
 import (
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/itchyny/gojq"
@@ -46,32 +44,74 @@ func checkPure(query *gojq.Query) (err error) {
 
 const requiredFunc = "_required"
 
-var plainPath = regexp.MustCompile(`^\.[A-Za-z_]\w*(\.[A-Za-z_]\w*|\[\d+\])*$`)
+// plainPath returns the steps of q if it is a name followed by constant names and array
+// indexes, such as .a["b-c"][0]. Otherwise it returns nil.
+func plainPath(q *gojq.Query) (p []*gojq.Index) {
+	switch t := q.Term; {
+	case t == nil || len(q.FuncDefs) > 0:
+		return nil
+	case t.Index != nil:
+		p = append(p, t.Index)
+	case t.Query != nil:
+		p = plainPath(t.Query)
+	}
+	if p == nil {
+		return nil
+	}
+	for _, suffix := range q.Term.SuffixList {
+		p = append(p, suffix.Index) // nil for ? and []
+	}
+	for n, i := range p {
+		if _, named := constantName(i); !named && (n == 0 || arrayIndex(i) == "") {
+			return nil
+		}
+	}
+	return p
+}
 
-// requirePaths replaces the paths that CompileStrict describes by calls of required.
-func requirePaths(query *gojq.Query) {
-	rewrite := func(path string, otherwise *gojq.Query) *gojq.Query {
-		if !plainPath.MatchString(path) {
+// arrayIndex returns the digits in .[0], or "".
+func arrayIndex(i *gojq.Index) string {
+	if i == nil || i.IsSlice || i.Start == nil || i.Start.Term == nil || len(i.Start.Term.SuffixList) > 0 || strings.Trim(i.Start.Term.Number, "0123456789") != "" {
+		return ""
+	}
+	return i.Start.Term.Number
+}
+
+// requirePaths replaces each plain path that selected accepts by a call of required, in
+// the places that CompileStrict describes.
+func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
+	rewrite := func(q, otherwise *gojq.Query) *gojq.Query {
+		p := plainPath(q)
+		if p == nil || !selected(q) {
 			return otherwise
 		}
-		argument := &gojq.Query{Term: &gojq.Term{Type: gojq.TermTypeString, Str: &gojq.String{Str: path}}}
-		return &gojq.Query{Term: &gojq.Term{Type: gojq.TermTypeFunc, Func: &gojq.Func{Name: requiredFunc, Args: []*gojq.Query{argument}}}}
+		var text string
+		var steps []string
+		for _, i := range p {
+			if name, named := constantName(i); named {
+				text, steps = text+Selector(name), append(steps, string(Encode(name)))
+			} else {
+				text, steps = text+"["+arrayIndex(i)+"]", append(steps, arrayIndex(i))
+			}
+		}
+		call, _ := gojq.Parse(fmt.Sprintf("%s(%s; [%s])", requiredFunc, Encode(text), strings.Join(steps, ","))) // only literals vary
+		return call
 	}
 	visit(reflect.ValueOf(query), func(field *gojq.ObjectKeyVal) {
-		path := "." + field.Key // {a} is short for {a: .a}
 		if field.Val != nil {
-			path = field.Val.String()
+			field.Val = rewrite(field.Val, field.Val)
+		} else if !strings.HasPrefix(field.Key, "$") { // {a} is short for {a: .a}
+			field.Val = rewrite(&gojq.Query{Term: &gojq.Term{Type: gojq.TermTypeIndex, Index: &gojq.Index{Name: field.Key, Str: field.KeyString}}}, nil)
 		}
-		field.Val = rewrite(path, field.Val)
 	})
 	visit(reflect.ValueOf(query), func(s *gojq.String) {
 		for _, part := range s.Queries {
 			if t := part.Term; t != nil && t.Query != nil {
-				t.Query = rewrite(t.Query.String(), t.Query)
+				t.Query = rewrite(t.Query, t.Query)
 			}
 		}
 	})
-	*query = *rewrite(query.String(), query)
+	*query = *rewrite(query, query)
 }
 
 // MissingError reports that the input of a strict expression lacks a plain path.
@@ -81,37 +121,73 @@ func (e MissingError) Error() string {
 	return fmt.Sprintf("%s is missing (if it is optional, write (%[1]s // DEFAULT))", e.Path)
 }
 
-// required returns the value at a plain path, or an error if there is none.
+// required returns the value at a plain path, or an error if there is none. Its
+// arguments are the path's text, and its names and indexes.
 func required(v Value, args []Value) Value {
-	path, _ := args[0].(string)
-	for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '.' || r == '[' || r == ']' }) {
+	steps, _ := args[1].([]Value)
+	for _, step := range steps {
 		found := false
 		switch parent := v.(type) {
 		case map[string]Value:
+			name, _ := Text(step)
 			v, found = parent[name]
 		case []Value:
-			if i, err := strconv.Atoi(name); err == nil && i >= 0 && i < len(parent) {
+			if i, isIndex := step.(int); isIndex && i < len(parent) {
 				v, found = parent[i], true
 			}
 		}
 		if !found {
-			return MissingError{path}
+			text, _ := args[0].(string)
+			return MissingError{text}
 		}
 	}
 	return v
 }
 
-// Fields splits an expression that constructs an object, at any depth, into the
+// visitSource is visit for the expression as it was written, without the calls of required.
+func visitSource[T any](e *Expr, f func(*T)) {
+	query, _ := gojq.Parse(e.source) // it has been compiled
+	visit(reflect.ValueOf(query), f)
+}
+
+// Reads is like MayRead, but the expression must also spell out the path's last name: as a
+// field, in a pattern, or as a whole string, as in has("a").
+func (e *Expr) Reads(path ...string) bool {
+	var names []string
+	visitSource(e, func(i *gojq.Index) { names = append(names, i.Name) })
+	visitSource(e, func(s *gojq.String) { names = append(names, s.Str) })
+	visitSource(e, func(p *gojq.PatternObject) { names = append(names, strings.TrimPrefix(p.Key, "$")) })
+	visitSource(e, func(field *gojq.ObjectKeyVal) {
+		if field.Val == nil {
+			names = append(names, field.Key)
+		}
+	})
+	return e.MayRead(path...) && slices.Contains(names, path[len(path)-1])
+}
+
+// HandlesNull reports whether the expression probably provides for a missing value.
+func (e *Expr) HandlesNull() (handles bool) {
+	visitSource(e, func(q *gojq.Query) { handles = handles || q.Op == gojq.OpAlt || q.Op == gojq.OpUpdateAlt })
+	visitSource(e, func(t *gojq.Term) {
+		tests := t.Func != nil && (t.Func.Name == "select" || t.Func.Name == "has")
+		handles = handles || tests || t.If != nil || t.Try != nil || t.Type == gojq.TermTypeNull
+	})
+	return handles
+}
+
+// Fields splits an expression that constructs an object, at any depth, into the strict
 // expressions of its values. Any other expression is its own only field.
-func Fields(source string) []string {
-	query, err := gojq.Parse(source)
-	if err != nil || len(query.FuncDefs) > 0 || query.Term == nil || query.Term.Object == nil || len(query.Term.SuffixList) > 0 {
-		return []string{source}
+func (e *Expr) Fields() (fields []*Expr) {
+	query, _ := gojq.Parse(e.source) // it has been compiled
+	if len(query.FuncDefs) > 0 || query.Term == nil || query.Term.Object == nil || len(query.Term.SuffixList) > 0 {
+		return []*Expr{e}
 	}
-	var fields []string
 	for _, field := range query.Term.Object.KeyVals {
-		if field.Val != nil {
-			fields = append(fields, Fields(field.Val.String())...)
+		if field.Val == nil {
+			continue
+		}
+		if value, err := CompileStrict(field.Val.String()); err == nil {
+			fields = append(fields, value.Fields()...)
 		}
 	}
 	return fields

@@ -133,7 +133,7 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 		errs = append(errs, errors.New("both -key and KeyFunc are set: remove one"))
 	case o.Key != "":
 		var err error
-		if c.expression, err = jq.CompileStrict(o.Key); err == nil {
+		if c.expression, err = jq.CompileKey(o.Key); err == nil {
 			err = keyInputs(o.Format).Check(c.expression)
 		}
 		if err != nil {

@@ -30,7 +30,7 @@ func (c *Consumer) compileTypeFrom() (err error) {
 			return errors.New("-type-from none leaves no type to choose a handler by: set -type")
 		}
 	default:
-		if c.typeFrom, err = jq.CompileStrict(o.TypeFrom); err == nil {
+		if c.typeFrom, err = jq.CompileKey(o.TypeFrom); err == nil {
 			err = keyInputs(o.Format).Check(c.typeFrom)
 		}
 		if err != nil {

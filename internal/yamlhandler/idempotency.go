@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -123,6 +124,9 @@ func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 	}
 }
 
+// mentionsKey matches text, not syntax, because it selects the headers of stored digests.
+var mentionsKey = regexp.MustCompile(`\B\.(\[?")?key\b`)
+
 // digest hashes what identifies a request to the downstream. It uses the templates
 // before variables are substituted, so that rotating a secret does not change it.
 // Claims store the result: a change to this function stalls unfinished tasks.
@@ -132,7 +136,7 @@ func (p *parser) digest(e requestEntry, d Request, address *template) string {
 		http.CanonicalHeaderKey(d.Header), d.BodyField, string(d.Scheme), string(d.Form),
 	}
 	for _, h := range d.headers {
-		if mayCarryKey := d.Scheme == Natural || mentions(h.value.source, "key"); mayCarryKey && len(h.value.exprs) > 0 {
+		if mayCarryKey := d.Scheme == Natural || mentionsKey.MatchString(h.value.source); mayCarryKey && len(h.value.exprs) > 0 {
 			parts = append(parts, h.name, h.value.source)
 		}
 	}

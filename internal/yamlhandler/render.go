@@ -70,8 +70,7 @@ const fromResponse = "FROM-RESPONSE"
 
 func (d Request) renderPoll(ctx context.Context, in input) (*Rendered, error) {
 	if t := d.poll.url; t != nil {
-		needsResponse := func(source string) bool { return mentions(source, "status|headers|body") }
-		return d.renderGet(ctx, t.without(needsResponse, fromResponse), nil, in)
+		return d.renderGet(ctx, t.without(fromResponse, "status", "headers", "body"), nil, in)
 	}
 	// The response supplies the whole URL. Show the request for one on the call's origin.
 	root := strings.TrimRight(completeHost.FindString(d.URL+"/"), "/?")

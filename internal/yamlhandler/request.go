@@ -165,12 +165,11 @@ func (d Declared) payloadChecks() (checks []payloadCheck) {
 }
 
 func (d Request) payloadChecks(withCall bool) (checks []payloadCheck) {
-	needsSteps := func(source string) bool { return strings.Contains(source, "steps") }
 	add := func(name string, t *template, escape escaper) {
 		if t == nil || len(t.exprs) == 0 {
 			return
 		}
-		t = t.without(needsSteps, "x")
+		t = t.without("x", "steps")
 		checks = append(checks, payloadCheck{name, func(ctx context.Context, in input) error {
 			_, err := t.render(ctx, in, escape)
 			return err
@@ -193,8 +192,8 @@ func (d Request) payloadChecks(withCall bool) (checks []payloadCheck) {
 	if d.body == nil {
 		return checks
 	}
-	for _, source := range jq.Fields(d.body.String()) {
-		if e, err := jq.CompileStrict(source); err == nil && !needsSteps(source) {
+	for _, e := range d.body.Fields() {
+		if !e.Reads("steps") {
 			checks = append(checks, payloadCheck{step + "body", func(ctx context.Context, in input) error {
 				_, err := e.Eval(ctx, in)
 				return err

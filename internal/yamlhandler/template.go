@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -70,19 +69,26 @@ func (p *parser) substitute(text string, escape func(string) string) string {
 	})
 }
 
-var stepReference = regexp.MustCompile(`\B\.steps\.(\w+)`)
-
-const notEarlier = "%s does not name an earlier step: correct the name or reorder the steps"
-
 // compile is compileExpr, with a warning for each reference to an unknown step.
 func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
 	e := p.compileExpr(line, source, inputs, compile)
-	for _, match := range stepReference.FindAllStringSubmatch(source, -1) {
-		if !slices.Contains(p.earlier, match[1]) {
-			p.warnf(line, notEarlier, match[0])
-		}
+	if e != nil {
+		p.checkStepNames(line, source, e, p.warnf)
 	}
 	return e
+}
+
+// checkStepNames reports each step that an expression reads and that is not an earlier one.
+func (p *parser) checkStepNames(line int, source string, e *jq.Expr, report func(line int, format string, args ...any)) {
+	for _, name := range e.NamedFields("steps") {
+		shown := ".steps." + name
+		if !strings.Contains(source, name) { // the name may be a variable's value
+			shown = source
+		}
+		if !slices.Contains(p.earlier, name) {
+			report(line, "%s does not name an earlier step: correct the name or reorder the steps", shown)
+		}
+	}
 }
 
 // compileExpr returns nil after reporting an error.
@@ -115,12 +121,6 @@ func (p *parser) checkInputs(line int, source string, inputs jq.Inputs, e *jq.Ex
 	case err != nil:
 		p.errorf(line, "%s: %v", source, err)
 	}
-}
-
-// mentions reports whether an expression has a path that starts with one of the
-// fields, which are separated by |.
-func mentions(source, fields string) bool {
-	return regexp.MustCompile(`\B\.(\[?")?(` + fields + `)\b`).MatchString(source)
 }
 
 // fill returns the text with a placeholder for each expression.
@@ -162,11 +162,11 @@ func evalText(ctx context.Context, e *jq.Expr, in input) (string, error) {
 	return text, nil
 }
 
-// without returns a copy with a placeholder for each expression that unknown selects.
-func (t *template) without(unknown func(source string) bool, placeholder string) *template {
+// without returns a copy with a placeholder for each expression that reads one of the fields.
+func (t *template) without(placeholder string, fields ...string) *template {
 	known := &template{literals: []string{t.literals[0]}}
 	for i, e := range t.exprs {
-		if unknown(e.String()) {
+		if slices.ContainsFunc(fields, func(field string) bool { return e.Reads(field) }) {
 			known.literals[len(known.exprs)] += placeholder + t.literals[i+1]
 		} else {
 			known.exprs, known.literals = append(known.exprs, e), append(known.literals, t.literals[i+1])

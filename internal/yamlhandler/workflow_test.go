@@ -34,6 +34,8 @@ func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
 		stepsFile(a, b+`, when: '.steps["a-a"].ref'`):      "error line 4: .steps.a-a does not name an earlier step",
 		stepsFile(a, b+`, when: 'def f: .; .steps.aa'`):    "error line 4: .steps.aa does not name an earlier step",
 		stepsFile(a, b+`, when: '.payload.x[0].steps.aa'`): "",
+		stepsFile(a, b+`, when: 'try .steps["x"]'`):        "error line 4: .steps.x does not name an earlier step",
+		stepsFile(a, b+`, when: 'try ".steps.x"'`):         "",
 		stepsFile(a, b+`, if: "true"`):                     "error line 4: unknown field if: write when",
 		stepsFile(a+`, rollback: {}`, b):                   "error line 3: unknown field rollback: write compensate",
 		"- {type: t, when: 'true', " + aCall + "}":         "error line 1: unknown field when: move it to a step",
@@ -52,6 +54,12 @@ func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
 		stepsFile(a+`, compensate: {`+reading(".steps.b.ref")+`}`, b):           "warning line 3: .steps.b does not name an earlier step",
 		stepsFile(a+`, when: "true"`, "name: b, "+reading(".steps.a.ref")):      "warning line 4: .steps.a is null if that step is skipped",
 		stepsFile(a+`, when: "true"`, "name: b, "+reading(".steps.a.ref // 0")): "",
+
+		stepsFile(a, "name: b, "+sending(`.steps["x"].ref`)):                                   "warning line 4: .steps.x does not name an earlier step",
+		stepsFile(a, "name: b, "+sending(`.payload.list[0].steps.x`)):                          "",
+		stepsFile(a+`, when: "true"`, "name: b, "+sending(`.steps["a"].ref`)):                  "warning line 4: .steps.a is null if",
+		stepsFile(a+`, when: "true"`, "name: b, "+sending(`"https://h/\(.steps.a.ref)"`)):      "warning line 4: .steps.a is null if",
+		stepsFile(a+`, when: "true"`, "name: b, "+sending(`{a: .steps.a.ref, b: (.id // 0)}`)): "warning line 4: .steps.a is null if",
 	} {
 		var got string
 		if declared, err := ReadHandlers(strings.NewReader(text), func(string) string { return "true" }); err != nil {
@@ -61,6 +69,18 @@ func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
 		}
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s\ngot  %s\nwant %s", text, got, want)
+		}
+	}
+}
+
+func sending(body string) string {
+	return `request: {url: "http://h/", json: '` + body + `'}, idempotency: {honoured: true}`
+}
+
+func TestWorkflow_ChecksAPayloadFieldNamedLikeSteps(t *testing.T) {
+	for _, body := range []string{`{n: .payload.steps}`, `{n: .payload.footsteps}`, `"steps: \(.payload.n)"`} {
+		if sent, stopped := sentBy(t, stepsFile("name: a, when: true, "+aCall, "name: b, "+sending(body)), `{}`); len(sent) > 0 || !strings.Contains(stopped, "is missing") {
+			t.Errorf("%s: sent %q and stopped with %q, want no call", body, sent, stopped)
 		}
 	}
 }
