@@ -55,15 +55,18 @@ func (w *Worker) send(ctx context.Context, encoded outgoing.Message) error {
 	return service.Send(ctx, encoded)
 }
 
-// sendOutcome classifies a send. Only a message's size is a rejection: an operator can correct
-// every other cause, so none may start the compensations.
+// sendOutcome classifies a send. Only the size of a message that was never transferred is a
+// rejection: an operator can correct every other cause, so none may start the compensations.
 func sendOutcome(id string, err error) handler.Outcome {
 	if err == nil {
 		return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: id}}
 	}
 	o := handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free, Err: err, Report: handler.Report{Description: err.Error()}}
+	if errors.Is(err, message.ErrUnknown) {
+		o.Kind = handler.Unknown
+	}
 	switch {
-	case errors.Is(err, delivery.ErrTooLarge):
+	case errors.Is(err, delivery.ErrTooLarge) && o.Kind == handler.NotApplied:
 		o.Retry = handler.Final
 	case errors.Is(err, servicebus.ErrUnauthorized):
 		o.Class = message.FailureUnauthorized

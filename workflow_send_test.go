@@ -185,6 +185,24 @@ func TestSend_NamesTheCauseOfARefusal(t *testing.T) {
 	}
 }
 
+func TestSend_IsUnknownIfASilentRetryIsRejected(t *testing.T) {
+	for _, condition := range []string{"amqp:unauthorized-access", "amqp:not-found", "amqp:not-allowed", "amqp:link:message-size-exceeded"} {
+		t.Run(condition, func(t *testing.T) {
+			var refunds atomic.Int32
+			inRelayWorld(t, sendsAfterCharge(&refunds, "out", plainMessage, oneeffect.WithAttempts(1), oneeffect.WithDeadline(30*time.Second)), func(w *relayWorld) {
+				lost := w.fault("servicebus send out", control.Rule{When: "after", Do: "drop", Times: 1})
+				w.produce("m1", `"a"`)
+				w.WaitReached(lost)
+				w.fault("servicebus send out", control.Rule{Do: "answer", Condition: condition})
+				time.Sleep(3 * time.Minute)
+				if w.expectOut(1, 1); refunds.Load() != 0 || !strings.Contains(w.deadLetters(), "outcome unknown") {
+					t.Errorf("%d refunds; dead letters: %s", refunds.Load(), w.deadLetters())
+				}
+			})
+		})
+	}
+}
+
 func TestSend_IsNotRepeatedByANewKeyOrAResolve(t *testing.T) {
 	options := oneeffecttest.Options{Register: func(w *oneeffect.Worker) {
 		oneeffect.HandleWorkflow(w, "t", func(wf *flow) (string, error) {

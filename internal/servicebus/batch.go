@@ -107,7 +107,7 @@ func transfer(ctx context.Context, sdk *sdkSender, messages []*azservicebus.AMQP
 	}
 	b, err := sdk.NewMessageBatch(ctx, nil)
 	if err != nil {
-		return err
+		return untransferred{err}
 	}
 	for _, m := range messages {
 		if err := b.AddAMQPAnnotatedMessage(m, nil); err != nil {

@@ -17,22 +17,34 @@ import (
 // also returns that error for every message after a detach with message-size-exceeded.
 var errMaybeDetached = errors.New("rejected by Service Bus")
 
+// untransferred is the error of a send that cannot have reached Service Bus. No error of the SDK
+// shows that: it repeats a transfer silently, even with retries off, and reports only the last one.
+type untransferred struct{ error }
+
+func (e untransferred) Unwrap() error { return e.error }
+
+func isUntransferred(err error) bool { return errors.As(err, new(untransferred)) }
+
 type sdkSender struct{ sdkLink[*azservicebus.Sender] }
 
 func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, o *azservicebus.SendAMQPAnnotatedMessageOptions) error {
 	if !s.isAttached() { // so that other sends wait only for the attach
 		if _, err := s.NewMessageBatch(ctx, nil); err != nil {
-			return err
+			return untransferred{err}
 		}
 	}
 	return s.send(ctx, func(sdk *azservicebus.Sender) error {
-		err := sdk.SendAMQPAnnotatedMessage(ctx, m, o)
-		if errors.Is(err, azservicebus.ErrMessageTooLarge) {
-			if b, failed := sdk.NewMessageBatch(ctx, nil); failed == nil && b.AddAMQPAnnotatedMessage(m, nil) == nil {
-				return fmt.Errorf("%w: %w", errMaybeDetached, err)
-			}
+		limit, err := sdk.NewMessageBatch(ctx, nil) // of the link that the first try uses
+		if err != nil {
+			return untransferred{err}
 		}
-		return err
+		switch err = sdk.SendAMQPAnnotatedMessage(ctx, m, o); {
+		case !errors.Is(err, azservicebus.ErrMessageTooLarge):
+			return err
+		case limit.AddAMQPAnnotatedMessage(m, nil) == nil:
+			return fmt.Errorf("%w: %w", errMaybeDetached, err)
+		}
+		return untransferred{err} // go-amqp checks the link's limit before it transfers
 	})
 }
 

@@ -33,10 +33,9 @@ type Sender struct {
 var contentType = message.ContentType
 
 // Send returns when Service Bus has accepted the message. It retries until ctx is cancelled or
-// SendTimeout elapses. ErrRefused and ErrNotFound mean that the message was not sent. Any
-// other failure is ErrUnknown, even after a transient rejection, because the SDK retries
-// silently and an earlier attempt may have arrived. All attempts have the same MessageID, but
-// no receiver depends on that.
+// SendTimeout elapses, but not after ErrRefused or ErrNotFound. The error is, or is also,
+// ErrUnknown unless the message was never transferred, because the SDK retries silently and an
+// earlier try may have arrived. All tries have the same MessageID, but no receiver depends on that.
 func (s *Sender) Send(ctx context.Context, m message.Message) error {
 	return s.SendLater(ctx, m, time.Time{})
 }
@@ -83,11 +82,12 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMess
 	var before error // the error of the previous attempt
 	s.sending.Add(1)
 	defer s.sending.Add(-1)
-	switch err := s.sendBatched(ctx, m); {
-	case err == nil:
+	batchErr := s.sendBatched(ctx, m)
+	switch {
+	case batchErr == nil:
 		return nil
-	case errors.Is(err, message.ErrUnknown), errors.Is(err, message.ErrTransient):
-		before = err
+	case errors.Is(batchErr, message.ErrUnknown), errors.Is(batchErr, message.ErrTransient):
+		before = batchErr
 	} // a batch may be rejected for another message, so each is then sent alone
 	for retries := 0; ; retries++ {
 		err := s.attempt(ctx, m)
@@ -96,7 +96,10 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMess
 		}
 		permanent := errors.Is(err, message.ErrRefused) || errors.Is(err, message.ErrNotFound) || isRetry && full(err)
 		if permanent && before == nil {
-			return err
+			if isUntransferred(err) && (errors.Is(batchErr, errNotBatched) || isUntransferred(batchErr)) {
+				return err
+			}
+			return fmt.Errorf("%w (%w, because an earlier try may have arrived)", err, message.ErrUnknown)
 		}
 		if permanent || message.Pause(ctx, reconnect.Delay(retries)) != nil {
 			return s.unknown(err, before)
@@ -114,6 +117,9 @@ func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.AMQPAnno
 	}
 	if deadLink(err) { // the condition that closed a link is not a response to this send
 		return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
+	}
+	if isUntransferred(err) {
+		return untransferred{translate(op, err)}
 	}
 	return translate(op, err)
 }

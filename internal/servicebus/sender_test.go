@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -252,5 +253,90 @@ func TestTruncate_KeepsCharactersWhole(t *testing.T) {
 	long := strings.Repeat("x", maxReason-1) + "é"
 	if got := truncate(long); got != long[:maxReason-1] {
 		t.Errorf("got %d bytes ending in %q", len(got), got[len(got)-2:])
+	}
+}
+
+// laterFaults are the ways in which the SDK's silent retry can fail.
+func laterFaults() map[string]control.Rule {
+	faults := map[string]control.Rule{
+		"put-token 401": {Match: control.Match{Operation: "put-token"}, Do: "answer", Status: 401},
+		"put-token 404": {Match: control.Match{Operation: "put-token"}, Do: "answer", Status: 404},
+	}
+	for _, condition := range []string{
+		"amqp:not-found", "amqp:unauthorized-access", "amqp:not-allowed", "amqp:link:message-size-exceeded", "amqp:decode-error",
+		"amqp:not-implemented", "amqp:resource-limit-exceeded", "com.microsoft:entity-disabled", condBusy,
+	} {
+		for _, operation := range []string{"attach", "send"} {
+			faults[operation+" "+condition] = control.Rule{Match: control.Match{Operation: operation}, Do: "answer", Condition: condition}
+		}
+	}
+	return faults
+}
+
+func TestSendMessage_IsUnknownAfterAnyTransfer(t *testing.T) {
+	for _, when := range []string{"before", "after"} { // the first try is applied
+		for _, loss := range []control.Rule{{Do: "drop"}, {Do: "silence"}, {Do: "detach", Condition: "amqp:link:detach-forced"}, {Do: "answer", Condition: "com.microsoft:timeout"}} {
+			for name, later := range laterFaults() {
+				t.Run(when+"/"+loss.Do+"/"+name, func(t *testing.T) {
+					inBubble(t, func(t *testing.T, w *world) {
+						w.Must(w.client.SendTo(t.Context(), "orders", &azservicebus.Message{}))
+						loss.When, loss.Match.Operation, loss.Times = when, "send", 1
+						lost := w.arm(loss)
+						if when == "after" && later.Match.Operation == "send" {
+							later.Nth = 2 // it would otherwise reject the first try
+						}
+						w.arm(later)
+						err := w.client.SendTo(t.Context(), "orders", &azservicebus.Message{MessageID: new("m")})
+						w.WaitReached(lost)
+						if err != nil && !errors.Is(err, message.ErrUnknown) {
+							t.Errorf("error is %v, want ErrUnknown", err)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestSend_IsUnknownAfterATransferInABatch(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.send("orders", "attaches")
+		slow := w.arm(control.Rule{Match: control.Match{Operation: "send"}, Do: "hold"})
+		var sends sync.WaitGroup
+		for _, id := range numbered("m", 2*batchAbove) {
+			sends.Go(func() { wantErr(t, w.sender("orders").Send(t.Context(), task(id)), message.ErrUnknown) })
+		}
+		time.Sleep(time.Second)
+		w.WaitReached(slow)
+		w.arm(laterFaults()["put-token 401"])
+		w.cutAll()
+		sends.Wait()
+	})
+}
+
+func TestSendMessage_IsNotUnknownWithoutATransfer(t *testing.T) {
+	for name, c := range map[string]struct {
+		entity, fault string
+		size          int
+		want          error
+	}{
+		"no entity": {entity: "nowhere", want: message.ErrNotFound},
+		"no role":   {entity: "orders", fault: "attach amqp:unauthorized-access", want: ErrUnauthorized},
+		"no token":  {entity: "orders", fault: "put-token 401", want: ErrUnauthorized},
+		"oversized": {entity: "orders", size: 300 << 10, want: delivery.ErrTooLarge},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				if c.fault != "" {
+					w.arm(laterFaults()[c.fault])
+				}
+				for range 2 {
+					err := w.client.SendTo(t.Context(), c.entity, &azservicebus.Message{Body: make([]byte, c.size)})
+					if !errors.Is(err, c.want) || errors.Is(err, message.ErrUnknown) {
+						t.Errorf("error is %v, want only %v", err, c.want)
+					}
+				}
+			})
+		})
 	}
 }
