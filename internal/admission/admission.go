@@ -109,7 +109,7 @@ func New(o Options) (*Controller, error) {
 // be one of Options.Handlers.
 func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.Delivery) (worker.Permit, delivery.Settlement) {
 	t := c.byName[task.Type]
-	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID, deadline: task.Deadline, brokerNow: d.BrokerClock()}
+	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID, needed: t.neededBy(task), deadline: task.Deadline, brokerNow: d.BrokerClock()}
 	h := p.enter(ctx, d)
 	if h.reason == "" {
 		h = p.probe(ctx)
@@ -150,7 +150,7 @@ func (c *Controller) idleFor() (wait time.Duration, changed <-chan struct{}) {
 	defer c.mu.Unlock()
 	now := time.Now()
 	for _, t := range c.types {
-		h := t.hold(now, "")
+		h := t.hold(now, "", t.always)
 		if h.reason == "" && len(t.queue) < min(t.concurrency(now), c.options.Slots) {
 			return 0, nil
 		}

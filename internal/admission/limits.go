@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/delivery"
-	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
 )
 
 const (
@@ -29,6 +29,7 @@ const (
 // limiter is the state of a type's concurrency limit, rate limit and ramp.
 type limiter struct {
 	limit   int
+	planned int // calls that a task reserves when it starts
 	running int
 	rampAt  time.Time // no task starts before it
 	starts  pacer     // spaces tasks, so that they rarely wait for calls
@@ -37,24 +38,16 @@ type limiter struct {
 	timer   *time.Timer // serves the queue when only time has to pass
 }
 
-func newLimiter(h *handler.Handler) limiter {
-	l := limiter{limit: math.MaxInt}
-	if h.Limits.Concurrency > 0 {
-		l.limit = h.Limits.Concurrency
+func newLimiter(limits message.Limits, planned int) limiter {
+	l := limiter{limit: math.MaxInt, planned: planned}
+	if limits.Concurrency > 0 {
+		l.limit = limits.Concurrency
 	}
-	if h.Limits.Rate > 0 {
-		l.calls.interval = time.Duration(min(float64(time.Second)/h.Limits.Rate, float64(24*time.Hour)))
-		l.starts.interval = l.calls.interval * time.Duration(plannedCalls(h))
+	if limits.Rate > 0 {
+		l.calls.interval = time.Duration(min(float64(time.Second)/limits.Rate, float64(24*time.Hour)))
+		l.starts.interval = l.calls.interval * time.Duration(planned)
 	}
 	return l
-}
-
-// plannedCalls is how many calls a task reserves when it starts. A workflow may make one and then sleep.
-func plannedCalls(h *handler.Handler) int {
-	if h.Workflow != nil {
-		return 1
-	}
-	return len(h.Steps)
 }
 
 // concurrency returns how many tasks may run now.

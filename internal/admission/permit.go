@@ -21,6 +21,7 @@ type permit struct {
 	*taskType
 	ctx     context.Context // of the delivery, for logs
 	task    string
+	needed  []*breaker         // of the steps that the task is expected to reach
 	counted bool               // towards the concurrency limit
 	wake    context.CancelFunc // ends the wait in the queue
 	probes  []*breaker         // to probe before this task is risked
@@ -28,7 +29,7 @@ type permit struct {
 
 	deadline  time.Time // in the task's message
 	brokerNow func() time.Time
-	held      bool // the task may make no request
+	held      bool // the task may start none of the needed steps
 	risked    bool // it may apply earlier steps in order to test a later one
 
 	requests int       // made so far
@@ -41,18 +42,18 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	defer p.c.mu.Unlock()
 	p.seenAt = time.Now()
 	// A short Retry-After is waited out in the queue, so that tasks keep their order.
-	if h := p.hold(p.seenAt, p.task); h.reason != "" && (h.reason != ReasonThrottled || h.left > maxQueueWait/2) {
+	if h := p.hold(p.seenAt, p.task, p.needed); h.reason != "" && (h.reason != ReasonThrottled || h.left > maxQueueWait/2) {
 		return h
 	}
 	acquired := p.acquire(ctx, p, d)
-	if h := p.hold(time.Now(), p.task); h.reason != "" {
+	if h := p.hold(time.Now(), p.task, p.needed); h.reason != "" {
 		return h
 	}
 	if !acquired {
 		return hold{reason: ReasonLimited}
 	}
-	for i, b := range p.breakers {
-		if b.open() && !p.workflow {
+	for i, b := range p.needed {
+		if b.open() {
 			b.trial = p
 			if (!b.step.Idempotent || i > 0 && !b.suspects[p.task]) && b.step.Probe != nil {
 				p.probes = append(p.probes, b)
@@ -101,10 +102,8 @@ func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 
 // Before paces a request, or returns how long the task must wait instead.
 func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
-	if p.workflow {
-		if wait := p.seekTrial(ctx, step); wait > 0 {
-			return wait
-		}
+	if wait := p.seekTrial(ctx, step); wait > 0 {
+		return wait
 	}
 	wait := p.check(step)
 	if wait > 0 || p.calls.interval == 0 {
@@ -121,21 +120,21 @@ func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 func (p *permit) check(step handler.Step) time.Duration {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	now, pending := time.Now(), p.stepIndex(step)
-	p.endTrials(p.breakers[:pending])
-	if h := p.suspended(now); h.reason != "" || p.held {
-		return max(h.left, minDeferral)
+	now, needed := time.Now(), []*breaker{p.breakerOf(step)}
+	at := slices.Index(p.needed, needed[0])
+	if at >= 0 {
+		p.endTrials(p.needed[:at])
+		needed = p.needed[at:]
 	}
-	needed := p.breakers[pending:]
-	if p.workflow {
-		needed = needed[:1]
+	if h := p.suspended(now); h.reason != "" || p.held && at >= 0 {
+		return max(h.left, minDeferral)
 	}
 	for i, b := range needed {
 		if b.open() && (b.trial != p || i > 0 && !p.mayRisk(now, b)) {
 			return minDeferral
 		}
 	}
-	p.epoch = p.breakers[pending].epoch
+	p.epoch = needed[0].epoch
 	return 0
 }
 
@@ -179,9 +178,8 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	defer p.c.notify()
-	i, now := p.stepIndex(step), time.Now()
-	b := p.breakers[i]
-	if p.workflow && o.Class != "" {
+	b, now := p.breakerOf(step), time.Now()
+	if o.Class != "" {
 		b.step.Probe = step.Probe // this one knows the address that failed
 	}
 	if o.Cause != handler.NotSent {
@@ -263,14 +261,6 @@ func (p *permit) endTrials(breakers []*breaker) {
 			p.c.notify()
 		}
 	}
-}
-
-// stepIndex returns the index of the step's breaker. The caller holds c.mu.
-func (p *permit) stepIndex(step handler.Step) int {
-	if p.workflow {
-		return p.groupIndex(step)
-	}
-	return max(slices.IndexFunc(p.breakers, func(b *breaker) bool { return b.step.Name == step.Name }), 0)
 }
 
 func (p *permit) log(level slog.Level, text string, b *breaker, attrs ...slog.Attr) {

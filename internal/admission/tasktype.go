@@ -2,10 +2,12 @@ package admission
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"oneeffect/internal/backoff"
 	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 )
 
@@ -38,9 +40,9 @@ const (
 type taskType struct {
 	c        *Controller
 	name     string
-	breakers []*breaker // one for each step; in a workflow, for each group of steps seen so far
-	workflow bool
-	planned  int // calls of one task
+	breakers []*breaker // one for each declared step, and for each group of other steps seen so far
+	listed   []*breaker // of the declared steps that are not compensations, in order
+	always   []*breaker // those of listed that no payload skips
 	limiter
 
 	pause      typestate.Pause
@@ -56,14 +58,28 @@ type taskType struct {
 }
 
 func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
-	t := &taskType{c: c, name: name, limiter: newLimiter(h), workflow: h.Workflow != nil, planned: plannedCalls(h), deadlineLength: h.DeadlineLength()}
-	if t.workflow {
-		return t
-	}
+	t := &taskType{c: c, name: name, deadlineLength: h.DeadlineLength()}
 	for _, step := range h.Steps {
-		t.breakers = append(t.breakers, newBreaker(step, c.options.Slots))
+		b := newBreaker(step, c.options.Slots)
+		if t.breakers = append(t.breakers, b); step.Compensates {
+			continue
+		}
+		if t.listed = append(t.listed, b); step.Skips == nil {
+			t.always = append(t.always, b)
+		}
 	}
+	t.limiter = newLimiter(h.Limits, max(len(t.always), 1)) // a Go workflow may make one call and then sleep
 	return t
+}
+
+// neededBy returns the breakers of the steps that a task is expected to reach, in order. A Go
+// workflow has none, because its steps are not known in advance.
+func (t *taskType) neededBy(task message.Task) []*breaker {
+	if len(t.always) == len(t.listed) {
+		return t.listed
+	}
+	call := handler.Call{Task: task.ExecutionID, Type: task.Type, Payload: task.Payload}
+	return slices.DeleteFunc(slices.Clone(t.listed), func(b *breaker) bool { return b.step.Skips != nil && b.step.Skips(call) })
 }
 
 // hold is why a task cannot start. The zero value means that it can.
@@ -86,12 +102,12 @@ func (t *taskType) suspended(now time.Time) hold {
 	return hold{}
 }
 
-// hold returns what keeps a task from starting, limits aside.
-func (t *taskType) hold(now time.Time, task string) hold {
-	if h := t.suspended(now); h.reason != "" || t.workflow { // only its claim tells which step a workflow needs
+// hold returns what keeps a task that needs the given breakers from starting, limits aside.
+func (t *taskType) hold(now time.Time, task string, needed []*breaker) hold {
+	if h := t.suspended(now); h.reason != "" {
 		return h
 	}
-	for _, b := range t.breakers {
+	for _, b := range needed {
 		if !b.open() {
 			continue
 		}

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"oneeffect/internal/handler"
@@ -15,17 +16,16 @@ const (
 	otherGroups = "(other)"
 )
 
-// groupIndex returns the index of the breaker for a workflow's step, and creates it if
-// necessary. The caller holds c.mu.
-func (t *taskType) groupIndex(step handler.Step) int {
+// breakerOf returns the breaker of a step, and creates it for one that is not declared. The caller holds c.mu.
+func (t *taskType) breakerOf(step handler.Step) *breaker {
 	name, sends := step.Group(), step.Entity != ""
-	var groups, last int // among the breakers of the step's kind
-	for i, b := range t.breakers {
+	groups, last := 0, (*breaker)(nil) // among the breakers of the step's kind
+	for _, b := range t.breakers {
 		if b.step.Name == name {
-			return i
+			return b
 		}
 		if sends == (b.step.Entity != "") {
-			groups, last = groups+1, i
+			groups, last = groups+1, b
 		}
 	}
 	switch {
@@ -37,15 +37,18 @@ func (t *taskType) groupIndex(step handler.Step) int {
 		name = otherGroups
 	}
 	t.breakers = append(t.breakers, newBreaker(handler.Step{Name: name, Entity: step.Entity, Idempotent: step.Idempotent, Probe: step.Probe}, t.c.options.Slots))
-	return len(t.breakers) - 1
+	return t.breakers[len(t.breakers)-1]
 }
 
-// seekTrial does for one step of a workflow what Admit does for a fixed list: if the step's
-// breaker is open, it makes p the trial or returns how long to wait.
+// seekTrial does for a compensation or a step of a Go workflow what Admit has done for the needed ones: if
+// the step's breaker is open, it makes p the trial or returns how long to wait.
 func (p *permit) seekTrial(ctx context.Context, step handler.Step) time.Duration {
 	p.c.mu.Lock()
-	i, now := p.groupIndex(step), time.Now()
-	b := p.breakers[i]
+	b, now := p.breakerOf(step), time.Now()
+	if slices.Contains(p.needed, b) {
+		p.c.mu.Unlock()
+		return 0
+	}
 	p.endTrials(p.breakers)
 	p.probes = nil
 	var wait time.Duration

@@ -54,10 +54,16 @@ type Step struct {
 	Timeout    time.Duration // of one request
 
 	// For a workflow's steps.
-	ReadOnly     bool // the step has no effect. It is also Idempotent, without a KeyWindow
-	NeedsValue   bool // the workflow cannot continue without the result's value
-	MayNeedValue bool // it continues without the value, but a later request may read it, so a resolve must supply it
-	Pinned       bool // the Digest must stay the same after the step has finished, as in a fixed list
+	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow
+	NeedsValue bool // the workflow cannot continue without the result's value
+
+	// For the steps of a list that runs as a workflow.
+	Listed      bool // the Digest must stay the same after the step has finished, as in a fixed list
+	Last        bool // the step's result is the task's
+	Compensates bool // it runs only to undo another step
+	// Skips, if set, reports whether the payload alone shows that a task skips the step.
+	Skips func(Call) bool
+
 	// Body is that of the message which the step sends, for the test kit. It is nil for any other step.
 	Body *[]byte
 	// Entity is the queue or topic that the step sends to, if any.

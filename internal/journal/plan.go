@@ -31,6 +31,8 @@ type PlannedStep struct {
 	Kind       Kind `json:"kind,omitzero"`
 	Undoes     int  `json:"of,omitzero"`
 	NeedsValue bool `json:"needsValue,omitzero"`
+	Listed     bool `json:"listed,omitzero"` // as in handler.Step; without these two, the stricter rules of a Go workflow apply
+	Last       bool `json:"last,omitzero"`
 }
 
 // PlanOf returns the plan of a list of steps.
@@ -52,11 +54,12 @@ func NoStep() Plan { return Plan{Steps: []PlannedStep{}, Idempotent: true, Workf
 // NextStep returns the plan of a workflow whose pending step is s. undoes is as in Entry.
 func NextStep(s handler.Step, undoes int) Plan {
 	plan := PlanOf([]handler.Step{s})
-	plan.Workflow, plan.Steps[0].Undoes, plan.Steps[0].NeedsValue = true, undoes, s.NeedsValue || s.MayNeedValue
+	step := &plan.Steps[0]
+	plan.Workflow, step.Undoes, step.NeedsValue, step.Listed, step.Last = true, undoes, s.NeedsValue, s.Listed, s.Last
 	if undoes > 0 {
-		plan.Steps[0].Kind = KindUndo
+		step.Kind = KindUndo
 	} else if s.ReadOnly {
-		plan.Steps[0].Kind = KindRead
+		step.Kind = KindRead
 	}
 	return plan
 }

@@ -53,7 +53,7 @@ type Entry struct {
 	At     int64  `json:"at"`          // Unix seconds
 	Undoes int    `json:"of,omitzero"` // KindUndo: the position of the step's entry, from 1
 
-	Digest    string             `json:"digest,omitzero"` // of a pinned step that a worker has applied
+	Digest    string             `json:"digest,omitzero"` // of a listed step that a worker has applied
 	Ref       string             `json:"ref,omitzero"`
 	Value     string             `json:"value,omitzero"` // JSON as text, because Cosmos DB would rewrite its numbers
 	Rejection *handler.Rejection `json:"rejection,omitzero"`

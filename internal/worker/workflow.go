@@ -168,7 +168,7 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 	switch d = f.runStep(ctx, step, at); {
 	case d.Action == journal.Continue:
 		e.Ref, e.Value, e.Problem = f.storableResult(step, d.Result)
-		if step.Pinned {
+		if step.Listed {
 			e.Digest = step.Digest
 		}
 	case d.Rejection != nil && undoes == 0:

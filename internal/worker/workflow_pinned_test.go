@@ -15,7 +15,7 @@ func TestWorkflow_PinnedStepMustNotChange(t *testing.T) { // C11
 			b.steps("charge", "mail")
 			b.script(succeeded, throttled, succeeded)
 			h := handler.Adapt(b)
-			h.Steps[0].Digest, h.Steps[0].Pinned = "v1", pinned
+			h.Steps[0].Digest, h.Steps[0].Listed = "v1", pinned
 			h.Workflow = func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
 				for _, step := range h.Steps {
 					ask(handler.Request{Kind: handler.AskStep, Step: step})

@@ -110,7 +110,9 @@ func (l *Loaded) add(d Declared, o Options) error {
 		}
 		c.inWorkflow = d.isWorkflow()
 		step := c.step()
-		step.NeedsValue, step.MayNeedValue, step.Pinned = d.decidesOn(i), c.inWorkflow && r.valueRead, c.inWorkflow
+		if c.inWorkflow {
+			d.describe(&step, i)
+		}
 		h.Steps, l.callers = append(h.Steps, step), append(l.callers, c)
 	}
 	if d.isWorkflow() {
@@ -174,6 +176,5 @@ type Request struct {
 	lookup   *lookup
 	secrets  secrets
 
-	inputs    []resultInput // one for each earlier step
-	valueRead bool          // a later step or a compensation may read the value of its result
+	inputs []resultInput // one for each earlier step
 }

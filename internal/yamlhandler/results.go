@@ -29,9 +29,6 @@ func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 		in := resultInput{step: step, reads: func(path ...string) bool {
 			return all || slices.ContainsFunc(exprs, func(e *jq.Expr) bool { return e.MayRead(append([]string{"steps", step}, path...)...) })
 		}}
-		earlier[i].valueRead = earlier[i].valueRead || all || slices.ContainsFunc(exprs, func(e *jq.Expr) bool {
-			return e != later.when && e.MayRead("steps", step, "value") // decidesOn covers conditions
-		})
 		for _, r := range s.namedInResults() {
 			if !slices.Contains(in.names, r.With) {
 				in.names = append(in.names, r.With)

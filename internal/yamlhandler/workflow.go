@@ -3,7 +3,6 @@ package yamlhandler
 import (
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 
 	"oneeffect/internal/handler"
@@ -61,14 +60,19 @@ func withResults(s handler.Step, results map[string]message.StepResult) handler.
 	return s
 }
 
-// decidesOn reports whether a later condition reads the value of request i. If that value cannot be
-// stored, the task must stop: the condition would take it for null.
-func (d Declared) decidesOn(i int) bool {
-	step := d.Requests[i].Step
-	return d.Requests[i].Compensates == "" && slices.ContainsFunc(d.Requests[i+1:], func(r Request) bool {
-		return r.when != nil && r.Compensates == "" && r.when.MayRead("steps", step, "value") && namesValue.MatchString(r.when.String())
-	})
+// describe adds to the step of request i what its place in the list implies.
+func (d Declared) describe(step *handler.Step, i int) {
+	r, later := &d.Requests[i], slices.DeleteFunc(slices.Clone(d.Requests[i+1:]), func(r Request) bool { return r.Compensates != "" })
+	if step.Listed, step.Compensates = true, r.Compensates != ""; step.Compensates {
+		return
+	}
+	step.Last = len(later) == 0
+	// If the value cannot be stored, the task must stop: a condition would take it for null.
+	step.NeedsValue = slices.ContainsFunc(later, func(l Request) bool { return l.when != nil && l.when.Reads("steps", r.Step, "value") })
+	if r.when != nil && !r.when.MayRead("steps") {
+		step.Skips = func(c handler.Call) bool {
+			runs, err := r.selected(context.Background(), c)
+			return !runs && err == nil
+		}
+	}
 }
-
-// namesValue tells .steps.a.value from .steps.a != null, which may also observe the value.
-var namesValue = regexp.MustCompile(`\bvalue\b`)

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"oneeffect/internal/handler"
-	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -101,26 +100,21 @@ func TestWorkflow_OnlyWhenAndCompensateNeedFormat3(t *testing.T) {
 	}
 }
 
-func TestWorkflow_ResolveRequiresAValueThatIsRead(t *testing.T) {
+func TestWorkflow_OnlyAConditionRequiresAValue(t *testing.T) {
 	const a, b = "name: a, when: true, " + aCall, "name: b, " + aCall
-	for file, want := range map[string]struct{ required, stopsWithout bool }{
-		stepsFile(a, b): {},
-		stepsFile(a, "name: b, "+reading(".steps.a.ref")):                                                  {},
-		stepsFile(a, b+`, when: ".steps.a != null"`):                                                       {},
-		stepsFile(a, b, "name: c, "+reading(".steps.b.value.id")):                                          {},
-		stepsFile(a, b, "name: c, "+reading(".steps.a.value.id")):                                          {required: true},
-		stepsFile(a, "name: b, "+reading(".steps.a | tojson")):                                             {required: true},
-		stepsFile(a+", compensate: {"+reading(".steps.a.value.id")+"}", b):                                 {required: true},
-		stepsFile(a, `name: b, request: {url: "http://h/", results: true}, idempotency: {honoured: true}`): {required: true},
-		stepsFile(a, b+`, when: ".steps.a.value.ok"`):                                                      {required: true, stopsWithout: true},
+	for file, want := range map[string]bool{
+		stepsFile(a, b): false,
+		stepsFile(a, b+`, when: ".steps.a != null"`):                       false,
+		stepsFile(a, b, "name: c, "+reading(".steps.a.value.id")):          false,
+		stepsFile(a+", compensate: {"+reading(".steps.a.value.id")+"}", b): false,
+		stepsFile(a, b+`, when: ".steps.a.value.ok"`):                      true,
 	} {
 		loaded, err := Load("f", strings.NewReader(file), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		step := loaded.Handlers[0].Steps[0]
-		if required := journal.NextStep(step, 0).Steps[0].NeedsValue; required != want.required || step.NeedsValue != want.stopsWithout {
-			t.Errorf("%s\nrequired %t, stops without it %t; want %+v", file, required, step.NeedsValue, want)
+		if step := loaded.Handlers[0].Steps[0]; step.NeedsValue != want {
+			t.Errorf("%s\nthe value is required: %t", file, step.NeedsValue)
 		}
 	}
 }
