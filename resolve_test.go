@@ -66,15 +66,20 @@ func (o *order) register(w *oneeffect.Worker) {
 func withLostCharge(t *testing.T, shipDown bool, test func(o *order)) {
 	o := &order{shipDown: shipDown}
 	oneeffecttest.Run(t, oneeffecttest.Options{Register: o.register}, func(t *testing.T, sys *oneeffecttest.System) {
-		o.T, o.sys = t, sys
-		var err error
-		if o.api, err = client.New("http://localhost", client.Options{Transport: o}); err != nil {
-			t.Fatal(err)
-		}
-		o.id = sys.Submit("order", 1)
-		o.wantEnd(client.Failed, "unknown", "charge")
+		o.start(t, sys)
 		test(o)
 	})
+}
+
+// start submits the order, and waits until its charge has failed.
+func (o *order) start(t *testing.T, sys *oneeffecttest.System) {
+	o.T, o.sys = t, sys
+	var err error
+	if o.api, err = client.New("http://localhost", client.Options{Transport: o}); err != nil {
+		t.Fatal(err)
+	}
+	o.id = sys.Submit("order", 1)
+	o.wantEnd(client.Failed, "unknown", "charge")
 }
 
 func (o *order) resolve(r client.ResolveOptions, status client.Status, remaining ...string) client.Execution {

@@ -171,8 +171,8 @@ func (v *View) addClaim(c *claim.Claim) {
 	if v.Status == execution.Failed && c.Status == claim.StatusFailed {
 		v.FailedStep = c.StepToResolve()
 		v.RemainingSteps = slices.DeleteFunc(c.Unfinished(), func(step string) bool { return step == v.FailedStep })
-		if step, pending := c.PendingStep(); c.Workflow != nil {
-			v.WorkflowResolve = &WorkflowResolve{NeedsValue: step.NeedsValue || !pending && c.Workflow.LacksValue(), Compensating: c.Workflow.Undoing != ""}
+		if step, _ := c.FailedStep(); c.Workflow != nil {
+			v.WorkflowResolve = &WorkflowResolve{NeedsValue: step.NeedsValue, Compensating: c.Workflow.Undoing != ""}
 		}
 	}
 	if r == nil {

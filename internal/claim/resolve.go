@@ -1,6 +1,7 @@
 package claim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -65,52 +66,66 @@ func cannotResolve(format string, args ...any) error {
 // effect, so that a worker of any version runs the remaining steps in the next run.
 // A repeated request returns the claim unchanged.
 func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Claim, write bool, err error) {
-	if current.Workflow == nil || r.All {
-		r = r.WithoutNull()
-	}
-	result, err := NewResult(r.Ref, r.Value, "")
+	result, err := NewResult(r.Ref, r.WithoutNull().Value, "") // if it completes the task
 	if err != nil {
 		return current, false, err
 	}
+	if current.Workflow == nil {
+		r = r.WithoutNull()
+	}
 	if earlier := current.Repeats(r); earlier != nil {
-		return resolveAgain(current, earlier.Step, r, result, p)
+		return resolveAgain(current, earlier.Step, r, p)
 	}
 	switch {
 	case current.Status == StatusCompleted:
 		return current, false, nil
 	case current.Status != StatusFailed || current.Run != r.Run:
 		return current, false, cannotResolve("its claim is %s in run %d, want FAILED in run %d", current.Status, current.Run, r.Run)
-	case current.Workflow != nil:
-		return resolveWorkflow(current, r, result, owner, p)
+	case r.All && current.Workflow != nil && current.Workflow.Undoing != "":
+		return current, false, cannotResolve("its compensations have started, so it can never complete: omit all to resolve a failed compensation, or discard it")
 	case r.All:
-		return completeByOperator(current, result, owner, p), true, nil
-	case current.Failure.Reason == message.ClaimMissing:
-		return current, false, cannotResolve("the workflow's journal is lost, so no step can be resolved: finish the workflow yourself, and resolve with all")
-	case current.AwaitsRun() != nil:
-		return current, false, cannotResolve("step %q of run %d is already resolved: if its verdict is safe, replay the task to run its remaining steps; or apply them yourself and resolve with all", current.AwaitsRun().Step, r.Run)
+		return completeByOperator(current, result, r.Now, owner, p), true, nil
 	}
-	step, known := current.FailedStep()
+	step, err := current.resolvable(r)
 	switch {
-	case !known && r.Step == "":
-		return current, false, cannotResolve("its claim does not list the handler's steps: set all if the whole task was applied, or name the applied step")
-	case !known:
-		if _, done := current.Steps[r.Step]; done {
-			return current, false, cannotResolve("step %q already has a result: name the step after it", r.Step)
-		}
-		step = r.Step
-	case r.Step != "" && step == "":
-		return current, false, cannotResolve("the task has no step %q to resolve: omit the step", r.Step)
-	case r.Step != "" && r.Step != step:
-		return current, false, cannotResolve("run %d failed at step %q, not at %q", r.Run, step, r.Step)
-	}
-	if meant := current.Repeats(ResolveRequest{Ref: r.Ref}); meant != nil && current.Effect() == journal.EffectPartial {
-		return current, false, cannotResolve("step %q was not applied, and the result reference is that of step %q: to correct that step's value, name it; if you have applied step %q yourself, use its own reference",
-			step, meant.Step, step)
-	}
-	if step == "" || current.Plan.Steps != nil && len(current.Unfinished()) == 1 {
-		return completeByOperator(current, result, owner, p), true, nil
+	case err != nil:
+		return current, false, err
+	case step == "" || current.AtLastStep():
+		return completeByOperator(current, result, r.Now, owner, p), true, nil
 	}
 	return storeResolved(current, step, r, p), true, nil
+}
+
+// resolvable returns the step of a failed claim that a request resolves, or why there is none.
+func (c *Claim) resolvable(r ResolveRequest) (string, error) {
+	step, known := c.failedStep()
+	_, finished := c.Steps[r.Step]
+	switch {
+	case c.Workflow == nil && c.Failure.Reason == message.ClaimMissing:
+		return "", cannotResolve("the workflow's journal is lost, so no step can be resolved: finish the workflow yourself, and resolve with all")
+	case c.AwaitsRun() != nil:
+		return "", cannotResolve("step %q of run %d is already resolved: if its verdict is safe, replay the task to run its remaining steps; or apply them yourself and resolve with all", c.AwaitsRun().Step, r.Run)
+	case c.Workflow != nil && step.Name == "":
+		return "", cannotResolve("run %d did not fail at a step, so there is none to resolve: replay it after correcting the workflow, or discard it", r.Run)
+	case !known && r.Step == "":
+		return "", cannotResolve("its claim does not list the handler's steps: set all if the whole task was applied, or name the applied step")
+	case !known && finished:
+		return "", cannotResolve("step %q already has a result: name the step after it", r.Step)
+	case !known:
+		step.Name = r.Step
+	case r.Step != "" && step.Name == "":
+		return "", cannotResolve("the task has no step %q to resolve: omit the step", r.Step)
+	case r.Step != "" && journal.StoredName(r.Step) != step.Name:
+		return "", cannotResolve("run %d failed at step %q, not at %q", r.Run, step.Name, r.Step)
+	case step.NeedsValue && r.Value == nil:
+		return "", cannotResolve("the workflow reads the result of step %q: supply it as the value, in JSON", step.Name)
+	}
+	_, pending := c.PendingStep()
+	if meant := c.Repeats(ResolveRequest{Ref: r.Ref}); meant != nil && (pending || c.Workflow == nil) && c.Effect() != journal.EffectUnknown {
+		return "", cannotResolve("step %q was not applied, and the result reference is that of step %q: to correct that step's value, name it; if you have applied step %q yourself, use its own reference",
+			step.Name, meant.Step, step.Name)
+	}
+	return step.Name, nil
 }
 
 // Repeats returns the earlier resolve that a request is about, or nil: that of the step
@@ -126,43 +141,42 @@ func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 
 // resolveAgain decides on a step that an operator has resolved before. Its reference
 // never changes. Its value can be corrected while no call that may be applied is pending.
-func resolveAgain(current Claim, step string, r ResolveRequest, result Result, p Policy) (Claim, bool, error) {
+func resolveAgain(current Claim, step string, r ResolveRequest, p Policy) (Claim, bool, error) {
 	stored := current.ResultOf(step)
 	was, err := NewResult(stored.Ref, stored.Value, "")
-	switch {
-	case err != nil, was.Digest == result.Digest:
+	is, err2 := NewResult(r.Ref, r.Value, "")
+	switch err = cmp.Or(err, err2); {
+	case err != nil, was.Digest == is.Digest:
 		return current, false, err
 	case r.Step == "":
 		return current, false, cannotResolve("step %q was resolved with this result reference and another value: name the step that you mean", step)
 	case stored.Ref != r.Ref, r.Value == nil:
 		return current, false, cannotResolve("step %q is already resolved with another result", step)
-	case current.Workflow != nil && !current.correctable(step):
-		return current, false, cannotResolve("the workflow has continued with the value of step %q, so it can no longer be corrected", step)
-	case current.Status != StatusFailed || current.Run != r.Run || !current.correctable(step):
+	case current.Status != StatusFailed || current.Run != r.Run || current.Effect() == journal.EffectUnknown:
 		return current, false, cannotResolve("the value of step %q can be corrected only after a later step has failed without an effect", step)
+	case !current.Correctable(step):
+		return current, false, cannotResolve("the workflow has continued with the value of step %q, so it can no longer be corrected", step)
 	}
 	return storeResolved(current, step, r, p), true, nil
 }
 
 func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim {
-	next, remains := current, "the steps after it have not run"
-	if next.Workflow != nil {
-		next.finishResolved(step, r)
-		remains = "the workflow has not continued"
-	} else {
-		next.Finish(step, message.StepResult{Ref: r.Ref, Value: r.Value})
-	}
+	next := current
+	next.Supply(step, message.StepResult{Ref: r.Ref, Value: r.Value}, r.Now)
 	// No call of the next step was applied, so its key window starts now.
 	next.Pending.Unrecorded, next.Pending.FirstCallAt = 0, r.Now
 	next.retain(p)
 	next.Waiting = nil // ends a discard
-	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; %s", step, remains)}
+	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
 	next.Resolutions = append(slices.Clip(next.Resolutions), journal.Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next
 }
 
-func completeByOperator(current Claim, r Result, owner string, p Policy) Claim {
+func completeByOperator(current Claim, r Result, now time.Time, owner string, p Policy) Claim {
 	next := current
+	if step, pending := next.PendingStep(); pending && next.Workflow != nil {
+		next.Supply(step.Name, message.StepResult{}, now) // the result is the task's
+	}
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner
 	next.retain(p)
@@ -179,19 +193,15 @@ func (c *Claim) AwaitsRun() *journal.Resolution {
 	return nil
 }
 
-// FailedStep returns the first step without a result. Its name is empty for a handler
-// without steps. A claim without a plan identifies only a non-idempotent call.
-func (c *Claim) FailedStep() (name string, known bool) {
-	switch {
-	case c.Workflow != nil && c.Workflow.LacksValue() && len(c.Plan.Steps) == 0:
-		return c.Workflow.Entries[len(c.Workflow.Entries)-1].Name, true
-	case c.Plan.Steps != nil:
-		step, _ := c.PendingStep()
-		return step.Name, true
+// failedStep is Journal.FailedStep, except that a claim without a plan identifies a non-idempotent call.
+func (c *Claim) failedStep() (step journal.PlannedStep, known bool) {
+	switch step, known = c.FailedStep(); {
+	case known:
+		return step, true
 	case c.Plan.NonIdempotent != "" && c.Pending.CallStarted:
-		return c.Plan.NonIdempotent, true
+		return journal.PlannedStep{Name: c.Plan.NonIdempotent}, true
 	}
-	return "", !c.Plan.Idempotent && c.Plan.NonIdempotent == "" && (c.Pending.CallStarted || c.Starts > 0)
+	return step, !c.Plan.Idempotent && c.Plan.NonIdempotent == "" && (c.Pending.CallStarted || c.Starts > 0)
 }
 
 // StepToResolve names, for an operator, the step that a resolve of the claim's run applies
@@ -200,8 +210,8 @@ func (c *Claim) StepToResolve() string {
 	if resolved := c.AwaitsRun(); resolved != nil {
 		return resolved.Step
 	}
-	step, _ := c.FailedStep()
-	return step
+	step, _ := c.failedStep()
+	return step.Name
 }
 
 // Unfinished returns the names of the planned steps that have no result, in order.

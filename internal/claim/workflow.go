@@ -1,7 +1,6 @@
 package claim
 
 import (
-	"slices"
 	"time"
 
 	"oneeffect/internal/journal"
@@ -83,63 +82,6 @@ func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
 	resting := c.Status == StatusFailed || c.Released && now.Before(c.NotBefore)
 	return resting && c.Workflow != nil && c.Workflow.Carrier != "" && c.Workflow.Carrier != originalID &&
 		len(c.Signals) >= signals // otherwise a replica lags
-}
-
-// resolveWorkflow is Resolve for a workflow. The function decides what follows a step,
-// so only r.All completes the claim.
-func resolveWorkflow(current Claim, r ResolveRequest, result Result, owner string, p Policy) (Claim, bool, error) {
-	w := current.Workflow
-	step, pending := current.PendingStep()
-	switch {
-	case r.All && w.Undoing != "":
-		return current, false, cannotResolve("its compensations have started, so it can never complete: omit all to resolve a failed compensation, or discard it")
-	case r.All:
-		if pending {
-			current.finishResolved(step.Name, ResolveRequest{Now: r.Now}) // the result is the task's
-		}
-		return completeByOperator(current, result, owner, p), true, nil
-	case current.AwaitsRun() != nil:
-		return current, false, cannotResolve("step %q of run %d is already resolved: replay the task to continue it", current.AwaitsRun().Step, r.Run)
-	case !pending && !w.LacksValue():
-		return current, false, cannotResolve("run %d did not fail at a step, so there is none to resolve: replay it after correcting the workflow, or discard it", r.Run)
-	case !pending:
-		step = journal.PlannedStep{Name: w.Entries[len(w.Entries)-1].Name, NeedsValue: true}
-	}
-	meant := current.Repeats(ResolveRequest{Ref: r.Ref})
-	switch {
-	case r.Step != "" && journal.StoredName(r.Step) != step.Name:
-		return current, false, cannotResolve("run %d failed at step %q, not at %q", r.Run, step.Name, r.Step)
-	case step.NeedsValue && r.Value == nil:
-		return current, false, cannotResolve("the workflow reads the result of step %q: supply it as the value, in JSON", step.Name)
-	case meant != nil && pending && !current.InDoubt():
-		return current, false, cannotResolve("step %q was not applied, and the result reference is that of step %q: if you have applied step %q yourself, use its own reference", step.Name, meant.Step, step.Name)
-	}
-	return storeResolved(current, step.Name, r, p), true, nil
-}
-
-// finishResolved stores the result that an operator supplied for a workflow's pending step,
-// or else replaces that of its newest entry.
-func (c *Claim) finishResolved(step string, r ResolveRequest) {
-	e := journal.Entry{Name: step, At: r.Now.Unix(), Ref: r.Ref, Value: string(r.Value)}
-	if pending, ok := c.PendingStep(); ok {
-		e.Kind, e.Undoes = pending.Kind, pending.Undoes
-	} else {
-		w := c.Edit()
-		last := len(w.Entries) - 1
-		e.Kind, e.Undoes, w.Entries = w.Entries[last].Kind, w.Entries[last].Undoes, w.Entries[:last]
-	}
-	c.Append(e)
-}
-
-// correctable reports whether an operator may replace the value of a resolved step. In a
-// workflow, nothing may have been chosen from the old value.
-func (c *Claim) correctable(step string) bool {
-	if c.Workflow == nil {
-		return c.Effect() == journal.EffectPartial
-	}
-	_, pending := c.PendingStep()
-	return !pending && c.Workflow.Wait == nil && c.Workflow.Undoing == "" &&
-		slices.IndexFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.IsStep() && e.Name == step }) == len(c.Workflow.Entries)-1
 }
 
 // FunctionFailed reports whether the run has failed because the workflow function returned an error,

@@ -168,8 +168,16 @@ func TestResolve_WorkflowStep(t *testing.T) { // C15
 	c = acquiredAt(t, &c, requested, ofRun(2))
 	begin(&c, handler.Step{Name: "mail"}, 0)
 	c.Fail(journal.Failure{Reason: message.DeadlinePassed, Outcome: journal.EffectPartial})
-	resolve(claim.ResolveRequest{Value: two}, false, "") // a late repetition does not resolve the next step
-	resolve(claim.ResolveRequest{Step: "ship", Value: one}, false, "has continued")
+	resolve(claim.ResolveRequest{Value: two}, false, "")              // a late repetition does not resolve the next step
+	resolve(claim.ResolveRequest{Step: "ship", Value: one}, true, "") // as in a list, because mail was not applied
+	if step, _ := c.PendingStep(); step.Name != "mail" || len(c.Workflow.Entries) != 2 || string(c.ResultOf("ship").Value) != "1" {
+		t.Fatalf("%q is pending after %+v", step.Name, c.Workflow.Entries)
+	}
+
+	c = acquiredAt(t, &c, requested, ofRun(3))
+	c.Record(journal.Entry{Name: "mail"})
+	c.Fail(journal.Failure{Reason: message.WorkflowFailed, Outcome: journal.EffectPartial})
+	resolve(claim.ResolveRequest{Step: "ship", Value: two}, false, "has continued")
 }
 
 func TestResolve_SuppliesTheValueThatCouldNotBeStored(t *testing.T) { // C15

@@ -61,18 +61,17 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 		return Safe, pendingCall(c) + " may have succeeded before its retry was rejected, so a plain replay is harmless, but fails in the same way while the downstream rejects it: " +
 			"check the downstream, then resolve it, or replay with " + w.assertion
 	}
-	if c.Workflow != nil && c.Status == claim.StatusFailed && c.Pending.Accepted == nil {
-		verdict, why := judgeWorkflow(c)
-		return verdict, cmp.Or(why, w.safe)
-	}
 	switch n := len(c.Resolutions); {
 	case c.Pending.Accepted != nil:
 		return Safe, "the downstream has accepted the operation, and a replay resumes polling" + doNotAssert
-	case c.Failure != nil && message.MiddlewareRejected(c.Failure.Reason, c.Failure.Description):
-		return Safe, whyMiddlewareRejected
-	case n > 0 && c.Failure != nil && c.Failure.Reason == message.InvalidPayload:
+	case n > 0 && c.Failure != nil && c.Failure.Reason == message.InvalidPayload && c.Correctable(c.Resolutions[n-1].Step):
 		return Safe, fmt.Sprintf("%s could not be built, and a replay fails again: if it reads the result of step %q, resolve that step again by name, with the same reference and the right value",
 			pendingCall(c), c.Resolutions[n-1].Step)
+	case c.Workflow != nil && c.Status == claim.StatusFailed:
+		verdict, why := judgeWorkflow(c)
+		return verdict, cmp.Or(why, w.safe)
+	case c.Failure != nil && message.MiddlewareRejected(c.Failure.Reason, c.Failure.Description):
+		return Safe, whyMiddlewareRejected
 	}
 	return Safe, w.safe
 }

@@ -153,12 +153,8 @@ func (j *Journal) Key(task, step string) string {
 
 // ResultOf returns the result of a finished step, or the zero value.
 func (j *Journal) ResultOf(step string) message.StepResult {
-	if j.Workflow != nil {
-		for _, e := range j.Workflow.Entries {
-			if e.IsStep() && e.Name == step {
-				return e.Result()
-			}
-		}
+	if i := j.entryOf(step); i >= 0 {
+		return j.Workflow.Entries[i].Result()
 	}
 	return j.Steps[step]
 }
@@ -202,7 +198,7 @@ func (j *Journal) finishedEffect() string {
 	if j.Workflow != nil && j.Workflow.UndoFinished {
 		return j.Workflow.FinalEffect()
 	}
-	if len(j.Steps) > 0 || j.Workflow != nil && slices.ContainsFunc(j.Workflow.Entries, Entry.Applied) {
+	if len(j.Steps) > 0 || slices.ContainsFunc(j.entries(), Entry.Applied) {
 		return EffectPartial
 	}
 	return EffectNone

@@ -157,11 +157,9 @@ func (j *Journal) newestEffect() string {
 	if pending, ok := j.PendingStep(); ok && (j.InDoubt() || j.Pending.Accepted != nil) {
 		return pending.Name
 	}
-	if j.Workflow != nil {
-		for _, e := range slices.Backward(j.Workflow.Entries) {
-			if e.Applied() {
-				return e.Name
-			}
+	for _, e := range slices.Backward(j.entries()) {
+		if e.Applied() {
+			return e.Name
 		}
 	}
 	if len(j.Steps) == 0 {

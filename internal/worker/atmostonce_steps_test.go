@@ -35,8 +35,8 @@ func eachNonIdempotentStep(t *testing.T, lookup bool, test func(t *testing.T, b 
 func TestSeveralAtMostOnce_TakeoverRepeatsNone(t *testing.T) { // W1 C11
 	eachNonIdempotentStep(t, false, func(t *testing.T, b *env, step string, called int) {
 		c := b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, called)
-		if failed, _ := c.FailedStep(); failed != step || c.Repeatable() || c.Replay(time.Now()) != claim.ReplayNeedsAssertion {
-			t.Errorf("failed at %q, repeatable %t, eligibility %d", failed, c.Repeatable(), c.Replay(time.Now()))
+		if c.StepToResolve() != step || c.Repeatable() || c.Replay(time.Now()) != claim.ReplayNeedsAssertion {
+			t.Errorf("failed at %q, repeatable %t, eligibility %d", c.StepToResolve(), c.Repeatable(), c.Replay(time.Now()))
 		}
 		b.wantEnd(taskOfRun(2), message.OutcomeUnknown, journal.EffectUnknown, called)
 		asserted := taskOfRun(3)

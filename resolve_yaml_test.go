@@ -1,0 +1,65 @@
+package oneeffect_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"oneeffect"
+	"oneeffect/client"
+	"oneeffect/oneeffecttest"
+)
+
+// The responses to charge and mail are lost. Only mail reads the value of charge.
+const yamlOrder = `
+- type: order
+  steps:
+    - {name: charge, request: {url: "https://api.example/charge"}, idempotency: {honoured: false}%s}
+    - {name: pack, request: {url: "https://api.example/pack"}, idempotency: {honoured: true}}
+    - {name: mail, request: {url: "https://api.example/mail", json: ".steps.charge.value.id"}, idempotency: {honoured: false}%s}
+`
+
+func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // C15
+	for name, yaml := range map[string]string{
+		"plain":      fmt.Sprintf(yamlOrder, "", ""),
+		"when":       fmt.Sprintf(yamlOrder, "", ", when: .payload > 0"),
+		"compensate": fmt.Sprintf(yamlOrder, `, compensate: {request: {url: "https://api.example/refund"}, idempotency: {honoured: true}}`, ""),
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := &order{}
+			downstream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				body, _ := io.ReadAll(r.Body)
+				if o.record(r.URL.Path[1:] + " " + string(body)); r.URL.Path != "/pack" {
+					w.WriteHeader(http.StatusInternalServerError)
+				}
+			})
+			oneeffecttest.Run(t, oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}, func(t *testing.T, sys *oneeffecttest.System) {
+				o.start(t, sys)
+				resolve := func(r client.ResolveOptions, want client.Status) {
+					t.Helper()
+					r.Reason = "checked"
+					if e, err := o.api.ResolveWith(t.Context(), o.id, r); err != nil || e.Status != want {
+						t.Fatalf("resolve %+v: %s, %v; want %s", r, e.Status, err, want)
+					}
+				}
+				for _, wrong := range []json.RawMessage{nil, json.RawMessage(`{"Id":"ch_1"}`)} {
+					resolve(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: wrong}, client.Running)
+					if e := o.wantEnd(client.Failed, "partial", "mail"); !strings.Contains(e.Replay.Why, "resolve that step again") {
+						t.Errorf("advice: %s", e.Replay.Why)
+					}
+				}
+				resolve(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_1"}`)}, client.Running)
+				o.wantEnd(client.Failed, "unknown", "mail")
+				o.wantRejected(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_2"}`)}, "without an effect")
+				resolve(client.ResolveOptions{ResultRef: "letter"}, client.Completed)
+				if e := o.wantEnd(client.Completed, "applied", ""); e.Result.Ref != "letter" {
+					t.Errorf("result: %+v", e.Result)
+				}
+				o.wantCalls("charge 1", "pack 1", `mail "ch_1"`)
+			})
+		})
+	}
+}
