@@ -6,15 +6,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"oneeffect/internal/message"
 )
 
 func TestStoredData_FinishesAtItsFormat(t *testing.T) {
 	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, false) })
 }
 
-// The third release writes the current format, so its data needs no upgrade.
 func TestStoredData_FinishesAfterUpgrade(t *testing.T) {
-	eachOf(t, []version{first, second}, func(t *testing.T, release version) { testStoredData(t, release, true) })
+	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, true) })
 }
 
 // The first release rounded the last number when it computed the fingerprint.
@@ -56,8 +57,10 @@ func testStoredData(t *testing.T, release version, upgrade bool) {
 	s.expireLocks()
 	s.taskctl(current, "setup")
 	if upgrade {
-		if out := s.taskctl(current, "upgrade"); !strings.HasSuffix(strings.Join(strings.Fields(out), " "), " 3 upgraded") {
-			t.Errorf("the database was not raised to format 3 by taskctl upgrade:\n%s", out)
+		out := s.taskctl(current, "upgrade")
+		raised := strings.HasSuffix(strings.Join(strings.Fields(out), " "), fmt.Sprintf(" %d upgraded", message.LatestFormat))
+		if want := release != third || message.LatestFormat > message.Format3; raised != want {
+			t.Errorf("taskctl upgrade raised the database to format %d: %v, want %v:\n%s", message.LatestFormat, raised, want, out)
 		}
 	}
 	api := s.start(current, "orchestrator").HTTP

@@ -11,10 +11,19 @@
 //   - Flags, routes, response fields, make targets and the importable Go API still exist.
 //   - The requests in the release's documentation run on the current binaries.
 //
-// For c3542ac only:
+// For c3542ac and 5082a43:
 //
-//   - Handlers that require format 3 make no call until taskctl upgrade, while the others run.
 //   - The release's example programs pass their tests, and its recipes are valid.
 //   - A poll, scheduled tasks and a pause continue after an upgrade and after a rollback.
 //   - YAML and Go workers on existing queues, and a projection, are killed and replaced by the other version.
+//
+// For c3542ac only:
+//
+//   - Handlers that require format 3 make no call until taskctl upgrade, while the others run.
+//
+// For 5082a43 only:
+//
+//   - Go and YAML workflows continue after an upgrade, after a rollback and in a mixed fleet. They are
+//     asleep, waiting for a signal, half compensated, behind a patch, or have a signal in the outbox.
+//   - A worker in a long call retains its lease while the current version signals and challenges it.
 package compat

@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Faults other than an error status.
 const (
 	noResponse = -1 // the call is applied, and the caller waits until it disconnects
 	pending    = -2 // for "status/name": the polled operation has not finished
+	slow       = -3 // the call is applied, and the response waits until the fault is removed
 )
 
 // ServeHTTP is the downstream. It deduplicates by key. POST /report starts an operation
@@ -38,6 +40,11 @@ func (s *system) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch fault := s.receive(name, r.Header.Get("Idempotency-Key"), body); {
 	case fault == noResponse:
 		<-r.Context().Done()
+	case fault == slow:
+		for s.fault(name) == slow && r.Context().Err() == nil {
+			time.Sleep(25 * time.Millisecond)
+		}
+		fmt.Fprintf(w, `{"id":%q}`, name)
 	case fault == pending:
 		fmt.Fprint(w, `{"status":"running"}`)
 	case fault != 0:
@@ -71,6 +78,21 @@ func (s *system) fail(faults map[string]int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults = faults
+}
+
+func (s *system) fault(name string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.faults[name]
+}
+
+func (s *system) wantSent(name, text string) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if calls := strings.Join(s.calls[name], "\n"); !strings.Contains(calls, text) {
+		s.t.Errorf("%s: no call has %q: %s", name, text, calls)
+	}
 }
 
 func (s *system) called(name string) int {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -80,32 +81,42 @@ func testEmulatorGuide(t *testing.T, release version) {
 	}
 }
 
-// releasedExamples returns an overlay that puts the second release's example programs
-// in place of the current ones.
-func releasedExamples(t *testing.T) string {
+// releasedExamples returns an overlay that puts a release's example programs in place of the current ones.
+func releasedExamples(t *testing.T, release version) string {
 	t.Helper()
 	replace := map[string]string{}
 	for _, file := range current.glob(t, "examples/*/*.go") {
 		replace[current.path(file)] = ""
 	}
-	for _, file := range second.glob(t, "examples/*/*.go") {
-		replace[current.path(file)] = second.path(file)
+	for _, file := range release.glob(t, "examples/*/*.go") {
+		replace[current.path(file)] = release.path(file)
 	}
 	return overlay(t, replace)
 }
 
 // The quickstart is also the module that "oneeffect init" creates.
 func TestExamples_ReleasedProgramsPassTheirTests(t *testing.T) {
-	begin(t)
-	goTest(t, current, releasedExamples(t), "./examples/balance", "./examples/orders", "./examples/quickstart", "./examples/steps")
+	eachOf(t, []version{second, third}, func(t *testing.T, release version) {
+		var changed []string // make test covers the others
+		for _, file := range release.glob(t, "examples/*/*.go") {
+			_, err := os.Stat(release.path(path.Dir(file) + "/go.mod"))
+			if now, _ := os.ReadFile(current.path(file)); os.IsNotExist(err) && string(now) != release.read(t, file) {
+				changed = append(changed, "./"+path.Dir(file))
+			}
+		}
+		goTest(t, current, releasedExamples(t, release), slices.Compact(changed)...)
+	})
 }
 
 func TestExamples_ReleasedRecipesAreValid(t *testing.T) {
-	begin(t)
-	for _, file := range second.glob(t, "examples/recipes/*.yaml") {
-		cmd := exec.CommandContext(t.Context(), current.bin("taskctl"), "handlers", "validate", second.path(file))
+	eachOf(t, []version{second, third}, testRecipes)
+}
+
+func testRecipes(t *testing.T, release version) {
+	for _, file := range release.glob(t, "examples/recipes/*.yaml") {
+		cmd := exec.CommandContext(t.Context(), current.bin("taskctl"), "handlers", "validate", release.path(file))
 		cmd.Env = os.Environ()
-		for _, name := range matches(`\b([A-Z]+(?:_[A-Z]+)+)\b`, second.read(t, file)) {
+		for _, name := range matches(`\b([A-Z]+(?:_[A-Z]+)+)\b`, release.read(t, file)) {
 			value := "a-value-for-this-test"
 			if strings.HasSuffix(name, "_URL") {
 				value = "https://api.example"

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -56,6 +57,20 @@ func (v version) run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
+var (
+	buildDir string   // of this run
+	builds   sync.Map // by directory: a *sync.Once
+)
+
+// build runs go build in the source tree, once for each name, and returns the directory of the binaries.
+func (v version) build(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	dir := filepath.Join(buildDir, filepath.Base(string(v)), name)
+	once, _ := builds.LoadOrStore(dir, new(sync.Once))
+	once.(*sync.Once).Do(func() { v.run(t, "go", append([]string{"build", "-buildvcs=false", "-o", dir + "/"}, args...)...) })
+	return dir
+}
+
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if *enabled {
@@ -63,6 +78,7 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, "compat:", err)
 			os.Exit(1)
 		}
+		defer os.RemoveAll(buildDir)
 		defer func() { fmt.Printf("compat: %d passed, %d failed\n", passed.Load(), failed.Load()) }()
 	}
 	m.Run()
@@ -77,7 +93,11 @@ func locate() error {
 		*v = version(dir)
 	}
 	root, err := filepath.Abs("../..")
+	if err != nil {
+		return err
+	}
 	current = version(root)
+	buildDir, err = os.MkdirTemp("", "compat-")
 	return err
 }
 

@@ -28,11 +28,16 @@ func TestInProgress_ExistingQueuesAndProjections(t *testing.T) { bothWays(t, tes
 
 // A YAML worker, a Go worker and a projection are killed with work in every state.
 // The other version takes over, and receives every message again as a duplicate.
-func testStandalone(t *testing.T, from, to version) {
+func testStandalone(t *testing.T, release, from, to version) {
 	s := newSystem(t)
 	s.handlers += polling
-	examples := map[version]string{second: second.path("bin"), current: t.TempDir()}
-	current.run(t, "go", "build", releasedExamples(t), "-o", examples[current], "./examples/orders", "./examples/balance")
+	examples := map[version]string{
+		second:  second.path("bin"),
+		current: current.build(t, "examples", releasedExamples(t, second), "./examples/orders", "./examples/balance"),
+	}
+	if release == third {
+		examples[third] = third.build(t, "examples", "./examples/orders", "./examples/balance")
+	}
 	consume := func(v version) (kill []func()) {
 		return []func(){
 			s.spawn(v.bin("worker"), "-queue=jobs", "-format=json", "-key=.body.name", "-handlers="+tempFile(t, "handlers.yaml", s.handlers)),
@@ -52,8 +57,8 @@ func testStandalone(t *testing.T, from, to version) {
 
 	config := "-config=" + tempFile(t, "config.json", queues)
 	s.startEmulator(from, config)
-	s.taskctl(second, "setup")
-	s.stop(s.start(second, "worker")) // gives the database the release's format
+	s.taskctl(release, "setup")
+	s.stop(s.start(release, "worker")) // gives the database the release's format
 	s.fail(map[string]int{
 		"pay/rejected": 400, "pay/retrying": 503, "pay/steps": 503, "shipments/retrying": 503, "status/polling": pending,
 		"pay/in-flight": noResponse, "print/in-flight": noResponse, "shipments/in-flight": noResponse,

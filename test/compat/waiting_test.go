@@ -2,6 +2,7 @@ package compat
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -9,13 +10,16 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// bothWays runs test as an upgrade from the second release and as a rollback to it.
+// bothWays runs test as an upgrade from the second and third releases, and as a rollback to each.
 // During a rolling upgrade, work passes between the versions in both directions.
-func bothWays(t *testing.T, test func(t *testing.T, from, to version)) {
+func bothWays(t *testing.T, test func(t *testing.T, release, from, to version)) {
 	t.Helper()
 	parallel(t)
-	t.Run("upgrade", func(t *testing.T) { begin(t); test(t, second, current) })
-	t.Run("rollback", func(t *testing.T) { begin(t); test(t, current, second) })
+	for _, release := range []version{second, third} {
+		name := filepath.Base(string(release))
+		t.Run("upgrade from "+name, func(t *testing.T) { begin(t); test(t, release, release, current) })
+		t.Run("rollback to "+name, func(t *testing.T) { begin(t); test(t, release, current, release) })
+	}
 }
 
 func scheduled(id string, at time.Time) string {
@@ -24,12 +28,12 @@ func scheduled(id string, at time.Time) string {
 
 func TestInProgress_PollsSchedulesAndPauses(t *testing.T) { bothWays(t, testWaiting) }
 
-func testWaiting(t *testing.T, from, to version) {
+func testWaiting(t *testing.T, release, from, to version) {
 	s := newSystem(t)
 	s.handlers += polling
 	s.startEmulator(from)
-	s.taskctl(second, "setup")
-	s.stop(s.start(second, "worker")) // gives the database the release's format
+	s.taskctl(release, "setup")
+	s.stop(s.start(release, "worker")) // gives the database the release's format
 	api := s.start(from, "orchestrator").HTTP
 	s.want(200, api, "POST /v1/types/print/pause", `{"reason":"maintenance"}`)
 	s.fail(map[string]int{"status/polling": pending})
