@@ -19,7 +19,10 @@ type flow struct {
 	*attempt
 	function *workflow.Run
 	event    workflow.Event // the request to serve next, or the function's end
-	served   bool           // runWorkflow has used this run
+	served   bool           // runFunction has used this run
+	declined []string       // patches whose old branch this run takes, although they are recorded
+	matched  bool           // the function has asked for all that the journal has
+	mismatch string         // how it differs from the journal, if it does
 
 	at            int             // entries that the function has passed
 	requests      int             // that count towards journal.MaxSteps
@@ -58,12 +61,27 @@ func (f *flow) firstStep() claim.Handler {
 
 // runWorkflow serves the function's requests, and returns the first decision other than Continue.
 func (a *attempt) runWorkflow(ctx context.Context) journal.Decision {
+	d := a.runFunction(ctx, nil)
+	first := a.flow
+	if first.mismatch == "" {
+		return d
+	}
+	for declined := range first.otherBranches() {
+		if d = a.runFunction(ctx, declined); a.flow.matched && a.flow.mismatch == "" {
+			return d
+		}
+	}
+	return first.awaitOtherCode()
+}
+
+// runFunction runs the function once. Patched is false for the declined patches.
+func (a *attempt) runFunction(ctx context.Context, declined []string) journal.Decision {
 	if a.flow.served {
 		a.flow.function.Leave()
 		a.flow = a.startWorkflow()
 	}
 	f := a.flow
-	for f.served = true; ; {
+	for f.served, f.declined = true, declined; ; {
 		reply, d := f.serve(ctx, f.event)
 		if d.Action != journal.Continue {
 			return d

@@ -3,7 +3,6 @@ package worker
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/handler"
@@ -15,9 +14,9 @@ import (
 // request's entry if that is recorded. The empty name stands for the function's end.
 func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded bool, d journal.Decision) {
 	current := f.lease.Claim()
-	entries, from := current.Workflow.Entries, f.at
+	entries := current.Workflow.Entries
 	for f.at < len(entries) && (entries[f.at].Kind == journal.KindPatch || entries[f.at].Kind == journal.KindIgnored) {
-		f.at++ // code may stop asking about a patch once no older task runs
+		f.at++ // code from before a patch, or from after its removal, does not ask about it
 	}
 	was, wasKind, binding := current.Binding()
 	if recorded = f.at < len(entries); recorded {
@@ -31,21 +30,9 @@ func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded 
 		f.at++
 	case current.Workflow.Undoing != "" && kind != journal.KindUndo:
 		return e, false, f.changed("its compensations have started, but the workflow function now %s", asked(name, kind))
-	case current.Workflow.Undoing == "" && was != name:
-		f.dropPatches(from)
 	}
+	f.matched = !recorded || f.atEnd()
 	return e, recorded, proceed
-}
-
-// dropPatches removes the patches from a position on that the function has not asked about. After
-// a replay, code from before a patch may take the old branch, and newer code must then follow it.
-func (f *flow) dropPatches(from int) {
-	entries := f.entries()
-	kept := slices.DeleteFunc(slices.Clone(entries[from:]), func(e journal.Entry) bool { return e.Kind == journal.KindPatch && !f.patches[e.Name] })
-	if from+len(kept) < len(entries) {
-		f.lease.Stage(func(c *claim.Claim) { c.Edit().Entries = slices.Concat(entries[:from], kept) })
-		f.at = from + len(kept)
-	}
 }
 
 // class maps the kinds that one request can produce to the same value.
@@ -74,28 +61,20 @@ func asked(name string, kind journal.Kind) string {
 	return "asks for " + describe(name, kind)
 }
 
-// patched reports whether the task takes the new branch of a change: it does unless it
-// passed this point before the change existed.
-func (f *flow) patched(name string) bool {
-	current := f.lease.Claim()
-	for _, e := range current.Workflow.Entries[f.at:] {
-		if e.Kind != journal.KindPatch || e.Name == name {
-			return e.Kind == journal.KindPatch
-		}
-	}
-	if _, _, binding := current.Binding(); binding || current.Workflow.Undoing != "" {
-		return false
-	}
-	f.append(journal.Entry{Name: name, Kind: journal.KindPatch})
-	return true
+// changed ends a run whose function differs from the journal.
+func (f *flow) changed(format string, args ...any) journal.Decision {
+	f.mismatch = fmt.Sprintf(format, args...)
+	return journal.Decision{Action: journal.Wait}
 }
 
-// changed leaves the task to a worker whose function matches the journal (claim/C11). It
+// awaitOtherCode leaves the task to a worker whose function matches the journal (claim/C11). It
 // fails the task if an operator is waiting for a replay, or if no such worker has come.
-func (f *flow) changed(format string, args ...any) journal.Decision {
+func (f *flow) awaitOtherCode() journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
-	description := fmt.Sprintf(format, args...) + ": run a worker with the previous code"
-	if len(f.handler.Steps) == 0 { // a workflow that declares its steps cannot ask for a patch
+	description := f.mismatch + ": run a worker with the previous code"
+	if patch := f.unaskedPatch(); patch != "" {
+		description = fmt.Sprintf("%s: the task has passed patch %q, which this function lacks, so run a worker with the code that has it", f.mismatch, patch)
+	} else if len(f.handler.Steps) == 0 { // a workflow that declares its steps cannot ask for a patch
 		description += ", or guard the change with Patched"
 	}
 	since := cmp.Or(current.Workflow.ChangedAt, now)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 //	a    an idempotent step     !a   a non-idempotent step    -a  a compensation
 //	~a   an hour's sleep        @a   an hour's wait for a signal, which must be true or false
 //	?a   step a, if Patched     .    return an error          #a  @a, with a timeout of zero
+//	^a   ask Patched only       +a   a step of its own, if ^a was true
 type flowEnv struct {
 	*env
 	task     message.Task
@@ -52,8 +54,9 @@ func (f *flowEnv) deploy(program string) {
 	}
 	workflow := func(ask handler.Ask, _ handler.Call) (o handler.Outcome, err error) {
 		o.Kind = handler.Applied
-		for word := range strings.FieldsSeq(program) {
-			name := strings.TrimLeft(word, "!-~@#?")
+		patched := map[string]bool{}
+		for i, word := range strings.Fields(program) {
+			name := strings.TrimLeft(word, "!-~@#?^+")
 			r := handler.Request{Kind: handler.AskStep, Step: step(name, word[0] != '!'), Wait: time.Hour}
 			switch word[0] {
 			case '.':
@@ -72,6 +75,13 @@ func (f *flowEnv) deploy(program string) {
 					}
 					o.Result.Ref += string(r.Value) + ";"
 					return nil
+				}
+			case '^':
+				patched[name] = ask(handler.Request{Kind: handler.AskPatched, Step: r.Step}).Patched
+				continue
+			case '+':
+				if r.Step = step(fmt.Sprint(name, strings.Count(strings.Join(strings.Fields(program)[:i], ""), "~")), true); !patched[name] {
+					continue
 				}
 			case '?':
 				if !ask(handler.Request{Kind: handler.AskPatched, Step: r.Step}).Patched {
@@ -251,6 +261,38 @@ func TestWorkflow_PatchedFollowsTheBranchThatAReplayTook(t *testing.T) {
 			f.expect("complete, completed: " + calls)
 		})
 	}
+}
+
+func TestWorkflow_PatchedSurvivesAnyAlternationOfCode(t *testing.T) { // C25
+	releases := []string{"a ~1 ~2 b ~3 ~4 c", "^p a ~1 +p ~2 b ~3 ~4 c", "^p ^q a ~1 +p ~2 +q b ~3 +q ~4 c"}
+	const deployments = 4
+	for order := range 81 { // every sequence of three releases
+		withFlow(t, "", func(t *testing.T, f *flowEnv) {
+			for n, rest := 0, order; f.last.Action != delivery.Complete; n, rest = n+1, rest/len(releases) {
+				if f.deploy(releases[rest%len(releases)]); n >= deployments {
+					f.deploy(releases[len(releases)-1])
+				}
+				if f.retry("m"); f.last.Action == delivery.DeadLetter || n >= deployments && f.stored().Workflow.ChangedAt != (time.Time{}) {
+					t.Fatalf("order %d is stranded after %v: %+v", order, f.called, f.stored().Waiting)
+				}
+			}
+			if calls := slices.Sorted(slices.Values(f.called)); len(slices.Compact(calls)) != len(f.called) || f.called[len(f.called)-1] != "c" {
+				t.Errorf("order %d: calls %v", order, f.called)
+			}
+		})
+	}
+}
+
+func TestWorkflow_CodeWithoutAPatchIsNotAdvisedToAddOne(t *testing.T) {
+	withFlow(t, "?new ~s", func(t *testing.T, f *flowEnv) {
+		f.receive("m")
+		f.deploy("~s")
+		f.retry("m")
+		f.expect("copy later, handler-changed: new")
+		if advice := f.stored().Waiting.Description; !strings.Contains(advice, `patch "new", which this function lacks`) {
+			t.Error(advice)
+		}
+	})
 }
 
 func TestWorkflow_ReplayRetriesARejectionOnlyBeforeCompensations(t *testing.T) {

@@ -1,0 +1,71 @@
+package worker
+
+import (
+	"iter"
+	"slices"
+
+	"oneeffect/internal/journal"
+)
+
+// A recorded patch shows that the function once took the new branch. Code from before the patch may have
+// continued the task since, and taken the old one. That code records nothing about it, and may be of any
+// release. So the journal's steps decide: the function takes the branches that they match (claim/C25).
+
+// patched reports whether the task takes the new branch of a change: it does unless it
+// passed this point before the change existed.
+func (f *flow) patched(name string) bool {
+	current := f.lease.Claim()
+	for _, e := range current.Workflow.Entries[f.at:] {
+		if e.Kind != journal.KindPatch || e.Name == name {
+			return e.Kind == journal.KindPatch && !slices.Contains(f.declined, name)
+		}
+	}
+	if _, _, binding := current.Binding(); binding || current.Workflow.Undoing != "" {
+		return false
+	}
+	f.append(journal.Entry{Name: name, Kind: journal.KindPatch})
+	return true
+}
+
+// maxOpenPatches limits the patches whose branches are tried in every combination.
+const maxOpenPatches = 8
+
+// otherBranches returns the sets of patches to decline after this run has differed from the journal: each
+// combination of the newest patches that it took, and then each earlier one, alone and with all after it.
+func (f *flow) otherBranches() iter.Seq[[]string] {
+	var taken []string // the newest first
+	for _, e := range slices.Backward(f.entries()) {
+		if e.Kind == journal.KindPatch && f.patches[e.Name] {
+			taken = append(taken, e.Name)
+		}
+	}
+	open := min(len(taken), maxOpenPatches)
+	return func(yield func([]string) bool) {
+		for set := 1; set < 1<<open; set++ {
+			var declined []string
+			for i, name := range taken[:open] {
+				if set&(1<<i) != 0 {
+					declined = append(declined, name)
+				}
+			}
+			if !yield(declined) {
+				return
+			}
+		}
+		for i := open; i < len(taken); i++ {
+			if !yield(taken[i:i+1]) || !yield(taken[:i+1]) {
+				return
+			}
+		}
+	}
+}
+
+// unaskedPatch returns a patch that the function has passed without asking about it, or "".
+func (f *flow) unaskedPatch() string {
+	for _, e := range f.entries()[:min(f.at, len(f.entries()))] {
+		if _, asked := f.patches[e.Name]; e.Kind == journal.KindPatch && !asked {
+			return e.Name
+		}
+	}
+	return ""
+}
