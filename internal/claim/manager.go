@@ -19,6 +19,9 @@ type Manager struct {
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
 	Clock   Clock         // nil: this machine's
 	Policy
+	// RequireFormat, if set, returns message.ErrUpgradeRequired if the database is below a format version.
+	RequireFormat func(ctx context.Context, required int, feature string) error
+
 	// Fenced, if set, is called for every write that finds a newer holder (C4).
 	Fenced func(ctx context.Context, id string)
 	// Renewed, if set, is called with the result of every background renewal.
@@ -145,6 +148,12 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 		}
 		old, age := current.claim()
 		next, state, write := Acquire(old, age, a.req, a.owner, a.manager.Policy)
+		if err := a.manager.permitsRepair(ctx, old, &next); errors.Is(err, message.ErrUpgradeRequired) {
+			a.req.Repair = nil // the payload is then a conflict
+			next, state, write = Acquire(old, age, a.req, a.owner, a.manager.Policy)
+		} else if err != nil {
+			return State{}, fmt.Errorf("acquire claim %s: %w", a.req.ID, err)
+		}
 		if !write {
 			return state, nil
 		}

@@ -2,6 +2,7 @@ package claim
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -149,4 +150,12 @@ func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 // fingerprint does not show one that only respells a number, such as 2.0 to 2, but its run does.
 func (r *Request) bringsRepair(c *Claim) bool {
 	return r.Source.HasExecution && r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
+}
+
+// permitsRepair checks the format version if next adds a repair to old, whichever way that has arrived. old may be nil.
+func (m *Manager) permitsRepair(ctx context.Context, old, next *Claim) error {
+	if m.RequireFormat == nil || len(next.Repairs) == 0 || old != nil && len(old.Repairs) == len(next.Repairs) {
+		return nil
+	}
+	return m.RequireFormat(ctx, message.Format3, "a repair")
 }

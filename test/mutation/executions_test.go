@@ -221,7 +221,7 @@ var executionMutants = []mutant{
 	},
 	{
 		"C15", "a resolve completes a task with remaining steps", "claim/resolve.go",
-		`len(current.Unfinished()) == 1`, `len(current.Unfinished()) >= 1`,
+		`current.AtLastStep()`, `true`,
 		"orchestrator.TestResolve_LostResponseOfEitherWrite",
 	},
 	{
@@ -311,8 +311,8 @@ var executionMutants = []mutant{
 		"orchestrator.TestParent_FinishesWhenReplayedChildRacesWithSibling",
 	},
 	{
-		"E10", "a signal leaves the outbox without its wake-up", "orchestrator/signal.go",
-		`err = o.sendWakeUp(ctx, current, &c)`, `_ = o.sendWakeUp(ctx, current, &c)`,
+		"E10", "a signal leaves the outbox without its wake-up", "orchestrator/signal_delivery.go",
+		`err = o.sendWakeUp(ctx, current, c)`, `_ = o.sendWakeUp(ctx, current, c)`,
 		"orchestrator.TestSignal_SurvivesAServiceBusOutage",
 	},
 	{

@@ -89,13 +89,13 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"W7", "a held-back task runs its first step at the deadline", "admission/permit.go",
-		`|| p.held {
+		`|| p.held && at >= 0 {
 		return max(h.left, minDeferral)
 	}
-	needed := p.breakers[pending:]`, `{
+	for i, b := range needed {`, `{
 		return max(h.left, minDeferral)
 	}
-	needed := p.breakers[pending : pending+1]`,
+	for i, b := range needed[:1] {`,
 		"admission.TestDeadline_HeldBackTasksStartNoStep",
 	},
 	{

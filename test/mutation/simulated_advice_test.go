@@ -32,7 +32,7 @@ var adviceMutants = []mutant{
 	},
 	{
 		invariants: advice + "STEPS", description: "a resolve completes the whole task", file: "claim/resolve.go",
-		original: `len(current.Unfinished()) == 1`, replacement: `true`,
+		original: `current.AtLastStep()`, replacement: `true`,
 	},
 	{
 		invariants: advice + "STEPS", description: "a repeated resolve resolves the next step", file: "claim/resolve.go",
@@ -73,14 +73,14 @@ var adviceMutants = []mutant{
 	},
 	{
 		invariants: advice + "DEADLINE", description: "a held-back task starts its first step at the deadline", file: "admission/permit.go",
-		original: `|| p.held {
+		original: `|| p.held && at >= 0 {
 		return max(h.left, minDeferral)
 	}
-	needed := p.breakers[pending:]`,
+	for i, b := range needed {`,
 		replacement: `{
 		return max(h.left, minDeferral)
 	}
-	needed := p.breakers[pending : pending+1]`,
+	for i, b := range needed[:1] {`,
 	},
 	{
 		invariants: advice + "PAUSED", description: "a resume leaves the deadline unchanged", file: "typestate/typestate.go",

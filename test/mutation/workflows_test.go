@@ -38,8 +38,8 @@ var workflowMutants = []mutant{
 		"claim.TestSuperseded_KeepsEveryMessageThatMayBeTheLast",
 	},
 	{
-		"C19", "a resolve completes a workflow that is compensating", "claim/workflow.go",
-		`case r.All && w.Undoing != "":`, `case false:`,
+		"C19", "a resolve completes a workflow that is compensating", "claim/resolve.go",
+		`case r.All && current.Workflow != nil && current.Workflow.Undoing != "":`, `case false:`,
 		"claim.TestResolve_CompensationNeverCompletesAWorkflow",
 	},
 }

@@ -169,7 +169,8 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 				s.counters.Fenced(ctx)
 				s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "fenced", slog.String("task", id))
 			},
-			Renewed: s.reportRenewal,
+			Renewed:       s.reportRenewal,
+			RequireFormat: s.conns.Cosmos.RequireFormat,
 		},
 		Decode:     s.decode,
 		Handlers:   s.handlers,

@@ -1,0 +1,65 @@
+package mutation
+
+// authorityMutants let a message, an execution or a declaration overrule the claim.
+var authorityMutants = []mutant{
+	{
+		"C23", "a signal extends a dead worker's lease", "claim/manager.go",
+		`next = current.KeepLease(next)`, `next.HolderWrite = HolderWrite{}`,
+		"claim.TestLease_IsNotExtendedByOtherWriters",
+	},
+	{
+		"C23", "a note of an earlier write shortens a live worker's lease", "claim/store.go",
+		`c.HolderWrite.Nonce != c.Nonce`, `false`,
+		"claim.TestLease_IsNotExtendedByOtherWriters",
+	},
+	{
+		"C24", "a leftover timer acquires a later run", "claim/acquire.go",
+		`a.req.Run < c.Run &&`, `a.req.Run < c.RepairedIn() &&`,
+		"worker.TestLeftover_ChangesNothingInALaterRun",
+	},
+	{
+		"C24", "a dead letter names an earlier run than its failure", "worker/settle.go",
+		`a.task.Run != c.Run`, `a.task.Run > c.Run`,
+		"worker.TestLeftover_OnAnExistingQueueReportsTheClaimsRun",
+	},
+	{
+		"C18", "a failure of the reconciler drops the task's only message", "claim/examine.go",
+		`if next.Workflow != nil {`, `if false {`,
+		"worker.TestLeftover_ReportsAFailureOfTheReconciler",
+	},
+	{
+		"C17", "a wait times out without a write", "worker/workflow_wait.go",
+		`for saved := false; ; {`, `for saved := true; ; {`,
+		"worker.TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout",
+	},
+	{
+		"C25", "a recorded patch is always taken", "worker/workflow_patch.go",
+		` && !slices.Contains(f.declined, name)`, ``,
+		"worker.TestWorkflow_PatchedSurvivesAnyAlternationOfCode",
+	},
+	{
+		"C20", "an edited resubmit repairs below format 3", "claim/repair.go",
+		`m.RequireFormat == nil ||`, `true ||`,
+		"claim.TestRepair_IsAConflictBelowFormat3",
+	},
+	{
+		"E10", "a signal succeeds before the claim has it", "orchestrator/signal.go",
+		`if stored && err != nil {`, `if stored || err != nil {`,
+		"api.TestSignal_RepeatedKeySignalsOnce",
+	},
+	{
+		"E8", "a bulk cancel misses children that do not exist yet", "orchestrator/cancel_bulk.go",
+		`child.Type != taskType`, `true`,
+		"api.TestCancelAll_CoversChildrenThatDoNotExistYet",
+	},
+	{
+		"E8", "a repeated bulk cancel misses an unmarked claim", "orchestrator/cancel_bulk.go",
+		`c != nil && c.Stopped()`, `c == nil || true`,
+		"api.TestCancelAll_RepeatFinishesAnInterruptedCancel",
+	},
+	{
+		"W7", "a list with when or compensate is not held back", "admission/tasktype.go",
+		`; step.Compensates {`, `; step.Listed {`,
+		"admission.TestHoldBack_DoesNotDependOnHowAListIsDeclared",
+	},
+}
