@@ -15,7 +15,7 @@ func orderWith(charge, ship string) string {
 		"  - {name: ship, request: {url: 'http://api.example/flaky?ship'}, idempotency: {honoured: true}" + ship + "}\n"
 }
 
-func TestHoldBack_DoesNotDependOnHowAListIsDeclared(t *testing.T) {
+func TestHoldBack_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // W7
 	const refund = ", compensate: {request: {url: 'http://api.example/flaky?refund'}, idempotency: {honoured: true}}"
 	for name, test := range map[string]struct {
 		handler string

@@ -179,7 +179,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	defer p.c.mu.Unlock()
 	defer p.c.notify()
 	b, now := p.breakerOf(step), time.Now()
-	if o.Class != "" {
+	if o.Class != "" && !slices.Contains(p.needed, b) {
 		b.step.Probe = step.Probe // this one knows the address that failed
 	}
 	if o.Cause != handler.NotSent {

@@ -25,7 +25,7 @@ func wantSignals(env *apitest.Env, signals, wakeUps int) {
 	}
 }
 
-func TestSignal_RepeatedKeySignalsOnce(t *testing.T) {
+func TestSignal_RepeatedKeySignalsOnce(t *testing.T) { // E10
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := string(env.CreateRunning("82f3", 1).ETag)
 		repeat := func() {

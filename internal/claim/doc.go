@@ -68,6 +68,4 @@
 //	     last wrote, and the lease counts from then.
 //	C24  A message of an earlier run than its claim never sets the deadline of a later run, nor becomes
 //	     a dead letter of its own run. The task queue drops it. On an existing queue it joins the claim's run.
-//	C25  A function that guards a change with Patched matches every journal that it and the code from
-//	     before the change have written, in any alternation.
 package claim

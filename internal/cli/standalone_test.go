@@ -232,13 +232,17 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	changed := standalone.ClaimID("shop/subscriptions/shipping", "order", "changed")
 	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
 	check(err)
-	_, err = db.Claims().Record(changed).Create(ctx, claim.Document{
-		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 2, Fence: 2, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
+	failed := claim.Document{
+		ID: changed, Status: claim.StatusFailed, TaskType: "order", Fingerprint: fingerprint, Run: 1, Fence: 2, Owner: "w", Nonce: "1", LeaseSeconds: 60, TTL: 3600, Version: 1,
 		Failure: &journal.Failure{Reason: message.HandlerChanged, Outcome: journal.EffectPartial},
-	}.Claim())
+	}.Claim()
+	version, err := db.Claims().Record(changed).Create(ctx, failed)
 	check(err)
 	check(topic.Send(ctx, message.Message{ID: "changed", Subject: "order", Body: []byte(`{"id":"changed"}`)}))
 	await(10, "shop/subscriptions/shipping")
+	failed.Run = 2
+	_, err = db.Claims().Record(changed).Replace(ctx, failed, version)
+	check(err)
 	run([]step{
 		{"list", command.ExitOK, "HandlerChanged (the last failure, in run 2)"},
 		{"replay --all --dry-run", command.ExitOK, `skipped 1 with the verdict "handler changed"`},

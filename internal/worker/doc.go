@@ -43,4 +43,6 @@
 //	    unless a resend has completed the task under the present id.
 //	W9  On an existing queue, no task starts after its message's expiry. One that has or may
 //	    have an effect continues. The claim stays open for a resend or a replay.
+//	W10 A function that guards a change with Patched matches every journal that it and the code
+//	    from before the change have written, in any alternation.
 package worker

@@ -9,7 +9,7 @@ import (
 
 // A recorded patch shows that the function once took the new branch. Code from before the patch may have
 // continued the task since, and taken the old one. That code records nothing about it, and may be of any
-// release. So the journal's steps decide: the function takes the branches that they match (claim/C25).
+// release. So the journal's steps decide: the function takes the branches that they match (W10).
 
 // patched reports whether the task takes the new branch of a change: it does unless it
 // passed this point before the change existed.

@@ -263,7 +263,7 @@ func TestWorkflow_PatchedFollowsTheBranchThatAReplayTook(t *testing.T) {
 	}
 }
 
-func TestWorkflow_PatchedSurvivesAnyAlternationOfCode(t *testing.T) { // C25
+func TestWorkflow_PatchedSurvivesAnyAlternationOfCode(t *testing.T) { // W10
 	releases := []string{"a ~1 ~2 b ~3 ~4 c", "^p a ~1 +p ~2 b ~3 ~4 c", "^p ^q a ~1 +p ~2 +q b ~3 +q ~4 c"}
 	const deployments = 4
 	for order := range 81 { // every sequence of three releases

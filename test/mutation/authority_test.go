@@ -33,7 +33,7 @@ var authorityMutants = []mutant{
 		"worker.TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout",
 	},
 	{
-		"C25", "a recorded patch is always taken", "worker/workflow_patch.go",
+		"W10", "a recorded patch is always taken", "worker/workflow_patch.go",
 		` && !slices.Contains(f.declined, name)`, ``,
 		"worker.TestWorkflow_PatchedSurvivesAnyAlternationOfCode",
 	},
