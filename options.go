@@ -104,8 +104,7 @@ const maxDeadline = message.TaskLifetime - 24*time.Hour
 // On an existing queue it counts from when the message was first enqueued, or from the first
 // attempt of a replay; without it, such a task waits for 21 days.
 //
-// The orchestrator does not know d. Its API shows 24 hours, or d after a workflow's wait if that
-// is later. After that time the reconciler may resend a waiting task, with no second effect. A
+// After 24 hours the reconciler may resend a task that is held back, with no second effect. A
 // short d does not shorten the wait for a previous version of the handler below 24 hours.
 func WithDeadline(d time.Duration) Option {
 	return func(o *options) {
