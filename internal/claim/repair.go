@@ -2,6 +2,7 @@ package claim
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -89,7 +90,7 @@ func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	later := req.Run > old.Run
 	replaced := slices.ContainsFunc(old.Repairs, func(r Repair) bool { return req.hasPayload(r.Fingerprint, r.Digits) })
 	// Only an execution keeps a replaced payload, so on an existing queue this may be its last copy.
-	stillWanted := req.Origin != nil && old.Status == StatusFailed && old.Effect() == journal.EffectNone
+	stillWanted := !req.Source.HasExecution && old.Status == StatusFailed && old.Effect() == journal.EffectNone
 	switch {
 	case replaced && !later && !stillWanted:
 		return old, State{Kind: Replaced, Claim: old}, false
@@ -100,7 +101,7 @@ func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 		return old, State{Kind: Busy, Wait: clockResolution, Claim: old}, false
 	case later && old.Repairable() == nil:
 		return a.resume(a.repair(old))
-	case req.Origin == nil && old.Status != StatusInProgress:
+	case req.Source.HasExecution && old.Status != StatusInProgress:
 		return a.endRepairedRun(old)
 	}
 	return old, State{Kind: Rejected, Reason: message.IdempotencyKeyReused, Claim: old}, false
@@ -143,4 +144,18 @@ func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 	failure.Description = fmt.Sprintf("the repaired payload was not run, because %v: replay with the previous payload", old.Repairable())
 	old.enterRun(a.req.Run)
 	return a.fail(old, failure)
+}
+
+// bringsRepair reports whether an execution's message has a repair that c can store and has not. The
+// fingerprint does not show one that only respells a number, such as 2.0 to 2, but its run does.
+func (r *Request) bringsRepair(c *Claim) bool {
+	return r.Source.HasExecution && r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
+}
+
+// permitsRepair checks the format version if next adds a repair to old, whichever way that has arrived. old may be nil.
+func (m *Manager) permitsRepair(ctx context.Context, old, next *Claim) error {
+	if m.RequireFormat == nil || len(next.Repairs) == 0 || old != nil && len(old.Repairs) == len(next.Repairs) {
+		return nil
+	}
+	return m.RequireFormat(ctx, message.Format3, "a repair")
 }

@@ -1,6 +1,7 @@
 package claim_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -12,7 +13,7 @@ import (
 
 // withPayload makes the request that of an existing queue's message with another payload.
 func withPayload(name string) func(*claim.Request) {
-	return func(r *claim.Request) { r.Fingerprint, r.Origin = "sha256:"+name, &claim.Origin{} }
+	return func(r *claim.Request) { r.Fingerprint, r.Source = "sha256:"+name, claim.ExistingQueue }
 }
 
 func asRepair(r *claim.Request)   { r.Repair, r.Resumes = &claim.Repair{By: "ada"}, true }
@@ -82,7 +83,7 @@ func TestRepair_StartsAnEmptyJournalUnderNewKeys(t *testing.T) { // C20
 	if s.Kind != claim.Acquired || next.Fingerprint != "sha256:new" || len(next.Workflow.Entries) > 0 || next.Key("82f3", "") == old.Key("82f3", "") {
 		t.Fatalf("%v: %+v", s.Kind, next)
 	}
-	if signal, arrived := next.SignalAt(0, "vote"); arrived || !next.HasSignal("consumed") {
+	if signal, arrived := next.SignalAt(0, "vote"); arrived || next.FindSignal("consumed") == nil {
 		t.Errorf("the first wait gets %q of %+v", signal.ID, next.Signals)
 	}
 	if want := (claim.Repair{Run: 2, At: requested, Fingerprint: old.Fingerprint, By: "ada"}); len(next.Repairs) != 1 || next.Repairs[0] != want {
@@ -95,7 +96,7 @@ func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) { // C20
 	for run, want := range map[int]bool{1: false, 2: true, 3: true} {
 		signal := journal.Signal{ID: "1", Name: "vote", Run: run}
 		store := func(c *claim.Claim) *claim.Claim {
-			next, _, _ := claim.Signal(c, executionFor(request()), signal, policy)
+			next, _ := claim.Signal(c, executionFor(request()), signal, policy)
 			return &next
 		}
 		repair := func(c *claim.Claim) *claim.Claim {
@@ -112,7 +113,7 @@ func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) { // C20
 
 func TestRepair_DecidesOtherMessages(t *testing.T) { // C7 C20 C21
 	repaired := rejectedRun(t, held(failed), ofRun(2), withPayload("new"), asRepair)
-	onQueue := func(r *claim.Request) { r.Origin = &claim.Origin{} }
+	onQueue := func(r *claim.Request) { r.Source = claim.ExistingQueue }
 	running, partial := *repaired, *repaired
 	running.Status, running.Failure = claim.StatusInProgress, nil
 	failedWith(message.DownstreamRejected, journal.EffectPartial)(&partial)
@@ -161,4 +162,35 @@ func TestResubmit_ReopensOnceAndOnlyWithoutAnAssertion(t *testing.T) { // C22
 			t.Errorf("%s: got %v, write %t", name, s.Kind, write)
 		}
 	}
+}
+
+func TestRepair_IsAConflictBelowFormat3(t *testing.T) { // C20
+	withEnv(t, func(t *testing.T, w *env) {
+		m, upgraded := w.manager("worker-1"), false
+		m.RequireFormat = func(_ context.Context, required int, feature string) error {
+			if upgraded {
+				return nil
+			}
+			return message.UpgradeRequired(feature, required, message.Format2)
+		}
+		fail := func(req claim.Request) {
+			t.Helper()
+			lease := w.acquire(m, req)
+			_, err := lease.Fail(t.Context(), journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectNone})
+			w.Must(err)
+			lease.Close()
+		}
+		resubmitted := func(run int, fingerprint string) claim.Request {
+			return task(func(r *claim.Request) {
+				r.Source, r.Fingerprint, r.Replay = claim.ExistingQueue, fingerprint, claim.Replay{Run: run, Resubmitted: true, Repair: &claim.Repair{}}
+			})
+		}
+		fail(task())
+		fail(resubmitted(2, task().Fingerprint)) // unedited
+		if state := w.notAcquired(m, resubmitted(3, "sha256:edited")); state.Reason != message.IdempotencyKeyReused {
+			t.Errorf("the edit is %s %s, want a conflict", state.Kind, state.Reason)
+		}
+		upgraded = true
+		fail(resubmitted(3, "sha256:edited"))
+	})
 }

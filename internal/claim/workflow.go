@@ -1,7 +1,6 @@
 package claim
 
 import (
-	"slices"
 	"time"
 
 	"oneeffect/internal/journal"
@@ -65,13 +64,13 @@ func (c *Claim) retain(p Policy) {
 func (a *acquisition) continueWorkflow(c *Claim) {
 	a.req.NotAfter, a.req.Deadline = c.LastsUntil(a.req.NotAfter), message.Latest(a.req.Deadline, c.Deadline)
 	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) { // a repair empties the journal
-		a.req.Plan, a.req.Key, a.req.Timeout = c.Plan, journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}, 0
+		a.req.Handler = Handler{Plan: c.Plan, Key: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
 	}
 }
 
-// carry makes the requesting message the one that carries a workflow.
+// carry makes the requesting message the one that carries a workflow, so that others may be dropped.
 func (a *acquisition) carry(c *Claim) {
-	if c.Workflow != nil {
+	if c.Workflow != nil && a.req.Source.HasReconciler {
 		c.Edit().Carrier = a.req.Carrier
 	}
 }
@@ -85,61 +84,11 @@ func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
 		len(c.Signals) >= signals // otherwise a replica lags
 }
 
-// resolveWorkflow is Resolve for a workflow. The function decides what follows a step,
-// so only r.All completes the claim.
-func resolveWorkflow(current Claim, r ResolveRequest, result Result, owner string, p Policy) (Claim, bool, error) {
-	w := current.Workflow
-	step, pending := current.PendingStep()
-	switch {
-	case r.All && w.Undoing != "":
-		return current, false, cannotResolve("its compensations have started, so it can never complete: omit all to resolve a failed compensation, or discard it")
-	case r.All:
-		if pending {
-			current.finishResolved(step.Name, ResolveRequest{Now: r.Now}) // the result is the task's
-		}
-		return completeByOperator(current, result, owner, p), true, nil
-	case current.AwaitsRun() != nil:
-		return current, false, cannotResolve("step %q of run %d is already resolved: replay the task to continue it", current.AwaitsRun().Step, r.Run)
-	case !pending && !w.LacksValue():
-		return current, false, cannotResolve("run %d did not fail at a step, so there is none to resolve: replay it after correcting the workflow, or discard it", r.Run)
-	case !pending:
-		step = journal.PlannedStep{Name: w.Entries[len(w.Entries)-1].Name, NeedsValue: true}
-	}
-	meant := current.Repeats(ResolveRequest{Ref: r.Ref})
-	switch {
-	case r.Step != "" && journal.StoredName(r.Step) != step.Name:
-		return current, false, cannotResolve("run %d failed at step %q, not at %q", r.Run, step.Name, r.Step)
-	case step.NeedsValue && r.Value == nil:
-		return current, false, cannotResolve("the workflow reads the result of step %q: supply it as the value, in JSON", step.Name)
-	case meant != nil && pending && !current.InDoubt():
-		return current, false, cannotResolve("step %q was not applied, and the result reference is that of step %q: if you have applied step %q yourself, use its own reference", step.Name, meant.Step, step.Name)
-	}
-	return storeResolved(current, step.Name, r, p), true, nil
-}
-
-// finishResolved stores the result that an operator supplied for a workflow's pending step,
-// or else replaces that of its newest entry.
-func (c *Claim) finishResolved(step string, r ResolveRequest) {
-	e := journal.Entry{Name: step, At: r.Now.Unix(), Ref: r.Ref, Value: string(r.Value)}
-	if pending, ok := c.PendingStep(); ok {
-		e.Kind, e.Undoes = pending.Kind, pending.Undoes
-	} else {
-		w := c.Edit()
-		last := len(w.Entries) - 1
-		e.Kind, e.Undoes, w.Entries = w.Entries[last].Kind, w.Entries[last].Undoes, w.Entries[:last]
-	}
-	c.Append(e)
-}
-
-// correctable reports whether an operator may replace the value of a resolved step. In a
-// workflow, nothing may have been chosen from the old value.
-func (c *Claim) correctable(step string) bool {
-	if c.Workflow == nil {
-		return c.Effect() == journal.EffectPartial
-	}
+// FunctionFailed reports whether the run has failed because the workflow function returned an error,
+// and left no step for a replay to call again.
+func (c *Claim) FunctionFailed() bool {
 	_, pending := c.PendingStep()
-	return !pending && c.Workflow.Wait == nil && c.Workflow.Undoing == "" &&
-		slices.IndexFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.IsStep() && e.Name == step }) == len(c.Workflow.Entries)-1
+	return c.Workflow != nil && c.Failure != nil && !pending && (c.Failure.Reason == message.WorkflowFailed || c.Failure.Reason == message.DownstreamRejected)
 }
 
 // SuspendedUntil returns when the timer of a waiting workflow is due, or the zero time.

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"oneeffect/internal/handler"
-	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -34,6 +33,8 @@ func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
 		stepsFile(a, b+`, when: '.steps["a-a"].ref'`):      "error line 4: .steps.a-a does not name an earlier step",
 		stepsFile(a, b+`, when: 'def f: .; .steps.aa'`):    "error line 4: .steps.aa does not name an earlier step",
 		stepsFile(a, b+`, when: '.payload.x[0].steps.aa'`): "",
+		stepsFile(a, b+`, when: 'try .steps["x"]'`):        "error line 4: .steps.x does not name an earlier step",
+		stepsFile(a, b+`, when: 'try ".steps.x"'`):         "",
 		stepsFile(a, b+`, if: "true"`):                     "error line 4: unknown field if: write when",
 		stepsFile(a+`, rollback: {}`, b):                   "error line 3: unknown field rollback: write compensate",
 		"- {type: t, when: 'true', " + aCall + "}":         "error line 1: unknown field when: move it to a step",
@@ -52,6 +53,12 @@ func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
 		stepsFile(a+`, compensate: {`+reading(".steps.b.ref")+`}`, b):           "warning line 3: .steps.b does not name an earlier step",
 		stepsFile(a+`, when: "true"`, "name: b, "+reading(".steps.a.ref")):      "warning line 4: .steps.a is null if that step is skipped",
 		stepsFile(a+`, when: "true"`, "name: b, "+reading(".steps.a.ref // 0")): "",
+
+		stepsFile(a, "name: b, "+sending(`.steps["x"].ref`)):                                   "warning line 4: .steps.x does not name an earlier step",
+		stepsFile(a, "name: b, "+sending(`.payload.list[0].steps.x`)):                          "",
+		stepsFile(a+`, when: "true"`, "name: b, "+sending(`.steps["a"].ref`)):                  "warning line 4: .steps.a is null if",
+		stepsFile(a+`, when: "true"`, "name: b, "+sending(`"https://h/\(.steps.a.ref)"`)):      "warning line 4: .steps.a is null if",
+		stepsFile(a+`, when: "true"`, "name: b, "+sending(`{a: .steps.a.ref, b: (.id // 0)}`)): "warning line 4: .steps.a is null if",
 	} {
 		var got string
 		if declared, err := ReadHandlers(strings.NewReader(text), func(string) string { return "true" }); err != nil {
@@ -61,6 +68,18 @@ func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
 		}
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s\ngot  %s\nwant %s", text, got, want)
+		}
+	}
+}
+
+func sending(body string) string {
+	return `request: {url: "http://h/", json: '` + body + `'}, idempotency: {honoured: true}`
+}
+
+func TestWorkflow_ChecksAPayloadFieldNamedLikeSteps(t *testing.T) {
+	for _, body := range []string{`{n: .payload.steps}`, `{n: .payload.footsteps}`, `"steps: \(.payload.n)"`} {
+		if sent, stopped := sentBy(t, stepsFile("name: a, when: true, "+aCall, "name: b, "+sending(body)), `{}`); len(sent) > 0 || !strings.Contains(stopped, "is missing") {
+			t.Errorf("%s: sent %q and stopped with %q, want no call", body, sent, stopped)
 		}
 	}
 }
@@ -81,26 +100,21 @@ func TestWorkflow_OnlyWhenAndCompensateNeedFormat3(t *testing.T) {
 	}
 }
 
-func TestWorkflow_ResolveRequiresAValueThatIsRead(t *testing.T) {
+func TestWorkflow_OnlyAConditionRequiresAValue(t *testing.T) {
 	const a, b = "name: a, when: true, " + aCall, "name: b, " + aCall
-	for file, want := range map[string]struct{ required, stopsWithout bool }{
-		stepsFile(a, b): {},
-		stepsFile(a, "name: b, "+reading(".steps.a.ref")):                                                  {},
-		stepsFile(a, b+`, when: ".steps.a != null"`):                                                       {},
-		stepsFile(a, b, "name: c, "+reading(".steps.b.value.id")):                                          {},
-		stepsFile(a, b, "name: c, "+reading(".steps.a.value.id")):                                          {required: true},
-		stepsFile(a, "name: b, "+reading(".steps.a | tojson")):                                             {required: true},
-		stepsFile(a+", compensate: {"+reading(".steps.a.value.id")+"}", b):                                 {required: true},
-		stepsFile(a, `name: b, request: {url: "http://h/", results: true}, idempotency: {honoured: true}`): {required: true},
-		stepsFile(a, b+`, when: ".steps.a.value.ok"`):                                                      {required: true, stopsWithout: true},
+	for file, want := range map[string]bool{
+		stepsFile(a, b): false,
+		stepsFile(a, b+`, when: ".steps.a != null"`):                       false,
+		stepsFile(a, b, "name: c, "+reading(".steps.a.value.id")):          false,
+		stepsFile(a+", compensate: {"+reading(".steps.a.value.id")+"}", b): false,
+		stepsFile(a, b+`, when: ".steps.a.value.ok"`):                      true,
 	} {
 		loaded, err := Load("f", strings.NewReader(file), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		step := loaded.Handlers[0].Steps[0]
-		if required := journal.NextStep(step, 0).Steps[0].NeedsValue; required != want.required || step.NeedsValue != want.stopsWithout {
-			t.Errorf("%s\nrequired %t, stops without it %t; want %+v", file, required, step.NeedsValue, want)
+		if step := loaded.Handlers[0].Steps[0]; step.NeedsValue != want {
+			t.Errorf("%s\nthe value is required: %t", file, step.NeedsValue)
 		}
 	}
 }

@@ -89,13 +89,13 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"W7", "a held-back task runs its first step at the deadline", "admission/permit.go",
-		`|| p.held {
+		`|| p.held && at >= 0 {
 		return max(h.left, minDeferral)
 	}
-	needed := p.breakers[pending:]`, `{
+	for i, b := range needed {`, `{
 		return max(h.left, minDeferral)
 	}
-	needed := p.breakers[pending : pending+1]`,
+	for i, b := range needed[:1] {`,
 		"admission.TestDeadline_HeldBackTasksStartNoStep",
 	},
 	{
@@ -135,7 +135,7 @@ var outcomeMutants = []mutant{
 	},
 	{
 		"C2", "results are read as Cosmos DB rewrote them", "cosmos/claim.go",
-		`stored := claim.Stored{Claim: document.Claim(),`, `document.Exact = nil; stored := claim.Stored{Claim: document.Claim(),`,
+		`return claim.NewStored(document.Claim(),`, `document.Exact = nil; return claim.NewStored(document.Claim(),`,
 		"worker.TestResults_AreStoredExactly",
 	},
 }
