@@ -117,7 +117,7 @@ type deadLetter struct {
 // list returns the dead letters of a task, or all of them.
 func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter, err error) {
 	for _, entity := range c.plan.taskEntities() {
-		page, err := c.bus.DeadLetters(entity).Browse(ctx, 0, 1000)
+		page, err := stateOf[deadLetterPages](c.simulation).browse(ctx, c.simulation, entity)
 		if err != nil {
 			return nil, err
 		}
@@ -134,7 +134,12 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 			letters = append(letters, deadLetter{l, entity})
 		}
 	}
-	return letters, nil
+	// An operator first reads those that describe the task: not a rejected edit, or a payload that was replaced.
+	describes := func(l deadLetter) bool {
+		return !l.NeverRan() && (l.Claim == nil || max(l.Run, l.FailedRun().Run) >= l.Claim.RepairedIn())
+	}
+	others := slices.DeleteFunc(slices.Clone(letters), describes)
+	return append(slices.DeleteFunc(letters, func(l deadLetter) bool { return !describes(l) }), others...), nil
 }
 
 // get reports the task's claim, and the verdict of its first dead letter.

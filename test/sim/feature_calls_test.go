@@ -35,7 +35,7 @@ func init() {
 
 // stepFeature returns a feature with a few tasks whose only step has a script.
 func stepFeature(name string, s vendorStep, forms []string, script func(*choice) []mishap) feature {
-	return feature{name: name, chance: 0.15, stage: stageTasks, generate: func(c *choice) {
+	return feature{name: name, chance: 0.09, stage: stageTasks, generate: func(c *choice) {
 		c.plan.Types[s.name] = &taskType{Form: oneOf(c, forms...), Steps: []vendorStep{s}, Own: true}
 		for n := range 2 {
 			t := c.submit(fmt.Sprint(s.name, n), s.name, c.time(0, 10*time.Minute))

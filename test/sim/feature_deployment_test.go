@@ -25,7 +25,7 @@ type deploymentPlan struct {
 
 func init() {
 	register(feature{
-		name: "replicas", chance: 0.35, steady: true, ambient: true,
+		name: "replicas", chance: 0.25, steady: true, ambient: true,
 		generate: func(c *choice) {
 			c.plan.Workers = oneOf(c, 2, 2, 3, 3, 3, 4, 5)
 			c.plan.Orchestrators *= oneOf(c, 1, 2, 2, 3)

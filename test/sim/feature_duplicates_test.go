@@ -67,7 +67,6 @@ func (s *simulation) repeatMessage(st step) {
 		Payload            jsontext.Value
 		Deadline, NotAfter time.Time
 		NewKey             bool
-		RepairedIn         int
 	}
 	if err := json.Unmarshal(v.text, &stored); err != nil {
 		s.reportProblem(err.Error())
@@ -82,7 +81,7 @@ func (s *simulation) repeatMessage(st step) {
 	case st.Kind == republishes:
 		s.republish(d, c)
 		return
-	case stored.RepairedIn > 0, st.Kind == forges && c == nil: // the plan lacks a repaired payload, and a forgery would create the claim
+	case d.Repairs != nil, st.Kind == forges && c == nil: // the plan lacks a repaired payload, and a forgery would create the claim
 		return
 	case st.Kind == forges:
 		task.Payload = fmt.Appendf(nil, `{"for":%q,"name":%q}`, d.ID, forgedName)

@@ -20,7 +20,7 @@ type meddler struct{ *choice }
 
 func init() {
 	register(feature{
-		name: meddling, chance: 0.3, requires: []string{existingQueue}, causes: tasksFail, stage: stageScripts, counts: []string{replaysBlindly, resubmitsCopy},
+		name: meddling, chance: 0.22, requires: []string{existingQueue}, causes: tasksFail, stage: stageScripts, counts: []string{replaysBlindly, resubmitsCopy},
 		generate: func(c *choice) { c.misbehave([]behaviour{forbids}, 0, 1, 2) },
 		start:    func(s *simulation) { stateOf[meddler](s).choice = &choice{Rand: stream(s.plan.Seed, "meddler")} },
 		round: func(s *simulation) bool {

@@ -106,7 +106,11 @@ func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next 
 	m.actedOn(middleware, task)
 	m.note(habit, task, step, 0)
 	// A worker abandons the middleware after 10 seconds, and its exit fails after 10 more.
-	block := func() { <-ctx.Done(); time.Sleep(d * 3 / 4) }
+	overstay := d * 3 / 4
+	if m.plan.has(shortLock) { // both times shrink with the lock
+		overstay = d / 10
+	}
+	block := func() { <-ctx.Done(); time.Sleep(overstay) }
 	switch habit {
 	case postponesCall:
 		return oneeffect.RetryAfter(d, nil)

@@ -47,7 +47,7 @@ type books struct {
 func init() {
 	crashPoints[bookkeeper] = []control.Match{{Service: "cosmos", Operation: "batch"}}
 	register(feature{
-		name: "postings", chance: 0.06, steady: true, taskless: true, checks: []string{checkPostings}, counts: []string{editsPostings},
+		name: "postings", chance: 0.05, steady: true, taskless: true, checks: []string{checkPostings}, counts: []string{editsPostings},
 		generate: (*choice).postings,
 		entities: func(_ *plan, c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: ordersQueue.Queue, DetectDuplicates: true})

@@ -26,7 +26,7 @@ type stockEvents struct{ Events []stockPlan }
 func init() {
 	crashPoints["projector"] = []control.Match{{Service: "cosmos", Operation: "batch", Entity: "inventory"}, {Service: "servicebus", Operation: "complete"}}
 	register(feature{
-		name: "stock", chance: 0.25, steady: true, taskless: true, checks: []string{"R1", "R2", "R3", "R4", "R5", "R6", "R8", "P1", "P2", "P3"},
+		name: "stock", chance: 0.18, steady: true, taskless: true, checks: []string{"R1", "R2", "R3", "R4", "R5", "R6", "R8", "P1", "P2", "P3"},
 		generate: func(c *choice) {
 			c.plan.Projectors = oneOf(c, 1, 1, 2, 2, 3)
 			c.stock()

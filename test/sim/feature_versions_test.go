@@ -24,7 +24,7 @@ type rollout struct {
 
 func init() {
 	register(feature{
-		name: "mixed-versions", chance: 0.15, causes: tasksFail, stage: stageTasks,
+		name: "mixed-versions", chance: 0.1, causes: tasksFail, stage: stageTasks,
 		generate: func(c *choice) {
 			c.plan.Workers = max(c.plan.Workers, 2)
 			for n, name := range slices.Sorted(maps.Keys(versionedTypes)) {

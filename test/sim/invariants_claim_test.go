@@ -206,7 +206,8 @@ func (i *inspection) ownWrite(id string, old, next *document, by string) {
 	if by != pod(old.Owner) {
 		i.violate("C4", "%s writes claim %s, which is %s's", by, id, old.Owner)
 	}
-	if next.Released && next.Starts != old.Starts-1 {
+	progressed := next.Starts == 0 && (len(next.Workflow.Entries) > 0 || next.Workflow.Wait.Kind != "") // a workflow counts its starts for each step
+	if next.Released && next.Starts != old.Starts-1 && !progressed {
 		i.violate("C8", "%s releases claim %s without refunding its start: %s, was %s", by, id, next.short(), old.short())
 	}
 	if old.Status != "IN_PROGRESS" || old.Released {

@@ -198,7 +198,7 @@ func (o *advisedOperator) follow(r taskReport) {
 			return
 		}
 	}
-	settled := time.Since(f.since) >= o.pace.replaySettle && !time.Now().Before(r.notBefore)
+	settled := time.Since(f.since) >= o.pace.replaySettle && time.Now().After(r.notBefore.Add(second)) // an orchestrator's clock may be slow
 	switch {
 	case f.decided != nil:
 		o.resolve(r, f, *f.decided)

@@ -150,6 +150,7 @@ func (total *tally) play(t *testing.T, share, shares int) {
 		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) { // the name identifies a history that panics
 			i := planOf(number).run(t)
 			total.count(i)
+			t.Logf("%d events; features: %s", len(i.h.events), strings.Join(i.h.plan.Features, ","))
 			if len(i.violations) > 0 {
 				t.Error(i.report(t))
 			}

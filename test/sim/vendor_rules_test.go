@@ -42,7 +42,7 @@ func faultyResponse(d control.Decision) (behaviour, vendorResponse) {
 			response.header = http.Header{"Retry-After": {fmt.Sprint(int(d.RetryAfter.Seconds()))}}
 		}
 		meanings := map[int]behaviour{
-			http.StatusBadRequest: forbids, http.StatusConflict: keyInUse, http.StatusTooManyRequests: throttles, http.StatusServiceUnavailable: unavailable,
+			http.StatusBadRequest: forbids, http.StatusConflict: forbids, http.StatusTooManyRequests: throttles, http.StatusServiceUnavailable: unavailable,
 		}
 		return cmp.Or(meanings[d.Status], failsBefore), response
 	default:

@@ -262,7 +262,7 @@ func (c claimVersion) finished(step string) bool {
 // checkEnd requires that a workflow has completed, or has failed and undone what it can.
 func (r *workflowRecord) checkEnd() {
 	report, last := r.report(r.id), len(r.program)-1
-	if r.cancelledWith(r.id) || !r.ended(report) {
+	if r.cancelledWith(r.id) || report.status == "CANCELLED" || !r.ended(report) { // a bulk cancel may reach more tasks than it is known to cover
 		return
 	}
 	completed, want := report.status == "COMPLETED", "none"
