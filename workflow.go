@@ -135,8 +135,9 @@ func WaitForSignal[S, P any](wf *Workflow[P], name string, timeout time.Duration
 }
 
 // Patched reports whether the task takes the new branch of a change to the workflow function.
-// It is false for a task that passed this point before the call was added. Once no such task
-// runs, remove the call and the old branch.
+// It is false for a task that passed this point before the call was added, or that older code
+// has continued on the old branch. Once no such task runs, remove the old branch, and in a later
+// release the call.
 func (wf *Workflow[P]) Patched(name string) bool {
 	return wf.ask(handler.Request{Kind: handler.AskPatched, Step: handler.Step{Name: name}}).Patched
 }
