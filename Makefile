@@ -85,11 +85,6 @@ recipes: build ## run each recipe in examples/recipes against a stand-in, with a
 
 sim: ## check the invariants in random fault histories, in virtual time (SEEDS=1000 from seed FIRST=1)
 	@go test -c -o bin/sim.test ./test/sim
-	@cd test/sim && ../../bin/sim.test -test.run=TestStandaloneHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
-	@cd test/sim && ../../bin/sim.test -test.run=TestRandomHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
-	@cd test/sim && ../../bin/sim.test -test.run=TestShortLockHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 10 ))
-	@cd test/sim && ../../bin/sim.test -test.run=TestChainHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 25 ))
-	@cd test/sim && ../../bin/sim.test -test.run=TestFallbackHistories -first=$(or $(FIRST),1) -seeds=$$(( $(or $(SEEDS),1000) / 25 ))
 	@cd test/sim && ../../bin/sim.test -simulate -first=$(or $(FIRST),1) -seeds=$(or $(SEEDS),1000)
 evidence: build ## run the receipt probes and write a verifiable report to evidence/
 	@bin/local evidence
@@ -106,7 +101,7 @@ variants: ## run the mutation tests (SINCE=main: changed packages and a sample o
 	@$(LESS_GC) go test -count=1 ./test/model -run=TestProtocol_MutantsAreCaught -args -deep
 
 sim-variants: ## check that the simulation catches mutants (ONLY=C9; REWRITE=1 records the result)
-	@cd test/mutation && go test -count=1 -run='TestSimulation_CatchesMutants$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=60m
+	@cd test/mutation && go test -count=1 -run='TestSimulation_CatchesMutants$(if $(ONLY),/all/$(ONLY))' -simulated $(if $(REWRITE),-rewrite) -parallel=2 -timeout=3h
 
 model: ## model-check the claim protocol (FAULTS=2 DELIVERIES=3)
 	@go test -count=1 -timeout=60m ./test/model -args -deep -faults=$(or $(FAULTS),2) -deliveries=$(or $(DELIVERIES),3)

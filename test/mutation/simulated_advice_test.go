@@ -6,73 +6,69 @@ import (
 	"os"
 )
 
-// advice prefixes the invariants of a mutant that advice histories must catch. The name of the
-// check follows, and no other check counts.
-const advice = "ADVICE "
-
 const failedChildrenRun = "the failed children of a cancelled parent can be replayed"
 
 // adviceMutants revert the fix that each check guards.
 var adviceMutants = []mutant{
 	{
-		invariants: advice + "NONE", description: "a handler's report that nothing was applied is trusted", file: "httpcall/call.go",
+		invariants: only + "NONE", description: "a handler's report that nothing was applied is trusted", file: "httpcall/call.go",
 		original: `doubt != "" && o.Kind == handler.NotApplied`, replacement: `false`,
 	},
 	{
-		invariants: advice + "NONE", description: "net/http resends a request on a reused connection", file: "httpcall/wire.go",
+		invariants: only + "NONE", description: "net/http resends a request on a reused connection", file: "httpcall/wire.go",
 		original: `w.awaiting.Store(!w.resendable)`, replacement: `w.awaiting.Store(false)`,
 	},
 	{
-		invariants: advice + "ONCE", description: "an SDK may repeat an at-most-once request", file: "httpcall/call.go",
+		invariants: only + "ONCE", description: "an SDK may repeat an at-most-once request", file: "httpcall/call.go",
 		original: `c.step.AtMostOnce && r.effectful`, replacement: `false`,
 	},
 	{
-		invariants: advice + "ONCE", description: "a new key is offered after an unknown outcome", file: "claim/replay.go",
+		invariants: only + "ONCE", description: "a new key is offered after an unknown outcome", file: "claim/replay.go",
 		original: `c.Pending.Accepted == nil && !c.InDoubt()`, replacement: `c.Pending.Accepted == nil`,
 	},
 	{
-		invariants: advice + "STEPS", description: "a resolve completes the whole task", file: "claim/resolve.go",
+		invariants: only + "STEPS", description: "a resolve completes the whole task", file: "claim/resolve.go",
 		original: `current.AtLastStep()`, replacement: `true`,
 	},
 	{
-		invariants: advice + "STEPS", description: "a repeated resolve resolves the next step", file: "claim/resolve.go",
+		invariants: only + "STEPS", description: "a repeated resolve resolves the next step", file: "claim/resolve.go",
 		original: `r.Step == "" && c.ResultOf(earlier.Step).Ref == r.Ref`, replacement: `r.Step == "" && earlier.Run == c.Run`,
 	},
 	{
-		invariants: advice + "CANCEL", description: failedChildrenRun, file: "orchestrator/cancel.go",
+		invariants: only + "CANCEL", description: failedChildrenRun, file: "orchestrator/cancel.go",
 		original: `child.Status == execution.Completed {`, replacement: `child.Status == execution.Completed || child.Status == execution.Failed {`,
 	},
 	{
-		invariants: advice + "CANCEL", description: "a cancel waits for its notification", file: "orchestrator/cancel.go",
+		invariants: only + "CANCEL", description: "a cancel waits for its notification", file: "orchestrator/cancel.go",
 		original:    `ctx, stop := o.followUp(ctx)`,
 		replacement: `o.tryNotice(ctx, queuedNotice{entry: notice, at: time.Now()}); ctx, stop := o.followUp(ctx)`,
 	},
 	{
-		invariants: advice + "STALL", description: "a full notification topic delays completions", file: "orchestrator/notify.go",
+		invariants: only + "STALL", description: "a full notification topic delays completions", file: "orchestrator/notify.go",
 		original: `s.o.queueNotice(ctx, entry, nil)`, replacement: `s.o.tryNotice(ctx, queuedNotice{entry: entry, at: time.Now()})`,
 	},
 	{
-		invariants: advice + "NOTICE", description: "a notification that the topic rejects is dropped", file: "orchestrator/notify.go",
+		invariants: only + "NOTICE", description: "a notification that the topic rejects is dropped", file: "orchestrator/notify.go",
 		original: `return fmt.Errorf("publish notification %s: %w", entry.MessageID, err)`, replacement: `return o.Store.DeleteEntry(context.WithoutCancel(ctx), entry)`,
 	},
 	{
-		invariants: advice + "PARENT", description: "a parent is FAILED while its replayed child runs", file: "execution/join.go",
+		invariants: only + "PARENT", description: "a parent is FAILED while its replayed child runs", file: "execution/join.go",
 		original: `|| status == parent.Status {`, replacement: `|| status == parent.Status || status == Running {`,
 	},
 	{
-		invariants: advice + "ENDS", description: "a resolve on an existing queue starts no new run", file: "deadletter/message_actions.go",
+		invariants: only + "ENDS", description: "a resolve on an existing queue starts no new run", file: "deadletter/message_actions.go",
 		original: `return &out, nil`, replacement: `return nil, nil`,
 	},
 	{
-		invariants: advice + "MESSAGES", description: "each resent message waits for a handler", file: "worker/settle.go",
+		invariants: only + "MESSAGES", description: "each resent message waits for a handler", file: "worker/settle.go",
 		original: `a.task.Resent &&`, replacement: `false &&`,
 	},
 	{
-		invariants: advice + "STOP", description: "a stopping worker starts a step and cuts it off", file: "worker/step.go",
+		invariants: only + "STOP", description: "a stopping worker starts a step and cuts it off", file: "worker/step.go",
 		original: `why == "" && a.delivery.Stopping()`, replacement: `false`,
 	},
 	{
-		invariants: advice + "DEADLINE", description: "a held-back task starts its first step at the deadline", file: "admission/permit.go",
+		invariants: only + "DEADLINE", description: "a held-back task starts its first step at the deadline", file: "admission/permit.go",
 		original: `|| p.held && at >= 0 {
 		return max(h.left, minDeferral)
 	}
@@ -83,7 +79,7 @@ var adviceMutants = []mutant{
 	for i, b := range needed[:1] {`,
 	},
 	{
-		invariants: advice + "PAUSED", description: "a resume leaves the deadline unchanged", file: "typestate/typestate.go",
+		invariants: only + "PAUSED", description: "a resume leaves the deadline unchanged", file: "typestate/typestate.go",
 		original: `return message.Latest(deadline, p.ResumedAt.Add(length))`, replacement: `return deadline`,
 	},
 }

@@ -1,29 +1,26 @@
 package mutation
 
-// chains is like advice, for chain histories.
-const chains = "CHAIN "
-
 var chainHistoryMutants = []mutant{
 	{
-		invariants: chains + "DELIVERED", description: "a user's entry is deleted before its message is sent", file: "outgoing/dispatcher.go",
+		invariants: only + "DELIVERED", description: "a user's entry is deleted before its message is sent", file: "outgoing/dispatcher.go",
 		original: `	m, err := e.Decode()`, replacement: `	_ = d.delete(ctx, e)
 	m, err := e.Decode()`,
 	},
 	{
-		invariants: chains + "DELIVERED", description: "a worker runs no relay for its projections", file: "service/workersvc/send.go",
+		invariants: only + "DELIVERED", description: "a worker runs no relay for its projections", file: "service/workersvc/send.go",
 		original: `relays.Go(func() { box.Run(ctx) })`, replacement: `relays.Go(func() { <-ctx.Done(); box.Close() })`,
 	},
 	{
-		invariants: chains + "PHANTOM", description: "a batch sends its messages before it commits", file: "../outbox/commit.go",
+		invariants: only + "PHANTOM", description: "a batch sends its messages before it commits", file: "../outbox/commit.go",
 		original: `b.request, b.entries = &request, entries`, replacement: `b.request, b.entries = &request, entries
 	b.box.dispatcher.Dispatch(ctx, entries)`,
 	},
 	{
-		invariants: chains + "ONCE", description: "a user's entry gets a new MessageId for every send", file: "outgoing/message.go",
+		invariants: only + "ONCE", description: "a user's entry gets a new MessageId for every send", file: "outgoing/message.go",
 		original: `MessageID: &m.ID,`, replacement: `MessageID: new(rand.Text()),`,
 	},
 	{
-		invariants: chains + "ONCE", description: "a workflow's message gets a new MessageId in every attempt", file: "../workflow_send.go",
+		invariants: only + "ONCE", description: "a workflow's message gets a new MessageId in every attempt", file: "../workflow_send.go",
 		original: `message.DeriveID(c.Key)`, replacement: `message.DeriveID(c.Key, time.Now().String())`,
 	},
 }

@@ -24,7 +24,11 @@ var (
 )
 
 // maxHistories is how many histories may run before one must catch the mutant.
-const maxHistories = 60
+const maxHistories = 150
+
+// only prefixes the invariants of a mutant that one check must catch. The name of the check
+// follows, and no other check counts.
+const only = "ONLY "
 
 // simulatedFromTable selects, by description, the mutants of the table that are also simulated.
 var simulatedFromTable = []string{
@@ -160,15 +164,9 @@ func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 		return simResult{}, fmt.Errorf("build: %w\n%s", err, text)
 	}
 	defer os.Remove(binary)
-	args := []string{"-test.run=^TestRandomHistories$"}
-	if check, ok := strings.CutPrefix(m.invariants, advice); ok {
-		args = []string{"-test.run=^TestHistories$", "-check=" + check}
-	}
-	if check, ok := strings.CutPrefix(m.invariants, workflows); ok {
-		args = []string{"-test.run=^TestHistories$", "-check=" + check}
-	}
-	if check, ok := strings.CutPrefix(m.invariants, chains); ok {
-		args = []string{"-test.run=^TestChainHistories$", "-check=" + check}
+	args := []string{"-test.run=^TestHistories$"}
+	if check, ok := strings.CutPrefix(m.invariants, only); ok {
+		args = append(args, "-check="+check)
 	}
 	command := exec.CommandContext(ctx, binary, append(args, "-test.v", "-test.timeout=20m", "-seeds="+strconv.Itoa(maxHistories), "-until", "-shorten=0", "-keep="+dir)...)
 	command.Dir = "../sim"

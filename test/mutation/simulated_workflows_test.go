@@ -1,27 +1,24 @@
 package mutation
 
-// workflows is like advice, for workflow histories.
-const workflows = "WORKFLOW "
-
 var workflowHistoryMutants = []mutant{
 	{
-		invariants: workflows + "ONCE", description: "a step that is asked for again forgets its earlier calls", file: "worker/workflow.go",
+		invariants: only + "ONCE", description: "a step that is asked for again forgets its earlier calls", file: "worker/workflow.go",
 		original: `c.ContinueStep(plan, at.key, step.Timeout)`, replacement: `c.BeginStep(plan, at.key, step.Timeout, now)`,
 	},
 	{
-		invariants: workflows + "REJECTED", description: "a rejection after an unknown outcome is returned to the function", file: "journal/decide.go",
+		invariants: only + "REJECTED", description: "a rejection after an unknown outcome is returned to the function", file: "journal/decide.go",
 		original: `reason == message.DownstreamRejected && effect != EffectUnknown {`, replacement: `reason == message.DownstreamRejected {`,
 	},
 	{
-		invariants: workflows + "UNDO", description: "compensations run in the order of their steps", file: "worker/workflow_end.go",
+		invariants: only + "UNDO", description: "compensations run in the order of their steps", file: "worker/workflow_end.go",
 		original: `slices.Backward(f.compensations)`, replacement: `slices.All(f.compensations)`,
 	},
 	{
-		invariants: workflows + "SIGNAL", description: "a consumed signal ends the next wait too", file: "journal/signal.go",
+		invariants: only + "SIGNAL", description: "a consumed signal ends the next wait too", file: "journal/signal.go",
 		original: `(e.Kind == KindSignal || e.Kind == KindIgnored)`, replacement: `e.Kind == KindIgnored`,
 	},
 	{
-		invariants: workflows + "WINS", description: "a signal is not written into a waiting claim", file: "claim/signal.go",
+		invariants: only + "WINS", description: "a signal is not written into a waiting claim", file: "claim/signal.go",
 		original: `next.FindSignal(s.ID) != nil`, replacement: `next.FindSignal(s.ID) != nil || next.Workflow != nil && next.Workflow.Wait != nil`,
 	},
 }
