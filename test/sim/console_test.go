@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -66,15 +67,14 @@ func (c apiConsole) get(id string) (taskReport, bool) {
 		c.reportProblem(err.Error())
 	}
 	steps := slices.Sorted(maps.Keys(e.Steps))
-	if e.Workflow != nil {
-		for _, entry := range e.Workflow.Entries {
-			if entry.Outcome == "applied" || entry.Outcome == "compensated" {
-				steps = append(steps, entry.Name)
-			}
+	journal := cmp.Or(e.Workflow, &client.Workflow{}).Entries
+	for _, entry := range journal {
+		if entry.Outcome == "applied" || entry.Outcome == "compensated" {
+			steps = append(steps, entry.Name)
 		}
 	}
 	return taskReport{
-		id: id, status: string(e.Status), effect: e.Effect, run: e.Run, steps: steps,
+		id: id, status: string(e.Status), effect: e.Effect, run: e.Run, steps: steps, journal: journal,
 		why: e.Replay.Why, waiting: e.Waiting.Reason, warnings: e.Warnings, repairAllowed: e.Replay.RepairAllowed, discarded: e.Discarded, repairs: len(e.Repairs),
 		reason: e.Failure.Reason, verdict: e.Replay.Verdict, newKeyAllowed: e.Replay.NewKeyAllowed, notBefore: e.Replay.NotBefore,
 		newKeyIfAsserted: e.Replay.NewKeyIfAsserted,

@@ -7,14 +7,19 @@ import (
 	"oneeffect/emulator/control"
 )
 
+const commandFaults = "command-faults"
+
 const failsCommand = "a fault meets a request to the API"
 
 // A fault at a random time rarely meets a request, which takes milliseconds. These start just before one.
 func init() {
 	register(feature{
-		name: "command-faults", chance: 0.35, requires: []string{orchestrated}, causes: azureFails, stage: stageFaults, counts: []string{failsCommand},
+		name: commandFaults, chance: 0.35, requires: []string{orchestrated}, causes: azureFails, stage: stageFaults, counts: []string{failsCommand},
 		generate: func(c *choice) {
-			for _, command := range slices.Clone(c.plan.Steps) {
+			for n, command := range slices.Clone(c.plan.Steps) {
+				if command.Kind == signalsLate && c.oneIn(2) { // its time is not known yet
+					c.plan.Steps[n].For, c.plan.Steps[n].Rule = c.time(2*second, 70*second), c.commandFault()
+				}
 				odds := map[string]int{cancels: 2, cancelsType: 2, signals: 6, submits: 12}[command.Kind]
 				if command.Kind == submits && c.plan.Children[command.Target] != nil {
 					odds = 2

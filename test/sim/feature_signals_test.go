@@ -14,6 +14,7 @@ const signalling = "signals"
 
 const (
 	signals       = "a signal is sent"
+	signalsLate   = "a signal is sent near the end of a wait"
 	repeatsSignal = "a signal is recognised by its key"
 )
 
@@ -54,7 +55,7 @@ func (sender *signalSender) all() []sentSignal {
 func init() {
 	register(feature{
 		name: signalling, chance: 0.75, requires: []string{workflows, orchestrated}, stage: stagePrograms,
-		checks: []string{checkSignal, checkWins}, counts: []string{repeatsSignal},
+		checks: []string{checkSignal, checkWins}, counts: []string{repeatsSignal, signalsLate},
 		generate: func(c *choice) {
 			c.eachProgram(func(c *choice, t *taskSpec) {
 				for n := range c.IntN(3) {
@@ -68,11 +69,7 @@ func init() {
 				sender.sent = append(sender.sent, sentSignal{signalPlan: planned})
 			}
 		},
-		actions: map[string]func(*simulation, step){signals: inBackground(func(s *simulation, st step) {
-			for try := 0; try < 3 && !s.signal(st.N); try++ {
-				time.Sleep(time.Duration(try) * second)
-			}
-		})},
+		actions: map[string]func(*simulation, step){signals: inBackground((*simulation).sendSignal), signalsLate: inBackground((*simulation).signalNearEnd)},
 		round: func(s *simulation) bool {
 			s.resendSignals()
 			return false
@@ -94,16 +91,15 @@ func init() {
 
 func (c *choice) await(t *taskSpec, n int) {
 	i := instruction{Op: opAwait, Optional: !c.oneIn(3), Signal: "reply", Wait: oneOf(c, 0, c.time(0, time.Minute), c.time(0, 3*time.Minute), c.time(0, 10*time.Minute))}
-	if c.oneIn(3) {
-		i.Signal, i.Wait = fmt.Sprint("approval-", n), endlessWait
+	if c.oneIn(3) { // its timer is left over, and arrives after a night if at all
+		i.Signal, i.Wait = fmt.Sprint("approval-", n), oneOf(c, endlessWait, c.time(4*time.Hour, 23*time.Hour))
 		c.signal(signalPlan{Task: t.ID, Name: i.Signal}, c.soonAfter(t.At))
 	}
 	for range c.IntN(3) {
-		at := c.soonAfter(t.At)
-		if i.Wait != endlessWait && c.oneIn(2) { // near the end of the wait, unless the steps before it take long
-			at = t.At + max(i.Wait+c.time(-20*second, 8*second), 0)
-		}
-		c.signal(signalPlan{Task: t.ID, Name: i.Signal, Malformed: c.oneIn(5)}, at)
+		c.signal(signalPlan{Task: t.ID, Name: i.Signal, Malformed: c.oneIn(5)}, c.soonAfter(t.At))
+	}
+	if i.Wait < time.Hour && !c.oneIn(3) {
+		c.add(step{At: t.At, Kind: signalsLate, Target: t.ID, Jump: c.time(-45*second, 5*second), N: c.planSignal(signalPlan{Task: t.ID, Name: i.Signal})})
 	}
 	t.MayFail = t.MayFail || !i.Optional
 	c.insert(t, i)
@@ -115,13 +111,43 @@ func (c *choice) soonAfter(at time.Duration) time.Duration {
 
 // signal sends a signal once or twice.
 func (c *choice) signal(s signalPlan, at time.Duration) {
-	p := planning[signalsPlan](c)
-	s.Value = fmt.Sprint("signal", len(p.Signals))
+	n := c.planSignal(s)
 	for range 1 + c.IntN(2) {
-		c.add(step{At: at, Kind: signals, Target: s.Task, N: len(p.Signals)})
+		c.add(step{At: at, Kind: signals, Target: s.Task, N: n})
 		at += oneOf(c, 0, c.time(0, time.Minute))
 	}
+}
+
+// planSignal gives a signal its value, and returns its number.
+func (c *choice) planSignal(s signalPlan) int {
+	p := planning[signalsPlan](c)
+	s.Value = fmt.Sprint("signal", len(p.Signals))
 	p.Signals = append(p.Signals, s)
+	return len(p.Signals) - 1
+}
+
+func (s *simulation) sendSignal(st step) {
+	for try := 0; try < 3 && !s.signal(st.N); try++ {
+		time.Sleep(time.Duration(try) * second)
+	}
+}
+
+// signalNearEnd sends a signal at the step's Jump from the timeout of the next wait, under the step's rule if it has one.
+func (s *simulation) signalNearEnd(st step) {
+	for ; s.ctx.Err() == nil; time.Sleep(3 * second) {
+		c := s.h.claim(st.Target)
+		if c == nil || c.doc == nil || c.doc.Workflow.Wait.Kind != "signal" {
+			continue
+		}
+		if left := c.doc.Workflow.Wait.Until.Add(st.Jump).Sub(s.hub.Now()); left < 3*second {
+			if time.Sleep(left); st.Rule != nil && s.ctx.Err() == nil {
+				s.armFor(step{For: st.For, Kind: failsCommand, Feature: commandFaults, Rule: st.Rule}, "orchestrator-1")
+			}
+			s.count(st.Kind)
+			s.sendSignal(st)
+			return
+		}
+	}
 }
 
 // signal makes one request for a signal, and reports whether it succeeded.

@@ -28,6 +28,12 @@ func init() {
 		name: vendorGateway, chance: 0.35, stage: stageScripts, counts: behaviourNames(gatewayErrors),
 		generate: func(c *choice) { c.misbehave(gatewayErrors, 0, 0, 1, 2) },
 	})
+	register(feature{ // a step fails for several runs, so that the messages of one run arrive in another
+		name: "stubborn-vendor", chance: 0.3, stage: stageScripts,
+		generate: func(c *choice) {
+			c.misbehave([]behaviour{failsBefore, failsBefore, throttles, unavailable}, 0, 0, 7, 12)
+		},
+	})
 	register(feature{ // the run that follows a resolve fails too
 		name: "second-failure", chance: 0.3, stage: stageTasks,
 		generate: func(c *choice) {
@@ -50,7 +56,7 @@ func behaviourNames(all []behaviour) (names []string) {
 // misbehave inserts one of the given numbers of mishaps into each script of three tasks in four.
 func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 	c.eachTask(func(c *choice, t *taskSpec) {
-		if t.Fixed || c.oneIn(4) {
+		if t.Fixed || t.Slow || c.oneIn(4) {
 			return
 		}
 		c.script(t, func(s vendorStep, script []mishap) []mishap {

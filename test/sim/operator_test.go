@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"oneeffect/client"
 )
 
 // taskReport is what the product reports about a task or a fan-out.
@@ -23,6 +25,7 @@ type taskReport struct {
 	waiting                  string // why it is RUNNING
 	warnings                 []string
 	repairAllowed, discarded bool
+	journal                  []client.WorkflowEntry
 	repairs                  int
 
 	at     time.Time     // when it was requested
@@ -198,7 +201,7 @@ func (o *advisedOperator) follow(r taskReport) {
 			return
 		}
 	}
-	settled := time.Since(f.since) >= o.pace.replaySettle && !time.Now().Before(r.notBefore)
+	settled := time.Since(f.since) >= o.pace.replaySettle && time.Since(r.notBefore) >= clockMargin
 	switch {
 	case f.decided != nil:
 		o.resolve(r, f, *f.decided)

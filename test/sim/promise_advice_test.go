@@ -2,8 +2,11 @@ package sim
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
+
+	"oneeffect/client"
 )
 
 const checkAdvice = "ADVICE" // advice that is followed has the result that it promises
@@ -100,8 +103,7 @@ func (o *advisedOperator) signalAgain(r taskReport) bool {
 		}
 		switch before, followed := w.followed[n]; {
 		case followed && r.run > before.run:
-			c := o.h.claim(r.id)
-			consumed := slices.ContainsFunc(c.doc.Workflow.Entries, func(e journalEntry) bool { return strings.Trim(e.Value, `"`) == sent.Value })
+			consumed := slices.ContainsFunc(r.journal, func(e client.WorkflowEntry) bool { return string(e.Value) == strconv.Quote(sent.Value) })
 			called := slices.ContainsFunc(o.vendor.requests(r.id), func(a arrival) bool { return !a.at.Before(before.at) })
 			o.expect(checkAdvice, consumed || called || sent.superseded, "%s was replayed and %s sent again, as its 409 advised, but it fails in the same way (%s)", r.id, sent.Value, r.reason)
 		case !followed && sent.accepted.IsZero() && strings.Contains(sent.refusal, replayThenSend) && !o.signal(n):

@@ -27,27 +27,22 @@ func init() {
 }
 
 func (s *simulation) checkConsumed(task string, waiting []sentSignal) {
-	var entries []journalEntry
-	versions := s.claimsOf(task)
-	if len(versions) > 0 {
-		entries = versions[len(versions)-1].Workflow.Entries
-	}
-	for n, e := range entries {
+	r, versions := s.report(task), s.claimsOf(task)
+	for n, e := range r.journal {
 		var before time.Time // no signal that was accepted earlier may be left
-		switch consumed := slices.IndexFunc(waiting, func(sent sentSignal) bool { return strconv.Quote(sent.Value) == e.Value }); {
-		case e.Kind == "signal" && consumed >= 0:
+		switch consumed := slices.IndexFunc(waiting, func(sent sentSignal) bool { return strconv.Quote(sent.Value) == string(e.Value) }); {
+		case e.Outcome == "received" && consumed >= 0:
 			before = waiting[consumed].first
 			waiting = slices.Delete(waiting, consumed, consumed+1)
-		case e.Kind == "timeout" && !s.clockJumped():
+		case e.Outcome == "timed out" && !s.clockJumped():
 			before = waitEnd(versions, n).Add(-clockMargin)
 		}
 		for _, sent := range waiting {
 			if sent.Name == e.Name && !before.IsZero() {
-				s.expect(checkConsumed, !sent.accepted.Before(before), "entry %d of %s (%s %s) passes over %s, which was accepted %v earlier", n, task, e.Kind, e.Value, sent.Value, before.Sub(sent.accepted))
+				s.expect(checkConsumed, !sent.accepted.Before(before), "entry %d of %s (%s %s) passes over %s, which was accepted %v earlier", n, task, e.Outcome, e.Value, sent.Value, before.Sub(sent.accepted))
 			}
 		}
 	}
-	r := s.report(task)
 	for _, sent := range waiting {
 		warned := slices.ContainsFunc(r.warnings, func(w string) bool {
 			return strings.Contains(w, "signal "+strconv.Quote(sent.Name)) && strings.Contains(w, "not consumed")

@@ -15,10 +15,7 @@ const checkFinishes = "FINISHES" // once the faults stop, every task ends, or is
 const resendsOverdue = "operator: has an overdue task sent again"
 
 // overdueWatch follows the runbook for the lost messages of an existing queue.
-type overdueWatch struct {
-	next    time.Time
-	queried bool // the producer has sent again what never got a claim
-}
+type overdueWatch struct{ next time.Time }
 
 func init() {
 	register(feature{
@@ -46,11 +43,13 @@ func (s *simulation) resendLost(w *overdueWatch) {
 	}
 	w.next = time.Now().Add(5 * time.Minute)
 	for _, t := range s.tasks() { // nothing can list a task without a claim
-		if r := s.report(t.ID); !w.queried && s.h.claim(s.claimID(t.ID)) == nil && r.verdict == "" {
+		if s.isClosed(t.ID) || s.h.claim(s.claimID(t.ID)) != nil {
+			continue
+		}
+		if letters, ok := s.console.deadLetters(t.ID); ok && len(letters) == 0 {
 			s.console.submit(t.ID)
 		}
 	}
-	w.queried = true
 	overdue := s.overdue()
 	for _, t := range s.tasks() {
 		if slices.Contains(overdue, s.claimID(t.ID)) && !s.isClosed(t.ID) {

@@ -22,6 +22,7 @@ type backlogPlan struct{ FromRun map[string]int }
 type letterWatch struct {
 	seen    map[string]taskReport // the first report of the latest failure since the faults ended
 	checked map[string]bool
+	prompt  map[string]int // the latest run that was checked at once, because Azure is healthy
 }
 
 func init() {
@@ -44,7 +45,7 @@ func init() {
 	register(feature{
 		name: "promise-letter", checks: []string{checkLetter},
 		start: func(s *simulation) {
-			*stateOf[letterWatch](s) = letterWatch{map[string]taskReport{}, map[string]bool{}}
+			*stateOf[letterWatch](s) = letterWatch{map[string]taskReport{}, map[string]bool{}, map[string]int{}}
 		},
 		observe: (*simulation).observeLetter,
 		atRest: func(s *simulation) {
@@ -60,6 +61,10 @@ func init() {
 func (s *simulation) observeLetter(r taskReport) {
 	w := stateOf[letterWatch](s)
 	first, known := w.seen[r.id]
+	if r.status == "FAILED" && s.plan.Specs[r.id] != nil && !s.plan.causes(azureFails) && w.prompt[r.id] < r.run && s.untouchedFailure(r) {
+		w.prompt[r.id] = r.run
+		s.checkLetter(r)
+	}
 	switch {
 	case r.status != "FAILED" || s.plan.Specs[r.id] == nil || !s.recovered.Load() || w.checked[r.id] || !s.operator.leaves[r.id]:
 	case !known || first.run != r.run:
@@ -67,6 +72,13 @@ func (s *simulation) observeLetter(r taskReport) {
 	case r.at.Sub(first.at) >= letterDelay:
 		w.checked[r.id] = s.checkLetter(r)
 	}
+}
+
+// untouchedFailure reports whether a run failed a few seconds ago or more, and no replay or resolve has followed.
+func (s *simulation) untouchedFailure(r taskReport) bool {
+	versions := s.claimsOf(r.id)
+	n := slices.IndexFunc(versions, func(v claimVersion) bool { return v.Status == "FAILED" && v.Run == r.run })
+	return n >= 0 && n == len(versions)-1 && r.at.Sub(versions[n].at) > 5*second && !s.operator.replayed[r.id].After(versions[n].at)
 }
 
 // checkLetter reports whether it could read the dead letters.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,17 +19,23 @@ const killsHolder = "a worker is killed while it holds a claim"
 
 func init() {
 	register(feature{
-		name: "killed-holders", chance: 0.3, causes: azureFails, stage: stageFaults, counts: []string{killsHolder},
+		name: "killed-holders", chance: 0.3, causes: azureFails, stage: stageTasks, counts: []string{killsHolder},
 		generate: func(c *choice) {
+			kill := func(t *taskSpec, after time.Duration) {
+				c.add(step{At: t.At + after, For: c.time(second, 20*second), Kind: killsHolder, Target: t.ID})
+			}
 			c.eachTask(func(c *choice, t *taskSpec) {
-				if t.Fixed || !c.oneIn(3) {
-					return
+				if c.oneIn(8) {
+					kill(t, c.time(0, time.Minute))
 				}
-				c.script(t, func(_ vendorStep, script []mishap) []mishap {
-					return append(script, mishap{succeedsSlowly, c.time(3*second, 8*second)})
-				})
-				c.add(step{At: t.At + oneOf(c, 0, c.time(0, 2*time.Minute)), For: c.time(second, 20*second), Kind: killsHolder, Target: t.ID})
 			})
+			for n := range time.Duration(2) { // of types of their own, which no other task's failures hold back
+				name, own := fmt.Sprint("slow", int(n)), *c.plan.Types[c.anyType()]
+				own.Own, c.plan.Types[name] = true, &own
+				t := c.submit(name, name, n*5*time.Minute+c.time(0, 3*time.Minute))
+				t.Slow = true
+				kill(t, 0)
+			}
 		},
 		actions: map[string]func(*simulation, step){killsHolder: inBackground((*simulation).killHolder)},
 	})
@@ -91,17 +98,25 @@ func (s *simulation) checkTakeover(t *taskSpec, kill control.Event) {
 
 // undisturbed reports whether a worker was free to run a task from a kill until a time.
 func (s *simulation) undisturbed(t *taskSpec, kill control.Event, until time.Time) bool {
-	if len(s.plan.Outages) > 0 || s.plan.has(shortPauses) || s.plan.has(longPause) || until.After(s.start.Add(faultPhase)) {
+	from := kill.At.Add(-3 * time.Minute)
+	down := slices.ContainsFunc(s.plan.Outages, func(o vendorOutage) bool {
+		return s.start.Add(o.From).Before(until) && s.start.Add(o.Until).After(from)
+	})
+	paused := slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Kind == pausesType && st.Target == t.Type })
+	if down || paused || until.After(s.start.Add(faultPhase)) {
 		return false
 	}
+	received := map[string]bool{} // by process: a message of the task
 	for _, e := range s.h.events {
-		recent, failed := e.At.After(kill.At.Add(-3*time.Minute)), e.Status == 0 || e.Status >= 400
+		if e.At.Before(from) || e.At.After(until) {
+			continue
+		}
+		received[e.Client] = received[e.Client] || e.Kind == "delivered" && e.CorrelationID == t.ID
 		switch {
-		case e.At.After(until):
-		case recent && (e.Kind == "rule-reached" && e.Entity != notifyTopic && isWorker(e.Client) || e.Kind == "throttled" || isLoss(e) || e.Kind == "cut off"),
-			recent && e.Service == "vendor" && failed && s.plan.Tasks[e.CorrelationID] == t.Type, // its type may be held back
-			recent && strings.HasPrefix(e.Kind, "middleware") && s.plan.Tasks[e.Key] == t.Type,
-			e.Seq > kill.Seq && (e.Kind == "ended" || e.Kind == "delivered" && e.Client == "test"):
+		case e.Kind == "rule-reached" && isWorker(e.Client), e.Kind == "throttled", e.Kind == "cut off", isLoss(e), received["test"],
+			e.Service == "vendor" && (e.Status == 0 || e.Status >= 400) && s.plan.Tasks[e.CorrelationID] == t.Type, // its type may be held back
+			strings.HasPrefix(e.Kind, "middleware") && s.plan.Tasks[e.Key] == t.Type,
+			e.Kind == "ended" && e.Seq > kill.Seq && (received[e.Key] || until.Sub(e.At) < 45*second):
 			return false
 		}
 	}

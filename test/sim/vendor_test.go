@@ -118,6 +118,7 @@ type vendorOperation struct {
 type vendor struct {
 	hub      *control.Hub
 	count    func(string)
+	tasks    map[string]*taskSpec
 	outages  []vendorOutage
 	actedOn  func(feature string, tasks ...string)
 	started  time.Time
@@ -140,7 +141,7 @@ func effectID(task, step string, item int) string { return fmt.Sprintf("%s.%s.%d
 
 func newVendor(s *simulation) *vendor {
 	v := &vendor{
-		hub: s.hub, count: s.count, actedOn: s.actedOn, outages: s.plan.Outages, started: time.Now(), accepted: make(chan net.Conn), closed: make(chan struct{}),
+		hub: s.hub, count: s.count, actedOn: s.actedOn, tasks: s.plan.Specs, outages: s.plan.Outages, started: time.Now(), accepted: make(chan net.Conn), closed: make(chan struct{}),
 		scripts: map[string][]mishap{}, keys: map[string]storedResponse{},
 		ledger: map[string][]ledgerEntry{}, arrivals: map[string][]arrival{}, responded: map[string]time.Time{},
 	}
@@ -297,6 +298,9 @@ func (v *vendor) lookUp(step vendorStep, task, id string) vendorResponse {
 // post handles a request for an effect with the next mishap of its script.
 func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behaviour, vendorResponse) {
 	id, next := effectID(request.For, step.name, request.Item), mishap{Does: succeeds, Takes: 10 * time.Second}
+	if t := v.tasks[request.For]; t != nil && t.Slow {
+		next = mishap{succeedsSlowly, 5 * time.Second}
+	}
 	if len(v.scripts[id]) > 0 {
 		next = v.scripts[id][0]
 	}

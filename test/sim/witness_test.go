@@ -95,9 +95,9 @@ type document struct {
 
 // journalEntry is a finished step, wait or patch of a workflow.
 type journalEntry struct {
-	Name, Kind, Value string
-	At                int64
-	Rejection         json.RawMessage
+	Name, Kind string
+	At         int64
+	Rejection  json.RawMessage
 }
 
 type jsonObject map[string]json.RawMessage

@@ -243,7 +243,7 @@ func (r *workflowRecord) checkEffect(where, effect string, c claimVersion, ledge
 	holds := map[string]bool{
 		"none":        len(ledger) == 0,
 		"compensated": len(ledger) > 0 && remaining == 0,
-		"partial":     len(ledger) > 0 && recorded,               // until the function has ended, more compensations may follow
+		"partial":     len(ledger) > 0 && recorded,                                       // until the function has ended, more compensations may follow
 		"applied":     r.everApplied(r.program[len(r.program)-1].Step, len(r.program)-1), // the last call ended after a cancel
 		"unknown":     true,
 	}
