@@ -106,7 +106,7 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 		c = &stored.Claim
 		v.addClaim(c)
 	}
-	v.Effect = orchestrator.EffectOf(e, c)
+	v.Effect, v.Deadline = orchestrator.EffectOf(e, c), srv.deadlineOf(ctx, s, c)
 	switch e.Status {
 	case execution.Running:
 		v.Waiting = srv.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)
@@ -164,12 +164,15 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
 	v.warn(c.Warning)
+	if v.Status != execution.Running {
+		v.warnOfSignals(c)
+	}
 	r := c.Result
 	if v.Status == execution.Failed && c.Status == claim.StatusFailed {
 		v.FailedStep = c.StepToResolve()
 		v.RemainingSteps = slices.DeleteFunc(c.Unfinished(), func(step string) bool { return step == v.FailedStep })
-		if step, pending := c.PendingStep(); c.Workflow != nil {
-			v.WorkflowResolve = &WorkflowResolve{NeedsValue: step.NeedsValue || !pending && c.Workflow.LacksValue(), Compensating: c.Workflow.Undoing != ""}
+		if step, _ := c.FailedStep(); c.Workflow != nil {
+			v.WorkflowResolve = &WorkflowResolve{NeedsValue: step.NeedsValue, Compensating: c.Workflow.Undoing != ""}
 		}
 	}
 	if r == nil {
@@ -181,6 +184,18 @@ func (v *View) addClaim(c *claim.Claim) {
 	}
 	if v.Result != nil && v.Result.Digest == r.Digest {
 		v.Result.Value, v.Result.Omitted = r.Value, r.Omitted
+	}
+}
+
+// warnOfSignals names the signals that the workflow has not read, including those that a repair withholds.
+func (v *View) warnOfSignals(c *claim.Claim) {
+	for _, s := range c.Unconsumed() {
+		v.warn(fmt.Sprintf("signal %q was accepted but not consumed: it came after its wait had ended, or the task never waited for it", s.Name))
+	}
+	for _, s := range c.Signals {
+		if c.Withholds(s) {
+			v.warn(fmt.Sprintf("signal %q was sent before the payload was repaired, and was not consumed after that", s.Name))
+		}
 	}
 }
 

@@ -19,6 +19,9 @@ type Manager struct {
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
 	Clock   Clock         // nil: this machine's
 	Policy
+	// RequireFormat, if set, returns message.ErrUpgradeRequired if the database is below a format version.
+	RequireFormat func(ctx context.Context, required int, feature string) error
+
 	// Fenced, if set, is called for every write that finds a newer holder (C4).
 	Fenced func(ctx context.Context, id string)
 	// Renewed, if set, is called with the result of every background renewal.
@@ -145,6 +148,12 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 		}
 		old, age := current.claim()
 		next, state, write := Acquire(old, age, a.req, a.owner, a.manager.Policy)
+		if err := a.manager.permitsRepair(ctx, old, &next); errors.Is(err, message.ErrUpgradeRequired) {
+			a.req.Repair = nil // the payload is then a conflict
+			next, state, write = Acquire(old, age, a.req, a.owner, a.manager.Policy)
+		} else if err != nil {
+			return State{}, fmt.Errorf("acquire claim %s: %w", a.req.ID, err)
+		}
 		if !write {
 			return state, nil
 		}
@@ -210,8 +219,10 @@ func (m *Manager) update(ctx context.Context, id string, decide func(current *Cl
 		if err != nil || !write {
 			return next, err
 		}
-		if next.Owner == owner { // a cancel request must preserve the holder's nonce (C9)
+		if next.Owner == owner {
 			next.Nonce = Nonce()
+		} else { // a signal or cancel request must preserve the holder's nonce (C9)
+			next = current.KeepLease(next)
 		}
 		if _, last = m.write(ctx, record, current, next); last == nil || errors.Is(last, message.ErrRefused) {
 			return next, last
@@ -248,41 +259,4 @@ var roundBackoff = backoff.Policy{Min: 50 * time.Millisecond, Max: 1600 * time.M
 
 func pause(ctx context.Context, round int) error {
 	return message.Pause(ctx, roundBackoff.Delay(round-1))
-}
-
-// ETag identifies one version of a claim. Only a Store creates one.
-type ETag string
-
-// Stored is a claim as one response returned it.
-type Stored struct {
-	Claim Claim
-	ETag  ETag
-	Age   time.Duration // the response's Date minus the document's _ts (C6)
-}
-
-// claim returns the first two arguments of a decision. s may be nil.
-func (s *Stored) claim() (*Claim, time.Duration) {
-	if s == nil {
-		return nil, 0
-	}
-	return &s.Claim, s.Age
-}
-
-// Store holds claims. Its errors wrap those of package message; an operation without a
-// response returns message.ErrUnknown.
-type Store interface {
-	// Record opens a session on one claim. It passes on the session token of each response,
-	// including errors, so that a read returns at least what the session has already seen.
-	Record(id string) Record
-}
-
-// Record reads and writes one claim. It is used by one goroutine at a time.
-type Record interface {
-	Read(ctx context.Context) (Stored, error)
-	// Exists queries the primary replica, which never lags.
-	Exists(ctx context.Context) (bool, error)
-	// Create writes the first version, or returns message.ErrExists.
-	Create(ctx context.Context, c Claim) (ETag, error)
-	// Replace overwrites the version with the given ETag, or returns message.ErrConflict.
-	Replace(ctx context.Context, c Claim, unchanged ETag) (ETag, error)
 }

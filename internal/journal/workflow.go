@@ -53,7 +53,7 @@ type Entry struct {
 	At     int64  `json:"at"`          // Unix seconds
 	Undoes int    `json:"of,omitzero"` // KindUndo: the position of the step's entry, from 1
 
-	Digest    string             `json:"digest,omitzero"` // of a pinned step that a worker has applied
+	Digest    string             `json:"digest,omitzero"` // of a listed step that a worker has applied
 	Ref       string             `json:"ref,omitzero"`
 	Value     string             `json:"value,omitzero"` // JSON as text, because Cosmos DB would rewrite its numbers
 	Rejection *handler.Rejection `json:"rejection,omitzero"`
@@ -122,6 +122,14 @@ func keyName(step string) string {
 func hash(text string, bytes int) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:bytes])
+}
+
+// entries returns those of the workflow, or none for a fixed list.
+func (j *Journal) entries() []Entry {
+	if j.Workflow == nil {
+		return nil
+	}
+	return j.Workflow.Entries
 }
 
 // Edit returns the workflow for a change that no copy of the journal sees.

@@ -37,7 +37,7 @@ func TestSignal_WakesAWaitingWorkflow(t *testing.T) { // E10
 		}
 		m := env.Sent()[0]
 		task, err := message.ParseTask(m.Body)
-		if err != nil || !strings.HasPrefix(m.ID, "82f3/copy/") || task.Signals != 2 || !task.NotAfter.Equal(c.NotAfter) || !task.Deadline.Equal(c.Deadline) {
+		if err != nil || !strings.HasPrefix(m.ID, "82f3/copy/") || task.Signals != 2 || !task.NotAfter.Equal(c.NotAfter) || !task.Deadline.Equal(env.Load("82f3").Execution.Deadline) {
 			t.Errorf("wake-up %s: %+v, %v", m.ID, task, err)
 		}
 	})
@@ -79,7 +79,7 @@ func TestSignal_UndeliverableEntryLeavesTheOutbox(t *testing.T) {
 		env.PutClaim("82f3", apitest.AwaitsApproval)
 		env.Fixture.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Entity: "claims", Operation: "replace"}, Do: "answer", Status: http.StatusForbidden})
 		for range 33 {
-			env.Post("/v1/executions/82f3/signals/other", `"`+strings.Repeat("x", journal.MaxValue-2)+`"`, http.StatusAccepted, "")
+			env.Post("/v1/executions/82f3/signals/other", `"`+strings.Repeat("x", journal.MaxValue-2)+`"`, http.StatusServiceUnavailable, "a repeat is a second signal")
 		}
 		env.Fixture.Disarm("outage")
 		env.RelayFor(10 * time.Minute)

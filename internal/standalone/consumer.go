@@ -133,7 +133,7 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 		errs = append(errs, errors.New("both -key and KeyFunc are set: remove one"))
 	case o.Key != "":
 		var err error
-		if c.expression, err = jq.CompileStrict(o.Key); err == nil {
+		if c.expression, err = jq.CompileKey(o.Key); err == nil {
 			err = keyInputs(o.Format).Check(c.expression)
 		}
 		if err != nil {
@@ -180,6 +180,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 			// An earlier deadline would fail a queue's old backlog at the first 429.
 			Deadline: notAfter, NotAfter: notAfter,
 		},
+		Source:      claim.ExistingQueue,
 		Fingerprint: fingerprint,
 		Digits:      digits,
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(key), MessageID: storable(d.OriginalID)},

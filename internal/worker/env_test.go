@@ -111,6 +111,15 @@ func (b *env) nonIdempotent() {
 	b.declared.Keyed, b.declared.KeyWindow, b.declared.Attempts = false, 0, 1
 }
 
+// onExistingQueue makes the worker treat its tasks as messages of an existing queue.
+func (b *env) onExistingQueue() {
+	b.Decode = func(ctx context.Context, d delivery.Delivery) (Task, error) {
+		task, err := DecodeTask(ctx, d)
+		task.Source, task.Origin = claim.ExistingQueue, &claim.Origin{Consumer: "orders", Key: "7"}
+		return task, err
+	}
+}
+
 // deliver hands the task to the worker, as the count-th delivery.
 func (b *env) deliver(ctx context.Context, count int) delivery.Settlement {
 	b.t.Helper()
@@ -150,8 +159,10 @@ func (b *env) acquireWith(ctx context.Context, d *claim.Manager) (*claim.Lease, 
 		return nil, err
 	}
 	lease, v, err := d.Acquire(ctx, claim.Request{
-		ID: "82f3", TaskType: "t", Fingerprint: fingerprint, Run: 1, Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour},
-		NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
+		Identity: claim.Identity{ID: "82f3", TaskType: "t", Fingerprint: fingerprint},
+		Replay:   claim.Replay{Run: 1},
+		Handler:  claim.Handler{Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Key: journal.KeyWindow{Length: 24 * time.Hour}},
+		Source:   claim.TaskQueue, NotAfter: time.Now().Add(time.Hour), Now: time.Now, ReadFirst: true,
 	})
 	if err == nil && lease == nil {
 		err = fmt.Errorf("the claim is not acquired: %s", v.Kind)

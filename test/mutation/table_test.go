@@ -3,7 +3,7 @@ package mutation
 import "slices"
 
 // table lists every mutant with the test that must catch it.
-var table = slices.Concat(workerMutants, workflowMutants, repairMutants, httpCallMutants, yamlHandlerMutants, outcomeMutants, executionMutants, receiptMutants, evidenceMutants, diskMutants, cosmosMutants)
+var table = slices.Concat(workerMutants, workflowMutants, authorityMutants, repairMutants, httpCallMutants, yamlHandlerMutants, outcomeMutants, executionMutants, receiptMutants, evidenceMutants, diskMutants, cosmosMutants)
 
 // workerMutants break the invariants of packages claim and worker.
 var workerMutants = []mutant{
@@ -243,9 +243,9 @@ var workerMutants = []mutant{
 		"worker.TestRetry_NeverDueAfterNotAfter",
 	},
 	{
-		"W3", "a run fails at the deadline of an earlier run", "worker/deadline.go",
-		`a.task.Run < c.Run`, `false`,
-		"worker.TestDeadline_OfEarlierRunIsIgnored",
+		"W3", "a run fails at the deadline of an earlier run", "claim/deadline.go",
+		`message.Latest(deadline, c.Deadline)`, `message.Latest(deadline, deadline)`,
+		"worker.TestLeftover_OnAnExistingQueueKeepsTheDeadlineOfTheReplay",
 	},
 	{
 		"W3", "unknown outcomes are not counted", "journal/decide.go",
