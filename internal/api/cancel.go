@@ -81,8 +81,8 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 // cancellable returns the next page of the tasks that a bulk cancel covers. It lists their states in the
 // order in which a task passes through them, so that none escapes by moving on.
 func (srv *Server) cancellable(ctx context.Context, req Cancellation) (page []execution.Summary, next string, err error) {
-	inOutbox := func(lane execution.Lane) func(string) ([]execution.Summary, string, error) {
-		return func(after string) ([]execution.Summary, string, error) {
+	inOutbox := func(lane execution.Lane) func(context.Context, string) ([]execution.Summary, string, error) {
+		return func(ctx context.Context, after string) ([]execution.Summary, string, error) {
 			found, next, err := srv.Orchestrator.UnstoppedIn(ctx, lane, req.Type, execution.Cursor(after))
 			return found, string(next), err
 		}
@@ -90,10 +90,10 @@ func (srv *Server) cancellable(ctx context.Context, req Cancellation) (page []ex
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{req.Type}, Since: req.Since.Truncate(time.Second)}
 	states := []struct {
 		prefix string // of its continuation
-		list   func(after string) ([]execution.Summary, string, error)
+		list   func(ctx context.Context, after string) ([]execution.Summary, string, error)
 	}{
 		{"children:", inOutbox(execution.LaneTasks)},
-		{"", func(after string) ([]execution.Summary, string, error) {
+		{"", func(ctx context.Context, after string) ([]execution.Summary, string, error) {
 			return srv.Views.Older(ctx, nextSecond(req.Until), filter, after, maxListPage)
 		}},
 		{"cancels:", inOutbox(execution.LaneCancels)},
@@ -107,7 +107,11 @@ func (srv *Server) cancellable(ctx context.Context, req Cancellation) (page []ex
 	listed := map[string]bool{}
 	for _, state := range states[first:] {
 		var found []execution.Summary
-		if found, after, err = state.list(after); err != nil {
+		latest, err := srv.Views.Latest(ctx)
+		if err == nil {
+			found, after, err = state.list(latest, after)
+		}
+		if err != nil {
 			return nil, "", err
 		}
 		for _, s := range found {

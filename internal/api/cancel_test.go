@@ -138,3 +138,15 @@ func TestCancelAll_RepeatFinishesAnInterruptedCancel(t *testing.T) { // E8
 		}
 	})
 }
+
+func TestCancelAll_CoversWhatAReplicaDoesNotShowYet(t *testing.T) { // E8
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		accepting, cancelling := c.Replica(), c.Replica()
+		c.Must(c.Hub.SetLag("executions", control.Lag{Duration: control.Duration(time.Minute)}))
+		c.Seed(accepting, "task-", 20)
+		time.Sleep(time.Second)
+		if done := cancelType(cancelling, api.Cancellation{Type: "t", Reason: "wrong file"}); done[deadletter.Done] != 20 {
+			t.Errorf("results: %v, want 20 done", done)
+		}
+	})
+}

@@ -24,6 +24,8 @@ type Views interface {
 	// A page may be short or empty; next is empty after the last one. It returns
 	// message.ErrRefused if after is not a valid continuation.
 	Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error)
+	// Latest returns a context whose listings, those of the outbox too, show every write so far.
+	Latest(ctx context.Context) (context.Context, error)
 	// Callers returns callers that have submitted with a key.
 	Callers(ctx context.Context) ([]string, error)
 	// IndexedUnder returns the IDs of up to limit executions that have a key, among those whose

@@ -79,7 +79,7 @@ func listOlderThan[Row any](ctx context.Context, d *Database, name, query string
 	for range maxPages {
 		o := &operation{name: name}
 		err = d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-			page, cursor, err := d.clock.Query(ctx, items, query, azcosmos.QueryOptions{PageSizeHint: int32(pageSize - len(rows)), QueryParameters: parameters}, string(next))
+			page, cursor, err := d.clock.Query(ctx, items, query, azcosmos.QueryOptions{PageSizeHint: int32(pageSize - len(rows)), QueryParameters: parameters, SessionToken: latestToken(ctx)}, string(next))
 			if err != nil {
 				return err
 			}

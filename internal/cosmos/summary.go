@@ -101,7 +101,7 @@ func (s *ExecutionStore) querySummaries(ctx context.Context, o *operation, where
 		response, err := items.NewQueryItemsPager(
 			"SELECT c.kind, c.executionId, c.type, c.status, c.run, c.createdAt, c.runAt, c.endedAt, c.failure, c.idleUntil, c._etag, c.key, [c.history[0]] AS history FROM c WHERE "+where,
 			azcosmos.NewPartitionKey(),
-			&azcosmos.QueryOptions{PageSizeHint: int32(limit), ContinuationToken: optional(after), QueryParameters: parameters},
+			&azcosmos.QueryOptions{PageSizeHint: int32(limit), ContinuationToken: optional(after), QueryParameters: parameters, SessionToken: latestToken(ctx)},
 		).NextPage(ctx)
 		if err != nil {
 			return err

@@ -22,7 +22,7 @@ func (o *Orchestrator) CancelInBulk(ctx context.Context, s execution.Summary, by
 		}
 	}
 	if s.UnstartedIn != "" {
-		parent, err := o.Store.Load(ctx, s.UnstartedIn)
+		parent, err := o.Store.LoadLatest(ctx, s.UnstartedIn)
 		if err == nil {
 			_, err = o.loadOrCreateCancelled(ctx, parent.Execution, s.ExecutionID, by)
 		}
@@ -56,10 +56,7 @@ func (o *Orchestrator) UnstoppedIn(ctx context.Context, lane execution.Lane, tas
 		case e.Type == taskType:
 			found[i], err = o.unmarked(ctx, stored)
 		}
-		if errors.Is(err, message.ErrNotFound) {
-			return errNotReplicated // its entry exists
-		}
-		return err
+		return ignoreNotFound(err) // the execution has expired
 	})
 	return slices.DeleteFunc(found, func(s execution.Summary) bool { return s.ExecutionID == "" }), next, err
 }

@@ -72,7 +72,7 @@ func (o *Orchestrator) withLoaders(ctx context.Context, entries []execution.Entr
 	for i, entry := range entries {
 		id := entry.ExecutionID
 		if load[id] == nil {
-			load[id] = readOnce(func() (execution.Stored, error) { return o.Store.Load(ctx, id) })
+			load[id] = readOnce(func() (execution.Stored, error) { return o.Store.LoadLatest(ctx, id) })
 		}
 		page[i] = unsent{entry, load[id]}
 	}

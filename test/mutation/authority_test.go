@@ -19,7 +19,7 @@ var authorityMutants = []mutant{
 	},
 	{
 		"C24", "a dead letter names an earlier run than its failure", "worker/settle.go",
-		`a.task.Run != c.Run`, `a.task.Run > c.Run`,
+		`s.Run = c.Run`, `s.Run = a.task.Run`,
 		"worker.TestLeftover_OnAnExistingQueueReportsTheClaimsRun",
 	},
 	{
@@ -56,6 +56,11 @@ var authorityMutants = []mutant{
 		"E8", "a repeated bulk cancel misses an unmarked claim", "orchestrator/cancel_bulk.go",
 		`c != nil && c.Stopped()`, `c == nil || true`,
 		"api.TestCancelAll_RepeatFinishesAnInterruptedCancel",
+	},
+	{
+		"E8", "a bulk cancel lists a lagging replica", "cosmos/summary.go",
+		`, SessionToken: latestToken(ctx)`, ``,
+		"api.TestCancelAll_CoversWhatAReplicaDoesNotShowYet",
 	},
 	{
 		"W7", "a list with when or compensate is not held back", "admission/tasktype.go",
