@@ -205,7 +205,5 @@ func (a *attempt) mark(s *delivery.Settlement, c *claim.Claim) {
 		return
 	}
 	s.Failed = delivery.FailedRun{Claim: c.ID, Run: c.Run, Consumer: a.task.Origin.Consumer}
-	if a.task.Run != c.Run {
-		s.Run = c.Run // the run whose failure it reports (claim/C24)
-	}
+	s.Run = c.Run // whichever run the message states (claim/C24)
 }
