@@ -113,7 +113,7 @@ func (r Record) Advice() *Advice {
 	a.Verdict, a.Why = r.verdict()
 	a.Barred = r.ParentCancelled || r.Execution.Run >= execution.MaxRuns || r.Now.After(r.Execution.NotAfter)
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown || a.Verdict == Safe && rejectedInDoubt(r.Claim) {
-		a.NotBefore = r.Execution.EndedAt.Add(r.Delay)
+		a.NotBefore = r.Execution.SettledAt(r.Delay)
 	}
 	if r.Claim != nil && a.Verdict != HorizonExpired && !r.ParentCancelled && r.Effect != journal.EffectCompensated {
 		a.NewKeyAllowed, a.NewKeyIfAsserted = r.Claim.NewKeyAllowed(), r.Claim.StoredError()

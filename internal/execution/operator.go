@@ -86,9 +86,9 @@ func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration
 		return Change{}, Refusal, fmt.Errorf("it is past its notAfter, %s, so no worker would run it: check its effect, and submit a new execution only for what was not applied", current.NotAfter.Format(time.RFC3339))
 	case current.Uncertain() && !asserted:
 		return Change{}, Refusal, NeedsAssertion(current.Failure.Reason)
-	case (asserted || current.Uncertain()) && now.Before(current.EndedAt.Add(inFlight)):
+	case (asserted || current.Uncertain()) && now.Before(current.SettledAt(inFlight)):
 		// An assertion covers what has happened, not a call that is still in flight.
-		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", current.Failure.Reason, current.EndedAt.Add(inFlight).Format(time.RFC3339))
+		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", current.Failure.Reason, current.SettledAt(inFlight).Format(time.RFC3339))
 	}
 	deadline := current.nextDeadline(now)
 	run := current.Run + 1
@@ -97,6 +97,12 @@ func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration
 		note.What = "replayed, asserting that nothing was applied"
 	}
 	return Change{From: Failed, Status: Running, Note: note, Reopened: &Reopened{Run: run, Deadline: deadline, Asserted: asserted}}, Transition, nil
+}
+
+// SettledAt returns when the last call of a failed run can no longer take effect. It is a whole
+// second, like the clock that it is compared with.
+func (e Execution) SettledAt(inFlight time.Duration) time.Time {
+	return e.EndedAt.Add(inFlight + time.Second - 1).Truncate(time.Second)
 }
 
 // nextDeadline is the deadline of a run that starts now.
