@@ -63,3 +63,22 @@ func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // C15
 		})
 	}
 }
+
+func TestResolve_ValueThatChoseTheStepsIsNotCorrectedLater(t *testing.T) { // C15
+	yaml := strings.Replace(fmt.Sprintf(yamlOrder, "", ""), "    - {name: pack,", `    - {name: gift, when: .steps.charge.value.vip, request: {url: "https://api.example/gift"}, idempotency: {honoured: true}}
+    - {name: pack,`, 1)
+	downstream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/charge" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	oneeffecttest.Run(t, oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}, func(t *testing.T, sys *oneeffecttest.System) {
+		o := &order{}
+		o.start(t, sys)
+		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`{"Id":"ch_1","Vip":true}`)}, client.Running)
+		if e := o.wantEnd(client.Failed, "partial", "mail"); strings.Contains(e.Replay.Why, "resolve that step again") {
+			t.Errorf("advice: %s", e.Replay.Why)
+		}
+		o.wantRejected(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: json.RawMessage(`{"id":"ch_1","vip":true}`)}, "has continued")
+	})
+}

@@ -37,30 +37,34 @@ func (j *Journal) Supply(step string, r message.StepResult, now time.Time) {
 		j.Finish(step, r)
 		return
 	}
-	e := Entry{Name: step, At: now.Unix(), Ref: r.Ref, Value: string(r.Value)}
-	if i := j.entryOf(step); i >= 0 {
-		w := j.Edit()
-		e.Kind, e.Undoes, w.Entries = w.Entries[i].Kind, w.Entries[i].Undoes, slices.Clone(w.Entries)
-		w.Entries[i] = e
+	i, e := j.entryOf(step), Entry{}
+	if i >= 0 {
+		e = j.Workflow.Entries[i]
+	} else {
+		pending, _ := j.PendingStep()
+		e = Entry{Name: step, Kind: pending.Kind, Undoes: pending.Undoes, KeepsPath: pending.Listed && !pending.NeedsValue}
+	}
+	if e.At, e.Ref, e.Value, e.Digest, e.Problem = now.Unix(), r.Ref, string(r.Value), "", ""; i < 0 {
+		j.Append(e)
 		return
 	}
-	pending, _ := j.PendingStep()
-	e.Kind, e.Undoes = pending.Kind, pending.Undoes
-	j.Append(e)
+	w := j.Edit()
+	w.Entries = slices.Clone(w.Entries)
+	w.Entries[i] = e
 }
 
 // Correctable reports whether an operator may replace the value of a resolved step. No call that was
-// built from it may be in doubt. A Go workflow may also have chosen its path from the value, so it
-// must have recorded nothing since.
+// built from it may be in doubt. If a condition or a Go function may have chosen its path from the
+// value, nothing may have been recorded since.
 func (j *Journal) Correctable(step string) bool {
-	w := j.Workflow
-	switch pending, _ := j.PendingStep(); {
-	case j.Effect() == EffectUnknown, w != nil && w.UndoFinished:
+	switch w, i := j.Workflow, j.entryOf(step); {
+	case j.Effect() == EffectUnknown, w != nil && (w.UndoFinished || i < 0):
 		return false
-	case w == nil, pending.Listed, slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Digest != "" }):
+	case w == nil, w.Entries[i].KeepsPath:
 		return true
+	default:
+		return w.Wait == nil && w.Undoing == "" && i == len(w.Entries)-1
 	}
-	return w.Wait == nil && w.Undoing == "" && j.entryOf(step) == len(w.Entries)-1
 }
 
 // entryOf returns the index of a workflow's entry for a step, or -1.

@@ -58,6 +58,9 @@ type Entry struct {
 	Value     string             `json:"value,omitzero"` // JSON as text, because Cosmos DB would rewrite its numbers
 	Rejection *handler.Rejection `json:"rejection,omitzero"`
 
+	// KeepsPath is set on a resolved step whose value cannot change which steps follow.
+	KeepsPath bool `json:"keepsPath,omitzero"`
+
 	// Problem says why an applied step lacks its value, or why a signal was ignored.
 	Problem string `json:"problem,omitzero"`
 }
