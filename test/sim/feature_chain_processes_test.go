@@ -66,7 +66,8 @@ func (s *simulation) createChainContainers() {
 func (s *simulation) startProducer(r *running) {
 	container, err := s.CosmosSDK(r.id).NewContainer("oneeffect", ordersContainer)
 	s.Must(err)
-	bus := s.ServiceBusSDK(r.id)
+	bus := s.sdkClient(r.id)
+	s.CloseClient(bus)
 	box := outbox.New(container, bus, outbox.Options{PartitionKeyPath: "/customer", Logger: s.log(r.id)})
 	life, hangUp := context.WithCancel(s.Context())
 	stop := s.run(box, nil)

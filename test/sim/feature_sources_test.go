@@ -6,14 +6,17 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"net"
 	"sync/atomic"
 	"time"
 
 	brokeremulator "oneeffect/emulator/servicebus"
 	engine "oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/amqpfilter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
@@ -133,9 +136,26 @@ func (p *plan) message(id, payload string) *azservicebus.Message {
 	return m
 }
 
+// sdkClient returns a user's client. It has the product's filter, without which the SDK spins after
+// one of the closures and stops virtual time.
+func (s *simulation) sdkClient(id string) *azservicebus.Client {
+	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
+		ApplicationID: id,
+		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
+			conn, err := s.Dial(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return amqpfilter.Wrap(conn), nil
+		},
+	})
+	s.Must(err)
+	return client
+}
+
 // produce sends a message with the SDK, as another system does.
 func (s *simulation) produce(ctx context.Context, entity string, m *azservicebus.Message) error {
-	client := s.ServiceBusSDK("test")
+	client := s.sdkClient("test")
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), consoleTimeout)
 		defer cancel()
