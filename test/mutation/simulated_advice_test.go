@@ -86,6 +86,7 @@ var adviceMutants = []mutant{
 
 // furtherEdits are needed to revert a fix that has several defences, each in another file.
 var furtherEdits = map[string][]mutant{
+	earlierRunIsDeadLettered: {{file: "worker/settle.go", original: `s.Run = c.Run`, replacement: `s.Run = a.task.Run`}},
 	failedChildrenRun: {
 		{file: "orchestrator/replay.go", original: `return o.parentCancelled(ctx, e)`, replacement: `return false, nil`},
 		{file: "orchestrator/join.go", original: `err != nil || parent.Status != execution.Cancelled`, replacement: `true || parent.Status != execution.Cancelled`},

@@ -164,7 +164,7 @@ func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 		return simResult{}, fmt.Errorf("build: %w\n%s", err, text)
 	}
 	defer os.Remove(binary)
-	args := []string{"-test.run=^TestHistories$"}
+	args := []string{"-test.run=^TestHistories$", "-with=" + m.forcedFeatures()}
 	if check, ok := strings.CutPrefix(m.invariants, only); ok {
 		args = append(args, "-check="+check)
 	}
@@ -202,6 +202,9 @@ func tail(text string) string {
 func simulatedMutants(t *testing.T) []mutant {
 	t.Helper()
 	all := slices.Concat(simulationOnlyMutants, adviceMutants, workflowHistoryMutants, chainHistoryMutants)
+	for _, p := range promiseMutants {
+		all = append(all, p.mutant)
+	}
 	for _, description := range simulatedFromTable {
 		i := slices.IndexFunc(table, func(m mutant) bool { return m.description == description })
 		if i < 0 {

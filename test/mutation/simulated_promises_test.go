@@ -1,0 +1,72 @@
+package mutation
+
+// promiseMutant breaks one of the promises that test/sim/promise_* check. Every history has the
+// features in with, because few seeds have all that the fault needs.
+type promiseMutant struct {
+	mutant
+	with string
+}
+
+const earlierRunIsDeadLettered = "a leftover timer becomes the dead letter of a later run"
+
+var promiseMutants = []promiseMutant{
+	{mutant{
+		invariants: only + "CONSUMED", description: "a signal is accepted although the claim lacks it", file: "orchestrator/signal.go",
+		original: `if stored && err != nil {`, replacement: `if stored || err != nil {`,
+	}, "signals,command-faults"},
+	{mutant{
+		invariants: only + "CONSUMED", description: "a signal that is never consumed leaves no warning", file: "api/view.go",
+		original: `v.warnOfSignals(c)`, replacement: ``,
+	}, "signals"},
+	{mutant{
+		invariants: only + "HALTED", description: "a repeated bulk cancel succeeds without marking the claim", file: "orchestrator/cancel_bulk.go",
+		original: `c != nil && c.Stopped()`, replacement: `c == nil || true`,
+	}, "bulk-cancels,command-faults"},
+	{mutant{
+		invariants: only + "LETTER", description: earlierRunIsDeadLettered, file: "claim/acquire.go",
+		original: `a.req.Run < c.Run &&`, replacement: `a.req.Run < c.RepairedIn() &&`,
+	}, "signals,stubborn-vendor,dead-letter-backlog"},
+	{mutant{
+		invariants: only + "OVERTIME", description: "a wake-up carries the deadline of the wait that it ends", file: "orchestrator/extend.go",
+		original: `	return e
+}`, replacement: `	if c != nil {
+		e.Deadline = message.Latest(e.Deadline, c.Deadline)
+	}
+	return e
+}`,
+	}, "signals,long-outage"},
+	{mutant{
+		invariants: only + "TAKEOVER", description: "each signal postpones a takeover", file: "claim/manager.go",
+		original: `next = current.KeepLease(next)`, replacement: `next.HolderWrite = HolderWrite{}`,
+	}, "signal-streams,killed-holders"},
+	{mutant{
+		invariants: only + "UNAPPLIED", description: "a send that the SDK has repeated counts as not applied", file: "../workflow_send.go",
+		original: `errors.Is(err, message.ErrUnknown)`, replacement: `false`,
+	}, "send-faults"},
+	{mutant{
+		invariants: only + "ADVICE", description: "a patch is taken after old code has passed its step", file: "worker/workflow_patch.go",
+		original: ` && !slices.Contains(f.declined, name)`, replacement: ``,
+	}, "patches"},
+	{mutant{
+		invariants: only + "ADVICE", description: "a list with when or compensate cannot correct a resolved value", file: "journal/resolve.go",
+		original: `w == nil, w.Entries[i].KeepsPath:`, replacement: `w == nil:`,
+	}, "yaml-compensations,mistyped-resolves,unreliable-vendor"},
+	{mutant{
+		invariants: only + "FINISHES", description: "a claim whose message is lost is never overdue", file: "claim/overdue.go",
+		original: `.ResumedAt)) > OverdueAfter`, replacement: `.ResumedAt)) > 1000*OverdueAfter`,
+	}, "existing-queue,recreated-queue"},
+	{mutant{
+		invariants: only + "FORMS", description: "when or compensate turns off the hold-back", file: "admission/tasktype.go",
+		original: `; step.Compensates {`, replacement: `; step.Listed {`,
+	}, "hold-back"},
+}
+
+// forcedFeatures returns the -with flag of a mutant's histories.
+func (m mutant) forcedFeatures() string {
+	for _, p := range promiseMutants {
+		if p.mutant == m {
+			return p.with
+		}
+	}
+	return ""
+}
