@@ -104,7 +104,7 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	}
 	r.down = true
 	stop := r.stop
-	pl.h.gone[r.id] = true
+	pl.stopping(r)
 	if how != terminates {
 		pl.hub.Isolate(r.id)
 	} else if r.paused {

@@ -134,9 +134,11 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 			letters = append(letters, deadLetter{l, entity})
 		}
 	}
-	// An operator first reads those that describe the task: not a rejected edit, or a payload that was replaced.
+	// An operator first reads those that describe the task: not a rejected edit, a payload that was
+	// replaced, or an earlier run's that advises the use of the last one's.
 	describes := func(l deadLetter) bool {
-		return !l.NeverRan() && (l.Claim == nil || max(l.Run, l.FailedRun().Run) >= l.Claim.RepairedIn())
+		replaced := l.Claim != nil && max(l.Run, l.FailedRun().Run) < l.Claim.RepairedIn()
+		return !l.NeverRan() && !replaced && (!l.OfAnotherRun() || l.Verdict == deadletter.Safe)
 	}
 	others := slices.DeleteFunc(slices.Clone(letters), describes)
 	return append(slices.DeleteFunc(letters, func(l deadLetter) bool { return !describes(l) }), others...), nil

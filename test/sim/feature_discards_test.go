@@ -57,6 +57,13 @@ func init() {
 			})
 		},
 		actions: map[string]func(*simulation, step){discardsClaim: inBackground((*simulation).discardClaim)},
+		resume: func(s *simulation) { // a discarded task is not listed as overdue if its message is lost
+			for _, t := range s.tasks() {
+				if c := s.h.claim(s.claimID(t.ID)); c != nil && c.doc.Waiting.Reason == "discarded" {
+					s.submitTask(step{Target: t.ID})
+				}
+			}
+		},
 		round:   (*simulation).discardUnfinishedLetters,
 	})
 }

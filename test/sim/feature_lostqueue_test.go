@@ -21,13 +21,13 @@ const (
 	failsOver      = "the namespace fails over"
 )
 
-const failover = "failover"
+const failover, recreatedQueue = "failover", "recreated-queue"
 
 // messagesLost is the note of either.
 const messagesLost = "messages lost"
 
 func init() {
-	register(lossFeature("recreated-queue", recreatesQueue, inBackground((*simulation).recreateQueue)))
+	register(lossFeature(recreatedQueue, recreatesQueue, inBackground((*simulation).recreateQueue)))
 	register(lossFeature(failover, failsOver, (*simulation).failOver))
 }
 

@@ -45,8 +45,9 @@ func (s *simulation) meddle(c *choice) {
 			continue
 		}
 		body := oneOf(c, nil, edited(l))
-		if task.Program != nil {
-			body = nil // the checks of a workflow follow one payload
+		// The checks of a workflow follow one payload, and the producer cannot resend an edit that the queue has lost.
+		if task.Program != nil || s.plan.has(failover) || s.plan.has(recreatedQueue) {
+			body = nil
 		}
 		s.operator.replayed[task.ID] = time.Now() // so nothing is done by hand meanwhile
 		s.actedOn(meddling, task.ID)

@@ -26,7 +26,7 @@ type history struct {
 	bubble   string    // the end of the first line of each goroutine's stack
 	lasted   time.Duration
 	faults   map[string]int
-	gone     map[string]bool // processes that were stopped or killed
+	gone     map[string]uint64 // by process: the newest event when it was stopped or killed
 	problems []string        // errors of the simulation itself, or of a process that exited
 }
 
@@ -43,7 +43,7 @@ func (p plan) repeatCommand() string {
 }
 
 func newHistory(p plan) *history {
-	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, gone: map[string]bool{}}
+	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, gone: map[string]uint64{}}
 }
 
 // inBubble calls f in virtual time, with a player in a new world.

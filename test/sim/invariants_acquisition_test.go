@@ -80,7 +80,7 @@ func (i *inspection) checkUsed(id string, old *document) {
 	clocks := slices.ContainsFunc(i.h.plan.Steps, func(s step) bool {
 		return s.Entity == "claims" || s.Target == slotOf(g.by) && (s.Kind == jumpsWorker || s.Kind == jumpsAtCall)
 	})
-	if g.excused || clocks || i.h.gone[g.by] || len(i.jumps) > 0 {
+	if g.excused || clocks || i.gone(g.by) || len(i.jumps) > 0 {
 		return
 	}
 	if !g.used {

@@ -193,7 +193,7 @@ func (i *inspection) settled(e *control.Event, id string) {
 			i.violate("C7", "%s accepts %s, which has another payload, as a message of %s", e.Client, e.Key, id)
 		}
 	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client) && e.Disposition == "abandoned":
-		if !i.h.gone[e.Client] {
+		if !i.gone(e.Client) {
 			i.violate("W3", "%s abandons %s, which uses up a delivery, although it is not stopping", e.Client, e.Key)
 		}
 	case e.Entity == subscription && isOrchestrator(e.Client) && e.Disposition == "completed":

@@ -70,6 +70,7 @@ func init() {
 			"E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "O7", "O9", "PAUSE", "ONE",
 		},
 		round: func(s *simulation) bool {
+			s.keepEvents() // the operator may just have sent a message
 			return s.recovered.Load() && len(stateOf[unsettled](s).due(s.h, s.hub.Now())) > 0
 		},
 		check: func(s *simulation) {
@@ -162,6 +163,12 @@ func (i *inspection) exercise(ids ...string) {
 	for _, p := range ids {
 		i.exercised[p]++
 	}
+}
+
+// gone reports whether a process has been stopped or killed by now.
+func (i *inspection) gone(process string) bool {
+	seq, stopped := i.h.gone[process]
+	return stopped && seq <= i.now.seq
 }
 
 // jumped reports whether the servers' clock has jumped in a direction within ago.

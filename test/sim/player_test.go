@@ -185,9 +185,17 @@ func (pl *player) keepEvents() {
 	pl.h.events = append(pl.h.events, pl.hub.Events(uint64(len(pl.h.events)))...)
 }
 
+// stopping records that a process is stopped or killed.
+func (pl *player) stopping(r *running) {
+	pl.h.gone[r.id] = cmp.Or(pl.h.gone[r.id], pl.hub.Last())
+}
+
 // finish records the final state and stops everything.
 func (pl *player) finish() {
 	pl.h.lasted = time.Since(pl.start)
+	for _, r := range pl.slots {
+		pl.stopping(r)
+	}
 	pl.Close()
 	if pl.keepEvents(); len(pl.h.events) > 0 && pl.h.events[len(pl.h.events)-1].Seq != uint64(len(pl.h.events)) {
 		pl.reportProblem("the history is longer than the event log")

@@ -244,7 +244,7 @@ func (s *simulation) recoverFromTrouble() {
 // stopAll stops every process gracefully.
 func (s *simulation) stopAll() {
 	for _, r := range s.slots {
-		s.h.gone[r.id] = true
+		s.stopping(r)
 		s.background.Go(r.stop)
 	}
 	s.background.Wait()

@@ -53,6 +53,7 @@ type document struct {
 	} `json:"failure"`
 
 	CancelRequested bool `json:"cancelRequested"`
+	Waiting struct{ Reason string } `json:"waiting"`
 
 	Workflow struct {
 		Carrier string
