@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 	"oneeffect/test/fixture/apitest"
 
 	"github.com/go-json-experiment/json"
@@ -149,4 +150,18 @@ func TestCancelAll_CoversWhatAReplicaDoesNotShowYet(t *testing.T) { // E8
 			t.Errorf("results: %v, want 20 done", done)
 		}
 	})
+}
+
+func TestCommands_AreNotRejectedByALaggingReplica(t *testing.T) { // E8
+	for path, status := range map[string]int{"cancel": http.StatusOK, "signals/approval": http.StatusAccepted} {
+		apitest.RunCluster(t, 1, func(_ *testing.T, c *apitest.Cluster) {
+			replaying, other := c.Replica(), c.Replica()
+			replaying.CreateRunning("82f3", 1)
+			replaying.DeliverFailure("82f3", message.DownstreamRejected)
+			time.Sleep(2 * time.Minute)
+			c.Must(c.Hub.SetLag("executions", control.Lag{Duration: control.Duration(time.Minute)}))
+			replaying.Post("/v1/executions/82f3/replay", `{"reason":"r"}`, http.StatusOK, "")
+			other.Post("/v1/executions/82f3/"+path, "{}", status, "", "If-Match", "*")
+		})
+	}
 }

@@ -31,6 +31,11 @@ func (s *ExecutionStore) LoadLatest(ctx context.Context, id string) (execution.S
 	if !errors.Is(err, message.ErrNotFound) {
 		return stored, err
 	}
+	return s.LoadPrimary(ctx, id)
+}
+
+// LoadPrimary is Load after a request to the primary replica, whose session token the reads then use.
+func (s *ExecutionStore) LoadPrimary(ctx context.Context, id string) (execution.Stored, error) {
 	r := s.newRead(id)
 	return r.run(ctx, r.confirmAtPrimary, r.readMain, r.readChildGroups, r.readPayloads, r.readRepairs)
 }

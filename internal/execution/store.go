@@ -45,6 +45,8 @@ type Store interface {
 	// LoadLatest is Load, but confirms message.ErrNotFound at the primary replica. It
 	// therefore finds what another process has just created.
 	LoadLatest(ctx context.Context, id string) (Stored, error)
+	// LoadPrimary is Load for a version that is no older than the primary replica's.
+	LoadPrimary(ctx context.Context, id string) (Stored, error)
 	// Change applies a transition in one conditional patch, or message.ErrConflict.
 	Change(ctx context.Context, id string, change Change, unchanged ETag) (ETag, error)
 	// Join writes a child's result to its parent in one conditional patch, and returns

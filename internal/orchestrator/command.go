@@ -30,8 +30,29 @@ type operation struct {
 // operate reads, decides and writes under the ETag. After a conflict or a lost response it
 // reads again, and finds its own write as a no-op. done reports whether this call wrote.
 func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (current execution.Stored, done bool, err error) {
+	err = o.confirmRejection(func(load loader) error {
+		current, done, err = o.operateOn(ctx, load, id, op)
+		return err
+	})
+	return current, done, err
+}
+
+// A loader reads an execution.
+type loader func(ctx context.Context, id string) (execution.Stored, error)
+
+// confirmRejection runs a command, and runs it again on the primary replica's version if the execution's
+// state has rejected it. No write confirms a rejection, so a lagging replica could have caused it.
+func (o *Orchestrator) confirmRejection(command func(loader) error) error {
+	err := command(o.Store.LoadLatest)
+	if r, ok := errors.AsType[Rejection](err); ok && (r.Kind == WrongState || r.Kind == StaleVersion) {
+		return command(o.Store.LoadPrimary)
+	}
+	return err
+}
+
+func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op operation) (current execution.Stored, done bool, err error) {
 	for range maxConflicts {
-		current, err = o.Store.LoadLatest(ctx, id)
+		current, err = load(ctx, id)
 		if err != nil {
 			return current, false, err
 		}

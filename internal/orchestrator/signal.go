@@ -38,7 +38,7 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 		return s, false, err
 	}
 	op := signalling{Orchestrator: o, id: id, signal: s, hasKey: req.Key != ""}
-	err = op.run(ctx)
+	err = o.confirmRejection(func(load loader) error { return op.run(ctx, load) })
 	if _, rejected := errors.AsType[Rejection](err); err == nil || rejected || !op.written && !op.repeated {
 		return op.signal, op.written, err
 	}
@@ -61,9 +61,9 @@ type signalling struct {
 	repeated bool // an earlier request has
 }
 
-func (op *signalling) run(ctx context.Context) error {
+func (op *signalling) run(ctx context.Context, load loader) error {
 	for range maxConflicts {
-		current, err := op.Store.LoadLatest(ctx, op.id)
+		current, err := load(ctx, op.id)
 		if err != nil {
 			return err
 		}
@@ -75,9 +75,11 @@ func (op *signalling) run(ctx context.Context) error {
 			return err
 		}
 		if earlier := cmp.Or(c.FindSignal(op.signal.ID), pending.Signal); earlier != nil {
-			err, op.signal, op.repeated = checkRepeat(e, c, *earlier, op.signal), *earlier, true
-			if err != nil || pending.Signal == nil {
+			if err := checkRepeat(e, c, *earlier, op.signal); err != nil {
 				return err
+			}
+			if op.signal, op.repeated = *earlier, true; pending.Signal == nil {
+				return nil
 			}
 			return op.deliver(ctx, current, pending)
 		}
