@@ -15,11 +15,14 @@ import (
 func (srv *Server) deadlineOf(ctx context.Context, s execution.Stored, c *claim.Claim) time.Time {
 	e := s.Execution
 	schedule := claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run)}
-	if e.Status == execution.Running {
-		states, _ := srv.cachedTypeStates(ctx)
-		schedule.Pause = states.Pause(e.Type)
+	if e.Status != execution.Running && e.Status != execution.Failed {
+		return schedule.DeadlineOf(c, e.EndedAt)
 	}
-	if (e.Status == execution.Running || e.Status == execution.Failed) && srv.Workers.Fleet != nil {
+	states, _ := srv.cachedTypeStates(ctx)
+	if pause := states.Pause(e.Type); e.Status == execution.Running || pause.At.Before(e.EndedAt) && !pause.Paused {
+		schedule.Pause = pause
+	}
+	if srv.Workers.Fleet != nil {
 		fleet, _ := srv.fleetCache.get("", workersTTL, func() (registry.Fleet, error) { return srv.Workers.Fleet(ctx) })
 		schedule.Length = fleet.Deadline(srv.Queue, e.Type)
 	}

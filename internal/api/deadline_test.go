@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
 	"oneeffect/internal/registry"
 	"oneeffect/test/fixture/apitest"
 )
@@ -32,6 +33,8 @@ func TestView_ShowsTheDeadlineThatTheWorkerApplies(t *testing.T) {
 		expect("during a pause", time.Hour+3*time.Minute)
 		env.Post("/v1/types/t/resume", "", http.StatusOK, "")
 		expect("after it", time.Hour+3*time.Minute)
+		env.DeliverFailure("82f3", message.DeadlinePassed)
+		expect("after a failure", time.Hour+3*time.Minute)
 		env.PutClaim("82f3", func(c *claim.Claim) { c.Deadline = start.Add(5 * time.Hour) })
 		expect("after a late step", 5*time.Hour)
 	})
