@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +39,9 @@ func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // C15
 			})
 			oneeffecttest.Run(t, oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}, func(t *testing.T, sys *oneeffecttest.System) {
 				o.start(t, sys)
+				if e := o.wantEnd(client.Failed, "unknown", "charge"); !slices.Equal(e.RemainingSteps, []string{"pack", "mail"}) {
+					t.Errorf("remaining steps: %q", e.RemainingSteps)
+				}
 				resolve := func(r client.ResolveOptions, want client.Status) {
 					t.Helper()
 					r.Reason = "checked"
@@ -75,7 +79,7 @@ func TestResolve_ValueThatChoseTheStepsIsNotCorrectedLater(t *testing.T) { // C1
 	oneeffecttest.Run(t, oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}, func(t *testing.T, sys *oneeffecttest.System) {
 		o := &order{}
 		o.start(t, sys)
-		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`{"Id":"ch_1","Vip":true}`)}, client.Running)
+		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`{"Id":"ch_1","Vip":true}`)}, client.Running, "gift", "pack", "mail")
 		if e := o.wantEnd(client.Failed, "partial", "mail"); strings.Contains(e.Replay.Why, "resolve that step again") {
 			t.Errorf("advice: %s", e.Replay.Why)
 		}

@@ -44,7 +44,7 @@ type View struct {
 	WorkflowResolve *WorkflowResolve `json:"workflowResolve,omitzero"` // of a FAILED workflow
 }
 
-// WorkflowResolve describes the resolve of a workflow, whose remaining steps are not known.
+// WorkflowResolve describes the resolve of a workflow.
 type WorkflowResolve struct {
 	NeedsValue   bool `json:"needsValue"`   // the workflow reads the result of the failed step
 	Compensating bool `json:"compensating"` // the execution can never complete, so "all" is rejected
@@ -133,7 +133,7 @@ func (v *View) warnOfRepair(e execution.Execution, c *claim.Claim) {
 	}
 	if allowed || e.Status == execution.Running {
 		for _, name := range orchestrator.WithheldSignals(e, c) {
-			v.warn(fmt.Sprintf("a repaired run does not get signal %q, which was sent for an earlier payload: after a repair, send it again with another key", name))
+			v.warn(fmt.Sprintf("a repaired run does not get signal %q, because it precedes the repair: after a repair, send it again with another key", name))
 		}
 	}
 }

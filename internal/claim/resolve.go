@@ -214,12 +214,18 @@ func (c *Claim) StepToResolve() string {
 	return step.Name
 }
 
-// Unfinished returns the names of the planned steps that have no result, in order.
+// Unfinished returns the names of the declared steps that have no result, in order.
 func (c *Claim) Unfinished() (names []string) {
+	if c.Status == StatusCompleted {
+		return nil
+	}
 	for _, step := range c.Plan.Steps {
-		if _, done := c.Steps[step.Name]; !done && step.Name != "" && c.Status != StatusCompleted {
+		if _, done := c.Steps[step.Name]; !done && step.Name != "" {
 			names = append(names, step.Name)
 		}
+	}
+	if c.Workflow != nil {
+		return append(names, c.Workflow.Later...)
 	}
 	return names
 }

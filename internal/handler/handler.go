@@ -58,9 +58,10 @@ type Step struct {
 	NeedsValue bool // the workflow cannot continue without the result's value
 
 	// For the steps of a list that runs as a workflow.
-	Listed      bool // the Digest must stay the same after the step has finished, as in a fixed list
-	Last        bool // the step's result is the task's
-	Compensates bool // it runs only to undo another step
+	Listed      bool     // the Digest must stay the same after the step has finished, as in a fixed list
+	Last        bool     // the step's result is the task's
+	Later       []string // the names of the steps after it
+	Compensates bool     // it runs only to undo another step
 	// Skips, if set, reports whether the payload alone shows that a task skips the step.
 	Skips func(Call) bool
 

@@ -27,6 +27,9 @@ type Workflow struct {
 	Entries   []Entry   `json:"entries,omitzero"`
 	Wait      *Timer    `json:"wait,omitzero"` // pending in place of a step
 
+	// Later names the listed steps after the newest that has begun, for display.
+	Later []string `json:"later,omitempty"`
+
 	// Undoing is the error of the workflow function. It is set when the first compensation
 	// starts, and no other step can run from then on.
 	Undoing string `json:"undoing,omitzero"`

@@ -208,7 +208,10 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 	is := plan.Steps[0]
 	switch same := pending && was.Name == is.Name && was.Kind == is.Kind && was.Digest == is.Digest && current.Plan.Idempotent == plan.Idempotent; {
 	case same:
-		f.lease.Stage(func(c *claim.Claim) { c.ContinueStep(plan, at.key, step.Timeout) })
+		f.lease.Stage(func(c *claim.Claim) {
+			c.ContinueStep(plan, at.key, step.Timeout)
+			c.Workflow.Later = step.Later
+		})
 		return proceed
 	case current.Unsettled():
 		return f.changed("%s may have been applied, and the workflow function now declares it with another version or idempotency", describe(was.Name, was.Kind))
@@ -216,7 +219,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 	undoing := f.undoing
 	f.lease.Stage(func(c *claim.Claim) {
 		c.BeginStep(plan, at.key, step.Timeout, now)
-		c.Workflow.Undoing = cmp.Or(c.Workflow.Undoing, undoing)
+		c.Workflow.Later, c.Workflow.Undoing = step.Later, cmp.Or(c.Workflow.Undoing, undoing)
 	})
 	if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {
 		return f.decide(step, at, skipped(err.Error()))

@@ -67,6 +67,9 @@ func (d Declared) describe(step *handler.Step, i int) {
 		return
 	}
 	step.Last = len(later) == 0
+	for _, l := range later {
+		step.Later = append(step.Later, l.Step)
+	}
 	// If the value cannot be stored, the task must stop: a condition would take it for null.
 	step.NeedsValue = slices.ContainsFunc(later, func(l Request) bool { return l.when != nil && l.when.Reads("steps", r.Step, "value") })
 	if r.when != nil && !r.when.MayRead("steps") {
